@@ -21,6 +21,8 @@ type Catalog struct {
 	pending bool                  // nothing is known yet
 	whereabouts
 
+	unaudited bool // see Database
+
 	functions       map[Name]sqlparse.Leavings // all of them
 	onRead, onWrite map[Name]sqlparse.Leavings // of relations, where there are any
 	events          sqlparse.Leavings          // of what event triggers do at DDL
@@ -34,6 +36,7 @@ type Database struct {
 	Views     []CatalogView
 	Relations []CatalogRelation
 	Keys      map[string][][]string // by the names of tables, the columns of each unique key
+	Unaudited bool                  // nobody keeps the texts of statements for the values in them
 }
 
 // PendingCatalog is the Catalog of a database while it is being read: anything may be
@@ -64,7 +67,7 @@ type CatalogView struct {
 // what is logged in advance. Views over what is pinned, and those that call what writes,
 // are found here.
 func NewCatalog(d *Database) *Catalog {
-	c := &Catalog{reads: map[Name]struct{}{}, shadows: map[Name]struct{}{}, primary: map[Name]struct{}{}, keys: d.Keys}
+	c := &Catalog{reads: map[Name]struct{}{}, shadows: map[Name]struct{}{}, primary: map[Name]struct{}{}, keys: d.Keys, unaudited: d.Unaudited}
 	c.unknown.Join(anything)
 	c.addLeavings(d)
 	c.whereabouts = findWhereabouts(d)
@@ -176,4 +179,9 @@ func (c *Catalog) FindsRow(f *sqlparse.Facts) bool {
 	}
 	open := func(column string) bool { return !slices.Contains(f.Lookup, column) }
 	return slices.ContainsFunc(c.keys[f.Tables[0].Name], func(key []string) bool { return !slices.ContainsFunc(key, open) })
+}
+
+// MayKeepText says whether a statement's text may be kept or shown for the values in it.
+func (c *Catalog) MayKeepText(f *sqlparse.Facts) bool {
+	return c == nil || !c.unaudited || slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return called.Name == "current_query" })
 }

@@ -88,6 +88,9 @@ func (q CatalogQuery) read(ctx context.Context, conn *pgx.Conn, seen *Seen, anot
 	if d.Keys, err = readKeys(ctx, conn); err != nil {
 		return nil, err
 	}
+	if d.Unaudited, err = readUnaudited(ctx, conn); err != nil {
+		return nil, err
+	}
 	return routing.NewCatalog(&d), nil
 }
 
@@ -118,13 +121,24 @@ func readKeys(ctx context.Context, conn *pgx.Conn) (map[string][][]string, error
 		Columns []string
 	}
 	list, err := collect(ctx, conn, sql.CatalogKeys, pgx.RowToStructByPos[key])
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) {
-		return nil, nil
-	}
 	keys := make(map[string][][]string, len(list))
 	for _, k := range list {
 		keys[k.Table] = append(keys[k.Table], k.Columns)
 	}
-	return keys, err
+	return keys, unlessRefused(err)
+}
+
+// readUnaudited is false where the server refuses to say.
+func readUnaudited(ctx context.Context, conn *pgx.Conn) (bool, error) {
+	audited := true
+	err := conn.QueryRow(ctx, sql.CatalogAudited).Scan(&audited)
+	return !audited, unlessRefused(err)
+}
+
+func unlessRefused(err error) error {
+	var refused *pgconn.PgError
+	if errors.As(err, &refused) {
+		return nil
+	}
+	return err
 }

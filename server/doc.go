@@ -91,6 +91,7 @@
 //   - names.go: PREPARE, EXECUTE, DEALLOCATE
 //   - reuse.go: unnamed ones that the server has parsed before
 //   - template.go: simple Queries that differ in constants only
+//   - frequent.go: those of them that are prepared without being asked for
 //   - columns.go, result_types.go: the columns that the client knows; a result that has
 //     changed its type
 //   - answer_parse.go, answer_close.go, answer_deallocate.go: a Parse, Close or DEALLOCATE that is

@@ -246,9 +246,7 @@ func (l *leasing) unsettled(err error) error {
 // worn reports whether a server has refused what the client sets because of what others have had
 // there, and the batch can be sent to another one.
 func (u rescue) worn(e *wire.Error) bool {
-	s := u.session
-	return e.Code == "22023" && s.server.Used() && u.pipeline.answering().sets(pool.Early) &&
-		u.replay.whole() && s.unpinned() && !s.keepsServer()
+	return e.Code == "22023" && u.session.server.Used() && u.pipeline.answering().sets(pool.Early) && u.repeatable()
 }
 
 // replaces reports whether the batch that has come is a statement of its own that sets

@@ -79,6 +79,11 @@ func (u rescue) preferPrimary(err error) {
 	u.appeal.pending = told && objectionOf(e) == byChance && u.session.worker.srv.board.Current().Writable() != cluster.NoNode
 }
 
+// repeatable reports whether the batch under way can be sent again, and its server be given up for that.
+func (u rescue) repeatable() bool {
+	return u.replay.whole() && u.session.unpinned() && !u.session.keepsServer()
+}
+
 // startOver gives the server up, in the middle of a batch, and has that encoded again
 // for another one.
 func (u rescue) startOver() {

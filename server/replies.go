@@ -244,7 +244,7 @@ func (u decoder) onError(frame []byte) error {
 			u.replay = max(u.replay, replayUnsent)
 		}
 		return u.rescue().lost(e)
-	case u.rescue().vanished(e), u.rescue().outdated(e), u.rescue().worn(e):
+	case u.rescue().vanished(e), u.rescue().unfit(e), u.rescue().outdated(e), u.rescue().worn(e):
 		u.rescue().startOver()
 	case u.rescue().refused(e):
 		u.rescue().appealAgainst(e)

@@ -59,7 +59,7 @@ func (u preparer) reusable(body []byte, f *sqlparse.Facts) (name string, known b
 // transaction it can be sent again if its columns have changed. So nobody notices, and no one has to ask for it.
 func (u preparer) reuseFor(body []byte, f *sqlparse.Facts) time.Duration {
 	c := u.session.worker.srv.config()
-	if c.ReuseUnnamed == 0 && c.ReuseLookups > 0 && c.MaxPrepared > 0 && len(f.Lookup) > 0 && u.replay.whole() && u.session.movable() &&
+	if c.ReuseUnnamed == 0 && c.ReuseLookups > 0 && c.MaxPrepared > 0 && f.Kind == sqlparse.Select && len(f.Lookup) > 0 && u.replay.whole() && u.session.movable() &&
 		plainTypes(body) && u.session.catalogUser().catalog().FindsRow(f) {
 		return c.ReuseLookups
 	}

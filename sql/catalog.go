@@ -32,3 +32,8 @@ var CatalogParts string
 //
 //go:embed catalog_keys.sql
 var CatalogKeys string
+
+// CatalogAudited gives one boolean: whether the texts of statements may be kept for the values in them.
+//
+//go:embed catalog_audited.sql
+var CatalogAudited string

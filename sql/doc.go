@@ -11,7 +11,7 @@
 //   - Receiver: one row, the stream that a standby receives.
 //   - Replication: one row per walsender.
 //   - CatalogFunctions, CatalogSources, CatalogUsers, CatalogRelations, CatalogViews,
-//     CatalogParts: what routing needs to know of a database.
+//     CatalogParts, CatalogKeys, CatalogAudited: what routing needs to know of a database.
 //   - RecoveryFunctions: what recovery scripts are run by; also an extension.
 //   - Views: the console's views in somebody's own database, for psql.
 //

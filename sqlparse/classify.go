@@ -20,6 +20,7 @@ type verdict struct {
 	modes    Modes
 	advisory Advisory
 	lookup   []string
+	values   bool
 
 	tables    []Table
 	functions []Function
@@ -47,7 +48,7 @@ func classify(sql string) *Facts {
 // sum folds the verdicts of the statements of one text.
 func sum(verdicts []verdict) *Facts {
 	first := verdicts[0]
-	f := &Facts{Statements: len(verdicts), Kind: first.kind, Tag: first.tag, Advisory: first.advisory, Lookup: first.lookup, shared: new(shared)}
+	f := &Facts{Statements: len(verdicts), Kind: first.kind, Tag: first.tag, Advisory: first.advisory, Lookup: first.lookup, Values: first.values, shared: new(shared)}
 	var tables distinct[Table]
 	var functions distinct[Function]
 	var implied distinct[Implied]
@@ -75,7 +76,7 @@ func sum(verdicts []verdict) *Facts {
 	}
 	if len(verdicts) > 1 {
 		f.Traits |= MultiStatement
-		f.Tag, f.Advisory, f.Lookup = "", AdvisoryNone, nil
+		f.Tag, f.Advisory, f.Lookup, f.Values = "", AdvisoryNone, nil, false
 	}
 	return f
 }
@@ -85,7 +86,7 @@ func judge(stmt *pg.Node) verdict {
 	s := surveyOf(stmt)
 	v := s.judge(stmt)
 	v.advisory = advisoryOf(stmt)
-	v.lookup = s.lookup(stmt)
+	v.lookup, v.values = s.lookup(stmt), s.insertsValues(stmt)
 	v.tables, v.functions, v.implied = s.tables, s.functions, s.implied
 	return v
 }

@@ -17,7 +17,8 @@ type Facts struct {
 	Tag        string // command tag of a single BEGIN, COMMIT or ROLLBACK; "" otherwise and for AND CHAIN
 
 	Advisory Advisory // what it does to advisory locks, if it does nothing else
-	Lookup   []string // the columns that it wants to have one value each, if it is a SELECT from one table
+	Lookup   []string // the columns that it wants to have one value each, if it is a SELECT, UPDATE or DELETE of one table
+	Values   bool     // it is an INSERT of VALUES, with no query in it
 
 	Modes // that BEGIN, SET TRANSACTION or SET SESSION CHARACTERISTICS names
 

@@ -43,7 +43,7 @@ func show(f *Facts) string {
 
 // all is show with everything else that must be equal for equal shapes.
 func all(f *Facts) string {
-	return fmt.Sprintf("%s | %d | %s | %q | %s | %v | %s | %s", show(f), f.Statements, f.Tag, f.Executes, listed(f), f.Modes, f.Hint, f.Lookup)
+	return fmt.Sprintf("%s | %d | %s | %q | %s | %v | %s | %s | %t", show(f), f.Statements, f.Tag, f.Executes, listed(f), f.Modes, f.Hint, f.Lookup, f.Values)
 }
 
 func TestFacts(t *testing.T) {

@@ -2,14 +2,25 @@ package sqlparse
 
 import pg "github.com/pganalyze/pg_query_go/v5"
 
-// lookup are the columns that a SELECT from one table compares with a value each, all of which a row
-// must have.
+// lookup are the columns that a SELECT, UPDATE or DELETE of one table compares with a value each, all
+// of which a row must have.
 func (s *survey) lookup(stmt *pg.Node) []string {
-	n := stmt.GetSelectStmt()
-	if n == nil || s.selects != 1 || len(n.FromClause) != 1 || n.FromClause[0].GetRangeVar() == nil {
-		return nil
+	if n := stmt.GetSelectStmt(); n != nil && s.selects == 1 && n.WithClause == nil && len(n.FromClause) == 1 && n.FromClause[0].GetRangeVar() != nil {
+		return equated(n.WhereClause, nil)
 	}
-	return equated(n.WhereClause, nil)
+	if n := stmt.GetUpdateStmt(); n != nil && s.selects == 0 && n.WithClause == nil && len(n.FromClause) == 0 {
+		return equated(n.WhereClause, nil)
+	}
+	if n := stmt.GetDeleteStmt(); n != nil && s.selects == 0 && n.WithClause == nil && len(n.UsingClause) == 0 {
+		return equated(n.WhereClause, nil)
+	}
+	return nil
+}
+
+// insertsValues reports whether a statement is an INSERT that reads nothing but its VALUES.
+func (s *survey) insertsValues(stmt *pg.Node) bool {
+	n := stmt.GetInsertStmt()
+	return len(n.GetSelectStmt().GetSelectStmt().GetValuesLists()) > 0 && s.selects == 1 && n.WithClause == nil
 }
 
 func equated(n *pg.Node, columns []string) []string {

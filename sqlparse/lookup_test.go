@@ -23,12 +23,33 @@ func TestLookup(t *testing.T) {
 		`select a from t where id = $1 union all select a from t where id = $2`:  "",
 		`with t as (select 1 as id) select * from t where id = $1`:               "",
 		`select a from t where id = $1; select 1`:                                "",
-		`update t set a = 1 where id = $1`:                                       "",
-		`delete from t where id = $1`:                                            "",
-		`select 1`:                                                               "",
+		`update t set a = 1 where id = $1`:                                       "id",
+		`delete from t where id = $1`:                                            "id",
+		`update t set a = 1 from t u where u.id = $1`:                            "",
+		`update t set a = (select max(a) from t) where id = $1`:                  "",
+		`delete from t using t u where u.id = $1`:                                "",
+		`with gone as (delete from t) update t set a = 1 where id = $1`:          "",
+		`with gone as (delete from t where a = 1) select a from t where id = $1`: "",
+		`select 1`: "",
 	} {
 		if got := New(16).Parse([]byte(sql)).Lookup; !slices.Equal(got, strings.Fields(want)) {
 			t.Errorf("%s: %q, want %q", sql, got, want)
+		}
+	}
+}
+
+func TestValues(t *testing.T) {
+	for sql, want := range map[string]bool{
+		`insert into t values (1, now())`:                                   true,
+		`insert into t (a) values (1), (2) on conflict do nothing`:          true,
+		`insert into t select 1`:                                            false,
+		`insert into t values ((select max(a) from t where b = 1))`:         false,
+		`with gone as (delete from t where a = 1) insert into t values (1)`: false,
+		`insert into t values (1); select 1`:                                false,
+		`values (1)`:                                                        false,
+	} {
+		if got := New(16).Parse([]byte(sql)).Values; got != want {
+			t.Errorf("%s: %t", sql, got)
 		}
 	}
 }

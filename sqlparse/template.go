@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 	"strconv"
 )
 
@@ -19,6 +20,12 @@ type Template struct {
 	Body   []byte   // the query, its NUL, and the types of its parameters: a Parse message behind the name
 	Values [][]byte // what stood in place of the parameters: parts of the query; see AppendValue
 	Rows   bool     // it returns rows
+}
+
+// Typed reports whether the types of all parameters are stated, as those of numbers are. That of a
+// string is what PostgreSQL finds when it parses the statement, and stays so when the table changes.
+func (t *Template) Typed() bool {
+	return !slices.ContainsFunc(t.Values, func(value []byte) bool { return value[0] == '\'' })
 }
 
 // MaxTemplate is the longest query, in bytes, that has a template.
