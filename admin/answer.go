@@ -49,7 +49,9 @@ func (c *Console) Answer(ctx context.Context, user, sql string) ([]byte, error) 
 		return nil, asSQLError(err).onWire()
 	}
 	for _, row := range rows {
-		out.add(textRow(row, stmt.columns))
+		if err := out.addRow(row, stmt.columns, nil); err != nil {
+			return nil, asSQLError(err).onWire()
+		}
 	}
 	tag := stmt.tag
 	if stmt.columns != nil {
@@ -82,16 +84,6 @@ func asText(columns []livesql.Column) []livesql.Column {
 		names = append(names, c.Name)
 	}
 	return textColumns(names...)
-}
-
-func textRow(row []any, columns []livesql.Column) *pgproto3.DataRow {
-	values := make([][]byte, len(row))
-	for i, v := range livesql.Normal(row) {
-		if v != nil {
-			values[i] = livesql.AppendText([]byte{}, v, columns[i])
-		}
-	}
-	return &pgproto3.DataRow{Values: values}
 }
 
 // onWire is the error for a session of the server's.

@@ -2,8 +2,8 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/livesql"
@@ -17,10 +17,10 @@ func connectionColumns() []livesql.Column {
 }
 
 func clients(d Deps) view {
-	return view{name: "clients", help: "clients", audience: privilegeLook, style: pgbouncerStyle, columns: connectionColumns(),
+	return view{name: "clients", help: "clients", costly: true, audience: privilegeLook, style: pgbouncerStyle, columns: connectionColumns(),
 		rows: func(ctx context.Context) ([][]any, error) {
 			all, err := d.Traffic.Clients(ctx)
-			var rows [][]any
+			rows := make([][]any, 0, len(all))
 			for _, c := range all {
 				rows = append(rows, clientRow(c, c.State.String()))
 			}
@@ -45,11 +45,11 @@ func pointer(letter string, id uint64) string {
 	if id == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s%d", letter, id)
+	return letter + strconv.FormatUint(id, 10)
 }
 
 func servers(d Deps) view {
-	return view{name: "servers", help: "connections to the nodes", audience: privilegeLook, style: pgbouncerStyle,
+	return view{name: "servers", help: "connections to the nodes", costly: true, audience: privilegeLook, style: pgbouncerStyle,
 		columns: connectionColumns(),
 		rows: func(ctx context.Context) ([][]any, error) {
 			all, err := d.Traffic.Servers(ctx)
@@ -79,7 +79,7 @@ func activeSockets(d Deps) view {
 }
 
 func socketView(d Deps, name, help string, shown func(state string) bool) view {
-	return view{name: name, help: help, audience: privilegeLook, style: pgbouncerStyle,
+	return view{name: name, help: help, costly: true, audience: privilegeLook, style: pgbouncerStyle,
 		columns: slices.Concat(connectionColumns(),
 			columns("recv_pos:i pkt_pos:i pkt_remain:i send_pos:i send_remain:i pkt_avail:i send_avail:i")),
 		rows: func(ctx context.Context) ([][]any, error) {

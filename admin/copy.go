@@ -12,9 +12,9 @@ func (s *session) sendCopy(p *portal) error {
 	if head := p.copy.Head(); head != nil {
 		s.out.add(&pgproto3.CopyData{Data: head})
 	}
-	for i, row := range p.rows {
+	for _, row := range p.rows {
 		s.out.add(&pgproto3.CopyData{Data: p.copy.Line(row)})
-		if i%flushRows < flushRows-1 {
+		if len(s.out.buf) < flushSize {
 			continue
 		}
 		if s.out.flush() != nil {

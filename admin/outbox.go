@@ -5,6 +5,8 @@ import (
 	"io"
 
 	"github.com/jackc/pgproto3/v2"
+
+	"github.com/pgherd/pgherd/internal/livesql"
 )
 
 // outbox collects messages and writes them in one piece. Its error is sticky.
@@ -22,6 +24,15 @@ func (o *outbox) add(m pgproto3.BackendMessage) {
 	if err == nil {
 		o.buf = buf
 	}
+}
+
+// addRow adds a row, unless one of its values can't be written in its format.
+func (o *outbox) addRow(row []any, columns []livesql.Column, formats []int16) error {
+	buf, err := appendRow(o.buf, row, columns, formats)
+	if err == nil {
+		o.buf = buf
+	}
+	return err
 }
 
 func (o *outbox) flush() error {

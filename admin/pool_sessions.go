@@ -10,6 +10,7 @@ import (
 // keeps its server, and what its reads must not be older than.
 func poolSessions(d Deps) view {
 	return view{name: "pool_sessions", help: "clients: where they are, why they keep a connection, what their reads must see", audience: privilegeLook,
+		costly: true,
 		columns: columns("id:q database:s username:s application_name:s client_addr:s state:s node_id:i pin:s request_time:t " +
 			"waiting:v consistency:s token:s token_pending:b"),
 		rows: func(ctx context.Context) ([][]any, error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/pgherd/pgherd/internal/livesql"
 )
 
-// flushRows is how many rows are written at a time.
-const flushRows = 1000
+// flushSize is how many bytes of rows are written at a time.
+const flushSize = 64 << 10
 
 // maxObjects bounds the prepared statements, and the portals, of one session.
 const maxObjects = 1000
@@ -212,13 +212,11 @@ func (s *session) sendRows(p *portal, limit int) error {
 	if limit > 0 {
 		n = min(n, limit)
 	}
-	for i, row := range p.rows[:n] {
-		m, err := dataRow(row, p.columns(), p.formats)
-		if err != nil {
+	for _, row := range p.rows[:n] {
+		if err := s.out.addRow(row, p.columns(), p.formats); err != nil {
 			return err
 		}
-		s.out.add(m)
-		if i%flushRows < flushRows-1 {
+		if len(s.out.buf) < flushSize {
 			continue
 		}
 		if s.out.flush() != nil {

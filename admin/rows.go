@@ -1,9 +1,13 @@
 package admin
 
 import (
+	"encoding/binary"
+	"slices"
+
 	"github.com/jackc/pgproto3/v2"
 
 	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // textColumns are columns of type text.
@@ -53,24 +57,44 @@ func checkFormats(formats []int16, columns int) error {
 	return nil
 }
 
-// dataRow is one row. Times are in UTC, as ParameterStatus said.
-func dataRow(row []any, columns []livesql.Column, formats []int16) (*pgproto3.DataRow, error) {
-	values := make([][]byte, len(row))
-	for i, v := range livesql.Normal(row) {
-		if v == nil {
-			continue
-		}
-		if formatOf(formats, i) == pgproto3.TextFormat {
-			values[i] = livesql.AppendText([]byte{}, v, columns[i])
-			continue
-		}
-		b, err := livesql.AppendBinary([]byte{}, v, columns[i])
-		if err != nil {
+// textFrame is the DataRow of a row in text format. It stands behind the values of a row that many may get.
+type textFrame []byte
+
+// withFrames adds its textFrame to each row.
+func withFrames(rows [][]any, columns []livesql.Column) (_ [][]any, err error) {
+	var frame []byte
+	for i, row := range rows {
+		if frame, err = appendRow(frame[:0], row, columns, nil); err != nil {
 			return nil, err
 		}
-		values[i] = b
+		rows[i] = append(row, textFrame(slices.Clone(frame)))
 	}
-	return &pgproto3.DataRow{Values: values}, nil
+	return rows, nil
+}
+
+// appendRow appends a DataRow. Times are in UTC, as ParameterStatus said.
+func appendRow(b []byte, row []any, columns []livesql.Column, formats []int16) (_ []byte, err error) {
+	if len(row) > len(columns) && !slices.Contains(formats, pgproto3.BinaryFormat) {
+		return append(b, row[len(columns)].(textFrame)...), nil
+	}
+	b, at := wire.Begin(b, wire.DataRow)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(columns)))
+	for i, v := range row[:len(columns)] {
+		b = append(b, 0xff, 0xff, 0xff, 0xff) // the length of NULL
+		begin := len(b)
+		switch v = livesql.NormalValue(v); {
+		case v == nil:
+			continue
+		case formatOf(formats, i) == pgproto3.TextFormat:
+			b = livesql.AppendText(b, v, columns[i])
+		default:
+			if b, err = livesql.AppendBinary(b, v, columns[i]); err != nil {
+				return nil, err
+			}
+		}
+		binary.BigEndian.PutUint32(b[begin-4:], uint32(len(b)-begin))
+	}
+	return wire.End(b, at), nil
 }
 
 // bindArgs are the values that Bind gives to a query's parameters.

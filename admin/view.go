@@ -18,7 +18,8 @@ type view struct {
 	audience privilege
 	style    style
 	columns  []livesql.Column
-	rows     func(ctx context.Context) ([][]any, error)
+	rows     rowsFunc
+	costly   bool              // every client is looked at for the rows
 	older    map[string]string // columns of PgBouncers before 1.25, and what they are called now
 	console  func() []any      // what PgBouncer has of its own console among the rows; nil for none
 }
@@ -78,23 +79,36 @@ func columns(list string) []livesql.Column {
 
 // command is SHOW for the view.
 func (v view) command() command {
+	rows := v.sharing(v.shownRows)
+	show := func(ctx context.Context, _ func(string)) ([][]any, error) { return rows(ctx) }
 	return command{
 		words:     []string{"SHOW", strings.ToUpper(v.name)},
 		help:      v.help,
 		privilege: v.audience,
 		columns:   v.shownColumns(),
-		parse:     func(a *args) (runFunc, error) { return v.show, v.nothingMore(a) },
+		parse:     func(a *args) (runFunc, error) { return show, v.nothingMore(a) },
 	}
 }
 
-func (v view) show(ctx context.Context, _ func(string)) ([][]any, error) {
+// sharing is take, once for all who ask at the same time if that is costly.
+func (v view) sharing(take rowsFunc) rowsFunc {
+	if v.costly {
+		return shared(take)
+	}
+	return take
+}
+
+func (v view) shownRows(ctx context.Context) ([][]any, error) {
 	rows, err := v.rows(ctx)
 	for _, row := range rows {
 		for i := range row {
 			row[i] = v.style.shown(row[i])
 		}
 	}
-	return rows, err
+	if err != nil || !v.costly {
+		return rows, err
+	}
+	return withFrames(rows, v.shownColumns())
 }
 
 // nothingMore tells who wants to filter or sort how to.
@@ -109,7 +123,7 @@ func (v view) nothingMore(a *args) error {
 
 // table is what SELECT reads.
 func (v view) table() *livesql.Table {
-	return &livesql.Table{Name: v.name, Help: v.help, Columns: v.columns, Rows: v.rows}
+	return &livesql.Table{Name: v.name, Help: v.help, Columns: v.columns, Rows: v.sharing(v.rows)}
 }
 
 func (v view) shownColumns() []livesql.Column {

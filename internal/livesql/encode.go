@@ -148,5 +148,5 @@ func DecodeParam(oid uint32, format int16, data []byte) (v any, err error) {
 	if items, ok := v.([]any); ok {
 		return Normal(items), nil
 	}
-	return normal(v), nil
+	return NormalValue(v), nil
 }

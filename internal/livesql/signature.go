@@ -167,7 +167,7 @@ func (f function) call() func(r *run, args []any) any {
 		return strict(made)
 	}
 	if v.Kind() != reflect.Func {
-		return func(*run, []any) any { return normal(f.made) }
+		return func(*run, []any) any { return NormalValue(f.made) }
 	}
 	takesRun := v.Type().NumIn() > 0 && v.Type().In(0) == reflect.TypeFor[*run]()
 	return func(r *run, args []any) any {
@@ -182,7 +182,7 @@ func (f function) call() func(r *run, args []any) any {
 			}
 			in = append(in, argument(a, want))
 		}
-		return normal(v.Call(in)[0].Interface())
+		return NormalValue(v.Call(in)[0].Interface())
 	}
 }
 

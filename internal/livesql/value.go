@@ -28,7 +28,7 @@ func (i interval) total() int64 { return i.months*30*day + i.micros }
 
 // Normal turns a row of a table into values, which Append takes.
 func Normal(row []any) []any {
-	return mapped(row, normal)
+	return mapped(row, NormalValue)
 }
 
 func mapped[T, U any](list []T, f func(T) U) []U {
@@ -39,7 +39,8 @@ func mapped[T, U any](list []T, f func(T) U) []U {
 	return made
 }
 
-func normal(v any) any {
+// NormalValue is Normal for one.
+func NormalValue(v any) any {
 	switch v := v.(type) {
 	case nil, bool, string, int64, float64, interval, []any:
 		return v

@@ -1,0 +1,50 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+)
+
+// Ensure that those who ask while rows are being taken share the next ones, and that one who gives up
+// takes nobody with him.
+func TestSharedRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		times, finish := 0, make(chan struct{})
+		get := shared(func(ctx context.Context) ([][]any, error) {
+			times++
+			select {
+			case <-finish:
+				return [][]any{{times}}, nil
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		})
+		var asking sync.WaitGroup
+		ask := func(ctx context.Context, want int, wantErr error) {
+			asking.Go(func() {
+				if rows, err := get(ctx); !errors.Is(err, wantErr) || err == nil && rows[0][0] != want {
+					t.Errorf("got %v, %v; want %d, %v", rows, err, want, wantErr)
+				}
+			})
+			synctest.Wait()
+		}
+		impatient, giveUp := context.WithCancel(t.Context())
+		ask(t.Context(), 1, nil)
+		ask(impatient, 0, context.Canceled) // while it takes the rows
+		ask(impatient, 0, context.Canceled) // while it waits
+		for range 200 {
+			ask(t.Context(), 3, nil)
+		}
+		finish <- struct{}{}
+		synctest.Wait()
+		giveUp()
+		synctest.Wait()
+		close(finish)
+		asking.Wait()
+		ask(t.Context(), 4, nil)
+		asking.Wait()
+	})
+}
