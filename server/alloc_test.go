@@ -113,3 +113,25 @@ func TestTemplatesAllocate(t *testing.T) {
 		t.Errorf("%.2f allocations per round", n)
 	}
 }
+
+// Ensure that standing in line for a server costs no allocation.
+func TestWaitingAllocates(t *testing.T) {
+	r := newRig(t, 0, func(s *Config, p *pool.Config, loops *int) { s.Auth, p.Size, *loops = config.AuthTrust, 1, 1 })
+	clients := []*raw{r.raw(), r.raw(), r.raw(), r.raw()}
+	question, answer := mQuery("select 1"), make([]byte, 66)
+	n := testing.AllocsPerRun(2000, func() {
+		for _, c := range clients {
+			if _, err := c.conn.Write(question); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, c := range clients {
+			if _, err := io.ReadFull(c.conn, answer); err != nil || answer[len(answer)-6] != 'Z' {
+				t.Fatalf("%q, %v", answer, err)
+			}
+		}
+	})
+	if n > 0 {
+		t.Errorf("%.0f allocations for %d statements", n, len(clients))
+	}
+}

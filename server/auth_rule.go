@@ -3,7 +3,6 @@ package server
 import (
 	"fmt"
 	"net"
-	"net/netip"
 	"os/user"
 	"strconv"
 	"strings"
@@ -28,6 +27,9 @@ func (l *login) facts() facts {
 	f := facts{Encrypted: l.tls != nil, Local: l.conn.Local(), PeerUID: -1}
 	if f.Encrypted && l.tls.verified {
 		f.CertCN, f.CertDN = l.tls.cn, l.tls.dn
+	}
+	if !f.Local {
+		return f
 	}
 	if uid, err := l.conn.PeerUID(); err == nil {
 		f.PeerUID = int(uid)
@@ -88,8 +90,7 @@ func ruleOf(t config.AuthType) hba.Rule {
 
 // asked is what the HBA file is asked about.
 func (l *login) asked(f facts) hba.Facts {
-	address, _ := netip.ParseAddrPort(l.reporter().peer()) // none for a Unix socket
-	return hba.Facts{Transport: f.transport(), Addr: address.Addr(), User: l.user, Database: l.database,
+	return hba.Facts{Transport: f.transport(), Addr: l.reporter().peerAddr().Addr(), User: l.user, Database: l.database,
 		Replication: isPhysical(l.startup.Params["replication"]), World: &world{Directory: l.worker.srv.users, resolver: net.DefaultResolver}}
 }
 

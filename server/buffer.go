@@ -7,7 +7,7 @@ type buffer struct {
 }
 
 const (
-	bufferSize = 16 << 10 // of a turn's buffers, when it starts
+	bufferSize = 16 << 10 // of a turn's buffers, as a rule
 	maxKept    = 64 << 10 // larger arrays are not kept for the next turn
 	maxGather  = 1 << 20  // frames beyond it are streamed, not looked at whole
 	maxError   = 64 << 20 // but for errors, up to this

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"container/list"
 	"context"
 	"sync"
 	"time"
@@ -34,7 +33,7 @@ type clock struct {
 	connected time.Duration
 	asked     time.Duration // the request under way, or the last one, began
 	leased    time.Duration // the request began with which it got its server
-	waiting   *list.Element // its place among those of its crowd that wait for a server; nil = it does not
+	waiting   *wait         // its place among those of its crowd that wait for a server; nil = it does not
 	queued    time.Duration // so long the request under way has waited
 	usage     *usage        // of its user; nil before the login
 }

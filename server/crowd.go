@@ -1,7 +1,6 @@
 package server
 
 import (
-	"container/list"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -18,8 +17,8 @@ type account struct{ database, user string }
 // touches it.
 type crowd struct {
 	account
-	clients, active int       // all; those with a server
-	waiting         list.List // of time.Duration: when each began to wait, in this order
+	clients, active int // all; those with a server
+	waiting         waits
 }
 
 // crowdOf is where the clients of an account count.
@@ -37,7 +36,9 @@ func (s *session) join(c *crowd) {
 	if s.crowd != nil {
 		s.leaveCrowd()
 	}
-	s.crowd = c
+	if s.crowd = c; c.account != (account{}) {
+		s.database, s.user = c.database, c.user // the same, kept once for all
+	}
 	c.clients++
 	if s.server != nil {
 		c.active++
@@ -69,29 +70,6 @@ func (s *session) part() *pool.Server {
 	return server
 }
 
-// waits notes that the session waits for a server, until it is served.
-func (m *meters) waits(now time.Duration) { m.clock.waiting = m.crowd.waiting.PushBack(now) }
-
-// waited is for how long the session has waited for a server; 0 if it does not.
-func (m *meters) waited(now time.Duration) time.Duration {
-	if m.clock.waiting == nil {
-		return 0
-	}
-	return max(now-m.clock.waiting.Value.(time.Duration), time.Microsecond)
-}
-
-// served ends the wait, if there was one, and counts it.
-func (m *meters) served(now time.Duration) {
-	clock := &m.clock
-	if clock.waiting == nil {
-		return
-	}
-	took := now - m.crowd.waiting.Remove(clock.waiting).(time.Duration)
-	clock.waiting = nil
-	clock.queued += took
-	m.counters.Waiting += took
-}
-
 // report is how many of the crowd do what.
 func (c *crowd) report(now time.Duration) []report.Crowd {
 	if c.account == (account{}) {
@@ -100,9 +78,9 @@ func (c *crowd) report(now time.Duration) []report.Crowd {
 	of := func(state report.ClientState, clients int) report.Crowd {
 		return report.Crowd{Database: c.database, User: c.user, State: state, Clients: clients}
 	}
-	waiting := of(report.ClientWaiting, c.waiting.Len())
-	if first := c.waiting.Front(); first != nil {
-		waiting.Longest = now - first.Value.(time.Duration)
+	waiting := of(report.ClientWaiting, c.waiting.len)
+	if first := c.waiting.first; first != nil {
+		waiting.Longest = now - first.since
 	}
 	return []report.Crowd{waiting, of(report.ClientActive, c.active), of(report.ClientIdle, c.clients-c.active-waiting.Clients)}
 }

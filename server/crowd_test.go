@@ -59,7 +59,10 @@ func TestCrowd(t *testing.T) {
 	if w > patience {
 		t.Errorf("somebody else's statement took %s", w)
 	}
-	if more := inUse() - memory; more > 12<<20+int64(size)*3<<10 { // what is kept at hand, and the test's own
+	if err := r.server.Trim(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if more := inUse() - memory; more > 3<<20+int64(size)*3<<10 { // caches, and the test's own
 		t.Errorf("%d bytes are still in use", more)
 	}
 }

@@ -129,7 +129,7 @@
 //   - headcount.go, logins.go: limits of clients, and of those that are logging in
 //   - visit.go: every client is looked at, a few at a time
 //   - report.go, counters.go, work.go, usage.go: views and counters for the console
-//   - crowd.go: how many clients do what, without a look at each
+//   - crowd.go, wait.go: how many clients do what, without a look at each
 //   - calls.go, history.go: what each statement has cost; the last hour
 //   - logging.go: who comes and goes, and slow statements, in the log
 package server

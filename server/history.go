@@ -70,7 +70,7 @@ func (s bookkeeper) sums(ctx context.Context) (*sums, error) {
 	x := &sums{at: time.Now()}
 	err := s.visit(ctx, func(w *worker) {
 		for _, c := range w.crowds {
-			x.waiting += c.waiting.Len()
+			x.waiting += c.waiting.len
 		}
 		for _, n := range w.failures {
 			x.errors += n

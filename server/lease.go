@@ -155,7 +155,7 @@ func (l *leasing) awaitBoard(deadline time.Time, late *wire.Error) error {
 func (l *leasing) await(deadline time.Time) (inTime bool) {
 	defer l.awaitResume()
 	if l.session.waited(l.session.now()) == 0 {
-		l.session.waits(l.session.now())
+		l.session.waits(&l.wait, l.session.now())
 		if _, err := l.flush(); err != nil { // the client need not wait for what is answered
 			return true // interrupted finds out
 		}
@@ -220,7 +220,8 @@ func (l *leasing) acquire(node cluster.NodeID) (*pool.Server, error) {
 	if l.responder().answerParse() {
 		return nil, errAnswered
 	}
-	w := p.Join(l.task)
+	w := p.Join(l.task, l.waiter)
+	l.waiter = nil
 	for !w.Done() {
 		inTime := l.await(l.limit())
 		err := l.interrupted()
@@ -234,6 +235,7 @@ func (l *leasing) acquire(node cluster.NodeID) (*pool.Server, error) {
 			return nil, err
 		}
 	}
+	l.waiter = w
 	server, err := w.Server()
 	if err == nil {
 		return server, nil

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +16,19 @@ func (s reporter) peer() string {
 	if s.address != "" {
 		return s.address
 	}
-	return s.conn.PeerAddr()
+	if address := s.conn.PeerAddr(); address.IsValid() {
+		return address.String()
+	}
+	return ""
+}
+
+// peerAddr is the same in parts; zero for a client that has none.
+func (s reporter) peerAddr() netip.AddrPort {
+	if s.address == "" {
+		return s.conn.PeerAddr()
+	}
+	address, _ := netip.ParseAddrPort(s.address)
+	return address
 }
 
 func (s reporter) noteConnected() {

@@ -24,7 +24,7 @@ const (
 // readProxied takes over the client's address from the header. Only proxies that are listed
 // may send one.
 func (l *login) readProxied() error {
-	proxy, _ := netip.ParseAddrPort(l.conn.PeerAddr())
+	proxy := l.conn.PeerAddr()
 	trusted := slices.ContainsFunc(l.worker.srv.config().Proxies, func(p netip.Prefix) bool { return p.Contains(proxy.Addr().Unmap()) })
 	if !trusted {
 		return wire.Fatalf("28000", "address %s may not connect here", proxy.Addr()).

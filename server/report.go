@@ -15,7 +15,7 @@ import (
 
 // Clients is every client, but those of the console.
 func (s *Server) Clients(ctx context.Context) ([]report.Client, error) {
-	var all []report.Client
+	all := make([]report.Client, 0, s.ClientCount())
 	err := s.eachSession(ctx, func(c *session) {
 		if !c.inConsole() {
 			all = append(all, c.reporter().report())
@@ -99,7 +99,7 @@ func (s reporter) report() report.Client {
 	r := report.Client{ID: s.id, Database: s.database, User: s.user, State: s.reportState(), Transaction: s.tx.status != wire.TxIdle,
 		Connected: srv.at(s.clock.connected), Request: srv.at(s.clock.asked), ApplicationName: name, Prepared: len(s.statements.named),
 		Node: int(cluster.NoNode), Pin: s.keptFor(), Consistency: s.route.Consistency.String(), TokenPending: s.route.Since != 0}
-	r.Host, r.Port = report.HostPort(s.peer())
+	r.Host, r.Port = report.HostPort(s.peerAddr())
 	r.LocalHost, r.LocalPort = report.HostPort(s.conn.LocalAddr())
 	if s.server != nil {
 		r.Server, r.Node = s.server.ID, int(s.server.Node())

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -40,6 +41,9 @@ type turn struct {
 	inquiry  inquiry
 	joining  joining
 	ended    *sqlparse.Facts // of what ends the transaction in this batch whose server is lost
+
+	wait   wait         // for a server, while there is one
+	waiter *pool.Waiter // of the last wait in a pool's line, for the next
 
 	replay    replay // of the batch under way
 	appeal    appeal
@@ -118,7 +122,7 @@ func (u *turn) clear() {
 	}
 	clear(u.ahead.facts)
 	*u = turn{input: input{buffer: u.input.buffer}, output: output{reply: u.output.reply, local: u.output.local[:0]},
-		request: u.request[:0], pipeline: u.pipeline.fresh(), ahead: lookahead{facts: u.ahead.facts[:0]}}
+		request: u.request[:0], pipeline: u.pipeline.fresh(), ahead: lookahead{facts: u.ahead.facts[:0]}, waiter: u.waiter}
 }
 
 // serve pumps until everything is answered. The error ends the session.
@@ -219,8 +223,7 @@ func (u *turn) receive() (bool, error) {
 	if !u.receptive() {
 		return false, nil
 	}
-	n, err := u.session.conn.TryRead(u.input.buffer.room())
-	u.input.buffer.w += n
+	n, err := u.input.read(u.session.conn)
 	u.pace.lulled = u.pace.lulled && n == 0
 	u.session.counters.Received += uint64(n)
 	if err == io.EOF {

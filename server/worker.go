@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
@@ -107,11 +108,22 @@ func (w *worker) turn(s *session, t *reactor.Task) *turn {
 	if n := len(w.turns); n > 0 {
 		u, w.turns = w.turns[n-1], w.turns[:n-1]
 	} else {
-		u = &turn{pipeline: pipeline{boundary: true}}
+		u = &turn{input: newInput(), pipeline: pipeline{boundary: true}}
 	}
 	u.session, u.task = s, t
 	return u
 }
+
+// Trim lets go of the buffers and coroutines that are kept for the next busy moment.
+func (s *Server) Trim(ctx context.Context) error {
+	return s.visit(ctx, func(w *worker) {
+		w.turns = nil
+		w.loop.Trim()
+	})
+}
+
+// ClientCount is how many clients are connected.
+func (s *Server) ClientCount() int { return int(s.clients.Load()) }
 
 // giveBack takes a turn whose buffers are empty.
 func (w *worker) giveBack(u *turn) {

@@ -88,7 +88,7 @@ func serveCommand(ctx context.Context, args []string, _ io.Writer) error {
 func (a *app) runWithHangups(ctx context.Context, hangups <-chan os.Signal) error {
 	var wg sync.WaitGroup
 	running, ended := context.WithCancel(context.Background()) // longer than ctx: to shut down takes time
-	wg.Go(func() { spareMemory(running) })
+	wg.Go(func() { spareMemory(running, a.server) })
 	wg.Go(func() {
 		for {
 			select {

@@ -16,17 +16,15 @@ type admission struct {
 	listed  bool // it is among the host's lines
 	waiting int  // of those whose turn has come: for a server
 
-	lined atomic.Int32           // the length of the line, for everybody to see
-	first atomic.Pointer[Waiter] // of it
+	lined atomic.Int32  // the length of the line, for everybody to see
+	since atomic.Uint32 // of the first in it
 }
 
 // changed shows the line as it is now.
 func (a *admission) changed() {
-	var first *Waiter
 	if a.line.len() > 0 {
-		first = a.line.first()
+		a.since.Store(a.line.first().since)
 	}
-	a.first.Store(first)
 	a.lined.Store(int32(a.line.len()))
 }
 

@@ -51,7 +51,7 @@ func TestAdmission(t *testing.T) {
 			if b.pool.Take(l) != nil {
 				t.Error("one more than the limit was let in")
 			}
-			line := []*Waiter{b.pool.Join(task), b.pool.Join(task), b.pool.Join(task)}
+			line := []*Waiter{b.pool.Join(task, nil), b.pool.Join(task, nil), b.pool.Join(task, nil)}
 			line[0].Cancel()
 			b.pool.Release(all[0])
 			if b.pool.Take(l) != nil || !line[1].Done() || line[2].Done() {
@@ -102,7 +102,7 @@ func TestAdmissionEnds(t *testing.T) {
 	b.on(l, func() {
 		l.Go(func(task *reactor.Task) {
 			b.take(first)
-			w := b.pool.Join(task)
+			w := b.pool.Join(task, nil)
 			b.pools.Retire(0)
 			for !w.Done() {
 				task.Wait(time.Time{})

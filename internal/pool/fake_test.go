@@ -228,7 +228,7 @@ func (c *client) run(p *Pool, t *reactor.Task, lined chan struct{}) {
 		c.got <- result{s, nil}
 		return
 	}
-	w := p.Join(t)
+	w := p.Join(t, nil)
 	close(lined)
 	for !w.Done() && !c.leave {
 		t.Wait(time.Time{})

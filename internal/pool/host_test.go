@@ -19,8 +19,8 @@ func TestHostIsShared(t *testing.T) {
 			if other.Take(l) != nil {
 				t.Error("another pool got more than the limit")
 			}
-			mine := []*Waiter{b.pool.Join(task), b.pool.Join(task)}
-			theirs := other.Join(task)
+			mine := []*Waiter{b.pool.Join(task, nil), b.pool.Join(task, nil)}
+			theirs := other.Join(task, nil)
 			for i, s := range all[:2] {
 				b.pool.Release(s)
 				if !mine[0].Done() || theirs.Done() != (i == 1) || mine[1].Done() {
@@ -51,7 +51,7 @@ func TestFullPoolLeavesHostAlone(t *testing.T) {
 		l.Go(func(task *reactor.Task) {
 			var waiters []*Waiter
 			for range 3 * first {
-				waiters = append(waiters, small.Join(task))
+				waiters = append(waiters, small.Join(task, nil))
 			}
 			for _, s := range b.take(first - 1) {
 				b.pool.Release(s)

@@ -191,7 +191,7 @@ func work(t *testing.T, p *Pool, task *reactor.Task, n int) {
 	for i := range n {
 		s := p.Take(task.Loop())
 		if s == nil {
-			w := p.Join(task)
+			w := p.Join(task, nil)
 			for !w.Done() {
 				task.Wait(time.Time{})
 			}

@@ -104,9 +104,14 @@ func (p *Pool) leaseLocked(s *Server) {
 	p.leased++
 }
 
-// Join puts a task into the line. The Waiter wakes the task when it is Done.
-func (p *Pool) Join(t *reactor.Task) *Waiter {
-	w := &Waiter{pool: p, task: t, since: p.tick()}
+// Join puts a task into the line. The Waiter wakes the task when it is Done. spare is one that was
+// Done, to be used again, or nil; one that was cancelled may still be on its way through the pool.
+func (p *Pool) Join(t *reactor.Task, spare *Waiter) *Waiter {
+	w := spare
+	if w == nil {
+		w = new(Waiter)
+	}
+	*w = Waiter{pool: p, task: t, since: p.tick()}
 	a := p.admission(t.Loop())
 	a.host.waiting++
 	if a.full() {

@@ -30,9 +30,9 @@ func (p *Pool) report() report.Pool {
 	}
 	for i := range p.admissions {
 		a := &p.admissions[i]
-		r.Waiting += int(a.lined.Load())
-		if w := a.first.Load(); w != nil {
-			r.Longest = max(r.Longest, time.Duration(p.tick()-w.since)*time.Second)
+		if lined, since := a.lined.Load(), a.since.Load(); lined > 0 {
+			r.Waiting += int(lined)
+			r.Longest = max(r.Longest, time.Duration(p.tick()-since)*time.Second)
 		}
 	}
 	return r

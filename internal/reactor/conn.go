@@ -3,7 +3,6 @@ package reactor
 import (
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"syscall"
 	"unsafe"
@@ -175,26 +174,6 @@ func (c *Conn) Leave() { c.leave() }
 
 // Join registers c with l, on l, after it has left another loop.
 func (c *Conn) Join(l *Loop) error { return l.adopt(c) }
-
-// PeerAddr is the address of the other side, in Go's form; "" for a peer that
-// has none or has gone.
-func (c *Conn) PeerAddr() string { return address(unix.Getpeername(c.fd)) }
-
-// LocalAddr is the address of this side, in the same form.
-func (c *Conn) LocalAddr() string { return address(unix.Getsockname(c.fd)) }
-
-func address(sa unix.Sockaddr, err error) string {
-	if err != nil {
-		return ""
-	}
-	switch a := sa.(type) {
-	case *unix.SockaddrInet4:
-		return (&net.TCPAddr{IP: a.Addr[:], Port: a.Port}).String()
-	case *unix.SockaddrInet6:
-		return (&net.TCPAddr{IP: a.Addr[:], Port: a.Port}).String()
-	}
-	return ""
-}
 
 // event notes what epoll has seen.
 func (c *Conn) event(flags uint32) {

@@ -32,4 +32,9 @@ func (l *Loop) Resume(fd int, unread []byte) (*Conn, error) {
 }
 
 // Address is where a listening socket is bound, in Go's form.
-func Address(fd int) string { return address(unix.Getsockname(fd)) }
+func Address(fd int) string {
+	if address := addrPort(socketName(unix.SYS_GETSOCKNAME, fd)); address.IsValid() {
+		return address.String()
+	}
+	return ""
+}

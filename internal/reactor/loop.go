@@ -2,6 +2,8 @@ package reactor
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -164,7 +166,7 @@ func (l *Loop) task() *Task {
 	return t
 }
 
-// retire keeps t for the next job; trim lets go of those beyond need.
+// retire keeps t for the next job; keep lets go of those beyond need.
 func (l *Loop) retire(t *Task) { l.free = append(l.free, t) }
 
 // run turns until the loop has been told to end, then unwinds its tasks.
@@ -188,7 +190,7 @@ func (l *Loop) turn() {
 		t.resume()
 	}
 	l.runReady() // those whom these have woken: poll may block
-	l.trim()
+	l.keep(spareTasks)
 }
 
 // runReady goes on until nobody is left, for those who run may wake others.
@@ -319,9 +321,18 @@ func (l *Loop) runPosted() {
 	}
 }
 
-// trim gives back coroutines beyond what a busy moment is likely to need.
-func (l *Loop) trim() {
-	for len(l.free) > 256 {
+// spareTasks is how many coroutines a busy moment is likely to need.
+const spareTasks = 256
+
+// Trim lets go of the coroutines that have nothing to do, and of the room that a busy moment has needed.
+func (l *Loop) Trim() {
+	l.keep(0)
+	l.free, l.timers, l.live = nil, slices.Clone(l.timers), maps.Collect(maps.All(l.live))
+}
+
+// keep ends the coroutines that have nothing to do, but for so many.
+func (l *Loop) keep(n int) {
+	for len(l.free) > n {
 		t := l.free[len(l.free)-1]
 		l.free = l.free[:len(l.free)-1]
 		delete(l.live, t)

@@ -1,16 +1,44 @@
 package reactor
 
 import (
+	"encoding/binary"
 	"fmt"
+	"net/netip"
+	"syscall"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
+// PeerAddr is the address of the other side; zero for a peer that has none or has gone.
+func (c *Conn) PeerAddr() netip.AddrPort { return addrPort(socketName(unix.SYS_GETPEERNAME, c.fd)) }
+
+// LocalAddr is the address of this side; zero for a Unix-domain socket.
+func (c *Conn) LocalAddr() netip.AddrPort { return addrPort(socketName(unix.SYS_GETSOCKNAME, c.fd)) }
+
 // Local reports whether c is a Unix-domain socket.
 func (c *Conn) Local() bool {
-	sa, err := unix.Getsockname(c.fd)
-	_, local := sa.(*unix.SockaddrUnix)
-	return err == nil && local
+	return socketName(unix.SYS_GETSOCKNAME, c.fd).Addr.Family == unix.AF_UNIX
+}
+
+// socketName is what getsockname or getpeername say; of no family if they fail. Package unix would make
+// a second system call for each, and allocate.
+func socketName(call uintptr, fd int) (name unix.RawSockaddrAny) {
+	size := uint32(unix.SizeofSockaddrAny)
+	_, _, _ = syscall.RawSyscall(call, uintptr(fd), uintptr(unsafe.Pointer(&name)), uintptr(unsafe.Pointer(&size)))
+	return name
+}
+
+func addrPort(name unix.RawSockaddrAny) netip.AddrPort {
+	v4, v6 := (*unix.RawSockaddrInet4)(unsafe.Pointer(&name)), (*unix.RawSockaddrInet6)(unsafe.Pointer(&name))
+	port := binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&v4.Port))[:]) // in the same place in both
+	switch name.Addr.Family {
+	case unix.AF_INET:
+		return netip.AddrPortFrom(netip.AddrFrom4(v4.Addr), port)
+	case unix.AF_INET6:
+		return netip.AddrPortFrom(netip.AddrFrom16(v6.Addr).Unmap(), port)
+	}
+	return netip.AddrPort{}
 }
 
 // PeerUID is the user of the process that connected a Unix-domain socket

@@ -1,8 +1,7 @@
 package report
 
 import (
-	"net"
-	"strconv"
+	"net/netip"
 	"time"
 )
 
@@ -72,14 +71,12 @@ type Server struct {
 	CloseNeeded     bool   // when it is given back
 }
 
-// HostPort takes an address in Go's form apart: "" and 0 for none.
-func HostPort(address string) (host string, port int) {
-	host, digits, err := net.SplitHostPort(address)
-	if err != nil {
+// HostPort takes an address apart: "" and 0 for none.
+func HostPort(address netip.AddrPort) (host string, port int) {
+	if !address.IsValid() {
 		return "", 0
 	}
-	port, _ = strconv.Atoi(digits)
-	return host, port
+	return address.Addr().String(), int(address.Port())
 }
 
 // Route is how many statements went to a node for a reason.
