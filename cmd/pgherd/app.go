@@ -182,7 +182,7 @@ func (a *app) listen(cfg *config.Config) error {
 // Run serves until ctx ends, then lets sessions finish. The engines outlive the
 // sessions, for these may wait for them.
 func (a *app) Run(ctx context.Context) error {
-	a.log.Info("event loops", "number", len(a.group.Loops()), "io_method", a.group.Method().String())
+	a.logLoops()
 	for _, address := range a.server.Addresses() {
 		a.log.Info("listening", "address", address)
 	}
@@ -247,4 +247,13 @@ func loopsOf(cfg *config.Config) int {
 		return cfg.Loops
 	}
 	return max(1, runtime.NumCPU()/2)
+}
+
+// logLoops tells how the loops wait for their sockets, and what that was chosen by.
+func (a *app) logLoops() {
+	facts := []any{"number", len(a.group.Loops()), "io_method", a.group.Method().String()}
+	if costs := a.group.Costs(); costs.Epoll > 0 {
+		facts = append(facts, "message_by_io_uring", costs.IOUring, "message_by_epoll", costs.Epoll)
+	}
+	a.log.Info("event loops", facts...)
 }

@@ -125,12 +125,14 @@ func (c *Conn) TryWrite(b []byte) (int, error) {
 	return c.send(b)
 }
 
-// send is TryWrite to the socket itself. While the socket is full nothing is sent soon.
+// send is TryWrite to the socket itself. Writes go out together with the loop's next wait, unless
+// the socket is full or the loop has one event only: then the peer, who takes longer to wake up than
+// a system call does, had better begin while we tidy up.
 func (c *Conn) send(b []byte) (int, error) {
 	if len(c.uring.unsent) > 0 && c.behind() {
 		return 0, nil
 	}
-	if c.loop.ring != nil && !c.uring.polled && len(b) > 0 && c.writeSoon(b) {
+	if c.loop.ring != nil && !c.loop.lone && !c.uring.polled && len(b) > 0 && c.writeSoon(b) {
 		return len(b), nil
 	}
 	return c.put(b)

@@ -7,9 +7,9 @@
 // that task; while it is idle it owns no stack at all, and the first event
 // starts its handler on a pooled coroutine.
 //
-// A loop hears of its sockets through io_uring, if the kernel has it for us (trial.go); else
-// through epoll. Conns behave the same on both. uring.go says what is asked of the kernel;
-// when it refuses that later, the loop goes on with epoll and keeps its Conns (fallback.go).
+// A loop hears of its sockets through io_uring, if the kernel has it for us and epoll is not
+// cheaper (trial.go); else through epoll. Conns behave the same on both. uring.go says what is asked
+// of the kernel; when it refuses that later, the loop goes on with epoll and keeps its Conns (fallback.go).
 //
 // A Conn may be encrypted: Task.Encrypt carries out a server's handshake, Secure
 // takes over a connection that was encrypted before. Everything else is as in

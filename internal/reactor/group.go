@@ -10,7 +10,7 @@ import (
 type Method int
 
 const (
-	Auto    Method = iota // io_uring if the kernel has it for us, else epoll
+	Auto    Method = iota // io_uring if the kernel has it for us, unless epoll proves cheaper on this machine
 	IOUring               // always (Linux 6.1)
 	Epoll
 )
@@ -26,17 +26,18 @@ type Group struct {
 
 	loops []*Loop
 	next  atomic.Uint32
+	costs Costs
 }
 
 // NewGroup makes n loops. panicked is told of a panic in a task, on its loop;
 // the task ends, the loop goes on. It raises GOMAXPROCS: a busy loop keeps a P.
 func NewGroup(n int, method Method, panicked func(any)) (*Group, error) {
-	rings, err := newRings(n, method)
+	rings, costs, err := newRings(n, method)
 	if err != nil {
 		return nil, err
 	}
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), runtime.NumCPU()+n))
-	g := &Group{}
+	g := &Group{costs: costs}
 	for i := range n {
 		l, err := newLoop(i, rings[i], panicked, g.failed)
 		if err != nil {
@@ -48,12 +49,17 @@ func NewGroup(n int, method Method, panicked func(any)) (*Group, error) {
 }
 
 // newRings makes a ring for each loop; none for any of them if they use epoll.
-func newRings(n int, method Method) ([]*ring, error) {
-	rings := make([]*ring, n)
+func newRings(n int, method Method) (rings []*ring, costs Costs, err error) {
+	rings = make([]*ring, n)
 	if method == Epoll {
-		return rings, nil
+		return rings, costs, nil
 	}
-	err := tryRing()
+	if costs.IOUring, err = tryRing(); method == Auto && err == nil {
+		costs.Epoll, _ = try(nil) // then the ring is all that works
+		if costs.cheaper() == Epoll {
+			return rings, costs, nil
+		}
+	}
 	for i := 0; i < n && err == nil; i++ {
 		if rings[i], err = newRing(); err != nil {
 			closeRings(rings[:i])
@@ -61,9 +67,9 @@ func newRings(n int, method Method) ([]*ring, error) {
 		}
 	}
 	if method == IOUring {
-		return rings, err
+		return rings, costs, err
 	}
-	return rings, nil
+	return rings, costs, nil
 }
 
 func closeRings(rings []*ring) {
@@ -79,6 +85,9 @@ func (g *Group) Method() Method {
 	}
 	return IOUring
 }
+
+// Costs are what Auto was decided by.
+func (g *Group) Costs() Costs { return g.costs }
 
 // Loops are all loops, by index.
 func (g *Group) Loops() []*Loop { return g.loops }

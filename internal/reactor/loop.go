@@ -23,6 +23,7 @@ type Loop struct {
 	ring     *ring                // carries the Conns; nil: epoll does
 	polling  bool                 // the ring has a request for epoll under way
 	done     []cqe                // completions that are not dispatched yet
+	lone     bool                 // the only one of them is being dispatched
 	serial   uint32               // of the last socket that was registered
 	busy     bool                 // events came within rawPatience of each other
 	now      time.Time            // when the present turn began

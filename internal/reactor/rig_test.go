@@ -12,7 +12,7 @@ import (
 
 // methods are those that the kernel offers.
 func methods(t *testing.T) map[string]Method {
-	rings, err := newRings(1, IOUring)
+	rings, _, err := newRings(1, IOUring)
 	if err != nil {
 		t.Logf("without io_uring: %v", err)
 		return map[string]Method{"epoll": Epoll}

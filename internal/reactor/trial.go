@@ -4,34 +4,59 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// trialLimit is more than a machine needs that has too much to do.
-const trialLimit = 10 * time.Second
+const (
+	trialLimit  = 10 * time.Second // more than a machine needs that has too much to do
+	trialPairs  = 8                // of sockets: as many as there are transactions at once, to begin with
+	trialRounds = 50               // of a word through each
+)
 
-// tryRing has a loop with a ring of its own pass a word from one socket to another: what
+// Costs are what it takes to pass a message on, on this machine; 0 for a method that was not tried.
+type Costs struct{ IOUring, Epoll time.Duration }
+
+// cheaper is the method to take. The two differ by less than a fifth from one start to the next, and
+// with many clients the ring saves more than a trial shows: so it has the benefit of the doubt.
+func (c Costs) cheaper() Method {
+	if c.Epoll > 0 && c.Epoll < c.IOUring*3/4 {
+		return Epoll
+	}
+	return IOUring
+}
+
+// tryRing has a loop with a ring of its own pass words from socket to socket: what
 // the kernel does not know, or forbids, shows here, and not when clients are there.
-func tryRing() error {
+func tryRing() (cost time.Duration, err error) {
 	r, err := newRing()
 	if err != nil {
-		return err
+		return 0, err
 	}
-	var failures []error
-	note := func(err error) { failures = append(failures, err) }
-	l, err := newLoop(0, r, func(panicked any) { note(fmt.Errorf("io_uring: %v", panicked)) }, note)
+	if cost, err = try(r); err != nil {
+		return 0, fmt.Errorf("io_uring, on trial: %w", err)
+	}
+	return cost, nil
+}
+
+// try runs passWords on a loop of its own, with a ring or with epoll.
+func try(r *ring) (cost time.Duration, err error) {
+	note := func(failure error) { err = errors.Join(err, failure) }
+	l, err := newLoop(0, r, func(panicked any) { note(fmt.Errorf("%v", panicked)) }, note)
 	if err != nil {
-		r.close()
-		return err
+		if r != nil {
+			r.close()
+		}
+		return 0, err
 	}
 	l.Post(func() {
 		l.Go(func(t *Task) {
 			defer l.end()
-			if err := passWord(t); err != nil {
-				note(fmt.Errorf("io_uring, on trial: %w", err))
-			}
+			var failure error
+			cost, failure = passWords(t)
+			note(failure)
 		})
 	})
 	done := make(chan struct{})
@@ -42,35 +67,63 @@ func tryRing() error {
 		l.run()
 	}()
 	<-done
-	return errors.Join(failures...)
+	return cost, err
 }
 
-// passWord makes every kind of request that there is.
-func passWord(t *Task) error {
+// passWords makes every kind of request that there is. Its cost is that of the quickest round: what
+// else the machine has to do only ever adds to it.
+func passWords(t *Task) (cost time.Duration, err error) {
+	var from, to [trialPairs]*Conn
+	for i := range from {
+		if from[i], to[i], err = t.loop.socketPair(); err != nil {
+			return 0, err
+		}
+		defer from[i].Close()
+		defer to[i].Close()
+		to[i].Attach(t)
+	}
+	if t.loop.ring != nil {
+		from[0].awaitRoom()
+		defer to[0].recall()
+	}
+	cost = trialLimit
+	for range trialRounds {
+		start := time.Now()
+		if err := passWord(t, from[:], to[:], start.Add(trialLimit)); err != nil {
+			return 0, err
+		}
+		cost = min(cost, time.Since(start)/trialPairs)
+	}
+	return cost, nil
+}
+
+func passWord(t *Task, from, to []*Conn, deadline time.Time) error {
+	word := []byte("word")
+	for _, c := range from {
+		if err := t.Write(c, word, deadline); err != nil {
+			return err
+		}
+	}
+	for _, c := range slices.Backward(to) { // the last one comes last
+		if err := t.ReadFull(c, word, deadline); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Loop) socketPair() (one, other *Conn, err error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	from, err := t.loop.NewConn(pair[0])
-	if err != nil {
+	if one, err = l.NewConn(pair[0]); err != nil {
 		unix.Close(pair[1])
-		return err
+		return nil, nil, err
 	}
-	defer from.Close()
-	to, err := t.loop.NewConn(pair[1])
-	if err != nil {
-		return err
+	if other, err = l.NewConn(pair[1]); err != nil {
+		one.Close()
+		return nil, nil, err
 	}
-	defer to.Close()
-	from.awaitRoom()
-	to.Attach(t)
-	deadline, word := time.Now().Add(trialLimit), []byte("word")
-	if err := t.Write(from, word, deadline); err != nil {
-		return err
-	}
-	if err := t.ReadFull(to, word, deadline); err != nil {
-		return err
-	}
-	to.recall()
-	return nil
+	return one, other, nil
 }

@@ -1,6 +1,10 @@
 package reactor
 
-import "golang.org/x/sys/unix"
+import (
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
 
 // watchEpoll has a completion tell of epoll's events.
 func (l *Loop) watchEpoll() {
@@ -31,12 +35,14 @@ func (l *Loop) submit() {
 // completions deals with the completions that have come.
 func (l *Loop) completions() {
 	l.reap()
+	l.done = slices.DeleteFunc(l.done, func(e cqe) bool { return e.userData == forNothing })
+	l.lone = len(l.done) == 1
 	for i := 0; i < len(l.done); i++ { // the list may grow on the way
 		e := l.done[i]
 		l.done[i].userData = forNothing
 		l.complete(e)
 	}
-	l.done = l.done[:0]
+	l.done, l.lone = l.done[:0], false
 }
 
 // reap takes the completions that have come. Those of writes are dealt with at
