@@ -15,13 +15,11 @@ import pathlib
 import re
 import statistics
 import subprocess
-import tempfile
 import time
 
-from servers import (Peer, USER, address, environment, free_port, newest_postgres, pgbench, run, start_pgherd,
-                     start_postgres, stop)
+from servers import (PGHERD, Peer, USER, address, environment, free_port, newest_postgres, pgbench, run, scratch,
+                     start_pgherd, start_postgres, stop)
 
-HERE = pathlib.Path(__file__).resolve().parent
 WAITS = {"nobody": "", "the standby": "walreceiver", "the kept log": "kept"}
 
 
@@ -31,13 +29,12 @@ def main():
     p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--clients", type=lambda s: [int(n) for n in s.split(",")], default=[1, 16])
     p.add_argument("--receivers", type=lambda s: [int(n) for n in s.split(",")], default=[1, 8, 32])
-    p.add_argument("--pgherd", default=str(HERE.parent / "bin" / "pgherd"))
+    p.add_argument("--pgherd", default=PGHERD)
     args = p.parse_args()
     with contextlib.ExitStack() as stack:
-        base = stack.enter_context(tempfile.TemporaryDirectory(prefix="pgherd-bench-"))
-        os.chmod(base, 0o755)
+        base = scratch(stack)
         nodes = start_postgres(stack, base, 1, fsync="on")
-        front = start_pgherd(stack, base, nodes, False, args.pgherd)
+        front = start_pgherd(stack, base, nodes, False, 70, args.pgherd)
         keeper = start_keeper(stack, base, args.pgherd)
         for clients in args.clients:
             commits(nodes[0], front, clients, args)

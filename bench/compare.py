@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""pgherd beside PgBouncer or Pgpool-II, on a PostgreSQL of their own, in one run.
+"""pgherd beside PgBouncer, Odyssey or Pgpool-II, on a PostgreSQL of their own, in one run.
 
     bench/compare.py [--against pgpool|PATH] [--standbys 2] [--tls] [--seconds 3] [--rounds 3] [--warm 10] [--work NAMES] [--clients 1,16,64] [--idle 4000]
 
 Starts a throw-away PostgreSQL (beside Pgpool-II with two standbys), the other
-pooler (PATH is a PgBouncer of any version) and pgherd (bin/pgherd, see make build) on free ports of 127.0.0.1 with
+pooler (PATH is a PgBouncer of any version, or an Odyssey) and pgherd (bin/pgherd, see make build) on free ports of 127.0.0.1 with
 equal settings, and runs pgbench through one after the other, round by round. For
 every workload and number of clients it prints the medians: transactions/s,
 latency, CPU time of the pooler for each transaction, and the ratio of
@@ -20,13 +20,11 @@ import pathlib
 import re
 import statistics
 import sys
-import tempfile
 
 from idle import idle
-from servers import installed, make_certificate, pgbench, run, start_pgbouncer, start_pgherd, start_pgpool, start_postgres
+from servers import PGHERD, make_certificate, pgbench, run, scratch, start_other, start_pgherd, start_postgres
 
-HERE = pathlib.Path(__file__).resolve().parent
-OTHERS = {"pgbouncer": start_pgbouncer, "pgpool": start_pgpool}
+SERVERS = 70
 WORK = {
     "select-simple": ["-S", "-M", "simple"],
     "select-extended": ["-S", "-M", "extended"],
@@ -41,28 +39,28 @@ BIG = "select repeat('x', 1000) from generate_series(1, 2000);\n"
 
 def main():
     args = arguments()
-    name = "pgpool" if args.against == "pgpool" else "pgbouncer"
     with contextlib.ExitStack() as stack:
-        base = stack.enter_context(tempfile.TemporaryDirectory(prefix="pgherd-bench-"))
-        os.chmod(base, 0o755)
+        base = scratch(stack)
         pathlib.Path(base, "big.sql").write_text(BIG)
         if args.tls:
             make_certificate(base)
         nodes = start_postgres(stack, base, args.standbys)
-        peers = {name: OTHERS[name](stack, base, nodes, args.tls, installed(args.against)), "pgherd": start_pgherd(stack, base, nodes, args.tls, args.pgherd, args.pool)}
+        name, other = start_other(stack, base, nodes, args.tls, SERVERS, args.against)
+        peers = {name: other, "pgherd": start_pgherd(stack, base, nodes, args.tls, SERVERS, args.pgherd, args.pool, args.more)}
         for peer in peers.values() if args.warm else []:
-            run(pgbench(peer, "-n", "-S", "-c", str(max(args.clients)), "-T", str(args.warm)))
+            run(pgbench(peer, "-n", "-S", "-c", str(min(max(args.clients), SERVERS)), "-T", str(args.warm)))
         for work in args.work:
             for clients in args.clients:
                 compare(base, peers, work, clients, args)
         if args.idle:
+            print(f"\n{args.idle} idle clients")
             for name, peer in peers.items():
                 idle(name, peer, args.idle)
 
 
 def arguments():
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument("--against", default="pgbouncer", help="pgbouncer, pgpool, or the path of a PgBouncer")
+    p.add_argument("--against", default="pgbouncer", help="pgbouncer, pgpool, or the path of a PgBouncer or an Odyssey")
     p.add_argument("--standbys", type=int, help="2 beside pgpool, else none; only pgherd and Pgpool-II read there")
     p.add_argument("--tls", action="store_true", help="between clients and poolers")
     p.add_argument("--seconds", type=int, default=3, help="of each measurement")
@@ -72,7 +70,8 @@ def arguments():
     p.add_argument("--clients", type=lambda s: [int(n) for n in s.split(",")], default=[1, 16, 64])
     p.add_argument("--idle", type=int, help="idle clients; 0 leaves them out, which is the default for pgpool and with TLS, else 4000")
     p.add_argument("--pool", default="", help="more of pgherd's pool section, as \"reuse_unnamed_statements: 1m\"")
-    p.add_argument("--pgherd", default=str(HERE.parent / "bin" / "pgherd"))
+    p.add_argument("--more", default="", help="more of pgherd's file, as \"loops: 2\"")
+    p.add_argument("--pgherd", default=PGHERD)
     args = p.parse_args()
     if unknown := set(args.work) - set(WORK):
         p.error(f"no such workload: {', '.join(unknown)}")

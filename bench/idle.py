@@ -4,7 +4,7 @@ import contextlib
 import hashlib
 import hmac
 import os
-import resource
+import selectors
 import socket
 import struct
 import sys
@@ -16,23 +16,54 @@ SETTLE = 4  # seconds, after which what a burst has left behind is gone
 
 
 def idle(name, peer, clients):
-    """Connects clients that do nothing but log in, and looks at the memory."""
-    resource.setrlimit(resource.RLIMIT_NOFILE, (clients + 1000, max(clients + 1000, resource.getrlimit(resource.RLIMIT_NOFILE)[1])))
+    """Looks at the memory of clients that have logged in, and after all have sent statements at once."""
     time.sleep(SETTLE)
     before, began = peer.memory(), peer.cpu()
-    with contextlib.ExitStack() as stack:
-        for _ in range(clients):
-            stack.callback(login(peer).close)
+
+    def each():
         time.sleep(SETTLE)
-        used = peer.memory() - before
-        print(f"\n{clients} idle clients: {name} needs {used / 2**20:.1f} MiB more, {used / clients / 1024:.2f} KiB each; "
-              f"{(peer.cpu() - began) * 1e3 / clients:.2f} ms cpu for each login", flush=True)
+        return (peer.memory() - before) / clients / 1024
+
+    with connected(peer, clients) as sockets:
+        cpu = (peer.cpu() - began) * 1e3 / clients
+        silent = each()
+        burst(sockets)
+        print(f"  {name:10} {silent:5.2f} KiB each, {each():.2f} KiB after a burst of statements; {cpu:.2f} ms cpu for each login", flush=True)
 
 
-def login(peer):
-    """A client by hand, for no library keeps 4,000 cheaply: SCRAM, up to ReadyForQuery."""
+@contextlib.contextmanager
+def connected(peer, clients, database="bench"):
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(login(peer, database)) for _ in range(clients)]
+
+
+def burst(sockets):
+    for _ in range(3):
+        ask(sockets, lambda i: f"SELECT abalance FROM pgbench_accounts WHERE aid = {i + 1}")
+
+
+def ask(sockets, text):
+    """All send text(their number) before anybody reads, then read up to ReadyForQuery. Only the
+    beginning and the end of an answer are looked at, lest Python be what is measured."""
+    room = bytearray(1 << 18)
+    with selectors.DefaultSelector() as waiting:
+        for i, s in enumerate(sockets):
+            send(s, text(i).encode() + b"\0", b"Q")
+            waiting.register(s, selectors.EVENT_READ, bytearray())
+        while waiting.get_map():
+            for key, _ in waiting.select():
+                n, tail = key.fileobj.recv_into(room), key.data
+                if n == 0 or not tail and room.startswith(b"E"):
+                    sys.exit(f"{text(0)}: {bytes(room[:n]) or 'connection closed'}")
+                tail[:] = tail[-6:] + room[max(0, n - 6):n]
+                if tail.endswith(b"Z\0\0\0\5I"):
+                    waiting.unregister(key.fileobj)
+
+
+def login(peer, database):
+    """A client by hand, for no library keeps thousands cheaply: SCRAM, up to ReadyForQuery."""
     s = socket.create_connection(("127.0.0.1", peer.port))
-    body = struct.pack("!I", 196608) + b"user\0bench\0database\0bench\0\0"
+    body = struct.pack("!I", 196608) + f"user\0bench\0database\0{database}\0\0".encode()
     s.sendall(struct.pack("!I", len(body) + 4) + body)
     nonce = base64.b64encode(os.urandom(18)).decode()
     bare = f"n=,r={nonce}"
@@ -66,8 +97,8 @@ def salted_password(salt, iterations):
     return SALTED[salt, iterations]
 
 
-def send(s, body):
-    s.sendall(b"p" + struct.pack("!I", len(body) + 4) + body)
+def send(s, body, typ=b"p"):
+    s.sendall(typ + struct.pack("!I", len(body) + 4) + body)
 
 
 def frame(s):

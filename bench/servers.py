@@ -4,14 +4,18 @@ import os
 import pathlib
 import pwd
 import re
+import resource
 import shutil
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 
 TICKS = os.sysconf("SC_CLK_TCK")
 USER, PASSWORD = "bench", "bench"
+MAX_CLIENTS = 11000
+PGHERD = str(pathlib.Path(__file__).resolve().parent.parent / "bin" / "pgherd")
 
 
 class Peer:
@@ -47,6 +51,15 @@ def children(pid):
 # A standby begins with nothing in its shared buffers, where the primary has all that pgbench -i has written.
 # A sequential scan would leave most of a large table out of them.
 WARM = "set enable_seqscan = off; set enable_bitmapscan = off; select count(abalance) from pgbench_accounts where aid > 0"
+
+
+def scratch(stack):
+    """A directory for all servers, which may have as many clients as the limit of open files allows."""
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    base = stack.enter_context(tempfile.TemporaryDirectory(prefix="pgherd-bench-"))
+    os.chmod(base, 0o755)
+    return base
 
 
 def start_postgres(stack, base, standbys, fsync="off"):
@@ -86,7 +99,18 @@ def newest_postgres():
     return str(found[-1].parent)
 
 
-def start_pgbouncer(stack, base, nodes, tls, program):
+def start_other(stack, base, nodes, tls, size, name):
+    """Starts PgBouncer, Odyssey or Pgpool-II, whichever the program says that it is: (its name, the Peer)."""
+    program = installed(name)
+    said = subprocess.run([program, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+    for kind, start in {"pgbouncer": start_pgbouncer, "odyssey": start_odyssey, "pgpool": start_pgpool}.items():
+        if kind in said.lower():
+            print(said.splitlines()[0], flush=True)
+            return kind, start(stack, base, nodes, tls, size, program)
+    sys.exit(f"{program} is neither PgBouncer nor Odyssey nor Pgpool-II: --version says {said!r}")
+
+
+def start_pgbouncer(stack, base, nodes, tls, size, program):
     port = free_port()
     mode = "session" if old_pgbouncer(program) else "transaction"
     encryption = f"""client_tls_sslmode = require
@@ -104,9 +128,10 @@ unix_socket_dir =
 auth_type = scram-sha-256
 auth_file = {base}/userlist.txt
 pool_mode = {mode}
-default_pool_size = 70
-max_client_conn = 10000
+default_pool_size = {size}
+max_client_conn = {MAX_CLIENTS}
 logfile = {base}/pgbouncer.log
+admin_users = {USER}
 ignore_startup_parameters = extra_float_digits
 {encryption if tls else ""}""")
     return spawn(stack, unprivileged([program, "-q", f"{base}/pgbouncer.ini"]), port)
@@ -119,7 +144,41 @@ def old_pgbouncer(program):
     return (major, minor) < (1, 21)
 
 
-def start_pgpool(stack, base, nodes, tls, program):
+def start_odyssey(stack, base, nodes, tls, size, program):
+    port = free_port()
+    encryption = f'tls "require"\ntls_cert_file "{base}/tls.crt"\ntls_key_file "{base}/tls.key"\n'
+    hand_over(base, "odyssey.conf", f"""locks_dir "{base}/pg"
+log_format "%m\\n"
+log_session no
+log_stats no
+workers 1
+client_max {MAX_CLIENTS}
+listen {{
+host "127.0.0.1"
+port {port}
+{encryption if tls else ""}}}
+storage "primary" {{
+type "remote"
+host "127.0.0.1"
+port {nodes[0].port}
+}}
+database "bench" {{
+user "{USER}" {{
+authentication "scram-sha-256"
+password "{PASSWORD}"
+storage "primary"
+storage_password "{PASSWORD}"
+pool "transaction"
+pool_size {size}
+pool_discard no
+pool_reserve_prepared_statement yes
+}}
+}}
+""")
+    return spawn(stack, unprivileged([program, f"{base}/odyssey.conf"]), port)
+
+
+def start_pgpool(stack, base, nodes, tls, size, program):
     port = free_port()
     backends = "".join(f"backend_hostname{i} = '127.0.0.1'\nbackend_port{i} = {n.port}\nbackend_weight{i} = 1\n" for i, n in enumerate(nodes))
     encryption = f"ssl = on\nssl_cert = '{base}/tls.crt'\nssl_key = '{base}/tls.key'\n"
@@ -134,7 +193,7 @@ pcp_socket_dir = '{base}/pg'
 backend_clustering_mode = 'streaming_replication'
 {backends}enable_pool_hba = on
 pool_passwd = 'pool_passwd'
-num_init_children = 80
+num_init_children = {size + 10}
 max_pool = 1
 load_balance_mode = on
 sr_check_user = '{USER}'
@@ -149,7 +208,7 @@ work_dir = '{base}/pg'
     return spawn(stack, unprivileged(command), port)
 
 
-def start_pgherd(stack, base, nodes, tls, program, pool=""):
+def start_pgherd(stack, base, nodes, tls, size, program, pool="", more=""):
     port = free_port()
     listed = "".join(f"  - {{host: 127.0.0.1, port: {n.port}}}\n" for n in nodes)
     encryption = f"tls: {{client: {{sslmode: require, cert_file: {base}/tls.crt, key_file: {base}/tls.key}}}}\n"
@@ -158,9 +217,10 @@ def start_pgherd(stack, base, nodes, tls, program, pool=""):
 nodes:
 {listed}monitor: {{user: {USER}, password: {PASSWORD}, database: postgres}}
 auth: {{type: scram-sha-256, users_file: users.txt}}
-pool: {{mode: transaction, size: 70, max_clients: 10000, {pool}}}
+pool: {{mode: transaction, size: {size}, max_clients: {MAX_CLIENTS}, {pool}}}
 state_dir: {base}/state
-console: {{database: pgpool, admin_users: [{USER}]}}
+console: {{admin_users: [{USER}]}}
+{more}
 {encryption if tls else ""}""")
     return spawn(stack, [program, "serve", "--config", f"{base}/pgherd.yaml"], port)
 
