@@ -135,3 +135,11 @@ func TestWaitingAllocates(t *testing.T) {
 		t.Errorf("%.0f allocations for %d statements", n, len(clients))
 	}
 }
+
+// Ensure that a frequent Query by key costs no allocation.
+func TestFrequentQueriesAllocate(t *testing.T) {
+	_, c := frequentRig(t)
+	if n := mallocs(c, mQuery("select * from one where id = 1"), 5000); n > 0.1 {
+		t.Errorf("%.2f allocations per round", n)
+	}
+}

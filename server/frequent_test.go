@@ -171,11 +171,3 @@ func TestTallies(t *testing.T) {
 	check("barred", send("b", frequentFrom, 2*time.Minute+barredFor-1), false)
 	check("after that", send("b", frequentFrom, 2*time.Minute+barredFor), true)
 }
-
-// Ensure that such a Query costs no allocation.
-func TestFrequentQueriesAllocate(t *testing.T) {
-	_, c := frequentRig(t)
-	if n := mallocs(c, mQuery("select * from one where id = 1"), 5000); n > 0.1 {
-		t.Errorf("%.2f allocations per round", n)
-	}
-}
