@@ -25,7 +25,7 @@ const (
 // may send one.
 func (l *login) readProxied() error {
 	proxy := l.conn.PeerAddr()
-	trusted := slices.ContainsFunc(l.worker.srv.config().Proxies, func(p netip.Prefix) bool { return p.Contains(proxy.Addr().Unmap()) })
+	trusted := slices.ContainsFunc(l.worker.srv.config().Proxies, func(p netip.Prefix) bool { return p.Contains(proxy.Addr()) })
 	if !trusted {
 		return wire.Fatalf("28000", "address %s may not connect here", proxy.Addr()).
 			WithHint("This port is for proxies: proxy_protocol.from lists their addresses. Clients connect to one of listen.")

@@ -29,6 +29,7 @@ func socketName(call uintptr, fd int) (name unix.RawSockaddrAny) {
 	return name
 }
 
+// addrPort has an IPv4 address as such, also that of an IPv6 socket.
 func addrPort(name unix.RawSockaddrAny) netip.AddrPort {
 	v4, v6 := (*unix.RawSockaddrInet4)(unsafe.Pointer(&name)), (*unix.RawSockaddrInet6)(unsafe.Pointer(&name))
 	port := binary.BigEndian.Uint16((*[2]byte)(unsafe.Pointer(&v4.Port))[:]) // in the same place in both

@@ -19,7 +19,7 @@ const (
 // Costs are what it takes to pass a message on, on this machine; 0 for a method that was not tried.
 type Costs struct{ IOUring, Epoll time.Duration }
 
-// cheaper is the method to take. The two differ by less than a fifth from one start to the next, and
+// cheaper is the method to take. Their ratio differs by a tenth from one start to the next, and
 // with many clients the ring saves more than a trial shows: so it has the benefit of the doubt.
 func (c Costs) cheaper() Method {
 	if c.Epoll > 0 && c.Epoll < c.IOUring*3/4 {
@@ -41,7 +41,7 @@ func tryRing() (cost time.Duration, err error) {
 	return cost, nil
 }
 
-// try runs passWords on a loop of its own, with a ring or with epoll.
+// try runs timeRounds on a loop of its own, with a ring or with epoll.
 func try(r *ring) (cost time.Duration, err error) {
 	note := func(failure error) { err = errors.Join(err, failure) }
 	l, err := newLoop(0, r, func(panicked any) { note(fmt.Errorf("%v", panicked)) }, note)
@@ -55,7 +55,7 @@ func try(r *ring) (cost time.Duration, err error) {
 		l.Go(func(t *Task) {
 			defer l.end()
 			var failure error
-			cost, failure = passWords(t)
+			cost, failure = timeRounds(t)
 			note(failure)
 		})
 	})
@@ -70,9 +70,9 @@ func try(r *ring) (cost time.Duration, err error) {
 	return cost, err
 }
 
-// passWords makes every kind of request that there is. Its cost is that of the quickest round: what
-// else the machine has to do only ever adds to it.
-func passWords(t *Task) (cost time.Duration, err error) {
+// timeRounds makes every kind of request that there is: the ring sends, too, since a round brings several
+// events at once. The cost is that of the quickest round: what else the machine has to do only adds to it.
+func timeRounds(t *Task) (cost time.Duration, err error) {
 	var from, to [trialPairs]*Conn
 	for i := range from {
 		if from[i], to[i], err = t.loop.socketPair(); err != nil {
