@@ -36,19 +36,19 @@ const (
 // Session is what a session has done and wants, as far as it matters for routing.
 type Session struct {
 	Consistency config.Consistency
-	Route       Preference // SET pgherd.route
-	Preference  Preference // of the redirect preference lists
-	Luck        uint32     // a random number: which side of the preference's ratio it is on
+	Standby     cluster.NodeID // where its reads stay; NoNode for nowhere yet
+	Route       Preference     // SET pgherd.route
+	Preference  Preference     // of the redirect preference lists
+	Luck        uint32         // a random number: which side of the preference's ratio it is on
 	Writer      Writer
 	Begun       bool // it has read where others' writes may be missing
 
-	OwnCommits bool           // it has chosen itself whether its commits wait for standbys
-	Wrote      bool           // the last observation was a write of its own
-	Epoch      cluster.Epoch  // of that
-	Since      Moment         // of that, while its position is not known; else zero
-	Token      cluster.Token  // all that the session has seen before is at or before it
-	Standby    cluster.NodeID // where its reads stay; NoNode for nowhere yet
-	Seen       Moment         // when it last had an answer from there; zero for never
+	OwnCommits bool          // it has chosen itself whether its commits wait for standbys
+	Wrote      bool          // the last observation was a write of its own
+	Epoch      cluster.Epoch // of that
+	Since      Moment        // of that, while its position is not known; else zero
+	Token      cluster.Token // all that the session has seen before is at or before it
+	Seen       Moment        // when it last had an answer from its standby; zero for never
 	Shown      Shown
 }
 

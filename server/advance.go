@@ -69,6 +69,20 @@ func (u *turn) advanceFrame() (bool, error) {
 	if ready, err := u.placement().ready(); !ready || err != nil {
 		return err == errAnswered, unanswered(err)
 	}
+	return u.encodeFrame(typ, size)
+}
+
+// proceed takes up advanceFrame where errParked has left it.
+func (u *turn) proceed() error {
+	err := u.placement().pursue()
+	if err == nil {
+		_, err = u.encodeFrame(wire.Peek(u.input.pending()))
+	}
+	return unanswered(err)
+}
+
+// encodeFrame passes on the frame for which there is a server now.
+func (u *turn) encodeFrame(typ byte, size int) (bool, error) {
 	done, err := u.encoder().encode(typ, size)
 	if err == errUnchecked {
 		u.current.early = len(u.pipeline.batches) + 1

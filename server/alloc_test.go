@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
@@ -141,5 +142,13 @@ func TestFrequentQueriesAllocate(t *testing.T) {
 	_, c := frequentRig(t)
 	if n := mallocs(c, mQuery("select * from one where id = 1"), 5000); n > 0.1 {
 		t.Errorf("%.2f allocations per round", n)
+	}
+}
+
+// Ensure that a session stays in its size class of Go's allocator, which adds 8 bytes: the next
+// one costs each idle client 64 more.
+func TestSessionSize(t *testing.T) {
+	if size := unsafe.Sizeof(session{}); size+8 > 576 {
+		t.Errorf("a session has %d bytes", size)
 	}
 }

@@ -46,7 +46,7 @@ func (w *worker) takeOver(c Client, fd int) {
 // restore does what a login does, for one who has been let in before.
 func (s relocation) restore(c Client) {
 	srv := s.worker.srv
-	s.id, s.database, s.user, s.address = c.ID, c.Database, c.User, c.Address
+	s.id, s.account, s.address = c.ID, &account{c.Database, c.User}, c.Address
 	p := srv.config().profileOf(c.Database, c.User)
 	p.User, p.Mode = c.ServerUser, config.PoolTransaction // as of its login
 	if c.Singly {
@@ -56,9 +56,7 @@ func (s relocation) restore(c Client) {
 	s.entered, s.welcomed, s.counted = true, true, true
 	srv.entered.Add(1)
 	srv.headcount.enter(s.database, s.user, &Profile{}) // limits are for those who knock
-	s.join(s.worker.crowdOf(account{s.database, s.user}))
-	s.counters = s.worker.countersOf(s.database)
-	s.clock.usage = s.counters.usage(s.user)
+	s.joinAccount()
 	s.clock.connected = c.Connected.Sub(srv.started)
 	s.route.Remember(c.Past, time.Now())
 	s.unobserved = c.Unobserved

@@ -49,3 +49,21 @@ func (b *buffer) reset() {
 		b.b = nil
 	}
 }
+
+// arrays are those of buffers that are not in use.
+type arrays [][]byte
+
+// lend gives an empty buffer an array, if there is one.
+func (a *arrays) lend(b *buffer) {
+	if n := len(*a); n > 0 {
+		b.b, (*a)[n-1], *a = (*a)[n-1], nil, (*a)[:n-1]
+	}
+}
+
+// takeBack leaves b empty and without an array.
+func (a *arrays) takeBack(b *buffer) {
+	if b.reset(); b.b != nil && len(*a) < spareTurns {
+		*a = append(*a, b.b)
+	}
+	b.b = nil
+}

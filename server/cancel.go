@@ -104,7 +104,7 @@ func (s *session) cancel(done func()) {
 		return
 	}
 	if running && s.server == nil {
-		s.interrupt.canceled = true
+		s.canceled = true
 		s.turn.task.Wake()
 	}
 	done()

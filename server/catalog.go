@@ -248,7 +248,7 @@ func (u *turn) definitions() (by sqlparse.Leavings, some bool) {
 			}
 		}
 	}
-	add(u.session.tx.redefines, u.session.catalogUser().knows().defines)
+	add(u.session.tx.redefines, u.session.tx.defines)
 	for i := range u.pipeline.batches {
 		add(u.pipeline.batches[i].redefines, u.pipeline.batches[i].definitions)
 	}
@@ -274,28 +274,10 @@ func (s catalogUser) catalog() *routing.Catalog {
 	return s.knows().get()
 }
 
-// catalog is what a session knows of its database, and what has been found out about the
-// session itself.
-type catalog struct {
-	*databaseCatalog
-	held    sqlparse.State     // what its server has last said that it holds for it
-	lent    []string           // prepared statements that functions may have had to do with
-	defines *sqlparse.Leavings // what functions may leave that its present transaction has defined; nil for nothing
-	spelled spelling
-}
-
-// holds notes whether the session's server has something of a kind for it.
-func (s catalogUser) holds(kind sqlparse.State, has bool) {
-	k := s.knows()
-	if k.held &^= kind; has {
-		k.held |= kind
-	}
-}
-
 // knows finds the session's catalog, once.
-func (s catalogUser) knows() *catalog {
+func (s catalogUser) knows() *databaseCatalog {
 	if s.known == nil {
-		s.known = &catalog{databaseCatalog: s.worker.srv.catalogs.of(s.nodeDatabase())}
+		s.known = s.worker.srv.catalogs.of(s.nodeDatabase())
 	}
 	return s.known
 }
@@ -307,16 +289,15 @@ func (s catalogUser) redefined(e *effects, over bool) {
 		return
 	}
 	s.tx.redefines = true
-	k := s.knows()
-	if k.defines == nil {
-		k.defines = new(sqlparse.Leavings)
+	if s.tx.defines == nil {
+		s.tx.defines = new(sqlparse.Leavings)
 	}
 	if e.definitions != nil {
-		k.defines.Join(*e.definitions)
+		s.tx.defines.Join(*e.definitions)
 	}
 	if over {
-		k.outdate(*k.defines)
-		s.tx.redefines, k.defines = false, nil
+		s.knows().outdate(*s.tx.defines)
+		s.tx.redefines, s.tx.defines = false, nil
 	}
 }
 

@@ -74,7 +74,7 @@ func (u notifier) catchUp() bool {
 	u.commit()
 	u.output.detour()
 	u.awaitNotifications()
-	if s.server != nil && !s.notifications.listens && (s.catalogUser().knows().held.Has(sqlparse.StateChannels) || s.notifications.hearing != nil && s.notifications.hearing.recalled) {
+	if s.server != nil && !s.notifications.listens && (s.state.held.Has(sqlparse.StateChannels) || s.notifications.hearing != nil && s.notifications.hearing.recalled) {
 		u.share()
 	} else {
 		u.takeNotifications()
@@ -152,12 +152,8 @@ func unheard(all, heard [][]byte) (rest [][]byte) {
 
 // holdChannels notes whether the session's server listens for it.
 func (s subscriber) holdChannels(listens bool) {
-	held := &s.catalogUser().knows().held
-	if s.notifications.listens = listens; listens {
-		*held |= sqlparse.StateChannels
-	} else {
-		*held &^= sqlparse.StateChannels
-	}
+	s.notifications.listens = listens
+	s.state.holds(sqlparse.StateChannels, listens)
 	s.repin()
 }
 
@@ -256,7 +252,7 @@ func (u notifier) await(l *listening, limit time.Duration, ask func(done func(bo
 			}
 		})
 	})
-	for deadline := time.Now().Add(limit); !answered && s.interrupt.doomed == nil && !s.conn.Hung() && u.task.Wait(deadline); {
+	for deadline := time.Now().Add(limit); !answered && s.doomed == nil && !s.conn.Hung() && u.task.Wait(deadline); {
 	}
 	over = true
 	return yes, answered

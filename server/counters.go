@@ -35,7 +35,6 @@ type clock struct {
 	leased    time.Duration // the request began with which it got its server
 	waiting   *wait         // its place among those of its crowd that wait for a server; nil = it does not
 	queued    time.Duration // so long the request under way has waited
-	usage     *usage        // of its user; nil before the login
 }
 
 // now reads the clock, cheaply: the monotonic one only.
@@ -65,7 +64,7 @@ func (m *meters) began() {
 func (m *meters) measure(node cluster.NodeID, status wire.TxStatus, now time.Duration) {
 	m.counters.Queries++
 	m.counters.InQuery += now - m.clock.asked
-	m.clock.usage.observe(node, m.clock.queued, now-m.clock.asked)
+	m.crowd.usage.observe(node, m.clock.queued, now-m.clock.asked)
 	m.clock.ask(now) // what follows in the pipeline begins here
 	if status == wire.TxIdle {
 		m.counters.Transactions++

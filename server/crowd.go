@@ -19,6 +19,7 @@ type crowd struct {
 	account
 	clients, active int // all; those with a server
 	waiting         waits
+	usage           *usage // nil before the first has logged in
 }
 
 // crowdOf is where the clients of an account count.
@@ -37,12 +38,19 @@ func (s *session) join(c *crowd) {
 		s.leaveCrowd()
 	}
 	if s.crowd = c; c.account != (account{}) {
-		s.database, s.user = c.database, c.user // the same, kept once for all
+		s.account = &c.account // the same, kept once for all
 	}
 	c.clients++
 	if s.server != nil {
 		c.active++
 	}
+}
+
+// joinAccount has a session that is let in count with the others of its account: there is such a database.
+func (s *session) joinAccount() {
+	s.join(s.worker.crowdOf(*s.account))
+	s.counters = s.worker.countersOf(s.database)
+	s.crowd.usage = s.counters.usage(s.user)
 }
 
 func (s *session) leaveCrowd() {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime"
 	"strconv"
 	"sync"
 	"testing"
@@ -70,10 +71,14 @@ func TestCrowd(t *testing.T) {
 // waitInLine returns when all have asked for their number, and wait.
 func (c *throng) waitInLine() {
 	c.server.Pause("bench")
+	goroutines := runtime.NumGoroutine()
 	for i, m := range c.members {
 		m.send(mQuery(fmt.Sprintf("select %d", i)))
 	}
 	await(c.T, func() bool { return c.waiting() == len(c.members) })
+	if more := runtime.NumGoroutine() - goroutines; more > len(c.members)/10 {
+		c.Errorf("%d goroutines for %d in line", more, len(c.members))
+	}
 	all, err := c.server.Clients(c.Context())
 	if err != nil || len(all) < len(c.members) {
 		c.Errorf("%d clients of %d are reported: %v", len(all), len(c.members), err)

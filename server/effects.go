@@ -396,7 +396,6 @@ func (u decoder) onTag(tag string) {
 	case tag == "DISCARD ALL":
 		s.state.discard()
 		s.parameters().forgetSettings(pool.Settings{})
-		s.catalogUser().knows().held = 0
 		u.pipeline.answering().unknown = 0
 		fallthrough
 	case strings.HasPrefix(tag, "DEALLOCATE ALL"):

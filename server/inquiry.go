@@ -24,12 +24,12 @@ const (
 // session to the end, nobody needs to know.
 func (u decoder) noteUnknown(e *effects) {
 	s := u.session
-	e.unknown |= e.releases & s.catalogUser().knows().held
+	e.unknown |= e.releases & s.state.held
 	if s.keepsServer() || e.unknown == 0 {
 		return
 	}
 	s.state.doubt(e.unknown&(unknownSettings|sqlparse.StateNamed|unknownPins), e.names...)
-	s.catalogUser().knows().lent = append(s.catalogUser().knows().lent, e.lent...)
+	s.state.named().statements = append(s.state.named().statements, e.lent...)
 }
 
 // hold pins for a reason that the server can't be asked about; the others are
@@ -112,7 +112,7 @@ func (s parameters) question() string {
 // a tenth of the time.
 func (s parameters) settingsQuestion() string {
 	if !s.state.unknown.Has(unknownSettings) {
-		return namesQuery + literals(s.state.names) + namesEnd
+		return namesQuery + literals(s.state.named().settings) + namesEnd
 	}
 	sql, names := settingsQuery+pool.Literal(s.unsaid(pool.SessionAuthorization, s.user))+roleQuery+pool.Literal(s.unsaid(pool.Role, "none")), s.unlisted()
 	if len(names) > 0 {
@@ -135,7 +135,7 @@ func (s parameters) unsaid(name, value string) string {
 
 // unlisted are the names of settings that no server lists.
 func (s parameters) unlisted() (names []string) {
-	for _, name := range s.state.names {
+	for _, name := range s.state.named().settings {
 		if strings.Contains(name, ".") {
 			names = append(names, name)
 		}
@@ -235,7 +235,7 @@ func (u decoder) conclude() {
 	if asked.Has(sqlparse.StateNames) {
 		u.preparer().learnNames(answer.prepared)
 	}
-	s.catalogUser().knows().held = s.catalogUser().knows().held&^asked | answer.held
+	s.state.held = s.state.held&^asked | answer.held
 	if asked.Has(sqlparse.StateLocks) {
 		s.state.locks = locks{others: answer.held.Has(sqlparse.StateLocks)}
 	}

@@ -13,16 +13,37 @@ import (
 type serverState struct {
 	pin     sqlparse.Pin   // why the server stays with it
 	unknown sqlparse.State // kinds of what it may have: see inquiry
-	names   []string       // of an extension's or the application's own settings that it may have set
+	held    sqlparse.State // kinds of what the server has last said that it has
+	doubts  *doubts        // nil while there were none
 	locks   locks
 	wrote   uint64 // ID of the server where it wrote last: see sequences.go
+}
+
+// doubts are what the server is to be asked about by name.
+type doubts struct {
+	settings   []string // an extension's or the application's own, that the session may have set
+	statements []string // prepared ones that functions may have had to do with
+}
+
+func (k *serverState) named() *doubts {
+	if k.doubts == nil {
+		k.doubts = &doubts{}
+	}
+	return k.doubts
+}
+
+// holds notes whether the server has something of a kind for the session.
+func (k *serverState) holds(kind sqlparse.State, has bool) {
+	if k.held &^= kind; has {
+		k.held |= kind
+	}
 }
 
 // doubt notes what the server is to be asked about.
 func (k *serverState) doubt(kinds sqlparse.State, names ...string) {
 	k.unknown |= kinds
 	for _, name := range names {
-		k.names = append(k.names, strings.ToLower(name))
+		k.named().settings = append(k.named().settings, strings.ToLower(name))
 	}
 }
 
@@ -36,7 +57,11 @@ func (k *serverState) discard() {
 }
 
 // settle notes that nothing is unknown.
-func (k *serverState) settle() { k.unknown, k.names = 0, nil }
+func (k *serverState) settle() {
+	if k.unknown = 0; k.doubts != nil {
+		k.doubts.settings = nil
+	}
+}
 
 // repin works out why the session keeps its server from all that it has there. Reasons that
 // the server can't be asked about stay.
@@ -45,7 +70,7 @@ func (s *session) repin() {
 	if lasting(s.state.pin) {
 		return
 	}
-	s.state.pin = sqlparse.PinOf(s.catalogUser().knows().held)
+	s.state.pin = sqlparse.PinOf(s.state.held)
 	if s.state.pin == sqlparse.PinNone && s.statements.streamed {
 		s.state.pin = sqlparse.PinStatement
 	}

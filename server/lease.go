@@ -13,6 +13,10 @@ import (
 // errAnswered says that the client has been given an error instead of a server.
 var errAnswered = errors.New("answered with an error")
 
+// errParked says that the turn stands in line without a coroutine: all return, and serve is called
+// anew when there is news.
+var errParked = errors.New("parked")
+
 func unanswered(err error) error {
 	if err == errAnswered {
 		return nil
@@ -51,46 +55,44 @@ type leasing struct {
 	hearing  time.Time     // until when those who listen may do so again; zero until there was a wait
 	notify   time.Time     // when the client is told that it waits; zero until there was a wait
 	notified bool
-	losses   int // of servers that have ended before they were used
+	losses   int  // of servers that have ended before they were used
+	parks    bool // its callers can deal with errParked
+	lined    bool // it stands in a pool's line, as the turn's waiter
 }
 
 // find waits for a server if need be; as long as that takes, the session waits in the eyes
 // of all who count.
-func (l *leasing) find() (*pool.Server, error) {
-	defer func() { l.session.served(l.session.now()) }()
-	for {
-		route := l.decide()
-		l.route = route
-		switch {
-		case route.Reason == routing.WritesLost:
-			l.session.route.Forgive(route.Epoch)
-			return nil, errWritesLost()
-		case route.Reason == routing.Held:
-			if err := l.awaitBoard(l.limit(), errNoPrimary()); err != nil {
-				return nil, err
-			}
-			continue
-		case route.Hopeful && l.patient():
-			if err := l.awaitBoard(l.patience, nil); err != nil {
-				return nil, err
-			}
-			continue
-		case route.Role == cluster.Primary && l.session.route.Ahead(l.session.worker.srv.board):
-			if err := l.awaitCover(); err != nil {
-				return nil, err
-			}
-			continue
-		case l.listenersAway():
-			if err := l.awaitBoard(l.hearing, nil); err != nil {
-				return nil, err
-			}
-			continue
-		}
-		server, err := l.acquire(route.Node)
-		if server != nil || err != nil {
-			return server, err
+func (l *leasing) find() (server *pool.Server, err error) {
+	for server == nil && err == nil {
+		if l.lined {
+			server, err = l.heard()
+		} else {
+			server, err = l.seek()
 		}
 	}
+	if err != errParked {
+		l.session.served(l.session.now())
+	}
+	return server, err
+}
+
+// seek decides on a node, and takes a server of it or waits once.
+func (l *leasing) seek() (*pool.Server, error) {
+	l.route = l.decide()
+	switch route := &l.route; {
+	case route.Reason == routing.WritesLost:
+		l.session.route.Forgive(route.Epoch)
+		return nil, errWritesLost()
+	case route.Reason == routing.Held:
+		return nil, l.awaitBoard(l.limit(), errNoPrimary())
+	case route.Hopeful && l.patient():
+		return nil, l.awaitBoard(l.patience, nil)
+	case route.Role == cluster.Primary && l.session.route.Ahead(l.session.worker.srv.board):
+		return nil, l.awaitCover()
+	case l.listenersAway():
+		return nil, l.awaitBoard(l.hearing, nil)
+	}
+	return l.acquire(l.route.Node)
 }
 
 func (l *leasing) decide() routing.Route {
@@ -123,7 +125,7 @@ func (l *leasing) awaitCover() error {
 // limit is when the client's patience ends.
 func (l *leasing) limit() time.Time {
 	if timeout := l.session.profile.QueryWaitTimeout; l.deadline.IsZero() && timeout > 0 {
-		l.deadline = time.Now().Add(timeout)
+		l.deadline = l.task.Loop().Now().Add(timeout)
 	}
 	return l.deadline
 }
@@ -153,53 +155,62 @@ func (l *leasing) awaitBoard(deadline time.Time, late *wire.Error) error {
 
 // await waits for a wake-up or the deadline, like Task.Wait, and for RESUME.
 func (l *leasing) await(deadline time.Time) (inTime bool) {
-	defer l.awaitResume()
-	if l.session.waited(l.session.now()) == 0 {
-		l.session.waits(&l.wait, l.session.now())
-		if _, err := l.flush(); err != nil { // the client need not wait for what is answered
-			return true // interrupted finds out
-		}
-	}
-	return l.awaitNoticed(deadline)
+	l.task.Wait(l.beginWait(deadline))
+	return l.endWait(deadline)
 }
 
-// awaitNoticed is Task.Wait with a notice to the client in between
+// beginWait says when to wake up at the latest: at the deadline, or to tell the client that it waits
 // (query_wait_notify).
-func (l *leasing) awaitNoticed(deadline time.Time) (inTime bool) {
-	after := l.session.worker.srv.config().QueryWaitNotify
-	if after <= 0 || l.notified || !l.running { // not during a login
-		return l.task.Wait(deadline)
+func (l *leasing) beginWait(deadline time.Time) time.Time {
+	if l.session.waited(l.session.now()) == 0 {
+		l.session.waits(&l.wait, l.session.now())
+		l.tell() // the client need not wait for what is answered
 	}
-	if l.notify.IsZero() {
-		l.notify = time.Now().Add(after)
+	if after := l.session.worker.srv.config().QueryWaitNotify; after > 0 && l.notify.IsZero() && l.running { // not during a login
+		l.notify = l.task.Loop().Now().Add(after)
 	}
-	if !deadline.IsZero() && deadline.Before(l.notify) {
-		return l.task.Wait(deadline)
+	if l.notifiesBefore(deadline) {
+		return l.notify
 	}
-	if l.task.Wait(l.notify) {
-		return true
+	return deadline
+}
+
+func (l *leasing) notifiesBefore(deadline time.Time) bool {
+	return !l.notified && !l.notify.IsZero() && (deadline.IsZero() || !deadline.Before(l.notify))
+}
+
+// endWait reports whether the deadline has not passed.
+func (l *leasing) endWait(deadline time.Time) (inTime bool) {
+	inTime = !l.task.Expired()
+	if !inTime && l.notifiesBefore(deadline) {
+		inTime, l.notified = true, true
+		if l.route.Reason == routing.Held {
+			l.output.notice(noticeHeld())
+		} else {
+			l.output.notice(noticeWaiting(l.session.database, l.holders()))
+		}
+		l.tell()
 	}
-	l.notified = true
-	notice := noticeWaiting(l.session.database, l.holders())
-	if l.route.Reason == routing.Held {
-		notice = noticeHeld()
-	}
-	l.output.notice(notice)
+	l.awaitResume()
+	return inTime
+}
+
+// tell writes what there is for the client. If that has gone, interrupted finds out.
+func (l *leasing) tell() {
 	if _, err := l.flush(); err != nil {
-		return true // interrupted finds out
+		l.task.Wake()
 	}
-	return l.task.Wait(deadline)
 }
 
 // interrupted reports why the client no longer waits.
 func (l *leasing) interrupted() error {
 	s := l.session
 	switch {
-	case s.interrupt.canceled:
-		s.interrupt.canceled = false
+	case s.canceled:
+		s.canceled = false
 		return errCanceled()
-	case s.interrupt.doomed != nil:
-		return s.interrupt.doomed
+	case s.doomed != nil:
+		return s.doomed
 	case s.conn.Hung():
 		return errGone
 	}
@@ -207,7 +218,7 @@ func (l *leasing) interrupted() error {
 }
 
 // acquire takes a server of a node, or stands in line for one. It returns
-// neither a server nor an error when the decision must be made anew.
+// neither a server nor an error after a wait.
 func (l *leasing) acquire(node cluster.NodeID) (*pool.Server, error) {
 	s := l.session
 	p := s.poolOn(node)
@@ -220,27 +231,43 @@ func (l *leasing) acquire(node cluster.NodeID) (*pool.Server, error) {
 	if l.responder().answerParse() {
 		return nil, errAnswered
 	}
-	w := p.Join(l.task, l.waiter)
-	l.waiter = nil
-	for !w.Done() {
-		inTime := l.await(l.limit())
-		err := l.interrupted()
-		if err == nil && !inTime && !w.Done() {
-			e := errQueryWait(l.holders())
-			s.reporter().note("no server for a statement", e)
-			err = e
-		}
+	l.waiter, l.lined = p.Join(l.task, l.waiter), true
+	return l.stand()
+}
+
+// stand takes what has come for the turn's place in line, or waits once.
+func (l *leasing) stand() (*pool.Server, error) {
+	switch {
+	case l.waiter.Done():
+		l.lined = false
+		server, err := l.waiter.Server()
 		if err != nil {
-			w.Cancel()
-			return nil, err
+			return nil, l.setback(err)
 		}
-	}
-	l.waiter = w
-	server, err := w.Server()
-	if err == nil {
 		return server, nil
+	case l.parks:
+		l.task.Park(l.beginWait(l.limit()))
+		return nil, errParked
 	}
-	return nil, l.setback(err)
+	l.task.Wait(l.beginWait(l.limit()))
+	return nil, nil
+}
+
+// heard goes on after a wait in line.
+func (l *leasing) heard() (*pool.Server, error) {
+	inTime := l.endWait(l.deadline)
+	err := l.interrupted()
+	if err == nil && !inTime && !l.waiter.Done() {
+		e := errQueryWait(l.holders())
+		l.session.reporter().note("no server for a statement", e)
+		err = e
+	}
+	if err == nil {
+		return l.stand()
+	}
+	l.waiter.Cancel()
+	l.waiter, l.lined = nil, false
+	return nil, err
 }
 
 // setback decides whether it is worth trying again after a failed acquire.

@@ -66,6 +66,6 @@ func (u decoder) countLock(does sqlparse.Advisory, frame []byte) {
 		s.state.doubt(sqlparse.StateLocks)
 		return
 	}
-	s.catalogUser().holds(sqlparse.StateLocks, s.state.locks.held())
+	s.state.holds(sqlparse.StateLocks, s.state.locks.held())
 	s.repin()
 }

@@ -94,7 +94,7 @@ func (u rescue) nodeEnded(at pool.Key) (ended bool) {
 		return true
 	}
 	u.task.Await(func() { ended = !s.worker.srv.pools.Admits(at) })
-	s.interrupt.canceled = false // what was to be cancelled is lost
+	s.canceled = false // what was to be cancelled is lost
 	return ended
 }
 

@@ -115,14 +115,14 @@ func (u preparer) lend(name string) {
 // that are in use on the server. The text of such a statement is known there only.
 func (u preparer) learnNames(names map[string]struct{}) {
 	s := u.session
-	for _, name := range s.catalogUser().knows().lent {
+	for _, name := range s.state.named().statements {
 		_, left := names[name]
 		if _, known := s.server.Statements.Holds(name); known && !left {
 			s.server.Statements.Remove(name)
 			s.statements.unname(name)
 		}
 	}
-	s.catalogUser().knows().lent = nil
+	s.state.named().statements = nil
 	for name := range names {
 		if _, known := s.server.Statements.Holds(name); !known {
 			p := prepared{statement: pool.NewStreamedStatement(), facts: s.worker.srv.parser.Unseen()}

@@ -159,7 +159,7 @@ func (s subscriber) enqueue(n notification) {
 func (s subscriber) push(frame []byte) {
 	h := s.notifications.hearing
 	h.queue = append(h.queue, frame)
-	if h.size += perFrame + len(frame); h.size > maxUnread && s.interrupt.doomed == nil {
+	if h.size += perFrame + len(frame); h.size > maxUnread && s.doomed == nil {
 		s.doom(errUnread())
 	}
 }

@@ -93,7 +93,7 @@ func splitOptions(text string) []string {
 // the secret that was known of it counts no longer. It is asked of users only who have
 // logged in before: strangers are no reason to ask the nodes anything.
 func (l *login) changed() (changed bool) {
-	srv, account := l.worker.srv, l.account()
+	srv, account := l.worker.srv, l.nodeAccount()
 	if l.console || l.replication || !srv.pools.Knows(account) || srv.pools.Current(account) {
 		return false
 	}
@@ -104,8 +104,8 @@ func (l *login) changed() (changed bool) {
 	return changed
 }
 
-// account is whose connections the session uses, by the names that the nodes know.
-func (s *session) account() pool.Account {
+// nodeAccount is whose connections the session uses, by the names that the nodes know.
+func (s *session) nodeAccount() pool.Account {
 	if s.profile == nil { // of the console
 		return pool.Account{}
 	}
@@ -119,8 +119,8 @@ func (l *login) renew(changed bool) (err error) {
 	if l.console || l.replication {
 		return nil
 	}
-	if !srv.pools.Knows(l.account()) {
-		l.task.Await(func() { changed = srv.pools.Changed(l.account()) })
+	if !srv.pools.Knows(l.nodeAccount()) {
+		l.task.Await(func() { changed = srv.pools.Changed(l.nodeAccount()) })
 	}
 	if !changed {
 		return nil
@@ -130,7 +130,7 @@ func (l *login) renew(changed bool) (err error) {
 		return nil // nobody can say
 	}
 	key := pool.Key{Node: primary, Database: l.database, User: l.serverUser()}
-	l.task.Await(func() { err = srv.pools.Renew(key, l.account()) })
+	l.task.Await(func() { err = srv.pools.Renew(key, l.nodeAccount()) })
 	var refused *pool.DialError
 	if errors.As(err, &refused) {
 		return fatal(toClient(err))

@@ -77,10 +77,19 @@ func (u placement) place(need routing.Need) (bool, error) {
 // for a primary, or for a standby that is about to catch up.
 func (u placement) lease(need routing.Need) error {
 	s := u.session
-	s.interrupt.canceled = false // that was for something else
+	s.canceled = false // that was for something else
 	u.appeal.pending = false
-	l := leasing{turn: u.turn, need: need}
-	server, err := l.settled()
+	u.leasing = leasing{turn: u.turn, need: need, parks: true}
+	return u.pursue()
+}
+
+// pursue goes on with the search for a server: after errParked it is called again.
+func (u placement) pursue() error {
+	s, need := u.session, u.leasing.need
+	server, err := u.leasing.settled()
+	if err == errParked {
+		return err
+	}
 	if err != nil {
 		u.appeal = appeal{}
 		return u.refuse(err)
@@ -90,7 +99,7 @@ func (u placement) lease(need routing.Need) error {
 	if need == routing.Read {
 		s.worker.srv.selects[server.Node()].Add(1)
 	}
-	s.worker.decisions[server.Node()][l.route.Reason].Add(1)
+	s.worker.decisions[server.Node()][u.leasing.route.Reason].Add(1)
 	u.pipeline.boundary = true
 	u.separate()
 	u.tie(need)

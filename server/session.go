@@ -14,13 +14,11 @@ import (
 // session is what is kept for one client. It belongs to its worker's loop. Each part of its
 // state has an owner, a type with methods of its own.
 type session struct {
-	id         uint64 // of all sessions since the start
-	worker     *worker
-	conn       *reactor.Conn
-	handler    func(*reactor.Task) // run, bound once
-	turn       *turn               // while one runs
-	closed     bool
-	unobserved bool // it has seen something while there was one node only
+	id      uint64 // of all sessions since the start
+	worker  *worker
+	conn    *reactor.Conn
+	handler func(*reactor.Task) // run, bound once
+	turn    *turn               // while one runs
 
 	client
 	settings      settings
@@ -29,8 +27,9 @@ type session struct {
 	notifications notifications
 
 	// Where its statements may go: what it has seen, and what follows from settings.
-	route routing.Session
-	known *catalog // of its database; nil before it was needed
+	route   routing.Session
+	known   *databaseCatalog // nil before it was needed
+	spelled *spelling        // of its texts, when one was last looked at
 
 	// The lease, and why it lasts.
 	server *pool.Server // nil without a lease
@@ -38,34 +37,29 @@ type session struct {
 	state  serverState
 
 	meters
-	timing    timing
-	interrupt interrupt
+
+	// What timeouts go by.
+	watch *stopwatch // nil while it has none
+	beats beats
+
+	closed     bool
+	unobserved bool        // it has seen something while there was one node only
+	canceled   bool        // while it waits in line
+	doomed     *wire.Error // why it is to end: its turn says so
 }
 
 // client is who has connected.
 type client struct {
-	tls            *tlsFacts // nil in plain text
-	profile        *Profile  // nil for a client of the console
-	database, user string
-	address        string        // of the client, where its connection can't be asked for it
-	proxied        bool          // a proxy has passed it on
-	entered        bool          // has proved who it is
-	welcomed       bool          // has been told that it is in
-	counted        bool          // among the clients of its database and user
-	key            uint32        // the process id by which it can be cancelled; 0 for none
-	console        chan struct{} // cancels what a client of the console asks; nil for others
-}
-
-// timing is what timeouts go by.
-type timing struct {
-	beats beats
-	watch *stopwatch // nil while it has no timeouts
-}
-
-// interrupt is what others want of a session while its turn is under way.
-type interrupt struct {
-	canceled bool        // while it waits in line
-	doomed   *wire.Error // why it is to end: its turn says so
+	tls      *tlsFacts     // nil in plain text
+	profile  *Profile      // nil for a client of the console
+	*account               // as it has asked for; its crowd's after the login
+	address  string        // of the client, where its connection can't be asked for it
+	proxied  bool          // a proxy has passed it on
+	entered  bool          // has proved who it is
+	welcomed bool          // has been told that it is in
+	counted  bool          // among the clients of its database and user
+	key      uint32        // the process id by which it can be cancelled; 0 for none
+	console  chan struct{} // cancels what a client of the console asks; nil for others
 }
 
 func newSession(w *worker, conn *reactor.Conn) *session {
@@ -74,6 +68,7 @@ func newSession(w *worker, conn *reactor.Conn) *session {
 	s.route.Luck = rand.Uint32()
 	s.handler = s.run
 	s.join(w.crowdOf(account{}))
+	s.account = &s.crowd.account
 	return s
 }
 
@@ -96,9 +91,22 @@ func (s *session) movable() bool {
 	return s.tx.status == wire.TxIdle && s.unpinned() && !s.keepsServer()
 }
 
-// run carries out one turn. It is the handler of the client's connection, and
-// of the server's while the session keeps one between turns.
+// run carries out one turn, or goes on with one that stands in line. It is the handler of the
+// client's connection, and of the server's while the session keeps one between turns.
 func (s *session) run(t *reactor.Task) {
+	if s.turn == nil {
+		s.beginTurn(t)
+	} else {
+		s.worker.replies.lend(&s.turn.output.reply)
+	}
+	u := s.turn
+	defer s.endTurn(u)
+	u.running, u.err = true, nil
+	u.err = u.serve()
+	u.running = false
+}
+
+func (s *session) beginTurn(t *reactor.Task) {
 	s.conn.Attach(t)
 	if s.server != nil {
 		s.server.Conn.Attach(t)
@@ -106,20 +114,24 @@ func (s *session) run(t *reactor.Task) {
 	u := s.worker.turn(s, t)
 	u.output.add(s.notifications.takeUnsent())
 	s.turn = u
-	s.timing.beats.turns++
+	s.beats.turns++
 	s.clock.ask(s.now())
-	defer func() {
-		s.turn = nil
-		if s.closed || u.err != nil || u.running {
-			s.end(u)
-			return
-		}
-		s.worker.giveBack(u)
-		s.park()
-	}()
-	u.running = true
-	u.err = u.serve()
-	u.running = false
+}
+
+// endTurn follows serve, also when that has panicked.
+func (s *session) endTurn(u *turn) {
+	if u.err == errParked {
+		u.output.detour()
+		s.worker.replies.takeBack(&u.output.reply)
+		return
+	}
+	s.turn = nil
+	if s.closed || u.err != nil || u.running {
+		s.end(u)
+		return
+	}
+	s.worker.giveBack(u)
+	s.park()
 }
 
 // park waits for the next byte, without a coroutine.
@@ -137,7 +149,7 @@ func (s *session) park() {
 
 // end closes the session for the reason that broke off its turn.
 func (s *session) end(u *turn) {
-	s.timing.watch = nil
+	s.watch = nil
 	s.dropKey() // the server's next session has the same process id
 	if s.server != nil {
 		s.server.Conn.Resume() // nobody does that behind our back

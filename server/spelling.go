@@ -21,7 +21,7 @@ import (
 // microsecond for each byte is what it may take.
 const maxOnLoop = 8 << 10
 
-// spelling is how a session's texts are written, by what the server reports.
+// spelling is how a session's texts are written, by what the server reports. Sessions share it: it never changes.
 type spelling struct {
 	reported    pool.Settings     // that it was read from
 	encoding    encoding.Encoding // nil for UTF-8
@@ -31,15 +31,22 @@ type spelling struct {
 
 // spelling is the session's present one.
 func (s texts) spelling() *spelling {
-	w := &s.catalogUser().knows().spelled
-	if w.reported == s.settings.reported {
-		return w
+	reported := s.settings.reported
+	if s.spelled == nil || s.spelled.reported != reported {
+		if last := s.worker.spelled; last == nil || last.reported != reported {
+			s.worker.spelled = spellingOf(reported)
+		}
+		s.spelled = s.worker.spelled
 	}
-	*w = spelling{reported: s.settings.reported}
-	if standard, _ := s.settings.reported.Lookup("standard_conforming_strings"); standard == "off" {
+	return s.spelled
+}
+
+func spellingOf(reported pool.Settings) *spelling {
+	w := &spelling{reported: reported}
+	if standard, _ := reported.Lookup("standard_conforming_strings"); standard == "off" {
 		w.backslashes = true
 	}
-	if name, _ := s.settings.reported.Lookup("client_encoding"); name != "" && name != "UTF8" {
+	if name, _ := reported.Lookup("client_encoding"); name != "" && name != "UTF8" {
 		w.encoding = encodings[name]
 		w.unknown = w.encoding == nil
 	}

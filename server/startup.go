@@ -109,9 +109,7 @@ func (l *login) run() error {
 	if l.console {
 		l.join(&l.worker.consoles)
 	} else {
-		l.join(l.worker.crowdOf(account{l.database, l.user}))
-		l.counters = l.worker.countersOf(l.database) // there is such a database
-		l.clock.usage = l.counters.usage(l.user)
+		l.joinAccount()
 	}
 	return l.welcome(params)
 }
@@ -206,7 +204,7 @@ func (l *login) write(b []byte) error {
 // identify reads who the client is and what it has come for.
 func (l *login) identify() error {
 	p := l.startup.Params
-	l.user, l.database = p["user"], p["database"]
+	l.account = &account{database: p["database"], user: p["user"]}
 	if l.user == "" {
 		return wire.Fatalf("28000", "no PostgreSQL user name specified in startup packet")
 	}

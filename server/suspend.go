@@ -127,7 +127,7 @@ func (w *worker) suspend(database string, over bool) (restless, ended int) {
 			continue
 		}
 		restless++
-		if over && c.interrupt.doomed == nil {
+		if over && c.doomed == nil {
 			c.suspension().expel()
 			ended++
 		}
@@ -203,8 +203,8 @@ func (s suspension) resume() {
 	if s.server != nil {
 		s.server.Conn.Resume()
 	}
-	if s.timing.watch != nil {
-		*s.timing.watch = stopwatch{overdue: s.timing.watch.overdue} // the time does not count
+	if s.watch != nil {
+		*s.watch = stopwatch{overdue: s.watch.overdue} // the time does not count
 	}
 	if s.turn != nil {
 		s.turn.task.Wake()
@@ -219,13 +219,13 @@ func (s suspension) expel() {
 		s.doom(e)
 		return
 	}
-	s.interrupt.doomed = e
+	s.doomed = e
 	s.conn.Shutdown()
 }
 
 // awaitResume waits while the session is suspended, unless it is to end.
 func (u *turn) awaitResume() {
-	for u.running && u.session.suspension().suspended() && u.session.interrupt.doomed == nil {
+	for u.running && u.session.suspension().suspended() && u.session.doomed == nil {
 		u.task.Wait(time.Time{})
 	}
 }

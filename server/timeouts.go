@@ -62,11 +62,11 @@ func expired(lasted, timeout time.Duration) bool { return timeout > 0 && lasted 
 func (w *worker) watchTime(s *session) {
 	least := s.profile.shortest()
 	if least == 0 {
-		s.timing.watch = nil
+		s.watch = nil
 		return
 	}
-	if s.timing.watch == nil {
-		s.timing.watch = &stopwatch{}
+	if s.watch == nil {
+		s.watch = &stopwatch{}
 	}
 	period := max(least/sweepsPerTimeout, shortestSweep)
 	switch {
@@ -92,7 +92,7 @@ func (w *worker) sweeps(t *reactor.Task) {
 // sweep looks at every session and returns when to do so again; 0 is never.
 func (w *worker) sweep(now time.Time) (next time.Duration) {
 	for s := range w.sessions {
-		if s.timing.watch == nil || s.closed {
+		if s.watch == nil || s.closed {
 			continue
 		}
 		if p := max(s.profile.shortest()/sweepsPerTimeout, shortestSweep); next == 0 || p < next {
@@ -107,13 +107,13 @@ func (w *worker) sweep(now time.Time) (next time.Duration) {
 
 // checkTime ends what has lasted too long.
 func (s *session) checkTime(now time.Time) {
-	w, p := s.timing.watch, s.profile
+	w, p := s.watch, s.profile
 	running := s.turn != nil && s.server != nil && !s.turn.pipeline.empty()
 	silent := s.turn == nil || (s.server != nil && s.turn.pipeline.empty())
 	inside := s.tx.status != wire.TxIdle
-	query := w.query.lasts(running, s.timing.beats.answers, now)
-	transaction := w.transaction.lasts(running || inside, s.timing.beats.rests, now)
-	silence := w.silence.lasts(silent, s.timing.beats.turns, now)
+	query := w.query.lasts(running, s.beats.answers, now)
+	transaction := w.transaction.lasts(running || inside, s.beats.rests, now)
+	silence := w.silence.lasts(silent, s.beats.turns, now)
 	switch {
 	case expired(transaction, p.TransactionTimeout):
 		s.doom(errTransactionTimeout())
@@ -150,14 +150,14 @@ func (s *session) doom(e *wire.Error) {
 		s.close()
 		return
 	}
-	s.interrupt.doomed = e
+	s.doomed = e
 	s.turn.task.Wake()
 }
 
 // overdueError is the error in place of the node's own when the cancellation was
 // ours; nil when it was not.
 func (u *turn) overdueError(e *wire.Error) *wire.Error {
-	w := u.session.timing.watch
+	w := u.session.watch
 	if w == nil || w.overdue != canceled || e.Code != "57014" {
 		return nil
 	}
@@ -169,7 +169,7 @@ func (u *turn) overdueError(e *wire.Error) *wire.Error {
 // notice that nobody listens: unless it is about to commit what it has done.
 func (u *turn) abandon() {
 	s := u.session
-	pointless := s.interrupt.doomed != nil || !u.ends()
+	pointless := s.doomed != nil || !u.ends()
 	if s.server != nil && !u.pipeline.empty() && pointless {
 		s.worker.srv.pools.Cancel(s.server)
 	}
@@ -177,12 +177,12 @@ func (u *turn) abandon() {
 
 // answered notes a ReadyForQuery.
 func (s *session) answered(status wire.TxStatus) {
-	s.timing.beats.answers++
+	s.beats.answers++
 	if status == wire.TxIdle {
-		s.timing.beats.rests++
+		s.beats.rests++
 	}
-	if s.timing.watch != nil {
-		s.timing.watch.overdue = inTime
+	if s.watch != nil {
+		s.watch.overdue = inTime
 	}
 }
 

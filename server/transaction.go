@@ -13,8 +13,9 @@ type transaction struct {
 	redefines    bool // it has outdated the catalog
 	ownConstants bool // it has set what decides what texts mean: see effects.changesConstants
 	block        block
-	lost         loss        // its server
-	lastHeard    *wire.Error // from that; nil for nothing
+	lost         loss               // its server
+	defines      *sqlparse.Leavings // what the functions may leave that it has defined; nil for nothing
+	lastHeard    *wire.Error        // from that; nil for nothing
 }
 
 // block is the transaction block that the client is in, for as long as no server
@@ -28,7 +29,7 @@ type block struct {
 }
 
 // loss is what the client knows of its lost transaction.
-type loss int
+type loss uint8
 
 const (
 	notLost    loss = iota

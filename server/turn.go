@@ -42,8 +42,9 @@ type turn struct {
 	joining  joining
 	ended    *sqlparse.Facts // of what ends the transaction in this batch whose server is lost
 
-	wait   wait         // for a server, while there is one
-	waiter *pool.Waiter // of the last wait in a pool's line, for the next
+	leasing leasing      // the search for the batch's server
+	wait    wait         // for a server, while there is one
+	waiter  *pool.Waiter // its place in a pool's line; the last one is kept for the next wait
 
 	replay    replay // of the batch under way
 	appeal    appeal
@@ -113,7 +114,6 @@ func (r replay) byBatch() bool { return r == replayEach || r == replayLater }
 // grown large.
 func (u *turn) clear() {
 	u.input.buffer.reset()
-	u.output.reply.reset()
 	if cap(u.request) > maxKept {
 		u.request = nil
 	}
@@ -121,13 +121,18 @@ func (u *turn) clear() {
 		u.output.local = nil
 	}
 	clear(u.ahead.facts)
-	*u = turn{input: input{buffer: u.input.buffer}, output: output{reply: u.output.reply, local: u.output.local[:0]},
+	*u = turn{input: input{buffer: u.input.buffer}, output: output{local: u.output.local[:0]},
 		request: u.request[:0], pipeline: u.pipeline.fresh(), ahead: lookahead{facts: u.ahead.facts[:0]}, waiter: u.waiter}
 }
 
-// serve pumps until everything is answered. The error ends the session.
+// serve pumps until everything is answered. The error ends the session, but for errParked.
 func (u *turn) serve() error {
 	u.ahead.parsed = u.session.worker.srv.parser.Parsed()
+	if u.leasing.lined {
+		if err := u.proceed(); err != nil {
+			return err
+		}
+	}
 	for steps := 1; ; steps++ {
 		if steps%burst == 0 {
 			u.task.GiveWay()
@@ -136,8 +141,8 @@ func (u *turn) serve() error {
 		if err != nil {
 			return err
 		}
-		if u.session.interrupt.doomed != nil {
-			return u.session.interrupt.doomed
+		if u.session.doomed != nil {
+			return u.session.doomed
 		}
 		if u.settle() && !u.session.conn.Readable() {
 			return nil

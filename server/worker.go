@@ -18,6 +18,7 @@ type worker struct {
 	logins   logins
 	profiles profiles
 	turns    []*turn // free
+	replies  arrays  // for the turns that have a coroutine
 	decisions
 	counters map[string]*counters
 	crowds   map[account]*crowd
@@ -26,6 +27,7 @@ type worker struct {
 	works    works
 	failures
 	audiences audiences
+	spelled   *spelling                 // the last one that a session has asked for
 	scratch   []byte                    // for deliver
 	template  sqlparse.Template         // for encodeTemplate
 	tallies   tallies                   // of templates
@@ -111,13 +113,14 @@ func (w *worker) turn(s *session, t *reactor.Task) *turn {
 		u = &turn{input: newInput(), pipeline: pipeline{boundary: true}}
 	}
 	u.session, u.task = s, t
+	w.replies.lend(&u.output.reply)
 	return u
 }
 
 // Trim lets go of the buffers and coroutines that are kept for the next busy moment.
 func (s *Server) Trim(ctx context.Context) error {
 	return s.visit(ctx, func(w *worker) {
-		w.turns = nil
+		w.turns, w.replies = nil, nil
 		w.loop.Trim()
 	})
 }
@@ -125,10 +128,14 @@ func (s *Server) Trim(ctx context.Context) error {
 // ClientCount is how many clients are connected.
 func (s *Server) ClientCount() int { return int(s.clients.Load()) }
 
+// spareTurns is how many a busy moment is likely to need.
+const spareTurns = 256
+
 // giveBack takes a turn whose buffers are empty.
 func (w *worker) giveBack(u *turn) {
+	w.replies.takeBack(&u.output.reply)
 	u.clear()
-	if len(w.turns) < 256 {
+	if len(w.turns) < spareTurns {
 		w.turns = append(w.turns, u)
 	}
 }

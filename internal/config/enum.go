@@ -12,7 +12,7 @@ type enum interface {
 }
 
 // Consistency is how fresh a read must be.
-type Consistency int
+type Consistency int32
 
 const (
 	ConsistencySession  Consistency = iota // not older than the session's own writes

@@ -2,7 +2,7 @@
 //
 // There are four types. A Loop waits for sockets and resumes whoever waits for
 // them; there are a few of them in a Group, each on a goroutine of its own. A
-// Task is a coroutine: a plain function that may Wait. A Conn is a non-blocking
+// Task is a plain function that may Wait, on a coroutine; or Park, and give that up. A Conn is a non-blocking
 // socket of one loop. While a Conn is attached to a Task, its events resume
 // that task; while it is idle it owns no stack at all, and the first event
 // starts its handler on a pooled coroutine.

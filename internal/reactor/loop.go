@@ -16,32 +16,32 @@ const edges = unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET
 
 // Loop is one event loop. Its methods, but for Post, must be called on it.
 type Loop struct {
-	index    int
-	epoll    int
-	eventfd  int
-	events   []unix.EpollEvent
-	ring     *ring                // carries the Conns; nil: epoll does
-	polling  bool                 // the ring has a request for epoll under way
-	done     []cqe                // completions that are not dispatched yet
-	lone     bool                 // the only one of them is being dispatched
-	serial   uint32               // of the last socket that was registered
-	busy     bool                 // events came within rawPatience of each other
-	now      time.Time            // when the present turn began
-	guard    func(time.Time) bool // see Group.Guard; nil: there is none
-	conns    []*Conn              // by descriptor
-	accepts  map[int]*accepting   // by listening socket
-	runq     []*Task
-	starts   []starter // idle with something to read already
-	timers   timers
-	sealed   []byte // room for records that go out at once
-	free     []*Task
-	live     map[*Task]struct{}
-	work     sync.WaitGroup // goroutines of Await
-	ended    bool
-	panicked func(any)
-	failure  error       // epoll's
-	failed   func(error) // told why the loop has begun anew
-	renewed  time.Time   // when it has last done so
+	index      int
+	epoll      int
+	eventfd    int
+	events     []unix.EpollEvent
+	ring       *ring                // carries the Conns; nil: epoll does
+	polling    bool                 // the ring has a request for epoll under way
+	done       []cqe                // completions that are not dispatched yet
+	lone       bool                 // the only one of them is being dispatched
+	serial     uint32               // of the last socket that was registered
+	busy       bool                 // events came within rawPatience of each other
+	now        time.Time            // when the present turn began
+	guard      func(time.Time) bool // see Group.Guard; nil: there is none
+	conns      []*Conn              // by descriptor
+	accepts    map[int]*accepting   // by listening socket
+	runq       []*Task
+	starts     []starter // idle with something to read already
+	timers     timers
+	sealed     []byte // room for records that go out at once
+	free       []*Task
+	coroutines coroutines
+	work       sync.WaitGroup // goroutines of Await
+	ended      bool
+	panicked   func(any)
+	failure    error       // epoll's
+	failed     func(error) // told why the loop has begun anew
+	renewed    time.Time   // when it has last done so
 
 	mu     sync.Mutex // guards what follows
 	posted []func()
@@ -59,7 +59,7 @@ func newLoop(index int, ring *ring, panicked func(any), failed func(error)) (*Lo
 		return nil, fmt.Errorf("eventfd: %w", err)
 	}
 	l := &Loop{index: index, epoll: epoll, eventfd: efd, ring: ring, panicked: panicked, failed: failed,
-		events: make([]unix.EpollEvent, 256), accepts: map[int]*accepting{}, live: map[*Task]struct{}{}}
+		events: make([]unix.EpollEvent, 256), accepts: map[int]*accepting{}}
 	return l, l.register(efd, unix.EPOLLIN, 0)
 }
 
@@ -155,19 +155,17 @@ func (l *Loop) startLater(c *Conn) {
 	}
 }
 
-// task takes a coroutine that has nothing to do.
+// task takes one that has nothing to do.
 func (l *Loop) task() *Task {
 	if n := len(l.free); n > 0 {
 		t := l.free[n-1]
 		l.free = l.free[:n-1]
 		return t
 	}
-	t := newTask(l)
-	l.live[t] = struct{}{}
-	return t
+	return &Task{loop: l, index: -1}
 }
 
-// retire keeps t for the next job; keep lets go of those beyond need.
+// retire keeps t for the next job.
 func (l *Loop) retire(t *Task) { l.free = append(l.free, t) }
 
 // run turns until the loop has been told to end, then unwinds its tasks.
@@ -191,7 +189,7 @@ func (l *Loop) turn() {
 		t.resume()
 	}
 	l.runReady() // those whom these have woken: poll may block
-	l.keep(spareTasks)
+	l.coroutines.keep(spareCoroutines)
 }
 
 // runReady goes on until nobody is left, for those who run may wake others.
@@ -322,34 +320,22 @@ func (l *Loop) runPosted() {
 	}
 }
 
-// spareTasks is how many coroutines a busy moment is likely to need.
-const spareTasks = 256
+// spareCoroutines is how many a busy moment is likely to need.
+const spareCoroutines = 256
 
-// Trim lets go of the coroutines that have nothing to do, and of the room that a busy moment has needed.
+// Trim lets go of the tasks and coroutines that have nothing to do, and of the room that a busy moment has needed.
 func (l *Loop) Trim() {
-	l.keep(0)
-	l.free, l.timers, l.live = nil, slices.Clone(l.timers), maps.Collect(maps.All(l.live))
-}
-
-// keep ends the coroutines that have nothing to do, but for so many.
-func (l *Loop) keep(n int) {
-	for len(l.free) > n {
-		t := l.free[len(l.free)-1]
-		l.free = l.free[:len(l.free)-1]
-		delete(l.live, t)
-		t.stop()
-	}
+	l.coroutines.keep(0)
+	l.coroutines = coroutines{all: maps.Collect(maps.All(l.coroutines.all))}
+	l.free, l.timers = nil, slices.Clone(l.timers)
 }
 
 // end makes run return after the present turn.
 func (l *Loop) end() { l.Post(func() { l.ended = true }) }
 
-// unwind ends all tasks: those that wait see a panic that only run recovers,
-// so their deferred calls are carried out.
+// unwind ends all tasks, and closes what the loop has.
 func (l *Loop) unwind() {
-	for t := range l.live {
-		t.stop()
-	}
+	l.coroutines.stop()
 	l.work.Wait()
 	l.mu.Lock()
 	l.closed = true

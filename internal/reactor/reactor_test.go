@@ -26,6 +26,7 @@ func TestLoops(t *testing.T) {
 		{"DeadlinesPassInOrder", testDeadlinesPassInOrder},
 		{"WakeClearsDeadline", testWakeClearsDeadline},
 		{"DeadlineWakesOthers", testDeadlineWakesOthers},
+		{"Park", testPark},
 		{"PanicEndsTheTaskOnly", testPanicEndsTheTaskOnly},
 		{"StopUnwinds", testStopUnwinds},
 		{"ConnMovesBetweenLoops", testConnMovesBetweenLoops},

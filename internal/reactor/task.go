@@ -3,65 +3,72 @@ package reactor
 import (
 	"errors"
 	"io"
-	"iter"
 	"time"
 )
 
 // ErrTimeout is returned when a deadline passes first.
 var ErrTimeout = errors.New("timed out")
 
-// Task is a coroutine of one loop. It is reused for one function after another.
+// Task is a function under way on one loop. It is reused for one function after another.
 type Task struct {
-	loop  *Loop
-	next  func() (struct{}, bool) // run until it waits or ends
-	stop  func()
-	yield func(struct{}) bool
-	job   func(*Task)
+	loop      *Loop
+	job       func(*Task) // nil while it has nothing to do
+	coroutine *coroutine  // that the job runs on; nil while it is parked
 
+	parked   bool      // the job is to run again
 	queued   bool      // stands in the loop's run queue
-	expired  bool      // the deadline of the present Wait has passed
-	deadline time.Time // of the present Wait, while index >= 0
+	expired  bool      // the deadline of the last Wait or Park has passed
+	deadline time.Time // of the present Wait or Park, while index >= 0
 	index    int       // place among the loop's timers, -1 for none
 }
 
-// stopped unwinds a task whose loop ends.
-type stopped struct{}
-
-func newTask(l *Loop) *Task {
-	t := &Task{loop: l, index: -1}
-	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
-		t.yield = yield
-		for yield(struct{}{}) {
-			t.run()
-		}
-	})
-	t.next()
-	return t
-}
-
-// run carries out one job and keeps its panic from the loop.
+// run carries out the job and keeps its panic from the loop.
 func (t *Task) run() {
 	defer func() {
 		if r := recover(); r != nil {
 			if _, ok := r.(stopped); !ok {
 				t.loop.panicked(r)
 			}
+			t.parked = false
+			t.clearDeadline()
 		}
-		t.job = nil
-		t.loop.retire(t)
+		if t.coroutine = nil; !t.parked {
+			t.job = nil
+			t.loop.retire(t)
+		}
 	}()
+	t.parked = false
 	t.job(t)
 }
 
 func (t *Task) begin(job func(*Task)) {
 	t.job = job
-	t.next()
+	t.resume()
 }
 
 // resume switches to t. Only the loop itself calls it.
 func (t *Task) resume() {
-	if t.job != nil {
-		t.next()
+	if t.job == nil {
+		return
+	}
+	t.clearDeadline()
+	if t.coroutine == nil {
+		t.coroutine = t.loop.coroutines.take()
+		t.coroutine.task = t
+	}
+	t.coroutine.next()
+}
+
+func (t *Task) setDeadline(deadline time.Time) {
+	t.expired = false
+	if !deadline.IsZero() {
+		t.loop.timers.set(t, deadline)
+	}
+}
+
+func (t *Task) clearDeadline() {
+	if t.index >= 0 {
+		t.loop.timers.clear(t)
 	}
 }
 
@@ -80,19 +87,22 @@ func (t *Task) Wake() {
 // and reports whether the deadline has not passed. The zero deadline never
 // passes.
 func (t *Task) Wait(deadline time.Time) bool {
-	t.expired = false
-	if !deadline.IsZero() {
-		t.loop.timers.set(t, deadline)
-	}
-	ok := t.yield(struct{}{})
-	if t.index >= 0 {
-		t.loop.timers.clear(t)
-	}
-	if !ok {
+	t.setDeadline(deadline)
+	if !t.coroutine.yield(struct{}{}) {
 		panic(stopped{})
 	}
 	return !t.expired
 }
+
+// Park is Wait without a stack, for waits of which there may be thousands: the task's function must
+// return, and is called anew for whatever would have ended the Wait. Not so when the loop ends.
+func (t *Task) Park(deadline time.Time) {
+	t.parked = true
+	t.setDeadline(deadline)
+}
+
+// Expired reports whether it was its deadline that ended the last Wait or Park.
+func (t *Task) Expired() bool { return t.expired }
 
 // GiveWay returns after the loop has looked at what else there is to do. It costs a
 // system call.
