@@ -80,6 +80,7 @@ func (l *login) scram(s *users.Secret) error {
 	if err := l.write(wire.AppendAuth(nil, wire.AuthSASLContinue, reply)); err != nil {
 		return err
 	}
+	l.askChanged() // while the client works for milliseconds on its proof
 	body, err := l.readMessage()
 	if err != nil {
 		return err

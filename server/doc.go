@@ -58,6 +58,7 @@
 //
 // Logging in:
 //   - startup.go, options.go: from the first byte to the first ReadyForQuery
+//   - greeting.go: the server's parameters, as the client is told them
 //   - tls.go: encryption
 //   - auth.go, auth_rule.go, auth_secret.go: the rule that applies, and the proof
 //   - world.go, ldap.go: who else is asked: the nodes, DNS, a directory
@@ -74,7 +75,7 @@
 //   - advance.go: the client's frames, each to whom it concerns
 //   - gather.go, batch.go, remarks.go: what a batch needs and says of its node
 //   - steering.go: what the session's settings say of its node
-//   - placement.go, lease.go: the search for a server
+//   - placement.go, lease.go: the search for a server; a turn that stands in line has no coroutine
 //   - parameters.go: settings that the server is given, parameters it reports
 //   - encode.go: frames to the server
 //   - replies.go, notification.go: frames to the client; those of LISTEN

@@ -89,19 +89,35 @@ func splitOptions(text string) []string {
 // have changed since the servers in the pools were connected. Sessions that there are keep
 // what they have got.
 
-// changed asks whether the client may be received differently from others before it. Then
-// the secret that was known of it counts no longer. It is asked of users only who have
-// logged in before: strangers are no reason to ask the nodes anything.
-func (l *login) changed() (changed bool) {
-	srv, account := l.worker.srv, l.nodeAccount()
-	if l.console || l.replication || !srv.pools.Knows(account) || srv.pools.Current(account) {
-		return false
+// askChanged has the primary asked, once, whether the client may be received differently from
+// others before it. The login goes on meanwhile; l.changed waits for the answer. It is asked of
+// users only who have logged in before: strangers are no reason to ask the nodes anything.
+func (l *login) askChanged() {
+	pools, account := l.worker.srv.pools, l.nodeAccount()
+	switch {
+	case l.changed != nil:
+	case l.console || l.replication || !pools.Knows(account) || pools.Current(account):
+		l.changed = func() bool { return false }
+	default:
+		changed := false
+		wait := l.task.Start(func() { changed = pools.Changed(account) })
+		l.changed = func() bool {
+			wait()
+			return changed
+		}
 	}
-	l.task.Await(func() { changed = srv.pools.Changed(account) })
-	if changed {
-		srv.users.Outdated(l.user)
+}
+
+// doubtSecret sees to it that a secret that comes from the nodes counts no longer when its role
+// has changed. Others need not wait for the answer before they prove who they are.
+func (l *login) doubtSecret() {
+	users := l.worker.srv.users
+	if !users.LooksUp(l.user) {
+		return
 	}
-	return changed
+	if l.askChanged(); l.changed() {
+		users.Outdated(l.user)
+	}
 }
 
 // nodeAccount is whose connections the session uses, by the names that the nodes know.
@@ -114,11 +130,13 @@ func (s *session) nodeAccount() pool.Account {
 
 // renew has the servers of a client that has proved who it is replaced, if it may be received
 // differently. An error is what PostgreSQL would tell it.
-func (l *login) renew(changed bool) (err error) {
+func (l *login) renew() (err error) {
 	srv := l.worker.srv
 	if l.console || l.replication {
 		return nil
 	}
+	l.askChanged()
+	changed := l.changed()
 	if !srv.pools.Knows(l.nodeAccount()) {
 		l.task.Await(func() { changed = srv.pools.Changed(l.nodeAccount()) })
 	}

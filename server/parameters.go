@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -279,20 +278,16 @@ func (u synchroniser) replaces(err error) bool {
 
 // checkSettings has a server take the settings of a client that logs in, and returns what
 // that one says of its parameters then.
-func (u synchroniser) checkSettings() (map[string]string, error) {
+func (u synchroniser) checkSettings() (pool.Settings, error) {
 	if err := u.leaseForLogin(); err != nil {
-		return nil, err
+		return pool.Settings{}, err
 	}
 	s := u.session
-	params := map[string]string{}
-	maps.Copy(params, s.worker.srv.pools.Welcome(s.database, s.serverUser()))
-	for _, e := range s.server.Reported.List() {
-		params[e.Name] = e.Value
-	}
+	reported := s.server.Reported
 	if !s.keepsServer() {
 		u.release()
 	}
-	return params, nil
+	return reported, nil
 }
 
 // leaseForLogin gets the primary or, while there is none, a standby for who may read there.

@@ -2,7 +2,6 @@ package server
 
 import (
 	"io"
-	"maps"
 	"slices"
 	"time"
 
@@ -61,6 +60,8 @@ type login struct {
 	console  bool
 	owed     []byte // goes out with what comes next: the client answers nothing to it
 
+	changed func() bool // see askChanged; nil before that
+
 	replication bool
 	direct      *pool.Direct // for a replication connection
 	failed      bool         // over, and in vain
@@ -89,11 +90,11 @@ func (l *login) run() error {
 	if l.worker.srv.acceptor().full() && !l.administers() {
 		return errTooManyClients(l.worker.srv.config().MaxClients)
 	}
-	changed := l.changed()
+	l.doubtSecret()
 	if err := l.authenticate(); err != nil {
 		return err
 	}
-	if err := l.renew(changed); err != nil {
+	if err := l.renew(); err != nil {
 		return err
 	}
 	if err := l.admit(); err != nil {
@@ -102,7 +103,7 @@ func (l *login) run() error {
 	if err := l.configure(); err != nil {
 		return err
 	}
-	params, err := l.greeting()
+	greeting, err := l.greet(wire.AppendAuth(make([]byte, 0, welcomeSize), wire.AuthOK, ""))
 	if err != nil {
 		return err
 	}
@@ -111,7 +112,7 @@ func (l *login) run() error {
 	} else {
 		l.joinAccount()
 	}
-	return l.welcome(params)
+	return l.welcome(greeting)
 }
 
 // admit counts a client that has proved who it is.
@@ -246,63 +247,11 @@ func (l *login) configure() error {
 	return nil
 }
 
-// greeting is what the client is told of the server's parameters. The first
-// client of a database and user has a server connected for it; so has one whose
-// settings the server must look at.
-func (l *login) greeting() (map[string]string, error) {
-	switch {
-	case l.console:
-		return consoleParameters, nil
-	case l.replication:
-		err := l.dialReplication()
-		if err != nil {
-			return nil, err
-		}
-		return l.direct.Params, nil
-	}
-	params := l.worker.srv.pools.Welcome(l.database, l.serverUser())
-	l.parameters().begin(l.worker.srv.pools.Base(l.database, l.serverUser()))
-	if params == nil || l.needsCheck() {
-		var err error
-		if params, err = l.checkSettings(); err != nil {
-			return nil, err
-		}
-	}
-	l.settings.base = l.worker.srv.pools.Base(l.database, l.serverUser())
-	l.settings.nodesIsolation = isolationNamed(params[pool.DefaultIsolation])
-	l.parameters().judgeSettings()
-	params = maps.Clone(params)
-	delete(params, pool.DefaultIsolation)
-	params["application_name"], _ = l.settings.initial.Lookup("application_name")
-	l.settings.reported = pool.Reported(params)
-	params["in_hot_standby"] = l.parameters().inHotStandby()
-	return params, nil
-}
+// welcomeSize is room for what a client is usually told when it is in.
+const welcomeSize = 640
 
-// needsCheck reports whether the client has set anything but its name, or gets a
-// server for good.
-func (l *login) needsCheck() bool {
-	return l.keepsServer() || l.settings.initial.Without("application_name") != pool.Settings{}
-}
-
-// checkSettings applies the client's settings to a server and returns what that
-// one says about its parameters then. An error is the server's own.
-func (l *login) checkSettings() (map[string]string, error) {
-	u := l.worker.turn(l.session, l.task)
-	l.turn = u
-	defer func() {
-		l.turn = nil
-		l.worker.giveBack(u)
-	}()
-	return u.synchroniser().checkSettings()
-}
-
-// welcome tells the client that it is in.
-func (l *login) welcome(params map[string]string) error {
-	b := wire.AppendAuth(nil, wire.AuthOK, "")
-	for _, name := range slices.Sorted(maps.Keys(params)) {
-		b = wire.AppendParameterStatus(b, name, params[name])
-	}
+// welcome tells the client that it is in, behind its greeting b.
+func (l *login) welcome(b []byte) error {
 	secretLen := 4
 	if l.version >= wire.Version32 {
 		secretLen = 32

@@ -27,6 +27,7 @@ type worker struct {
 	works    works
 	failures
 	audiences audiences
+	greeting  *greeting                 // of the last login
 	spelled   *spelling                 // the last one that a session has asked for
 	scratch   []byte                    // for deliver
 	template  sqlparse.Template         // for encodeTemplate

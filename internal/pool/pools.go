@@ -222,17 +222,18 @@ func (p *Pools) Report(s *Server, err error) {
 
 // welcome is how a server has received this database's and user's connection.
 type welcome struct {
-	params map[string]string
+	params Settings
 	base   Settings
 }
 
 // Welcome is what a server of this database told this user's connection about
-// its parameters (ParameterStatus), and DefaultIsolation; nil before the first. It
-// must not be changed.
-func (p *Pools) Welcome(dbname, user string) map[string]string {
+// its parameters (ParameterStatus), and DefaultIsolation; and its Base. Both are empty
+// before the first.
+func (p *Pools) Welcome(dbname, user string) (params, base Settings) {
 	p.welcomeMu.RLock()
 	defer p.welcomeMu.RUnlock()
-	return p.welcomes[database{dbname, user}].params
+	w := p.welcomes[database{dbname, user}]
+	return w.params, w.base
 }
 
 // Base is that connection's: see Server.Base.
@@ -255,10 +256,10 @@ func (p *Pools) setWelcome(k Key, in *login, anew bool) {
 	at := database{k.Database, k.User}
 	before := p.welcomes[at]
 	anew = anew || in.params["in_hot_standby"] == "off" && in.given == before.base.Given()
-	if p.catalogs != nil && !anew && before.params != nil {
+	if p.catalogs != nil && !anew && before.params != (Settings{}) {
 		return
 	}
-	p.welcomes[at] = welcome{in.params, in.base()}
+	p.welcomes[at] = welcome{NewSettings(in.params), in.base()}
 }
 
 // each calls f with the pools of a node.

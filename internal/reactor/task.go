@@ -119,7 +119,10 @@ func (t *Task) GiveWay() {
 
 // Await runs f on an ordinary goroutine and returns when it is done. The loop
 // waits for f before it ends.
-func (t *Task) Await(f func()) {
+func (t *Task) Await(f func()) { t.Start(f)() }
+
+// Start is Await for a task that has other things to do first: wait returns when f is done.
+func (t *Task) Start(f func()) (wait func()) {
 	done := false
 	t.loop.work.Go(func() {
 		defer t.loop.Post(func() {
@@ -128,8 +131,10 @@ func (t *Task) Await(f func()) {
 		})
 		f()
 	})
-	for !done {
-		t.Wait(time.Time{})
+	return func() {
+		for !done {
+			t.Wait(time.Time{})
+		}
 	}
 }
 

@@ -70,6 +70,12 @@ func (u *Directory) Listed() int { return len(u.file.Load().secrets) }
 // for ttl. It must be called before the first client comes.
 func (u *Directory) LookUp(l Lookup, ttl time.Duration) { u.asks = newLookups(l, ttl) }
 
+// LooksUp reports whether a user's secret comes from the Lookup.
+func (u *Directory) LooksUp(user string) bool {
+	_, listed := u.file.Load().secrets[user]
+	return !listed && u.asks != nil
+}
+
 // Find is what is known without asking: nil is a secret that lets nobody in. known is
 // false when one has to Ask.
 func (u *Directory) Find(user string) (s *Secret, known bool) {
