@@ -38,7 +38,7 @@ func (r *Redirects) Of(application, database, user string) Preference {
 	for i, name := range [...]string{application, database, user} {
 		for _, p := range r[i] {
 			if p.Name.MatchString(name) {
-				return Preference{p.Target, cluster.NodeID(p.Node), p.Ratio}
+				return Preference{p.Target, cluster.NodeID(p.Node), float32(p.Ratio)}
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 type Preference struct {
 	Target config.Target
 	Node   cluster.NodeID // of TargetNode and others
-	Ratio  float64        // of the sessions, or statements, that it is for
+	Ratio  float32        // of the sessions, or statements, that it is for
 }
 
 // others is a Target: any node but one. It is what becomes of a preference for a
@@ -68,7 +68,7 @@ func (w Preference) String() string {
 // drawn is what the preference comes to for one session or statement, by its luck (a
 // random number).
 func (w Preference) drawn(luck uint32) Preference {
-	if float64(luck) <= w.Ratio*(1<<32-1) {
+	if float64(luck) <= float64(w.Ratio)*(1<<32-1) {
 		return w
 	}
 	switch w.Target {

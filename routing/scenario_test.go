@@ -120,7 +120,7 @@ func (s *scenario) set(f []string) {
 		}
 	case "prefer":
 		s.session.Preference, s.session.Luck = preference(s.t, f[1]), uint32(fraction(f[3])*(1<<32-1))
-		s.session.Preference.Ratio = fraction(f[2])
+		s.session.Preference.Ratio = float32(fraction(f[2]))
 	case "route":
 		s.session.Route = preference(s.t, f[1])
 	case "hint":

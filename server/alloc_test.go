@@ -145,10 +145,10 @@ func TestFrequentQueriesAllocate(t *testing.T) {
 	}
 }
 
-// Ensure that a session stays in its size class of Go's allocator, which adds 8 bytes: the next
-// one costs each idle client 64 more.
+// Ensure that a session stays in its size class of Go's allocator: the next one costs each idle
+// client 64 bytes more.
 func TestSessionSize(t *testing.T) {
-	if size := unsafe.Sizeof(session{}); size+8 > 576 {
+	if size := unsafe.Sizeof(session{}); size > 512 {
 		t.Errorf("a session has %d bytes", size)
 	}
 }

@@ -44,7 +44,7 @@ func (u responder) answerParse() bool {
 		return false
 	}
 	s.remember(name, p)
-	s.counters.ClientParses++
+	s.crowd.counters.ClientParses++
 	u.output.frame(wire.ParseComplete, "")
 	u.answerReady()
 	u.passOver()

@@ -119,7 +119,7 @@ func (u placement) goOn() (bool, error) {
 		return true, errAnswered
 	}
 	if s := u.session; ends && s.unpinned() { // the client need not wait for the server to hear of it
-		s.measure(s.server.Node(), wire.TxIdle, s.now())
+		u.measure(wire.TxIdle)
 		u.partFromBlock()
 		u.responder().answerBlock()
 		return true, errAnswered

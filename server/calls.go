@@ -79,7 +79,7 @@ func (u decoder) called(e *expected, failed bool) {
 		return
 	}
 	now, sent := s.now(), m.sent+uint64(u.output.waiting())
-	took, queued := now-max(s.clock.asked, m.answered), s.clock.queued-m.queued
+	took, queued := now-max(s.clock.asked, m.answered), u.queued-m.queued
 	c := s.worker.calls.of(s.crowd.usage, e.facts.Normal())
 	c.times.Observe(took)
 	c.longest = max(c.longest, took)
@@ -93,7 +93,7 @@ func (u decoder) called(e *expected, failed bool) {
 		c.errors++
 	}
 	u.noteSlow(e, took, queued)
-	m.answered, m.queued, m.counted, m.rows = now, s.clock.queued, sent, 0
+	m.answered, m.queued, m.counted, m.rows = now, u.queued, sent, 0
 }
 
 // next begins with another request.

@@ -74,7 +74,7 @@ func (u notifier) catchUp() bool {
 	u.commit()
 	u.output.detour()
 	u.awaitNotifications()
-	if s.server != nil && !s.notifications.listens && (s.state.held.Has(sqlparse.StateChannels) || s.notifications.hearing != nil && s.notifications.hearing.recalled) {
+	if s.server != nil && !s.state.listens && (s.state.held.Has(sqlparse.StateChannels) || s.notifications.hearing != nil && s.notifications.hearing.recalled) {
 		u.share()
 	} else {
 		u.takeNotifications()
@@ -152,7 +152,7 @@ func unheard(all, heard [][]byte) (rest [][]byte) {
 
 // holdChannels notes whether the session's server listens for it.
 func (s subscriber) holdChannels(listens bool) {
-	s.notifications.listens = listens
+	s.state.listens = listens
 	s.state.holds(sqlparse.StateChannels, listens)
 	s.repin()
 }

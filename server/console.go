@@ -42,7 +42,7 @@ func (l *login) administers() bool {
 }
 
 // handOver passes a logged-in client to the console, on a goroutine of its own.
-func (s *session) handOver() {
+func (s *session) handOver(cancels <-chan struct{}) {
 	srv := s.worker.srv
 	conn, err := s.conn.Detach()
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *session) handOver() {
 			defer srv.suspender().commanderLeft()
 		}
 		defer conn.Close()
-		err := srv.console.Serve(srv.consoleCtx, ConsoleClient{conn, s.user, s.database, consoleParameters, s.client.console})
+		err := srv.console.Serve(srv.consoleCtx, ConsoleClient{conn, s.user, s.database, consoleParameters, cancels})
 		if err != nil {
 			srv.log.Warn("console session failed", "user", s.user, "error", err)
 		}

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -33,8 +32,6 @@ type clock struct {
 	connected time.Duration
 	asked     time.Duration // the request under way, or the last one, began
 	leased    time.Duration // the request began with which it got its server
-	waiting   *wait         // its place among those of its crowd that wait for a server; nil = it does not
-	queued    time.Duration // so long the request under way has waited
 }
 
 // now reads the clock, cheaply: the monotonic one only.
@@ -51,25 +48,27 @@ func (s *Server) at(d time.Duration) time.Time {
 	return s.started.Add(d)
 }
 
-// ask begins with a request: what was waited for another does not count for it.
-func (c *clock) ask(now time.Duration) { c.asked, c.queued = now, 0 }
+// beginRequest starts its clock: what was waited for another does not count for it.
+func (u *turn) beginRequest() { u.session.clock.asked, u.queued = u.session.now(), 0 }
 
 // began counts a lease.
-func (m *meters) began() {
-	m.counters.Assignments++
-	m.clock.leased = m.clock.asked
+func (s *session) began() {
+	s.crowd.counters.Assignments++
+	s.clock.leased = s.clock.asked
 }
 
-// measure counts a node's answer that ended with this status.
-func (m *meters) measure(node cluster.NodeID, status wire.TxStatus, now time.Duration) {
-	m.counters.Queries++
-	m.counters.InQuery += now - m.clock.asked
-	m.crowd.usage.observe(node, m.clock.queued, now-m.clock.asked)
-	m.clock.ask(now) // what follows in the pipeline begins here
+// measure counts an answer of the session's server that ended with this status.
+func (u *turn) measure(status wire.TxStatus) {
+	s, now := u.session, u.session.now()
+	counters := s.crowd.counters
+	counters.Queries++
+	counters.InQuery += now - s.clock.asked
+	s.crowd.usage.observe(s.server.Node(), u.queued, now-s.clock.asked)
+	u.beginRequest() // what follows in the pipeline begins here
 	if status == wire.TxIdle {
-		m.counters.Transactions++
-		m.counters.InTransaction += now - m.clock.leased
-		m.clock.leased = now
+		counters.Transactions++
+		counters.InTransaction += now - s.clock.leased
+		s.clock.leased = now
 	}
 }
 
@@ -113,11 +112,4 @@ func (p *periods) of(database string) (report.Counts, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.last[database].Since(p.before[database]), p.length
-}
-
-// meters are what it counts, and with whom.
-type meters struct {
-	counters *counters // of its database on its loop; never nil
-	crowd    *crowd    // of those who log in, of its account or of the console; never nil
-	clock    clock
 }

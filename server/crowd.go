@@ -19,14 +19,15 @@ type crowd struct {
 	account
 	clients, active int // all; those with a server
 	waiting         waits
-	usage           *usage // nil before the first has logged in
+	counters        *counters // of its database, once somebody is let in; never nil
+	usage           *usage    // nil before the first has logged in
 }
 
 // crowdOf is where the clients of an account count.
 func (w *worker) crowdOf(a account) *crowd {
 	c := w.crowds[a]
 	if c == nil {
-		c = &crowd{account: a}
+		c = &crowd{account: a, counters: w.countersOf("")}
 		w.crowds[a] = c
 	}
 	return c
@@ -49,8 +50,8 @@ func (s *session) join(c *crowd) {
 // joinAccount has a session that is let in count with the others of its account: there is such a database.
 func (s *session) joinAccount() {
 	s.join(s.worker.crowdOf(*s.account))
-	s.counters = s.worker.countersOf(s.database)
-	s.crowd.usage = s.counters.usage(s.user)
+	s.crowd.counters = s.worker.countersOf(s.database)
+	s.crowd.usage = s.crowd.counters.usage(s.user)
 }
 
 func (s *session) leaveCrowd() {
@@ -73,7 +74,7 @@ func (s *session) take(server *pool.Server, route routing.Route) {
 // part ends the lease, and returns what was leased.
 func (s *session) part() *pool.Server {
 	server := s.server
-	s.server, s.statements.unnamed.server, s.notifications.listens = nil, nil, false
+	s.server, s.statements.unnamed.server, s.state.listens = nil, nil, false
 	s.crowd.active--
 	return server
 }

@@ -56,7 +56,7 @@ type departing struct {
 // portable reports whether the session can go on in another process: it is between
 // transactions, has left nothing on a server, and no bytes are on their way.
 func (s relocation) portable() bool {
-	return !s.closed && s.turn == nil && s.key != 0 && s.doomed == nil && !s.inConsole() && !s.conn.Closed() &&
+	return !s.closed && s.turn == nil && s.key != 0 && s.doomed == nil && !s.inConsole && !s.conn.Closed() &&
 		s.tls == nil && s.server == nil && s.movable() && s.rests() && s.notifications.held == nil && s.conn.Flush()
 }
 

@@ -28,7 +28,7 @@ func (u encoder) encode(typ byte, size int) (bool, error) {
 		}
 		u.encodeQuery(frame)
 	case wire.Parse:
-		u.session.counters.ClientParses++
+		u.session.crowd.counters.ClientParses++
 		if err := u.encodeParse(frame); err != nil {
 			return false, err
 		}
@@ -36,7 +36,7 @@ func (u encoder) encode(typ byte, size int) (bool, error) {
 		if err := u.encodeBind(frame, size); err != nil {
 			return false, err
 		}
-		u.session.counters.Binds++
+		u.session.crowd.counters.Binds++
 	case wire.Describe, wire.Close:
 		if err := u.encodeTarget(typ, frame); err != nil {
 			return false, err

@@ -101,7 +101,7 @@ func (s *Server) KillClient(ctx context.Context, id uint64) (bool, error) {
 func (s *Server) kill(ctx context.Context, which func(*session) bool) (int, error) {
 	var killed atomic.Int64 // some may still be killed after ctx has ended
 	err := s.eachSession(ctx, func(c *session) {
-		if !c.inConsole() && which(c) {
+		if !c.inConsole && which(c) {
 			c.kill()
 			killed.Add(1)
 		}

@@ -11,12 +11,14 @@ import (
 
 // serverState is what a session has on its server, or may have, that outlives a transaction.
 type serverState struct {
-	pin     sqlparse.Pin   // why the server stays with it
-	unknown sqlparse.State // kinds of what it may have: see inquiry
-	held    sqlparse.State // kinds of what the server has last said that it has
-	doubts  *doubts        // nil while there were none
-	locks   locks
-	wrote   uint64 // ID of the server where it wrote last: see sequences.go
+	pin      sqlparse.Pin   // why the server stays with it
+	unknown  sqlparse.State // kinds of what it may have: see inquiry
+	held     sqlparse.State // kinds of what the server has last said that it has
+	listens  bool           // the server listens for it until it is given back
+	streamed bool           // it may have statements whose texts were not kept
+	doubts   *doubts        // nil while there were none
+	locks    locks
+	wrote    uint64 // ID of the server where it wrote last: see sequences.go
 }
 
 // doubts are what the server is to be asked about by name.
@@ -50,7 +52,7 @@ func (k *serverState) doubt(kinds sqlparse.State, names ...string) {
 // discard is for DISCARD ALL.
 func (k *serverState) discard() {
 	pin := k.pin
-	*k = serverState{}
+	*k = serverState{listens: k.listens, streamed: k.streamed} // their owners end them
 	if pin == sqlparse.PinProcess {
 		k.pin = pin
 	}
@@ -66,12 +68,12 @@ func (k *serverState) settle() {
 // repin works out why the session keeps its server from all that it has there. Reasons that
 // the server can't be asked about stay.
 func (s *session) repin() {
-	s.statements.streamed = s.streams()
+	s.state.streamed = s.streams()
 	if lasting(s.state.pin) {
 		return
 	}
 	s.state.pin = sqlparse.PinOf(s.state.held)
-	if s.state.pin == sqlparse.PinNone && s.statements.streamed {
+	if s.state.pin == sqlparse.PinNone && s.state.streamed {
 		s.state.pin = sqlparse.PinStatement
 	}
 }

@@ -23,12 +23,13 @@ func (u encoder) encodeLargeParse(b []byte) error {
 		return wire.Violation("malformed Parse")
 	}
 	name, f := string(text), s.worker.srv.parser.Unseen()
-	s.counters.ClientParses++
+	s.crowd.counters.ClientParses++
 	e := expected{request: reqParse, facts: f}
 	switch _, known := s.statements.named[name]; {
 	case name == "":
 		e.replaces, e.replaced = replacesUnnamed, u.preparer().setAside()
 		s.statements.stream(f, s.server)
+		s.state.streamed = true
 	case s.keepsNames():
 		e.client, e.before = name, s.statements.known(name)
 		s.remember(name, prepared{statement: pool.NewStreamedStatement(), facts: f})
@@ -50,7 +51,7 @@ func (u encoder) stream(name string, f *sqlparse.Facts) {
 	p := prepared{statement: pool.NewStreamedStatement(), facts: f}
 	s.remember(name, p)
 	s.server.Statements.Put(name, p.statement.Name, 0)
-	s.statements.streamed = true
+	s.state.streamed = true
 }
 
 // holds reports whether the session's server has a statement that was not kept.
@@ -61,7 +62,7 @@ func (s *session) holds(p prepared) bool {
 
 // streams reports whether the session has such a statement.
 func (s *session) streams() bool {
-	if !s.statements.streamed || s.server == nil {
+	if !s.state.streamed || s.server == nil {
 		return false
 	}
 	if s.statements.unnamed.streamed && s.statements.unnamed.server == s.server {
@@ -95,7 +96,7 @@ func (u *turn) appendOwn(b []byte, statements ...string) []byte {
 // unnamed one ends with its transaction.
 func (u decoder) holdLarge(after wire.TxStatus) {
 	s := u.session
-	if !s.statements.streamed || !u.pipeline.empty() || s.keepsServer() {
+	if !s.state.streamed || !u.pipeline.empty() || s.keepsServer() {
 		return
 	}
 	if s.statements.unnamed.streamed && s.chosen.role != cluster.Primary && after == wire.TxIdle {

@@ -71,7 +71,7 @@ func (l *leasing) find() (server *pool.Server, err error) {
 		}
 	}
 	if err != errParked {
-		l.session.served(l.session.now())
+		l.served()
 	}
 	return server, err
 }
@@ -162,8 +162,8 @@ func (l *leasing) await(deadline time.Time) (inTime bool) {
 // beginWait says when to wake up at the latest: at the deadline, or to tell the client that it waits
 // (query_wait_notify).
 func (l *leasing) beginWait(deadline time.Time) time.Time {
-	if l.session.waited(l.session.now()) == 0 {
-		l.session.waits(&l.wait, l.session.now())
+	if !l.waiting {
+		l.waits()
 		l.tell() // the client need not wait for what is answered
 	}
 	if after := l.session.worker.srv.config().QueryWaitNotify; after > 0 && l.notify.IsZero() && l.running { // not during a login

@@ -37,7 +37,7 @@ func (s reporter) noteConnected() {
 	if c.Connections {
 		s.worker.srv.log.Info("client connected", s.who()...)
 	}
-	if c.Disconnections || s.inConsole() { // which may switch that on
+	if c.Disconnections || s.inConsole { // which may switch that on
 		s.address = s.peer() // it can't be asked for when the client has broken off
 	}
 }

@@ -181,7 +181,7 @@ func (u rescue) answerLost(e *wire.Error) error {
 	u.undoAll()
 	u.pipeline.giveUp(answered)
 	u.current.failed = false
-	s.clock.ask(s.now())
+	u.beginRequest()
 	u.current.meter.next()
 	return nil
 }

@@ -128,7 +128,7 @@ func (u preparer) learnNames(names map[string]struct{}) {
 			p := prepared{statement: pool.NewStreamedStatement(), facts: s.worker.srv.parser.Unseen()}
 			s.remember(name, p)
 			s.server.Statements.Put(name, p.statement.Name, 0)
-			s.statements.streamed = true
+			s.state.streamed = true
 		}
 	}
 }

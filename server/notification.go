@@ -17,7 +17,6 @@ const maxUnread = 64 << 20
 // notifications are those of one session.
 type notifications struct {
 	hearing *hearing // nil while it listens to nothing, or by its own server
-	listens bool     // its server listens for it until it is given back
 	held    *held    // nil for nothing
 }
 
@@ -187,7 +186,7 @@ func (s subscriber) deliver() {
 	b := h.take(s.worker.scratch[:0])
 	s.worker.scratch = b
 	n, err := s.conn.TryWrite(b)
-	s.counters.Sent += uint64(n)
+	s.crowd.counters.Sent += uint64(n)
 	if err == nil && n < len(b) { // a turn waits for room
 		s.notifications.holds().unsent = bytes.Clone(b[n:])
 		s.worker.loop.Go(s.handler)

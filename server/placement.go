@@ -124,7 +124,7 @@ func (u placement) replayable(need routing.Need) replay {
 
 // refuse answers the batch with an error: no server took part in it.
 func (u placement) refuse(err error) error {
-	u.session.clock.ask(u.session.now())
+	u.beginRequest()
 	var e *wire.Error
 	if !errors.As(err, &e) {
 		return err

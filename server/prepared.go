@@ -114,7 +114,7 @@ func (u preparer) prepare(p prepared, e expected) string {
 	}
 	u.add(name, stands, s.worker.srv.parses.now())
 	u.executable(e.facts)
-	s.counters.ServerParses++
+	s.crowd.counters.ServerParses++
 	body, _ := s.texts().respelled(p.statement.Body(), p.reported) // see ensure
 	u.request = appendParse(u.request, name, body)
 	e.statement = name

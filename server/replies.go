@@ -343,7 +343,7 @@ func (u decoder) answeredBatch(status wire.TxStatus) error {
 	s.tx.advance(status, done.wrote)
 	u.finish(done.end)
 	s.answered(status)
-	s.measure(s.server.Node(), status, s.now())
+	u.measure(status)
 	u.current.meter.next()
 	if status != wire.TxIdle && s.singly() {
 		return errTransactionBlock()

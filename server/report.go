@@ -17,7 +17,7 @@ import (
 func (s *Server) Clients(ctx context.Context) ([]report.Client, error) {
 	all := make([]report.Client, 0, s.ClientCount())
 	err := s.eachSession(ctx, func(c *session) {
-		if !c.inConsole() {
+		if !c.inConsole {
 			all = append(all, c.reporter().report())
 		}
 	})
@@ -104,7 +104,7 @@ func (s reporter) report() report.Client {
 	if s.server != nil {
 		r.Server, r.Node = s.server.ID, int(s.server.Node())
 	}
-	r.Waited = s.waited(s.now())
+	r.Waited = s.waited()
 	if lsn := s.route.Token.LSN; lsn > 0 {
 		r.Token = lsn.String()
 	}
@@ -134,7 +134,7 @@ func (s reporter) reportState() report.ClientState {
 	switch {
 	case s.key == 0:
 		return report.ClientLogin
-	case s.clock.waiting != nil:
+	case s.waited() > 0:
 		return report.ClientWaiting
 	case s.server != nil:
 		return report.ClientActive

@@ -22,7 +22,7 @@ func (l *leasing) ownSequences(on *pool.Pool) *pool.Server {
 	if !l.ahead.remarks.sequences {
 		return nil
 	}
-	if !s.counters.sequences {
+	if !s.crowd.counters.sequences {
 		l.expectQuestions()
 	}
 	return on.Retake(s.worker.loop, s.state.wrote, s.id)
@@ -39,7 +39,7 @@ func (l *leasing) expectQuestions() {
 // separate has the server forget what nextval gave others, where somebody asks for such values.
 func (u placement) separate() {
 	s := u.session
-	asks := s.counters.sequences || u.ahead.remarks.sequences
+	asks := s.crowd.counters.sequences || u.ahead.remarks.sequences
 	if asks && s.server.Sequences != 0 && s.server.Sequences != s.id && !s.keepsServer() {
 		u.encoder().hide("DISCARD SEQUENCES")
 		s.server.Sequences = 0
@@ -54,7 +54,7 @@ func (u decoder) noteSequences() {
 		return
 	}
 	s.server.Sequences, s.state.wrote = s.id, s.server.ID
-	if s.counters.sequences {
+	if s.crowd.counters.sequences {
 		u.pace.questions = time.Now().Add(questionTime)
 	}
 }
@@ -66,7 +66,7 @@ func (u placement) questioned() (bool, error) {
 	if !ok || err != nil {
 		return false, err
 	}
-	u.session.clock.ask(u.session.now())
+	u.beginRequest()
 	if u.ahead.remarks.sequences || need == routing.Read && !u.session.route.WantsStandby(u.ahead.remarks.hint) {
 		u.commit()
 		return u.notifier().attendAgain()

@@ -36,7 +36,8 @@ type session struct {
 	chosen chosen       // its node
 	state  serverState
 
-	meters
+	crowd *crowd // of those who log in, of its account or of the console; never nil
+	clock clock
 
 	// What timeouts go by.
 	watch *stopwatch // nil while it has none
@@ -45,25 +46,25 @@ type session struct {
 	closed     bool
 	unobserved bool        // it has seen something while there was one node only
 	canceled   bool        // while it waits in line
+	inConsole  bool        // it is a client of the console; false during the login
 	doomed     *wire.Error // why it is to end: its turn says so
 }
 
 // client is who has connected.
 type client struct {
-	tls      *tlsFacts     // nil in plain text
-	profile  *Profile      // nil for a client of the console
-	*account               // as it has asked for; its crowd's after the login
-	address  string        // of the client, where its connection can't be asked for it
-	proxied  bool          // a proxy has passed it on
-	entered  bool          // has proved who it is
-	welcomed bool          // has been told that it is in
-	counted  bool          // among the clients of its database and user
-	key      uint32        // the process id by which it can be cancelled; 0 for none
-	console  chan struct{} // cancels what a client of the console asks; nil for others
+	tls      *tlsFacts // nil in plain text
+	profile  *Profile  // nil for a client of the console
+	*account           // as it has asked for; its crowd's after the login
+	address  string    // of the client, where its connection can't be asked for it
+	proxied  bool      // a proxy has passed it on
+	entered  bool      // has proved who it is
+	welcomed bool      // has been told that it is in
+	counted  bool      // among the clients of its database and user
+	key      uint32    // the process id by which it can be cancelled; 0 for none
 }
 
 func newSession(w *worker, conn *reactor.Conn) *session {
-	s := &session{worker: w, conn: conn, id: w.srv.ids.Add(1), meters: meters{counters: w.countersOf(""), clock: clock{connected: w.srv.now()}},
+	s := &session{worker: w, conn: conn, id: w.srv.ids.Add(1), clock: clock{connected: w.srv.now()},
 		tx: transaction{status: wire.TxIdle}, route: routing.NewSession(w.srv.config().Consistency)}
 	s.route.Luck = rand.Uint32()
 	s.handler = s.run
@@ -74,7 +75,7 @@ func newSession(w *worker, conn *reactor.Conn) *session {
 
 // idle reports whether the session may end without breaking anything off.
 func (s *session) idle() bool {
-	return s.turn == nil && s.key != 0 && s.rests() && !s.inConsole() && !s.conn.Closed()
+	return s.turn == nil && s.key != 0 && s.rests() && !s.inConsole && !s.conn.Closed()
 }
 
 // rests reports whether the session is between transactions, or in one of which
@@ -115,7 +116,7 @@ func (s *session) beginTurn(t *reactor.Task) {
 	u.output.add(s.notifications.takeUnsent())
 	s.turn = u
 	s.beats.turns++
-	s.clock.ask(s.now())
+	u.beginRequest()
 }
 
 // endTurn follows serve, also when that has panicked.
@@ -154,6 +155,7 @@ func (s *session) end(u *turn) {
 	if s.server != nil {
 		s.server.Conn.Resume() // nobody does that behind our back
 	}
+	u.served() // after a panic
 	u.abandon()
 	if e := fatal(u.err); e != nil && !s.closed && u.between() {
 		s.sayError(e)
@@ -225,7 +227,3 @@ func (s *session) singly() bool { return s.profile.Mode == config.PoolStatement 
 // primaryOnly reports whether the session has set something under which
 // standbys answer differently or the facts don't hold.
 func (s *session) primaryOnly() bool { return s.settings.onPrimary || s.keepsServer() }
-
-// inConsole reports whether the client is one of the console. During the login it is
-// not known yet.
-func (s *session) inConsole() bool { return s.client.console != nil }

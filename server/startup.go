@@ -38,7 +38,7 @@ func (s *session) start(t *reactor.Task) {
 	case s.closed:
 	case l.console:
 		ready = true
-		s.handOver()
+		s.handOver(l.cancels)
 	case l.direct != nil:
 		ready = true
 		l.startReplication()
@@ -58,7 +58,8 @@ type login struct {
 	startup  wire.Startup
 	version  uint32
 	console  bool
-	owed     []byte // goes out with what comes next: the client answers nothing to it
+	cancels  chan struct{} // for a client of the console
+	owed     []byte        // goes out with what comes next: the client answers nothing to it
 
 	changed func() bool // see askChanged; nil before that
 
@@ -289,8 +290,8 @@ func (l *login) onCancel() func(done func()) {
 	case !l.console:
 		return nil
 	}
-	l.client.console = make(chan struct{}, 1)
-	c := l.client.console
+	c := make(chan struct{}, 1)
+	l.inConsole, l.cancels = true, c
 	return func(done func()) {
 		select {
 		case c <- struct{}{}:

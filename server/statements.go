@@ -18,7 +18,6 @@ type statements struct {
 	size      int64  // of all of them
 	privates  uint64 // how many it has prepared for itself only
 	unnamed   unnamed
-	streamed  bool       // some that were not kept may be among them
 	questions *questions // nil while it has prepared none
 }
 
@@ -55,7 +54,7 @@ func (s *statements) keep(body []byte, f *sqlparse.Facts, on *pool.Server, repor
 
 // stream has the unnamed statement be one that is on its server only.
 func (s *statements) stream(f *sqlparse.Facts, on *pool.Server) {
-	s.unnamed, s.streamed = unnamed{facts: f, server: on, streamed: true}, true
+	s.unnamed = unnamed{facts: f, server: on, streamed: true}
 }
 
 // setAside takes the unnamed statement away, for putBack.

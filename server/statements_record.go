@@ -54,7 +54,7 @@ func (s texts) recollect(r StatementsRecord) {
 	s.statements.privates = r.Privates
 	for _, p := range r.Named {
 		st := p.Statement.Statement()
-		s.statements.streamed = s.statements.streamed || st.Streamed()
+		s.state.streamed = s.state.streamed || st.Streamed()
 		s.remember(p.Name, prepared{statement: st, facts: s.factsOf(st, p.Reported), used: p.Used, outgrown: p.Outgrown, reported: p.Reported})
 	}
 	if p := r.Unnamed; p != nil {

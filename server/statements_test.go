@@ -32,8 +32,8 @@ func TestNamedStatements(t *testing.T) {
 		t.Errorf("set aside: %q, left: %q", before.body, s.unnamed.body)
 	}
 	s.stream(facts, nil)
-	if s.dropUnnamed(); s.unnamed.streamed || !s.streamed {
-		t.Error("a large unnamed statement is closed, others may be there")
+	if s.dropUnnamed(); s.unnamed.streamed {
+		t.Error("a large unnamed statement is still there")
 	}
 	if s.unnameAll(); s.size != 0 || len(s.named) != 0 {
 		t.Errorf("%d statements are left, of %d bytes", len(s.named), s.size)

@@ -42,9 +42,11 @@ type turn struct {
 	joining  joining
 	ended    *sqlparse.Facts // of what ends the transaction in this batch whose server is lost
 
-	leasing leasing      // the search for the batch's server
-	wait    wait         // for a server, while there is one
-	waiter  *pool.Waiter // its place in a pool's line; the last one is kept for the next wait
+	leasing leasing       // the search for the batch's server
+	waiting bool          // for that, in the eyes of all who count
+	wait    wait          // its place among those of its crowd who do
+	queued  time.Duration // so long the request under way has waited
+	waiter  *pool.Waiter  // its place in a pool's line; the last one is kept for the next wait
 
 	replay    replay // of the batch under way
 	appeal    appeal
@@ -230,7 +232,7 @@ func (u *turn) receive() (bool, error) {
 	}
 	n, err := u.input.read(u.session.conn)
 	u.pace.lulled = u.pace.lulled && n == 0
-	u.session.counters.Received += uint64(n)
+	u.session.crowd.counters.Received += uint64(n)
 	if err == io.EOF {
 		return n > 0, nil // it may only have closed its sending side: see outlive
 	}
@@ -362,7 +364,7 @@ func (u *turn) flush() (blocked bool, err error) {
 
 // gone notes that the client has got n bytes more.
 func (u *turn) gone(n int) {
-	u.session.counters.Sent += uint64(n)
+	u.session.crowd.counters.Sent += uint64(n)
 	u.current.meter.sent += uint64(n)
 	if u.output.answered -= n; u.output.answered < 0 {
 		u.output.answered = 0

@@ -40,28 +40,27 @@ func (all *waits) remove(w *wait) {
 }
 
 // waits notes that the session waits for a server, until it is served.
-func (m *meters) waits(w *wait, now time.Duration) {
-	m.crowd.waiting.add(w, now)
-	m.clock.waiting = w
+func (u *turn) waits() {
+	u.session.crowd.waiting.add(&u.wait, u.session.now())
+	u.waiting = true
 }
 
 // waited is for how long the session has waited for a server; 0 if it does not.
-func (m *meters) waited(now time.Duration) time.Duration {
-	if m.clock.waiting == nil {
+func (s *session) waited() time.Duration {
+	if s.turn == nil || !s.turn.waiting {
 		return 0
 	}
-	return max(now-m.clock.waiting.since, time.Microsecond)
+	return max(s.now()-s.turn.wait.since, time.Microsecond)
 }
 
 // served ends the wait, if there was one, and counts it.
-func (m *meters) served(now time.Duration) {
-	clock := &m.clock
-	if clock.waiting == nil {
+func (u *turn) served() {
+	if !u.waiting {
 		return
 	}
-	took := now - clock.waiting.since
-	m.crowd.waiting.remove(clock.waiting)
-	clock.waiting = nil
-	clock.queued += took
-	m.counters.Waiting += took
+	crowd, took := u.session.crowd, u.session.now()-u.wait.since
+	crowd.waiting.remove(&u.wait)
+	u.waiting = false
+	u.queued += took
+	crowd.counters.Waiting += took
 }

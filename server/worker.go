@@ -46,6 +46,7 @@ func newWorker(srv *Server, l *reactor.Loop) *worker {
 	w := &worker{srv: srv, loop: l, sessions: map[*session]struct{}{}, profiles: profiles{}, decisions: make(decisions, cluster.MaxNodes), counters: map[string]*counters{}, crowds: map[account]*crowd{}, calls: calls{},
 		openings: map[sqlparse.Modes]string{}, tallies: newTallies(),
 		works: make(works, cluster.MaxNodes), failures: failures{}, audiences: audiences{}}
+	w.consoles.counters = w.countersOf("")
 	w.onChanged = w.wakeWatchers
 	return w
 }
