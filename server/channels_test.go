@@ -118,6 +118,7 @@ func TestNotificationBeforeListenIsAnswered(t *testing.T) {
 	mustExec(t, node, "begin; lock table pg_catalog.pg_database") // nobody can log in
 	a.send(mQuery("listen x"))
 	pgtest.Await(t, 10*time.Second, "the session's server to listen", func() (listens bool) {
+		mustExec(t, node, "select pg_stat_clear_snapshot()") // else a transaction sees what it saw first
 		err := node.QueryRow(t.Context(), "select exists (select from pg_stat_get_activity(null) where state = 'idle' and query ~ 'pg_listening_channels')").Scan(&listens)
 		return err == nil && listens
 	})
