@@ -6,13 +6,17 @@
 idle     memory of clients that have logged in, and after all have sent statements at once
 churn    memory after all have come, sent statements and gone, round by round
 console  SHOW CLIENTS beside them, and 200 console sessions that ask at once
-latency  of 1,000 clients on 20 servers, and how evenly they are served
+latency  of 1,000 clients on 20 servers, how evenly they are served, and how even the machine is
 
 Each has poolers of its own that have just started. Nothing is left behind.
 """
 import argparse
 import collections
 import contextlib
+import itertools
+import json
+import multiprocessing
+import os
 import pathlib
 import statistics
 import time
@@ -49,25 +53,41 @@ def console(name, peer, args, _):
 
 
 def latency(name, peer, args, base):
-    run(pgbench(peer, "-n", "-S", "-c", "64", "-T", "10"))  # a new server is slower
-    for _ in range(3):
-        done = transactions(peer, BUSY, args.seconds, base)
-        served = collections.Counter(client for _, _, client in done)
-        counts = [served[client] for client in range(BUSY)]
-        print(f"  {name:10} {spread(ms for _, ms, _ in done)}; transactions of a client: {min(counts)} to {max(counts)}", flush=True)
+    """Of reads, which keep the processors busy, and of statements that wait, as for a disk."""
+    waits = pathlib.Path(base, "waits.sql")
+    waits.write_text("SELECT pg_sleep(0.002);\n")
+    for kind, work in ("reads", "-S"), ("waits", f"--file={waits}"):
+        run(pgbench(peer, "-n", work, "-c", "64", "-T", "10"))  # a new server is slower
+        for _ in range(3):
+            done = transactions(peer, work, args.seconds, base)
+            served = collections.Counter(client for _, _, client in done)
+            counts = [served[client] for client in range(BUSY)]
+            print(f"  {name:10} {kind}: {spread(ms for _, ms, _ in done)}; transactions of a client: {min(counts)} to {max(counts)}", flush=True)
 
 
-def evenness(node, args, base):
-    """Who is served in turn waits for all others. So no pooler's latency is more even than the
-    time that PostgreSQL alone takes for so many transactions."""
-    for _ in range(3):
-        ends = [end for end, _, _ in transactions(node, 8, args.seconds, base)]
-        print(f"  no pooler  {spread(b - a for a, b in zip(ends, ends[BUSY:]))} for each {BUSY} transactions of 8 clients", flush=True)
+def evenness(args):
+    """Who is served in turn waits for all others: his latency follows the machine's speed. This is
+    how even that is, by a computation that is always the same."""
+    cores = len(os.sched_getaffinity(0))
+    with multiprocessing.Pool(cores) as processes:
+        for _ in range(3):
+            times = itertools.chain(*processes.map(compute, [args.seconds] * cores, chunksize=1))
+            print(f"  machine    one computation, again and again on each core: {spread(times)}", flush=True)
 
 
-def transactions(peer, clients, seconds, base):
+def compute(seconds):
+    text, times = json.dumps([{"a": i, "b": str(i) * 5} for i in range(2000)]), []
+    end = time.monotonic() + seconds
+    while (began := time.monotonic()) < end:
+        for _ in range(80):
+            json.loads(text)
+        times.append((time.monotonic() - began) * 1e3)
+    return times
+
+
+def transactions(peer, work, seconds, base):
     """(when it ended, how long it took, the client) of each, in ms, but for the first second: all begin at once."""
-    run(pgbench(peer, "-n", "-S", "-c", str(clients), "-T", str(seconds), "--log", f"--log-prefix={base}/times"))
+    run(pgbench(peer, "-n", work, "-c", str(BUSY), "-T", str(seconds), "--log", f"--log-prefix={base}/times"))
     log = next(pathlib.Path(base).glob("times.*"))
     rows = [[int(n) for n in line.split()] for line in log.read_text().splitlines()]
     log.unlink()
@@ -103,7 +123,7 @@ def main():
                 for name, peer in *peers, ("pgherd", start_pgherd(poolers, base, nodes, False, SERVERS, args.pgherd)):
                     TRIALS[trial](name, peer, args, base)
             if trial == "latency":
-                evenness(nodes[0], args, base)
+                evenness(args)
 
 
 if __name__ == "__main__":
