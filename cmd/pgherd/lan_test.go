@@ -56,6 +56,7 @@ func newLAN(t *testing.T, members []string, nodes int) (l *lan, why string) {
 			return nil, err.Error()
 		}
 		l.must("link add " + plug + " type veth peer name lan netns " + space)
+		t.Cleanup(func() { l.must("link del " + plug) }) // a namespace lingers for as long as its sockets do
 		l.must("link set " + plug + " master " + l.bridge + " up")
 		l.must("-n " + space + " addr add " + l.hosts[name] + "/24 dev lan")
 		l.must("-n " + space + " link set lan up")
