@@ -148,6 +148,9 @@ func (k *keepingFleet) repeat(length time.Duration, round func(number int)) (rou
 func (k *keepingFleet) round(number int, member, through string) {
 	k.Helper()
 	old := k.leads()
+	for _, m := range k.members { // any of them may have to lead the failover
+		m.awaitHeir()
+	}
 	var release []func()
 	for _, n := range k.cluster.Nodes() {
 		if n.ID != old {
