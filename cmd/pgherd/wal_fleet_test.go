@@ -114,6 +114,7 @@ func TestFleetKeepsTheLog(t *testing.T) {
 	k := startKeepingFleet(t, 2, "a", "b", "c")
 	k.awaitWhole()
 	k.awaitKept()
+	k.members[k.leader()].awaitHeir()
 	k.part("loses nothing", func() {
 		k.cluster.Exec(k.leads(), "CREATE TABLE acked (n int)")
 		rounds := k.repeat(length, func(number int) {
@@ -148,9 +149,6 @@ func (k *keepingFleet) repeat(length time.Duration, round func(number int)) (rou
 func (k *keepingFleet) round(number int, member, through string) {
 	k.Helper()
 	old := k.leads()
-	for _, m := range k.members { // any of them may have to lead the failover
-		m.awaitHeir()
-	}
 	var release []func()
 	for _, n := range k.cluster.Nodes() {
 		if n.ID != old {
