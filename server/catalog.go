@@ -248,7 +248,7 @@ func (u *turn) definitions() (by sqlparse.Leavings, some bool) {
 			}
 		}
 	}
-	add(u.session.tx.redefines, u.session.tx.defines)
+	add(u.session.tx.defines != nil, u.session.tx.defines)
 	for i := range u.pipeline.batches {
 		add(u.pipeline.batches[i].redefines, u.pipeline.batches[i].definitions)
 	}
@@ -285,10 +285,9 @@ func (s catalogUser) knows() *databaseCatalog {
 // redefined notes what a batch has done to the catalog; it counts from the end of
 // the transaction.
 func (s catalogUser) redefined(e *effects, over bool) {
-	if !e.redefines && !s.tx.redefines {
+	if !e.redefines && s.tx.defines == nil {
 		return
 	}
-	s.tx.redefines = true
 	if s.tx.defines == nil {
 		s.tx.defines = new(sqlparse.Leavings)
 	}
@@ -297,7 +296,7 @@ func (s catalogUser) redefined(e *effects, over bool) {
 	}
 	if over {
 		s.knows().outdate(*s.tx.defines)
-		s.tx.redefines, s.tx.defines = false, nil
+		s.tx.defines = nil
 	}
 }
 

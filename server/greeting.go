@@ -25,7 +25,7 @@ type greetingFacts struct {
 func newGreeting(of greetingFacts) *greeting {
 	params := of.checked.Over(of.welcome).With("application_name", of.application)
 	isolation, _ := params.Lookup(pool.DefaultIsolation)
-	reported := params.Without(pool.DefaultIsolation).Without("in_hot_standby")
+	reported := params.Reported()
 	return &greeting{of: of, frames: parameterFrames(reported), reported: reported, isolation: isolationNamed(isolation)}
 }
 
@@ -55,19 +55,18 @@ func (l *login) greet(b []byte) (_ []byte, err error) {
 		}
 		return append(b, parameterFrames(pool.NewSettings(l.direct.Params))...), nil
 	}
-	pools, facts := l.worker.srv.pools, greetingFacts{}
-	facts.welcome, l.settings.base = pools.Welcome(l.database, l.serverUser())
-	l.parameters().begin(l.settings.base)
-	if facts.welcome == (pool.Settings{}) || l.needsCheck() {
-		l.settings.base = pool.Settings{} // it has been told of none yet
-		if facts.checked, err = l.checkSettings(); err != nil {
+	var checked pool.Settings
+	welcome, base := l.worker.srv.pools.Welcome(l.database, l.serverUser())
+	l.parameters().begin(base)
+	if welcome == (pool.Settings{}) || l.needsCheck() {
+		if checked, err = l.checkSettings(); err != nil {
 			return nil, err
 		}
-		facts.welcome, l.settings.base = pools.Welcome(l.database, l.serverUser())
+		welcome, base = l.worker.srv.pools.Welcome(l.database, l.serverUser())
 	}
-	facts.application, _ = l.settings.initial.Lookup("application_name")
-	g := l.worker.greetingOf(facts)
-	l.settings.reported, l.settings.nodesIsolation = g.reported, g.isolation
+	application, _ := l.settings.initial.Lookup("application_name")
+	g := l.worker.greetingOf(greetingFacts{welcome, checked, application})
+	l.settings.base, l.settings.reported, l.settings.nodesIsolation = base, g.reported, g.isolation
 	l.parameters().judgeSettings()
 	return wire.AppendParameterStatus(append(b, g.frames...), "in_hot_standby", l.parameters().inHotStandby()), nil
 }

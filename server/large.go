@@ -28,8 +28,7 @@ func (u encoder) encodeLargeParse(b []byte) error {
 	switch _, known := s.statements.named[name]; {
 	case name == "":
 		e.replaces, e.replaced = replacesUnnamed, u.preparer().setAside()
-		s.statements.stream(f, s.server)
-		s.state.streamed = true
+		s.streamUnnamed(f)
 	case s.keepsNames():
 		e.client, e.before = name, s.statements.known(name)
 		s.remember(name, prepared{statement: pool.NewStreamedStatement(), facts: f})

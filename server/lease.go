@@ -56,7 +56,6 @@ type leasing struct {
 	notify   time.Time     // when the client is told that it waits; zero until there was a wait
 	notified bool
 	losses   int  // of servers that have ended before they were used
-	parks    bool // its callers can deal with errParked
 	lined    bool // it stands in a pool's line, as the turn's waiter
 }
 
@@ -245,7 +244,7 @@ func (l *leasing) stand() (*pool.Server, error) {
 			return nil, l.setback(err)
 		}
 		return server, nil
-	case l.parks:
+	case l.running: // a login can't be called anew
 		l.task.Park(l.beginWait(l.limit()))
 		return nil, errParked
 	}

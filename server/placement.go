@@ -79,7 +79,7 @@ func (u placement) lease(need routing.Need) error {
 	s := u.session
 	s.canceled = false // that was for something else
 	u.appeal.pending = false
-	u.leasing = leasing{turn: u.turn, need: need, parks: true}
+	u.leasing = leasing{turn: u.turn, need: need}
 	return u.pursue()
 }
 

@@ -52,9 +52,9 @@ func (s *statements) keep(body []byte, f *sqlparse.Facts, on *pool.Server, repor
 	s.unnamed = unnamed{body: append(s.unnamed.body[:0], body...), facts: f, server: on, reported: reported}
 }
 
-// stream has the unnamed statement be one that is on its server only.
-func (s *statements) stream(f *sqlparse.Facts, on *pool.Server) {
-	s.unnamed = unnamed{facts: f, server: on, streamed: true}
+// streamUnnamed has the unnamed statement be one that is on its server only.
+func (s *session) streamUnnamed(f *sqlparse.Facts) {
+	s.statements.unnamed, s.state.streamed = unnamed{facts: f, server: s.server, streamed: true}, true
 }
 
 // setAside takes the unnamed statement away, for putBack.

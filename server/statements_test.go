@@ -9,7 +9,8 @@ import (
 
 // Ensure that what a client has prepared is found by its names, and its size is followed.
 func TestNamedStatements(t *testing.T) {
-	var s statements
+	var client session
+	s := &client.statements
 	facts := &sqlparse.Facts{}
 	p := func(text string) prepared {
 		return prepared{statement: pool.NewStatement([]byte(text+"\x00\x00\x00"), ""), facts: facts}
@@ -31,9 +32,9 @@ func TestNamedStatements(t *testing.T) {
 	if s.unnamed.body != nil || string(before.body) != "select 3" {
 		t.Errorf("set aside: %q, left: %q", before.body, s.unnamed.body)
 	}
-	s.stream(facts, nil)
-	if s.dropUnnamed(); s.unnamed.streamed {
-		t.Error("a large unnamed statement is still there")
+	client.streamUnnamed(facts)
+	if s.dropUnnamed(); s.unnamed.streamed || !client.state.streamed {
+		t.Error("a large unnamed statement is closed, others may be there")
 	}
 	if s.unnameAll(); s.size != 0 || len(s.named) != 0 {
 		t.Errorf("%d statements are left, of %d bytes", len(s.named), s.size)

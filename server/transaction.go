@@ -10,12 +10,12 @@ type transaction struct {
 	status       wire.TxStatus
 	wrote        bool
 	defined      bool // it may have made or changed tables
-	redefines    bool // it has outdated the catalog
 	ownConstants bool // it has set what decides what texts mean: see effects.changesConstants
 	block        block
-	lost         loss               // its server
-	defines      *sqlparse.Leavings // what the functions may leave that it has defined; nil for nothing
-	lastHeard    *wire.Error        // from that; nil for nothing
+	lost         loss        // its server
+	lastHeard    *wire.Error // from that; nil for nothing
+
+	defines *sqlparse.Leavings // what the functions may leave that it has defined; nil unless it has outdated the catalog
 }
 
 // block is the transaction block that the client is in, for as long as no server

@@ -238,9 +238,8 @@ func (p *Pools) Welcome(dbname, user string) (params, base Settings) {
 
 // Base is that connection's: see Server.Base.
 func (p *Pools) Base(dbname, user string) Settings {
-	p.welcomeMu.RLock()
-	defer p.welcomeMu.RUnlock()
-	return p.welcomes[database{dbname, user}].base
+	_, base := p.Welcome(dbname, user)
+	return base
 }
 
 // Watch has changes of roles and databases noticed, which c is asked about. It must be called

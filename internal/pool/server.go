@@ -1,7 +1,6 @@
 package pool
 
 import (
-	"maps"
 	"strings"
 	"time"
 
@@ -69,7 +68,7 @@ func (s *Server) expired(now uint32) bool { return s.expires != 0 && now >= s.ex
 func newServer(p *Pool, id uint64, conn *reactor.Conn, in *login) *Server {
 	s := &Server{Conn: conn, ID: id, Key: p.key, PID: in.pid, pool: p, secret: in.secret, connected: time.Now()}
 	s.localHost, s.localPort = report.HostPort(conn.LocalAddr())
-	s.Reported = Reported(in.params)
+	s.Reported = NewSettings(in.params).Reported()
 	s.Base = in.base()
 	s.Settings = in.made
 	s.watcher = s.watch
@@ -78,12 +77,7 @@ func newServer(p *Pool, id uint64, conn *reactor.Conn, in *login) *Server {
 
 // Reported is what a server reports of its parameters (ParameterStatus), but for the
 // one that tells of the node rather than of the session, and DefaultIsolation.
-func Reported(params map[string]string) Settings {
-	params = maps.Clone(params)
-	delete(params, "in_hot_standby")
-	delete(params, DefaultIsolation)
-	return NewSettings(params)
-}
+func (s Settings) Reported() Settings { return s.Without("in_hot_standby").Without(DefaultIsolation) }
 
 // errParameters ends the connection to a node that reports what none does.
 var errParameters = wire.Violation("malformed ParameterStatus, or more than %d parameters or %d bytes of them", maxParameters, maxReported)
@@ -113,7 +107,7 @@ const (
 
 // base is the Base of the server that the login leads to.
 func (in *login) base() Settings {
-	return Reported(in.params).and(givenMark, in.given).and(madeMark, in.made)
+	return NewSettings(in.params).Reported().and(givenMark, in.given).and(madeMark, in.made)
 }
 
 // Given is what ALTER ROLE and ALTER DATABASE ... SET gave the connection whose Base s is,

@@ -165,8 +165,12 @@ func (l *Loop) task() *Task {
 	return &Task{loop: l, index: -1}
 }
 
-// retire keeps t for the next job.
-func (l *Loop) retire(t *Task) { l.free = append(l.free, t) }
+// retire keeps t for the next job, unless there are enough.
+func (l *Loop) retire(t *Task) {
+	if len(l.free) < spareTasks {
+		l.free = append(l.free, t)
+	}
+}
 
 // run turns until the loop has been told to end, then unwinds its tasks.
 func (l *Loop) run() {
@@ -189,7 +193,7 @@ func (l *Loop) turn() {
 		t.resume()
 	}
 	l.runReady() // those whom these have woken: poll may block
-	l.coroutines.keep(spareCoroutines)
+	l.coroutines.keep(spareTasks)
 }
 
 // runReady goes on until nobody is left, for those who run may wake others.
@@ -320,8 +324,8 @@ func (l *Loop) runPosted() {
 	}
 }
 
-// spareCoroutines is how many a busy moment is likely to need.
-const spareCoroutines = 256
+// spareTasks is how many tasks, and coroutines for them, a busy moment is likely to need.
+const spareTasks = 256
 
 // Trim lets go of the tasks and coroutines that have nothing to do, and of the room that a busy moment has needed.
 func (l *Loop) Trim() {
