@@ -1,10 +1,7 @@
 package server
 
 import (
-	"time"
-
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -118,18 +115,12 @@ func (u placement) goOn() (bool, error) {
 	if u.responder().answerDeallocate() {
 		return true, errAnswered
 	}
-	if s := u.session; ends && s.unpinned() { // the client need not wait for the server to hear of it
-		u.measure(wire.TxIdle)
-		u.partFromBlock()
-		u.responder().answerBlock()
-		return true, errAnswered
-	}
 	if ends || u.onPrimary() || need == routing.Read && u.stays() {
 		u.tie(need)
 		u.replay = u.replayable(need)
 		return true, nil
 	}
-	u.partFromBlock()
+	u.leaveStandby()
 	return true, u.lease(need)
 }
 
@@ -147,20 +138,18 @@ func (u placement) stays() bool {
 	return l.decide().Node == s.server.Node()
 }
 
-// partFromBlock has the server end its part of the block, behind the client's
-// back, and return to its pool: nothing was done there that must be kept.
-func (u placement) partFromBlock() {
+// leaveStandby rolls back the part of the transaction that ran on a standby and releases the
+// server connection. It waits for the answer, so no lock is left there when the transaction ends.
+func (u placement) leaveStandby() {
 	s := u.session
 	if u.output.reply.w != u.output.reply.r || !s.unpinned() {
-		s.dropServer() // it has said something that nobody asked for, or has something that nobody else may get
+		s.dropServer() // the connection has unread data or session state, so no other client may use it
 		return
 	}
-	server := s.part()
-	s.worker.loop.Go(func(t *reactor.Task) {
-		if server.Exec(t, "COMMIT", time.Now().Add(resetTimeout)) != nil {
-			server.Pool().Discard(server)
-			return
-		}
-		server.Pool().Release(server)
-	})
+	if _, err := u.synchroniser().exchange(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil); err != nil {
+		u.rescue().dropReply()
+		s.dropServer()
+		return
+	}
+	u.release()
 }

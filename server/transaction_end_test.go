@@ -1,0 +1,31 @@
+package server
+
+import "testing"
+
+// The end of a transaction is the client's own statement, and the answer is the server's.
+func TestTransactionEndReachesTheServer(t *testing.T) {
+	r := single(t, 1, 2)
+	r.cluster.Exec(0, `
+		create table jobs (n int unique deferrable initially deferred);
+		create function add_job() returns int language sql as 'insert into jobs values (1) returning n';
+		create view new_job as select add_job() as n`)
+	c := r.raw()
+
+	c.do("begin", begun)
+	c.do("select n from new_job", "T D:1 C:SELECT_1 Z:T")
+	c.do("rollback", rolledBack)
+	c.do("select count(*) from jobs", "T D:0 C:SELECT_1 Z:I")
+
+	c.do("begin", begun)
+	c.do("select n from new_job", "T D:1 C:SELECT_1 Z:T")
+	c.do("select n from new_job", "T D:1 C:SELECT_1 Z:T")
+	c.do("commit", "E:23505 Z:I")
+
+	direct := r.direct()
+	for range 200 {
+		c.do("begin", begun)
+		c.do("select count(*) from jobs", "T D:0 C:SELECT_1 Z:T")
+		c.do("commit", committed)
+		direct.do("begin; lock jobs nowait; commit", "C:BEGIN C:LOCK_TABLE C:COMMIT Z:I")
+	}
+}
