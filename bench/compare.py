@@ -32,9 +32,22 @@ WORK = {
     "tpcb-simple": ["-M", "simple"],
     "tpcb-prepared": ["-M", "prepared"],
     "big": ["-f", "{dir}/big.sql"],  # a reply of 2 MB
+    "app": ["-M", "extended", "-f", "{dir}/app.sql"],  # what an ORM sends
     "connect": ["-S", "-C"],  # a login for each transaction
 }
 BIG = "select repeat('x', 1000) from generate_series(1, 2000);\n"
+APP = r"""\set key random(1, 99000)
+\set dice random(1, 10)
+SELECT aid, abalance, bbalance FROM pgbench_accounts JOIN pgbench_branches USING (bid) WHERE aid = :key;
+SELECT aid, abalance FROM pgbench_accounts WHERE aid > :key ORDER BY aid LIMIT 20;
+\if :dice = 1
+BEGIN;
+UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid = :key RETURNING abalance;
+INSERT INTO pgbench_history (aid, delta, mtime) VALUES (:key, 1, now());
+COMMIT;
+\endif
+SELECT count(*) FROM pgbench_tellers WHERE bid = 1;
+"""
 
 
 def main():
@@ -42,6 +55,7 @@ def main():
     with contextlib.ExitStack() as stack:
         base = scratch(stack)
         pathlib.Path(base, "big.sql").write_text(BIG)
+        pathlib.Path(base, "app.sql").write_text(APP)
         if args.tls:
             make_certificate(base)
         nodes = start_postgres(stack, base, args.standbys)

@@ -126,6 +126,7 @@ type poller struct {
 	asked    cluster.Stream // standby: of which it was asked last where it comes from
 	sure     cluster.LSN    // standby: the last position that is surely the primary's, in epoch and on conn
 	pace     pace
+	stall    stallCheck
 }
 
 func (p *poller) rouse() {
@@ -276,6 +277,7 @@ func (p *poller) askStandby(ctx context.Context, now *cluster.Snapshot, s *clust
 		p.sure = lsn
 	}
 	s.LSN = p.sure
+	p.askStall(ctx, s)
 	return nil
 }
 

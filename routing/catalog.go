@@ -19,9 +19,10 @@ type Catalog struct {
 	primary map[Name]struct{}     // relations that only the primary can or should read
 	keys    map[string][][]string // the columns of tables' unique keys
 	pending bool                  // nothing is known yet
-	whereabouts
+	reach   reachTable
 
-	unaudited bool // see Database
+	unaudited       bool // see Database
+	cachesSequences bool // see Database
 
 	functions       map[Name]sqlparse.Leavings // all of them
 	onRead, onWrite map[Name]sqlparse.Leavings // of relations, where there are any
@@ -37,6 +38,12 @@ type Database struct {
 	Relations []CatalogRelation
 	Keys      map[string][][]string // by the names of tables, the columns of each unique key
 	Unaudited bool                  // nobody keeps the texts of statements for the values in them
+
+	AllRelations []Relation
+	Dependencies []Dependency
+	// CachesSequences is set when a sequence has CACHE above 1 and no function, default, view or
+	// other stored code calls currval or lastval.
+	CachesSequences bool
 }
 
 // PendingCatalog is the Catalog of a database while it is being read: anything may be
@@ -50,6 +57,10 @@ type CatalogFunction struct {
 	BuiltIn  bool // pg_catalog has one of that name
 	Event    bool // an event trigger calls it
 	Apart    bool // no query can call it: procedures, trigger functions
+
+	Immutable bool // it is labelled IMMUTABLE
+	Trusted   bool // it is compiled code of a well-known extension and only computes a value
+	Opaque    bool // its source does not show what it uses
 
 	sqlparse.Leavings          // of calling it
 	Mentions          []string // the words of its source, which may be names of what it uses
@@ -67,10 +78,10 @@ type CatalogView struct {
 // what is logged in advance. Views over what is pinned, and those that call what writes,
 // are found here.
 func NewCatalog(d *Database) *Catalog {
-	c := &Catalog{reads: map[Name]struct{}{}, shadows: map[Name]struct{}{}, primary: map[Name]struct{}{}, keys: d.Keys, unaudited: d.Unaudited}
+	c := &Catalog{reads: map[Name]struct{}{}, shadows: map[Name]struct{}{}, primary: map[Name]struct{}{}, keys: d.Keys,
+		unaudited: d.Unaudited, cachesSequences: d.CachesSequences}
 	c.unknown.Join(anything)
 	c.addLeavings(d)
-	c.whereabouts = findWhereabouts(d)
 	for i := range d.Functions { // what leaves something in the session is no mere read
 		f := &d.Functions[i]
 		f.Volatile = f.Volatile || f.State != 0
@@ -104,6 +115,7 @@ func NewCatalog(d *Database) *Catalog {
 			}
 		}
 	}
+	c.reach = newReachTable(d, c.primary)
 	return c
 }
 
@@ -185,3 +197,7 @@ func (c *Catalog) FindsRow(f *sqlparse.Facts) bool {
 func (c *Catalog) MayKeepText(f *sqlparse.Facts) bool {
 	return c == nil || !c.unaudited || slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return called.Name == "current_query" })
 }
+
+// CachesSequences reports whether the database has a sequence with CACHE above 1, and only
+// clients' own statements can call currval or lastval.
+func (c *Catalog) CachesSequences() bool { return c != nil && c.cachesSequences }

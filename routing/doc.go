@@ -11,7 +11,8 @@
 // whoever goes to the primary must wait for that.
 //
 // A Judge corrects the facts of a statement by what the configuration's lists and the
-// Catalog of the database say of its functions and relations.
+// Catalog of the database say of its functions and relations. Catalog.Reach says what a
+// statement can get to through them; the shortcuts of package server depend on it.
 //
 // A read is wanted somewhere by a Preference: of a hint, of SET pgherd.route, of a
 // redirect preference list. Policy is the rest of the configuration. Freshness

@@ -88,10 +88,23 @@ func (j *Judge) Facts(f *sqlparse.Facts, c *Catalog, standby bool) *sqlparse.Fac
 			return f.OnPrimary()
 		}
 	}
-	if !standby && c != nil && c.tell(f) {
+	if r := j.reach(f, c); r.Has(reachPrimary) || r.Has(reachNode) && !standby {
 		return f.AsRead().OnPrimary()
 	}
 	return f.AsRead()
+}
+
+// reach is Catalog.Reach, except that a function in read_only_function_list may run on a standby.
+func (j *Judge) reach(f *sqlparse.Facts, c *Catalog) Reach {
+	all := c.reachBesideFunctions(f)
+	for i := range f.Functions {
+		r := c.functionReach(&f.Functions[i])
+		if r.Has(reachPrimary) && j.listed(Name{f.Functions[i].Schema, f.Functions[i].Name}) == listedReading {
+			r &^= reachPrimary
+		}
+		all |= r
+	}
+	return all
 }
 
 // reads: the lists first, then the catalog.

@@ -56,6 +56,7 @@ const (
 	Halted               // its replay is paused, and the primary goes on
 	NotCaughtUp          // it has not replayed what the session must see
 	OverDelay            // it is over delay_threshold
+	Stalled              // its replay waits for a lock, and reads could queue behind it
 	NoRead               // what needs the primary is no standby's
 	Elsewhere            // the session keeps a server of another node
 )
@@ -70,6 +71,7 @@ var verdicts = [...]string{
 	Halted:       "its replay is paused",
 	NotCaughtUp:  "behind what the session must see",
 	OverDelay:    "over the delay threshold",
+	Stalled:      "its replay waits for a lock",
 	NoRead:       "the statement needs the primary",
 	Elsewhere:    "the session keeps its server on another node",
 }
@@ -99,6 +101,8 @@ func (r *reading) verdict(id cluster.NodeID) Verdict {
 		return CutOff
 	case sample.State == cluster.Paused && r.outlived(sample):
 		return Halted
+	case sample.Stall != nil && r.snap.Writable() != cluster.NoNode:
+		return Stalled
 	case position.Forgotten() && !r.eventual() && r.snap.Primary != cluster.NoNode:
 		return NotCaughtUp
 	case r.lsn > 0 && (sample.Epoch != r.snap.Epoch || sample.LSN < r.lsn):

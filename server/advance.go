@@ -61,10 +61,9 @@ func (u *turn) advanceFrame() (bool, error) {
 	if done, handled := u.responder().questioned(typ, size); handled {
 		return done, nil
 	}
-	if typ == wire.Close && s.server == nil {
-		if done, handled := u.responder().answerClose(size); handled {
-			return done, nil
-		}
+	if s.server == nil && size <= len(u.input.pending()) &&
+		u.responder().answerLocally(candidate{stage: onArrival, typ: typ, body: u.input.pending()[wire.HeaderLen:size]}) {
+		return true, nil
 	}
 	if ready, err := u.placement().ready(); !ready || err != nil {
 		return err == errAnswered, unanswered(err)
@@ -157,6 +156,11 @@ func (u *turn) pass() bool {
 // itself until the batch ends, whose end is what waits: Flush has it send them.
 func (u *turn) awaitAnswers() {
 	u.pace.holding = true
+	u.askForAnswers()
+}
+
+// askForAnswers sends Flush if the server has part of a batch whose answers it may be holding back.
+func (u *turn) askForAnswers() {
 	if q := &u.pipeline; !q.boundary && !q.flushed && u.session.server != nil {
 		q.flushed = true
 		u.request = wire.AppendFrame(u.request, wire.Flush, "")

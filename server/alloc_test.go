@@ -139,7 +139,7 @@ func TestWaitingAllocates(t *testing.T) {
 
 // Ensure that a frequent Query by key costs no allocation.
 func TestFrequentQueriesAllocate(t *testing.T) {
-	_, c := frequentRig(t)
+	_, c := keyLookupRig(t)
 	if n := mallocs(c, mQuery("select * from one where id = 1"), 5000); n > 0.1 {
 		t.Errorf("%.2f allocations per round", n)
 	}

@@ -16,6 +16,7 @@ type batch struct {
 	unnamed unnamedUse
 	size    int // in bytes, its end included; 0 while that is unknown
 
+	unproven bool // the catalog does not prove that all its statements are plain reads
 	channels bool // what it comes to depends on what the session listens to
 }
 
@@ -60,6 +61,9 @@ func (u planner) need(f *sqlparse.Facts) routing.Need {
 	}
 	if u.ahead.batch.leads == nil && f != u.ahead.batch.opens && !u.opens(f) {
 		u.ahead.batch.leads = f
+	}
+	if f != nil && u.reach(f).Has(routing.ReachUnproven) {
+		u.ahead.batch.unproven = true
 	}
 	switch {
 	case f == nil || f == u.ahead.batch.opens:
@@ -108,7 +112,7 @@ func (u planner) needWithin(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
 		return routing.Read
 	case f.Traits.Has(sqlparse.Begins), f.Traits.Has(sqlparse.Ends):
 		return routing.Write
-	case balanced(f):
+	case balanced(f) && !u.ahead.batch.unproven:
 		return routing.Read
 	case s.settings.readsOnly(m) && (needOf(f) == routing.Read || readsCursor(f)):
 		u.ahead.batch.ties = true
@@ -117,8 +121,8 @@ func (u planner) needWithin(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
 	return routing.Write
 }
 
-// balanced reports whether a statement is a plain read: no matter on which server
-// it runs, and on which one what follows it.
+// balanced reports whether the text of a statement shows nothing that ties its transaction to a
+// server connection. The catalog must prove the same of the objects that it names.
 func balanced(f *sqlparse.Facts) bool {
 	switch f.Kind {
 	case sqlparse.Select, sqlparse.CopyTo, sqlparse.Explain:
@@ -135,8 +139,8 @@ func readsCursor(f *sqlparse.Facts) bool {
 	return f.Traits.Has(sqlparse.Cursors) && f.Traits&more == 0 && f.Pin == sqlparse.PinNone && !f.StandbyRefused()
 }
 
-// leaves judges a portal that the batch may leave open for the next: one that has a
-// name or was given a limit.
+// leaves returns what a message needs that ties its transaction to the server connection if open is
+// true: it may leave a portal open, or it has a value such as 'now'.
 func (u planner) leaves(open bool) routing.Need {
 	s, m := u.session, u.session.tx.block.modes
 	switch {

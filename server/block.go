@@ -112,7 +112,7 @@ func (u placement) goOn() (bool, error) {
 		return ends, nil
 	}
 	u.commit()
-	if u.responder().answerDeallocate() {
+	if u.responder().answerLocally(candidate{stage: onGathered}) {
 		return true, errAnswered
 	}
 	if ends || u.onPrimary() || need == routing.Read && u.stays() {

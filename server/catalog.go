@@ -21,9 +21,9 @@ const (
 	catalogGrace    = 2 * time.Second  // that a statement has for the first reading
 )
 
-// catalogs are the pictures of the databases' catalogs. One goroutine, readCatalogs, has
-// them renewed: each that is in use when it is older than relcache_expire, and each that
-// DDL of a client has outdated; until that is done, it is pending.
+// catalogs holds a snapshot of each database's catalog. catalogReading.read renews a snapshot that
+// is in use when it is older than relcache_expire, when it lacks a relation that a client has named,
+// and when a client's DDL has outdated it. An outdated snapshot is pending until it is renewed.
 type catalogs struct {
 	pending *routing.Catalog
 	wake    chan struct{} // one slot
@@ -41,14 +41,17 @@ type databaseCatalog struct {
 	in       *catalogs
 	current  atomic.Pointer[routing.Catalog]
 	used     atomic.Bool // since it was read
+	missed   atomic.Bool // a statement has named a relation that the snapshot lacks
 
 	mu       sync.Mutex        // guards what follows, and current against outdate
 	outdated bool              // since reading began
 	by       sqlparse.Leavings // see outdate
 
-	reading atomic.Bool // what follows is its reader's, and else readCatalogs'
-	due     time.Time   // when to read again
-	failed  bool        // the last time
+	reading atomic.Bool   // what follows is its reader's, and else belongs to renew
+	due     time.Time     // when to read again
+	retry   time.Time     // when to read again if missed is set
+	pause   time.Duration // between the last reading and retry
+	failed  bool          // the last time
 	seen    Seen
 }
 
@@ -96,7 +99,7 @@ func (c *databaseCatalog) outdate(by sqlparse.Leavings) {
 func (c *catalogs) rouse() {
 	select {
 	case c.wake <- struct{}{}:
-	default: // readCatalogs has yet to come to it
+	default: // a wake-up is pending already
 	}
 }
 
@@ -135,22 +138,48 @@ func (s catalogReading) renew(ctx context.Context, readers *sync.WaitGroup, now 
 				s.catalogs.rouse()
 			})
 		case (c.used.Load() || c.seen.missing > 0) && !c.due.IsZero():
-			wait = min(wait, max(time.Until(c.due), 0))
+			wait = min(wait, max(time.Until(c.nextReading()), 0))
 		}
 	}
 	return wait
+}
+
+func (c *databaseCatalog) nextReading() time.Time {
+	if c.missed.Load() && c.retry.Before(c.due) {
+		return c.retry
+	}
+	return c.due
+}
+
+// miss notes that a statement has named a relation which the snapshot lacks.
+func (c *databaseCatalog) miss() {
+	if !c.missed.Load() {
+		c.missed.Store(true)
+		c.in.rouse()
+	}
+}
+
+// delayRetry keeps readings for missing relations to a twentieth of the time. The pause doubles
+// while they find no new relation, because temporary and misspelled tables are always missing.
+func (c *databaseCatalog) delayRetry(took time.Duration, inVain bool) {
+	if !inVain {
+		c.pause = 0
+	}
+	c.pause = min(max(2*c.pause, time.Second, 20*took), time.Hour)
+	c.retry = time.Now().Add(c.pause)
 }
 
 // wanted says whether to read now: what nobody uses can wait until somebody does.
 func (c *databaseCatalog) wanted(now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	lapsed := c.outdated && !c.failed || !now.Before(c.due)
+	lapsed := c.outdated && !c.failed || !now.Before(c.nextReading())
 	return lapsed && (c.used.Load() || c.seen.missing > 0)
 }
 
 func (s catalogReading) readOne(ctx context.Context, c *databaseCatalog) {
 	config := s.config()
+	missed, relations := c.missed.Swap(false), c.current.Load().Relations()
 	c.begin()
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, catalogPatience)
@@ -164,6 +193,7 @@ func (s catalogReading) readOne(ctx context.Context, c *databaseCatalog) {
 		s.log.Info("read a database's catalog again", "database", c.database)
 	}
 	c.failed = err != nil
+	c.delayRetry(time.Since(began), missed && next.Relations() == relations)
 	switch {
 	case err != nil:
 		c.due = time.Now().Add(catalogRetry)
@@ -191,112 +221,6 @@ func (c *databaseCatalog) finish(next *routing.Catalog, err error) {
 		c.by = sqlparse.Leavings{}
 	case err != nil && c.current.Load().Pending():
 		c.current.Store(nil) // else all its reads would be the primary's
-	}
-}
-
-// judged are the facts of a statement as the configuration and the session's
-// database have them.
-func (s catalogUser) judged(f *sqlparse.Facts) *sqlparse.Facts {
-	if f == nil || s.worker.srv.nodes() == 1 {
-		return f
-	}
-	standby := s.route.WantsStandby(hinted(f.Hint, s.worker.srv.nodes()))
-	return s.worker.srv.config().Judge.Facts(f, s.catalog(), standby)
-}
-
-// leavings are what a statement may leave in the session by way of the database's own
-// functions. Which there are takes some milliseconds to find out when the database is used
-// for the first time; and nobody is to keep a server only because a function might need it.
-func (s catalogUser) leavings(f *sqlparse.Facts) sqlparse.Leavings {
-	if s.keepsServer() || s.worker.srv.config().Catalogs == nil {
-		return sqlparse.Leavings{}
-	}
-	return s.askCatalog(func(c *routing.Catalog) sqlparse.Leavings { return c.Leavings(f) })
-}
-
-// leavingsOf are those of a text that is not understood.
-func (s catalogUser) leavingsOf(text []byte) sqlparse.Leavings {
-	if s.keepsServer() || s.worker.srv.config().Catalogs == nil {
-		return sqlparse.Leavings{}
-	}
-	return s.askCatalog(func(c *routing.Catalog) sqlparse.Leavings { return c.LeavingsOfText(string(text)) })
-}
-
-// askCatalog asks again when the catalog is read, if that may tell more.
-func (s catalogUser) askCatalog(leavings func(*routing.Catalog) sqlparse.Leavings) sqlparse.Leavings {
-	c := s.catalog()
-	l := leavings(c)
-	if c.Pending() && l.State != 0 && (c == s.worker.srv.catalogs.pending || l.State.Has(sqlparse.StateHidden)) {
-		s.awaitCatalog()
-		c = s.catalog()
-		l = leavings(c)
-	}
-	if by, some := s.turn.definitions(); some {
-		l.Join(leavings(c.Outdated(by)))
-	}
-	return l
-}
-
-// definitions are what has been defined and can't be read yet: by the session's transaction, or
-// by batches of which nobody knows whether they have succeeded.
-func (u *turn) definitions() (by sqlparse.Leavings, some bool) {
-	add := func(redefines bool, definitions *sqlparse.Leavings) {
-		if redefines {
-			some = true
-			if definitions != nil {
-				by.Join(*definitions)
-			}
-		}
-	}
-	add(u.session.tx.defines != nil, u.session.tx.defines)
-	for i := range u.pipeline.batches {
-		add(u.pipeline.batches[i].redefines, u.pipeline.batches[i].definitions)
-	}
-	add(u.pipeline.encoding.redefines, u.pipeline.encoding.definitions)
-	return by, some
-}
-
-// awaitCatalog has the session wait for its database's catalog, but not for long.
-func (s catalogUser) awaitCatalog() {
-	s.turn.pace.gaveWay = true
-	s.turn.task.Await(func() {
-		for end := time.Now().Add(catalogGrace); s.known.current.Load().Pending() && time.Now().Before(end); {
-			time.Sleep(time.Millisecond)
-		}
-	})
-}
-
-// catalog is the picture of the session's database; nil when nobody reads it.
-func (s catalogUser) catalog() *routing.Catalog {
-	if s.worker.srv.config().Catalogs == nil {
-		return nil
-	}
-	return s.knows().get()
-}
-
-// knows finds the session's catalog, once.
-func (s catalogUser) knows() *databaseCatalog {
-	if s.known == nil {
-		s.known = s.worker.srv.catalogs.of(s.nodeDatabase())
-	}
-	return s.known
-}
-
-// redefined notes what a batch has done to the catalog; it counts from the end of
-// the transaction.
-func (s catalogUser) redefined(e *effects, over bool) {
-	if !e.redefines && s.tx.defines == nil {
-		return
-	}
-	if s.tx.defines == nil {
-		s.tx.defines = new(sqlparse.Leavings)
-	}
-	if e.definitions != nil {
-		s.tx.defines.Join(*e.definitions)
-	}
-	if over {
-		s.knows().outdate(*s.tx.defines)
-		s.tx.defines = nil
 	}
 }
 

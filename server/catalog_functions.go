@@ -29,8 +29,10 @@ type Seen struct {
 
 // seenFunction is what the source of one version of a function says.
 type seenFunction struct {
-	version string
-	code    routing.Code
+	version  string
+	code     routing.Code
+	language string
+	library  string // of a function in C, without directory and suffix
 }
 
 // since forgets what may have been lost with its primary: under the next one the same version
@@ -57,11 +59,12 @@ func (s *Seen) noted(ctx context.Context, conn *pgx.Conn) error {
 type functionRow struct {
 	oid     int64
 	version string
+	member  bool // it belongs to an extension
 	routing.CatalogFunction
 }
 
 func scanFunction(row pgx.CollectableRow) (f functionRow, err error) {
-	err = row.Scan(&f.oid, &f.version, &f.Schema, &f.Name.Name, &f.Volatile, &f.BuiltIn, &f.Event, &f.Apart)
+	err = row.Scan(&f.oid, &f.version, &f.Schema, &f.Name.Name, &f.Volatile, &f.BuiltIn, &f.Event, &f.Apart, &f.Immutable, &f.member)
 	f.BuiltIn = f.BuiltIn || sqlparse.OnlyReads(f.Name.Name) // a text is judged as if it were: newer versions have it
 	return f, err
 }
@@ -91,9 +94,28 @@ func (s *Seen) readFunctions(ctx context.Context, conn *pgx.Conn, d *routing.Dat
 	}
 	for _, f := range rows {
 		f.Leavings, f.Mentions = code[f.Name.Name].Leavings, code[f.Name.Name].Mentions
+		f.Trusted, f.Opaque = s.functions[f.oid].trust(f.Volatile, f.member)
 		d.Functions = append(d.Functions, f.CatalogFunction)
 	}
 	return nil
+}
+
+// trust returns the fields Trusted and Opaque of routing.CatalogFunction. f is nil for a function
+// that was dropped while the catalog was read.
+func (f *seenFunction) trust(volatile, inExtension bool) (trusted, opaque bool) {
+	if f == nil {
+		return false, true
+	}
+	switch f.language {
+	case "sql", "plpgsql":
+		return false, false
+	case "internal":
+		return inExtension && !volatile, false
+	case "c":
+		known := isKnownLibrary(f.library) || f.library == "pg_trgm" // only its volatile set_limit changes the session
+		return known && !volatile, !known && volatile
+	}
+	return false, true
 }
 
 // mostSources is how many sources are asked for at a time.
@@ -132,7 +154,7 @@ func (s *Seen) readSome(ctx context.Context, conn *pgx.Conn, oids []string, rows
 		var language, source string
 		if err = row.Scan(&oid, &language, &source); err == nil {
 			f := rows[oid]
-			s.functions[oid] = &seenFunction{f.version, codeOf(language, source, f.Volatile)}
+			s.functions[oid] = newSeenFunction(f, language, source)
 		}
 		return none, err
 	}, arrayOf(oids))
@@ -141,11 +163,19 @@ func (s *Seen) readSome(ctx context.Context, conn *pgx.Conn, oids []string, rows
 
 func arrayOf(oids []string) string { return "{" + strings.Join(oids, ",") + "}" }
 
-// codeOf judges the source of a function; of one in C that is its library.
-func codeOf(language, source string, volatile bool) routing.Code {
-	if language == "c" {
-		return routing.Code{Leavings: leavingsOfLibrary(path.Base(source), volatile)}
+// newSeenFunction judges the source of a function. The source of a function in C is its library.
+func newSeenFunction(row *functionRow, language, source string) *seenFunction {
+	f := &seenFunction{version: row.version, language: unique.Make(language).Value()}
+	if language != "c" {
+		f.code = codeOf(language, source, row.Volatile)
+		return f
 	}
+	f.library, _, _ = strings.Cut(strings.TrimSuffix(path.Base(source), ".so"), "-")
+	f.code.Leavings = leavingsOfLibrary(f.library, row.Volatile)
+	return f
+}
+
+func codeOf(language, source string, volatile bool) routing.Code {
 	var c routing.Code
 	seen := map[string]struct{}{}
 	c.Leavings = sqlparse.LeavingsOfCode(language, source, volatile, func(word string) {
@@ -160,21 +190,26 @@ func codeOf(language, source string, volatile bool) routing.Code {
 // leavingsOfLibrary: a function in C may do anything, unless it promises not to, or comes
 // with PostgreSQL or another library that is known to leave nothing.
 func leavingsOfLibrary(name string, volatile bool) sqlparse.Leavings {
-	name, _, _ = strings.Cut(strings.TrimSuffix(name, ".so"), "-")
-	switch name {
-	case "tablefunc": // crosstab carries out a text
+	switch {
+	case name == "tablefunc": // crosstab runs a query
 		return sqlparse.Leavings{State: sqlparse.StateListed | sqlparse.StateDynamic}
+	case isKnownLibrary(name) || !volatile:
+		return sqlparse.Leavings{}
+	}
+	return sqlparse.Leavings{State: sqlparse.StateListed | sqlparse.StateLocks}
+}
+
+// isKnownLibrary reports whether a library is known to leave no state in a session.
+func isKnownLibrary(name string) bool {
+	switch name {
 	case "_int", "adminpack", "amcheck", "bloom", "btree_gin", "btree_gist", "citext", "cube", "dict_int", "dict_xsyn", "earthdistance",
 		"file_fdw", "fuzzystrmatch", "hstore", "insert_username", "isn", "lo", "ltree", "moddatetime", "pageinspect", "pg_buffercache",
 		"pg_freespacemap", "pg_prewarm", "pg_stat_statements", "pg_surgery", "pg_visibility", "pg_walinspect", "pgcrypto",
 		"pgrowlocks", "pgstattuple", "pgxml", "plperl", "plpgsql", "plpython3", "pltcl", "postgis", "postgis_raster", "postgis_topology",
 		"postgres_fdw", "refint", "seg", "sslinfo", "tcn", "tsm_system_rows", "tsm_system_time", "unaccent", "uuid", "vector":
-		return sqlparse.Leavings{}
+		return true
 	}
-	if !volatile {
-		return sqlparse.Leavings{}
-	}
-	return sqlparse.Leavings{State: sqlparse.StateListed | sqlparse.StateLocks}
+	return false
 }
 
 // byName is what the functions of each name do.
@@ -190,6 +225,10 @@ func (s *Seen) byName(rows []functionRow) map[string]*routing.Code {
 			all.Leavings.Join(known.code.Leavings)
 			all.Mentions = append(all.Mentions, known.code.Mentions...)
 		}
+	}
+	for _, all := range code { // thousands of schemas may have the same function
+		slices.Sort(all.Mentions)
+		all.Mentions = slices.Compact(all.Mentions)
 	}
 	return code
 }

@@ -91,7 +91,25 @@ func (q CatalogQuery) read(ctx context.Context, conn *pgx.Conn, seen *Seen, anot
 	if d.Unaudited, err = readUnaudited(ctx, conn); err != nil {
 		return nil, err
 	}
+	if err = readDependencies(ctx, conn, &d); err != nil {
+		return nil, err
+	}
 	return routing.NewCatalog(&d), nil
+}
+
+// readDependencies reads what Catalog.Reach needs beside functions and views.
+func readDependencies(ctx context.Context, conn *pgx.Conn, d *routing.Database) (err error) {
+	if d.AllRelations, err = collect(ctx, conn, sql.CatalogNames, pgx.RowToStructByPos[routing.Relation]); err != nil {
+		return err
+	}
+	d.Dependencies, err = collect(ctx, conn, sql.CatalogDependencies, func(row pgx.CollectableRow) (dep routing.Dependency, err error) {
+		err = row.Scan(&dep.User.Kind, &dep.User.Name, &dep.Used.Kind, &dep.Used.Name)
+		return dep, err
+	})
+	if err != nil {
+		return err
+	}
+	return conn.QueryRow(ctx, sql.CatalogSequences).Scan(&d.CachesSequences)
 }
 
 // pinnedRelation is a row of sql.CatalogRelations.

@@ -21,7 +21,7 @@ func TestCheckQuery(t *testing.T) {
 		c := r.raw()
 		pids := map[string]bool{}
 		for range 3 {
-			c.send(mQuery("select pg_backend_pid()"))
+			c.send(mQuery("select pg_backend_pid() + 0"))
 			pids[c.answers(1)] = true
 		}
 		if want := map[bool]int{true: 1, false: 3}[same]; len(pids) != want {

@@ -58,7 +58,7 @@ type Routing struct {
 	Policy         routing.Policy
 	Redirects      routing.Redirects
 	Judge          *routing.Judge // nil: no lists
-	Catalogs       CatalogReader  // nil: functions that are not built in count as writing
+	Catalogs       CatalogReader  // nil: functions that are not built in count as writing, and relations as plain tables
 	RelcacheExpire time.Duration  // relcache_expire; 0 = never
 }
 

@@ -14,7 +14,6 @@ type counters struct {
 	report.Counts
 	users map[string]*usage // nil before the first login
 
-	sequences bool // somebody has asked for currval or lastval
 }
 
 // countersOf is where the sessions of a database on this loop count.

@@ -90,18 +90,15 @@
 // Statements that have names:
 //   - prepared.go: Parse, Bind, Close; shared names on the servers
 //   - names.go: PREPARE, EXECUTE, DEALLOCATE
-//   - reuse.go: unnamed ones that the server has parsed before
-//   - template.go: simple Queries that differ in constants only
-//   - frequent.go: those of them that are prepared without being asked for
 //   - columns.go, result_types.go: the columns that the client knows; a result that has
 //     changed its type
-//   - answer_parse.go, answer_close.go, answer_deallocate.go: a Parse, Close or DEALLOCATE that is
-//     answered without a server
 //   - unsettled.go, undo.go: names in pipelines some of whose batches fail
 //
 // Special batches:
-//   - block.go, answer_block.go: transaction blocks that may go on elsewhere; BEGIN and
-//     COMMIT that no server sees
+//   - block.go: transaction blocks that may continue on another node
+//   - shortcut.go: the decision to forward a request, rewrite it or answer it locally
+//   - shortcut_answer.go, shortcut_rewrite.go: the local answers and the rewrites
+//   - process_id.go: pg_backend_pid and the signal functions use the client's process ID
 //   - split.go: batches that go on behind the end of a block on a standby
 //   - large.go: frames that are passed on as they come
 //   - question.go, explain.go, consult.go, signal.go: what pgherd answers itself
@@ -110,13 +107,17 @@
 //   - lost.go, lost_transaction.go: the server ends
 //   - refused.go: a standby refuses a statement
 //   - inquiry.go, locks.go: the state on the server is not known
-//   - sequences.go: currval and lastval ask for what the session got on one server
+//   - retry.go: a failed batch is sent again
+//   - stall.go: replay on a standby waits for a lock
+//   - hangup.go: the client disconnects while its statement runs
+//   - isolation.go, sequences.go: cached plans and sequence values stay apart between sessions
 //   - unread.go, spelling.go: texts that the parser does not know, or takes otherwise
 //   - recycle.go: server_reset_query, and clients that leave in order
 //   - cancel.go, timeouts.go: cancel requests; what takes too long
 //
 // What is known of databases:
 //   - catalog.go, catalog_query.go: functions, views and tables
+//   - catalog_session.go: what a session asks of them
 //   - catalog_functions.go: what functions leave in sessions
 //   - catalog_views.go: what views are made of
 //

@@ -13,6 +13,7 @@ import (
 // effects are what a batch does to its session.
 type effects struct {
 	wrote       bool
+	mayWrite    bool               // on the primary, a statement is not proven to be a plain read
 	redefines   bool               // what the catalog says
 	definitions *sqlparse.Leavings // what functions may leave that are defined so; nil for none
 	defines     bool               // may be DDL
@@ -27,11 +28,15 @@ type effects struct {
 	unknown  sqlparse.State
 	pin      sqlparse.Pin
 	settingEffects
-	lent      []string        // prepared statements that were made ready for functions
-	lockBound bool            // a portal that takes or gives back advisory locks is to be carried out
-	named     []named         // by PREPARE and DEALLOCATE, in order
-	facts     *sqlparse.Facts // of the last statement
-	end       int             // of its bytes, counted from the beginning of the turn
+	discardsPlans, discardsSequences bool            // a hidden DISCARD is in it; see isolation.go
+	asksSequence                     bool            // it calls currval or lastval
+	lastWrite                        *sqlparse.Facts // its last statement that changes rows
+	signals                          routing.Reach   // the signal functions that its dynamic SQL names
+	lent                             []string        // prepared statements that were made ready for functions
+	lockBound                        bool            // a portal that takes or gives back advisory locks is to be carried out
+	named                            []named         // by PREPARE and DEALLOCATE, in order
+	facts                            *sqlparse.Facts // of the last statement
+	end                              int             // of its bytes, counted from the beginning of the turn
 }
 
 // blockEffects are those on the transaction block.
@@ -77,6 +82,9 @@ func (u encoder) noteCalls(f *sqlparse.Facts, text func() []byte) {
 // note adds one statement; d is what its facts leave open.
 func (e *effects) note(f *sqlparse.Facts, d *sqlparse.Details) {
 	e.facts = f
+	if f.Traits.Has(sqlparse.Writes) && slices.ContainsFunc(f.Tables, func(t sqlparse.Table) bool { return t.Written }) {
+		e.lastWrite = f
+	}
 	e.wrote = e.wrote || f.Traits.Has(sqlparse.Writes)
 	e.defines = e.defines || f.Kind == sqlparse.DDL || f.Traits.Has(sqlparse.MultiStatement|sqlparse.Writes)
 	if f.Traits.Has(sqlparse.Ends) {
@@ -97,9 +105,15 @@ func (e *effects) note(f *sqlparse.Facts, d *sqlparse.Details) {
 func (e *effects) noteDetails(f *sqlparse.Facts, d *sqlparse.Details) {
 	e.tags = e.tags || f.Traits.Has(sqlparse.Prepares)
 	e.releases |= releasedBy(f, d)
-	if f.Traits.Has(sqlparse.Redefines) {
+	if f.Traits.Has(sqlparse.Redefines) || d.Defines {
 		e.redefines = true
 		e.define(d.Leavings)
+	}
+	if d.Cancels {
+		e.signals |= routing.ReachCancel
+	}
+	if d.Terminates {
+		e.signals |= routing.ReachTerminate
 	}
 	switch f.Kind {
 	case sqlparse.Discard:

@@ -1,7 +1,10 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // encode translates one frame for the server. It is false while the frame must
@@ -44,6 +47,7 @@ func (u encoder) encode(typ byte, size int) (bool, error) {
 	case wire.Execute:
 		u.encodeExecute(frame)
 	case wire.FunctionCall:
+		u.isolate(fastPathCall, true)
 		u.pipeline.encoding.wrote = true
 		u.forward(frame, reqCall)
 		u.pipeline.finishBatch()
@@ -90,12 +94,14 @@ func (u encoder) encodeLarge(typ byte, size int) (bool, error) {
 	switch typ {
 	case wire.CopyData:
 	case wire.Query:
+		u.isolate(u.session.worker.srv.parser.Unseen(), true)
 		before := u.preparer().setAside()
 		u.session.statements.dropUnnamed()
 		u.pipeline.encoding.wrote, u.pipeline.encoding.unknown, u.pipeline.encoding.blind = true, unknownSettings|unknownPins, true
 		u.pipeline.expect(expected{request: reqQuery, replaces: replacesUnnamed, replaced: before})
 		u.pipeline.finishBatch()
 	case wire.FunctionCall:
+		u.isolate(fastPathCall, true)
 		u.pipeline.encoding.wrote = true
 		u.pipeline.expect(expected{request: reqCall})
 		u.pipeline.finishBatch()
@@ -125,10 +131,11 @@ func (u encoder) encodeQuery(frame []byte) {
 	f := u.planner().nextFacts(sql)
 	text := func() []byte { return sql }
 	d := s.texts().details(f, text)
+	refused := cmp.Or(s.parameters().misset(d), u.isolate(f, true))
 	before := u.preparer().setAside()
 	s.statements.unnamed.body, s.statements.unnamed.facts = nil, nil // a simple Query ends the unnamed statement
-	if e := s.parameters().misset(d); e != nil {
-		u.refuseQuery(e, before)
+	if refused != nil {
+		u.refuseQuery(refused, before)
 		return
 	}
 	u.asked(f)
@@ -141,3 +148,6 @@ func (u encoder) encodeQuery(frame []byte) {
 	}
 	u.pipeline.finishBatch()
 }
+
+// fastPathCall are the facts of a FunctionCall, which names its function by OID.
+var fastPathCall = &sqlparse.Facts{Kind: sqlparse.Unknown, Traits: sqlparse.Writes}

@@ -186,7 +186,7 @@ func (u responder) candidateLine(c routing.Candidate) string {
 	switch c.Verdict {
 	case routing.OutOfService:
 		line += fmt.Sprintf(", %s %s", n.Status, n.Role)
-	case routing.NotCaughtUp, routing.CutOff, routing.Halted, routing.OverDelay, routing.Eligible:
+	case routing.NotCaughtUp, routing.CutOff, routing.Halted, routing.Stalled, routing.OverDelay, routing.Eligible:
 		line += ", " + progress(sample)
 	}
 	if c.Behind > 0 {

@@ -55,10 +55,10 @@ func TestClientVanishes(t *testing.T) {
 	}
 }
 
-// Ensure that what runs for a client whose connection is reset is canceled.
+// A reset connection stops its statement if the session has client_connection_check_interval.
 func TestResetCancels(t *testing.T) {
 	r := single(t, 1, 1)
-	c := r.raw()
+	c := r.raw("options", "-c client_connection_check_interval=50")
 	c.send(mQuery("select pg_sleep(60)"))
 	watch := r.cluster.Conn(0)
 	running := func() bool {

@@ -118,7 +118,7 @@ func TestDisable(t *testing.T) {
 func TestReconnectKeepsSessions(t *testing.T) {
 	r := newRig(t, 0, trust)
 	c := r.connect()
-	before := query[int](t, c, "select pg_backend_pid()")
+	before := query[int](t, c, "select pg_backend_pid() + 0")
 	if _, err := c.Exec(t.Context(), "set search_path = pg_catalog"); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestReconnectKeepsSessions(t *testing.T) {
 	if err := r.server.Renewed(short, "bench"); err != nil {
 		t.Fatal(err)
 	}
-	if after := query[int](t, c, "select pg_backend_pid()"); after == before {
+	if after := query[int](t, c, "select pg_backend_pid() + 0"); after == before {
 		t.Error("the server was not replaced")
 	}
 	if got := query[string](t, c, "show search_path"); got != "pg_catalog" {

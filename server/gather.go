@@ -32,6 +32,9 @@ func (u planner) gather() (need routing.Need, ok bool, err error) {
 			return need, false, nil
 		}
 		frameNeed, end := u.judge(typ, b[wire.HeaderLen:size])
+		if u.session.tx.block.loose || u.ahead.batch.opens != nil {
+			frameNeed = min(frameNeed, u.leaves(sqlparse.NamesTransactionTime(b[wire.HeaderLen:size])))
+		}
 		if frameNeed == routing.Write {
 			need = routing.Write
 		}

@@ -61,7 +61,7 @@ func (s *Server) endIdle(ctx context.Context, seen idlers, limit time.Duration) 
 				x = &stretch{}
 				seen[c.id] = x
 			}
-			if lasted := x.lasts(true, c.beats.turns, now); limit < 0 || lasted >= limit {
+			if lasted := x.lasts(true, c.beats.inputs, now); limit < 0 || lasted >= limit {
 				c.doom(errIdleInRecovery())
 			}
 		}

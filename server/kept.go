@@ -11,14 +11,18 @@ import (
 
 // serverState is what a session has on its server, or may have, that outlives a transaction.
 type serverState struct {
-	pin      sqlparse.Pin   // why the server stays with it
-	unknown  sqlparse.State // kinds of what it may have: see inquiry
-	held     sqlparse.State // kinds of what the server has last said that it has
-	listens  bool           // the server listens for it until it is given back
-	streamed bool           // it may have statements whose texts were not kept
-	doubts   *doubts        // nil while there were none
-	locks    locks
-	wrote    uint64 // ID of the server where it wrote last: see sequences.go
+	pin            sqlparse.Pin   // why the server stays with it
+	skipsSequences bool           // it did not call currval or lastval when that was expected
+	unknown        sqlparse.State // kinds of what it may have: see inquiry
+	held           sqlparse.State // kinds of what the server has last said that it has
+	listens        bool           // the server listens for it until it is given back
+	streamed       bool           // it may have statements whose texts were not kept
+	doubts         *doubts        // nil while there were none
+	locks          locks
+
+	// See sequences.go.
+	wrote     uint64          // ID of the server connection where it wrote last
+	lastWrite *sqlparse.Facts // its last statement that changed rows
 }
 
 // doubts are what the server is to be asked about by name.

@@ -227,7 +227,7 @@ func (l *leasing) acquire(node cluster.NodeID) (*pool.Server, error) {
 	if server := p.Take(s.worker.loop); server != nil {
 		return server, nil
 	}
-	if l.responder().answerParse() {
+	if l.responder().answerLocally(candidate{stage: onPoolEmpty}) {
 		return nil, errAnswered
 	}
 	l.waiter, l.lined = p.Join(l.task, l.waiter), true

@@ -20,10 +20,15 @@ const quickdie = "quickdie"
 // sent again elsewhere; otherwise the client is told what became of it.
 func (u rescue) lost(err error) error {
 	s := u.session
+	if u.hungUp() { // the server has noticed that the client is gone
+		u.dropReply()
+		s.dropServer()
+		return errGone
+	}
 	at, node := s.server.Key, int(s.server.Node())
 	s.worker.srv.pools.Report(s.server, err)
 	s.dropServer()
-	u.request, u.sent = u.request[:0], 0
+	u.request, u.sent, u.current.tag = u.request[:0], 0, nil
 	if s.keepsServer() {
 		return u.lostForGood(err, node)
 	}
@@ -31,7 +36,8 @@ func (u rescue) lost(err error) error {
 		s.state.settle()
 	}
 	words := lastSaid(err)
-	if u.replay.unsent() && !timedOut(words) && (s.tx.status == wire.TxIdle || s.tx.block.loose) && s.unpinned() {
+	unread := words != nil && words.Code == idleSessionTimeout && u.replay.whole() && u.pipeline.awaited()
+	if (unread || u.replay.unsent() && !timedOut(words)) && (s.tx.status == wire.TxIdle || s.tx.block.loose) && s.unpinned() {
 		u.again()
 		u.preferPrimary(err)
 		return nil
@@ -98,11 +104,15 @@ func (u rescue) nodeEnded(at pool.Key) (ended bool) {
 	return ended
 }
 
+// idleSessionTimeout is the SQLSTATE with which a server ends while it waits for a command outside
+// a transaction. The connection was idle in the pool, and the server has not read the batch.
+const idleSessionTimeout = "57P05"
+
 // timedOut reports whether a server has ended because the session took longer than it has
-// allowed itself (idle_in_transaction_session_timeout, transaction_timeout and
-// idle_session_timeout): another one would not do.
+// allowed itself (idle_in_transaction_session_timeout and
+// transaction_timeout): another one would not do.
 func timedOut(words *wire.Error) bool {
-	return words != nil && (words.Code == "25P03" || words.Code == "25P04" || words.Code == "57P05")
+	return words != nil && (words.Code == "25P03" || words.Code == "25P04")
 }
 
 // lastsBehind reports whether batches behind the one under way, whose answer has been
@@ -190,7 +200,7 @@ func (u rescue) answerLost(e *wire.Error) error {
 func (u rescue) verdict(node int) *wire.Error {
 	all := append(slices.Clone(u.pipeline.batches), u.pipeline.encoding)
 	ends := slices.ContainsFunc(all, func(e effects) bool { return e.ends })
-	wrote := u.session.tx.wrote || slices.ContainsFunc(all, func(e effects) bool { return e.wrote })
+	wrote := u.session.tx.wrote || slices.ContainsFunc(all, func(e effects) bool { return e.wrote || e.mayWrite })
 	switch {
 	case u.session.tx.status != wire.TxIdle && !(ends && wrote): // nothing can have been committed
 		return errRolledBack(node)

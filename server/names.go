@@ -17,14 +17,21 @@ import (
 // nameInQuery prepares for a simple Query that names statements. Sync keeps a
 // failure to do so apart from the query.
 func (u preparer) nameInQuery(f *sqlparse.Facts, d *sqlparse.Details, text func() []byte) {
-	before := len(u.pipeline.due)
+	before := len(u.pipeline.due) - u.pipeline.head
 	u.encoder().noteCalls(f, text)
 	u.nameInText(f, d)
-	if len(u.pipeline.due) == before {
+	u.syncSilently(before)
+}
+
+// syncSilently ends the requests after the first n outstanding ones with a Sync, if there are
+// any, and keeps their errors from the client.
+func (u preparer) syncSilently(n int) {
+	added := u.pipeline.due[u.pipeline.head+n:]
+	if len(added) == 0 {
 		return
 	}
-	for i := before; i < len(u.pipeline.due); i++ {
-		u.pipeline.due[i].visibility = silent
+	for i := range added {
+		added[i].visibility = silent
 	}
 	u.request = wire.AppendFrame(u.request, wire.Sync, "")
 	u.pipeline.expect(expected{request: reqSync, visibility: silent})

@@ -69,7 +69,8 @@ type expected struct {
 	question   *question       // that we answer
 	midst      bool            // it ends a batch without Sync
 	rewritten  bool            // its text is not the client's, whom positions in it tell nothing
-	tally      *tally          // of the template that it is for, if nobody has asked for that: see frequent.go
+	asQuery    bool            // an Execute that stands for a simple Query, whose tag comes only after the commit
+	completed  int             // statements of a Query that the server has completed
 	facts      *sqlparse.Facts // of the statement that it is about
 	spoken     string          // for the log, if that is to have the statement as it was
 	replaces   replaces        // the unnamed statement

@@ -17,11 +17,13 @@ func (u placement) ready() (bool, error) {
 		return true, nil
 	case u.pipeline.forgetful(), u.notifier().attentive(), u.joining.opening != nil && u.pipeline.boundary, u.leaving():
 		return false, nil // what these batches come to decides where the next one may go
-	case s.server != nil && !u.pace.questions.IsZero() && u.pipeline.empty() && s.movable():
-		return u.questioned()
 	case u.mayMove():
 		return u.goOn()
 	case u.remains():
+		if !u.pace.sequenceWait.IsZero() && u.pipeline.empty() && u.pipeline.boundary {
+			u.beginRequest() // the turn has outlasted the previous request
+			u.commit()
+		}
 		if u.pipeline.boundary && !u.pipeline.empty() {
 			u.commit() // one batch at most is sent again
 		}
@@ -60,10 +62,7 @@ func (u placement) joins(need routing.Need) bool {
 // without one.
 func (u placement) place(need routing.Need) (bool, error) {
 	switch {
-	case u.responder().answersBlock():
-		u.responder().answerBlock()
-		return true, errAnswered
-	case u.responder().answerDeallocate():
+	case u.responder().answerLocally(candidate{stage: onGathered}):
 		return true, errAnswered
 	case u.session.tx.block.loose && !u.output.flushed(): // a standby may refuse what can be sent again only
 		return false, nil
@@ -114,6 +113,8 @@ func (u placement) replayable(need routing.Need) replay {
 	switch {
 	case u.ahead.batch.unnamed == unnamedBoth, u.session.tx.status != wire.TxIdle && !u.session.tx.block.loose:
 		return replayNever
+	case u.ahead.batch.unproven && u.onPrimary(): // it may write, and only a standby would refuse that
+		return replayUnsent
 	case need == routing.Read && !u.joining.tying:
 		return replayEach
 	case need == routing.Read:

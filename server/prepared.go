@@ -27,6 +27,7 @@ func (u encoder) encodeParse(frame []byte) error {
 		u.pipeline.expect(u.refusal(string(name), e))
 		return nil
 	}
+	u.isolateEarly(f)
 	if len(name) == 0 {
 		u.parseUnnamed(frame, body, f)
 		return nil
@@ -176,6 +177,7 @@ func (u preparer) resolve(name []byte) (string, prepared, error) {
 		u.prepareOwn(p.name, p)
 		return p.name, p, nil
 	}
+	p = u.ownStatement(p)
 	server, err := u.ensure(p)
 	return server, p, err
 }
@@ -220,6 +222,9 @@ func (u encoder) encodeBind(b []byte, size int) error {
 	name, rest, ok2 := wire.CString(rest)
 	if !ok || !ok2 {
 		return wire.Violation("malformed Bind")
+	}
+	if f := u.session.statements.factsOf(name); f != nil {
+		u.isolate(f, false)
 	}
 	server, p, err := u.preparer().resolve(name)
 	if err != nil {

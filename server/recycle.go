@@ -23,10 +23,10 @@ var errNotReusable = errors.New("the session has left it in the middle of someth
 // and returns it.
 func (u synchroniser) recycle() {
 	s := u.session
-	if s.server == nil || s.state.pin == sqlparse.PinProcess || s.tx.status != wire.TxIdle || !u.pipeline.empty() || !u.pipeline.boundary || len(u.request) > 0 {
+	if s.server == nil || u.hungUp() || s.state.pin == sqlparse.PinProcess || s.tx.status != wire.TxIdle || !u.pipeline.empty() || !u.pipeline.boundary || len(u.request) > 0 {
 		return
 	}
-	if s.movable() && !s.worker.srv.config().Reset.Always { // it was kept for a question: see sequences.go
+	if s.movable() && !s.worker.srv.config().Reset.Always { // it was kept for currval; see sequences.go
 		u.release()
 		return
 	}

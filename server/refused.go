@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -49,6 +50,9 @@ func objectionOf(e *wire.Error) objection {
 type appeal struct {
 	pending bool            // no server has been leased for it yet
 	suspect *sqlparse.Facts // of the statement that no standby will be asked again, if the primary carries it out
+
+	verbatim  bool         // the batch is sent again without rewrites; see rejectsRewrite
+	stalledOn *pool.Server // the batch waits behind replay there; see stall.go
 }
 
 // refused reports whether a standby has refused what the primary may accept,
@@ -62,7 +66,7 @@ func (u rescue) refused(e *wire.Error) bool {
 // the statement's fault.
 func (u rescue) appealAgainst(e *wire.Error) {
 	blamed := u.pipeline.blamed()
-	u.startOver()
+	u.retryFailed()
 	u.appeal.pending = true
 	switch objectionOf(e) {
 	case byNature:
@@ -77,19 +81,6 @@ func (u rescue) appealAgainst(e *wire.Error) {
 func (u rescue) preferPrimary(err error) {
 	e, told := err.(*wire.Error)
 	u.appeal.pending = told && objectionOf(e) == byChance && u.session.worker.srv.board.Current().Writable() != cluster.NoNode
-}
-
-// repeatable reports whether the batch under way can be sent again, and its server be given up for that.
-func (u rescue) repeatable() bool {
-	return u.replay.whole() && u.session.unpinned() && !u.session.keepsServer()
-}
-
-// startOver gives the server up, in the middle of a batch, and has that encoded again
-// for another one.
-func (u rescue) startOver() {
-	u.session.dropServer()
-	u.request, u.sent = u.request[:0], 0
-	u.again()
 }
 
 // blamed are the facts of the statement that an error answers.
@@ -109,7 +100,7 @@ func (u decoder) confirmRefusal() {
 	if f := u.appeal.suspect; f != nil && !u.current.failed {
 		f.RefuseStandby()
 	}
-	u.appeal.suspect = nil
+	u.appeal.suspect, u.appeal.verbatim = nil, false
 }
 
 // explained is a standby's refusal that the client gets to see, with a hint. A

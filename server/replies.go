@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
@@ -28,7 +29,7 @@ func (u decoder) scan() error {
 		case !u.pipeline.empty() && u.pipeline.first().request.local():
 			u.emitLocal()
 			continue
-		case size > len(b) && (bulky(typ) && u.pipeline.visible() || size > maxWhole(typ)):
+		case size > len(b) && (bulky(typ) && u.pipeline.visible() && (u.pipeline.empty() || u.pidColumns() == nil) || size > maxWhole(typ)):
 			if err := u.startLarge(typ, size); err != nil {
 				return err
 			}
@@ -103,6 +104,8 @@ func (u decoder) onFrame(typ byte, frame []byte) error {
 		u.pipeline.copyIn()
 	case typ == wire.CommandComplete:
 		u.pipeline.copied()
+		u.pipeline.first().completed++
+		u.current.signals = signals{}
 		if visibility == shown {
 			tag, _, _ := wire.CString(frame[wire.HeaderLen:])
 			u.current.meter.rows += rowsOf(tag)
@@ -118,8 +121,16 @@ func (u decoder) onFrame(typ byte, frame []byte) error {
 		if f := u.pipeline.first().facts; f != nil && f.Advisory != sqlparse.AdvisoryNone {
 			u.countLock(f.Advisory, frame)
 		}
+		if columns := u.pidColumns(); columns != nil {
+			u.showCorrected(frame, columns)
+			return nil
+		}
 	}
-	u.output.show(frame, visibility == shown)
+	delayed := typ == wire.CommandComplete && u.pipeline.first().asQuery && u.session.tx.status == wire.TxIdle && u.pipeline.answering().mayCommit()
+	if delayed {
+		u.current.tag = slices.Clone(frame)
+	}
+	u.output.show(frame, visibility == shown && !delayed)
 	if done {
 		if request == reqRecount {
 			u.pipeline.recounted()
@@ -136,10 +147,11 @@ func (u decoder) onFrame(typ byte, frame []byte) error {
 // onNotice passes a notice on, unless it says that the server ends: what follows from that
 // is for the client to hear, if anything does.
 func (u decoder) onNotice(frame []byte) error {
-	if e := wire.ParseError(frame[wire.HeaderLen:]); e.Routine == quickdie {
+	e := wire.ParseError(frame[wire.HeaderLen:])
+	if e.Routine == quickdie {
 		return u.rescue().lost(e)
 	}
-	u.output.show(frame, u.pipeline.visible() || u.pipeline.first().visibility == implied)
+	u.output.show(frame, !u.deliverSignal(e) && (u.pipeline.visible() || u.pipeline.first().visibility == implied))
 	return nil
 }
 
@@ -244,8 +256,10 @@ func (u decoder) onError(frame []byte) error {
 			u.replay = max(u.replay, replayUnsent)
 		}
 		return u.rescue().lost(e)
-	case u.rescue().vanished(e), u.rescue().unfit(e), u.rescue().outdated(e), u.rescue().worn(e):
+	case u.rescue().vanished(e), u.rescue().worn(e):
 		u.rescue().startOver()
+	case u.rescue().rejectsRewrite(e):
+		u.rescue().retryFailed()
 	case u.rescue().refused(e):
 		u.rescue().appealAgainst(e)
 	default:
@@ -258,6 +272,9 @@ func (u decoder) onError(frame []byte) error {
 // what the server gives up because of it: everything up to the next Sync.
 func (u decoder) answerFailed(frame []byte, e *wire.Error) error {
 	request, visibility := u.pipeline.first().request, u.pipeline.first().visibility
+	if missedSequenceValue(e) {
+		u.session.askedForSequence(u.session.server.Pool())
+	}
 	switch {
 	case request == reqInquiry:
 		u.inquiry.failed = true
@@ -320,6 +337,7 @@ func (u decoder) onReady(frame []byte) error {
 	u.pipeline.pop()
 	visible := request == reqRestore || (visibility == shown && !u.restore() && !(midst && u.commitMidst(status)))
 	if visible {
+		u.showDelayedTag()
 		u.reportParameters()
 	}
 	if u.output.show(frame, visible && !u.encoder().endsFirstPart() && !u.notifier().withhold(status)); !visible {
@@ -338,9 +356,10 @@ func (u decoder) answeredBatch(status wire.TxStatus) error {
 	s := u.session
 	u.apply(&done, status)
 	u.confirmRefusal()
+	u.noteBackendState(&done, u.current.failed, status)
 	u.current.failed, u.pipeline.copying, u.current.withheld = false, false, nil
 	u.placement().follow(status, &done)
-	s.tx.advance(status, done.wrote)
+	s.tx.advance(status, done.wrote || done.mayWrite)
 	u.finish(done.end)
 	s.answered(status)
 	u.measure(status)
@@ -350,7 +369,6 @@ func (u decoder) answeredBatch(status wire.TxStatus) error {
 	}
 	u.observe(status)
 	if status == wire.TxIdle {
-		u.noteSequences()
 		s.tx.wrote = false // whoever reads next has seen that
 	}
 	u.emitEarly()

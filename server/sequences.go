@@ -3,75 +3,136 @@ package server
 import (
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// currval and lastval tell what nextval gave last on the same server, whichever session that
-// was for. So whoever asks gets the server on which it wrote last, if no other session has
-// written there since; on any other server the values are discarded first, and PostgreSQL says
-// that there are none. In a database where somebody has asked, servers wait a moment behind a
-// write: the question mostly comes at once, as from PDO's lastInsertId.
+// currval and lastval return what nextval gave last in the same backend, to whichever session.
+// So a server connection runs DISCARD SEQUENCES before it serves another session than the one
+// that may have called nextval there. The server then enforces the rule: a session gets its own
+// value or error 55000, however it calls these functions.
+//
+// The values survive a transaction if the session gets the same connection back. The pool sees to
+// that for as long as it has other connections (Pool.KeepSequences). In a busy pool the connection
+// would go to the next client at once, so it stays with the session after a write that the
+// application is known to follow with currval or lastval, as PDO's lastInsertId does.
 
-// questionTime is for how long they do.
-const questionTime = 50 * time.Millisecond
+// maxSequenceWait limits how long a connection stays for a call that does not come. The values are
+// still there afterwards.
+const maxSequenceWait = 100 * time.Millisecond
 
-// ownSequences is the server with the session's own values, if the batch asks for these.
+const discardSequences = "DISCARD SEQUENCES"
+
+// ownSequences returns the idle server connection that has the session's sequence values, or nil.
 func (l *leasing) ownSequences(on *pool.Pool) *pool.Server {
 	s := l.session
-	if !l.ahead.remarks.sequences {
-		return nil
+	if l.ahead.remarks.sequences {
+		s.askedForSequence(on)
 	}
-	if !s.crowd.counters.sequences {
-		l.expectQuestions()
+	if s.state.wrote == 0 || !on.KeepsSequences() {
+		return nil
 	}
 	return on.Retake(s.worker.loop, s.state.wrote, s.id)
 }
 
-// expectQuestions has the servers of a database wait for them from now on.
-func (l *leasing) expectQuestions() {
-	database := l.session.database
-	for _, w := range l.session.worker.srv.workers {
-		w.loop.Post(func() { w.countersOf(database).sequences = true })
+// mustDiscardSequences is asked at the start of a lease. The session's own values must go too if it
+// has written on another connection since, because they are out of date.
+//
+// DISCARD SEQUENCES throws cached values away as well, which would use up a sequence with CACHE 100
+// a hundred times as fast. In such a database the discard waits until a statement asks for a
+// value, provided that no stored code can ask; see guardSequences.
+func (u placement) mustDiscardSequences() bool {
+	s := u.session
+	values := &s.server.Sequences
+	switch {
+	case values.Session == 0, values.Session == s.id && s.server.ID == s.state.wrote && !values.Mixed:
+	case !s.server.Pool().KeepsSequences() && s.catalogUser().catalog().CachesSequences():
+		values.Mixed = true
+	default:
+		return true
+	}
+	return false
+}
+
+// guardSequences runs the discard that mustDiscardSequences has put off, if a statement may ask for a value.
+// It reports false if the statement asks and the discard cannot be put in front of it.
+func (u encoder) guardSequences(f *sqlparse.Facts, simple bool) bool {
+	s, e := u.session, &u.pipeline.encoding
+	e.asksSequence = e.asksSequence || f.Traits.Has(sqlparse.Sequences)
+	if !s.server.Sequences.Mixed || e.discardsSequences {
+		return true
+	}
+	c := s.catalogUser().catalog()
+	switch {
+	case f.Traits.Has(sqlparse.Sequences):
+		s.server.Pool().KeepSequences()
+	case f.Kind == sqlparse.Unknown, (f.State | c.Leavings(f).State).Has(sqlparse.StateDynamic):
+	case c.CachesSequences(), len(f.Tables)+len(f.Functions) == 0:
+		return true
+	}
+	e.discardsSequences = u.runFirst(discardSequences, f, simple)
+	return e.discardsSequences || !f.Traits.Has(sqlparse.Sequences|sqlparse.MultiStatement)
+}
+
+func errNoSequenceValue() *wire.Error {
+	return wire.Errorf("55000", "currval and lastval are not yet defined in this session")
+}
+
+// askedForSequence records that the session calls currval or lastval in a later transaction than
+// its last write.
+func (s *session) askedForSequence(on *pool.Pool) {
+	on.KeepSequences()
+	if s.state.skipsSequences = false; s.state.lastWrite != nil {
+		s.state.lastWrite.SetPrecedesCurrval(true)
 	}
 }
 
-// separate has the server forget what nextval gave others, where somebody asks for such values.
-func (u placement) separate() {
+// noteSequences records what an answered batch has done with sequence values.
+func (u *turn) noteSequences(e *effects, after wire.TxStatus) {
 	s := u.session
-	asks := s.crowd.counters.sequences || u.ahead.remarks.sequences
-	if asks && s.server.Sequences != 0 && s.server.Sequences != s.id && !s.keepsServer() {
-		u.encoder().hide("DISCARD SEQUENCES")
-		s.server.Sequences = 0
+	if e.asksSequence && !u.pace.sequenceWait.IsZero() {
+		u.pace.sequenceWait = time.Time{}
+		s.askedForSequence(s.server.Pool())
 	}
-}
-
-// noteSequences notes that the transaction that has ended may have called nextval, or has asked for
-// what that gave.
-func (u decoder) noteSequences() {
-	s := u.session
-	if !s.tx.wrote && !u.ahead.remarks.sequences {
+	if s.chosen.role != cluster.Primary || !e.wrote && !e.mayWrite && !s.tx.wrote {
 		return
 	}
-	s.server.Sequences, s.state.wrote = s.id, s.server.ID
-	if s.crowd.counters.sequences {
-		u.pace.questions = time.Now().Add(questionTime)
+	s.server.Sequences.Session, s.state.wrote = s.id, s.server.ID
+	if e.lastWrite != nil {
+		s.state.lastWrite = e.lastWrite
+	} else if e.asksSequence {
+		return
+	}
+	if after == wire.TxIdle && u.pace.sequenceWait.IsZero() && s.expectsSequenceCall() {
+		u.pace.sequenceWait = time.Now().Add(maxSequenceWait)
 	}
 }
 
-// questioned goes on with a batch that has come while the server was kept for a question. There may be
-// reads in front of that: DBD::Pg looks up which sequence it is.
-func (u placement) questioned() (bool, error) {
-	need, ok, err := u.planner().gather()
-	if !ok || err != nil {
-		return false, err
+func (s *session) expectsSequenceCall() bool {
+	return s.server.Pool().KeepsSequences() && !s.state.skipsSequences && s.state.lastWrite != nil && s.state.lastWrite.PrecedesCurrval()
+}
+
+// awaitsSequenceCall reports whether the server connection stays with the session. Once the call has
+// failed to come, neither this session nor this statement makes a connection wait until the next call.
+func (u *turn) awaitsSequenceCall() bool {
+	s := u.session
+	if u.pace.sequenceWait.IsZero() {
+		return false
 	}
-	u.beginRequest()
-	if u.ahead.remarks.sequences || need == routing.Read && !u.session.route.WantsStandby(u.ahead.remarks.hint) {
-		u.commit()
-		return u.notifier().attendAgain()
+	if s.server != nil && s.movable() && time.Now().Before(u.pace.sequenceWait) {
+		return true
 	}
-	u.pace.questions = time.Time{}
-	u.release()
-	return u.place(u.overruled(need))
+	if u.pace.sequenceWait = (time.Time{}); s.server != nil && s.movable() && s.state.lastWrite != nil {
+		s.state.skipsSequences = true
+		s.state.lastWrite.SetPrecedesCurrval(false)
+	}
+	return false
+}
+
+// missedSequenceValue reports whether an error comes from currval or lastval. That is how pgherd
+// learns that an application calls them from a function or a column default.
+func missedSequenceValue(e *wire.Error) bool {
+	return e.Code == "55000" && (e.Routine == "lastval" || e.Routine == "currval_oid")
 }

@@ -20,7 +20,7 @@ func TestSequencesAreTheSessions(t *testing.T) {
 	one, other := r.raw(), r.raw()
 	one.do(insert, "C:INSERT_0_1 Z:I")
 	other.do(insert, "C:INSERT_0_1 Z:I")
-	one.do("select lastval()", "T E:55000 Z:I") // nobody expected the question
+	one.do("select lastval()", "T E:55000 Z:I") // the only connection has served another client
 	one.do(insert, "C:INSERT_0_1 Z:I")
 	one.do("select 'between'", "T D:between C:SELECT_1 Z:I")
 	one.do("select lastval()", "T D:3 C:SELECT_1 Z:I")
@@ -60,4 +60,44 @@ func TestSequencesAreTheSessions(t *testing.T) {
 	if answered.Load() <= late.Load() {
 		t.Errorf("%d were told their number, %d were not", answered.Load(), late.Load())
 	}
+}
+
+const sequenceSchema = `
+	create table orders (id serial);
+	create table lines (order_id bigint default currval('orders_id_seq'));
+	create function last_id() returns bigint language sql stable as 'select lastval()'`
+
+// A session's values do not expire, and a function or a column default cannot get another session's.
+func TestSequenceValuesHaveNoTimer(t *testing.T) {
+	r := schemaRig(t, 1, 1, sequenceSchema)
+	a, b := r.raw(), r.raw()
+	const insert = "insert into orders default values"
+	a.do("begin", begun)
+	a.do(insert, "C:INSERT_0_1 Z:T")
+	a.do("select last_id()", "T D:1 C:SELECT_1 Z:T")
+	a.do("commit", committed)
+	b.do("insert into lines default values", "E:55000 Z:I")
+	b.do("select last_id()", "T E:55000 Z:I")
+	a.do(insert, "C:INSERT_0_1 Z:I")
+	a.do("select lastval()", "T D:2 C:SELECT_1 Z:I")
+	a.do(insert, "C:INSERT_0_1 Z:I")
+	await(t, func() bool { return r.leased() == 0 }) // the connection has gone back to its pool
+	a.do("select last_id()", "T D:3 C:SELECT_1 Z:I")
+}
+
+// A sequence with CACHE keeps its cached values until a client asks for a value of its own.
+func TestCachedSequenceIsNotUsedUp(t *testing.T) {
+	r := schemaRig(t, 0, 1, "create table orders (id int generated always as identity (cache 1000))")
+	a, b := r.raw(), r.raw()
+	const insert = "insert into orders default values returning id"
+	for i, c := range []*raw{a, b, a, b} {
+		c.do(insert, fmt.Sprintf("T D:%d C:INSERT_0_1 Z:I", i+1))
+	}
+	a.do("begin", begun)
+	a.do("select 1/0", "E:22012 Z:E")
+	a.do("rollback; select lastval()", "E:55000 Z:E")
+	a.do("rollback", rolledBack)
+	a.do("select lastval()", "T E:55000 Z:I")
+	b.do(insert, "T D:1001 C:INSERT_0_1 Z:I")
+	b.do("select lastval()", "T D:1001 C:SELECT_1 Z:I")
 }

@@ -29,8 +29,9 @@ type Server struct {
 
 	workers []*worker // by loop
 	started time.Time
-	seen    atomic.Pointer[cluster.Snapshot] // by boardChanged
-	ids     atomic.Uint64                    // of sessions
+	seen    atomic.Pointer[cluster.Snapshot]                // by boardChanged
+	stalls  [cluster.MaxNodes]atomic.Pointer[cluster.Stall] // the last one that noteStalls has seen
+	ids     atomic.Uint64                                   // of sessions
 
 	entrance
 	apart
@@ -116,6 +117,7 @@ func (s *Server) boardChanged() {
 	if len(now.Nodes) > len(before.Nodes) { // nobody has noted writes while there was one
 		s.writes.wrote(time.Now())
 	}
+	s.noteStalls(now)
 	for _, w := range s.workers {
 		w.boardChanged()
 	}

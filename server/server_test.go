@@ -88,7 +88,7 @@ func TestManyClientsShareServers(t *testing.T) {
 					mustExecHere(t, c, fmt.Sprintf("set work_mem to '%dkB'", 1000+i))
 					for range 50 {
 						var pid, mem, name string
-						err := c.QueryRow(context.Background(), "select pg_backend_pid()::text, current_setting('work_mem'), current_setting('application_name') from pg_sleep(0.001)").Scan(&pid, &mem, &name)
+						err := c.QueryRow(context.Background(), "select (pg_backend_pid() + 0)::text, current_setting('work_mem'), current_setting('application_name') from pg_sleep(0.001)").Scan(&pid, &mem, &name)
 						if err != nil || mem != fmt.Sprintf("%dkB", 1000+i) || name != fmt.Sprintf("app%d", i) {
 							t.Errorf("client %d: work_mem %s, application_name %s, %v", i, mem, name, err)
 							return

@@ -115,7 +115,7 @@ func (s *session) beginTurn(t *reactor.Task) {
 	u := s.worker.turn(s, t)
 	u.output.add(s.notifications.takeUnsent())
 	s.turn = u
-	s.beats.turns++
+	s.beats.inputs++
 	u.beginRequest()
 }
 

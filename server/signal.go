@@ -9,9 +9,8 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// A client knows the process id that it got at its login, and may have another connection cancel
-// what it does, or end it, by pg_cancel_backend and pg_terminate_backend. No server has a process
-// of a number that was made up, so these calls are questions to pgherd.
+// A bare call of pg_cancel_backend or pg_terminate_backend for a client is answered without a server,
+// so that it works while all server connections are busy. process_id.go handles every other spelling.
 
 // signal is a call of such a function.
 type signal struct {
@@ -28,10 +27,12 @@ func signalIn(text []byte) *signal {
 	return &signal{function: strings.ToLower(function), pid: pid}
 }
 
-// reaches reports whether the signal is for a client that is here and that user's own.
+// reaches reports whether the signal is for a client of this process that the session may signal:
+// one of the same user, or any if the session is a superuser.
 func (x *signal) reaches(s *session) bool {
 	e, ok := s.worker.srv.cancels.find(x.pid)
-	return x.pid >= beyondPIDs && ok && e.session.user == s.user
+	superuser, _ := s.settings.reported.Lookup("is_superuser")
+	return x.pid >= beyondPIDs && ok && (e.session.user == s.user || superuser == "on")
 }
 
 // send carries it out.

@@ -30,6 +30,7 @@ type prepared struct {
 	used      bool          // the client may know its columns
 	outgrown  bool          // they are others on the server that it is to run on
 	reported  pool.Settings // the server's parameters then: how the text is written
+	settings  pool.Settings // the session's settings when it was last used
 }
 
 // unnamed is the client's unnamed statement: it outlives the server it was
@@ -41,7 +42,7 @@ type unnamed struct {
 	reported pool.Settings // see prepared
 
 	streamed bool // its body was not kept: it is on that server or nowhere
-	reused   bool // it has a name there: see reuse.go
+	reused   bool // it has a name there: see shortcut_rewrite.go
 }
 
 // dropUnnamed ends the unnamed statement.
@@ -87,6 +88,9 @@ func (p *prepared) size() int64 {
 
 // remember has a name stand for a prepared statement.
 func (s *session) remember(name string, p prepared) {
+	if p.name == "" { // otherwise an undo restores it
+		p.settings = s.settings.current
+	}
 	s.statements.remember(name, p, s.settings.reported)
 }
 
@@ -103,6 +107,14 @@ func (s *statements) remember(name string, p prepared, reported pool.Settings) {
 	}
 	s.named[name] = p
 	s.size += p.size()
+}
+
+// factsOf returns the facts of a named or the unnamed statement, or nil if there is none.
+func (s *statements) factsOf(name []byte) *sqlparse.Facts {
+	if len(name) == 0 {
+		return s.unnamed.facts
+	}
+	return s.named[string(name)].facts
 }
 
 // known is the statement of a name, for an undo; nil when there is none.

@@ -114,7 +114,7 @@ func TestTemplateIsOneStatement(t *testing.T) {
 
 	one.do("alter table t rename id to number", "C:ALTER_TABLE Z:I")
 	two.send(mQuery("select id from t where id = 3"))
-	if e := two.errorOf(); e.Code != "42703" || e.Position != 0 {
+	if e := two.errorOf(); e.Code != "42703" || e.Position != 8 {
 		t.Errorf("%+v", e)
 	}
 	two.until('Z')

@@ -18,7 +18,7 @@ const shortestSweep = 10 * time.Millisecond
 
 // beats are counted by the session itself, for the sweeps to compare.
 type beats struct {
-	turns   uint32
+	inputs  uint32 // turns, and reads that brought data from the client
 	answers uint32 // ReadyForQuery
 	rests   uint32 // those outside a transaction
 }
@@ -108,12 +108,19 @@ func (w *worker) sweep(now time.Time) (next time.Duration) {
 // checkTime ends what has lasted too long.
 func (s *session) checkTime(now time.Time) {
 	w, p := s.watch, s.profile
-	running := s.turn != nil && s.server != nil && !s.turn.pipeline.empty()
-	silent := s.turn == nil || (s.server != nil && s.turn.pipeline.empty())
-	inside := s.tx.status != wire.TxIdle
+	u := s.turn
+	running := u != nil && s.server != nil && !u.pipeline.empty()
+	unsynced := u != nil && s.server != nil && !u.pipeline.boundary // an implicit transaction is open
+	halfSent := u != nil && u.input.passing > 0 && !u.pipeline.copying && len(u.request) == 0
+	silent := u == nil || !u.waiting && (!running || halfSent)
+	inside := s.tx.status != wire.TxIdle || unsynced
+	if unsynced && running && u.input.passing == 0 && p.IdleTransactionTimeout > 0 {
+		u.askForAnswers() // only they show whether the server is still working
+		u.task.Wake()
+	}
 	query := w.query.lasts(running, s.beats.answers, now)
 	transaction := w.transaction.lasts(running || inside, s.beats.rests, now)
-	silence := w.silence.lasts(silent, s.beats.turns, now)
+	silence := w.silence.lasts(silent, s.beats.inputs, now)
 	switch {
 	case expired(transaction, p.TransactionTimeout):
 		s.doom(errTransactionTimeout())

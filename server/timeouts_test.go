@@ -229,7 +229,7 @@ func TestVanishedTransaction(t *testing.T) {
 	other := r.raw()
 	other.do("create table vanished (a int)", "C:CREATE_TABLE Z:I")
 	c := r.raw()
-	c.do("begin; insert into vanished values (1)", "C:BEGIN C:INSERT_0_1 Z:T")
+	c.do("set client_connection_check_interval = 50; begin; insert into vanished values (1)", "C:SET C:BEGIN C:INSERT_0_1 Z:T")
 	c.send(mQuery("select 'marked', pg_sleep(60)"))
 	await(t, func() bool { return r.working("marked") == 1 })
 	_ = c.conn.Close()

@@ -48,9 +48,10 @@ type turn struct {
 	queued  time.Duration // so long the request under way has waited
 	waiter  *pool.Waiter  // its place in a pool's line; the last one is kept for the next wait
 
-	replay    replay // of the batch under way
-	appeal    appeal
-	resetting bool // the server carries out server_reset_query
+	replay     replay // of the batch under way
+	appeal     appeal
+	disconnect disconnect
+	resetting  bool // the server carries out server_reset_query
 }
 
 // lookahead is what gather has found out about the batch that begins behind what is taken.
@@ -59,6 +60,7 @@ type lookahead struct {
 	unnamed *sqlparse.Facts   // of the unnamed statement, as its frames leave it
 	remarks remarks
 	batch   batch
+	reach   knownReach
 	parsed  uint64 // texts by the parser, when others had their turn
 }
 
@@ -69,7 +71,7 @@ type pace struct {
 	lulled  bool // it has been: the batch goes as far as it has come
 	gaveWay bool // in the present step: what has come meanwhile is still to be looked at
 
-	questions time.Time // until when the server stays behind a write: see sequences.go
+	sequenceWait time.Time // until when the server connection stays after a write; see sequences.go
 }
 
 // current is about the batch that is being answered.
@@ -79,6 +81,8 @@ type current struct {
 	early    int         // so many batches from here, the server tells what it can before the end, for our sake
 	withheld *wire.Error // shown instead of the server's next error: see showError
 	meter    meter
+	signals  signals
+	tag      []byte // CommandComplete that waits for ReadyForQuery; see expected.asQuery
 }
 
 // joining is what the batch under way does to its transaction block: see block.go.
@@ -170,10 +174,10 @@ const lull = 100 * time.Millisecond
 // rest waits until there is something to do.
 func (u *turn) rest() {
 	switch {
-	case !u.pace.questions.IsZero():
-		if !u.task.Wait(u.pace.questions) {
-			u.pace.questions = time.Time{}
-		}
+	case !u.pace.sequenceWait.IsZero() && time.Now().Before(u.pace.sequenceWait) && !u.pace.stalled:
+		u.task.Wait(u.pace.sequenceWait)
+	case !u.pace.sequenceWait.IsZero() && !u.pace.stalled && u.pipeline.empty() && u.pipeline.boundary:
+		u.awaitsSequenceCall() // the time is up
 	case !u.pace.stalled:
 		u.task.Wait(time.Time{})
 	case !u.task.Wait(time.Now().Add(lull)):
@@ -184,6 +188,9 @@ func (u *turn) rest() {
 // step moves what can be moved, in every direction.
 func (u *turn) step() (moved bool, err error) {
 	u.pace.gaveWay = false
+	if u.appeal.stalledOn != nil {
+		u.rescue().escapeStall()
+	}
 	read, err := u.receive()
 	if err != nil {
 		return false, err
@@ -204,17 +211,6 @@ func (u *turn) step() (moved bool, err error) {
 	return read || encoded || wrote || relayed || asked || u.pace.gaveWay, nil
 }
 
-// outlive waits for the server although the client has closed its side: what it
-// has asked for is carried out and answered, unless the server waits for more, or
-// a transaction is open whose end can't come any more.
-func (u *turn) outlive() error {
-	if (u.starved() && !u.pace.holding) || (u.pipeline.empty() && u.output.flushed()) || (u.session.tx.status != wire.TxIdle && !u.ends()) {
-		return errGone
-	}
-	u.task.Wait(time.Time{})
-	return nil
-}
-
 // starved reports whether the server can't go on without more from the client.
 func (u *turn) starved() bool {
 	return u.input.passing > 0 || u.pipeline.copying || !u.pipeline.boundary
@@ -233,8 +229,11 @@ func (u *turn) receive() (bool, error) {
 	n, err := u.input.read(u.session.conn)
 	u.pace.lulled = u.pace.lulled && n == 0
 	u.session.crowd.counters.Received += uint64(n)
-	if err == io.EOF {
-		return n > 0, nil // it may only have closed its sending side: see outlive
+	if n > 0 {
+		u.session.beats.inputs++
+	}
+	if err == io.EOF || err != nil && u.session.conn.Hung() {
+		return n > 0, nil // see outlive
 	}
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", errGone, err)
@@ -377,13 +376,10 @@ func (u *turn) gone(n int) {
 func (u *turn) settle() bool {
 	s := u.session
 	busy := !u.pipeline.empty() || u.input.passing > 0 || u.output.relaying > 0 || len(u.request) > 0 || u.pipeline.skipping || u.current.owes
-	if busy || (s.server != nil && !u.pipeline.boundary) {
+	if busy || (s.server != nil && !u.pipeline.boundary) || u.awaitsSequenceCall() {
 		return false
 	}
-	if s.server != nil && s.movable() {
-		if !u.pace.questions.IsZero() {
-			return false
-		}
+	if s.server != nil && s.movable() && !u.hungUp() {
 		if reset := &s.worker.srv.config().Reset; reset.Always {
 			u.synchroniser().releaseReset(reset.Query)
 		} else {
@@ -399,6 +395,25 @@ func (u *turn) release() {
 	u.commit()
 	if u.output.reply.w != u.output.reply.r+u.output.scanned {
 		s.dropServer() // it has said something that nobody asked for
+		return
+	}
+	u.returnServer()
+}
+
+// returnServer gives the server connection back to its pool. The session's idle_session_timeout
+// is removed first, or it would end the connection just as another session starts to use it.
+func (u *turn) returnServer() {
+	const idleTimeout = "idle_session_timeout"
+	s := u.session
+	reusable := !u.hungUp()
+	if value, set := s.server.Settings.Lookup(idleTimeout); reusable && set && value != "0" {
+		u.output.detour()
+		reusable = u.synchroniser().tell("SET "+idleTimeout+" = 0") == nil && len(u.output.reply.data()) == 0
+		u.rescue().dropReply()
+		s.server.Settings = s.server.Settings.With(idleTimeout, "0")
+	}
+	if !reusable {
+		s.dropServer()
 		return
 	}
 	server := s.part()

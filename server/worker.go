@@ -31,7 +31,6 @@ type worker struct {
 	spelled   *spelling                 // the last one that a session has asked for
 	scratch   []byte                    // for deliver
 	template  sqlparse.Template         // for encodeTemplate
-	tallies   tallies                   // of templates
 	openings  map[sqlparse.Modes]string // see beginWith
 
 	sweeper    *reactor.Task // looks after timeouts; nil while nobody has one
@@ -44,8 +43,8 @@ type worker struct {
 
 func newWorker(srv *Server, l *reactor.Loop) *worker {
 	w := &worker{srv: srv, loop: l, sessions: map[*session]struct{}{}, profiles: profiles{}, decisions: make(decisions, cluster.MaxNodes), counters: map[string]*counters{}, crowds: map[account]*crowd{}, calls: calls{},
-		openings: map[sqlparse.Modes]string{}, tallies: newTallies(),
-		works: make(works, cluster.MaxNodes), failures: failures{}, audiences: audiences{}}
+		openings: map[sqlparse.Modes]string{},
+		works:    make(works, cluster.MaxNodes), failures: failures{}, audiences: audiences{}}
 	w.consoles.counters = w.countersOf("")
 	w.onChanged = w.wakeWatchers
 	return w

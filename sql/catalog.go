@@ -37,3 +37,20 @@ var CatalogKeys string
 //
 //go:embed catalog_audited.sql
 var CatalogAudited string
+
+// CatalogNames lists the names of all relations: name text, plain bool, rules bool.
+//
+//go:embed catalog_names.sql
+var CatalogNames string
+
+// CatalogDependencies lists which objects use which others. The four text columns are the kind and
+// name of the user and the kind and name of the object that it uses.
+//
+//go:embed catalog_dependencies.sql
+var CatalogDependencies string
+
+// CatalogSequences returns one boolean: whether a sequence caches values and no stored code calls
+// currval or lastval.
+//
+//go:embed catalog_sequences.sql
+var CatalogSequences string

@@ -6,6 +6,7 @@
 -- Behind current_setting (2077, 3294) stands which setting it is asked for, as a constant.
 WITH cut AS (
     SELECT oid, tree, pg_catalog.strpos(tree, ':hasForUpdate true') > 0 AS locks,
+           tree LIKE '%{SQLVALUEFUNCTION %' AND tree ~ '\{SQLVALUEFUNCTION :op [0-8] ' AS clock, -- CURRENT_TIMESTAMP and the like
            ARRAY(SELECT DISTINCT pg_catalog.left(behind, 6) COLLATE "C"
                    FROM pg_catalog.unnest(pg_catalog.string_to_array(tree, 'funcid ')) AS m (behind)) AS calls,
            ARRAY(SELECT DISTINCT pg_catalog.left(behind, 6) COLLATE "C"
@@ -15,7 +16,7 @@ WITH cut AS (
              WHERE oid = ANY ($1::pg_catalog.oid[]) OFFSET 0) AS t
     OFFSET 0
 ), rules AS MATERIALIZED (
-    SELECT oid, locks, calls, relations,
+    SELECT oid, locks, clock, calls, relations,
            CASE WHEN calls && ARRAY['2077 :', '3294 :']
                 THEN ARRAY(SELECT DISTINCT pg_catalog.substring(behind, '^[^(]*:args \(\{CONST [^[{}]*\[([0-9 -]*)\]')
                              FROM pg_catalog.unnest(pg_catalog.string_to_array(tree, 'funcid ')) AS m (behind)
@@ -54,6 +55,10 @@ SELECT v.oid::int8, 'relation', n.nspname::text, c.relname::text
   JOIN pg_catalog.pg_class c ON c.oid = v.id
   JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
  WHERE v.is_relation
+UNION ALL
+SELECT oid::int8, 'call', 'pg_catalog', 'now'
+  FROM rules
+ WHERE clock
 UNION ALL
 SELECT oid::int8, 'lock', '', ''
   FROM rules

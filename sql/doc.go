@@ -5,13 +5,15 @@
 //   - Probe: one row, what a node says of itself.
 //   - Position: one row, one pg_lsn, the position that reads are judged by.
 //   - StandbyPosition: one row, a standby's position and what it depends on.
+//   - ReplayStall: one row if a standby's replay waits for a lock.
 //   - Running: one row, the transactions that a primary may not show yet.
 //   - Finished: one row, which of them a standby shows.
 //   - Lead: one row, whether a node takes writes, and its timeline.
 //   - Receiver: one row, the stream that a standby receives.
 //   - Replication: one row per walsender.
 //   - CatalogFunctions, CatalogSources, CatalogUsers, CatalogRelations, CatalogViews,
-//     CatalogParts, CatalogKeys, CatalogAudited: what routing needs to know of a database.
+//     CatalogParts, CatalogKeys, CatalogAudited, CatalogNames, CatalogDependencies,
+//     CatalogSequences: what routing needs to know of a database.
 //   - RecoveryFunctions: what recovery scripts are run by; also an extension.
 //   - Views: the console's views in somebody's own database, for psql.
 //
@@ -128,7 +130,7 @@ var Replication string
 // CatalogFunctions lists a database's own functions and procedures: oid int8, version text
 // (another one whenever it is replaced), schema and name text, volatile bool, builtin bool
 // (pg_catalog has one of the name), event bool (an event trigger calls it), apart bool (no
-// query can call it).
+// query can call it), immutable bool, member bool (it belongs to an extension).
 //
 //go:embed catalog_functions.sql
 var CatalogFunctions string
@@ -145,3 +147,9 @@ var CatalogRelations string
 //
 //go:embed catalog_views.sql
 var CatalogViews string
+
+// ReplayStall returns no row unless a standby's WAL replay waits for a lock. Its columns are
+// holders and waiters, both int8[] of process IDs. The role needs pg_read_all_stats.
+//
+//go:embed replay_stall.sql
+var ReplayStall string

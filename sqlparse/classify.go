@@ -21,6 +21,7 @@ type verdict struct {
 	advisory Advisory
 	lookup   []string
 	values   bool
+	pids     []PIDColumn
 
 	tables    []Table
 	functions []Function
@@ -52,7 +53,11 @@ func sum(verdicts []verdict) *Facts {
 	var tables distinct[Table]
 	var functions distinct[Function]
 	var implied distinct[Implied]
-	for _, v := range verdicts {
+	for i, v := range verdicts {
+		for _, c := range v.pids {
+			c.Statement = i
+			f.PIDColumns = append(f.PIDColumns, c)
+		}
 		f.Traits = f.Traits.join(v.traits)
 		f.Modes.take(v.modes)
 		tables.add(v.tables)
@@ -85,7 +90,7 @@ func sum(verdicts []verdict) *Facts {
 func judge(stmt *pg.Node) verdict {
 	s := surveyOf(stmt)
 	v := s.judge(stmt)
-	v.advisory = advisoryOf(stmt)
+	v.advisory, v.pids = advisoryOf(stmt), pidColumns(stmt.GetSelectStmt())
 	v.lookup, v.values = s.lookup(stmt), s.insertsValues(stmt)
 	v.tables, v.functions, v.implied = s.tables, s.functions, s.implied
 	return v

@@ -62,7 +62,8 @@ func redefines(stmt *pg.Node) bool {
 		*pg.Node_ViewStmt, *pg.Node_RuleStmt, *pg.Node_CreateSchemaStmt, *pg.Node_CreateSeqStmt,
 		*pg.Node_RenameStmt, *pg.Node_AlterObjectSchemaStmt,
 		*pg.Node_CreateTrigStmt, *pg.Node_CreateEventTrigStmt, *pg.Node_CreatePolicyStmt, *pg.Node_AlterPolicyStmt,
-		*pg.Node_CreateDomainStmt, *pg.Node_AlterDomainStmt, *pg.Node_CreateCastStmt:
+		*pg.Node_CreateDomainStmt, *pg.Node_AlterDomainStmt, *pg.Node_CreateCastStmt,
+		*pg.Node_CreateForeignTableStmt, *pg.Node_ImportForeignSchemaStmt, *pg.Node_CreateOpClassStmt:
 		return true
 	case *pg.Node_CreateStmt:
 		return n.CreateStmt.Relation.GetRelpersistence() == "u" || len(n.CreateStmt.InhRelations) > 0 || callsOwn(stmt)
@@ -88,7 +89,8 @@ func changesUse(n *pg.AlterTableStmt) bool {
 	for _, cmd := range n.Cmds {
 		switch cmd.GetAlterTableCmd().GetSubtype() {
 		case pg.AlterTableType_AT_SetLogged, pg.AlterTableType_AT_SetUnLogged,
-			pg.AlterTableType_AT_AttachPartition, pg.AlterTableType_AT_AddInherit, pg.AlterTableType_AT_AddConstraint:
+			pg.AlterTableType_AT_AttachPartition, pg.AlterTableType_AT_AddInherit, pg.AlterTableType_AT_AddConstraint,
+			pg.AlterTableType_AT_EnableRowSecurity:
 			return true
 		}
 	}

@@ -10,13 +10,15 @@ import (
 // Details are what a text says beyond its Facts: names and values, which texts of one shape need
 // not share.
 type Details struct {
-	Settings   []Setting // each SET and RESET, whatever stands beside them
-	Followed   bool      // nothing does, and the server sets the values that stand here
-	Configured Configured
-	Namings    []Naming
-	Leavings   Leavings // by its words
-	Unlocks    bool     // advisory locks may be given back
-	Unread     bool     // nothing but its words was read: the grammar could not be asked
+	Settings            []Setting // each SET and RESET, whatever stands beside them
+	Followed            bool      // nothing does, and the server sets the values that stand here
+	Configured          Configured
+	Namings             []Naming
+	Leavings            Leavings // by its words
+	Unlocks             bool     // advisory locks may be given back
+	Defines             bool     // it is dynamic SQL, such as DO, that may create or alter an object
+	Cancels, Terminates bool     // its words include pg_cancel_backend, pg_terminate_backend
+	Unread              bool     // nothing but its words was read: the grammar could not be asked
 }
 
 // Configured is what the calls of set_config in a text set, and the parameters that
@@ -66,7 +68,11 @@ func (f *Facts) details(sql string) *Details {
 		d.read(sql, f.Traits.Has(Configures))
 	}
 	if d.Unread || f.Kind == Unknown || f.Traits.Has(Redefines) || f.State.Has(StateDynamic|StateMentioned) {
-		d.Leavings = LeavingsOf(sql, nil)
+		d.Leavings = LeavingsOf(sql, func(word string) {
+			d.Defines = d.Defines || f.State.Has(StateDynamic) && (word == "create" || word == "alter")
+			d.Cancels = d.Cancels || word == "pg_cancel_backend"
+			d.Terminates = d.Terminates || word == "pg_terminate_backend"
+		})
 		if sharesVariables(sql) {
 			d.Leavings.State |= StateProcess
 		}
@@ -125,11 +131,7 @@ func (c *Configured) add(call *pg.FuncCall) {
 	if name, builtIn := functionName(call); !builtIn || name != "set_config" || len(call.Args) == 0 {
 		return
 	}
-	arg := call.Args[0]
-	for arg.GetTypeCast() != nil {
-		arg = arg.GetTypeCast().Arg
-	}
-	switch {
+	switch arg := withoutCasts(call.Args[0]); {
 	case arg.GetAConst().GetSval() != nil:
 		c.Names = append(c.Names, arg.GetAConst().GetSval().Sval)
 	case arg.GetParamRef().GetNumber() > 0:

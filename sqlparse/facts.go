@@ -20,6 +20,8 @@ type Facts struct {
 	Lookup   []string // the columns that it wants to have one value each, if it is a SELECT, UPDATE or DELETE of one table
 	Values   bool     // it is an INSERT of VALUES, with no query in it
 
+	PIDColumns []PIDColumn // result columns that pgherd corrects
+
 	Modes // that BEGIN, SET TRANSACTION or SET SESSION CHARACTERISTICS names
 
 	Deserted  string     // the database that nobody else may be in while DROP DATABASE or such works on it

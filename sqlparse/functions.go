@@ -25,8 +25,13 @@ var primaryOnly = strings.Fields(primaryText)
 // isBuiltIn says whether a name is one of PostgreSQL's own. Newer versions may have
 // more, but their names begin with pg_ mostly.
 func isBuiltIn(name string) bool {
+	return RunsOnPrimary(name) || OnlyReads(name) || strings.HasPrefix(name, "pg_")
+}
+
+// RunsOnPrimary reports whether name is a built-in function that writes or must not run on a standby.
+func RunsOnPrimary(name string) bool {
 	_, found := slices.BinarySearch(primaryOnly, name)
-	return found || OnlyReads(name) || strings.HasPrefix(name, "pg_")
+	return found
 }
 
 // OnlyReads says whether every built-in function of that name may run on a hot standby.
@@ -55,6 +60,8 @@ func outlastsResets(name string) bool {
 // otherwise, even where both see the same data.
 func boundToTransaction(name string, args int) bool {
 	switch name {
+	case "clock_timestamp", "statement_timestamp", "timeofday": // a later now() must not be after them
+		return true
 	case "now", "transaction_timestamp", "pg_backend_pid", "pg_is_in_recovery", "current_setting",
 		"inet_server_addr", "inet_server_port", "inet_client_addr", "inet_client_port",
 		"txid_current", "txid_current_if_assigned", "txid_current_snapshot",
@@ -78,6 +85,28 @@ func isClock(op pg.SQLValueFunctionOp) bool {
 		pg.SQLValueFunctionOp_SVFOP_LOCALTIME, pg.SQLValueFunctionOp_SVFOP_LOCALTIME_N,
 		pg.SQLValueFunctionOp_SVFOP_LOCALTIMESTAMP, pg.SQLValueFunctionOp_SVFOP_LOCALTIMESTAMP_N:
 		return true
+	}
+	return false
+}
+
+// DependsOnTransaction reports whether a call of a built-in function can give another result when
+// its transaction is started again on another server connection.
+func DependsOnTransaction(name string) bool { return boundToTransaction(name, 1) }
+
+// NamesTransactionTime reports whether SQL or a parameter value contains one of the words that
+// PostgreSQL reads as the start time of the transaction, as in 'now'::timestamptz.
+func NamesTransactionTime(text []byte) bool {
+	for start := 0; start < len(text); start++ {
+		end := start
+		for end < len(text) && 'a' <= text[end]|0x20 && text[end]|0x20 <= 'z' {
+			end++
+		}
+		for _, word := range [...]string{"now", "today", "tomorrow", "yesterday"} {
+			if end-start == len(word) && strings.EqualFold(string(text[start:end]), word) {
+				return true
+			}
+		}
+		start = end
 	}
 	return false
 }

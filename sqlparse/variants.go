@@ -5,7 +5,8 @@ import "sync/atomic"
 // shared is what the variants of facts have in common.
 type shared struct {
 	refused atomic.Bool
-	normal  string // see Normal
+	currval atomic.Bool // see PrecedesCurrval
+	normal  string      // see Normal
 
 	read, write, primary, anywhere atomic.Pointer[Facts] // the variants; each is made once
 }
@@ -22,6 +23,17 @@ func (f *Facts) RefuseStandby() {
 
 // StandbyRefused says whether RefuseStandby was called.
 func (f *Facts) StandbyRefused() bool { return f.shared != nil && f.shared.refused.Load() }
+
+// SetPrecedesCurrval records whether applications follow a statement of this shape with a call of
+// currval or lastval. It is remembered like RefuseStandby.
+func (f *Facts) SetPrecedesCurrval(precedes bool) {
+	if f.shared != nil {
+		f.shared.currval.Store(precedes)
+	}
+}
+
+// PrecedesCurrval returns what SetPrecedesCurrval has recorded.
+func (f *Facts) PrecedesCurrval() bool { return f.shared != nil && f.shared.currval.Load() }
 
 // AsRead are the facts of a text with the trait CatalogDecides, for one who knows that
 // its functions only read.

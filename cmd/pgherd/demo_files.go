@@ -46,7 +46,6 @@ auth: {type: trust, users_file: users.txt}
 pool: {mode: transaction, size: 20, max_clients: 1000}
 
 # A session never reads data older than its own writes.
-consistency: session
 
 state_dir: {{.State}}
 {{- if .Name}}

@@ -14,6 +14,13 @@ type Sample struct {
 	Lag   time.Duration // standby: for how long the primary is known to be beyond LSN
 	State Replay        // standby
 	Delay time.Duration // standby: recovery_min_apply_delay
+	Stall *Stall        // standby: nil unless its replay waits for a lock
+}
+
+// Stall describes a standby whose WAL replay waits for a lock.
+type Stall struct {
+	Holders []uint32 // process IDs of the backends that replay waits for
+	Waiters []uint32 // process IDs of the backends that wait for a lock themselves
 }
 
 // Replay says what moves a standby's position.

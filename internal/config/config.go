@@ -138,14 +138,15 @@ type Recovery struct {
 const authQuery = "SELECT rolname, CASE WHEN rolvaliduntil < pg_catalog.now() THEN NULL ELSE rolpassword END " +
 	"FROM pg_catalog.pg_authid WHERE rolname = $1 AND rolcanlogin"
 
-// setDefaults fills in every default that does not depend on other keys. Enums
-// need none: their zero value is the default.
+// setDefaults fills in every default that does not depend on other keys. For most
+// enums the zero value is the default.
 func (c *Config) setDefaults() {
 	*c = Config{
-		Listen:     []string{"127.0.0.1:9999"},
-		SocketMode: 0o777,
-		Proxy:      ProxyProtocol{Listen: []string{}, From: []string{}},
-		Monitor:    Monitor{Database: "postgres"},
+		Listen:      []string{"127.0.0.1:9999"},
+		SocketMode:  0o777,
+		Consistency: ConsistencyGlobal,
+		Proxy:       ProxyProtocol{Listen: []string{}, From: []string{}},
+		Monitor:     Monitor{Database: "postgres"},
 		TLS: TLS{
 			Client: TLSSide{Ciphers: []string{}},
 			Server: TLSServer{TLSSide: TLSSide{SSLMode: SSLPrefer, Ciphers: []string{}}},
@@ -170,7 +171,6 @@ func (c *Config) setDefaults() {
 			ServerLoginRetry:      15 * time.Second,
 			MaxPreparedStatements: 200,
 			MaxPreparedSize:       64 << 20,
-			ReuseKeyLookups:       time.Second,
 		},
 		TCP: TCP{KeepAlive: true},
 		Routing: Routing{CatchupWait: 10 * time.Millisecond, DeferBegin: true, LoadBalanceMode: true, AllowSQLComments: true, CheckUnloggedTable: true,

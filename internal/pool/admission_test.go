@@ -94,6 +94,33 @@ func TestAdmissionOfMore(t *testing.T) {
 	}
 }
 
+// When no transaction ends, all queued clients are admitted together, not one limit at a time.
+func TestAdmissionAfterAStall(t *testing.T) {
+	b, first := adaptiveBench(t)
+	l := b.group.Loops()[0]
+	queued := make(chan int, 1)
+	b.on(l, func() {
+		l.Go(func(task *reactor.Task) {
+			b.take(first)
+			b.pool.setLimits(Limits{Size: 10 * first, Adaptive: true})
+			var waiters []*Waiter
+			for range first + 4 { // four of them find an idle connection
+				waiters = append(waiters, b.pool.Join(task, nil))
+			}
+			for !waiters[0].Done() {
+				task.Wait(time.Time{})
+			}
+			queued <- b.pool.admission(l).line.len()
+			for _, w := range waiters {
+				w.Cancel()
+			}
+		})
+	})
+	if n := <-queued; n != 0 {
+		t.Errorf("%d clients are still queued behind transactions that only wait", n)
+	}
+}
+
 // Ensure that those in line decide anew when their node goes out of use.
 func TestAdmissionEnds(t *testing.T) {
 	b, first := adaptiveBench(t)

@@ -14,7 +14,8 @@ import (
 // before they ask for a server, and the pools take turns. Only that loop touches it.
 //
 // A transaction that lasts no longer counts after a while, whatever it waits for: it may be
-// for one of those in line.
+// for one of those in line. When no counted transaction ends for stallTime, the limit is only
+// holding clients behind statements that wait, and every queued client is admitted.
 type host struct {
 	loop  *reactor.Loop // nil before the first use
 	limit concurrency.Limit
@@ -28,11 +29,16 @@ type host struct {
 	lines     []*admission // those where somebody stands in line
 	next      int          // of them: whose turn it is
 	admitting bool
+	progress  bool // a counted lease has ended since the lines were last looked after
+	unlimited bool // the limit is suspended while the queued clients are admitted
 	tended    bool // a coroutine looks after the lines
 }
 
 // period is how long a lease counts at least, and half of how long it does at most.
 const period = 20 * time.Millisecond
+
+// stallTime is how long queued clients wait for a counted lease to end.
+const stallTime = 5 * time.Millisecond
 
 // lease is one that a host counts; the zero lease is one that it does not.
 type lease struct {
@@ -75,7 +81,7 @@ func (h *host) now() time.Duration { return h.loop.Now().Sub(h.begun) }
 
 func (h *host) crowded() bool {
 	h.age()
-	return h.young[0]+h.young[1] >= h.limit.Most()
+	return !h.unlimited && h.young[0]+h.young[1] >= h.limit.Most()
 }
 
 // age begins a new period when it is time.
@@ -110,6 +116,7 @@ func (e *lease) end() {
 	h.age()
 	if ago := h.period - e.period; ago < int64(len(h.young)) {
 		h.young[ago]--
+		h.progress = true
 	}
 	e.of = nil
 	h.leases--
@@ -152,8 +159,11 @@ func (h *host) tend(a *admission) {
 	h.loop.Go(func(t *reactor.Task) { // for leases may grow old while none ends
 		defer func() { h.tended = false }()
 		for len(h.lines) > 0 {
-			t.Wait(h.loop.Now().Add(period))
+			h.progress = false
+			t.Wait(h.loop.Now().Add(stallTime))
+			h.unlimited = !h.progress
 			h.admit()
+			h.unlimited = false
 		}
 	})
 }

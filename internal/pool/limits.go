@@ -268,9 +268,18 @@ func (p *Pool) tend(before uint32) {
 // fillLocked keeps MinSize connections open, while the node lets us in.
 func (p *Pool) fillLocked() {
 	missing := min(p.limits.MinSize, p.limits.Size) - p.open + p.additionalLocked()
-	for ; missing > 0 && !p.paused && !p.unreachable && p.refusal.err == nil && p.ledger.reserveSpare(p.key, p.limits); missing-- {
-		p.dialLocked(p.home)
+	for missing > 0 && p.dialSpareLocked(p.home) {
+		missing--
 	}
+}
+
+// dialSpareLocked starts a connection that no client waits for, if the node and the limits allow it.
+func (p *Pool) dialSpareLocked(l *reactor.Loop) bool {
+	if p.paused || p.unreachable || p.refusal.err != nil || !p.ledger.reserveSpare(p.key, p.limits) {
+		return false
+	}
+	p.dialLocked(l)
+	return true
 }
 
 // setLimits takes new limits over. What is beyond them is closed when it comes back.

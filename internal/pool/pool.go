@@ -33,6 +33,8 @@ type Pool struct {
 	admissions []admission // by loop
 	adaptive   atomic.Bool // they may set limits
 
+	keepsSequences atomic.Bool // see KeepSequences
+
 	mu         sync.Mutex // guards what follows
 	limits     Limits
 	idle       [][]*Server // by loop; the last was used last
@@ -85,6 +87,9 @@ func (p *Pool) take(l *reactor.Loop) *Server {
 func (p *Pool) takeLocked(loop int) *Server {
 	if list := p.idle[loop]; len(list) == 0 || p.staleLocked(list[len(list)-1]) {
 		return nil
+	}
+	if p.KeepsSequences() {
+		return p.takeSparingLocked(p.idle[loop])
 	}
 	return p.popLocked(loop)
 }
@@ -250,22 +255,6 @@ func (p *Pool) pickLocked(s *Server) {
 	i := s.Conn.Loop().Index()
 	p.idle[i] = slices.DeleteFunc(p.idle[i], func(x *Server) bool { return x == s })
 	p.leaseLocked(s)
-}
-
-// Retake leases the idle connection of loop l with that ID again, if no other session has called
-// nextval there since; nil if it can't be had.
-func (p *Pool) Retake(l *reactor.Loop, id, session uint64) *Server {
-	a := p.admission(l)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, s := range p.idle[l.Index()] {
-		if s.ID == id && s.Sequences == session && !p.staleLocked(s) {
-			p.pickLocked(s)
-			s.lease = a.lease()
-			return s
-		}
-	}
-	return nil
 }
 
 // hand gives s, which is leased already, to w.

@@ -32,7 +32,8 @@ type Server struct {
 	Base       Settings   // what it reported at login (ParameterStatus), but for in_hot_standby; see Given, too
 	Reported   Settings   // what it has reported last
 	Statements Statements // what has been prepared on it
-	Sequences  uint64     // the session that nextval has given values to here, as far as is known; 0 for none
+	Sequences  SequenceValues
+	Plans      Plans
 
 	lease     lease // what it counts as, while a session has it
 	pool      *Pool

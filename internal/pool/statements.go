@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"strings"
 	"unique"
@@ -301,4 +302,10 @@ func (s *Statements) Clear() {
 	clear(s.byName)
 	clear(s.shared)
 	s.order.Init()
+}
+
+// SameConstants reports whether constants in SQL mean the same under both settings.
+func SameConstants(a, b Settings) bool {
+	shapes := func(e Setting) bool { return sqlparse.ShapesConstants(e.Name) }
+	return !slices.ContainsFunc(a.Changes(b), shapes) && !slices.ContainsFunc(b.Changes(a), shapes)
 }

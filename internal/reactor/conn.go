@@ -168,6 +168,14 @@ func (c *Conn) Shutdown() {
 	_ = unix.Shutdown(c.fd, unix.SHUT_RDWR)
 }
 
+// CloseWrite ends the sending direction. The peer reads the end of the stream and can still answer.
+func (c *Conn) CloseWrite() {
+	if c.loop.ring != nil {
+		c.carryOut() // what was written before goes out
+	}
+	_ = unix.Shutdown(c.fd, unix.SHUT_WR) // after an error, the next read fails too
+}
+
 // Closed reports whether c was closed or detached here.
 func (c *Conn) Closed() bool { return c.fd < 0 }
 

@@ -5,6 +5,6 @@ nodes:
 monitor: {user: bench, password: bench, database: postgres}
 auth: {type: scram-sha-256, users_file: users.txt}
 pool: {mode: transaction, size: 20, max_clients: 5000}
-consistency: session
+consistency: global
 state_dir: /some/dir
 console: {database: pgpool, admin_users: [bench]}

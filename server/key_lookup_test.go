@@ -14,8 +14,8 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// frequentRig has one server, and a client whose lookups in the table one have become a prepared statement.
-func frequentRig(t *testing.T) (*rig, *raw) {
+// keyLookupRig has one server, and a client whose lookups in the table one have become a prepared statement.
+func keyLookupRig(t *testing.T) (*rig, *raw) {
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
 		s.Auth, p.Size, s.ReuseLookups = config.AuthTrust, 1, time.Hour
 	})
@@ -51,23 +51,19 @@ func (c *raw) templated(sql string, times int) bool {
 
 func (c *raw) awaitTemplate(sql string) {
 	c.t.Helper()
-	pgtest.Await(c.t, 20*time.Second, "a template for "+sql, func() bool { return c.templated(sql, 2*frequentFrom) })
+	pgtest.Await(c.t, 20*time.Second, "a template for "+sql, func() bool { return c.templated(sql, 4) })
 }
 
-// Ensure that by default only those Queries become prepared statements which come often, and whose
-// clients can't tell.
-func TestFrequentQueries(t *testing.T) {
-	_, c := frequentRig(t)
+// With reuse_key_lookups, only queries by key become prepared statements.
+func TestKeyLookups(t *testing.T) {
+	_, c := keyLookupRig(t)
 	never := func(texts ...string) {
 		t.Helper()
 		for _, sql := range texts {
-			if c.templated(sql, 3*frequentFrom) {
+			if c.templated(sql, 10) {
 				t.Errorf("%s has a template", sql)
 			}
 		}
-	}
-	if c.templated("select name from one where id = #", frequentFrom-1) {
-		t.Error("a rare Query has a template")
 	}
 	c.awaitTemplate("select a from one where name = 'n#'")
 	c.do("select a from one where name = 'it''s'", "T D:1 C:SELECT_1 Z:I")
@@ -82,13 +78,13 @@ func TestFrequentQueries(t *testing.T) {
 	never("select token from one where id = #", "update one set a = 1 where id = # returning a", "insert into history values (#, 'x')",
 		"update one set a = 2 where a = #", "insert into history select id from one where a = #")
 	c.do("rollback", "C:ROLLBACK Z:I")
-	c.do("select a, (select count(*) from history) from one", fmt.Sprintf("T D:1,%d C:SELECT_1 Z:I", 3*frequentFrom)) // those from before the block
+	c.do("select a, (select count(*) from history) from one", fmt.Sprintf("T D:1,%d C:SELECT_1 Z:I", 10)) // those from before the block
 }
 
 // Ensure that errors about such a Query are PostgreSQL's own about the client's text, and that tables may
 // change behind pgherd's back.
-func TestFrequentQueriesAnswerTheSame(t *testing.T) {
-	r, c := frequentRig(t)
+func TestKeyLookupsAnswerTheSame(t *testing.T) {
+	r, c := keyLookupRig(t)
 	r.cluster.Exec(0, "alter table one drop a")
 	c.do("select * from one where id = 1", "T D:1,it's,null C:SELECT_1 Z:I")
 
@@ -145,29 +141,4 @@ func TestAuditedDatabases(t *testing.T) {
 			t.Errorf("%s: %t", c.sql, got)
 		}
 	}
-}
-
-func TestTallies(t *testing.T) {
-	all := newTallies()
-	all.slots = all.slots[:1]
-	send := func(body string, times int, at time.Duration) (last *tally) {
-		for range times {
-			last = all.frequent([]byte(body), at)
-		}
-		return last
-	}
-	check := func(what string, got *tally, frequent bool) {
-		t.Helper()
-		if (got != nil) != frequent {
-			t.Errorf("%s: frequent is %t", what, !frequent)
-		}
-	}
-	check("one too few", send("a", frequentFrom-1, time.Minute), false)
-	check("enough", send("a", 1, time.Minute), true)
-	check("another one in its slot", send("b", frequentFrom, time.Minute), false)
-	check("the next second", send("a", 1, time.Minute+time.Second), true)
-	check("after a quiet second", send("a", 1, time.Minute+2*time.Second), false)
-	send("b", frequentFrom, 2*time.Minute).bar(2 * time.Minute)
-	check("barred", send("b", frequentFrom, 2*time.Minute+barredFor-1), false)
-	check("after that", send("b", frequentFrom, 2*time.Minute+barredFor), true)
 }

@@ -1,0 +1,43 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/sql"
+)
+
+// stallPoll is the minimum time between two checks of whether a standby's replay waits for a lock.
+const stallPoll = 250 * time.Millisecond
+
+// stallCheck is the result of the last such check.
+type stallCheck struct {
+	at    time.Time
+	lsn   cluster.LSN // the replay position then
+	stall *cluster.Stall
+}
+
+// askStall adds to the sample of a standby that is behind whether its replay waits for a lock. A
+// failed check counts as no stall, because the position is valid without it.
+func (p *poller) askStall(ctx context.Context, s *cluster.Sample) {
+	if s.State != cluster.Follows || s.LSN >= p.shared.target(s.Epoch) {
+		return
+	}
+	if s.Began.Sub(p.stall.at) >= stallPoll {
+		var found cluster.Stall
+		p.stall = stallCheck{at: s.Began, lsn: s.LSN}
+		switch err := p.conn.QueryRow(ctx, sql.ReplayStall).Scan(&found.Holders, &found.Waiters); {
+		case err == nil:
+			p.stall.stall = &found
+		case !errors.Is(err, pgx.ErrNoRows):
+			p.log.Debug("cannot check whether replay waits for a lock", "error", err)
+		}
+	}
+	if p.stall.lsn == s.LSN {
+		s.Stall = p.stall.stall
+	}
+}

@@ -1,0 +1,40 @@
+package wire
+
+import "encoding/binary"
+
+// ParseDataRow returns the values in the body of a DataRow, with nil for NULL. They refer to body.
+func ParseDataRow(body []byte) (values [][]byte, ok bool) {
+	if len(body) < 2 {
+		return nil, false
+	}
+	count, rest := int(binary.BigEndian.Uint16(body)), body[2:]
+	for range count {
+		if len(rest) < 4 {
+			return nil, false
+		}
+		size := int(int32(binary.BigEndian.Uint32(rest)))
+		switch rest = rest[4:]; {
+		case size == -1:
+			values = append(values, nil)
+		case size < 0 || size > len(rest):
+			return nil, false
+		default:
+			values, rest = append(values, rest[:size:size]), rest[size:]
+		}
+	}
+	return values, len(rest) == 0
+}
+
+// AppendDataRow appends a DataRow. A nil value is NULL.
+func AppendDataRow(b []byte, values [][]byte) []byte {
+	b, at := Begin(b, DataRow)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(values)))
+	for _, value := range values {
+		size := int32(len(value))
+		if value == nil {
+			size = -1
+		}
+		b = append(binary.BigEndian.AppendUint32(b, uint32(size)), value...)
+	}
+	return End(b, at)
+}

@@ -1,0 +1,152 @@
+package routing
+
+import "github.com/pgherd/pgherd/sqlparse"
+
+// Reach is the set of things that a statement can get to through the functions, relations,
+// operators and types that it names. Objects are matched by name in any schema, and functions by
+// the words in their source, so a Reach can contain too much but never too little.
+type Reach uint16
+
+const (
+	// ReachUnproven is set unless every object is on the allow-list: tables without row-level
+	// security, views made of such tables, and functions of PostgreSQL or a well-known extension
+	// that only compute a value. Other objects may write or depend on their transaction.
+	ReachUnproven Reach = 1 << iota
+	// ReachImmutable is a user-defined function that is labelled IMMUTABLE. The planner may store
+	// its result in a plan, although that result can depend on the session's settings.
+	ReachImmutable
+	// ReachRule is a rewrite rule for INSERT, UPDATE or DELETE.
+	ReachRule
+	// ReachUnknown is a relation that did not exist when the catalog was read.
+	ReachUnknown
+	// ReachSettings is set_config.
+	ReachSettings
+	// ReachCancel is pg_cancel_backend.
+	ReachCancel
+	// ReachTerminate is pg_terminate_backend.
+	ReachTerminate
+
+	reachPrimary // a function uses something that a standby has a different version of
+	reachNode    // the result describes the node, not the data
+
+	// reachAnything is assumed for objects that the catalog does not describe.
+	reachAnything = ReachUnproven | ReachImmutable | ReachRule
+)
+
+// Has reports whether any of the given bits is set.
+func (r Reach) Has(bits Reach) bool { return r&bits != 0 }
+
+// ObjectKind says how a name is used. The values are those of sql.CatalogDependencies.
+type ObjectKind string
+
+const (
+	FunctionObject ObjectKind = "function"
+	ReadObject     ObjectKind = "read"  // a relation that is read
+	WriteObject    ObjectKind = "write" // a relation that is written
+	OperatorObject ObjectKind = "operator"
+	TypeObject     ObjectKind = "type"
+	// ImplicitObject has no name. It stands for what a statement can use without naming it:
+	// casts, operator classes, and the operators behind IN, BETWEEN, LIKE and the like.
+	ImplicitObject ObjectKind = "implicit"
+)
+
+// Object is all objects of one kind that have the same name.
+type Object struct {
+	Kind ObjectKind
+	Name string
+}
+
+// Dependency says that using one object uses another.
+type Dependency struct{ User, Used Object }
+
+// Relation describes all relations that have the same name.
+type Relation struct {
+	Name  string
+	Plain bool // none of them is a sequence or a foreign table, or has row-level security
+	Rules bool // one of them has a rule for INSERT, UPDATE or DELETE
+}
+
+// Reach returns what a statement can get to. A catalog that is pending or could not be read
+// proves nothing about the objects that the statement names.
+func (c *Catalog) Reach(f *sqlparse.Facts) Reach {
+	r := ReachOfText(f)
+	if f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic) {
+		r |= ReachUnproven | ReachRule
+		if c == nil || c.pending || c.reach.dynamic.Has(ReachImmutable) {
+			r |= ReachImmutable
+		}
+	}
+	for i := range f.Functions {
+		r |= c.functionReach(&f.Functions[i])
+	}
+	return r | c.reachBesideFunctions(f)
+}
+
+// ReachOfText returns what the text of a statement shows of its Reach.
+func ReachOfText(f *sqlparse.Facts) (r Reach) {
+	for i := range f.Functions {
+		if f.Functions[i].BuiltIn {
+			r |= reachOfName(f.Functions[i].Name)
+		}
+	}
+	return r
+}
+
+func (c *Catalog) functionReach(f *sqlparse.Function) Reach {
+	switch {
+	case f.Schema == "pg_catalog":
+		return 0
+	case c == nil || c.pending:
+		return reachAnything
+	}
+	r, known := c.reach.functions[f.Name]
+	if !known && !f.BuiltIn {
+		return reachAnything
+	}
+	return r
+}
+
+func (c *Catalog) reachBesideFunctions(f *sqlparse.Facts) Reach {
+	switch {
+	case len(f.Tables)+len(f.Functions)+len(f.Implied) == 0:
+		return 0
+	case c == nil || c.pending:
+		return reachAnything
+	}
+	r := c.reach.implicit
+	for i := range f.Tables {
+		t := &f.Tables[i]
+		read, known := c.reach.reads[t.Name]
+		if !known {
+			read = reachAnything | ReachUnknown
+		}
+		if r |= read; t.Written {
+			r |= c.reach.writes[t.Name]
+		}
+	}
+	for i := range f.Implied {
+		r |= c.reach.implied[f.Implied[i].Name]
+	}
+	return r
+}
+
+// reachOfName returns the bits that stand for one built-in function.
+func reachOfName(function string) Reach {
+	switch function {
+	case "set_config":
+		return ReachSettings
+	case "pg_cancel_backend":
+		return ReachCancel
+	case "pg_terminate_backend":
+		return ReachTerminate
+	}
+	return 0
+}
+
+// Relations returns how many relation names the catalog knows.
+func (c *Catalog) Relations() int {
+	if c == nil {
+		return 0
+	}
+	return len(c.reach.reads)
+}

@@ -1,0 +1,127 @@
+package server
+
+import (
+	"time"
+
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// reach returns what a statement can get to in the session's database. Without a CatalogReader,
+// the names in a statement stand for plain tables.
+func (s catalogUser) reach(f *sqlparse.Facts) routing.Reach {
+	if s.worker.srv.config().Catalogs == nil {
+		return routing.ReachOfText(f)
+	}
+	r := s.catalog().Reach(f)
+	if r.Has(routing.ReachUnknown) && f.Kind != sqlparse.DDL {
+		s.known.miss()
+	}
+	return r
+}
+
+// judged are the facts of a statement as the configuration and the session's
+// database have them.
+func (s catalogUser) judged(f *sqlparse.Facts) *sqlparse.Facts {
+	if f == nil || s.worker.srv.nodes() == 1 {
+		return f
+	}
+	standby := s.route.WantsStandby(hinted(f.Hint, s.worker.srv.nodes()))
+	return s.worker.srv.config().Judge.Facts(f, s.catalog(), standby)
+}
+
+// leavings are what a statement may leave in the session by way of the database's own
+// functions. Which there are takes some milliseconds to find out when the database is used
+// for the first time; and nobody is to keep a server only because a function might need it.
+func (s catalogUser) leavings(f *sqlparse.Facts) sqlparse.Leavings {
+	if s.keepsServer() || s.worker.srv.config().Catalogs == nil {
+		return sqlparse.Leavings{}
+	}
+	return s.askCatalog(func(c *routing.Catalog) sqlparse.Leavings { return c.Leavings(f) })
+}
+
+// leavingsOf are those of a text that is not understood.
+func (s catalogUser) leavingsOf(text []byte) sqlparse.Leavings {
+	if s.keepsServer() || s.worker.srv.config().Catalogs == nil {
+		return sqlparse.Leavings{}
+	}
+	return s.askCatalog(func(c *routing.Catalog) sqlparse.Leavings { return c.LeavingsOfText(string(text)) })
+}
+
+// askCatalog asks again when the catalog is read, if that may tell more.
+func (s catalogUser) askCatalog(leavings func(*routing.Catalog) sqlparse.Leavings) sqlparse.Leavings {
+	c := s.catalog()
+	l := leavings(c)
+	if c.Pending() && l.State != 0 && (c == s.worker.srv.catalogs.pending || l.State.Has(sqlparse.StateHidden)) {
+		s.awaitCatalog()
+		c = s.catalog()
+		l = leavings(c)
+	}
+	if by, some := s.turn.definitions(); some {
+		l.Join(leavings(c.Outdated(by)))
+	}
+	return l
+}
+
+// definitions are what has been defined and can't be read yet: by the session's transaction, or
+// by batches of which nobody knows whether they have succeeded.
+func (u *turn) definitions() (by sqlparse.Leavings, some bool) {
+	add := func(redefines bool, definitions *sqlparse.Leavings) {
+		if redefines {
+			some = true
+			if definitions != nil {
+				by.Join(*definitions)
+			}
+		}
+	}
+	add(u.session.tx.defines != nil, u.session.tx.defines)
+	for i := range u.pipeline.batches {
+		add(u.pipeline.batches[i].redefines, u.pipeline.batches[i].definitions)
+	}
+	add(u.pipeline.encoding.redefines, u.pipeline.encoding.definitions)
+	return by, some
+}
+
+// awaitCatalog has the session wait for its database's catalog, but not for long.
+func (s catalogUser) awaitCatalog() {
+	s.turn.pace.gaveWay = true
+	s.turn.task.Await(func() {
+		for end := time.Now().Add(catalogGrace); s.known.current.Load().Pending() && time.Now().Before(end); {
+			time.Sleep(time.Millisecond)
+		}
+	})
+}
+
+// catalog is the picture of the session's database; nil when nobody reads it.
+func (s catalogUser) catalog() *routing.Catalog {
+	if s.worker.srv.config().Catalogs == nil {
+		return nil
+	}
+	return s.knows().get()
+}
+
+// knows finds the session's catalog, once.
+func (s catalogUser) knows() *databaseCatalog {
+	if s.known == nil {
+		s.known = s.worker.srv.catalogs.of(s.nodeDatabase())
+	}
+	return s.known
+}
+
+// redefined notes what a batch has done to the catalog; it counts from the end of
+// the transaction.
+func (s catalogUser) redefined(e *effects, over bool) {
+	if !e.redefines && s.tx.defines == nil {
+		return
+	}
+	if s.tx.defines == nil {
+		s.tx.defines = new(sqlparse.Leavings)
+	}
+	if e.definitions != nil {
+		s.tx.defines.Join(*e.definitions)
+	}
+	if over {
+		s.knows().outdate(*s.tx.defines)
+		s.tx.defines = nil
+	}
+}

@@ -1,0 +1,52 @@
+package server
+
+import (
+	"time"
+
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+)
+
+// When a client disconnects while its statement runs, pgherd closes its own sending side of the
+// server connection. The backend then sees what it would see of the client itself, and applies the
+// session's client_connection_check_interval: it stops the statement or lets it finish.
+
+// hangUpDelay is how long a statement may run before the disconnect is passed on. A statement that
+// finishes earlier leaves a connection that can be used again.
+const hangUpDelay = 100 * time.Millisecond
+
+// disconnect is the state of a turn whose client has closed its side.
+type disconnect struct {
+	due    time.Time    // when to pass the disconnect on
+	passed *pool.Server // the connection to which it was passed
+}
+
+// outlive waits for the server after the client has closed its side. The client may still read.
+func (u *turn) outlive() error {
+	s := u.session
+	switch {
+	case u.pipeline.empty() && u.output.flushed():
+		return errGone
+	case s.server == nil || u.hungUp() || len(u.request) > 0 || u.holdsRequests():
+		u.task.Wait(time.Time{})
+		return nil
+	case u.disconnect.due.IsZero():
+		u.disconnect.due = time.Now().Add(hangUpDelay)
+	}
+	if u.starved() || !u.task.Wait(u.disconnect.due) {
+		s.server.Conn.CloseWrite()
+		u.disconnect.passed = s.server
+	}
+	return nil
+}
+
+// hungUp reports whether the sending side of the session's server connection is closed.
+func (u *turn) hungUp() bool {
+	return u.disconnect.passed != nil && u.disconnect.passed == u.session.server
+}
+
+// holdsRequests reports whether a complete request of the client has yet to be sent to the server.
+func (u *turn) holdsRequests() bool {
+	typ, size := wire.Peek(u.input.pending())
+	return size > 0 && size <= len(u.input.pending()) && typ != wire.Terminate && !u.pace.stalled
+}

@@ -1,0 +1,197 @@
+package server
+
+import (
+	"slices"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// A backend caches plans for prepared statements and inside PL/pgSQL functions. The planner stores
+// the result of an IMMUTABLE function in the plan, even if the function reads a setting such as
+// the tenant. So once a statement has reached such a function, the connection runs DISCARD PLANS
+// before it serves other settings: at the start of a lease, or after SET within one.
+
+const discardPlans = "DISCARD PLANS"
+
+// separate runs at the start of a lease, and discards what other sessions have left in the backend.
+func (u placement) separate() {
+	server := u.session.server
+	var discards []string
+	if u.mustDiscardSequences() {
+		discards, server.Sequences = append(discards, discardSequences), pool.SequenceValues{}
+	}
+	if !server.Plans.ValidFor(server.Settings) {
+		discards = append(discards, discardPlans)
+		server.Plans.Discarded()
+	}
+	if discards != nil {
+		u.encoder().hide(discards...)
+	}
+}
+
+// isolate runs before a statement is sent for execution. It keeps the statement from seeing what
+// other sessions have left in the backend. simple is true for a simple Query. If it returns
+// an error, the statement must be refused; that happens only to a Query with several statements.
+func (u encoder) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
+	s := u.session
+	reach := u.planner().reachOf(f)
+	if reach.Has(routing.ReachUnproven) && s.chosen.role == cluster.Primary {
+		u.pipeline.encoding.mayWrite = true
+	}
+	if s.keepsServer() {
+		return nil
+	}
+	if !u.guardSequences(f, simple) {
+		return errNoSequenceValue()
+	}
+	for _, name := range f.Executes {
+		if inner := s.statements.named[name].facts; inner != nil {
+			u.guardSequences(inner, simple)
+		}
+	}
+	plans := &s.server.Plans
+	changes := u.changesSettings(f, reach)
+	if reach.Has(routing.ReachImmutable) {
+		u.guardPlans(f, changes, simple)
+		plans.Made(s.server.Settings)
+	}
+	switch {
+	case changes:
+		plans.SettingsChanged()
+	case f.Traits.Has(sqlparse.Ends), f.Kind == sqlparse.RollbackTo:
+		plans.SettingsReverted(false)
+	}
+	return nil
+}
+
+// isolateEarly discards the plans before a Parse that starts a batch, for commands such as CALL that
+// must be alone in their transaction. At their Bind it would be too late.
+func (u encoder) isolateEarly(f *sqlparse.Facts) {
+	if fixedColumns(f) || !u.betweenTransactions() || u.session.keepsServer() {
+		return
+	}
+	if reach := u.planner().reachOf(f); reach.Has(routing.ReachImmutable) {
+		u.guardPlans(f, u.changesSettings(f, reach), false)
+	}
+}
+
+// guardPlans discards the cached plans unless they are valid for the statement. changes is true if
+// the statement itself may change settings.
+func (u encoder) guardPlans(f *sqlparse.Facts, changes, simple bool) {
+	server := u.session.server
+	plans := &server.Plans
+	unconfirmed := slices.ContainsFunc(u.pipeline.batches, func(e effects) bool { return e.discardsPlans || plans.Changing() })
+	if !unconfirmed && (plans.Empty() || !changes && plans.ValidFor(server.Settings)) {
+		return
+	}
+	if u.runFirst(discardPlans, f, simple) {
+		u.pipeline.encoding.discardsPlans = true
+		plans.Discarded()
+	}
+}
+
+// reach returns the Reach of a statement. Its Parse and Bind ask several times in one turn, so the
+// last answer is kept for as long as the catalog stays the same.
+func (u planner) reach(f *sqlparse.Facts) routing.Reach {
+	last, c := &u.ahead.reach, u.session.catalogUser().catalog()
+	if last.facts != f || last.catalog != c {
+		*last = knownReach{f, c, u.session.catalogUser().reach(f)}
+	}
+	return last.reach
+}
+
+type knownReach struct {
+	facts   *sqlparse.Facts
+	catalog *routing.Catalog
+	reach   routing.Reach
+}
+
+// reachOf returns the Reach of a statement and of the prepared statements that it executes.
+func (u planner) reachOf(f *sqlparse.Facts) routing.Reach {
+	s := u.session
+	reach := u.reach(f)
+	for _, name := range f.Executes {
+		if inner := s.statements.named[name].facts; inner != nil {
+			reach |= s.catalogUser().reach(inner)
+		}
+	}
+	return reach
+}
+
+// changesSettings reports whether a statement may change a setting, if only for its transaction.
+func (u encoder) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool {
+	const settings = sqlparse.StateSettings | sqlparse.StateNamed | sqlparse.StateMentioned | sqlparse.StateHidden | sqlparse.StateDynamic
+	switch f.Kind {
+	case sqlparse.Set, sqlparse.Reset, sqlparse.Discard, sqlparse.Unknown:
+		return true
+	}
+	return f.Traits.Has(sqlparse.MultiStatement) || f.State.Has(settings) || reach.Has(routing.ReachSettings) ||
+		reach.Has(routing.ReachUnproven) && u.session.catalogUser().leavings(f).State.Has(settings)
+}
+
+// runFirst makes the server run a hidden statement before the client's statement f, and reports
+// whether that is possible here. It is not in a failed transaction, before SET TRANSACTION, which
+// must come before any snapshot is taken, or in the batch of a command that must be alone in its transaction.
+func (u encoder) runFirst(sql string, f *sqlparse.Facts, simple bool) bool {
+	s, q := u.session, &u.pipeline
+	switch {
+	case u.betweenTransactions():
+		u.hide(sql)
+	case s.tx.status == wire.TxFailed && len(q.batches) == 0 && q.encoding.facts == nil:
+		return false
+	case f.Modes != sqlparse.Modes{} && s.tx.status != wire.TxIdle:
+		return false
+	case simple:
+		from := len(q.due) - q.head
+		u.preparer().executeHidden("", sql)
+		u.preparer().syncSilently(from)
+	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences), f.Kind == sqlparse.Vacuum, f.Kind == sqlparse.Utility:
+		return false
+	default:
+		u.preparer().executeHidden("", sql)
+	}
+	return true
+}
+
+func (u encoder) betweenTransactions() bool {
+	return u.pipeline.boundary && len(u.pipeline.batches) == 0 && u.session.tx.status == wire.TxIdle
+}
+
+// noteBackendState records what an answered batch has left in the backend. After an error, a
+// hidden DISCARD in the batch may not have run.
+func (u *turn) noteBackendState(e *effects, failed bool, after wire.TxStatus) {
+	server := u.session.server
+	switch {
+	case failed && e.discardsPlans:
+		server.Plans.Invalidate()
+	case !failed && e.discardsSequences:
+		server.Sequences.Mixed = false
+	}
+	if failed || after == wire.TxIdle {
+		server.Plans.SettingsReverted(after == wire.TxIdle && u.pipeline.empty())
+	}
+	u.noteSequences(e, after)
+}
+
+// ownStatement makes a shared statement private to the session once the session has changed a
+// setting that decides what constants mean. The server may analyze the statement again at any use,
+// and other sessions must not get constants that were read under this session's settings.
+func (u preparer) ownStatement(p prepared) prepared {
+	s := u.session
+	if p.statement.Private() || p.settings == s.settings.current && !u.ownConstants() {
+		return p
+	}
+	if u.ownConstants() || !pool.SameConstants(p.settings, s.settings.current) {
+		name, found := s.server.Statements.Find(p.statement.Name, p.since)
+		if p.statement = p.statement.Within(s.privateContext()); found {
+			s.server.Statements.Settle(name, p.statement.Name)
+		}
+	}
+	p.settings = s.settings.current
+	s.statements.update(p)
+	return p
+}

@@ -1,0 +1,118 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+)
+
+// schemaRig is a rig that has read the catalog of a schema.
+func schemaRig(t *testing.T, standbys, size int, schema string) *rig {
+	r := newRig(t, standbys, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, size })
+	r.cluster.Exec(0, schema)
+	r.caughtUp()
+	r.reconfigure(func(c *Config) {
+		c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board, Unlogged: true}
+	})
+	await(t, func() bool { return r.catalog().Relations() > 0 })
+	return r
+}
+
+func (r *rig) catalog() *routing.Catalog { return r.server.catalogs.of("bench").get() }
+
+const tenantSchema = `
+	create function tenant() returns text language sql immutable as $$ select current_setting('app.tenant') $$;
+	create function cached_tenant() returns text language plpgsql as 'begin return tenant(); end';
+	create function enter(name text, value text) returns text language sql as $$ select set_config('app.' || name, value, true) $$;
+	create table t (id int primary key)`
+
+// A plan that contains the result of an IMMUTABLE function never reaches other settings.
+func TestPlansFollowSettings(t *testing.T) {
+	r := schemaRig(t, 0, 1, tenantSchema)
+	a, b := r.raw(), r.raw()
+	for _, c := range []*raw{a, b} {
+		c.do("set app.tenant = 'nobody'", "C:SET Z:I")
+		c.do("prepare by_sql as select tenant()", "C:PREPARE Z:I")
+		c.send(mParse("named", "select tenant()"), mSync())
+		c.want(1, "1 Z:I")
+	}
+	for _, enter := range []string{"set local app.tenant = '#'", "select set_config('app.tenant', '#', true)", "select enter('tenant', '#')", "set app.tenant = '#'"} {
+		for i, c := range []*raw{a, b, b, a} {
+			tenant := fmt.Sprint("t", i)
+			c.do("begin", begun)
+			c.send(mQuery(strings.ReplaceAll(enter, "#", tenant)))
+			c.until('Z')
+			c.send(mBind("", "named"), mExecute("", 0), mSync(), mQuery("execute by_sql"), mQuery("select cached_tenant()"))
+			c.want(3, strings.ReplaceAll("2 D:# C:SELECT_1 Z:T T D:# C:SELECT_1 Z:T T D:# C:SELECT_1 Z:T", "#", tenant))
+			c.do("rollback", rolledBack)
+			b.do("select cached_tenant()", "T D:nobody C:SELECT_1 Z:I")
+		}
+	}
+	a.do("set app.tenant = 'a'", "C:SET Z:I")
+	a.send(one("select 1/0"), one("select cached_tenant()"), mSync(), one("select cached_tenant()"), mSync())
+	a.want(2, "1 E:22012 Z:I 1 2 D:a C:SELECT_1 Z:I")
+	b.send(one("create index concurrently on t (id) where id::text <> tenant()"), mSync())
+	b.want(1, "1 2 C:CREATE_INDEX Z:I")
+}
+
+// Sessions with different settings share plans where the catalog proves that settings cannot matter.
+func TestPlainPlansAreShared(t *testing.T) {
+	r := schemaRig(t, 0, 1, tenantSchema)
+	// The planner of the backend reports each plan that it makes.
+	plansMade := func(sql string) (count int) {
+		var clients []*raw
+		for i := range 5 {
+			c := r.raw("options", fmt.Sprint("-c debug_print_plan=on -c client_min_messages=log -c app.tenant=", i))
+			c.send(mParse("p", sql), mSync())
+			c.want(1, "1 Z:I")
+			clients = append(clients, c)
+		}
+		for _, c := range clients {
+			c.send(mBind("", "p"), mExecute("", 0), mSync())
+			count += c.countNotices("plan:")
+		}
+		return count
+	}
+	if n := plansMade("select id from t"); n != 1 {
+		t.Errorf("a query on a plain table was planned %d times for 5 tenants", n)
+	}
+	if n := plansMade("select id, tenant() from t"); n < 5 {
+		t.Errorf("a query with an IMMUTABLE function was planned %d times for 5 tenants", n)
+	}
+}
+
+// countNotices reads an answer and counts its notices with the given message.
+func (c *raw) countNotices(message string) (count int) {
+	for {
+		typ, body, err := c.frame()
+		switch {
+		case err != nil:
+			c.t.Fatal(err)
+		case typ == wire.ReadyForQuery:
+			return count
+		case typ == wire.NoticeResponse && wire.ParseError(body).Message == message:
+			count++
+		}
+	}
+}
+
+// A session that changes its time zone does not change the constants of a statement that it shares.
+func TestConstantsStayWithTheirSession(t *testing.T) {
+	r := single(t, 1, 1)
+	a, b := r.raw("TimeZone", "UTC"), r.raw("TimeZone", "UTC")
+	for _, c := range []*raw{b, a} {
+		c.send(mParse("p", "select extract(epoch from '1970-01-02'::timestamptz)::int, count(*) from t"), mSync())
+		c.want(1, "1 Z:I")
+	}
+	a.do("set timezone = 'Asia/Tokyo'", "C:SET Z:I")
+	r.cluster.Exec(0, "alter table t add b int") // the server analyzes the statement again
+	a.send(mBind("", "p"), mExecute("", 0), mSync())
+	a.until('Z')
+	b.send(mBind("", "p"), mExecute("", 0), mSync())
+	b.want(1, "2 D:86400,0 C:SELECT_1 Z:I")
+}

@@ -1,0 +1,100 @@
+package server
+
+import (
+	"encoding/binary"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// A client's process ID is the one it got at login, not that of the backend which happens to serve
+// it. pg_backend_pid() in a top-level select list returns that ID.
+//
+// The server runs pg_cancel_backend and pg_terminate_backend as usual, so the call can be spelled
+// in any way. For an ID that belongs to no backend, the server sends a warning with the ID and
+// returns false. pgherd takes that warning out, signals the client, and corrects the result.
+
+// signals is what became of the signals for the next result row.
+type signals struct{ delivered, failed bool }
+
+// pidInWarning finds the ID in any language of the server's messages.
+var pidInWarning = regexp.MustCompile(`\d+`)
+
+// deliverSignal reports whether a notice is about a signal for a client, which it has delivered.
+func (u decoder) deliverSignal(notice *wire.Error) bool {
+	if notice.Routine != "pg_signal_backend" || u.pipeline.empty() {
+		return false
+	}
+	pid, _ := strconv.ParseUint(pidInWarning.FindString(notice.Message), 10, 31)
+	reach := u.pipeline.answering().signals
+	if f := u.pipeline.first().facts; f != nil {
+		reach |= u.planner().reachOf(f)
+	}
+	// The warning does not name the function. Both functions stop the running statement.
+	x := signal{function: "pg_cancel_backend", pid: uint32(pid)}
+	if reach.Has(routing.ReachTerminate) && !reach.Has(routing.ReachCancel) {
+		x.function = "pg_terminate_backend"
+	}
+	if !x.reaches(u.session) || !x.send(u.session) {
+		u.current.signals.failed = true
+		return false
+	}
+	u.current.signals.delivered = true
+	return true
+}
+
+// pidColumns returns the columns to correct in the rows of the statement that is being answered.
+func (u decoder) pidColumns() []sqlparse.PIDColumn {
+	f := u.pipeline.first().facts
+	if f != nil && f.Kind == sqlparse.Execute && !f.Traits.Has(sqlparse.MultiStatement) {
+		f = u.session.statements.named[f.Executes[0]].facts
+	}
+	if f == nil {
+		return nil
+	}
+	return f.PIDColumns
+}
+
+// showCorrected passes a DataRow on with the client's process ID and the real results of signals.
+func (u decoder) showCorrected(frame []byte, columns []sqlparse.PIDColumn) {
+	s, sent := u.session, u.current.signals.delivered && !u.current.signals.failed
+	u.current.signals = signals{}
+	values, ok := wire.ParseDataRow(frame[wire.HeaderLen:])
+	if !ok {
+		u.output.show(frame, true)
+		return
+	}
+	for _, c := range columns {
+		i := c.Column
+		if i < 0 {
+			i += len(values)
+		}
+		switch {
+		case c.Statement != u.pipeline.first().completed || i < 0 || i >= len(values):
+		case !c.Signal:
+			values[i] = replaceValue(values[i], encodingsOfPID(s.server.PID), encodingsOfPID(s.key))
+		case sent:
+			values[i] = replaceValue(values[i], []string{"f", "\x00", "false"}, []string{"t", "\x01", "true"})
+		}
+	}
+	row := wire.AppendDataRow(nil, values)
+	u.output.show(frame, false)
+	u.output.add(row)
+}
+
+// encodingsOfPID returns an ID as text, as a binary int4 and as a binary int8.
+func encodingsOfPID(pid uint32) []string {
+	wide := string(binary.BigEndian.AppendUint64(nil, uint64(pid)))
+	return []string{strconv.FormatUint(uint64(pid), 10), wide[4:], wide}
+}
+
+func replaceValue(value []byte, from, to []string) []byte {
+	if i := slices.Index(from, string(value)); i >= 0 {
+		return []byte(to[i])
+	}
+	return value
+}

@@ -1,0 +1,133 @@
+package server
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+const reachSchema = `
+	create extension citext; create extension pg_trgm;
+	create table t (id int primary key, name citext); insert into t values (1, 'a');
+	create table parts (id int) partition by list (id); create table part1 partition of parts default;
+	create view plain as select lower(name), current_user from t;
+	create materialized view frozen as select now();
+	create view clock as select current_date; create view over_clock as select * from clock;
+	create function stable_one() returns int language sql stable as 'select 1';
+	create function folded() returns int language sql immutable as 'select 1';
+	create function calls_folded() returns int language plpgsql as 'begin return folded(); end';
+	create domain checked as int check (value > folded()); create table with_domain (n checked);
+	create table secured (id int); alter table secured enable row level security;
+	create policy p on secured using (id = stable_one());
+	create table computed (id int); create function label(computed) returns int language sql immutable as 'select 1';
+	create table parent (id int primary key); create table child (id int references parent on delete cascade);
+	create function on_change() returns trigger language plpgsql as 'begin perform calls_folded(); return old; end';
+	create trigger changed before delete on child for each row execute function on_change();
+	create view ruled as select id from t; create rule r as on insert to ruled do instead select 1;
+	create sequence counter; create view counter_view as select last_value from counter;
+	create function last_count() returns bigint language sql stable as 'select last_value from counter_view';
+	create function nested_count() returns bigint language sql stable as 'select last_count()';
+	create view count_view as select nested_count();
+	create function any_count(s text) returns bigint language plpgsql stable as
+		$$ declare n bigint; begin execute format('select last_value from %I', s) into n; return n; end $$;
+	create function try_lock() returns bool language sql stable as 'select pg_try_advisory_xact_lock(1)';
+	create unlogged table scratch (id int);
+	create function scratch_count() returns bigint language sql stable as 'select count(*) from scratch'`
+
+// The catalog of a real database proves plain reads, and finds what is behind the others.
+func TestReach(t *testing.T) {
+	r := schemaRig(t, 0, 1, reachSchema)
+	const unproven, immutable = routing.ReachUnproven, routing.ReachUnproven | routing.ReachImmutable
+	for sql, want := range map[string]routing.Reach{
+		"select 1 + 1": 0,
+		"select min(name), similarity(name, 'b') from t where name = 'A' group by 2": 0,
+		"select * from plain, parts, frozen, pg_class, information_schema.tables":    0,
+		"select * from parent, child, with_domain, ruled":                            0,
+		"select * from over_clock":                                                   unproven,
+		"select * from secured":                                                      unproven,
+		"select stable_one()":                                                        unproven,
+		"select calls_folded()":                                                      immutable,
+		"select 1::checked":                                                          immutable,
+		"select c.label from computed c":                                             immutable,
+		"insert into with_domain values (2)":                                         immutable,
+		"delete from parent":                                                         immutable,
+		"insert into ruled values (1)":                                               routing.ReachRule,
+		"select * from not_there":                                                    immutable | routing.ReachRule,
+	} {
+		if got := r.catalog().Reach(r.server.parser.Parse([]byte(sql))) & (immutable | routing.ReachRule); got != want {
+			t.Errorf("%s: got %03b, want %03b", sql, got, want)
+		}
+	}
+	for _, sql := range []string{"stable_one()", "last_count()", "* from count_view", "any_count('counter')", "try_lock()", "scratch_count()"} {
+		f := routing.NewJudge(routing.Lists{}).Facts(r.server.parser.Parse([]byte("select "+sql)), r.catalog(), false)
+		if want := sql != "stable_one()"; f.Traits.Has(sqlparse.PrimaryOnly) != want {
+			t.Errorf("select %s: traits %s", sql, f.Traits)
+		}
+	}
+}
+
+// An operator counts for the statements and views that name it, for all functions, and for every
+// statement if SQL syntax can call it.
+func TestReachOfOperators(t *testing.T) {
+	r := schemaRig(t, 0, 1, `
+	create function both_ints(int, int) returns bool language sql immutable as 'select true';
+	create operator ### (leftarg = int, rightarg = int, function = both_ints);
+	create view with_operator as select 1 ### 2;
+	create function any_function() returns int language sql as 'select 1';
+	create table t (id int)`)
+	reaches := func(sql string) bool {
+		return r.catalog().Reach(r.server.parser.Parse([]byte(sql))).Has(routing.ReachImmutable)
+	}
+	for sql, want := range map[string]bool{"select 1 ### 2": true, "table with_operator": true, "select any_function()": true, "table t": false} {
+		if reaches(sql) != want {
+			t.Errorf("%s: want %t", sql, want)
+		}
+	}
+	r.raw().do("create operator ~~ (leftarg = int, rightarg = int, function = both_ints)", "C:CREATE_OPERATOR Z:I")
+	await(t, func() bool { return !r.catalog().Pending() })
+	if !reaches("table t") {
+		t.Error("an operator behind LIKE does not count")
+	}
+}
+
+// A transaction that may write reads on a standby only what the catalog proves to be plain.
+func TestOnlyPlainReadsLeaveThePrimary(t *testing.T) {
+	r := schemaRig(t, 1, 2, reachSchema)
+	c := r.raw()
+	onStandby := func(batch []byte) bool {
+		before := r.server.Selects(1)
+		c.do("begin", begun)
+		c.send(batch)
+		if got := c.until('Z'); strings.Contains(got, "E:") {
+			t.Fatalf("%q: %s", batch, got)
+		}
+		c.do("commit", committed)
+		return r.server.Selects(1) > before
+	}
+	await(t, func() bool { return onStandby(mQuery("select * from plain")) })
+	for _, batch := range [][]byte{
+		mQuery("select * from over_clock"), mQuery("select stable_one()"), mQuery("select * from secured"), mQuery("select 'Today'::date"),
+		join(mParse("", "select $1::timestamptz"), mBind("", "", "now"), mExecute("", 0), mSync()),
+	} {
+		if onStandby(batch) {
+			t.Errorf("%q ran on the standby", batch)
+		}
+	}
+	r.cluster.Exec(0, "create table made_elsewhere (id int)")
+	await(t, func() bool { return onStandby(mQuery("select * from made_elsewhere")) })
+}
+
+// A read on the primary that may have written is not repeated when its server connection is lost.
+func TestUnprovenReadIsNotRepeated(t *testing.T) {
+	r := schemaRig(t, 0, 1, `
+		create sequence calls;
+		create function die() returns bool language sql as $$ select nextval('calls') > 1 or pg_terminate_backend(pg_backend_pid()) $$;
+		create view dying as select die(), pg_sleep(0.1)::text`)
+	c := r.raw()
+	c.send(mQuery("select * from dying"))
+	if got := c.until('Z'); !strings.HasSuffix(got, "E:57P01 Z:I") {
+		t.Errorf("got %s", got)
+	}
+}

@@ -1,0 +1,228 @@
+package server
+
+import (
+	"bytes"
+	"encoding/binary"
+	"regexp"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// This file decides whether a request is forwarded as it is, rewritten, or answered without a
+// server. A shortcut is on by default only if the server enforces its assumption or pgherd's own
+// state proves it. ARCHITECTURE.md lists every shortcut with its condition.
+
+// shortcut is the way in which a request is handled.
+type shortcut uint8
+
+const (
+	noShortcut       shortcut = iota // forward the request as it is
+	answerBlock                      // answer BEGIN, or the end of a transaction that no server has open
+	answerDeallocate                 // answer DEALLOCATE of one of the session's statements
+	answerClose                      // answer Close
+	answerParse                      // answer Parse and Sync instead of queueing for a server connection
+	rewriteUnnamed                   // use a statement that the server has parsed before
+	rewriteQuery                     // run a simple Query as a prepared statement; see worker.template
+)
+
+// stage is the point on the query path at which a request is considered.
+type stage uint8
+
+const (
+	onArrival   stage = iota // a whole message has arrived, and the session has no server connection
+	onGathered               // gather has looked at a batch, and no answer is outstanding
+	onPoolEmpty              // the batch would have to queue for a server connection
+	onEncoding               // a Parse or Query is about to be sent to the server
+)
+
+// candidate is a request that may take a shortcut. typ, body and facts describe one message, and
+// are not used in the stages that consider a whole batch.
+type candidate struct {
+	stage stage
+	typ   byte
+	body  []byte // of Parse, without the statement's name; of Query, the SQL
+	facts *sqlparse.Facts
+}
+
+// shortcutFor makes the decision. For a rewrite it also returns the maximum age of the prepared
+// statement.
+func (u planner) shortcutFor(c candidate) (shortcut, time.Duration) {
+	switch {
+	case c.stage == onArrival && c.typ == wire.Close && isWellFormedTarget(c.body):
+		return answerClose, 0
+	case c.stage == onGathered && u.isBlockWithoutServer():
+		return answerBlock, 0
+	case c.stage == onGathered && u.deallocated() != "":
+		return answerDeallocate, 0
+	case c.stage == onPoolEmpty && u.isKnownParse():
+		return answerParse, 0
+	case c.stage == onEncoding && c.typ == wire.Parse:
+		if age := u.unnamedAge(c.body, c.facts); age > 0 {
+			return rewriteUnnamed, age
+		}
+	case c.stage == onEncoding && c.typ == wire.Query:
+		if age := u.templateAge(c.body, c.facts); age > 0 {
+			return rewriteQuery, age
+		}
+	}
+	return noShortcut, 0
+}
+
+func isWellFormedTarget(body []byte) bool {
+	_, _, ok := target(body)
+	return ok
+}
+
+// isBlockWithoutServer reports whether the batch is only BEGIN, or only the end of a transaction
+// that is open on no server.
+func (u planner) isBlockWithoutServer() bool {
+	b, s := &u.ahead.batch, u.session
+	return s.server == nil && b.run == executed && (b.alone == b.opens || (s.tx.block.loose && b.ends()))
+}
+
+// deallocated returns the name of the session's statement that the batch deallocates, if the batch
+// is a Query that does nothing else. PDO and DBD::Pg send that after each use of a statement, and
+// a server would have to be the primary to run it.
+func (u planner) deallocated() string {
+	s, f := u.session, u.ahead.batch.alone
+	if u.ahead.batch.run != executed || f.Kind != sqlparse.Deallocate || f.Traits.Has(sqlparse.MultiStatement) ||
+		s.keepsNames() || s.tx.status == wire.TxFailed {
+		return ""
+	}
+	typ, size := wire.Peek(u.input.pending())
+	if typ != wire.Query {
+		return ""
+	}
+	sql, _, _ := wire.CString(u.input.pending()[wire.HeaderLen:size])
+	d := s.texts().details(f, func() []byte { return sql })
+	if d == nil || len(d.Namings) != 1 { // DEALLOCATE ALL
+		return ""
+	}
+	if _, ok := s.statements.named[d.Namings[0].Name]; !ok {
+		return ""
+	}
+	return d.Namings[0].Name
+}
+
+// isKnownParse reports whether the batch only prepares a statement that a server has accepted
+// before. A single-threaded program such as pgbench waits for that answer while its other
+// connections hold all server connections, so queueing would be a deadlock.
+func (u planner) isKnownParse() bool {
+	s := u.session
+	name, body, ok := u.loneParse()
+	if !ok || len(u.ahead.facts) != 1 || s.keepsNames() || s.tx.status == wire.TxFailed {
+		return false
+	}
+	f := u.ahead.facts[0]
+	if _, taken := s.statements.named[name]; taken || len(f.Executes) > 0 || s.crowded([]byte(name), len(body)) != nil {
+		return false
+	}
+	return s.worker.srv.parses.has(s.parsedName(s.shared(body, f).Name))
+}
+
+// loneParse returns the name and the rest of a named Parse, if the batch is only that and Sync.
+func (u planner) loneParse() (name string, body []byte, ok bool) {
+	b := u.input.pending()
+	if u.ahead.batch.size == 0 || u.ahead.batch.size > len(b) {
+		return "", nil, false
+	}
+	typ, size := wire.Peek(b)
+	if typ != wire.Parse || size >= u.ahead.batch.size || u.ahead.batch.size-size != wire.HeaderLen || b[size] != wire.Sync {
+		return "", nil, false
+	}
+	text, body, ok := wire.CString(b[wire.HeaderLen:size])
+	return string(text), body, ok && len(text) > 0
+}
+
+// Rewrites are off by default. A statement that was parsed earlier keeps its parameter types and
+// its tables, and the server does not always notice when a migration has changed them.
+
+// unnamedAge returns how old the server's copy of an unnamed statement may be, or 0 if the
+// statement must be parsed now. A statement without parameters is unlikely to come again.
+func (u planner) unnamedAge(body []byte, f *sqlparse.Facts) time.Duration {
+	s, c := u.session, u.session.worker.srv.config()
+	if c.ReuseUnnamed+c.ReuseLookups == 0 || bytes.IndexByte(body, '$') < 0 || !u.mayRewrite(f) {
+		return 0
+	}
+	if c.ReuseUnnamed == 0 && f.Kind == sqlparse.Select && s.movable() && plainTypes(body) && u.isKeyLookup(f) {
+		return c.ReuseLookups
+	}
+	return c.ReuseUnnamed
+}
+
+// templateAge is unnamedAge for a simple Query. It leaves the query's template in worker.template.
+func (u planner) templateAge(sql []byte, f *sqlparse.Facts) time.Duration {
+	s, srv := u.session, u.session.worker.srv
+	c, t := srv.config(), &s.worker.template
+	switch {
+	case c.ReuseSimple+c.ReuseLookups == 0, !u.pipeline.boundary, f.Open(), f.Advisory != sqlparse.AdvisoryNone, !u.mayRewrite(f):
+		return 0
+	case c.ReuseSimple == 0 && (!u.isKeyLookup(f) || s.catalogUser().catalog().MayKeepText(f)):
+		return 0
+	case !srv.parser.Template(sql, t):
+		return 0
+	case c.ReuseSimple > 0:
+		return c.ReuseSimple
+	case f.Kind != sqlparse.Select && (t.Rows || !t.Typed()): // a write cannot be retried if its types have changed
+		return 0
+	}
+	return c.ReuseLookups
+}
+
+// mayRewrite reports whether the session may share what the server makes of a statement. A rule
+// can return rows to a simple Query but not to Execute.
+func (u planner) mayRewrite(f *sqlparse.Facts) bool {
+	s := u.session
+	if !fixedColumns(f) || u.appeal.verbatim || s.tx.status == wire.TxFailed || len(u.pipeline.batches) > 0 || s.keepsNames() {
+		return false
+	}
+	return !u.preparer().shadows() && !u.standbyMayLackDDL() && !u.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
+}
+
+// isKeyLookup reports whether a statement has one sensible plan for all values: it finds a row by
+// a unique key or inserts VALUES. A read must be repeatable in case the server rejects the rewrite.
+// A write must be in a transaction block, because otherwise Execute is answered before the commit.
+func (u planner) isKeyLookup(f *sqlparse.Facts) bool {
+	s := u.session
+	switch {
+	case s.worker.srv.config().MaxPrepared == 0:
+		return false
+	case f.Kind == sqlparse.Select && (f.Traits.Has(sqlparse.Writes) || !u.rescue().repeatable()):
+		return false
+	case f.Kind != sqlparse.Select && s.tx.status != wire.TxActive:
+		return false
+	}
+	return f.Values || s.catalogUser().catalog().FindsRow(f)
+}
+
+// plainTypes reports whether the parameters of a Parse are of types that an index can be searched
+// for: unspecified, integers, text, varchar or uuid.
+func plainTypes(body []byte) bool {
+	_, types, _ := wire.CString(body)
+	for types = types[min(2, len(types)):]; len(types) >= 4; types = types[4:] {
+		switch binary.BigEndian.Uint32(types) {
+		case 0, 20, 21, 23, 25, 1043, 2950:
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// replayGrace is how long a standby may take to replay DDL.
+const replayGrace = time.Minute
+
+// standbyMayLackDDL reports whether the session's server is a standby that may not have replayed
+// the latest DDL.
+func (u planner) standbyMayLackDDL() bool {
+	s := u.session
+	defined := time.Duration(s.worker.srv.defined.Load())
+	return defined > 0 && s.now() < defined+replayGrace && s.server.Node() != u.primary()
+}
+
+// momentary finds constants such as 'today', whose value is fixed when they are parsed. It is slow,
+// so it runs only before a statement is prepared, not before each use.
+var momentary = regexp.MustCompile(`(?i)['$][^'$]*\b(now|today|tomorrow|yesterday)\b`)

@@ -1,0 +1,124 @@
+package server
+
+import (
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// answerLocally answers a request without a server if shortcutFor allows that, and reports
+// whether it did. The server's copy of a closed statement is closed when its name or its room is
+// needed.
+func (u responder) answerLocally(c candidate) bool {
+	switch how, _ := u.planner().shortcutFor(c); how {
+	case answerClose:
+		u.answerClose(c.body)
+		u.take(wire.HeaderLen + len(c.body))
+		return true
+	case answerBlock:
+		u.answerBlock()
+	case answerDeallocate:
+		u.answerDeallocate()
+	case answerParse:
+		u.answerParse()
+	default:
+		return false
+	}
+	u.ahead.forget()
+	u.take(u.ahead.batch.size)
+	return true
+}
+
+func (u responder) answerClose(body []byte) {
+	switch kind, name, _ := target(body); {
+	case kind == 'P': // a session without a server connection has no portals
+	case len(name) == 0:
+		u.session.statements.dropUnnamed()
+	default:
+		u.session.statements.unname(string(name))
+	}
+	u.output.frame(wire.CloseComplete, "")
+}
+
+func (u responder) answerDeallocate() {
+	name := u.planner().deallocated()
+	u.session.statements.dropUnnamed()
+	u.session.statements.unname(name)
+	u.output.complete("DEALLOCATE")
+	u.answerReady()
+}
+
+// answerParse only records the statement. The server that first executes it also parses it.
+func (u responder) answerParse() {
+	s, f := u.session, u.ahead.facts[0]
+	name, body, _ := u.planner().loneParse()
+	s.remember(name, prepared{statement: s.shared(body, f), facts: f, since: s.worker.srv.parses.next()})
+	s.crowd.counters.ClientParses++
+	u.output.frame(wire.ParseComplete, "")
+	u.answerReady()
+}
+
+func (s *session) parsedName(statement string) parsedName {
+	return parsedName{database: s.database, user: s.serverUser(), statement: statement}
+}
+
+// noteParsed records that a server has accepted a shared statement; see isKnownParse.
+func (u preparer) noteParsed(e *expected) {
+	s := u.session
+	if e.request != reqParse || e.client == "" || e.statement == "" || u.shadows() {
+		return
+	}
+	if p := s.statements.named[e.client]; p.statement.Shared() && !p.statement.IsDescribed() {
+		s.worker.srv.parses.add(s.parsedName(p.statement.Name))
+	}
+}
+
+func (u responder) answerBlock() {
+	for b := u.input.pending()[:u.ahead.batch.size]; len(b) > 0; {
+		typ, size := wire.Peek(b)
+		u.answerFrame(typ, b[wire.HeaderLen:size])
+		b = b[size:]
+	}
+}
+
+func (u responder) answerFrame(typ byte, body []byte) {
+	s, f := u.session, u.ahead.batch.alone
+	switch typ {
+	case wire.Query:
+		s.statements.dropUnnamed()
+		u.answerStatement(f)
+		u.answerReady()
+	case wire.Parse:
+		_, rest, _ := wire.CString(body)
+		s.statements.keep(rest, f, nil, s.settings.reported)
+		u.output.frame(wire.ParseComplete, "")
+	case wire.Bind:
+		u.output.frame(wire.BindComplete, "")
+	case wire.Describe:
+		if body[0] == 'S' {
+			u.output.frame(wire.ParameterDescription, "\x00\x00")
+		}
+		u.output.frame(wire.NoData, "")
+	case wire.Execute:
+		u.answerStatement(f)
+	case wire.Sync:
+		u.answerReady()
+	}
+}
+
+// answerStatement carries out BEGIN, COMMIT or ROLLBACK.
+func (u responder) answerStatement(f *sqlparse.Facts) {
+	s := u.session
+	if f == u.ahead.batch.opens {
+		s.tx.begin(f.Modes)
+	} else {
+		s.tx.end()
+	}
+	u.output.complete(f.Tag)
+}
+
+func (u responder) answerReady() {
+	if !u.notifier().withhold(u.session.tx.status) {
+		u.output.ready(u.session.tx.status)
+	}
+	u.session.answered(u.session.tx.status)
+}

@@ -1,0 +1,154 @@
+package server
+
+import (
+	"encoding/binary"
+	"strings"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// This file runs the two rewrites that shortcut.go can choose. Both give a name on the server to a
+// statement that has none for the client, so that the next client with the same SQL and settings
+// need not have it parsed.
+
+// parseUnnamed encodes the Parse of an unnamed statement, and keeps the statement for a Bind on
+// another server connection.
+func (u encoder) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
+	s := u.session
+	u.preparer().executable(f)
+	before := u.preparer().setAside()
+	s.statements.keep(body, f, s.server, s.settings.reported)
+	e := expected{request: reqParse, facts: f, replaces: replacesUnnamed, replaced: before}
+	how, age := u.planner().shortcutFor(candidate{onEncoding, wire.Parse, body, f})
+	switch {
+	case how == rewriteUnnamed && u.preparer().parsedWithin(body, age) != "":
+		e.request = localParse
+	case how == rewriteUnnamed && !momentary.Match(body):
+		e.statement = u.preparer().nameUnnamed(body)
+		u.request = appendParse(u.request, e.statement, body)
+	default:
+		u.request = append(u.request, frame...)
+	}
+	s.statements.unnamed.reused = e.request == localParse || e.statement != ""
+	u.pipeline.expect(e)
+}
+
+// parsedWithin returns the server's name for a statement that it parsed at most age ago and after
+// the latest DDL, or "".
+func (u preparer) parsedWithin(body []byte, age time.Duration) string {
+	s := u.session
+	since := max(s.now()-age, time.Duration(s.worker.srv.defined.Load())+1)
+	name, _ := s.server.Statements.FindUnnamed(s.settings.current, body, uint64(since))
+	return name
+}
+
+// nameUnnamed returns a new name under which the server is to parse a statement.
+func (u preparer) nameUnnamed(body []byte) string {
+	s := u.session
+	name := s.server.Statements.NewName()
+	u.add(name, s.server.Statements.Unnamed(s.settings.current, body), uint64(s.now()))
+	return name
+}
+
+// reusedName returns the server's name for the client's unnamed statement, or "" if it has none
+// or was evicted.
+func (u preparer) reusedName() string {
+	s, n := u.session, &u.session.statements.unnamed
+	if !n.reused || n.server != s.server {
+		return ""
+	}
+	name, _ := s.server.Statements.FindUnnamed(s.settings.current, n.body, 0)
+	return name
+}
+
+// encodeTemplate encodes a simple Query as a prepared statement whose parameters are the query's
+// constants. It reports false if the query must be sent as it is.
+func (u encoder) encodeTemplate(sql []byte, f *sqlparse.Facts, before *unnamed) bool {
+	how, age := u.planner().shortcutFor(candidate{onEncoding, wire.Query, sql, f})
+	if how != rewriteQuery {
+		return false
+	}
+	t := &u.session.worker.template
+	rewritten := len(t.Values) > 0
+	e := expected{visibility: implied, rewritten: rewritten, facts: f, replaces: replacesUnnamed, replaced: before}
+	name := u.preparer().parsedWithin(t.Body, age)
+	if name == "" {
+		if momentary.Match(t.Body) || !u.session.worker.srv.parser.Recurs(t) {
+			return false
+		}
+		name = u.preparer().nameUnnamed(t.Body)
+		u.request = appendParse(u.request, name, t.Body)
+		e.request, e.statement, e.reuses = reqParse, name, name
+		u.pipeline.expect(e)
+		e = expected{visibility: implied, rewritten: rewritten, facts: f}
+	}
+	u.request = appendTemplate(u.request, name, t)
+	e.request, e.reuses = reqBind, name
+	u.pipeline.expect(e)
+	if t.Rows {
+		u.pipeline.expect(expected{request: reqDescribe, facts: f})
+	}
+	u.pipeline.expect(expected{request: reqExecute, asQuery: true, facts: f, spoken: u.spoken(sql, nil)})
+	u.pipeline.expect(expected{request: reqSync})
+	return true
+}
+
+// rejectsRewrite reports whether the server has rejected a rewritten statement before running it,
+// and the batch can be sent again as the client wrote it. The cause can be a value, a type or the
+// result columns. The second attempt succeeds or gets PostgreSQL's own error.
+func (u rescue) rejectsRewrite(e *wire.Error) bool {
+	first := u.pipeline.first()
+	if first.reuses == "" || !strings.HasPrefix(e.Code, "22") && !strings.HasPrefix(e.Code, "42") && e.Code != "0A000" {
+		return false
+	}
+	if first.request != reqParse {
+		on := &u.session.server.Statements
+		on.Remove(first.reuses)
+		on.Restore(first.reuses, "") // it is closed with the next Parse
+	}
+	u.appeal.verbatim = u.repeatable()
+	return u.appeal.verbatim
+}
+
+// appendTemplate appends the messages that execute a template's statement.
+func appendTemplate(b []byte, name string, t *sqlparse.Template) []byte {
+	b, at := wire.Begin(b, wire.Bind)
+	b = wire.AppendString(wire.AppendString(b, ""), name)
+	b = binary.BigEndian.AppendUint16(b, 0) // all values are text
+	b = binary.BigEndian.AppendUint16(b, uint16(len(t.Values)))
+	for _, value := range t.Values {
+		size := len(b)
+		b = sqlparse.AppendValue(append(b, 0, 0, 0, 0), value)
+		binary.BigEndian.PutUint32(b[size:], uint32(len(b)-size-4))
+	}
+	b = wire.End(binary.BigEndian.AppendUint16(b, 0), at) // and so are the results
+	if t.Rows {
+		b = wire.AppendFrame(b, wire.Describe, "P\x00")
+	}
+	b = wire.AppendFrame(b, wire.Execute, "\x00\x00\x00\x00\x00")
+	return wire.AppendFrame(b, wire.Sync, "")
+}
+
+// unplaced is an error without the position that it has in a text which the client does not know.
+func (q *pipeline) unplaced(e *wire.Error) *wire.Error {
+	if !q.first().rewritten || e.Position == 0 {
+		return nil
+	}
+	told := *e
+	told.Position = 0
+	return &told
+}
+
+// mayCommit reports whether the batch may write, so that its commit can fail.
+func (e *effects) mayCommit() bool { return e.wrote || e.mayWrite }
+
+// showDelayedTag passes on the CommandComplete of a rewritten Query once its commit has succeeded.
+func (u decoder) showDelayedTag() {
+	if u.current.tag != nil && !u.current.failed {
+		u.output.detour()
+		u.output.add(u.current.tag)
+	}
+	u.current.tag = nil
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"slices"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+)
+
+// WAL replay on a standby can wait for a lock that a transaction holds there, for as long as
+// max_standby_streaming_delay. Reads of the same table queue behind replay. The poller reports
+// such a stall with the backends that are involved, and their sessions leave the standby.
+
+// noteStalls passes each new report of a stall to the event loops.
+func (s *Server) noteStalls(now *cluster.Snapshot) {
+	for i := range now.Nodes {
+		node := now.Nodes[i].ID
+		stall := s.board.Position(node).Load().Stall
+		if stall == nil || s.stalls[node].Swap(stall) == stall {
+			continue
+		}
+		for _, w := range s.workers {
+			w.loop.Post(func() { w.leaveStalled(node, stall) })
+		}
+	}
+}
+
+// leaveStalled closes the server connections of idle transactions that can continue elsewhere,
+// which releases their locks. It has reads that wait for a lock sent to the primary.
+func (w *worker) leaveStalled(node cluster.NodeID, stall *cluster.Stall) {
+	for s := range w.sessions {
+		switch {
+		case s.server == nil || s.server.Node() != node || !s.unpinned():
+		case s.turn == nil && s.tx.block.loose && slices.Contains(stall.Holders, s.server.PID):
+			s.dropServer()
+		case s.turn != nil && slices.Contains(stall.Waiters, s.server.PID):
+			s.turn.appeal.stalledOn = s.server
+			s.turn.task.Wake()
+		}
+	}
+}
+
+// escapeStall cancels a read that waits behind replay and sends it to the primary, if the client
+// has seen nothing of its answer.
+func (u rescue) escapeStall() {
+	s, stalled := u.session, u.appeal.stalledOn
+	u.appeal.stalledOn = nil
+	if stalled != s.server || !u.pipeline.awaited() || !u.replay.reads() || s.worker.srv.board.Current().Writable() == cluster.NoNode {
+		return
+	}
+	s.worker.srv.pools.Cancel(s.server)
+	u.startOver()
+	u.appeal.pending = true
+}

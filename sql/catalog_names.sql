@@ -1,0 +1,9 @@
+-- The names of all relations that a query can use. Plain relations are no sequences or foreign
+-- tables and have no row-level security. Rules are those for INSERT, UPDATE and DELETE.
+SELECT c.relname::text,
+       pg_catalog.bool_and(c.relkind NOT IN ('S', 'f') AND NOT c.relrowsecurity),
+       pg_catalog.bool_or(r.ev_class IS NOT NULL)
+  FROM pg_catalog.pg_class c
+  LEFT JOIN pg_catalog.pg_rewrite r ON r.ev_class = c.oid AND r.ev_type <> '1'
+ WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND c.relpersistence <> 't'
+ GROUP BY c.relname

@@ -1,0 +1,72 @@
+package sqlparse
+
+import (
+	"slices"
+
+	pg "github.com/pganalyze/pg_query_go/v5"
+)
+
+// PIDColumn is a result column whose value is a call of pg_backend_pid, pg_cancel_backend or
+// pg_terminate_backend, with or without casts.
+type PIDColumn struct {
+	Statement int  // position of the statement in the query string, from 0
+	Column    int  // from 0; negative positions count from the end, because a * comes first
+	Signal    bool // the function is pg_cancel_backend or pg_terminate_backend
+}
+
+// pidColumns finds such columns in the top-level select list.
+func pidColumns(n *pg.SelectStmt) (found []PIDColumn) {
+	if n == nil {
+		return nil
+	}
+	if n.Larg != nil {
+		return appendNew(pidColumns(n.Larg), pidColumns(n.Rarg))
+	}
+	firstStar := slices.IndexFunc(n.TargetList, isStar)
+	for i, target := range n.TargetList {
+		value := withoutCasts(target.GetResTarget().GetVal())
+		if value.GetColumnRef() != nil && len(n.FromClause) == 1 && len(n.TargetList) == 1 {
+			value = loneFunction(n.FromClause[0])
+		}
+		signal, ok := pidFunction(value.GetFuncCall())
+		switch {
+		case !ok:
+		case firstStar < 0 || i <= firstStar:
+			found = append(found, PIDColumn{Column: i, Signal: signal})
+		case !slices.ContainsFunc(n.TargetList[i:], isStar):
+			found = append(found, PIDColumn{Column: i - len(n.TargetList), Signal: signal})
+		}
+	}
+	return found
+}
+
+func withoutCasts(n *pg.Node) *pg.Node {
+	for n.GetTypeCast() != nil {
+		n = n.GetTypeCast().Arg
+	}
+	return n
+}
+
+func isStar(target *pg.Node) bool {
+	value := target.GetResTarget().GetVal()
+	parts := slices.Concat(value.GetColumnRef().GetFields(), value.GetAIndirection().GetIndirection())
+	return len(parts) > 0 && parts[len(parts)-1].GetAStar() != nil
+}
+
+// loneFunction returns the call in FROM f(...), or nil.
+func loneFunction(from *pg.Node) *pg.Node {
+	functions := from.GetRangeFunction().GetFunctions()
+	if len(functions) != 1 || len(functions[0].GetList().GetItems()) == 0 {
+		return nil
+	}
+	return functions[0].GetList().Items[0]
+}
+
+func pidFunction(call *pg.FuncCall) (signal, ok bool) {
+	if call == nil {
+		return false, false
+	}
+	name, builtIn := functionName(call)
+	signal = name == "pg_cancel_backend" || name == "pg_terminate_backend"
+	return signal, builtIn && (signal || name == "pg_backend_pid")
+}
