@@ -46,12 +46,13 @@ func (r *runner) watchReplay(ctx context.Context, a Action) (Found, error) {
 			}
 			a.LSN = max(a.LSN, a.Log.End)
 		}
-		idle, moved := 0, time.Now()
-		return until(ctx, "replay up to "+a.LSN.String(), func() (bool, error) {
+		idle, moved, last := 0, time.Now(), ""
+		err := until(ctx, "replay up to "+a.LSN.String(), func() (bool, error) {
 			at, event, err := replayed(ctx, c)
 			if err != nil {
 				return false, err
 			}
+			last = event
 			waiting := event == "RecoveryRetrieveRetryInterval" || event == "RecoveryWalStream"
 			idle++
 			if !waiting || at != f.Replayed {
@@ -73,6 +74,10 @@ func (r *runner) watchReplay(ctx context.Context, a Action) (Found, error) {
 			}
 			return false, nil
 		})
+		if err != nil && last == "RestoreCommand" && !errors.Is(err, errRestoring) {
+			return fmt.Errorf("%w: %v", err, errRestoring) // only the text, or withoutArchive would restart the node
+		}
+		return err
 	})
 	return f, err
 }
