@@ -5,4 +5,4 @@ set -euo pipefail
 while sleep 10 >/dev/null 2>&1; do echo "still compiling: ${SECONDS} s"; done &
 clock=$!
 trap 'kill $clock 2>/dev/null || true' EXIT
-"${GO:-go}" build -o bin/pgherd ./cmd/pgherd
+"${GO:-go}" build -ldflags "-X main.commit=$(scripts/version.sh)" -o bin/pgherd ./cmd/pgherd

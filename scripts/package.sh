@@ -6,12 +6,13 @@ cd "$(dirname "$0")/.."
 go=${GO:-go}
 nfpm="github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2"
 here=$("$go" env GOHOSTARCH)
-VERSION=$(sed -n 's/^const version = "\(.*\)"$/\1/p' cmd/pgherd/main.go)
+stamp="-X main.commit=$(scripts/version.sh)"
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 mkdir -p bin/packages
 
-"$go" build -o "$stage/pgherd" ./cmd/pgherd # tells the man page what it can do
+"$go" build -ldflags "$stamp" -o "$stage/pgherd" ./cmd/pgherd # tells the man page what it can do
+VERSION=$("$stage/pgherd" version | cut -d' ' -f2)
 for ARCH in ${ARCHS:-amd64 arm64}; do
 	STAGE=$stage/$ARCH
 	compiler=gcc
@@ -22,7 +23,7 @@ for ARCH in ${ARCHS:-amd64 arm64}; do
 	command -v $compiler >/dev/null || scripts/setup.sh "$compiler"
 	echo "building for $ARCH"
 	mkdir -p "$STAGE/bin"
-	CGO_ENABLED=1 GOARCH=$ARCH CC=$compiler "$go" build -trimpath -ldflags=-s -o "$STAGE/bin/pgherd" ./cmd/pgherd
+	CGO_ENABLED=1 GOARCH=$ARCH CC=$compiler "$go" build -trimpath -ldflags "-s $stamp" -o "$STAGE/bin/pgherd" ./cmd/pgherd
 
 	scripts/install.sh "$STAGE/bin/pgherd" "$STAGE" /usr
 	install -d "$STAGE/usr/share/man/man1"

@@ -12,9 +12,6 @@ import (
 	"github.com/pgherd/pgherd/sql"
 )
 
-// version is what `pgherd version` and SHOW POOL_VERSION say.
-const version = "0.1.0"
-
 // command is one of pgherd's subcommands.
 type command struct {
 	name  string

@@ -129,7 +129,7 @@ func changes() []series {
 func process() []series {
 	return []series{
 		{name: "pgherd_build_info", kind: gauge, view: "pool_version", labels: "version=pool_version",
-			help: "1 for the version of pgherd"},
+			help: "1; the label has the version of pgherd, with the time and ID of its commit"},
 		{name: "pgherd_fleet_member_reachable", kind: gauge, view: "pool_fleet", labels: "member=name", value: "reachable",
 			help: "1 while the fleet's leader hears from the member"},
 		{name: "pgherd_loop_clients", kind: gauge, view: "pool_loops", labels: "loop", value: "clients",
