@@ -10,6 +10,7 @@ import (
 // when it is back, without anybody's help; so it does when pgherd was restarted
 // in between.
 func TestStandbyWasAwayDuringAFailover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)
 	r.pg.Kill(2)

@@ -12,6 +12,7 @@ import (
 // Canceled while the old primary stops, a switchover is undone: it runs again, and
 // everybody follows it. Canceled once the epoch is raised, it goes on.
 func TestPromoteCanceled(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)
 	_, err := r.promoteUntil(1, "switchover: stopping")

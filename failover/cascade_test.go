@@ -11,6 +11,7 @@ import (
 // taken out of service, it goes on; when it dies, it follows the primary, and so it does when
 // the primary has changed.
 func TestCascade(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, func(c *Config) { c.RestartGrace = 500 * time.Millisecond })
 	upstream := func(want cluster.NodeID) func(*cluster.Snapshot) bool {
 		return func(s *cluster.Snapshot) bool {

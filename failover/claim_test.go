@@ -9,6 +9,7 @@ import (
 
 // Two pgherds that know nothing of each other see the primary die: both have the same one after it.
 func TestTwoPgherds(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	other := &rig{t: t, pg: r.pg, dir: t.TempDir(), events: cluster.NewEvents(100), config: r.config}
 	other.start()

@@ -12,6 +12,7 @@ import (
 
 // A standby with recovery_min_apply_delay is not promoted while another is there.
 func TestDelayedStandbyIsNotChosen(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.delay(1)
 	r.write(0, 2)
@@ -22,6 +23,7 @@ func TestDelayedStandbyIsNotChosen(t *testing.T) {
 // Where only a delayed standby is left it is promoted, with all that it has
 // received. Hooks are told.
 func TestDelayedStandbyIsTheLastChoice(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(c *Config) {
 		c.Hooks = Hooks{Failover: "echo lost %d of %P, now %m at %r; exit 3", FollowPrimary: "echo %d follows %m"}
 	})

@@ -21,6 +21,7 @@ func noAccess(c *Config) {
 // pgherd: these are ended, what they wrote is on the new primary, the other standby
 // follows, and the old primary is left, read-only.
 func TestSwitchoverWithoutAccess(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, noAccess)
 	r.write(0, 1, 2)
 	if _, err := r.promoteUntil(1, "switchover: node 0 cannot be stopped"); err == nil {
@@ -70,6 +71,7 @@ func (r *rig) count(node cluster.NodeID) (n int) {
 // Killed when the old primary is read-only and the epoch is not raised yet, pgherd
 // makes it take writes again.
 func TestKilledAfterDemotion(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, noAccess)
 	r.write(0, 1)
 	r.stop()

@@ -12,6 +12,7 @@ import (
 // what was down for another reason comes back by itself. Attaching it is
 // remembered as well.
 func TestDetachedSurvivesARestart(t *testing.T) {
+	t.Parallel()
 	b := &book{t: t, dir: t.TempDir(), now: epochStart}
 	b.open()
 	b.everybodyWell()

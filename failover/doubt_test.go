@@ -9,6 +9,7 @@ import (
 // Ensure that what a standby may have shown is covered when the transactions that
 // ran at a look are gone, or when the standby has finished none of them.
 func TestDoubt(t *testing.T) {
+	t.Parallel()
 	var d doubt
 	var until time.Time
 	look := func(ms int, running ...int64) { d, until = d.look(at(time.Duration(ms)*time.Millisecond), running) }
@@ -47,6 +48,7 @@ func TestDoubt(t *testing.T) {
 
 // Ensure that transaction ids get their epoch from a neighbour's.
 func TestWide(t *testing.T) {
+	t.Parallel()
 	const epoch = 3 << 32
 	near := []int64{epoch + 5, epoch + 5, epoch - 5, epoch - 5}
 	xids := []int64{7, 1<<32 - 2, 1<<32 - 7, 3}

@@ -18,6 +18,7 @@ import (
 // What would only show in a failover is found while all is well, and nothing is found
 // where nothing is wrong.
 func TestExamine(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	finds := func(what string) {
 		t.Helper()
@@ -102,6 +103,7 @@ func TestExamine(t *testing.T) {
 // Ensure that clocks which differ are told of: a read with now() on a standby may miss what has
 // just been written. Node 1 finds a clock of its own before PostgreSQL's.
 func TestExamineClocks(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	for by, want := range map[string]string{"-1 hour": "1h0m0s behind that of node 0", "1 hour": "1h0m0s ahead of that of node 0", "0": ""} {
 		r.pg.Exec(0, "CREATE SCHEMA IF NOT EXISTS wrong")
@@ -120,6 +122,7 @@ func TestExamineClocks(t *testing.T) {
 // Ensure that a standby's copies of the primary's slots are not taken for forgotten ones: nobody could
 // drop them there. Node 1 finds a list of its own before PostgreSQL's, which has them from version 17 on.
 func TestExamineCopiedSlots(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	warned := func() bool {
 		return slices.ContainsFunc(r.engine.Examine(t.Context()), func(c report.Concern) bool {
@@ -145,6 +148,7 @@ func TestExamineCopiedSlots(t *testing.T) {
 // Ensure that logical replication which waits for standbys at one primary is said not to do so at the
 // next.
 func TestExamineAwaitedSlots(t *testing.T) {
+	t.Parallel()
 	nodes := []cluster.NodeState{{Role: cluster.Primary}, {Node: cluster.Node{ID: 1}, Role: cluster.Standby}}
 	for _, c := range []struct {
 		primary, standby string

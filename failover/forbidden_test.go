@@ -10,6 +10,7 @@ import (
 
 // Where allow_alter_system is off, not even a superuser could promote: no hint says so.
 func TestHintsWhereNobodyMayAlterSystem(t *testing.T) {
+	t.Parallel()
 	before := rights.All(16)
 	off := slices.DeleteFunc(rights.All(17), func(r rights.Right) bool { return slices.Contains(before, r) })
 	for _, hint := range []string{leaderlessRemedy(off), off.Remedy("mon", "postgres")} {

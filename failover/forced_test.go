@@ -11,6 +11,7 @@ import (
 // A forced switchover to a standby that lacks log: what is lost is told, sessions
 // that have seen it hear of that, and the old primary does not just follow.
 func TestForcedWithLoss(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.write(0, 1)
 	r.cut(1)

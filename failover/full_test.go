@@ -24,6 +24,7 @@ func (r *rig) fill(node cluster.NodeID) (all []*pgx.Conn) {
 
 // Ensure that a primary that has no connection to spare can be restarted, as for more of them.
 func TestRestartOfTheFull(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.await("a connection for actions", func(*cluster.Snapshot) bool { return r.engine.runner.persistent[0].open() })
 	taken := r.fill(0)
@@ -38,6 +39,7 @@ func TestRestartOfTheFull(t *testing.T) {
 
 // A primary that has no connection to spare lives: nobody takes over.
 func TestPrimaryFull(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	all := r.fill(0)
 	full := func(s *cluster.Snapshot) bool {

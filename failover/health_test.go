@@ -9,6 +9,7 @@ import (
 
 // Ensure that a check is a probe with its repetitions.
 func TestHealth(t *testing.T) {
+	t.Parallel()
 	var h health
 	at := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	probe := func(o Outcome, took time.Duration) {

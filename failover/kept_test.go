@@ -17,6 +17,7 @@ func (oneLog) Seal(context.Context, uint64) []Kept { return nil }
 
 // Ensure that records are understood in which the log that pgherd keeps has no name.
 func TestRecordsOfAnUnnamedLog(t *testing.T) {
+	t.Parallel()
 	const stored = `{"Epoch": 3, "Primary": 0, "Synchronous": {"Acks": 1, "Members": [-2, 1], "Others": 0}, "Names": ["ANY 1 (\"pgherd_wal\", \"s1\")"]}`
 	for _, c := range []struct {
 		logs Logs

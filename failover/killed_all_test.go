@@ -9,6 +9,7 @@ import (
 // The primary goes on without standbys. When everybody has died there is no primary,
 // and the one that was is taken again when they are back: with it nothing is lost.
 func TestEverybodyKilled(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)
 	r.pg.Kill(1)
@@ -37,6 +38,7 @@ func TestEverybodyKilled(t *testing.T) {
 // Primary and one standby die at once: the last one takes over, and those that come
 // back later are not the primary.
 func TestTwoKilled(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)
 	r.pg.Kill(1)

@@ -43,6 +43,7 @@ const records = 4
 // deals which. When it is back there is one primary, in the next epoch, with all that was
 // committed, and the other standby, where there is one, follows it.
 func TestKilledAtEveryRecordOfAFailover(t *testing.T) {
+	t.Parallel()
 	seed := pgtest.Seed(t)
 	for n := range records {
 		written := (seed+uint64(n))%2 == 0

@@ -14,6 +14,7 @@ import (
 // An answer counts that comes late, while nobody else gets one: the connection of old
 // is listened to for as long as new ones are tried.
 func TestPrimaryAnswersLate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	own := r.ownBackends(0)
 	all := append(own, r.pg.Postmaster(0))
@@ -47,6 +48,7 @@ func (r *rig) ownBackends(id cluster.NodeID) (pids []int) {
 
 // A primary that has much more to do than it can is slow, and not dead.
 func TestPrimaryOverloaded(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.write(0, 1)
 	ctx, stop := context.WithTimeout(t.Context(), 4*time.Second)

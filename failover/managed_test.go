@@ -13,6 +13,7 @@ import (
 // called. Without one the primary goes on, and nobody takes over who lacks its commits. When
 // pgherd is to leave that alone again, no node keeps what it has written.
 func TestSynchronousIsManaged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, func(c *Config) { c.Synchronous = 1 })
 	acknowledged := func(by cluster.NodeID, want int) {
 		t.Helper()

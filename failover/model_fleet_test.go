@@ -493,6 +493,7 @@ func (f *fleet) run(schedule string) {
 // a node has taken a write after another one has in a later epoch, no synchronous commit is
 // lost, and when all are there again they have one primary.
 func TestFleetModel(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/fleet/*.txt")
 	if err != nil {
 		t.Fatal(err)

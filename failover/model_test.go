@@ -18,6 +18,7 @@ import (
 // a reason. A switchover is also forced, to a standby that gets no log any more: then
 // commits may be lost.
 func TestModel(t *testing.T) {
+	t.Parallel()
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // each run leaves little behind
 	runs, share := 0, 1
 	if raceDetected() {

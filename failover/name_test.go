@@ -11,6 +11,7 @@ import (
 // A node whose name does not resolve at the moment, or not in time, is looked for where
 // it was. When the name leads to another address it is looked for there.
 func TestNameServerFails(t *testing.T) {
+	t.Parallel()
 	pg := pgtest.Cluster(t, 0)
 	node, address := pg.Node(0), pg.Node(0).Host
 	node.Host = "primary.example"

@@ -4,6 +4,7 @@ import "testing"
 
 // Names are read as PostgreSQL reads synchronous_standby_names.
 func TestAcknowledging(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		setting string
 		called  []string

@@ -11,6 +11,7 @@ import (
 // While pgherd is away, somebody stops the primary, promotes a standby and has the
 // other one follow it: that node is the primary then, and no other is promoted.
 func TestPromotedByHand(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)
 	r.stop()

@@ -14,6 +14,7 @@ import (
 // Ensure that actions ask a node on one connection, that one which has ended is replaced, and
 // that nobody waits for an action that takes long.
 func TestPersistentConnection(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	session := func(during func()) (pid uint32) {
 		t.Helper()

@@ -9,6 +9,7 @@ import (
 
 // Whoever goes by the picture can tell a node that was detached from one that failed.
 func TestPictureTellsWhatIsDetached(t *testing.T) {
+	t.Parallel()
 	c := Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}}}
 	s := NewState(c, cluster.Record{Epoch: 1, Down: []cluster.NodeID{1}}, time.Unix(1000, 0))
 	nodes := s.Snapshot().Nodes
@@ -19,6 +20,7 @@ func TestPictureTellsWhatIsDetached(t *testing.T) {
 
 // What a primary said of its standbys is not true of them any more when it is dead.
 func TestPictureForgetsWhoStreamed(t *testing.T) {
+	t.Parallel()
 	c := Config{Nodes: []cluster.Node{{ID: 0, Name: "n0"}, {ID: 1, Name: "n1"}}}
 	s := NewState(c, cluster.Record{Epoch: 1}, time.Unix(1000, 0))
 	s.Nodes[1].Last = Report{Outcome: Alive, Role: cluster.Standby, Receiver: feed(&s, 1, 0)}

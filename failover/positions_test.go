@@ -12,6 +12,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 func at(d time.Duration) time.Time { return epochStart.Add(d) }
 
 func TestPrimaryDue(t *testing.T) {
+	t.Parallel()
 	last := pace{last: at(0)}
 	cases := []struct {
 		name   string
@@ -32,6 +33,7 @@ func TestPrimaryDue(t *testing.T) {
 }
 
 func TestStandbyDue(t *testing.T) {
+	t.Parallel()
 	p := pace{}.polled(at(0), 100, 100)
 	if got := p.standbyDue(100, at(0)); !got.Equal(at(idlePoll)) {
 		t.Errorf("caught up: due %v", got)
@@ -60,6 +62,7 @@ func TestStandbyDue(t *testing.T) {
 // A second in which somebody needs a position every 100 us must not cost more
 // than a poll per millisecond, and an idle second only one.
 func TestPollsPerSecond(t *testing.T) {
+	t.Parallel()
 	busy, idle := 0, 0
 	p, q := pace{last: at(0)}, pace{last: at(0)}
 	for now := time.Duration(0); now <= time.Second; now += 100 * time.Microsecond {
@@ -77,6 +80,7 @@ func TestPollsPerSecond(t *testing.T) {
 
 // Ensure that a standby is as late as the primary is known to be beyond it.
 func TestLag(t *testing.T) {
+	t.Parallel()
 	var h history
 	if got := h.lag(at(time.Second), 5); got != 0 {
 		t.Errorf("without a history: %v", got)

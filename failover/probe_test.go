@@ -17,6 +17,7 @@ import (
 )
 
 func TestOutcome(t *testing.T) {
+	t.Parallel()
 	cases := []struct {
 		err  error
 		want Outcome
@@ -39,6 +40,7 @@ func TestOutcome(t *testing.T) {
 
 // Real sockets: nobody there, somebody who says nothing, somebody who hangs up.
 func TestProbeOfStrangers(t *testing.T) {
+	t.Parallel()
 	silent, rude := listener(t), listener(t)
 	go hangUpOnEverybody(rude)
 	port := func(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
@@ -77,6 +79,7 @@ func hangUpOnEverybody(l net.Listener) {
 }
 
 func TestPause(t *testing.T) {
+	t.Parallel()
 	c := Config{HealthCheck: HealthCheck{MaxRetries: 2}}.withDefaults().HealthCheck
 	cases := []struct {
 		o        Outcome
@@ -99,6 +102,7 @@ func TestPause(t *testing.T) {
 
 // What a hung node costs with the defaults: the sum that HealthCheck tells.
 func TestPatienceWithSilence(t *testing.T) {
+	t.Parallel()
 	c := Config{HealthCheck: HealthCheck{MaxRetries: 2}}.withDefaults().HealthCheck
 	sum, limit, began := c.Period, patience(Alive, 0, c), epochStart
 	n := NodeView{}
@@ -127,6 +131,7 @@ func TestPatienceWithSilence(t *testing.T) {
 }
 
 func TestAlarm(t *testing.T) {
+	t.Parallel()
 	var a alarm
 	a.ring(true)
 	began := time.Now()

@@ -6,6 +6,7 @@ import (
 )
 
 func TestQuoteLiteral(t *testing.T) {
+	t.Parallel()
 	cases := map[string]string{
 		``:                  `''`,
 		`plain`:             `'plain'`,
@@ -36,6 +37,7 @@ func FuzzQuoteLiteral(f *testing.F) {
 }
 
 func TestTimelineOf(t *testing.T) {
+	t.Parallel()
 	if tli, err := timelineOf("0000001A000000000000000F"); err != nil || tli != 26 {
 		t.Errorf("got %d, %v", tli, err)
 	}

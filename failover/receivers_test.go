@@ -10,6 +10,7 @@ import (
 // Ensure that a standby whose machine is gone, while its connection is still there, does not
 // keep the primary from stopping.
 func TestSwitchoverPastAFrozenReceiver(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.pg.Freeze(2)
 	defer r.pg.Thaw(2)
@@ -24,6 +25,7 @@ func TestSwitchoverPastAFrozenReceiver(t *testing.T) {
 
 // Ensure that the stream is kept by which a standby gets the log, be it through another one.
 func TestDispensable(t *testing.T) {
+	t.Parallel()
 	var s State
 	for id, l := range []link{{From: cluster.NoNode}, {From: 0, Sender: 11}, {From: 0, Sender: 12}, {From: 1, Sender: 21}, {From: cluster.NoNode}} {
 		n := NodeView{Link: l}

@@ -11,6 +11,7 @@ import (
 // Pgherd stops in the middle of a switchover, at every stage. The next run must
 // undo or finish it: one primary, all others following, nothing lost.
 func TestRestartDuringSwitchover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)
 	rows := 1

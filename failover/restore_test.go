@@ -13,6 +13,7 @@ const hanging = "sleep 600; false"
 // Ensure that a standby leads although its archive does not answer, and the other one follows it,
 // and that both have their restore_command back then.
 func TestPromotionWithoutTheArchive(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, func(c *Config) { c.SwitchoverTimeout, c.CatchupTimeout = 6*time.Second, 4*time.Second })
 	for id := range cluster.NodeID(3) {
 		r.pg.Exec(id, "ALTER SYSTEM SET restore_command = '"+hanging+"'")
@@ -32,10 +33,11 @@ func TestPromotionWithoutTheArchive(t *testing.T) {
 }
 
 // Ensure that it is told when a standby waits for an archive that does not answer, and nobody
-// can restart it.
+// can restart it. The wait comes during replay if the WAL ends in half a record, else during promotion.
 func TestPromotionWaitsForTheArchive(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(c *Config) {
-		c.SwitchoverTimeout = 3 * time.Second
+		c.SwitchoverTimeout, c.CatchupTimeout = 3*time.Second, 3*time.Second
 		for i := range c.Nodes {
 			c.Nodes[i].Access = cluster.AccessNone
 		}
@@ -48,6 +50,7 @@ func TestPromotionWaitsForTheArchive(t *testing.T) {
 
 // Ensure that only one file that does not come is a hang, and not many that do.
 func TestRestoring(t *testing.T) {
+	t.Parallel()
 	w := restoring{patience: 5 * time.Second}
 	for _, look := range []struct {
 		second int
@@ -66,6 +69,7 @@ func TestRestoring(t *testing.T) {
 
 // Ensure that a restore_command comes back as what it was, from the file that it was in.
 func TestDismissed(t *testing.T) {
+	t.Parallel()
 	for _, c := range [][3]string{
 		{"cp /a/%f %p", "/data/postgresql.auto.conf", nothing + "cp /a/%f %p"},
 		{"cp /a/%f %p", "", nothing + "cp /a/%f %p"},

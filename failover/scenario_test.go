@@ -39,6 +39,7 @@ var rewrite = flag.Bool("rewrite", false, "write what Step does into testdata; c
 // "saves fail" was given. The command "explain NODE [force]" prints what promote
 // would do.
 func TestScenarios(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scenarios: %v", err)

@@ -9,6 +9,7 @@ import (
 
 // A password that ALTER SYSTEM sets gets into no log and no statistics, however much is recorded.
 func TestPasswordIsNotRecorded(t *testing.T) {
+	t.Parallel()
 	pg := pgtest.Cluster(t, 0, pgtest.WithSetting("shared_preload_libraries", "pg_stat_statements"), pgtest.WithSetting("log_statement", "all"),
 		pgtest.WithSetting("log_min_duration_sample", "0"), pgtest.WithSetting("log_statement_sample_rate", "1"),
 		pgtest.WithSetting("log_transaction_sample_rate", "1"))

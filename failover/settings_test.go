@@ -11,6 +11,7 @@ import (
 
 // Settings that only matter in another role, and would keep a node from it, are changed then.
 func TestSettingsForTheNewRole(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.stop()
 	for id := cluster.NodeID(1); id < 3; id++ {
@@ -32,6 +33,7 @@ func TestSettingsForTheNewRole(t *testing.T) {
 // Ensure that what is set for ordinary sessions keeps pgherd from nothing: a standby takes no
 // serializable transaction.
 func TestSettingsOfOrdinarySessions(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.stop()
 	for id := range cluster.NodeID(2) {
@@ -50,6 +52,7 @@ func TestSettingsOfOrdinarySessions(t *testing.T) {
 // Ensure that no time limit for ordinary sessions ends what pgherd does on a connection of its own,
 // such as a long checkpoint. Which there are depends on the server's version.
 func TestTimeLimitsOfOrdinarySessions(t *testing.T) {
+	t.Parallel()
 	pg := pgtest.Cluster(t, 0)
 	limits := func(conn *pgx.Conn, where string) []string {
 		t.Helper()

@@ -12,6 +12,7 @@ import (
 // open, so the receivers must be stopped before positions are compared. When it
 // goes on it is not used.
 func TestPrimarySilent(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, func(c *Config) {
 		c.HealthCheck.Timeout = 500 * time.Millisecond // by far enough for those that answer
 		for i := range c.Nodes {

@@ -19,6 +19,7 @@ import (
 // others followed it: nobody moves them on, and they would fill its disk. Those of
 // others stay.
 func TestFormerPrimaryLosesItsSlots(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.stop()
 	for _, name := range []string{"pgherd_0", "pgherd_1", "somebodys"} {
@@ -39,6 +40,7 @@ func TestFormerPrimaryLosesItsSlots(t *testing.T) {
 // A standby that is told again to follow the primary, after a failover that was given up, goes
 // on by the slot that it has there: another one would leave that to hold the log for ever.
 func TestStandbyKeepsItsSlot(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.stop()
 	r.pg.Exec(0, "SELECT pg_create_physical_replication_slot('mine', true)")
@@ -72,6 +74,7 @@ func TestStandbyKeepsItsSlot(t *testing.T) {
 
 // Who drops the slot of a standby that is down, because it holds log, need not rebuild that.
 func TestDroppedSlotIsMadeAnew(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.pg.Exec(0, "SELECT pg_create_physical_replication_slot('mine', true)")
 	r.pg.Exec(1, "ALTER SYSTEM SET primary_slot_name = 'mine'")
@@ -90,6 +93,7 @@ func TestDroppedSlotIsMadeAnew(t *testing.T) {
 
 // A standby that others have followed keeps no log for those who follow the primary now.
 func TestStandbyLosesTheSlotsOfThoseWhoLeave(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2)
 	r.stop()
 	r.pg.Exec(1, "SELECT pg_create_physical_replication_slot('pgherd_2', true)")
@@ -126,6 +130,7 @@ func (r *rig) slots(id cluster.NodeID) []string {
 // Who receives the log by a slot finds it on the new primary. Logical slots are told of
 // before they are gone, and a former primary has none that would hold its log.
 func TestSlotsAfterSwitchover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	for id := range cluster.NodeID(2) {
 		r.pg.Exec(id, "ALTER SYSTEM SET wal_level = logical")
@@ -169,6 +174,7 @@ func (r *rig) receive(id cluster.NodeID, slot string) {
 
 // Logical replication waits for standbys that are there, whoever's they were called before.
 func TestStandbySlots(t *testing.T) {
+	t.Parallel()
 	own := []string{"pgherd_0", "pgherd_1", "pgherd_2"}
 	for _, c := range []struct{ now, configured, there, want string }{
 		{"", "", "pgherd_0", ""},

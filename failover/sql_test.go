@@ -56,6 +56,7 @@ func (r *rig) promoted(id cluster.NodeID) string {
 // Where pgherd has only SQL, a primary stops itself, and a script on the new one
 // starts it as a standby.
 func TestSwitchoverBySQL(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, sqlAccess)
 	r.write(0, 1, 2)
 	err := r.engine.Promote(t.Context(), 1, Switchover, nil)
@@ -93,6 +94,7 @@ func TestSwitchoverBySQL(t *testing.T) {
 
 // Without a script nobody can start the old primary, and it comes back when somebody does.
 func TestSwitchoverBySQLWithoutScript(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, sqlAccess)
 	r.functions()
 	r.write(0, 1)
@@ -116,6 +118,7 @@ func TestSwitchoverBySQLWithoutScript(t *testing.T) {
 // Killed when the old primary has stopped and the epoch is not raised yet, pgherd
 // makes it the primary again.
 func TestKilledAfterStopBySQL(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, sqlAccess)
 	r.functions()
 	r.write(0, 1)
@@ -148,6 +151,7 @@ func TestKilledAfterStopBySQL(t *testing.T) {
 
 // A service manager that starts the server as soon as it has stopped makes a standby of it.
 func TestSwitchoverBySQLStartedAtOnce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, sqlAccess)
 	r.functions()
 	r.write(0, 1)

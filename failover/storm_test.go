@@ -15,6 +15,7 @@ import (
 // invariants hold, every operation ends once its actions are done, and every
 // request is answered once.
 func TestStorm(t *testing.T) {
+	t.Parallel()
 	first := pgtest.Seed(t)
 	for i := range uint64(300) {
 		seed := first + i

@@ -10,6 +10,7 @@ import (
 // A pgherd that is started anew while the primary is dead knows which node has log that was
 // left behind, and does not let it take over.
 func TestStrayedIsRemembered(t *testing.T) {
+	t.Parallel()
 	now := time.Unix(1000, 0)
 	c := Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}}, Auto: true}
 	says := func(s State, node cluster.NodeID, r Report) (State, []Action) {

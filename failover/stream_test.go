@@ -27,6 +27,7 @@ func feed(s *State, standby, from cluster.NodeID) Receiver {
 
 // Who follows whom is seen from the streams, however nodes are called and spelled.
 func TestTrace(t *testing.T) {
+	t.Parallel()
 	at := func(seconds float64) time.Time { return epochStart.Add(time.Duration(seconds * float64(time.Second))) }
 	receiver := func(pid int, started float64, more ...string) Receiver {
 		r := Receiver{Status: "streaming", PID: pid, Started: at(started), Name: "walreceiver", User: "rep", Host: "db0", Port: 5432}
@@ -113,6 +114,7 @@ func TestTrace(t *testing.T) {
 
 // Two streams of one name that began together are told apart once both standbys have answered.
 func TestTraceIsCorrected(t *testing.T) {
+	t.Parallel()
 	at := func(ms int) time.Time { return epochStart.Add(time.Duration(ms) * time.Millisecond) }
 	s := NewState(Config{Nodes: []cluster.Node{{ID: 0, Host: "a"}, {ID: 1, Host: "b"}, {ID: 2, Host: "c"}}}, cluster.Record{}, at(0))
 	look := func(id cluster.NodeID, when int, r Receiver, followers ...Follower) {
@@ -132,6 +134,7 @@ func TestTraceIsCorrected(t *testing.T) {
 // A walreceiver that is there for a moment, and is turned away, is not taken for a stream: from
 // whom the last one was stays known.
 func TestAttemptIsNoStream(t *testing.T) {
+	t.Parallel()
 	s := NewState(Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}}}, cluster.Record{}, epochStart)
 	now := epochStart
 	look := func(r Receiver, followers ...Follower) {
@@ -161,6 +164,7 @@ func TestAttemptIsNoStream(t *testing.T) {
 
 // From whom a stream was stays known, also when its sender is the first to say that it has ended.
 func TestSenderTellsOfTheEnd(t *testing.T) {
+	t.Parallel()
 	s := NewState(Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}}}, cluster.Record{}, epochStart)
 	now := epochStart
 	look := func(id cluster.NodeID, r Receiver, followers ...Follower) {
@@ -186,6 +190,7 @@ func TestSenderTellsOfTheEnd(t *testing.T) {
 // A standby that followed a virtual IP, which moves with the primary, is not sent back to it
 // when the former primary is one again. An address that stays is kept.
 func TestVirtualIP(t *testing.T) {
+	t.Parallel()
 	for at, want := range map[string]string{"10.0.0.9": "10.0.0.1", "10.0.0.1": "10.0.0.1", "db0.internal": "db0.internal"} {
 		s := NewState(Config{Nodes: []cluster.Node{{ID: 0, Host: "db0"}, {ID: 1, Host: "db1"}}}, cluster.Record{}, epochStart)
 		follows := func(standby, primary cluster.NodeID, host, address string) {

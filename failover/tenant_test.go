@@ -9,6 +9,7 @@ import (
 
 // Whoever stops a server in the wrong directory has stopped nothing, or another one.
 func TestMixedUpDirectories(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1)
 	r.mixed.Store(true)
 	for _, mode := range []Mode{Switchover, Force} {

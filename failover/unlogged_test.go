@@ -11,6 +11,7 @@ import (
 
 // A server that logs all statements hears of a connection's first questions only.
 func TestWatchingIsNotLogged(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0)
 	r.stop()
 	r.pg.Exec(0, "ALTER SYSTEM SET log_statement = 'all'")

@@ -9,6 +9,7 @@ import (
 
 // Ensure that new weights are published, and only when they are new.
 func TestWeights(t *testing.T) {
+	t.Parallel()
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	s := NewState(Config{Nodes: []cluster.Node{{ID: 0, Weight: 1}, {ID: 1, Weight: 1}}}, cluster.Record{}, now)
 	next, actions := Step(s, Weighed{[]float64{0, 3, 9}}, now)

@@ -19,6 +19,7 @@ func afterFailover(start time.Time) *cluster.Snapshot {
 }
 
 func TestAutopilotLeavesAlone(t *testing.T) {
+	t.Parallel()
 	start := time.Unix(1000, 0)
 	for name, change := range map[string]func(*cluster.Snapshot){
 		"no primary":           func(s *cluster.Snapshot) { s.Primary = cluster.NoNode },
@@ -47,6 +48,7 @@ func TestAutopilotLeavesAlone(t *testing.T) {
 }
 
 func TestAutopilotBacksOffAndGivesUp(t *testing.T) {
+	t.Parallel()
 	start := time.Unix(1000, 0)
 	a, s := newAutopilot(), afterFailover(start)
 	var at []int
@@ -71,6 +73,7 @@ func TestAutopilotBacksOffAndGivesUp(t *testing.T) {
 
 // A limit holds back what is more than it, and a rewind that fails is no rebuild.
 func TestPlanWithLimit(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		limit Procedure
 		end   cluster.LSN // the primary left the timeline at 0x500

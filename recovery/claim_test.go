@@ -13,6 +13,7 @@ import (
 
 // A standby that is being copied is not recovered, also when one insists.
 func TestForceOnASource(t *testing.T) {
+	t.Parallel()
 	r := newRigOf(t, 2, slowly)
 	r.streams(2)
 	force := Options{Procedure: Rebuild, Force: true, Source: cluster.NoNode}
@@ -42,6 +43,7 @@ func TestForceOnASource(t *testing.T) {
 
 // Of two jobs that have looked at the same time the second is refused.
 func TestClaim(t *testing.T) {
+	t.Parallel()
 	of := func(id cluster.NodeID) *job { return newJob(id, By(Rebuild), nil, nil, time.Unix(0, 0)) }
 	prepare := func(id, origin cluster.NodeID) (p prepared) {
 		p.node.ID, p.origin.ID = id, origin

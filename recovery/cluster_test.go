@@ -15,6 +15,7 @@ import (
 )
 
 func TestRebuildBrokenStandby(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
 	dir := r.db.Node(1).DataDirectory
@@ -57,6 +58,7 @@ func appendTo(t *testing.T, path, line string) {
 }
 
 func TestRebuildKilledPrimary(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.KeepOld = true })
 	r.db.Kill(0)
 	r.db.Exec(1, "SELECT pg_promote()")
@@ -70,6 +72,7 @@ func TestRebuildKilledPrimary(t *testing.T) {
 
 // A server that still runs, and takes itself for a primary, is stopped first.
 func TestRebuildRunningExPrimary(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(1, "SELECT pg_promote()")
 	r.db.Exec(0, "CREATE TABLE diverged ()")
@@ -84,6 +87,7 @@ func TestRebuildRunningExPrimary(t *testing.T) {
 // Ensure that a node whose disk was replaced has its configuration again, and its data and log
 // where links lead to.
 func TestRebuildMissingDirectory(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	appendTo(t, r.db.ConfigFile(1, "postgresql.conf"), "work_mem = '7MB'\n")
 	r.engine.keepProfile(t.Context(), r.db.Node(1))
@@ -168,6 +172,7 @@ func (r *rig) wantUntouched(err error, cause error) {
 }
 
 func TestCancelLeavesTheOldDirectory(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, slowly)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -186,12 +191,14 @@ func TestCancelLeavesTheOldDirectory(t *testing.T) {
 }
 
 func TestPrimaryChangeEndsTheJob(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, slowly)
 	err := r.interrupt(t.Context(), func() { r.primary(cluster.NoNode) })
 	r.wantUntouched(err, ErrPrimaryChanged)
 }
 
 func TestCloseEndsTheJob(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, slowly)
 	closed := make(chan struct{})
 	err := r.interrupt(t.Context(), func() {
@@ -206,6 +213,7 @@ func TestCloseEndsTheJob(t *testing.T) {
 
 // After the swap there is no way back: the error says where the old one is.
 func TestFailureAfterTheSwap(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
 	conf := r.db.ConfigFile(1, "postgresql.conf")
@@ -248,6 +256,7 @@ func (r *rig) recoverDamaged() {
 }
 
 func TestRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.wantOwnersRefusal()
 	cases := []struct {

@@ -12,6 +12,7 @@ import (
 
 // TestPlanScenarios carries out testdata/diagnose.txt.
 func TestPlanScenarios(t *testing.T) {
+	t.Parallel()
 	file, err := os.Open("testdata/diagnose.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -110,6 +111,7 @@ func parseAt(t *testing.T, text string) (a cluster.Ancestor) {
 }
 
 func TestPlanOfUnusableDirectories(t *testing.T) {
+	t.Parallel()
 	good := Log{Timeline: 1, End: 0x400, Segment: 0x100, Clean: true, Hints: true, Standby: true}
 	for _, c := range []struct {
 		name   string
@@ -140,6 +142,7 @@ func TestPlanOfUnusableDirectories(t *testing.T) {
 
 // The operator's word counts, unless it would not bring the node back.
 func TestPlanOfWhatWasAsked(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		asked  Procedure
 		end    cluster.LSN // the primary left the timeline at 0x500

@@ -10,6 +10,7 @@ import (
 // Ensure that every failure says how to go on, and no more than is true: who has
 // cancelled has nothing to put right.
 func TestHints(t *testing.T) {
+	t.Parallel()
 	broken := errors.New("permission denied")
 	for _, c := range []struct {
 		err  interface{ Hint() string }
@@ -30,6 +31,7 @@ func TestHints(t *testing.T) {
 
 // Ensure that a job is said to be cancelled, whatever its caller's reason for that is.
 func TestCancelledByTheCaller(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("canceling statement due to user request"))
 	for _, err := range []error{

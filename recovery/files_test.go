@@ -9,6 +9,7 @@ import (
 // A node that has lost a file of a table would get a new one by the replay, with what
 // happens to be written in it. Tables and databases made since are no loss.
 func TestFollowWithoutAFile(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(0, "CREATE TABLE holed AS SELECT g AS n FROM generate_series(1, 5000) g")
 	r.db.Exec(0, "CHECKPOINT")
@@ -30,6 +31,7 @@ func TestFollowWithoutAFile(t *testing.T) {
 
 // A file that has lost its end is found out; one that has yet to grow is not.
 func TestFollowWithAShortFile(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(0, "CREATE TABLE cut AS SELECT g AS n FROM generate_series(1, 5000) g")
 	r.db.Exec(0, "CREATE TABLE grows AS SELECT g AS n FROM generate_series(1, 5000) g")
@@ -55,6 +57,7 @@ func TestFollowWithAShortFile(t *testing.T) {
 
 // A monitor that may not read files finds out what it can.
 func TestShortFileUnseen(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(0, "CREATE ROLE watcher LOGIN PASSWORD 'watcher' REPLICATION")
 	conn := r.db.Conn(0)
@@ -68,6 +71,7 @@ func TestShortFileUnseen(t *testing.T) {
 }
 
 func TestFirstLacking(t *testing.T) {
+	t.Parallel()
 	there := map[string]int64{"a": 3*blockSize + 1, "b": segmentSize, "b.1": segmentSize, "b.2": blockSize, "c": segmentSize}
 	for path, want := range map[string]blockAt{
 		"a": {"a", 3 * blockSize}, "b": {"b.2", blockSize}, "c": {"c.1", 0}, "none": {"none", 0},

@@ -22,6 +22,7 @@ func (s startsLate) Start(ctx context.Context) error {
 
 // The primary removes log that the node needs when it has been found to have it.
 func TestLogGoesMeanwhile(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(c *Config) { c.Timeout = time.Hour }, pgtest.WithSetting("wal_keep_size", "0"))
 	r.db.Stop(1)
 	r.useInstance(startsLate{r.db.Instance(1), sync.OnceFunc(func() {

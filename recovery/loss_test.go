@@ -9,6 +9,7 @@ import (
 )
 
 func TestForkOf(t *testing.T) {
+	t.Parallel()
 	at := func(pairs ...uint64) (all []cluster.Ancestor) {
 		for i := 0; i < len(pairs); i += 2 {
 			all = append(all, cluster.Ancestor{Timeline: cluster.Timeline(pairs[i]), Switch: cluster.LSN(pairs[i+1])})
@@ -39,6 +40,7 @@ func TestForkOf(t *testing.T) {
 }
 
 func TestTransactionsInWords(t *testing.T) {
+	t.Parallel()
 	many := host.Commits{IDs: []uint32{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}, Last: "now"}
 	for want, c := range map[string]host.Commits{
 		"0 committed transactions":                                                       {All: true},

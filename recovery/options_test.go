@@ -22,6 +22,7 @@ func (r *rig) streams(id cluster.NodeID) {
 
 // A copy of a standby, and then a rewind by one: the primary is streamed from only.
 func TestSourceIsAStandby(t *testing.T) {
+	t.Parallel()
 	r := newRigOf(t, 2, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "256MB"))
 	r.streams(2)
 	r.db.Exec(0, "CREATE TABLE before AS SELECT 1")
@@ -67,6 +68,7 @@ func (r *rig) recoversBy(node, primary cluster.NodeID, how Options, announced ..
 
 // A node that is well is recovered when one insists.
 func TestForce(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.streams(1)
 	began := r.text(1, "SELECT pg_postmaster_start_time()::text")
@@ -78,6 +80,7 @@ func TestForce(t *testing.T) {
 
 // What Kill leaves is what any cancelled job leaves.
 func TestKill(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, slowly)
 	if err := r.engine.Kill(t.Context(), 1); !errors.Is(err, ErrNotRunning) {
 		t.Errorf("killing nothing: %v", err)
@@ -95,6 +98,7 @@ func TestKill(t *testing.T) {
 // A pgherd that is killed while pg_rewind writes the control file leaves a directory
 // that can still be told from another cluster's, and so goes away in the end.
 func TestControlFileSurvivesARewind(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
 	node := r.db.Node(1)
@@ -114,6 +118,7 @@ func TestControlFileSurvivesARewind(t *testing.T) {
 
 // A job that is cancelled when its node streams leaves it so, and its slot.
 func TestCancelWhenItStreams(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
 	r.db.Exec(0, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")

@@ -49,6 +49,7 @@ func checkPlans(t *testing.T, cases []planCase) {
 }
 
 func TestPlan(t *testing.T) {
+	t.Parallel()
 	checkPlans(t, []planCase{
 		{"nothing in the way", func(*Facts) {}, ""},
 		{"unknown node", func(f *Facts) { f.Asked = 2 }, "node 2 does not exist"},
@@ -97,6 +98,7 @@ func TestPlan(t *testing.T) {
 }
 
 func TestPlanOfTablespaces(t *testing.T) {
+	t.Parallel()
 	checkPlans(t, []planCase{
 		{"tablespaces", func(f *Facts) { f.Target.Places = []Place{fast(OwnFiles), slow(Vacant)} }, ""},
 		{"a tablespace of the neighbour", func(f *Facts) { neighboured(f); f.Target.Places = []Place{fast(OtherFiles)} }, "in use by node 0"},
@@ -136,6 +138,7 @@ func placed(f *Facts, bytes, free int64) {
 }
 
 func TestPlanOfThePictureAlone(t *testing.T) {
+	t.Parallel()
 	f := brokenStandby()
 	f.Source, f.Target = nil, nil
 	if procedure, found := Plan(f); procedure != Undecided || len(found) > 0 {
@@ -161,6 +164,7 @@ func checkPlan(t *testing.T, f Facts, want string) {
 }
 
 func TestPlanListsAllObstaclesOfTheSource(t *testing.T) {
+	t.Parallel()
 	f := brokenStandby()
 	f.Source.FreeSenders, f.Source.FreeSlots = 0, 0
 	_, found := Plan(f)
@@ -179,6 +183,7 @@ func TestPlanListsAllObstaclesOfTheSource(t *testing.T) {
 }
 
 func TestSpaceHintNamesLeftovers(t *testing.T) {
+	t.Parallel()
 	f := brokenStandby()
 	f.Target.Volume.free, f.Target.Leftovers = 0, []string{"/d/n1.old-1"}
 	_, found := Plan(f)

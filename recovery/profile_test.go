@@ -12,6 +12,7 @@ import (
 // Ensure that what is kept of a node has no password, is only that node's, and leads the
 // node to a new primary as it was.
 func TestProfileIsKept(t *testing.T) {
+	t.Parallel()
 	node := cluster.Node{ID: 1, Name: "node1", Host: "10.0.0.2", Port: 5432, DataDirectory: "/data"}
 	monitor := cluster.Credentials{User: "pgherd", Password: "new"}
 	p := profile{Slot: "standby1", Config: "/etc/main/postgresql.conf",

@@ -10,6 +10,7 @@ import (
 )
 
 func TestMeter(t *testing.T) {
+	t.Parallel()
 	start := time.Unix(1000, 0)
 	m := meter{began: start}
 	steps := []struct {
@@ -34,6 +35,7 @@ func TestMeter(t *testing.T) {
 }
 
 func TestMeterDescribes(t *testing.T) {
+	t.Parallel()
 	start := time.Unix(1000, 0)
 	for _, c := range []struct {
 		done, total int64
@@ -55,6 +57,7 @@ func TestMeterDescribes(t *testing.T) {
 }
 
 func TestPatience(t *testing.T) {
+	t.Parallel()
 	start := time.Unix(1000, 0)
 	p := patience{timeout: 10 * time.Second, moved: start}
 	looks := []struct {
@@ -76,6 +79,7 @@ func TestPatience(t *testing.T) {
 }
 
 func TestSize(t *testing.T) {
+	t.Parallel()
 	for n, want := range map[int64]string{0: "0 bytes", 10239: "10239 bytes", 10240: "10 kB", 31 << 20: "31 MB", 5 << 40: "5120 GB"} {
 		if got := size(n); got != want {
 			t.Errorf("size(%d) = %q, want %q", n, got, want)
@@ -84,6 +88,7 @@ func TestSize(t *testing.T) {
 }
 
 func TestStepsAndErrorsHaveNames(t *testing.T) {
+	t.Parallel()
 	for s := StepPreflight; s <= StepDone; s++ {
 		if s.String() == "" {
 			t.Errorf("step %d has no name", s)
@@ -103,6 +108,7 @@ func TestStepsAndErrorsHaveNames(t *testing.T) {
 
 // Replay goes on behind the goal, and the progress ends there.
 func TestWayTo(t *testing.T) {
+	t.Parallel()
 	for at, want := range map[cluster.LSN]int64{0x100: 0, 0x180: 0x80, 0x300: 0x100} {
 		if done, total := wayTo(0x200, 0x100, at); done != want || total != 0x100 {
 			t.Errorf("at %s: %d of %d, want %d", at, done, total, want)

@@ -31,6 +31,7 @@ func (r *rig) refusedWith(err error, part string) {
 // A password that the primary does not take, or a rule that refuses replication, ends
 // the recovery before anything is touched: the node still runs.
 func TestRecoverTurnedAway(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	password := r.engine.cfg.Monitor.Password
 	r.engine.cfg.Monitor.Password = "a-wrong-secret"
@@ -74,6 +75,7 @@ func (r *rig) reload(path, text string) {
 // The primary is killed while it is copied. The node's old directory is as it was, and
 // when the primary is back, so is the node.
 func TestSourceDiesHalfWay(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, slowly)
 	err := r.interrupt(t.Context(), func() { r.db.Kill(0) })
 	var failed *StepError
@@ -90,6 +92,7 @@ func TestSourceDiesHalfWay(t *testing.T) {
 // A disk that is too small is told before, one that gets full ends the copy. Both leave
 // nothing behind, and with room the node comes back.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
 	databases, err := strconv.ParseInt(r.text(0, "SELECT sum(pg_database_size(oid))::text FROM pg_database"), 10, 64)

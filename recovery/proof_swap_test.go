@@ -72,6 +72,7 @@ func (r *rig) lastJob() Job {
 // After a crash at any moment of the swap the node comes back with its own
 // configuration, and nothing is left beside it but what is told.
 func TestCrashInTheSwap(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	for _, c := range []struct {
 		renames int

@@ -55,6 +55,7 @@ func (r *rig) explains(node cluster.NodeID, wanted, want Procedure, refuse strin
 }
 
 func TestFollowStoppedStandby(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
 	r.db.Exec(0, "CREATE TABLE missed AS SELECT 1")
@@ -67,6 +68,7 @@ func TestFollowStoppedStandby(t *testing.T) {
 
 // Ensure that a standby comes back which was away while the monitor got another password.
 func TestFollowWithAnOldPassword(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(1, "ALTER SYSTEM SET recovery_min_apply_delay = '8s'") // it is started before it has replayed that
 	login, conn := r.db.Credentials(), r.db.Conn(0)
@@ -87,6 +89,7 @@ func TestFollowWithAnOldPassword(t *testing.T) {
 
 // Ensure that a recovery which is asked for during a failover waits for its end.
 func TestRecoverDuringAFailover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
 	r.primary(cluster.NoNode)
@@ -104,6 +107,7 @@ func TestRecoverDuringAFailover(t *testing.T) {
 // Ensure that a base backup which somebody has made by hand, and not started yet, isn't
 // made again.
 func TestFollowFreshCopy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {}, pgtest.WithShape(pgtest.Shape{Name: "plain"}))
 	r.db.Stop(1)
 	i, dir := r.db.Instance(1), r.db.Node(1).DataDirectory
@@ -121,6 +125,7 @@ func TestFollowFreshCopy(t *testing.T) {
 
 // A standby that was promoted away from, while it was down and behind.
 func TestFollowAcrossAFailover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(0, "CREATE TABLE before AS SELECT 1")
 	r.db.AwaitCaughtUp(0, 1)
@@ -135,6 +140,7 @@ func TestFollowAcrossAFailover(t *testing.T) {
 
 // A server that runs, and follows nobody: it is stopped in order and looked at again.
 func TestFollowRunningStandby(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(1, "ALTER SYSTEM SET primary_conninfo = ''")
 	r.db.Exec(1, "SELECT pg_reload_conf()")
@@ -177,6 +183,7 @@ func newRewindRig(t *testing.T) *rig {
 // What the old primary had not archived is archived before it is taken back, up to the
 // file that cannot be.
 func TestRewindCrashedPrimary(t *testing.T) {
+	t.Parallel()
 	r := newRewindRig(t)
 	archive := filepath.Join(r.db.Dir(), "archive.log")
 	write(t, archive, "")
@@ -214,6 +221,7 @@ func TestRewindCrashedPrimary(t *testing.T) {
 
 // Nobody may write its configuration, as where other programs see to that.
 func TestRewindRunningPrimary(t *testing.T) {
+	t.Parallel()
 	r := newRewindRig(t)
 	for id := range cluster.NodeID(2) {
 		if err := os.Chmod(filepath.Join(r.db.Node(id).DataDirectory, "postgresql.auto.conf"), 0o400); err != nil {
@@ -228,6 +236,7 @@ func TestRewindRunningPrimary(t *testing.T) {
 // Ensure that nothing is rewound whose pages have no checksums while the control file that
 // comes with a rewind says that they do.
 func TestRewindWithoutChecksums(t *testing.T) {
+	t.Parallel()
 	r := newRewindRig(t)
 	r.db.Stop(0)
 	disable := host.Command{Path: filepath.Join(r.db.BinDir(), "pg_checksums"), Args: []string{"--disable", "-D", r.db.Node(0).DataDirectory}}
@@ -242,6 +251,7 @@ func TestRewindWithoutChecksums(t *testing.T) {
 // Ensure that a rewind is not begun that would fail, and that files which nobody can copy are
 // told before anything is touched.
 func TestRewindThatWouldFail(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("unix_socket_directories", "."))
 	r.diverge(r.db.Stop)
 	foreign := filepath.Join(r.db.Node(1).DataDirectory, "postgresql.conf.bak")
@@ -259,6 +269,7 @@ func TestRewindThatWouldFail(t *testing.T) {
 // A rewind that fails is made up for by a copy; one that was asked for is not, and
 // leaves a mark by which the directory is known as useless.
 func TestRewindThatFails(t *testing.T) {
+	t.Parallel()
 	r := newRewindRig(t)
 	r.diverge(r.db.Stop)
 	dir := r.db.Node(0).DataDirectory
@@ -288,6 +299,7 @@ func TestRewindThatFails(t *testing.T) {
 // removes the log from before the fork, also where pgherd alone can read the certificates
 // that it needs to log in.
 func TestRewindByDefault(t *testing.T) {
+	t.Parallel()
 	a := pgtest.NewAuthority(t)
 	r := newRig(t, func(*Config) {}, pgtest.WithTLS(a, "127.0.0.1", "localhost"), pgtest.WithSetting("wal_keep_size", "0"))
 	next := r.board.Current().Clone()
@@ -321,6 +333,7 @@ func (r *rig) part() {
 
 // What the old primary has removed of its log, from before the fork, is in the archive.
 func TestRewindByTheArchive(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "0"))
 	m, log := r.db.Instance(0).Machine(), filepath.Join(r.db.Node(0).DataDirectory, "pg_wal")
 	r.engine.cfg.ArchiveDir = filepath.Join(r.db.Dir(), "the archive")

@@ -72,7 +72,6 @@ func newRig(t *testing.T, change func(*Config), opts ...pgtest.Option) *rig {
 
 func newRigOf(t *testing.T, standbys int, change func(*Config), opts ...pgtest.Option) *rig {
 	t.Helper()
-	pgtest.Leaks(t)
 	r := &rig{t: t, db: pgtest.Cluster(t, standbys, opts...)}
 	r.board = cluster.NewBoard(r.db.Nodes(), time.Now())
 	r.members = &members{board: r.board}

@@ -66,6 +66,7 @@ func (r *rig) script(name, text string) {
 // A node that pgherd has no access to is recovered by the scripts; with one stage
 // nobody is held up.
 func TestOneStage(t *testing.T) {
+	t.Parallel()
 	r, a := scriptRig(t, func(c *Config) { c.Scripts.SecondStage = "" })
 	r.state(func(n *cluster.NodeState) { n.Access = cluster.AccessNone })
 	if err := r.engine.Check(t.Context(), 1); err != nil {
@@ -83,6 +84,7 @@ func TestOneStage(t *testing.T) {
 
 // Clients who stay are let go as well.
 func TestClientsWhoStay(t *testing.T) {
+	t.Parallel()
 	r, a := scriptRig(t, func(c *Config) { c.Timeout = time.Second })
 	a.stay = true
 	err := r.engine.RecoverBy(t.Context(), 1, TwoStage, nil)
@@ -96,6 +98,7 @@ func TestClientsWhoStay(t *testing.T) {
 // A job that is cancelled lets the clients go, and its script is interrupted. Before
 // that has ended, no other is begun.
 func TestCancelledScript(t *testing.T) {
+	t.Parallel()
 	r, a := scriptRig(t, func(*Config) {})
 	begun, end := filepath.Join(r.db.Dir(), "begun"), filepath.Join(r.db.Dir(), "end")
 	r.script("second", "trap 'touch "+end+"; exit 1' INT; touch "+begun+"; while :; do sleep 0.05; done")
@@ -145,6 +148,7 @@ func (r *rig) wantRefusal(by Procedure, want string) {
 
 // What is missing is told before anything is done, all of it at once.
 func TestScriptsRefused(t *testing.T) {
+	t.Parallel()
 	r, a := scriptRig(t, func(c *Config) { c.Scripts.Credentials.Database = "postgres" })
 	if err := os.Remove(filepath.Join(r.db.Node(0).DataDirectory, "second")); err != nil {
 		t.Fatal(err)

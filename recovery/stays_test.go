@@ -45,6 +45,7 @@ func (m *mounted) Rename(from, to string) error {
 // At whatever rename a swap of contents ends, the next recovery finds all of the former
 // data directory with its tablespace, or all of the new one.
 func TestCrashInTheSwapOfContents(t *testing.T) {
+	t.Parallel()
 	for after := 0; ; after++ {
 		parent := t.TempDir()
 		dir, ts := filepath.Join(parent, "n1"), filepath.Join(parent, "ts")
@@ -117,6 +118,7 @@ func checkContents(t *testing.T, after int, done bool, back, dir, ts string) {
 
 // A node is rebuilt where its log and its tablespace are mount points.
 func TestRebuildMountPoint(t *testing.T) {
+	t.Parallel()
 	r, there, here := newTablespaceRig(t)
 	r.maps(1, there, here)
 	r.place("ts1")

@@ -25,6 +25,7 @@ func (m moving) Rewind(ctx context.Context, w host.Rewind) error {
 // The primary goes away in a switchover while a node is rewound to it. Nothing is begun
 // that would need it, and the node is known as one to rebuild.
 func TestSwitchoverDuringARewind(t *testing.T) {
+	t.Parallel()
 	r := newRewindRig(t)
 	r.diverge(r.db.Stop)
 	r.useInstance(moving{r.db.Instance(0), r})

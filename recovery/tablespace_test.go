@@ -59,6 +59,7 @@ func newTablespaceRig(t *testing.T, opts ...pgtest.Option) (r *rig, there, here 
 }
 
 func TestRebuildTablespaces(t *testing.T) {
+	t.Parallel()
 	r, there, here := newTablespaceRig(t)
 	r.explains(1, Rebuild, Undecided, "tablespace fast: "+there+" of node 1 holds files, and may be in use by node 0")
 	r.maps(1, there, here)
@@ -93,6 +94,7 @@ func (r *rig) rebuiltWithTablespaces(here string) {
 
 // A copy that is cancelled leaves the tablespaces as they were.
 func TestCancelledCopyOfTablespaces(t *testing.T) {
+	t.Parallel()
 	r, there, here := newTablespaceRig(t)
 	r.maps(1, there, here)
 	r.engine.cfg.MaxRate = "32k"
@@ -106,6 +108,7 @@ func TestCancelledCopyOfTablespaces(t *testing.T) {
 // At each moment of the swap, the tablespaces are those of the data directory that is in
 // place once the next recovery has begun.
 func TestCrashInTheSwapOfTablespaces(t *testing.T) {
+	t.Parallel()
 	r, there, here := newTablespaceRig(t)
 	r.maps(1, there, here)
 	r.rebuiltWithTablespaces(here)
@@ -131,6 +134,7 @@ func TestCrashInTheSwapOfTablespaces(t *testing.T) {
 
 // Tablespaces that both sides have, and that the node alone made.
 func TestRewindTablespaces(t *testing.T) {
+	t.Parallel()
 	r, there, here := newTablespaceRig(t, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "256MB"))
 	r.maps(1, there, here)
 	r.rebuiltWithTablespaces(here)
@@ -151,6 +155,7 @@ func TestRewindTablespaces(t *testing.T) {
 
 // A swap that came to no end is taken back whatever it had done, and again.
 func TestTakeBack(t *testing.T) {
+	t.Parallel()
 	m := machine(t)
 	for done := range 3 {
 		dir := filepath.Join(t.TempDir(), "ts")

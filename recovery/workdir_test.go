@@ -44,6 +44,7 @@ func entries(t *testing.T, dir string) (names []string) {
 }
 
 func TestSweepRemovesOnlyMarkedDirectories(t *testing.T) {
+	t.Parallel()
 	m, dir := machine(t), filepath.Join(t.TempDir(), "n1")
 	crashed := newWorkdir(m, dir, time.Unix(1000, 0))
 	if err := crashed.claim(); err != nil {
@@ -65,12 +66,14 @@ func TestSweepRemovesOnlyMarkedDirectories(t *testing.T) {
 }
 
 func TestSweepWithoutParent(t *testing.T) {
+	t.Parallel()
 	if removed, err := sweep(machine(t), filepath.Join(t.TempDir(), "missing", "n1")); err != nil || removed != nil {
 		t.Errorf("got %v, %v, want nothing to do", removed, err)
 	}
 }
 
 func TestClassify(t *testing.T) {
+	t.Parallel()
 	m, dir := machine(t), t.TempDir()
 	write(t, filepath.Join(dir, "cluster", "PG_VERSION"), "15\n")
 	write(t, filepath.Join(dir, "half", "base", "1"), "")
@@ -94,6 +97,7 @@ func TestClassify(t *testing.T) {
 }
 
 func TestOwnSettings(t *testing.T) {
+	t.Parallel()
 	m, dir, target := machine(t), t.TempDir(), t.TempDir()
 	write(t, filepath.Join(dir, "pg_hba.conf"), "local all all trust")
 	if p := (profile{Files: ownSettings(m, dir, nil)}); p.known() {
@@ -136,6 +140,7 @@ func checkMemoryConf(t *testing.T, target string) {
 }
 
 func TestOwnSettingsOutside(t *testing.T) {
+	t.Parallel()
 	m, dir, target := machine(t), t.TempDir(), t.TempDir()
 	write(t, filepath.Join(dir, "postmaster.opts"), `/usr/bin/postgres "-D" "/d" "-c" "config_file=/etc/n1.conf"`)
 	write(t, filepath.Join(target, "postgresql.conf"), "port = 5432 # the primary's\n")
@@ -156,6 +161,7 @@ func TestOwnSettingsOutside(t *testing.T) {
 
 // Only what the interrupted swap itself has set aside goes back.
 func TestPutBack(t *testing.T) {
+	t.Parallel()
 	m := machine(t)
 	for name, c := range map[string]struct {
 		before []string // the swap; nil while it had not begun

@@ -35,6 +35,7 @@ func (r *rig) alter(sql string) {
 // connection to PostgreSQL has, on every server, and that those that began before keep
 // what they had.
 func TestAccountsChange(t *testing.T) {
+	t.Parallel()
 	r := watched(t, 1, 4)
 	r.cluster.Exec(0, "create role owner; create role plain login password 'bench' in role owner")
 	const look = "select concat_ws(' ', current_user, current_setting('timezone'), current_setting('statement_timeout')," +
@@ -73,6 +74,7 @@ func TestAccountsChange(t *testing.T) {
 // Ensure that who may no longer connect can't, that sessions which have go on, and that the
 // way back is open at once.
 func TestAccountsLoseTheirRights(t *testing.T) {
+	t.Parallel()
 	r := watched(t, 0, 2)
 	r.cluster.Exec(0, "create role plain login password 'bench'")
 	for _, c := range []struct{ change, back, want string }{
@@ -100,6 +102,7 @@ func TestAccountsLoseTheirRights(t *testing.T) {
 
 // Ensure that a role which was dropped and made again is the new one, on standbys, too.
 func TestRoleMadeAnew(t *testing.T) {
+	t.Parallel()
 	r := watched(t, 1, 3)
 	for range 5 {
 		r.cluster.Exec(0, "create role plain login password 'bench'")
@@ -115,6 +118,7 @@ func TestRoleMadeAnew(t *testing.T) {
 
 // Ensure that a role whose statements may take a millisecond only can log in, and has its limit.
 func TestRoleWithoutTime(t *testing.T) {
+	t.Parallel()
 	r := watched(t, 0, 2)
 	r.cluster.Exec(0, "create role hasty login password 'bench'; alter role hasty set statement_timeout = 1")
 	for range 20 {
@@ -130,6 +134,7 @@ func TestRoleWithoutTime(t *testing.T) {
 // Ensure that who may not read the catalogs, as is usual where strangers share a server, can log
 // in, keeps what he sets, and hears notifications.
 func TestHiddenCatalogs(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create role plain login password 'bench'; revoke all on pg_roles, pg_user, pg_database, pg_db_role_setting,"+
 		" pg_auth_members, pg_tablespace, pg_settings, pg_locks, pg_cursors, pg_prepared_statements from public")

@@ -84,6 +84,12 @@ func mallocs(c *raw, send []byte, n int) float64 {
 			c.t.Fatal(err)
 		}
 	}
+	return allocationsPerRun(n, round)
+}
+
+// allocationsPerRun is testing.AllocsPerRun without its limit of one processor, under which the
+// test and the event loop would take turns only every 20 ms.
+func allocationsPerRun(n int, round func()) float64 {
 	for range 500 {
 		round()
 	}
@@ -120,7 +126,7 @@ func TestWaitingAllocates(t *testing.T) {
 	r := newRig(t, 0, func(s *Config, p *pool.Config, loops *int) { s.Auth, p.Size, *loops = config.AuthTrust, 1, 1 })
 	clients := []*raw{r.raw(), r.raw(), r.raw(), r.raw()}
 	question, answer := mQuery("select 1"), make([]byte, 66)
-	n := testing.AllocsPerRun(2000, func() {
+	n := allocationsPerRun(2000, func() {
 		for _, c := range clients {
 			if _, err := c.conn.Write(question); err != nil {
 				t.Fatal(err)
@@ -132,7 +138,7 @@ func TestWaitingAllocates(t *testing.T) {
 			}
 		}
 	})
-	if n > 0 {
+	if n >= 1 {
 		t.Errorf("%.0f allocations for %d statements", n, len(clients))
 	}
 }
@@ -148,6 +154,7 @@ func TestFrequentQueriesAllocate(t *testing.T) {
 // Ensure that a session stays in its size class of Go's allocator: the next one costs each idle
 // client 64 bytes more.
 func TestSessionSize(t *testing.T) {
+	t.Parallel()
 	if size := unsafe.Sizeof(session{}); size > 512 {
 		t.Errorf("a session has %d bytes", size)
 	}

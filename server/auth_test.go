@@ -100,6 +100,7 @@ func failure(err error) string {
 // Every method with every form of secret: the right password opens, a wrong one
 // does not, and the user reaches the node.
 func TestMethodsAndSecrets(t *testing.T) {
+	t.Parallel()
 	r := authRig(t, "host all /^password_ all password\nhost all /^md5_ all md5\nhost all /^scram_ all scram-sha-256\n",
 		func(s *Config, _ *pool.Config) { s.AllowPlainPassword = true })
 	secrets := map[string]config.Secret{}
@@ -143,6 +144,7 @@ func TestMethodsAndSecrets(t *testing.T) {
 }
 
 func TestHBADecides(t *testing.T) {
+	t.Parallel()
 	r := authRig(t, "host bench bench 127.0.0.0/8 trust\nhost all mallory all reject\nhostssl all all all cert\nhost all plain all password\n", nil)
 	host := `host "127.0.0.1", user `
 	for user, want := range map[string]string{
@@ -160,6 +162,7 @@ func TestHBADecides(t *testing.T) {
 // An unknown user sees what a known one sees: the same messages, a salt that
 // stays the same, the same error.
 func TestUnknownUsersLookAlike(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	type view struct{ frames, salt, code string }
 	look := func(user string) view {
@@ -194,6 +197,7 @@ func TestUnknownUsersLookAlike(t *testing.T) {
 // The key that a client's proof shows opens the node; without it there is a
 // clear error, and the node is not taken for dead.
 func TestScramPassThrough(t *testing.T) {
+	t.Parallel()
 	r := authRig(t, "host all careless all trust\nhost all all all scram-sha-256\n", nil)
 	own := r.role("own", "scram-sha-256", "PASSWORD 'pw'")
 	r.role("other", "scram-sha-256", "PASSWORD 'pw'")
@@ -226,6 +230,7 @@ func TestScramPassThrough(t *testing.T) {
 }
 
 func TestPlainPasswordToNodes(t *testing.T) {
+	t.Parallel()
 	for _, allow := range []bool{false, true} {
 		r := authRig(t, "host all all all scram-sha-256\n", func(_ *Config, p *pool.Config) { p.AllowPlainPassword = allow })
 		r.role("open", "scram-sha-256", "PASSWORD 'pw'")
@@ -252,6 +257,7 @@ const defaultQuery = "SELECT rolname, CASE WHEN rolvaliduntil < pg_catalog.now()
 	"FROM pg_catalog.pg_authid WHERE rolname = $1 AND rolcanlogin"
 
 func TestAuthQuery(t *testing.T) {
+	t.Parallel()
 	r := authRig(t, "host all /^md5 all md5\nhost all all all scram-sha-256\n", nil)
 	// What a user may put in front of the catalog must not be asked.
 	r.cluster.Exec(0, "CREATE TABLE public.pg_authid AS SELECT * FROM pg_catalog.pg_authid LIMIT 0; ALTER ROLE bench SET search_path = public, pg_catalog")
@@ -283,6 +289,7 @@ func TestAuthQuery(t *testing.T) {
 
 // A new password works at the latest when the old answer is forgotten.
 func TestAuthQuerySeesNewPasswords(t *testing.T) {
+	t.Parallel()
 	r := authRig(t, "host all all all scram-sha-256\n", nil)
 	r.server.users.LookUp(r.authQuery(defaultQuery), time.Hour)
 	r.seen()
@@ -298,6 +305,7 @@ func TestAuthQuerySeesNewPasswords(t *testing.T) {
 }
 
 func TestAuthQueryAnswersAreChecked(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	for query, want := range map[string]string{
 		"SELECT $1::text":                                                  "auth.query gives 1 columns, want the user's name and secret",
@@ -323,6 +331,7 @@ func TestAuthQueryAnswersAreChecked(t *testing.T) {
 
 // Messages that do not belong into a login end it, and say why.
 func TestHostileLogins(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	start := wire.AppendStartup(nil, "user", "bench", "database", "bench")
 	scram := func(first string) []byte { return wire.AppendSASLInitial(nil, wire.ScramSHA256, []byte(first)) }

@@ -11,6 +11,7 @@ import (
 )
 
 func TestRuleOfEveryType(t *testing.T) {
+	t.Parallel()
 	for kind, want := range map[config.AuthType]hba.Method{config.AuthScramSHA256: hba.SCRAM, config.AuthTrust: hba.Trust,
 		config.AuthReject: hba.Reject, config.AuthPassword: hba.Password, config.AuthMD5: hba.MD5, config.AuthCert: hba.Cert, config.AuthPeer: hba.Peer} {
 		if got := ruleOf(kind); got.Method != want || got.Method.String() != kind.String() {
@@ -23,6 +24,7 @@ func TestRuleOfEveryType(t *testing.T) {
 }
 
 func TestCertificates(t *testing.T) {
+	t.Parallel()
 	full := hba.Rule{ClientCert: hba.VerifyFull}
 	byDN := hba.Rule{ClientCert: hba.VerifyFull, ClientName: hba.DistinguishedName}
 	ann := facts{Encrypted: true, CertCN: "ann", CertDN: "CN=ann,O=corp"}
@@ -58,6 +60,7 @@ func refusalText(err error) string {
 }
 
 func TestPeer(t *testing.T) {
+	t.Parallel()
 	me, err := user.Current()
 	if err != nil {
 		t.Fatal(err)

@@ -28,6 +28,7 @@ const (
 )
 
 func TestBlockRules(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	t.Run("where", func(t *testing.T) { testWhereBlocksRun(t, r) })
 	t.Run("warnings", func(t *testing.T) { testBlockWarnings(t, r) })
@@ -111,6 +112,7 @@ func testBlockWarnings(t *testing.T, r *rig) {
 
 // Ensure that a shutdown waits for a block although no server is held for it.
 func TestShutdownWaitsForBlock(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw()
 	c.do("begin", begun)
@@ -137,6 +139,7 @@ func (r *rig) openOnStandby() int {
 
 // Ensure that what a node's own configuration says of isolation counts.
 func TestIsolationOfTheNodes(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	r.cluster.Exec(0, "alter database bench set default_transaction_isolation = 'repeatable read'")
 	r.caughtUp()
@@ -153,6 +156,7 @@ func TestIsolationOfTheNodes(t *testing.T) {
 // Ensure that who is SERIALIZABLE by default reads on the primary, which no standby needs to
 // refuse first, and on standbys when he sets another level.
 func TestSerializableByDefault(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	r.cluster.Exec(0, "create role plain login password 'bench'; alter role plain set default_transaction_isolation = 'serializable'; grant select on place to plain")
 	r.caughtUp()
@@ -167,6 +171,7 @@ func TestSerializableByDefault(t *testing.T) {
 
 // Ensure that BEGIN is not sent before the first statement, unless it shall be.
 func TestDeferBegin(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	holder, c := r.raw(), r.raw()
 	holder.do("begin; select 1", "C:BEGIN T D:1 C:SELECT_1 Z:T")
@@ -193,6 +198,7 @@ func TestDeferBegin(t *testing.T) {
 // Ensure that a block without a server fails with the statement that finds none,
 // and that a client that is silent in it is thrown out.
 func TestBlockWithoutServer(t *testing.T) {
+	t.Parallel()
 	var hurry atomic.Bool
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
 		s.Auth, p.Size = config.AuthTrust, 1
@@ -229,6 +235,7 @@ func TestBlockWithoutServer(t *testing.T) {
 // Ensure that a block that has only read survives the loss of its standby, and
 // that one that is tied to it does not pretend to.
 func TestBlockLosesStandby(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	kill := func() { r.killServers(1) }
 	c := r.raw()
@@ -287,6 +294,7 @@ func testBlocksAreNeverStale(t *testing.T, r *rig) {
 // Ensure that whom a shutdown cuts off is told so: who runs something, who waits in
 // a transaction, and who has not got a server yet.
 func TestShutdownTellsTheRest(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	busy, open := r.raw(), r.raw()
 	open.do("begin", begun)

@@ -197,6 +197,7 @@ func (r *rig) caughtUp() {
 // Ensure that transaction blocks are answered as PostgreSQL answers them, with and
 // without standbys.
 func TestBlocks(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 2, nil)
 	for _, x := range blocks {
 		t.Run(x.name, func(t *testing.T) {
@@ -235,6 +236,7 @@ func (r *rig) direct() *raw {
 
 // Ensure that a block which has only read needs no server to go on or to end, on the primary either.
 func TestReadingBlockNeedsNoServer(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 0, nil)
 	r.cluster.Exec(0, "insert into t values ('1')")
 	c := r.raw()
@@ -265,6 +267,7 @@ func TestReadingBlockNeedsNoServer(t *testing.T) {
 
 // Ensure that a block begins on a server which has been made to forget how to, unseen.
 func TestBeginIsForgotten(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 0, func(_ *Config, p *pool.Config, _ *int) { p.Size = 1 })
 	r.cluster.Exec(0, "create function forget() returns text language plpgsql as $$ begin execute 'deallocate all'; return 'done'; end $$")
 	c := r.raw()
@@ -278,6 +281,7 @@ func TestBeginIsForgotten(t *testing.T) {
 
 // Ensure that what reading has left in a session reaches nobody else when the block ends.
 func TestReadingBlockLeavesNothing(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 0, func(_ *Config, p *pool.Config, _ *int) { p.Size = 1 })
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	r.cluster.Exec(0, "create function tenant() returns text stable language sql as $$ select set_config('app.tenant', 'acme', false) $$")

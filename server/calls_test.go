@@ -12,6 +12,7 @@ import (
 // Ensure that statements are counted by their texts without constants, in both protocols, each
 // of a pipeline for itself, with their errors, rows and times.
 func TestStatements(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	c := r.raw()
 	c.do("select generate_series(1, 3)", "T D:1 D:2 D:3 C:SELECT_3 Z:I")
@@ -59,6 +60,7 @@ func find(all []report.Statement, text string) report.Statement {
 
 // Ensure that there is room for new texts, and that those in use stay.
 func TestStatementsHaveALimit(t *testing.T) {
+	t.Parallel()
 	c := calls{}
 	for i := range 3 * maxStatements {
 		c.of(nil, "often").times.Observe(1)

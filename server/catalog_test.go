@@ -96,6 +96,7 @@ var schema = []string{
 // Ensure that what isn't built in is judged by the database's catalog, and judged
 // anew once a client has changed it, in either protocol.
 func TestCatalogDecides(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	for _, mode := range []string{"simple_protocol", "cache_statement"} {
 		c := r.connect("default_query_exec_mode=" + mode)
@@ -117,6 +118,7 @@ func TestCatalogDecides(t *testing.T) {
 // Ensure that foreign tables are read on the primary if each node may have other data behind
 // them, and so are the views and partitioned tables over them.
 func TestForeignTables(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	c := r.connect()
 	r.run(c, "create extension file_fdw", "create extension postgres_fdw",
@@ -132,6 +134,7 @@ func TestForeignTables(t *testing.T) {
 
 // Ensure that the threshold of pg_trgm, which a function of an extension sets, is the session's.
 func TestThresholdOfExtension(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	c, other := r.connect(), r.connect()
 	r.run(c, "create extension pg_trgm", "create function here()"+tellsNode)
@@ -149,6 +152,7 @@ func TestThresholdOfExtension(t *testing.T) {
 // Ensure that the lists go before the catalog, and follow a reload also for
 // statements that are prepared already.
 func TestListsDecide(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	c := r.connect()
 	r.run(c, schema...)
@@ -193,6 +197,7 @@ func (s *scriptedReader) ReadCatalog(context.Context, string, *Seen) (*routing.C
 // Ensure that a catalog is read once for many statements, again when it is in use
 // after relcache_expire, and that reads go on where it can't be read.
 func TestCatalogExpires(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, nil)
 	reader := &scriptedReader{}
 	c := r.connect()
@@ -219,6 +224,7 @@ func TestCatalogExpires(t *testing.T) {
 
 // Ensure that errors name node, database and account.
 func TestCatalogErrors(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	board := cluster.NewBoard(c.Nodes(), time.Now())
 	q := CatalogQuery{As: cluster.Credentials{User: "nobody", Password: "wrong"}, Board: board}
@@ -237,6 +243,7 @@ func TestCatalogErrors(t *testing.T) {
 // Ensure that the catalogs of databases in any encoding are read, and that what has not
 // changed is not read again.
 func TestCatalogIsReadOn(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	c.Exec(0, "create database latin encoding 'LATIN1' locale 'C' template template0")
 	c.Exec(0, "create database bytes encoding 'SQL_ASCII' locale 'C' template template0")
@@ -298,6 +305,7 @@ func endEpoch(board *cluster.Board, at cluster.LSN) {
 // Ensure that several connections share the reading of many views, each view being read once,
 // and that what one of them can't read is left to the others.
 func TestViewsAreReadSideBySide(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	c.Exec(0, "do $$ begin for i in 1..200 loop execute format('create view v%s as select now()', i); end loop; end $$")
 	open := func(ctx context.Context) (*pgx.Conn, error) { return c.Connect(ctx, 0, "bench") }

@@ -32,6 +32,7 @@ set client_encoding = 'LATIN1' | set client_encoding = 'UTF8' | discard all
 // Ensure that whatever sessions do, each hears what it would hear from PostgreSQL, in the same
 // order, before the same answers.
 func TestRandomNotifications(t *testing.T) {
+	t.Parallel()
 	const sessions, steps = 4, 2000
 	r := newRig(t, 0, func(c *Config, p *pool.Config, _ *int) { c.Auth, p.Size = config.AuthTrust, sessions })
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })

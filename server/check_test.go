@@ -11,7 +11,7 @@ import (
 // Ensure that server_check_query is carried out on the node, and that a server that it
 // leaves in disorder is not used.
 func TestCheckQuery(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	on := pgtest.Cluster(t, 0)
 	for query, same := range map[string]bool{"select 1, 'of any size'": true, ";": true, "set timezone to 'Europe/Lisbon'": true, "begin": false, "select 1/0": false} {
 		r := newRigOn(t, on, func(s *Config, p *pool.Config, _ *int) {

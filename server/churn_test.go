@@ -234,6 +234,7 @@ func (c *churn) breakOff(ctx context.Context, conn *pgconn.PgConn, dice *rand.Ra
 
 // Ensure that a storm of cancel requests hits nobody but the one it is meant for.
 func TestCancelStorm(t *testing.T) {
+	t.Parallel()
 	const workers, requests = 16, 1000
 	r := newRig(t, 0, func(s *Config, p *pool.Config, n *int) { p.Size, *n = 6, 2 })
 	ctx, stop := context.WithTimeout(context.Background(), 60*time.Second)

@@ -17,6 +17,7 @@ const python = "/usr/bin/python3"
 // Ensure that what applications do with psycopg2 and psycopg 3 works, in both
 // modes, with other clients on the same few servers.
 func TestPythonClients(t *testing.T) {
+	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"session": config.PoolSession, "transaction": config.PoolTransaction} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 0, func(s *Config, p *pool.Config, n *int) { s.Mode, p.Size, *n = mode, 3, 2 })
@@ -35,6 +36,7 @@ func TestPythonClients(t *testing.T) {
 // Ensure that psql's own use of the protocol works, a script with everything
 // that needs more than questions and answers.
 func TestPsqlScript(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(_ *Config, p *pool.Config, _ *int) { p.Size = 2 })
 	cmd := exec.Command("psql", r.dsn(), "-X", "-At", "-q", "-v", "ON_ERROR_STOP=1", "-f", "testdata/clients/psql.sql")
 	out, err := cmd.CombinedOutput()

@@ -10,6 +10,7 @@ import (
 // Ensure that a driver that keeps what it was told of a statement's columns gets an
 // error when they have changed, from a server too that has never seen the old ones.
 func TestRememberedColumns(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	other, hold := r.raw(), r.raw()
 	for _, target := range []byte{'S', 'P'} {
@@ -57,6 +58,7 @@ func (c *raw) failure() (code, routine string) {
 // Ensure that a session recognises its own notifications, and only these, by the
 // process id that it was given at login.
 func TestOwnNotifications(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	first, c, other := r.raw(), r.raw(), r.raw()
 	first.do("select 1", "T D:1 C:SELECT_1 Z:I")
@@ -89,6 +91,7 @@ func (c *raw) notifier() uint32 {
 // has found that out, by a server, too, that has never seen the old one; and that sessions
 // which have prepared the statement since, or in another database, are not concerned.
 func TestSupersededColumns(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	r.cluster.Exec(0, "create database twin")
 	bind, run := mBind("", "s"), join(mExecute("", 0), mSync())

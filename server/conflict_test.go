@@ -14,6 +14,7 @@ import (
 // Ensure that conflicts with recovery, and the end of a standby's processes, are
 // mended where they can be and told where not.
 func TestRecoveryConflicts(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 },
 		pgtest.WithSetting("max_standby_streaming_delay", "0"))
 	r.cluster.Exec(0, "create table seen (a int)")

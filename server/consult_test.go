@@ -9,6 +9,7 @@ import (
 // Ensure that what Pgpool-II answers in any session is answered by the console, with
 // both protocols, in its turn, also when it fails.
 func TestConsoleQuestions(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	c := r.raw()
 	ask := func(sql string) []byte {
@@ -38,6 +39,7 @@ func TestConsoleQuestions(t *testing.T) {
 
 // Ensure that drivers can ask, in every way of theirs.
 func TestConsoleQuestionsOfDrivers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	c := r.connect()
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeExec,

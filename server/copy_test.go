@@ -24,6 +24,7 @@ func copyMessages(order string) (all []byte) {
 // that listens, or may begin to by a trigger, what follows the copy waits until that is known:
 // its data does not.
 func TestCopyOrders(t *testing.T) {
+	t.Parallel()
 	r := single(t, 2, 2)
 	for _, sql := range []string{"create table numbers (i int)", "create view ones as select 1 as i", "create table guarded (i int)",
 		"create function refuse() returns trigger language plpgsql as $$ begin perform pg_sleep(0.01); raise 'refused'; end $$",
@@ -66,6 +67,7 @@ func TestCopyOrders(t *testing.T) {
 // Ensure that a text may copy in more than once, and what is in front of that, in a database that
 // nobody knows yet.
 func TestCopyTwice(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	c := r.raw()
@@ -87,6 +89,7 @@ func TestCopyTwice(t *testing.T) {
 // Ensure that the data of a copy goes on to be read that has filled the buffer while nobody could look at
 // it, for the copy might begin to listen: nobody tells of the rest any more.
 func TestCopyComesEarly(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	c, other := r.raw(), r.raw()
 	c.do("create table early (a text)", "C:CREATE_TABLE Z:I")
@@ -126,6 +129,7 @@ func (r *rig) received() (n uint64) {
 // Ensure that a copy goes on whose client has asked for something before and left out the Sync, as
 // asyncpg does, and that nobody waits for one whose client has gone.
 func TestCopyWithoutSync(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	begun := join(mParse("", "select * from t"), mDescribe('S', ""), mFlush(), mQuery("copy t from stdin"))
 	w := newTwin(r, "bench", nil)

@@ -20,6 +20,7 @@ var unlike = map[string][2]string{
 // TestScriptsLookTheSame runs scripts by psql, directly and through the server over two nodes, and
 // compares what that shows: ours, and the files in $PGHERD_CORPUS (see scripts/corpus.sh).
 func TestScriptsLookTheSame(t *testing.T) {
+	t.Parallel()
 	files, _ := filepath.Glob("testdata/scripts/*.sql")
 	more, _ := filepath.Glob(filepath.Join(os.Getenv("PGHERD_CORPUS"), "*.sql"))
 	settings := []pgtest.Option{pgtest.WithShape(pgtest.Managed()), pgtest.WithSetting("max_prepared_transactions", "5")}

@@ -5,6 +5,7 @@ import "testing"
 // Ensure that who deallocates a statement behind its use, as PDO and luadbi do, goes on reading on
 // the standby, and that the name is free in the session and on the servers.
 func TestDeallocateKeepsTheStandby(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	c := r.raw()
 	for range 3 {

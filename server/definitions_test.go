@@ -12,6 +12,7 @@ import (
 // Ensure that what has only just been defined counts at once: in the same batch and transaction,
 // and for other sessions.
 func TestDefinitionsCountAtOnce(t *testing.T) {
+	t.Parallel()
 	t.Run("simple", func(t *testing.T) { definitionsCount(t, mQuery) })
 	t.Run("extended", func(t *testing.T) { definitionsCount(t, mStatements) })
 }
@@ -44,6 +45,7 @@ func definitionsCount(t *testing.T, message func(sql string) []byte) {
 // Ensure that what a failed transaction on a standby was to set, but did not, does not keep the
 // session there.
 func TestFailedTransactionKeepsNothing(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	c := r.raw()
 	c.do("begin", "C:BEGIN Z:T")
@@ -56,6 +58,7 @@ func TestFailedTransactionKeepsNothing(t *testing.T) {
 // Ensure that defaults, constraints, rules and views count that set something without a function
 // of the database's own.
 func TestExpressionsCount(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	for name, definition := range map[string]string{
 		"default":    "create table %s (a int, b text default set_config('my.own', 'default', false))",
@@ -85,6 +88,7 @@ func TestExpressionsCount(t *testing.T) {
 
 // Ensure that functions count whatever they are called, also where others call them.
 func TestFunctionsOfAnyNameCount(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	names := []string{`plain`, `"SetTenant"`, `"set tenant"`, `"définir"`}
 	for i, name := range names {

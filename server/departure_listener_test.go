@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,11 +24,21 @@ type slowHeir struct {
 	sender, client *pgx.Conn
 	sent           int
 	backend        atomic.Int64 // of the connection that listens, while that is stopped
+
+	// Listen is called again on a timer, so callbacks can overlap or come after the client has moved.
+	mu    sync.Mutex // guards sender, client, sent and taken
+	taken bool
 }
 
 func (h *slowHeir) Listen(a Audience, ready func()) error {
 	h.goOn() // nobody has come: it is asked again
 	return h.heir.Listen(a, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		defer ready()
+		if h.taken {
+			return
+		}
 		const newest = "SELECT pid FROM pg_stat_activity WHERE application_name = $1 ORDER BY backend_start DESC LIMIT 1"
 		var backend int
 		err := h.sender.QueryRow(h.rig.Context(), newest, listeningName).Scan(&backend)
@@ -36,11 +47,13 @@ func (h *slowHeir) Listen(a Audience, ready func()) error {
 		}
 		h.backend.Store(int64(backend))
 		h.notify()
-		ready()
 	})
 }
 
 func (h *slowHeir) Take(c Client, fd int) error {
+	h.mu.Lock()
+	h.taken = true
+	h.mu.Unlock()
 	err := h.heir.Take(c, fd)
 	err = errors.Join(err, h.rig.server.workers[0].do(h.rig.Context(), func() {}))
 	h.goOn()
@@ -67,6 +80,7 @@ func (h *slowHeir) notify() {
 // TestListenerIsEarly has a listener come to a server that has yet to hear what the other one has
 // delivered.
 func TestListenerIsEarly(t *testing.T) {
+	t.Parallel()
 	old := newRig(t, 0, nil)
 	next := newRigOn(t, old.cluster, nil)
 	config, err := pgx.ParseConfig(old.dsn())

@@ -65,6 +65,7 @@ func (r *rig) leaveBy(way Successor, to *rig, left int64) {
 // TestLeave takes sessions to another server with all that they have, while others run
 // statements, and a listener gets every notification once and in order.
 func TestLeave(t *testing.T) {
+	t.Parallel()
 	old := newRig(t, 1, nil)
 	next := newRigOn(t, old.cluster, nil)
 	ctx := t.Context()

@@ -11,6 +11,7 @@ import (
 
 // The map in doc.go has every file of the package once, and no other.
 func TestMapOfFiles(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("doc.go")
 	if err != nil {
 		t.Fatal(err)

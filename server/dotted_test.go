@@ -13,6 +13,7 @@ import (
 // Ensure that a parameter with a dot that a session has named is empty for it from then on,
 // whatever server it gets, as in PostgreSQL.
 func TestNamedParametersStayKnown(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	for i, c := range []string{
 		"begin | set local NAME = 'x' | commit",
@@ -52,6 +53,7 @@ func TestNamedParametersStayKnown(t *testing.T) {
 // Ensure that a parameter with a dot goes back to what its role, its database or a configuration
 // file says of it, on every server.
 func TestNamedParametersHaveDefaults(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 }, pgtest.WithSetting("app.file", "f"))
 	r.cluster.Exec(0, "alter role bench set app.role = 'r'; alter database bench set app.database = 'd'")
 	const look = "select concat_ws(' ', current_setting('app.role'), current_setting('app.database'), current_setting('app.file'))"

@@ -8,6 +8,7 @@ import (
 // Ensure that a client whose texts all have to be parsed does not keep the loop from others
 // meanwhile, be they in many batches or in one.
 func TestParsingGivesWay(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw()
 	const texts = 200

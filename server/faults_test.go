@@ -17,6 +17,7 @@ import (
 
 // Ensure that a client that goes away at any moment leaves the only server free.
 func TestClientVanishes(t *testing.T) {
+	t.Parallel()
 	half := wire.AppendQuery(nil, "select '"+strings.Repeat("x", 3<<20)+"'")[:1<<20+5000]
 	for _, loops := range []int{1, 2} {
 		r := single(t, loops, 1)
@@ -57,6 +58,7 @@ func TestClientVanishes(t *testing.T) {
 
 // A reset connection stops its statement if the session has client_connection_check_interval.
 func TestResetCancels(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw("options", "-c client_connection_check_interval=50")
 	c.send(mQuery("select pg_sleep(60)"))
@@ -74,6 +76,7 @@ func TestResetCancels(t *testing.T) {
 
 // Ensure that a client that has said all it wants to say still gets its answers.
 func TestHalfClosedClient(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw()
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I") // there is an idle server now
@@ -90,6 +93,7 @@ func TestHalfClosedClient(t *testing.T) {
 
 // Ensure that nonsense is refused, without harm to others.
 func TestGarbage(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	long := binary.BigEndian.AppendUint32(nil, 10001)
 	for _, c := range []struct {
@@ -140,6 +144,7 @@ func TestGarbage(t *testing.T) {
 
 // Ensure that a login of any speed and version is understood.
 func TestStartup(t *testing.T) {
+	t.Parallel()
 	r := single(t, 2, 1)
 	for _, c := range []struct {
 		version uint32
@@ -167,6 +172,7 @@ func TestStartup(t *testing.T) {
 }
 
 func TestCancelWithWrongKey(t *testing.T) {
+	t.Parallel()
 	r := single(t, 2, 1)
 	c := r.raw()
 	c.send(mQuery("select pg_sleep(0.3), 1"))
@@ -243,6 +249,7 @@ func (r rest) Read(b []byte) (int, error) {
 // Ensure that a server that is terminated is noticed in every state, told once,
 // and that the session goes on where it can.
 func TestServerTerminated(t *testing.T) {
+	t.Parallel()
 	r := single(t, 2, 2)
 	kill := func(t *testing.T, like string) {
 		conn := r.cluster.Conn(0)
@@ -297,6 +304,7 @@ func TestServerTerminated(t *testing.T) {
 
 // Ensure that a session of session mode keeps its server, and leaves it clean.
 func TestSessionMode(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, n *int) {
 		s.Auth, s.Mode, p.Size, *n = config.AuthTrust, config.PoolSession, 1, 2
 	})
@@ -309,6 +317,7 @@ func TestSessionMode(t *testing.T) {
 
 // Ensure that pipelined reads and writes, for two nodes, are answered in order.
 func TestPipelineOverNodes(t *testing.T) {
+	t.Parallel()
 	for _, loops := range []int{1, 2} {
 		r := newRig(t, 1, func(s *Config, p *pool.Config, n *int) { s.Auth, p.Size, *n = config.AuthTrust, 2, loops })
 		r.cluster.Exec(0, "create table counter (n int)")
@@ -337,6 +346,7 @@ func TestPipelineOverNodes(t *testing.T) {
 
 // Ensure that a pin does not tie a session to a node that takes no writes.
 func TestPinsAreOnThePrimary(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table t (a text)")
 	r.cluster.AwaitCaughtUp(0, 1)

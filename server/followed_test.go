@@ -215,6 +215,7 @@ func (r *rig) inBoth(sql string) {
 // Ensure that sessions that share servers get the answers that they would get from
 // servers of their own, whatever they do to their state.
 func TestSessionsAreFollowed(t *testing.T) {
+	t.Parallel()
 	const sessions, size, steps = 4, 2, 1500
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, size })
 	furnish(r)

@@ -24,6 +24,7 @@ func (r *rig) waiting() (n int) {
 // Ensure that PAUSE lets transactions end, holds what comes next, and that nobody
 // gets an error by it.
 func TestPauseHoldsClients(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	inside, outside := r.raw(), r.raw()
 	inside.do("begin; create temp table x (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
@@ -52,6 +53,7 @@ func TestPauseHoldsClients(t *testing.T) {
 // Ensure that KILL ends sessions whatever they are doing: resting, in a
 // transaction, in the midst of a statement, in line, and before they are logged in.
 func TestKill(t *testing.T) {
+	t.Parallel()
 	r := profiled(t, 2, Profile{})
 	resting, inside, working, waiting := r.raw(), r.raw(), r.raw(), r.raw()
 	inside.do("begin; create temp table x (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
@@ -78,6 +80,7 @@ func TestKill(t *testing.T) {
 }
 
 func TestKillClient(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	victim, other := r.raw(), r.raw()
 	all, err := r.server.Clients(t.Context())
@@ -97,6 +100,7 @@ func TestKillClient(t *testing.T) {
 
 // Ensure that DISABLE keeps new clients out, and only them.
 func TestDisable(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	inside := r.raw()
 	if !r.server.Disable("bench") || r.server.Disable("bench") {
@@ -116,6 +120,7 @@ func TestDisable(t *testing.T) {
 
 // Ensure that what a client has set and prepared outlives RECONNECT.
 func TestReconnectKeepsSessions(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	c := r.connect()
 	before := query[int](t, c, "select pg_backend_pid() + 0")
@@ -139,6 +144,7 @@ func TestReconnectKeepsSessions(t *testing.T) {
 // Ensure that a database which does not exist leaves nothing behind when its clients
 // have been refused.
 func TestUnknownDatabaseIsForgotten(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	r.raw()
 	for range 3 {

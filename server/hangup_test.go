@@ -8,6 +8,7 @@ import (
 
 // The statement of a client that has disconnected ends or goes on as client_connection_check_interval says.
 func TestDisconnectIsPassedOn(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	watch := r.cluster.Conn(0)
 	for _, reset := range []bool{false, true} {
@@ -52,6 +53,7 @@ func (r *rig) hungUp() (count int) {
 
 // A session's idle_session_timeout does not stay on a pooled connection.
 func TestIdleSessionTimeoutIsRemoved(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	a := r.raw()
 	a.do("set idle_session_timeout = '1h'", "C:SET Z:I")
@@ -64,6 +66,7 @@ func TestIdleSessionTimeoutIsRemoved(t *testing.T) {
 
 // A write that meets the idle_session_timeout of its role on a pooled connection runs on another one, once.
 func TestIdleSessionTimeoutOfRole(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	watch := r.cluster.Conn(0)
 	mustExec(t, watch, "alter role bench set idle_session_timeout = '20ms'")
@@ -80,6 +83,7 @@ func TestIdleSessionTimeoutOfRole(t *testing.T) {
 
 // The timeouts of transactions cover a client that stops before Sync or within a message.
 func TestTimeoutsCoverUnfinishedRequests(t *testing.T) {
+	t.Parallel()
 	update := one("insert into t values ('x')")
 	large := mQuery("select '" + string(make([]byte, 3<<20)))[:2<<20]
 	for code, p := range map[string]Profile{
@@ -106,6 +110,7 @@ func TestTimeoutsCoverUnfinishedRequests(t *testing.T) {
 
 // An error that makes a standby's read go to the primary does not cost the standby's connection.
 func TestRetryKeepsTheConnection(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	c := r.raw()
 	backend := func() string {

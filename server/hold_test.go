@@ -9,6 +9,7 @@ import (
 
 // Ensure that a switchover waits for transactions, but not for who only keeps a connection.
 func TestQuiesceWaitsForTransactions(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 3)
 	c := r.raw()
 	quiesce := func(limit time.Duration) error {

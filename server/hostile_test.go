@@ -18,6 +18,7 @@ import (
 // Ensure that connections that never log in keep nobody out, whatever they have said,
 // and that there is an end to their number.
 func TestSilentClients(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, n *int) {
 		s.Auth, s.MaxClients, s.LoginTimeout, *n = config.AuthScramSHA256, 4, 20*time.Second, 2
 	})
@@ -51,6 +52,7 @@ func TestSilentClients(t *testing.T) {
 // Ensure that in a storm of logins all that may get in do, whoever came first, and that
 // the others are told why they may not.
 func TestLoginStorm(t *testing.T) {
+	t.Parallel()
 	const seats = 10
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, n *int) {
 		s.Auth, s.AllowPlainPassword, s.MaxClients, *n = config.AuthPassword, true, seats, 2
@@ -127,6 +129,7 @@ func TestEndlessPipeline(t *testing.T) {
 // Ensure that what a stranger wants set is not looked at: it is said of a mistake there
 // as little as it costs.
 func TestSettingsOfStrangers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	for password, want := range map[string]string{"wrong": "28P01", "bench": "0A000"} {
 		if _, err := pgx.Connect(t.Context(), r.dsn("options=-x", "password="+password)); code(err) != want {

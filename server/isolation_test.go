@@ -33,6 +33,7 @@ const tenantSchema = `
 
 // A plan that contains the result of an IMMUTABLE function never reaches other settings.
 func TestPlansFollowSettings(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 0, 1, tenantSchema)
 	a, b := r.raw(), r.raw()
 	for _, c := range []*raw{a, b} {
@@ -62,6 +63,7 @@ func TestPlansFollowSettings(t *testing.T) {
 
 // Sessions with different settings share plans where the catalog proves that settings cannot matter.
 func TestPlainPlansAreShared(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 0, 1, tenantSchema)
 	// The planner of the backend reports each plan that it makes.
 	plansMade := func(sql string) (count int) {
@@ -103,6 +105,7 @@ func (c *raw) countNotices(message string) (count int) {
 
 // A session that changes its time zone does not change the constants of a statement that it shares.
 func TestConstantsStayWithTheirSession(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	a, b := r.raw("TimeZone", "UTC"), r.raw("TimeZone", "UTC")
 	for _, c := range []*raw{b, a} {

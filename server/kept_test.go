@@ -10,6 +10,7 @@ import (
 // Ensure that a session keeps the server that has a statement of its own for as long as the
 // statement lasts, whatever else it has had there.
 func TestStatementKeepsServer(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	mustExec(t, r.connect(), "create function run(t text) returns void language plpgsql as $$ begin execute t; end $$")
@@ -47,6 +48,7 @@ func TestStatementKeepsServer(t *testing.T) {
 
 // Ensure that what no reset takes back stays with its session, and ends with it.
 func TestStateOfProcess(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	mustExec(t, r.cluster.Conn(0), `select pg_replication_origin_create('there');
@@ -72,6 +74,7 @@ create function started() returns bool language sql security definer as 'select 
 // Ensure that a failed transaction knows the statement that a function has prepared before:
 // PostgreSQL refuses to carry it out for the transaction's sake, and has it afterwards.
 func TestStatementOfFunctionInFailedTransaction(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	w, other := newTwin(r, "bench", nil), r.raw()
 	w.step(t, "prepare", mQuery("do $$ begin execute 'prepare p as select 7'; end $$"))
@@ -87,6 +90,7 @@ func TestStatementOfFunctionInFailedTransaction(t *testing.T) {
 // Ensure that who is in a transaction hears of the loss of its server first, also when that was
 // busy with something of pgherd's own: here it looks at a statement that the client has prepared.
 func TestLossBehindTheClientsBack(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	c, other := r.raw(), r.raw()
 	c.do("create table locked (a int)", "C:CREATE_TABLE Z:I")

@@ -9,6 +9,7 @@ import (
 // Ensure that clients are served, in a storm too, on an older kernel and in a container
 // that forbids io_uring.
 func TestOtherKernels(t *testing.T) {
+	t.Parallel()
 	pgtest.Real(t)
 	for _, kernel := range []pgtest.Kernel{pgtest.Linux61, pgtest.Container} {
 		pgtest.Rerun(t, kernel, "^Test(Churn|ManyClientsShareServers|EncryptedPipeline)$", "PGHERD_CHURN=1s")

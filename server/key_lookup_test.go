@@ -56,6 +56,7 @@ func (c *raw) awaitTemplate(sql string) {
 
 // With reuse_key_lookups, only queries by key become prepared statements.
 func TestKeyLookups(t *testing.T) {
+	t.Parallel()
 	_, c := keyLookupRig(t)
 	never := func(texts ...string) {
 		t.Helper()
@@ -84,6 +85,7 @@ func TestKeyLookups(t *testing.T) {
 // Ensure that errors about such a Query are PostgreSQL's own about the client's text, and that tables may
 // change behind pgherd's back.
 func TestKeyLookupsAnswerTheSame(t *testing.T) {
+	t.Parallel()
 	r, c := keyLookupRig(t)
 	r.cluster.Exec(0, "alter table one drop a")
 	c.do("select * from one where id = 1", "T D:1,it's,null C:SELECT_1 Z:I")
@@ -114,6 +116,7 @@ func TestKeyLookupsAnswerTheSame(t *testing.T) {
 
 // Ensure that texts stay as they are where somebody keeps them.
 func TestAuditedDatabases(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create role audited")
 	for i, c := range []struct {

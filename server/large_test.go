@@ -55,6 +55,7 @@ func bulk() string { return "'" + strings.Repeat("x", 2<<20) + "'" }
 // Ensure that large statements are answered as a node answers them, whatever is around
 // them, and that none keeps the server when it is gone.
 func TestLargeStatements(t *testing.T) {
+	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"transaction": config.PoolTransaction, "session": config.PoolSession} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
@@ -225,6 +226,7 @@ func (r *rig) pins() string {
 // Ensure that a transaction whose server is gone answers large frames, too, without
 // keeping them.
 func TestLargeAfterLoss(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw()
 	c.send(join(mQuery("begin"), mQuery("insert into t values ('lost')")))
@@ -245,6 +247,7 @@ func TestLargeAfterLoss(t *testing.T) {
 // Ensure that a large statement on a standby, where a READ ONLY transaction has put it,
 // does not keep the session from writing afterwards.
 func TestLargeOnStandby(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table t (a int)")
 	c := r.raw()
@@ -269,6 +272,7 @@ func TestLargeOnStandby(t *testing.T) {
 // Ensure that what a text sets or prepares that is too long to be parsed stays with its
 // session, which keeps its server for that, and is seen by no other.
 func TestUnparsedState(t *testing.T) {
+	t.Parallel()
 	long := strings.Repeat("x", sqlparse.MaxDetail)
 	r := single(t, 1, 2)
 	for _, sql := range []string{

@@ -12,6 +12,7 @@ import (
 // Ensure that a client hears why its server has ended, with PostgreSQL's code, and that its
 // session goes on where nothing is lost but a transaction.
 func TestLastWords(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
 	r.cluster.Exec(0, "create table t (a text)")
 	r.caughtUp()
@@ -42,6 +43,7 @@ func TestLastWords(t *testing.T) {
 // node does, though PostgreSQL says the same then as for pg_terminate_backend, and though
 // nobody has noticed yet that the node is away.
 func TestNodeEnds(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 3)
 	for _, end := range []func(){func() { r.cluster.Stop(0) }, func() { r.cluster.Kill(0) }} {
 		open, busy, write := r.raw(), r.raw(), r.raw()
@@ -67,6 +69,7 @@ func TestNodeEnds(t *testing.T) {
 // Ensure that the COMMIT of a transaction whose server has ended since its last answer is an error
 // if it has written: most clients take ROLLBACK for an answer as good as COMMIT.
 func TestCommitAfterALoss(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 3)
 	c, admin := r.raw(), r.cluster.Conn(0)
 	for _, x := range []struct {
@@ -103,6 +106,7 @@ func (r *rig) leased() (n int) {
 // Ensure that a read is done elsewhere when its standby is stopped in immediate mode, and
 // that nobody hears of it.
 func TestImmediateStop(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	c := r.raw()
 	c.send(mQuery("select pg_sleep(1), 'stopped'"))

@@ -25,6 +25,7 @@ userPassword: ann's
 // Ensure that a user whom a directory knows comes in, and that the same password logs her in to
 // a node, whatever that asks for.
 func TestLDAP(t *testing.T) {
+	t.Parallel()
 	port, _ := pgtest.OpenLDAP(t, pgtest.NewAuthority(t), ldapPeople, true)
 	line := fmt.Sprintf("host all ann all ldap ldapserver=127.0.0.1 ldapport=%d ldapbasedn=\"dc=example\"\n", port)
 	r := authRig(t, line, func(s *Config, p *pool.Config) { s.AllowPlainPassword, p.AllowPlainPassword = true, true })

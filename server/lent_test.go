@@ -11,6 +11,7 @@ import (
 // Ensure that functions find what the session has prepared, whatever server they run on, and
 // that the session notices when they end it.
 func TestFunctionsUseStatements(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	definitions, err := os.ReadFile("testdata/functions.sql")

@@ -9,6 +9,7 @@ import (
 
 // Ensure that the manual tells the limits that are in force.
 func TestLimitsInManual(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../docs/clients.md")
 	if err != nil {
 		t.Fatal(err)

@@ -56,6 +56,7 @@ func (c *raw) listen() (all news, err error) {
 // each hears everything in one order, and that a failover takes nothing away: neither what was sent
 // before it, nor what was sent while there was no primary.
 func TestThousandListeners(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(c *Config, p *pool.Config, loops *int) {
 		c.Auth, c.MaxClients, p.Size, *loops = config.AuthTrust, 2*manyListeners, 10, 2
 	})

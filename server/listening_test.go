@@ -52,6 +52,7 @@ func (c *raw) wantsToHear(want ...string) {
 // Ensure that the connection that listens is there when it is needed, is shown, and is in
 // nobody's way.
 func TestListeningConnection(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(c *Config, p *pool.Config, _ *int) { c.Auth, p.Size = config.AuthTrust, 2 })
 	cases := []struct {
 		name string

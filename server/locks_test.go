@@ -12,6 +12,7 @@ import (
 // Ensure that advisory locks are followed, in both protocols, without a look at everybody's
 // where the answers tell enough, and that the server is free when the last one is given back.
 func TestLocksAreCounted(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	r.cluster.Exec(0, "create function lock_it() returns void language sql as 'select pg_advisory_lock(9)'")
 	r.cluster.Exec(0, "alter role bench set log_statement = 'all'")

@@ -13,6 +13,7 @@ import (
 // Ensure that the log tells who comes, who leaves and what takes long, and no password; and
 // that nodes know the client's address.
 func TestClientsInTheLog(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(c *Config, _ *pool.Config, _ *int) {
 		c.Auth, c.AddHost = config.AuthTrust, true
 		c.Log = Log{Connections: true, Disconnections: true, Slow: true, Parameters: true}

@@ -25,6 +25,7 @@ func (r *rig) failOverAt(w cluster.Switch) {
 // may send. What PostgreSQL would not have refused is carried out, and no statement is there that the
 // client has not been told of.
 func TestNamesAfterALoss(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	c := r.raw()
 	c.do("create table t (n int)", "C:CREATE_TABLE Z:I")
@@ -45,6 +46,7 @@ func TestNamesAfterALoss(t *testing.T) {
 // TestLosslessFailover has commits wait for standbys: only who has set synchronous_commit is told
 // that his may be lost.
 func TestLosslessFailover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	c := r.raw()
 	c.do("create table t (n int)", "C:CREATE_TABLE Z:I")

@@ -36,6 +36,7 @@ type migration struct{ name, before, sql, value, change string }
 // Ensure that who prepares a statement after a migration gets what the node would give, on
 // every server, whoever has migrated; and that who has prepared it before does, too.
 func TestMigrations(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
 	const path = "first, public"
 	hold, admin := r.raw(), r.raw("search_path", path)
@@ -94,6 +95,7 @@ func TestMigrations(t *testing.T) {
 // Ensure the same of PREPARE: what others have prepared by the same name and text is not what
 // the session has.
 func TestMigrationsByName(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
 	const path = "first, public"
 	hold, admin := r.raw(), r.raw("search_path", path)

@@ -14,6 +14,7 @@ import (
 // Ensure that Describe of a prepared EXECUTE tells the columns of what the session means by
 // the name, whatever others mean by it, and whichever server that is.
 func TestDescribeExecute(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 2 })
 	one, two, none := r.raw(), r.raw(), r.raw()
 	one.do("prepare s as select 1", "C:PREPARE Z:I")
@@ -49,6 +50,7 @@ func TestDescribeExecute(t *testing.T) {
 // Ensure that EXECUTE is described by what its name means for the client, whoever has
 // had the server in between.
 func TestDescribeExecuteInAnyOrder(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 2 })
 	seed := pgtest.Seed(t)
 	dice := rand.New(rand.NewPCG(seed, 0))

@@ -14,6 +14,7 @@ import (
 // what was written. The client gets the answer, and must hear of the loss before it
 // reads anything.
 func TestWriteAnsweredAfterFailover(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table t (n int)")
 	r.cluster.AwaitCaughtUp(0, 1)

@@ -4,6 +4,7 @@ import "testing"
 
 // Ensure that the name a client gives itself in its options is the one that it is told.
 func TestApplicationNameInOptions(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	for options, want := range map[string]string{
 		`options='-c application_name=worker'`:                        "worker",

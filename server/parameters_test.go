@@ -28,6 +28,7 @@ func (r *rig) others(count int) (all []*raw) {
 // Ensure that another server takes what a session has set: whatever depends on what, also
 // what is found by a role or allowed to one user only.
 func TestSettingsDepend(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 4 })
 	r.cluster.Exec(0, "create role owner superuser; create role clerk; grant owner, clerk to bench; create schema clerk authorization clerk; "+
 		"create text search configuration clerk.shop (copy = simple); create schema tenant; grant usage on schema tenant to public; "+
@@ -65,6 +66,7 @@ func TestSettingsDepend(t *testing.T) {
 // Ensure that a setting which no server takes any more is an error of its session's
 // statements until it sets that anew, and that it never gets on without it.
 func TestRefusedSetting(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	r.cluster.Exec(0, "create role brief; grant brief to bench")
 	for _, mend := range []string{"reset role", "set role none", "discard all"} {
@@ -91,6 +93,7 @@ func TestRefusedSetting(t *testing.T) {
 // Ensure that a session goes on without a parameter of an extension's that only servers take which
 // have not loaded it yet.
 func TestSettingsOfExtensions(t *testing.T) {
+	t.Parallel()
 	for _, set := range []string{"set plpgsql.no_such = 'x'", "set plpgsql.extra_errors = 'no such'", "set plpgsql.variable_conflict = 'use_column'"} {
 		r := single(t, 1, 2)
 		r.cluster.Exec(0, "create role plain login password 'bench'")
@@ -108,6 +111,7 @@ func TestSettingsOfExtensions(t *testing.T) {
 // Ensure that what a session has set as somebody else, and others may not take back, is not in
 // their way.
 func TestSettingsOfSuperusers(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	r.cluster.Exec(0, "create role owner superuser; create role plain login password 'bench' in role owner")
 	c, other := r.as("plain"), r.as("plain")
@@ -120,6 +124,7 @@ func TestSettingsOfSuperusers(t *testing.T) {
 
 // Ensure that a time limit that a session leaves on its server hits nobody else.
 func TestShortTimeouts(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	hasty, other := r.raw(), r.raw()
 	for i := range 200 {
@@ -132,6 +137,7 @@ func TestShortTimeouts(t *testing.T) {
 // Ensure that what can only be set when a connection begins keeps nobody out, and that a
 // parameter that nobody may set still does.
 func TestSettingsOfLogin(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw("options", "-c log_disconnections=on -c work_mem=3MB", "log_connections", "on")
 	c.do("show work_mem", "T D:3MB C:SHOW Z:I")
@@ -149,6 +155,7 @@ func TestSettingsOfLogin(t *testing.T) {
 // Ensure that every session begins with what the login to the nodes has set, on servers old and new,
 // whatever others have made of it.
 func TestSettingsMadeAtLogin(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
 		s.Auth = config.AuthTrust
 		login := pool.Login{Query: "set work_mem to '7MB'; select set_config('app.tenant', 'acme', false)"}
@@ -174,6 +181,7 @@ func TestSettingsMadeAtLogin(t *testing.T) {
 // Ensure that a session follows the nodes' configuration files, on servers old and new, but what
 // it has set itself, and that it keeps what its role had at login.
 func TestFilesAreFollowed(t *testing.T) {
+	t.Parallel()
 	r := watched(t, 1, 4)
 	follower, own := r.raw(), r.raw()
 	own.do("set timezone to 'Asia/Tokyo'", "C:SET Z:I")
@@ -203,6 +211,7 @@ func TestFilesAreFollowed(t *testing.T) {
 
 // Ensure that clients with settings of their own are let in while there is no primary, and read.
 func TestLoginWithoutPrimary(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	r.publish(cluster.NoNode)
 	c := r.raw("work_mem", "5MB")

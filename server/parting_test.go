@@ -11,6 +11,7 @@ const repeatable = "begin isolation level repeatable read, read only"
 
 // Ensure that what a batch carries out behind a block on a standby goes to the primary.
 func TestParting(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	r.cluster.Exec(0, "create table parted (n int primary key)")
 	r.caughtUp()
@@ -73,6 +74,7 @@ func (r *rig) tied(t *testing.T) *raw {
 
 // Ensure that an error tells its position in the text that the client has sent.
 func TestPartingKeepsPositions(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	position := func(conn *pgconn.PgConn) int32 {
 		for _, sql := range []string{repeatable, "select standby from place"} {
@@ -95,6 +97,7 @@ func TestPartingKeepsPositions(t *testing.T) {
 // Ensure that the client's text goes on behind the end of a transaction whose server
 // was lost.
 func TestPartingOfOrphans(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	lost := func() *raw {
 		c := r.raw()

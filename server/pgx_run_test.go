@@ -208,6 +208,7 @@ func (o outcome) gist(name string) string {
 // Ensure that the words of tests that run in parallel are told apart, and that a panic
 // is the answer of tests without a verdict.
 func TestPgxOutcome(t *testing.T) {
+	t.Parallel()
 	o := outcome{map[string]bool{}, map[string]string{}}
 	o.read("pgconn", []byte(`=== RUN   TestA
 === PAUSE TestA

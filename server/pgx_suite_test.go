@@ -19,6 +19,7 @@ import (
 // make test has (make explore) in session mode as well. What can't is listed with its reason.
 // What is wrong is told last, a line for each test: after the long text.
 func TestPgxSuite(t *testing.T) {
+	t.Parallel()
 	var wrong []string
 	t.Run("suite", func(t *testing.T) { wrong = tryPgxSuite(t) })
 	for _, line := range wrong {

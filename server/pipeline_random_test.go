@@ -55,6 +55,7 @@ func (d *namer) batch() (all []byte) {
 // Ensure that pipelines that name statements, and fail, are answered as PostgreSQL
 // answers them.
 func TestRandomNames(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		mode    config.PoolMode
 		reuse   time.Duration

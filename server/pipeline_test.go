@@ -15,6 +15,7 @@ func run(name string) []byte { return join(mBind("", name), mExecute("", 0)) }
 // statement alone, and that those behind it, which have come with it, are answered
 // accordingly. They get what a client of the node itself gets.
 func TestSkippedNames(t *testing.T) {
+	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"transaction": config.PoolTransaction, "session": config.PoolSession} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, s.Mode, p.Size = config.AuthTrust, mode, 1 })
@@ -133,6 +134,7 @@ func skippedNamed() []conversation {
 // Ensure that a batch does not count on a statement that one in front of it was to
 // prepare, unasked, on a server that had it not.
 func TestSkippedHiddenParse(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 2 })
 	c, other := r.raw(), r.raw()
 	c.send(join(mParse("a", "select 'a'"), mParse("", "select 'unnamed'"), mSync()))
@@ -161,6 +163,7 @@ func TestSkippedHiddenParse(t *testing.T) {
 // Ensure that a name which a skipped batch was to close, and a batch behind it has closed to
 // make room, is gone from the server.
 func TestSkippedCloseBeforeAnEviction(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 1 })
 	c := r.raw()
 	c.do("prepare a as select 1", "C:PREPARE Z:I")

@@ -8,6 +8,7 @@ import (
 
 // pg_backend_pid() in a top-level select list is the ID that the client got at login.
 func TestOwnProcessID(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	r.cluster.Exec(0, "insert into t values ('x')")
 	c := r.raw()
@@ -34,6 +35,7 @@ func TestOwnProcessID(t *testing.T) {
 
 // A signal for a client's process ID reaches that client however the call is spelled, and no other.
 func TestSignalSpellings(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 0, 2, `create function kick(p int) returns bool language sql as 'select pg_terminate_backend(p)'`)
 	admin := r.raw()
 	start := func() *raw {

@@ -12,6 +12,7 @@ import (
 // Ensure that a statement that a server has parsed before is prepared although all servers
 // are taken, and parsed where it is used.
 func TestPromise(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
 	one, two, three := r.raw(), r.raw(), r.raw()
 	prepare := func(name string) []byte { return join(mParse(name, "select count(*) from promised"), mSync()) }
@@ -40,6 +41,7 @@ func TestPromise(t *testing.T) {
 // Ensure that a program with one thread and more connections than there are servers does not
 // lock itself up when it prepares statements within transactions.
 func TestPromisesToPgbench(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
 	for _, run := range [][]string{{"-i", "-q"}, {"-n", "-c", "12", "-j", "1", "-t", "20", "-M", "prepared"}} {
 		out, err := exec.CommandContext(t.Context(), "pgbench", append(run, r.dsn())...).CombinedOutput()

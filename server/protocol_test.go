@@ -91,6 +91,7 @@ func rarities() []exchange {
 // Ensure that what few drivers use is answered as PostgreSQL answers it: the
 // same expectations hold on a direct connection.
 func TestRarities(t *testing.T) {
+	t.Parallel()
 	r := single(t, 2, 1)
 	secret, _ := r.server.users.ServerSecret("bench")
 	direct := *r
@@ -113,6 +114,7 @@ func TestRarities(t *testing.T) {
 // Ensure that there is exactly one answer to what a client wants of the
 // protocol and we don't have.
 func TestNegotiation(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	for _, c := range []struct {
 		name    string
@@ -229,6 +231,7 @@ func watchHeap(t *testing.T) func() uint64 {
 // Ensure that a batch that is larger than all buffers on the way, whose answers
 // are too, is carried out while both are under way.
 func TestBigBatch(t *testing.T) {
+	t.Parallel()
 	const n = 3000
 	r := single(t, 1, 1)
 	value := strings.Repeat("v", 4000)
@@ -270,6 +273,7 @@ func TestBigBatch(t *testing.T) {
 // Ensure that an error is told although the client has sent neither Sync nor Flush, the
 // node's and our own, and that the batch ends when its Sync comes.
 func TestErrorsAtOnce(t *testing.T) {
+	t.Parallel()
 	r := overNodes(t, 1, nil)
 	long := bytes.Repeat([]byte("x"), 5<<10)
 	for _, c := range []struct {
@@ -307,6 +311,7 @@ func TestErrorsAtOnce(t *testing.T) {
 // Ensure that a Query or a FunctionCall in the midst of a batch is carried out with what is in
 // front of it, as PostgreSQL before 18 does, and that the next client gets a server in good order.
 func TestQueryWithinBatch(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	insert := one("insert into t values ('x')")
 	for _, c := range []struct {

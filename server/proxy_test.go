@@ -16,6 +16,7 @@ import (
 // Ensure that a client behind a proxy has its own address, that nothing of what it sends is
 // lost, and that who may not speak for others, or does not, is told so.
 func TestProxyProtocol(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(c *Config, _ *pool.Config, _ *int) {
 		c.Auth, c.Proxies, c.AddHost = config.AuthTrust, []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, true
 	})
@@ -66,6 +67,7 @@ func TestProxyProtocol(t *testing.T) {
 
 // Ensure that an application which connects for each request reads what it has written before.
 func TestFirstReadShowsWritesOfOthers(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, nil)
 	mustExec(t, r.connect(), "create table t (n int)")
 	r.cluster.AwaitCaughtUp(0, 1)

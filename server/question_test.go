@@ -44,6 +44,7 @@ func contains(t *testing.T, text string, parts ...string) {
 // Ensure that EXPLAIN ROUTE tells node, reason, facts and candidates in every mode of
 // the protocol, inside of transactions as well, and that it changes nothing.
 func TestExplainRoute(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, trust)
 	ctx := context.Background()
 	c := r.connect()
@@ -84,6 +85,7 @@ func TestExplainRoute(t *testing.T) {
 // Ensure that questions are answered in their turn in a pipeline, and that what is
 // wrong with one is told with its position, and ends the pipeline up to Sync.
 func TestExplainRouteInPipelines(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	client := r.raw()
 	ask := func(sql string) []byte {
@@ -125,6 +127,7 @@ func TestExplainRouteInPipelines(t *testing.T) {
 
 // Ensure that it says where a text goes that pgherd can't parse: a newer PostgreSQL may.
 func TestExplainRouteUnparsed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, trust)
 	c := r.connect()
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeExec} {
@@ -140,6 +143,7 @@ func TestExplainRouteUnparsed(t *testing.T) {
 
 // Ensure that it answers while there is no primary, when it is needed most.
 func TestExplainRouteWithoutPrimary(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, trust)
 	c := r.connect()
 	for r.board.Position(1).Load().Epoch == 0 {
@@ -152,6 +156,7 @@ func TestExplainRouteWithoutPrimary(t *testing.T) {
 // Ensure that a client can cancel and end what another one of the same user does by the process id
 // that this got at its login, in every mode of the protocol, and that others can't.
 func TestSignals(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, trust)
 	ctx, c := context.Background(), r.connect()
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeExec,

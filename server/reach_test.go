@@ -38,6 +38,7 @@ const reachSchema = `
 
 // The catalog of a real database proves plain reads, and finds what is behind the others.
 func TestReach(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 0, 1, reachSchema)
 	const unproven, immutable = routing.ReachUnproven, routing.ReachUnproven | routing.ReachImmutable
 	for sql, want := range map[string]routing.Reach{
@@ -71,6 +72,7 @@ func TestReach(t *testing.T) {
 // An operator counts for the statements and views that name it, for all functions, and for every
 // statement if SQL syntax can call it.
 func TestReachOfOperators(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 0, 1, `
 	create function both_ints(int, int) returns bool language sql immutable as 'select true';
 	create operator ### (leftarg = int, rightarg = int, function = both_ints);
@@ -94,6 +96,7 @@ func TestReachOfOperators(t *testing.T) {
 
 // A transaction that may write reads on a standby only what the catalog proves to be plain.
 func TestOnlyPlainReadsLeaveThePrimary(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 1, 2, reachSchema)
 	c := r.raw()
 	onStandby := func(batch []byte) bool {
@@ -121,6 +124,7 @@ func TestOnlyPlainReadsLeaveThePrimary(t *testing.T) {
 
 // A read on the primary that may have written is not repeated when its server connection is lost.
 func TestUnprovenReadIsNotRepeated(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 0, 1, `
 		create sequence calls;
 		create function die() returns bool language sql as $$ select nextval('calls') > 1 or pg_terminate_backend(pg_backend_pid()) $$;

@@ -94,6 +94,7 @@ func (d *refusals) batch() (all []byte) {
 // Ensure that a pipeline, its answers small enough to come at once, is answered as PostgreSQL answers it, whatever the standby
 // refuses and whenever it is lost.
 func TestRandomRefusals(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, p *pool.Config, n *int) { s.Auth, p.Size, *n = config.AuthTrust, 3, 2 })
 	mustExec(t, r.cluster.Conn(0), unwilling)
 	r.caughtUp()

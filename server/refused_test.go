@@ -54,6 +54,7 @@ func unwillingRig(t *testing.T, size int) *rig {
 // Ensure that what a standby refuses is carried out on the primary, once, whatever
 // the reason and in every mode of the protocol, and that the standby is not asked again.
 func TestRefusedOnStandby(t *testing.T) {
+	t.Parallel()
 	r := unwillingRig(t, 2)
 	t.Run("reasons", func(t *testing.T) { testReasonsForRefusal(t, r) })
 	t.Run("batch", func(t *testing.T) { testRefusedInBatch(t, r) })
@@ -222,6 +223,7 @@ func testPoolAfterRefusals(t *testing.T, r *rig) {
 
 // Ensure that the primary calls a function whose library the standby's machine lacks.
 func TestLibraryMissingOnStandby(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	r.cluster.Exec(1, "alter system set dynamic_library_path = '/nowhere'")
 	r.cluster.Exec(1, "select pg_reload_conf()")
@@ -242,6 +244,7 @@ func TestLibraryMissingOnStandby(t *testing.T) {
 
 // Ensure that a database that a standby doesn't have yet can be used.
 func TestDatabaseNewToStandby(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, nil)
 	r.caughtUp()
 	r.cluster.Exec(1, "select pg_wal_replay_pause()")
@@ -259,6 +262,7 @@ func TestDatabaseNewToStandby(t *testing.T) {
 // Ensure that what another client has just made is found, also where the standby has yet to
 // replay it, and that the standby is asked again afterwards.
 func TestTableNewToStandby(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	r.run(r.connect(), "create function here()"+tellsNode)
 	c := r.connect()
@@ -282,6 +286,7 @@ func TestTableNewToStandby(t *testing.T) {
 // Ensure that our idle connections to a database don't keep anybody from dropping it;
 // while clients are in it, who tries is told that those count.
 func TestDatabaseInUse(t *testing.T) {
+	t.Parallel()
 	r := single(t, 2, 2)
 	r.cluster.Exec(0, "create database idle")
 	used := func() *pgx.Conn {

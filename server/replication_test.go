@@ -29,6 +29,7 @@ func (r *rig) replicationDSN() string { return r.dsn("dbname=replication") }
 // Ensure that a base backup taken through the server, while others write, is
 // whole.
 func TestBaseBackup(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	c := r.connect()
 	mustExec(t, c, "create table t as select generate_series(1, 100000) as a")
@@ -48,6 +49,7 @@ func TestBaseBackup(t *testing.T) {
 // Ensure that the log streams through, acknowledgements go back, and the
 // receiver ends in order when the primary is another one.
 func TestReceiveWAL(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	r.cluster.Exec(0, "select pg_create_physical_replication_slot('wal', true)")
 	dir := t.TempDir()
@@ -79,6 +81,7 @@ func TestReceiveWAL(t *testing.T) {
 
 // Ensure that logical decoding works: SQL and streaming on one connection.
 func TestReceiveLogical(t *testing.T) {
+	t.Parallel()
 	r := newRigOn(t, pgtest.Cluster(t, 0, pgtest.WithSetting("wal_level", "logical")), nil)
 	c := r.connect()
 	mustExec(t, c, "create table t (a int)")
@@ -105,6 +108,7 @@ func (r *rig) replicate(kind string) *pgconn.PgConn {
 }
 
 func TestReplicationCommands(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) { s.MaxClients = 2 })
 	ctx := context.Background()
 	c := r.replicate("database")
@@ -133,6 +137,7 @@ func TestReplicationCommands(t *testing.T) {
 // Ensure that whoever may not replicate is told so in the server's words, and
 // that the parameter is read as PostgreSQL reads it.
 func TestReplicationRefused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	r.cluster.Exec(0, "create role plain login password 'bench'")
 	for _, c := range []struct{ option, code string }{
@@ -161,6 +166,7 @@ func TestReplicationRefused(t *testing.T) {
 
 // Ensure that a shutdown waits for commands but not for streams.
 func TestReplicationDrain(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	c := r.replicate("database")
 	stream := r.replicate("true")
@@ -198,6 +204,7 @@ func TestReplicationDrain(t *testing.T) {
 }
 
 func TestFrameReader(t *testing.T) {
+	t.Parallel()
 	stream := join(mQuery("select 1"), mSync(), mData(strings.Repeat("x", 100)), mFlush())
 	for size := 1; size <= len(stream); size++ {
 		var f frameReader

@@ -10,6 +10,7 @@ import (
 // Ensure that each client's report says why it keeps its server, and on which node.
 // (Of pins the server is asked behind the answer.)
 func TestReportSaysWhyServersAreKept(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	free, inside, locking := r.raw(), r.raw(), r.raw()
 	free.do("select 1", "T D:1 C:SELECT_1 Z:I")
@@ -36,6 +37,7 @@ func TestReportSaysWhyServersAreKept(t *testing.T) {
 // Ensure that both ends of each connection are told: by them one is found in the system's
 // own list of sockets, and the server in pg_stat_activity.
 func TestReportHasBothEnds(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	c := r.raw()
 	c.do("begin; create table t (a int)", "C:BEGIN C:CREATE_TABLE Z:T")

@@ -8,6 +8,7 @@ import (
 // Ensure that what a session has prepared means the same on every server, whatever encoding the
 // session writes by then.
 func TestPreparedTextKeepsItsEncoding(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	c, other := r.raw(), r.raw()
 	execute := func(name, want string) {
@@ -41,6 +42,7 @@ func TestPreparedTextKeepsItsEncoding(t *testing.T) {
 
 // Ensure that EXPLAIN ROUTE writes names as the client does.
 func TestRouteInTheClientsEncoding(t *testing.T) {
+	t.Parallel()
 	c := single(t, 1, 1).raw()
 	c.do("set client_encoding = 'LATIN1'", "C:SET Z:I")
 	c.send(mQuery("explain route select * from \"Gr\xf6\xdfe\""))

@@ -11,6 +11,7 @@ import (
 // Ensure that RESET goes back to what the client's start-up packet says, and a SET behind it
 // counts, whether or not the words before it in the batch tell what they come to.
 func TestResetInABatch(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
 	for _, reset := range []string{"reset datestyle", "reset all", "set datestyle to default"} {
 		for _, batch := range [][2]string{{"set datestyle = german", reset}, {"set datestyle = 'sql, dmy'", reset}, {reset, "set datestyle = 'iso, mdy'"}} {
@@ -25,6 +26,7 @@ func TestResetInABatch(t *testing.T) {
 
 // Ensure that the same holds behind an EXECUTE that sets something.
 func TestResetBehindExecute(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
 	w := newTwin(r, "bench", []string{"TimeZone", "Asia/Tokyo"})
 	w.step(t, "prepare", join(mParse("p", "set time zone 'Europe/Vienna'"), mSync()))
@@ -34,6 +36,7 @@ func TestResetBehindExecute(t *testing.T) {
 
 // Ensure that what is set by the EXECUTE of a name that its own batch has prepared is kept.
 func TestExecuteInThePreparingBatch(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
 	c, other := r.raw(), r.raw()
 	const prepare, execute, show = "prepare p as select set_config('my.own', 'kept', false)", "execute p", "select coalesce(current_setting('my.own', true), '')"

@@ -25,6 +25,7 @@ func once(sql string) []byte {
 // Ensure that a server parses an unnamed statement once for all who send it with the same
 // settings, and goes on to do so when somebody has it forget that.
 func TestUnnamedStatementIsReused(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	const sql = "select $1::int + 1"
 	one, two := r.raw(), r.raw()
@@ -54,6 +55,7 @@ func TestUnnamedStatementIsReused(t *testing.T) {
 
 // Ensure that constants which change with the day are read each time.
 func TestMomentaryStatementIsParsed(t *testing.T) {
+	t.Parallel()
 	for sql, want := range map[string]bool{
 		"select $1 > 'today'::date":          true,
 		"select $1 > 'allballs Tomorrow'":    true,
@@ -69,6 +71,7 @@ func TestMomentaryStatementIsParsed(t *testing.T) {
 // Ensure that an unnamed statement means what it says now, whoever has changed the tables,
 // also for a session with tables of its own.
 func TestReusedStatementFollowsTables(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	const sql = "select * from changing where $1 = 1"
 	r.cluster.Exec(0, "create table changing as select 1 as a")
@@ -96,6 +99,7 @@ func TestReusedStatementFollowsTables(t *testing.T) {
 
 // Ensure that errors speak of an unnamed statement as PostgreSQL does.
 func TestReusedStatementHasNoName(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	c := r.raw()
 	for range 2 {
@@ -110,6 +114,7 @@ func TestReusedStatementHasNoName(t *testing.T) {
 // Ensure that constants mean what they do for the session, whatever others have set within the
 // transactions in which they had the same text parsed.
 func TestConstantsOfOthers(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	const sql = "select $1::int, extract(epoch from timestamptz '2020-01-01 00:00')::int"
 	const here, there = "1 2 D:1,1577836800 C:SELECT_1 Z:I", "1 2 D:1,1577804400 C:SELECT_1 Z:T"
@@ -137,6 +142,7 @@ func TestConstantsOfOthers(t *testing.T) {
 
 // Ensure the same of what PREPARE has made.
 func TestPreparedConstantsOfOthers(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	const prepare = "prepare p as select extract(epoch from timestamptz '2020-01-01 00:00')::int"
 	one, two := r.raw(), r.raw()
@@ -153,6 +159,7 @@ func TestPreparedConstantsOfOthers(t *testing.T) {
 
 // Ensure the same of what a server lacks that such a transaction needs.
 func TestConstantsOnAnotherServer(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
 	holder, one, two := r.raw(), r.raw(), r.raw()
 	holder.do("begin", "C:BEGIN Z:T")
@@ -175,6 +182,7 @@ func TestConstantsOnAnotherServer(t *testing.T) {
 // Ensure that by default a server parses what finds a row by its key once, and everything else each
 // time: what may have another plan for another value, and what a transaction could fail with.
 func TestKeyLookupIsReused(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
 		s.Auth, p.Size, s.ReuseLookups = config.AuthTrust, 1, time.Hour
 	})

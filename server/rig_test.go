@@ -68,7 +68,6 @@ func (s suspects) Suspect(node cluster.NodeID, _ error) {
 
 func newRig(t *testing.T, standbys int, change func(*Config, *pool.Config, *int), options ...pgtest.Option) *rig {
 	t.Helper()
-	pgtest.Leaks(t)
 	return newRigOn(t, pgtest.Cluster(t, standbys, options...), change)
 }
 

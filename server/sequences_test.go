@@ -14,6 +14,7 @@ import (
 // Ensure that what nextval gave a session is told to nobody else, and to itself when it asks at
 // once, as many do side by side on few servers.
 func TestSequencesAreTheSessions(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, func(s *Config, p *pool.Config, n *int) { s.Auth, p.Size, *n = config.AuthTrust, 4, 2 })
 	r.cluster.Exec(0, "create table orders (id serial primary key, client int); create table other (id serial)")
 	const insert = "insert into orders (client) values (-1)"
@@ -69,6 +70,7 @@ const sequenceSchema = `
 
 // A session's values do not expire, and a function or a column default cannot get another session's.
 func TestSequenceValuesHaveNoTimer(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 1, 1, sequenceSchema)
 	a, b := r.raw(), r.raw()
 	const insert = "insert into orders default values"
@@ -87,6 +89,7 @@ func TestSequenceValuesHaveNoTimer(t *testing.T) {
 
 // A sequence with CACHE keeps its cached values until a client asks for a value of its own.
 func TestCachedSequenceIsNotUsedUp(t *testing.T) {
+	t.Parallel()
 	r := schemaRig(t, 0, 1, "create table orders (id int generated always as identity (cache 1000))")
 	a, b := r.raw(), r.raw()
 	const insert = "insert into orders default values returning id"

@@ -18,6 +18,7 @@ import (
 
 // Ensure that every way in which a driver may ask gets its answer.
 func TestProtocols(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	for _, mode := range []string{"simple_protocol", "exec", "describe_exec", "cache_describe", "cache_statement"} {
 		t.Run(mode, func(t *testing.T) {
@@ -39,6 +40,7 @@ func TestProtocols(t *testing.T) {
 }
 
 func TestTransactionsAndCopy(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	ctx := context.Background()
 	c := r.connect()
@@ -77,6 +79,7 @@ func TestTransactionsAndCopy(t *testing.T) {
 // Ensure that many clients share few servers, and that prepared statements and
 // settings follow their client from one to another.
 func TestManyClientsShareServers(t *testing.T) {
+	t.Parallel()
 	for _, loops := range []int{1, 2} {
 		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
 			r := newRig(t, 0, func(_ *Config, p *pool.Config, n *int) { p.Size, *n = 3, loops })
@@ -110,6 +113,7 @@ func TestManyClientsShareServers(t *testing.T) {
 // Ensure that an error in a pipeline is answered as PostgreSQL does: the rest up
 // to Sync is skipped, what follows is carried out.
 func TestPipelineErrors(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	ctx := context.Background()
 	c := r.connect().PgConn()
@@ -155,6 +159,7 @@ func TestPipelineErrors(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(_ *Config, p *pool.Config, _ *int) { p.Size = 1 })
 	ctx := context.Background()
 	busy, waiting := r.connect(), r.connect()
@@ -189,6 +194,7 @@ func TestCancel(t *testing.T) {
 // Ensure that a cancel request is over when its connection is closed: whoever has waited for
 // that can go on in his transaction, and nothing of it is hit.
 func TestCancelIsOver(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(_ *Config, p *pool.Config, _ *int) { p.Size = 1 })
 	ctx := context.Background()
 	c := r.connect()
@@ -213,6 +219,7 @@ func TestCancelIsOver(t *testing.T) {
 }
 
 func TestLoginRefusals(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) { s.MaxClients = 2 })
 	for _, c := range []struct{ option, code, says string }{
 		{"password=wrong", "28P01", `password authentication failed for user "bench"`},
@@ -236,6 +243,7 @@ func TestLoginRefusals(t *testing.T) {
 
 // Ensure that session state that can't be moved keeps its server.
 func TestPins(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(_ *Config, p *pool.Config, _ *int) { p.Size = 4 })
 	ctx := context.Background()
 	c, other := r.connect(), r.connect()
@@ -264,6 +272,7 @@ func TestPins(t *testing.T) {
 // Ensure that reads go to standbys and are never older than what the session
 // has written or read.
 func TestReadsAreFresh(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, nil)
 	setup := r.connect()
 	mustExec(t, setup, "create table counter (id int primary key, n int)")
@@ -302,6 +311,7 @@ func TestReadsAreFresh(t *testing.T) {
 
 // Ensure that what a standby refuses is retried on the primary unseen.
 func TestStandbyRefusalIsRetried(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, nil)
 	c := r.connect()
 	mustExec(t, c, "create unlogged table u (a int)")
@@ -319,6 +329,7 @@ func TestStandbyRefusalIsRetried(t *testing.T) {
 
 // Ensure that the loss of a node is told and survived.
 func TestPrimaryLost(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, nil)
 	ctx := context.Background()
 	idle, inTx, busy := r.connect(), r.connect(), r.connect()
@@ -368,6 +379,7 @@ func TestPrimaryLost(t *testing.T) {
 
 // Ensure that psql and pgbench, which know nothing of us, work.
 func TestStandardClients(t *testing.T) {
+	t.Parallel()
 	// pgbench prepares in blocking style: with fewer servers it would wait for itself.
 	r := newRig(t, 1, func(_ *Config, p *pool.Config, _ *int) { p.Size = 8 })
 	out, err := exec.Command("psql", r.dsn(), "-X", "-At", "-c", "create table p (a int)", "-c", `\d p`, "-c", "select 1; select 2").CombinedOutput()

@@ -45,6 +45,7 @@ const everyStatement = "select name, statement, parameter_types, from_sql from p
 // Ensure that in session mode statements keep their names: what the server says of
 // them, errors included, is what it says to a client of its own.
 func TestSessionModeKeepsNames(t *testing.T) {
+	t.Parallel()
 	r := inSessionMode(t, nil)
 	const wide = "select * from wide union all select * from wide" // hides the table's OID
 	run := join(mBind("", "s"), mExecute("", 0))
@@ -98,6 +99,7 @@ func TestSessionModeKeepsNames(t *testing.T) {
 // Ensure that nothing that a client does in session mode is answered otherwise
 // than by a server of its own.
 func TestSessionModeIsDirect(t *testing.T) {
+	t.Parallel()
 	const steps = 600
 	r := inSessionMode(t, nil)
 	furnish(r)
@@ -113,6 +115,7 @@ func TestSessionModeIsDirect(t *testing.T) {
 // Ensure that a driver finds its statements under their names, and that the next
 // session on the server finds nothing of it.
 func TestSessionModeEndsClean(t *testing.T) {
+	t.Parallel()
 	r := inSessionMode(t, func(_ *Config, p *pool.Config) { p.Size = 1 })
 	ctx := context.Background()
 	const left = `select string_agg(name, ',' order by name) from pg_prepared_statements`
@@ -142,6 +145,7 @@ func TestSessionModeEndsClean(t *testing.T) {
 // Ensure that server_reset_query is what makes a server ready for the next session,
 // and that a server it does not suit is not used again.
 func TestResetQuery(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		query string
 		again bool   // the server serves the next session
@@ -171,6 +175,7 @@ func TestResetQuery(t *testing.T) {
 // Ensure that server_reset_query_always takes from a server what pgherd does not
 // follow, and that sessions still have their own settings and statements.
 func TestResetQueryAlways(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, s.Reset.Always, p.Size = config.AuthTrust, true, 1 })
 	r.cluster.Exec(0, `create function public.sly() returns text language plpgsql as $$ begin perform set_config('work_mem', '9MB', false); return 'set'; end $$`)
 	a, b := r.raw(), r.raw()

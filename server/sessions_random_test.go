@@ -127,6 +127,7 @@ func (c *company) step(r *rig, b babble) {
 // Ensure that sessions get the answers that they would get from servers of their own,
 // whatever statements and functions do to their state, and however texts are written.
 func TestRandomSessions(t *testing.T) {
+	t.Parallel()
 	const sessions, steps = 4, 300
 	seed := pgtest.Seed(t)
 	r := newRig(t, 1, func(s *Config, p *pool.Config, _ *int) {

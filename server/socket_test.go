@@ -35,6 +35,7 @@ func socketDir(t *testing.T) string {
 // Ensure that clients and nodes meet on Unix-domain sockets alone, whatever is
 // asked of TCP, cancel requests included, and that the session knows its peer.
 func TestUnixSockets(t *testing.T) {
+	t.Parallel()
 	dir := socketDir(t)
 	authority := pgtest.NewAuthority(t)
 	clients, err := certs.OpenClients(certs.Require, authority.Issue("pgherd"), 0)
@@ -86,6 +87,7 @@ func TestUnixSockets(t *testing.T) {
 // Ensure that a socket in use is left alone, one without an owner is taken, and
 // that nothing stays behind.
 func TestSocketFiles(t *testing.T) {
+	t.Parallel()
 	dir := socketDir(t)
 	path := filepath.Join(dir, ".s.PGSQL.9999")
 	listen := func() (net.Listener, error) {
@@ -125,6 +127,7 @@ func TestSocketFiles(t *testing.T) {
 }
 
 func TestIPv6(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	_, port, err := net.SplitHostPort(r.server.Addresses()[1])
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 // Ensure that a session gives its server back when the reason to keep it is gone:
 // the only server serves another one then.
 func TestPinsEnd(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	holder, other := r.raw(), r.raw()
 	for _, c := range []struct{ begin, end string }{
@@ -45,6 +46,7 @@ func TestPinsEnd(t *testing.T) {
 
 // Ensure that whoever has a lock is asked about locks only after what may have given it back.
 func TestLocksAreAskedForWhenReleased(t *testing.T) {
+	t.Parallel()
 	parser := sqlparse.New(1)
 	for sql, want := range map[string]bool{
 		"drop table t": false, "drop index concurrently i": false, "close c": false, "unlisten *": false, "select 1": false,
@@ -62,6 +64,7 @@ func TestLocksAreAskedForWhenReleased(t *testing.T) {
 // its type serves a session that prepares it afterwards; one that prepared it
 // before gets the error that PostgreSQL gives it, until it prepares it anew.
 func TestResultTypeChanges(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	old, fresh := r.raw(), r.raw()
 	run := join(mBind("", "s"), mExecute("", 0), mSync())
@@ -93,6 +96,7 @@ func TestResultTypeChanges(t *testing.T) {
 // prepared it fails in a transaction block at most once, and not at all in front of
 // others in a pipeline.
 func TestResultTypeChangesInBlocks(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	old, fresh, piped := r.raw(), r.raw(), r.raw()
 	run := join(mBind("", "s"), mExecute("", 0))
@@ -131,6 +135,7 @@ func TestResultTypeChangesInBlocks(t *testing.T) {
 
 // Ensure that the result's error reaches a session that had the statement before.
 func TestOldResultTypeIsAnError(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw()
 	c.do("create table wide (a int)", "C:CREATE_TABLE Z:I")
@@ -146,6 +151,7 @@ func TestOldResultTypeIsAnError(t *testing.T) {
 
 // Ensure that statements that a function has deallocated are prepared again.
 func TestStatementGoneFromServer(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	c := r.raw()
 	run := join(mBind("", "s"), mExecute("", 0), mSync())
@@ -159,6 +165,7 @@ func TestStatementGoneFromServer(t *testing.T) {
 // Ensure that in session mode a client knows its server by its process id, and
 // that who terminates that server ends the session.
 func TestSessionModeProcessID(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) { s.Auth, s.Mode = config.AuthTrust, config.PoolSession })
 	c := r.raw("search_path", "pg_catalog")
 	c.do("select pg_backend_pid()", fmt.Sprintf("T D:%d C:SELECT_1 Z:I", c.pid))
@@ -179,6 +186,7 @@ func TestSessionModeProcessID(t *testing.T) {
 // Ensure that a driver's ways to prepare survive thousands of executions on
 // changing servers, transactions and DISCARD among them.
 func TestPreparedEverywhere(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { p.Size, s.MaxPrepared = 2, 5 })
 	var all []*pgx.Conn
 	for _, mode := range []string{"simple_protocol", "exec", "describe_exec", "cache_describe", "cache_statement"} {
@@ -202,6 +210,7 @@ func TestPreparedEverywhere(t *testing.T) {
 // Ensure that what we ask a server on our own account does not cost a session its unnamed
 // statement there.
 func TestUnnamedOutlivesQuestions(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
 	c := r.raw("options", "-c work_mem=1MB")
 	c.do("listen x", "C:LISTEN Z:I")
@@ -220,6 +229,7 @@ func TestUnnamedOutlivesQuestions(t *testing.T) {
 // Ensure that SET ROLE NONE holds for its session, and for no other, where the login itself is
 // told to act as another role.
 func TestSetRoleNone(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
 	r.cluster.Exec(0, "create role reader")
 	r.cluster.Exec(0, "alter role bench set role = 'reader'")
@@ -236,6 +246,7 @@ func TestSetRoleNone(t *testing.T) {
 // Ensure that SET ROLE holds for a session whose start-up packet asks for another role, and that
 // RESET ROLE goes back to that one.
 func TestRoleOfStartupPacket(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	r.cluster.Exec(0, "create role reader; create role writer")
 	c := r.raw("options", "-c role=reader")

@@ -9,6 +9,7 @@ import (
 
 // Ensure that what a client has prepared is found by its names, and its size is followed.
 func TestNamedStatements(t *testing.T) {
+	t.Parallel()
 	var client session
 	s := &client.statements
 	facts := &sqlparse.Facts{}

@@ -39,6 +39,7 @@ func (r *rig) exec(c *pgx.Conn, sql string) {
 // Ensure that a session steers its reads by pgherd.route, by hints, and ends to do so
 // as settings end; that a write stays with the primary; and that it is counted why.
 func TestSteering(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 2, func(s *Config, _ *pool.Config, _ *int) {
 		s.Auth = config.AuthTrust
 		s.Redirects = routing.RedirectsOf(config.Routing{AppNamePreferences: "^batch$:2"}, 3)
@@ -83,6 +84,7 @@ func TestSteering(t *testing.T) {
 // Ensure that a session reads on standbys whatever it says of the strings in its texts: Rails and
 // Sequel say so in each.
 func TestStringsOfAnyKindOnStandbys(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 1, trust)
 	c := r.connect()
 	for _, standard := range []string{"on", "off"} {
@@ -94,6 +96,7 @@ func TestStringsOfAnyKindOnStandbys(t *testing.T) {
 // Ensure that wrong values are refused where they are set, in every protocol, and
 // that the transaction fails with them.
 func TestSteeringMistakes(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	ctx := context.Background()
 	c := r.connect()

@@ -33,6 +33,7 @@ func suspendRig(t *testing.T, timeout time.Duration) *rig {
 // Ensure that SUSPEND holds clients up whatever they are doing, that the node's work
 // goes on, and that nobody loses anything by it.
 func TestSuspendHoldsEverybody(t *testing.T) {
+	t.Parallel()
 	r := suspendRig(t, 5*time.Second)
 	resting, inside, working, waiting, halfway := r.raw(), r.raw(), r.raw(), r.raw(), r.raw()
 	inside.do("begin; create temp table x (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
@@ -94,6 +95,7 @@ func (r *rig) blocked() (n int) {
 // Ensure that a client which does not take its answer is disconnected when
 // suspend_timeout is over, and nobody else.
 func TestSuspendTimeout(t *testing.T) {
+	t.Parallel()
 	r := suspendRig(t, 100*time.Millisecond)
 	patient, deaf := r.raw(), r.raw()
 	deaf.send(mQuery("select repeat('x', 1000) from generate_series(1, 100000)"))
@@ -117,6 +119,7 @@ func TestSuspendTimeout(t *testing.T) {
 
 // Ensure that what was encrypted waits, too.
 func TestSuspendEncrypted(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Require, certs.VerifyFull)
 	c, err := pgx.Connect(t.Context(), r.secure())
 	if err != nil {
@@ -145,6 +148,7 @@ func TestSuspendEncrypted(t *testing.T) {
 
 // Ensure that clients go on when nobody is left on the console who could resume them.
 func TestSuspendWithoutCommander(t *testing.T) {
+	t.Parallel()
 	r := suspendRig(t, time.Minute)
 	c := r.raw()
 	r.server.commands.Add(1)
@@ -162,6 +166,7 @@ func TestSuspendWithoutCommander(t *testing.T) {
 
 // Ensure that SUSPEND is undone when nobody waits for it any more.
 func TestSuspendCancelled(t *testing.T) {
+	t.Parallel()
 	r := suspendRig(t, time.Minute)
 	deaf := r.raw()
 	deaf.send(mQuery("select repeat('x', 1000) from generate_series(1, 100000)"))
@@ -179,6 +184,7 @@ func TestSuspendCancelled(t *testing.T) {
 
 // Ensure that SUSPEND of a database holds its clients only, those who come later too.
 func TestSuspendDatabase(t *testing.T) {
+	t.Parallel()
 	r := suspendRig(t, time.Minute)
 	here, elsewhere := r.raw(), r.raw("database", "postgres")
 	if dropped, err := r.server.Suspend(t.Context(), "bench"); dropped > 0 || err != nil {
@@ -210,6 +216,7 @@ func TestSuspendDatabase(t *testing.T) {
 
 // Ensure that RESUME of a database takes SUSPEND of it back.
 func TestResumeDatabase(t *testing.T) {
+	t.Parallel()
 	r := suspendRig(t, time.Minute)
 	c := r.raw()
 	if _, err := r.server.Suspend(t.Context(), "bench"); err != nil {

@@ -16,6 +16,7 @@ import (
 // Ensure that simple Queries which differ in constants only get the same answers as without
 // pool.reuse_simple_queries.
 func TestTemplatesAnswerTheSame(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	plain := newRigOn(t, r.cluster, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
 	clients := map[string]*raw{"a": r.raw(), "b": plain.raw()}
@@ -70,6 +71,7 @@ func TestTemplatesAnswerTheSame(t *testing.T) {
 
 // Ensure that clients hear what PostgreSQL has to say of a text while it parses it.
 func TestTemplateGivesNotice(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	var notices []string
 	c, err := pgx.ParseConfig(r.dsn("default_query_exec_mode=simple_protocol"))
@@ -93,6 +95,7 @@ func TestTemplateGivesNotice(t *testing.T) {
 // Ensure that they are one statement on the server, parsed once for all clients, and that clients
 // have no part in that: what they prepare is their own, and errors speak of the text.
 func TestTemplateIsOneStatement(t *testing.T) {
+	t.Parallel()
 	r := reusingRig(t)
 	r.cluster.Exec(0, "create table t as select generate_series(1, 9) as id")
 	one, two := r.raw(), r.raw()

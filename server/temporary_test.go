@@ -5,6 +5,7 @@ import "testing"
 // Ensure that a statement prepared by a session with a temporary table reads that table,
 // and not the one that stands behind the name for others who share the server.
 func TestPreparedOverTemporaryTable(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	other, own := r.raw(), r.raw()
 	run := join(mBind("", "s"), mExecute("", 0))
@@ -46,6 +47,7 @@ func TestPreparedOverTemporaryTable(t *testing.T) {
 // Ensure that temp_buffers can be set whoever has had temporary tables on the servers, which take
 // it only before.
 func TestTempBuffers(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	wear := func() {
 		for _, c := range []*raw{r.raw(), r.raw()} {

@@ -34,6 +34,7 @@ func (r *rig) working(marker string) int {
 // Ensure that a statement that runs for too long is cancelled and says why, and
 // that its session, and its transaction's server, live on.
 func TestQueryTimeout(t *testing.T) {
+	t.Parallel()
 	r := profiled(t, 1, Profile{QueryTimeout: 1500 * time.Millisecond})
 	c := r.raw()
 	c.send(mQuery("select 'long', pg_sleep(30)"))
@@ -66,6 +67,7 @@ func TestQueryTimeout(t *testing.T) {
 // Ensure that a transaction that lasts too long ends, whatever is under way, and
 // that the node stops working for it.
 func TestTransactionTimeout(t *testing.T) {
+	t.Parallel()
 	r := profiled(t, 1, Profile{TransactionTimeout: 800 * time.Millisecond})
 	for _, before := range []string{"", "begin; "} {
 		c := r.raw()
@@ -87,6 +89,7 @@ func TestTransactionTimeout(t *testing.T) {
 // Ensure that silence ends a session, in a transaction and outside, by its own
 // timeout only, and that what it had written is rolled back.
 func TestSilence(t *testing.T) {
+	t.Parallel()
 	short, long := time.Second, time.Minute
 	r := profiled(t, 2, Profile{IdleTransactionTimeout: short, ClientIdleTimeout: long})
 	quiet := r.raw()
@@ -107,6 +110,7 @@ func TestSilence(t *testing.T) {
 
 // Ensure that timeouts that a reload brings hold for sessions that are there.
 func TestTimeoutsFollowReload(t *testing.T) {
+	t.Parallel()
 	r := profiled(t, 1, Profile{})
 	c := r.raw()
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I")
@@ -119,6 +123,7 @@ func TestTimeoutsFollowReload(t *testing.T) {
 // Ensure that a client that waits in line is told so once, and still gets its
 // answer.
 func TestQueryWaitNotify(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
 		s.Auth, p.Size, s.QueryWaitNotify = config.AuthTrust, 1, 500*time.Millisecond
 	})
@@ -147,6 +152,7 @@ func TestQueryWaitNotify(t *testing.T) {
 
 // Ensure that a login that takes too long ends.
 func TestLoginTimeout(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) { s.LoginTimeout = 500 * time.Millisecond })
 	silent, slow := r.dialRaw(), r.dialRaw()
 	slow.send([]byte{0, 0, 0})
@@ -157,6 +163,7 @@ func TestLoginTimeout(t *testing.T) {
 // Ensure that clients beyond a limit are refused at once and others are not, and
 // that those who leave make room.
 func TestClientLimits(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) {
 		s.Auth, s.MaxClients, s.Admins = config.AuthTrust, 3, []string{"bench"}
 		s.Profile = func(database, user string) Profile {
@@ -198,6 +205,7 @@ func TestClientLimits(t *testing.T) {
 // Ensure that pool mode statement refuses transaction blocks, however they are
 // opened, and nothing else.
 func TestStatementMode(t *testing.T) {
+	t.Parallel()
 	r := profiled(t, 1, Profile{Mode: config.PoolStatement})
 	c := r.raw()
 	c.do("begin", "E:0A000 Z:I")
@@ -225,6 +233,7 @@ func TestStatementMode(t *testing.T) {
 // Ensure that a transaction whose client has vanished is stopped on the node, not
 // run to its end, and that nothing of it is left.
 func TestVanishedTransaction(t *testing.T) {
+	t.Parallel()
 	r := profiled(t, 1, Profile{})
 	other := r.raw()
 	other.do("create table vanished (a int)", "C:CREATE_TABLE Z:I")
@@ -239,6 +248,7 @@ func TestVanishedTransaction(t *testing.T) {
 
 // Ensure that servers log in as the database's section says.
 func TestAlias(t *testing.T) {
+	t.Parallel()
 	login := pool.Login{Database: "postgres", Query: "set work_mem to '7MB'", Params: []string{"timezone", "Asia/Tokyo"}}
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
 		s.Auth = config.AuthTrust

@@ -24,6 +24,7 @@ import (
 // Ensure that a client whose certificate has been revoked is refused as soon as the
 // list is read, and that a list that says nothing any more lets nobody in.
 func TestRevokedCertificates(t *testing.T) {
+	t.Parallel()
 	a := pgtest.NewAuthority(t)
 	files, good, bad := a.Issue("pgherd", "127.0.0.1"), a.Issue("good"), a.Issue("bad")
 	files.CRL = a.Revoke(time.Now().Add(time.Hour))
@@ -62,6 +63,7 @@ func TestRevokedCertificates(t *testing.T) {
 
 // Ensure that only the cipher suites that are listed serve for TLS 1.2.
 func TestCiphers(t *testing.T) {
+	t.Parallel()
 	const listed, other = tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256
 	a := pgtest.NewAuthority(t)
 	clients, err := certs.OpenClients(certs.Require, a.Issue("pgherd", "127.0.0.1"), tls.VersionTLS12, listed)
@@ -84,6 +86,7 @@ func TestCiphers(t *testing.T) {
 // Ensure that sslnegotiation=direct reaches a node that takes TLS at once, cancel
 // requests too, and says what is wrong with one that does not know the protocol.
 func TestDirectToNodes(t *testing.T) {
+	t.Parallel()
 	for _, protocols := range [][]string{{"postgresql"}, nil} {
 		a := pgtest.NewAuthority(t)
 		nodes, err := certs.OpenNodes(certs.Files{CA: a.CAFile()}, tls.VersionTLS12)
@@ -156,6 +159,7 @@ func relay(t *testing.T, conn net.Conn, address string) {
 // Ensure that a node whose certificate has been revoked is not used from when the list
 // is read, whatever is looked at besides.
 func TestRevokedNodes(t *testing.T) {
+	t.Parallel()
 	a := pgtest.NewAuthority(t)
 	files := certs.Files{CA: a.CAFile(), CRL: a.Revoke(time.Now().Add(time.Hour))}
 	nodes, err := certs.OpenNodes(files, tls.VersionTLS12)
@@ -206,6 +210,7 @@ func askForSecret(t *testing.T, node cluster.Node, as cluster.Credentials) error
 // Ensure that what pgherd asks nodes for users' secrets and catalogs goes over connections
 // that are encrypted as the configuration says.
 func TestQuestionsAreEncrypted(t *testing.T) {
+	t.Parallel()
 	on := pgtest.Cluster(t, 0) // without TLS
 	node, as := on.Nodes()[0], cluster.Credentials{User: "bench", Password: "bench", Database: "bench"}
 	for mode, want := range map[string]bool{"disable": true, "require": false} {

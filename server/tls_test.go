@@ -74,6 +74,7 @@ const encrypted = "select ssl from pg_stat_ssl where pid = pg_backend_pid()"
 // Ensure that psql and pgbench work with encryption on both sides, bound to the
 // certificates, with more data than any buffer holds.
 func TestEncryptedOnBothSides(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Require, certs.VerifyFull)
 	r.wants("t", r.secure("channel_binding=require"), "-c", encrypted)
 	r.wants("t", r.secure("channel_binding=disable"), "-c", encrypted)
@@ -104,6 +105,7 @@ func TestEncryptedOnBothSides(t *testing.T) {
 
 // Ensure that a batch written while the server writes does not deadlock.
 func TestEncryptedPipeline(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Prefer, certs.Prefer)
 	c, err := pgconn.Connect(t.Context(), r.secure())
 	if err != nil {
@@ -124,6 +126,7 @@ func TestEncryptedPipeline(t *testing.T) {
 
 // Ensure that each rung of the ladder in front of clients is what it says.
 func TestClientSSLModes(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		mode   certs.Mode
 		client string
@@ -149,6 +152,7 @@ func TestClientSSLModes(t *testing.T) {
 }
 
 func TestTLSIsDeclinedWithoutCertificate(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	out, err := exec.Command("psql", r.dsn("sslmode=require"), "-c", "select 1").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "server does not support SSL") {
@@ -162,6 +166,7 @@ func TestTLSIsDeclinedWithoutCertificate(t *testing.T) {
 // Ensure that each rung of the ladder towards the nodes is what it says, also
 // where pg_hba.conf has something against it.
 func TestNodeSSLModes(t *testing.T) {
+	t.Parallel()
 	const hba = "host bench all all scram-sha-256\n" // the test itself
 	const ssl, plain = "hostssl postgres all all scram-sha-256\n", "hostnossl postgres all all scram-sha-256\n"
 	for _, c := range []struct {
@@ -193,6 +198,7 @@ func TestNodeSSLModes(t *testing.T) {
 
 // Ensure that plain text behind an SSLRequest never counts.
 func TestPlainTextBehindSSLRequest(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Prefer, certs.Disable)
 	c := r.dialRaw()
 	c.send(append(wire.AppendSSLRequest(nil), wire.AppendStartup(nil, "user", "bench")...))
@@ -205,6 +211,7 @@ func TestPlainTextBehindSSLRequest(t *testing.T) {
 
 // Ensure that TLS without a request works with ALPN, and only with it.
 func TestDirectTLS(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Require, certs.Disable)
 	for _, c := range []struct {
 		protocols []string
@@ -232,6 +239,7 @@ func TestDirectTLS(t *testing.T) {
 
 // Ensure that the session knows whose certificate the client has shown.
 func TestClientCertificateIsKnown(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Prefer, certs.Disable)
 	f := r.authority.Issue("alice")
 	connect := func(options string) *tlsFacts {
@@ -264,6 +272,7 @@ func TestClientCertificateIsKnown(t *testing.T) {
 
 // Ensure that cancelling works when everything is encrypted.
 func TestEncryptedCancel(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Require, certs.Require)
 	c, err := pgconn.Connect(t.Context(), r.secure())
 	if err != nil {
@@ -296,6 +305,7 @@ func (r *rig) cancels(c *pgconn.PgConn) {
 
 // Ensure that a reload shows a new certificate, and that a bad one changes nothing.
 func TestCertificatesAreReloaded(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Require, certs.Disable)
 	shown := func() *x509.Certificate {
 		conn, err := tls.Dial("tcp", r.addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"postgresql"}})
@@ -328,6 +338,7 @@ func TestCertificatesAreReloaded(t *testing.T) {
 // Ensure that clients which stop in the middle of a handshake take nothing from
 // the others.
 func TestStalledHandshakes(t *testing.T) {
+	t.Parallel()
 	r := newTLSRig(t, certs.Require, certs.Disable)
 	for range 50 {
 		c := r.dialRaw()

@@ -13,6 +13,7 @@ import (
 // Ensure that the log has what clients are told when they are refused, wait in vain or are
 // ended, and whose client it was.
 func TestLogHasWhatClientsAreTold(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) {
 		s.Auth, s.MaxClients, p.Size = config.AuthTrust, 2, 1
 		s.Profile = func(string, string) Profile {
@@ -40,6 +41,7 @@ func TestLogHasWhatClientsAreTold(t *testing.T) {
 // Ensure that the log says nothing of the checks of load balancers, which go when they are asked
 // for a password.
 func TestChecksAreNotInTheLog(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, nil)
 	c := r.dialRaw()
 	c.send(wire.AppendStartup(nil, "user", "check"))

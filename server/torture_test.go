@@ -170,6 +170,7 @@ func (x exchange) run(c *raw, send func(*raw, []byte)) {
 // Ensure that the protocol's corners are answered as PostgreSQL answers them,
 // however the bytes arrive, and that the only server is free afterwards.
 func TestExchanges(t *testing.T) {
+	t.Parallel()
 	for _, loops := range []int{1, 2} {
 		r := single(t, loops, 1)
 		other := r.raw()
@@ -199,6 +200,7 @@ func bytewise(c *raw, b []byte) {
 
 // Ensure that the test's own expectations are PostgreSQL's.
 func TestExchangesAreRight(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 1)
 	r.addr = r.cluster.Node(0).Address()
 	secret, _ := r.server.users.ServerSecret("bench")
@@ -215,6 +217,7 @@ func TestExchangesAreRight(t *testing.T) {
 // Ensure that a statement parsed in one batch serves in a later one although
 // its server has been somebody else's in between.
 func TestStatementsFollowTheirClient(t *testing.T) {
+	t.Parallel()
 	for _, loops := range []int{1, 2} {
 		r := single(t, loops, 1)
 		a, b := r.raw(), r.raw()
@@ -235,6 +238,7 @@ func TestStatementsFollowTheirClient(t *testing.T) {
 // Ensure that more statements than a server keeps, errors among them, never
 // leave the books and the server in disagreement.
 func TestStatementsBeyondTheLimit(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, n *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 3 })
 	clients := []*raw{r.raw(), r.raw()}
 	for i := range 60 {

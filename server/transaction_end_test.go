@@ -4,6 +4,7 @@ import "testing"
 
 // The end of a transaction is the client's own statement, and the answer is the server's.
 func TestTransactionEndReachesTheServer(t *testing.T) {
+	t.Parallel()
 	r := single(t, 1, 2)
 	r.cluster.Exec(0, `
 		create table jobs (n int unique deferrable initially deferred);

@@ -11,6 +11,7 @@ import (
 // Ensure that a transaction is what the client believes to be in, through all that becomes of
 // its server.
 func TestTransaction(t *testing.T) {
+	t.Parallel()
 	readOnly := sqlparse.Modes{Access: sqlparse.ReadOnly}
 	opening := &sqlparse.Facts{Modes: readOnly}
 	for steps, want := range map[string]string{

@@ -39,12 +39,14 @@ select last_insert_id() | insert into order_lines default values
 // Sessions get the answers that their twins get from a PostgreSQL of their own, and leave the same
 // rows behind, in a schema that is made to mislead pgherd.
 func TestRandomTransactions(t *testing.T) {
+	t.Parallel()
 	definitions, err := os.ReadFile("testdata/hostile.sql")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, standbys := range []int{0, 2} {
 		t.Run(fmt.Sprint(standbys, " standbys"), func(t *testing.T) {
+			t.Parallel()
 			r, own := newRig(t, standbys, withDefaults), pgtest.Cluster(t, 0)
 			r.cluster.Exec(0, "create role tenant")
 			own.Exec(0, "create role tenant")

@@ -14,6 +14,7 @@ import (
 // Ensure that what a session leaves on its server by ways that no grammar tells of is there
 // for the session itself, whatever server it gets, and for nobody else.
 func TestStateIsFollowed(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 4 })
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	definitions, err := os.ReadFile("testdata/functions.sql")
@@ -86,6 +87,7 @@ func answerOf(sql, value string, status byte) string {
 
 // Ensure that a text that the server's grammar refuses as well leaves no doubt.
 func TestSyntaxErrorLeavesNoDoubt(t *testing.T) {
+	t.Parallel()
 	syntax := &wire.Error{Severity: wire.SeverityError, Code: "42601", Position: 1, Routine: "scanner_yyerror"}
 	within := &wire.Error{Severity: wire.SeverityError, Code: "42601", Routine: "scanner_yyerror"}
 	for _, c := range []struct {

@@ -14,6 +14,7 @@ import (
 
 // Ensure that errors are counted once, as the client was told them, whoever has made them.
 func TestFailuresAreWhatClientsWereTold(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	c := r.raw()
 	c.do("select 1/0", "E:22012 Z:I")
@@ -31,6 +32,7 @@ func TestFailuresAreWhatClientsWereTold(t *testing.T) {
 // Ensure that made-up codes, which any function may raise, take no more room than their
 // classes beyond a limit.
 func TestFailuresHaveALimit(t *testing.T) {
+	t.Parallel()
 	f := failures{}
 	for i := range 2 * maxCodes {
 		f.note("P0" + itoa(100+i))
@@ -42,6 +44,7 @@ func TestFailuresHaveALimit(t *testing.T) {
 
 // Ensure that clients are counted by what they do, and loops tell theirs.
 func TestCrowds(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	r.raw().do("begin; create table t (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
 	r.raw()
@@ -64,6 +67,7 @@ func TestCrowds(t *testing.T) {
 
 // Ensure that the time in line and the time on the server are told apart.
 func TestLatencies(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
 	first, second := r.raw(), r.raw()
 	first.do("begin; create table latencies (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
@@ -88,6 +92,7 @@ func TestLatencies(t *testing.T) {
 // Ensure that the wait for a primary is time in line, and that one which was in vain does not
 // count for the request behind it.
 func TestWaitForPrimaryIsTimeInLine(t *testing.T) {
+	t.Parallel()
 	r := newRig(t, 0, trust)
 	c := r.raw()
 	waits := func(least time.Duration) func() bool {
@@ -116,6 +121,7 @@ func TestWaitForPrimaryIsTimeInLine(t *testing.T) {
 
 // Ensure that users without end have no histograms without end.
 func TestUsersHaveALimit(t *testing.T) {
+	t.Parallel()
 	var ta counters
 	first := ta.usage("0")
 	for i := range maxUsers + 10 {

@@ -9,6 +9,7 @@ import (
 
 // Ensure that a look at a crowd of clients lets the loop do other things in between.
 func TestCrowdIsLookedAtInPieces(t *testing.T) {
+	t.Parallel()
 	const clients = 2*piece + 10
 	r := newRig(t, 0, func(s *Config, _ *pool.Config, _ *int) { s.Auth, s.MaxClients = config.AuthTrust, clients })
 	for range clients {

@@ -10,6 +10,7 @@ import (
 // Ensure that a session which may write is not told that it is on a standby, however it
 // asks; one that has asked for a standby is.
 func TestWhereabouts(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	r.run(r.connect(),
 		"create function in_recovery() returns bool language plpgsql stable as 'begin return pg_is_in_recovery(); end'",
@@ -45,6 +46,7 @@ func TestWhereabouts(t *testing.T) {
 // Ensure that snapshots, by which consumers of a queue tell what they have seen, have the
 // transactions that are in progress.
 func TestSnapshots(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	open := r.connect()
 	r.run(open, "begin")
@@ -60,6 +62,7 @@ func TestSnapshots(t *testing.T) {
 // Ensure that target_session_attrs admits a session as PostgreSQL's primary does, and one that
 // has asked for a standby as a standby does, for drivers that ask and those that are told.
 func TestTargetSessionAttrs(t *testing.T) {
+	t.Parallel()
 	r := catalogRig(t)
 	for route, want := range map[string]struct {
 		admits []string

@@ -15,6 +15,7 @@ import (
 
 // Ensure that lines with roles and host names let in whom PostgreSQL lets in by the same lines.
 func TestRolesAndHosts(t *testing.T) {
+	t.Parallel()
 	const lines = `host all +banned all reject
 host samerole all localhost trust
 host all +staff .nowhere.invalid trust

@@ -15,6 +15,7 @@ import (
 // TestInstall: CREATE EXTENSION finds what make install has installed. It goes below a
 // DESTDIR, with the server's program, which looks for its files relative to itself.
 func TestInstall(t *testing.T) {
+	t.Parallel()
 	out, err := exec.Command("make", "-n", "-C", "..", "install", "DESTDIR=/d").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), `DESTDIR="/d" scripts/install-extension.sh`) {
 		t.Fatalf("make install does not install the extension: %v\n%s", err, out)

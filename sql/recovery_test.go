@@ -94,6 +94,7 @@ func (f *functions) wantRecorded(function string, args []any, want []string) {
 // The scripts get the arguments that they get from Pgpool-II's library, which is
 // asked too where it is installed.
 func TestRecoveryScripts(t *testing.T) {
+	t.Parallel()
 	f := newFunctions(t)
 	schemas := []string{"public."}
 	if f.hasLibrary() {
@@ -139,6 +140,7 @@ func (f *functions) sameSignatures() {
 
 // Whatever is in an argument, the script gets it as it is.
 func TestHostileArguments(t *testing.T) {
+	t.Parallel()
 	f := newFunctions(t)
 	canary := filepath.Join(f.c.Dir(), "canary")
 	f.exec("SET standard_conforming_strings = off; SET backslash_quote = on; SET escape_string_warning = off")
@@ -180,6 +182,7 @@ func hasState(err error, state string) bool {
 
 // Users have to be granted the functions, and what they set up changes nothing.
 func TestWhoMayRecover(t *testing.T) {
+	t.Parallel()
 	f := newFunctions(t)
 	canary := filepath.Join(f.c.Dir(), "canary")
 	evil := filepath.Join(f.c.Dir(), "evil")
@@ -228,6 +231,7 @@ func (f *functions) wantReloaded(function string) {
 
 // The server that runs pg_ctl is the one that is stopped.
 func TestPgctl(t *testing.T) {
+	t.Parallel()
 	f := newFunctions(t)
 	f.wantReloaded("pgpool_pgctl")
 	before := f.c.Postmaster(0)
@@ -246,6 +250,7 @@ func TestPgctl(t *testing.T) {
 
 // A stop signals the process group of the backend, and so the shell that began it.
 func TestBackgroundOutlivesTheStop(t *testing.T) {
+	t.Parallel()
 	f := newFunctions(t)
 	var command string
 	if err := f.conn.QueryRow(t.Context(), "SELECT pgherd_recovery.in_background('true')").Scan(&command); err != nil {
@@ -260,6 +265,7 @@ func TestBackgroundOutlivesTheStop(t *testing.T) {
 
 // pgpool.pg_ctl counts where the administrator has set it.
 func TestPgctlOfTheConfiguration(t *testing.T) {
+	t.Parallel()
 	f := newFunctions(t)
 	f.script("my pg_ctl", `for a in "$0" "$@"; do printf '%s\0' "$a"; done >"$PGDATA/written" && mv "$PGDATA/written" "$PGDATA/recorded"`)
 	conf := filepath.Join(f.data, "postgresql.auto.conf")
@@ -279,6 +285,7 @@ func TestPgctlOfTheConfiguration(t *testing.T) {
 }
 
 func TestSwitchXlog(t *testing.T) {
+	t.Parallel()
 	f := newFunctions(t, pgtest.WithSetting("archive_mode", "on"), pgtest.WithSetting("archive_command", "cp %p ../archive/%f"))
 	dir := filepath.Join(f.c.Dir(), "archive")
 	if err := os.Mkdir(dir, 0o777); err != nil {
@@ -314,6 +321,7 @@ func TestSwitchXlog(t *testing.T) {
 
 // The control file names the script that there is.
 func TestControlFile(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("extension/pgherd_recovery.control")
 	if err != nil {
 		t.Fatal(err)

@@ -49,6 +49,7 @@ func position(t *testing.T, text string) cluster.LSN {
 }
 
 func TestProbe(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())) // the host is one of its answers
 	c.AwaitCaughtUp(0, 1)
 	primary, standby := probe(t, c.Conn(0)), probe(t, c.Conn(1))
@@ -74,6 +75,7 @@ func TestProbe(t *testing.T) {
 }
 
 func TestProbeSeesThePromotion(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	c.Kill(0)
 	c.Exec(1, "SELECT pg_promote()")
@@ -83,6 +85,7 @@ func TestProbeSeesThePromotion(t *testing.T) {
 }
 
 func TestPositionAndReplication(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())) // and so are names
 	c.Exec(0, "CREATE TABLE t AS SELECT 1")
 	c.AwaitCaughtUp(0, 1) // by sql.Position on both
@@ -110,6 +113,7 @@ func TestPositionAndReplication(t *testing.T) {
 // Ensure that a position is one that a standby comes to also when nothing has been
 // logged since the end of a segment.
 func TestPositionAtTheEndOfASegment(t *testing.T) {
+	t.Parallel()
 	conn := pgtest.Cluster(t, 0).Conn(0)
 	one := func(query string) (s string) {
 		if err := conn.QueryRow(t.Context(), query).Scan(&s); err != nil {

@@ -41,7 +41,7 @@ func (r *rig) wantCheck(path string, ok bool, lines ...string) {
 
 // All that can be done where pgherd has nothing but functions and scripts of the servers.
 func TestAccessSQL(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), log: &logTail{}} // the scripts know one layout
 	path := r.sqlConfig()
 	r.serve(path)

@@ -44,7 +44,7 @@ func (r *rig) psqlAs(user, password, command string) string {
 // Nobody is in a users file: an HBA file decides, the nodes know the secrets,
 // and no password is stored anywhere but on the nodes.
 func TestUsersOfTheNodes(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 1), log: &logTail{}}
 	r.serve(authConfig(t, r.writeConfig(""), "auth: {type: hba, hba_file: pg_hba.conf, query_user: bench}",
 		map[string]string{"pg_hba.conf": "# who comes in\nhost bench app,other all scram-sha-256\nhost all mallory all reject\n"}))
@@ -93,6 +93,7 @@ func (r *rig) checkFailures() {
 }
 
 func TestMistakesInAuthFiles(t *testing.T) {
+	t.Parallel()
 	const scram = "SCRAM-SHA-256$4096:c2FsdA==$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
 	for auth, want := range map[string]string{
 		"auth: {type: hba, hba_file: pg_hba.conf}":                         "pg_hba.conf:2: ",

@@ -9,6 +9,7 @@ import (
 
 // Ensure that check tells of what is allowed and hardly meant, and is silent about the rest.
 func TestAdvice(t *testing.T) {
+	t.Parallel()
 	const md5 = `"alice" "md5633bc3c3d823be2a52d3dff94031e2c2"` + "\n" + `"bob" "secret"`
 	for _, c := range []struct{ auth, more, file, want string }{
 		{"{type: scram-sha-256, users_file: f}", "", `"alice" "secret"`, ""},

@@ -15,6 +15,7 @@ import (
 // The primary dies with rows that it has sent to nobody. As soon as pgherd may, it is back as
 // a standby, and nobody has said anything.
 func TestAutoRecoverRewindsAnOldPrimary(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 1, "",
 		pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "256MB"))
 	r.awaitStreaming()
@@ -47,7 +48,7 @@ func TestAutoRecoverRewindsAnOldPrimary(t *testing.T) {
 
 // SHUTDOWN, which is no signal, ends the watch over failed nodes as well.
 func TestShutdownEndsAutoRecover(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 0), log: &logTail{}}
 	cfg, err := config.Load(r.writeConfig("failover: {auto_recover: rebuild}\n"))
 	if err != nil {

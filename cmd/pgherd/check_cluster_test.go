@@ -8,6 +8,7 @@ import (
 )
 
 func TestOneCluster(t *testing.T) {
+	t.Parallel()
 	node := func(id cluster.NodeID, role, system string) nodeCheck {
 		return nodeCheck{Node: cluster.Node{ID: id}, role: role, system: system, major: 15}
 	}
@@ -32,6 +33,7 @@ func TestOneCluster(t *testing.T) {
 }
 
 func TestLag(t *testing.T) {
+	t.Parallel()
 	node := func(id cluster.NodeID, role, position, system string) nodeCheck {
 		return nodeCheck{Node: cluster.Node{ID: id, Host: "h", Port: 5432}, role: role, position: position, system: system}
 	}

@@ -12,7 +12,7 @@ import (
 // The monitor's account is where a configuration goes wrong first: check --connect
 // and the log say so.
 func TestMonitorAccount(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 1), log: &logTail{}}
 	path := r.writeConfig("")
 	text, err := os.ReadFile(path)

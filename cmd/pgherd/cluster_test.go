@@ -27,6 +27,7 @@ const busyPause = 40 * time.Millisecond
 
 // TestConsole goes through what the README shows, with psql.
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	if n := r.node(0); len(n) != 14 || n[0] != "0" || n[3] != "up" || n[6] != "primary" || n[7] != "primary" {
@@ -150,6 +151,7 @@ func (l *load) end() {
 // 0.2 s on a machine with nothing else to do), and that the other standby follows the
 // new primary.
 func TestCrashOfThePrimary(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "", pgtest.WithShape(pgtest.Managed())) // synchronous writes also wait for the other standby
 	r.awaitStreaming()
 	l := r.startLoad()
@@ -208,6 +210,7 @@ func (r *rig) recoverNode(id cluster.NodeID) {
 
 // Ensure that a node is rebuilt under load without one failed transaction.
 func TestRecoverUnderLoad(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	l := r.startLoad()
@@ -230,6 +233,7 @@ func TestRecoverUnderLoad(t *testing.T) {
 
 // Ensure that a planned switchover there and back costs nobody anything.
 func TestSwitchoverUnderLoad(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	l := r.startLoad()
@@ -265,6 +269,7 @@ func (r *rig) nothingLost(l *load) {
 
 // Ensure that pgbench, which knows nothing of us, is spread over the standbys.
 func TestPgbenchIsSpread(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	if out, err := exec.Command("pgbench", "-i", "-q", "-s", "1", r.dsn("bench", "")).CombinedOutput(); err != nil {
@@ -290,7 +295,7 @@ func TestPgbenchIsSpread(t *testing.T) {
 // Ensure that a restart of pgherd finds the cluster as it is, also after a
 // promotion, and refuses the old primary.
 func TestRestart(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	path := (&rig{T: t, cluster: c}).writeConfigIn(t.TempDir(), "")
 	t.Run("first life", func(t *testing.T) {

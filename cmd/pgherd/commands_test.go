@@ -15,6 +15,7 @@ import (
 
 // TestCommands gives the console's commands with psql, and looks at what they did.
 func TestCommands(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 1, "")
 	r.awaitStreaming()
 	c, err := r.connect(t.Context(), "postgres", "application_name=shop")
@@ -96,6 +97,7 @@ func commandsOnDatabases(r *rig, c *pgx.Conn) {
 
 // TestShutdownWaitsForClients: nobody new gets in, and who is in may stay.
 func TestShutdownWaitsForClients(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 0, "")
 	c, err := r.connect(t.Context(), "postgres", "")
 	if err != nil {

@@ -37,6 +37,7 @@ var trials = [...]trial{
 // every mode of the protocol, and judges what all have seen. PGHERD_CONSISTENCY is
 // how long a trial takes, PGHERD_SEED repeats the choices of one.
 func TestConsistency(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE counter (id int PRIMARY KEY, n bigint)")

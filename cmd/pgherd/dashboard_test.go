@@ -47,6 +47,7 @@ func (r *rig) connectNode(user string) *pgx.Conn {
 // TestDashboardViews: a role that knows nothing of the console joins its views with
 // PostgreSQL's own.
 func TestDashboardViews(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 0, "")
 	r.cluster.Exec(0, `CREATE ROLE dashboard LOGIN PASSWORD 'dashboard'; GRANT pg_monitor TO dashboard;
 		CREATE ROLE stranger LOGIN PASSWORD 'stranger'`)

@@ -191,6 +191,7 @@ func (r *demoRig) killPrimary(node string) {
 // TestDemoDetached goes through a failover: the node that was the primary when
 // it began must not become a second one by a restart of the demo.
 func TestDemoDetached(t *testing.T) {
+	t.Parallel()
 	r := newDemoRig(t)
 	port := strconv.Itoa(r.port)
 	out := r.demo("--port", port, "--nodes", "2", "--detach")
@@ -246,6 +247,7 @@ func TestDemoDetached(t *testing.T) {
 }
 
 func TestDemoForeground(t *testing.T) {
+	t.Parallel()
 	r := newDemoRig(t)
 	taken, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 
 // Ensure that demos on ports beside each other look for their nodes' ports in different places.
 func TestNodePorts(t *testing.T) {
+	t.Parallel()
 	if got := nodePorts(defaultDemoPort); got != firstNodePort {
 		t.Errorf("the first demo's nodes begin at %d", got)
 	}
@@ -30,6 +31,7 @@ func TestNodePorts(t *testing.T) {
 }
 
 func TestLastPrimary(t *testing.T) {
+	t.Parallel()
 	const none = cluster.NoNode
 	for _, c := range []struct {
 		name   string
@@ -57,6 +59,7 @@ func TestLastPrimary(t *testing.T) {
 }
 
 func TestDemoConfigLoads(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	roles := demoRoles(`o'neil "x"`, "alice")
 	nodes := []cluster.Node{
@@ -91,6 +94,7 @@ func TestDemoConfigLoads(t *testing.T) {
 }
 
 func TestDemoRoles(t *testing.T) {
+	t.Parallel()
 	if got := demoRoles("root", ""); !slices.Equal(got, []string{"demo", "postgres", "bench", "root"}) {
 		t.Errorf("demoRoles(root) = %q", got)
 	}
@@ -115,6 +119,7 @@ func TestDemoLinesAreQuoted(t *testing.T) {
 }
 
 func TestParseDemo(t *testing.T) {
+	t.Parallel()
 	for args, want := range map[string]string{
 		"--detach --stop": "exclude each other",
 		"--nodes 0":       "--nodes 0 is not between",
@@ -133,6 +138,7 @@ func TestParseDemo(t *testing.T) {
 }
 
 func TestDemoRefusesForeignDirectories(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -155,6 +161,7 @@ func TestDemoRefusesForeignDirectories(t *testing.T) {
 // A pid file of an earlier process with the same number must not get another
 // program killed.
 func TestPidFileNamesOneProcess(t *testing.T) {
+	t.Parallel()
 	m, err := host.LocalUser(serversUser)
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 // TestOlderColumns: exporters written for PgBouncers, old ones too, find what they look for in the
 // database pgbouncer, and drivers that only know the new columns as well.
 func TestOlderColumns(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 0, "databases: {postgres: {}}\n")
 	r.awaitPrimary(-1)
 	r.mustPSQL("postgres", "SELECT 1")

@@ -72,6 +72,7 @@ func (f *fleetRig) awaitNodes(numbers string) {
 // members at once, while clients write; that its members agree on the numbers whatever their
 // files say and whoever is started anew; and that the next leader goes on with the same nodes.
 func TestFleetNodes(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2, "local", "a", "b", "c")
 	f.cluster.Exec(0, "CREATE TABLE written (member text)")
 	f.awaitWhole()
@@ -122,6 +123,7 @@ func TestFleetNodes(t *testing.T) {
 // Ensure that the fleet's nodes only change when every member that answers has read the list;
 // a witness has none, and an older pgherd does not tell.
 func TestDifferingFiles(t *testing.T) {
+	t.Parallel()
 	all := []fleet.Status{
 		{Name: "a", Reachable: true, Info: fleet.Info{Nodes: "x:1, y:1"}}, {Name: "b", Reachable: true, Info: fleet.Info{Nodes: "x:1"}},
 		{Name: "c", Info: fleet.Info{Nodes: "x:1"}}, {Name: "d", Reachable: true, Info: fleet.Info{Version: "1"}}, {Name: "w", Role: "witness", Reachable: true},

@@ -16,6 +16,7 @@ import (
 
 // What has no fleet, and what still runs, is left alone.
 func TestFleetRecoverRefuses(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "pgherd.yaml")
 	for name, text := range map[string]string{"pgherd.yaml": "fleet: {name: a, secret_file: key, members: {a: '127.0.0.1:1', b: '127.0.0.1:2', c: '127.0.0.1:3'}}\nstate_dir: state\n",
@@ -42,6 +43,7 @@ func TestFleetRecoverRefuses(t *testing.T) {
 
 // Ensure that what root does here leaves nothing that the member's own user can't write.
 func TestFleetRecoverAsRoot(t *testing.T) {
+	t.Parallel()
 	dir := openDir(t)
 	m, err := host.LocalUser(serversUser)
 	if err != nil {

@@ -30,7 +30,6 @@ type fleetRig struct {
 
 func startFleet(t *testing.T, standbys int, access string, names ...string) *fleetRig {
 	t.Helper()
-	pgtest.Leaks(t)
 	return serveFleet(t, pgtest.Cluster(t, standbys), access, func(string) string { return "" }, names...)
 }
 
@@ -221,6 +220,7 @@ func (f *fleetRig) without(name string) (others []string) {
 // Ensure that a fleet of three serves on when one of its members dies, be it the leader, and
 // the primary with it.
 func TestFleetSurvives(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 1, "local", "a", "b", "c")
 	f.cluster.Exec(0, "CREATE TABLE written (member text)")
 	f.awaitWhole()
@@ -358,6 +358,7 @@ func (f *fleetRig) change() {
 // Ensure that a member that has stood still sends nothing to the primary that was: here that
 // still runs, and would take it from whoever insists.
 func TestFleetFrozen(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 1, "none", "a", "b", "c")
 	f.cluster.Exec(0, "CREATE TABLE written (member text)")
 	f.awaitWhole()

@@ -12,8 +12,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/pgherd/pgherd/internal/pgtest"
 )
 
 // Ensure that help names the flags that there are, and that its examples are made
@@ -45,6 +43,7 @@ func TestHelpIsRight(t *testing.T) {
 
 // What people type before they know the commands.
 func TestFirstWords(t *testing.T) {
+	t.Parallel()
 	for word, want := range map[string]string{"--version": "pgherd " + version, "-h": "pgherd serve", "--help": "pgherd serve", "version": "pgherd " + version} {
 		var out bytes.Buffer
 		if err := dispatch(t.Context(), []string{word}, &out); err != nil || !strings.Contains(out.String(), want) {
@@ -87,7 +86,6 @@ func realFlags(t *testing.T, c command) []string {
 // Ensure that SIGHUP asks for a reload, and ends the demo only when its terminal
 // has gone.
 func TestHangupsAreSorted(t *testing.T) {
-	pgtest.Leaks(t)
 	var attached atomic.Bool
 	attached.Store(true)
 	ctx, reloads, stop := sortHangups(context.Background(), attached.Load)

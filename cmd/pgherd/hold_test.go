@@ -15,6 +15,7 @@ import (
 // TestHold: who is in a transaction keeps the second stage of a recovery waiting, or is
 // cut off; the others wait, whatever RESUME says, and go on.
 func TestHold(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 0, "")
 	staying, waiting := r.client(), r.client()
 	if _, err := staying.Exec(t.Context(), "BEGIN; CREATE TABLE t ()"); err != nil {

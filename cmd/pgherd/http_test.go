@@ -55,6 +55,7 @@ func (r visitor) get(path string) (status int, body string) {
 // Ensure that both pages of metrics can be read in full, keep to Prometheus' conventions and
 // say what has happened.
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 1, "").visit()
 	r.awaitStreaming()
 	c := r.client()

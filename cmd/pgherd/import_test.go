@@ -15,7 +15,7 @@ import (
 // by the users file, of Pgpool-II's by the passwords that the nodes have; that it takes the place
 // of the packaged configuration, and of nothing else.
 func TestImport(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	nodes := pgtest.Cluster(t, 1)
 	(&rig{T: t, cluster: nodes}).makeRole(0, "-v", "passwords=on") // with the password secret
 	nodes.Exec(0, "CREATE ROLE app LOGIN PASSWORD 's3cret'")

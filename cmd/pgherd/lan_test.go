@@ -112,7 +112,6 @@ func (l *lan) cut(name string, from ...string) {
 // {member} is the member's name.
 func startOnLAN(t *testing.T, standbys int, names []string, extra string, opts ...pgtest.Option) (*fleetRig, *lan) {
 	t.Helper()
-	pgtest.Leaks(t)
 	l, why := newLAN(t, names, standbys+1)
 	if l == nil {
 		t.Logf("no network can be made here: %s", why)

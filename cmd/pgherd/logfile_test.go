@@ -14,6 +14,7 @@ import (
 // TestLogRotate: what is logged after the file was moved away is in a new one, by
 // command and by reload; without a file the command is refused.
 func TestLogRotate(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "pgherd.log")
 	logs, err := openLogFile(path)
 	if err != nil {
@@ -54,6 +55,7 @@ func TestLogRotate(t *testing.T) {
 
 // Ensure that the log is UTF-8, although the messages of a node in LATIN1 are not.
 func TestLogIsUTF8(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "pgherd.log")
 	logs, err := openLogFile(path)
 	if err != nil {
@@ -70,6 +72,7 @@ func TestLogIsUTF8(t *testing.T) {
 // Ensure that a reload opens the log again although it finds a mistake: logrotate goes on to
 // compress and remove the old one.
 func TestLogRotateBesideAMistake(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "pgherd.log")
 	logs, err := openLogFile(path)
 	if err != nil {
@@ -93,6 +96,7 @@ func TestLogRotateBesideAMistake(t *testing.T) {
 // TestLogThatNobodyReads: who logs into a full pipe goes on, and is told what was lost
 // when somebody reads.
 func TestLogThatNobodyReads(t *testing.T) {
+	t.Parallel()
 	out, in, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

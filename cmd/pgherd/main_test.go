@@ -3,6 +3,8 @@ package main
 import (
 	"os"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/pgtest"
 )
 
 // asProgram is set in the environment of a test binary that is to be pgherd.
@@ -15,13 +17,15 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	m.Run()
+	if err := os.Setenv(asProgram, "1"); err != nil {
+		panic(err)
+	}
+	os.Exit(pgtest.Run(m))
 }
 
 // program is the path of pgherd, for processes that the test starts.
 func program(t *testing.T) string {
 	t.Helper()
-	t.Setenv(asProgram, "1")
 	path, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import "testing"
 // Ensure that memory is returned once after a burst, and neither in one nor for the little that
 // is allocated all the time.
 func TestBurst(t *testing.T) {
+	t.Parallel()
 	const mb = 1 << 20
 	var b burst
 	total := uint64(0)
@@ -21,6 +22,7 @@ func TestBurst(t *testing.T) {
 
 // Ensure that it is returned once when most of many clients have left.
 func TestClientsLeave(t *testing.T) {
+	t.Parallel()
 	var b burst
 	for i, c := range []struct {
 		clients int

@@ -31,6 +31,7 @@ func relocate(c *pgtest.TestCluster, id cluster.NodeID, addresses string) {
 // reached at the old one or was restarted elsewhere, and that standbys are told; and that an address
 // which leads to somebody else is refused.
 func TestPrimaryMoves(t *testing.T) {
+	t.Parallel()
 	g := startGrowing(t, 1, listening("127.0.0.1,127.0.0.2"))
 	g.has(2)
 	g.reloads("nodes.1: added")
@@ -74,7 +75,7 @@ func TestPrimaryMoves(t *testing.T) {
 // Ensure that a fleet takes the primary's new address from its members' files while clients write; and
 // that a member which has stood still meanwhile, and whose file has the old one, uses it, too.
 func TestFleetPrimaryMoves(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	f := serveFleet(t, pgtest.Cluster(t, 1, listening("127.0.0.1,127.0.0.2")), "local", func(string) string { return "" }, "a", "b", "c")
 	f.cluster.Exec(0, "CREATE TABLE written (member text)")
 	f.awaitWhole()

@@ -23,7 +23,6 @@ type growing struct {
 
 func startGrowing(t *testing.T, standbys int, opts ...pgtest.Option) *growing {
 	t.Helper()
-	pgtest.Leaks(t)
 	g := &growing{rig: &rig{T: t, cluster: pgtest.Cluster(t, standbys, opts...), log: &logTail{}}}
 	g.file = g.writeConfig("")
 	text, err := os.ReadFile(g.file)
@@ -76,6 +75,7 @@ func (g *growing) awaitUp(id cluster.NodeID) {
 // and by a machine whose data directory is empty. Both are nodes like the first, to the end
 // that the last can lead.
 func TestAddNodes(t *testing.T) {
+	t.Parallel()
 	g := startGrowing(t, 2)
 	client, writer := g.client(), g.client()
 	tx, err := writer.Begin(t.Context())
@@ -127,6 +127,7 @@ func TestAddNodes(t *testing.T) {
 // TestAddedNodeIsBehind: what a session wrote while there was one node only, it reads when a
 // standby has been added that lacks it; so does who comes later, and with global consistency everybody.
 func TestAddedNodeIsBehind(t *testing.T) {
+	t.Parallel()
 	g := startGrowing(t, 1)
 	writer, other := g.client(), g.client()
 	if _, err := other.Exec(t.Context(), "SET pgherd.consistency = 'global'"); err != nil {
@@ -175,6 +176,7 @@ func (g *growing) readAt(client *pgx.Conn, id cluster.NodeID) bool {
 // TestRemoveNode: a node that is taken out of the file is gone after RELOAD, but for who is
 // there still; the others keep their numbers. The primary stays, and so does all else then.
 func TestRemoveNode(t *testing.T) {
+	t.Parallel()
 	g := startGrowing(t, 2)
 	g.has(3)
 	g.reloads("nodes.1: added", "nodes.2: added")
@@ -237,6 +239,7 @@ func TestRemoveNode(t *testing.T) {
 // TestNodesThatWait: what else is changed in the list waits for the next start, and RELOAD says
 // what does not.
 func TestNodesThatWait(t *testing.T) {
+	t.Parallel()
 	g := startGrowing(t, 0)
 	g.write(g.file, strings.Replace(g.whole, "access: local", "access: local, flag: DISALLOW_TO_FAILOVER", 1))
 	g.reloads("nodes.0.flag: ALLOW_TO_FAILOVER -> DISALLOW_TO_FAILOVER", "after a restart only: nodes", "nothing that was changed in the list is in force")

@@ -83,6 +83,7 @@ func (b browser) click(button string) {
 // TestPage: a promotion is clicked, and a failover seen as it happens; what users have written
 // is text.
 func TestPage(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	client := r.client()

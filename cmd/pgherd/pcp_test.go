@@ -16,6 +16,7 @@ import (
 
 // TestPCP: Pgpool-II's own programs look at a cluster, and change it.
 func TestPCP(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	dir := t.TempDir()

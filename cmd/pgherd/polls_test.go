@@ -33,6 +33,7 @@ func (r *rig) polls(id cluster.NodeID, text string) (calls int) {
 // Ensure that pgherd asks each node about once a second while nobody needs a
 // position, and about once a millisecond, at most, while everybody does.
 func TestPollsAreFew(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 1, "", pgtest.WithSetting("shared_preload_libraries", "pg_stat_statements"))
 	r.awaitStreaming()
 	r.cluster.Exec(0, "CREATE EXTENSION pg_stat_statements")

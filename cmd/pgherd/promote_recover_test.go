@@ -14,6 +14,7 @@ import (
 // that is to come, goes ahead. It ends the copy, which leaves the node as it was, so that
 // it can be recovered from the new primary.
 func TestPromoteWhileRecovering(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE t AS SELECT generate_series(1, 1000) n")

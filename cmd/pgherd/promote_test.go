@@ -16,6 +16,7 @@ import (
 // TestPromoteInterrupted: Ctrl-C in psql while a long transaction holds a switchover
 // up. Nobody has lost anything, and PROMOTE works afterwards.
 func TestPromoteInterrupted(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 1, "")
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE t (n int)")
@@ -68,6 +69,7 @@ func TestPromoteInterrupted(t *testing.T) {
 // TestPromoteUnderPgbench: 64 clients that know nothing of us do not notice that the
 // primary has changed, there and back: no transaction fails.
 func TestPromoteUnderPgbench(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	if out, err := exec.Command("pgbench", "-i", "-q", "-s", "10", r.dsn("bench", "")).CombinedOutput(); err != nil {

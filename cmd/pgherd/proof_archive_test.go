@@ -20,6 +20,7 @@ import (
 // receivewal has kept, also when another leads since, and is rebuilt when that has a gap;
 // and that a base backup without any log becomes a standby by the archive.
 func TestRecoveryFromTheArchive(t *testing.T) {
+	t.Parallel()
 	archive := filepath.Join(t.TempDir(), "it's 100% wal")
 	r := startRig(t, 2, "recovery: {archive_dir: \""+archive+"\"}\n", pgtest.WithShape(pgtest.Managed())) // node 1 is made anew by hand
 	r.awaitStreaming()

@@ -21,6 +21,7 @@ const slow = "recovery: {max_rate: 32kB}\n"
 // work: of pgherd, of PostgreSQL's program or of the primary, in a base backup or in a
 // rewind.
 func TestRecoveryKilled(t *testing.T) {
+	t.Parallel()
 	p := newProcess(t, 1, slow, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "512MB"))
 	p.launch()
 	p.cluster.Exec(0, "CREATE TABLE big AS SELECT g, repeat('x', 1000) AS x FROM generate_series(1, 20000) g")

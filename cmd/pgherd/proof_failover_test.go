@@ -12,6 +12,7 @@ import (
 // Ensure that a primary which crashed with rows that no standby had got is rewound to
 // its successor: it says from where on its log is given up, and the rows are gone.
 func TestRewindAfterAFailover(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "", pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "256MB"))
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE kept AS SELECT 1 AS n")

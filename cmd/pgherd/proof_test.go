@@ -19,6 +19,7 @@ import (
 // Ensure that nodes come back from all that may have happened to them, while 32
 // clients of pgbench don't notice: not one transaction fails.
 func TestRecoveryUnderPgbench(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "", pgtest.WithSetting("wal_log_hints", "on"))
 	r.awaitStreaming()
 	b := r.startPgbench(32)

@@ -11,6 +11,7 @@ import (
 
 // Ensure that pgherd ready says what the page says.
 func TestReady(t *testing.T) {
+	t.Parallel()
 	status := http.StatusServiceUnavailable
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {

@@ -19,6 +19,7 @@ import (
 )
 
 func TestNewestPrimary(t *testing.T) {
+	t.Parallel()
 	standings := func(all ...standing) []standing {
 		for i := range all {
 			all[i].node.ID = cluster.NodeID(i)
@@ -48,6 +49,7 @@ func TestNewestPrimary(t *testing.T) {
 }
 
 func TestReceivewalFlags(t *testing.T) {
+	t.Parallel()
 	for _, args := range [][]string{{}, {"--dir", "d", "--slot", "No"}, {"--dir", "d", "--endpos", "7"}} {
 		if err := receivewalCommand(t.Context(), args, io.Discard); err == nil || !strings.Contains(err.Error(), "--") {
 			t.Errorf("%q: %v", args, err)
@@ -58,7 +60,7 @@ func TestReceivewalFlags(t *testing.T) {
 // The command finds the primary among the nodes, makes its slot and stops where it
 // is told to.
 func TestReceivewal(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 1), log: &logTail{}}
 	file, dir := r.writeConfig(""), filepath.Join(t.TempDir(), "wal")
 	cfg, err := config.Load(file)
@@ -91,7 +93,7 @@ func TestReceivewal(t *testing.T) {
 // One receives from the primary, and another from that one: it gets the same files, and all that
 // there is when the first is stopped.
 func TestReceivewalFromAnother(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 0), log: &logTail{}}
 	file, near, far := r.writeConfig(""), filepath.Join(r.cluster.Dir(), "near"), filepath.Join(r.cluster.Dir(), "far")
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(pgtest.FreePort(t)))

@@ -14,6 +14,7 @@ import (
 // A node in service is rebuilt from the other standby, by psql and slowly enough to
 // be watched and to be killed from another session.
 func TestRecoverWithOptions(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	if out, err := r.psql("pgpool", "RECOVER NODE 1"); err == nil || !strings.Contains(out, "RECOVER NODE 1 FORCE does it nevertheless") {

@@ -9,6 +9,7 @@ import (
 // TestPriorityStaysInForce: what a reload has changed of a node is not undone by a later
 // change that waits for a restart.
 func TestPriorityStaysInForce(t *testing.T) {
+	t.Parallel()
 	with := func(n config.Node) *config.Config { return &config.Config{Nodes: []config.Node{n}} }
 	r := newReloads(with(config.Node{Host: "a", Weight: 1, FailoverPriority: 1}))
 	r.follow(with(config.Node{Host: "a", Weight: 3}))

@@ -11,6 +11,7 @@ import (
 // Ensure that what comes again and again is logged a few times and then counted, each
 // kind for itself, and that a new period begins afterwards.
 func TestRepeats(t *testing.T) {
+	t.Parallel()
 	var out bytes.Buffer
 	r := &repeats{}
 	r.log = hclog.New(&hclog.LoggerOptions{Output: &out, Exclude: r.exclude})

@@ -37,7 +37,6 @@ type rig struct {
 // configuration.
 func startRig(t *testing.T, standbys int, extra string, opts ...pgtest.Option) *rig {
 	t.Helper()
-	pgtest.Leaks(t)
 	r := &rig{T: t, cluster: pgtest.Cluster(t, standbys, opts...), log: &logTail{}}
 	r.serve(r.writeConfig(extra))
 	r.awaitPrimary(cluster.NoNode)

@@ -57,7 +57,6 @@ func (r *rig) hideCatalogs() {
 // application.
 func startAs(t *testing.T, standbys int, edit func(config string) string, options ...string) *rig {
 	t.Helper()
-	pgtest.Leaks(t)
 	r := &rig{T: t, cluster: pgtest.Cluster(t, standbys, pgtest.WithShape(pgtest.Managed())), log: &logTail{}} // what is refused is for the rights' sake
 	r.hideCatalogs()
 	r.makeRole(0, options...)
@@ -111,6 +110,7 @@ func (r *rig) wantConsole(command, want string) {
 // With pg_monitor alone pgherd pools, routes and watches. What it may not do it refuses
 // before anything has happened, and says which GRANT mends that.
 func TestWatchingRole(t *testing.T) {
+	t.Parallel()
 	r := startAs(t, 1, accessNone, "-v", "failover=off")
 	r.writes()
 	pgtest.Await(t, 10*time.Second, "a read on the standby", func() bool {
@@ -167,6 +167,7 @@ func (r *rig) leavesNodeBehind() (next cluster.NodeID) {
 
 // The role that the script makes is no superuser, and all that pgherd does works with it.
 func TestFailoverRole(t *testing.T) {
+	t.Parallel()
 	r := startAs(t, 2, asItIs)
 	r.writes()
 	r.wantCheck(r.file, true, ", standby, at ")
@@ -195,6 +196,7 @@ func TestFailoverRole(t *testing.T) {
 // A primary that cannot be stopped is demoted, and its sessions are ended; not those of
 // superusers, which are told before anything is changed.
 func TestFailoverRoleDemotes(t *testing.T) {
+	t.Parallel()
 	r := startAs(t, 1, func(config string) string { return strings.ReplaceAll(config, "access: local", "access: none") })
 	r.writes()
 	r.cluster.Conn(0)
@@ -208,6 +210,7 @@ func TestFailoverRoleDemotes(t *testing.T) {
 // Where pgherd has access to the machines, it does there what the role may not. (This is
 // how it is with PostgreSQL 13 and 14, which cannot grant it.)
 func TestRoleWithMachines(t *testing.T) {
+	t.Parallel()
 	r := startAs(t, 1, asItIs, "-v", "failover=off")
 	r.wantConsole("PROMOTE NODE 1", `cannot promote node 1: on node 1, role "pgherd" lacks REPLICATION`)
 	r.wantConsole("EXPLAIN RECOVER NODE 1 FORCE", `on node 0, role "pgherd" lacks REPLICATION`)

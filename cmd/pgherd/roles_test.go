@@ -7,6 +7,7 @@ import (
 
 // The commands tell the last word, and at the end that this member follows.
 func TestRoles(t *testing.T) {
+	t.Parallel()
 	ran := make(chan string, 10)
 	r := roles{news: make(chan bool, 1), command: func(leads bool) (name, command string) {
 		return "", map[bool]string{true: "leads", false: "follows"}[leads]

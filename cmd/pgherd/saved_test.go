@@ -13,6 +13,7 @@ import (
 // Ensure that each file which the configuration names is told by its key, its path and what is
 // wrong with it.
 func TestFilesAreTold(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -46,6 +47,7 @@ func TestFilesAreTold(t *testing.T) {
 // Ensure that a users file which an editor has just emptied takes nobody's password away,
 // though auth.query_user could ask the nodes for them.
 func TestEmptiedUsersFileKeepsUsers(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

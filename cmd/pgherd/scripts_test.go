@@ -74,6 +74,7 @@ func (r *rig) loseStandby() {
 // TestTwoStageRecovery: Pgpool-II's procedure under load, by the functions of either
 // extension.
 func TestTwoStageRecovery(t *testing.T) {
+	t.Parallel()
 	for name, install := range map[string]string{"pgherd_recovery": sql.RecoveryFunctions, "pgpool_recovery": "CREATE EXTENSION pgpool_recovery"} {
 		t.Run(name, func(t *testing.T) {
 			r := startRig(t, 1, twoStage, pgtest.WithShape(pgtest.Managed())) // the scripts know one layout

@@ -20,6 +20,7 @@ const (
 // A primary that waits for both of its standbys does not show a commit that one of
 // them has replayed. Whoever has read it there finds it on the primary all the same.
 func TestShownByStandby(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE shown (id int PRIMARY KEY, n int DEFAULT 0)")

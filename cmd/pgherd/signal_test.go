@@ -42,7 +42,6 @@ func startProcess(t *testing.T) *served {
 // newProcess starts a cluster to put the program in front of.
 func newProcess(t *testing.T, standbys int, extra string, opts ...pgtest.Option) *served {
 	t.Helper()
-	pgtest.Leaks(t)
 	p := &served{rig: &rig{T: t, cluster: pgtest.Cluster(t, standbys, opts...), log: &logTail{}}}
 	p.program = program(t)
 	p.config = p.writeConfig(extra)
@@ -148,6 +147,7 @@ func (p *served) mustConnect(database string) *pgx.Conn {
 // Ensure that a hangup changes what the file says, and nothing when the file, or
 // one that it names, is wrong; and that connected clients notice nothing.
 func TestHangupReloads(t *testing.T) {
+	t.Parallel()
 	p := startProcess(t)
 	ctx := context.Background()
 	client := p.mustConnect("bench")
@@ -196,6 +196,7 @@ func TestHangupReloads(t *testing.T) {
 // Ensure that the first SIGTERM lets a transaction finish, and that nobody new
 // gets in.
 func TestTerminateDrains(t *testing.T) {
+	t.Parallel()
 	for name, ask := range map[string]func(*served){
 		"SIGTERM":  func(p *served) { p.signal(syscall.SIGTERM) },
 		"SIGINT":   func(p *served) { p.signal(syscall.SIGINT) },
@@ -234,6 +235,7 @@ func TestTerminateDrains(t *testing.T) {
 
 // Ensure that a second signal ends pgherd whatever its clients do.
 func TestSecondSignalEndsAtOnce(t *testing.T) {
+	t.Parallel()
 	p := startProcess(t)
 	if _, err := p.mustConnect("bench").Begin(context.Background()); err != nil {
 		t.Fatal(err)
@@ -248,6 +250,7 @@ func TestSecondSignalEndsAtOnce(t *testing.T) {
 
 // TestLogWithoutReader: pgherd outlives whoever has read its log.
 func TestLogWithoutReader(t *testing.T) {
+	t.Parallel()
 	p := newProcess(t, 0, "")
 	p.launchInto(func(stderr io.ReadCloser, log *logTail) {
 		defer stderr.Close()

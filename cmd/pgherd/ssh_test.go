@@ -28,7 +28,7 @@ func (r *rig) sshConfig(server *pgtest.SSHServer) string {
 
 // All that pgherd does to nodes, it does to nodes on other machines.
 func TestOverSSH(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 1), log: &logTail{}}
 	server := pgtest.SSHD(t)
 	r.serve(r.sshConfig(server))
@@ -91,7 +91,7 @@ func (r *rig) check(path string) (string, error) {
 
 // check --connect says whether pgherd can do its work on the machines.
 func TestCheckOverSSH(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 0), log: &logTail{}}
 	server := pgtest.SSHD(t)
 	path := r.sshConfig(server)

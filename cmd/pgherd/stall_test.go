@@ -13,6 +13,7 @@ import (
 // Readers do not queue behind WAL replay that waits for the lock of an idle transaction. Replay
 // would wait forever here, so the test does not depend on how fast pgherd reacts.
 func TestReadersPassStalledReplay(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 1, "")
 	r.awaitStreaming()
 	r.cluster.Exec(1, "ALTER SYSTEM SET max_standby_streaming_delay = -1")

@@ -16,6 +16,7 @@ import (
 // standbys have all of its log, and pgherd knows: no session hears of a failover but by
 // the statement that was under way, not even one that had only just written.
 func TestPrimaryIsStoppedUnderClients(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE t (client int, n int)")

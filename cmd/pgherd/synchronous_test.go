@@ -19,6 +19,7 @@ var rounds = flag.Int("rounds", 3, "how often TestNothingAcknowledgedIsLost kill
 // Ensure that a commit that waited for a synchronous standby survives whatever
 // primary is killed, and that nobody is disconnected.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "", pgtest.WithSetting("synchronous_standby_names", "ANY 1 (*)"))
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE acked (client int, n int, PRIMARY KEY (client, n))")
@@ -61,6 +62,7 @@ func (r *rig) awaitHeir() {
 // Ensure that no commit waits for the copy that a node is rebuilt from, so that the primary can be
 // replaced meanwhile, and that the primary keeps no log for long that the copy has.
 func TestPrimaryDiesDuringCopy(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 2, "", pgtest.WithSetting("synchronous_standby_names", "ANY 1 (*)"))
 	r.awaitStreaming()
 	ended := make(chan error, 1)

@@ -20,6 +20,7 @@ const takeovers = 10
 // Ensure that nobody notices ten restarts: neither pgbench with prepared statements, nor
 // clients that rest, nor one that listens; and that the old processes end.
 func TestTakeover(t *testing.T) {
+	t.Parallel()
 	p := newProcess(t, 1, "http: {listen: 127.0.0.1:0}\n")
 	p.flags = []string{"--takeover"}
 	p.launch()
@@ -87,6 +88,7 @@ func mustExecOn(ctx context.Context, t *testing.T, c *pgx.Conn, sql string) {
 
 // Ensure that the old process goes on when the new one does not come up.
 func TestTakeoverFails(t *testing.T) {
+	t.Parallel()
 	p := newProcess(t, 0, "")
 	p.launch()
 	c := p.mustConnect("bench")

@@ -11,6 +11,7 @@ import (
 // Ensure that the configuration file's keys encrypt everything: applications,
 // the console, servers, and what the engines connect for themselves.
 func TestEncryptedThroughout(t *testing.T) {
+	t.Parallel()
 	a := pgtest.NewAuthority(t)
 	own := a.Issue("pgherd", "127.0.0.1")
 	r := startRig(t, 0, `tls:

@@ -25,6 +25,7 @@ func (r *rig) meta(database string, commands ...string) string {
 
 // TestViews watches a session through the console, with psql.
 func TestViews(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 0, "")
 	r.awaitPrimary(-1)
 	c, err := r.connect(t.Context(), "postgres", "application_name=shop")
@@ -66,6 +67,7 @@ func TestViews(t *testing.T) {
 
 // TestMetaCommands runs what psql asks of the system catalogs.
 func TestMetaCommands(t *testing.T) {
+	t.Parallel()
 	r := startRig(t, 0, "")
 	for _, command := range []string{`\d`, `\dt`, `\dt pool_*`} {
 		if out := r.meta("pgpool", command); !strings.Contains(out, "| pool_nodes ") {

@@ -27,6 +27,7 @@ func (k *keepingFleet) getsAlone(member string, from cluster.NodeID) {
 // without that, keeps the right log when it comes back, though the old primary runs again beside the new
 // one; that this one acknowledges nothing; and that CHECK tells of it.
 func TestKeeperComesBackWithAbandonedLog(t *testing.T) {
+	t.Parallel()
 	k := startKeepingFleet(t, 1, "a", "b", "c")
 	k.awaitWhole()
 	k.awaitKept()

@@ -25,7 +25,6 @@ type keepingFleet struct {
 }
 
 func startKeepingFleet(t *testing.T, standbys int, names ...string) *keepingFleet {
-	pgtest.Leaks(t)
 	return keepingOn(t, pgtest.Cluster(t, standbys, pgtest.WithShape(pgtest.Managed())), names...)
 }
 
@@ -110,6 +109,7 @@ func (k *keepingFleet) insert(member string) (stop func()) {
 // members. PGHERD_CHAOS is for how long each is tried, with other choices each time; without it each is
 // tried once.
 func TestFleetKeepsTheLog(t *testing.T) {
+	t.Parallel()
 	length, _ := time.ParseDuration(os.Getenv("PGHERD_CHAOS"))
 	k := startKeepingFleet(t, 2, "a", "b", "c")
 	k.awaitWhole()
@@ -214,6 +214,7 @@ func (k *keepingFleet) judge(number int, next cluster.NodeID) {
 
 // Ensure that a witness keeps the log, too: with one member left, it has what nobody else may have.
 func TestWitnessKeepsTheLog(t *testing.T) {
+	t.Parallel()
 	k := startKeepingFleet(t, 1, "a", "b", witnessName)
 	k.awaitWhole()
 	k.awaitKept()

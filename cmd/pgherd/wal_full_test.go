@@ -58,7 +58,7 @@ func (d disk) free() {
 // Ensure that commits go on when the disk of one keeper of the log is full, wait when those of all are,
 // and go on when there is room; and that CHECK says why, and what to do.
 func TestKeepersWithFullDisks(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed()))
 	disks := map[string]disk{}
 	for _, name := range []string{"a", "b", "c"} {

@@ -10,6 +10,7 @@ import (
 
 // What has been promised holds for whoever opens the directory next, and is written as it always was.
 func TestPromise(t *testing.T) {
+	t.Parallel()
 	want := promise{Sealed: 7, Epoch: 3}
 	if p, err := loadPromise("testdata"); err != nil || p != want {
 		t.Errorf("of testdata: %+v, %v", p, err)

@@ -11,6 +11,7 @@ import (
 // Ensure that a node comes back by the log that pgherd keeps when the primary has removed its own,
 // also when another leads since, and that it streams from the primary again afterwards.
 func TestRecoveryFromTheLogThatIsKept(t *testing.T) {
+	t.Parallel()
 	r := startKeeping(t, 2, "")
 	r.cluster.Exec(0, "CREATE TABLE t AS SELECT g FROM generate_series(1, 100000) g")
 	r.stopForLong(1)
@@ -28,7 +29,7 @@ func TestRecoveryFromTheLogThatIsKept(t *testing.T) {
 
 // Ensure that a fleet's leader who keeps no log has a node get it from the member that does.
 func TestRecoveryFromAMembersLog(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed()))
 	f := serveFleet(t, c, "local", func(name string) string {
 		if name != witnessName { // who never leads

@@ -62,6 +62,7 @@ func (r *rig) hold(id cluster.NodeID) (release func()) {
 // Ensure that nothing that was acknowledged is missing when the primary dies with its disk, and
 // no standby had it: round after round, until one node is left.
 func TestTheLogThatIsKeptHasAll(t *testing.T) {
+	t.Parallel()
 	r := startKeeping(t, 3, "failover: {maximum_lag: 0}\n")
 	r.mustPSQL("bench", "CREATE TABLE acked (n int PRIMARY KEY)")
 	acked := 0

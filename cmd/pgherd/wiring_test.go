@@ -15,6 +15,7 @@ import (
 // Ensure that the sections of databases and users reach the pools and sessions,
 // a password only the user that it belongs to.
 func TestOverridesReachTheRooms(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "pgherd.yaml")
 	text := `
 nodes: [{host: 127.0.0.1}]
@@ -51,6 +52,7 @@ users:
 
 // TestLargestPool: every limit that a pool is subject to counts, and 0 is none.
 func TestLargestPool(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		pool config.Pool
 		want int

@@ -11,6 +11,7 @@ import (
 
 // A witness sees what the leader sees, unless a member that answers reaches the node.
 func TestWitnessEyes(t *testing.T) {
+	t.Parallel()
 	now := time.Now()
 	lost, reached := failover.Sight{Began: now}, failover.Sight{Began: now.Add(-time.Second), Reached: true}
 	for _, test := range []struct {

@@ -70,7 +70,11 @@ func TestMembersChange(t *testing.T) {
 	if gone.board.Current().Writable() != cluster.NoNode {
 		t.Error("a member writes after it was removed")
 	}
-	r.until("it knows", func() bool { return gone.Size() == 3 && len(r.leader().Statuses()) == 3 })
+	// Raft does not promise to deliver a removal to the removed member, so only the leader is asked.
+	r.until("the leader knows", func() bool {
+		lead := r.leader()
+		return lead != nil && lead.Size() == 3 && len(lead.Statuses()) == 3
+	})
 	gone.end()
 	delete(r.up, gone.Name)
 	r.until("three write", r.allWrite(0))

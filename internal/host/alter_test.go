@@ -9,6 +9,7 @@ import (
 
 // What a role may not do by SQL: settings of a running server, and a promotion.
 func TestAlterAndPromote(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	i, conn := c.Instance(1), c.Conn(1)
 	await := func(what, query, want string) {

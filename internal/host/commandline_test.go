@@ -13,6 +13,7 @@ import (
 )
 
 func TestStartOptions(t *testing.T) {
+	t.Parallel()
 	for line, want := range map[string]struct{ dir, rest, config string }{
 		"":                                      {},
 		"/usr/lib/postgresql/15/bin/postgres\n": {},
@@ -50,6 +51,7 @@ func FuzzStartOptions(f *testing.F) {
 }
 
 func TestWithoutSettings(t *testing.T) {
+	t.Parallel()
 	options := strings.Split("-i|-c|work_mem=7MB|--max-connections=100|-N|50|-N60|-c|Max_Connections=70|-cmax_connections=80|--wal_level=replica|-p|5433|-p5434|-c", "|")
 	got := strings.Join(withoutSettings(options, []string{"max_connections", "port"}), "|")
 	if got != "-i|-c|work_mem=7MB|--wal_level=replica|-c" {
@@ -72,6 +74,7 @@ func (m moved) ReadDir(path string) ([]fs.DirEntry, error) { return m.Machine.Re
 // Ensure that a server that has not been started yet has the configuration that Debian's
 // pg_createcluster has made for it, and no other cluster's.
 func TestConfigurationOfDebian(t *testing.T) {
+	t.Parallel()
 	own, err := ownUser()
 	if err != nil {
 		t.Fatal(err)

@@ -37,6 +37,7 @@ func wantMissing(t *testing.T, conn *pgx.Conn, want ...string) host.Functions {
 
 // What a server lacks for being worked on by SQL, from nothing at all to everything.
 func TestFindFunctions(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	conn, dir := c.Conn(0), c.Node(0).DataDirectory
 	c.Exec(0, "CREATE ROLE weak; GRANT CREATE ON SCHEMA public TO weak; SET ROLE weak;"+
@@ -64,6 +65,7 @@ func TestFindFunctions(t *testing.T) {
 
 // The directory is compared by what is in it, not by its name.
 func TestWorksIn(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	dir, link := c.Node(0).DataDirectory, filepath.Join(c.Dir(), "link")
 	must(t, os.Symlink(dir, link))

@@ -14,6 +14,7 @@ import (
 // Ensure that a server which somebody starts again whenever it ends stays down while its
 // directory is worked on, and is left to him afterwards.
 func TestSupervisedServer(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0, pgtest.WithShape(pgtest.Shape{}))
 	i, m, dir := c.Instance(0), c.Instance(0).Machine(), c.Node(0).DataDirectory
 	must(t, i.Stop(t.Context(), host.Fast))

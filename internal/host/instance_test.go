@@ -52,6 +52,7 @@ func control(t *testing.T, i *host.Instance) host.Control {
 }
 
 func TestRebuildByHand(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	i, m := extra(t, c), c.Instance(0).Machine()
 	must(t, m.MkdirAll(i.DataDirectory(), 0o700))
@@ -93,6 +94,7 @@ func awaitSender(t *testing.T, c *pgtest.TestCluster, name string) {
 }
 
 func TestBaseBackupFails(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	i := extra(t, c)
 	b := host.BaseBackup{Source: c.Node(0), Credentials: c.Credentials(), Target: i.DataDirectory() + ".new"}
@@ -123,6 +125,7 @@ func TestBaseBackupFails(t *testing.T) {
 // After a clean stop of the primary, a standby that was connected has exactly
 // its log.
 func TestShutdownLSN(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	c.Exec(0, "CREATE TABLE t AS SELECT generate_series(1, 1000) AS n")
 	if _, err := c.Instance(0).ShutdownLSN(t.Context()); err == nil {
@@ -141,6 +144,7 @@ func TestShutdownLSN(t *testing.T) {
 }
 
 func TestStartAndStop(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	i := c.Instance(0)
 	must(t, i.Start(t.Context())) // runs already
@@ -167,6 +171,7 @@ func TestStartAndStop(t *testing.T) {
 }
 
 func TestStartSaysWhy(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	c.Stop(0)
 	must(t, c.Instance(0).Configure(map[string]string{"shared_buffers": "plenty"}))
@@ -178,6 +183,7 @@ func TestStartSaysWhy(t *testing.T) {
 
 // postmaster.pid of a server that is gone may name somebody else's process.
 func TestRunningIsNotFooled(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	c.Stop(0)
 	i := c.Instance(0)
@@ -193,6 +199,7 @@ func TestRunningIsNotFooled(t *testing.T) {
 
 // Ensure that a server keeps the options of its command line, wherever its configuration is.
 func TestStartKeepsOptions(t *testing.T) {
+	t.Parallel()
 	for _, s := range pgtest.Shapes() {
 		if s.Layout == pgtest.Inside && s.Name != "plain" {
 			continue
@@ -217,6 +224,7 @@ func TestStartKeepsOptions(t *testing.T) {
 }
 
 func TestSwap(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	i, m := extra(t, c), c.Instance(0).Machine()
 	fresh := i.DataDirectory() + ".new"
@@ -251,6 +259,7 @@ func TestSwap(t *testing.T) {
 // The number of a server that was killed may be that of a zombie, which nobody waits for, or
 // of another program, as after a power cut.
 func TestStartOverAnother(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	i := c.Instance(0)
 	info, err := os.Stat(i.DataDirectory())

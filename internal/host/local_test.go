@@ -10,6 +10,7 @@ import (
 )
 
 func TestWriteFile(t *testing.T) {
+	t.Parallel()
 	l, dir := here(t)
 	path := filepath.Join(dir, "f")
 	for _, text := range []string{"one", "two, longer"} {
@@ -31,6 +32,7 @@ func TestWriteFile(t *testing.T) {
 }
 
 func TestWriteFileFailsWhole(t *testing.T) {
+	t.Parallel()
 	l, dir := here(t)
 	path := filepath.Join(dir, "taken")
 	if err := l.MkdirAll(filepath.Join(path, "inside"), 0o700); err != nil {
@@ -45,6 +47,7 @@ func TestWriteFileFailsWhole(t *testing.T) {
 }
 
 func TestMkdirAllGivesToTheOwner(t *testing.T) {
+	t.Parallel()
 	l, dir := here(t)
 	path := filepath.Join(dir, "a", "b")
 	if err := errors.Join(l.MkdirAll(path, 0o700), l.MkdirAll(path, 0o700)); err != nil {
@@ -59,6 +62,7 @@ func TestMkdirAllGivesToTheOwner(t *testing.T) {
 }
 
 func TestSizes(t *testing.T) {
+	t.Parallel()
 	l, dir := here(t)
 	inside, outside := filepath.Join(dir, "data"), filepath.Join(dir, "tablespace")
 	err := errors.Join(
@@ -83,6 +87,7 @@ func TestSizes(t *testing.T) {
 }
 
 func TestTail(t *testing.T) {
+	t.Parallel()
 	l, dir := here(t)
 	path := filepath.Join(dir, "f")
 	if err := l.WriteFile(path, bytes.Repeat([]byte("0123456789"), 100), 0o600); err != nil {
@@ -97,6 +102,7 @@ func TestTail(t *testing.T) {
 }
 
 func TestProcessDir(t *testing.T) {
+	t.Parallel()
 	l, _ := here(t)
 	want, err := os.Getwd()
 	if err != nil {

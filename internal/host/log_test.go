@@ -21,6 +21,7 @@ func logEnd(t *testing.T, i *host.Instance) host.LogEnd {
 // The end of the log is that of the last record, after a crash and after a stop in
 // order, on a primary and on a standby, and across a promotion.
 func TestLogEnd(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	c.Exec(0, "CREATE TABLE t AS SELECT g FROM generate_series(1, 1000) g")
 	c.Exec(0, "SELECT pg_switch_wal()")

@@ -13,6 +13,7 @@ import (
 )
 
 func TestParseControl(t *testing.T) {
+	t.Parallel()
 	for name, want := range map[string]Control{
 		"shutdown.controldata": {
 			SystemIdentifier: "7710589060572530541", State: "shut down", Timeline: 1,
@@ -36,6 +37,7 @@ func TestParseControl(t *testing.T) {
 }
 
 func TestParseControlComplains(t *testing.T) {
+	t.Parallel()
 	whole, err := os.ReadFile("testdata/shutdown.controldata")
 	if err != nil {
 		t.Fatal(err)
@@ -53,6 +55,7 @@ func TestParseControlComplains(t *testing.T) {
 }
 
 func TestCleanlyStopped(t *testing.T) {
+	t.Parallel()
 	for state, want := range map[string]bool{
 		"shut down": true, "shut down in recovery": true, "in production": false, "shutting down": false,
 	} {
@@ -63,6 +66,7 @@ func TestCleanlyStopped(t *testing.T) {
 }
 
 func TestRecordEnd(t *testing.T) {
+	t.Parallel()
 	const segment = 16 << 20
 	for _, c := range []struct {
 		what        string
@@ -82,6 +86,7 @@ func TestRecordEnd(t *testing.T) {
 }
 
 func TestParseRecordSize(t *testing.T) {
+	t.Parallel()
 	const good = "rmgr: XLOG        len (rec/tot):    114/   115, tx:          0, lsn: 0/01B83DA8, prev 0/01B83D60, " +
 		"desc: CHECKPOINT_SHUTDOWN redo 0/1B83DA8; tli 1; prev tli 1; fpw true; xid 0:735"
 	if n, err := parseRecordSize(good); n != 115 || err != nil {
@@ -95,6 +100,7 @@ func TestParseRecordSize(t *testing.T) {
 }
 
 func TestParseProgress(t *testing.T) {
+	t.Parallel()
 	for line, want := range map[string][2]int64{
 		"    0/32767 kB (0%), 0/1 tablespace (/data/n1.new-1/backup_label         )": {0, 32767 * 1024},
 		"32777/32777 kB (100%), 1/1 tablespace":                                      {32777 * 1024, 32777 * 1024},
@@ -132,6 +138,7 @@ func FuzzParseRecordSize(f *testing.F) {
 }
 
 func TestFindBinaries(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("needs PostgreSQL's programs, which -short is not for")
 	}
@@ -159,6 +166,7 @@ func TestFindBinaries(t *testing.T) {
 
 // A server that somebody has built himself is worked on with the programs beside it.
 func TestFindLastUsed(t *testing.T) {
+	t.Parallel()
 	l, dir := here(t)
 	major := oldestMajor // one that is not installed
 	for _, err := FindMajor(t.Context(), l, major); err == nil; _, err = FindMajor(t.Context(), l, major) {
@@ -191,6 +199,7 @@ func TestFindLastUsed(t *testing.T) {
 }
 
 func TestFindExplains(t *testing.T) {
+	t.Parallel()
 	l, dir := here(t)
 	never := func(int) bool { return false }
 	_, err := find(t.Context(), l, []string{dir}, never, "PostgreSQL 17", "postgresql-17")
@@ -205,6 +214,7 @@ func TestFindExplains(t *testing.T) {
 }
 
 func TestRedact(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]string{
 		`"host='h' password='it\'s \\ x' user='u'"`:         `"host='h' password=*** user='u'"`,
 		`SET primary_conninfo TO 'password=''x y'' port=1'`: `SET primary_conninfo TO 'password=*** port=1'`,

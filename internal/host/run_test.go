@@ -50,6 +50,7 @@ func TestRunAsTheOwner(t *testing.T) {
 }
 
 func TestLocalRefusesRoot(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		if m, err := Local("/"); err != nil || m.(*local).drop {
 			t.Errorf("an ordinary user stays itself: %v", err)
@@ -65,6 +66,7 @@ func TestLocalRefusesRoot(t *testing.T) {
 }
 
 func TestRunFails(t *testing.T) {
+	t.Parallel()
 	l, _ := here(t)
 	_, err := l.Run(t.Context(), shell("echo first >&2; echo second >&2; exit 3"))
 	var exit *ExitError
@@ -80,6 +82,7 @@ func TestRunFails(t *testing.T) {
 }
 
 func TestRunBoundsOutput(t *testing.T) {
+	t.Parallel()
 	l, _ := here(t)
 	out, err := l.Run(t.Context(), shell("yes | head -c 100000000"))
 	if !errors.Is(err, errTooMuch) || len(out) > maxOutput {
@@ -88,6 +91,7 @@ func TestRunBoundsOutput(t *testing.T) {
 }
 
 func TestRunHandsOnLines(t *testing.T) {
+	t.Parallel()
 	l, _ := here(t)
 	var got []string
 	c := shell(`printf '1%%\r2%%\r\ndone\nrest' >&2; cat`)
@@ -99,6 +103,7 @@ func TestRunHandsOnLines(t *testing.T) {
 }
 
 func TestCancelEndsTheGroup(t *testing.T) {
+	t.Parallel()
 	for name, script := range map[string]string{
 		"polite":   "sleep 100 & echo $! >&2; wait",
 		"stubborn": "trap '' TERM; sleep 100 & echo $! >&2; wait; wait",

@@ -55,6 +55,7 @@ func (m *managed) Run(ctx context.Context, c host.Command) ([]byte, error) {
 // stopped which has to end at once; and that pg_ctl does it where systemd refuses, and for
 // a server that systemd has not started.
 func TestServiceOfSystemd(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	dir := c.Node(0).DataDirectory
 	m := &managed{Machine: c.Instance(0).Machine(), server: c.Instance(0)}
@@ -113,6 +114,7 @@ func (m *packaged) Run(ctx context.Context, c host.Command) ([]byte, error) {
 // Ensure that pg_ctlcluster is asked for clusters that Debian's packages have made, with
 // the options that are not its own; and that pg_ctl does it where there is none.
 func TestServiceOfDebian(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0, pgtest.WithShape(pgtest.Shape{Layout: pgtest.Outside}))
 	m := &packaged{Machine: c.Instance(0).Machine(), etc: filepath.Dir(c.ConfigFile(0, "postgresql.conf"))}
 	opts := filepath.Join(c.Node(0).DataDirectory, "postmaster.opts")

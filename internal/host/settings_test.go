@@ -10,6 +10,7 @@ import (
 )
 
 func TestEditSettings(t *testing.T) {
+	t.Parallel()
 	const old = "# Do not edit\n" +
 		"work_mem = '4MB'\n" +
 		"primary_conninfo = 'host=old'\n" +
@@ -30,6 +31,7 @@ func TestEditSettings(t *testing.T) {
 }
 
 func TestEditSettingsRefuses(t *testing.T) {
+	t.Parallel()
 	for _, set := range []map[string]string{
 		{"port": "1\nfsync = off"}, {"port": "1\x00"}, {"po rt": "1"}, {"": "1"}, {"a.b.c": "1"}, {"#x": "1"},
 	} {
@@ -66,6 +68,7 @@ func FuzzEditSettings(f *testing.F) {
 // The server is the judge of what quoting means: postgres -C reads the files
 // and prints a value.
 func TestQuotingAsTheServerReadsIt(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts a server, which -short is not for")
 	}

@@ -23,7 +23,6 @@ import (
 
 // Another machine behaves as this one does.
 func TestMachines(t *testing.T) {
-	pgtest.Leaks(t)
 	server := pgtest.SSHD(t)
 	here, err := host.Local(server.Dir)
 	must(t, err)
@@ -200,6 +199,7 @@ func (m machine) lives(pid int) bool {
 
 // A connection that breaks takes the command with it.
 func TestBrokenConnectionEndsTheCommand(t *testing.T) {
+	t.Parallel()
 	server := pgtest.SSHD(t)
 	m := server.Machine()
 	pids := make(chan int, 1)
@@ -221,6 +221,7 @@ func TestBrokenConnectionEndsTheCommand(t *testing.T) {
 }
 
 func TestSSHErrors(t *testing.T) {
+	t.Parallel()
 	server := pgtest.SSHD(t)
 	for name, c := range map[string]struct {
 		change func(*host.SSH)
@@ -249,6 +250,7 @@ func TestSSHErrors(t *testing.T) {
 
 // A machine that takes connections and says nothing holds nobody up.
 func TestSSHHangs(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer l.Close()
@@ -270,6 +272,7 @@ func TestSSHHangs(t *testing.T) {
 
 // A machine that hangs behind a connection that is kept holds nobody up either.
 func TestSSHHangsLater(t *testing.T) {
+	t.Parallel()
 	server := pgtest.SSHD(t)
 	server.ConnectTimeout = 2 * time.Second // a slow machine has it to log in again
 	m := server.Machine()

@@ -111,6 +111,7 @@ func stopImmediateKillsNobodyElse(t *testing.T, on pgtest.Option) {
 // A server that ends in order within the time is not killed: its shared memory
 // goes with it.
 func TestStopImmediateIsPoliteFirst(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	i := c.Instance(0)
 	must(t, i.Stop(t.Context(), host.Immediate))
@@ -122,6 +123,7 @@ func TestStopImmediateIsPoliteFirst(t *testing.T) {
 
 // A fast shutdown does not end a hung server, and says so.
 func TestStopFastOfAHungServer(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	conn := c.Conn(0)
 	c.Freeze(0)

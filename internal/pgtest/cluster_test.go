@@ -3,6 +3,7 @@ package pgtest
 import (
 	"errors"
 	"net"
+	"os"
 	"strconv"
 	"testing"
 	"time"
@@ -11,7 +12,6 @@ import (
 )
 
 func TestClusterReplicatesAndBreaks(t *testing.T) {
-	Leaks(t)
 	c := Cluster(t, 2)
 	c.Exec(0, "CREATE TABLE t AS SELECT 1 AS n")
 	c.AwaitCaughtUp(0, 1)
@@ -77,27 +77,18 @@ func TestFreePort(t *testing.T) {
 	}
 }
 
-// recorder is a testing.TB that only notes failures.
-type recorder struct {
-	testing.TB
-	failures int
-	cleanups []func()
-}
+func TestMain(m *testing.M) { os.Exit(Run(m)) }
 
-func (r *recorder) Helper()               {}
-func (r *recorder) Errorf(string, ...any) { r.failures++ }
-func (r *recorder) Cleanup(f func())      { r.cleanups = append(r.cleanups, f) }
+type suite func() int
 
-func TestLeaksSeesAGoroutine(t *testing.T) {
-	r := &recorder{TB: t}
-	leaksAfter(r, 10*time.Millisecond)
-	quit, done := make(chan struct{}), make(chan struct{})
-	go func() { <-quit; close(done) }()
-	r.cleanups[0]()
-	close(quit)
-	<-done
-	if r.failures != 1 {
-		t.Errorf("%d leaks seen, want 1", r.failures)
+func (s suite) Run() int { return s() }
+
+func TestRunSeesALeakedGoroutine(t *testing.T) {
+	quit := make(chan struct{})
+	defer close(quit)
+	leaks := suite(func() int { go func() { <-quit }(); return 0 })
+	if code := run(leaks, 10*time.Millisecond); code != 1 {
+		t.Errorf("exit code %d after a leak", code)
 	}
 }
 

@@ -3,7 +3,7 @@
 //
 // Cluster starts a primary (node 0) and streaming standbys in a directory of
 // their own and takes everything down when the test ends. Await polls a
-// condition; Leaks fails a test that leaves goroutines behind.
+// condition; Run fails a package whose tests leave goroutines behind.
 //
 // A Shape is a way in which administrators make clusters: where the configuration is,
 // what standbys are called, how nodes reach each other. Each test is dealt one by its

@@ -1,35 +1,30 @@
 package pgtest
 
 import (
+	"fmt"
+	"os"
 	"runtime"
 	"strings"
-	"testing"
 	"time"
 )
 
-// Leaks fails the test at its end when goroutines that were started since are
-// still there some seconds later. Call it first, so that it looks last; not in
-// tests that run in parallel.
-func Leaks(t testing.TB) {
-	t.Helper()
-	leaksAfter(t, 5*time.Second)
-}
+// Run runs a package's tests for TestMain and returns the exit code. It fails if goroutines that
+// the tests started are still there some seconds after the last test.
+func Run(m interface{ Run() int }) int { return run(m, 5*time.Second) }
 
-func leaksAfter(t testing.TB, grace time.Duration) {
+func run(m interface{ Run() int }, grace time.Duration) int {
 	before := goroutines()
-	t.Cleanup(func() {
-		var left map[string]string
-		gone := eventually(grace, func() bool {
-			left = newSince(before)
-			return len(left) == 0
-		})
-		if gone {
-			return
-		}
-		for _, stack := range left {
-			t.Errorf("leaked goroutine:\n%s", stack)
-		}
-	})
+	if code := m.Run(); code != 0 {
+		return code // a failed test may not have cleaned up
+	}
+	var left map[string]string
+	if eventually(grace, func() bool { left = newSince(before); return len(left) == 0 }) {
+		return 0
+	}
+	for _, stack := range left {
+		fmt.Fprintf(os.Stderr, "leaked goroutine:\n%s\n", stack)
+	}
+	return 1
 }
 
 func newSince(before map[string]string) map[string]string {

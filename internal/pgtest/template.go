@@ -36,9 +36,11 @@ var prepare = sync.OnceValues(func() (system, error) {
 	if err != nil {
 		return system{}, err
 	}
-	bin, err := host.FindNewest(ctx, m)
-	if err != nil {
-		return system{}, err
+	bin := os.Getenv("PGHERD_TEST_BIN") // the directory of the PostgreSQL programs to test with
+	if bin == "" {
+		if bin, err = host.FindNewest(ctx, m); err != nil {
+			return system{}, err
+		}
 	}
 	// Debian's own psql and pgbench are scripts that look for the real ones each time.
 	if err := os.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH")); err != nil {

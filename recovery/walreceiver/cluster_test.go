@@ -86,7 +86,7 @@ func fill(c *pgtest.TestCluster, node cluster.NodeID, table string) {
 }
 
 func TestSegmentsAreThoseOfPgReceivewal(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	for _, slot := range []string{"ours", "theirs"} {
 		c.Exec(0, "SELECT pg_create_physical_replication_slot($1, true)", slot)
@@ -174,7 +174,7 @@ func text(t *testing.T, c *pgtest.TestCluster, node cluster.NodeID, query string
 // The archive is the only synchronous standby: what is acknowledged is in it. It
 // follows a failover, and a standby that knows nothing but the archive gets all.
 func TestSynchronousThroughAFailover(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 2)
 	dir := filepath.Join(c.Dir(), "archive")
 	a := startArchive(t, c, dir, walreceiver.Config{Slot: "witness", Flushing: walreceiver.FlushEverything})
@@ -230,7 +230,7 @@ func restoreFrom(t *testing.T, c *pgtest.TestCluster, dir string, goal cluster.L
 // An old primary that goes on streaming is left for the one that leads now, and
 // what it alone had written is not what the archive goes on with.
 func TestLeavesAnOldPrimaryThatStillRuns(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	dir := t.TempDir()
 	a := startArchive(t, c, dir, walreceiver.Config{StatusInterval: 100 * time.Millisecond})

@@ -13,7 +13,7 @@ import (
 // What a directory knows while it is written, a survey finds in its files: also where a
 // record goes on in the next segment, and where the last one is torn.
 func TestSurveyFindsTheEnd(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	dir := t.TempDir()
 	d, err := walreceiver.OpenDirectory(dir)

@@ -10,6 +10,7 @@ import (
 // A directory that comes back keeps what the server's history has, and nothing of a primary that
 // nobody else has followed.
 func TestAstray(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		what    string
 		here    map[string]string

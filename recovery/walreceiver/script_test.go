@@ -107,6 +107,7 @@ func (s *script) run(dir string, cfg Config) error {
 
 // A connection breaks in the middle of a segment, and a timeline ends in it.
 func TestTimelineSwitchAndReconnect(t *testing.T) {
+	t.Parallel()
 	part := first + "this was the part before"
 	reserve := []pgproto3.BackendMessage{&pgproto3.ErrorResponse{Code: "0A000"}, &pgproto3.ReadyForQuery{}} // before PostgreSQL 15
 	end := append([]pgproto3.BackendMessage{&pgproto3.CopyDone{}}, row("2", "0/60")...)
@@ -140,6 +141,7 @@ func TestTimelineSwitchAndReconnect(t *testing.T) {
 
 // Ensure that a slot which the server has invalidated is made anew: PostgreSQL 18 refuses it for ever.
 func TestInvalidatedSlot(t *testing.T) {
+	t.Parallel()
 	text := first + "and so on"
 	s := &script{t: t, answers: []answer{
 		{"IDENTIFY_SYSTEM", row("7", "1", "0/55", "")},
@@ -158,6 +160,7 @@ func TestInvalidatedSlot(t *testing.T) {
 }
 
 func TestForeignServer(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write(t, dir, "000000010000000000000001", first+strings.Repeat("x", small-len(first)))
 	s := &script{t: t, answers: []answer{
@@ -171,6 +174,7 @@ func TestForeignServer(t *testing.T) {
 
 // A timeline whose end is known is told without a stream.
 func TestTimelineThatHasEnded(t *testing.T) {
+	t.Parallel()
 	s := &script{t: t, answers: []answer{{"START_REPLICATION", row("3", "0/40")}}}
 	c := NewConn(s)
 	if err := c.Connect(t.Context(), "", "", 2, 0x40); err != nil {
@@ -190,6 +194,7 @@ func TestTimelineThatHasEnded(t *testing.T) {
 
 // An error of the server leaves the connection good for another question.
 func TestRefusal(t *testing.T) {
+	t.Parallel()
 	refusal := []pgproto3.BackendMessage{&pgproto3.ErrorResponse{Code: "58P01", Message: "already removed"}, &pgproto3.ReadyForQuery{}}
 	s := &script{t: t, answers: []answer{{"START_REPLICATION", refusal}, {"IDENTIFY_SYSTEM", row("7", "1", "0/55", "")}}}
 	c := NewConn(s)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestSegmentNames(t *testing.T) {
+	t.Parallel()
 	const gib = 1 << 30
 	for _, c := range []struct {
 		position cluster.LSN
@@ -38,6 +39,7 @@ func TestSegmentNames(t *testing.T) {
 }
 
 func TestOnHistory(t *testing.T) {
+	t.Parallel()
 	// 1 was left at 0x250 for 2, that at 0x300 for 5; the server is on 5.
 	ancestors, err := cluster.ParseHistory("1\t0/250\tno recovery target specified\n\n2\t0/300\tx # y\n")
 	if err != nil {
@@ -89,6 +91,7 @@ func wantTail(t *testing.T, d *Directory, want Tail) {
 }
 
 func TestDirectory(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "wal")
 	d := directory(t, path)
 	if _, err := OpenDirectory(path); err == nil {
@@ -129,6 +132,7 @@ func TestDirectory(t *testing.T) {
 }
 
 func TestHistoryFiles(t *testing.T) {
+	t.Parallel()
 	path := t.TempDir()
 	d := directory(t, path)
 	for _, c := range []struct {
@@ -164,6 +168,7 @@ func wantFile(t *testing.T, dir, name, want string) {
 }
 
 func TestStatusUpdate(t *testing.T) {
+	t.Parallel()
 	f := Feedback{Write: 3, Flush: 2, Apply: 1, Now: time.Unix(postgresEpoch+1, 0), RequestReply: true}
 	want := "r\x00\x00\x00\x00\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x0f\x42\x40\x01"
 	if got := string(encode(f)); got != want {

@@ -187,7 +187,7 @@ func (k *keeper) assertSameFiles(other string, least int) {
 // Standbys and pg_receivewal stream from a directory as from a PostgreSQL: through a failover,
 // where the timeline changes, and up to the record of the last primary's shutdown.
 func TestStandbysFollowTheKeeper(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 2, pgtest.WithShape(pgtest.Managed()))
 	k := keep(t, c, filepath.Join(c.Dir(), "kept"), 0, walsender.Config{})
 	fill(c, 0, "early")
@@ -229,7 +229,7 @@ func TestStandbysFollowTheKeeper(t *testing.T) {
 // Slots hold log for a standby that is away, up to a limit; the rest goes. What is there is served
 // without a primary and after a restart, up to the last whole record.
 func TestLogIsKeptForSlots(t *testing.T) {
-	pgtest.Leaks(t)
+	t.Parallel()
 	c := pgtest.Cluster(t, 0, pgtest.WithShape(pgtest.Managed()))
 	dir := filepath.Join(c.Dir(), "kept")
 	const mb = 1 << 20
@@ -327,6 +327,7 @@ func (k *keeper) position() cluster.LSN {
 }
 
 func TestLogins(t *testing.T) {
+	t.Parallel()
 	c := pgtest.Cluster(t, 0, pgtest.WithShape(pgtest.Managed()))
 	k := keep(t, c, filepath.Join(c.Dir(), "kept"), 0, walsender.Config{})
 	pgtest.Await(t, 10*time.Second, "log", func() bool { return k.ask("IDENTIFY_SYSTEM") == nil })

@@ -8,6 +8,7 @@ import (
 
 // What goes when the disk is full is old, and needed by nobody.
 func TestSpare(t *testing.T) {
+	t.Parallel()
 	const segment = 16
 	for _, c := range []struct {
 		what                       string

@@ -19,6 +19,7 @@ import (
 //	stop                           no more log will come
 //	next                           an order, which is carried out
 func TestCursor(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("testdata/cursor.txt")
 	if err != nil {
 		t.Fatal(err)

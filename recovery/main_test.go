@@ -1,0 +1,10 @@
+package recovery
+
+import (
+	"os"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/pgtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(pgtest.Run(m)) }
