@@ -14,11 +14,11 @@ EXPLORE ?= 1m
 # How long make fuzz runs each target.
 FUZZTIME ?= 10s
 
-# A checkout that belongs to another user has no version to stamp. Without their paths in them, what
-# was compiled for one checkout serves the next.
+# Go cannot read the commit of a checkout that belongs to another user, so scripts/version.sh does
+# that. Without paths in the build cache, what was compiled for one checkout serves the next.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 
-.PHONY: build demo test check fmt vet lint layers unit race alone alerts churn chaos explore fuzz corpus consistency install package clean setup compiler
+.PHONY: build demo test test-full check fmt vet lint layers unit alerts churn chaos explore fuzz corpus consistency install package clean setup compiler
 .DEFAULT_GOAL := build
 .NOTPARALLEL:
 
@@ -30,8 +30,14 @@ demo:
 	@$(MAKE) --no-print-directory build
 	bin/pgherd demo $(DEMO)
 
-# Everything, with real servers and the race detector: minutes.
-test: setup compiler fmt vet lint race alone alerts
+# Every check, and every feature against real PostgreSQL.
+test: setup compiler fmt vet lint
+	GO="$(GO)" scripts/test.sh quick
+
+# make test, and then the alert rules, the long tests and the race detector.
+test-full: test alerts
+	GO="$(GO)" scripts/test.sh long
+	GO="$(GO)" scripts/test.sh race
 
 # Seconds, and no PostgreSQL: for every change on the way.
 check: compiler fmt vet lint layers unit
@@ -44,26 +50,14 @@ vet:
 	$(GO) vet ./...
 
 lint:
-	scripts/lint.sh
+	@scripts/setup.sh lint
+	GO="$(GO)" scripts/lint.sh
 
 layers:
 	$(GO) test ./internal/layers
 
 unit:
 	$(GO) test -short ./...
-
-# Slow tests that the race detector can say nothing of: they have one goroutine, or run elsewhere.
-ALONE := PgxSuite|ShapesThatCome|ShapesOutOfUse|CorpusKeys|CorpusTokens|Monsters|SchemaScript
-
-# Those that take longest go first, so that none is left alone at the end.
-race:
-	@echo "PGHERD_SEED=$${PGHERD_SEED-1}"
-	GO="$(GO)" scripts/race.sh -skip '$(ALONE)' ./cmd/pgherd ./server ./failover ./recovery ./...
-
-# The detector also allocates, and slows things down: what is measured is measured without it, and
-# models of the cluster go through all that can happen.
-alone:
-	$(GO) test -count=1 -run '$(ALONE)|Allocate|Churn|Crowd|Idle|Model' ./server ./sqlparse ./failover
 
 # Prometheus' own engine tries dashboards/alerts.yaml on a cluster where things go wrong. It is
 # a module of its own, for nothing else needs Prometheus.

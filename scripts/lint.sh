@@ -1,24 +1,41 @@
 #!/usr/bin/env bash
-# go.mod must be as go mod tidy leaves it, and staticcheck, in a pinned version, finds
-# nothing. Both may need the network: what cannot be fetched is left out, with a line
-# that says so.
+# Runs the linters and the type checker. A check that cannot run fails.
 set -euo pipefail
-tool=honnef.co/go/tools/cmd/staticcheck@v0.7.0
-why=$(mktemp)
-trap 'rm -f "$why"' EXIT
+cd "$(dirname "$0")/.."
+go=${GO:-go}
 
-left_out() { echo "lint: NOT RUN: $1: $(tail -1 "$why")" >&2; }
+missing() {
+	echo "lint: $1" >&2
+	exit 1
+}
 
-if ! untidy=$(go mod tidy -diff 2>"$why"); then
-	if [ -n "$untidy" ]; then
-		echo "go mod tidy is needed:"
-		echo "$untidy"
-		exit 1
-	fi
-	left_out "go mod tidy"
-fi
-if go run "$tool" -version >/dev/null 2>"$why"; then
-	go run "$tool" ./...
-else
-	left_out "$tool"
-fi
+# go_tool MODULE@VERSION ARGUMENT... runs a pinned tool, which Go downloads on first use.
+go_tool() {
+	"$go" run "$1" -version >/dev/null || missing "cannot download or build $1; check the network and GOPROXY"
+	"$go" run "$@"
+}
+
+# scripts NAME_PATTERN lists the scripts that are checked.
+scripts() {
+	find . -name "$1" -not -path './bin/*' -not -path './.git/*' | cut -c3- | grep -vxFf scripts/unlinted.txt
+}
+
+for program in shellcheck flake8 mypy; do
+	command -v "$program" >/dev/null || missing "$program is not installed; run scripts/setup.sh lint"
+done
+
+echo "lint: go mod tidy"
+"$go" mod tidy -diff || missing "go.mod is not tidy, or its modules cannot be downloaded; run go mod tidy"
+
+echo "lint: staticcheck"
+go_tool honnef.co/go/tools/cmd/staticcheck@v0.7.0 ./...
+
+echo "lint: shellcheck"
+scripts '*.sh' | xargs shellcheck .ci/run
+
+echo "lint: flake8 and mypy"
+scripts '*.py' | xargs flake8 --max-line-length 140
+scripts '*.py' | grep -v testdata/ | xargs mypy --disallow-untyped-defs --follow-imports silent --cache-dir bin/mypy
+
+echo "lint: actionlint"
+go_tool github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml

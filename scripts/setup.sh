@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs what building and testing pgherd needs, but for Go and make:
 # PostgreSQL 13 to 19 (server, client, pgbench), Pgpool-II's extension and Python's two
-# drivers for it, ssh and its server, an LDAP server, a browser, and a C compiler. Silent when nothing is missing. "setup.sh
+# drivers for it, ssh and its server, an LDAP server, a browser, linters, and a C compiler. "setup.sh lint"
+# installs only the linters and the compiler. Silent when nothing is missing. "setup.sh
 # compiler" looks only after the compiler, which is all that building needs, and
 # "setup.sh demo" after that and PostgreSQL, and "setup.sh aarch64-linux-gnu-gcc" after a
 # compiler for another machine.
@@ -26,6 +27,12 @@ case "${1-}" in *-gcc)
 	command -v "$1" >/dev/null || missing+=("gcc-${1%-gcc}" "libc6-dev-$([ "$1" = aarch64-linux-gnu-gcc ] && echo arm64 || echo amd64)-cross")
 	set -- compiler ;;
 esac
+if [ -z "${1-}" ] || [ "$1" = lint ]; then
+	for program in shellcheck flake8 mypy; do
+		command -v $program >/dev/null || missing+=("$program")
+	done
+	[ -z "${1-}" ] || set -- compiler
+fi
 if [ "${1-}" != compiler ]; then
 	have_server || missing+=(postgresql) # its versions since 10 have contrib and pgbench in it
 	command -v psql >/dev/null || missing+=(postgresql-client)

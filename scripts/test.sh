@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Runs one group of Go tests and prints a line for each test as it ends.
+#
+#   scripts/test.sh quick   everything but the long tests and the chaos tests
+#   scripts/test.sh long    the long tests
+#   scripts/test.sh race    the quick tests and the chaos tests under the race detector
+set -euo pipefail
+cd "$(dirname "$0")/.."
+go=${GO:-go}
+
+# These run without the race detector: they measure memory, have one goroutine, or run another program.
+long='Allocate|TestIdleClients|TestCrowd|TestChurn|Model$|PgxSuite|ShapesThatCome|ShapesOutOfUse|CorpusKeys|CorpusTokens|Monsters|SchemaScript'
+# These run only with the race detector: they repeat under random faults what a quicker test does once.
+chaos='Chaos$|FleetCut$|TestStorm$|RecoveryKilled|RecoveryUnderPgbench|CrashInTheSwap|OtherKernels'
+
+# These assert that something is quick, and may be retried once. No test of data, consistency or
+# access belongs here.
+clock='^(TestPromoteTellsAllObstacles|TestAddressMoves|TestLargeJoin)$'
+
+# The slowest packages start first, so that none runs alone at the end.
+packages=(./cmd/pgherd ./server ./failover ./recovery ./...)
+
+run() {
+	"$go" run gotest.tools/gotestsum@v1.13.0 --format testname --hide-summary skipped -- \
+		-count=1 -vet=off -timeout 25m "$@" "${packages[@]}"
+}
+
+echo "PGHERD_SEED=${PGHERD_SEED-1}"
+# Most tests wait for PostgreSQL most of the time, so several run on each processor.
+case ${1-} in
+quick)
+	run -p 3 -parallel 3 -skip "$long|$chaos|$clock"
+	packages=(./failover ./internal/fleet ./internal/livesql)
+	run -run "$clock" || run -run "$clock"
+	;;
+long) run -p 2 -parallel 2 -run "$long" ;;
+race) run -race -p 3 -parallel 2 -skip "${long/|TestChurn/}|$clock" ;;
+*)
+	echo "usage: scripts/test.sh quick|long|race" >&2
+	exit 2
+	;;
+esac
