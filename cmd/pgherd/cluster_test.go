@@ -277,19 +277,21 @@ func TestPgbenchIsSpread(t *testing.T) {
 	}
 	r.cluster.AwaitCaughtUp(0, 1)
 	r.cluster.AwaitCaughtUp(0, 2)
-	before := r.reads()
-	out, err := exec.Command("pgbench", "-n", "-c", "16", "-t", "200", "-S", r.dsn("bench", "")).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "3200/3200") {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	after := r.reads()
-	for i := range after {
-		after[i] -= before[i]
-	}
-	t.Logf("reads by node: %v", after)
-	if after[1] == 0 || after[2] == 0 || after[0] > 320 {
-		t.Errorf("reads by node: %v", after)
-	}
+	// A session stays on the standby that it chose first, and pgherd may not know yet that the other
+	// one has caught up.
+	pgtest.Await(t, 20*time.Second, "a run whose reads go to both standbys", func() bool {
+		before := r.reads()
+		out, err := exec.Command("pgbench", "-n", "-c", "16", "-t", "200", "-S", r.dsn("bench", "")).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "3200/3200") {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		after := r.reads()
+		for i := range after {
+			after[i] -= before[i]
+		}
+		t.Logf("reads by node: %v", after)
+		return after[1] > 0 && after[2] > 0 && after[0] <= 320
+	})
 }
 
 // Ensure that a restart of pgherd finds the cluster as it is, also after a
