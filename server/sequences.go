@@ -96,14 +96,15 @@ func (u *turn) noteSequences(e *effects, after wire.TxStatus) {
 		u.pace.sequenceWait = time.Time{}
 		s.askedForSequence(s.server.Pool())
 	}
+	if e.asksSequence { // the call has come, so later statements expect none for that write
+		s.state.lastWrite = nil
+	}
 	if s.chosen.role != cluster.Primary || !e.wrote && !e.mayWrite && !s.tx.wrote {
 		return
 	}
 	s.server.Sequences.Session, s.state.wrote = s.id, s.server.ID
 	if e.lastWrite != nil {
 		s.state.lastWrite = e.lastWrite
-	} else if e.asksSequence {
-		return
 	}
 	if after == wire.TxIdle && u.pace.sequenceWait.IsZero() && s.expectsSequenceCall() {
 		u.pace.sequenceWait = time.Now().Add(maxSequenceWait)

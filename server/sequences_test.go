@@ -87,6 +87,21 @@ func TestSequenceValuesHaveNoTimer(t *testing.T) {
 	a.do("select last_id()", "T D:3 C:SELECT_1 Z:I")
 }
 
+// Other statements between the inserts of a session do not make pgherd forget that lastval follows them.
+func TestOnlyTheWriteExpectsLastval(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 1, sequenceSchema)
+	const insert = "insert into orders default values"
+	c := r.raw()
+	c.do(insert, "C:INSERT_0_1 Z:I")
+	c.do("select lastval()", "T D:1 C:SELECT_1 Z:I")
+	c.do("notify news", "C:NOTIFY Z:I")
+	await(t, func() bool { return r.leased() == 0 })
+	if !r.server.parser.Parse([]byte(insert)).PrecedesCurrval() {
+		t.Error("the insert is no longer known to precede lastval")
+	}
+}
+
 // A sequence with CACHE keeps its cached values until a client asks for a value of its own.
 func TestCachedSequenceIsNotUsedUp(t *testing.T) {
 	t.Parallel()
