@@ -14,6 +14,7 @@ const hanging = "sleep 600; false"
 // and that both have their restore_command back then.
 func TestPromotionWithoutTheArchive(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 15, "the wait event RestoreCommand")
 	r := newRig(t, 2, func(c *Config) { c.SwitchoverTimeout, c.CatchupTimeout = 6*time.Second, 4*time.Second })
 	for id := range cluster.NodeID(3) {
 		r.pg.Exec(id, "ALTER SYSTEM SET restore_command = '"+hanging+"'")
@@ -36,6 +37,7 @@ func TestPromotionWithoutTheArchive(t *testing.T) {
 // can restart it. The wait comes during replay if the WAL ends in half a record, else during promotion.
 func TestPromotionWaitsForTheArchive(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 15, "the wait event RestoreCommand")
 	r := newRig(t, 1, func(c *Config) {
 		c.SwitchoverTimeout, c.CatchupTimeout = 3*time.Second, 3*time.Second
 		for i := range c.Nodes {

@@ -10,6 +10,7 @@ import (
 	"unsafe"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pgtest"
 	"github.com/pgherd/pgherd/internal/pool"
 )
 
@@ -145,6 +146,7 @@ func TestWaitingAllocates(t *testing.T) {
 
 // Ensure that a frequent Query by key costs no allocation.
 func TestFrequentQueriesAllocate(t *testing.T) {
+	pgtest.Requires(t, 14, "plan counts in pg_prepared_statements")
 	_, c := keyLookupRig(t)
 	if n := mallocs(c, mQuery("select * from one where id = 1"), 5000); n > 0.1 {
 		t.Errorf("%.2f allocations per round", n)

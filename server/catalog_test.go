@@ -97,6 +97,7 @@ var schema = []string{
 // anew once a client has changed it, in either protocol.
 func TestCatalogDecides(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	for _, mode := range []string{"simple_protocol", "cache_statement"} {
 		c := r.connect("default_query_exec_mode=" + mode)
@@ -119,6 +120,7 @@ func TestCatalogDecides(t *testing.T) {
 // them, and so are the views and partitioned tables over them.
 func TestForeignTables(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	c := r.connect()
 	r.run(c, "create extension file_fdw", "create extension postgres_fdw",
@@ -135,6 +137,7 @@ func TestForeignTables(t *testing.T) {
 // Ensure that the threshold of pg_trgm, which a function of an extension sets, is the session's.
 func TestThresholdOfExtension(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	c, other := r.connect(), r.connect()
 	r.run(c, "create extension pg_trgm", "create function here()"+tellsNode)
@@ -153,6 +156,7 @@ func TestThresholdOfExtension(t *testing.T) {
 // statements that are prepared already.
 func TestListsDecide(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	c := r.connect()
 	r.run(c, schema...)
@@ -198,6 +202,7 @@ func (s *scriptedReader) ReadCatalog(context.Context, string, *Seen) (*routing.C
 // after relcache_expire, and that reads go on where it can't be read.
 func TestCatalogExpires(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := newRig(t, 1, nil)
 	reader := &scriptedReader{}
 	c := r.connect()

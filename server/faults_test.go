@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pgtest"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -59,6 +60,7 @@ func TestClientVanishes(t *testing.T) {
 // A reset connection stops its statement if the session has client_connection_check_interval.
 func TestResetCancels(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "client_connection_check_interval")
 	r := single(t, 1, 1)
 	c := r.raw("options", "-c client_connection_check_interval=50")
 	c.send(mQuery("select pg_sleep(60)"))

@@ -4,11 +4,14 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/pgtest"
 )
 
 // The statement of a client that has disconnected ends or goes on as client_connection_check_interval says.
 func TestDisconnectIsPassedOn(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "client_connection_check_interval")
 	r := single(t, 1, 2)
 	watch := r.cluster.Conn(0)
 	for _, reset := range []bool{false, true} {
@@ -54,6 +57,7 @@ func (r *rig) hungUp() (count int) {
 // A session's idle_session_timeout does not stay on a pooled connection.
 func TestIdleSessionTimeoutIsRemoved(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "idle_session_timeout")
 	r := single(t, 1, 1)
 	a := r.raw()
 	a.do("set idle_session_timeout = '1h'", "C:SET Z:I")
@@ -67,6 +71,7 @@ func TestIdleSessionTimeoutIsRemoved(t *testing.T) {
 // A write that meets the idle_session_timeout of its role on a pooled connection runs on another one, once.
 func TestIdleSessionTimeoutOfRole(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "idle_session_timeout")
 	r := single(t, 1, 1)
 	watch := r.cluster.Conn(0)
 	mustExec(t, watch, "alter role bench set idle_session_timeout = '20ms'")

@@ -57,6 +57,7 @@ func (c *raw) awaitTemplate(sql string) {
 // With reuse_key_lookups, only queries by key become prepared statements.
 func TestKeyLookups(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "plan counts in pg_prepared_statements")
 	_, c := keyLookupRig(t)
 	never := func(texts ...string) {
 		t.Helper()
@@ -86,6 +87,7 @@ func TestKeyLookups(t *testing.T) {
 // change behind pgherd's back.
 func TestKeyLookupsAnswerTheSame(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "plan counts in pg_prepared_statements")
 	r, c := keyLookupRig(t)
 	r.cluster.Exec(0, "alter table one drop a")
 	c.do("select * from one where id = 1", "T D:1,it's,null C:SELECT_1 Z:I")

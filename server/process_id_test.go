@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/pgtest"
 )
 
 // pg_backend_pid() in a top-level select list is the ID that the client got at login.
@@ -36,6 +38,7 @@ func TestOwnProcessID(t *testing.T) {
 // A signal for a client's process ID reaches that client however the call is spelled, and no other.
 func TestSignalSpellings(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "pg_terminate_backend with a timeout")
 	r := schemaRig(t, 0, 2, `create function kick(p int) returns bool language sql as 'select pg_terminate_backend(p)'`)
 	admin := r.raw()
 	start := func() *raw {

@@ -128,6 +128,7 @@ func (c *company) step(r *rig, b babble) {
 // whatever statements and functions do to their state, and however texts are written.
 func TestRandomSessions(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "BEGIN ATOMIC")
 	const sessions, steps = 4, 300
 	seed := pgtest.Seed(t)
 	r := newRig(t, 1, func(s *Config, p *pool.Config, _ *int) {

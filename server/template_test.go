@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pgtest"
 	"github.com/pgherd/pgherd/internal/pool"
 )
 
@@ -96,6 +97,7 @@ func TestTemplateGivesNotice(t *testing.T) {
 // have no part in that: what they prepare is their own, and errors speak of the text.
 func TestTemplateIsOneStatement(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "plan counts in pg_prepared_statements")
 	r := reusingRig(t)
 	r.cluster.Exec(0, "create table t as select generate_series(1, 9) as id")
 	one, two := r.raw(), r.raw()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pgtest"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -234,6 +235,7 @@ func TestStatementMode(t *testing.T) {
 // run to its end, and that nothing of it is left.
 func TestVanishedTransaction(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "client_connection_check_interval")
 	r := profiled(t, 1, Profile{})
 	other := r.raw()
 	other.do("create table vanished (a int)", "C:CREATE_TABLE Z:I")

@@ -10,3 +10,16 @@ func Real(t testing.TB) {
 		t.Skip("starts servers, which -short is not for")
 	}
 }
+
+// Requires skips a test that needs a feature which PostgreSQL has only from a major version on.
+func Requires(t testing.TB, major int, feature string) {
+	t.Helper()
+	Real(t)
+	s, err := prepare()
+	if err != nil {
+		t.Fatalf("this test needs PostgreSQL: %v", err)
+	}
+	if s.major < major {
+		t.Skipf("PostgreSQL %d does not have %s", s.major, feature)
+	}
+}

@@ -26,6 +26,7 @@ type system struct {
 	machine  host.Machine
 	bin      string
 	template string
+	major    int
 }
 
 // prepare runs once per test process.
@@ -59,6 +60,9 @@ func (s *system) findTemplate(ctx context.Context) (string, error) {
 		return "", err
 	}
 	number := strings.Fields(string(version))[2]
+	if _, err := fmt.Sscanf(number, "%d", &s.major); err != nil {
+		return "", fmt.Errorf("read the version %q: %w", number, err)
+	}
 	place := filepath.Join(scratch(), fmt.Sprintf("pgherd-template-%d-%s-2", os.Getuid(), number))
 	if made, err := s.machine.Exists(place); err != nil || made {
 		return place, err
