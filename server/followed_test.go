@@ -152,6 +152,9 @@ func (w *twin) step(t *testing.T, text string, send []byte) {
 	if w.status == 'E' { // whether a function has deallocated a statement is known when its transaction has ended
 		got, want = strings.ReplaceAll(got, "E:26000", "E:25P02"), strings.ReplaceAll(want, "E:26000", "E:25P02")
 	}
+	if _, reported := w.direct.params["in_hot_standby"]; !reported {
+		delete(w.pooled.params, "in_hot_standby") // pgherd reports it even where PostgreSQL 13 does not
+	}
 	if !alike(got, want) || !maps.Equal(w.direct.params, w.pooled.params) {
 		t.Fatalf("%s\nthe node says %s\n%v\npgherd says   %s\n%v", strings.Join((*w.log)[max(0, len(*w.log)-150):], "\n"), want, w.direct.params, got, w.pooled.params)
 	}

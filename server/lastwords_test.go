@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pgtest"
 	"github.com/pgherd/pgherd/internal/pool"
 )
 
@@ -13,6 +14,7 @@ import (
 // session goes on where nothing is lost but a transaction.
 func TestLastWords(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "idle_session_timeout")
 	r := newRig(t, 1, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
 	r.cluster.Exec(0, "create table t (a text)")
 	r.caughtUp()

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pgtest"
 	"github.com/pgherd/pgherd/internal/pool"
 )
 
@@ -12,6 +13,7 @@ import (
 // that the session notices when they end it.
 func TestFunctionsUseStatements(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "SQL-standard function bodies")
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	definitions, err := os.ReadFile("testdata/functions.sql")

@@ -224,6 +224,7 @@ func testPoolAfterRefusals(t *testing.T, r *rig) {
 // Ensure that the primary calls a function whose library the standby's machine lacks.
 func TestLibraryMissingOnStandby(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	r.cluster.Exec(1, "alter system set dynamic_library_path = '/nowhere'")
 	r.cluster.Exec(1, "select pg_reload_conf()")
@@ -263,6 +264,7 @@ func TestDatabaseNewToStandby(t *testing.T) {
 // replay it, and that the standby is asked again afterwards.
 func TestTableNewToStandby(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	r.run(r.connect(), "create function here()"+tellsNode)
 	c := r.connect()

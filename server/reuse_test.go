@@ -26,6 +26,7 @@ func once(sql string) []byte {
 // settings, and goes on to do so when somebody has it forget that.
 func TestUnnamedStatementIsReused(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "plan counts in pg_prepared_statements")
 	r := reusingRig(t)
 	const sql = "select $1::int + 1"
 	one, two := r.raw(), r.raw()

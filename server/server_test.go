@@ -382,7 +382,7 @@ func TestStandardClients(t *testing.T) {
 	t.Parallel()
 	// pgbench prepares in blocking style: with fewer servers it would wait for itself.
 	r := newRig(t, 1, func(_ *Config, p *pool.Config, _ *int) { p.Size = 8 })
-	out, err := exec.Command("psql", r.dsn(), "-X", "-At", "-c", "create table p (a int)", "-c", `\d p`, "-c", "select 1; select 2").CombinedOutput()
+	out, err := exec.Command("psql", r.dsn(), "-X", "-At", "-c", "create table p (a int)", "-c", `\d p`, "-c", "select 1", "-c", "select 0 where false; select 2").CombinedOutput()
 	if err != nil || !strings.HasSuffix(string(out), "a|integer|||\n1\n2\n") {
 		t.Errorf("psql: %v\n%s", err, out)
 	}

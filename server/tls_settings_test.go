@@ -25,6 +25,7 @@ import (
 // list is read, and that a list that says nothing any more lets nobody in.
 func TestRevokedCertificates(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 15, "a psql that checks IP addresses in certificates")
 	a := pgtest.NewAuthority(t)
 	files, good, bad := a.Issue("pgherd", "127.0.0.1"), a.Issue("good"), a.Issue("bad")
 	files.CRL = a.Revoke(time.Now().Add(time.Hour))

@@ -75,6 +75,7 @@ const encrypted = "select ssl from pg_stat_ssl where pid = pg_backend_pid()"
 // certificates, with more data than any buffer holds.
 func TestEncryptedOnBothSides(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 15, "a psql that checks IP addresses in certificates")
 	r := newTLSRig(t, certs.Require, certs.VerifyFull)
 	r.wants("t", r.secure("channel_binding=require"), "-c", encrypted)
 	r.wants("t", r.secure("channel_binding=disable"), "-c", encrypted)
@@ -339,6 +340,7 @@ func TestCertificatesAreReloaded(t *testing.T) {
 // the others.
 func TestStalledHandshakes(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 15, "a psql that checks IP addresses in certificates")
 	r := newTLSRig(t, certs.Require, certs.Disable)
 	for range 50 {
 		c := r.dialRaw()

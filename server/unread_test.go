@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pgtest"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -15,6 +16,7 @@ import (
 // for the session itself, whatever server it gets, and for nobody else.
 func TestStateIsFollowed(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "SQL-standard function bodies")
 	r := newRig(t, 0, func(s *Config, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 4 })
 	r.reconfigure(func(c *Config) { c.Catalogs = CatalogQuery{As: r.cluster.Credentials(), Board: r.board} })
 	definitions, err := os.ReadFile("testdata/functions.sql")

@@ -5,12 +5,15 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/internal/pgtest"
 )
 
 // Ensure that a session which may write is not told that it is on a standby, however it
 // asks; one that has asked for a standby is.
 func TestWhereabouts(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "SQL-standard function bodies")
 	r := catalogRig(t)
 	r.run(r.connect(),
 		"create function in_recovery() returns bool language plpgsql stable as 'begin return pg_is_in_recovery(); end'",
@@ -47,6 +50,7 @@ func TestWhereabouts(t *testing.T) {
 // transactions that are in progress.
 func TestSnapshots(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	open := r.connect()
 	r.run(open, "begin")
