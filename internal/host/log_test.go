@@ -36,6 +36,7 @@ func TestLogEnd(t *testing.T) {
 		t.Errorf("after the crash %+v, want more than %s and %s at most", e, before, end)
 	}
 	c.Exec(1, "SELECT pg_promote()")
+	c.Exec(1, "CHECKPOINT") // Otherwise the checkpoint of the promotion may write after the switch.
 	c.Exec(1, "SELECT pg_switch_wal()")
 	switched := c.Position(1)
 	c.Kill(1)

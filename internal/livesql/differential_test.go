@@ -39,6 +39,7 @@ func dashboardCatalog() *Catalog {
 
 // TestAsPostgreSQL asks PostgreSQL the same, over tables of the same rows.
 func TestAsPostgreSQL(t *testing.T) {
+	pgtest.Requires(t, 14, "an EXTRACT that returns numeric")
 	cluster := pgtest.Cluster(t, 0)
 	c, conn := dashboardCatalog(), cluster.Conn(0)
 	load(t, c, conn)

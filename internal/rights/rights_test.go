@@ -16,6 +16,7 @@ import (
 
 // The statements of the remedy mend all that was missing, for a role of any name.
 func TestGrants(t *testing.T) {
+	pgtest.Requires(t, 15, "GRANT on parameters")
 	c := pgtest.Cluster(t, 0)
 	const role = `mon "100%s" itor`
 	c.Exec(0, `CREATE ROLE "mon ""100%s"" itor"`)

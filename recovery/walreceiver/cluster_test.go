@@ -87,6 +87,7 @@ func fill(c *pgtest.TestCluster, node cluster.NodeID, table string) {
 
 func TestSegmentsAreThoseOfPgReceivewal(t *testing.T) {
 	t.Parallel()
+	pgtest.Requires(t, 15, "a pg_receivewal that starts at its slot's LSN")
 	c := pgtest.Cluster(t, 0)
 	for _, slot := range []string{"ours", "theirs"} {
 		c.Exec(0, "SELECT pg_create_physical_replication_slot($1, true)", slot)
