@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -14,7 +15,10 @@ import (
 // Lock keeps a second pgherd from the same directory: two engines over one
 // cluster would promote against each other. It ends with Close, or with the
 // process, however that ends.
-type Lock struct{ file *os.File }
+type Lock struct {
+	file   *os.File
+	shared atomic.Bool // another pgherd may hold the same lock, for a takeover
+}
 
 // LockDir makes dir when it is missing (mode 0700) and takes its lock.
 func LockDir(dir string) (*Lock, error) {
@@ -34,7 +38,7 @@ func LockDir(dir string) (*Lock, error) {
 		return nil, errors.Join(fmt.Errorf("state_dir: lock %s: %w", path, err), f.Close())
 	}
 	sign(f)
-	return &Lock{f}, nil
+	return &Lock{file: f}, nil
 }
 
 // Holder is the process that has the lock of dir; 0 for none.
@@ -70,18 +74,28 @@ func sign(f *os.File) {
 }
 
 // Descriptor is the lock's, which another process may hold as well: for it to take over.
-func (l *Lock) Descriptor() int { return int(l.file.Fd()) }
+func (l *Lock) Descriptor() int {
+	l.shared.Store(true)
+	return int(l.file.Fd())
+}
 
 // Inherit is a lock whose descriptor another process has handed over.
 func Inherit(descriptor int) *Lock {
 	f := os.NewFile(uintptr(descriptor), "pgherd.lock")
 	sign(f)
-	return &Lock{f}
+	l := &Lock{file: f}
+	l.shared.Store(true)
+	return l
 }
 
 // Close gives the lock back, unless another process has it too. The file stays: removing
 // it could remove another process's.
 func (l *Lock) Close() error {
+	if !l.shared.Load() {
+		// Closing is not enough: a child process has a copy of the descriptor between fork
+		// and exec. If this fails, the lock ends with that copy.
+		_ = unix.Flock(int(l.file.Fd()), unix.LOCK_UN)
+	}
 	if err := l.file.Close(); !errors.Is(err, os.ErrClosed) {
 		return err
 	}

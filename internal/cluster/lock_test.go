@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestLockDir(t *testing.T) {
@@ -36,5 +38,33 @@ func TestLockDir(t *testing.T) {
 	}
 	if _, err := LockDir(filepath.Join(dir, "pgherd.lock")); err == nil {
 		t.Error("a file was locked as a directory")
+	}
+}
+
+// A copy of the descriptor keeps the lock only if it was handed over for a takeover.
+func TestLockWithCopiedDescriptor(t *testing.T) {
+	for _, takeover := range []bool{false, true} {
+		dir := t.TempDir()
+		lock, err := LockDir(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		descriptor := int(lock.file.Fd())
+		if takeover {
+			descriptor = lock.Descriptor()
+		}
+		copied, err := unix.Dup(descriptor)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := lock.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if held := Holder(dir) != 0; held != takeover {
+			t.Errorf("takeover %v: the lock is held after Close: %v", takeover, held)
+		}
+		if err := unix.Close(copied); err != nil {
+			t.Error(err)
+		}
 	}
 }

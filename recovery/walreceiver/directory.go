@@ -38,8 +38,11 @@ func OpenDirectory(path string) (*Directory, error) {
 	return &Directory{path: path, handle: handle}, nil
 }
 
-// Close unlocks the directory.
-func (d *Directory) Close() error { return d.handle.Close() }
+// Close unlocks the directory. It does so explicitly, because a child process has a copy of
+// the descriptor between fork and exec.
+func (d *Directory) Close() error {
+	return errors.Join(unix.Flock(int(d.handle.Fd()), unix.LOCK_UN), d.handle.Close())
+}
 
 // Tail is the end of what a Directory has.
 type Tail struct {
