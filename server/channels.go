@@ -161,7 +161,7 @@ func (s subscriber) holdChannels(listens bool) {
 // column.
 func (u notifier) query(sql ...string) (values []string, err error) {
 	_, err = u.synchroniser().exchange(u.appendOwn(nil, sql...), resetTimeout, func(frame []byte) {
-		values = append(values, strings.Join(columns(frame[wire.HeaderLen:]), ""))
+		values = append(values, strings.Join(wire.ParseTextRow(frame[wire.HeaderLen:]), ""))
 	})
 	return values, err
 }

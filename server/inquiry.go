@@ -1,7 +1,6 @@
 package server
 
 import (
-	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -159,7 +158,7 @@ func literals(names []string) string {
 
 // learn takes one row of the answer.
 func (u decoder) learn(frame []byte) {
-	row := columns(frame[wire.HeaderLen:])
+	row := wire.ParseTextRow(frame[wire.HeaderLen:])
 	if len(row) != 2 {
 		return
 	}
@@ -195,22 +194,6 @@ func unescape(text string) string {
 		}
 	}
 	return string(b)
-}
-
-// columns are the values of a DataRow in text; NULL is empty.
-func columns(body []byte) (values []string) {
-	if len(body) < 2 {
-		return nil
-	}
-	for b := body[2:]; len(b) >= 4; {
-		n := int(int32(binary.BigEndian.Uint32(b)))
-		b = b[4:]
-		if n < 0 || n > len(b) {
-			n = 0
-		}
-		values, b = append(values, string(b[:n])), b[n:]
-	}
-	return values
 }
 
 // conclude takes the answer. A server that can't tell stays with the session.

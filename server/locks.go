@@ -61,7 +61,7 @@ func (u decoder) countLock(does sqlparse.Advisory, frame []byte) {
 	if s.keepsServer() {
 		return
 	}
-	value := columns(frame[wire.HeaderLen:])
+	value := wire.ParseTextRow(frame[wire.HeaderLen:])
 	if s.state.locks.count(does, len(value) == 1 && (value[0] == "t" || value[0] == "\x01")) {
 		s.state.doubt(sqlparse.StateLocks)
 		return

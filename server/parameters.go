@@ -339,7 +339,7 @@ func (u synchroniser) imposeAtLogin() error {
 func (u synchroniser) parametersAtLogin() (names []string, err error) {
 	const query = `SELECT pg_catalog.lower(name) FROM pg_catalog.pg_settings WHERE context IN ('backend', 'superuser-backend')`
 	_, err = u.exchange(wire.AppendQuery(nil, query), u.session.worker.srv.config().loginTimeout(), func(frame []byte) {
-		names = append(names, strings.Join(columns(frame[wire.HeaderLen:]), ""))
+		names = append(names, strings.Join(wire.ParseTextRow(frame[wire.HeaderLen:]), ""))
 	})
 	return names, err
 }

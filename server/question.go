@@ -290,8 +290,5 @@ func (q *question) mistake(s *session) *wire.Error {
 const planColumn = "\x00\x01QUERY PLAN\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x00\x19" + "\xff\xff" + "\xff\xff\xff\xff" + "\x00\x00"
 
 func appendPlanRow(b []byte, line string) []byte {
-	b, at := wire.Begin(b, wire.DataRow)
-	n := len(line)
-	b = append(b, 0, 1, byte(n>>24), byte(n>>16), byte(n>>8), byte(n))
-	return wire.End(append(b, line...), at)
+	return wire.AppendDataRow(b, [][]byte{[]byte(line)})
 }

@@ -2,7 +2,6 @@ package pool
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 
 	"github.com/pgherd/pgherd/internal/wire"
@@ -29,8 +28,7 @@ const givenQuery = isolationQuery + `
 func (h *handshake) askGiven() error {
 	given := map[string]string{}
 	learn := func(body []byte) {
-		name, rest := column(body[2:])
-		value, _ := column(rest)
+		name, value := nameAndValue(body)
 		if name == "is" {
 			h.out.params[DefaultIsolation] = value
 		} else {
@@ -70,14 +68,9 @@ func (h *handshake) askAgain(sql string, row func(body []byte)) (err error) {
 	return err
 }
 
-// column is the next of a DataRow's; NULL is empty.
-func column(b []byte) (value string, rest []byte) {
-	if len(b) < 4 {
-		return "", nil
-	}
-	n := int(int32(binary.BigEndian.Uint32(b)))
-	if n < 0 || n > len(b)-4 {
-		return "", b[4:]
-	}
-	return string(b[4 : 4+n]), b[4+n:]
+// nameAndValue returns the first two values of a DataRow. A missing value is "".
+func nameAndValue(body []byte) (name, value string) {
+	var row [2]string
+	copy(row[:], wire.ParseTextRow(body))
+	return row[0], row[1]
 }

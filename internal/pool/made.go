@@ -20,8 +20,8 @@ SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings WHERE 
 func (h *handshake) askMade() error {
 	made := map[string]string{}
 	err := h.askAgain(fmt.Sprintf(madeQuery, Literal(h.as.Query)), func(body []byte) {
-		name, rest := column(body[2:])
-		made[name], _ = column(rest)
+		name, value := nameAndValue(body)
+		made[name] = value
 	})
 	if told, ok := err.(*wire.Error); ok && told.Code == "42501" { // as in askGiven
 		err = nil

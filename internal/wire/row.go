@@ -25,6 +25,20 @@ func ParseDataRow(body []byte) (values [][]byte, ok bool) {
 	return values, len(rest) == 0
 }
 
+// ParseTextRow returns the values in the body of a DataRow as strings, with "" for NULL. It returns
+// nil if the row is malformed.
+func ParseTextRow(body []byte) []string {
+	values, ok := ParseDataRow(body)
+	if !ok {
+		return nil
+	}
+	texts := make([]string, len(values))
+	for i, value := range values {
+		texts[i] = string(value)
+	}
+	return texts
+}
+
 // AppendDataRow appends a DataRow. A nil value is NULL.
 func AppendDataRow(b []byte, values [][]byte) []byte {
 	b, at := Begin(b, DataRow)

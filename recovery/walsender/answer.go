@@ -39,16 +39,13 @@ func appendRow(b []byte, columns []column, values ...string) []byte {
 		b = binary.BigEndian.AppendUint16(b, uint16(length))
 		b = append(b, 0xFF, 0xFF, 0xFF, 0xFF, 0, 0) // no modifier; as text
 	}
-	b, at = wire.Begin(wire.End(b, at), wire.DataRow)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(values)))
-	for _, v := range values {
-		if v == null {
-			b = append(b, 0xFF, 0xFF, 0xFF, 0xFF)
-			continue
+	row := make([][]byte, len(values))
+	for i, v := range values {
+		if v != null {
+			row[i] = []byte(v)
 		}
-		b = append(binary.BigEndian.AppendUint32(b, uint32(len(v))), v...)
 	}
-	return wire.End(b, at)
+	return wire.AppendDataRow(wire.End(b, at), row)
 }
 
 // postgresEpoch is where the protocol's microseconds begin, in Unix seconds.
