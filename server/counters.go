@@ -13,7 +13,6 @@ import (
 type counters struct {
 	report.Counts
 	users map[string]*usage // nil before the first login
-
 }
 
 // countersOf is where the sessions of a database on this loop count.

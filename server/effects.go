@@ -418,3 +418,6 @@ func (u decoder) onTag(tag string) {
 		s.statements.dropUnnamed()
 	}
 }
+
+// mayCommit reports whether the batch may write, so that it has something to commit.
+func (e *effects) mayCommit() bool { return e.wrote || e.mayWrite }

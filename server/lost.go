@@ -200,7 +200,7 @@ func (u rescue) answerLost(e *wire.Error) error {
 func (u rescue) verdict(node int) *wire.Error {
 	all := append(slices.Clone(u.pipeline.batches), u.pipeline.encoding)
 	ends := slices.ContainsFunc(all, func(e effects) bool { return e.ends })
-	wrote := u.session.tx.wrote || slices.ContainsFunc(all, func(e effects) bool { return e.wrote || e.mayWrite })
+	wrote := u.session.tx.wrote || slices.ContainsFunc(all, func(e effects) bool { return e.mayCommit() })
 	switch {
 	case u.session.tx.status != wire.TxIdle && !(ends && wrote): // nothing can have been committed
 		return errRolledBack(node)

@@ -359,7 +359,7 @@ func (u decoder) answeredBatch(status wire.TxStatus) error {
 	u.noteBackendState(&done, u.current.failed, status)
 	u.current.failed, u.pipeline.copying, u.current.withheld = false, false, nil
 	u.placement().follow(status, &done)
-	s.tx.advance(status, done.wrote || done.mayWrite)
+	s.tx.advance(status, done.mayCommit())
 	u.finish(done.end)
 	s.answered(status)
 	u.measure(status)

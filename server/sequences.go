@@ -99,7 +99,7 @@ func (u *turn) noteSequences(e *effects, after wire.TxStatus) {
 	if e.asksSequence { // the call has come, so later statements expect none for that write
 		s.state.lastWrite = nil
 	}
-	if s.chosen.role != cluster.Primary || !e.wrote && !e.mayWrite && !s.tx.wrote {
+	if s.chosen.role != cluster.Primary || !e.mayCommit() && !s.tx.wrote {
 		return
 	}
 	s.server.Sequences.Session, s.state.wrote = s.id, s.server.ID

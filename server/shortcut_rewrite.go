@@ -141,9 +141,6 @@ func (q *pipeline) unplaced(e *wire.Error) *wire.Error {
 	return &told
 }
 
-// mayCommit reports whether the batch may write, so that its commit can fail.
-func (e *effects) mayCommit() bool { return e.wrote || e.mayWrite }
-
 // showDelayedTag passes on the CommandComplete of a rewritten Query once its commit has succeeded.
 func (u decoder) showDelayedTag() {
 	if u.current.tag != nil && !u.current.failed {

@@ -161,19 +161,16 @@ func (c *Conn) Close() {
 
 // Shutdown ends the connection in both directions without closing the socket:
 // whoever waits for it reads the end of the stream.
-func (c *Conn) Shutdown() {
-	if c.loop.ring != nil {
-		c.carryOut() // what was written before goes out
-	}
-	_ = unix.Shutdown(c.fd, unix.SHUT_RDWR)
-}
+func (c *Conn) Shutdown() { c.shutdown(unix.SHUT_RDWR) }
 
 // CloseWrite ends the sending direction. The peer reads the end of the stream and can still answer.
-func (c *Conn) CloseWrite() {
+func (c *Conn) CloseWrite() { c.shutdown(unix.SHUT_WR) }
+
+func (c *Conn) shutdown(how int) {
 	if c.loop.ring != nil {
 		c.carryOut() // what was written before goes out
 	}
-	_ = unix.Shutdown(c.fd, unix.SHUT_WR) // after an error, the next read fails too
+	_ = unix.Shutdown(c.fd, how) // after an error, the next read fails too
 }
 
 // Closed reports whether c was closed or detached here.
