@@ -20,8 +20,7 @@ func (s catalogUser) reach(f *sqlparse.Facts) routing.Reach {
 	return r
 }
 
-// judged are the facts of a statement as the configuration and the session's
-// database have them.
+// judged returns the facts of a statement, corrected by the configuration and the catalog.
 func (s catalogUser) judged(f *sqlparse.Facts) *sqlparse.Facts {
 	if f == nil || s.worker.srv.nodes() == 1 {
 		return f
@@ -30,9 +29,9 @@ func (s catalogUser) judged(f *sqlparse.Facts) *sqlparse.Facts {
 	return s.worker.srv.config().Judge.Facts(f, s.catalog(), standby)
 }
 
-// leavings are what a statement may leave in the session by way of the database's own
-// functions. Which there are takes some milliseconds to find out when the database is used
-// for the first time; and nobody is to keep a server only because a function might need it.
+// leavings returns the session side effects that a statement may have through user-defined
+// functions. On the first use of a database it waits some milliseconds for the catalog, so that
+// a session is not pinned to its server connection only because a function is still unknown.
 func (s catalogUser) leavings(f *sqlparse.Facts) sqlparse.Leavings {
 	if s.keepsServer() || s.worker.srv.config().Catalogs == nil {
 		return sqlparse.Leavings{}
@@ -40,7 +39,7 @@ func (s catalogUser) leavings(f *sqlparse.Facts) sqlparse.Leavings {
 	return s.askCatalog(func(c *routing.Catalog) sqlparse.Leavings { return c.Leavings(f) })
 }
 
-// leavingsOf are those of a text that is not understood.
+// leavingsOf returns the possible session side effects of SQL that the parser does not understand.
 func (s catalogUser) leavingsOf(text []byte) sqlparse.Leavings {
 	if s.keepsServer() || s.worker.srv.config().Catalogs == nil {
 		return sqlparse.Leavings{}
@@ -63,8 +62,8 @@ func (s catalogUser) askCatalog(leavings func(*routing.Catalog) sqlparse.Leaving
 	return l
 }
 
-// definitions are what has been defined and can't be read yet: by the session's transaction, or
-// by batches of which nobody knows whether they have succeeded.
+// definitions returns the side effects of functions that the catalog cannot show yet, because the
+// session's open transaction or an unanswered batch defines them.
 func (u *turn) definitions() (by sqlparse.Leavings, some bool) {
 	add := func(redefines bool, definitions *sqlparse.Leavings) {
 		if redefines {
@@ -92,7 +91,7 @@ func (s catalogUser) awaitCatalog() {
 	})
 }
 
-// catalog is the picture of the session's database; nil when nobody reads it.
+// catalog returns the catalog snapshot of the session's database, or nil without a CatalogReader.
 func (s catalogUser) catalog() *routing.Catalog {
 	if s.worker.srv.config().Catalogs == nil {
 		return nil

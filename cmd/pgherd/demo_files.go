@@ -45,8 +45,6 @@ auth: {type: trust, users_file: users.txt}
 
 pool: {mode: transaction, size: 20, max_clients: 1000}
 
-# A session never reads data older than its own writes.
-
 state_dir: {{.State}}
 {{- if .Name}}
 
