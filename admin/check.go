@@ -98,6 +98,7 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 			}
 		}
 	}
+	c.checkCertificates() // The examination has just seen the nodes' certificates.
 	return nil
 }
 

@@ -67,9 +67,9 @@ type Traffic interface {
 	ResetStatements(ctx context.Context) error
 }
 
-// Deps holds the dependencies of a Console. Admins, StatsUsers, Fleet, Senders, Ports, Problems and
-// WALFailure are optional. So is Events, in which the console records commands. All other fields are
-// required.
+// Deps holds the dependencies of a Console. Admins, StatsUsers, Fleet, Senders, Ports, Problems,
+// Certificates and WALFailure are optional. So is Events, in which the console records commands. All
+// other fields are required.
 type Deps struct {
 	Name     string // Name is the name of the cluster; "" means the default cluster.
 	Topology *cluster.Topology
@@ -93,6 +93,8 @@ type Deps struct {
 	Senders  func() []report.Sender
 	Ports    func() []report.Port                   // Ports lists the addresses that pgherd listens on.
 	Problems func(context.Context) []report.Problem // Problems runs this process's self-checks.
+	// Certificates lists the certificate files that were refused, and the certificates that expire soon.
+	Certificates func() []report.CertificateWarning
 	// WALFailure returns the reason why the WAL store is not storing WAL, or "".
 	WALFailure func() string
 

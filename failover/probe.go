@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/rights"
 	"github.com/pgherd/pgherd/internal/node/slots"
@@ -39,7 +40,7 @@ func connConfig(n cluster.Node, c cluster.Credentials, extra ...string) (*pgx.Co
 	for i := 0; i+1 < len(extra); i += 2 {
 		info = info.With(extra[i], extra[i+1])
 	}
-	config, err := pgx.ParseConfig(info.String())
+	config, err := certs.ConnConfig(info.String())
 	if err != nil {
 		return nil, fmt.Errorf("node %d: invalid connection parameters: %w", n.ID, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
@@ -72,7 +73,7 @@ func (s *scriptRunner) gatherFacts(ctx context.Context) (f scriptFacts, err erro
 	f.nodeRunning = s.engine.serverResponds(ctx, s.node)
 	conninfo := s.primary.OwnConninfo(s.Credentials).With("dbname", s.Credentials.Database).
 		With("application_name", "pgherd recovery").With("connect_timeout", strconv.Itoa(int(connectTimeout.Seconds())))
-	if s.conn, err = pgx.Connect(ctx, conninfo.String()); err == nil {
+	if s.conn, err = certs.Connect(ctx, conninfo.String()); err == nil {
 		err = f.queryPrimary(ctx, s.conn, s.node.ID, s.Names())
 	}
 	if err != nil {

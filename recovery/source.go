@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
@@ -31,7 +32,7 @@ func (e *Engine) withConn(ctx context.Context, n cluster.Node, use func(*pgx.Con
 }
 
 func (e *Engine) withDatabaseConn(ctx context.Context, n cluster.Node, database string, use func(*pgx.Conn) error) error {
-	config, err := pgx.ParseConfig(e.conninfo(n).With("dbname", database).String())
+	config, err := certs.ConnConfig(e.conninfo(n).With("dbname", database).String())
 	if err != nil {
 		return fmt.Errorf("node %d (%s): %w", n.ID, n.Address(), err)
 	}

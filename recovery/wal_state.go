@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
@@ -22,12 +22,12 @@ import (
 // queryHistory opens a replication connection and reads the system identifier, the timeline and its
 // history (PostgreSQL documentation, "Streaming Replication Protocol").
 func (e *Engine) queryHistory(ctx context.Context, source cluster.Node, s *Source) error {
-	conn, err := pgconn.Connect(ctx, e.conninfo(source).With("replication", "true").String())
+	conn, err := certs.Connect(ctx, e.conninfo(source).With("replication", "true").String())
 	if err != nil {
 		return err
 	}
 	defer closeWithTimeout(ctx, conn.Close)
-	h, err := identify.History(ctx, conn)
+	h, err := identify.History(ctx, conn.PgConn())
 	s.SystemIdentifier, s.Timeline, s.History, s.Position = h.SystemID, h.Timeline, h.Ancestors, h.End
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"github.com/pgherd/pgherd/internal/app/authfiles"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/ports"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -25,7 +26,7 @@ type httpRig struct {
 
 func (r *rig) serveHTTP() httpRig {
 	r.Helper()
-	w, err := ports.OpenHTTP(config.HTTP{Listen: "127.0.0.1:0"}, r.app.HTTPHandler(), nil,
+	w, err := ports.OpenHTTP(config.HTTP{Listen: "127.0.0.1:0"}, r.app.HTTPHandler(), authfiles.Certificates{},
 		func(_, address string) (net.Listener, error) { return ports.Bind(address) }, hclog.NewNullLogger())
 	if err != nil {
 		r.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -64,10 +65,15 @@ func receivewalCommand(ctx context.Context, args []string, _ io.Writer) error {
 	log := logging.New(cfg.Log, os.Stderr)
 	cfg.Passwords.SetLogger(log)
 	defer cfg.Passwords.Close()
-	access, err := f.access(cfg, log)
+	access, tlsCerts, err := f.access(cfg, log)
 	if err != nil {
 		return err
 	}
+	var group sync.WaitGroup
+	defer group.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	group.Go(func() { tlsCerts.Watch(ctx, func() []cluster.Node { return nil }, log) })
 	return walstore.Receive(ctx, f.wal, end, f.upstream(cfg), access, log)
 }
 
@@ -92,16 +98,20 @@ func (f *receivewalFlags) upstream(cfg *config.Config) func(context.Context) (wa
 	}
 }
 
-// access reads the authentication settings if the command has a port.
-func (f *receivewalFlags) access(cfg *config.Config, log hclog.Logger) (none walsender.Access, err error) {
+// access reads the certificates, and the authentication settings if the command has a port.
+func (f *receivewalFlags) access(cfg *config.Config, log hclog.Logger) (none walsender.Access, tlsCerts authfiles.Certificates, err error) {
 	if f.wal.Listen == "" {
-		return none, nil
+		// This host may lack files that it does not need. A connection that needs one reports the error.
+		if own, err := authfiles.LoadCertificates(config.TLS{Server: cfg.TLS.Server}); err == nil {
+			tlsCerts = own
+		}
+		return none, tlsCerts, nil
 	}
 	files, tlsCerts, err := authfiles.LoadWithCertificates(cfg)
 	if err != nil {
-		return none, err
+		return none, tlsCerts, err
 	}
-	return wiring.StreamAccess(cfg, auth.New(files.Policy(cfg, tlsCerts), files.Users(), log), func() []string { return f.wal.Users }), nil
+	return wiring.StreamAccess(cfg, auth.New(files.Policy(cfg, tlsCerts), files.Users(), log), func() []string { return f.wal.Users }), tlsCerts, nil
 }
 
 var slotName = regexp.MustCompile(`^[a-z0-9_]{0,63}$`)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ func TestEncryptedThroughout(t *testing.T) {
   client: {sslmode: require, cert_file: "`+own.Cert+`", key_file: "`+own.Key+`", min_version: TLSv1.3}
   server: {sslmode: verify-full, ca_file: "`+a.CAFile()+`"}
 `, pgtest.WithShape(pgtest.Managed()), pgtest.WithTLS(a, "127.0.0.1"), // The certificate is for the address that this shape uses.
-		pgtest.WithFile("pg_hba.conf", "host bench all all scram-sha-256\nhostssl postgres all all scram-sha-256\n"))
+		pgtest.WithFile("pg_hba.conf", "host bench all all scram-sha-256\nhostssl postgres,template1 all all scram-sha-256\n"))
 	const mine = "select ssl, (select bool_and(s.ssl) from pg_stat_ssl s join pg_stat_activity using (pid) where application_name like 'pgherd%') from pg_stat_ssl where pid = pg_backend_pid()"
 	if out := strings.TrimSpace(r.mustPSQL("postgres", mine)); out != "t|t" {
 		t.Errorf("servers and engines encrypted: %s", out)
@@ -38,6 +39,24 @@ func TestEncryptedThroughout(t *testing.T) {
 	if _, err := r.app.Reload(); err == nil || !strings.Contains(err.Error(), "tls.client") {
 		t.Errorf("reload with an invalid key: %v", err)
 	}
+	ca, err := os.ReadFile(a.CAFile())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.write(a.CAFile(), "nothing")
+	pgtest.Await(t, time.Minute, "a finding about the CA file", func() bool {
+		return strings.Contains(r.mustPSQL("pgpool", "SELECT finding FROM pool_health WHERE subject = 'tls.server'"), "previous contents")
+	})
+	// CHECK opens new connections to the nodes, as does the first client of a database.
+	if out := r.mustPSQL("pgpool", "CHECK"); strings.Contains(out, "node 0|failed") || strings.Contains(out, "CA to cert pool") {
+		t.Errorf("with a damaged CA file: %s", out)
+	}
+	r.mustPSQL("template1", "SELECT 1")
+	r.write(a.CAFile(), string(ca))
+	a.Issue("pgherd", "127.0.0.1")
+	pgtest.Await(t, time.Minute, "the repaired files without a reload", func() bool {
+		return !strings.Contains(r.mustPSQL("pgpool", "SELECT finding FROM pool_health WHERE subject LIKE 'tls.%'"), "previous contents")
+	})
 	conn, err := r.connect(t.Context(), "bench", "sslmode=verify-full sslrootcert='"+a.CAFile()+"'")
 	if err != nil {
 		t.Fatal(err)

@@ -78,6 +78,7 @@ func (a *App) Run(ctx context.Context) error {
 	wg.Go(func() { a.peers.Run(engineCtx) })
 	for _, c := range a.clusters() {
 		wg.Go(func() { c.discoverNodes(engineCtx, a.resolver) })
+		wg.Go(func() { c.certs.Watch(engineCtx, c.nodesInUse, c.log.Named("auth")) })
 	}
 	wg.Go(func() { a.instances.CheckSSHLogins(engineCtx, a.log) })
 	wg.Go(a.ports.Run)

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/admin"
+	"github.com/pgherd/pgherd/internal/app/authfiles"
 	"github.com/pgherd/pgherd/internal/app/logging"
 	"github.com/pgherd/pgherd/internal/app/member"
 	"github.com/pgherd/pgherd/internal/app/rules"
@@ -201,7 +202,10 @@ func (a *App) listen(cfg *config.Config) error {
 func (a *App) openPorts(cfg *config.Config, httpListen string) (err error) {
 	c := cfg.HTTP
 	if c.Listen = cmp.Or(httpListen, c.Listen); c.Listen != "" {
-		if a.ports, err = ports.OpenHTTP(c, a.HTTPHandler(), a.certs.Clients, a.predecessor.Listen, a.log.Named("http")); err != nil {
+		if a.certs.HTTP, err = authfiles.HTTPCertificate(c); err != nil {
+			return err
+		}
+		if a.ports, err = ports.OpenHTTP(c, a.HTTPHandler(), a.certs, a.predecessor.Listen, a.log.Named("http")); err != nil {
 			return err
 		}
 	}

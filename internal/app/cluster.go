@@ -23,6 +23,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery"
 	"github.com/pgherd/pgherd/recovery/walstore"
 	"github.com/pgherd/pgherd/server"
@@ -121,7 +122,19 @@ func (a *components) serverDeps() server.Deps {
 // consoleDeps returns the dependencies of the console that belong to the cluster.
 func (a *components) consoleDeps() admin.Deps {
 	return admin.Deps{Name: a.name, Topology: a.topology, Cluster: a.clusterCommands(), Recovery: recoveryCommands{a.recovery, a.events},
-		Counters: a.server, Cache: a.server, Traffic: a.sessions, Gates: a.sessions, Guards: a.rules, Config: a.Config, Events: a.events, Log: a.log.Named("console")}
+		Counters: a.server, Cache: a.server, Traffic: a.sessions, Gates: a.sessions, Guards: a.rules, Config: a.Config, Events: a.events, Certificates: a.certificateWarnings, Log: a.log.Named("console")}
+}
+
+func (a *components) certificateWarnings() []report.CertificateWarning {
+	return a.certs.Warnings(time.Now(), a.nodesInUse())
+}
+
+// nodesInUse returns the nodes that have not been removed.
+func (a *components) nodesInUse() (nodes []cluster.Node) {
+	for _, n := range a.topology.Current().ConfiguredNodes() {
+		nodes = append(nodes, n.Node)
+	}
+	return nodes
 }
 
 func (a *components) clusterCommands() clusterCommands {

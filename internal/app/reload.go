@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -193,10 +194,13 @@ func (a *App) Set(key, value string) (notes []string, err error) {
 	return notes, nil
 }
 
-// CheckConfig validates the configuration as Reload does, without applying it. It does not read the
-// certificates.
+// CheckConfig validates the configuration as Reload does, without applying it. It also rereads the
+// certificates, which pgherd would do within a second anyway.
 func (a *App) CheckConfig() error {
 	_, err := a.rereadConfig()
+	for _, c := range a.clusters() {
+		err = cmp.Or(err, c.certs.Reload())
+	}
 	return err
 }
 

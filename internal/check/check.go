@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -36,11 +37,14 @@ func Run(ctx context.Context, file string, connect bool, out io.Writer) error {
 	for _, text := range files.Warnings(cfg) {
 		fmt.Fprintln(out, "warning:", text)
 	}
+	printCertificateWarnings("", tlsCerts, cfg, out)
 	further := cfg.ClusterNames()[1:]
 	for _, name := range further {
-		if _, _, err := authfiles.LoadWithCertificates(cfg.ForCluster(name)); err != nil {
+		_, own, err := authfiles.LoadWithCertificates(cfg.ForCluster(name))
+		if err != nil {
 			return fmt.Errorf("clusters.%s: %w", name, err)
 		}
+		printCertificateWarnings("clusters."+name+".", authfiles.Certificates{Nodes: own.Nodes}, cfg.ForCluster(name), out)
 	}
 	fmt.Fprintln(out, file, "is valid")
 	if !connect {
@@ -55,6 +59,12 @@ func Run(ctx context.Context, file string, connect bool, out io.Writer) error {
 		}
 	}
 	return err
+}
+
+func printCertificateWarnings(prefix string, c authfiles.Certificates, cfg *config.Config, out io.Writer) {
+	for _, w := range c.Warnings(time.Now(), wiring.Nodes(cfg)) {
+		fmt.Fprintf(out, "warning: %s%s: %s\n", prefix, w.Section, w.Text)
+	}
 }
 
 // checkWALPortAndVirtualIP prints a warning for each node that could not log in at wal.listen, and one

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/app/nodehost"
 	"github.com/pgherd/pgherd/internal/app/wiring"
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/node/rights"
@@ -111,7 +111,7 @@ func (c *nodeCheck) queryNode(ctx context.Context, login cluster.Credentials) er
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	config, err := pgx.ParseConfig(c.OwnConninfo(login).With("dbname", login.Database).String())
+	config, err := certs.ConnConfig(c.OwnConninfo(login).With("dbname", login.Database).String())
 	if err != nil {
 		return err
 	}

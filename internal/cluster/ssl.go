@@ -23,7 +23,7 @@ type SSL struct {
 const ownConnOptions = `-c statement_timeout=0 -c lock_timeout=0 -c default_transaction_isolation=read\ committed` +
 	` -c search_path=pg_catalog,pg_temp -c standard_conforming_strings=on`
 
-// ServerNameParameter carries Node.ServerName in a Conninfo. libpq has no such parameter; rights.Connect
+// ServerNameParameter carries Node.ServerName in a Conninfo. libpq has no such parameter; certs.ConnConfig
 // removes and applies it.
 const ServerNameParameter = "pgherd_tls_server_name"
 

@@ -2,9 +2,11 @@ package host
 
 import (
 	"fmt"
-	"os"
+	"maps"
 	"path/filepath"
+	"slices"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -16,17 +18,14 @@ func (i *Instance) copyTLSFiles(conninfo cluster.Conninfo) (copied cluster.Conni
 	dir := i.node.DataDirectory + ".keys-pgherd"
 	cleanup = func() error { return i.host.RemoveAll(dir) }
 	copied = conninfo.Without("sslnegotiation") // Clients before version 17 reject it, and no server requires it.
-	for _, key := range []string{"sslrootcert", "sslcert", "sslkey"} {
-		path := copied.Get(key)
-		if !filepath.IsAbs(path) {
-			continue // The value is empty or a keyword such as "system".
-		}
-		text, err := os.ReadFile(path)
+	files, err := certs.ReadFiles(conninfo)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(files)) {
+		err := i.host.MkdirAll(dir, 0o700)
 		if err == nil {
-			err = i.host.MkdirAll(dir, 0o700)
-		}
-		if err == nil {
-			err = i.host.WriteFile(filepath.Join(dir, key), text, 0o600)
+			err = i.host.WriteFile(filepath.Join(dir, key), files[key], 0o600)
 		}
 		if err != nil {
 			_ = cleanup() // The first error is the one to report.

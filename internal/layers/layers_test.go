@@ -20,8 +20,9 @@ const (
 // utilities.
 func levels() map[string]int {
 	byLevel := map[int][]string{
-		-1: {clusterPackage, "internal/text", "internal/histogram", "internal/pool/concurrency", "internal/listener", "internal/host/durable", "internal/password", "sql"},
-		0: {"internal/wire", "internal/reactor", "internal/config", "internal/auth/certs", "internal/auth/hba", "internal/host", "internal/fleet/lease",
+		-2: {clusterPackage, "internal/text", "internal/histogram", "internal/pool/concurrency", "internal/listener", "internal/host/durable", "internal/password", "sql"},
+		-1: {"internal/auth/certs"},
+		0: {"internal/wire", "internal/reactor", "internal/config", "internal/auth/hba", "internal/host", "internal/fleet/lease",
 			"internal/livesql", "internal/report", "internal/cluster/statedir", "internal/node/rights/privilege", "internal/node/identify",
 			"internal/node/slots", "internal/walrecord", "internal/app/takeover", "internal/app/systemd", "internal/testsupport/corpus", "internal/testsupport/history", "sqlparse"},
 		1: {"routing", "failover/decide", "recovery/walreceiver", "internal/fleet", "internal/node/rights", "internal/auth/ldap", "internal/ports/health",
@@ -53,10 +54,10 @@ func levels() map[string]int {
 	return levelOf
 }
 
-// mayImportCluster reports whether a package may import internal/cluster. At level 0, only host,
-// report, statedir, identify, slots and walrecord may.
+// mayImportCluster reports whether a package may import internal/cluster. Up to level 0, only certs,
+// host, report, statedir, identify, slots and walrecord may.
 func mayImportCluster(name string, level int) bool {
-	return level > 0 || slices.Contains([]string{"internal/host", "internal/report", "internal/cluster/statedir", "internal/node/identify", "internal/node/slots", "internal/walrecord"}, name)
+	return level > 0 || slices.Contains([]string{"internal/auth/certs", "internal/host", "internal/report", "internal/cluster/statedir", "internal/node/identify", "internal/node/slots", "internal/walrecord"}, name)
 }
 
 // goPackage is the output of go list for one package.

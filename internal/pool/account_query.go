@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/rights"
 	"github.com/pgherd/pgherd/sql"
@@ -121,7 +122,7 @@ func queryPrimary[T any](ctx context.Context, q *AccountQuery, run func() (T, er
 }
 
 func (q *AccountQuery) open(ctx context.Context, n cluster.Node, info cluster.Conninfo) (*pgx.Conn, error) {
-	config, err := pgx.ParseConfig(info.With("dbname", q.credentials.Database).With("application_name", "pgherd accounts").String())
+	config, err := certs.ConnConfig(info.With("dbname", q.credentials.Database).With("application_name", "pgherd accounts").String())
 	if err != nil {
 		return nil, fmt.Errorf("node %d: invalid connection parameters: %w", n.ID, err)
 	}

@@ -30,18 +30,15 @@ import (
 // connKey is the key of a request's connection in its context.
 type connKey struct{}
 
-// OpenHTTP binds http.listen, which must be set. clients may be nil.
-func OpenHTTP(c config.HTTP, handler http.Handler, clients *certs.ClientTLS, listen ListenFunc, log hclog.Logger) (Set, error) {
+// OpenHTTP binds http.listen, which must be set. The port serves HTTPS if tlsCerts.HTTP is set.
+func OpenHTTP(c config.HTTP, handler http.Handler, tlsCerts authfiles.Certificates, listen ListenFunc, log hclog.Logger) (Set, error) {
 	p, err := open("http", c.Listen, listen, log)
 	if err != nil {
 		return nil, err
 	}
 	var l net.Listener = p.listener
-	if c.CertFile != "" {
-		if _, err := authfiles.HTTPCertificate(c); err != nil {
-			return nil, errors.Join(err, l.Close())
-		}
-		l = newTLSListener(l, c, clients)
+	if tlsCerts.HTTP != nil {
+		l = newTLSListener(l, tlsCerts.HTTP, tlsCerts.Clients)
 	}
 	httpServer := &http.Server{Handler: handler, MaxHeaderBytes: 16 << 10,
 		ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute,
@@ -58,18 +55,18 @@ func OpenHTTP(c config.HTTP, handler http.Handler, clients *certs.ClientTLS, lis
 	return Set{p}, nil
 }
 
-// newTLSListener wraps l in TLS and reads the certificate files again for each connection. A client
+// newTLSListener wraps l in TLS and looks for a renewed certificate at each connection. A client
 // certificate is optional, and is verified as on the client port. clients may be nil.
-func newTLSListener(l net.Listener, c config.HTTP, clients *certs.ClientTLS) net.Listener {
+func newTLSListener(l net.Listener, own *certs.Store, clients *certs.ClientTLS) net.Listener {
 	load := func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		pair, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
-		tlsConfig := &tls.Config{Certificates: []tls.Certificate{pair}, NextProtos: []string{"http/1.1"}, SessionTicketsDisabled: true}
+		own.Refresh(time.Now())
+		tlsConfig := &tls.Config{Certificates: own.Certificates(), NextProtos: []string{"http/1.1"}, SessionTicketsDisabled: true}
 		if clients != nil {
 			if shared := clients.Config(); shared.ClientCAs != nil {
 				tlsConfig.ClientAuth, tlsConfig.ClientCAs, tlsConfig.VerifyConnection = tls.VerifyClientCertIfGiven, shared.ClientCAs, shared.VerifyConnection
 			}
 		}
-		return tlsConfig, err
+		return tlsConfig, nil
 	}
 	return tls.NewListener(l, &tls.Config{GetConfigForClient: load})
 }

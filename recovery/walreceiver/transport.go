@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	pgxproto "github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -41,7 +42,7 @@ const writeTimeout = 30 * time.Second
 
 // Dial connects with a libpq connection string.
 func (n Network) Dial(ctx context.Context, conninfo string) (Link, error) {
-	config, err := pgconn.ParseConfig(conninfo)
+	config, err := certs.ConnConfig(conninfo)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +59,7 @@ func (n Network) Dial(ctx context.Context, conninfo string) (Link, error) {
 	var reader io.Reader // pgconn reads ahead during a slow write, so its reader may hold data that the link needs.
 	build := config.BuildFrontend
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgxproto.Frontend { reader = r; return build(r, w) }
-	conn, err := pgconn.ConnectConfig(ctx, config)
+	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
 	if err != nil {
 		return nil, err
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/recovery/walreceiver"
@@ -57,7 +57,7 @@ func queryNodeRole(ctx context.Context, n cluster.Node, monitor cluster.Credenti
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	s.node = n
-	conn, err := pgx.Connect(ctx, n.OwnConninfo(monitor).With("dbname", monitor.Database).String())
+	conn, err := certs.Connect(ctx, n.OwnConninfo(monitor).With("dbname", monitor.Database).String())
 	if err != nil {
 		s.err = fmt.Errorf("node %d (%s): %w", n.ID, n.Address(), monitor.LoginFailed(n, err))
 		return s

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/rights"
 	"github.com/pgherd/pgherd/routing"
@@ -48,7 +49,7 @@ func (q Query) ReadCatalog(ctx context.Context, database string, state *ReadStat
 
 func (q Query) Connect(ctx context.Context, n cluster.Node, database string) (*pgx.Conn, error) {
 	info := n.OwnConninfo(q.Credentials).With("dbname", database).With("application_name", "pgherd catalog")
-	config, err := pgx.ParseConfig(info.String())
+	config, err := certs.ConnConfig(info.String())
 	if err != nil {
 		return nil, err
 	}

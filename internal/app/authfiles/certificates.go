@@ -1,18 +1,26 @@
 package authfiles
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/internal/auth/certs"
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // Certificates holds the TLS certificates for client connections and for connections to the nodes.
 type Certificates struct {
 	Clients *certs.ClientTLS // Clients is nil if TLS is disabled for clients.
 	Nodes   *certs.NodeTLS
+	HTTP    *certs.Store // HTTP is nil unless the process serves HTTPS. LoadCertificates does not set it.
 }
 
 // LoadCertificates reads the files of the tls section.
@@ -33,14 +41,87 @@ func prefixError(key string, err error) error {
 	return fmt.Errorf("%s: %w", key, err)
 }
 
-// Reload reads the certificates again, for new connections. If the files of one side are invalid, that
-// side keeps its old certificates.
-func (c Certificates) Reload() error {
-	var clientErr error
-	if c.Clients != nil {
-		clientErr = prefixError("tls.client", c.Clients.Reload())
+// HTTPCertificate reads http.cert_file and http.key_file. It returns nil if they are not set.
+func HTTPCertificate(c config.HTTP) (*certs.Store, error) {
+	if c.CertFile == "" {
+		return nil, nil
 	}
-	return errors.Join(clientErr, prefixError("tls.server", c.Nodes.Reload()))
+	s, err := certs.Load(certs.Files{Cert: c.CertFile, Key: c.KeyFile})
+	return s, prefixError("http", err)
+}
+
+// stores yields the files that are in use, by their section of the configuration.
+func (c Certificates) stores(yield func(section string, s *certs.Store) bool) {
+	_ = (c.Clients == nil || yield("tls.client", c.Clients.Store)) &&
+		(c.Nodes == nil || yield("tls.server", c.Nodes.Store)) &&
+		(c.HTTP == nil || yield("http", c.HTTP))
+}
+
+// Reload reads the files again, for new connections. The previous contents of an invalid file stay in
+// use.
+func (c Certificates) Reload() (err error) {
+	for section, s := range c.stores {
+		err = errors.Join(err, prefixError(section, s.Reload()))
+	}
+	return err
+}
+
+// Warnings reports the files that were refused, and the certificates in use that expire soon. It does
+// not block.
+func (c Certificates) Warnings(now time.Time, nodes []cluster.Node) (all []report.CertificateWarning) {
+	add := func(section string, found []certs.Warning) {
+		for _, w := range found {
+			all = append(all, report.CertificateWarning{Section: section, Text: w.Text, Hint: w.Hint, Urgent: w.Urgent})
+		}
+	}
+	if c.Clients != nil {
+		add("tls.client", c.Clients.Warnings(now))
+	}
+	if c.Nodes != nil {
+		add("tls.server", c.Nodes.Warnings(now, nodes))
+	}
+	if c.HTTP != nil {
+		add("http", c.HTTP.Warnings(now))
+	}
+	return all
+}
+
+// watchInterval is how often Watch looks for changed files.
+const watchInterval = time.Second
+
+// Watch rereads the files when they change, until ctx ends. It logs each change, and each urgent warning
+// when it first applies. nodes returns the nodes to which the process connects.
+func (c Certificates) Watch(ctx context.Context, nodes func() []cluster.Node, log hclog.Logger) {
+	ticker := time.NewTicker(watchInterval)
+	defer ticker.Stop()
+	versions := map[string]uint64{}
+	var logged []report.CertificateWarning
+	for tick := 0; ; tick++ {
+		changed := false
+		for section, s := range c.stores {
+			s.Refresh(time.Now())
+			if before := versions[section]; before != s.Version() {
+				if versions[section], changed = s.Version(), true; before != 0 {
+					log.Info("reread the certificate files", "section", section)
+				}
+			}
+			changed = changed || s.Refused()
+		}
+		if changed || tick%60 == 0 { // Verifying the nodes' certificates takes too long for every tick.
+			warnings := c.Warnings(time.Now(), nodes())
+			for _, w := range warnings {
+				if w.Urgent && !slices.Contains(logged, w) {
+					log.Warn("a certificate needs attention", "section", w.Section, "problem", w.Text, "hint", w.Hint)
+				}
+			}
+			logged = warnings
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
 }
 
 func certFilesOf(s config.TLSSide) certs.Files {

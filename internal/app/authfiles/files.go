@@ -1,7 +1,6 @@
 package authfiles
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -137,8 +136,8 @@ func LoadAll(cfg *config.Config) (*Files, Certificates, error) {
 	if err == nil && len(cfg.PCP.Listen) > 0 {
 		_, err = PCPUsers(cfg.PCP)
 	}
-	if err == nil && cfg.HTTP.CertFile != "" {
-		_, err = HTTPCertificate(cfg.HTTP)
+	if err == nil {
+		tlsCerts.HTTP, err = HTTPCertificate(cfg.HTTP)
 	}
 	return files, tlsCerts, err
 }
@@ -155,10 +154,4 @@ func LoadWithCertificates(cfg *config.Config) (files *Files, tlsCerts Certificat
 func PCPUsers(c config.PCP) (pcp.Users, error) {
 	users, err := pcp.LoadUsers(c.UsersFile)
 	return users, prefixError("pcp.users_file", err)
-}
-
-// HTTPCertificate reads http.cert_file and http.key_file.
-func HTTPCertificate(c config.HTTP) (tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
-	return pair, prefixError("http.cert_file", err)
 }

@@ -37,7 +37,7 @@ func RunWitness(ctx context.Context, cfg *config.Config, version string, log hcl
 		return err
 	}
 	topology := cluster.NewTopology(nil, time.Now())
-	wal, err := newWitnessWALService(cfg, topology, log.Named("wal"))
+	wal, tlsCerts, err := newWitnessWALService(cfg, topology, log.Named("wal"))
 	if err != nil {
 		return err
 	}
@@ -72,25 +72,27 @@ func RunWitness(ctx context.Context, cfg *config.Config, version string, log hcl
 	}
 	var group sync.WaitGroup
 	defer group.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	group.Go(func() { wal.Run(ctx) })
+	group.Go(func() { tlsCerts.Watch(ctx, func() []cluster.Node { return nil }, log.Named("auth")) })
 	return m.Run(ctx)
 }
 
-// newWitnessWALService returns the witness's WAL service, or nil without wal.dir. Only the monitor user
-// may stream from it, because the nodes log in as that user.
-func newWitnessWALService(cfg *config.Config, topology *cluster.Topology, log hclog.Logger) (*walstore.Service, error) {
+// newWitnessWALService returns the witness's WAL service, or nil without wal.dir, and its certificates.
+// Only the monitor user may stream from it, because the nodes log in as that user.
+func newWitnessWALService(cfg *config.Config, topology *cluster.Topology, log hclog.Logger) (_ *walstore.Service, tlsCerts authfiles.Certificates, err error) {
 	if cfg.WAL.Dir == "" {
-		return nil, nil
+		return nil, tlsCerts, nil
 	}
-	tlsCerts, err := authfiles.LoadCertificates(cfg.TLS)
-	if err != nil {
-		return nil, err
+	if tlsCerts, err = authfiles.LoadCertificates(cfg.TLS); err != nil {
+		return nil, tlsCerts, err
 	}
 	authenticator := auth.New(auth.Policy{Auth: config.AuthScramSHA256, TLS: tlsCerts.Clients}, users.New(nil, cfg.Auth.ScramIterations), log)
 	c := wiring.WALStore(cfg, wiring.StreamAccess(cfg, authenticator, nil))
 	// The leader's snapshot names certificate files that are not on this host.
 	c.SSL = new(wiring.SSL(cfg.TLS, config.Node{SSLMode: cfg.TLS.Server.SSLMode}))
-	return walstore.New(c, topology, log), nil
+	return walstore.New(c, topology, log), tlsCerts, nil
 }
 
 var errWitness = errors.New("a witness cannot execute leader commands")

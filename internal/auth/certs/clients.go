@@ -9,18 +9,27 @@ import (
 
 // ClientTLS holds the TLS configuration for connections from clients.
 type ClientTLS struct {
+	*Store
 	mode       Mode
 	minVersion uint16
 	ciphers    []uint16
-	files      Files
-	current    atomic.Pointer[tls.Config]
+	config     atomic.Pointer[clientConfig]
+}
+
+// clientConfig is the configuration that all connections share until the files change.
+type clientConfig struct {
+	*tls.Config
+	from *loadedFiles
 }
 
 // LoadClientTLS reads the files. minVersion is a crypto/tls version constant. ciphers lists the cipher
 // suites for TLS 1.2; if it is empty, crypto/tls chooses.
 func LoadClientTLS(mode Mode, files Files, minVersion uint16, ciphers ...uint16) (*ClientTLS, error) {
-	c := &ClientTLS{mode: mode, minVersion: minVersion, ciphers: ciphers, files: files}
-	return c, c.Reload()
+	s, err := Load(files)
+	if err == nil && files.Cert == "" {
+		err = errors.New("TLS for clients requires a certificate: set cert_file and key_file")
+	}
+	return &ClientTLS{Store: s, mode: mode, minVersion: minVersion, ciphers: ciphers}, err
 }
 
 // cipherSuitesOrDefault returns nil for an empty list, which makes crypto/tls use its defaults.
@@ -38,17 +47,11 @@ func (c *ClientTLS) Required() bool { return c.mode >= Require }
 func (c *ClientTLS) NeedsCertificate() bool { return c.mode >= VerifyCA }
 
 // Config returns the configuration for a new connection. It has exactly one certificate, with Leaf set,
-// and must not be modified.
-func (c *ClientTLS) Config() *tls.Config { return c.current.Load() }
-
-// Reload reads the files again. After an error, the previous configuration stays in use.
-func (c *ClientTLS) Reload() error {
-	m, err := c.files.load()
-	if err != nil {
-		return err
-	}
-	if len(m.certificates) == 0 {
-		return errors.New("TLS for clients requires a certificate: set cert_file and key_file")
+// and must not be modified. Config does not block.
+func (c *ClientTLS) Config() *tls.Config {
+	m := c.current.Load()
+	if cached := c.config.Load(); cached != nil && cached.from == m {
+		return cached.Config
 	}
 	config := &tls.Config{
 		Certificates: m.certificates, ClientCAs: m.cas, ClientAuth: c.clientAuthType(m), MinVersion: c.minVersion, CipherSuites: cipherSuitesOrDefault(c.ciphers),
@@ -60,8 +63,8 @@ func (c *ClientTLS) Reload() error {
 	if len(m.crls) > 0 {
 		config.VerifyConnection = func(s tls.ConnectionState) error { return m.checkRevocation(s.VerifiedChains, time.Now()) }
 	}
-	c.current.Store(config)
-	return nil
+	c.config.Store(&clientConfig{config, m})
+	return config
 }
 
 // clientAuthType returns the policy for client certificates. If a CA is configured, a certificate that

@@ -1,9 +1,14 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"slices"
+	"time"
 )
 
 // alpnProtocol is the ALPN name of the PostgreSQL protocol (since PostgreSQL 17).
@@ -16,53 +21,114 @@ type Files struct {
 	CRL       string
 }
 
-// loadedFiles holds the parsed contents of Files.
+// loadedFiles holds the parsed contents of Files. It is not modified once a Store has published it.
 type loadedFiles struct {
-	certificates []tls.Certificate // certificates holds pgherd's own certificate, if there is one.
-	cas          *x509.CertPool    // cas is nil if there is no CA file.
+	certPEM, keyPEM []byte
+	certificates    []tls.Certificate   // certificates holds pgherd's own certificate, if there is one.
+	chain           []*x509.Certificate // chain holds that certificate and those that follow it in its file.
+
+	caPEM       []byte
+	cas         *x509.CertPool // cas is nil if there is no CA file.
+	authorities []*x509.Certificate
 
 	crls []*x509.RevocationList
 }
 
-func (f Files) load() (*loadedFiles, error) {
-	m := &loadedFiles{}
+// load returns old with the present contents of the files. The key pair, the CA file and the revocation
+// lists each stay as in old if they are invalid, which the error reports.
+func (f Files) load(old loadedFiles, now time.Time) (*loadedFiles, error) {
+	m := &old
+	var pairErr, caErr, crlErr error
 	if f.Cert != "" {
-		keyPair, err := f.loadKeyPair()
-		if err != nil {
-			return nil, err
+		pairErr = m.loadKeyPair(f, now)
+	}
+	if f.CA != "" {
+		caErr = m.loadAuthorities(f.CA, now)
+	}
+	if f.CA != "" && f.CRL != "" {
+		var lists []*x509.RevocationList
+		if lists, crlErr = loadCRLs(f.CRL); crlErr == nil {
+			m.crls = lists
 		}
-		m.certificates = []tls.Certificate{keyPair}
 	}
-	if f.CA == "" {
-		return m, nil
-	}
-	pem, err := readPEM(f.CA)
-	if err != nil {
-		return nil, fmt.Errorf("ca_file: %w", err)
-	}
-	m.cas = x509.NewCertPool()
-	if !m.cas.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("ca_file: no certificate found in %s", f.CA)
-	}
-	if f.CRL != "" {
-		m.crls, err = loadCRLs(f.CRL)
-	}
-	return m, err
+	return m, errors.Join(pairErr, caErr, crlErr)
 }
 
 // loadKeyPair reads the certificate and its private key.
-func (f Files) loadKeyPair() (tls.Certificate, error) {
+func (m *loadedFiles) loadKeyPair(f Files, now time.Time) error {
 	cert, err := readPEM(f.Cert)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("cert_file: %w", err)
+		return fmt.Errorf("cert_file: %w", err)
 	}
 	key, err := readPEM(f.Key)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("key_file: %w", err)
+		return fmt.Errorf("key_file: %w", err)
 	}
 	keyPair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return keyPair, fmt.Errorf("could not load certificate %s with key %s: %w", f.Cert, f.Key, err)
+		return fmt.Errorf("could not load certificate %s with key %s: %w", f.Cert, f.Key, err)
 	}
-	return keyPair, nil
+	chain := parseCertificates(cert)
+	if len(m.chain) > 0 {
+		if err := checkReplacement(m.chain[:1], []*x509.Certificate{keyPair.Leaf}, cert, m.certPEM, now); err != nil {
+			return fmt.Errorf("cert_file: %s: %w", f.Cert, err)
+		}
+	}
+	m.certPEM, m.keyPEM, m.certificates, m.chain = cert, key, []tls.Certificate{keyPair}, chain
+	return nil
 }
+
+// loadAuthorities reads the CA file.
+func (m *loadedFiles) loadAuthorities(path string, now time.Time) error {
+	text, err := readPEM(path)
+	if err != nil {
+		return fmt.Errorf("ca_file: %w", err)
+	}
+	authorities := parseCertificates(text)
+	if len(authorities) == 0 {
+		return fmt.Errorf("ca_file: no certificate found in %s", path)
+	}
+	if err := checkReplacement(m.authorities, authorities, text, m.caPEM, now); err != nil {
+		return fmt.Errorf("ca_file: %s: %w", path, err)
+	}
+	m.caPEM, m.cas, m.authorities = text, x509.NewCertPool(), authorities
+	for _, c := range authorities {
+		m.cas.AddCert(c)
+	}
+	return nil
+}
+
+// parseCertificates returns the certificates in a PEM file. It skips those that Go cannot parse, which
+// the bundles of some operating systems contain.
+func parseCertificates(text []byte) (all []*x509.Certificate) {
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// checkReplacement returns an error if a file's new text is worse than its old one: it is incomplete, or
+// none of its certificates is valid now although one of the old ones is. A certificate that was just
+// issued is not valid yet if the issuer's clock is ahead.
+func checkReplacement(old, next []*x509.Certificate, text, oldText []byte, now time.Time) error {
+	valid := func(c *x509.Certificate) bool { return !now.Before(c.NotBefore) && !now.After(c.NotAfter) }
+	switch {
+	case oldText != nil && isTruncated(text) && !isTruncated(oldText):
+		return errTruncated
+	case !slices.ContainsFunc(old, valid) || slices.ContainsFunc(next, valid):
+		return nil
+	case now.Before(next[0].NotBefore):
+		return fmt.Errorf("the certificate is not valid before %s", formatTime(next[0].NotBefore))
+	}
+	return fmt.Errorf("the certificate expired at %s", formatTime(next[0].NotAfter))
+}
+
+// equal reports whether m and other were loaded from the same contents.
+func (m *loadedFiles) equal(other *loadedFiles) bool {
+	return bytes.Equal(m.certPEM, other.certPEM) && bytes.Equal(m.keyPEM, other.keyPEM) && bytes.Equal(m.caPEM, other.caPEM) &&
+		slices.EqualFunc(m.crls, other.crls, func(a, b *x509.RevocationList) bool { return bytes.Equal(a.Raw, b.Raw) })
+}
+
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }

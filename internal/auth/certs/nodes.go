@@ -4,31 +4,24 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"sync/atomic"
 	"time"
 )
 
 // NodeTLS holds the TLS configuration for connections to the nodes.
 type NodeTLS struct {
+	*Store
 	minVersion uint16
 	ciphers    []uint16
-	files      Files
-	current    atomic.Pointer[loadedFiles]
 }
 
-// LoadNodeTLS reads the files. minVersion and ciphers have the same meaning as in LoadClientTLS.
+// LoadNodeTLS reads the files, and makes them known to ConnConfig. minVersion and ciphers have the
+// same meaning as in LoadClientTLS.
 func LoadNodeTLS(files Files, minVersion uint16, ciphers ...uint16) (*NodeTLS, error) {
-	n := &NodeTLS{minVersion: minVersion, ciphers: ciphers, files: files}
-	return n, n.Reload()
-}
-
-// Reload reads the files again. After an error, the previous configuration stays in use.
-func (n *NodeTLS) Reload() error {
-	m, err := n.files.load()
+	s, err := Load(files)
 	if err == nil {
-		n.current.Store(m)
+		registerNodeStore(s)
 	}
-	return err
+	return &NodeTLS{Store: s, minVersion: minVersion, ciphers: ciphers}, err
 }
 
 // Config returns the configuration for one connection to host, which is a name or an address.
@@ -57,15 +50,20 @@ func (m *loadedFiles) verifyCA(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) == 0 {
 		return errors.New("the node did not present a certificate")
 	}
-	intermediates := x509.NewCertPool()
-	for _, c := range s.PeerCertificates[1:] {
-		intermediates.AddCert(c)
-	}
-	chains, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: m.cas, Intermediates: intermediates})
+	chains, err := m.verify(s.PeerCertificates, time.Now())
 	if err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 	}
 	return m.checkNodeRevocation(s, chains)
+}
+
+// verify returns the chains that lead from the certificates that a node has presented to a trusted CA.
+func (m *loadedFiles) verify(presented []*x509.Certificate, now time.Time) ([][]*x509.Certificate, error) {
+	intermediates := x509.NewCertPool()
+	for _, c := range presented[1:] {
+		intermediates.AddCert(c)
+	}
+	return presented[0].Verify(x509.VerifyOptions{Roots: m.cas, Intermediates: intermediates, CurrentTime: now})
 }
 
 // checkNodeRevocation checks a node's certificate against the revocation lists, if there are any.

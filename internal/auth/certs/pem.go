@@ -3,6 +3,7 @@ package certs
 import (
 	"bytes"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"os"
 
@@ -30,6 +31,8 @@ func pemProblem(data []byte) string {
 		return "the file is empty"
 	case block == nil && data[0] == 0x30: // This byte begins an ASN.1 SEQUENCE.
 		return "the file is in a binary format (DER or PKCS #12); convert it to PEM with openssl x509, pkey or pkcs12"
+	case block == nil && isTruncated(data):
+		return errTruncated.Error()
 	case block == nil && bytes.Contains(text.Decode(data), []byte("-----BEGIN ")):
 		return "the file is in UTF-16, or has a byte order mark or white space before -----BEGIN; save it as plain text"
 	case block == nil:
@@ -38,6 +41,13 @@ func pemProblem(data []byte) string {
 		return "the key has a passphrase, which pgherd cannot prompt for; remove it with openssl pkey -in KEY -out NEWKEY"
 	}
 	return ""
+}
+
+// errTruncated describes a file that is still being written, or whose disk is full.
+var errTruncated = errors.New("the file is incomplete: its last -----BEGIN has no -----END")
+
+func isTruncated(data []byte) bool {
+	return bytes.LastIndex(data, []byte("-----BEGIN ")) > bytes.LastIndex(data, []byte("-----END "))
 }
 
 // hasEncryptedKey reports whether data contains a private key with a passphrase.

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/rights"
 	"github.com/pgherd/pgherd/sql"
@@ -176,7 +177,7 @@ func (q *AuthQuery) releaseConn(a *lookupConn, err error) {
 
 func (q *AuthQuery) connect(ctx context.Context, n cluster.Node, login cluster.Credentials, params map[string]string) (*lookupConn, error) {
 	info := n.OwnConninfo(login).With("dbname", login.Database).With("application_name", "pgherd auth_query")
-	config, err := pgx.ParseConfig(info.String())
+	config, err := certs.ConnConfig(info.String())
 	if err != nil {
 		return nil, fmt.Errorf("node %d: invalid connection parameters: %w", n.ID, err)
 	}

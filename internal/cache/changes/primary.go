@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cache/waldecode"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/rights"
@@ -25,7 +26,7 @@ type progress struct {
 
 // connectPrimary connects to n, and fails unless it reaches the same server as the health check.
 func connectPrimary(ctx context.Context, n *cluster.NodeState, c cluster.Credentials) (primaryConn, error) {
-	config, err := pgx.ParseConfig(n.OwnConninfo(c).With("dbname", c.Database).With("application_name", "pgherd").String())
+	config, err := certs.ConnConfig(n.OwnConninfo(c).With("dbname", c.Database).With("application_name", "pgherd").String())
 	if err != nil {
 		return primaryConn{}, err
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 // Connect opens a connection for pgherd's own work, and disables the timeouts that the node sets for
-// ordinary sessions.
+// ordinary sessions. config comes from certs.ConnConfig.
 func Connect(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
-	conn, err := pgx.ConnectConfig(ctx, withServerName(config))
+	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, &connectError{err}
 	}
@@ -24,20 +24,6 @@ func Connect(ctx context.Context, config *pgx.ConnConfig) (*pgx.Conn, error) {
 		return nil, err
 	}
 	return conn, nil
-}
-
-// withServerName applies cluster.ServerNameParameter, the name that the node's certificate must have.
-func withServerName(config *pgx.ConnConfig) *pgx.ConnConfig {
-	name := config.RuntimeParams[cluster.ServerNameParameter]
-	if name == "" {
-		return config
-	}
-	config = config.Copy()
-	delete(config.RuntimeParams, cluster.ServerNameParameter)
-	if config.TLSConfig != nil { // The name is set only with verify-full, which has no fallbacks.
-		config.TLSConfig.ServerName = name
-	}
-	return config
 }
 
 // connectError shortens a connection error to one line. pgx reports every attempt, and with

@@ -82,7 +82,7 @@ func (a *Authority) sign(name string, c *x509.Certificate) (*x509.Certificate, c
 	c.Subject = pkix.Name{CommonName: name}
 	c.SerialNumber, err = rand.Int(rand.Reader, big.NewInt(1<<60))
 	a.must(err)
-	c.NotBefore, c.NotAfter = time.Now().Add(-time.Minute), time.Now().Add(time.Hour)
+	c.NotBefore, c.NotAfter = time.Now().Add(-time.Minute), time.Now().AddDate(1, 0, 0)
 	issuer, signer := a.cert, a.key
 	if issuer == nil {
 		issuer, signer = c, key
