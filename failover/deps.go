@@ -31,6 +31,8 @@ type Instance interface {
 	Start(ctx context.Context) error
 	Stop(ctx context.Context, mode host.StopMode) error
 	Running() (bool, error)
+	Control(ctx context.Context) (host.Control, error)
+	StartMode() (host.StartMode, error)
 	// OwnsBackend reports whether conn's server runs in this data directory.
 	OwnsBackend(ctx context.Context, conn *pgx.Conn) (bool, error)
 	// CheckRestartable returns why the server would not start again, or nil.

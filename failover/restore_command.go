@@ -75,16 +75,13 @@ func (r *runner) retryWithoutArchive(ctx context.Context, id cluster.NodeID, f f
 	return f()
 }
 
-// disabledRestorePrefix is a restore_command that never finds a file. The original command follows it
-// as a shell comment if it was set with ALTER SYSTEM. A command from another file is still in that
-// file.
-const disabledRestorePrefix = "exit 1 # pgherd: "
-
+// disabledRestoreCommand returns a temporary restore_command that never finds a file. command is the
+// node's own, and file is where that is set.
 func disabledRestoreCommand(command, file string) string {
-	if file != "" && !strings.HasSuffix(file, "/postgresql.auto.conf") || strings.ContainsAny(command, "\r\n") {
-		return disabledRestorePrefix
+	if file != "" && !strings.HasSuffix(file, "/postgresql.auto.conf") {
+		command = ""
 	}
-	return disabledRestorePrefix + command
+	return host.TemporaryRestoreCommand("exit 1", command)
 }
 
 // timelineSwitchTimeout is how long a standby stays without its restore_command while it streams an
@@ -96,7 +93,7 @@ const timelineSwitchTimeout = 2 * time.Second
 func (r *runner) awaitTimeline(ctx context.Context, c *pgx.Conn, a decide.Action) {
 	var command string
 	var own, source decide.Report
-	if c.QueryRow(ctx, sql.RestoreCommand).Scan(&command) != nil || !strings.HasPrefix(command, disabledRestorePrefix) ||
+	if c.QueryRow(ctx, sql.RestoreCommand).Scan(&command) != nil || !strings.Contains(command, host.RestoreCommandMarker) ||
 		r.identifyServer(ctx, r.node(a.To), &source) != nil {
 		return
 	}
@@ -112,7 +109,7 @@ func (r *runner) awaitTimeline(ctx context.Context, c *pgx.Conn, a decide.Action
 func (r *runner) reenableRestoreCommand(ctx context.Context, c *pgx.Conn, id cluster.NodeID) {
 	var now string
 	err := c.QueryRow(ctx, sql.RestoreCommand).Scan(&now)
-	command, disabled := strings.CutPrefix(now, disabledRestorePrefix)
+	command, disabled := host.OwnRestoreCommand(now)
 	switch {
 	case err != nil || !disabled:
 	case command == "":

@@ -11,6 +11,9 @@ import (
 
 const hanging = "sleep 600; false"
 
+// disabledRestorePrefix is what earlier releases wrote too.
+const disabledRestorePrefix = "exit 1 # pgherd: "
+
 // TestPromotionWithoutTheArchive checks that a standby is promoted and the other one repointed although
 // their restore_command hangs, and that both have their restore_command back afterwards.
 func TestPromotionWithoutTheArchive(t *testing.T) {

@@ -80,6 +80,15 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
 			return r.resetSystem(ctx, c, a.Node, "synchronous_standby_names")
 		})
+	case decide.ResetRestoreCommand:
+		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
+			r.reenableRestoreCommand(ctx, c, a.Node)
+			return nil
+		})
+	case decide.FindOldestWAL:
+		var oldest int64
+		err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error { return c.QueryRow(ctx, sql.OldestWAL).Scan(&oldest) })
+		return decide.Result{OldestWAL: cluster.LSN(oldest)}, err
 	case decide.CreateSlots:
 		return decide.Result{}, r.reconcileSlots(ctx, a.Node, slots.Want{Present: a.Slots})
 	case decide.Quiesce:
@@ -101,7 +110,7 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 			return c.CatchupTimeout
 		}
 		return min(c.ConnectTimeout, freezeTimeout)
-	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush:
+	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush, decide.FindOldestWAL, decide.ResetRestoreCommand:
 		return c.ConnectTimeout
 	case decide.Fence:
 		return min(c.SwitchoverTimeout, fenceTimeout)
@@ -114,7 +123,7 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 		return c.CatchupTimeout
 	case decide.Checkpoint:
 		return 10 * c.SwitchoverTimeout // A checkpoint writes all dirty buffers.
-	case decide.Restart:
+	case decide.Restart, decide.Launch:
 		return 2 * c.SwitchoverTimeout
 	}
 	return c.SwitchoverTimeout

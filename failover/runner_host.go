@@ -33,6 +33,8 @@ func (r *runner) runOnHost(ctx context.Context, a decide.Action) (decide.Result,
 		return decide.Result{}, r.start(ctx, i, a)
 	case decide.Restart:
 		return decide.Result{}, r.restart(ctx, i, a)
+	case decide.Launch:
+		return decide.Result{}, r.launch(ctx, i, a)
 	case decide.Rejoin:
 		return decide.Result{}, r.rejoin(ctx, i, a)
 	}

@@ -38,6 +38,11 @@ const (
 	ResetSyncNames // ResetSyncNames undoes SetSyncNames on Node.
 	CreateSlots    // CreateSlots creates the physical slots Slots on Node, for receivers that are not nodes.
 	Restart        // Restart stops and starts Node, and gives a standby time to stream again.
+	// Launch starts the stopped server of Node in Role, unless its data directory conflicts with History.
+	// With Force, an administrator has asked for it, and only Role is checked.
+	Launch
+	FindOldestWAL       // FindOldestWAL finds where the WAL of Node begins.
+	ResetRestoreCommand // ResetRestoreCommand replaces a temporary restore_command with the node's own.
 	// Demote makes the primary Node read-only by default, terminates its sessions and finds the end of
 	// its WAL.
 	Demote
@@ -50,7 +55,8 @@ const (
 func (k ActionKind) String() string {
 	return [...]string{"publish", "probe", "reply", "progress", "note", "hook", "save", "watch", "unwatch", "yield",
 		"seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "checkpoint", "flush", "quiesce", "stop",
-		"start", "name", "unname", "keep", "restart", "demote", "reopen", "promote", "repoint", "rejoin"}[k]
+		"start", "name", "unname", "keep", "restart", "launch", "oldest-wal", "reset-restore-command",
+		"demote", "reopen", "promote", "repoint", "rejoin"}[k]
 }
 
 // Action is one instruction from Step. Kind determines which fields apply.
@@ -68,6 +74,8 @@ type Action struct {
 	// WAL first.
 	ReplayAll bool
 	SealCount uint64
+	Role      cluster.Role    // Role is the role in which Launch must start Node.
+	History   cluster.History // History is the high-water mark, for Launch.
 	// MakeWritable tells PromoteNode that Node is read-only by default although the old primary was
 	// not.
 	MakeWritable bool
@@ -77,7 +85,7 @@ type Action struct {
 	Settings map[string]string
 	// Conninfo is primary_conninfo from before Freeze, for Unfreeze and Repoint. It is "" if unknown.
 	Conninfo string
-	Standbys []cluster.NodeID // Standbys lists all standbys of the failover, for Freeze.
+	Standbys []cluster.NodeID // Standbys lists all standbys of the failover for Freeze, and those whose timeline Launch checks.
 	Senders  []int            // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
 	Slots    []string         // Slots lists the slots that CreateSlots creates, or the former slots that Rejoin drops.
 	Request  uint64
@@ -116,6 +124,11 @@ func (a Action) String() string {
 		if a.ReplayAll {
 			return fmt.Sprintf("%s %d after its replay", a.Kind, a.Node)
 		}
+	case Launch:
+		if len(a.Standbys) > 0 {
+			return fmt.Sprintf("%s %d as %s, unless one of %v is on a later timeline", a.Kind, a.Node, a.Role, a.Standbys)
+		}
+		return fmt.Sprintf("%s %d as %s", a.Kind, a.Node, a.Role)
 	case Seal:
 		return fmt.Sprintf("%s %d", a.Kind, a.SealCount)
 	case PromoteNode:

@@ -42,6 +42,7 @@ type Config struct {
 	ByOthers bool
 
 	Auto           bool          // Auto enables automatic failover.
+	AutoRecover    bool          // AutoRecover is set unless failover.auto_recover is off.
 	ConnectTimeout time.Duration // ConnectTimeout limits connecting for actions (default 5 s).
 	// QuiesceTimeout is how long sessions may finish before a switchover stops the primary (default 5
 	// s).

@@ -82,6 +82,8 @@ type Result struct {
 	// recovery, or "".
 	SyncNames string
 
+	OldestWAL cluster.LSN // OldestWAL is the result of FindOldestWAL, or 0 if it is unknown.
+
 	Unlogged []string // Unlogged lists some of the primary's unlogged tables, as found by Checkpoint.
 }
 

@@ -64,10 +64,12 @@ type operation struct {
 	From    cluster.NodeID
 	To      cluster.NodeID // To is the promotion target, or NoNode until one is chosen.
 	Force   bool
-	Standby bool   // Standby is set if OpRestart restarts a standby.
-	Drains  bool   // Drains is set if no new statement may start on From during the operation.
-	Request uint64 // Request is the number of the request to answer, or 0 for an automatic operation.
-	Began   time.Time
+	Standby bool // Standby is set if OpRestart restarts a standby.
+	// LockedOut is set if a forced switchover cannot log in to the host of From.
+	LockedOut bool
+	Drains    bool   // Drains is set if no new statement may start on From during the operation.
+	Request   uint64 // Request is the number of the request to answer, or 0 for an automatic operation.
+	Began     time.Time
 
 	Pending         []task           // Pending lists the actions that have not finished.
 	FreezeTargets   []cluster.NodeID // FreezeTargets lists the standbys whose WAL receivers are to be stopped.

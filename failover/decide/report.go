@@ -77,6 +77,8 @@ type Report struct {
 	SyncStores     []string // SyncStores lists the WAL stores in a primary's SyncNames, connected or not.
 	HighestSeal    uint64   // HighestSeal is the highest seal of the WAL stores for a primary's timeline.
 
+	RestoreReplaced bool // RestoreReplaced is set if the node has a temporary restore_command from pgherd.
+
 	// Presumed is set if an action has found the node alive. The positions are then those of an earlier report.
 	Presumed bool
 
@@ -159,6 +161,6 @@ func (r *Report) fillFrom(was Report) {
 	if r.Timeline == was.Timeline && r.Started == was.Started {
 		r.Ancestors, r.TimelineUncertain = was.Ancestors, was.TimelineUncertain
 	}
-	r.Slots, r.SlotName, r.TargetTimeline, r.ReadOnly = was.Slots, was.SlotName, was.TargetTimeline, was.ReadOnly
+	r.Slots, r.SlotName, r.TargetTimeline, r.ReadOnly, r.RestoreReplaced = was.Slots, was.SlotName, was.TargetTimeline, was.ReadOnly, was.RestoreReplaced
 	r.Archiver, r.Acks, r.SyncStores, r.MissingRights, r.Asynchronous = was.Archiver, was.Acks, was.SyncStores, was.MissingRights, was.Asynchronous
 }

@@ -21,10 +21,18 @@ func (s *stepper) graceReason(p *nodeView) string {
 		return ""
 	case p.ShuttingDown && s.now.Sub(p.FirstFailureBegan) < grace:
 		return "it was shut down and may be restarting"
+	case s.hasJustBegunToStart(p):
+		return "it is starting up or shutting down"
 	case s.now.Before(s.auto.graceUntil):
 		return "all servers were down, and this one may be starting too"
 	}
 	return ""
+}
+
+// hasJustBegunToStart reports whether p is starting and has not used up its grace period for that. It has
+// one for each outage, however often it crashes again.
+func (s *stepper) hasJustBegunToStart(p *nodeView) bool {
+	return p.Last.Outcome == Starting && s.now.Sub(p.StartingSince) < s.config.RestartGrace
 }
 
 // waitForReturn keeps writes waiting while p may come back by itself, and reports whether that is so.
@@ -59,12 +67,12 @@ func (s *stepper) startGraceAfterOutage() {
 	}
 }
 
-// abortIfPrimaryReturned aborts an automatic failover if the old primary is back or is starting, and
+// abortIfPrimaryReturned aborts an automatic failover if the old primary is back or has begun to start, and
 // reports whether it did. Keeping that primary loses nothing and avoids working against the
 // administrator or service manager that starts it.
 func (s *stepper) abortIfPrimaryReturned(n *nodeView) bool {
 	o := s.op
-	back := n.claimsPrimary() || n.Last.Outcome == Starting
+	back := n.claimsPrimary() || s.hasJustBegunToStart(n)
 	if o == nil || o.Request != 0 || n.ID != o.From || !o.abortsIfPrimaryReturns() || !back || n.Last.Began.Before(o.Began) {
 		return false
 	}

@@ -25,6 +25,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 			r.Slots = append(r.Slots, cluster.Slot{Name: name, Logical: true})
 		}
 	}
+	_, r.RestoreReplaced = args["restore_replaced"]
 	_, r.Partial = args["partial"]
 	_, r.Asynchronous = args["asynchronous"]
 	if name := args["invalidated"]; name != "" {

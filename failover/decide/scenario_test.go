@@ -23,20 +23,20 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 // the actions that Step returned. The commands are:
 //
 //	cluster nodes=3 [by=others] [auto=false] [access=none|sql] [flag0=FLAG] [grace=DURATION] [synchronous=N] [wal_store=yes]
-//	        [priorities=N,...] [auto_failback=false] [detach_false_primary=false] [hooks=yes] [members=N]
+//	        [priorities=N,...] [auto_failback=false] [detach_false_primary=false] [hooks=yes] [members=N] [auto_recover=yes]
 //	        [epoch=4 primary=0] [journal=promote/0/1/epoch] [detached=2] [needs_repoint=1] [demoted=0]
 //	        [commits=ACKS/NODE] [lag_mark=X/Y] [high_water=X/Y]
 //	    starts a new engine; the arguments from epoch on describe the stored record
 //	probe NODE primary|standby|refused|shutting-down|silent|starting|rejected|damaged
 //	        [from=NODE] [lsn=X/Y] [sys=ID] [age=DURATION] [tli=N] [paused=yes] [delay=DURATION] [switch=X/Y,...]
 //	        [started=N] [resumed=X/Y] [end_unknown=yes] [timeline_uncertain=yes] [writes=wal|data] [partial=yes]
-//	        [no_positions=yes] [outside=yes] [immediate=yes]
+//	        [no_positions=yes] [outside=yes] [immediate=yes] [restore_replaced=yes]
 //	        [lacks=all|failover|failover14|demote] [slots=LOGICAL,...] [slot=SLOT] [invalidated=SLOT]
 //	        [sync=NODE,...] [potential=NODE,...] [acks=N] [flush=X/Y] [names=SETTING] [asynchronous=yes]
 //	        [stores=NAME@X/Y,...] [unreachable_store=NAME]
 //	    delivers a health check (see Report); stores lists the WAL stores and the end of their WAL
 //	done ACTION NODE [lsn=X/Y] [tli=N] [paused=yes] [delay=DURATION] [stores=NAME@X/Y,...] [names=SETTING]
-//	        [end_unknown=yes] [unlogged=TABLE,...] [error=WORD]
+//	        [end_unknown=yes] [unlogged=TABLE,...] [oldest_wal=X/Y] [error=WORD]
 //	    finishes an action (see Result)
 //	move|moved NODE same|other|gone [lsn=X/Y] [tli=N] [sys=ID] [error=WORD]
 //	    changes a node's address; the word says which server answers at the old address, and the
@@ -301,6 +301,7 @@ func (sc *scenario) explain(plain []string) {
 
 func (sc *scenario) cluster(args arguments) {
 	c := Config{Auto: args["auto"] != "false", Monitor: cluster.Credentials{User: "mon", Database: "postgres"}, HealthCheck: HealthCheck{MaxRetries: 2}}
+	c.AutoRecover = args["auto_recover"] != ""
 	c.ByOthers = args["by"] == "others"
 	c.Synchronous, c.Members = args.number("synchronous", 0), args.number("members", 0)
 	if args["wal_store"] != "" {
@@ -372,6 +373,10 @@ func (sc *scenario) done(plain []string, args arguments) {
 	case "":
 	case "unreachable":
 		d.Err = cluster.ErrHostUnreachable
+	case "login-rejected":
+		d.Err = cluster.ErrLoginRejected
+	case "concurrent":
+		d.Err = ErrConcurrentFailover
 	default:
 		d.Err = errors.New(args["error"])
 	}
@@ -383,6 +388,7 @@ func (sc *scenario) done(plain []string, args arguments) {
 		d.Result.Unlogged = strings.Split(tables, ",")
 	}
 	d.Result.Stores, d.Result.SyncNames = parseStores(args["stores"]), strings.ReplaceAll(args["names"], "_", " ")
+	d.Result.OldestWAL, _ = cluster.ParseLSN(args["oldest_wal"])
 	_, d.Result.Paused = args["paused"]
 	d.Result.Delay, _ = time.ParseDuration(args["delay"])
 	sc.step(d)

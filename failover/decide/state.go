@@ -155,6 +155,12 @@ type nodeView struct {
 
 	HasAnswered  bool // HasAnswered is set if the node has answered since pgherd started.
 	ShuttingDown bool // ShuttingDown is set if the node does not answer and has reported a shutdown or a startup.
+	// StartingSince is when the node was first seen starting or shutting down since it last answered.
+	StartingSince time.Time
+	Launch        launchState
+	Stall         stall
+	// RestoreReplacedSince is when pgherd first saw a temporary restore_command, or last tried to reset it.
+	RestoreReplacedSince time.Time
 	// RecentEnds holds a primary's last two WAL end positions, newest first, sampled at least a second
 	// apart.
 	RecentEnds [2]timedLSN
@@ -274,7 +280,7 @@ func (s *State) Snapshot() *cluster.Snapshot {
 
 func (s *State) nodeState(n nodeView) cluster.NodeState {
 	p := cluster.NodeState{
-		Node: n.Node, Status: n.Status, Since: n.Since, Reason: n.Reason, Detached: n.Detached, Draining: n.Drains > 0, Role: s.role(n.ID),
+		Node: n.Node, Status: n.Status, Since: n.Since, Reason: n.Reason + n.Launch.reasonSuffix(), Detached: n.Detached, Draining: n.Drains > 0, Role: s.role(n.ID),
 		PGUp: n.Last.Outcome == Alive || n.Last.Outcome == Rejected, Probed: n.Last.Outcome != Unknown,
 		PGRole: n.Last.Role, Timeline: n.Last.Timeline, Upstream: cluster.NoNode, PeerHost: n.Peer.host, PeerPort: n.Peer.port,
 		Major: n.Last.Major, Started: n.Last.Started, Forked: n.Forked, Moves: n.Last.Moves,
@@ -390,7 +396,9 @@ func (n *nodeView) applyReport(r Report, now time.Time) {
 	n.Failures++
 	n.ShuttingDown = !good && (n.ShuttingDown || r.ShuttingDown || r.Outcome == Starting)
 	if good {
-		n.Failures, n.HasAnswered = 0, true
+		n.Failures, n.HasAnswered, n.StartingSince = 0, true, time.Time{}
+	} else if r.Outcome == Starting && n.StartingSince.IsZero() {
+		n.StartingSince = r.Began
 	}
 	n.trackStuckWrites(r)
 	if r.Partial {

@@ -131,7 +131,7 @@ func (s *stepper) evaluate() {
 	if o := s.op; o != nil && o.Kind == OpFailover && o.Phase < phaseEpoch && s.now.Sub(o.Began) > s.config.FailoverTimeout {
 		s.abort(fmt.Errorf("failover.timeout (%s) exceeded in phase %s", s.config.FailoverTimeout, o.Phase))
 	}
-	if s.op != nil {
+	if s.op != nil || s.isLaunchingPrimary() {
 		return
 	}
 	switch {
@@ -147,5 +147,8 @@ func (s *stepper) evaluate() {
 		s.primaryInRecovery(p)
 	case p.claimsPrimary() && s.isPromotionPending(p.ID):
 		s.resumeRejoin() // The node has left recovery after all.
+	}
+	if p = &s.nodes[s.primary]; p.isDead(s.config, s.now) {
+		s.launchStoppedServers(p)
 	}
 }

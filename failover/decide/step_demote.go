@@ -7,9 +7,9 @@ import (
 )
 
 // usesDemotion reports whether the operation leaves the old primary running because pgherd cannot stop
-// it. That is the case in a switchover from a node with access none.
+// it. That is the case in a switchover from a node with access none, or whose host is closed to pgherd.
 func (s *stepper) usesDemotion() bool {
-	return s.op.Kind == OpSwitchover && s.unstoppable(s.op.From)
+	return s.op.Kind == OpSwitchover && (s.unstoppable(s.op.From) || s.op.LockedOut)
 }
 
 func (s *stepper) unstoppable(id cluster.NodeID) bool {
@@ -18,7 +18,7 @@ func (s *stepper) unstoppable(id cluster.NodeID) bool {
 
 // freezeOtherStandbys stops the WAL receivers of all standbys except the candidate. The demoted primary
 // keeps writing WAL (vacuum, checkpoints), and a standby that received more of it than the candidate
-// could not follow the candidate. No save is needed, because the journal already records the intent.
+// could not follow the candidate. With access none, the journal entry already implies a demotion.
 func (s *stepper) freezeOtherStandbys() {
 	s.op.Phase = phaseFreeze
 	var ids []cluster.NodeID
@@ -28,6 +28,9 @@ func (s *stepper) freezeOtherStandbys() {
 		}
 	}
 	s.nodes[s.op.From].Demoted = true
+	if s.op.LockedOut {
+		s.save()
+	}
 	if len(ids) == 0 {
 		s.demote()
 		return
@@ -41,7 +44,11 @@ func (s *stepper) freezeOtherStandbys() {
 
 func (s *stepper) demote() {
 	s.op.Phase = phaseStop
-	s.progress("switchover: node %d cannot be stopped (its access is none): making it read-only and terminating its sessions", s.op.From)
+	why := "its access is none"
+	if s.op.LockedOut {
+		why = "pgherd cannot log in to its host"
+	}
+	s.progress("switchover: node %d cannot be stopped (%s): making it read-only and terminating its sessions", s.op.From, why)
 	s.startAction(Action{Kind: Demote, Node: s.op.From})
 }
 

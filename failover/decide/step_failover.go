@@ -303,12 +303,24 @@ func (s *stepper) canStop(id cluster.NodeID) bool {
 	return id != cluster.NoNode && s.nodes[id].Access.HasHostAccess()
 }
 
-// onFenceDone continues after fencing. In a failover, an unreachable host is treated like one without
-// access: it is most likely off, and pgherd does not use an old primary that returns. If the old
-// primary had been shut down cleanly, the result gives the end of its WAL.
+// mayPromoteUnfenced reports whether the operation continues although fencing has failed with err. In a
+// failover, an unreachable host is treated like one without access: it is most likely off, and pgherd does
+// not use an old primary that returns. A host that answers is running, so the proof of a lossless failover
+// must show that the old primary can acknowledge no commit. FORCE replaces that proof if the login fails.
+func (s *stepper) mayPromoteUnfenced(err error) bool {
+	switch {
+	case errors.Is(err, cluster.ErrHostUnreachable):
+		return s.op.Kind == OpFailover || s.op.Force
+	case errors.Is(err, cluster.ErrLoginRejected):
+		return s.op.Force || s.isLossless()
+	}
+	return err != nil && !errors.As(err, new(*RefusedError)) && s.isLossless() // A refusal shows a wrong configuration.
+}
+
+// onFenceDone continues after fencing. If the old primary had been shut down cleanly, the result gives
+// the end of its WAL.
 func (s *stepper) onFenceDone(e Done) {
-	hostUnreachable := s.op.Kind == OpFailover && errors.Is(e.Err, cluster.ErrHostUnreachable)
-	if hostUnreachable {
+	if s.mayPromoteUnfenced(e.Err) {
 		s.progress("could not fence old primary (node %d), continuing without fencing: %v", s.op.From, e.Err)
 		e.Err = nil
 	}

@@ -62,6 +62,11 @@ func (s *stepper) advancePreflight() {
 		s.reply(w.Request, errBusy)
 		return
 	}
+	if s.isLaunchingPrimary() {
+		next := *w // The preflight is shared with the previous State.
+		next.Until, s.preflight = s.now.Add(PreflightTimeout), &next
+		return
+	}
 	list := s.obstacles(w)
 	switch {
 	case s.now.Before(w.Until) && worthWaiting(list):

@@ -30,8 +30,11 @@ func (s *stepper) onProbed(e Probed) {
 	if !s.startupDone || s.primary == cluster.NoNode || !s.abortIfPrimaryReturned(n) && s.op != nil && s.op.controlsNode(n.ID) {
 		return
 	}
+	s.trackStall(n)
 	s.updateStatus(n)
+	s.forgetLaunches(n)
 	s.repointIfNeeded(n)
+	s.resetRestoreCommand(n)
 	s.resetSyncNames(n)
 	s.updateChangedStreams(before, n.ID)
 	s.identifyUnknownSenders()
@@ -120,6 +123,8 @@ func (s *stepper) updateStandbyStatus(n *nodeView) {
 		// The host is busy, and the node has not reported its WAL receiver yet.
 	case s.hasIncompatibleHistory(n):
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("has diverged from node %d and cannot follow it; %s", s.primary, rejoinAdvice(n)))
+	case n.Stall.Verdict != "":
+		s.setStatus(n.ID, cluster.Down, n.Stall.Verdict+"; "+rejoinAdvice(n))
 	case s.streamsFrom(n, s.primary):
 		s.failback(n)
 	case s.upstreamUnresolved(n):

@@ -19,6 +19,14 @@ func (s *stepper) onDone(e Done) {
 	case ResetSyncNames:
 		s.onSyncNamesReset(e)
 		return
+	case FindOldestWAL:
+		s.onOldestWAL(e)
+		return
+	case Launch:
+		if s.nodes[e.Node].Launch.Running { // Otherwise the action belongs to RESTART NODE.
+			s.onLaunched(e)
+			return
+		}
 	}
 	if s.op == nil || s.op.ID != e.Op || !s.op.finishTask(task{e.Kind, e.Node}) {
 		return
@@ -287,6 +295,9 @@ func (s *stepper) abort(cause error) {
 			s.setStatus(op.From, cluster.Quarantine, "failover given up: "+withHint(cause))
 		}
 		s.auto.retryAt = s.now.Add(operationRetryDelay)
+	}
+	if errors.Is(cause, ErrConcurrentFailover) && op.From != cluster.NoNode { // The other instance may be fencing the primary.
+		s.nodes[op.From].Launch.NextAt = s.now.Add(s.config.FailoverTimeout)
 	}
 	s.endOperation(cause)
 }

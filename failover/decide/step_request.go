@@ -134,6 +134,8 @@ func (s *stepper) beginRecovery(n *nodeView) error {
 	switch {
 	case n.Status == cluster.Recovering:
 		return refuseRecovering(n.ID)
+	case n.Launch.Running:
+		return refuseLaunching(n.ID)
 	case s.primary == cluster.NoNode:
 		return Refuse("PROMOTE a standby first.", "cannot recover node %d: there is no primary to recover from", n.ID)
 	case n.ID == s.primary:

@@ -2,17 +2,22 @@ package decide
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // This file implements RESTART NODE. The node's sessions finish first. While a primary restarts, writes
-// wait and no failover starts.
+// wait and no failover starts. A server that is stopped is only started.
 
 func (s *stepper) requestRestart(e Requested, n *nodeView) {
 	switch {
 	case n.Status == cluster.Recovering:
 		s.reply(e.Number, refuseRecovering(n.ID))
+	case n.Launch.Running:
+		s.reply(e.Number, refuseLaunching(n.ID))
+	case n.Last.Outcome == Refused && n.Access.HasHostAccess():
+		s.startStoppedNode(e, n)
 	case n.Last.Outcome != Alive:
 		s.reply(e.Number, Refuse(fmt.Sprintf("Start its server, or run RECOVER NODE %d if it is no longer a standby.", n.ID),
 			"cannot restart node %d: it does not answer (%s)", n.ID, n.Last.describeOutcome()))
@@ -28,6 +33,17 @@ func (s *stepper) requestRestart(e Requested, n *nodeView) {
 		s.progress("restart of node %d: checkpoint", n.ID)
 		s.saveJournal(phaseIntent)
 	}
+}
+
+// startStoppedNode needs no journal entry, because an interruption leaves nothing to undo.
+func (s *stepper) startStoppedNode(e Requested, n *nodeView) {
+	role := cluster.Standby
+	if n.ID == s.primary || s.primary == cluster.NoNode && !slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.claimsPrimary() }) {
+		role = cluster.Primary
+	}
+	s.beginOperation(operation{Kind: OpRestart, Phase: phaseRestart, From: n.ID, To: cluster.NoNode, Standby: n.ID != s.primary, Request: e.Number})
+	s.progress("restart of node %d: starting its server, which is stopped", n.ID)
+	s.startAction(Action{Kind: Launch, Node: n.ID, To: s.restartUpstream(), Role: role, Force: true})
 }
 
 // restartNode stops and starts the node's server.
@@ -48,7 +64,7 @@ func (s *stepper) restartUpstream() cluster.NodeID {
 func (s *stepper) onNodeRestarted(e Done) {
 	if e.Err == nil {
 		n := &s.nodes[s.op.From]
-		n.IgnoreBefore, n.Failures, n.ShuttingDown = s.now, 0, false
+		n.IgnoreBefore, n.Failures, n.ShuttingDown, n.Launch = s.now, 0, false, launchState{}
 		s.emit(Action{Kind: Probe, Node: n.ID})
 		s.progress("node %d has restarted", n.ID)
 	}

@@ -46,6 +46,10 @@ func (s *stepper) onCheckpointDone(e Done) {
 		s.abort(e.Err)
 		return
 	}
+	if errors.Is(e.Err, cluster.ErrLoginRejected) || errors.Is(e.Err, cluster.ErrHostUnreachable) {
+		s.op.LockedOut = true
+		s.progress("warning: could not log in to the host of node %d, so its server will keep running: %v", s.op.From, e.Err)
+	}
 	if tables := e.Result.Unlogged; len(tables) > 0 {
 		s.progress("warning: unlogged tables are not replicated, and will be empty on node %d: %s", s.op.To, strings.Join(tables, ", "))
 	}

@@ -49,6 +49,10 @@ func (a Access) CanStop() bool { return a != AccessNone }
 // from the network, or runs no sshd.
 var ErrHostUnreachable = errors.New("the host is unreachable over SSH")
 
+// ErrLoginRejected means that a host's SSH server answers, but that it rejects pgherd's key, or pgherd
+// rejects its host key.
+var ErrLoginRejected = errors.New("the SSH login failed")
+
 // RemoteStartScript is the name of the script that starts another node's server with AccessSQL.
 const RemoteStartScript = "pgpool_remote_start"
 

@@ -37,6 +37,10 @@ func (c Control) CleanlyStopped() bool {
 	return c.State == "shut down" || c.State == "shut down in recovery"
 }
 
+// NewestTimeline returns the latest timeline that the control file names. After a promotion, the first
+// checkpoint on the new timeline may not have finished.
+func (c Control) NewestTimeline() cluster.Timeline { return max(c.Timeline, c.MinRecoveryTimeline) }
+
 // Control reads the control file. The server may be running.
 func (i *Instance) Control(ctx context.Context) (Control, error) {
 	out, err := i.run(ctx, Command{Path: "pg_controldata", Args: []string{"-D", i.node.DataDirectory}})

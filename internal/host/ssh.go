@@ -253,15 +253,15 @@ func (r *Remote) connectionError(stderr string) error {
 	knownHosts := cmp.Or(r.config.KnownHostsFile, "~/.ssh/known_hosts")
 	switch {
 	case strings.Contains(stderr, "has changed and you have requested strict checking"):
-		return fmt.Errorf("ssh %s: the host key differs from the one in %s: if the host was reinstalled, replace the key "+
-			"(ssh-keygen -f %s -R ...); otherwise this may be a man-in-the-middle attack", r, knownHosts, knownHosts)
+		return fmt.Errorf("ssh %s: %w: the host key differs from the one in %s: if the host was reinstalled, replace the key "+
+			"(ssh-keygen -f %s -R ...); otherwise this may be a man-in-the-middle attack", r, cluster.ErrLoginRejected, knownHosts, knownHosts)
 	case strings.Contains(stderr, "Host key verification failed"):
-		return fmt.Errorf("ssh %s: the host key is not known: verify it and add it to %s (ssh-keyscan -p %d %s >> %s): %s",
-			r, knownHosts, r.config.Port, r.config.Host, knownHosts, stderr)
+		return fmt.Errorf("ssh %s: %w: the host key is not known: verify it and add it to %s (ssh-keyscan -p %d %s >> %s): %s",
+			r, cluster.ErrLoginRejected, knownHosts, r.config.Port, r.config.Host, knownHosts, stderr)
 	case strings.Contains(stderr, "Permission denied"):
-		return fmt.Errorf("ssh %s: the host accepted none of pgherd's keys: add the public key of %s to "+
+		return fmt.Errorf("ssh %s: %w: the host accepted none of pgherd's keys: add the public key of %s to "+
 			"~/.ssh/authorized_keys of user %s on that host: %s",
-			r, cmp.Or(r.config.IdentityFile, "pgherd's user"), r.config.User, stderr)
+			r, cluster.ErrLoginRejected, cmp.Or(r.config.IdentityFile, "pgherd's user"), r.config.User, stderr)
 	}
 	return fmt.Errorf("ssh %s: %w: %s", r, cluster.ErrHostUnreachable, stderr)
 }

@@ -1,0 +1,139 @@
+package decide
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+)
+
+// This file starts stopped servers while the cluster has no primary, if failover.auto_recover is on.
+// Starting the primary loses nothing. If it cannot be started, the standbys are, so that one of them can
+// replace it. Once there is a primary, the recovery engine takes care of the other nodes.
+
+const (
+	// launchDelay gives a service manager time to start a server that has crashed. It is also the wait
+	// after the first attempt, and doubles with each further one.
+	launchDelay    = 2 * time.Second
+	maxLaunchDelay = 30 * time.Second
+)
+
+// launchState tracks the attempts to start a node's server since the node last answered.
+type launchState struct {
+	Running  bool // Running is set until the Launch action is done.
+	Attempts int
+	NextAt   time.Time // NextAt is the earliest time of the next attempt.
+	Failure  string    // Failure is why the last attempt failed, or "".
+}
+
+// reasonSuffix returns the text that follows the reason of the node's status.
+func (l launchState) reasonSuffix() string {
+	if l.Failure == "" {
+		return ""
+	}
+	return "; pgherd could not start it: " + l.Failure
+}
+
+// launchStoppedServers runs whenever the primary p is dead and no failover has started.
+func (s *stepper) launchStoppedServers(p *nodeView) {
+	switch {
+	case !s.config.AutoRecover || s.auto.paused || s.op != nil || s.preflight != nil:
+	case p.Status.InService() || !p.Fault.failed() && s.standbysStillReceive(p): // The primary may be running.
+	case p.Fault.ambiguous() || s.mayBeSuperseded():
+	case p.Last.Outcome == Starting:
+	default:
+		s.launch(p, cluster.Primary)
+		if s.isLaunchable(p) && p.Launch.Failure == "" && p.Launch.Attempts <= 1 {
+			return
+		}
+		for i := range s.nodes {
+			if n := &s.nodes[i]; n.ID != p.ID && !n.Diverged && !n.Forked {
+				s.launch(n, cluster.Standby)
+			}
+		}
+	}
+}
+
+// mayBeSuperseded reports whether a node that answers may have replaced the primary.
+func (s *stepper) mayBeSuperseded() bool {
+	return s.nodeOnLaterTimeline() != nil || s.wal.highWater.Timeline == 0 && slices.ContainsFunc(s.nodes, func(n nodeView) bool {
+		return s.maySupersede(&n) && n.claimsPrimary()
+	})
+}
+
+// isLaunchable reports whether n's server is stopped and pgherd may start it.
+func (s *stepper) isLaunchable(n *nodeView) bool {
+	return n.Last.Outcome == Refused && n.Access.HasHostAccess() && !n.Detached && n.Status != cluster.Recovering
+}
+
+// launch starts n's server in the given role if an attempt is due. A server that was shut down on
+// purpose has RestartGrace to come back.
+func (s *stepper) launch(n *nodeView, role cluster.Role) {
+	wait := min(launchDelay, s.config.RestartGrace)
+	if n.ShuttingDown {
+		wait = s.config.RestartGrace
+	}
+	if !s.isLaunchable(n) || n.Launch.Running || s.now.Before(n.Launch.NextAt) || s.now.Sub(n.FirstFailureBegan) < wait {
+		return
+	}
+	if n.Launch.Attempts == 0 {
+		s.note("auto_recover: starting node %d as a %s, because its server is stopped and the cluster has no primary", n.ID, role)
+	}
+	n.Launch.Running = true
+	n.Launch.Attempts++
+	a := Action{Kind: Launch, Node: n.ID, To: cluster.NoNode, Role: role, History: s.wal.highWater}
+	if role == cluster.Primary && !s.promotionPending {
+		a.Standbys = s.unseenNodes()
+	}
+	s.emit(a)
+}
+
+// unseenNodes returns the nodes that may have been promoted while pgherd was not watching, and whose
+// timeline can only be read on their hosts.
+func (s *stepper) unseenNodes() (ids []cluster.NodeID) {
+	for _, n := range s.nodes {
+		if n.ID != s.primary && !n.isRemoved() && n.Last.Outcome != Alive && n.Access.HasHostAccess() && !n.Detached && !n.Diverged && !n.Forked {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// onLaunched schedules the next attempt, which is needed unless the node answers by then. A host that
+// is unreachable may be booting, so that does not lengthen the wait.
+func (s *stepper) onLaunched(e Done) {
+	l := &s.nodes[e.Node].Launch
+	failure := ""
+	if e.Err != nil {
+		failure, _, _ = strings.Cut(withHint(e.Err), "\n") // The log has the end of the server's log too.
+	}
+	if failure != "" && failure != l.Failure {
+		s.note("auto_recover: could not start node %d, and will try again: %s", e.Node, failure)
+	}
+	if errors.Is(e.Err, cluster.ErrHostUnreachable) {
+		l.Attempts = 1
+	}
+	l.Running, l.Failure = false, failure
+	l.NextAt = s.now.Add(min(launchDelay<<min(l.Attempts-1, 8), maxLaunchDelay))
+	s.emit(Action{Kind: Probe, Node: e.Node})
+}
+
+// forgetLaunches ends the attempts for n once it answers or the cluster has a primary.
+func (s *stepper) forgetLaunches(n *nodeView) {
+	if !n.Launch.Running && (n.Last.Outcome == Alive || s.activePrimary() != cluster.NoNode && n.ID != s.primary) {
+		n.Launch = launchState{}
+	}
+}
+
+// isLaunchingPrimary reports whether the primary's server is being started. No change of primary may
+// begin meanwhile, because the server could come up after it has been fenced.
+func (s *State) isLaunchingPrimary() bool {
+	return s.primary != cluster.NoNode && s.nodes[s.primary].Launch.Running
+}
+
+func refuseLaunching(id cluster.NodeID) error {
+	return Refuse(fmt.Sprintf("Wait a few seconds, and check node %d in SHOW POOL_NODES.", id), "node %d is already being started", id)
+}

@@ -1,0 +1,88 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
+)
+
+// launchTimeout is how long an automatic start waits for the server to accept connections. A crash
+// recovery may take much longer, and the health check follows it from then on.
+const launchTimeout = 10 * time.Second
+
+// launch starts a server that refuses connections.
+func (r *runner) launch(ctx context.Context, i Instance, a decide.Action) error {
+	if running, err := i.Running(); err != nil || running && !a.Force {
+		return err
+	}
+	if err := r.checkLaunch(ctx, i, a); err != nil {
+		return err
+	}
+	if a.Force {
+		return r.restart(ctx, i, a)
+	}
+	if running, err := i.Running(); err != nil || running { // A service manager may have been faster.
+		return err
+	}
+	wait, cancel := context.WithTimeout(ctx, launchTimeout)
+	defer cancel()
+	err := r.start(wait, i, a)
+	if err != nil && wait.Err() != nil {
+		if running, _ := i.Running(); running {
+			return nil
+		}
+	}
+	return err
+}
+
+// checkLaunch returns an error if starting the server could create a second primary, or disturb an
+// administrator who is replacing its data directory.
+func (r *runner) checkLaunch(ctx context.Context, i Instance, a decide.Action) error {
+	c, err := i.Control(ctx)
+	if err != nil {
+		return err
+	}
+	mode, err := i.StartMode()
+	switch {
+	case err != nil:
+		return err
+	case a.Role == cluster.Standby && !mode.Standby:
+		return decide.Refuse(fmt.Sprintf("Run RECOVER NODE %d to make it a standby.", a.Node),
+			"node %d has no standby.signal, so it would start as a second primary", a.Node)
+	case a.Force:
+		return nil
+	case a.History.SystemID != "" && c.SystemIdentifier != a.History.SystemID:
+		return decide.Refuse("Correct data_directory, or start the server yourself.", "the data directory of node %d belongs to another cluster", a.Node)
+	case mode.FromBackup:
+		return decide.Refuse(fmt.Sprintf("When the restore is complete, run RESTART NODE %d.", a.Node),
+			"the data directory of node %d is being restored from a backup", a.Node)
+	}
+	return r.checkNoLaterTimeline(ctx, a, max(c.NewestTimeline(), a.History.Timeline), c)
+}
+
+// checkNoLaterTimeline returns an error if a node in a.Standbys was promoted after the given timeline
+// began. A host that cannot be reached does not count, because it may never return.
+func (r *runner) checkNoLaterTimeline(ctx context.Context, a decide.Action, timeline cluster.Timeline, own host.Control) error {
+	found := make([]error, len(a.Standbys))
+	var group sync.WaitGroup
+	for at, id := range a.Standbys {
+		group.Go(func() {
+			i, err := r.instances(id)
+			if err != nil {
+				return
+			}
+			if c, err := i.Control(ctx); err == nil && c.SystemIdentifier == own.SystemIdentifier && c.NewestTimeline() > timeline {
+				found[at] = fmt.Errorf("node %d is on a later timeline, so it was promoted outside pgherd: start the node whose "+
+					"history you want to keep", id)
+			}
+		})
+	}
+	group.Wait()
+	return errors.Join(found...)
+}

@@ -1,0 +1,57 @@
+package host
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"strings"
+)
+
+// A failover or a recovery may replace a node's restore_command for a while. The replacement ends in a
+// shell comment with the node's own command, so that any pgherd process can undo it later. The comment
+// has no command if that was not set with ALTER SYSTEM, because it is then still in its file.
+
+// RestoreCommandMarker begins that comment.
+const RestoreCommandMarker = " # pgherd: "
+
+// TemporaryRestoreCommand returns a restore_command that runs command in place of own. own is the value
+// in postgresql.auto.conf, or "".
+func TemporaryRestoreCommand(command, own string) string {
+	if original, temporary := OwnRestoreCommand(own); temporary {
+		own = original
+	}
+	if strings.ContainsAny(own, "\r\n") {
+		own = ""
+	}
+	return command + RestoreCommandMarker + own
+}
+
+// OwnRestoreCommand reports whether now is a temporary restore_command, and returns the value that
+// belongs in postgresql.auto.conf instead, or "" for none.
+func OwnRestoreCommand(now string) (own string, temporary bool) {
+	_, own, temporary = strings.Cut(now, RestoreCommandMarker)
+	return own, temporary
+}
+
+// RestoreCommand returns the node's configured restore_command.
+func (i *Instance) RestoreCommand(ctx context.Context) (string, error) {
+	return i.readSetting(ctx, "restore_command")
+}
+
+// ReplaceRestoreCommand gives a stopped server a temporary restore_command.
+func (i *Instance) ReplaceRestoreCommand(ctx context.Context, command string) error {
+	text, err := i.host.ReadFile(i.file("postgresql.auto.conf"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return i.wrapError("could not read postgresql.auto.conf", err)
+	}
+	own := ""
+	for line := range bytes.Lines(text) {
+		if strings.EqualFold(settingName(line), "restore_command") {
+			if own, err = i.RestoreCommand(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return i.Configure(map[string]string{"restore_command": TemporaryRestoreCommand(command, own)})
+}
