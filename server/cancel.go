@@ -1,5 +1,11 @@
 package server
 
+import (
+	"time"
+
+	"github.com/pgherd/pgherd/internal/reactor"
+)
+
 // cancelTarget is the session that a cancel request or signal is for.
 type cancelTarget struct {
 	session *session
@@ -34,19 +40,88 @@ func (l *login) handleCancelRequest() {
 	}
 }
 
+// A cancel request hits whatever the backend runs when it arrives. If that were one of pgherd's own
+// statements, the client's statement behind it would run with the wrong settings. Two rules prevent this:
+// a request is held back until pgherd's own statement is answered, and nothing is sent to a server while
+// a request is on its way there.
+
 // cancel applies a cancel request to the session, on its event loop. A running statement is canceled on
 // its node, and a waiting one leaves the queue.
 func (s *session) cancel(done func()) {
-	running := !s.closed && s.exchange != nil
-	if running && s.server != nil && !s.exchange.pipeline.Empty() {
-		s.cluster.pools.Cancel(s.server, done)
-		return
-	}
-	if running && s.server == nil {
+	switch u := s.exchange; {
+	case s.closed || u == nil:
+		done()
+	case s.server == nil:
 		s.canceled = true
-		s.exchange.task.Wake()
+		u.task.Wake()
+		done()
+	case u.pipeline.Empty() || u.pipeline.OwnBatchFirst():
+		u.heldCancels = append(u.heldCancels, done)
+		u.task.Wake()
+	default:
+		s.cancelOnNode(done)
 	}
-	done()
+}
+
+// cancelOnNode sends a cancel request for the session's server connection. When the request has been
+// delivered, it calls done and lets the exchange send again.
+func (s *session) cancelOnNode(done func()) {
+	loop := s.worker.loop
+	s.cluster.pools.Cancel(s.server, func() {
+		done()
+		loop.Post(func() {
+			if s.exchange != nil {
+				s.exchange.task.Wake()
+			}
+		})
+	})
+}
+
+// forwardHeldCancels applies the cancel requests that were held back, unless the server is still running
+// one of pgherd's own statements.
+func (u *exchange) forwardHeldCancels() {
+	switch {
+	case u.pipeline.Empty():
+		u.dropHeldCancels()
+	case !u.pipeline.OwnBatchFirst():
+		for _, done := range u.heldCancels {
+			u.session.cancelOnNode(done)
+		}
+		u.heldCancels = nil
+	}
+}
+
+// dropHeldCancels finishes the cancel requests that were held back, without sending them. It reports
+// whether there were any.
+func (u *exchange) dropHeldCancels() bool {
+	held := u.heldCancels
+	u.heldCancels = nil
+	for _, done := range held {
+		done()
+	}
+	return len(held) > 0
+}
+
+// awaitCancelDelivered waits until no cancel request is on its way to the session's server connection.
+func (u *exchange) awaitCancelDelivered(deadline time.Time) error {
+	for u.session.server.Canceling() {
+		if u.progress.yielded = true; !u.task.Wait(deadline) {
+			return reactor.ErrTimeout
+		}
+	}
+	return nil
+}
+
+// skipOwnBatches reads and discards the replies to the batches of pgherd's own that the server must answer
+// first, for a session that is ending. It reports whether the server has run them all without an error.
+func (u *exchange) skipOwnBatches() bool {
+	for ; u.pipeline.OwnBatchFirst(); u.pipeline.Pop() {
+		u.output.MoveScannedToLocal()
+		if _, err := u.roundTrip(nil, resetTimeout, nil); err != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // CancelForwarder passes a cancel request on to other processes. It must not block, and must call done,

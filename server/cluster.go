@@ -41,6 +41,7 @@ type pgCluster struct {
 // newCluster returns the state of a cluster, and starts to follow its topology.
 func (s *Server) newCluster(topology *cluster.Topology, pools *pool.Pools) *pgCluster {
 	c := &pgCluster{name: s.name, topology: topology, pools: pools, changed: loops.NewSignal(s.group.Loops()), writes: writeTracker{start: s.started}}
+	c.writes.recordWrite(time.Now()) // An earlier process may have acknowledged writes until now.
 	c.listeners = notify.NewHub(s.group.Loops(), topology, c.changed, pools)
 	c.catalogs = catalog.NewCache(func() (catalog.Reader, time.Duration) {
 		config := s.config()

@@ -28,6 +28,10 @@ func (u *exchange) handleConnLost(err error) error {
 	s.cluster.pools.ReportLost(s.server, err)
 	s.dropServer()
 	u.request, u.sent, u.current.delayedTag = u.request[:0], 0, nil
+	if u.recordEarlyCommit(); !u.retry.safeAfterLoss() {
+		u.recordLostPrimary()
+	}
+	u.current.commits = commitSigns{}
 	if s.InSessionMode() {
 		return u.sessionModeError(err, node)
 	}

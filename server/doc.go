@@ -66,6 +66,7 @@
 //   - parameters.go: settings sent to the server, and parameters reported by it
 //   - encode.go, own_queries.go: the client's frames, and pgherd's own statements, to the server
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch
+//   - observation.go: recording what a session has seen and committed, for read consistency
 //   - release.go: returning the server connection to its pool; server_reset_query
 //
 // Prepared statements:

@@ -63,7 +63,9 @@ type exchange struct {
 	retry      retryMode // retry says whether the current batch can be sent again.
 	fallback   fallback
 	disconnect disconnect
-	resetting  bool // resetting is set while the server runs server_reset_query.
+	// heldCancels holds the callbacks of the cancel requests that cannot be sent yet; see cancel.go.
+	heldCancels []func()
+	resetting   bool // resetting is set while the server runs server_reset_query.
 }
 
 // waitState says what the exchange is waiting for.
@@ -82,7 +84,8 @@ type waitState struct {
 
 // replyState is the state of the batch that is being answered.
 type replyState struct {
-	failed bool // failed is set if the batch has had an error.
+	failed  bool // failed is set if the batch has had an error.
+	commits commitSigns
 	// readyDeferred is set if only the batch's ReadyForQuery remains to be sent; see withholdReady.
 	readyDeferred bool
 	// earlyReplyIn counts down to the batch whose replies pgherd requested before the batch's end: 1
@@ -98,6 +101,7 @@ func (u *exchange) clear() {
 	u.ahead.clearFacts()
 	u.slots.Release()
 	u.read.Reset()
+	u.dropHeldCancels()
 	*u = exchange{input: u.input.Emptied(), output: u.output.Emptied(), request: stream.Emptied(u.request),
 		pipeline: u.pipeline.Emptied(), ahead: lookahead{facts: u.ahead.facts}, waiter: u.waiter, read: u.read}
 }
@@ -144,6 +148,9 @@ func (u *exchange) serve() error {
 		}
 		if !u.slots.Empty() && (s.server == nil || u.pipeline.Idle()) { // Its batch has failed or will be retried.
 			u.slots.Release()
+		}
+		if u.heldCancels != nil {
+			u.forwardHeldCancels()
 		}
 		// 5. After a transaction, ask the server for unknown state, and deliver notifications.
 		asked := u.queryState() || u.sendWithheldReady()
@@ -220,7 +227,7 @@ func (u *exchange) receive() (bool, error) {
 
 // send writes pending request bytes to the server connection.
 func (u *exchange) send() (bool, error) {
-	if u.sent == len(u.request) || u.session.server == nil {
+	if u.sent == len(u.request) || u.session.server == nil || u.session.server.Canceling() {
 		return false, nil
 	}
 	n, err := u.session.server.Socket.TryWrite(u.request[u.sent:])
@@ -258,7 +265,8 @@ func (u *exchange) relay() (moved bool, err error) {
 			return moved, nil
 		}
 		moved = true
-		if err := u.scanReplies(); err != nil {
+		err = u.scanReplies()
+		if u.recordEarlyCommit(); err != nil {
 			return true, err
 		}
 	}

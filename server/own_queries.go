@@ -17,6 +17,9 @@ import (
 // returned as a *wire.Error; unless that error is fatal, the connection remains usable.
 func (u *exchange) roundTrip(request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
 	deadline := time.Now().Add(timeout)
+	if err := u.awaitCancelDelivered(deadline); err != nil {
+		return 0, err
+	}
 	if err := u.task.Write(u.session.server.Socket, request, deadline); err != nil {
 		return 0, err
 	}

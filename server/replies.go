@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/message"
 	"github.com/pgherd/pgherd/server/pgerr"
@@ -114,6 +115,7 @@ func (u *exchange) onFrame(typ byte, frame []byte) error {
 		if visibility == pipeline.Shown {
 			tag, _, _ := wire.CString(frame[wire.HeaderLen:])
 			u.meter.CountRows(tag)
+			u.noteCommandTag(tag)
 			if e := u.pipeline.CurrentEffects(); e.NeedsTags() && u.session.OnTag(string(tag), e, u.session.server) {
 				u.session.updateRouting()
 			}
@@ -162,6 +164,7 @@ func (u *exchange) onNotice(frame []byte) error {
 		u.session.dropServer()
 		return pgerr.CommitUnconfirmed()
 	}
+	u.noteOutcome()
 	u.output.ConsumeFrame(frame, !u.deliverSignal(e) && (u.pipeline.Visible() || u.pipeline.First().Visibility == pipeline.ErrorsOnly))
 	return nil
 }
@@ -223,6 +226,11 @@ func (u *exchange) onError(frame []byte) error {
 			u.retry = max(u.retry, retryUnsent)
 		}
 		return u.handleConnLost(e)
+	case e.Code == "57014" && u.pipeline.OwnBatchFirst() && u.pipeline.First().Visibility == pipeline.Hidden:
+		// A timeout or a signal on the node has hit pgherd's statement. The client's batch may be running
+		// with the wrong settings, so it is stopped, and its result is not used.
+		u.session.cluster.pools.Cancel(u.session.server)
+		return u.handleConnLost(e)
 	case u.statementVanished(e), u.needsFreshConn(e):
 		u.dropServerAndRetry()
 	case u.rejectsRewrite(e):
@@ -251,6 +259,7 @@ func (u *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		u.current.replacementErr = e
 	default:
 		u.current.failed = true
+		u.noteOutcome()
 		u.pipeline.FailCopyIn()
 		u.chooseReplacementError(e)
 	}
@@ -340,10 +349,13 @@ func (u *exchange) completeBatch(status wire.TxStatus) error {
 	u.markBatchAnswered(done.End())
 	s.recordReady(status)
 	u.recordAnswer(status)
+	if u.current.commits.committed || !s.Tx.Tied() || s.leasedNode.role != cluster.Primary {
+		u.recordObservation(s.Tx.Wrote())
+	}
+	u.current.commits = commitSigns{}
 	if status != wire.TxIdle && s.inStatementMode() {
 		return pgerr.TransactionBlock()
 	}
-	u.recordObservation(status)
 	if status == wire.TxIdle {
 		s.Tx.ForgetWrites() // recordObservation has recorded the write, so later reads will see it.
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -98,30 +97,4 @@ func needOf(f *sqlparse.Facts) routing.Need {
 		return routing.Write
 	}
 	return routing.Read
-}
-
-// recordObservation records, for read consistency, that the session has seen a reply from its node. It
-// uses the node's role and epoch at the time of routing, because a reply may arrive after a failover
-// has ended that epoch.
-func (u *exchange) recordObservation(status wire.TxStatus) {
-	s := u.session
-	switch {
-	case s.cluster.nodeCount() == 1 && s.cluster.cache == nil: // Nothing can lag behind this node.
-		s.unobserved = true
-		return
-	case status != wire.TxIdle && s.leasedNode.role == cluster.Primary && !s.Tx.Movable():
-		return
-	}
-	now := time.Now()
-	if s.leasedNode.role != cluster.Primary {
-		s.route.NoteRead(s.server.Node(), now, s.leasedNode.epoch)
-		return
-	}
-	s.route.Observe(now, s.leasedNode.epoch, s.Tx.Wrote())
-	if s.Tx.Wrote() {
-		s.cluster.writes.recordWrite(now)
-		if s.cluster.topology.Current().ByOthers { // The primary may be replaced without warning; see routing.Session.confirmPendingWrite.
-			s.cluster.topology.RequestPoll(now)
-		}
-	}
 }

@@ -239,6 +239,7 @@ func (s *session) detachServer() *pool.Conn {
 	s.server = nil
 	if s.exchange != nil {
 		s.exchange.read.Reset()
+		s.exchange.dropHeldCancels()
 	}
 	s.Detach()
 	s.group.AddActive(-1)

@@ -94,7 +94,7 @@ func (u *exchange) moveToListener() {
 	s.SetServerListens(false, s.server)
 	// The session may have missed a notification until this point, so its later reads must see the
 	// change that the notification announced.
-	u.recordObservation(wire.TxIdle)
+	u.recordObservation(false)
 }
 
 // unlistenOnServer runs UNLISTEN * on the session's server connection, after the listening connection

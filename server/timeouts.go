@@ -150,7 +150,7 @@ func (s *session) onQueryTimeout(w *sessionTimers) {
 	}
 	w.queryState = canceled
 	s.logError("statement canceled", pgerr.QueryTimeout())
-	s.cluster.pools.Cancel(s.server)
+	s.cancel(func() {})
 }
 
 // terminate ends the session with a final error. If an exchange is running, that exchange sends the
@@ -183,7 +183,14 @@ func (u *exchange) queryTimeoutError(e *wire.Error) *wire.Error {
 func (u *exchange) cancelAbandonedQuery() {
 	s := u.session
 	endPending := u.pipeline.AnyBatch((*state.Effects).Ends) || len(u.input.Pending()) > 0
-	if s.server != nil && !u.pipeline.Empty() && (s.terminateErr != nil || !endPending) {
+	if s.server == nil || u.pipeline.Empty() || s.terminateErr == nil && endPending {
+		return
+	}
+	if !u.pipeline.OwnBatchFirst() {
+		s.cluster.pools.Cancel(s.server)
+		return
+	}
+	if !u.running && u.pipeline.ClientWaiting() && len(u.request) == 0 && u.skipOwnBatches() {
 		s.cluster.pools.Cancel(s.server)
 	}
 }

@@ -31,6 +31,7 @@ func TestBlockRouting(t *testing.T) {
 	t.Run("where", func(t *testing.T) { testWhereBlocksRun(t, r) })
 	t.Run("warnings", func(t *testing.T) { testBlockWarnings(t, r) })
 	t.Run("never stale", func(t *testing.T) { testBlocksAreNeverStale(t, r) })
+	t.Run("commits", func(t *testing.T) { testCommitsAreRecorded(t, r) })
 }
 
 // testWhereBlocksRun checks on which node the statements of a block run.

@@ -19,6 +19,7 @@ func (p *Pools) Cancel(c *Conn, done ...func()) {
 	c.pool.mu.Lock()
 	first := c.pendingCancels == 0
 	c.pendingCancels = min(c.pendingCancels+1, 2)
+	c.canceling.Store(true)
 	if len(done) > 0 {
 		if c.pool.cancelCallbacks == nil {
 			c.pool.cancelCallbacks = map[*Conn][]func(){}
@@ -35,6 +36,9 @@ func (p *Pools) Cancel(c *Conn, done ...func()) {
 		}
 	})
 }
+
+// Canceling reports whether a cancel request for c is in progress, which may hit whatever is sent now.
+func (c *Conn) Canceling() bool { return c.canceling.Load() }
 
 // cancelEncryption returns the encryption to use for a cancel request. The cancel key needs the same
 // protection as the connection that it belongs to.
@@ -83,6 +87,7 @@ func (p *Pool) finishCancel(c *Conn) (again bool) {
 		return true
 	}
 	c.pendingCancels = 0
+	c.canceling.Store(false)
 	if c.state == stateHeld {
 		p.leaseLocked(c)
 		post(c.Socket.Loop(), func() { p.Release(c) })

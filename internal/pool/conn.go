@@ -2,6 +2,7 @@ package pool
 
 import (
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -37,7 +38,8 @@ type Conn struct {
 	Sequences  SequenceValues
 	Plans      Plans
 
-	permit      permit // permit counts toward the host's concurrency limit while a session holds the connection.
+	canceling   atomic.Bool // canceling is set while pendingCancels is not 0.
+	permit      permit      // permit counts toward the host's concurrency limit while a session holds the connection.
 	pool        *Pool
 	cancelKey   []byte              // cancelKey is the secret key for cancel requests.
 	idleHandler func(*reactor.Task) // idleHandler is handleIdleEvent, bound once to avoid allocations.

@@ -72,6 +72,16 @@ func (q *Queue) ClientWaiting() bool {
 	return slices.ContainsFunc(q.pending[q.head:], func(e Reply) bool { return e.Visibility == Shown })
 }
 
+// OwnBatchFirst reports whether the server must next answer a batch of pgherd's own that ends with its own
+// ReadyForQuery. An error in such a batch does not keep the server from running the client's next one.
+func (q *Queue) OwnBatchFirst() bool {
+	if q.Empty() {
+		return false
+	}
+	first := q.First()
+	return first.Visibility != Shown && (first.Request == Query || first.Request == StateQuery || first.Request == Restore)
+}
+
 // First returns the oldest outstanding reply. The queue must not be empty.
 func (q *Queue) First() *Reply { return &q.pending[q.head] }
 

@@ -1,0 +1,99 @@
+package server
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/state"
+)
+
+// Read consistency rests on two records: what each session has seen, and when a write was last
+// acknowledged to any client. Both are updated before the client gets the reply. Inside a transaction
+// block that is tied to the primary, they are updated only when the block ends.
+
+// recordObservation records that the session has seen a reply from its node. wrote is true if the reply
+// may show that a write has committed. The node's role and epoch are those at the time of routing, because
+// a reply may arrive after a failover has ended that epoch.
+func (u *exchange) recordObservation(wrote bool) {
+	s := u.session
+	if s.cluster.nodeCount() == 1 && s.cluster.cache == nil { // Nothing can lag behind this node.
+		s.unobserved = true
+		return
+	}
+	now := time.Now()
+	if s.leasedNode.role != cluster.Primary {
+		s.route.NoteRead(s.leasedNode.node, now, s.leasedNode.epoch)
+		return
+	}
+	s.route.Observe(now, s.leasedNode.epoch, wrote)
+	if wrote {
+		s.cluster.writes.recordWrite(now)
+		if s.cluster.topology.Current().ByOthers { // The primary may be replaced without warning; see routing.Session.confirmPendingWrite.
+			s.cluster.topology.RequestPoll(now)
+		}
+	}
+}
+
+// commitSigns is what the replies to a batch have shown of its transactions so far. ReadyForQuery alone
+// does not show a commit, because it may come much later or report the next transaction.
+type commitSigns struct {
+	status    wire.TxStatus // status follows the batch's command tags. It is 0 until one of them changes it.
+	committed bool          // committed is set if a reply may show a commit that has not been recorded.
+}
+
+// outsideBlock reports whether the statement that is being answered runs outside a transaction block.
+func (u *exchange) outsideBlock() bool {
+	return cmp.Or(u.current.commits.status, u.session.Tx.Status()) == wire.TxIdle
+}
+
+// noteCommandTag updates the signs of a commit for a completed statement.
+func (u *exchange) noteCommandTag(tag []byte) {
+	switch signs := &u.current.commits; string(tag) {
+	case "BEGIN", "START TRANSACTION":
+		signs.status = wire.TxActive
+	case "COMMIT":
+		signs.status, signs.committed = wire.TxIdle, true
+	case "ROLLBACK", "PREPARE TRANSACTION":
+		signs.status = wire.TxIdle
+	default:
+		u.noteOutcome()
+	}
+}
+
+// noteOutcome updates the signs of a commit for a command tag, a notice or an error. Outside a block, any
+// of them may follow a commit, as in a procedure.
+func (u *exchange) noteOutcome() {
+	u.current.commits.committed = u.current.commits.committed || u.outsideBlock()
+}
+
+// recordEarlyCommit records a write if the replies that have arrived ahead of their ReadyForQuery may show
+// its commit.
+func (u *exchange) recordEarlyCommit() {
+	s := u.session
+	if !u.current.commits.committed {
+		return
+	}
+	u.current.commits.committed = false
+	if s.leasedNode.role == cluster.Primary && (s.Tx.Wrote() || u.pipeline.CurrentEffects().MayCommit()) {
+		u.recordObservation(true)
+	}
+}
+
+// recordLostPrimary records what a session may have seen or committed on a connection to the primary that
+// has been lost. A client that checks whether its commit took effect must not get a stale answer. The write
+// does not count as the session's own, because it was never acknowledged and so a failover may lose it.
+func (u *exchange) recordLostPrimary() {
+	s := u.session
+	if s.leasedNode.role != cluster.Primary {
+		return
+	}
+	mayCommit := (s.Tx.Wrote() || u.pipeline.AnyBatch((*state.Effects).MayCommit)) && (u.outsideBlock() || u.pipeline.AnyBatch((*state.Effects).Ends))
+	if mayCommit {
+		s.cluster.writes.recordWrite(time.Now())
+	}
+	if mayCommit || s.Tx.Tied() {
+		u.recordObservation(false)
+	}
+}
