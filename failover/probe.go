@@ -19,6 +19,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node/rights"
 	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/sql"
@@ -218,10 +219,12 @@ func queryReplication(ctx context.Context, conn *pgx.Conn, r *decide.Report) (er
 	}
 	var delay float64
 	var limits []int
+	var restoreCommand string
 	if err := conn.QueryRow(ctx, sql.NodeSettings(decide.LimitSettings[:])).
-		Scan(&r.SyncNames, &r.Asynchronous, &r.ClusterName, &r.SlotName, &r.TargetTimeline, &r.ReadOnly, &delay, &limits); err != nil {
+		Scan(&r.SyncNames, &r.Asynchronous, &r.ClusterName, &r.SlotName, &r.TargetTimeline, &r.ReadOnly, &restoreCommand, &delay, &limits); err != nil {
 		return err
 	}
+	_, r.RestoreReplaced = host.OwnRestoreCommand(restoreCommand)
 	copy(r.Limits[:], limits)
 	if r.Role == cluster.Standby {
 		r.Delay = seconds(delay)

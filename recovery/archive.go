@@ -6,10 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/pgherd/pgherd/sql"
-
-	"github.com/jackc/pgx/v5"
-
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 )
@@ -97,42 +93,38 @@ func restoreCommand(dir string) string {
 
 // enableArchiveRestore sets restore_command if the node needs WAL from the archive to follow the
 // primary.
-func (r *jobRunner) enableArchiveRestore() error {
+func (r *jobRunner) enableArchiveRestore(ctx context.Context) error {
 	if r.procedure != Follow || r.needsWALStore() || !primaryLacksWAL(r.facts.Source, r.facts.Target.WAL) {
 		return nil
 	}
-	return r.instance.Configure(map[string]string{"restore_command": restoreCommand(r.engine.cfg.ArchiveDir)})
+	return r.instance.ReplaceRestoreCommand(ctx, restoreCommand(r.engine.cfg.ArchiveDir))
 }
 
 // enableArchiveForRewind sets restore_command so that pg_rewind can fetch WAL from before the
 // divergence, which the node may have removed since. The node's own configuration is restored after the
 // rewind.
-func (r *jobRunner) enableArchiveForRewind() (restore bool, err error) {
+func (r *jobRunner) enableArchiveForRewind(ctx context.Context) (restore bool, err error) {
 	if r.facts.Target.Archive.Files == nil {
 		return false, nil
 	}
-	return true, r.instance.Configure(map[string]string{"restore_command": restoreCommand(r.engine.cfg.ArchiveDir)})
+	return true, r.instance.ReplaceRestoreCommand(ctx, restoreCommand(r.engine.cfg.ArchiveDir))
 }
 
-// resetRestoreCommand removes pgherd's restore_command once the node is streaming. After a failover,
-// the archive may hold WAL of the old timeline that the new primary never received.
+// resetRestoreCommand gives the node its own restore_command back once it is streaming. After a failover,
+// the archive may hold WAL of the old timeline that the new primary never received. If the job fails
+// before this, the failover engine does the same later.
 func (r *jobRunner) resetRestoreCommand(ctx context.Context) {
 	if r.engine.cfg.ArchiveDir == "" {
 		return
 	}
-	err := r.engine.withConn(ctx, r.node, func(conn *pgx.Conn) error {
-		var current string
-		err := conn.QueryRow(ctx, sql.RestoreCommand).Scan(&current)
-		if err != nil || current != restoreCommand(r.engine.cfg.ArchiveDir) {
-			return err
-		}
-		if _, err := conn.Exec(ctx, sql.AlterSystemReset("restore_command")); err != nil {
-			return err
-		}
-		_, err = conn.Exec(ctx, sql.ReloadConfig)
-		return err
-	})
+	current, err := r.instance.RestoreCommand(ctx)
+	switch own, temporary := host.OwnRestoreCommand(current); {
+	case own != "":
+		_, err = r.instance.AlterSystem(ctx, map[string]string{"restore_command": own})
+	case temporary, current == restoreCommand(r.engine.cfg.ArchiveDir): // Earlier releases wrote no marker.
+		_, err = r.instance.AlterSystem(ctx, nil, "restore_command")
+	}
 	if err != nil {
-		r.warn(fmt.Sprintf("could not reset restore_command; run ALTER SYSTEM RESET restore_command on the node: %v", err))
+		r.warn(fmt.Sprintf("could not reset restore_command: %v", err))
 	}
 }

@@ -30,18 +30,20 @@ func (e *Engine) RunAuto(ctx context.Context, notify func(cluster.NodeID, string
 		case <-ctx.Done():
 			return
 		case a := <-results:
-			notify(a.node, a.scheduler.describeOutcome(a.node, a.limit, a.err))
+			if text := scheduler.recordOutcome(a.node, a.opts.Limit, a.err, time.Now()); text != "" {
+				notify(a.node, text)
+			}
 		case now := <-ticker.C:
 			if newLimit := Procedure(e.autoLimit.Load()); newLimit != limit {
-				scheduler, limit = newAutoScheduler(), newLimit // A recovery that was given up may succeed under the new limit.
+				limit = newLimit
+				scheduler.forgetFailures() // A recovery that was refused may succeed under the new limit.
 			}
 			if limit == Undecided {
 				continue
 			}
 			for _, node := range scheduler.nodesToRecover(e.topology.Current(), e.canceledRecoveries(), now) {
-				jobs.Go(func() {
-					e.runAutoAttempt(ctx, autoAttempt{node: node, limit: limit, scheduler: scheduler}, notify, results)
-				})
+				a := autoAttempt{node: node, opts: scheduler.options(node, limit)}
+				jobs.Go(func() { e.runAutoAttempt(ctx, a, notify, results) })
 			}
 		}
 	}
@@ -49,18 +51,16 @@ func (e *Engine) RunAuto(ctx context.Context, notify func(cluster.NodeID, string
 
 // autoAttempt is one automatic recovery attempt and its result.
 type autoAttempt struct {
-	node      cluster.NodeID
-	limit     Procedure
-	scheduler *autoScheduler // scheduler started the attempt. Only the goroutine of RunAuto may use it.
-	err       error
+	node cluster.NodeID
+	opts Options
+	err  error
 }
 
-// runAutoAttempt runs one automatic recovery. It keeps the old data directory regardless of the
-// configuration, because no operator has inspected it and it may hold the only copy of some rows.
+// runAutoAttempt runs one automatic recovery. It does not report the beginning of the preflight, which
+// may repeat for as long as a host is down.
 func (e *Engine) runAutoAttempt(ctx context.Context, a autoAttempt, notify func(cluster.NodeID, string), results chan<- autoAttempt) {
-	opts := Options{Source: cluster.NoNode, Limit: a.limit, KeepOld: true}
-	a.err = e.RecoverWith(ctx, a.node, opts, func(p Progress) {
-		if !p.CountersOnly {
+	a.err = e.RecoverWith(ctx, a.node, a.opts, func(p Progress) {
+		if !p.CountersOnly && p.Message != StepPreflight.Description() {
 			notify(a.node, p.String())
 		}
 	})

@@ -1,76 +1,109 @@
 package recovery
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
-// autoScheduler decides which nodes to recover automatically. Its only state is the attempt history of
-// each node.
+// autoScheduler decides which nodes to recover automatically. It waits longer after each failed attempt,
+// but never gives up.
 type autoScheduler struct {
 	nodes map[cluster.NodeID]attemptHistory
 }
 
-// attemptHistory counts the attempts for one node until the node has been up for autoResetAfter.
+// attemptHistory describes the failed attempts for a node since it was last in service, under one primary.
 type attemptHistory struct {
-	count   int
-	retryAt time.Time // retryAt is the earliest time of the next attempt.
+	running  bool
+	epoch    cluster.Epoch
+	failures int
+	retryAt  time.Time // retryAt is the earliest time of the next attempt.
+	lastErr  string
+	rebuilt  bool // rebuilt is set if an attempt has replaced the data directory and failed nevertheless.
 }
 
+// autoGracePeriod gives a node time to come back on its own. It is also the wait after the first failure,
+// and doubles with each further one.
+const autoGracePeriod = 5 * time.Second
+
+// The longest wait between two attempts depends on what an attempt costs.
 const (
-	autoGracePeriod = 5 * time.Second  // autoGracePeriod gives a node time to come back on its own.
-	autoRetryDelay  = 10 * time.Second // autoRetryDelay follows the first attempt and quadruples after each further one.
-	autoMaxAttempts = 3
-	autoResetAfter  = 10 * time.Minute // autoResetAfter is the uptime after which a node's attempts are reset.
+	maxDelayUnreachable = 10 * time.Second // maxDelayUnreachable applies while the host may be booting.
+	maxDelayUnchanged   = time.Minute      // maxDelayUnchanged applies to attempts that only inspected the node.
+	maxDelayFailed      = 5 * time.Minute
 )
 
 func newAutoScheduler() *autoScheduler {
 	return &autoScheduler{nodes: map[cluster.NodeID]attemptHistory{}}
 }
 
-// nodesToRecover returns the nodes to recover now and counts an attempt for each. canceled has the
+// nodesToRecover returns the nodes to recover now. recordOutcome must follow for each. canceled has the
 // nodes whose last recovery was canceled, with the time. Those nodes are skipped until they have been
 // up again.
 func (a *autoScheduler) nodesToRecover(s *cluster.Snapshot, canceled map[cluster.NodeID]time.Time, now time.Time) (nodes []cluster.NodeID) {
 	for _, n := range s.Nodes {
-		if n.Status == cluster.Up && now.Sub(n.Since) >= autoResetAfter {
-			delete(a.nodes, n.ID)
-		}
 		t := a.nodes[n.ID]
-		canceledAt, wasCanceled := canceled[n.ID]
-		if wasCanceled && !n.Since.After(canceledAt) || !needsAutoRecovery(s, n, now) || t.count >= autoMaxAttempts || now.Before(t.retryAt) {
-			continue
+		if !t.running && (n.Status == cluster.Up || t.epoch != s.Epoch) {
+			t = attemptHistory{epoch: s.Epoch}
 		}
-		t.retryAt = now.Add(autoRetryDelay << (2 * t.count))
-		t.count++
+		canceledAt, wasCanceled := canceled[n.ID]
+		if !t.running && (!wasCanceled || n.Since.After(canceledAt)) && needsAutoRecovery(s, n, now) && !now.Before(t.retryAt) {
+			t.running, nodes = true, append(nodes, n.ID)
+		}
 		a.nodes[n.ID] = t
-		nodes = append(nodes, n.ID)
 	}
 	return nodes
 }
 
-// needsAutoRecovery reports whether a node has failed. It is false for a node that an operator has
-// detached or that is coming back on its own.
+// needsAutoRecovery reports whether a node has failed. It is false while failover is paused, and for a
+// node that an operator has detached or that is coming back on its own.
 func needsAutoRecovery(s *cluster.Snapshot, n cluster.NodeState, now time.Time) bool {
-	if s.Primary == cluster.NoNode || s.Hold != cluster.HoldNone || n.ID == s.Primary || !s.Nodes[s.Primary].PGUp {
+	if s.FailoverPaused || s.Primary == cluster.NoNode || s.Hold != cluster.HoldNone || n.ID == s.Primary || !s.Nodes[s.Primary].PGUp {
 		return false
 	}
 	return n.Status == cluster.Down && !n.Detached && n.Access.HasHostAccess() &&
 		n.ReplicationState != "streaming" && now.Sub(n.Since) >= autoGracePeriod
 }
 
-// describeOutcome returns the event text for the result of an attempt.
-func (a *autoScheduler) describeOutcome(node cluster.NodeID, limit Procedure, err error) string {
-	attempts := a.nodes[node].count
+// forgetFailures lets the next attempt for every node begin without a wait.
+func (a *autoScheduler) forgetFailures() {
+	maps.DeleteFunc(a.nodes, func(_ cluster.NodeID, t attemptHistory) bool { return !t.running })
+}
+
+// options returns the options of an attempt. It keeps the old data directory regardless of the
+// configuration, because no operator has inspected it and it may hold the only copy of some rows. A
+// rebuild that has not helped is not repeated without a new diagnosis, or those directories would fill
+// the disk.
+func (a *autoScheduler) options(node cluster.NodeID, limit Procedure) Options {
+	return Options{Source: cluster.NoNode, Limit: limit, KeepOld: true, noFallbackRebuild: a.nodes[node].rebuilt}
+}
+
+// recordOutcome schedules the next attempt if this one has failed. It returns the text of the event, or
+// "" if the attempt has failed like the one before.
+func (a *autoScheduler) recordOutcome(node cluster.NodeID, limit Procedure, err error, now time.Time) string {
+	t := a.nodes[node]
+	delete(a.nodes, node)
 	switch {
 	case err == nil:
 		return fmt.Sprintf("auto_recover (%s): node %d is back in service", limit, node)
 	case isCancelled(err):
 		return fmt.Sprintf("auto_recover (%s) was canceled for node %d and will not retry: %v", limit, node, err)
-	case attempts >= autoMaxAttempts:
-		return fmt.Sprintf("auto_recover (%s) gave up on node %d after %d attempts: %v; run RECOVER NODE %d for details", limit, node, attempts, err, node)
 	}
-	return fmt.Sprintf("auto_recover (%s), attempt %d of %d failed: %v", limit, attempts, autoMaxAttempts, err)
+	longest := maxDelayUnchanged
+	if failed, began := errors.AsType[*StepError](err); began {
+		longest, t.rebuilt = maxDelayFailed, t.rebuilt || failed.Procedure == Rebuild && failed.Step > StepSwap
+	}
+	if errors.Is(err, cluster.ErrHostUnreachable) { // These failures must not lengthen the waits once the host is back.
+		longest, t.failures = maxDelayUnreachable, min(t.failures, 1)
+	}
+	repeated := t.lastErr == err.Error()
+	t.running, t.lastErr, t.retryAt = false, err.Error(), now.Add(min(autoGracePeriod<<min(t.failures, 10), longest))
+	t.failures++
+	if a.nodes[node] = t; repeated {
+		return ""
+	}
+	return fmt.Sprintf("auto_recover (%s) failed for node %d and will try again: %v", limit, node, err)
 }

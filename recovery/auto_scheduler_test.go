@@ -2,7 +2,8 @@ package recovery
 
 import (
 	"errors"
-	"slices"
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -23,6 +24,7 @@ func TestAutoSchedulerSkipsNodes(t *testing.T) {
 	start := time.Unix(1000, 0)
 	for name, change := range map[string]func(*cluster.Snapshot){
 		"no primary":           func(s *cluster.Snapshot) { s.Primary = cluster.NoNode },
+		"failover is paused":   func(s *cluster.Snapshot) { s.FailoverPaused = true },
 		"a switchover":         func(s *cluster.Snapshot) { s.Hold = cluster.HoldWrites },
 		"a primary that fails": func(s *cluster.Snapshot) { s.Nodes[1].PGUp = false },
 		"in service":           func(s *cluster.Snapshot) { s.Nodes[0].Status = cluster.Up },
@@ -48,28 +50,71 @@ func TestAutoSchedulerSkipsNodes(t *testing.T) {
 	}
 }
 
-func TestAutoSchedulerBacksOffAndGivesUp(t *testing.T) {
+// TestAutoSchedulerScenarios runs the scenarios in testdata/auto.txt.
+func TestAutoSchedulerScenarios(t *testing.T) {
 	t.Parallel()
-	start := time.Unix(1000, 0)
-	a, s := newAutoScheduler(), afterFailover(start)
-	var at []int
-	for second := range 600 {
-		if nodes := a.nodesToRecover(s, nil, start.Add(time.Duration(second)*time.Second)); slices.Equal(nodes, []cluster.NodeID{0}) {
-			at = append(at, second)
+	text, err := os.ReadFile("testdata/auto.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	failed := &StepError{Err: errors.New("boom")}
+	errs := map[string]error{"unreachable": &preflightError{0, cluster.ErrHostUnreachable}, "refused": &RefusedError{}, "failed": failed, "failover": failed}
+	for line := range strings.Lines(string(text)) {
+		name, rest, ok := strings.Cut(line, ":")
+		if !ok || strings.HasPrefix(name, "#") {
+			continue
+		}
+		list, want, _ := strings.Cut(rest, "|")
+		start, outcomes := time.Unix(1000, 0), strings.Fields(list)
+		a, s, got := newAutoScheduler(), afterFailover(start), ""
+		for second := 0; second < 3600 && len(outcomes) > 0; second++ {
+			now := start.Add(time.Duration(second) * time.Second)
+			if len(a.nodesToRecover(s, nil, now)) == 0 {
+				continue
+			}
+			if again := a.nodesToRecover(s, nil, now.Add(time.Hour)); len(again) > 0 {
+				t.Errorf("%s: a second attempt begins while one is running", name)
+			}
+			a.recordOutcome(0, Rebuild, errs[outcomes[0]], now)
+			if outcomes[0] == "failover" {
+				s.Epoch++
+			}
+			got, outcomes, s.Nodes[0].Since = got+fmt.Sprint(" ", second), outcomes[1:], now
+		}
+		if got != strings.TrimRight(want, "\n") {
+			t.Errorf("%s: attempts at%s, want%s", name, got, want)
 		}
 	}
-	if !slices.Equal(at, []int{5, 15, 55}) {
-		t.Errorf("attempts after %v s, want 5, 15 and 55", at)
+}
+
+// TestAutoSchedulerAfterFailures checks that a repeated failure is reported once, and that a rebuild
+// that has not helped is not repeated as a fallback.
+func TestAutoSchedulerAfterFailures(t *testing.T) {
+	t.Parallel()
+	a, err := newAutoScheduler(), &StepError{Procedure: Rebuild, Step: StepBackup, Err: errors.New("boom")}
+	if text := a.recordOutcome(0, Rebuild, err, time.Time{}); !strings.Contains(text, "auto_recover (rebuild) failed for node 0 and will try again") {
+		t.Errorf("the first failure is reported as %q", text)
 	}
-	if v := a.describeOutcome(0, Rewind, errors.New("boom")); !strings.Contains(v, "auto_recover (rewind) gave up on node 0 "+
-		"after 3 attempts: boom") {
-		t.Error(v)
+	if text := a.recordOutcome(0, Rebuild, err, time.Time{}); text != "" || a.options(0, Rebuild).noFallbackRebuild {
+		t.Errorf("after the second failure: %q, %+v", text, a.options(0, Rebuild))
 	}
-	s.Nodes[0].Status, s.Nodes[0].Since = cluster.Up, start
-	a.nodesToRecover(s, nil, start.Add(autoResetAfter))
-	s.Nodes[0].Status = cluster.Down
-	if got := a.nodesToRecover(s, nil, start.Add(time.Hour)); len(got) != 1 {
-		t.Errorf("after the node was healthy for a long time: %v", got)
+	err.Step = StepStart
+	if text := a.recordOutcome(0, Rebuild, err, time.Time{}); text == "" || !a.options(0, Rebuild).noFallbackRebuild {
+		t.Errorf("after a failure with the new directory: %q, %+v", text, a.options(0, Rebuild))
+	}
+}
+
+// TestTrimJobs checks that the failures of one node do not push out the last job of another.
+func TestTrimJobs(t *testing.T) {
+	t.Parallel()
+	jobs := []Job{{Err: ErrKilled}}
+	for range 2 * maxFinishedJobs {
+		var j Job
+		j.Node = 1
+		jobs = trimJobs(append(jobs, j))
+	}
+	if len(jobs) != maxFinishedJobs || jobs[0].Err != ErrKilled {
+		t.Errorf("%d jobs, of which the first is %+v", len(jobs), jobs[0])
 	}
 }
 

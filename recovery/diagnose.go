@@ -91,13 +91,15 @@ func rewindSourceProblem(s *Source, l *WALState) string {
 // the cause to reason.
 func chooseRewindOrRebuild(s *Source, t *Target, reason string) (Procedure, string) {
 	l := t.WAL
-	switch {
+	switch fork := findDivergence(s, l).lsn; {
 	case !l.HintsLogged:
 		return Rebuild, reason + "; pg_rewind requires data checksums or wal_log_hints"
 	case rewindSourceProblem(s, l) != "":
 		return Rebuild, reason + "; " + rewindSourceProblem(s, l)
 	case l.WasStandby && !l.CleanShutdown:
 		return Rebuild, reason + "; the node is a standby that crashed, which pg_rewind cannot recover"
+	case fork > 0 && fork < s.OldestWAL && !t.OwnArchive:
+		return Rebuild, fmt.Sprintf("%s; after a rewind the node would need WAL from %s, but the primary's WAL begins at %s", reason, fork, s.OldestWAL)
 	}
 	for _, p := range unlinkedDirs(t.TablespaceDirs) {
 		if p.Path != p.Location { // Replaying CREATE TABLESPACE recreates the link with the original path.

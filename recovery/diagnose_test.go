@@ -31,6 +31,7 @@ func TestPlanScenarios(t *testing.T) {
 			f.Source.Checksums, f.Source.SocketInDataDir = source.Checksums, source.socket
 			node.SegmentSize = 0x100
 			f.Target.WAL, f.Target.Archive, f.Target.WALStore = &node.WALState, node.archive, node.walStore
+			f.Target.OwnArchive = node.ownArchive
 			want, reason, _ := strings.Cut(strings.TrimSpace(parts[2]), " ")
 			got, why := Diagnose(f.Source, f.Target)
 			if got.String() != want || !strings.Contains(why, reason) {
@@ -46,10 +47,11 @@ func TestPlanScenarios(t *testing.T) {
 // scenarioSide describes the source or the node of a scenario.
 type scenarioSide struct {
 	WALState
-	oldest   cluster.LSN
-	socket   bool
-	archive  Archive
-	walStore Archive
+	oldest     cluster.LSN
+	socket     bool
+	ownArchive bool
+	archive    Archive
+	walStore   Archive
 }
 
 func parseSide(t *testing.T, text string) scenarioSide {
@@ -71,6 +73,8 @@ func parseSide(t *testing.T, text string) scenarioSide {
 			e.Checksums = true
 		case "socket":
 			e.socket = true
+		case "restore_command":
+			e.ownArchive = true
 		case "no_hints":
 			e.HintsLogged = false
 		case "from":

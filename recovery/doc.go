@@ -6,8 +6,8 @@
 // Progress is a notice for the client that started the recovery.
 //
 // Diagnose compares the end of the node's WAL with the primary's timeline history and picks one of
-// three procedures. Follow starts the node as a standby, and falls back to Rebuild if the primary has
-// removed the WAL that it needs. Rewind discards the WAL that only the node has. A marker file next to
+// three procedures. If it turns out to be wrong, the job falls back to the next one (fallback.go). Follow
+// starts the node as a standby. Rewind discards the WAL that only the node has. A marker file next to
 // the data directory exists during the rewind, because an interrupted rewind leaves the directory
 // unusable. Rebuild writes a base backup next to the data directory, verifies it, and swaps it in with
 // two renames. The old directory is removed only after the node is streaming, has caught up and is

@@ -45,6 +45,11 @@ type Instance interface {
 	OwnsBackend(ctx context.Context, conn *pgx.Conn) (bool, error)
 	Stop(ctx context.Context, mode host.StopMode) error
 	Start(ctx context.Context) error
+	// ExitedInRecovery reports whether the server has exited because of its data or WAL.
+	ExitedInRecovery(ctx context.Context) (bool, error)
+	TryReplication(ctx context.Context, info cluster.Conninfo) error
+	RestoreCommand(ctx context.Context) (string, error)
+	ReplaceRestoreCommand(ctx context.Context, command string) error
 	Control(ctx context.Context) (host.Control, error)
 	BaseBackup(ctx context.Context, b host.BaseBackup) error // BaseBackup also verifies the copy.
 	Swap(newDir string, between func() error) (oldDir string, err error)
@@ -216,18 +221,39 @@ func (e *Engine) registerJob(j *job) error {
 
 func (e *Engine) finishJob(j *job, err error) {
 	row := j.finish(err, time.Now())
-	if err != nil {
-		e.log.Error("recovery failed", "node", row.Node, "step", row.Step, "error", err)
-	} else {
+	switch previous := e.recordFinished(row); {
+	case err == nil:
 		e.log.Info("recovery done", "node", row.Node, "procedure", row.Procedure, "took", row.Ended.Sub(row.Since))
+	case j.opts.Limit != Undecided && previous != nil && previous.Error() == err.Error():
+		e.log.Debug("automatic recovery failed again", "node", row.Node, "step", row.Step)
+	default:
+		e.log.Error("recovery failed", "node", row.Node, "step", row.Step, "error", err)
 	}
+}
+
+// recordFinished moves a job to the finished ones, and returns the error of the node's previous job.
+func (e *Engine) recordFinished(row Job) (previous error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.running, row.Node)
-	e.finished = append(e.finished, row)
-	if len(e.finished) > maxFinishedJobs {
-		e.finished = slices.Delete(e.finished, 0, len(e.finished)-maxFinishedJobs)
+	for _, j := range e.finished {
+		if j.Node == row.Node {
+			previous = j.Err
+		}
 	}
+	e.finished = trimJobs(append(e.finished, row))
+	return previous
+}
+
+// trimJobs drops the oldest job if there are too many. It keeps the last job of each node, however often
+// the recovery of another node fails, because automatic recovery must know whether it was canceled.
+func trimJobs(jobs []Job) []Job {
+	for i := 0; i < len(jobs) && len(jobs) > maxFinishedJobs; i++ {
+		if slices.ContainsFunc(jobs[i+1:], func(later Job) bool { return later.Node == jobs[i].Node }) {
+			return slices.Delete(jobs, i, i+1)
+		}
+	}
+	return jobs
 }
 
 // Jobs lists the finished jobs, oldest first, and then the running ones in node order.

@@ -12,6 +12,8 @@ type Options struct {
 	Source  cluster.NodeID // Source is the standby to copy from, or NoNode for the primary.
 	MaxRate string         // MaxRate overrides Config.MaxRate unless it is "".
 	KeepOld bool           // KeepOld keeps the former data directory even without Config.KeepOld.
+
+	noFallbackRebuild bool // noFallbackRebuild allows a rebuild only if Diagnose asks for one.
 }
 
 // DefaultOptions returns the options for a recovery with procedure p and the configured defaults.

@@ -108,6 +108,8 @@ type Target struct {
 	// LastCommit is the time of the last commit that only the node has. It is set only for an automatic
 	// recovery.
 	LastCommit time.Time
+	// OwnArchive is set if the node has a restore_command of its own.
+	OwnArchive bool
 	Archive    Archive
 	WALStore   Archive // WALStore lists the WAL that the node can stream from pgherd.
 }

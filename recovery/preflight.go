@@ -112,6 +112,8 @@ func (e *Engine) gatherFacts(ctx context.Context, p *jobPlan) (err error) {
 	p.facts.Target.HasConfig, p.facts.Target.Forked = p.profile.hasConfig(), p.facts.Node.Forked
 	p.facts.Target.DirMismatch = e.findDirMismatch(ctx, p)
 	p.facts.Target.Archive = readArchive(ctx, p.instance.Host(), e.cfg.ArchiveDir)
+	restoreCommand, _ := p.instance.RestoreCommand(ctx) // A node whose configuration is unreadable has no archive.
+	p.facts.Target.OwnArchive = restoreCommand != ""
 	if p.facts.Source, err = e.querySource(ctx, p.primary, p.profile.slotName(p.node)); err != nil {
 		return err
 	}

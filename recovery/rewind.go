@@ -22,7 +22,7 @@ func (r *jobRunner) rewindOrFallBack(ctx context.Context) *StepError {
 	if ctx.Err() != nil || !r.mayRebuild() {
 		return r.fail(ctx, StepRewind, err)
 	}
-	r.switchToRebuild(err.Error())
+	r.switchTo(Rebuild, err)
 	return nil
 }
 
@@ -32,6 +32,11 @@ func (r *jobRunner) rewind(ctx context.Context) error {
 	if err := r.checkpoint(ctx); err != nil {
 		return err
 	}
+	if !r.facts.Target.OwnArchive { // The checkpoint may have removed the WAL that the node needs afterwards.
+		if err := r.checkWALRemoved(ctx, 0, nil); err != nil {
+			return err
+		}
+	}
 	h, dir := r.instance.Host(), r.node.DataDirectory
 	if err := r.beginRewind(); err != nil {
 		return err
@@ -40,7 +45,7 @@ func (r *jobRunner) rewind(ctx context.Context) error {
 	if err := r.createNewTablespaceDirs(ctx); err != nil {
 		return err
 	}
-	restore, err := r.enableArchiveForRewind()
+	restore, err := r.enableArchiveForRewind(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -47,11 +48,8 @@ type stage struct {
 // run executes the steps in order. If a step fails, the registered undo functions run, newest first.
 func (r *jobRunner) run(ctx context.Context) *StepError {
 	err := r.runStages(ctx, stage{StepStop, r.stopNode}, stage{StepSlot, r.prepareSlotAndWAL})
-	if err == nil && r.procedure == Rewind {
-		err = r.rewindOrFallBack(ctx)
-	}
-	if err == nil && r.procedure != Rebuild {
-		err = r.startOrFallBack(ctx)
+	if err == nil {
+		err = r.reuseDirectory(ctx)
 	}
 	if err == nil && r.procedure == Rebuild {
 		err = r.runStages(ctx, append([]stage{{StepBackup, r.takeBaseBackup}, {StepSwap, r.swapDirectories}}, r.startupStages()...)...)
@@ -252,7 +250,7 @@ func (r *jobRunner) configure(ctx context.Context) error {
 	if err := r.configureStandby(ctx); err != nil {
 		return err
 	}
-	if err := r.enableArchiveRestore(); err != nil {
+	if err := r.enableArchiveRestore(ctx); err != nil {
 		return err
 	}
 	if err := r.raiseSettings(ctx); err != nil {
@@ -279,6 +277,21 @@ func (r *jobRunner) primaryConninfo(ctx context.Context) (string, error) {
 		node.Name = node.ReceiverName(r.facts.Source.SyncStandbyNames, name)
 	}
 	return r.profile.conninfoFor(host.ForPeers(ctx, r.facts.Primary), node, r.engine.cfg.Monitor)
+}
+
+// tryReplication tests whether the node can log in to the primary as its WAL receiver does.
+func (r *jobRunner) tryReplication(ctx context.Context) error {
+	text, err := r.primaryConninfo(ctx)
+	if err != nil {
+		return err
+	}
+	info, err := cluster.ParseConninfo(text)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.engine.cfg.Timeout)
+	defer cancel()
+	return r.instance.TryReplication(ctx, info)
 }
 
 // raiseSettings raises the settings that are lower than the primary's, because a standby does not start

@@ -132,11 +132,13 @@ func pollUntilStalled(ctx context.Context, timeout time.Duration, check func() (
 	})
 }
 
+var errReplayStalled = errors.New("replay has not advanced")
+
 // stallDetector detects that replay has stopped advancing.
 type stallDetector struct {
 	timeout   time.Duration
 	lsn       cluster.LSN
-	changedAt time.Time // pageLSN is the time at which lsn last changed.
+	changedAt time.Time // changedAt is the time at which lsn last changed.
 }
 
 func (p *stallDetector) observe(at cluster.LSN, now time.Time) error {
@@ -147,5 +149,5 @@ func (p *stallDetector) observe(at cluster.LSN, now time.Time) error {
 	if now.Sub(p.changedAt) < p.timeout {
 		return nil
 	}
-	return fmt.Errorf("replay has not advanced beyond %s for %s: check the node's server log", at, p.timeout)
+	return fmt.Errorf("%w beyond %s for %s: check the node's server log", errReplayStalled, at, p.timeout)
 }

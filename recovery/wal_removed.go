@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -16,31 +15,6 @@ import (
 type walRemovedError struct{ reason string }
 
 func (e *walRemovedError) Error() string { return e.reason }
-
-// startOrFallBack starts the node with its existing data directory. If the WAL that it needs has been
-// removed and a rebuild is allowed, startOrFallBack stops the node again and switches the job to
-// Rebuild.
-func (r *jobRunner) startOrFallBack(ctx context.Context) *StepError {
-	failed := r.runStages(ctx, r.startupStages()...)
-	var removed *walRemovedError
-	if failed == nil || !errors.As(failed, &removed) || !r.mayRebuild() {
-		return failed
-	}
-	r.switchToRebuild(removed.reason)
-	return r.runStages(ctx, stage{StepStop, r.stopFastOrImmediate}, stage{StepSlot, r.reserveWAL})
-}
-
-// mayRebuild reports whether the job may fall back to a rebuild after another procedure has failed.
-func (r *jobRunner) mayRebuild() bool {
-	opts := r.facts.Options
-	return opts.Procedure == Undecided && (opts.Limit == Undecided || opts.Limit >= Rebuild) && len(rebuildObstacles(r.facts)) == 0
-}
-
-func (r *jobRunner) switchToRebuild(reason string) {
-	r.warn(fmt.Sprintf("the %s failed, so the node will be rebuilt: %s", r.procedure, reason))
-	r.procedure = Rebuild
-	r.job.setPlan(Rebuild, r.primary.ID, r.origin.ID)
-}
 
 // walCheckInterval is how long replay must stall before the job checks whether the primary still has
 // the WAL.
@@ -68,7 +42,7 @@ func (r *jobRunner) pollReplay(ctx context.Context, check func() (bool, cluster.
 // checkWALRemoved returns a walRemovedError if the primary has removed the WAL that the node needs
 // next. Otherwise it returns cause.
 func (r *jobRunner) checkWALRemoved(ctx context.Context, at cluster.LSN, cause error) error {
-	if r.procedure != Follow || r.facts.Target.WAL == nil {
+	if r.procedure == Rebuild || r.facts.Target.WAL == nil {
 		return cause
 	}
 	primary := *r.facts.Source
@@ -77,6 +51,9 @@ func (r *jobRunner) checkWALRemoved(ctx context.Context, at cluster.LSN, cause e
 		return err
 	})
 	l := *r.facts.Target.WAL
+	if r.procedure == Rewind {
+		l.End = findDivergence(r.facts.Source, &l).lsn
+	}
 	l.End = max(l.End, at)
 	if err != nil || !primaryLacksWAL(&primary, &l) {
 		return cause

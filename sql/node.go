@@ -174,7 +174,7 @@ func NodeSettings(integers []string) string {
 	}
 	return `SELECT current_setting('synchronous_standby_names'), current_setting('synchronous_commit') IN ('off', 'local', 'remote_write'),
 		current_setting('cluster_name'), current_setting('primary_slot_name'), current_setting('recovery_target_timeline'),
-		current_setting('default_transaction_read_only')::bool,
+		current_setting('default_transaction_read_only')::bool, current_setting('restore_command'),
 		extract(epoch FROM current_setting('recovery_min_apply_delay')::interval)::float8, ARRAY[` + strings.Join(values, ", ") + "]"
 }
 

@@ -17,7 +17,7 @@ func TestNodeSettingsReportUnflushedCommits(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got bool
-		err := conn.QueryRow(t.Context(), sql.NodeSettings([]string{"max_connections"})).Scan(nil, &got, nil, nil, nil, nil, nil, nil)
+		err := conn.QueryRow(t.Context(), sql.NodeSettings([]string{"max_connections"})).Scan(nil, &got, nil, nil, nil, nil, nil, nil, nil)
 		if err != nil || got != want {
 			t.Errorf("%s: got %v, %v; want %v", value, got, err, want)
 		}

@@ -248,20 +248,27 @@ func (r *Remote) classifyError(ctx context.Context, c Command, err error) error 
 	return exit
 }
 
+// loginError is a cluster.ErrLoginRejected with a message of its own.
+type loginError struct{ error }
+
+func (loginError) Unwrap() error { return cluster.ErrLoginRejected }
+
+func loginErrorf(format string, args ...any) error { return loginError{fmt.Errorf(format, args...)} }
+
 // connectionError turns ssh's own error message into an error that says how to fix the configuration.
 func (r *Remote) connectionError(stderr string) error {
 	knownHosts := cmp.Or(r.config.KnownHostsFile, "~/.ssh/known_hosts")
 	switch {
 	case strings.Contains(stderr, "has changed and you have requested strict checking"):
-		return fmt.Errorf("ssh %s: %w: the host key differs from the one in %s: if the host was reinstalled, replace the key "+
-			"(ssh-keygen -f %s -R ...); otherwise this may be a man-in-the-middle attack", r, cluster.ErrLoginRejected, knownHosts, knownHosts)
+		return loginErrorf("ssh %s: the host key differs from the one in %s: if the host was reinstalled, replace the key "+
+			"(ssh-keygen -f %s -R ...); otherwise this may be a man-in-the-middle attack", r, knownHosts, knownHosts)
 	case strings.Contains(stderr, "Host key verification failed"):
-		return fmt.Errorf("ssh %s: %w: the host key is not known: verify it and add it to %s (ssh-keyscan -p %d %s >> %s): %s",
-			r, cluster.ErrLoginRejected, knownHosts, r.config.Port, r.config.Host, knownHosts, stderr)
+		return loginErrorf("ssh %s: the host key is not known: verify it and add it to %s (ssh-keyscan -p %d %s >> %s): %s",
+			r, knownHosts, r.config.Port, r.config.Host, knownHosts, stderr)
 	case strings.Contains(stderr, "Permission denied"):
-		return fmt.Errorf("ssh %s: %w: the host accepted none of pgherd's keys: add the public key of %s to "+
+		return loginErrorf("ssh %s: the host accepted none of pgherd's keys: add the public key of %s to "+
 			"~/.ssh/authorized_keys of user %s on that host: %s",
-			r, cluster.ErrLoginRejected, cmp.Or(r.config.IdentityFile, "pgherd's user"), r.config.User, stderr)
+			r, cmp.Or(r.config.IdentityFile, "pgherd's user"), r.config.User, stderr)
 	}
 	return fmt.Errorf("ssh %s: %w: %s", r, cluster.ErrHostUnreachable, stderr)
 }

@@ -247,7 +247,7 @@ func TestSSHErrors(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "@127.0.0.1:") {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
-		if errors.Is(err, cluster.ErrHostUnreachable) != (name == "connection refused") {
+		if errors.Is(err, cluster.ErrHostUnreachable) != (name == "connection refused") || errors.Is(err, cluster.ErrLoginRejected) == (name == "connection refused") {
 			t.Errorf("%s: wrongly classified as reachable or unreachable: %v", name, err)
 		}
 	}

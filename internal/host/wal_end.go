@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,19 +25,28 @@ type WALEnd struct {
 
 // WALEnd finds the end of the newest timeline in the WAL of a stopped server, reading from the last
 // checkpoint. Data after the last complete record does not count, because the server would not replay
-// it.
+// it. Neither does a timeline that a diverged standby has received and cannot replay.
 func (i *Instance) WALEnd(ctx context.Context) (WALEnd, error) {
 	c, err := i.Control(ctx)
 	if err != nil {
 		return WALEnd{}, err
 	}
-	last, newest, err := i.newestSegment()
+	last, newest, err := i.newestSegment(math.MaxUint32)
 	if err != nil {
 		return WALEnd{}, i.wrapError("could not find the newest WAL segment", err)
 	}
 	e := WALEnd{Timeline: newest}
 	if e.History, err = i.readHistory(newest); err != nil {
 		return WALEnd{}, i.wrapError("could not read the timeline history", err)
+	}
+	if own := c.NewestTimeline(); own < newest && !c.canReach(e.History) {
+		if last, newest, err = i.newestSegment(own); err != nil {
+			return WALEnd{}, i.wrapError("could not find the newest WAL segment", err)
+		}
+		e.Timeline = newest
+		if e.History, err = i.readHistory(newest); err != nil {
+			return WALEnd{}, i.wrapError("could not read the timeline history", err)
+		}
 	}
 	from := c.RedoLSN
 	if n := len(e.History); newest != c.Timeline && n > 0 {
@@ -49,11 +60,19 @@ func (i *Instance) WALEnd(ctx context.Context) (WALEnd, error) {
 
 var segmentFile = regexp.MustCompile(`^[0-9A-F]{24}$`)
 
-// newestSegment returns the last segment of the newest timeline in pg_wal.
-func (i *Instance) newestSegment() (name string, t cluster.Timeline, err error) {
+// canReach reports whether the server can replay into the timeline that has the given ancestors. It
+// cannot if it has already replayed WAL beyond the point at which that history leaves its own timeline.
+func (c Control) canReach(ancestors []cluster.Ancestor) bool {
+	return slices.ContainsFunc(ancestors, func(a cluster.Ancestor) bool {
+		return a.Timeline == c.NewestTimeline() && c.MinRecoveryEnd <= a.Switch && c.CheckpointLSN < a.Switch
+	})
+}
+
+// newestSegment returns the last segment of the newest timeline in pg_wal, up to the given one.
+func (i *Instance) newestSegment(upTo cluster.Timeline) (name string, t cluster.Timeline, err error) {
 	entries, err := i.host.ReadDir(i.file("pg_wal"))
 	for _, e := range entries {
-		if segmentFile.MatchString(e.Name()) {
+		if t, err := cluster.TimelineOf(e.Name()); segmentFile.MatchString(e.Name()) && err == nil && t <= upTo {
 			name = max(name, e.Name())
 		}
 	}
