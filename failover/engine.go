@@ -121,7 +121,6 @@ func (e *Engine) startWatchers(ctx context.Context, group *sync.WaitGroup, nodes
 			e.watch(ctx, group, n)
 		}
 	}
-	group.Go(func() { e.positions.dispatch(ctx) })
 	group.Go(func() { newVisibilityTracker(e.config, e.topology, e.log).run(ctx) })
 }
 

@@ -159,7 +159,7 @@ func (l *loop) publish(ctx context.Context, s *cluster.Snapshot) {
 		l.engine.log.Info("primary", "node", s.Primary, "epoch", s.Epoch)
 		l.engine.recordEvent(cluster.EventStatus, s.Primary, fmt.Sprintf("primary is %s in epoch %d", s.Primary.Label(), s.Epoch))
 	}
-	l.engine.positions.wakeAll()
+	l.engine.topology.WakePollers()
 }
 
 // becameStandby reports whether n has just entered service as a standby.

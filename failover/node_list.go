@@ -44,7 +44,7 @@ func (e *Engine) storeNodes(nodes []cluster.Node) {
 // topology must already contain the node.
 func (e *Engine) watch(ctx context.Context, group *sync.WaitGroup, n cluster.Node) {
 	ctx, e.unwatch[n.ID] = context.WithCancel(ctx)
-	m, p := newMonitor(n, e.config, e.onProbed, e.onConnLost), e.positions.add(n, e.config, e.log)
+	m, p := newMonitor(n, e.config, e.onProbed, e.onConnLost), e.positions.newPoller(n, e.config, e.log)
 	m.newestTimeline = func() (newest cluster.Timeline) {
 		for _, n := range e.topology.Current().Nodes {
 			newest = max(newest, n.Timeline)
@@ -54,10 +54,7 @@ func (e *Engine) watch(ctx context.Context, group *sync.WaitGroup, n cluster.Nod
 	e.monitors[n.ID].Store(m)
 	group.Go(func() { m.run(ctx) })
 	group.Go(func() { m.watchHostName(ctx, resolveInterval) })
-	group.Go(func() {
-		defer e.positions.remove(p)
-		p.run(ctx)
-	})
+	group.Go(func() { p.run(ctx) })
 }
 
 // forget stops a node's monitor and poller, and discards what they have found, because the node's

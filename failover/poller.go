@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,50 +24,23 @@ type positionTracker struct {
 	suspect func(cluster.NodeID, error)
 
 	mu       sync.Mutex    // mu guards the fields below.
-	pollers  []*poller     // pollers has one entry per monitored node. It is never modified in place.
 	epoch    cluster.Epoch // epoch is the epoch that timeline and history belong to.
 	timeline cluster.Timeline
 	history  lsnHistory
 }
 
-// add creates and registers a node's poller.
-func (p *positionTracker) add(n cluster.Node, c *atomic.Pointer[decide.Config], log hclog.Logger) *poller {
-	w := &poller{node: n, config: c, shared: p, wake: make(chan struct{}, 1), log: log.With("node", n.ID)}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.pollers = append(slices.Clone(p.pollers), w)
-	return w
+// newPoller returns a node's poller.
+func (p *positionTracker) newPoller(n cluster.Node, c *atomic.Pointer[decide.Config], log hclog.Logger) *poller {
+	return &poller{node: n, config: c, shared: p, log: log.With("node", n.ID)}
 }
 
-func (p *positionTracker) remove(w *poller) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.pollers = slices.DeleteFunc(slices.Clone(p.pollers), func(other *poller) bool { return other == w })
-}
-
-func (p *positionTracker) all() []*poller {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.pollers
-}
-
-// dispatch wakes the pollers whenever a session needs a position, until ctx ends.
-func (p *positionTracker) dispatch(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.topology.PollRequests():
+// wakeStandbysBehind wakes the pollers of the standbys that are not known to have replayed up to lsn.
+func (p *positionTracker) wakeStandbysBehind(lsn cluster.LSN) {
+	now := p.topology.Current()
+	for i := range now.Nodes {
+		if id := cluster.NodeID(i); id != now.Primary && isPolled(&now.Nodes[i]) && p.topology.Position(id).Load().LSN < lsn {
+			p.topology.WakePoller(id)
 		}
-		p.wakeAll()
-	}
-}
-
-// wakeAll makes every poller recompute when to poll next, for example after the snapshot has changed or
-// the primary's WAL has grown.
-func (p *positionTracker) wakeAll() {
-	for _, w := range p.all() {
-		w.wakeUp()
 	}
 }
 
@@ -82,17 +54,15 @@ func (p *positionTracker) primaryLSN(epoch cluster.Epoch) cluster.LSN {
 	return p.history.newest
 }
 
-// recordPrimary stores a sample of the primary and reports whether its WAL has grown.
-func (p *positionTracker) recordPrimary(s cluster.Sample, timeline cluster.Timeline) bool {
+// recordPrimary stores a sample of the primary.
+func (p *positionTracker) recordPrimary(s cluster.Sample, timeline cluster.Timeline) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s.Epoch != p.epoch {
 		p.epoch, p.history = s.Epoch, lsnHistory{}
 	}
 	p.timeline = timeline
-	grown := s.LSN > p.history.newest
 	p.history.add(s.Began, s.LSN)
-	return grown
 }
 
 // primaryTimeline returns the primary's timeline in epoch, or 0 if it is not known.
@@ -120,7 +90,6 @@ type poller struct {
 	config *atomic.Pointer[decide.Config]
 	shared *positionTracker
 	log    hclog.Logger
-	wake   chan struct{}
 
 	conn         *pgx.Conn
 	started      cluster.ServerStart // started identifies the server of conn.
@@ -133,16 +102,10 @@ type poller struct {
 	// trustedLSN is a standby's last position known to be in the primary's history, for epoch and conn.
 	trustedLSN cluster.LSN
 	schedule   pollSchedule
+	roundTrip  time.Duration // roundTrip is the RoundTrip of the last sample.
 	stall      stallCheck
 	flushed    cluster.LSN // flushed is a primary's flush position at the last poll.
 	tail       cluster.WALTail
-}
-
-func (p *poller) wakeUp() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
 }
 
 func (p *poller) run(ctx context.Context) {
@@ -171,7 +134,7 @@ func (p *poller) awaitNextPoll(ctx context.Context) bool {
 		select {
 		case <-ctx.Done():
 		case <-timer.C:
-		case <-p.wake:
+		case <-p.shared.topology.PollerWakeups(p.node.ID):
 		}
 		timer.Stop()
 		if ctx.Err() != nil {
@@ -191,19 +154,20 @@ func (p *poller) nextPollAt() time.Time {
 	if stream := now.At(p.node.ID).Stream; stream != p.stream {
 		p.stream, p.schedule = stream, pollSchedule{}
 	}
+	demand := pollDemand{latest: p.shared.topology.LastPollRequest(), urgent: p.shared.topology.LastUrgentPollRequest()}
 	switch {
 	case !isPolled(now.At(p.node.ID)):
 		return p.schedule.last.Add(idlePollInterval)
 	case now.Primary == p.node.ID:
-		return p.schedule.primaryDue(p.shared.topology.LastPollRequest())
+		return p.schedule.primaryDue(demand)
 	}
-	return p.schedule.standbyDue(p.shared.primaryLSN(now.Epoch), p.shared.topology.LastPollRequest())
+	return p.schedule.standbyDue(p.shared.primaryLSN(now.Epoch), demand)
 }
 
 // poll takes one sample, and discards it if the epoch has changed in the meantime.
 func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 	s := cluster.Sample{Began: time.Now(), Epoch: now.Epoch}
-	isPrimary := now.Primary == p.node.ID
+	isPrimary, target := now.Primary == p.node.ID, p.shared.primaryLSN(now.Epoch)
 	if err := p.queryPosition(ctx, now, &s); err != nil {
 		p.close()
 		p.schedule = p.schedule.afterFailure(s.Began)
@@ -215,7 +179,9 @@ func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 		}
 		return
 	}
-	p.schedule = p.schedule.afterPoll(s.Began, s.LSN, p.shared.primaryLSN(s.Epoch))
+	p.schedule = p.schedule.afterPoll(s.Began, s.LSN, target)
+	p.roundTrip = nextRoundTrip(p.roundTrip, time.Since(s.Began))
+	s.RoundTrip = p.roundTrip
 	if p.shared.topology.Current().Epoch == s.Epoch {
 		p.record(s, isPrimary)
 	}
@@ -226,11 +192,9 @@ func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 
 func (p *poller) record(s cluster.Sample, isPrimary bool) {
 	if isPrimary {
-		grown := p.shared.recordPrimary(s, p.timeline)
+		p.shared.recordPrimary(s, p.timeline)
 		p.shared.topology.RecordSample(p.node.ID, s)
-		if grown {
-			p.shared.wakeAll()
-		}
+		p.shared.wakeStandbysBehind(s.LSN)
 		return
 	}
 	s.Lag = p.shared.lag(s)

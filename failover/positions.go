@@ -9,52 +9,81 @@ import (
 
 const (
 	idlePollInterval = time.Second            // idlePollInterval applies while no session needs a position.
-	minPollInterval  = time.Millisecond       // minPollInterval is the shortest time between polls of a node.
+	minPollInterval  = time.Millisecond       // minPollInterval paces the polls for which no statement waits.
 	slowPollInterval = 64 * time.Millisecond  // slowPollInterval applies to a standby that makes no progress.
 	demandWindow     = 2 * time.Second        // demandWindow is how long standbys are polled fast after the last demand.
+	urgentWindow     = 10 * time.Millisecond  // urgentWindow is how long a statement is assumed to wait after its request.
 	pollRetryDelay   = 250 * time.Millisecond // pollRetryDelay is the wait after an error.
+
+	// maxUnpacedPolls is how many polls in a row may find a standby behind before its polls are paced again.
+	// A healthy standby replays a commit within a few round trips.
+	maxUnpacedPolls = 3
 )
+
+// pollDemand holds the times after which sessions need a sample of the primary.
+type pollDemand struct {
+	latest time.Time // latest covers all requests.
+	urgent time.Time // urgent covers the requests for which a statement waits.
+}
 
 // pollSchedule decides when a node's position is polled next. It is a plain value.
 type pollSchedule struct {
 	last      time.Time // last is when the last poll began.
 	lsn       cluster.LSN
+	behind    int // behind counts consecutive polls in which the node was behind.
 	unchanged int // unchanged counts consecutive polls in which the node was behind and made no progress.
 	failed    bool
 }
 
-// primaryDue returns when to poll the primary. That is almost immediately if a session needs a newer
-// sample than the last.
-func (p pollSchedule) primaryDue(needed time.Time) time.Time {
+// primaryDue returns when to poll the primary. That is at once if a statement waits for a newer sample
+// than the last.
+func (p pollSchedule) primaryDue(d pollDemand) time.Time {
 	switch {
 	case p.failed:
 		return p.last.Add(pollRetryDelay)
-	case needed.After(p.last):
+	case !d.urgent.Before(p.last):
+		return p.last
+	case !d.latest.Before(p.last):
 		return p.last.Add(minPollInterval)
 	}
 	return p.last.Add(idlePollInterval)
 }
 
 // standbyDue returns when to poll a standby. It is polled fast while it is behind target, the primary's
-// newest sample, and a session has recently needed a position. The interval grows while the standby
-// makes no progress.
-func (p pollSchedule) standbyDue(target cluster.LSN, needed time.Time) time.Time {
+// newest sample, and a session has recently needed a position. It is polled at once if a statement
+// probably waits for it. The interval grows while the standby makes no progress.
+func (p pollSchedule) standbyDue(target cluster.LSN, d pollDemand) time.Time {
 	switch {
 	case p.failed:
 		return p.last.Add(pollRetryDelay)
-	case p.lsn < target && needed.Add(demandWindow).After(p.last):
-		return p.last.Add(min(minPollInterval<<min(p.unchanged, 16), slowPollInterval))
+	case p.lsn >= target || !d.latest.Add(demandWindow).After(p.last):
+		return p.last.Add(idlePollInterval)
+	case p.behind < maxUnpacedPolls && d.urgent.Add(urgentWindow).After(p.last):
+		return p.last
 	}
-	return p.last.Add(idlePollInterval)
+	return p.last.Add(min(minPollInterval<<min(max(p.unchanged-maxUnpacedPolls, 0), 16), slowPollInterval))
 }
 
-// afterPoll returns the schedule after a poll that started at began and found lsn.
+// afterPoll returns the schedule after a poll that started at began and found lsn. target is the
+// primary's newest position at that time.
 func (p pollSchedule) afterPoll(began time.Time, lsn, target cluster.LSN) pollSchedule {
 	next := pollSchedule{last: began, lsn: lsn}
-	if lsn == p.lsn && lsn < target {
+	if lsn < target {
+		next.behind = p.behind + 1
+	}
+	if lsn < target && lsn == p.lsn {
 		next.unchanged = p.unchanged + 1
 	}
 	return next
+}
+
+// nextRoundTrip updates the estimate of a node's round-trip time with the duration of a poll. The estimate
+// rises slowly, because a single slow poll says more about the scheduler than about the network.
+func nextRoundTrip(estimate, took time.Duration) time.Duration {
+	if estimate == 0 {
+		return took
+	}
+	return min(took, estimate+estimate/8)
 }
 
 // afterFailure returns the schedule after a failed poll.

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -14,62 +15,68 @@ func at(d time.Duration) time.Time { return epochStart.Add(d) }
 func TestPrimaryDue(t *testing.T) {
 	t.Parallel()
 	last := pollSchedule{last: at(0)}
+	soon := func(d time.Duration) pollDemand { return pollDemand{latest: at(d)} }
 	cases := []struct {
 		name     string
 		schedule pollSchedule
-		needed   time.Time
+		demand   pollDemand
 		want     time.Duration
 	}{
-		{"no position was ever needed", last, time.Time{}, idlePollInterval},
-		{"the last sample is recent enough", last, at(0), idlePollInterval},
-		{"a newer sample is needed", last, at(time.Microsecond), minPollInterval},
-		{"after an error", pollSchedule{last: at(0), failed: true}, at(time.Second), pollRetryDelay},
+		{"no position was ever needed", last, pollDemand{}, idlePollInterval},
+		{"the last sample is recent enough", last, urgently(-1), idlePollInterval},
+		{"a newer sample is needed", last, soon(time.Microsecond), minPollInterval},
+		{"a statement waits for a newer sample", last, urgently(time.Microsecond), 0},
+		{"a sample of the same instant is not newer", last, urgently(0), 0},
+		{"after an error", pollSchedule{last: at(0), failed: true}, urgently(time.Second), pollRetryDelay},
 	}
 	for _, c := range cases {
-		if got := c.schedule.primaryDue(c.needed); !got.Equal(at(c.want)) {
+		if got := c.schedule.primaryDue(c.demand); !got.Equal(at(c.want)) {
 			t.Errorf("%s: due after %v, want %v", c.name, got.Sub(epochStart), c.want)
 		}
 	}
 }
 
+func urgently(d time.Duration) pollDemand { return pollDemand{latest: at(d), urgent: at(d)} }
+
 func TestStandbyDue(t *testing.T) {
 	t.Parallel()
 	p := pollSchedule{}.afterPoll(at(0), 100, 100)
-	if got := p.standbyDue(100, at(0)); !got.Equal(at(idlePollInterval)) {
+	if got := p.standbyDue(100, urgently(0)); !got.Equal(at(idlePollInterval)) {
 		t.Errorf("caught up: due %v", got)
 	}
-	if got := p.standbyDue(200, at(0)); !got.Equal(at(minPollInterval)) {
-		t.Errorf("behind after an idle period: due %v", got)
+	if got := p.standbyDue(200, pollDemand{latest: at(0)}); !got.Equal(at(minPollInterval)) {
+		t.Errorf("behind, while no statement waits: due %v", got)
 	}
-	if got := p.standbyDue(200, at(-demandWindow)); !got.Equal(at(idlePollInterval)) {
+	if got := p.standbyDue(200, urgently(-demandWindow)); !got.Equal(at(idlePollInterval)) {
 		t.Errorf("behind, without demand: due %v", got)
 	}
-	var gaps []time.Duration
-	for now := at(0); len(gaps) < 9; {
-		p = p.afterPoll(now, 100, 200)
-		next := p.standbyDue(200, now)
-		gaps = append(gaps, next.Sub(now))
-		now = next
+	gaps := func(progress cluster.LSN) (ms []int64) {
+		for now, q := time.Duration(0), p; len(ms) < 12; {
+			gap := q.standbyDue(200, urgently(now)).Sub(at(now))
+			ms, now = append(ms, gap.Milliseconds()), now+gap
+			q = q.afterPoll(at(now), q.lsn+progress, 200)
+		}
+		return ms
 	}
-	if gaps[0] != 2*minPollInterval || gaps[8] != slowPollInterval {
-		t.Errorf("poll intervals of a standby that makes no progress: %v", gaps)
+	if got := gaps(0); !slices.Equal(got, []int64{0, 0, 0, 1, 2, 4, 8, 16, 32, 64, 64, 64}) {
+		t.Errorf("poll intervals of a standby that makes no progress: %v", got)
 	}
-	if p = p.afterPoll(at(time.Second), 150, 200); p.unchanged != 0 {
-		t.Errorf("the standby advanced, but still counts as unchanged (%d)", p.unchanged)
+	if got := gaps(1); !slices.Equal(got, []int64{0, 0, 0, 1, 1, 1, 1, 1, 1, 1, 1, 1}) {
+		t.Errorf("poll intervals of a standby that advances, but stays behind: %v", got)
 	}
 }
 
-// TestPollsPerSecond checks that a demand for a position every 100 us causes at most one poll per
-// millisecond, and that an idle second causes only one poll.
+// TestPollsPerSecond checks that a request every 100 us causes at most one poll per millisecond if no
+// statement waits for it, and that an idle second causes only one poll.
 func TestPollsPerSecond(t *testing.T) {
 	t.Parallel()
 	busy, idle := 0, 0
 	p, q := pollSchedule{last: at(0)}, pollSchedule{last: at(0)}
 	for now := time.Duration(0); now <= time.Second; now += 100 * time.Microsecond {
-		if !p.primaryDue(at(now)).After(at(now)) {
+		if !p.primaryDue(pollDemand{latest: at(now)}).After(at(now)) {
 			p, busy = p.afterPoll(at(now), 1, 1), busy+1
 		}
-		if !q.primaryDue(time.Time{}).After(at(now)) {
+		if !q.primaryDue(pollDemand{}).After(at(now)) {
 			q, idle = q.afterPoll(at(now), 1, 1), idle+1
 		}
 	}

@@ -29,7 +29,7 @@ type visibilityTracker struct {
 	epoch    cluster.Epoch
 	pending  []pendingXIDs // pending is indexed by node.
 	lastPoll time.Time
-	interval time.Duration // interval is the time between two polls.
+	interval time.Duration // interval is the time between two polls. It is 0 unless they make no progress.
 }
 
 func newVisibilityTracker(c *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) *visibilityTracker {
@@ -110,13 +110,12 @@ func (c *visibilityTracker) updateStandby(ctx context.Context, node cluster.Node
 		next, until = next.applyStandbyAnswer(finished)
 	}
 	c.pending[node] = next
-	if until.IsZero() {
-		return
+	if needed && (!until.IsZero() || !next.asked) {
+		c.interval = 0
 	}
-	if needed {
-		c.interval = minPollInterval
+	if !until.IsZero() {
+		c.topology.SetVisibilityProof(node, cluster.VisibilityProof{Epoch: c.epoch, Until: until})
 	}
-	c.topology.SetVisibilityProof(node, cluster.VisibilityProof{Epoch: c.epoch, Until: until})
 }
 
 // runningXIDs returns the primary's running transactions.

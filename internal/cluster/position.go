@@ -19,6 +19,9 @@ type Sample struct {
 	Delay time.Duration // Delay is a standby's recovery_min_apply_delay.
 	Stall *Stall        // Stall is nil unless the node is a standby whose replay waits for a lock.
 
+	// RoundTrip is how long the quicker ones of the node's recent polls took.
+	RoundTrip time.Duration
+
 	Started ServerStart // Started identifies the server that reported the position.
 }
 
@@ -115,35 +118,3 @@ func (b *Topology) ForgetPosition(id NodeID, at time.Time) {
 	b.positions[id].forgottenAt.Store(&at)
 	b.positions[id].sample.Store(nil)
 }
-
-// pollRequests tells the pollers that a session needs a more recent WAL position.
-type pollRequests struct {
-	at   *atomic.Int64 // at is the time of the latest request, in Unix nanoseconds.
-	wake chan struct{} // wake has one slot, which is full while a request is pending.
-}
-
-func newPollRequests() pollRequests { return pollRequests{new(atomic.Int64), make(chan struct{}, 1)} }
-
-// RequestPoll asks the pollers for samples whose Began is later than at. If a wake-up is already
-// pending, it costs only one atomic store.
-func (b *Topology) RequestPoll(at time.Time) {
-	b.pollRequests.at.Store(at.UnixNano())
-	select {
-	case b.pollRequests.wake <- struct{}{}:
-	default:
-	}
-}
-
-// LastPollRequest returns the time passed to the latest RequestPoll, or the zero time if there was
-// none.
-func (b *Topology) LastPollRequest() time.Time {
-	n := b.pollRequests.at.Load()
-	if n == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, n)
-}
-
-// PollRequests returns a channel that is signalled by RequestPoll. The channel has one slot and is
-// meant for one receiver.
-func (b *Topology) PollRequests() <-chan struct{} { return b.pollRequests.wake }

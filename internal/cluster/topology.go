@@ -199,7 +199,8 @@ func NewTopology(nodes []Node, now time.Time) *Topology {
 		}
 		first.Nodes = append(first.Nodes, state)
 	}
-	b := &Topology{pollRequests: newPollRequests(), proofRequests: make(chan struct{}, 1), createdAt: now}
+	b := &Topology{proofRequests: make(chan struct{}, 1), createdAt: now}
+	b.pollRequests.init()
 	b.published = first
 	b.current.Store(first)
 	return b

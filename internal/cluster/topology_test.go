@@ -132,12 +132,12 @@ func TestPollRequestsAreCoalesced(t *testing.T) {
 	if !b.LastPollRequest().IsZero() {
 		t.Errorf("the last poll request is %v, want none", b.LastPollRequest())
 	}
-	for i := range 3 {
-		b.RequestPoll(noon.Add(time.Duration(i)))
+	for _, at := range []time.Duration{1, 2, 1} {
+		b.RequestPoll(noon.Add(at))
 	}
-	<-b.PollRequests()
+	<-b.PollerWakeups(1)
 	select {
-	case <-b.PollRequests():
+	case <-b.PollerWakeups(1):
 		t.Error("woken twice")
 	default:
 	}
@@ -202,5 +202,25 @@ func TestTranslateTokenLossless(t *testing.T) {
 		if got, ok := s.TranslateToken(c.t, c.waited); got != c.want || ok != c.ok {
 			t.Errorf("%+v, waited %v: %+v, %v", c.t, c.waited, got, ok)
 		}
+	}
+}
+
+// TestUrgentPollRequest checks that a waiting statement wakes only the primary's poller, and only once.
+func TestUrgentPollRequest(t *testing.T) {
+	b := NewTopology(threeNodes, noon)
+	s := b.Current().Clone()
+	s.Primary = 1
+	b.Publish(s)
+	for _, want := range []int{1, 0} {
+		b.RequestPollNow(noon.Add(5))
+		if others, primary := len(b.PollerWakeups(0))+len(b.PollerWakeups(2)), len(b.PollerWakeups(1)); others != 0 || primary != want {
+			t.Fatalf("the primary's poller has %d wakeups and the others have %d, want %d and 0", primary, others, want)
+		}
+		if want > 0 {
+			<-b.PollerWakeups(1)
+		}
+	}
+	if b.RequestPoll(noon.Add(9)); !b.LastUrgentPollRequest().Equal(noon.Add(5)) || !b.LastPollRequest().Equal(noon.Add(9)) {
+		t.Errorf("the last requests are %v and %v", b.LastUrgentPollRequest(), b.LastPollRequest())
 	}
 }

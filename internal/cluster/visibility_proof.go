@@ -29,10 +29,7 @@ func (b *Topology) SetVisibilityProof(id NodeID, c VisibilityProof) {
 
 // RequestVisibilityProof asks for a proof for a standby whose Until is later than at.
 func (b *Topology) RequestVisibilityProof(id NodeID, at time.Time) {
-	requested, n := &b.positions[id].proofRequestedAt, int64(at.Sub(b.createdAt))
-	for old := requested.Load(); old < n && !requested.CompareAndSwap(old, n); {
-		old = requested.Load()
-	}
+	b.raise(&b.positions[id].proofRequestedAt, at)
 	select {
 	case b.proofRequests <- struct{}{}:
 	default:

@@ -50,7 +50,10 @@ func Visit[T any](ctx context.Context, l *reactor.Loop, list func() []T, f func(
 }
 
 // Signal wakes the tasks, on any event loop, that wait for an event.
-type Signal struct{ byLoop []*waiters }
+type Signal struct {
+	byLoop     []*waiters
+	broadcasts atomic.Uint64
+}
 
 // waiters holds the waiting tasks of one event loop.
 type waiters struct {
@@ -75,8 +78,23 @@ func (s *Signal) Watch(t *reactor.Task) {
 	w.count.Store(int32(len(w.tasks)))
 }
 
+// Broadcasts returns the number of broadcasts so far.
+func (s *Signal) Broadcasts() uint64 { return s.broadcasts.Load() }
+
+// WatchSince is like Watch, for a task that got seen from Broadcasts before it examined the state. If it
+// has missed a broadcast since then, its next wait ends at once. It returns the new value of seen.
+func (s *Signal) WatchSince(t *reactor.Task, seen uint64) uint64 {
+	s.Watch(t)
+	now := s.Broadcasts()
+	if now != seen {
+		t.Wake()
+	}
+	return now
+}
+
 // Broadcast wakes the registered tasks. It may be called from any goroutine.
 func (s *Signal) Broadcast() {
+	s.broadcasts.Add(1)
 	for _, w := range s.byLoop {
 		if w.count.Load() > 0 {
 			w.loop.Post(w.wake)

@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// pollRequests tells the pollers that sessions need more recent WAL positions.
+type pollRequests struct {
+	// latest and urgent are the highest times passed to any request and to RequestPollNow, in nanoseconds
+	// since Topology.createdAt. They are 0 before the first request.
+	latest, urgent atomic.Int64
+	wake           [MaxNodes]chan struct{} // wake has a channel with one slot for each node's poller.
+}
+
+func (p *pollRequests) init() {
+	for i := range p.wake {
+		p.wake[i] = make(chan struct{}, 1)
+	}
+}
+
+// RequestPoll asks the pollers for samples whose Began is later than at. The pollers pace these polls, so
+// it suits a caller that does not wait for the result.
+func (b *Topology) RequestPoll(at time.Time) {
+	b.raise(&b.pollRequests.latest, at)
+	b.WakePollers()
+}
+
+// RequestPollNow asks for a sample of the primary whose Began is later than at, on behalf of a statement
+// that waits for it. The poll starts at once, or as soon as the current one has ended. It serves all
+// requests made until then. A caller that repeats the request with the same time causes no further poll.
+func (b *Topology) RequestPollNow(at time.Time) {
+	b.raise(&b.pollRequests.latest, at)
+	if primary := b.Current().Primary; b.raise(&b.pollRequests.urgent, at) && primary != NoNode {
+		b.WakePoller(primary)
+	}
+}
+
+// LastPollRequest returns the latest time passed to RequestPoll or RequestPollNow, or the zero time.
+func (b *Topology) LastPollRequest() time.Time { return b.timeOf(&b.pollRequests.latest) }
+
+// LastUrgentPollRequest returns the latest time passed to RequestPollNow, or the zero time.
+func (b *Topology) LastUrgentPollRequest() time.Time { return b.timeOf(&b.pollRequests.urgent) }
+
+// raise stores at in a time that is kept as nanoseconds since createdAt, and reports whether it was later
+// than the stored one.
+func (b *Topology) raise(stored *atomic.Int64, at time.Time) bool {
+	n := int64(at.Sub(b.createdAt))
+	for old := stored.Load(); old < n; old = stored.Load() {
+		if stored.CompareAndSwap(old, n) {
+			return true
+		}
+	}
+	return false
+}
+
+func (b *Topology) timeOf(stored *atomic.Int64) time.Time {
+	if n := stored.Load(); n != 0 {
+		return b.createdAt.Add(time.Duration(n))
+	}
+	return time.Time{}
+}
+
+// WakePoller makes a node's poller recompute when to poll next. It never blocks.
+func (b *Topology) WakePoller(id NodeID) {
+	select {
+	case b.pollRequests.wake[id] <- struct{}{}:
+	default:
+	}
+}
+
+// WakePollers calls WakePoller for all nodes.
+func (b *Topology) WakePollers() {
+	for id := range b.Current().Nodes {
+		b.WakePoller(NodeID(id))
+	}
+}
+
+// PollerWakeups returns the channel that WakePoller signals. It is meant for one receiver.
+func (b *Topology) PollerWakeups(id NodeID) <-chan struct{} { return b.pollRequests.wake[id] }
