@@ -85,17 +85,17 @@ func (s *stepper) launch(n *nodeView, role cluster.Role) {
 	n.Launch.Running = true
 	n.Launch.Attempts++
 	a := Action{Kind: Launch, Node: n.ID, To: cluster.NoNode, Role: role, History: s.wal.highWater}
-	if role == cluster.Primary && !s.promotionPending {
-		a.Standbys = s.unseenNodes()
+	if !s.promotionPending { // A standby that is started may be promoted, so the check applies to it too.
+		a.Standbys = s.unseenNodes(n.ID)
 	}
 	s.emit(a)
 }
 
-// unseenNodes returns the nodes that may have been promoted while pgherd was not watching, and whose
-// timeline can only be read on their hosts.
-func (s *stepper) unseenNodes() (ids []cluster.NodeID) {
+// unseenNodes returns the nodes other than except that may have been promoted while pgherd was not
+// watching, and whose timeline can only be read on their hosts.
+func (s *stepper) unseenNodes(except cluster.NodeID) (ids []cluster.NodeID) {
 	for _, n := range s.nodes {
-		if n.ID != s.primary && !n.isRemoved() && n.Last.Outcome != Alive && n.Access.HasHostAccess() && !n.Detached && !n.Diverged && !n.Forked {
+		if n.ID != s.primary && n.ID != except && !n.isRemoved() && n.Last.Outcome != Alive && n.Access.HasHostAccess() && !n.Detached && !n.Diverged && !n.Forked {
 			ids = append(ids, n.ID)
 		}
 	}

@@ -1,0 +1,85 @@
+package failover
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// awaitReason waits until the reason of a node's status contains text.
+func (r *rig) awaitReason(id cluster.NodeID, text string) {
+	r.t.Helper()
+	r.await(text, func(s *cluster.Snapshot) bool { return strings.Contains(s.Nodes[id].Reason, text) })
+}
+
+// TestLaunchAfterPowerLoss checks that pgherd starts the primary of a cluster that is stopped, but not
+// while its data directory is being restored, and that RESTART NODE starts a stopped standby.
+func TestLaunchAfterPowerLoss(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, func(c *decide.Config) { c.AutoRecover, c.RestartGrace = true, time.Second })
+	r.write(0, 1)
+	if err := r.engine.Detach(t.Context(), 1); err != nil {
+		t.Fatal(err)
+	}
+	r.stop()
+	r.pg.Stop(1)
+	r.pg.Kill(0)
+	h, signal := r.pg.Instance(0).Host(), filepath.Join(r.pg.Node(0).DataDirectory, "recovery.signal")
+	if err := h.WriteFile(signal, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r.start()
+	r.awaitReason(0, "is being restored from a backup")
+	if err := h.RemoveAll(signal); err != nil {
+		t.Fatal(err)
+	}
+	r.await("the primary", func(s *cluster.Snapshot) bool { return s.WritableNode() == 0 })
+	if running, err := r.pg.Instance(1).Running(); err != nil || running {
+		t.Fatalf("the detached node is running: %v, %v", running, err)
+	}
+	if err := r.engine.Restart(t.Context(), 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	r.write(0, 1)
+}
+
+// TestLaunchCreatesNoSecondPrimary checks that the recorded primary is not started if a stopped node was
+// promoted while pgherd was down, and that RESTART NODE does not start that node as a standby.
+func TestLaunchCreatesNoSecondPrimary(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, func(c *decide.Config) { c.AutoRecover, c.RestartGrace = true, time.Second })
+	r.write(0, 1)
+	r.stop()
+	r.pg.Stop(0)
+	r.pg.Exec(1, "SELECT pg_promote()")
+	r.pg.Kill(1)
+	r.start()
+	r.awaitReason(0, "node 1 is on a later timeline")
+	r.awaitReason(1, "would start as a second primary")
+	pgtest.Await(t, time.Minute, "a refusal", func() bool {
+		err := r.engine.Restart(t.Context(), 1, nil) // An automatic attempt may be running.
+		if err == nil {
+			t.Fatal("node 1 was started")
+		}
+		return strings.Contains(err.Error(), "would start as a second primary")
+	})
+}
+
+// TestRestoreCommandIsResetLater checks that pgherd undoes a temporary restore_command that an earlier
+// process has left.
+func TestRestoreCommandIsResetLater(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	r.pg.Exec(1, "ALTER SYSTEM SET restore_command = '"+disabledRestorePrefix+"false'")
+	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	conn := r.pg.Conn(1)
+	pgtest.Await(t, time.Minute, "the node's own restore_command", func() bool {
+		var command string
+		return conn.QueryRow(t.Context(), "SHOW restore_command").Scan(&command) == nil && command == "false"
+	})
+}
