@@ -119,6 +119,8 @@ func (c *pgCluster) postToSessionsOn(workers []*worker, node cluster.NodeID, f f
 type writeTracker struct {
 	start time.Time    // start is when the Server was created.
 	last  atomic.Int64 // last is in nanoseconds since start, or 0 before the first write.
+	// processes counts the other processes of a takeover that may acknowledge writes.
+	processes atomic.Int32
 }
 
 // recordWrite records that a write of any session was acknowledged at the given time.

@@ -97,3 +97,17 @@ func (u *exchange) recordLostPrimary() {
 		u.recordObservation(false)
 	}
 }
+
+// ShareWrites tells the Servers of all clusters that the other process of a takeover may acknowledge writes
+// from now on, until stop is called. Reads then treat that process like another pgherd instance.
+func (s *Server) ShareWrites() (stop func()) {
+	for _, each := range s.servers {
+		each.cluster.writes.processes.Add(1)
+	}
+	return func() {
+		for _, each := range s.servers {
+			each.cluster.writes.recordWrite(time.Now())
+			each.cluster.writes.processes.Add(-1)
+		}
+	}
+}

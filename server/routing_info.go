@@ -78,7 +78,7 @@ func (u *exchange) routingInput(need routing.Need) routing.Input {
 	}
 	switch {
 	case u.ahead.routingInfo.sawEarlierWrites:
-	case c.Shared && s.route.MustSeeAllWrites(): // Another pgherd may have acknowledged a write just now.
+	case (c.Shared || s.cluster.writes.processes.Load() > 0) && s.route.MustSeeAllWrites(): // Another pgherd may have acknowledged a write just now.
 		in.LastWrite = time.Now()
 	default:
 		in.LastWrite = s.cluster.writes.lastWrite()

@@ -32,6 +32,8 @@ type Predecessor struct {
 	outbox  chan message        // outbox queues messages for the old process.
 	exited  chan struct{}       // exited is closed when the old process has exited.
 	calls   pendingCalls
+	// stopSharing ends server.Server.ShareWrites, which TakeControl begins.
+	stopSharing func()
 }
 
 // These are the uses of the server's listening sockets, as sent in boundSocket.For.
@@ -151,6 +153,7 @@ func (p *Predecessor) TakeControl(self Process) error {
 		return fmt.Errorf("takeover failed: process %d did not release control: %w", p.state.PID, cmp.Or(err, errUnexpectedMessage))
 	}
 	self.Server.BeginAdoption(m.Yours.LastID)
+	p.stopSharing = self.Server.ShareWrites()
 	return nil
 }
 
@@ -169,6 +172,9 @@ func (p *Predecessor) Serve(ctx context.Context, self Process) {
 	var sending sync.WaitGroup
 	sending.Go(func() { p.sendLoop(self.Topology) })
 	clients, err := p.receive(self)
+	if errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) { // After any other error, the old process may still serve.
+		p.stopSharing()
+	}
 	self.Server.FinishAdoption(ctx)
 	p.enqueue(message{}) // This send fails on the closed link, which ends sendLoop.
 	sending.Wait()

@@ -150,11 +150,13 @@ func (s *Successors) handOverState(ctx context.Context, link *takeover.Link, e t
 	if err := link.Receive(&m); err != nil || !m.Reigns {
 		return errors.Join(errors.New("the new process has exited"), err)
 	}
+	stopSharing := s.self.Server.ShareWrites() // The new process serves clients as soon as it gets the answer.
 	lastID, err := s.self.Server.PauseAccepting(ctx)
 	if err == nil {
 		err = link.Send(message{Yours: &takeoverRelease{lastID}})
 	}
 	if err != nil {
+		stopSharing()
 		s.self.Server.ResumeAccepting()
 		return err
 	}
