@@ -38,6 +38,7 @@ var start = time.Unix(1_000_000, 0)
 //	block none|reads|wrote                  set the transaction state of the following statements
 //	roll X                                  set the roll of the following statements, from 0 to 1
 //	write [MS] | select [MS] -> NODE REASON [hopeful] [ahead]   check the route of a statement
+//	stay ID -> REASON                       check whether a read may run on the standby that it is tied to
 //
 // In a route, "hopeful" means Route.WorthWaiting, and "ahead" means Session.AheadOfPrimary.
 type scenario struct {
@@ -107,6 +108,11 @@ func (s *scenario) step(line int, f []string) {
 		s.session.ResetAfterLoss(s.topology.Current().Epoch)
 	case "write", "select":
 		s.decide(line, f)
+	case "stay":
+		in := Input{Topology: s.topology, LastWrite: s.lastOtherWrite}
+		if got, want := Stay(in, &s.session, cluster.NodeID(number(f[1]))), strings.Join(f[3:], " "); got.String() != want {
+			s.t.Errorf("line %d: got %s, want %s", line, got, want)
+		}
 	default:
 		s.t.Fatalf("line %d: unknown step %s", line, f[0])
 	}

@@ -81,6 +81,9 @@ func (u *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
 	case u.isDeferrableBegin(f):
 		u.ahead.batch.begin = f
 		return u.session.needOfBlock(f.Modes, &u.ahead.batch)
+	case f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) && !u.mayTieToStandby(f.Modes):
+		u.ahead.routingInfo.needPrimary(routing.OpensBlock)
+		return routing.Write
 	}
 	return needOf(f)
 }
@@ -107,11 +110,18 @@ func (s *session) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
 	return routing.Write
 }
 
+// mayTieToStandby reports whether a transaction block with these modes may be tied to a standby. A block
+// with one snapshot may. At READ COMMITTED each later statement would have to wait until that standby has
+// caught up, so the session must have asked for a standby.
+func (u *exchange) mayTieToStandby(m sqlparse.Modes) bool {
+	s := u.session
+	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || s.route.WantsStandby(u.ahead.routingInfo.hint))
+}
+
 // needInBlock returns the kind of node that a statement needs in a transaction block with these modes
 // that is not yet tied to a server connection.
 func (u *exchange) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
-	s := u.session
-	if s.needOfBlock(m, &u.ahead.batch) == routing.Write {
+	if u.session.needOfBlock(m, &u.ahead.batch) == routing.Write {
 		return routing.Write
 	}
 	switch {
@@ -121,7 +131,7 @@ func (u *exchange) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need
 		return routing.Write
 	case isMovableRead(f) && !u.ahead.batch.unproven:
 		return routing.Read
-	case s.Settings.IsReadOnly(m) && (needOf(f) == routing.Read || isStandbyCursorCommand(f)):
+	case u.mayTieToStandby(f.Modes.Within(m)) && (needOf(f) == routing.Read || isStandbyCursorCommand(f)):
 		u.ahead.batch.tiesBlock = true
 		return routing.Read
 	}
@@ -148,7 +158,7 @@ func isStandbyCursorCommand(f *sqlparse.Facts) bool {
 
 // needIfTying returns the kind of node that a message needs in a movable transaction block. ties is
 // true if the message ties the block to its server connection, because it may leave a portal open or
-// contains a value such as 'now'. Such a message needs the primary unless the block is read-only.
+// contains a value such as 'now'. Such a message needs the primary unless mayTieToStandby is true.
 func (u *exchange) needIfTying(ties bool) routing.Need {
 	s, m := u.session, u.session.Tx.Modes()
 	switch {
@@ -158,7 +168,7 @@ func (u *exchange) needIfTying(ties bool) routing.Need {
 		return routing.Read
 	}
 	u.ahead.batch.tiesBlock = u.ahead.batch.tiesBlock || ties
-	if ties && !s.Settings.IsReadOnly(m) {
+	if ties && !u.mayTieToStandby(m) {
 		return routing.Write
 	}
 	return routing.Read

@@ -51,7 +51,7 @@ func (s *session) cancel(done func()) {
 	switch u := s.exchange; {
 	case s.closed || u == nil:
 		done()
-	case s.server == nil:
+	case s.server == nil || u.meter.Waiting():
 		s.canceled = true
 		u.task.Wake()
 		done()

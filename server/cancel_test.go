@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 )
@@ -27,20 +26,10 @@ func TestCancelWaitsForOwnStatement(t *testing.T) {
 	}
 	resume := sync.OnceFunc(func() { _ = syscall.Kill(backend, syscall.SIGCONT) })
 	defer resume()
-	awaitExchange := func(cond func(*exchange) bool) {
-		await(t, func() bool {
-			var found atomic.Bool
-			return r.server.eachSession(t.Context(), func(s *session) {
-				if s.exchange != nil && cond(s.exchange) {
-					found.Store(true)
-				}
-			}) == nil && found.Load()
-		})
-	}
 	a.send(mQuery("select pg_sleep(600)"))
-	awaitExchange(func(u *exchange) bool { return u.pipeline.OwnBatchFirst() })
+	r.awaitExchange(func(u *exchange) bool { return u.pipeline.OwnBatchFirst() })
 	r.server.Cancel(a.pid, a.secret)
-	awaitExchange(func(u *exchange) bool { return len(u.heldCancels) == 1 })
+	r.awaitExchange(func(u *exchange) bool { return len(u.heldCancels) == 1 })
 	resume()
 	// PostgreSQL ignores a request that arrives between two statements, so the client may have to repeat it.
 	observer := r.cluster.Conn(0)

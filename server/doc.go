@@ -77,6 +77,7 @@
 //
 // Special batches:
 //   - transaction_block.go: transaction blocks that may continue on another node
+//   - kept_standby.go: statements of a session that cannot leave its standby
 //   - shortcut.go: the decision to forward a request, rewrite it or answer it locally
 //   - shortcut_answer.go, shortcut_rewrite.go: the local answers and the rewrites
 //   - local_statement.go, signal.go: answering local statements

@@ -29,7 +29,7 @@ func (u *exchange) encode(typ byte, size int) (bool, error) {
 		return true, nil
 	}
 	u.pipeline.Open().SetEnd(u.input.Offset() + size)
-	if u.rules != nil && u.refuseByRule(typ, frame, size) {
+	if u.rules != nil && u.refuseByRule(typ, frame, size) || u.refuseUnanalyzed(typ == wire.FunctionCall, size) {
 		return true, nil
 	}
 	switch typ {
@@ -91,6 +91,9 @@ func (u *exchange) encodeExecute(frame []byte) {
 // encodeLarge streams a frame that is too large to buffer. Its contents are not analyzed, so its
 // effects are unknown.
 func (u *exchange) encodeLarge(typ byte, size int) (bool, error) {
+	if u.refuseUnanalyzed(typ == wire.Query || typ == wire.FunctionCall, size) {
+		return true, nil
+	}
 	b := u.input.Pending()
 	switch typ {
 	case wire.CopyData:
@@ -132,7 +135,11 @@ func (u *exchange) encodeQuery(frame []byte) {
 	f := u.nextFacts(sql)
 	text := func() []byte { return sql }
 	d := s.details(f, text)
-	refused := cmp.Or(s.validateStatement(d), u.isolate(f, true))
+	refused := s.validateStatement(d)
+	if refused == nil {
+		refused = u.admitStatement(f)
+	}
+	refused = cmp.Or(refused, u.isolate(f, true))
 	before := u.saveUnnamed()
 	s.Statements.Unnamed.ClearSQL()
 	if refused != nil {

@@ -52,6 +52,10 @@ type exchange struct {
 	leasing leaseSearch  // leasing is the search for the batch's server connection.
 	waiter  *pool.Waiter // waiter is the session's place in a pool's queue. It is kept for reuse in the next wait.
 
+	// freshUntil is an offset in the input. The session's node is known to be fresh enough for the
+	// messages that begin before it, because they had arrived when that was checked.
+	freshUntil int
+
 	rules *guard.Rules // rules is nil unless a statement is blocked or limited; see guards.go.
 	slots guard.Slots  // slots holds the session's slots of limited statements.
 	// rulesAreNew is set if the rules have changed since the current batch began.

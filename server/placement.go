@@ -57,7 +57,8 @@ func (u *exchange) keepsCurrentServer() bool {
 // canPipelineOnStandby reports whether a batch may be sent to a standby behind other batches, each of
 // which may have to be retried. A standby that was chosen by the first batch's tables is too far behind.
 func (u *exchange) canPipelineOnStandby(need routing.Need) bool {
-	return need == routing.Read && u.leasing.route.Reason != routing.TablesUnchanged && u.ahead.batch.begin == nil && u.ahead.batch.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes
+	return need == routing.Read && u.leasing.route.Reason != routing.TablesUnchanged && u.ahead.batch.begin == nil && u.ahead.batch.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes &&
+		u.standbyIsFresh()
 }
 
 // placeBatch leases a server connection for the scanned batch, unless pgherd can answer the batch
@@ -87,6 +88,7 @@ func (u *exchange) leaseServer(need routing.Need) error {
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
 	u.fallback.toPrimary = false
 	u.leasing = leaseSearch{exchange: u, need: need}
+	u.markInputFresh()
 	return u.continueLease()
 }
 

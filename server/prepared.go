@@ -31,6 +31,10 @@ func (u *exchange) encodeParse(frame []byte) error {
 		u.pipeline.Expect(u.rejectParse(string(name), e))
 		return nil
 	}
+	if e := u.awaitFreshStandby(f); e != nil { // The statement may name a table that has just been created.
+		u.pipeline.Expect(u.rejectParse(string(name), e))
+		return nil
+	}
 	u.isolateEarly(f)
 	if len(name) == 0 {
 		u.parseUnnamed(frame, body, f)
@@ -219,6 +223,14 @@ func (u *exchange) encodeBind(b []byte, size int) error {
 		return wire.Violation("malformed Bind")
 	}
 	if f := u.session.Statements.FactsOf(name); f != nil {
+		if e := u.admitStatement(f); e != nil {
+			u.pipeline.Expect(u.rejectParse(message.HiddenName, e))
+			if size > len(b) {
+				u.disableRetry()
+				u.input.DropFrame(size)
+			}
+			return nil
+		}
 		u.isolate(f, false)
 	}
 	server, p, err := u.resolveStatement(name)

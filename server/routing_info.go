@@ -28,8 +28,8 @@ func (r *routingInfo) add(f *sqlparse.Facts, nodes int) {
 	if f == nil {
 		return
 	}
-	if !r.writes && needOf(f) == routing.Write {
-		r.writes, r.reason = true, routing.PrimaryReason(f)
+	if needOf(f) == routing.Write {
+		r.needPrimary(routing.PrimaryReason(f))
 	}
 	r.readsSequenceValue = r.readsSequenceValue || f.Traits.Has(sqlparse.Sequences)
 	if f.Traits.Has(sqlparse.Begins) {
@@ -37,6 +37,13 @@ func (r *routingInfo) add(f *sqlparse.Facts, nodes int) {
 	}
 	if r.hint.Target == config.TargetAny {
 		r.hint = preferenceFromHint(f.Hint, nodes)
+	}
+}
+
+// needPrimary records a reason why the batch needs the primary, unless it has one already.
+func (r *routingInfo) needPrimary(why routing.Reason) {
+	if !r.writes {
+		r.writes, r.reason = true, why
 	}
 }
 

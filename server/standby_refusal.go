@@ -78,7 +78,7 @@ func (u *exchange) withStandbyHint(e *wire.Error) *wire.Error {
 		if kind != pgerr.RefusedReadOnly {
 			return nil
 		}
-		return e.WithHint("This pgherd has only standbys behind it. Send writes to the primary.")
+		return e.WithHint(pgerr.OnlyStandbysHint)
 	}
 	if kind == pgerr.NotRefused || kind == pgerr.RefusedMissingObject || s.Tx.Status() == wire.TxIdle || u.onPrimary() {
 		return nil
@@ -86,8 +86,7 @@ func (u *exchange) withStandbyHint(e *wire.Error) *wire.Error {
 	if kind == pgerr.RefusedReadOnly && !u.pipeline.FailedFacts().ReadOnly() {
 		return nil
 	}
-	return e.WithHint(strings.TrimSpace(e.Hint + " This transaction runs on a standby. To run it on the primary, execute SET " +
-		"pgherd.route = 'primary' before BEGIN."))
+	return e.WithHint(strings.TrimSpace(e.Hint + " " + pgerr.UsePrimaryHint))
 }
 
 // withDatabaseInUseHint adds a hint to a "database is being accessed by other users" error, because the

@@ -113,6 +113,7 @@ func (u *exchange) continueMovableBlock() (bool, error) {
 		return true, errAnswered
 	}
 	if ends || u.onPrimary() || need == routing.Read && u.canStayOnStandby() {
+		u.markInputFresh()
 		u.noteBlockTie(need)
 		u.retry = u.retryModeFor(need)
 		return true, nil

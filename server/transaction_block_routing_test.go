@@ -45,20 +45,26 @@ func testWhereBlocksRun(t *testing.T, r *rig) {
 		{"SERIALIZABLE", "", "begin isolation level serializable read only", "select 1", "T D:1 C:SELECT_1 Z:T", onPrimaryInBlock},
 		{"REPEATABLE READ", "", "begin isolation level repeatable read", "select 1", "T D:1 C:SELECT_1 Z:T", onPrimaryInBlock},
 		{"REPEATABLE READ, READ ONLY", "", "begin isolation level repeatable read, read only", "select 1", "T D:1 C:SELECT_1 Z:T", onStandbyInBlock},
-		{"READ ONLY", "", "begin read only", "savepoint a", "C:SAVEPOINT Z:T", onStandbyInBlock},
+		{"READ ONLY", "", "begin read only", "savepoint a", "C:SAVEPOINT Z:T", onPrimaryInBlock},
+		{"READ ONLY, reads only", "", "begin read only", "select 1", "T D:1 C:SELECT_1 Z:T", onStandbyInBlock},
+		{"READ ONLY, asked for a standby", "set pgherd.route = 'standby'", "begin read only", "savepoint a", "C:SAVEPOINT Z:T", onStandbyInBlock},
+		{"READ ONLY, with a hint", "", "begin read only", "/*pgherd: standby*/ select now() is null", "T D:f C:SELECT_1 Z:T", onStandbyInBlock},
+		{"READ ONLY, in one query", "", "", "begin read only; select 1", "C:BEGIN T D:1 C:SELECT_1 Z:T", onPrimaryInBlock},
+		{"one snapshot, in one query", "", "", repeatable + "; select 1", "C:BEGIN T D:1 C:SELECT_1 Z:T", onStandbyInBlock},
+		{"one snapshot given up", "", repeatable, "set transaction isolation level read committed", "C:SET Z:T", onPrimaryInBlock},
 		{"READ ONLY, for the primary", "", "begin read only", "show work_mem", "T D:4MB C:SHOW Z:T", onPrimaryInBlock},
 		{"default SERIALIZABLE", "set default_transaction_isolation = 'serializable'", "begin", "select 1", "T D:1 C:SELECT_1 Z:T", onPrimaryInBlock},
 		{"default REPEATABLE READ", "set default_transaction_isolation = 'Repeatable Read'", "begin", "select 1", "T D:1 C:SELECT_1 Z:T", onPrimaryInBlock},
 		{"the default overruled", "set default_transaction_isolation = 'repeatable read'", "begin isolation level read committed", "select 1", "T D:1 C:SELECT_1 Z:T", onStandbyInBlock},
 		{"default READ ONLY", "set default_transaction_isolation = 'repeatable read'; set default_transaction_read_only = on", "begin", "select 1", "T D:1 C:SELECT_1 Z:T", onStandbyInBlock},
 		{"now()", "", "begin", "select now() is null", "T D:f C:SELECT_1 Z:T", onPrimaryInBlock},
-		{"now() in READ ONLY", "", "begin read only", "select now() is null", "T D:f C:SELECT_1 Z:T", onStandbyInBlock},
+		{"now() in READ ONLY", "", "begin read only", "select now() is null", "T D:f C:SELECT_1 Z:T", onPrimaryInBlock},
 		{"a savepoint", "", "begin", "savepoint a", "C:SAVEPOINT Z:T", onPrimaryInBlock},
 		{"a lock", "", "begin", "select a from t where false for update", "T C:SELECT_0 Z:T", onPrimaryInBlock},
 		{"LOCK", "", "begin", "lock t", "C:LOCK_TABLE Z:T", onPrimaryInBlock},
 		{"SET LOCAL", "", "begin", "set local work_mem = '2MB'", "C:SET Z:T", onPrimaryInBlock},
 		{"set_config", "", "begin", "select set_config('my.own', 'x', true)", "T D:x C:SELECT_1 Z:T", onPrimaryInBlock},
-		{"set_config in READ ONLY", "", "begin read only", "select set_config('my.own', 'x', true)", "T D:x C:SELECT_1 Z:T", onStandbyInBlock},
+		{"set_config in READ ONLY", "", "begin read only", "select set_config('my.own', 'x', true)", "T D:x C:SELECT_1 Z:T", onPrimaryInBlock},
 		{"a refused read", "", "begin", "select f from writing", "T D:1 C:SELECT_1 Z:T", onPrimaryInBlock},
 		{"two statements in one", "", "begin", "select 1; select 2", "T D:1 C:SELECT_1 T D:2 C:SELECT_1 Z:T", onPrimaryInBlock},
 	} {
@@ -69,7 +75,9 @@ func testWhereBlocksRun(t *testing.T, r *rig) {
 				client.send(mQuery(c.before))
 				client.until('Z')
 			}
-			client.do(c.begin, begun)
+			if c.begin != "" {
+				client.do(c.begin, begun)
+			}
 			client.do(c.statement, c.answer)
 			client.do(whichNode, c.after)
 			client.do("rollback", rolledBack)
@@ -197,7 +205,7 @@ func TestDeferBegin(t *testing.T) {
 	}
 	c.do(whichNode, onPrimaryInBlock)
 	c.do("commit", committed)
-	c.do("begin read only", begun)
+	c.do(repeatable, begun)
 	c.do(whichNode, onStandbyInBlock)
 }
 

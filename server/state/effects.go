@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -67,6 +68,21 @@ type blockEffects struct {
 	begins bool           // begins is set if the batch has BEGIN.
 	modes  sqlparse.Modes // modes holds the modes of the BEGIN after the batch's last COMMIT or ROLLBACK.
 	ends   bool           // ends is set if the batch has COMMIT or ROLLBACK.
+	// isolation is the level that the batch gives its last transaction, if any. In doubt it is READ COMMITTED.
+	isolation     sqlparse.Isolation
+	takesSnapshot bool // takesSnapshot is set if the batch is certain to read in that transaction.
+}
+
+// noteSnapshot records what a statement does to the snapshot of its transaction.
+func (b *blockEffects) noteSnapshot(f *sqlparse.Facts) {
+	ends, begins := f.Traits.Has(sqlparse.Ends), f.Traits.Has(sqlparse.Begins)
+	switch {
+	case f.Traits.Has(sqlparse.Serializable), ends && (!begins || f.Traits.Has(sqlparse.MultiStatement)):
+		b.isolation = sqlparse.ReadCommitted // SET transaction_isolation counts as SERIALIZABLE, whatever its value.
+	case begins, f.Isolation != sqlparse.RepeatableRead: // SET SESSION CHARACTERISTICS has modes too.
+		b.isolation = cmp.Or(f.Isolation, b.isolation)
+	}
+	b.takesSnapshot = !ends && (b.takesSnapshot || f.Kind == sqlparse.Select || f.Kind == sqlparse.Declare || f.Kind == sqlparse.CopyTo)
 }
 
 func (b *blockEffects) Begins() bool { return b.begins }
@@ -101,6 +117,7 @@ func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 	if f.Traits.Has(sqlparse.Begins) { // If one query has both, BEGIN comes after the end of the block.
 		e.begins, e.modes = true, f.Modes.Within(e.modes)
 	}
+	e.noteSnapshot(f)
 	e.unknown |= f.State
 	if f.Pin != sqlparse.PinNone {
 		e.pin = f.Pin

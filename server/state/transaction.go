@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/pgerr"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -29,10 +31,9 @@ func (x *Transaction) RanDDL() bool                          { return x.ranDDL }
 func (x *Transaction) ConstantsDiffer() bool                 { return x.constantsDiffer }
 func (x *Transaction) DefinedEffects() *sqlparse.SideEffects { return x.definedEffects }
 
-// block describes the client's transaction block for as long as it is not tied to a server connection:
-// pgherd answered BEGIN itself, and any statements since then have only read. Such a block can be
-// restarted on another connection at any time, because READ COMMITTED takes a new snapshot for each
-// statement.
+// block describes the client's transaction block. It is movable if pgherd answered BEGIN itself, and any
+// statements since then have only read. Such a block can be restarted on another connection at any time,
+// because READ COMMITTED takes a new snapshot for each statement.
 type block struct {
 	movable bool // movable is false if the block is tied to a connection, or if there is no block.
 	// hasSnapshot is set once the block has read, which makes it too late for SET TRANSACTION ISOLATION
@@ -118,14 +119,30 @@ func (x *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 	case e.ends && x.status == wire.TxFailed && status == wire.TxActive && onStandby:
 		x.block = block{movable: true, modes: e.modes}
 		return false
-	case status != wire.TxActive || j.BindsServer:
+	case status == wire.TxIdle:
 		x.block = block{}
+	case status == wire.TxFailed || j.BindsServer || j.Begin == nil && !x.block.movable:
+		x.block.tie(e, status)
 	case j.Begin != nil:
 		x.block = block{movable: true, hasSnapshot: j.TakesSnapshot, modes: j.Begin.Modes}
 	default:
 		x.block.hasSnapshot = x.block.hasSnapshot || j.TakesSnapshot
 	}
 	return j.BindsServer
+}
+
+// tie updates the block after a batch that leaves it tied to its server connection.
+func (b *block) tie(e *Effects, status wire.TxStatus) {
+	if b.movable = false; e.ends || !b.hasSnapshot {
+		b.modes.Isolation = cmp.Or(e.isolation, b.modes.Isolation)
+		b.hasSnapshot = e.takesSnapshot && status == wire.TxActive
+	}
+}
+
+// KeepsSnapshot reports whether the session's transaction has taken the snapshot that all its statements
+// use, so that later commits cannot affect what it reads.
+func (s *Session) KeepsSnapshot() bool {
+	return s.Tx.block.hasSnapshot && cmp.Or(s.Tx.block.modes.Isolation, s.Settings.isolation) == sqlparse.RepeatableRead
 }
 
 // BlockChange is what the current batch does to its transaction block.

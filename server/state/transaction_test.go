@@ -18,7 +18,7 @@ func TestTransactionStates(t *testing.T) {
 		"begin":                        "T loose",
 		"begin end":                    "I",
 		"begin read":                   "T loose read",
-		"begin read tie":               "T",
+		"begin read tie":               "T read",
 		"begin fail":                   "E told",
 		"fail":                         "I",
 		"open":                         "T loose read",
@@ -78,6 +78,39 @@ func TestTransactionStates(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: %s, want %s", steps, got, want)
+		}
+	}
+}
+
+// TestKeepsSnapshot checks that a tied block counts as having one snapshot only if that is certain. Each
+// query is one batch.
+func TestKeepsSnapshot(t *testing.T) {
+	t.Parallel()
+	parser := sqlparse.New(100)
+	const repeatable = "begin isolation level repeatable read"
+	for queries, want := range map[string]bool{
+		repeatable: false,
+		repeatable + " | set local work_mem = 64":                                   false,
+		repeatable + " | select 1":                                                  true,
+		repeatable + " | select 1 | savepoint a":                                    true,
+		repeatable + " | select 1 | commit and chain":                               false,
+		repeatable + " | select 1 | commit and chain | select 1":                    true,
+		repeatable + " | select 1 | commit; begin | select 1":                       false,
+		repeatable + " | set transaction isolation level read committed | select 1": false,
+		repeatable + " | set transaction_isolation = 'read committed' | select 1":   false,
+		"begin | select 1":                 false,
+		"begin | select 1 | " + repeatable: false,
+		"begin | set session characteristics as transaction isolation level repeatable read | select 1": false,
+	} {
+		s := New()
+		for sql := range strings.SplitSeq(queries, " | ") {
+			var e Effects
+			e.AddStatement(parser.Parse([]byte(sql)), nil)
+			s.Tx.UpdateBlock(wire.TxActive, &e, BlockChange{}, true)
+			s.Tx.Advance(wire.TxActive, false)
+		}
+		if got := s.KeepsSnapshot(); got != want {
+			t.Errorf("%s: %t", queries, got)
 		}
 	}
 }

@@ -1,0 +1,127 @@
+package server
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// Routing chooses a standby that is fresh enough for the requests that have arrived by then. A later
+// request may have to use the same server connection, because a transaction or a pin ties the session to
+// it. Such a request waits until the standby has caught up, and it fails if it takes an advisory lock.
+
+// admitStatement returns once a statement may be sent for execution on the session's server connection, or
+// returns the error that the statement gets instead.
+func (u *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
+	if u.onStandby() && u.takesAdvisoryLock(f) {
+		return pgerr.AdvisoryLockOnStandby(u.session.cluster.topology.Current(), u.session.server.Node())
+	}
+	return u.awaitFreshStandby(f)
+}
+
+// refuseUnanalyzed is admitStatement for a FunctionCall or a streamed Query of the given size, if applies
+// is true. It reports whether it has failed the message.
+func (u *exchange) refuseUnanalyzed(applies bool, size int) bool {
+	if !applies {
+		return false
+	}
+	e := u.awaitFreshStandby(fastPathCall)
+	if e == nil {
+		return false
+	}
+	u.refuseQuery(fastPathCall, e)
+	u.disableRetry()
+	u.input.DropFrame(size)
+	return true
+}
+
+// onStandby reports whether the session's server connection goes to a standby. Unlike !onPrimary, it is
+// false for a connection to a primary that pgherd may not use at the moment.
+func (u *exchange) onStandby() bool {
+	return u.session.leasedNode.role != cluster.Primary && !u.onPrimary()
+}
+
+// takesAdvisoryLock reports whether a statement calls a function that takes an advisory lock.
+func (u *exchange) takesAdvisoryLock(f *sqlparse.Facts) bool {
+	return slices.ContainsFunc(f.Functions, func(c sqlparse.Function) bool {
+		return c.BuiltIn && strings.Contains(c.Name, "_advisory_") && !strings.Contains(c.Name, "unlock")
+	})
+}
+
+// markInputFresh records that the session's node is fresh enough for all requests that have arrived.
+func (u *exchange) markInputFresh() { u.freshUntil = u.input.Offset() + len(u.input.Pending()) }
+
+// standbyIsFresh reports whether the session's standby is known to be fresh enough for the next message.
+func (u *exchange) standbyIsFresh() bool {
+	s := u.session
+	if u.input.Offset() < u.freshUntil {
+		return true
+	}
+	if routing.Stay(u.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby {
+		return false
+	}
+	u.markInputFresh()
+	return true
+}
+
+// renewPollInterval is how often a statement that waits for its standby tells the pollers that it still
+// does. Each request also has the primary polled.
+const renewPollInterval = 100 * time.Millisecond
+
+// awaitFreshStandby waits until the session's standby, if it is on one, has replayed what a statement must
+// see. It returns an error for the statement if that takes longer than query_wait_timeout or cannot happen.
+func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
+	s := u.session
+	if u.input.Offset() < u.freshUntil || !u.onStandby() || s.KeepsSnapshot() || readsNoData(f) {
+		return nil
+	}
+	node, topology := s.server.Node(), s.cluster.topology
+	wait := leaseSearch{exchange: u, notified: true} // The notice of query_wait_notify is about pools.
+	defer u.stopWaiting()
+	u.ahead.routingInfo.sawEarlierWrites = false
+	for s.canceled = false; ; {
+		reason := routing.Stay(u.routingInput(routing.Read), &s.route, node)
+		u.ahead.routingInfo.sawEarlierWrites = true
+		switch stall := topology.Position(node).Load().Stall; {
+		case reason == routing.KeptOnStandby:
+			u.markInputFresh()
+			return nil
+		case reason == routing.WritesLost:
+			s.route.ResetAfterLoss(topology.Current().Epoch)
+			return pgerr.WritesLost()
+		case reason == routing.NoStandby:
+			return pgerr.StandbyBehind(node, "it is out of service")
+		case stall != nil && slices.Contains(stall.Holders, s.server.PID):
+			return pgerr.StandbyBehind(node, "its replay waits for a lock of this transaction")
+		case u.dropHeldCancels():
+			return pgerr.Canceled()
+		}
+		if reason == routing.TokenPending || time.Since(topology.LastPollRequest()) > renewPollInterval {
+			topology.RequestPoll(time.Now())
+		}
+		u.progress.yielded = true
+		timeout := pgerr.StandbyBehind(node, "query_wait_timeout has passed")
+		if err := wait.awaitTopology(wait.waitDeadline(), timeout); err == timeout {
+			return timeout
+		} else if err != nil { // The statement was canceled, or the session is ending.
+			return pgerr.Canceled()
+		}
+	}
+}
+
+// readsNoData reports whether a statement's result is the same however far the standby has replayed. A
+// cursor has its snapshot already.
+func readsNoData(f *sqlparse.Facts) bool {
+	switch f.Kind {
+	case sqlparse.Empty, sqlparse.Begin, sqlparse.Commit, sqlparse.Rollback, sqlparse.Savepoint, sqlparse.Release, sqlparse.RollbackTo,
+		sqlparse.Set, sqlparse.Reset, sqlparse.Show, sqlparse.Fetch, sqlparse.Close, sqlparse.Deallocate:
+		return !f.Traits.Has(sqlparse.MultiStatement)
+	}
+	return false
+}
