@@ -13,11 +13,11 @@ import (
 func poolSettings(d Deps) view {
 	return view{name: "pool_settings", help: "the current configuration, by pgherd's keys", privilege: privilegeStats,
 		columns: columns("name:s setting:s default:s reloadable:b pending_restart:b"),
-		rows: func(context.Context) ([][]any, error) {
+		rows: func(ctx context.Context) ([][]any, error) {
 			pending := d.Process.PendingRestart()
 			var rows [][]any
 			for _, s := range d.Config().Settings() {
-				rows = append(rows, []any{s.Key, s.Value, s.Default, s.Changeable, slices.Contains(pending, s.Key)})
+				rows = append(rows, []any{s.Key, visibleValue(ctx, s), s.Default, s.Changeable, slices.Contains(pending, s.Key)})
 			}
 			return rows, nil
 		}}

@@ -10,10 +10,10 @@ import (
 func poolEvents(d Deps) view {
 	return view{name: "pool_events", help: "recent cluster events, with their times and reasons", privilege: privilegeStats,
 		columns: columns("id:q at:t node_id:i kind:s event:s member:s"),
-		rows: func(context.Context) ([][]any, error) {
+		rows: func(ctx context.Context) ([][]any, error) {
 			var rows [][]any
 			for _, e := range d.Events.List() {
-				rows = append(rows, []any{e.Number, e.At, nullNode(e.Node), string(e.Kind), e.Text, nullIfZero(e.Source.Member)})
+				rows = append(rows, []any{e.Number, e.At, nullNode(e.Node), string(e.Kind), visibleText(ctx, e), nullIfZero(e.Source.Member)})
 			}
 			return rows, nil
 		}}

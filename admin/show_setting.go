@@ -19,15 +19,15 @@ func showKey(d Deps, views []view) command {
 		privilege: privilegeStats,
 		parse: func(a *args) (runFunc, error) {
 			first, name := a.peek(), settingName(a.tokens)
-			if _, known := settingValues(d)[name]; !known {
-				return nil, unknownShowTarget(a, name, slices.Sorted(maps.Keys(settingValues(d))), views)
+			if _, known := settingValues(context.Background(), d)[name]; !known {
+				return nil, unknownShowTarget(a, name, slices.Sorted(maps.Keys(settingValues(context.Background(), d))), views)
 			}
 			for range 2*strings.Count(name, ".") + 1 {
 				a.next()
 			}
 			a.override = &command{words: []string{"SHOW", name}, privilege: privilegeStats, columns: textColumns(name)}
-			return func(context.Context, func(string)) ([][]any, error) {
-				value, known := settingValues(d)[name]
+			return func(ctx context.Context, _ func(string)) ([][]any, error) {
+				value, known := settingValues(ctx, d)[name]
 				if !known { // The statement was prepared before a reload.
 					return nil, first.invalid("the configuration no longer has the key %s", name)
 				}
@@ -39,7 +39,7 @@ func showKey(d Deps, views []view) command {
 
 // settingValues returns the current settings by pgherd's keys and by PgBouncer's names, in lower case. The
 // latter are formatted as in SHOW CONFIG.
-func settingValues(d Deps) map[string]string {
+func settingValues(ctx context.Context, d Deps) map[string]string {
 	values, names := map[string]string{}, pgbouncerNames()
 	for _, s := range d.Config().Settings() {
 		switch name := names[s.Key]; {
@@ -49,7 +49,7 @@ func settingValues(d Deps) map[string]string {
 		default:
 			values[name] = pgbouncerValue(s.Value)
 		}
-		values[strings.ToLower(s.Key)] = s.Value
+		values[strings.ToLower(s.Key)] = visibleValue(ctx, s)
 	}
 	return values
 }

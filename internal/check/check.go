@@ -46,6 +46,9 @@ func Run(ctx context.Context, file string, connect bool, out io.Writer) error {
 		}
 		printCertificateWarnings("clusters."+name+".", authfiles.Certificates{Nodes: own.Nodes}, cfg.ForCluster(name), out)
 	}
+	if err := checkStateDir(cfg, out); err != nil {
+		return err
+	}
 	fmt.Fprintln(out, file, "is valid")
 	if !connect {
 		return nil

@@ -133,6 +133,10 @@ func (d decoder) decodeEntry(s *section, k, n *yaml.Node) {
 		// not show it.
 		d.failAt(k.Line, joinKey(s.name, previous.name), "followed by an unknown key without a value; quote a password that contains commas")
 		s.previous = previous
+	case s.previous == nil && previous != nil && isShellCommand(previous.name) && k.Line == d.lines[joinKey(s.name, previous.name)]:
+		// The same goes for a shell command, which may contain a secret.
+		d.failAt(k.Line, joinKey(s.name, previous.name), "followed by an unknown key; quote a command that contains commas")
+		s.previous = previous
 	case s.previous == nil:
 		d.add(k.Line, key, unknownKeyMessage(s.name, k.Value, s.names()))
 	case duplicate:

@@ -19,6 +19,19 @@ type Setting struct {
 	Items, DefaultItems []string // Items and DefaultItems are the elements of a list, and nil for other values.
 }
 
+// Redacted returns Value, or *** for a shell command, because tokens and passwords are written into those.
+func (s Setting) Redacted() string {
+	if s.Value != "" && isShellCommand(s.Key[strings.LastIndexByte(s.Key, '.')+1:]) {
+		return masked
+	}
+	return s.Value
+}
+
+// isShellCommand reports whether the last part of a key names a shell command.
+func isShellCommand(name string) bool {
+	return slices.Contains([]string{"password_command", "failover_command", "failback_command", "follow_primary_command", "on_leader", "on_follower"}, name)
+}
+
 // Settings returns every key, in the order in which Config declares them.
 func (c *Config) Settings() []Setting {
 	known := defaultValues()

@@ -3,6 +3,7 @@
 package rules
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,26 +45,38 @@ type file struct {
 }
 
 // Open loads the rules that are saved in dir and gives them to sessions. If dir is "", rules are not saved.
-func Open(dir string, sessions Sessions) (*Store, error) {
+func Open(dir string, sessions Sessions) (_ *Store, err error) {
 	store := &Store{Sessions: sessions}
 	if dir == "" {
 		return store, nil
 	}
-	store.path = filepath.Join(dir, "pgherd.rules")
-	data, err := os.ReadFile(store.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return store, nil
+	store.path = filepath.Join(dir, fileName)
+	if store.current, err = Load(dir); err != nil {
+		return nil, err
+	}
+	if len(store.current) > 0 {
+		sessions.SetRules(store.current)
+	}
+	return store, nil
+}
+
+const fileName = "pgherd.rules"
+
+// Load returns the rules that are saved in dir. An empty file has no rules, like a missing one.
+func Load(dir string) ([]report.Rule, error) {
+	path := filepath.Join(dir, fileName)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(data)) == 0 {
+		return nil, nil
 	}
 	var saved file
 	if err == nil {
 		err = json.Unmarshal(data, &saved)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("could not read the rules for statements from %s: %w; remove the file to start without them", store.path, err)
+		return nil, fmt.Errorf("could not read the rules for statements from %s: %w; remove the file to start without them", path, err)
 	}
-	store.current = saved.Rules
-	sessions.SetRules(store.current)
-	return store, nil
+	return saved.Rules, nil
 }
 
 // ChangeRule implements admin.Guards.

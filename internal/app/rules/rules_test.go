@@ -75,6 +75,19 @@ func TestDamagedFileIsReported(t *testing.T) {
 	}
 }
 
+func TestEmptyFileHasNoRules(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"", "\n"} {
+		dir, sessions := t.TempDir(), &fakeSessions{}
+		if err := os.WriteFile(filepath.Join(dir, "pgherd.rules"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Open(dir, sessions); err != nil || len(sessions.rules) > 0 {
+			t.Errorf("%q: %v, with the rules %v", text, err, sessions.rules)
+		}
+	}
+}
+
 func TestApply(t *testing.T) {
 	t.Parallel()
 	now := time.Now()

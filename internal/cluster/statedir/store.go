@@ -49,6 +49,19 @@ func OpenStore(dir string) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("state_dir: %w", err)
 	}
+	return loadStore(dir)
+}
+
+// CheckStore returns the error with which OpenStore would refuse the state file. It creates nothing.
+func CheckStore(dir string) error {
+	_, err := loadStore(dir)
+	if errors.Is(err, ErrDamaged) { // A running pgherd may have been overwriting the file.
+		_, err = loadStore(dir)
+	}
+	return err
+}
+
+func loadStore(dir string) (*Store, error) {
 	s := &Store{path: filepath.Join(dir, "pgherd.state"), last: cluster.Record{Primary: cluster.NoNode}}
 	data, err := os.ReadFile(s.path)
 	if errors.Is(err, fs.ErrNotExist) {

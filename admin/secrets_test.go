@@ -1,0 +1,52 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
+)
+
+// TestShellCommandsAreHidden checks that only administrators see shell commands and their output.
+func TestShellCommandsAreHidden(t *testing.T) {
+	const command = "curl -u hunter2"
+	c := testConfig()
+	c.Monitor.PasswordCommand, c.Fleet.OnLeader, c.Fleet.OnFollower = command, command, command
+	c.Failover.FailoverCommand, c.Failover.FailbackCommand, c.Failover.FollowPrimaryCommand = command, command, command
+	c.Databases["app"] = config.Database{PasswordCommand: command}
+	c.Clusters = map[string]config.Cluster{"other": {Monitor: c.Monitor}}
+	events, e := cluster.NewEvents(10), &fakeEngines{}
+	for _, text := range []string{"failover_command finished after 1s: + " + command, "fleet.on_leader failed after 1m0s: exit status 7: " + command,
+		"failback_command failed after 1s: signal: killed: " + command, "failback_command finished after 2ms"} {
+		events.Add(cluster.Event{Kind: cluster.EventHook, Text: text})
+	}
+	console := New(Deps{Topology: testTopology(), Cluster: e, Recovery: e, Counters: e, Process: e, Traffic: e, Gates: e, Guards: fakeGuards{}, Events: events,
+		Config: func() *config.Config { return c }, StatsUsers: []string{"stats"}, Admins: []string{"admin"}, Log: hclog.NewNullLogger()})
+	output := func(user, protocol, sql string) string {
+		results, err := exec(t.Context(), serve(t, console).connect(t, user, func(*pgconn.Notice) {}), protocol, sql)
+		if err != nil {
+			t.Fatalf("%s: %v", sql, err)
+		}
+		return strings.Join(printResult(results[0]), "\n")
+	}
+	for sql, secrets := range map[string]int{"SHOW POOL_SETTINGS": 8, "SHOW POOL_EVENTS": 3, "SHOW monitor.password_command": 1,
+		"SELECT setting FROM pool_settings WHERE setting LIKE '%hunter%'": 8, "SELECT upper(event), event FROM pool_events": 3} {
+		for _, protocol := range []string{"simple", "extended"} {
+			if out := output("stats", protocol, sql); strings.Contains(strings.ToLower(out), "hunter2") {
+				t.Errorf("%s shows a stats user: %s", sql, out)
+			}
+			if got := strings.Count(output("admin", protocol, sql), "hunter2"); got != secrets {
+				t.Errorf("%s shows an administrator %d commands, want %d", sql, got, secrets)
+			}
+		}
+	}
+	const want = "failover_command finished after 1s: ***\nfleet.on_leader failed after 1m0s: exit status 7: ***\n" +
+		"failback_command failed after 1s: signal: killed: ***\nfailback_command finished after 2ms\n"
+	if out := output("stats", "simple", "SELECT event FROM pool_events"); !strings.Contains(out, want) {
+		t.Errorf("a stats user sees: %s", out)
+	}
+}
