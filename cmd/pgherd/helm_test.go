@@ -37,6 +37,15 @@ func TestHelmChart(t *testing.T) {
 		"zalando": chartDir + "/examples/zalando.yaml", "all": "testdata/helm_values.yaml"} {
 		t.Run(name, func(t *testing.T) { testRelease(t, k, name, values) })
 	}
+	t.Run("authentication", func(t *testing.T) {
+		// With md5, the clear-text passwords of a users file would no longer get SCRAM.
+		for set, want := range map[string]bool{"replicas=2": true, "users.existingSecret=u": false, "config.auth.type=passthrough": false} {
+			out, err := k.helm("template", chartDir, "--set", "nodes.dns=db,monitor.existingSecret=s,"+set)
+			if err != nil || strings.Contains(out, "type: md5") != want {
+				t.Errorf("%s: %v\n%s", set, err, out)
+			}
+		}
+	})
 	t.Run("invalid values", func(t *testing.T) {
 		for set, want := range map[string]string{
 			"nodes.dns=db":                                "set monitor.existingSecret",

@@ -46,6 +46,25 @@ func TestRunValidates(t *testing.T) {
 	}
 }
 
+// TestWayWithoutSuperuser checks that the next steps include a way that needs no superuser, and mention
+// the lookup of passwords only if the new role would have to do it.
+func TestWayWithoutSuperuser(t *testing.T) {
+	t.Parallel()
+	for line, looksUp := range map[string]bool{"": false, "auth_user = hashed": true} {
+		from := t.TempDir()
+		files := map[string]string{"pgbouncer.ini": "[databases]\na = host=127.0.0.1\n[pgbouncer]\nauth_file = users\n" + line, "haproxy.cfg": "global",
+			"users": `"hashed" "md5` + strings.Repeat("0", 32) + `"`}
+		if err := writeNewFiles(from, files, ""); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		err := Run(t.Context(), filepath.Join(from, "pgbouncer.ini"), Options{Dir: t.TempDir(), Offline: true, HAProxy: filepath.Join(from, "haproxy.cfg")}, &out)
+		if err != nil || !strings.Contains(out.String(), "set monitor.user to a role") || strings.Contains(out.String(), "passthrough") != looksUp {
+			t.Errorf("%q: %v\n%s", line, err, &out)
+		}
+	}
+}
+
 const patroniAnswer = `{"members": [{"name": "a", "role": "leader", "host": "10.0.0.1", "port": 5432},
 	{"name": "b", "host": "fd00::2", "port": 5433, "tags": {"noloadbalance": true}, "lag": "unknown"}], "scope": "shop"}`
 

@@ -77,7 +77,31 @@ func printNextSteps(out io.Writer, result *migration.Result, cfg *config.Config,
 	if result.Program == "Patroni" {
 		stop = "Then start pgherd, and leave Patroni running:"
 	}
-	fmt.Fprintf(out, "  pgherd check --config %s --connect\n\n%s\n\n  %s\n", file, stop, start)
+	fmt.Fprintf(out, "  pgherd check --config %s --connect\n\n", file)
+	if cfg.Failover.By == config.FailoverByOthers {
+		printWithoutSuperuser(out, result, cfg)
+	}
+	fmt.Fprintf(out, "%s\n\n  %s\n", stop, start)
+}
+
+// printWithoutSuperuser prints how to set up the monitor role on a server that others administer.
+func printWithoutSuperuser(out io.Writer, result *migration.Result, cfg *config.Config) {
+	ways := []string{"Run these commands with -U and a user that may create roles. The script lists what that user could not grant."}
+	if result.NewMonitor {
+		ways = append(ways, "Or create no role: in "+configName+", set monitor.user to a role that you already have, and put its password into "+
+			"monitor.password. If that role may not connect to the database postgres, set monitor.database too.")
+	}
+	ways = append(ways, "For a single server, the role needs no privileges. To send reads to standbys, it needs pg_monitor.")
+	if slices.ContainsFunc(cfg.ClusterNames(), func(name string) bool { return monitorLooksUpUsers(cfg.ForCluster(name)) }) {
+		ways = append(ways, "Only a superuser can let "+cfg.Monitor.User+" read the clients' password hashes. Instead of auth.query_user and auth_user, "+
+			"list the users in auth.users_file, or set auth.type to passthrough.")
+	}
+	printList(out, "", "Without a superuser, as on a managed service:", ways)
+}
+
+func monitorLooksUpUsers(cfg *config.Config) bool {
+	looksUp := func(d config.Database) bool { return d.AuthUser == cfg.Monitor.User }
+	return cfg.Auth.QueryUser == cfg.Monitor.User || slices.ContainsFunc(slices.Collect(maps.Values(cfg.Databases)), looksUp)
 }
 
 // printRoleCommands prints the commands that set up the monitor role of one cluster.
@@ -103,8 +127,7 @@ func printRoleCommands(out io.Writer, result *migration.Result, cfg *config.Conf
 	if cfg.Failover.By == config.FailoverByOthers {
 		options += " -v failover=off"
 	}
-	looksUp := func(d config.Database) bool { return d.AuthUser == cfg.Monitor.User }
-	if cfg.Auth.QueryUser == cfg.Monitor.User || slices.ContainsFunc(slices.Collect(maps.Values(cfg.Databases)), looksUp) {
+	if monitorLooksUpUsers(cfg) {
 		options += " -v passwords=on"
 	}
 	fmt.Fprintf(out, "  pgherd role | %s %s\n", psql, options)

@@ -22,7 +22,7 @@ monitor:
 
 # Without a Secret here, the monitor role looks up the clients' passwords in PostgreSQL.
 users:
-  existingSecret: "" # A Secret with a users file (auth.users_file).
+  existingSecret: "" # A Secret with a users file (auth.users_file). For MD5 hashes in it, set config.auth.type to md5.
   key: users.txt
 
 tls:

@@ -45,6 +45,7 @@ auth:
   {{- if .Values.users.existingSecret }}
   users_file: /etc/pgherd/users/users.txt
   {{- else if ne (dig "auth" "type" "" .Values.config) "passthrough" }}
+  type: md5 # This admits the roles that have MD5 passwords. All others still use SCRAM.
   query_user: {{ quote .Values.monitor.user }}
   {{- end }}
 tls:
