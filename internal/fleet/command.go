@@ -17,6 +17,9 @@ import (
 type request struct {
 	Command json.RawMessage `json:"Order,omitempty"`
 	Cancel  bool            `json:"Cancel,omitempty"`
+	// To is the recipient's name, and Term has the identity of the sender's fleet. Earlier releases send neither.
+	To   string `json:"To,omitempty"`
+	Term uint64 `json:"Term,omitempty"`
 }
 
 // reply is a progress message or the result of a command. The last reply has Done or NotLeader set.
@@ -62,7 +65,7 @@ func (m *Member) CallLeader(ctx context.Context, command any, progress func(stri
 // tryCallLeader makes one attempt to execute a command. It returns errNotLeader if no leader has
 // received the command.
 func (m *Member) tryCallLeader(ctx context.Context, command json.RawMessage, progress func(string)) (json.RawMessage, error) {
-	_, id := m.raft.LeaderWithID()
+	_, id := m.raft().LeaderWithID()
 	switch {
 	case id == "":
 		return nil, errNotLeader
@@ -76,7 +79,7 @@ func (m *Member) tryCallLeader(ctx context.Context, command json.RawMessage, pro
 		}
 		return json.Marshal(result)
 	}
-	result, err := m.send(ctx, m.agreedMembers()[string(id)], forLeaderCommands, command, progress)
+	result, err := m.send(ctx, string(id), forLeaderCommands, command, progress)
 	if errors.Is(err, errMemberUnreachable) { // The leader is down, and Raft has not noticed yet.
 		err = errNotLeader
 	}
@@ -103,19 +106,19 @@ func (m *Member) CallMember(ctx context.Context, name string, command any, progr
 		}
 		return json.Marshal(result)
 	}
-	result, err := m.send(ctx, m.agreedMembers()[name], forMemberCommands, data, progress)
+	result, err := m.send(ctx, name, forMemberCommands, data, progress)
 	if errors.Is(err, errLeaderConnectionLost) {
 		err = errMemberConnectionLost
 	}
 	return result, err
 }
 
-// send runs a command on the member at address. It returns errMemberUnreachable if the command was not
+// send runs a command on the named member. It returns errMemberUnreachable if the command was not
 // delivered, and errLeaderConnectionLost if its outcome is unknown.
-func (m *Member) send(ctx context.Context, address string, kind connKind, command json.RawMessage, progress func(string)) (json.RawMessage, error) {
+func (m *Member) send(ctx context.Context, name string, kind connKind, command json.RawMessage, progress func(string)) (json.RawMessage, error) {
 	dialing, cancel := context.WithTimeout(ctx, m.Lease())
 	defer cancel()
-	conn, err := m.port.dial(dialing, address, kind)
+	conn, err := m.raft().port.dial(dialing, m.addresses()[name], kind)
 	if err != nil {
 		return nil, errMemberUnreachable
 	}
@@ -124,7 +127,7 @@ func (m *Member) send(ctx context.Context, address string, kind connKind, comman
 	if end, limited := ctx.Deadline(); limited { // The other member may hang.
 		_ = conn.SetDeadline(end.Add(cancelReplyTimeout))
 	}
-	if out.Encode(request{Command: command}) != nil {
+	if out.Encode(request{Command: command, To: name, Term: m.term()}) != nil {
 		return nil, errLeaderConnectionLost
 	}
 	// If this write fails, the other member sees the connection close.
@@ -181,6 +184,14 @@ func (m *Member) serveCommand(ctx context.Context, conn net.Conn, serve func(con
 	}
 	var first request
 	if in.Decode(&first) != nil {
+		return
+	}
+	if first.To != "" && first.To != m.Name {
+		send(reply{Done: true, Error: errMemberUnreachable})
+		return
+	}
+	if first.Term != 0 && m.checkIdentity(first.Term) != nil {
+		send(reply{Done: true, Error: errOtherFleet})
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)

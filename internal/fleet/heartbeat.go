@@ -18,6 +18,7 @@ import (
 // from Raft's own heartbeats.
 type heartbeat struct {
 	Leader string        `json:"Leader"`
+	To     string        `json:"To,omitempty"` // To is the name of the recipient. Earlier releases do not send it.
 	Term   uint64        `json:"Term"`
 	Sent   time.Duration `json:"Sent"` // Sent is the send time on the leader's clock.
 	// Echo repeats At of the member's last reply, or is 0 if there was none on this connection.
@@ -42,13 +43,13 @@ type heartbeatReply struct {
 	// primary.
 	Settled uint64 `json:"Settled"`
 	Applied uint64 `json:"Applied"` // Applied is the index of the last Raft entry that the member has applied.
-	// InitialRecord is the record in the member's state file. It is sent only until the fleet has a
-	// record.
-	InitialRecord *cluster.Record `json:"Found,omitempty"`
-	Witness       bool            `json:"Witness"`
-	HasIP         bool            `json:"HasIP"` // HasIP is set if the member's host may still hold the virtual IP.
-	Info          Info            `json:"Info"`
-	Observations  []Observation   `json:"Sights"` // Observations is empty for a witness.
+	// FileRecord is the record in the member's state file. It is sent only if the fleet has no record or
+	// an earlier one.
+	FileRecord   *cluster.Record `json:"Found,omitempty"`
+	Witness      bool            `json:"Witness"`
+	HasIP        bool            `json:"HasIP"` // HasIP is set if the member's host may still hold the virtual IP.
+	Info         Info            `json:"Info"`
+	Observations []Observation   `json:"Sights"` // Observations is empty for a witness.
 
 	SeenEvents map[cluster.Source]uint64 `json:"Seen"` // SeenEvents says which events the member has.
 	NewEvents  []cluster.Event           `json:"News"` // NewEvents are events that the leader lacks.
@@ -66,6 +67,10 @@ type Observation struct {
 // fastHeartbeatInterval is the pause between heartbeats while the leader is waiting for replies.
 const fastHeartbeatInterval = 5 * time.Millisecond
 
+// heartbeatInterval returns the usual pause between heartbeats. A member's lease may end up to three such
+// pauses early, which renewalWait must cover.
+func (m *Member) heartbeatInterval() time.Duration { return min(m.Lease()/16, 125*time.Millisecond) }
+
 // runHeartbeats sends heartbeats to a member until ctx ends, and reconnects after errors.
 func (r *leadership) runHeartbeats(ctx context.Context, p *peer) {
 	defer p.stop()
@@ -82,14 +87,14 @@ func (r *leadership) runHeartbeats(ctx context.Context, p *peer) {
 		if firstFailure {
 			r.Log.Warn("cannot reach a fleet member", "name", p.name, "error", err)
 		}
-		host.Sleep(ctx, r.Lease()/16)
+		host.Sleep(ctx, r.heartbeatInterval())
 	}
 }
 
 // exchangeHeartbeats connects to a member and exchanges heartbeats until an error occurs or ctx ends.
 func (r *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
 	dialing, cancel := context.WithTimeout(ctx, r.Lease())
-	conn, err := r.port.dial(dialing, p.address, forHeartbeats)
+	conn, err := r.raft().port.dial(dialing, p.address, forHeartbeats)
 	cancel()
 	if err != nil {
 		return err
@@ -117,7 +122,7 @@ func (r *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
 		r.Events.Merge(a.NewEvents)
 		r.recordReply(p, a)
 		r.ReportObservations(p.name, sent, a.Observations)
-		pause := r.Lease() / 16
+		pause := r.heartbeatInterval()
 		if round < 3 || r.quiesceWaiters.Load() > 0 || r.now() < time.Duration(r.fastUntil.Load()) {
 			pause = fastHeartbeatInterval
 		}
@@ -136,7 +141,7 @@ func (r *leadership) nextHeartbeat(p *peer, last heartbeatReply) heartbeat {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
-	b := heartbeat{Leader: r.Name, Term: r.term, Sent: now, Echo: last.At, Members: members, SeenEvents: r.Events.LastSequences()}
+	b := heartbeat{Leader: r.Name, To: p.name, Term: r.term, Sent: now, Echo: last.At, Members: members, SeenEvents: r.Events.LastSequences()}
 	if last.SeenEvents != nil { // The member has replied on this connection.
 		b.NewEvents = r.Events.Since(last.SeenEvents, maxEventsPerHeartbeat)
 	}
@@ -189,9 +194,18 @@ func (m *Member) serveHeartbeats(conn net.Conn) {
 		if conn.SetDeadline(time.Now().Add(5*m.Lease())) != nil || in.Decode(&b) != nil {
 			return
 		}
+		if b.To != "" && b.To != m.Name {
+			return
+		}
+		if m.checkIdentity(b.Term) != nil {
+			if b.Term > m.term() {
+				m.giveUpState(identityOf(b.Term))
+			}
+			return
+		}
 		if m.caughtUp(b) {
 			if err := m.regainVote(); err != nil {
-				m.Log.Error("could not save the fleet state; this member cannot vote or accept writes", "file", m.logPath(), "error", err)
+				m.Log.Error("could not save the fleet state; this member cannot vote or accept writes", "file", m.raft().path, "error", err)
 			}
 		}
 		if out.Encode(m.handleHeartbeat(b)) != nil {
@@ -206,7 +220,7 @@ func (m *Member) handleHeartbeat(b heartbeat) heartbeatReply {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f := &m.follower
-	if now := m.raft.CurrentTerm(); m.leading || now > b.Term || f.term > b.Term {
+	if now := m.raft().CurrentTerm(); m.leading || now > b.Term || f.term > b.Term {
 		return heartbeatReply{Term: max(now, f.term, b.Term+1)}
 	}
 	if b.Term > f.term {
@@ -221,14 +235,10 @@ func (m *Member) handleHeartbeat(b heartbeat) heartbeatReply {
 	if b.LeaseFor > 0 && b.Echo > 0 && b.Number == f.number && !m.stateless.Load() {
 		m.extendLease(b.Echo + b.LeaseFor)
 	}
-	a := heartbeatReply{Term: b.Term, Sent: b.Sent, Number: f.number, Settled: f.settled, Applied: m.raft.AppliedIndex(), Witness: m.Witness, HasIP: m.HasAddress(), Info: m.info(), Observations: m.Observations()}
+	a := heartbeatReply{Term: b.Term, Sent: b.Sent, Number: f.number, Settled: f.settled, Applied: m.raft().AppliedIndex(), Witness: m.Witness, HasIP: m.HasAddress(), Info: m.info(), Observations: m.Observations()}
 	m.Events.Merge(b.NewEvents)
 	a.SeenEvents, a.NewEvents = m.Events.LastSequences(), m.Events.Since(b.SeenEvents, maxEventsPerHeartbeat)
-	if _, formed := m.records.load(); !formed {
-		found := m.Store.Load()
-		a.InitialRecord = &found
-	}
-	a.At = m.now()
+	a.FileRecord, a.At = m.recordAhead(), m.now()
 	return a
 }
 
@@ -317,7 +327,7 @@ type Status struct {
 // statuses returns the leader's view of all members, sorted by name.
 func (r *leadership) statuses() []Status {
 	own := r.info()
-	last, known := r.raft.AppliedIndex(), r.agreedMembers()
+	last, known := r.raft().AppliedIndex(), r.agreedMembers()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := []Status{{Info: own, Name: r.Name, Address: known[r.Name], Role: "leader", Reachable: true}}
@@ -327,7 +337,7 @@ func (r *leadership) statuses() []Status {
 			role = "witness"
 		}
 		all = append(all, Status{Info: p.lastReply.Info, Name: name, Address: p.address, Role: role, Reachable: time.Since(p.lastReplyAt) < r.Lease(),
-			Behind: last - min(last, p.lastReply.Applied), WrongKey: r.port.hasWrongKey(p.address)})
+			Behind: last - min(last, p.lastReply.Applied), WrongKey: r.raft().port.hasWrongKey(p.address)})
 	}
 	slices.SortFunc(all, func(a, b Status) int { return cmp.Compare(a.Name, b.Name) })
 	return all
@@ -351,7 +361,7 @@ func (m *Member) Statuses() []Status {
 		known = m.Members
 	}
 	for name, address := range known {
-		s := Status{Name: name, Address: address, WrongKey: m.port.hasWrongKey(address)}
+		s := Status{Name: name, Address: address, WrongKey: m.raft().port.hasWrongKey(address)}
 		if name == m.Name {
 			s.Info, s.Reachable = m.info(), true
 		}

@@ -24,10 +24,11 @@ type introduction struct {
 	Agreed roster `json:"Agreed"` // Agreed is the membership of its fleet, or empty if it has no fleet yet.
 	System string `json:"System"` // System is the system identifier of its cluster, or "" if it is not known yet.
 
-	Leader  string `json:"Leader"`  // Leader is the leader that it has a lease from, which may be itself, or "" for none.
+	Leader  string `json:"Leader"`  // Leader is the leader that it follows, which may be itself, or "" for none.
 	Applied uint64 `json:"Applied"` // Applied is the index of the last Raft entry that it has applied.
 
 	Last      position `json:"Last,omitzero"`       // Last is the end of its Raft log.
+	Term      uint64   `json:"Term,omitempty"`      // Term is its Raft term, which contains the fleet's identity.
 	Stateless bool     `json:"Stateless,omitempty"` // Stateless is set while it has no state to vote with.
 }
 
@@ -36,26 +37,23 @@ func (m *Member) introduction() introduction {
 	if system == "" {
 		system = m.Store.Load().SystemIdentifier
 	}
-	c := introduction{Name: m.Name, Listed: m.Members, Agreed: m.agreedMembers(), System: system, Applied: m.raft.AppliedIndex(),
-		Last: m.position(), Stateless: m.stateless.Load()}
-	if m.now() < time.Duration(m.leaseUntil.Load()) {
-		_, leader := m.raft.LeaderWithID()
-		c.Leader = string(leader)
-	}
-	return c
+	return introduction{Name: m.Name, Listed: m.Members, Agreed: m.agreedMembers(), System: system, Leader: m.knownLeader(),
+		Applied: m.raft().AppliedIndex(), Last: m.position(), Term: m.term(), Stateless: m.stateless.Load()}
 }
 
-// checkJoinable returns the reason why the process that sent c cannot become the member called name, or
-// nil if it can.
-func (c introduction) checkJoinable(name string, fleet roster, system string) error {
+// checkJoinable returns the reason why the process that sent c cannot become the member called name of
+// the leader's fleet, or nil if it can.
+func (c introduction) checkJoinable(name string, leader introduction) error {
 	switch {
 	case c.Name != name:
 		return &Error{fmt.Sprintf("the pgherd at that address is named %s, not %s", c.Name, name), notInPrerequisiteState,
 			"A member's name is fleet.name in its configuration."}
-	case c.System != "" && system != "" && c.System != system:
+	case !c.sameCluster(leader):
 		return &Error{name + " has the state of a different PostgreSQL cluster", notInPrerequisiteState,
 			"If its nodes are configured correctly, stop it, move its pgherd.state file away, and start it again."}
-	case len(c.Agreed) > 0 && !c.Agreed.overlaps(fleet, name):
+	case leader.replaces(c):
+		return &Error{name + " still has the state from before the fleet's recovery", notInPrerequisiteState, "Restart it, and try again."}
+	case c.identity() > leader.identity() || len(c.Agreed) > 0 && !c.Agreed.overlaps(leader.Agreed, name):
 		return &Error{fmt.Sprintf("%s belongs to another fleet: %s", name, c.Agreed), notInPrerequisiteState,
 			"Stop it, remove the directory fleet in its state_dir, and start it again."}
 	}
@@ -73,19 +71,20 @@ func (r roster) overlaps(other roster, except string) bool {
 	return false
 }
 
-// fetchIntroduction requests the introduction of the member at address.
-func (m *Member) fetchIntroduction(ctx context.Context, address string) (c introduction, err error) {
-	ctx, cancel := context.WithTimeout(ctx, m.Lease())
-	defer cancel()
-	conn, err := m.port.dial(ctx, address, forIntroductions)
+// introductionTimeout is how long a search for other members waits for each of them. A member that is too
+// slow is asked again.
+const introductionTimeout = time.Second
+
+// fetchIntroduction requests the introduction of the member at address. It waits until ctx ends.
+func (p *port) fetchIntroduction(ctx context.Context, address string) (c introduction, err error) {
+	conn, err := p.dial(ctx, address, forIntroductions)
 	if err != nil {
 		return c, err
 	}
 	defer conn.Close()
-	if err := conn.SetReadDeadline(time.Now().Add(m.Lease())); err != nil {
-		return c, err
-	}
-	return c, json.NewDecoder(conn).Decode(&c)
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	err = json.NewDecoder(conn).Decode(&c)
+	return c, err
 }
 
 // serveIntroduction answers fetchIntroduction.
@@ -95,15 +94,15 @@ func (m *Member) serveIntroduction(conn net.Conn) {
 	}
 }
 
-// fetchIntroductions queries the other members in among in parallel, and returns the introductions of
-// those that answer.
-func (m *Member) fetchIntroductions(ctx context.Context, among roster) map[string]introduction {
+// fetchIntroductions queries the members in among in parallel, and returns the introductions of those that
+// answer under their names before ctx ends.
+func (p *port) fetchIntroductions(ctx context.Context, among roster) map[string]introduction {
 	var mu sync.Mutex
 	all := map[string]introduction{}
 	var group sync.WaitGroup
-	for name, address := range among.without(m.Name) {
+	for name, address := range among {
 		group.Go(func() {
-			if c, err := m.fetchIntroduction(ctx, address); err == nil {
+			if c, err := p.fetchIntroduction(ctx, address); err == nil && c.Name == name {
 				mu.Lock()
 				all[name] = c
 				mu.Unlock()
@@ -114,18 +113,67 @@ func (m *Member) fetchIntroductions(ctx context.Context, among roster) map[strin
 	return all
 }
 
+// fetchIntroductions queries the other members in among for up to introductionTimeout.
+func (m *Member) fetchIntroductions(ctx context.Context, among roster) map[string]introduction {
+	ctx, cancel := context.WithTimeout(ctx, introductionTimeout)
+	defer cancel()
+	return m.raft().port.fetchIntroductions(ctx, among.without(m.Name))
+}
+
+// survey asks the members at their addresses in the file and at their agreed addresses. It gives up an
+// obsolete state, records who has moved, and returns the answers from the addresses in the file. starting
+// is set until the member has had a leader.
+func (m *Member) survey(ctx context.Context, starting bool) map[string]introduction {
+	own := m.introduction()
+	elsewhere := maps.Clone(own.Agreed)
+	maps.DeleteFunc(elsewhere, func(name, address string) bool { return m.Members[name] == address })
+	var atAgreed map[string]introduction
+	var group sync.WaitGroup
+	group.Go(func() {
+		ctx, cancel := context.WithTimeout(ctx, introductionTimeout)
+		defer cancel()
+		atAgreed = m.raft().port.fetchIntroductions(ctx, elsewhere)
+	})
+	atListed := m.fetchIntroductions(ctx, m.Members)
+	group.Wait()
+
+	all := maps.Clone(atListed)
+	maps.Copy(all, atAgreed)
+	own = m.introduction()
+	mayBeLeftOut := starting && own.Leader == "" && own.identity() == 0 && len(own.Agreed) > 1
+	if later := findSuccessor(own, all); later > 0 || mayBeLeftOut && isLeftOut(m.Name, own.Agreed, all) {
+		m.giveUpState(later)
+		return atListed
+	}
+	moved := findMoved(own, atAgreed, atListed)
+	m.moved.Store(&moved)
+	if r := m.leadership.Load(); r != nil {
+		r.commitAddresses(ctx, moved)
+	}
+	return atListed
+}
+
 // findFleet runs until ctx ends. While this member has no leader, it searches for the fleet or
-// bootstraps it, and logs what it is waiting for.
-func (m *Member) findFleet(ctx context.Context) {
-	lastLogged, since := "", time.Now()
-	for pause := 50 * time.Millisecond; host.Sleep(ctx, pause); {
-		if m.now() < time.Duration(m.leaseUntil.Load()) || m.leadership.Load() != nil {
-			lastLogged, since = "", time.Now()
+// bootstraps it, and logs what it is waiting for. As the leader, it searches for the members that do not
+// follow it. It calls surveyed after each search.
+func (m *Member) findFleet(ctx context.Context, surveyed func()) {
+	lastLogged, since, starting := "", time.Now(), true
+	for pause := 25 * time.Millisecond; host.Sleep(ctx, pause); surveyed() {
+		pause = min(2*pause, 400*time.Millisecond)
+		if r := m.leadership.Load(); r != nil || m.hasLease() {
+			lastLogged, since, starting = "", time.Now(), false
 			m.bestKnown.Store(nil)
+			if r == nil {
+				m.moved.Store(nil)
+			} else if agreed := m.agreedMembers(); m.isMovePending(agreed) || len(r.unreachableMembers(agreed)) > 0 {
+				m.survey(ctx, false)
+			}
 			continue
 		}
-		pause = min(2*pause, 400*time.Millisecond)
-		others := m.fetchIntroductions(ctx, m.Members)
+		others := m.survey(ctx, starting)
+		if m.raft().obsolete.Err() != nil {
+			return
+		}
 		advice, bootstrap := planJoin(m.Name, m.Members, m.agreedMembers(), others)
 		if m.stateless.Load() {
 			advice = cmp.Or(advice, m.updateBestPosition(ctx, others))
@@ -183,5 +231,5 @@ func (m *Member) bootstrap() error {
 	for _, name := range roster(m.Members).names() {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(m.Members[name])})
 	}
-	return m.raft.BootstrapCluster(c).Error()
+	return m.raft().BootstrapCluster(c).Error()
 }

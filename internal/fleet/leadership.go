@@ -28,12 +28,15 @@ type leadership struct {
 	saving         sync.Mutex      // saving keeps a change of the settings from overwriting a newer record.
 	quiesceWaiters atomic.Int32    // quiesceWaiters counts the callers that are waiting for heartbeat replies.
 
+	changingMembers sync.Mutex // changingMembers keeps a change of address from adding a removed member again.
+	relocated       sync.Map   // relocated has the names of the members whose new addresses this leader has found by itself.
+
 	fastUntil atomic.Int64 // fastUntil is the time on the member's clock until which heartbeats are sent faster.
 
 	mu       sync.Mutex // mu guards the following fields.
 	leases   *lease.Table
-	ready    bool // ready is set once this leader has adopted the snapshot and may grant leases.
-	number   uint64
+	ready    bool   // ready is set once this leader has adopted the snapshot and may grant leases.
+	number   uint64 // number identifies snapshot.
 	snapshot *cluster.Snapshot
 	peers    map[string]*peer // peers is keyed by member name.
 }
@@ -51,11 +54,11 @@ type peer struct {
 // lead acts as the leader for one term, until ctx ends. Heartbeats start immediately, but the engines
 // start only after followEnded is closed, which means that Deps.Follow has returned.
 func (m *Member) lead(ctx context.Context, term uint64, followEnded <-chan struct{}) {
-	if err := m.await(m.raft.Barrier(2*time.Second), ctx.Done()); err != nil {
+	if err := m.await(m.raft().Barrier(2*time.Second), ctx.Done()); err != nil {
 		return // Another member has become the leader.
 	}
 	if err := m.regainVote(); err != nil {
-		m.Log.Error("could not save the fleet state", "file", m.logPath(), "error", err)
+		m.Log.Error("could not save the fleet state", "file", m.raft().path, "error", err)
 	}
 	r := &leadership{Member: m, term: term, since: time.Now(), done: ctx.Done(), followEnded: followEnded,
 		leases: lease.New(m.LongestLease(), m.now(), nil), peers: map[string]*peer{}}
@@ -70,15 +73,20 @@ func (m *Member) lead(ctx context.Context, term uint64, followEnded <-chan struc
 	m.leadership.Store(r)
 	defer m.leadership.Store(nil)
 	group.Go(func() { r.syncPeersLoop(ctx, &group) })
-	if !r.ensureRecord(ctx) || !r.establishSettings(ctx) {
+	group.Go(func() { r.dismissFormerMembers(ctx) })
+	if !r.ensureRecord(ctx) || !r.establishSettings(ctx) || !r.adoptLaterRecord(ctx) {
 		return
 	}
 	r.adoptSnapshot()
 	group.Go(func() { r.followFiles(ctx) })
 	group.Go(func() { r.renewLease(ctx) })
 	group.Go(func() { r.holdAddress(ctx) })
+	group.Go(func() {
+		r.awaitLaterRecord(ctx)
+		end() // The next leadership adopts the record before it starts the engines.
+	})
 	<-followEnded
-	m.waitWhile(ctx, func() bool { return m.Authority() != nil }) // Wait for a majority to reply, which is usually quick.
+	m.waitWhile(ctx, func() bool { return !m.hasLease() }) // Wait for a majority to reply, which is usually quick.
 	if ctx.Err() == nil {
 		m.Lead(ctx)
 	}
@@ -86,14 +94,14 @@ func (m *Member) lead(ctx context.Context, term uint64, followEnded <-chan struc
 
 // syncPeersLoop calls syncPeers periodically until ctx ends.
 func (r *leadership) syncPeersLoop(ctx context.Context, group *sync.WaitGroup) {
-	for host.Sleep(ctx, r.Lease()/20) {
+	for host.Sleep(ctx, r.heartbeatInterval()) {
 		r.syncPeers(ctx, group)
 	}
 }
 
 // syncPeers starts heartbeats to new members and stops heartbeats to members that have left the fleet.
 func (r *leadership) syncPeers(ctx context.Context, group *sync.WaitGroup) {
-	others := r.agreedMembers().without(r.Name)
+	others := r.addresses().without(r.Name)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, p := range r.peers {
@@ -126,18 +134,26 @@ func (m *Member) Hurry() {
 
 // Yield transfers the leadership to the named member. If that fails, this member remains the leader.
 func (m *Member) Yield(name string) {
-	if err := m.raft.LeadershipTransferToServer(raft.ServerID(name), raft.ServerAddress(m.agreedMembers()[name])).Error(); err != nil {
+	if err := m.raft().LeadershipTransferToServer(raft.ServerID(name), raft.ServerAddress(m.agreedMembers()[name])).Error(); err != nil {
 		m.Log.Warn("could not transfer the fleet leadership; this member remains the leader", "name", name, "error", err)
 	}
 }
 
 // Authority returns nil if this member is the leader and holds a lease. Otherwise it must not make
-// decisions, and the error says so.
+// decisions, and the error says so. After a pause of the process, it waits briefly for the lease's renewal.
 func (m *Member) Authority() error {
-	if m.leadership.Load() == nil || m.now() >= time.Duration(m.leaseUntil.Load()) {
+	// The renewal may come from another leader.
+	if r := m.leadership.Load(); r == nil || !m.awaitLease() || m.leadership.Load() != r {
 		return errLeadershipLost
 	}
 	return nil
+}
+
+// awaitMembers waits until all members have answered this leader, for at most the given time.
+func (r *leadership) awaitMembers(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	r.waitWhile(ctx, func() bool { return len(r.unreachableMembers(r.agreedMembers())) > 0 })
 }
 
 // ensureRecord gives a new fleet its first record, which is the newest one among the members' state
@@ -175,16 +191,16 @@ func (r *leadership) newestInitialRecord() (best cluster.Record, why string) {
 	var missing []string
 	for _, name := range slices.Sorted(maps.Keys(r.peers)) {
 		a := r.peers[name].lastReply
-		if a.InitialRecord == nil {
+		if a.FileRecord == nil {
 			missing = append(missing, name)
 			continue
 		}
-		if a.InitialRecord.SystemIdentifier != "" && best.SystemIdentifier != "" && a.InitialRecord.SystemIdentifier != best.SystemIdentifier {
+		if a.FileRecord.SystemIdentifier != "" && best.SystemIdentifier != "" && a.FileRecord.SystemIdentifier != best.SystemIdentifier {
 			return best, fmt.Sprintf("members %s and %s have the state of different PostgreSQL clusters; move pgherd.state "+
 				"away on the member that is wrong, and restart it", from, name)
 		}
-		if a.InitialRecord.Epoch > best.Epoch {
-			best, from = *a.InitialRecord, name
+		if a.FileRecord.Epoch > best.Epoch {
+			best, from = *a.FileRecord, name
 		}
 	}
 	if len(missing) > 0 {
@@ -260,7 +276,7 @@ func (r *leadership) commit(e entry) error {
 	if err != nil {
 		return fmt.Errorf("fleet: %w", err)
 	}
-	f := r.raft.Apply(data, time.Second)
+	f := r.raft().Apply(data, time.Second)
 	if err := r.await(f, r.done); err != nil {
 		return fmt.Errorf("could not commit the change to the fleet: %w", err)
 	}
@@ -277,7 +293,7 @@ func (m *Member) await(f raft.Future, leadershipDone <-chan struct{}) error {
 		return err
 	case <-leadershipDone:
 	}
-	if m.entries.stalled() {
+	if m.raft().entries.stalled() {
 		return errStalled
 	}
 	return <-done
@@ -300,7 +316,7 @@ func (r *leadership) refreshSnapshot() (changed bool) {
 		return false
 	}
 	r.snapshot = p
-	r.number++
+	r.number = r.lastNumber.Add(1)
 	return true
 }
 

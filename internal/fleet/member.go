@@ -4,24 +4,17 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
-	"maps"
 	"net"
-	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	boltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
@@ -104,24 +97,27 @@ type WALInfo struct {
 type Member struct {
 	Config
 	Deps
-	port      *port
-	transport *guardedTransport
-	raftStore *boltdb.BoltStore
-	entries   timedLog
-	votes     *retryingStore // votes wraps raftStore for the term and the vote, which Raft must be able to save.
-	raft      *raft.Raft
-	records   *recordFSM
-	saved     chan struct{} // saved has one slot and signals that the record has changed.
+	node    atomic.Pointer[raftNode] // node is replaced when the member discards its state.
+	records *recordFSM
+	saved   chan struct{} // saved has one slot and signals that the record has changed.
 
 	stateless atomic.Bool              // stateless is explained in voting.go.
 	bestKnown atomic.Pointer[position] // bestKnown is nil unless all other members answer.
+
+	successor   atomic.Pointer[successor] // successor is nil until the member has given up its state.
+	moved       atomic.Pointer[roster]    // moved has the members that answer at another address than the agreed one.
+	lostContact atomic.Pointer[time.Time] // lostContact is Raft's last contact with a leader that this member has given up.
 
 	addressError  atomic.Pointer[string] // addressError is Info.AddressError.
 	addressFailed atomic.Int64           // addressFailed is when it last failed to hold the virtual IP, by its clock.
 
 	clock      *clock
 	leaseUntil atomic.Int64 // leaseUntil is when this member's lease expires, by clock.
+	leaseMu    sync.Mutex   // leaseMu serializes the changes of leaseUntil, and guards revoked.
+	revoked    bool         // revoked is set while the member discards its state, and must not accept a lease.
 	leadership atomic.Pointer[leadership]
+	// lastNumber is the number of the last snapshot that this member has sent as the leader. It may lead twice in a term.
+	lastNumber atomic.Uint64
 
 	addressUntil atomic.Int64   // addressUntil is when the virtual IP is certain to be gone from this host, by clock.
 	work         sync.WaitGroup // work tracks the goroutines that publishSnapshot and await start.
@@ -130,15 +126,6 @@ type Member struct {
 	leading  bool       // leading is set while this member is the leader or its engines are still stopping.
 	follower followerState
 }
-
-// Raft's timeouts are short, because writes may be waiting for a leader. A change of leader is cheap,
-// because all members continue to use the current snapshot.
-const (
-	electionTimeout    = 500 * time.Millisecond // Twice this time plus an election must fit into a lease.
-	leaderLeaseTimeout = 400 * time.Millisecond // A leader steps down after this long without a majority.
-)
-
-const leaseExpiredReason = "writes are waiting: this pgherd has no contact with its fleet leader"
 
 // info returns what this member reports about itself.
 func (m *Member) info() Info {
@@ -150,24 +137,19 @@ func (m *Member) info() Info {
 	if text := m.addressError.Load(); text != nil {
 		i.AddressError = *text
 	}
+	if p, found := m.stateFileProblem(); found {
+		i.Problems = append(slices.Clip(i.Problems), p)
+	}
 	return i
 }
 
 // Open binds the fleet port and loads the member's Raft state. The caller must then call Run or Close.
 // The topology has no primary until the member hears from a leader.
-func Open(c Config, d Deps) (m *Member, err error) {
-	c = c.withDefaults()
-	tlsConfig, err := newTLSConfig(c.Secret)
-	if err != nil {
-		return nil, err
-	}
-	m = &Member{Config: c, Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1)}
+func Open(c Config, d Deps) (*Member, error) {
+	m := &Member{Config: c.withDefaults(), Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1)}
 	m.records = &recordFSM{changed: m.noteSaved, settingsChanged: d.SettingsChanged, record: cluster.Record{Primary: cluster.NoNode}}
-	if m.port, err = openPort(c.Listen, c.Members[c.Name], tlsConfig, d.Log); err != nil {
+	if err := m.startRaft(false); err != nil {
 		return nil, err
-	}
-	if err := m.openRaft(); err != nil {
-		return nil, errors.Join(fmt.Errorf("fleet state in %s: %w", m.Dir, err), m.Close())
 	}
 	if m.Address != nil {
 		if m.checkAddress() == nil {
@@ -185,81 +167,48 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-func (m *Member) openRaft() (err error) {
-	c, snapshots, err := m.openState()
-	if err != nil {
-		return err
-	}
-	m.votes = newRetryingStore(m.raftStore, m.Log)
-	// Send one request at a time. Raft's pipeline can hang forever when a follower rejects one of its
-	// requests, and there is little to send anyway.
-	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: m.port, MaxPool: 2, MaxRPCsInFlight: 1, Timeout: time.Second, Logger: c.Logger})
-	m.entries.LogStore = m.raftStore
-	m.transport = &guardedTransport{network, m.mayElect, m.entries.stalled, make(chan raft.RPC)}
-	if m.raft, err = raft.NewRaft(c, m.records, &m.entries, m.votes, snapshots, m.transport); err != nil {
-		return err
-	}
-	if all := m.agreedMembers(); len(all) > 0 && !maps.Equal(all, m.Members) {
-		m.Log.Warn("fleet.members differs from the fleet's agreed membership; using the agreed membership", "file", roster(m.Members).addresses(), "fleet", all.addresses())
-	}
-	return nil
-}
-
-// openLog opens Raft's log and snapshot store, and returns the Raft configuration.
-func (m *Member) openLog() (*raft.Config, *raft.FileSnapshotStore, error) {
-	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
-		return nil, nil, err
-	}
-	err := verifyLog(m.logPath())
-	if err == nil {
-		m.raftStore, err = boltdb.New(boltdb.Options{Path: m.logPath(), BoltOptions: &bbolt.Options{Timeout: time.Second}})
-	}
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", m.logPath(), err)
-	}
-	log := hclog.NewNullLogger() // The member logs leader changes and unreachable members itself.
-	if m.Log.IsDebug() {
-		log = m.Log.Named("raft")
-	}
-	snapshots, err := raft.NewFileSnapshotStoreWithLogger(m.Dir, 2, log)
-	c := raft.DefaultConfig()
-	c.LocalID, c.Logger, c.NoLegacyTelemetry, c.ShutdownOnRemove = raft.ServerID(m.Name), log, true, false
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout, c.CommitTimeout = electionTimeout, electionTimeout, leaderLeaseTimeout, 20*time.Millisecond
-	c.SnapshotThreshold, c.TrailingLogs = 256, 64
-	return c, snapshots, err
-}
-
 // Close releases what Open has acquired. Run calls it before returning.
-func (m *Member) Close() (err error) {
-	if m.raft != nil {
-		m.votes.close()
-		err = m.raft.Shutdown().Error()
-	}
-	if m.transport != nil {
-		err = errors.Join(err, m.transport.Close())
-	}
-	err = errors.Join(err, m.port.Close())
-	if m.raftStore != nil {
-		err = errors.Join(err, io.Closer(m.raftStore).Close())
-	}
-	return err
-}
+func (m *Member) Close() error { return m.raft().close() }
 
 // Run takes part in the fleet until ctx ends. A leader transfers the leadership before Run returns.
 func (m *Member) Run(ctx context.Context) error {
+	for {
+		err := m.runRaft(ctx)
+		if err != nil || ctx.Err() != nil {
+			return err
+		}
+		if err := m.discardState(); err != nil {
+			return err
+		}
+	}
+}
+
+// runRaft takes part in the fleet until ctx ends or the member's state turns out to be obsolete.
+func (m *Member) runRaft(ctx context.Context) error {
+	n := m.raft()
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	defer context.AfterFunc(n.obsolete, end)()
+	if m.rejoinFormerFleet(ctx) {
+		return n.close()
+	}
 	var group sync.WaitGroup
 	// Keep serving the other members until the handover is done.
 	serving, stop := context.WithCancel(context.Background())
-	group.Go(func() { m.port.run(serving, m.serveConn) })
-	group.Go(func() { m.transport.run(serving) })
+	surveyed := make(chan struct{})
+	group.Go(func() { n.port.run(serving, m.serveConn) })
+	group.Go(func() { n.transport.run(serving) })
 	group.Go(func() { m.watchAddress(serving) })
 	group.Go(func() { m.watchLease(serving) })
 	group.Go(func() { m.syncStateFile(serving) })
-	group.Go(func() { m.findFleet(serving) })
+	group.Go(func() { m.findFleet(serving, sync.OnceFunc(func() { close(surveyed) })) })
+	group.Go(func() { m.watchLeader(ctx, surveyed) })
 	m.leadOrFollow(ctx)
-	m.HandOver()
+	if n.obsolete.Err() == nil {
+		m.HandOver()
+	}
 	stop()
-	err := m.Close()
+	err := n.close()
 	group.Wait()
 	m.stopSettling()
 	return err
@@ -269,11 +218,11 @@ func (m *Member) Run(ctx context.Context) error {
 // a second to answer the new leader's heartbeat, so that the new leader need not wait for this member
 // after it has stopped.
 func (m *Member) HandOver() {
-	term := m.raft.CurrentTerm()
+	term := m.raft().CurrentTerm()
 	if !m.elected() || m.Size() == 1 {
 		return
 	}
-	if err := m.raft.LeadershipTransfer().Error(); err != nil {
+	if err := m.raft().LeadershipTransfer().Error(); err != nil {
 		m.Log.Warn("could not transfer the fleet leadership to another member", "error", err)
 		return
 	}
@@ -303,11 +252,11 @@ func (m *Member) leadOrFollow(ctx context.Context) {
 			m.HandOver()
 		default:
 			m.setLeading(true)
-			term := m.raft.CurrentTerm()
+			term := m.raft().CurrentTerm()
 			leading := startTask(ctx, func(ctx context.Context) { m.lead(ctx, term, following.ended) })
-			m.waitWhile(leading.ctx, func() bool { return m.elected() && m.raft.CurrentTerm() == term })
-			if m.entries.stalled() {
-				m.Log.Error("giving up the fleet leadership because a disk write has stalled", "file", m.logPath())
+			m.waitWhile(leading.ctx, func() bool { return m.elected() && m.raft().CurrentTerm() == term })
+			if m.raft().entries.stalled() {
+				m.Log.Error("giving up the fleet leadership because a disk write has stalled", "file", m.raft().path)
 			}
 			leading.cancel()
 			<-leading.ended
@@ -320,7 +269,7 @@ func (m *Member) leadOrFollow(ctx context.Context) {
 // elected reports whether Raft has elected this member. With a stalled disk, Raft cannot notice that
 // the others have elected a new leader.
 func (m *Member) elected() bool {
-	return m.raft.State() == raft.Leader && (!m.entries.stalled() || m.Size() == 1)
+	return m.raft().State() == raft.Leader && (!m.raft().entries.stalled() || m.Size() == 1)
 }
 
 // waitWhile blocks until condition returns false or ctx ends.
@@ -331,7 +280,7 @@ func (m *Member) waitWhile(ctx context.Context, condition func() bool) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.raft.LeaderCh():
+		case <-m.raft().LeaderCh():
 		case <-ticker.C:
 		}
 	}
@@ -382,79 +331,10 @@ func (m *Member) serveConn(ctx context.Context, kind connKind, conn net.Conn) {
 	}
 }
 
-// now returns the time on the member's clock, which is never 0.
-func (m *Member) now() time.Duration { return m.clock.at(time.Now()) }
-
-// extendLease allows this member to write until the given time. It never shortens the lease.
-func (m *Member) extendLease(until time.Duration) {
-	for old := m.leaseUntil.Load(); old < int64(until) && !m.leaseUntil.CompareAndSwap(old, int64(until)); {
-		old = m.leaseUntil.Load()
-	}
-	if m.now() < time.Duration(m.leaseUntil.Load()) {
-		m.Topology.UnhidePrimary()
-	}
-}
-
-// Guard reports whether the lease has expired, and if so hides the primary in the topology. While the
-// lease is valid, it costs little more than a comparison.
-func (m *Member) Guard(now time.Time) bool {
-	if int64(m.clock.at(now)) < m.leaseUntil.Load() {
-		return false
-	}
-	m.Topology.HidePrimary(leaseExpiredReason)
-	return true
-}
-
-// watchLease calls Guard when the lease expires, in case no event loop does, and logs when writes stop
-// and resume.
-func (m *Member) watchLease(ctx context.Context) {
-	waiting := true // A member starts without a lease.
-	for {
-		left := time.Duration(m.leaseUntil.Load()) - m.now()
-		if expired := left <= 0; expired != waiting {
-			waiting = expired
-			if expired {
-				m.Log.Warn("fleet lease expired; writes wait until this member hears from the fleet leader again")
-			} else {
-				m.Log.Info("fleet lease acquired; accepting writes")
-			}
-		}
-		if left <= 0 {
-			m.Guard(time.Now())
-			left = m.Lease() / 20
-		}
-		if !host.Sleep(ctx, left) {
-			return
-		}
-	}
-}
-
 // noteSaved wakes syncStateFile. Raft's state machine calls it, so it must not block.
 func (m *Member) noteSaved() {
 	select {
 	case m.saved <- struct{}{}:
 	default:
-	}
-}
-
-// syncStateFile copies the fleet's record to the local state file after each change, so that this
-// pgherd can later run without the fleet.
-func (m *Member) syncStateFile(ctx context.Context) {
-	for {
-		select {
-		case <-m.saved:
-		case <-ctx.Done():
-			return
-		}
-		for m.raft.AppliedIndex() < m.raft.CommitIndex() && ctx.Err() == nil { // Raft is still replaying old entries.
-			host.Sleep(ctx, 10*time.Millisecond)
-		}
-		if r, formed := m.records.load(); formed && r.Epoch >= m.Store.Load().Epoch {
-			if err := m.Store.Save(r); err != nil {
-				m.Log.Warn("could not update the state file", "error", err)
-			} else if !m.isKeySet(keyStateFile) {
-				_ = m.raftStore.SetUint64([]byte(keyStateFile), 1) // The next change tries again.
-			}
-		}
 	}
 }

@@ -304,10 +304,10 @@ func TestMemberCatchesUpFromSnapshot(t *testing.T) {
 	}
 	for _, u := range r.up {
 		r.waitUntil(u.Name+" has applied the latest record", func() bool { return u.Load().Epoch == last })
-		if err := u.raft.Snapshot().Error(); err != nil {
+		if err := u.raft().Snapshot().Error(); err != nil {
 			t.Fatal(err)
 		}
-		if first, err := u.raftStore.FirstIndex(); err != nil || first < 100 {
+		if first, err := u.raft().store.FirstIndex(); err != nil || first < 100 {
 			t.Fatalf("the Raft log of %s starts at %d, %v", u.Name, first, err)
 		}
 	}
@@ -328,7 +328,7 @@ func TestIsolatedLeaderStopsWriting(t *testing.T) {
 	lead := r.leader()
 	for _, u := range r.up {
 		if u != lead {
-			u.port.Close() // The member stops receiving here, and is shut down below.
+			u.raft().port.Close() // The member stops receiving here, and is shut down below.
 			close(u.quiesced)
 		}
 	}

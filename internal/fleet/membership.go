@@ -40,7 +40,7 @@ func (r roster) without(name string) roster {
 // agreedMembers returns the members in Raft's configuration, which takes precedence over the file. The
 // result is empty before the fleet is bootstrapped, and before this member is added to it.
 func (m *Member) agreedMembers() roster {
-	f := m.raft.GetConfiguration()
+	f := m.raft().GetConfiguration()
 	if f.Error() != nil {
 		return nil
 	}
@@ -69,13 +69,18 @@ func (m *Member) Add(ctx context.Context, name, address string, progress func(st
 	if r == nil {
 		return errNotLeader
 	}
+	r.changingMembers.Lock()
+	defer r.changingMembers.Unlock()
 	now := m.agreedMembers()
 	if now[name] == address {
+		if _, moved := r.relocated.LoadAndDelete(name); moved { // The leader was quicker than the administrator.
+			return nil
+		}
 		return &Error{fmt.Sprintf("%s is already a member, at %s", name, address), duplicateObject, "SHOW POOL_FLEET lists all members."}
 	}
-	c, err := m.fetchIntroduction(ctx, address)
+	c, err := r.fetchCandidate(ctx, name, address)
 	if err == nil {
-		err = c.checkJoinable(name, now, m.Load().SystemIdentifier)
+		err = c.checkJoinable(name, m.introduction())
 	} else {
 		err = &Error{fmt.Sprintf("member %s does not answer at %s: %v", name, address, err), notInPrerequisiteState,
 			"Start pgherd there first, with fleet.name: " + name + " and the fleet's secret_file."}
@@ -89,11 +94,25 @@ func (m *Member) Add(ctx context.Context, name, address string, progress func(st
 			return err
 		}
 	}
-	if err := m.raft.AddVoter(raft.ServerID(name), raft.ServerAddress(address), 0, membershipChangeTimeout).Error(); err != nil {
+	if err := m.raft().AddVoter(raft.ServerID(name), raft.ServerAddress(address), 0, membershipChangeTimeout).Error(); err != nil {
 		return wrapCommitError(err)
 	}
 	r.setLeaving(name, false) // If the member was removed just now, syncPeers may not have dropped its entry yet.
 	return nil
+}
+
+// fetchCandidate returns the introduction of a process that is to be added. If the process belongs to the
+// fleet from before a recovery, it gets some time to discard that state.
+func (r *leadership) fetchCandidate(ctx context.Context, name, address string) (introduction, error) {
+	ctx, cancel := context.WithTimeout(ctx, max(r.Lease(), membershipChangeTimeout))
+	defer cancel()
+	c, err := r.raft().port.fetchIntroduction(ctx, address)
+	for err == nil && c.Name == name && r.dismiss(ctx, c, address) && host.Sleep(ctx, 100*time.Millisecond) {
+		if next, err := r.raft().port.fetchIntroduction(ctx, address); err == nil { // Its port is closed for a moment.
+			c = next
+		}
+	}
+	return c, err
 }
 
 // Remove removes a member from the fleet. When it succeeds, that member can no longer write. Only the
@@ -103,6 +122,8 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 	if r == nil {
 		return errNotLeader
 	}
+	r.changingMembers.Lock()
+	defer r.changingMembers.Unlock()
 	now := m.agreedMembers()
 	switch _, isMember := now[name]; {
 	case !isMember:
@@ -123,7 +144,7 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 // member may miss the first attempt.
 func (m *Member) transferLeadership() (err error) {
 	for range 5 {
-		if err = m.raft.LeadershipTransfer().Error(); err == nil || m.raft.State() != raft.Leader {
+		if err = m.raft().LeadershipTransfer().Error(); err == nil || m.raft().State() != raft.Leader {
 			return nil
 		}
 	}
@@ -148,7 +169,7 @@ func (r *leadership) remove(ctx context.Context, name string) error {
 		r.setLeaving(name, false)
 		return err
 	}
-	err := r.raft.RemoveServer(raft.ServerID(name), 0, membershipChangeTimeout).Error()
+	err := r.raft().RemoveServer(raft.ServerID(name), 0, membershipChangeTimeout).Error()
 	if errors.Is(err, raft.ErrEnqueueTimeout) { // After any other error, the removal may still be committed.
 		r.setLeaving(name, false)
 	}

@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // onLeader calls do on the current leader, and retries if the leadership changes in the meantime.
@@ -68,7 +66,7 @@ func TestMembersChange(t *testing.T) {
 	if err := remove(removed.Name); err != nil {
 		t.Fatal(err)
 	}
-	if removed.topology.Current().WritableNode() != cluster.NoNode {
+	if removed.hasLease() {
 		t.Error("a member writes after it was removed")
 	}
 	// Raft does not promise to deliver a removal to the removed member, so only the leader is asked.
@@ -183,7 +181,7 @@ func TestWitness(t *testing.T) {
 	r.waitUntil("b leads", func() bool { return r.up["b"].isActiveLeader() && r.up["b"].Authority() == nil })
 
 	// The witness leads only briefly, if at all.
-	_ = r.up["b"].raft.LeadershipTransferToServer("w", raft.ServerAddress(r.members["w"])).Error()
+	_ = r.up["b"].raft().LeadershipTransferToServer("w", raft.ServerAddress(r.members["w"])).Error()
 	r.waitUntil("b leads again", func() bool { return r.up["b"].isActiveLeader() && r.up["b"].Authority() == nil })
 	r.start("a")
 	r.waitUntil("both write again", both)

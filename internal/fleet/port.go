@@ -76,7 +76,8 @@ func (p *port) run(ctx context.Context, handle func(context.Context, connKind, n
 
 // Port returns the address that the member listens on, and what keeps other members from connecting.
 func (m *Member) Port() report.Port {
-	return report.Port{Key: "fleet.listen", Address: m.port.listener.Addr().String(), Problem: m.port.listener.Problem()}
+	l := m.raft().port.listener
+	return report.Port{Key: "fleet.listen", Address: l.Addr().String(), Problem: l.Problem()}
 }
 
 func (p *port) handshake(ctx context.Context, conn net.Conn) (net.Conn, connKind, error) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"sync"
 	"sync/atomic"
 
@@ -35,6 +36,26 @@ type recordFSM struct {
 	mu     sync.Mutex // mu guards the following fields.
 	formed bool
 	record cluster.Record
+	former roster // former has the members from before the fleet's recoveries. Only snapshots carry it.
+}
+
+// loadFormer returns a copy of the former members, which is never nil.
+func (r *recordFSM) loadFormer() roster {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	former := roster{}
+	maps.Copy(former, r.former)
+	return former
+}
+
+// reset empties the state machine. Raft must not be running.
+func (r *recordFSM) reset() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.record, r.formed, r.former = cluster.Record{Primary: cluster.NoNode}, false, nil
+	r.settings.Store(nil)
+	r.rules.Store(nil)
+	r.applied.Store(0)
 }
 
 func (r *recordFSM) load() (record cluster.Record, formed bool) {
@@ -82,7 +103,7 @@ func (r *recordFSM) adopt(s *agreedSettings, rules *Rules) {
 // Snapshot implements raft.FSM.
 func (r *recordFSM) Snapshot() (raft.FSMSnapshot, error) {
 	record, formed := r.load()
-	data, err := json.Marshal(raftSnapshot{formed, record, r.settings.Load(), r.rules.Load(), r.applied.Load()})
+	data, err := json.Marshal(raftSnapshot{formed, record, r.settings.Load(), r.rules.Load(), r.applied.Load(), r.loadFormer()})
 	return encodedSnapshot(data), err
 }
 
@@ -94,6 +115,7 @@ type raftSnapshot struct {
 	Settings *agreedSettings `json:"Settings,omitempty"`
 	Rules    *Rules          `json:"Rules,omitempty"`
 	Applied  uint64          `json:"Applied,omitempty"`
+	Former   roster          `json:"Former,omitempty"`
 }
 
 // Restore implements raft.FSM.
@@ -104,7 +126,7 @@ func (r *recordFSM) Restore(from io.ReadCloser) error {
 		return fmt.Errorf("fleet: could not decode a Raft snapshot: %w", err)
 	}
 	r.mu.Lock()
-	r.record, r.formed = s.Record, s.Formed
+	r.record, r.formed, r.former = s.Record, s.Formed, s.Former
 	r.mu.Unlock()
 	r.adopt(s.Settings, s.Rules)
 	r.applied.Store(s.Applied)

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -17,9 +19,8 @@ import (
 type OfflineState struct {
 	Config
 	Members   []string // Members has the names of the fleet's last known members.
-	member    *Member
-	snapshots *raft.FileSnapshotStore
-	settings  *raft.Config
+	storage   *storage
+	port      *port // port only dials.
 	agreed    roster
 	lastIndex uint64 // lastIndex is the index of the last Raft entry.
 }
@@ -31,9 +32,9 @@ func OpenOfflineState(c Config) (*OfflineState, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Member{Config: c, Deps: Deps{Log: hclog.NewNullLogger()}, records: &recordFSM{changed: func() {}}, port: &port{tls: tlsConfig, log: hclog.NewNullLogger()}}
-	r := &OfflineState{Config: c, member: m}
-	if r.settings, r.snapshots, err = m.openLog(); err == nil {
+	log := hclog.NewNullLogger()
+	r := &OfflineState{Config: c, storage: newStorage(c, log), port: &port{tls: tlsConfig, log: log}}
+	if err = r.storage.open(); err == nil {
 		err = r.read()
 	}
 	if err != nil {
@@ -43,26 +44,21 @@ func OpenOfflineState(c Config) (*OfflineState, error) {
 }
 
 // Close closes the Raft log without changing it.
-func (r *OfflineState) Close() error {
-	if r.member.raftStore == nil {
-		return nil
-	}
-	return r.member.raftStore.Close()
-}
+func (r *OfflineState) Close() error { return r.storage.closeFiles() }
 
 func (r *OfflineState) read() error {
 	_, transport := raft.NewInmemTransport("")
-	settings := *r.settings
-	c, err := raft.GetConfiguration(&settings, r.member.records, r.member.raftStore, r.member.raftStore, r.snapshots, transport)
+	s, settings := r.storage, *r.storage.config
+	c, err := raft.GetConfiguration(&settings, &recordFSM{changed: func() {}}, s.store, s.store, s.snapshots, transport)
 	if err != nil {
 		return err
 	}
 	r.agreed = rosterOf(c)
 	r.Members = r.agreed.names()
-	if r.lastIndex, err = r.member.raftStore.LastIndex(); err != nil {
+	if r.lastIndex, err = s.store.LastIndex(); err != nil {
 		return err
 	}
-	snapshots, err := r.snapshots.List()
+	snapshots, err := s.snapshots.List()
 	if len(snapshots) > 0 {
 		r.lastIndex = max(r.lastIndex, snapshots[0].Index)
 	}
@@ -72,7 +68,9 @@ func (r *OfflineState) read() error {
 // CheckRecoverable queries the other members and returns the reason why this member must not continue
 // alone, or nil if it may.
 func (r *OfflineState) CheckRecoverable(ctx context.Context) error {
-	return r.checkRecoverable(r.member.fetchIntroductions(ctx, r.agreed))
+	ctx, cancel := context.WithTimeout(ctx, max(r.Lease, introductionTimeout))
+	defer cancel()
+	return r.checkRecoverable(r.port.fetchIntroductions(ctx, r.agreed.without(r.Name)))
 }
 
 func (r *OfflineState) checkRecoverable(others map[string]introduction) error {
@@ -101,12 +99,33 @@ func (r *OfflineState) checkRecoverable(others map[string]introduction) error {
 }
 
 // Recover makes this member the only one, at the address in its file. Its record becomes the fleet's
-// record, and the other members can be added again.
+// record, the fleet gets a new identity, and the other members can be added again.
 func (r *OfflineState) Recover() error {
 	_, transport := raft.NewInmemTransport("")
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(r.Name), Address: raft.ServerAddress(cmp.Or(r.Config.Members[r.Name], r.agreed[r.Name]))}}}
-	if err := raft.RecoverCluster(r.settings, r.member.records, r.member.raftStore, r.member.raftStore, r.snapshots, transport, only); err != nil {
+	s := r.storage
+	term, err := s.store.GetUint64([]byte(keyTerm))
+	if err == nil {
+		err = raft.RecoverCluster(s.config, recoveringFSM{&recordFSM{changed: func() {}}, r.agreed}, s.store, s.store, s.snapshots, transport, only)
+	}
+	if err == nil {
+		err = s.store.SetUint64([]byte(keyTerm), recoveredTerm(term, time.Now()))
+	}
+	if err != nil {
 		return fmt.Errorf("fleet: %w", err)
 	}
 	return nil
+}
+
+// recoveringFSM adds the last members to the former ones in the snapshot that a recovery writes.
+type recoveringFSM struct {
+	*recordFSM
+	members roster
+}
+
+// Snapshot implements raft.FSM.
+func (r recoveringFSM) Snapshot() (raft.FSMSnapshot, error) {
+	r.former = r.loadFormer()
+	maps.Copy(r.former, r.members)
+	return r.recordFSM.Snapshot()
 }

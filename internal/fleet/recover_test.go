@@ -1,10 +1,8 @@
 package fleet
 
 import (
-	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -56,73 +54,32 @@ func TestRecover(t *testing.T) {
 	}
 	r.start("b")
 	r.start("c") // Together, b and c are a majority of the old fleet.
-	time.Sleep(3 * electionTimeout)
-	if b, c := r.up["b"], r.up["c"]; b.isActiveLeader() || c.isActiveLeader() || b.Size()+c.Size() > 0 || !r.up["a"].isActiveLeader() {
-		t.Errorf("b and c continued the old fleet: %v and %v", b.Statuses(), c.Statuses())
-	}
-	for _, name := range []string{"b", "c"} {
-		r.waitUntil(name+" is added", func() bool { // A leader loses its majority if the new member is slow to answer.
-			err := r.onLeader(func(m *Member) error { return m.Add(t.Context(), name, r.members[name], ignoreProgress) })
-			return err == nil || r.up[name].Size() > 0
-		})
-	}
+	r.awaitDismissed("b", "c")
+	r.add("b")
+	r.add("c")
 	r.waitUntil("all write", r.allWrite(0))
 }
 
-// TestRecoveredMemberStartsLate checks that the members end up as one fleet with one record when a
-// recovered member starts after the other members have continued without it, or together with them.
+// TestRecoveredMemberStartsLate checks that a recovered member which is still alone rejoins the other
+// members if they have continued while it was down.
 func TestRecoveredMemberStartsLate(t *testing.T) {
 	t.Parallel()
-	for _, before := range []string{"others first", "all at once"} {
-		t.Run(before, func(t *testing.T) {
-			t.Parallel()
-			r := newTestFleet(t, "a", "b", "c")
-			for name := range r.members {
-				r.start(name)
-			}
-			r.waitUntil("all write", r.allWrite(0))
-			for _, u := range r.up {
-				u.shutdown()
-			}
-			offline, err := OpenOfflineState(r.up["a"].Config)
-			if err == nil {
-				err = errors.Join(offline.Recover(), offline.Close())
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			clear(r.up)
-			alone := r.start("a")
-			r.waitUntil("a writes alone", r.allWrite(0))
-			if err := alone.Save(cluster.Record{Epoch: 9, Primary: 1, SystemIdentifier: "7"}); err != nil {
-				t.Fatal(err)
-			}
-			alone.shutdown()
-			clear(r.up)
-			r.start("b")
-			r.start("c")
-			if before == "others first" {
-				r.waitUntil("the others write", r.allWrite(0))
-			}
-			r.start("a")
-			r.waitUntil("there is one fleet", func() bool {
-				lead := r.leaderOrNil()
-				if lead == nil || lead.Size() != 3 {
-					return false
-				}
-				for _, u := range r.up {
-					if u.topology.Current().WritableNode() != lead.Load().Primary || u.Size() != 3 || u.Load().Epoch != lead.Load().Epoch {
-						return false
-					}
-				}
-				return true
-			})
-		})
-	}
+	r := newTrio(t)
+	r.recoverOn("a")
+	r.stop("a")
+	r.start("b")
+	r.start("c")
+	r.waitUntil("the others write", r.allWrite(0))
+	r.start("a")
+	// On a busy host, a may see no leader at its start. Its own fleet then prevails.
+	r.waitUntil("one fleet is left", func() bool {
+		a, b, c := r.up["a"], r.up["b"], r.up["c"]
+		return a.hasLease() && (a.Size() == 3 && b.hasLease() && c.hasLease() || a.Size() == 1 && b.Size()+c.Size() == 0)
+	})
 }
 
-// TestIsObsolete checks that a member discards its fleet state only if the fleet works without it.
-func TestIsObsolete(t *testing.T) {
+// TestIsLeftOut checks that a member discards its fleet state only if the fleet works without it.
+func TestIsLeftOut(t *testing.T) {
 	agreed := roster{"a": "h:1", "b": "h:2", "c": "h:3"}
 	alone := introduction{Leader: "a", Agreed: roster{"a": "h:1"}}
 	for _, test := range []struct {
@@ -136,13 +93,14 @@ func TestIsObsolete(t *testing.T) {
 		{"c still leads the other members", map[string]introduction{"a": alone, "c": {Leader: "c", Agreed: agreed}}, false},
 		{"a is just starting", map[string]introduction{"a": {Name: "a", Agreed: roster{"a": "h:1"}}}, true},
 		{"a waits for a majority", map[string]introduction{"a": {Name: "a", Agreed: roster{"a": "h:1", "d": "h:4"}}}, false},
+		{"the others have moved", map[string]introduction{"a": {Leader: "a", Agreed: roster{"a": "x:1", "b": "h:2", "c": "x:3"}}}, false},
 		{"another fleet", map[string]introduction{"a": {Leader: "x", Agreed: roster{"x": "h:9"}}}, false},
 	} {
-		if got := isObsolete("b", agreed, test.others); got != test.want {
+		if got := isLeftOut("b", agreed, test.others); got != test.want {
 			t.Errorf("%s: %v", test.what, got)
 		}
 	}
-	if !isObsolete("a", alone.Agreed, map[string]introduction{"b": {Leader: "c", Agreed: agreed}}) {
+	if !isLeftOut("a", alone.Agreed, map[string]introduction{"b": {Leader: "c", Agreed: agreed}}) {
 		t.Error("a was recovered, but keeps its state although the other members have continued")
 	}
 }

@@ -17,7 +17,7 @@ type Rules struct {
 // Rules returns the rules that the fleet has agreed on. ok is false while this member knows only an old part
 // of the Raft log, as after a restart.
 func (m *Member) Rules() (rules Rules, ok bool) {
-	if committed := m.raft.CommitIndex(); committed == 0 || m.raft.AppliedIndex() < committed || !m.records.hasApplied(&m.entries, committed) {
+	if committed := m.raft().CommitIndex(); committed == 0 || m.raft().AppliedIndex() < committed || !m.records.hasApplied(&m.raft().entries, committed) {
 		return Rules{}, false
 	}
 	_, formed := m.records.load()

@@ -98,9 +98,7 @@ func (r *leadership) establishSettings(ctx context.Context) bool {
 	if r.records.settings.Load() != nil {
 		return true
 	}
-	waiting, cancel := context.WithTimeout(ctx, r.Lease())
-	defer cancel()
-	r.waitWhile(waiting, func() bool { return len(r.unreachableMembers(r.agreedMembers())) > 0 })
+	r.awaitMembers(ctx, r.Lease())
 	return r.saveSettings(nextSettings(nil, r.statuses())) == nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	boltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
@@ -24,7 +25,49 @@ const (
 
 var errDamaged = errors.New("the file is damaged")
 
-func (m *Member) logPath() string { return filepath.Join(m.Dir, "raft.db") }
+// storage is a member's Raft state on disk.
+type storage struct {
+	dir, path string // path names raft.db in dir.
+	log       hclog.Logger
+	config    *raft.Config
+	store     *boltdb.BoltStore // store and snapshots are nil until open succeeds.
+	snapshots *raft.FileSnapshotStore
+}
+
+func newStorage(c Config, log hclog.Logger) *storage {
+	r := raft.DefaultConfig()
+	r.LocalID, r.Logger, r.NoLegacyTelemetry, r.ShutdownOnRemove = raft.ServerID(c.Name), hclog.NewNullLogger(), true, false
+	if log.IsDebug() { // The member logs leader changes and unreachable members itself.
+		r.Logger = log.Named("raft")
+	}
+	timeout := raftTimeout(c.Lease)
+	r.HeartbeatTimeout, r.ElectionTimeout, r.LeaderLeaseTimeout, r.CommitTimeout = timeout, timeout, timeout, 20*time.Millisecond
+	r.SnapshotThreshold, r.TrailingLogs = 256, 64
+	return &storage{dir: c.Dir, path: filepath.Join(c.Dir, "raft.db"), log: log, config: r}
+}
+
+// open opens Raft's log and snapshot store.
+func (s *storage) open() error {
+	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+		return err
+	}
+	err := verifyLog(s.path)
+	if err == nil {
+		s.store, err = boltdb.New(boltdb.Options{Path: s.path, BoltOptions: &bbolt.Options{Timeout: time.Second}})
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.path, err)
+	}
+	s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(s.dir, 2, s.config.Logger)
+	return err
+}
+
+func (s *storage) closeFiles() error {
+	if s.store == nil {
+		return nil
+	}
+	return s.store.Close()
+}
 
 // verifyLog reads all of raft.db, because bbolt and Raft panic on a damaged file. A missing file is not
 // an error.
@@ -69,45 +112,38 @@ func readEntries(store *boltdb.BoltStore) error {
 }
 
 // openState opens raft's files. State that is damaged or obsolete is set aside, and the member starts without any.
-func (m *Member) openState() (*raft.Config, *raft.FileSnapshotStore, error) {
-	c, snapshots, err := m.openLog()
+func (s *storage) openState(obsolete, stateFileMissing bool) error {
+	err := s.open()
 	switch {
 	case errors.Is(err, errDamaged):
-		m.Log.Error("fleet state is damaged; this member starts without it and gets it from the other members", "error", err)
-		c, snapshots, err = m.setAside(".damaged")
+		s.log.Error("fleet state is damaged; this member starts without it and gets it from the other members", "error", err)
+		err = s.setAside(".damaged")
 	case err != nil:
-	case m.isKeySet(keyStateFile) && m.Store.Missing():
-		m.Log.Warn("pgherd.state was removed, so this member also discards its copy of the fleet's record")
-		c, snapshots, err = m.setAside(".former")
-	default:
-		c, snapshots, err = m.discardObsoleteState(c, snapshots)
+	case obsolete:
+		err = s.setAside(".former")
+	case s.isKeySet(keyStateFile) && stateFileMissing:
+		s.log.Warn("pgherd.state was removed, so this member also discards its copy of the fleet's record")
+		err = s.setAside(".former")
 	}
-	if err == nil && !m.isKeySet(keyTerm) {
-		err = m.raftStore.SetUint64([]byte(keyStateless), 1)
+	if err == nil && !s.isKeySet(keyTerm) {
+		err = s.store.SetUint64([]byte(keyStateless), 1)
 	}
-	if err == nil {
-		m.stateless.Store(m.isKeySet(keyStateless))
-	}
-	return c, snapshots, err
+	return err
 }
 
-func (m *Member) isKeySet(key string) bool {
-	value, err := m.raftStore.GetUint64([]byte(key))
+func (s *storage) isKeySet(key string) bool {
+	value, err := s.store.GetUint64([]byte(key))
 	return err == nil && value != 0
 }
 
 // setAside renames the member's directory and opens an empty one.
-func (m *Member) setAside(suffix string) (*raft.Config, *raft.FileSnapshotStore, error) {
-	var closed error
-	if m.raftStore != nil {
-		closed = m.raftStore.Close()
+func (s *storage) setAside(suffix string) error {
+	aside := s.dir + suffix
+	if err := errors.Join(s.closeFiles(), os.RemoveAll(aside), os.Rename(s.dir, aside)); err != nil {
+		return fmt.Errorf("could not move %s to %s: %w", s.dir, aside, err)
 	}
-	aside := m.Dir + suffix
-	if err := errors.Join(closed, os.RemoveAll(aside), os.Rename(m.Dir, aside)); err != nil {
-		return nil, nil, fmt.Errorf("could not move %s to %s: %w", m.Dir, aside, err)
-	}
-	m.Log.Info("moved the old fleet state aside", "directory", aside)
-	return m.openLog()
+	s.log.Info("moved the old fleet state aside", "directory", aside)
+	return s.open()
 }
 
 // stallLimit is how long a leader's disk may take for one write before another member takes over.

@@ -24,7 +24,7 @@ func (p position) before(other position) bool {
 }
 
 func (m *Member) position() (last position) {
-	stats := m.raft.Stats()
+	stats := m.raft().Stats()
 	for _, source := range []string{"last_log", "last_snapshot"} {
 		term, _ := strconv.ParseUint(stats[source+"_term"], 10, 64) // raft has formatted both numbers.
 		index, _ := strconv.ParseUint(stats[source+"_index"], 10, 64)
@@ -51,7 +51,7 @@ func (m *Member) updateBestPosition(ctx context.Context, listed map[string]intro
 	for _, c := range listed {
 		maps.Copy(all, c.Agreed)
 	}
-	maps.Copy(all, m.agreedMembers())
+	maps.Copy(all, m.addresses())
 	answers, founded := listed, len(all) > 0
 	if !founded {
 		all = m.Members
@@ -93,7 +93,7 @@ func bestPosition(others roster, answers map[string]introduction) (best position
 func (m *Member) caughtUp(b heartbeat) bool {
 	for _, s := range b.Members {
 		if s.Name == m.Name {
-			return b.Number > 0 && b.Echo > 0 && s.Behind == 0 && m.raft.AppliedIndex() > 0
+			return b.Number > 0 && b.Echo > 0 && s.Behind == 0 && m.raft().AppliedIndex() > 0
 		}
 	}
 	return false
@@ -104,7 +104,7 @@ func (m *Member) regainVote() error {
 	if !m.stateless.Load() {
 		return nil
 	}
-	err := m.raftStore.SetUint64([]byte(keyStateless), 0)
+	err := m.raft().store.SetUint64([]byte(keyStateless), 0)
 	if err == nil {
 		m.stateless.Store(false)
 	}

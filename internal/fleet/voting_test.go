@@ -24,7 +24,7 @@ func (r *testFleet) startAll() {
 	}
 	r.waitUntil("all write", r.allWrite(0))
 	for name, u := range r.up {
-		r.waitUntil(name+" is up to date", func() bool { return !u.isKeySet(keyStateless) && u.isKeySet(keyStateFile) })
+		r.waitUntil(name+" is up to date", func() bool { return !u.raft().isKeySet(keyStateless) && u.raft().isKeySet(keyStateFile) })
 	}
 }
 
@@ -55,9 +55,9 @@ func TestWipedMemberDoesNotVote(t *testing.T) {
 	r.must(os.RemoveAll(filepath.Join(r.dir, "b")))
 	r.start("b")
 	stale := r.start("c")
-	r.waitUntil("c is a candidate", func() bool { return stale.raft.State() != raft.Follower })
-	for end := time.Now().Add(4 * electionTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if stale.raft.State() == raft.Leader {
+	r.waitUntil("c is a candidate", func() bool { return stale.raft().State() != raft.Follower })
+	for end := time.Now().Add(4 * electionTime); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if stale.raft().State() == raft.Leader {
 			t.Fatal("the stale member was elected")
 		}
 	}
@@ -80,7 +80,7 @@ func TestDamagedRaftLog(t *testing.T) {
 		r.must(damage(filepath.Join(dir, "raft.db")))
 		c := r.start("c")
 		close(c.quiesced)
-		r.waitUntil("c is back with a file that was "+what, func() bool { return r.allWrite(0)() && !c.isKeySet(keyStateless) })
+		r.waitUntil("c is back with a file that was "+what, func() bool { return r.allWrite(0)() && !c.raft().isKeySet(keyStateless) })
 		if _, err := os.Stat(filepath.Join(dir+".damaged", "raft.db")); err != nil {
 			t.Errorf("the %s file was not kept: %v", what, err)
 		}
@@ -112,10 +112,10 @@ func TestStalledLeaderIsReplaced(t *testing.T) {
 	r := newTrio(t)
 	slow := r.leader()
 	r.waitUntil("another member leads", func() bool {
-		slow.entries.began.Store(new(time.Now().Add(-2 * stallLimit)))
+		slow.raft().entries.began.Store(new(time.Now().Add(-2 * stallLimit)))
 		lead := r.leaderOrNil()
 		return lead != nil && lead != slow
 	})
-	slow.entries.began.Store(nil)
+	slow.raft().entries.began.Store(nil)
 	r.waitUntil("all write", r.allWrite(0))
 }

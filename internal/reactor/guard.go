@@ -4,7 +4,8 @@ import "time"
 
 // Guard makes each loop call f whenever it wakes up, before it handles any event, because the loop may
 // have been suspended for any length of time. If f returns true, the loop first runs its posted
-// functions. Guard must be called before Run. f must be fast and safe for concurrent use.
+// functions. Guard must be called before Run. f must be safe for concurrent use, and fast unless it
+// returns true. The loop stands still until f returns.
 func (g *Group) Guard(f func(now time.Time) bool) {
 	for _, l := range g.loops {
 		l.guard = f
@@ -15,6 +16,7 @@ func (g *Group) Guard(f func(now time.Time) bool) {
 func (l *Loop) beginIteration() {
 	l.now = time.Now()
 	if l.guard != nil && l.guard(l.now) {
+		l.now = time.Now()
 		l.runPosted()
 	}
 }
