@@ -26,7 +26,7 @@ func (x *Examination) checkSyncNamesRight(ctx context.Context, conn *pgx.Conn, n
 	return err
 }
 
-// checkRemoteApply finds settings that make commits wait for replay, which a WAL store never reports.
+// checkRemoteApply finds settings that make commits wait for replay, which a WAL store does not perform.
 func (x *Examination) checkRemoteApply(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	if !x.SyncWALStore {
 		return nil
@@ -35,7 +35,7 @@ func (x *Examination) checkRemoteApply(ctx context.Context, conn *pgx.Conn, n cl
 	err := conn.QueryRow(ctx, sql.RemoteApply).Scan(&places)
 	if len(places) > 0 {
 		x.add(n.ID, "Set synchronous_commit to on, or turn wal.synchronous off.",
-			"synchronous_commit is remote_apply for %s; with wal.synchronous, such commits never return, because a WAL store replays nothing",
+			"synchronous_commit is remote_apply for %s; with wal.synchronous, such commits return when a WAL store has flushed them, and may not be visible on the standbys yet",
 			strings.Join(places, ", "))
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -36,6 +37,7 @@ func TestWALStoreIsCheckedInAdvance(t *testing.T) {
 	if out := p.mustPSQL("pgpool", "CHECK"); strings.Contains(out, "wal.") {
 		t.Fatalf("CHECK of a sound configuration:\n%s", out)
 	}
+	p.mustPSQL("bench", "SET synchronous_commit = remote_apply; INSERT INTO orders VALUES (1)")
 	p.cluster.Exec(0, "CREATE ROLE billing; ALTER ROLE billing SET synchronous_commit = remote_apply")
 	p.write(filepath.Join(filepath.Dir(p.config), "hba.conf"), "host all all 127.0.0.1/32 scram-sha-256\n")
 	p.change("type: scram-sha-256", "type: hba, hba_file: hba.conf")
@@ -49,6 +51,35 @@ func TestWALStoreIsCheckedInAdvance(t *testing.T) {
 		}
 	}
 	p.awaitLog("could not log in at wal.listen")
+}
+
+// TestWALStoreCleansUpSlots checks that a store drops its slot of an earlier name and its slot on a former
+// primary, and that it only reports a slot that is not known to be its own.
+func TestWALStoreCleansUpSlots(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, 1, fmt.Sprintf("wal: {dir: %s, slot: first}\n", filepath.Join(t.TempDir(), "wal")), pgtest.WithShape(pgtest.Managed()))
+	awaitSlots := func(node cluster.NodeID, want string) {
+		t.Helper()
+		pgtest.Await(t, time.Minute, fmt.Sprintf("the slots %q on node %d", want, node), func() bool {
+			var got string
+			return p.queryNode(node, `SELECT coalesce(string_agg(slot_name, ' ' ORDER BY slot_name), '') FROM pg_replication_slots
+				WHERE slot_name ~ '^(first|second)'`, &got) == nil && got == want
+		})
+	}
+	p.launch()
+	awaitSlots(0, "first")
+	p.signal(syscall.SIGTERM)
+	p.awaitExit()
+	p.cluster.Exec(0, "SELECT pg_create_physical_replication_slot('second_c', true)")
+	p.cluster.Exec(1, "SELECT pg_create_physical_replication_slot('second')")
+	p.change("slot: first", "slot: second")
+	p.launch()
+	awaitSlots(0, "second second_c")
+	awaitSlots(1, "")
+	p.awaitLog("no WAL store uses the replication slot second_c on node 0")
+	if out := p.mustPSQL("pgpool", "CHECK"); !strings.Contains(out, "second_c") {
+		t.Errorf("CHECK does not name the slot:\n%s", out)
+	}
 }
 
 // TestWALStoreLosesFiles checks that the WAL store recovers from the loss of its directory, and later

@@ -40,6 +40,9 @@ type Config struct {
 	// server. WAL from a diverged history is moved aside, and WAL that the server has removed is
 	// skipped.
 	TrustServer bool
+	// ReportApplied reports flushed WAL as applied too. An Archiver replays nothing, so commits with
+	// synchronous_commit = remote_apply would otherwise wait for it forever.
+	ReportApplied bool
 	// OnBegin is called once the server's WAL is known to continue the directory's, before any WAL is
 	// received. It may be nil.
 	OnBegin func() error

@@ -15,8 +15,7 @@
 //
 // Caveats: a Conn and a Directory belong to one goroutine, except for the methods that are documented
 // for readers. A partial segment is received again from its start after every connect. The apply LSN is
-// never reported, so synchronous_commit = remote_apply waits forever if an Archiver is the only entry
-// in synchronous_standby_names. Segments of a timeline that was abandoned in a failover stay in the
-// directory beyond the switch point, but a standby that restores from the directory never requests
+// reported only with Config.ReportApplied. Segments of a timeline that was abandoned in a failover stay in
+// the directory beyond the switch point, but a standby that restores from the directory never requests
 // them.
 package walreceiver

@@ -93,6 +93,9 @@ func (s *stream) sendStatus(now time.Time, requestReply bool) error {
 	if s.cfg.Slot != "" || s.cfg.FlushMode == FlushEverything {
 		f.Flush = s.out.flushed
 	}
+	if s.cfg.ReportApplied {
+		f.Apply = f.Flush
+	}
 	s.lastStatusAt, s.reportedFlush = now, s.out.flushed
 	return s.receiver.Send(f)
 }

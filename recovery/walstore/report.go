@@ -51,7 +51,7 @@ func (s *Service) AddToInfo(i fleet.Info) fleet.Info {
 	i.WALFailure, i.WAL = s.Failure(), s.info()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i.Problems = s.problems
+	i.Problems = slices.Concat(s.loginProblems, s.slotProblems)
 	return i
 }
 
@@ -113,9 +113,10 @@ func CheckNodeLogins(ctx context.Context, access walsender.Access, nodes []clust
 	return found
 }
 
-// CheckLogins runs CheckNodeLogins for the current nodes, logs new problems and saves the result.
+// CheckLogins runs CheckNodeLogins for the current nodes. It returns the result together with the known
+// problems of the store's slots.
 func (s *Service) CheckLogins(ctx context.Context) []report.Problem {
-	if s == nil || s.cfg.Listen == "" {
+	if s == nil {
 		return nil
 	}
 	var nodes []cluster.Node
@@ -123,18 +124,25 @@ func (s *Service) CheckLogins(ctx context.Context) []report.Problem {
 		nodes = append(nodes, n.Node)
 	}
 	var found []report.Problem
-	if len(nodes) > 1 {
+	if s.cfg.Listen != "" && len(nodes) > 1 {
 		found = CheckNodeLogins(ctx, s.access, nodes)
 	}
+	s.setProblems(&s.loginProblems, found)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Concat(found, s.slotProblems)
+}
+
+// setProblems replaces one of the service's lists of problems, and logs those that are new.
+func (s *Service) setProblems(list *[]report.Problem, found []report.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range found {
-		if !slices.Contains(s.problems, p) {
+		if !slices.Contains(*list, p) {
 			s.log.Warn(p.Text, "hint", p.Hint)
 		}
 	}
-	s.problems = found
-	return found
+	*list = found
 }
 
 // watchLogins repeats CheckLogins until ctx ends.

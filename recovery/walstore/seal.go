@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -89,6 +90,12 @@ func (s *Service) address() (host, port string) {
 type promise struct {
 	Sealed uint64        `json:"Sealed"` // Sealed is a failover number. No WAL is acknowledged under a snapshot with a lower one.
 	Epoch  cluster.Epoch `json:"Epoch"`  // Epoch is the epoch of the primary that the store last received WAL from.
+	// Slots lists the replication slots that the store has used and that nodes may still have.
+	Slots []string `json:"Slots,omitempty"`
+}
+
+func (p promise) equal(other promise) bool {
+	return p.Sealed == other.Sealed && p.Epoch == other.Epoch && slices.Equal(p.Slots, other.Slots)
 }
 
 const promiseFile = "pgherd_promise.json"

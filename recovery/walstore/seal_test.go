@@ -12,7 +12,7 @@ import (
 func TestPromise(t *testing.T) {
 	t.Parallel()
 	want := promise{Sealed: 7, Epoch: 3}
-	if p, err := loadPromise("testdata"); err != nil || p != want {
+	if p, err := loadPromise("testdata"); err != nil || !p.equal(want) {
 		t.Errorf("promise in testdata: %+v, %v", p, err)
 	}
 	d, err := walreceiver.OpenDirectory(t.TempDir())
@@ -20,7 +20,7 @@ func TestPromise(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	if p, err := loadPromise(d.Path()); err != nil || p != (promise{}) {
+	if p, err := loadPromise(d.Path()); err != nil || !p.equal(promise{}) {
 		t.Errorf("promise in a new directory: %+v, %v", p, err)
 	}
 	if err := want.save(d); err != nil {

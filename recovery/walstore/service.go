@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -24,6 +25,7 @@ import (
 // while the snapshot is older than the last failover that sealed the store.
 type Service struct {
 	cfg      config.WAL
+	baseSlot string // baseSlot is wal.slot. In a fleet, cfg.Slot has the member's name too.
 	monitor  cluster.Credentials
 	host     string
 	ssl      *cluster.SSL
@@ -40,7 +42,8 @@ type Service struct {
 	receiving     chan struct{}
 	stopReceiving context.CancelFunc // stopReceiving stops the receiver, after which receiving is closed.
 	failure       string             // failure says why no WAL is being stored, or is "" if the store works.
-	problems      []report.Problem   // problems is the last result of CheckLogins.
+	loginProblems []report.Problem   // loginProblems is what CheckLogins has found last.
+	slotProblems  []report.Problem   // slotProblems is what cleanSlots has found last.
 }
 
 // source identifies the primary in one cluster snapshot.
@@ -70,7 +73,7 @@ func New(c Config, topology *cluster.Topology, log hclog.Logger) *Service {
 	if c.WAL.Dir == "" {
 		return nil
 	}
-	s := &Service{cfg: c.WAL, monitor: c.Monitor, host: c.Host, ssl: c.SSL, topology: topology, access: c.Access, log: log, changed: make(chan struct{}, 1)}
+	s := &Service{cfg: c.WAL, baseSlot: c.WAL.Slot, monitor: c.Monitor, host: c.Host, ssl: c.SSL, topology: topology, access: c.Access, log: log, changed: make(chan struct{}, 1)}
 	if c.Member != "" {
 		s.cfg.Name, s.cfg.Slot = MemberName(c.WAL.Name, c.Member), MemberSlot(c.WAL.Slot, c.Member)
 	}
@@ -110,8 +113,9 @@ func (s *Service) Run(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	group.Go(func() { s.watchLogins(ctx) })
+	group.Go(func() { s.watchSlots(ctx) })
 	for began := time.Now(); ctx.Err() == nil; {
-		cfg, receiverConfig := s.cfg, walreceiver.Config{OnBegin: s.onStreamStart, TrustServer: true}
+		cfg, receiverConfig := s.cfg, walreceiver.Config{OnBegin: s.onStreamStart, TrustServer: true, ReportApplied: true}
 		// In a fleet, commits wait for several stores. A temporary slot keeps an old connection of this
 		// store from counting as a second store.
 		if cfg.Synchronous = synchronous(s.fleet, s.cfg); cfg.Synchronous && s.host != "" {
@@ -145,8 +149,12 @@ func (s *Service) attachStore(k *store) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stored, err := loadPromise(k.directory.Path())
-	if err == nil && stored.Sealed < s.promise.Sealed {
-		stored.Sealed = s.promise.Sealed
+	newSlot := s.cfg.Slot != "" && !slices.Contains(stored.Slots, s.cfg.Slot)
+	if newSlot {
+		stored.Slots = append(stored.Slots, s.cfg.Slot)
+	}
+	if err == nil && (newSlot || stored.Sealed < s.promise.Sealed) {
+		stored.Sealed = max(stored.Sealed, s.promise.Sealed)
 		err = stored.save(k.directory)
 	}
 	if err == nil {
@@ -174,12 +182,17 @@ func (s *Service) upstream(context.Context) (walreceiver.Upstream, error) {
 	if now.Primary == cluster.NoNode {
 		return walreceiver.Upstream{}, errors.New("there is no primary")
 	}
-	n := now.At(now.Primary).Node
+	n := s.withSSL(now.At(now.Primary).Node)
+	info := n.OwnConninfo(s.monitor).With("application_name", s.cfg.Name).With("connect_timeout", "10")
+	return walreceiver.Upstream{Name: "node " + n.Name, Conninfo: info.String()}, nil
+}
+
+// withSSL returns n with the TLS settings that this store uses for it.
+func (s *Service) withSSL(n cluster.Node) cluster.Node {
 	if s.ssl != nil {
 		n.SSL = *s.ssl
 	}
-	info := n.OwnConninfo(s.monitor).With("application_name", s.cfg.Name).With("connect_timeout", "10")
-	return walreceiver.Upstream{Name: "node " + n.Name, Conninfo: info.String()}, nil
+	return n
 }
 
 // currentSource returns the current primary. ok is false if there is none, or if the store's promise
@@ -306,7 +319,7 @@ func (s *Service) onStreamStart() error {
 }
 
 func (s *Service) saveLocked(p promise) error {
-	if p == s.promise {
+	if p.equal(s.promise) {
 		return nil
 	}
 	err := p.save(s.store.directory)

@@ -118,15 +118,15 @@ func (k Stores) Seal(ctx context.Context, number uint64) (all []decide.StoredWAL
 	return all
 }
 
-// Fleet provides the settings that the members of a fleet have agreed on.
+// Fleet provides the members of a fleet, and the settings that they have agreed on.
 type Fleet interface {
 	Settings() (s fleet.Settings, agreed bool)
+	Statuses() []fleet.Status // Statuses returns all members, including this one.
 }
 
 // Peers gives access to the stores of a fleet's members.
 type Peers interface {
 	Fleet
-	Statuses() []fleet.Status // Statuses returns all members, including this one.
 	// IsNewLeader reports whether this member has led for less than one lease, so that it may not have
 	// heard from all members yet.
 	IsNewLeader() bool

@@ -18,7 +18,7 @@ import (
 // TestFleetMessageFormats checks that the answers of a store are compatible with earlier versions.
 func TestFleetMessageFormats(t *testing.T) {
 	t.Parallel()
-	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"listing": walListing{}})
+	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"listing": walListing{}, "promise": promise{}})
 }
 
 // fakePeers is a fleet in which the stores of the reachable members answer.
