@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // onLeader calls do on the current leader, and retries if the leadership changes in the meantime.
