@@ -10,7 +10,7 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// soleRead describes a batch that runs one SELECT to completion.
+// soleRead describes a batch that runs one SELECT.
 type soleRead struct {
 	facts     *sqlparse.Facts
 	simple    bool           // simple is set for a Query.
@@ -36,9 +36,10 @@ func (u *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 		return rest, true
 	}
 	if body, found := next(wire.Query, ""); found {
-		read.simple, r.Bind = true, nil
-		r.Key = append(append(r.Key, wire.Query), body...)
-		r.SQL, _, _ = wire.CString(body)
+		read.simple, r.Bind, r.Key = true, nil, append(r.Key, wire.Query)
+		if rest, ok := addSQL(r, body); !ok || len(rest) > 0 {
+			return read, false
+		}
 	} else {
 		r.Key = append(r.Key, u.input.Pending()[0])
 		if read.parseBody, found = next(wire.Parse, "\x00"); found {
@@ -51,17 +52,27 @@ func (u *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 		limit, executed := next(wire.Execute, "\x00")
 		_, synced := next(wire.Sync, "")
 		name, values, _ := wire.CString(bind)
-		if !bound || !executed || !synced || string(limit) != "\x00\x00\x00\x00" || !u.describeStatement(r, &read, name) {
+		if !bound || !executed || !synced || len(limit) != 4 || !u.describeStatement(r, &read, name) {
 			return read, false
 		}
 		if r.Bind = values; described {
 			r.Key[0] |= 0x80
 		}
-		r.Key = append(r.Key, values...)
+		r.Key = append(append(r.Key, limit...), values...)
 	}
 	read.facts = u.ahead.batch.firstStatement
 	f := read.facts
-	return read, f != nil && f.Kind == sqlparse.Select && !f.Traits.Has(sqlparse.MultiStatement) && !bytes.HasPrefix(r.SQL, noCacheComment)
+	return read, f != nil && f.Kind == sqlparse.Select && !f.Traits.Has(sqlparse.MultiStatement)
+}
+
+// addSQL adds the SQL at the start of a message's body to the request, and returns the rest of the body. Comments
+// are left out, because some frameworks write a different one for each web request.
+func addSQL(r *cache.Request, body []byte) (rest []byte, ok bool) {
+	sql, rest, ok := wire.CString(body)
+	start := len(r.Key)
+	r.Key = append(sqlparse.AppendWithoutComments(r.Key, sql), 0)
+	r.SQL = r.Key[start : len(r.Key)-1]
+	return rest, ok && !bytes.HasPrefix(sql, noCacheComment)
 }
 
 // describeStatement adds the statement that a Bind names to the request, and reports whether any backend
@@ -78,17 +89,23 @@ func (u *exchange) describeStatement(r *cache.Request, read *soleRead, name []by
 		r.Key = append(r.Key, read.named.Statement().Name...)
 		start := len(r.Key)
 		r.Key = append(r.Key, read.named.Statement().Body()...)
-		body = r.Key[start:]
+		sql, types, ok := wire.CString(r.Key[start:])
+		r.SQL = sql
+		return ok && !bytes.HasPrefix(sql, noCacheComment) && addTypes(r, types)
 	case body == nil && unnamed.Reported() != s.Settings.Reported():
 		return false
 	case body == nil:
 		body = unnamed.Body()
-		fallthrough
-	default:
-		r.Key = append(append(r.Key, 0), body...)
 	}
-	sql, types, ok := wire.CString(body)
-	if r.SQL = sql; !ok || len(types) < 2 || len(types) != 2+4*int(binary.BigEndian.Uint16(types)) {
+	r.Key = append(r.Key, 0)
+	types, ok := addSQL(r, body)
+	r.Key = append(r.Key, types...)
+	return ok && addTypes(r, types)
+}
+
+// addTypes adds the parameter types at the end of a Parse message to the request.
+func addTypes(r *cache.Request, types []byte) bool {
+	if len(types) < 2 || len(types) != 2+4*int(binary.BigEndian.Uint16(types)) {
 		return false
 	}
 	for types = types[2:]; len(types) > 0; types = types[4:] {

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cache"
@@ -17,16 +16,8 @@ import (
 // answerFromCache is the entry point. If it leaves the batch to a node, exchange.read knows the batch's
 // tables for routing, and records the node's answer.
 
-const (
-	// confirmationCost is about how long it takes to poll the primary and to decode the WAL up to there.
-	confirmationCost = time.Millisecond
-	// forgoneUnit lets session.forgone hold more than confirmationCost in one byte.
-	forgoneUnit = 8 * time.Microsecond
-	// recheckInterval is how often a waiting read looks for progress that nothing signals.
-	recheckInterval = 2 * time.Millisecond
-	// firstFillWait limits the wait for another session's answer while its duration is not known.
-	firstFillWait = time.Second
-)
+// recheckInterval is how often a waiting read looks for progress that nothing signals.
+const recheckInterval = 2 * time.Millisecond
 
 // answerFromCache answers the scanned batch from the cache if it can. The error is errAnswered if it did,
 // and nil if the batch needs a node.
@@ -36,17 +27,17 @@ func (u *exchange) answerFromCache(need routing.Need) error {
 		u.read = s.cluster.cache.NewRead()
 	}
 	u.read.Reset()
-	forgone := time.Duration(s.forgone) * forgoneUnit
-	s.forgone = 0
-	if need != routing.Read || u.ahead.batch.size == 0 || !s.mayUseCache() {
-		return nil
+	var read soleRead
+	ok := need == routing.Read && u.ahead.batch.size > 0 && s.mayUseCache()
+	if ok {
+		read, ok = u.describeRead(&u.read.Request)
 	}
-	read, ok := u.describeRead(&u.read.Request)
 	if !ok {
+		(*cache.Streak)(&s.forgone).Note(false)
 		return nil
 	}
 	u.read.Normalized = read.facts.Normalized()
-	outcome, err := u.lookUp(forgone)
+	outcome, err := u.lookUp()
 	if err != nil {
 		u.read.Reset()
 		return u.failBatch(err)
@@ -57,9 +48,6 @@ func (u *exchange) answerFromCache(need routing.Need) error {
 			u.answerWith(messages, read)
 			return errAnswered
 		}
-	}
-	if outcome == cache.Unconfirmed {
-		s.forgone = uint8(min((forgone+u.read.Cost())/forgoneUnit, math.MaxUint8))
 	}
 	u.read.BeginFill(s.worker.loop.Now())
 	if u.read.ReliesOnAnalysis() && read.named.Name() != "" {
@@ -72,52 +60,42 @@ func (u *exchange) answerFromCache(need routing.Need) error {
 // put into a key.
 func (s *session) mayUseCache() bool { return s.MayRelease() && !s.Settings.RoleUnknown() }
 
-// lookUp looks for the answer, and waits for it as long as that is likely to be faster than a node.
-//
-// Each answer from a node makes the session's horizon unknown again, so a session that never waits would
-// never get a hit. forgone is the time that the hits which it has just passed up would have saved.
-func (u *exchange) lookUp(forgone time.Duration) (cache.Outcome, error) {
-	s, wait := u.session, leaseSearch{exchange: u, notified: true}
+// lookUp looks for the answer, and waits for the proof of its freshness if that is likely to be faster than a
+// node.
+func (u *exchange) lookUp() (cache.Outcome, error) {
+	s, began := u.session, u.session.worker.loop.Now()
+	outcome := u.lookUpOnce(began)
+	if (*cache.Streak)(&s.forgone).Note(outcome != cache.Miss); outcome != cache.Unconfirmed {
+		return outcome, nil
+	}
+	patience := u.read.Patience(cache.Streak(s.forgone), began)
+	if patience == 0 {
+		return outcome, nil
+	}
+	s.canceled = false // Any earlier cancel request was meant for a previous statement.
+	wait, now := leaseSearch{exchange: u, notified: true}, began
 	defer u.stopWaiting()
-	var began time.Time
-	for {
-		in := u.routingInput(routing.Read)
-		h, ok := routing.HorizonOf(&in, &s.route)
-		if !ok {
-			u.read.Reset()
-			return cache.Miss, nil
-		}
-		u.ahead.routingInfo.sawEarlierWrites = true
-		now := s.worker.loop.Now()
-		outcome := u.read.Lookup(h, now)
-		if outcome == cache.Hit || outcome == cache.Miss {
-			return outcome, nil
-		}
-		if began.IsZero() {
-			began, s.canceled = now, false // Any earlier cancel request was meant for a previous statement.
-		}
-		if now.Sub(began) >= s.waitLimit(outcome, u.read.Cost(), forgone) {
-			return outcome, nil
-		}
-		if err := wait.awaitTopology(now.Add(max(recheckInterval, now.Sub(began)/8)), nil); err != nil {
+	for outcome == cache.Unconfirmed && now.Sub(began) < patience {
+		u.read.RequestProof()
+		if err := wait.awaitTopology(now.Add(min(recheckInterval, patience-now.Sub(began))), nil); err != nil {
 			return outcome, err
 		}
+		now = s.worker.loop.Now()
+		outcome = u.lookUpOnce(now)
 	}
+	u.read.NoteWait(now.Sub(began), outcome, now)
+	return outcome, nil
 }
 
-// waitLimit returns how long a read waits for an answer that would take a node the time cost.
-func (s *session) waitLimit(outcome cache.Outcome, cost, forgone time.Duration) time.Duration {
-	switch c := s.config(); {
-	case c.Cache.AdmitAll:
-		return firstFillWait / 32
-	case outcome == cache.Underway && cost == 0:
-		return firstFillWait
-	case outcome == cache.Underway && cost >= confirmationCost:
-		return 2 * cost
-	case outcome == cache.Unconfirmed && cost+forgone >= confirmationCost:
-		return max(c.CatchupWait, cost)
+func (u *exchange) lookUpOnce(now time.Time) cache.Outcome {
+	in := u.routingInput(routing.Read)
+	h, ok := routing.HorizonOf(&in, &u.session.route)
+	if !ok {
+		u.read.Reset()
+		return cache.Miss
 	}
-	return 0
+	u.ahead.routingInfo.sawEarlierWrites = true
+	return u.read.Lookup(h, now)
 }
 
 // answerWith answers the batch with a node's earlier messages.

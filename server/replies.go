@@ -80,7 +80,7 @@ func (u *exchange) startLargeReply(typ byte, size int) error {
 
 // onFrame handles one complete message from the server.
 func (u *exchange) onFrame(typ byte, frame []byte) error {
-	if u.read.Filling() {
+	if u.read.Recording() {
 		u.recordForCache(typ, frame)
 	}
 	switch typ {

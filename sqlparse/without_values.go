@@ -3,9 +3,10 @@ package sqlparse
 import (
 	"bytes"
 	"sync"
+	"unicode/utf8"
 )
 
-// scanners holds *scanner values for AppendWithoutValues.
+// scanners holds *scanner values for the functions of this file.
 var scanners = sync.Pool{New: func() any { return new(scanner) }}
 
 // AppendWithoutValues appends a key that two queries share only if PostgreSQL resolves their names to
@@ -37,4 +38,41 @@ func (s *scanner) valuesMatter() bool {
 		}
 	}
 	return bytes.Contains(s.out, []byte(currentSetting))
+}
+
+// AppendWithoutComments appends sql without its comments, so that queries which differ only in them have
+// the same key. It keeps the comments that it is in doubt about, and those of pg_hint_plan. It allocates only
+// to grow dst.
+func AppendWithoutComments(dst, sql []byte) []byte {
+	if !bytes.Contains(sql, []byte("/*")) && !bytes.Contains(sql, []byte("--")) || len(sql) > MaxQueryLength {
+		return append(dst, sql...)
+	}
+	s := scanners.Get().(*scanner)
+	defer func() { s.in = nil; scanners.Put(s) }()
+	*s = scanner{in: sql, out: s.out[:0], constants: s.constants[:0]}
+	copied := 0
+	for s.at < len(sql) && s.certainty != scanFailed {
+		start, isComment, afterString := s.at, s.atComment(), s.afterString
+		s.scanToken()
+		// The meaning of a backslash depends on the settings, other bytes may be invalid in the client's
+		// encoding, and the kind of a comment decides whether two strings are joined.
+		text := sql[start:s.at]
+		if !isComment && bytes.IndexByte(text, '\\') >= 0 {
+			break
+		}
+		if isComment && s.certainty != scanFailed && isASCII(text) && !bytes.HasPrefix(text, []byte("/*+")) && !(afterString && mayContinueString(sql[s.at:])) {
+			dst, copied = append(append(dst, sql[copied:start]...), ' '), s.at
+		}
+	}
+	return append(dst, sql[copied:]...)
+}
+
+func isASCII(text []byte) bool {
+	return !bytes.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+}
+
+// mayContinueString reports whether a quote or another comment comes next.
+func mayContinueString(rest []byte) bool {
+	rest = bytes.TrimSpace(rest)
+	return len(rest) > 0 && (rest[0] == '\'' || rest[0] == '-' || rest[0] == '/')
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -282,30 +281,4 @@ func TestCacheVerify(t *testing.T) {
 		return r.count("SELECT differences FROM pool_cache_stats") > 0
 	})
 	r.awaitOutput("pgpool", "CHECK", "verified answers differed")
-}
-
-// TestCacheSharesExecution checks that sessions which miss the same slow answer get it from one execution.
-func TestCacheSharesExecution(t *testing.T) {
-	t.Parallel()
-	r := startCacheRig(t, 0, "")
-	const query, sessions = "SELECT count(*) FROM generate_series(1, 200000) WHERE $1 > 0", 3
-	var all []*pgx.Conn
-	for range sessions {
-		all = append(all, r.open("bench", "default_query_exec_mode=exec"))
-	}
-	key := 0
-	pgtest.Await(t, 30*time.Second, "one miss for all sessions", func() bool {
-		key++
-		before := r.hits()
-		var running sync.WaitGroup
-		for _, c := range all {
-			running.Go(func() {
-				if got := answer(c, query, key); got != "200000" {
-					t.Error(got)
-				}
-			})
-		}
-		running.Wait()
-		return r.hits() == before+sessions-1
-	})
 }

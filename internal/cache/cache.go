@@ -2,7 +2,6 @@ package cache
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/pgherd/pgherd/internal/cache/changes"
 	"github.com/pgherd/pgherd/internal/cache/depends"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/report"
@@ -48,6 +46,7 @@ type Cache struct {
 	analyses *depends.Cache
 	entries  store
 	usage    usageTable
+	waits    waitAccount
 	suspects chan suspect
 
 	mu     sync.Mutex // mu serializes the changes of stream.
@@ -67,9 +66,10 @@ type stream struct {
 // New returns a Cache, which answers nothing until Run has started a stream of WAL.
 func New(config Config, d Deps) *Cache {
 	c := &Cache{config: config, deps: d, entries: store{limit: config.Size}, suspects: make(chan suspect, maxSuspects),
-		tracker:  changes.New(changes.Config{Topology: d.Topology, Credentials: config.Monitor, Log: d.Log}),
-		analyzer: depends.Pooled{Pools: d.Pools, Loop: d.Loop, Primary: func() cluster.NodeID { return d.Topology.Current().WritableNode() }}}
-	c.analyses = depends.NewCache(depends.Config{Analyze: c.analyzer.Analyze, Stamp: c.stamp, Unlimited: config.AdmitAll})
+		tracker: changes.New(changes.Config{Topology: d.Topology, Credentials: config.Monitor, Log: d.Log}),
+		analyzer: depends.Pooled{Pools: d.Pools, Loop: d.Loop, Trees: &depends.Trees{Unlimited: config.AdmitAll},
+			Primary: func() cluster.NodeID { return d.Topology.Current().WritableNode() }}}
+	c.analyses = depends.NewCache(depends.Config{Analyze: c.analyze, Unlimited: config.AdmitAll})
 	return c
 }
 
@@ -111,29 +111,6 @@ func (c *Cache) current() *stream {
 func (c *Cache) Clear() {
 	c.entries.clear()
 	c.analyses.Clear()
-}
-
-// stampTimeout limits the wait for the decoded commits to become visible before an analysis.
-const stampTimeout = 100 * time.Millisecond
-
-// stamp says how new the catalog is, at least, for an analysis that starts now.
-func (c *Cache) stamp(ctx context.Context) (depends.Stamp, error) {
-	s := c.current()
-	if s == nil {
-		return depends.Stamp{}, errors.New(c.tracker.Problem())
-	}
-	decoded, deadline := s.Decoded(), time.Now().Add(stampTimeout)
-	for s.Visible() < decoded && time.Now().Before(deadline) {
-		if s.Want(); !host.Sleep(ctx, time.Millisecond) {
-			return depends.Stamp{}, ctx.Err()
-		}
-	}
-	return depends.Stamp{Stream: s.number, Visible: s.Visible()}, nil
-}
-
-// describes reports whether no change of the catalog that has been decoded so far voids an analysis.
-func (s *stream) describes(r *depends.Result) bool {
-	return r.Stamp.Stream == s.number && s.LastCatalogChange(r.Database) <= r.Stamp.Visible
 }
 
 // Report returns the state and the counters of the cache.

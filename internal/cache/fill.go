@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -10,15 +11,15 @@ import (
 // fill is the state of a Read that records the answer of a node.
 type fill struct {
 	filling  bool
-	key      key
-	expected *answer // expected is the cached answer that this execution verifies, or nil.
+	expected *answer   // expected is the cached answer that this execution verifies, or nil.
+	passedUp time.Time // passedUp is when the request went to a node although its answer was there, or zero.
 	visible  cluster.LSN
 	sent     time.Time
 	messages []byte // The capacity of messages is reserved in the store.
 }
 
 // BeginFill is called when the request goes to a node after all. If the answer is worth storing, the Read
-// starts to expect it, and other sessions with the same request may wait for it.
+// starts to expect it.
 func (r *Read) BeginFill(now time.Time) {
 	c := r.cache
 	if r.analysis == nil || c.config.Size == 0 {
@@ -26,12 +27,15 @@ func (r *Read) BeginFill(now time.Time) {
 	}
 	if r.expected == nil {
 		c.misses.Add(1)
-		if r.found != nil || len(r.Key) > c.entries.maxAnswer() || !c.config.AdmitAll && r.usage.paused(now) {
+		if r.found != nil {
+			r.passedUp = now
+			return
+		}
+		if len(r.Key) > c.entries.maxAnswer() || !c.config.AdmitAll && r.usage.paused(now) {
 			return
 		}
 	}
-	r.filling, r.key = true, key{r.Scope, string(r.Key)}
-	c.entries.claim(r.key, r)
+	r.filling = true
 }
 
 // Filling reports whether the Read wants the node's messages. r may be nil.
@@ -58,6 +62,9 @@ func (r *Read) Sending(to routing.Route, scope Scope) {
 // Add records one message of the answer. It abandons the fill if the answer is too large.
 func (r *Read) Add(message []byte) {
 	const firstSize = 128
+	if !r.filling {
+		return
+	}
 	store := &r.cache.entries
 	if need := len(r.messages) + len(message); need > cap(r.messages) {
 		size := min(max(2*need, firstSize), store.maxAnswer())
@@ -73,30 +80,36 @@ func (r *Read) Add(message []byte) {
 
 // Abandon ends the fill without an answer, for example after an error or a notice. r may be nil.
 func (r *Read) Abandon() {
-	if r != nil {
-		r.endFill(nil)
-	}
-}
-
-// Complete stores the answer, or compares it with the cached one.
-func (r *Read) Complete() {
-	now := time.Now()
-	a := &answer{messages: append([]byte(nil), r.messages...), analysis: r.analysis, usage: r.usage, cost: now.Sub(r.sent),
-		visible: r.visible, answered: now}
-	if r.expected != nil {
-		r.cache.verify(suspect{r.stream, r.expected, a, r.Scope.Database, r.Normalized})
-		r.endFill(nil)
+	if r == nil {
 		return
 	}
-	r.usage.lastCost.Store(int64(a.cost))
-	r.usage.spend(fillCost, now)
-	r.endFill(a)
-}
-
-func (r *Read) endFill(a *answer) {
-	if r.filling {
-		r.cache.entries.finish(r.key, r, cap(r.messages), a)
-		r.cache.deps.Wake()
+	if r.messages != nil {
+		r.cache.entries.release(cap(r.messages))
 	}
 	r.fill = fill{}
+}
+
+// Recording reports whether the Read must be told of an error and of the end of the reply. r may be nil.
+func (r *Read) Recording() bool { return r != nil && (r.filling || !r.passedUp.IsZero()) }
+
+// Complete is called at the end of a reply without errors. It stores the answer, compares it with the cached
+// one, or notes what the cached one would have saved.
+func (r *Read) Complete() {
+	done, now := r.fill, time.Now()
+	r.Abandon()
+	if !done.filling {
+		cost := now.Sub(done.passedUp)
+		r.found.cost.Store(int64(min(cost, r.found.leastCost())))
+		r.usage.noteCost(cost)
+		return
+	}
+	a := &answer{messages: slices.Clone(done.messages), analysis: r.analysis, usage: r.usage, visible: done.visible, answered: now}
+	a.cost.Store(int64(now.Sub(done.sent)))
+	if done.expected != nil {
+		r.cache.verify(suspect{r.stream, done.expected, a, r.Scope.Database, r.Normalized})
+		return
+	}
+	r.usage.noteCost(a.leastCost())
+	r.usage.spend(fillCost, now)
+	r.cache.entries.put(key{r.Scope, string(r.Key)}, a)
 }

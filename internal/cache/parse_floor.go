@@ -27,7 +27,7 @@ type parseFloor struct {
 // number that is higher than that of any Parse so far. ReliesOnAnalysis must be true.
 func (r *Read) ParseFloor(next func() uint64) uint64 {
 	floors, database := &r.stream.parses, r.analysis.Database
-	change := r.stream.LastCatalogChange(database)
+	change := r.stream.lastCatalogChange(r.analysis)
 	floors.mu.Lock()
 	defer floors.mu.Unlock()
 	if known := floors.all[database]; known.change == change {

@@ -31,7 +31,6 @@ const (
 	// Unconfirmed means that the answer is there and no change is known, but that this cannot be proven
 	// until the nodes have been polled and the WAL has been decoded a little further.
 	Unconfirmed
-	Underway // Another session is getting the same answer, or the statement is being analyzed.
 )
 
 // Read is the state of one session's current read. Only that session's event loop may use it.
@@ -44,6 +43,8 @@ type Read struct {
 	usage    *usage
 	found    *answer     // found is the answer that the last Lookup considered.
 	changed  cluster.LSN // changed is the last change of its tables.
+	lacks    proof
+	needed   cluster.LSN // needed is how far the WAL must have been decoded for a hit.
 	fill
 
 	// analysisScope is the result of scope.forAnalysis, which allocates.
@@ -62,36 +63,59 @@ func (r *Read) Reset() {
 	if r == nil {
 		return
 	}
-	r.endFill(nil)
+	r.Abandon()
 	r.SQL, r.Bind, r.stream, r.analysis, r.usage, r.found = nil, nil, nil, nil, nil, nil
 	if cap(r.Key)+cap(r.template) > maxKeptBytes {
 		r.Key, r.template = nil, nil
 	}
 }
 
-// Lookup says how to answer r.Request, for a session with the given horizon. It may be called again after
-// a wait for Deps.Wake or for a poll.
+// Lookup says how to answer r.Request, for a session with the given horizon. It causes no query for a
+// proof; see RequestProof.
 func (r *Read) Lookup(h routing.Horizon, now time.Time) Outcome {
 	c := r.cache
 	r.analysis, r.found = nil, nil
 	if r.stream = c.current(); r.stream == nil || r.stream.Epoch() != h.Epoch {
 		return Miss
 	}
-	e := c.entries.find(&r.Scope, r.Key)
-	if a := e.answer; a != nil {
+	r.lacks = nothing
+	if a := c.entries.find(&r.Scope, r.Key); a != nil {
 		outcome := r.check(a, h)
 		if outcome != Miss {
 			r.analysis, r.usage, r.found = a.analysis, a.usage, a
 			return outcome
 		}
-		if e.filler == nil && !a.usage.paused(now) {
+		if !a.usage.paused(now) {
 			a.usage.spend(staleCost, now)
 		}
 	}
-	if known := r.analyze(now); !known && c.config.AdmitAll || r.analysis != nil && e.filler != nil {
-		return Underway
+	if known := r.analyze(now); !known && c.config.AdmitAll {
+		return Unconfirmed
 	}
 	return Miss
+}
+
+// proof is a part of the proof that an answer is fresh.
+type proof uint8
+
+const (
+	nothing proof = iota
+	positions
+	decoding
+	visibility
+)
+
+// RequestProof asks for what the last Lookup lacked when it returned Unconfirmed. Deps.Wake or a new sample in
+// the topology signals most progress, after which Lookup may be called again.
+func (r *Read) RequestProof() {
+	switch r.lacks {
+	case positions:
+		r.cache.deps.Topology.RequestPoll(time.Now())
+	case decoding:
+		r.wakeAt(r.needed)
+	case visibility:
+		r.stream.Want()
+	}
 }
 
 // check applies the five rules of the package comment to an answer.
@@ -102,13 +126,13 @@ func (r *Read) check(a *answer, h routing.Horizon) Outcome {
 		return Miss
 	}
 	until, known := a.untilLSN(topology, s.Epoch())
-	switch needed := max(until, h.LSN); {
+	switch r.needed = max(until, h.LSN); {
 	case !known || h.Pending:
-		topology.RequestPoll(time.Now())
-	case decoded < needed:
-		r.wakeAt(needed)
+		r.lacks = positions
+	case decoded < r.needed:
+		r.lacks = decoding
 	case !h.Eventual && s.Visible() < r.changed:
-		s.Want()
+		r.lacks = visibility
 	case !s.Alive():
 		return Miss
 	default:
@@ -159,14 +183,14 @@ func (r *Read) analyze(now time.Time) (known bool) {
 	if decoded < result.Until {
 		return false
 	}
-	if result.Refusal == "" && r.avoidsClock(result) {
+	if result.Refusal == "" && r.avoidsClock(result) && result.MissingSetting(r.Scope.Settings) == "" {
 		r.analysis = result
 	}
 	return true
 }
 
 func (s *Scope) forAnalysis() depends.Scope {
-	return depends.Scope{Database: s.Database, User: s.ServerUser, Settings: s.Settings, Defaults: s.Base.RoleDefaults()}
+	return depends.Scope{Database: s.Database, User: s.ServerUser, Settings: depends.ParserSettings(s.Settings), Defaults: s.Base.RoleDefaults()}
 }
 
 // avoidsClock reports whether the request has no constant or parameter such as 'now'.
@@ -177,14 +201,6 @@ func (r *Request) avoidsClock(analysis *depends.Result) bool {
 		}
 	}
 	return analysis.AllowsText(r.SQL)
-}
-
-// Cost returns how long a node is expected to take for the request, or 0 if that is not known.
-func (r *Read) Cost() time.Duration {
-	if r.found != nil {
-		return r.found.cost
-	}
-	return time.Duration(r.usage.lastCost.Load())
 }
 
 // Take returns the server's messages after a Hit, without ReadyForQuery, and the last commit that they
@@ -198,9 +214,9 @@ func (r *Read) Take() (messages []byte, shows cluster.LSN, ok bool) {
 	if !a.used.Load() {
 		a.used.Store(true)
 	}
-	a.usage.earn(a.cost)
+	a.usage.earn(a.leastCost())
 	c.hits.Add(1)
-	c.saved.Add(int64(a.cost))
+	c.saved.Add(a.cost.Load())
 	return a.messages, r.changed, true
 }
 

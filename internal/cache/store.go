@@ -29,7 +29,7 @@ type answer struct {
 	messages []byte          // messages has the server's messages, without ReadyForQuery.
 	analysis *depends.Result // analysis lists the tables.
 	usage    *usage
-	cost     time.Duration // cost is how long the node took.
+	cost     atomic.Int64 // cost is the shortest time that a node has taken for the request.
 
 	visible  cluster.LSN   // visible is a position up to which the query saw every commit.
 	answered time.Time     // answered is when the query had ended.
@@ -37,10 +37,11 @@ type answer struct {
 	used     atomic.Bool   // used is set if the answer was looked up since eviction last passed it.
 }
 
-// entry holds the last answer for a key, and says whether a session is getting a new one.
+func (a *answer) leastCost() time.Duration { return time.Duration(a.cost.Load()) }
+
+// entry holds the last answer for a key.
 type entry struct {
-	answer *answer // answer may be nil.
-	filler *Read   // filler is the Read that other sessions may wait for, or nil.
+	answer *answer
 	size   int64
 }
 
@@ -60,35 +61,18 @@ type store struct {
 // maxAnswer returns the size of the largest answer. Each hit copies its answer into the client's buffer.
 func (s *store) maxAnswer() int { return int(min(s.limit/8, 1<<20)) }
 
-func (s *store) find(scope *Scope, request []byte) entry {
+// find returns the answer to a request, or nil.
+func (s *store) find(scope *Scope, request []byte) *answer {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.entries[key{*scope, string(request)}]
+	return s.entries[key{*scope, string(request)}].answer
 }
 
-// claim makes r the filler of its key, unless the key has one.
-func (s *store) claim(k key, r *Read) {
+// release returns reserved bytes.
+func (s *store) release(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.entries[k]; e.filler == nil {
-		e.filler = r
-		s.put(k, e)
-	}
-}
-
-// finish ends the fill of r, which has reserved some bytes. a is nil if the fill has failed.
-func (s *store) finish(k key, r *Read, reserved int, a *answer) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.reserved -= int64(reserved)
-	e := s.entries[k]
-	if e.filler == r {
-		e.filler = nil
-	}
-	if a != nil {
-		e.answer = a
-	}
-	s.put(k, e)
+	s.reserved -= int64(n)
 }
 
 // reserve makes room for n bytes of an answer that is arriving, and reports whether it could.
@@ -103,16 +87,12 @@ func (s *store) reserve(n int) bool {
 	return true
 }
 
-// put replaces the entry of a key, or removes it if e is empty.
-func (s *store) put(k key, e entry) {
+// put replaces the answer of a key.
+func (s *store) put(k key, a *answer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := entry{a, int64(entryOverhead + len(k.request) + k.scope.Settings.Size() + cap(a.messages))}
 	s.stored -= s.entries[k].size
-	if e.answer == nil && e.filler == nil {
-		delete(s.entries, k)
-		return
-	}
-	if e.size = int64(entryOverhead + len(k.request) + k.scope.Settings.Size()); e.answer != nil {
-		e.size += int64(cap(e.answer.messages))
-	}
 	if s.entries == nil {
 		s.entries = map[key]entry{}
 	}
@@ -132,7 +112,7 @@ func (s *store) evict() {
 			if s.stored+s.reserved <= s.limit {
 				return
 			}
-			if e.answer != nil && e.answer.used.Swap(false) && spared < maxSpared {
+			if e.answer.used.Swap(false) && spared < maxSpared {
 				spared++
 				continue
 			}

@@ -10,19 +10,18 @@ import (
 
 // TestStoreStaysWithinLimit stores ten times as much as fits, and checks that an entry in use survives.
 func TestStoreStaysWithinLimit(t *testing.T) {
-	s, filler := store{limit: 1 << 20}, &Read{}
+	s := store{limit: 1 << 20}
 	put := func(name string) {
-		k := key{request: name}
-		s.claim(k, filler)
 		if !s.reserve(1000) {
 			t.Fatal("no room for an answer")
 		}
-		s.finish(k, filler, 1000, &answer{messages: make([]byte, 1000)})
+		s.release(1000)
+		s.put(key{request: name}, &answer{messages: make([]byte, 1000)})
 	}
 	lost := 0
 	for i := range 7000 {
 		put(strconv.Itoa(i))
-		if a := s.find(&Scope{}, []byte("hot")).answer; a != nil {
+		if a := s.find(&Scope{}, []byte("hot")); a != nil {
 			a.used.Store(true)
 		} else {
 			lost++

@@ -36,13 +36,19 @@ func (t *usageTable) of(scope *Scope, template []byte) *usage {
 type usage struct {
 	seen        atomic.Int32
 	balance     atomic.Int64 // balance is a time.Duration.
-	lastCost    atomic.Int64 // lastCost is the duration of the last fill, or 0.
+	recentCost  atomic.Int64 // recentCost is a moving average of how long the nodes take.
 	pause       atomic.Int64 // pause is the length of the last pause.
 	pausedUntil atomic.Int64 // pausedUntil is in Unix nanoseconds.
 }
 
 // recurs counts an execution, and reports whether the statement is worth an analysis.
 func (u *usage) recurs() bool { return u.seen.Load() >= sightings || u.seen.Add(1) >= sightings }
+
+func (u *usage) noteCost(cost time.Duration) {
+	const weight = 16
+	average := u.recentCost.Load()
+	u.recentCost.Store(average + (int64(cost)-average)/weight)
+}
 
 func (u *usage) paused(now time.Time) bool { return now.UnixNano() < u.pausedUntil.Load() }
 

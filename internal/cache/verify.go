@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -57,16 +56,13 @@ func (c *Cache) checkSuspects(ctx context.Context) {
 
 // tablesUnchanged reports whether the WAL proves that both queries saw the same rows.
 func (c *Cache) tablesUnchanged(ctx context.Context, s suspect) bool {
-	for deadline := time.Now().Add(suspectTimeout); time.Now().Before(deadline) && s.stream.Alive(); {
-		if until, known := s.fresh.untilLSN(c.deps.Topology, s.stream.Epoch()); known && s.stream.Decoded() >= until {
-			changed := s.stream.LastChange(s.cached.analysis.Database, s.cached.analysis.Files)
-			return changed <= min(s.cached.visible, s.fresh.visible) && s.stream.Alive()
-		}
-		if c.deps.Topology.RequestPoll(time.Now()); !host.Sleep(ctx, time.Millisecond) {
-			break
-		}
-	}
-	return false
+	decoded := await(ctx, suspectTimeout, func() bool {
+		c.deps.Topology.RequestPoll(time.Now())
+		until, known := s.fresh.untilLSN(c.deps.Topology, s.stream.Epoch())
+		return known && s.stream.Decoded() >= until || !s.stream.Alive()
+	})
+	changed := s.stream.LastChange(s.cached.analysis.Database, s.cached.analysis.Files)
+	return decoded && changed <= min(s.cached.visible, s.fresh.visible) && s.stream.describes(s.cached.analysis) && s.stream.Alive()
 }
 
 // sameMessages reports whether two answers differ at most in the order of their rows.

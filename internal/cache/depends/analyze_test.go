@@ -88,7 +88,7 @@ func TestPooled(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	before := r.connectionState()
-	for _, step := range []func(*rig){testScopes, testDates, testChanges, testLimits, testErrors} {
+	for _, step := range []func(*rig){testScopes, testDates, testChanges, testTrees, testLog, testLimits, testErrors} {
 		step(r)
 	}
 	if after := r.connectionState(); after != before {
@@ -128,7 +128,12 @@ func testScopes(r *rig) {
 	r.expect(shadowed, "SELECT spent(1)", "!single SELECT") // The body finds other.orders, which lacks its columns.
 	r.expect(with(ann, "role", "auditor"), "TABLE documents", "public.documents")
 	r.expect(with(ann, "app.tenant", "1"), "TABLE documents", "public.documents public.members")
-	r.expect(with(ann, "site.node", "mine"), "SELECT current_setting('site.node')", "")
+	got := r.analyze(ann, "SELECT current_setting('site.node'), current_setting('app.unset', true)")
+	if got.MissingSetting(ann.Settings) != "site.node" || got.MissingSetting(with(ann, "Site.Node", "mine").Settings) != "" {
+		r.Errorf("a setting from the server's configuration gives %+v", got)
+	}
+	r.expect(with(ann, "client_encoding", "LATIN1"), "SELECT '\xe9' FROM orders", "public.orders")
+	r.expect(with(ann, "standard_conforming_strings", "off"), `SELECT 'a\', ' FROM orders --'`, "!backslash")
 	r.expect(with(ann, "client_encoding", "LATIN1"), "TABLE orders", "public.orders")
 	r.expect(with(ann, "client_encoding", "LATIN1"), "SELECT 1 AS \"\xe9\"", "!client_encoding")
 	r.expect(with(ann, "statement_timeout", "1ms", "debug_print_parse", "on", "debug_print_rewritten", "on", "debug_pretty_print", "on",
@@ -139,7 +144,9 @@ func testScopes(r *rig) {
 
 	r.exec("CREATE ROLE bob LOGIN PASSWORD 'bob'; ALTER ROLE bob SET search_path = other; ALTER ROLE bob SET app.plan = 'free'")
 	bob := Scope{Database: "bench", User: "bob"}
-	r.expect(bob, "SELECT current_setting('app.plan') FROM orders", "other.orders")
+	if got := r.analyze(bob, "SELECT current_setting('app.plan') FROM orders"); got.Tables[0] != "other.orders" || got.MissingSetting(bob.Settings) != "" {
+		r.Errorf("a default of the role gives %+v", got)
+	}
 	bob.Defaults = r.Pools.BaseSettings("bench", "bob").RoleDefaults()
 	r.expect(bob, "TABLE orders", "other.orders")
 	bob.Defaults = bob.Defaults.With("search_path", "public")
@@ -182,10 +189,65 @@ func testChanges(r *rig) {
 	r.exec("UPDATE pg_extension SET extname = 'plpgsql' WHERE extname = 'citus'")
 }
 
+// testTrees checks that a remembered tree serves until a change gives its statement another meaning.
+func testTrees(r *rig) {
+	r.exec(`CREATE TYPE pair AS (a date); CREATE TYPE dated AS (a date); CREATE TABLE t (p pair, n int2); GRANT SELECT ON t TO ann;
+		CREATE FUNCTION f(int8) RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'`)
+	const text = "SELECT (p).a::date, f(n), n + 1.5 FROM t"
+	session := with(ann, "search_path", "other, public")
+	for _, step := range []struct {
+		change, want string
+		parses       bool
+	}{
+		{"", "public.t", true},
+		{"TRUNCATE t; ANALYZE t; GRANT INSERT ON t TO ann; CREATE INDEX ON t (n); CREATE TABLE unrelated ()", "public.t", false},
+		{"ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t TO auditor USING (EXISTS (TABLE members))", "public.members public.t", false},
+		{"ALTER TYPE pair DROP ATTRIBUTE a, ADD ATTRIBUTE a text", "!converts text to the type date", true},
+		{"CREATE VIEW other.t AS SELECT NULL::dated AS p, id::int2 AS n FROM orders", "public.orders", true},
+		{"CREATE FUNCTION f(int2) RETURNS int LANGUAGE sql AS 'SELECT 1'", "!volatile", true},
+		{"CREATE OPERATOR + (LEFTARG = int2, RIGHTARG = numeric, FUNCTION = add)", "!operator +", true},
+	} {
+		r.exec("CREATE OR REPLACE FUNCTION add(int2, numeric) RETURNS int LANGUAGE sql AS 'SELECT 1';" + step.change)
+		before := r.Trees.paidAt
+		if r.expect(session, text, step.want); step.parses == r.Trees.paidAt.Equal(before) {
+			r.Errorf("after %q, the statement should be parsed: %v", step.change, step.parses)
+		}
+	}
+	r.exec("DROP OPERATOR + (int2, numeric)")
+}
+
+// testLog checks what the analyses write to the server's log.
+func testLog(r *rig) {
+	r.exec(`CREATE VIEW vault AS SELECT 'hunter2' AS v FROM members; GRANT SELECT ON vault TO ann;
+		CREATE FUNCTION key() RETURNS text STABLE LANGUAGE sql AS $$SELECT 'hunter2'$$`)
+	const log = "SELECT pg_read_file($1)"
+	before := len(r.value(log, r.cluster.Instance(0).LogFile()))
+	r.expect(ann, "SELECT key(), 'hunter2', 47114711 /* hunter2 */ FROM vault", "public.members")
+	if _, err := r.attempt(ann, "SELECT 'hunter2' FROM missing"); err == nil {
+		r.Error("a missing table was analyzed")
+	}
+	written := strings.Join(strings.Fields(r.value(log, r.cluster.Instance(0).LogFile())[before:]), " ")
+	for _, secret := range []string{"hunter2", "104 117 110 116 101 114 50", "47114711"} {
+		if !strings.Contains(written, "parse tree") || strings.Contains(written, secret) {
+			r.Errorf("the log must have a tree without %s: %s", secret, written)
+		}
+	}
+
+	// With the budget used up, statements that differ only in their values or their role are still analyzed.
+	r.expect(ann, "SELECT 1 FROM orders WHERE id IN (1, 2) AND note = E'\\n'", "public.orders")
+	r.Trees.Unlimited = false
+	r.Trees.noteLogged(2 * logBurst)
+	r.expect(with(ann, "role", "auditor"), "SELECT 2 FROM orders WHERE id IN (3, 4, 5, 6) AND note = $$a$$", "public.orders")
+	if _, err := r.attempt(ann, "SELECT 1, 2 FROM orders"); !errors.Is(err, ErrLogBudget) {
+		r.Errorf("a new statement gives %v", err)
+	}
+	r.Trees.Unlimited = true
+}
+
 func testLimits(r *rig) {
 	r.expect(ann, "SELECT 1"+strings.Repeat(" ", MaxStatementLength), "!longer than 64 kB")
 	r.expect(ann, "SELECT 1\x00", "!Parse message")
-	r.expect(ann, "SELECT ARRAY[1"+strings.Repeat(",1", 20000)+"]", "!longer than 2 MB")
+	r.expect(ann, "SELECT coalesce(1"+strings.Repeat(",1", 20000)+")", "!longer than 2 MB")
 	r.expect(ann, "SELECT 1"+strings.Repeat("+1", maxTreeDepth/2), "!nested")
 
 	// The server breaks the tree's lines at different places in these names.
@@ -199,9 +261,9 @@ func testLimits(r *rig) {
 }
 
 func testErrors(r *rig) {
+	r.Trees = &Trees{Unlimited: true} // A remembered tree needs no lock.
 	r.exec("BEGIN; LOCK orders")
-	for text, want := range map[string]string{"TABLE top": "55P03", "SELECT spent(1)": "55P03", "TABLE missing": "42P01",
-		"SELECT 'x'::int": "22P02", "SELECT 1; DELETE FROM members": "42601"} {
+	for text, want := range map[string]string{"TABLE top": "55P03", "SELECT spent(1)": "55P03", "TABLE missing": "42P01"} {
 		if got, err := r.attempt(ann, text); sqlState(err) != want {
 			r.Errorf("%s: got %+v and %v, want the error %s", text, got, err, want)
 		}

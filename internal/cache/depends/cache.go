@@ -22,19 +22,15 @@ const (
 	shortLife = time.Second
 
 	// Each worker starts up to burst analyses without a pause, and then one in each interval. That
-	// limits the load on the primary, and the growth of its log.
+	// limits the load on the primary.
 	burst, interval = 200, 100 * time.Millisecond
 )
 
-// Config has what a Cache needs from its owner. The functions run on the Cache's goroutines, may block,
-// and must return when their context ends.
+// Config has what a Cache needs from its owner.
 type Config struct {
-	// Analyze analyzes a statement on the primary. It is usually Pooled.Analyze.
+	// Analyze analyzes a statement on the primary, and sets the Result's Stamp. It runs on the Cache's
+	// goroutines, may block, and must return when its context ends.
 	Analyze func(context.Context, Scope, Request) (Result, error)
-	// Stamp is called just before each analysis. An error counts as a failure of the analysis.
-	Stamp func(context.Context) (Stamp, error)
-	// Failed, if not nil, is told of each failure. An error from the server may quote the statement.
-	Failed func(Scope, error)
 	// Memory limits the bytes that the Cache keeps. 0 means 8 MiB.
 	Memory int
 	// Unlimited lifts the limits on how often analyses run. It is for tests.
@@ -220,11 +216,7 @@ func (c *Cache) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case j := <-c.queue:
-			r, err := c.analyze(ctx, j)
-			c.finish(j, r)
-			if err != nil && ctx.Err() == nil && c.config.Failed != nil {
-				c.config.Failed(j.key.scope, err)
-			}
+			c.finish(j, c.analyze(ctx, j))
 		}
 		if earliest := time.Now().Add(-burst * interval); next.Before(earliest) {
 			next = earliest
@@ -235,17 +227,14 @@ func (c *Cache) run(ctx context.Context) {
 	}
 }
 
-func (c *Cache) analyze(ctx context.Context, j job) (*Result, error) {
-	stamp, err := c.config.Stamp(ctx)
-	if err != nil {
-		return nil, err
-	}
+// analyze returns nil if the analysis fails. The statement then stays uncached until a retry succeeds.
+func (c *Cache) analyze(ctx context.Context, j job) *Result {
 	r, err := c.config.Analyze(ctx, j.key.scope, j.request)
 	if err != nil {
-		return nil, err
+		return nil
 	}
-	r.Stamp, r.key = stamp, j.key
-	return &r, nil
+	r.key, r.newTrees = j.key, nil
+	return &r
 }
 
 // finish records the outcome of a job. r is nil if it has failed.

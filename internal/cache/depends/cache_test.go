@@ -17,7 +17,6 @@ import (
 // accepting returns a Config whose analyses report the statement's text as its table.
 func accepting() Config {
 	return Config{
-		Stamp: func(context.Context) (Stamp, error) { return Stamp{}, nil },
 		Analyze: func(_ context.Context, _ Scope, r Request) (Result, error) {
 			return Result{Tables: []string{string(r.SQL)}}, nil
 		},
@@ -55,9 +54,8 @@ func settled(c *Cache, text string) *Result {
 func TestCacheSharesAndForgets(t *testing.T) {
 	var clock atomic.Uint64
 	withCache(t, Config{
-		Stamp: func(context.Context) (Stamp, error) { return Stamp{7, cluster.LSN(clock.Add(1))}, nil },
 		Analyze: func(_ context.Context, _ Scope, r Request) (Result, error) {
-			return Result{Tables: []string{string(r.SQL)}, Until: cluster.LSN(clock.Add(1))}, nil
+			return Result{Tables: []string{string(r.SQL)}, Stamp: Stamp{7, cluster.LSN(clock.Add(1))}, Until: cluster.LSN(clock.Add(1))}, nil
 		},
 	}, func(t *testing.T, c *Cache) {
 		if c.Known(ann, AppendTemplate(nil, Request{SQL: []byte("SELECT 1")})) != nil {
@@ -87,12 +85,12 @@ func TestCacheBacksOff(t *testing.T) {
 	var failures atomic.Int32
 	var healthy atomic.Bool
 	config := accepting()
-	config.Failed = func(Scope, error) { failures.Add(1) }
-	config.Stamp = func(context.Context) (Stamp, error) {
+	config.Analyze = func(context.Context, Scope, Request) (Result, error) {
 		if !healthy.Load() {
-			return Stamp{}, errors.New("no stream")
+			failures.Add(1)
+			return Result{}, errors.New("no stream")
 		}
-		return Stamp{}, nil
+		return Result{}, nil
 	}
 	withCache(t, config, func(t *testing.T, c *Cache) {
 		for range 100 {

@@ -1,6 +1,7 @@
 package depends
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -29,7 +30,8 @@ type server struct {
 	broken bool // broken is set once the connection has failed.
 }
 
-// roundTrip returns the reply to a request. An error that the server has sent is a *wire.Error.
+// roundTrip returns the reply to a request, even if it has an error. An error that the server has sent is
+// a *wire.Error.
 func (s *server) roundTrip(request []byte) ([]pool.Message, error) {
 	reply, err := s.conn.RoundTrip(s.ctx, request, maxReply)
 	if err != nil {
@@ -39,9 +41,9 @@ func (s *server) roundTrip(request []byte) ([]pool.Message, error) {
 	for _, m := range reply {
 		switch {
 		case m.Skipped:
-			return nil, refuse("the description of the statement is longer than %d MB", maxReply>>20)
+			return reply, refuse("the description of the statement is longer than %d MB", maxReply>>20)
 		case m.Type == wire.ErrorResponse:
-			return nil, wire.ParseError(m.Body)
+			return reply, wire.ParseError(m.Body)
 		}
 	}
 	return reply, nil
@@ -84,6 +86,9 @@ func (s *server) query(query string, columns int, parameters ...string) (rows []
 	}
 	b = wire.AppendFrame(wire.End(append(b, 0, 0), at), wire.Execute, "\x00\x00\x00\x00\x00")
 	reply, err := s.roundTrip(wire.AppendFrame(b, wire.Sync, ""))
+	if err != nil {
+		return nil, err
+	}
 	for _, m := range reply {
 		if m.Type != wire.DataRow {
 			continue
@@ -94,12 +99,12 @@ func (s *server) query(query string, columns int, parameters ...string) (rows []
 		}
 		rows = append(rows, r)
 	}
-	return rows, err
+	return rows, nil
 }
 
 // queryRow runs a query that returns one row.
-func (s *server) queryRow(query string, columns int) (row, error) {
-	rows, err := s.query(query, columns)
+func (s *server) queryRow(query string, columns int, parameters ...string) (row, error) {
+	rows, err := s.query(query, columns, parameters...)
 	if err != nil {
 		return nil, err
 	}
@@ -109,17 +114,24 @@ func (s *server) queryRow(query string, columns int) (row, error) {
 	return rows[0], nil
 }
 
-// lookUp runs a query whose parameter is an array of OIDs, and whose rows start with an OID. It fails
+// oidArray returns the text of an array of OIDs.
+func oidArray(oids []uint32) string {
+	texts := make([]string, len(oids))
+	for i, oid := range oids {
+		texts[i] = strconv.FormatUint(uint64(oid), 10)
+	}
+	return "{" + strings.Join(texts, ",") + "}"
+}
+
+// lookUp runs a query whose first parameter is an array of OIDs, and whose rows start with an OID. It fails
 // unless each of the OIDs has a row.
-func (s *server) lookUp(query string, columns int, oids []uint32) ([]row, error) {
+func (s *server) lookUp(query string, columns int, oids []uint32, others ...string) ([]row, error) {
 	if len(oids) == 0 {
 		return nil, nil
 	}
-	missing, texts := set{}, make([]string, len(oids))
-	for i, oid := range oids {
-		missing[oid], texts[i] = true, strconv.FormatUint(uint64(oid), 10)
-	}
-	rows, err := s.query(query, columns, "{"+strings.Join(texts, ",")+"}")
+	missing := set{}
+	missing.add(oids...)
+	rows, err := s.query(query, columns, append([]string{oidArray(oids)}, others...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -132,34 +144,40 @@ func (s *server) lookUp(query string, columns int, oids []uint32) ([]row, error)
 	return rows, nil
 }
 
-// parse has the server parse and rewrite a statement, which it neither plans nor executes. It returns
-// the text of the tree, and the types of all parameters. After an error, no query may follow.
-func (s *server) parse(r Request) (tree string, parameters []uint32, err error) {
+// parse has the server parse a statement, which it neither plans nor executes. It returns the text of the
+// tree, the types of all parameters, and about how many bytes the server has written to its log. After an
+// error, only sql.DependsCatalog may follow.
+func (s *server) parse(text string, types []uint32) (tree string, parameters []uint32, logged int, err error) {
 	if err := s.exec(sql.DependsPrintTrees); err != nil {
-		return "", nil, err
+		return "", nil, 0, err
 	}
-	request := wire.AppendFrame(appendParse(nil, r.SQL, r.Types), wire.Describe, "S\x00")
+	request := wire.AppendFrame(appendParse(nil, []byte(text), types), wire.Describe, "S\x00")
 	reply, err := s.roundTrip(wire.AppendFrame(request, wire.Sync, ""))
-	if err != nil {
-		return "", nil, err
-	}
 	for _, m := range reply {
-		switch m.Type {
-		case wire.NoticeResponse:
+		switch {
+		case m.Skipped:
+			logged += maxReply
+		case m.Type == wire.ErrorResponse:
+			logged += len(m.Body) + len(text)
+		case m.Type == wire.NoticeResponse:
+			logged += len(m.Body) + len(text)
 			// A function can raise a notice with any text, but it cannot choose the routine.
-			if n := wire.ParseError(m.Body); n.Routine == "elog_node_display" && n.Message == "rewritten parse tree:" {
+			if n := wire.ParseError(m.Body); n.Routine == "elog_node_display" && n.Message == "parse tree:" {
 				if tree != "" {
-					return "", nil, refuse("the server runs another statement while it parses this one")
+					err = cmp.Or(err, refuse("the server runs another statement while it parses this one"))
 				}
 				tree = n.Detail
 			}
-		case wire.ParameterDescription:
+		case m.Type == wire.ParameterDescription:
 			for at := 2; at+4 <= len(m.Body); at += 4 {
 				parameters = append(parameters, binary.BigEndian.Uint32(m.Body[at:]))
 			}
 		}
 	}
-	return tree, parameters, s.exec(sql.DependsCatalog)
+	if err == nil {
+		err = s.exec(sql.DependsCatalog)
+	}
+	return tree, parameters, logged, err
 }
 
 // appendParse appends a Parse message for the unnamed statement.

@@ -149,7 +149,7 @@ func (a *analysis) readBody(f *function) (*uses, error) {
 		return nil, err
 	}
 	if f.bodyTree != "" {
-		return u, a.addStoredBody(u, f.bodyTree)
+		return u, a.addTree(u, f.bodyTree)
 	}
 	if textMentionsClock([]byte(f.bodyText)) {
 		return nil, refuse("the statement may use a constant such as 'now' or 'today'")
@@ -167,19 +167,4 @@ func (a *analysis) readBody(f *function) (*uses, error) {
 		}
 	}
 	return u, nil
-}
-
-// addStoredBody adds the objects of a body that was parsed by CREATE FUNCTION. Its views and row security
-// policies are not expanded yet.
-func (a *analysis) addStoredBody(u *uses, tree string) error {
-	if err := a.addTree(u, tree); err != nil {
-		return err
-	}
-	rows, err := a.lookUp(sql.DependsExpansions, 2, u.relations.sorted())
-	for _, r := range rows {
-		if err := a.addStatement(u, Request{SQL: []byte(r[1])}); err != nil {
-			return err
-		}
-	}
-	return err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -21,11 +20,15 @@ type Pooled struct {
 	Pools   *pool.Pools
 	Primary func() cluster.NodeID // Primary returns the current primary, or cluster.NoNode.
 	Loop    func() *reactor.Loop  // Loop returns any event loop of the pools.
+	Trees   *Trees
 }
 
-// Analyze is like the function Analyze, for a session with the given scope. It blocks, so it must not be
-// called on an event loop. It queues for a connection like a session, but fails at once with
+// Analyze asks the primary what a statement depends on, for a session with the given scope. It blocks, so it
+// must not be called on an event loop. It queues for a connection like a session, but fails at once with
 // pool.ErrPaused if the database is paused.
+//
+// An error says nothing about the statement's template. It is a *wire.Error if the server rejects the
+// statement, or if a lock is not available within 100 ms.
 func (p Pooled) Analyze(ctx context.Context, scope Scope, r Request) (Result, error) {
 	primary := p.Primary()
 	if primary == cluster.NoNode {
@@ -48,13 +51,7 @@ func (p Pooled) analyzeOn(ctx context.Context, node cluster.NodeID, scope Scope,
 	if scope.Defaults != (pool.Settings{}) && scope.Defaults != defaults {
 		return Result{}, errors.New("the session and the server connection have different defaults from ALTER ROLE or ALTER DATABASE")
 	}
-	// Custom settings do not affect parsing, and even a SET that is rolled back leaves them defined.
-	// The session's timeouts are meant for its own statements.
-	steps := slices.DeleteFunc(conn.Settings.Steps(scope.Settings), func(s pool.Step) bool {
-		return !s.Reset && (strings.Contains(s.Name, ".") || strings.HasSuffix(s.Name, "_timeout"))
-	})
-	own := scope.Settings.Over(defaults).List()
-	return analyze(ctx, conn, session{setup: pool.StepsSQL(steps), sets: func(name string) bool {
-		return slices.ContainsFunc(own, func(s pool.Setting) bool { return strings.EqualFold(s.Name, name) })
-	}}, r)
+	result, err := analyze(ctx, conn, pool.StepsSQL(conn.Settings.Steps(scope.Settings)), p.Trees, r)
+	result.overridden = slices.DeleteFunc(result.overridden, func(name string) bool { return hasSetting(defaults, name) })
+	return result, err
 }

@@ -58,7 +58,8 @@ func newRig(t *testing.T) *rig {
 		<-stopped
 		pools.Close()
 	})
-	r := &rig{T: t, cluster: c, admin: c.Conn(0), Pooled: Pooled{Pools: pools, Primary: func() cluster.NodeID { return 0 }, Loop: group.Next}}
+	r := &rig{T: t, cluster: c, admin: c.Conn(0), Pooled: Pooled{Pools: pools, Primary: func() cluster.NodeID { return 0 }, Loop: group.Next,
+		Trees: &Trees{Unlimited: true}}}
 	r.version, _ = strconv.Atoi(r.value("SELECT current_setting('server_version_num')::int / 10000"))
 	r.exec(readFile(t, "testdata/schema.sql"))
 	return r
@@ -100,10 +101,12 @@ func (r *rig) analyze(scope Scope, text string, types ...uint32) Result {
 
 // attempt analyzes a statement. It tries again if a loaded machine has exceeded the statement timeout.
 func (r *rig) attempt(scope Scope, text string, types ...uint32) (result Result, err error) {
+	scope.Settings = ParserSettings(scope.Settings)
 	pgtest.Await(r, waitLimit, "an analysis within its time limit", func() bool {
 		result, err = r.Analyze(r.Context(), scope, Request{[]byte(text), types})
 		return sqlState(err) != "57014"
 	})
+	r.Trees.Keep(&result)
 	return result, err
 }
 

@@ -1,13 +1,46 @@
 package depends
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 
 	"github.com/pgherd/pgherd/sql"
 )
 
 // maxRelations is the number of relations that a statement may read, including all partitions.
 const maxRelations = 10000
+
+// expansion is a relation and the context in which it is read.
+type expansion struct {
+	relation uint32
+	inView   bool
+}
+
+// expandRelations checks the definitions of the views in u, and the row security policies of its tables.
+// It reads them from the catalog, because the server would write its own expansion to the log, with all
+// constants. Inside a view, the policies of another role may apply, so all of them count.
+func (a *analysis) expandRelations(u *uses) error {
+	unchecked := slices.DeleteFunc(u.relations.sorted(), func(oid uint32) bool { return a.expanded[expansion{oid, u.inView}] })
+	for _, oid := range unchecked {
+		a.expanded[expansion{oid, u.inView}] = true
+	}
+	rows, err := a.lookUp(sql.DependsExpansions, 3, unchecked, strconv.FormatBool(u.inView))
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		view, policies, inner := r[1], r[2], newUses()
+		inner.inView = u.inView || view != ""
+		if err := a.addTree(inner, cmp.Or(view, policies)); err != nil {
+			return err
+		}
+		if err := a.check(inner, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // findTables checks the relations that have been collected and their descendants, and records those that
 // store rows in the result.

@@ -57,6 +57,7 @@ type uses struct {
 	types                           [typeUses]set
 	settings                        []string // settings are the arguments of current_setting, in lower case.
 	aliases                         []string // aliases are the names of the items in FROM clauses.
+	inView                          bool     // inView is set if the tree is read through a view.
 
 	joinedTypes set  // joinedTypes are the types of all columns of joins, which matter only with wholeRow.
 	wholeRow    bool // wholeRow is set if a whole row of a join may be used.
@@ -68,6 +69,17 @@ func newUses() *uses {
 		u.types[i] = set{}
 	}
 	return u
+}
+
+// merge adds the objects of other to u.
+func (u *uses) merge(other *uses) {
+	maps.Copy(u.relations, other.relations)
+	maps.Copy(u.functions, other.functions)
+	maps.Copy(u.operators, other.operators)
+	for use := range u.types {
+		maps.Copy(u.types[use], other.types[use])
+	}
+	u.settings, u.aliases = append(u.settings, other.settings...), append(u.aliases, other.aliases...)
 }
 
 // addTree adds the objects that the text of a tree names. Any error is a refusal.
@@ -118,7 +130,7 @@ func (u *uses) addField(n *node) {
 	case "funccoltypes":
 		u.types[created].add(n.oids()...)
 	case "aliasname":
-		u.aliases = append(u.aliases, n.word)
+		u.aliases = append(u.aliases, strings.Clone(n.word)) // Trees must not retain the whole text.
 	}
 }
 
@@ -135,10 +147,8 @@ func (u *uses) addNode(n *node) error {
 			return refuse("the statement reads a system column such as ctid or xmax, which can change without a commit")
 		}
 		u.wholeRow = u.wholeRow || column == "0" && n.get("vartype").word == recordType
-	case "CONST":
-		if n.get("constisnull").word != "true" {
-			u.types[created].add(n.get("consttype").oids()...)
-		}
+	case "CONST": // A NULL may stand for a string; see sqlparse.Redact.
+		u.types[created].add(n.get("consttype").oids()...)
 	case "PARAM":
 		if n.get("paramkind").word == externalParameter {
 			u.types[created].add(n.get("paramtype").oids()...)

@@ -34,9 +34,12 @@ const (
 	transactionAssignment     = 0x50
 	transactionInvalidations  = 0x60
 
-	heapTruncate = 0x30 // heapTruncate only repeats a change of the catalog for logical decoding.
-	heapLock     = 0x60
-	heapInPlace  = 0x70 // heapInPlace updates counters and horizons in a catalog.
+	heapInsert    = 0x00
+	heapUpdate    = 0x20 // Only DELETE lies between these two.
+	heapHotUpdate = 0x40
+	heapTruncate  = 0x30 // heapTruncate only repeats a change of the catalog for logical decoding.
+	heapLock      = 0x60
+	heapInPlace   = 0x70 // heapInPlace updates counters and horizons in a catalog.
 
 	// heap2MultiInsert is the only operation of Heap2 that changes rows. The others prune, freeze, lock,
 	// set the visibility map or serve logical decoding.
@@ -54,7 +57,8 @@ type Commit struct {
 	// Files holds the file numbers (relfilenode) of the relations that were written, except for
 	// planner statistics.
 	Files []uint32
-	// Catalog is set if the catalog of Database has changed in more than its planner statistics.
+	// Catalog is set if the catalog of Database has changed in more than its planner statistics and its
+	// temporary tables. A write to a catalog that VACUUM FULL has rewritten may show only in Files.
 	Catalog bool
 	// Everything is set if a shared catalog has changed, or if more than MaxFiles files were written.
 	// Files and Catalog may then be incomplete.
@@ -72,15 +76,17 @@ type Server struct {
 // Decoder decodes one unbroken stream of WAL. It belongs to one goroutine.
 type Decoder struct {
 	version  version
+	pageSize int
 	scanner  *walrecord.Scanner
 	next     cluster.LSN
 	onCommit func(*Commit)
 	err      error
 
-	open   openWrites
-	blocks []location // blocks, total and commit are reused for each record.
-	total  writeSet
-	commit Commit
+	open        openWrites
+	temporaries temporaries
+	blocks      []block // blocks, total and commit are reused for each record.
+	total       writeSet
+	commit      Commit
 }
 
 // New returns a Decoder for the WAL from the start of the page that contains from. It calls onCommit
@@ -95,7 +101,7 @@ func New(s Server, from cluster.LSN, onCommit func(*Commit)) (*Decoder, error) {
 		return nil, fmt.Errorf("WAL cannot have segments of %d bytes with pages of %d bytes", s.SegmentSize, s.PageSize)
 	}
 	start := format.PageStart(from)
-	return &Decoder{version: v, scanner: walrecord.NewScanner(format, start, maxBody), next: start, onCommit: onCommit,
+	return &Decoder{version: v, pageSize: int(s.PageSize), scanner: walrecord.NewScanner(format, start, maxBody), next: start, onCommit: onCommit,
 		open: openWrites{byXID: map[uint32]*writeSet{}}}, nil
 }
 
@@ -156,10 +162,15 @@ func (d *Decoder) decode(r *walrecord.Record) error {
 
 // noteWrites adds the files that a record changes to the writes of its transaction, if it has one.
 func (d *Decoder) noteWrites(r *walrecord.Record) (err error) {
-	if d.blocks, _, err = d.version.parseHeaders(r, d.blocks[:0]); err != nil || r.XID == 0 {
+	var mainSize int
+	if d.blocks, mainSize, err = d.version.parseHeaders(r, d.blocks[:0]); err != nil || r.XID == 0 {
 		return err
 	}
-	return d.open.add(r.XID, d.blocks)
+	w, err := d.open.add(r.XID, d.blocks)
+	if err == nil && len(d.blocks) > 0 && d.blocks[0].file < firstUserFile {
+		d.noteCatalogRecord(w, r, d.blocks, mainSize)
+	}
+	return err
 }
 
 func (d *Decoder) decodeTransaction(r *walrecord.Record) error {
@@ -182,10 +193,12 @@ func (d *Decoder) decodeCommit(r *walrecord.Record) error {
 	}
 	w := &d.total
 	w.setDatabase(o.database)
-	onlyStatistics := w.statistics && len(w.files) == 0
-	catalog := w.catalog || o.invalidates && !onlyStatistics
+	catalog := d.temporaries.changesCatalog(w, o.invalidations)
 	d.commit = Commit{XID: xid, Start: r.Start, End: r.End, Database: w.database, Files: w.files,
 		Catalog: catalog, Everything: w.everything || catalog && w.database == 0}
+	if d.commit.Everything { // A database may have been replaced.
+		d.temporaries = temporaries{}
+	}
 	d.onCommit(&d.commit)
 	return nil
 }

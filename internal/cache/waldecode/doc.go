@@ -1,6 +1,6 @@
 // Package waldecode turns a primary's physical WAL into a sequence of commits, each with the relation
-// files that it wrote. It performs no I/O, and reads only the headers of records and the bodies of
-// commit and abort records.
+// files that it wrote. It performs no I/O, and reads only the headers of records, the bodies of commit
+// and abort records, and the catalog rows that tell temporary tables from others.
 //
 // A table's rows can change in two ways. Heap records name the file that they change. Everything that
 // bypasses heap records, such as TRUNCATE, CLUSTER or REFRESH MATERIALIZED VIEW, gives the table a new

@@ -21,7 +21,7 @@ type outcome struct {
 	database        uint32 // database is 0 if the record does not name it.
 	subtransactions []byte // subtransactions holds the IDs of those that end with the transaction.
 	preparedXID     uint32 // preparedXID is the ID of the prepared transaction that ends, or 0.
-	invalidates     bool   // invalidates is set if the transaction sent invalidation messages.
+	invalidations   []byte // invalidations holds the invalidation messages that the transaction sent.
 }
 
 // parseOutcome parses the main data of a commit or abort record. It fails unless it can account for
@@ -47,7 +47,7 @@ func (v version) parseOutcome(info uint8, data []byte) (o outcome, err error) {
 		c.array(v.droppedStatSize)
 	}
 	if flags&hasInvalidations != 0 {
-		o.invalidates = len(c.array(16)) > 0
+		o.invalidations = c.array(invalidationSize)
 	}
 	if flags&hasTwoPhase != 0 {
 		o.preparedXID = c.uint32()

@@ -29,6 +29,15 @@ type location struct {
 	file     uint32
 }
 
+// block is a record's reference to a block of a main fork.
+type block struct {
+	location
+	number              uint32
+	offset              int // offset is where the block's image starts in the record's body. Its data follows.
+	imageSize, dataSize int
+	compressed          bool // compressed is set if the image is compressed.
+}
+
 // cursor reads numbers from a record. Once it has run out of bytes, it is short and returns zeros.
 type cursor struct {
 	rest  []byte
@@ -69,9 +78,9 @@ func (c *cursor) uint32() uint32 {
 // array reads a count and returns that many items of the given size.
 func (c *cursor) array(size int) []byte { return c.take(int(c.uint32()) * size) }
 
-// parseHeaders reads the headers at the start of a record's body. It appends the location of each block
-// of a main fork to blocks, and returns the size of the main data, with which the record ends.
-func (v version) parseHeaders(r *walrecord.Record, blocks []location) (_ []location, mainSize int, err error) {
+// parseHeaders reads the headers at the start of a record's body. It appends each block of a
+// main fork to blocks, which must be empty, and returns the size of the main data, with which the record ends.
+func (v version) parseHeaders(r *walrecord.Record, blocks []block) (_ []block, mainSize int, err error) {
 	c := cursor{rest: r.Body}
 	unread := func() int { return r.Size - len(r.Body) + len(c.rest) }
 	var at location
@@ -90,35 +99,40 @@ func (v version) parseHeaders(r *walrecord.Record, blocks []location) (_ []locat
 			return nil, 0, errMalformed
 		default:
 			flags := c.uint8()
-			payload += int(c.uint16())
+			b := block{offset: payload, dataSize: int(c.uint16())}
 			if flags&blockHasImage != 0 {
-				payload += v.parseImageHeader(&c)
+				b.imageSize, b.compressed = v.parseImageHeader(&c)
 			}
+			payload += b.imageSize + b.dataSize
 			if flags&blockSameRelation == 0 {
 				c.take(4) // This is the tablespace.
 				at = location{database: c.uint32(), file: c.uint32()}
 			}
-			c.take(4) // This is the block number.
+			b.location, b.number = at, c.uint32()
 			if at.file == 0 {
 				return nil, 0, errMalformed
 			}
 			if lastID = id; flags&blockForkMask == 0 {
-				blocks = append(blocks, at)
+				blocks = append(blocks, b)
 			}
 		}
 	}
 	if c.short || unread() != payload+mainSize {
 		return nil, 0, errMalformed
 	}
+	for i := range blocks {
+		blocks[i].offset += r.Size - unread()
+	}
 	return blocks, mainSize, nil
 }
 
-// parseImageHeader reads the header of a full-page image and returns the size of the image.
-func (v version) parseImageHeader(c *cursor) int {
-	size := c.uint16()
+// parseImageHeader reads the header of a full-page image.
+func (v version) parseImageHeader(c *cursor) (size int, compressed bool) {
+	size = int(c.uint16())
 	c.take(2) // This is the offset of the hole.
-	if flags := c.uint8(); flags&imageHasHole != 0 && flags&v.compressed != 0 {
+	flags := c.uint8()
+	if compressed = flags&v.compressed != 0; compressed && flags&imageHasHole != 0 {
 		c.take(2) // This is the length of the hole.
 	}
-	return int(size)
+	return size, compressed
 }

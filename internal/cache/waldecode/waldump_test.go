@@ -25,6 +25,8 @@ const schema = `
 CREATE TABLE a (id int PRIMARY KEY, v text);
 CREATE TABLE b (id int REFERENCES a ON DELETE CASCADE);
 CREATE TABLE c (id int);
+CREATE TABLE queue (id int);
+CREATE DOMAIN d AS int;
 CREATE TABLE audit (id int);
 CREATE TABLE parts (id int) PARTITION BY LIST (id);
 CREATE TABLE part1 PARTITION OF parts FOR VALUES IN (1);
@@ -63,6 +65,8 @@ var workload = [][2]string{
 	{"BEGIN; DROP TABLE doomed; PREPARE TRANSACTION 'p' | COMMIT PREPARED 'p'", "catalog"},
 	{"SELECT FROM a FOR UPDATE | SELECT nextval('s') | INSERT INTO unlogged VALUES (1) | VACUUM FREEZE a", ""},
 	{"ANALYZE a", ""},
+	{"INSERT INTO queue SELECT generate_series(1, 999) | DELETE FROM queue", "queue queue"},
+	{"VACUUM queue", ""}, // This truncates the file.
 	{"SELECT pg_switch_wal() | SELECT pg_logical_emit_message(true, 'long', repeat('x', 100000))", ""},
 	{"SELECT lo_from_bytea(0, 'x')", "pg_largeobject pg_largeobject_metadata"},
 	{"SELECT pg_replication_origin_create('o')", "everything"},
@@ -83,6 +87,26 @@ var workload = [][2]string{
 	{"DROP ROLE r", "everything"},
 }
 
+// temporaryWorkload is like workload, but needs page images that are not compressed. "definitions" stands for
+// a write to the catalog that does not count as a change.
+var temporaryWorkload = [][2]string{
+	{"CREATE TEMP TABLE t (id serial PRIMARY KEY, v text DEFAULT 'a' CHECK (v <> ''))", "definitions"},
+	{"CHECKPOINT | CREATE TEMP TABLE u AS TABLE a | CREATE INDEX ON u (id) | ANALYZE u | TRUNCATE u | ALTER TABLE u RENAME TO w", "definitions"},
+	{"CREATE TEMP VIEW v AS TABLE a | DROP VIEW v | CHECKPOINT | DROP TABLE w", "definitions"},
+	{"BEGIN; CREATE TEMP TABLE u (id int) ON COMMIT DROP; INSERT INTO audit VALUES (1); COMMIT", "audit definitions"},
+	{"DISCARD TEMP", "definitions"},
+	{"CREATE TEMP TABLE t1 (); ALTER TABLE audit ADD v int", "catalog"},
+	{"CREATE TEMP TABLE t2 (); ALTER DOMAIN d ADD CHECK (VALUE > 0)", "catalog"},
+	{"CREATE TEMP TABLE t3 (); ALTER DOMAIN d DROP CONSTRAINT d_check", "catalog"},
+	{"CREATE TEMP TABLE t4 (); ALTER DOMAIN d RENAME TO e", "catalog"},
+	{"CREATE TEMP TABLE t5 (); DROP DOMAIN e", "catalog"},
+	{"CREATE TEMP TABLE t6 (); CREATE TYPE composite AS ()", "catalog"},
+	{"CREATE TEMP TABLE t7 (); GRANT USAGE ON SCHEMA public TO pg_monitor", "catalog"},
+	{"CREATE TEMP TABLE t8 (); GRANT SELECT (id) ON audit TO pg_monitor", "catalog"},
+	{"CREATE TEMP TABLE t9 () INHERITS (audit)", "catalog"},
+	{"DISCARD TEMP", "catalog"},
+}
+
 // step is the WAL of one entry of workload.
 type step struct {
 	statements, want string
@@ -97,12 +121,12 @@ func TestAgainstWaldump(t *testing.T) {
 	c := pgtest.Cluster(t, 0, pgtest.WithSetting("max_prepared_transactions", "2"), pgtest.WithSetting("autovacuum", "off"),
 		pgtest.WithSetting("wal_keep_size", "1GB"), pgtest.WithSetting("wal_compression", "on"))
 	start := c.Position(0)
-	steps := runWorkload(t, c, "at_replica")
+	steps := runWorkload(t, c, "at_replica", workload)
 	c.Exec(0, "ALTER SYSTEM SET wal_level = logical") // This level adds records, and fields to records.
 	c.Exec(0, "ALTER SYSTEM SET wal_compression = off")
 	c.Stop(0)
 	c.Start(0)
-	steps = append(steps, runWorkload(t, c, "at_logical")...)
+	steps = append(steps, runWorkload(t, c, "at_logical", slices.Concat(workload, temporaryWorkload))...)
 	c.Exec(0, "CREATE DATABASE fresh")
 	steps = append(steps, step{statements: "CREATE DATABASE", want: "everything", end: c.Position(0)})
 	c.Exec(0, sql.FlushWAL)
@@ -159,7 +183,7 @@ func TestOtherVersions(t *testing.T) {
 	}
 }
 
-func runWorkload(t *testing.T, c *pgtest.TestCluster, name string) (steps []step) {
+func runWorkload(t *testing.T, c *pgtest.TestCluster, name string, workload [][2]string) (steps []step) {
 	conn := c.Conn(0)
 	create := fmt.Sprintf("CREATE SCHEMA %s; SET search_path = %[1]s; %s", name, schema)
 	for _, w := range append([][2]string{{create, "catalog"}}, workload...) {
@@ -196,7 +220,11 @@ func effect(commits []Commit, database uint32, names map[uint32]string) string {
 			return "catalog"
 		}
 		for _, file := range c.Files {
-			changed = append(changed, names[file])
+			if file >= firstUserFile || strings.HasPrefix(names[file], "pg_largeobject") {
+				changed = append(changed, names[file])
+			} else if !slices.Contains(changed, "definitions") {
+				changed = append(changed, "definitions")
+			}
 		}
 	}
 	slices.Sort(changed)

@@ -15,8 +15,8 @@ const (
 )
 
 // A catalog's file is named after the catalog's OID until VACUUM FULL rewrites it, and no other file ever
-// has such a low number. A rewritten catalog is still detected by its invalidation messages, but loses
-// its exception in writeSet.add.
+// has such a low number. A rewritten catalog is still detected by its invalidation messages, unless the
+// transaction also defines a temporary table; see Commit.Catalog.
 const (
 	firstUserFile = 16384 // FirstNormalObjectId
 
@@ -31,11 +31,14 @@ const (
 
 // writeSet is what one transaction or subtransaction has written.
 type writeSet struct {
-	database   uint32
-	files      []uint32
-	statistics bool // statistics is set if it wrote planner statistics, which files omits.
-	catalog    bool
-	everything bool
+	database uint32
+	files    []uint32 // files omits planner statistics.
+	// definitions is set if it wrote a catalog that temporary tables are defined in, and schemas has the
+	// schemas of the types and constraints among those rows.
+	definitions bool
+	schemas     []uint32
+	catalog     bool // catalog is set if it changed the catalog in any other way.
+	everything  bool
 }
 
 func (w *writeSet) add(at location) {
@@ -47,11 +50,15 @@ func (w *writeSet) add(at location) {
 	w.setDatabase(at.database)
 	switch at.file {
 	case fileStatistics, fileStatisticsToast, fileExtendedStatistics, fileExtendedStatisticsToast:
-		w.statistics = true
 	case fileLargeObjects, fileLargeObjectMetadata:
 		w.addFile(at.file)
+	case fileTypes, fileConstraints, fileSchemas:
+		w.definitions = true
+		w.addFile(at.file)
 	default:
-		w.catalog = w.catalog || at.file < firstUserFile
+		if at.file < firstUserFile {
+			w.definitions, w.catalog = true, w.catalog || !slices.Contains(relationCatalogs, at.file)
+		}
 		w.addFile(at.file)
 	}
 }
@@ -74,9 +81,23 @@ func (w *writeSet) addFile(file uint32) {
 	}
 }
 
+func (w *writeSet) addSchema(oid uint32) {
+	const maxSchemas = 2 // A session has one temporary schema, and one for its TOAST tables.
+	switch {
+	case slices.Contains(w.schemas, oid):
+	case len(w.schemas) == maxSchemas:
+		w.catalog = true
+	default:
+		w.schemas = append(w.schemas, oid)
+	}
+}
+
 func (w *writeSet) merge(other *writeSet) {
 	w.setDatabase(other.database)
-	w.statistics, w.catalog, w.everything = w.statistics || other.statistics, w.catalog || other.catalog, w.everything || other.everything
+	w.definitions, w.catalog, w.everything = w.definitions || other.definitions, w.catalog || other.catalog, w.everything || other.everything
+	for _, oid := range other.schemas {
+		w.addSchema(oid)
+	}
 	for _, file := range other.files {
 		w.addFile(file)
 	}
@@ -93,7 +114,8 @@ type openWrites struct {
 
 var errTooManyWrites = errors.New("too many subtransactions are open to keep track of their writes")
 
-func (o *openWrites) add(xid uint32, blocks []location) error {
+// add notes the blocks of a record, and returns the writes of its transaction.
+func (o *openWrites) add(xid uint32, blocks []block) (*writeSet, error) {
 	w := o.byXID[xid]
 	if w == nil {
 		if last := len(o.spare) - 1; last >= 0 {
@@ -105,13 +127,13 @@ func (o *openWrites) add(xid uint32, blocks []location) error {
 		o.entries++
 	}
 	before := len(w.files)
-	for _, at := range blocks {
-		w.add(at)
+	for i := range blocks {
+		w.add(blocks[i].location)
 	}
 	if o.entries += len(w.files) - before; o.entries > maxEntries {
-		return errTooManyWrites
+		return nil, errTooManyWrites
 	}
-	return nil
+	return w, nil
 }
 
 // moveTo merges the writes of xid into total and forgets them.

@@ -42,6 +42,7 @@ CREATE POLICY own ON documents USING (tenant = current_setting('App.Tenant', tru
 CREATE TABLE offers (expires date);
 ALTER TABLE offers ENABLE ROW LEVEL SECURITY;
 CREATE POLICY valid ON offers USING (expires > current_date);
+CREATE VIEW all_offers AS SELECT * FROM offers;
 
 CREATE FUNCTION spent(OUT total numeric, who int, int = 1) STABLE LANGUAGE sql
   AS 'SELECT sum(amount) * $2 FROM orders WHERE customer = who OR customer = spent.who; ';
