@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -16,8 +17,19 @@ import (
 func accountRig(t *testing.T, standbys, size int) *rig {
 	r := newRig(t, standbys, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, size })
 	r.pools.WatchAccounts(patientAccounts{pool.NewAccountQuery(r.cluster.Credentials(), r.topology)})
+	r.lookUpRoles()
 	r.syncLoops()
 	return r
+}
+
+// lookUpRoles makes the rig's server look up and watch the roles of its users.
+func (r *rig) lookUpRoles() {
+	q := users.NewRoleQuery(r.cluster.Credentials(), r.topology)
+	r.server.auth.Users().SetRoleLookup(q)
+	r.Cleanup(func() {
+		r.server.auth.Users().SetRoleLookup(nil)
+		q.Close()
+	})
 }
 
 // patientAccounts gives each query testTimeout. The pools allow only a second, and after a timeout they

@@ -43,12 +43,12 @@ func (c loginConn) Await(f func()) { c.task.Await(f) }
 
 func (c loginConn) Sleep(d time.Duration) error {
 	defer c.worker.logins.Begin(&c.wait)()
-	for until := time.Now().Add(d); c.task.Wait(until); {
-		if c.conn.HungUp() {
-			return io.EOF
+	for until := time.Now().Add(d); !c.conn.HungUp(); {
+		if !c.task.Wait(until) {
+			return nil
 		}
 	}
-	return nil
+	return io.EOF
 }
 
 // authPeer describes the client's connection before TLS.
@@ -63,12 +63,15 @@ func (l *login) authPeer() auth.Peer {
 	return p
 }
 
-// authRequest builds the request for the authenticator. If the login leads to a backend, the
-// authenticator skips its role lookup, because the account check and the server check the role.
+// authRequest builds the request for the authenticator.
 func (l *login) authRequest() auth.Request {
-	return auth.Request{User: l.User, Database: l.Database, Replication: l.replication == wire.Physical,
-		ToDatabase:     !l.console && l.replication != wire.Physical,
-		SkipRoleLookup: !l.console && !l.isReplication(), WhileWaiting: l.account.Start}
+	r := auth.Request{User: l.User, Database: l.Database, Replication: l.replication == wire.Physical,
+		ToDatabase: !l.console && l.replication != wire.Physical, Pooled: !l.console && !l.isReplication(),
+		Deadline: l.deadline, BeginWait: func() func() { return l.worker.logins.Begin(&l.wait) }, WhileWaiting: l.account.Start}
+	if r.Forced = r.Pooled && l.serverUser() != l.User; r.Pooled && !r.Forced {
+		r.Unchanged = l.account.Unchanged
+	}
+	return r
 }
 
 // loginIOError translates a socket error during login into a login timeout or pgerr.ErrClientGone.
@@ -87,5 +90,12 @@ func loginIOError(err error) error {
 func (l *login) invalidateStaleSecret() {
 	if users := l.worker.auth.Users().In(l.Database); users.Caches(l.User) && l.account.Changed() {
 		users.Invalidate(l.User)
+	}
+}
+
+// keepProof records what the session has authenticated with. The session itself has no room for that.
+func (s *session) keepProof(p auth.Proof) {
+	if !s.closed {
+		s.worker.sessions[s] = p
 	}
 }

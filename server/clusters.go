@@ -1,6 +1,7 @@
 package server
 
 import (
+	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/stats"
@@ -53,7 +54,7 @@ func (s *session) enterCluster(to *Server) {
 	delete(s.worker.sessions, s)
 	s.worker, s.cluster = w, to.cluster
 	s.joinGroup(w.stats.GroupOf(stats.Account{}))
-	w.sessions[s] = struct{}{}
+	w.sessions[s] = auth.Proof{}
 }
 
 // checkCluster returns an error if the configuration no longer assigns the session's database to the

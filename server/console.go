@@ -56,13 +56,16 @@ func (s *session) detachToConsole(cancels <-chan struct{}) {
 	if isAdmin {
 		w.consoles.adminConsoles.Add(1)
 	}
+	ctx, stop := context.WithCancel(w.consoles.consoleCtx)
+	w.stopConsole[s] = stop
 	w.consoles.running.Go(func() {
+		defer stop()
 		defer loop.Post(s.closeDetached)
 		if isAdmin {
 			defer w.consoles.onAdminDisconnect()
 		}
 		defer conn.Close()
-		err := w.consoles.console.Serve(w.consoles.consoleCtx, ConsoleClient{conn, s.User, s.Database, consoleParameters, cancels})
+		err := w.consoles.console.Serve(ctx, ConsoleClient{conn, s.User, s.Database, consoleParameters, cancels})
 		if err != nil {
 			w.log.Warn("console session failed", "user", s.User, "error", err)
 		}
@@ -72,6 +75,7 @@ func (s *session) detachToConsole(cancels <-chan struct{}) {
 // closeDetached replaces close for a session whose connection was passed to the console.
 func (s *session) closeDetached() {
 	s.closed = true
+	delete(s.worker.stopConsole, s)
 	s.logDisconnected()
 	s.unregister()
 }

@@ -55,6 +55,7 @@
 //   - config.go, profile.go: configuration and reload; the limits and timeouts of a user in a database
 //   - accept.go, login.go, auth.go: from accept to the first ReadyForQuery
 //   - console.go, replication.go: clients that run on their own goroutines
+//   - shut_out.go: ending the sessions of a closed role or an old password
 //
 // An exchange, in the order in which a statement passes through it:
 //   - exchange.go, dispatch.go: the main loop; dispatching the client's frames

@@ -54,6 +54,7 @@ type leaseSearch struct {
 	need             routing.Need
 	route            routing.Route // route is the latest routing decision.
 	deadline         time.Time     // deadline is when query_wait_timeout expires.
+	loginDeadline    time.Time     // loginDeadline is when client_login_timeout expires. It is zero after the login.
 	catchupDeadline  time.Time     // catchupDeadline ends the wait for a standby to catch up.
 	listenerDeadline time.Time     // listenerDeadline ends the wait for listening connections to reconnect.
 	notifyAt         time.Time     // notifyAt is when the client gets a notice that it is waiting.
@@ -87,7 +88,7 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 		l.session.route.ResetAfterLoss(route.Epoch)
 		return nil, pgerr.WritesLost()
 	case route.Reason == routing.NoPrimary:
-		return nil, l.awaitTopology(l.waitDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
+		return nil, l.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
 	case route.WorthWaiting && l.mayAwaitCatchup():
 		return nil, l.awaitTopology(l.catchupDeadline, nil)
 	case route.Role == cluster.Primary && l.session.route.AheadOfPrimary(l.session.cluster.topology):
@@ -136,6 +137,14 @@ func (l *leaseSearch) waitDeadline() time.Time {
 		l.deadline = l.task.Loop().Now().Add(timeout)
 	}
 	return l.deadline
+}
+
+// nodeDeadline returns until when the session waits while no node is available.
+func (l *leaseSearch) nodeDeadline() time.Time {
+	if !l.loginDeadline.IsZero() {
+		return l.loginDeadline
+	}
+	return l.waitDeadline()
 }
 
 // mayAwaitCatchup reports whether a read may still wait for a standby to catch up. The first call
@@ -298,7 +307,7 @@ func (l *leaseSearch) handleAcquireError(err error) error {
 		}
 		return pgerr.AsClientError(err)
 	}
-	if limit := l.waitDeadline(); !limit.IsZero() && time.Now().After(limit) {
+	if limit := l.nodeDeadline(); !limit.IsZero() && time.Now().After(limit) {
 		return pgerr.AsClientError(err)
 	}
 	return l.awaitTopology(time.Now().Add(dialRetryDelay), nil)

@@ -101,7 +101,8 @@ func (l *login) run() (err error) {
 	if err != nil {
 		return err
 	}
-	if err := l.account.Finish(l.cluster.topology, l.Database, l.User, authentication.UsedPassword()); err != nil {
+	l.keepProof(authentication.Proof())
+	if err := l.account.Finish(l.cluster.topology, l.Database); err != nil {
 		return err
 	}
 	if err := l.admit(); err != nil {
@@ -314,7 +315,7 @@ func (l *login) checkSettings() (pool.Settings, error) {
 		l.exchange = nil
 		l.worker.releaseExchange(u)
 	}()
-	search := leaseSearch{exchange: u, need: routing.Write}
+	search := leaseSearch{exchange: u, need: routing.Write, loginDeadline: l.deadline}
 	if l.cluster.topology.Current().Primary == cluster.NoNode && !l.InSessionMode() {
 		search.need = routing.Read
 	}

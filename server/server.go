@@ -137,7 +137,8 @@ func (s *Server) runBackground(ctx context.Context) {
 	if c := s.cluster.cache; c != nil {
 		all.Go(func() { c.Run(ctx) })
 	}
-	all.Go(func() { s.cluster.listeners.WatchRoles(ctx) })
+	all.Go(func() { s.auth.Users().RunRoleLookups(ctx) })
+	all.Go(func() { s.watchAccounts(ctx) })
 	all.Wait()
 }
 

@@ -3,6 +3,7 @@ package server
 import (
 	"math/rand/v2"
 
+	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
@@ -85,7 +86,7 @@ func newSession(w *worker, c *pgCluster, conn *reactor.Conn) *session {
 	s.handler = s.run
 	s.joinGroup(w.stats.GroupOf(stats.Account{}))
 	s.Account = &s.group.Account
-	w.sessions[s] = struct{}{}
+	w.sessions[s] = auth.Proof{}
 	w.admission.clients.Add(1)
 	return s
 }

@@ -70,6 +70,7 @@ func (s *session) restoreSession(c handover.Client) {
 		p.Mode = config.PoolStatement
 	}
 	s.profile = s.worker.profiles.intern(p)
+	s.keepProof(c.Proof)
 	s.authenticated, s.loggedIn, s.counted = true, true, true
 	w.admission.authenticatedClients.Add(1)
 	w.gates.clientCounts.Add(s.Database, s.User, 0, 0) // Client limits apply only to new logins.

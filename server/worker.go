@@ -36,7 +36,8 @@ type worker struct {
 
 	loop          *reactor.Loop
 	stats         *stats.Loop
-	sessions      map[*session]struct{}
+	sessions      map[*session]auth.Proof
+	stopConsole   map[*session]context.CancelFunc // stopConsole ends the sessions that are in the console.
 	logins        *admit.Pending
 	profiles      profiles
 	freeExchanges []*exchange               // freeExchanges holds unused exchanges for reuse.
@@ -53,7 +54,7 @@ type worker struct {
 func (s *Server) newWorker(l *reactor.Loop, counts *stats.Loop) *worker {
 	w := &worker{loop: l, currentConfig: &s.currentConfig, auth: s.auth, parser: s.parser, log: s.log, uptime: s.uptime,
 		admission: s.admission, gates: &s.gates, consoles: &s.consoleClients, stats: counts,
-		sessions: map[*session]struct{}{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
+		sessions: map[*session]auth.Proof{}, stopConsole: map[*session]context.CancelFunc{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
 	if first := s.servers[0]; first != s {
 		w.logins = first.workers[l.Index()].logins
 		return w

@@ -39,6 +39,7 @@ type components struct {
 	users     *users.Directory
 	auth      *auth.Authenticator
 	authQuery *users.AuthQuery
+	roleQuery *users.RoleQuery
 	certs     authfiles.Certificates
 	topology  *cluster.Topology
 	events    *cluster.Events
@@ -81,6 +82,7 @@ func newComponents(name string, cfg *config.Config, record cluster.Record, log h
 	a.instances = nodehost.NewInstances(a.hosts, a.topology)
 	a.auth = auth.New(files.Policy(cfg, tlsCerts), a.users, log.Named("auth"))
 	a.authQuery = files.NewAuthQuery(cfg.Auth, a.topology, log.Named("auth"))
+	a.roleQuery = files.NewRoleQuery(a.topology)
 	return a, nil
 }
 
@@ -157,4 +159,5 @@ func (a *components) close() {
 	a.hosts.Close()
 	a.pools.Close()
 	a.authQuery.Close()
+	a.roleQuery.Close()
 }

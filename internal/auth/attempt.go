@@ -18,6 +18,9 @@ const (
 	// refreshTimeout limits a lookup that the login can do without. It is short because the console,
 	// the web page and wal.listen are needed most while the nodes do not answer.
 	refreshTimeout = 500 * time.Millisecond
+
+	// retryDelay is the time between the lookups of a login that waits for a node.
+	retryDelay = 200 * time.Millisecond
 )
 
 // client is the protocol-specific part of a login.
@@ -43,6 +46,9 @@ type attempt struct {
 
 	rule   hba.Rule
 	secret *users.Secret // secret is nil unless the rule's method needs one.
+	proof  Proof
+
+	roleRefreshedAt time.Time // roleRefreshedAt is when refreshRole last ran.
 }
 
 // run returns nil, a *Refusal, or an error of the connection.
@@ -71,6 +77,7 @@ func (t *attempt) check() (err error) {
 	if err := checkCertificate(t.rule, t.peer.certificate(), t.User, t.policy.Ident); err != nil {
 		return err
 	}
+	t.proof = Proof{Source: noPassword}
 	switch t.rule.Method {
 	case hba.Trust, hba.Cert:
 	case hba.Reject:
@@ -95,6 +102,37 @@ func (t *attempt) check() (err error) {
 // lookUp runs f away from the event loop, with a deadline.
 func (t *attempt) lookUp(f func(context.Context)) { t.lookUpWithin(t.timeout, f) }
 
+// lookUpOnNodes runs a lookup that the login depends on, and returns its error. While no node is available, it
+// repeats the lookup until the request's deadline, or until the client disconnects.
+func (t *attempt) lookUpOnNodes(f func(context.Context) error) (err error) {
+	for waiting := false; ; waiting = true {
+		timeout := t.timeout
+		if !t.Deadline.IsZero() {
+			timeout = min(timeout, time.Until(t.Deadline))
+		}
+		t.lookUpWithin(timeout, func(ctx context.Context) { err = f(ctx) })
+		if err == nil || !unavailable(err) || time.Until(t.Deadline) < 2*retryDelay {
+			return err
+		}
+		if !waiting && t.BeginWait != nil {
+			defer t.BeginWait()()
+		}
+		if t.client.Sleep(retryDelay) != nil {
+			return err
+		}
+	}
+}
+
+// unavailable reports whether an error of the Directory or the Verifier means that no node could answer.
+func unavailable(err error) bool {
+	var dial interface{ Unreachable() bool }
+	if errors.As(err, &dial) {
+		answer, answered := errors.AsType[*wire.Error](err)
+		return dial.Unreachable() || answered && answer.Code == "53300"
+	}
+	return users.Unavailable(err)
+}
+
 func (t *attempt) lookUpWithin(timeout time.Duration, f func(context.Context)) {
 	t.client.Await(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -117,6 +155,7 @@ func (t *attempt) checkLDAP() error {
 	}
 	t.users.RememberPassword(t.User, password)
 	t.directory().ForgetVerified(t.User)
+	t.proof = proofOfPassword(byLDAP, password)
 	return nil
 }
 
@@ -131,12 +170,16 @@ func (t *attempt) directory() *users.Directory {
 // checkSecret checks the client's password against the users file or auth.query.
 func (t *attempt) checkSecret() error {
 	directory := t.directory()
+	if secret, _ := directory.FindCached(t.User); secret != nil && t.Pooled && directory.UsesLookup(t.User) {
+		t.refreshRole() // If the role has changed, this discards the cached secret.
+	}
 	secret, err := t.findSecret(directory)
 	noDatabase := errors.Is(err, users.ErrNoDatabase)
 	if noDatabase { // As in PostgreSQL, only a client that knows its password is told so.
 		directory = t.users
-		secret, _ = t.findSecret(directory) // After an error, the user counts as unknown.
-		err = nil
+		if secret, err = t.findSecret(directory); err != nil { // The user then counts as unknown.
+			secret, err = nil, nil
+		}
 	}
 	if err != nil {
 		return errLookup(err)
@@ -153,6 +196,7 @@ func (t *attempt) checkSecret() error {
 	}
 	if err == nil {
 		directory.ForgetVerified(t.User)
+		t.proof = proofOf(bySecret, secret.Digest())
 	}
 	if refusal, refused := errors.AsType[*Refusal](err); refused {
 		directory.NoteFailedLogin(t.User, time.Now())
@@ -174,8 +218,11 @@ func (t *attempt) findSecret(directory *users.Directory) (secret *users.Secret, 
 	case (secret == nil || looksUp) && !t.Password.IsZero():
 		return users.SecretOf(t.Password), nil
 	case !known:
-		t.lookUp(func(ctx context.Context) { secret, err = directory.Fetch(ctx, t.User) })
-	case looksUp && !t.SkipRoleLookup:
+		err = t.lookUpOnNodes(func(ctx context.Context) (err error) {
+			secret, err = directory.Fetch(ctx, t.User)
+			return err
+		})
+	case looksUp && !t.SkipRoleLookup && !t.Pooled:
 		t.lookUpWithin(refreshTimeout, func(ctx context.Context) {
 			if fresh, failure := directory.Refresh(ctx, t.User); failure == nil {
 				secret = fresh
@@ -183,23 +230,6 @@ func (t *attempt) findSecret(directory *users.Directory) (secret *users.Secret, 
 		})
 	}
 	return secret, err
-}
-
-// checkRole applies NOLOGIN and VALID UNTIL of the role with the user's name, if there is one.
-// While no node answers, the last known state of the role applies.
-func (t *attempt) checkRole() error {
-	if t.SkipRoleLookup {
-		return nil
-	}
-	var role users.Role
-	t.lookUpWithin(refreshTimeout, func(ctx context.Context) { role = t.users.LastKnownRole(ctx, t.User) })
-	switch {
-	case role.Expired && t.secret != nil:
-		return errWrongPassword(t.User, "the password has expired")
-	case role.NoLogin:
-		return errNoLogin(t.User)
-	}
-	return nil
 }
 
 // checkCleartext compares a password with a secret, which may take milliseconds of CPU time.
@@ -210,7 +240,7 @@ func (t *attempt) checkCleartext(secret *users.Secret) error {
 	}
 	matches := false
 	t.client.Await(func() {
-		t.users.RunPBKDF2(func() { matches = password != "" && secret.Check(t.User, password) })
+		t.users.RunPBKDF2(t.User, func() { matches = password != "" && secret.Check(t.User, password) })
 	})
 	if !matches {
 		return errWrongPassword(t.User, "wrong password")

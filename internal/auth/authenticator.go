@@ -31,8 +31,10 @@ type Authenticator struct {
 	failures throttle
 	log      hclog.Logger
 
-	verifier      Verifier      // verifier is nil in commands that do not connect to the nodes.
-	verifierSlots chan struct{} // verifierSlots holds one element for each verification in progress.
+	roleLookupsFail atomic.Bool // roleLookupsFail is set once a failure has been logged, until a lookup succeeds.
+
+	verifier      Verifier // verifier is nil in commands that do not connect to the nodes.
+	verifications verifications
 }
 
 // New returns an Authenticator for the users of a directory.
@@ -84,9 +86,26 @@ type Request struct {
 	// Replication is set for physical replication, which only "replication" lines of the HBA file match.
 	Replication bool
 
-	// SkipRoleLookup is set if the nodes need not be asked about NOLOGIN, VALID UNTIL and a changed
-	// password, because the login leads to a backend and the caller checks the role itself.
+	// SkipRoleLookup is set if the login must not depend on the nodes. NOLOGIN and VALID UNTIL then do not apply.
 	SkipRoleLookup bool
+
+	// Pooled is set if the client will use pooled server connections. Such logins are frequent, so a secret
+	// from auth.query is reused for auth.query_ttl unless the role is seen to change.
+	Pooled bool
+
+	// Forced is set if those server connections belong to another user, so that no node checks the client's role.
+	Forced bool
+
+	// Unchanged, if set, reports whether the caller has just seen that the role is as it was at an earlier login.
+	// That saves a lookup.
+	Unchanged func() bool
+
+	// Deadline is how long the login waits for a node that can answer its lookups. If it is zero, each lookup is
+	// tried once.
+	Deadline time.Time
+
+	// BeginWait, if set, is called when the login begins to wait for a node.
+	BeginWait func() (end func())
 
 	// Password is the user's password if the users file does not list the user.
 	Password config.Secret

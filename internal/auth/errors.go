@@ -65,7 +65,7 @@ func errLookup(cause error) error {
 
 func errThrottled(user string) error {
 	return refuse(wire.Fatalf(CodeThrottled, "too many failed logins for user %q from this address", user).
-		WithHint("Stop the client that uses a wrong password, and try again in ten seconds."), "too many failed logins")
+		WithHint("This login has failed too. Check the password, and stop the clients that use a wrong one."), "too many failed logins")
 }
 
 // errHBAEntry uses PostgreSQL's wording for a missing or rejecting line of the HBA file.

@@ -136,7 +136,7 @@ func (l *Login) verifier(secret *users.Secret) (v *wire.Verifier, err error) {
 		return directory.MockSecret(l.attempt.User).Verifier(), nil
 	}
 	if secret.Verifier() == nil {
-		l.Await(func() { err = directory.DeriveVerifier(secret) })
+		l.Await(func() { err = directory.DeriveVerifier(l.attempt.User, secret) })
 	}
 	if err != nil {
 		return nil, errWrongPassword(l.attempt.User, err.Error())

@@ -149,5 +149,5 @@ func (l *Login) Authenticate(r Request) (accepted []byte, err error) {
 	return wire.AppendAuth(l.unsent, wire.AuthOK, ""), nil
 }
 
-// UsedPassword reports whether the user proved a password of the kind that VALID UNTIL limits.
-func (l *Login) UsedPassword() bool { return l.attempt.secret != nil }
+// Proof returns what the client has authenticated with, after a successful Authenticate.
+func (l *Login) Proof() Proof { return l.attempt.proof }

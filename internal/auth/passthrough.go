@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"strings"
 	"time"
@@ -15,18 +16,15 @@ type Verifier interface {
 	// Verify returns nil if a node has asked for the user's password and accepted it. database is the name
 	// that the client gave, or "" if the login leads to no database. A refusal is a *wire.Error of class 28.
 	// SQLSTATE 3D000 means that the password is right, but the database does not exist. Any other error says
-	// nothing about the password. Verify blocks.
+	// nothing about the password; if it has a method Unreachable that returns true, a later call may succeed.
+	// Verify blocks.
 	Verify(ctx context.Context, database, user, password string) error
 }
 
-const (
-	maxVerifications = 8  // maxVerifications limits the logins with which passwords are being checked.
-	maxNameLength    = 63 // maxNameLength is where PostgreSQL cuts off a name, in bytes.
-)
-
 // SetVerifier enables pass-through authentication. It must be called before the first client connects.
 func (a *Authenticator) SetVerifier(v Verifier) {
-	a.verifier, a.verifierSlots = v, make(chan struct{}, maxVerifications)
+	a.verifier = v
+	a.verifications.init()
 }
 
 // checkPassthrough lets a node check the client's password, unless pgherd has the user's secret itself.
@@ -38,21 +36,23 @@ func (t *attempt) checkPassthrough() error {
 	switch {
 	case err != nil:
 		return err
-	case len(t.User) > maxNameLength || strings.Contains(t.User+password, "\x00"): // A node would check another name or password.
+	case len(t.User) > users.MaxNameLength || strings.Contains(t.User+password, "\x00"): // A node would check another name or password.
 		return errWrongPassword(t.User, "the user name is too long, or it or the password contains a zero byte")
 	case password == "" || wire.IsMD5Secret(password): // A hash must not stand in for the password.
 		return errWrongPassword(t.User, "the password is empty or an md5 hash")
 	}
 	directory := t.directory()
+	t.proof = proofOfPassword(byNode, password)
+	t.refreshRole() // If the role has changed, this makes a verified password expire.
 	if t.recentlyVerified(directory, password) {
 		return nil
 	}
-	t.lookUp(func(ctx context.Context) { err = t.verify(ctx, directory, password) })
+	err = t.lookUpOnNodes(func(ctx context.Context) error { return t.verify(ctx, directory, password) })
 	answer, answered := errors.AsType[*wire.Error](err)
 	switch {
 	case err == nil:
 		return nil
-	case answered && strings.HasPrefix(answer.Code, "28"):
+	case refusedByNode(err):
 		return errWrongPassword(t.User, err.Error())
 	case answered && answer.Code == "3D000":
 		return errNoDatabase(t.Database)
@@ -60,8 +60,11 @@ func (t *attempt) checkPassthrough() error {
 	return errLookup(err)
 }
 
+// recentlyVerified reports whether a node need not be asked again. After VALID UNTIL it must be, because only
+// the node knows whether its method is one to which that applies.
 func (t *attempt) recentlyVerified(directory *users.Directory, password string) bool {
-	return directory.VerifiedSince(t.User, password, time.Now().Add(-t.policy.VerifiedTTL))
+	role, _ := t.users.KnownRole(t.User)
+	return !role.Expired(time.Now()) && directory.VerifiedSince(t.User, password, time.Now().Add(-t.policy.VerifiedTTL))
 }
 
 // verify asks a node, and remembers a password that it accepts. It blocks.
@@ -69,22 +72,28 @@ func (t *attempt) verify(ctx context.Context, directory *users.Directory, passwo
 	if t.verifier == nil {
 		return errors.New("this command does not connect to the nodes to check passwords")
 	}
-	select {
-	case t.verifierSlots <- struct{}{}:
-		defer func() { <-t.verifierSlots }()
-	case <-ctx.Done():
-		return errors.New("too many passwords are being checked")
-	}
-	if t.recentlyVerified(directory, password) { // Another client of this user was ahead in the queue.
-		return nil
-	}
-	database, began := "", time.Now()
+	v := verification{user: t.User, password: sha256.Sum256([]byte(password))}
 	if t.ToDatabase {
-		database = t.Database
+		v.database = t.Database
 	}
-	err := t.verifier.Verify(ctx, database, t.User, password)
-	if err == nil {
-		directory.RememberVerified(t.User, password, began)
-	}
-	return err
+	role, checkedAt := t.users.KnownRole(t.User)
+	last, _ := directory.VerifiedPassword(t.User)
+	hints := likelihood{noRole: !checkedAt.IsZero() && !role.Exists, acceptedBefore: wire.EqualSecrets(password, last)}
+	return t.verifications.run(ctx, v, t.peer.host(), hints, func() error {
+		if t.recentlyVerified(directory, password) { // Another client of this user was ahead in the queue.
+			return nil
+		}
+		began := time.Now()
+		err := t.verifier.Verify(ctx, v.database, t.User, password)
+		if err == nil {
+			directory.RememberVerified(t.User, password, began)
+		}
+		return err
+	})
+}
+
+// refusedByNode reports whether an error of the Verifier means that the user may not log in with the password.
+func refusedByNode(err error) bool {
+	answer, answered := errors.AsType[*wire.Error](err)
+	return answered && strings.HasPrefix(answer.Code, "28")
 }

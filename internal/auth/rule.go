@@ -25,9 +25,12 @@ func (t *attempt) findRule() (hba.Rule, error) {
 	facts := hba.Client{Transport: t.peer.transport(), Addr: t.peer.Addr.Addr(), User: t.User, Database: t.Database, Replication: t.Replication}
 	var rule *hba.Rule
 	if t.policy.HBA.MayBeSlow(facts) {
-		t.lookUp(func(ctx context.Context) {
+		_ = t.lookUpOnNodes(func(ctx context.Context) error { // The rule has the error.
 			facts.Resolver = &hbaResolver{ctx: ctx, users: t.users}
-			rule = t.policy.HBA.Match(facts)
+			if rule = t.policy.HBA.Match(facts); rule == nil {
+				return nil
+			}
+			return rule.LookupErr
 		})
 	} else {
 		rule = t.policy.HBA.Match(facts)
@@ -131,8 +134,7 @@ type hbaResolver struct {
 }
 
 func (l *hbaResolver) IsMember(user, role string) (bool, error) {
-	found, err := l.users.RecentRole(l.ctx, user)
-	return found.MemberOf[role], err
+	return l.users.IsMember(l.ctx, user, role)
 }
 
 // HostName returns a name only if it resolves back to the address, because the owner of an

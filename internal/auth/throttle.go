@@ -13,7 +13,7 @@ const (
 	freeFailures = 5                      // This many failed logins are answered at once.
 	firstDelay   = 100 * time.Millisecond // The delay doubles with each further failure.
 	maxDelay     = time.Second
-	maxQueue     = 10 * time.Second // A login that would wait longer is refused.
+	maxQueue     = 10 * time.Second // A failure that would wait longer gets another error, after maxDelay.
 	forgetAfter  = 10 * time.Minute
 	maxTracked   = 10000
 )
@@ -26,32 +26,27 @@ type failures struct {
 	next  time.Time // next is the earliest time of the next answer.
 }
 
-// throttle spaces out the answers to logins after repeated failures. Answers to correct passwords wait
-// too. Otherwise a client could interpret any delay as a refusal and try the next password at once.
+// throttle spaces out the answers to repeated failures, which slows down clients that retry in a loop. A correct
+// password never waits, because many clients share an address, and some keep trying an old password.
 type throttle struct {
 	mu      sync.Mutex
 	sources map[source]failures
 }
 
-// schedule records a login and returns how long its answer must wait. If too many answers are
-// waiting already, ok is false and the login is not recorded.
-func (t *throttle) schedule(s source, failed bool, now time.Time) (wait time.Duration, ok bool) {
+// schedule records a failure and returns how long its answer must wait. If too many answers are
+// waiting already, ok is false and the failure is not recorded.
+func (t *throttle) schedule(s source, now time.Time) (wait time.Duration, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f, tracked := t.sources[s]
 	if !tracked || now.Sub(f.next) > forgetAfter {
-		if !failed {
-			return 0, true
-		}
 		f = failures{}
 		t.evictIfFull(now)
 	}
 	if wait = max(f.next.Sub(now), 0); wait > maxQueue {
-		return 0, false
+		return maxDelay, false
 	}
-	if failed {
-		f.count++
-	}
+	f.count++
 	f.next = now.Add(wait + delayAfter(f.count))
 	t.sources[s] = f
 	return wait, true
@@ -84,27 +79,37 @@ func (t *throttle) reset(s source) {
 	delete(t.sources, s)
 }
 
-// throttleLogin waits until a login may be answered. A successful login ends the delays.
+// forget removes the sources whose failures no longer count.
+func (t *throttle) forget(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.sources, func(_ source, f failures) bool { return now.Sub(f.next) > forgetAfter })
+	if len(t.sources) == 0 {
+		t.sources = nil // A map never shrinks.
+	}
+}
+
+// throttleLogin waits until a failed login may be answered. A successful login ends the delays.
 func (a *Authenticator) throttleLogin(sleep func(time.Duration) error, peer Peer, user string, failed bool) error {
 	s := source{peer.host(), users.SanitizeName(user)}
-	wait, ok := a.failures.schedule(s, failed, time.Now())
-	if !ok {
-		return errThrottled(user)
+	if !failed {
+		a.failures.reset(s)
+		return nil
 	}
+	wait, ok := a.failures.schedule(s, time.Now())
 	if wait > 0 {
 		if err := sleep(wait); err != nil {
 			return err
 		}
 	}
-	if !failed {
-		a.failures.reset(s)
+	if !ok {
+		return errThrottled(user)
 	}
 	return nil
 }
 
 // Throttle is for a port that checks passwords against a list of its own. It records whether the
-// password was wrong and waits until the client may be answered. After an error the port must
-// refuse the login, whatever the password was.
+// password was wrong, and if so waits until the client may be answered. An error replaces the usual refusal.
 func (a *Authenticator) Throttle(ctx context.Context, peer Peer, user string, failed bool) error {
 	return a.throttleLogin(blocking{ctx}.Sleep, peer, user, failed)
 }

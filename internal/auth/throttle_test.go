@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 func TestThrottle(t *testing.T) {
@@ -13,7 +15,7 @@ func TestThrottle(t *testing.T) {
 	guesser := source{"10.0.0.1", "ann"}
 	var waits []time.Duration
 	for { // All guesses arrive at once, as on parallel connections.
-		wait, ok := th.schedule(guesser, true, now)
+		wait, ok := th.schedule(guesser, now)
 		if !ok {
 			break
 		}
@@ -24,20 +26,39 @@ func TestThrottle(t *testing.T) {
 		t.Errorf("the responses are delayed by %s, want %s", got, want)
 	}
 	for i := range 3 * maxTracked {
-		th.schedule(source{"10.0.0.1", fmt.Sprint(i)}, true, now)
+		th.schedule(source{"10.0.0.1", fmt.Sprint(i)}, now)
 	}
 	if len(th.sources) > maxTracked {
 		t.Errorf("%d sources are tracked", len(th.sources))
 	}
 	for _, other := range []source{{"10.0.0.2", "ann"}, {"10.0.0.1", "bob"}} {
-		if wait, ok := th.schedule(other, false, now); wait != 0 || !ok {
+		if wait, ok := th.schedule(other, now); wait != 0 || !ok {
 			t.Errorf("%v waits %v", other, wait)
 		}
 	}
-	if wait, ok := th.schedule(guesser, false, now.Add(5*time.Second)); wait != 5500*time.Millisecond || !ok {
-		t.Errorf("the right password waits %v, want the same as a wrong one", wait)
-	}
-	if wait, _ := th.schedule(guesser, true, now.Add(time.Hour)); wait != 0 || th.sources[guesser].count != 1 {
+	if wait, _ := th.schedule(guesser, now.Add(time.Hour)); wait != 0 || th.sources[guesser].count != 1 {
 		t.Errorf("an hour later the source waits %v with %+v", wait, th.sources[guesser])
+	}
+}
+
+// TestRightPasswordNeverWaits checks that a successful login is answered at once, however many failures of the
+// same user at the same address are waiting.
+func TestRightPasswordNeverWaits(t *testing.T) {
+	t.Parallel()
+	a, peer := New(Policy{}, nil, hclog.NewNullLogger()), PeerAt("10.0.0.1:4000")
+	var slept time.Duration
+	sleep := func(d time.Duration) error { slept += d; return nil }
+	for a.throttleLogin(sleep, peer, "ann", true) == nil {
+	}
+	if slept == 0 {
+		t.Error("no failure was delayed")
+	}
+	slept = 0
+	if err := a.throttleLogin(sleep, peer, "ann", false); err != nil || slept > 0 {
+		t.Errorf("the right password waits %v and gets %v", slept, err)
+	}
+	a.failures.schedule(source{"10.0.0.1", "bob"}, time.Now())
+	if a.failures.forget(time.Now().Add(2 * forgetAfter)); len(a.failures.sources) > 0 {
+		t.Errorf("old failures are kept: %v", a.failures.sources)
 	}
 }

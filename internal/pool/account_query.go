@@ -35,9 +35,9 @@ func NewAccountQuery(credentials cluster.Credentials, topology *cluster.Topology
 
 // Describe implements AccountSource.
 func (q *AccountQuery) Describe(ctx context.Context, accounts []Account) ([]AccountState, error) {
-	var databases, names []string
+	var databases, names [][]byte
 	for _, a := range accounts {
-		databases, names = append(databases, a.Database), append(names, a.User)
+		databases, names = append(databases, []byte(a.Database)), append(names, []byte(a.User))
 	}
 	return queryPrimary(ctx, q, func() ([]AccountState, error) {
 		rows, _ := q.conn.Query(ctx, q.query, databases, names)

@@ -21,9 +21,6 @@ type AccountState struct {
 	// settings, or logged in as another role of the same name.
 	Fingerprint string
 
-	NoLogin bool // NoLogin is set if the role is NOLOGIN or does not exist.
-	Expired bool // Expired is set once VALID UNTIL has passed.
-
 	// RoleClosed and DatabaseClosed are set if CONNECTION LIMIT 0 applies to the account.
 	RoleClosed, DatabaseClosed bool
 }
@@ -53,7 +50,7 @@ const (
 
 // accountCache caches the state of the accounts that clients have logged in to.
 type accountCache struct {
-	mu            sync.Mutex // mu guards the fields below, except sourceMu.
+	mu            sync.Mutex // mu guards the fields below, up to sourceMu.
 	known         map[Account]*accountEntry
 	nextBatch     *accountBatch // nextBatch collects the accounts for the next query. It is nil if there are none.
 	invalidatedAt time.Time     // invalidatedAt makes all states that were queried earlier stale.
@@ -64,6 +61,8 @@ type accountCache struct {
 	defaults    map[string]string
 
 	sourceMu sync.Mutex // sourceMu is held during calls to the AccountSource.
+
+	terminations terminations
 }
 
 type accountEntry struct {
@@ -111,20 +110,6 @@ func (p *Pools) CachedAccountState(a Account) AccountState {
 		return known.latest
 	}
 	return AccountState{}
-}
-
-// QueryAccountStates queries the primary for the states of several accounts. It returns nil if the
-// query fails.
-func (p *Pools) QueryAccountStates(accounts []Account) []AccountState {
-	if p.accountSource == nil {
-		return nil
-	}
-	p.accounts.sourceMu.Lock()
-	defer p.accounts.sourceMu.Unlock()
-	ctx, cancel := context.WithTimeout(p.ctx, accountQueryTimeout)
-	defer cancel()
-	all, _ := p.accountSource.Describe(ctx, accounts) // The next login reports the error.
-	return all
 }
 
 // AccountUpToDate reports whether a login can skip querying the account's state. That is the case if
@@ -222,8 +207,8 @@ func (p *Pools) runBatch(q *accountBatch) {
 	defer s.mu.Unlock()
 	defer close(q.done)
 	if err != nil {
-		s.retryAt = time.Now().Add(accountRetryDelay)
-		if !errors.Is(err, errNoPrimary) { // A missing primary is reported elsewhere.
+		if !errors.Is(err, errNoPrimary) { // A missing primary is reported elsewhere, and costs no time.
+			s.retryAt = time.Now().Add(accountRetryDelay)
 			p.log.Warn("could not query the primary for changes to roles and databases", "error", err)
 		}
 		return

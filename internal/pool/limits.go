@@ -253,7 +253,7 @@ func (p *Pool) maintain(idleBefore uint32) {
 	spare := p.open - p.pinnedAllowanceLocked() - p.limits.MinSize
 	for i, list := range p.idle {
 		p.idle[i] = slices.DeleteFunc(list, func(c *Conn) bool {
-			unused := c.releasedAt < idleBefore && spare > 0
+			unused := c.releasedAt < idleBefore && spare > 0 && p.tick() >= c.keptUntil
 			if !unused && !c.expired(p.tick()) {
 				return false
 			}

@@ -26,13 +26,19 @@ type afterPasswordError struct{ error }
 
 func (e *afterPasswordError) Unwrap() error { return e.error }
 
+// noNodeError says why no node could be asked. Like an unreachable node, that may pass.
+type noNodeError string
+
+func (e noNodeError) Error() string     { return string(e) }
+func (e noNodeError) Unreachable() bool { return true }
+
 // Verify asks the primary, and the standbys only if it gives no answer about the password.
 func (v Verifier) Verify(ctx context.Context, database, user, password string) error {
 	options := LoginOptions{Database: v.Database, Password: password, verifying: true}
 	if database != "" {
 		options.Database = cmp.Or(v.Pools.config().limitsOf(Key{Database: database, User: user}).Login.Database, database)
 	}
-	err := errors.New("no node is in service")
+	var err error = noNodeError("no node is in service")
 	for _, n := range v.Topology.Current().PrimaryFirst() {
 		var answered bool
 		if answered, err = v.ask(ctx, Key{Node: n.ID, Database: database, User: user}, options); answered {
@@ -48,7 +54,7 @@ func (v Verifier) Verify(ctx context.Context, database, user, password string) e
 // ask logs in to one node. answered is false if the outcome says nothing about the password.
 func (v Verifier) ask(ctx context.Context, k Key, options LoginOptions) (answered bool, err error) {
 	if int(k.Node) >= len(v.Pools.config().Nodes) {
-		return false, errors.New("the node is still being added")
+		return false, noNodeError("the node is still being added")
 	}
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()

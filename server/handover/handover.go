@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/notify"
 	"github.com/pgherd/pgherd/server/state"
@@ -26,7 +27,8 @@ type Client struct {
 	Key            uint32 // Key is the process ID that a cancel request must present, together with Secret.
 	Secret         []byte
 	Connected      time.Time
-	Unread         []byte // Unread holds bytes from the client that have not been processed.
+	Unread         []byte     // Unread holds bytes from the client that have not been processed.
+	Proof          auth.Proof // Proof is zero in a record from a version that kept none.
 
 	Settings   state.SettingsRecord
 	Statements state.StatementsRecord

@@ -102,15 +102,6 @@ func (l *Listener) reportMissed(a *subscribers) {
 	}
 }
 
-// endSessions terminates all subscribers, because their role may no longer log in.
-func (l *Listener) endSessions() {
-	l.runOnSubscribedLoops(func(a *subscribers) {
-		for h := range a.all {
-			h.client.Terminate(wire.Fatalf("28000", "terminating connection because role %q may no longer log in", l.user))
-		}
-	})
-}
-
 // notification is a parsed NotificationResponse.
 type notification struct {
 	frame   []byte // frame is shared by all recipients.

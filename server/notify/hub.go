@@ -3,7 +3,6 @@
 package notify
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,44 +59,6 @@ func (x *Hub) Report(loop *reactor.Loop) (list []report.Server) {
 		}
 	}
 	return list
-}
-
-// roleCheckPeriod is how often the roles of listening sessions are checked.
-const roleCheckPeriod = time.Second
-
-// WatchRoles terminates the listening sessions of roles that were dropped or made NOLOGIN, until ctx
-// ends. pg_terminate_backend is not enough for that, because pgherd replaces a lost listening
-// connection, possibly before the administrator has changed the role.
-func (x *Hub) WatchRoles(ctx context.Context) {
-	tick := time.NewTicker(roleCheckPeriod)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		active, accounts := x.active()
-		if len(active) == 0 {
-			continue
-		}
-		for i, d := range x.pools.QueryAccountStates(accounts) {
-			if l := active[i]; d.NoLogin {
-				l.loop.Post(l.endSessions)
-			}
-		}
-	}
-}
-
-func (x *Hub) active() (active []*Listener, accounts []pool.Account) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, l := range x.all {
-		if l.running.Load() {
-			active, accounts = append(active, l), append(accounts, pool.Account{Database: l.database, User: l.user})
-		}
-	}
-	return active, accounts
 }
 
 // While the LISTEN connection of a database is being replaced, for example after a failover, its

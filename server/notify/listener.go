@@ -43,7 +43,6 @@ type Listener struct {
 	queuedSyncs  []func()       // queuedSyncs wait for the sync in progress to finish, and then share a new one.
 	pendingJoins []func(bool)   // pendingJoins are the callbacks of addChannels that wait for a connection.
 	received     []notification // received holds the notifications that are not dispatched yet.
-	running      atomic.Bool    // running is set while task is not nil.
 	gap          bool           // gap is set if the connection was lost, so notifications may be missing.
 	reconnecting atomic.Bool    // reconnecting is set while writes wait for a lost connection to be replaced.
 	failingSince time.Time      // failingSince is when attempts to connect to the primary began to fail, or zero.
@@ -148,12 +147,10 @@ func (l *Listener) wake() {
 // run maintains a connection for as long as any session listens.
 func (l *Listener) run(t *reactor.Task) {
 	l.task = t
-	l.running.Store(true)
 	defer func() {
 		l.closeConn()
 		l.setReconnecting(false)
 		l.task = nil
-		l.running.Store(false)
 	}()
 	for len(l.channels) > 0 {
 		snap := l.awaitPrimary(t)

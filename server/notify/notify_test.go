@@ -62,8 +62,8 @@ func TestDispatch(t *testing.T) {
 		t.Errorf("queued: %q", queue)
 	}
 	both.inbox.UnsubscribeAll()
-	if l.endSessions(); both.inbox.Subscribed() || both.terminated != nil || other.terminated == nil || len(l.channels) != 1 {
-		t.Errorf("channels %v; terminated: %v and %v", l.channels, both.terminated, other.terminated)
+	if both.inbox.Subscribed() || len(l.channels) != 1 {
+		t.Errorf("the channels are %v", l.channels)
 	}
 }
 

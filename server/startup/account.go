@@ -3,7 +3,6 @@ package startup
 import (
 	"errors"
 
-	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
@@ -53,10 +52,15 @@ func (c *AccountCheck) Changed() bool {
 	return c.changed()
 }
 
+// Unchanged reports whether the account has logged in before, and is not known to have changed since.
+func (c *AccountCheck) Unchanged() bool {
+	return c.pools != nil && c.pools.KnowsAccount(c.account) && !c.Changed()
+}
+
 // Finish runs after authentication. It checks the account, and replaces its server connections if the
-// role or database has changed. It returns the error that PostgreSQL would give the client. database and
-// user are the names that the client gave.
-func (c *AccountCheck) Finish(topology *cluster.Topology, database, user string, usedPassword bool) (err error) {
+// role or database has changed. It returns the error that PostgreSQL would give the client. database is
+// the name that the client gave.
+func (c *AccountCheck) Finish(topology *cluster.Topology, database string) (err error) {
 	if c.pools == nil {
 		return nil
 	}
@@ -64,7 +68,7 @@ func (c *AccountCheck) Finish(topology *cluster.Topology, database, user string,
 	if !c.pools.KnowsAccount(c.account) {
 		c.task.Await(func() { changed = c.pools.AccountChanged(c.account) })
 	}
-	if err := c.checkLimits(user, usedPassword); err != nil || !changed {
+	if err := c.checkLimits(); err != nil || !changed {
 		return err
 	}
 	primary := topology.Current().CatalogNode()
@@ -81,11 +85,9 @@ func (c *AccountCheck) Finish(topology *cluster.Topology, database, user string,
 
 // checkLimits applies what PostgreSQL would check at login, but does not check when the client
 // gets a server connection that is already open.
-func (c *AccountCheck) checkLimits(user string, usedPassword bool) error {
+func (c *AccountCheck) checkLimits() error {
 	account := c.account
 	switch d := c.pools.CachedAccountState(account); {
-	case d.Expired && usedPassword && account.User == user:
-		return auth.PasswordFailed(user)
 	case d.RoleClosed:
 		return wire.Fatalf("53300", "too many connections for role %q", account.User)
 	case d.DatabaseClosed:

@@ -22,7 +22,7 @@ type Files struct {
 	users      *users.Directory
 	hba        *hba.Rules          // hba is nil without auth.hba_file.
 	ident      *hba.Maps           // ident is nil without auth.ident_file.
-	queryLogin cluster.Credentials // queryLogin is the account that runs auth.query and looks up roles.
+	queryLogin cluster.Credentials // queryLogin is the account that runs auth.query.
 	monitor    cluster.Credentials
 	databases  map[string]config.Database
 }
@@ -111,13 +111,19 @@ func queryCredentials(user string, directory *users.Directory, monitor cluster.C
 	return cluster.Credentials{User: user, Password: password}, nil
 }
 
-// NewAuthQuery makes the user directory query the nodes for role memberships, and for the users that
-// auth.query_user or a database's auth_user looks up.
+// NewAuthQuery makes the user directory query the nodes for the users that auth.query_user or a
+// database's auth_user looks up.
 func (a *Files) NewAuthQuery(c config.Auth, topology *cluster.Topology, log hclog.Logger) *users.AuthQuery {
 	q := users.NewAuthQuery(c.Query, a.queryLogin, topology, log)
 	q.SetOtherLogins(func(user string) (cluster.Credentials, error) { return queryCredentials(user, a.users, a.monitor) })
-	a.users.SetRoleLookup(q)
 	a.users.ConfigureLookup(q, c)
+	return q
+}
+
+// NewRoleQuery makes the user directory query the nodes for the state of roles.
+func (a *Files) NewRoleQuery(topology *cluster.Topology) *users.RoleQuery {
+	q := users.NewRoleQuery(a.monitor, topology)
+	a.users.SetRoleLookup(q)
 	return q
 }
 

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/notify"
 	"github.com/pgherd/pgherd/server/state"
@@ -26,6 +27,22 @@ func TestTakeoverMessageFormats(t *testing.T) {
 		if err := in.Decode(&got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("message %d: got %+v, %v; want %+v", i, got, err, want)
 		}
+	}
+}
+
+// TestTakeoverProofFormat checks that a session's proof of its login can be decoded. The first version that sent one
+// encoded the file.
+func TestTakeoverProofFormat(t *testing.T) {
+	t.Parallel()
+	file, err := os.Open("testdata/takeover_proof.gob")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	var got message
+	want := auth.Proof{Source: 2, HadRole: true, Digest: [6]byte{1, 2, 3, 4, 5, 6}}
+	if err := gob.NewDecoder(file).Decode(&got); err != nil || got.Client.Proof != want {
+		t.Errorf("got %+v, %v; want %+v", got.Client, err, want)
 	}
 }
 

@@ -22,19 +22,19 @@ import (
 // maxLookupConns is the maximum number of connections that AuthQuery uses for one database.
 const maxLookupConns = 2
 
-var errBusy = errors.New("too many user lookups are in progress")
-
 // AuthQuery is a Lookup that queries the nodes on its own connections, and prefers the primary. It
 // connects as its own user, never as the client. The only client input that it sends is the user name,
 // as a query parameter, and the name of the database if the Scope says so.
 type AuthQuery struct {
 	query        string
+	application  string            // application is the application_name of the connections.
+	params       map[string]string // params has further run-time parameters of the reused connections.
 	credentials  cluster.Credentials
 	topology     *cluster.Topology
 	log          hclog.Logger
 	slots        chan struct{} // slots holds one element for each lookup in progress.
 	idle         chan *lookupConn
-	scoped       scopedSlots
+	scoped       *Slots                                         // scoped keeps a slow lookup function from delaying the logins to other databases.
 	otherLogin   func(user string) (cluster.Credentials, error) // otherLogin returns the account for Scope.User.
 	lastSnapshot atomic.Pointer[cluster.Snapshot]               // lastSnapshot is the snapshot at the last call of prune.
 }
@@ -44,13 +44,18 @@ type lookupConn struct {
 	node          cluster.NodeID
 	conn          *pgx.Conn
 	canReadAuthid bool // canReadAuthid is set if the connection's user may read pg_authid.
+
+	// RoleQuery sets these fields at its first use of the connection.
+	rolesQuery string    // rolesQuery is the variant of sql.Roles that the connection may run.
+	started    time.Time // started is when the node was started.
 }
 
 // NewAuthQuery returns a Lookup for auth.query, which takes a user name and returns the name and the
 // secret. Close closes its connections.
 func NewAuthQuery(query string, credentials cluster.Credentials, topology *cluster.Topology, log hclog.Logger) *AuthQuery {
-	q := &AuthQuery{query: query, credentials: credentials, topology: topology, log: log,
-		slots: make(chan struct{}, maxLookupConns), idle: make(chan *lookupConn, maxLookupConns)}
+	q := &AuthQuery{query: query, application: "pgherd auth_query", credentials: credentials, topology: topology, log: log,
+		slots: make(chan struct{}, maxLookupConns), idle: make(chan *lookupConn, maxLookupConns),
+		scoped: NewSlots(maxScopedConns, maxLookupConns)}
 	topology.Watch(q.prune)
 	return q
 }
@@ -101,7 +106,7 @@ func (q *AuthQuery) Secret(ctx context.Context, scope Scope, user string) (found
 	} else {
 		err = q.withScopedConn(ctx, scope, find)
 	}
-	if err != nil && !errors.Is(err, ErrNoDatabase) {
+	if err != nil && !errors.Is(err, ErrNoDatabase) && !Unavailable(err) { // A login waits for an unavailable node.
 		as := cmp.Or(scope.User, q.credentials.User) + "@" + SanitizeName(cmp.Or(scope.Database, q.credentials.Database))
 		q.log.Error("could not look up user", "user", SanitizeName(user), "as", as, "error", err)
 	}
@@ -129,7 +134,7 @@ func (q *AuthQuery) runOnAnyNode(ctx context.Context, run func(*lookupConn) erro
 			return nil
 		}
 	}
-	a, err := q.connectToAnyNode(ctx, q.credentials, nil)
+	a, err := q.connectToAnyNode(ctx, q.credentials, q.params)
 	if err == nil {
 		err = run(a)
 		q.releaseConn(a, err)
@@ -140,22 +145,26 @@ func (q *AuthQuery) runOnAnyNode(ctx context.Context, run func(*lookupConn) erro
 // connectToAnyNode connects to the first node that accepts the login. params are further run-time
 // parameters.
 func (q *AuthQuery) connectToAnyNode(ctx context.Context, login cluster.Credentials, params map[string]string) (a *lookupConn, err error) {
-	err = errors.New("no node is in service")
+	var failures []error
 	for _, n := range q.topology.Current().PrimaryFirst() {
 		if a, err = q.connect(ctx, n, login, params); err == nil || isUnknownDatabase(err) {
-			break
+			return a, err
 		}
+		failures = append(failures, err)
 	}
-	return a, err
+	if len(failures) == 0 {
+		return nil, errNoNode
+	}
+	return nil, failures[0] // The primary's reason decides whether waiting helps.
 }
 
-// takeIdle returns an idle connection to a node in service, or nil if there is none.
+// takeIdle returns an idle connection to the preferred node, or nil if there is none. It closes those to other
+// nodes, because a standby's answers may be out of date.
 func (q *AuthQuery) takeIdle() *lookupConn {
-	snap := q.topology.Current()
 	for {
 		select {
 		case a := <-q.idle:
-			if snap.Nodes[a.node].Status.InService() && !a.conn.IsClosed() {
+			if q.prefers(a.node) && !a.conn.IsClosed() {
 				return a
 			}
 			a.close()
@@ -165,10 +174,16 @@ func (q *AuthQuery) takeIdle() *lookupConn {
 	}
 }
 
-// releaseConn keeps a connection for reuse, or closes it if err is not nil. The caller must hold a
-// slot, which guarantees room in q.idle.
+// prefers reports whether a node is the first that a new connection would try.
+func (q *AuthQuery) prefers(node cluster.NodeID) bool {
+	nodes := q.topology.Current().PrimaryFirst()
+	return len(nodes) > 0 && nodes[0].ID == node
+}
+
+// releaseConn keeps a connection for reuse, or closes it after an error or if its node is not preferred. The
+// caller must hold a slot, which guarantees room in q.idle.
 func (q *AuthQuery) releaseConn(a *lookupConn, err error) {
-	if err != nil {
+	if err != nil || !q.prefers(a.node) {
 		a.close()
 		return
 	}
@@ -176,7 +191,7 @@ func (q *AuthQuery) releaseConn(a *lookupConn, err error) {
 }
 
 func (q *AuthQuery) connect(ctx context.Context, n cluster.Node, login cluster.Credentials, params map[string]string) (*lookupConn, error) {
-	info := n.OwnConninfo(login).With("dbname", login.Database).With("application_name", "pgherd auth_query")
+	info := n.OwnConninfo(login).With("dbname", login.Database).With("application_name", q.application)
 	config, err := certs.ConnConfig(info.String())
 	if err != nil {
 		return nil, fmt.Errorf("node %d: invalid connection parameters: %w", n.ID, err)
@@ -240,12 +255,14 @@ func (a *lookupConn) querySecret(ctx context.Context, query, user string) (strin
 	return *text, true, nil
 }
 
+// MaxNameLength is where PostgreSQL cuts off a name, in bytes.
+const MaxNameLength = 63
+
 // SanitizeName makes a client-supplied name safe for the log. It truncates and escapes the name, so
 // that it can neither flood the log nor start a new line.
 func SanitizeName(name string) string {
-	const maxLength = 63 // PostgreSQL's names have at most 63 bytes.
-	if len(name) > maxLength {
-		name = name[:maxLength] + "..."
+	if len(name) > MaxNameLength {
+		name = name[:MaxNameLength] + "..."
 	}
 	quoted := strconv.Quote(name)
 	return quoted[1 : len(quoted)-1]

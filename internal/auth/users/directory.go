@@ -28,10 +28,10 @@ type store struct {
 	file        atomic.Pointer[userList]
 	lookups     *lookupCache // lookups is nil if there is no Lookup.
 	scopes      scopeRules
-	pbkdf2Slots chan struct{} // pbkdf2Slots holds one element for each PBKDF2 computation in progress.
+	pbkdf2Slots *Slots // pbkdf2Slots limits the PBKDF2 computations in progress.
 
 	learned learnedStore
-	roles   roleCache
+	roles   roleTable
 }
 
 // userList holds the contents of users_file.
@@ -43,7 +43,8 @@ type userList struct {
 // New returns a Directory with the secrets that config.LoadUsers has read. iterations is
 // auth.scram_iterations.
 func New(secrets map[string]config.Secret, iterations int) *Directory {
-	u := &Directory{store: &store{seed: make([]byte, 32), iterations: iterations, pbkdf2Slots: make(chan struct{}, max(1, runtime.NumCPU()/2))}}
+	u := &Directory{store: &store{seed: make([]byte, 32), iterations: iterations, pbkdf2Slots: NewSlots(max(1, runtime.NumCPU()/2), max(1, runtime.NumCPU()/4))}}
+	u.roles.accounts, u.roles.wake = map[string]*account{}, make(chan struct{}, 1)
 	_, _ = rand.Read(u.seed) // rand.Read never fails.
 	u.file.Store(&userList{})
 	u.Replace(secrets)
@@ -104,7 +105,7 @@ func (u *Directory) FindCached(user string) (s *Secret, known bool) {
 }
 
 // Fetch is like FindCached, but runs a lookup if necessary and waits until ctx ends. An error comes
-// from the Lookup and says nothing about whether the user exists.
+// from the Lookup and says nothing about whether the user exists. The last known secret may come with it.
 func (u *Directory) Fetch(ctx context.Context, user string) (*Secret, error) {
 	if key, ok := u.lookupKey(user); ok {
 		return u.lookups.fetch(ctx, key)
@@ -145,41 +146,38 @@ func (u *Directory) MockSecret(user string) *Secret {
 	return mockSecret(u.file.Load().commonKind, user, u.seed, u.iterations)
 }
 
-// DeriveVerifier computes the SCRAM verifier of s if s is a cleartext password. It blocks. The error
-// says what is wrong with the password.
-func (u *Directory) DeriveVerifier(s *Secret) (err error) {
-	u.RunPBKDF2(func() { err = s.derive(u.iterations) })
+// DeriveVerifier computes the SCRAM verifier of a user's secret if that is a cleartext password. It blocks.
+// The error says what is wrong with the password.
+func (u *Directory) DeriveVerifier(user string, s *Secret) (err error) {
+	u.RunPBKDF2(user, func() { err = s.derive(u.iterations) })
 	return err
 }
 
-// RunPBKDF2 runs f, which computes PBKDF2, once a slot is free. This limits such work to half of the
-// CPUs. It blocks.
-func (u *Directory) RunPBKDF2(f func()) {
-	u.pbkdf2Slots <- struct{}{}
-	defer func() { <-u.pbkdf2Slots }()
+// RunPBKDF2 runs f, which computes PBKDF2 for a user, once a slot is free. This limits such work to half of
+// the CPUs, and the users take turns. It blocks.
+func (u *Directory) RunPBKDF2(user string, f func()) {
+	release, _ := u.pbkdf2Slots.Acquire(context.Background(), user) // The context never ends.
+	defer release()
 	f()
 }
 
-// secretForNode fetches a user's secret for a connection to a node. It returns nil if there is none or
-// the lookup fails.
+// secretForNode fetches a user's secret for a connection to a node, which checks it anyway. If the lookup
+// fails, it therefore returns the last known secret. It returns nil if there is none.
 func (u *Directory) secretForNode(user string) *Secret {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	s, err := u.Fetch(ctx, user)
-	if err != nil {
-		return nil // The Lookup has logged the error.
-	}
+	s, _ := u.Fetch(ctx, user)
 	return s
 }
 
 // ServerSecret returns the cleartext password or md5 hash with which user can log in to the nodes.
 func (u *Directory) ServerSecret(user string) (string, bool) {
-	if password, ok := u.verifiedPassword(user); ok {
+	if password, ok := u.VerifiedPassword(user); ok {
 		return password, true
 	}
 	s := u.secretForNode(user)
 	if s == nil || s.kind == SCRAM {
-		return u.rememberedPassword(user)
+		return u.RememberedPassword(user)
 	}
 	return s.text, true
 }

@@ -9,6 +9,9 @@
 // Lookups and passwords that a node has verified are cached separately for each database, if they can
 // differ between databases; see Directory.In and Scope.
 //
+// The Directory also has the last known state of each user's role; see KnownRole. Everything that it learns
+// about a user has one lifetime, which Forget ends.
+//
 // Caveats: Fetch, DeriveVerifier, Check and RunPBKDF2 block, some for seconds, so a reactor coroutine
 // must call them through Task.Await. Passwords and keys are never written to disk or to the log. An
 // unknown user must get the same responses as a known one; see MockSecret.

@@ -3,6 +3,7 @@ package users
 import (
 	"crypto/sha256"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +30,12 @@ type learnedStore struct {
 // nameIn returns the name of a user of one database. No user name contains the separator.
 func nameIn(database, user string) string { return user + "\x00" + database }
 
+// userOf returns the user of a name in Learned.
+func userOf(name string) string {
+	user, _, _ := strings.Cut(name, "\x00")
+	return user
+}
+
 // learnedName returns the name under which a takeover passes on the client key of a user.
 func (k lookupKey) learnedName() string {
 	if k.scope.Database == "" {
@@ -39,6 +46,7 @@ func (k lookupKey) learnedName() string {
 
 // RememberPassword stores a password that an external service, such as LDAP, has verified for the user.
 func (u *Directory) RememberPassword(user, password string) {
+	u.roles.use(userOf(user), time.Now())
 	u.learned.mu.Lock()
 	defer u.learned.mu.Unlock()
 	if u.learned.Passwords == nil {
@@ -47,7 +55,8 @@ func (u *Directory) RememberPassword(user, password string) {
 	u.learned.Passwords[user] = password
 }
 
-func (u *Directory) rememberedPassword(user string) (password string, ok bool) {
+// RememberedPassword returns the password that RememberPassword has last stored.
+func (u *Directory) RememberedPassword(user string) (password string, ok bool) {
 	u.learned.mu.Lock()
 	defer u.learned.mu.Unlock()
 	password, ok = u.learned.Passwords[user]
@@ -76,7 +85,15 @@ func (u *Directory) Learned() Learned {
 
 // Inherit installs the credentials that the old process had learned. It must be called before the first
 // client connects.
-func (u *Directory) Inherit(all Learned) { u.learned.Learned = all }
+func (u *Directory) Inherit(all Learned) {
+	u.learned.Learned = all
+	for name := range all.Keys {
+		u.roles.use(userOf(name), time.Now())
+	}
+	for name := range all.Passwords {
+		u.roles.use(userOf(name), time.Now())
+	}
+}
 
 // applyInheritedKey gives s the key that was inherited for its user, if the key matches the verifier of
 // s.

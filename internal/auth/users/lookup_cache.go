@@ -20,7 +20,7 @@ type LookupResult struct {
 
 const (
 	lookupTimeout = 10 * time.Second
-	// maxUnknown limits the cached results for names without a secret. Real users are never evicted.
+	// maxUnknown limits the cached results for names without a secret. Real users are never evicted for them.
 	maxUnknown    = 10000
 	minRefetchAge = time.Second // A failed login does not invalidate a result that is younger than minRefetchAge.
 )
@@ -44,6 +44,7 @@ type lookupCache struct {
 // cacheEntry is the result, or the pending result, of the lookup for one user.
 type cacheEntry struct {
 	secret    *Secret // secret is nil if no password is accepted. secret and err are set before done is closed.
+	previous  *Secret // previous is the result of the lookup before.
 	err       error
 	done      chan struct{} // done is closed when the lookup has finished.
 	fetchedAt time.Time     // fetchedAt is when the lookup finished. lookupCache.mu guards it.
@@ -71,7 +72,8 @@ func (l *lookupCache) isFresh(a *cacheEntry, now time.Time) bool {
 
 func (a *cacheEntry) pending() bool { return a.fetchedAt.IsZero() }
 
-// fetch looks up a user, or waits for a lookup of the same user that is in progress.
+// fetch looks up a user, or waits for a lookup of the same user that is in progress. If the lookup fails, it
+// returns the last known secret together with the error.
 func (l *lookupCache) fetch(ctx context.Context, key lookupKey) (*Secret, error) {
 	a, previous := l.joinOrStart(key)
 	if previous != nil {
@@ -81,7 +83,7 @@ func (l *lookupCache) fetch(ctx context.Context, key lookupKey) (*Secret, error)
 	case <-a.done:
 		return a.secret, a.err
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return a.previous, ctx.Err()
 	}
 }
 
@@ -98,7 +100,7 @@ func (l *lookupCache) joinOrStart(key lookupKey) (a, before *cacheEntry) {
 	if before == nil {
 		before = &cacheEntry{}
 	}
-	a = &cacheEntry{done: make(chan struct{})}
+	a = &cacheEntry{previous: before.secret, done: make(chan struct{})}
 	l.entries[key] = a
 	return a, before
 }
@@ -106,7 +108,7 @@ func (l *lookupCache) joinOrStart(key lookupKey) (a, before *cacheEntry) {
 // run performs the lookup and completes a. After an error, the previous secret stays cached as stale.
 func (l *lookupCache) run(ctx context.Context, key lookupKey, a *cacheEntry, before *Secret) {
 	found, err := l.lookup.Secret(ctx, key.scope, key.user)
-	if a.err = err; err == nil {
+	if a.secret, a.err = before, err; err == nil {
 		a.secret = found.toSecret(before)
 	}
 	l.mu.Lock()
@@ -171,6 +173,27 @@ func (l *lookupCache) invalidate(key lookupKey) {
 	}
 }
 
+// invalidateUsers is invalidate for several users, in all scopes.
+func (l *lookupCache) invalidateUsers(users map[string]bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for key, a := range l.entries {
+		if users[key.user] && !a.pending() {
+			a.stale = true
+		}
+	}
+}
+
+// forget removes the finished lookups for which unwanted returns true.
+func (l *lookupCache) forget(unwanted func(user string, fetchedAt time.Time) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.entries = without(l.entries, func(key lookupKey, a *cacheEntry) bool { return !a.pending() && unwanted(key.user, a.fetchedAt) })
+	if len(l.entries) == 0 {
+		l.unknown = nil
+	}
+}
+
 // each calls f for every user whose lookup has finished.
 func (l *lookupCache) each(f func(key lookupKey, s *Secret)) {
 	l.mu.Lock()
@@ -182,8 +205,8 @@ func (l *lookupCache) each(f func(key lookupKey, s *Secret)) {
 	}
 }
 
-// noteUnknown keeps invented names from filling the memory. Entries with a secret are never evicted:
-// the number of roles bounds them, and open sessions need their keys.
+// noteUnknown keeps invented names from filling the memory. Entries with a secret stay until
+// Directory.Forget removes them, because open sessions need their keys.
 func (l *lookupCache) noteUnknown(key lookupKey) {
 	if len(l.unknown) == maxUnknown {
 		for _, name := range l.unknown {

@@ -5,109 +5,269 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/jackc/pgx/v5"
-
-	"github.com/pgherd/pgherd/sql"
 )
 
 // Role is what the nodes say about the role with a user's name. It is zero if there is no such role.
 type Role struct {
-	NoLogin  bool
-	Expired  bool            // Expired is set once VALID UNTIL has passed.
-	MemberOf map[string]bool // MemberOf includes the role itself and indirect memberships.
+	Exists     bool
+	NoLogin    bool
+	ValidUntil time.Time // ValidUntil is when the password expires, or zero if it does not.
+	Version    string    // Version changes with the password, and sometimes without a reason.
+	MemberOf   []string  // MemberOf includes the role itself and indirect memberships. It is nil unless it was asked for.
 }
 
-// RoleLookup asks the nodes about a role.
+// Expired reports whether the role's password has expired.
+func (r Role) Expired(now time.Time) bool { return !r.ValidUntil.IsZero() && now.After(r.ValidUntil) }
+
+// restrictedBy returns r with the restrictions of another state of the same role.
+func (r Role) restrictedBy(other Role) Role {
+	r.NoLogin = r.NoLogin || other.NoLogin
+	if r.ValidUntil.IsZero() || other.Expired(r.ValidUntil) {
+		r.ValidUntil = other.ValidUntil
+	}
+	return r
+}
+
+// RoleLookup asks the nodes about roles.
 type RoleLookup interface {
-	Role(ctx context.Context, user string) (Role, error)
+	Roles(ctx context.Context, users []string, memberships bool) (RoleAnswer, error)
 }
 
-// roleTTL is how long RecentRole reuses an answer, so that frequent logins cause few queries.
-const roleTTL = time.Second
-
-// roleCache caches the answers of a RoleLookup.
-type roleCache struct {
-	mu      sync.Mutex // mu guards the following fields.
-	lookup  RoleLookup
-	answers map[string]roleAnswer
-	added   int // added counts the answers since the last cleanup.
+// RoleAnswer is one node's answer to a RoleLookup.
+type RoleAnswer struct {
+	Roles         []Role    // Roles has an element for each user, in the same order.
+	Current       bool      // Current is set unless the node is a standby that may not have replayed a change.
+	ServerStarted time.Time // ServerStarted is when the node was started, by this host's clock.
 }
 
-type roleAnswer struct {
-	Role
-	fetchedAt time.Time
+const (
+	// rolePatience is how long a lookup may take before the last known state of a role applies.
+	rolePatience = time.Second
+	// roleTimeout is when a lookup is given up, so that the next one can try another node.
+	roleTimeout = 5 * time.Second
+	// roleRetryDelay is the pause after a failed lookup.
+	roleRetryDelay = 100 * time.Millisecond
+)
+
+var errNoRoleLookup = errors.New("this command does not connect to the nodes to look up roles")
+
+// roleTable has an account for each user that pgherd keeps anything for. One goroutine runs all lookups, so a
+// lookup continues when a login stops waiting for it, and the logins that arrive meanwhile share the next one.
+type roleTable struct {
+	wake chan struct{} // wake tells RunRoleLookups about next. Its capacity is 1.
+
+	mu          sync.Mutex // mu guards the following fields.
+	lookup      RoleLookup
+	accounts    map[string]*account
+	next        *roleBatch // next collects the users for the next lookup. It is nil if there are none.
+	running     *roleBatch
+	memberships bool // memberships is set once an HBA line has needed them.
+
+	failure      error // failure is the error of the last lookup.
+	failedAt     time.Time
+	failingSince time.Time
 }
 
-// SetRoleLookup sets the source of RecentRole and LastKnownRole.
+// account is the last known state of a user's role.
+type account struct {
+	role        Role      // role is the primary's last answer, or a standby's if the primary has never answered.
+	fromPrimary bool      // fromPrimary is set if role is the primary's answer.
+	onStandby   Role      // onStandby is what a standby has said since then.
+	existed     bool      // existed is set once the role was seen.
+	checkedAt   time.Time // checkedAt is when the last successful lookup began, or zero if the role is unknown.
+	usedAt      time.Time
+}
+
+// state returns the role for a login. A standby may be ahead of what the primary last said, or far behind it. Its
+// answer can therefore close an account, but not open it.
+func (a *account) state() Role { return a.role.restrictedBy(a.onStandby) }
+
+// record stores an answer, and reports whether the role has changed.
+func (a *account) record(role Role, current bool, began time.Time) (changed bool) {
+	known := !a.checkedAt.IsZero()
+	a.checkedAt, a.existed = began, a.existed || role.Exists
+	if a.fromPrimary && !current {
+		a.onStandby = role
+		return false
+	}
+	changed = known && role.Version != a.role.Version
+	a.role, a.fromPrimary, a.onStandby = role, current, Role{}
+	return changed
+}
+
+// roleBatch is one lookup.
+type roleBatch struct {
+	users  map[string]bool
+	began  time.Time
+	done   chan struct{} // done is closed once answer and err are set.
+	answer RoleAnswer
+	err    error
+}
+
+// SetRoleLookup sets the source of roles. It is asked only while RunRoleLookups runs.
 func (u *Directory) SetRoleLookup(l RoleLookup) {
 	u.roles.mu.Lock()
 	defer u.roles.mu.Unlock()
 	u.roles.lookup = l
 }
 
-// RecentRole returns the role as it was at most a second ago. It blocks.
-func (u *Directory) RecentRole(ctx context.Context, user string) (Role, error) {
-	if known, _ := u.roles.find(user); time.Since(known.fetchedAt) < roleTTL {
-		return known.Role, nil
-	}
-	return u.roles.fetch(ctx, user)
+// LooksUpRoles reports whether the Directory has a RoleLookup.
+func (u *Directory) LooksUpRoles() bool {
+	u.roles.mu.Lock()
+	defer u.roles.mu.Unlock()
+	return u.roles.lookup != nil
 }
 
-// LastKnownRole returns the role as it is now, or as it was last seen if no node answers. It blocks.
-func (u *Directory) LastKnownRole(ctx context.Context, user string) Role {
-	if role, err := u.roles.fetch(ctx, user); err == nil {
-		return role
-	}
-	known, _ := u.roles.find(user)
-	return known.Role
+// KnownRole returns the last known state of a user's role, and when it was looked up. That time is zero if
+// nothing is known. The call counts as a use of the account. It does not block.
+func (u *Directory) KnownRole(user string) (role Role, checkedAt time.Time) {
+	t := &u.roles
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	a := t.useLocked(user, time.Now())
+	return a.state(), a.checkedAt
 }
 
-func (r *roleCache) find(user string) (roleAnswer, RoleLookup) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.answers[user], r.lookup
+// ConfirmedRole is like KnownRole, but ignores what a standby has said if the primary's state is known, and does
+// not count as a use.
+func (u *Directory) ConfirmedRole(user string) (role Role, known bool) {
+	t := &u.roles
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if a := t.accounts[user]; a != nil && !a.checkedAt.IsZero() {
+		return a.role, true
+	}
+	return Role{}, false
 }
 
-func (r *roleCache) fetch(ctx context.Context, user string) (Role, error) {
-	_, lookup := r.find(user)
-	if lookup == nil {
-		return Role{}, errors.New("this command does not connect to the nodes to look up roles")
+// IsMember reports whether a user was a member of a role at most a second ago. It blocks.
+func (u *Directory) IsMember(ctx context.Context, user, group string) (bool, error) {
+	u.roles.mu.Lock()
+	u.roles.memberships = true
+	u.roles.mu.Unlock()
+	role, checkedAt := u.KnownRole(user)
+	if time.Since(checkedAt) > time.Second || role.Exists && role.MemberOf == nil {
+		if _, err := u.LookUpRoles(ctx, user); err != nil {
+			return false, err
+		}
+		if role, _ = u.KnownRole(user); role.Exists && role.MemberOf == nil {
+			return false, errNoNode // The primary is gone, and its last answer had no memberships.
+		}
 	}
-	role, err := lookup.Role(ctx, user)
+	return slices.Contains(role.MemberOf, group), nil
+}
+
+// RefreshRole looks a user's role up, but waits only briefly, and not at all behind a lookup that is overdue. It
+// blocks.
+func (u *Directory) RefreshRole(user string) error {
+	t := &u.roles
+	deadline := time.Now().Add(rolePatience)
+	t.mu.Lock()
+	if t.running != nil && time.Since(t.running.began) > rolePatience {
+		deadline = time.Now()
+	}
+	t.mu.Unlock()
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	_, err := u.LookUpRoles(ctx, user)
+	return err
+}
+
+// LookUpRoles updates the known roles of users by a lookup that begins after the call. The answer says which
+// node it came from, and has no Roles. It blocks.
+func (u *Directory) LookUpRoles(ctx context.Context, users ...string) (RoleAnswer, error) {
+	b, err := u.roles.enqueue(users)
 	if err != nil {
-		return Role{}, err
+		return RoleAnswer{}, err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.answers == nil {
-		r.answers = map[string]roleAnswer{}
+	select {
+	case <-b.done:
+		return b.answer, b.err
+	case <-ctx.Done():
+		return RoleAnswer{}, fmt.Errorf("no node has answered the lookup of roles: %w", ctx.Err())
 	}
-	if r.added++; r.added > maxUnknown { // Invented names must not fill the memory.
-		maps.DeleteFunc(r.answers, func(_ string, a roleAnswer) bool { return a.MemberOf == nil })
-		r.added = 0
-	}
-	r.answers[user] = roleAnswer{role, time.Now()}
-	return role, nil
 }
 
-// Role implements RoleLookup.
-func (q *AuthQuery) Role(ctx context.Context, user string) (role Role, err error) {
-	err = q.withConn(ctx, func(a *lookupConn) error {
-		var names []string
-		switch err := a.conn.QueryRow(ctx, sql.Role, user).Scan(&role.NoLogin, &role.Expired, &names); {
-		case errors.Is(err, pgx.ErrNoRows):
-			return nil
-		case err != nil:
-			return fmt.Errorf("could not look up a role on node %d: %w", a.node, err)
+func (t *roleTable) enqueue(users []string) (*roleBatch, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case t.lookup == nil:
+		return nil, errNoRoleLookup
+	case t.failure != nil && time.Since(t.failedAt) < roleRetryDelay:
+		return nil, t.failure
+	case t.next == nil:
+		t.next = &roleBatch{users: map[string]bool{}, done: make(chan struct{})}
+		t.wake <- struct{}{} // RunRoleLookups empties the channel before it takes next.
+	}
+	for _, user := range users {
+		t.next.users[user] = true
+	}
+	return t.next, nil
+}
+
+// RunRoleLookups runs the lookups that other methods ask for, until ctx ends.
+func (u *Directory) RunRoleLookups(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-u.roles.wake:
+			u.runRoleLookup(ctx)
 		}
-		role.MemberOf = make(map[string]bool, len(names))
-		for _, name := range names {
-			role.MemberOf[name] = true
+	}
+}
+
+func (u *Directory) runRoleLookup(ctx context.Context) {
+	t := &u.roles
+	t.mu.Lock()
+	b, lookup, memberships := t.next, t.lookup, t.memberships
+	b.began, t.running, t.next = time.Now(), b, nil
+	t.mu.Unlock()
+	defer close(b.done)
+	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
+	defer cancel()
+	users := slices.Collect(maps.Keys(b.users))
+	b.answer, b.err = lookup.Roles(ctx, users, memberships)
+	if changed := t.finish(b, users); len(changed) > 0 { // The old password must no longer admit clients.
+		u.expireVerifiedOf(changed)
+		if u.lookups != nil {
+			u.lookups.invalidateUsers(changed)
 		}
+	}
+	b.answer.Roles = nil
+}
+
+// finish records the outcome of a lookup, and returns the users whose roles have changed.
+func (t *roleTable) finish(b *roleBatch, users []string) (changed map[string]bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.failure == nil {
+		t.failingSince = b.began
+	}
+	if t.running, t.failure = nil, b.err; b.err != nil {
+		t.failedAt = time.Now()
 		return nil
-	})
-	return role, err
+	}
+	changed = map[string]bool{}
+	for i, user := range users {
+		a := t.accounts[user]
+		if a == nil {
+			a = t.useLocked(user, b.began)
+		}
+		if a.record(b.answer.Roles[i], b.answer.Current, b.began) {
+			changed[user] = true
+		}
+	}
+	return changed
+}
+
+// RoleLookupFailure returns the error of the last lookup of roles, or nil, and since when the lookups fail.
+func (u *Directory) RoleLookupFailure() (since time.Time, err error) {
+	u.roles.mu.Lock()
+	defer u.roles.mu.Unlock()
+	return u.roles.failingSince, u.roles.failure
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"sync"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -35,9 +34,9 @@ func (q *AuthQuery) withScopedConn(ctx context.Context, scope Scope, run func(*l
 		}
 	}
 	login.Database = cmp.Or(scope.Database, q.credentials.Database)
-	release, err := q.scoped.acquire(ctx, login.Database)
-	if err != nil {
-		return err
+	release, ok := q.scoped.Acquire(ctx, login.Database)
+	if !ok {
+		return errBusy
 	}
 	defer release()
 	var params map[string]string
@@ -49,7 +48,7 @@ func (q *AuthQuery) withScopedConn(ctx context.Context, scope Scope, run func(*l
 	case scope.Requested && isUnknownDatabase(err):
 		return ErrNoDatabase
 	case err != nil:
-		return errors.New(strings.Join(strings.Fields(err.Error()), " ")) // The text may repeat the client's database name.
+		return oneLineError{err}
 	}
 	defer a.close()
 	return run(a)
@@ -60,56 +59,8 @@ func isUnknownDatabase(err error) bool {
 	return ok && serverErr.Code == "3D000"
 }
 
-// scopedSlots limits the lookups in progress, in total and for each database. The second limit keeps a
-// slow lookup function from delaying the logins to other databases.
-type scopedSlots struct {
-	mu       sync.Mutex // mu guards the following fields.
-	total    int
-	used     map[string]int
-	released chan struct{} // released is closed at the next release. It is nil if no lookup waits.
-}
+// oneLineError removes the line breaks from an error that may repeat the client's database name.
+type oneLineError struct{ cause error }
 
-func (s *scopedSlots) acquire(ctx context.Context, database string) (release func(), err error) {
-	for {
-		released := s.tryAcquire(database)
-		if released == nil {
-			return func() { s.release(database) }, nil
-		}
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return nil, errBusy
-		}
-	}
-}
-
-// tryAcquire takes a slot and returns nil, or returns a channel to wait on before the next try.
-func (s *scopedSlots) tryAcquire(database string) <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.total < maxScopedConns && s.used[database] < maxLookupConns {
-		if s.used == nil {
-			s.used = map[string]int{}
-		}
-		s.total++
-		s.used[database]++
-		return nil
-	}
-	if s.released == nil {
-		s.released = make(chan struct{})
-	}
-	return s.released
-}
-
-func (s *scopedSlots) release(database string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.total--
-	if s.used[database]--; s.used[database] == 0 {
-		delete(s.used, database)
-	}
-	if s.released != nil {
-		close(s.released)
-		s.released = nil
-	}
-}
+func (e oneLineError) Error() string { return strings.Join(strings.Fields(e.cause.Error()), " ") }
+func (e oneLineError) Unwrap() error { return e.cause }

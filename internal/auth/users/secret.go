@@ -1,6 +1,7 @@
 package users
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"sync/atomic"
 
@@ -136,3 +137,6 @@ func (s *Secret) Check(user, password string) bool {
 
 // Equal reports whether both secrets exist and stand for the same stored password.
 func (s *Secret) Equal(other *Secret) bool { return s != nil && other != nil && s.text == other.text }
+
+// Digest returns a hash of s, which is equal for equal secrets.
+func (s *Secret) Digest() [sha256.Size]byte { return sha256.Sum256([]byte(s.text)) }

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"maps"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
@@ -47,15 +48,22 @@ func (u *Directory) expireVerified(user string) {
 	delete(u.learned.verifiedAt, nameIn(u.database, user))
 }
 
-// verifiedPassword returns the password that a node last accepted, unless users_file now lists the user.
-func (u *Directory) verifiedPassword(user string) (password string, ok bool) {
+// expireVerifiedOf is expireVerified for several users, in all databases.
+func (u *Directory) expireVerifiedOf(users map[string]bool) {
+	u.learned.mu.Lock()
+	defer u.learned.mu.Unlock()
+	maps.DeleteFunc(u.learned.verifiedAt, func(name string, _ time.Time) bool { return users[userOf(name)] })
+}
+
+// VerifiedPassword returns the password that a node last accepted, unless users_file now lists the user.
+func (u *Directory) VerifiedPassword(user string) (password string, ok bool) {
 	if _, listed := u.Listed(user); listed {
 		return "", false
 	}
-	return u.rememberedPassword(nameIn(u.database, user))
+	return u.RememberedPassword(nameIn(u.database, user))
 }
 
 func (u *Directory) hasVerified(user string) bool {
-	_, ok := u.verifiedPassword(user)
+	_, ok := u.VerifiedPassword(user)
 	return ok
 }
