@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/abortive"
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -82,6 +83,7 @@ func (r *runner) ensureConn(ctx context.Context, id cluster.NodeID, conn *pgx.Co
 		return nil, err
 	}
 	config.DialFunc = (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext
+	abortive.Configure(&config.Config) // The dialer has replaced that of connConfig.
 	return dialNode(ctx, r.node(id), config)
 }
 

@@ -19,9 +19,10 @@ type SSL struct {
 
 // ownConnOptions is libpq's options parameter for pgherd's own connections. It overrides the settings
 // of roles and databases, because a timeout must not look like a failed node, a standby refuses
-// serializable transactions, and a database owner must not control how names are resolved.
+// serializable transactions, and a database owner must not control how names are resolved. The
+// keepalives end a backend that has missed the abort of its connection, and may hold the failover lock.
 const ownConnOptions = `-c statement_timeout=0 -c lock_timeout=0 -c default_transaction_isolation=read\ committed` +
-	` -c search_path=pg_catalog,pg_temp -c standard_conforming_strings=on`
+	` -c search_path=pg_catalog,pg_temp -c standard_conforming_strings=on -c tcp_keepalives_idle=30 -c tcp_keepalives_interval=10`
 
 // ServerNameParameter carries Node.ServerName in a Conninfo. libpq has no such parameter; certs.ConnConfig
 // removes and applies it.

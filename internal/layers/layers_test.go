@@ -20,7 +20,7 @@ const (
 // utilities.
 func levels() map[string]int {
 	byLevel := map[int][]string{
-		-2: {clusterPackage, "internal/text", "internal/histogram", "internal/pool/concurrency", "internal/listener", "internal/host/durable", "internal/password", "sql"},
+		-2: {clusterPackage, "internal/text", "internal/histogram", "internal/pool/concurrency", "internal/listener", "internal/host/durable", "internal/password", "internal/abortive", "sql"},
 		-1: {"internal/auth/certs"},
 		0: {"internal/wire", "internal/reactor", "internal/config", "internal/auth/hba", "internal/host", "internal/fleet/lease",
 			"internal/livesql", "internal/report", "internal/cluster/statedir", "internal/node/rights/privilege", "internal/node/identify",

@@ -70,7 +70,7 @@ func (p *Pools) registerDedicated(pool *Pool, l *reactor.Loop, in *loginResult, 
 // DiscardDedicated closes a connection from ConnectDedicated. It must be called on the connection's
 // loop.
 func (p *Pools) DiscardDedicated(c *Conn) {
-	c.Socket.Close()
+	p.closeSocket(c.Socket)
 	c.pool.removeDedicated(c)
 }
 

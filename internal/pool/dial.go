@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/abortive"
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
@@ -82,6 +83,7 @@ func (p *Pools) dial(ctx context.Context, id cluster.NodeID, e encryption) (l *l
 	if err != nil {
 		return nil, nil, err
 	}
+	socket = abortive.Wrap(socket)
 	if deadline, ok := ctx.Deadline(); ok {
 		_ = socket.SetDeadline(deadline)
 	}
@@ -159,8 +161,24 @@ func (l *link) channelBindingData() []byte {
 // TLS state.
 func (l *link) registerWithLoop(loop *reactor.Loop, fd int) (*reactor.Conn, error) {
 	conn, err := loop.NewConn(fd)
-	if err == nil && l.tls != nil {
+	if err != nil {
+		return nil, err
+	}
+	conn.MakeAbortive()
+	if l.tls != nil {
 		conn.Secure(l.tls, l.transport)
 	}
-	return conn, err
+	return conn, nil
+}
+
+// resetInterval is the time between two attempts to tell a node that a connection was aborted.
+const resetInterval = 5 * time.Second
+
+// closeSocket closes a server connection. What has not reached the node is discarded, because the client
+// has been told that its statement failed and may have sent a newer one.
+func (p *Pools) closeSocket(socket *reactor.Conn) {
+	socket.Close()
+	if local, node, aborted := socket.Aborted(); aborted && p.ctx.Err() == nil {
+		p.work.Go(func() { abortive.ResetPeer(p.ctx, local, node, resetInterval) })
+	}
 }

@@ -23,12 +23,13 @@ type Key struct {
 
 // Pool holds the connections to one node for one database and user.
 type Pool struct {
-	key        Key
-	dial       func(*reactor.Loop) // dial starts a connection attempt, which ends by calling finishDial.
-	tick       func() uint32       // tick returns a coarse clock, in seconds.
-	shared     *sharedLimits
-	makeRoom   func(*Pool)
-	reportLost func(*Conn, error) // reportLost reports a connection that failed unexpectedly.
+	key         Key
+	dial        func(*reactor.Loop) // dial starts a connection attempt, which ends by calling finishDial.
+	tick        func() uint32       // tick returns a coarse clock, in seconds.
+	shared      *sharedLimits
+	makeRoom    func(*Pool)
+	reportLost  func(*Conn, error) // reportLost reports a connection that failed unexpectedly.
+	closeSocket func(*reactor.Conn)
 
 	limiters hostLimiters     // limiters are the concurrency limiters of the node's host, indexed by loop.
 	queues   []admissionQueue // queues are the admission queues, indexed by loop.
@@ -239,7 +240,7 @@ func (p *Pool) Discard(c *Conn) {
 
 func (p *Pool) closeConn(c *Conn) {
 	l := c.Socket.Loop()
-	c.Socket.Close()
+	p.closeSocket(c.Socket)
 	p.mu.Lock()
 	p.countClosedLocked(c.generation)
 	p.mu.Unlock()

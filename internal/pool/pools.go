@@ -155,7 +155,7 @@ func (p *Pools) Pool(k Key) *Pool {
 
 func (p *Pools) newPool(k Key) *Pool {
 	c := p.config()
-	pool := &Pool{key: k, limits: c.limitsOf(k), tick: p.ticks.Load, shared: &p.shared, makeRoom: p.makeRoom, reportLost: p.ReportLost,
+	pool := &Pool{key: k, limits: c.limitsOf(k), tick: p.ticks.Load, shared: &p.shared, makeRoom: p.makeRoom, reportLost: p.ReportLost, closeSocket: p.closeSocket,
 		limiters: p.hosts.limitersFor(c.Nodes[k.Node].Host, c.Loops), lastRequestAt: p.ticks.Load(), idle: make([][]*Conn, c.Loops), queues: make([]admissionQueue, c.Loops), paused: p.pausedLocked(k.Database)}
 	pool.adaptive.Store(pool.limits.Adaptive)
 	pool.dial = func(l *reactor.Loop) {

@@ -24,7 +24,8 @@ type Conn struct {
 	paused   bool // paused is set between Pause and Resume.
 	uring    uringState
 
-	tls *tlsLayer // tls is nil if the connection is not encrypted.
+	tls   *tlsLayer   // tls is nil if the connection is not encrypted.
+	abort *abortState // abort is nil unless MakeAbortive was called.
 }
 
 // NewConn takes ownership of fd, a connected stream socket, and registers it with the loop. It must be
@@ -128,12 +129,13 @@ func (c *Conn) send(b []byte) (int, error) {
 	return c.writeSocket(b)
 }
 
-// Close closes the socket. If output is still unsent, the socket lingers so that the peer can read it.
-// Closing twice is harmless.
+// Close closes the socket. If output is still unsent, the socket lingers so that the peer can read it,
+// unless it is abortive. Closing twice is harmless.
 func (c *Conn) Close() {
 	if c.fd < 0 {
 		return
 	}
+	c.discardOutput()
 	if c.tls != nil {
 		c.sendCloseNotify()
 	}
@@ -151,7 +153,10 @@ func (c *Conn) Close() {
 
 // Shutdown ends the connection in both directions without closing the socket. A task that waits for the
 // socket then reads the end of the stream.
-func (c *Conn) Shutdown() { c.shutdown(unix.SHUT_RDWR) }
+func (c *Conn) Shutdown() {
+	c.discardOutput()
+	c.shutdown(unix.SHUT_RDWR)
+}
 
 // CloseWrite ends the sending direction. The peer reads the end of the stream and can still answer.
 func (c *Conn) CloseWrite() { c.shutdown(unix.SHUT_WR) }

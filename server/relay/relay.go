@@ -138,8 +138,8 @@ func (r *relay) run() {
 		_, _ = r.client.Write(wire.AppendError(nil, pgerr.Shutdown()))
 	}
 	r.client.Close()
+	r.server.Conn.Close() // This also ends a write to a node that is unreachable.
 	wg.Wait()
-	r.server.Conn.Close()
 }
 
 // trackPhase updates the phase from the server's messages.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/abortive"
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -40,7 +41,8 @@ func loadedFor(info cluster.Conninfo) (pair, ca *loadedFiles) {
 
 // ConnConfig replaces pgx.ParseConfig for pgherd's own connections to a node. It uses the last valid
 // contents of the files that conninfo names, so that a damaged file does not look like a failed node.
-// It also applies cluster.ServerNameParameter. The result is for one connection.
+// It also applies cluster.ServerNameParameter, and makes the connection abortive. The result is for one
+// connection.
 func ConnConfig(conninfo string) (*pgx.ConnConfig, error) {
 	info, _ := cluster.ParseConninfo(conninfo) // pgx reports a syntax error.
 	pair, ca := loadedFor(info)
@@ -61,6 +63,7 @@ func ConnConfig(conninfo string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
+	abortive.Configure(&config.Config)
 	name := config.RuntimeParams[cluster.ServerNameParameter]
 	delete(config.RuntimeParams, cluster.ServerNameParameter)
 	apply := func(c *tls.Config, host string, port uint16) {

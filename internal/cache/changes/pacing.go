@@ -49,7 +49,7 @@ func (c *pacedConn) Read(b []byte) (int, error) {
 // setLowWaterMark sets how many bytes make the socket readable. The Go runtime wakes up a thread for
 // each packet on a readable socket, even if no goroutine is reading.
 func (c *pacedConn) setLowWaterMark(bytes int) {
-	socket, ok := c.Conn.(*net.TCPConn)
+	socket, ok := c.Conn.(syscall.Conn)
 	if !ok {
 		return
 	}
