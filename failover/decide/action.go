@@ -183,6 +183,9 @@ func describeRecord(r *cluster.Record) string {
 	}
 	if w := r.Synchronous; w.Acks > 0 {
 		fmt.Fprintf(&b, " | commits on %d of %v", w.Acks, w.Members)
+		if w.Others > 0 {
+			fmt.Fprintf(&b, " and %d unknown", w.Others)
+		}
 		if len(w.WALStores) > 0 {
 			fmt.Fprintf(&b, " and WAL stores %v", w.WALStores)
 		}

@@ -57,6 +57,7 @@ type Config struct {
 	// Synchronous is the number of standbys that pgherd makes commits wait for. With 0, pgherd resets
 	// the synchronous_standby_names that it wrote and leaves other values alone.
 	Synchronous  int
+	SyncStrict   bool // SyncStrict is set if commits are to wait even while no standby is available.
 	WALStore     bool // WALStore is set if a WAL store is configured (Deps.WALStores).
 	SyncWALStore bool // SyncWALStore is set if commits are to wait for the WAL stores.
 	PoolSize     int  // PoolSize is the most connections that one pool may have to a node.

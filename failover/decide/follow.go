@@ -49,6 +49,7 @@ func (s *stepper) observe(e Probed) {
 	s.resolveLinks()
 	s.clearForked(n, before)
 	s.trackHandover(n, e.Report)
+	s.trackUpstreams()
 	if n.ID != s.primary && n.Status == cluster.Up && n.Last.Started.Differs(before.Started) {
 		s.setStatus(n.ID, cluster.Quarantine, "has restarted") // It may have been rewound or rebuilt.
 	}
@@ -80,10 +81,12 @@ func (s *stepper) followCluster() {
 	}
 	s.startupDone = true
 	s.identifyCluster()
+	s.updateSplitOff()
 	p, doubt := s.choosePrimary()
 	if p != cluster.NoNode {
 		s.followPrimary(&s.nodes[p])
 	}
+	s.serveDemotedSingleNode()
 	s.updateOnlyStandbys()
 	for i := range s.nodes {
 		s.updateFollowedStatus(&s.nodes[i], p, doubt)
@@ -158,6 +161,9 @@ func (s *stepper) attachFollowed(n *nodeView) error {
 		n.Detached = false
 		s.setStatus(n.ID, cluster.Quarantine, "") // ATTACH overrides auto_failback.
 		s.save()
+	}
+	if s.activePrimary() == cluster.NoNode && n.claimsPrimary() {
+		s.setDiverged(n, false)
 	}
 	if s.followCluster(); !n.Status.InService() {
 		return Refuse(fmt.Sprintf("Node %d returns to service by itself once it streams from the primary.", n.ID),

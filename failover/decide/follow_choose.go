@@ -26,6 +26,9 @@ func (s *stepper) identifyCluster() {
 	}
 	if s.systemID != "" {
 		s.noteReplaced(id)
+		for i := range s.nodes {
+			s.nodes[i].Diverged = false
+		}
 	}
 	s.systemID, s.primary, s.wal.highWater = id, cluster.NoNode, cluster.History{}
 }
@@ -64,22 +67,36 @@ func (s *stepper) successorSystemID() string {
 	return ""
 }
 
-// choosePrimary returns the node that is out of recovery on the highest timeline. It returns NoNode if
-// no node is, and also the reason if the reports contradict each other.
+// choosePrimary returns the node that is out of recovery on the highest timeline, unless its predecessor
+// is still in use. It returns NoNode if no node is, and also the reason if the reports contradict each
+// other.
 func (s *stepper) choosePrimary() (primary cluster.NodeID, doubt string) {
 	if s.systemID == "" && slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.Last.Outcome == Alive && !n.Detached }) {
 		return cluster.NoNode, "the nodes belong to different clusters; correct the list of nodes"
 	}
+	return s.chooseAmong(slices.DeleteFunc(s.members(), func(n *nodeView) bool { return n.Diverged }))
+}
+
+func (s *stepper) chooseAmong(nodes []*nodeView) (primary cluster.NodeID, doubt string) {
 	var best *nodeView
-	for _, n := range s.members() {
+	for _, n := range nodes {
 		if s.mayBePrimary(n) && (best == nil || s.outranks(n, best)) {
 			best = n
 		}
 	}
 	if best == nil {
-		return cluster.NoNode, ""
+		return cluster.NoNode, s.splitOffDoubt()
 	}
-	if doubt := s.doubtAbout(best); doubt != "" {
+	if old := s.predecessor(nodes, best); old != nil {
+		switch s.chooseBetween(old, best) {
+		case old:
+			return s.chooseAmong(s.splitOff(nodes, best, old))
+		case nil:
+			return cluster.NoNode, fmt.Sprintf("node %d was promoted, but node %d still runs as a primary, and the standbys do not "+
+				"show which one is in use; detach the one that is not the primary", best.ID, old.ID)
+		}
+	}
+	if doubt := s.doubtAbout(best, nodes); doubt != "" {
 		return cluster.NoNode, doubt
 	}
 	return best.ID, ""
@@ -106,12 +123,12 @@ func (s *stepper) outranks(a, b *nodeView) bool {
 	return a.ID == s.primary
 }
 
-// doubtAbout returns why p, the best claimant, may not be the primary after all, or "".
-func (s *stepper) doubtAbout(p *nodeView) string {
+// doubtAbout returns why p, the best claimant among nodes, may not be the primary after all, or "".
+func (s *stepper) doubtAbout(p *nodeView, nodes []*nodeView) string {
 	if a := s.alwaysPrimaryNode(); a != cluster.NoNode && a != p.ID && !s.nodes[a].isRemoved() {
 		return fmt.Sprintf("node %d is out of recovery, but node %d has the flag ALWAYS_PRIMARY", p.ID, a)
 	}
-	for _, n := range s.members() {
+	for _, n := range nodes {
 		switch {
 		case n.ID == p.ID || n.isSameServer(p):
 		case s.rivals(n, p):

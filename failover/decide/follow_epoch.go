@@ -18,6 +18,26 @@ type standbyRun struct {
 	// receivedAtStop is the end of the WAL that the standby had when the primary had begun to shut
 	// down, or 0 if it was not streaming from the primary then.
 	receivedAtStop cluster.LSN
+	sender         int // sender is the process ID of the WAL sender that the standby last used, or 0.
+	// relay is the other standby from which the standby last streamed. It is valid if cascades is set.
+	relay    cluster.NodeID
+	cascades bool
+}
+
+func (r standbyRun) cascadesFrom(id cluster.NodeID) bool { return r.cascades && r.relay == id }
+
+// trackUpstreams records the standbys' WAL senders, and which standbys stream from another standby. That
+// one must have streamed from the primary since, or it may have been about to be promoted.
+func (s *stepper) trackUpstreams() {
+	for i := range s.nodes {
+		n := &s.nodes[i]
+		if n.Link.From == cluster.NoNode {
+			continue
+		}
+		from, run := &s.nodes[n.Link.From], &n.Standby
+		relays := from.isLiveStandby() && from.Last.Began.After(n.Link.FirstSeen) && s.streamsFrom(from, s.primary)
+		run.sender, run.relay, run.cascades = n.Link.Sender, from.ID, relays || run.cascadesFrom(from.ID)
+	}
 }
 
 // trackHandover keeps the facts from n's report r that describe the end of the current epoch.
@@ -103,7 +123,7 @@ func (s *stepper) nodesWithAllCommits(p *nodeView) (ids []cluster.NodeID) {
 			continue
 		}
 		eligible++
-		if n := s.standbyOfSender(p.ID, f.PID); n != nil && f.State == "streaming" {
+		if n := s.provenStandby(p.ID, f.PID); n != nil && f.State == "streaming" {
 			ids = append(ids, n.ID)
 		}
 	}

@@ -26,6 +26,9 @@ func (s *stepper) updateFollowedStatus(n *nodeView, primary cluster.NodeID, doub
 		s.setStatus(n.ID, cluster.Quarantine, "writes wait because "+doubt)
 	case n.claimsPrimary() && n.isSameServer(&s.nodes[primary]):
 		s.setStatus(n.ID, cluster.Quarantine, fmt.Sprintf("is the same server as node %d", primary))
+	case n.claimsPrimary() && (n.Diverged || n.Last.Timeline > s.nodes[primary].Last.Timeline):
+		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("was promoted, but node %d is in use as the primary; rebuild it as a standby, "+
+			"or remove it from nodes", primary))
 	case n.claimsPrimary():
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("is out of recovery on timeline %d, but node %d is the primary on timeline %d",
 			n.Last.Timeline, primary, s.nodes[primary].Last.Timeline))
@@ -55,7 +58,7 @@ func (s *stepper) updateSilentStatus(n *nodeView) {
 // updateOrphanStatus handles a standby while there is no primary. It serves reads unless it is known to
 // have left the last primary's history.
 func (s *stepper) updateOrphanStatus(n *nodeView) {
-	if s.onlyStandbys || n.Status.InService() || !n.Forked && n.Last.Timeline >= s.wal.highWater.Timeline {
+	if s.onlyStandbys || n.Status.InService() || !n.Forked && !n.Diverged && n.Last.Timeline >= s.wal.highWater.Timeline {
 		s.failback(n)
 	}
 }

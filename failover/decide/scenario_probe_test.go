@@ -26,6 +26,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 		}
 	}
 	_, r.RestoreReplaced = args["restore_replaced"]
+	_, r.ReadOnly = args["read_only"]
 	_, r.Partial = args["partial"]
 	_, r.Asynchronous = args["asynchronous"]
 	if name := args["invalidated"]; name != "" {
@@ -37,7 +38,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 		r.Flushed, r.Durable = r.Received, r.Received
 		r.Resumed, _ = cluster.ParseLSN(args["resumed"])
 		r.Disk = Disk{WritesWAL: args["writes"] == "wal", Writes: args["writes"] != ""}
-		r.addFollowers(args)
+		r.addFollowers(cluster.NodeID(id), args)
 		if r.SyncNames != "" {
 			r.Acks = cluster.RequiredAcks(r.SyncNames)
 		}
@@ -80,6 +81,9 @@ func (sc *scenario) probe(plain []string, args arguments) {
 	_, r.Immediate = args["immediate"]
 	if _, ok := args["outside"]; ok { // The standby streams from a server that is not a node.
 		r.Receiver = Receiver{Status: "streaming", PID: 77, Started: epochStart, Slot: "outside", Host: "elsewhere", Port: 5432}
+	}
+	if args["via"] != "" {
+		r.Receiver = Receiver{Status: "streaming", PID: 78, Started: epochStart.Add(time.Minute), Name: senderRow(cluster.NodeID(id), 0).Name, Host: "unlisted", Port: 5432}
 	}
 	if _, ok := args["no_positions"]; ok {
 		r = Report{Began: r.Began, Outcome: Alive, SystemID: r.SystemID, Role: r.Role, Started: r.Started, NoPositions: true}
@@ -127,16 +131,24 @@ func missingRights(what string) privilege.Missing {
 
 // addFollowers adds the followers given by sync=1,2 potential=3 acks=1 flush=X/Y and stores= to the
 // report.
-func (r *Report) addFollowers(args arguments) {
+func (r *Report) addFollowers(from cluster.NodeID, args arguments) {
 	flush, _ := cluster.ParseLSN(args["flush"])
 	for _, state := range []string{"sync", "potential"} {
 		for _, id := range strings.FieldsFunc(args[state], func(c rune) bool { return c == ',' }) {
 			number, _ := strconv.Atoi(id)
-			f := senderRow(cluster.NodeID(number), 0)
+			f := senderRow(cluster.NodeID(number), from)
 			f.SyncState, f.Flushed = state, flush
 			r.Followers = append(r.Followers, f)
 			r.Acks = 1
 		}
+	}
+	for sender := range strings.FieldsFuncSeq(args["unlisted"], func(c rune) bool { return c == ',' }) {
+		pid, name, _ := strings.Cut(sender, "/")
+		f := Follower{PID: arguments{"": pid}.number("", 0), Started: epochStart, Name: name, State: "streaming", SyncState: "async", Flushed: flush}
+		if countSyncNames(r.SyncNames, []string{name}) > 0 {
+			f.SyncState = "quorum"
+		}
+		r.Followers = append(r.Followers, f)
 	}
 	for i, k := range parseStores(args["stores"]) {
 		f := Follower{PID: 90 + i, Name: k.Name, State: "streaming", SyncState: "async", Flushed: k.End}

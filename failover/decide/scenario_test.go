@@ -24,17 +24,20 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //
 //	cluster nodes=3 [by=others] [auto=false] [access=none|sql] [flag0=FLAG] [grace=DURATION] [synchronous=N] [wal_store=yes]
 //	        [priorities=N,...] [auto_failback=false] [detach_false_primary=false] [hooks=yes] [members=N] [auto_recover=yes]
+//	        [strict=yes]
 //	        [epoch=4 primary=0] [journal=promote/0/1/epoch] [detached=2] [needs_repoint=1] [demoted=0]
 //	        [commits=ACKS/NODE] [lag_mark=X/Y] [high_water=X/Y]
 //	    starts a new engine; the arguments from epoch on describe the stored record
 //	probe NODE primary|standby|refused|shutting-down|silent|starting|rejected|damaged
 //	        [from=NODE] [lsn=X/Y] [sys=ID] [age=DURATION] [tli=N] [paused=yes] [delay=DURATION] [switch=X/Y,...]
 //	        [started=N] [resumed=X/Y] [end_unknown=yes] [timeline_uncertain=yes] [writes=wal|data] [partial=yes]
-//	        [no_positions=yes] [outside=yes] [immediate=yes] [restore_replaced=yes]
+//	        [no_positions=yes] [outside=yes] [immediate=yes] [restore_replaced=yes] [read_only=yes]
+//	        [unlisted=PID/NAME,...] [via=unlisted]
 //	        [lacks=all|failover|failover14|demote] [slots=LOGICAL,...] [slot=SLOT] [invalidated=SLOT]
 //	        [sync=NODE,...] [potential=NODE,...] [acks=N] [flush=X/Y] [names=SETTING] [asynchronous=yes]
 //	        [stores=NAME@X/Y,...] [unreachable_store=NAME]
-//	    delivers a health check (see Report); stores lists the WAL stores and the end of their WAL
+//	    delivers a health check (see Report); stores lists the WAL stores and the end of their WAL;
+//	    unlisted lists the senders of standbys that are not nodes, and via says that the node streams from one
 //	done ACTION NODE [lsn=X/Y] [tli=N] [paused=yes] [delay=DURATION] [stores=NAME@X/Y,...] [names=SETTING]
 //	        [end_unknown=yes] [unlogged=TABLE,...] [oldest_wal=X/Y] [error=WORD]
 //	    finishes an action (see Result)
@@ -45,7 +48,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	recover NODE / recovered NODE [error] / drain NODE / drained NODE
 //	add COUNT / remove NODE,... / re-add NODE,...
 //	member NAME reaches|misses NODE
-//	configure synchronous=N
+//	configure synchronous=N [strict=yes]
 //	cancel REQUEST
 //	wait DURATION
 //	    advances the time and then sends a Tick
@@ -160,7 +163,7 @@ func checkInvariants(t *testing.T, before, after State) {
 	if after.epoch < before.epoch {
 		t.Errorf("epoch went from %d to %d", before.epoch, after.epoch)
 	}
-	if after.epoch == before.epoch && after.primary != before.primary && (after.primary != cluster.NoNode || !after.config.ByOthers) {
+	if after.epoch == before.epoch && after.primary != before.primary && (after.primary != cluster.NoNode || !after.config.ByOthers && !after.onlyStandbys) {
 		t.Errorf("primary went from %d to %d within epoch %d", before.primary, after.primary, after.epoch)
 	}
 }
@@ -199,7 +202,7 @@ func (sc *scenario) command(line string) {
 		sc.cluster(args)
 	case "configure":
 		c := sc.state.config
-		c.Synchronous = args.number("synchronous", c.Synchronous)
+		c.Synchronous, c.SyncStrict = args.number("synchronous", c.Synchronous), args["strict"] != ""
 		sc.step(Configured{c})
 	case "saves":
 		sc.saveError = errors.New("disk full")
@@ -302,6 +305,7 @@ func (sc *scenario) explain(plain []string) {
 func (sc *scenario) cluster(args arguments) {
 	c := Config{Auto: args["auto"] != "false", Monitor: cluster.Credentials{User: "mon", Database: "postgres"}, HealthCheck: HealthCheck{MaxRetries: 2}}
 	c.AutoRecover = args["auto_recover"] != ""
+	c.SyncStrict = args["strict"] != ""
 	c.ByOthers = args["by"] == "others"
 	c.Synchronous, c.Members = args.number("synchronous", 0), args.number("members", 0)
 	if args["wal_store"] != "" {

@@ -78,6 +78,7 @@ type syncNamesState struct {
 	// is written. Each attempt saves the record first, because the save for an earlier attempt may have failed.
 	widened bool
 	written []string // written lists the values that pgherd has written. Nodes may still have them.
+	wait    standbyWait
 }
 
 // storeState is what is known about the WAL stores.

@@ -145,6 +145,7 @@ func (s *stepper) evaluate() {
 		}
 	case p.isLiveStandby():
 		s.primaryInRecovery(p)
+		return // There may be no primary now.
 	case p.claimsPrimary() && s.isPromotionPending(p.ID):
 		s.resumeRejoin() // The node has left recovery after all.
 	}

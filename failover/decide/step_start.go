@@ -175,6 +175,9 @@ func (s *stepper) primaryInRecovery(p *nodeView) {
 		}
 		return
 	}
+	if s.serveDemotedSingleNode() {
+		return
+	}
 	for _, n := range s.nodes {
 		if n.claimsPrimary() && !s.isForeign(&n) && s.streamsFrom(p, n.ID) {
 			s.noteOnce(fmt.Sprintf("node %d follows node %d, which was promoted outside pgherd", p.ID, n.ID))

@@ -9,9 +9,9 @@ import (
 
 // With failover.synchronous, pgherd manages the primary's synchronous_standby_names so that commits
 // wait for that many streaming standbys. If fewer stream, commits wait for those. If none streams, the
-// primary continues alone, and no automatic failover happens until a standby has caught up again. Each
-// change is saved in the record before it reaches the primary, so a failover never relies on a standby
-// that may lack acknowledged commits.
+// primary continues alone, and no automatic failover happens until a standby has caught up again. With
+// failover.synchronous_strict, commits wait instead. Each change is saved in the record before it reaches
+// the primary, so a failover never relies on a standby that may lack acknowledged commits.
 
 // syncChange is a change of synchronous_standby_names that the primary has not reported yet.
 type syncChange struct {
@@ -27,7 +27,7 @@ func (s *stepper) manageSyncNames(p *nodeView) {
 	if s.config.Synchronous == 0 || s.syncNames.change.Busy || s.op != nil && s.op.Phase != phaseRejoin || p.Status != cluster.Up {
 		return
 	}
-	if s.config.SyncWALStore && s.waitingForStores(p) {
+	if s.config.SyncWALStore && s.waitingForStores(p) || !s.config.SyncWALStore && s.waitingForStandbys(p) {
 		return
 	}
 	want := s.wantedSyncNames(p)
@@ -75,29 +75,36 @@ func (s *stepper) onSyncNamesSet(e Done) {
 	}
 }
 
-// wantedSyncNames returns the setting for the WAL stores and promotable standbys that stream from p.
-// Any other receiver with one of those names also acknowledges commits.
-func (s *stepper) wantedSyncNames(p *nodeView) syncChange {
-	names, acks := syncStoreNames(p), s.config.Synchronous
-	if len(names) > 0 {
-		acks = max(acks, storeQuorum(len(names)))
-	}
+// availableSyncNames returns the names of the WAL stores and promotable standbys that stream from p.
+func (s *stepper) availableSyncNames(p *nodeView) []string {
+	names := syncStoreNames(p)
 	for _, n := range s.nodes {
-		if s.config.SyncWALStore && len(names) >= acks {
+		if s.config.SyncWALStore && len(names) >= s.config.Synchronous {
 			break // The WAL stores are enough.
 		}
 		if f, ok := s.replicationRow(n); ok && n.Link.From == p.ID && f.State == "streaming" && n.Status.InService() && !n.Flush.Hung && s.config.priority(n.ID) > 0 {
 			names = append(names, f.Name)
 		}
 	}
-	if len(names) == 0 {
+	return names
+}
+
+// wantedSyncNames returns the setting for the available WAL stores and standbys. Any other receiver with
+// one of those names also acknowledges commits.
+func (s *stepper) wantedSyncNames(p *nodeView) syncChange {
+	acks := max(s.config.Synchronous, storeQuorum(len(syncStoreNames(p))))
+	w := syncChange{Names: formatSyncNames(acks, s.availableSyncNames(p))}
+	switch {
+	case w.Names != "":
+	case s.config.SyncStrict:
+		w.Names = s.strictSyncNames(p)
+	default:
 		return syncChange{Set: cluster.Synchronous{Acks: 1, Members: []cluster.NodeID{p.ID}}}
 	}
-	w := syncChange{Names: formatSyncNames(acks, names)}
 	w.Set.Acks = cluster.RequiredAcks(w.Names)
 	for _, f := range p.Last.Followers {
 		if countSyncNames(w.Names, []string{f.Name}) > 0 {
-			s.addToSyncSet(&w.Set, p.ID, f)
+			s.addToSyncSet(&w.Set, f)
 		}
 	}
 	return w
@@ -130,14 +137,16 @@ func (s *stepper) waitingForStores(p *nodeView) bool {
 		s.stores.quorumAt = s.now
 		return false
 	}
-	return connected == 0 || s.now.Sub(s.stores.quorumAt) < storeReturnTimeout
+	return connected == 0 || s.now.Sub(s.stores.quorumAt) < storeReturnTimeout || s.now.Sub(s.primaryReturnedAt()) < storeReturnTimeout
 }
 
 // initialSyncNames returns the synchronous_standby_names to set on the candidate before its promotion,
-// so that its commits wait for the same WAL stores as the old primary's.
+// so that its commits wait for the same WAL stores as the old primary's, or for its first standby.
 func (s *stepper) initialSyncNames() string {
 	var names []string
 	switch {
+	case !s.config.SyncWALStore && s.config.Synchronous > 0 && s.config.SyncStrict:
+		return noStandbyNames
 	case !s.config.SyncWALStore:
 	case s.op.Kind == OpSwitchover && s.op.From != cluster.NoNode:
 		names = syncStoreNames(&s.nodes[s.op.From])

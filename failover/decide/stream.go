@@ -14,6 +14,9 @@ import (
 // reports its WAL senders. The two ends of a stream are matched by what they must have in common: the
 // slot, the user, the application_name and the start time. An address can be spelled in many ways and a
 // name need not be unique, so neither decides alone.
+//
+// The best match is enough to tell whether a standby streams. The synchronous set needs more, because
+// a WAL sender that is mistaken for a node's hides commits from a failover. See link.Proven.
 
 // link describes the stream that a standby receives.
 type link struct {
@@ -25,6 +28,11 @@ type link struct {
 	// Confirmed is set once two reports have shown the stream. A failing connection attempt also has a
 	// WAL receiver for a moment.
 	Confirmed bool
+	// Proven is set if Sender is known to serve this standby, and not merely one of the same name.
+	Proven bool
+	// Twins counts the other WAL senders of From that cannot be told from Sender.
+	Twins     int
+	DoubtedAt time.Time // DoubtedAt is when Sender or a twin was last found gone. Only a later report is proof.
 
 	Ended        time.Time      // Ended is when the previous stream ended, or zero.
 	PreviousFrom cluster.NodeID // PreviousFrom is the upstream node of the previous stream, or NoNode.
@@ -32,14 +40,18 @@ type link struct {
 
 // afterEnd returns what remains of l once its stream has ended.
 func (l link) afterEnd(now time.Time) link {
-	endedBySender := l.Ended.After(l.FirstSeen) // refreshLink has already recorded the end from the sender's report.
-	if l.From != cluster.NoNode || l.Confirmed && !endedBySender {
+	if l.From != cluster.NoNode || l.Confirmed && !l.lostSender() {
 		l.Ended, l.PreviousFrom = now, l.From
 	}
 	return link{From: cluster.NoNode, Ended: l.Ended, PreviousFrom: l.PreviousFrom}
 }
 
+// lostSender reports whether the stream's WAL sender was seen to end before the stream was.
+func (l link) lostSender() bool { return l.Ended.After(l.FirstSeen) }
+
 const (
+	// startError is the error that is assumed for a measured start time.
+	startError = 100 * time.Millisecond
 	// startTolerance is how much two start times of the same stream may differ. It covers measurement
 	// error and the time that a WAL receiver needs to connect.
 	startTolerance = time.Second
@@ -63,9 +75,62 @@ func (s *State) resolveLinks() {
 	}
 	for range s.nodes { // A standby whose link was reassigned needs another pass.
 		if !s.matchStreams() {
-			return
+			break
 		}
 	}
+	for i := range s.nodes {
+		s.proveLink(&s.nodes[i])
+	}
+}
+
+// proveLink updates n.Link.Proven. Twins may be confused without harm while all of them stream, because
+// they count alike. When one ends, the standby must show that it still has its stream.
+func (s *State) proveLink(n *nodeView) {
+	row, ok := s.senderRow(n)
+	if !ok {
+		return
+	}
+	l, from, twins := &n.Link, &s.nodes[n.Link.From], 0
+	for _, f := range from.Last.Followers {
+		if f.PID != row.PID && f.Name == row.Name && f.User == row.User && f.Slot == row.Slot && f.Started.Sub(row.Started).Abs() < startTolerance {
+			twins++
+		}
+	}
+	if twins < l.Twins {
+		l.Proven, l.DoubtedAt = false, from.FollowersAt
+	}
+	l.Twins = twins
+	l.Proven = l.Proven || n.Last.Outcome == Alive && n.FollowersAt.After(l.DoubtedAt) && (row.startedBy(n.Last.Receiver) || s.isOnlySender(n, from))
+}
+
+// isOnlySender reports whether n's sender is the only one that n can have. That proves a link whose start
+// times were distorted by a change of a clock. n must be connected to the node's own address, because it
+// could otherwise stream from an unlisted standby of the same name.
+func (s *State) isOnlySender(n, from *nodeView) bool {
+	r := n.Last.Receiver
+	rival := func(f Follower) bool {
+		return f.PID != n.Link.Sender && f.agreesWith(r) && s.provenStandby(from.ID, f.PID) == nil
+	}
+	return r.Host == from.Host && r.Port == from.Port && !from.FollowersAt.Before(n.Link.FirstSeen) && !n.Link.lostSender() &&
+		!slices.ContainsFunc(from.Last.Followers, rival)
+}
+
+// hasBetterSender reports whether n's link is unproven, and a free sender of the same node would prove one.
+func (s *State) hasBetterSender(n *nodeView) bool {
+	return !n.Link.Proven && slices.ContainsFunc(s.nodes[n.Link.From].Last.Followers, func(f Follower) bool {
+		return f.agreesWith(n.Last.Receiver) && f.startedBy(n.Last.Receiver) && s.standbyOfSender(n.Link.From, f.PID) == nil
+	})
+}
+
+// startedBy reports whether f started just after a WAL receiver, as the receiver's own sender does.
+func (f Follower) startedBy(r Receiver) bool {
+	later := f.Started.Sub(r.Started)
+	return later > -startError && later < startTolerance
+}
+
+// agreesWith reports whether f has the slot, the name and the user of a WAL receiver.
+func (f Follower) agreesWith(r Receiver) bool {
+	return f.Slot == r.Slot && namesMatch(f.Name, r.Name) && namesMatch(f.User, r.User)
 }
 
 // matchStreams links WAL receivers to WAL senders, best matches first. A sender that was linked before
@@ -82,7 +147,7 @@ func (s *State) matchStreams() (again bool) {
 			}
 			other.Link.From, again = cluster.NoNode, true
 		}
-		n.Link.From, n.Link.Sender = p.sender, p.row.PID
+		n.Link.From, n.Link.Sender, n.Link.Proven, n.Link.Twins = p.sender, p.row.PID, false, 0
 		s.learnAddresses(n, p.row)
 	}
 	return again
@@ -103,6 +168,9 @@ func (n *nodeView) refreshLink(s *State) {
 		from := &s.nodes[n.Link.From]
 		if _, ok := from.Last.followerByPID(n.Link.Sender); !ok && from.FollowersAt.After(n.Link.FirstSeen) {
 			n.Link.Ended, n.Link.PreviousFrom, n.Link.From = from.FollowersAt, from.ID, cluster.NoNode
+			n.Link.DoubtedAt = from.FollowersAt
+		} else if s.hasBetterSender(n) {
+			n.Link.From = cluster.NoNode
 		}
 	}
 	if r.Status == "streaming" && !n.Last.Partial && n.Last.Began.After(n.Link.FirstSeen) {
@@ -142,6 +210,9 @@ func (s *State) possibleMatches() []streamMatch {
 func newStreamMatch(n, from *nodeView, f Follower) streamMatch {
 	r := n.Last.Receiver
 	p := streamMatch{standby: n.ID, sender: from.ID, row: f, distance: f.Started.Sub(r.Started).Abs()}
+	if !f.startedBy(r) {
+		p.distance += startTolerance
+	}
 	if r.Host != from.Host || r.Port != from.Port {
 		p.distance += addressMismatchPenalty
 	}
@@ -153,8 +224,7 @@ func newStreamMatch(n, from *nodeView, f Follower) streamMatch {
 // was first seen counts only if the start times agree and the sender still answers, because a standby
 // cannot start streaming from a node that is gone.
 func (p streamMatch) isPossible(n, from *nodeView) bool {
-	r := n.Last.Receiver
-	return p.row.Slot == r.Slot && namesMatch(p.row.Name, r.Name) && namesMatch(p.row.User, r.User) &&
+	return p.row.agreesWith(n.Last.Receiver) &&
 		(p.distance < startTolerance+addressMismatchPenalty && from.Last.Outcome == Alive || !from.FollowersAt.Before(n.Link.FirstSeen))
 }
 
@@ -274,20 +344,12 @@ func (n *nodeView) mayReceiveFrom(from cluster.NodeID) bool {
 	return n.Last.Receiver.Status == "streaming" && (n.Link.From == from || n.Link.From == cluster.NoNode)
 }
 
-// nodesForFollower returns the nodes that follower f of node from may be. If a node is linked to f,
-// that is the only result. Otherwise the result holds every node without another known sender that has
-// used f's name or has not been probed yet.
-func (s *State) nodesForFollower(from cluster.NodeID, f Follower) (found []cluster.NodeID) {
-	for _, n := range s.nodes {
-		if n.Link.From == from && n.Link.Sender == f.PID {
-			return []cluster.NodeID{n.ID}
-		}
-		_, other := s.senderRow(&n)
-		if n.ID != from && !other && !n.claimsPrimary() && (n.Last.Outcome == Unknown || n.AppName != "" && namesMatch(n.AppName, f.Name)) {
-			found = append(found, n.ID)
-		}
+// provenStandby returns the standby that a WAL sender is proven to serve, or nil for a stranger.
+func (s *State) provenStandby(sender cluster.NodeID, pid int) *nodeView {
+	if n := s.standbyOfSender(sender, pid); n != nil && n.Link.Proven {
+		return n
 	}
-	return found
+	return nil
 }
 
 // senderRow returns the WAL sender that supplies n, as its upstream node last reported it.

@@ -11,32 +11,48 @@ import (
 
 // updateSync maintains the invariant that every acknowledged commit is on sync.set.Acks members of the
 // set, even while the members change. A standby that has left stays in the set until enough of the
-// remaining ones have flushed the WAL that the primary had when it left.
+// remaining ones have flushed the WAL that the primary had when it left. A stranger is known only by its
+// WAL sender, so each sender is counted separately.
 func (s *stepper) updateSync(r Report) {
 	now, active, flushed := s.syncFromReport(r)
 	s.updateAcknowledged(r, flushed)
 	if r.Acks == 0 && s.config.Synchronous > 0 {
 		now, active, flushed = s.primaryOnlySync(r)
 	}
-	now = s.withPendingSync(now, r)
-	before := s.sync.set
-	switch {
-	case active < now.Acks:
+	if now = s.withPendingSync(now, r); active < now.Acks {
 		return // Commits are blocked, so none is acknowledged by fewer standbys.
-	case now.Acks == 0, before.Acks == 0, syncCovers(now, before):
+	}
+	before, strangers := s.sync.set, s.findUnknownSenders(r)
+	both := mergeSync(before, now)
+	both.Others = max(both.Others, before.Others+len(union(strangers, s.sync.unknownSenders))-len(s.sync.unknownSenders))
+	switch {
+	case now.Acks == 0, before.Acks == 0, syncCovers(now, both):
 		s.sync.set, s.sync.barrier = now, 0
-	case !syncCovers(now, s.sync.reported): // A standby has just left the set.
-		s.sync.set, s.sync.barrier = mergeSync(before, now), r.Received
+	case !syncCovers(now, s.sync.reported), !containsAll(strangers, s.sync.unknownSenders): // A standby has just left the set.
+		s.sync.set, s.sync.barrier = both, r.Received
 		// Probe soon, because a failover may be refused until the barrier is passed.
 		s.emit(Action{Kind: Probe, Node: s.primary})
 	case flushed >= s.sync.barrier:
 		s.sync.set, s.sync.barrier = now, 0
 	default:
-		s.sync.set = mergeSync(before, now)
+		s.sync.set = both
 	}
-	s.sync.reported, s.sync.unknownSenders = now, s.findUnknownSenders(r)
+	if !containsAll(s.sync.unknownSenders, strangers) {
+		s.probeUnprovenStandbys()
+	}
+	s.sync.reported, s.sync.unknownSenders = now, strangers
 	if !s.sync.set.Equal(before) {
 		s.save()
+	}
+}
+
+// probeUnprovenStandbys probes the standbys that a new stranger may turn out to be. If the primary fails
+// before that is known, the failover is refused.
+func (s *stepper) probeUnprovenStandbys() {
+	for _, n := range s.nodes {
+		if _, linked := s.senderRow(&n); n.ID != s.primary && !n.isRemoved() && !(linked && n.Link.Proven) {
+			s.emit(Action{Kind: Probe, Node: n.ID})
+		}
 	}
 }
 
@@ -55,7 +71,7 @@ func (s *stepper) updateAcknowledged(r Report, flushed cluster.LSN) {
 }
 
 // syncFromReport derives three values from a primary's report: the synchronous set, the number of
-// standbys that currently acknowledge commits, and the position that Acks known members have flushed. A
+// standbys that currently acknowledge commits, and the position that Acks of them have flushed. A
 // failover queries all but Acks-1 members, so it reaches one that has this position.
 func (s *stepper) syncFromReport(r Report) (now cluster.Synchronous, active int, flushed cluster.LSN) {
 	now.Acks, now.WALStores = r.Acks, r.SyncStores
@@ -67,9 +83,8 @@ func (s *stepper) syncFromReport(r Report) (now cluster.Synchronous, active int,
 		if f.SyncState != "potential" {
 			active++
 		}
-		if s.addToSyncSet(&now, s.primary, f) {
-			ends = append(ends, f.Flushed)
-		}
+		s.addToSyncSet(&now, f)
+		ends = append(ends, f.Flushed)
 	}
 	slices.Sort(ends)
 	if len(ends) >= r.Acks && r.Acks > 0 {
@@ -83,56 +98,48 @@ func (f Follower) isSynchronous() bool {
 	return f.SyncState == "sync" || f.SyncState == "quorum" || f.SyncState == "potential"
 }
 
-// findUnknownSenders returns the WAL senders of the synchronous standbys that match no node or WAL
-// store.
+// addToSyncSet adds follower f of the primary to a synchronous set, as a WAL store, a node or a stranger.
+func (s *State) addToSyncSet(set *cluster.Synchronous, f Follower) {
+	switch n := s.provenStandby(s.primary, f.PID); {
+	case f.IsStore:
+		set.WALStores = union(set.WALStores, []string{f.Name})
+	case n != nil:
+		set.Members = union(set.Members, []cluster.NodeID{n.ID})
+	default:
+		set.Others++
+	}
+}
+
+// findUnknownSenders returns the WAL senders of the synchronous standbys that are strangers.
 func (s *State) findUnknownSenders(r Report) (all []int) {
 	for _, f := range r.Followers {
-		if f.isSynchronous() && !f.IsStore && len(s.nodesForFollower(s.primary, f)) == 0 {
+		if f.isSynchronous() && !f.IsStore && s.provenStandby(s.primary, f.PID) == nil {
 			all = append(all, f.PID)
 		}
 	}
 	return all
 }
 
-// identifyUnknownSenders corrects the synchronous sets when an unknown standby turns out to be a node.
-// That takes the node's own report, which may arrive after the primary's.
+// identifyUnknownSenders corrects the synchronous sets when a stranger turns out to be a node. That takes
+// the node's own report, which may arrive after the primary's.
 func (s *stepper) identifyUnknownSenders() {
 	before := s.sync.set
 	s.sync.unknownSenders = slices.DeleteFunc(slices.Clone(s.sync.unknownSenders), func(pid int) bool {
-		f, ok := s.nodes[s.primary].Last.followerByPID(pid)
-		if !ok {
-			return false
+		n := s.provenStandby(s.primary, pid)
+		if n != nil {
+			s.sync.set, s.sync.reported = withIdentified(s.sync.set, n.ID), withIdentified(s.sync.reported, n.ID)
 		}
-		nodes := s.nodesForFollower(s.primary, f)
-		if len(nodes) == 0 {
-			return false
-		}
-		if s.sync.set.Equal(s.sync.reported) { // If the sets differ, sync.set.Others may also count standbys that have left.
-			s.sync.set = withIdentified(s.sync.set, nodes)
-		}
-		s.sync.reported = withIdentified(s.sync.reported, nodes)
-		return true
+		return n != nil
 	})
 	if !s.sync.set.Equal(before) {
 		s.save()
 	}
 }
 
-// addSyncMember adds a standby that may be any of nodes to set. If nodes is empty, it counts the
-// standby in Others and returns false.
-func addSyncMember(set *cluster.Synchronous, nodes []cluster.NodeID) bool {
-	if len(nodes) == 0 {
-		set.Others++
-		return false
-	}
-	set.Members = union(set.Members, nodes)
-	return true
-}
-
-// withIdentified returns set with one of its Others replaced by nodes.
-func withIdentified(set cluster.Synchronous, nodes []cluster.NodeID) cluster.Synchronous {
+// withIdentified returns set with one of its Others replaced by a node.
+func withIdentified(set cluster.Synchronous, id cluster.NodeID) cluster.Synchronous {
 	set.Others = max(0, set.Others-1)
-	set.Members = union(set.Members, nodes)
+	set.Members = union(set.Members, []cluster.NodeID{id})
 	return set
 }
 
@@ -161,6 +168,9 @@ func union[T cmp.Ordered](a, b []T) []T {
 // whose commits have waited for the WAL stores from the start (names is not empty), because the stores
 // then have everything.
 func (s *State) syncAfterPromotion(node cluster.NodeID, names string) cluster.Synchronous {
+	if names == noStandbyNames {
+		names = ""
+	}
 	stores := cluster.Synchronous{Acks: cluster.RequiredAcks(names), WALStores: union(cluster.StandbyNames(names), nil)}
 	switch {
 	case s.sync.set.Acks == 0:
@@ -190,10 +200,10 @@ func (s *stepper) checkQuorum(found []candidate) error {
 		return nil
 	}
 	if len(missing) == 0 {
-		return Refuse("Supply the WAL of those standbys through restore_command, or run PROMOTE NODE n FORCE and lose the "+
-			"commits that only they have.",
-			"commits waited for %d of the synchronous standbys, and %d of those standbys are not pgherd nodes: they may have "+
-				"commits that no reachable standby has",
+		return Refuse("List those standbys in nodes, or give them an application_name that synchronous_standby_names does not "+
+			"match. If the primary is gone, run PROMOTE NODE n FORCE and lose the commits that only they have.",
+			"commits waited for %d of the synchronous standbys, and %d of those standbys are not pgherd nodes: "+
+				"they may have commits that no reachable standby has",
 			s.sync.set.Acks, s.sync.set.Others)
 	}
 	hint := fmt.Sprintf("Start %s, or run PROMOTE NODE n FORCE and lose the commits that exist only there.", strings.Join(missing, " or "))

@@ -37,7 +37,7 @@ func (s *State) Receivers(e Probed) (cluster.Receivers, bool) {
 	}
 	r := cluster.Receivers{Primary: e.Node, QueriedAt: e.Report.Began, End: e.Report.Received}
 	for _, f := range e.Report.Followers {
-		if len(s.nodesForFollower(e.Node, f)) == 0 {
+		if s.standbyOfSender(e.Node, f.PID) == nil {
 			r.List = append(r.List, cluster.Receiver{Name: f.Name, State: f.State, SyncState: f.SyncState,
 				Written: f.Written, Flushed: f.Flushed})
 		}

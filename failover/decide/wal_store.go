@@ -115,16 +115,6 @@ func syncStoreNames(p *nodeView) (names []string) {
 // commit, so either is enough for a failover.
 func storeQuorum(stores int) int { return stores/2 + 1 }
 
-// addToSyncSet adds follower f of node from to a synchronous set, and reports whether f is a WAL store
-// or a known node.
-func (s *State) addToSyncSet(set *cluster.Synchronous, from cluster.NodeID, f Follower) bool {
-	if f.IsStore {
-		set.WALStores = union(set.WALStores, []string{f.Name})
-		return true
-	}
-	return addSyncMember(set, s.nodesForFollower(from, f))
-}
-
 // withStores returns f with the WAL stores that can continue its WAL without a gap. A store and a
 // standby on the same timeline have received the same stream, so their WAL agrees where it overlaps.
 func (f Result) withStores(stores []StoredWAL) Result {

@@ -48,6 +48,8 @@ type Failover struct {
 	// Synchronous is the number of synchronous standbys that pgherd configures; 0 leaves the setting to
 	// the administrator.
 	Synchronous int `yaml:"synchronous"`
+	// SynchronousStrict makes commits wait while no standby is available, instead of continuing without one.
+	SynchronousStrict bool `yaml:"synchronous_strict"`
 
 	// AutoFailback attaches a standby that was down once it streams again.
 	AutoFailback bool `yaml:"auto_failback"`
@@ -84,6 +86,9 @@ func (v validator) checkFailover(f Failover) {
 	checkMin(v, "failover.stall_timeout", f.StallTimeout, time.Second)
 	checkMin(v, "failover.restart_grace", f.RestartGrace, 0)
 	checkRange(v, "failover.synchronous", f.Synchronous, 0, MaxNodes-1)
+	if f.SynchronousStrict && f.Synchronous == 0 {
+		v.failf("failover.synchronous_strict", "requires failover.synchronous; set that key to 1 or more")
+	}
 	checkMin(v, "failover.auto_failback_interval", f.AutoFailbackInterval, 0)
 	checkMin(v, "failover.command_timeout", f.CommandTimeout, time.Millisecond)
 	v.checkCommand("failover.failover_command", f.FailoverCommand)

@@ -15,7 +15,8 @@ func Failover(cfg *config.Config, nodes []cluster.Node) decide.Config {
 		FailoverTimeout: f.Timeout, SwitchoverTimeout: f.SwitchoverTimeout, CatchupTimeout: f.CatchupTimeout,
 		// The engine would replace 0 with its default.
 		StallTimeout: f.StallTimeout, RestartGrace: max(f.RestartGrace, 1), MaximumLag: max(uint64(f.MaximumLag), 1),
-		Synchronous: f.Synchronous, PoolSize: largestPool(cfg.Pool), Priorities: perNode(cfg, func(n config.Node) int { return n.FailoverPriority }),
+		Synchronous: f.Synchronous, SyncStrict: f.SynchronousStrict,
+		PoolSize: largestPool(cfg.Pool), Priorities: perNode(cfg, func(n config.Node) int { return n.FailoverPriority }),
 		ManualFailback: !f.AutoFailback, FailbackInterval: f.AutoFailbackInterval, KeepFalsePrimary: !f.DetachFalsePrimary,
 		Hooks: decide.Hooks{Failover: f.FailoverCommand, Failback: f.FailbackCommand,
 			FollowPrimary: f.FollowPrimaryCommand, Timeout: f.CommandTimeout}}
