@@ -21,6 +21,7 @@ const (
 // checkClients reports what keeps clients from being served although there may be a primary.
 func (c *checker) checkClients(ctx context.Context) {
 	c.checkGates()
+	c.checkCatalogs()
 	groups, err := c.Traffic.ClientGroups(ctx)
 	if err != nil {
 		return // The session has been canceled, or pgherd is stopping.
@@ -38,6 +39,21 @@ func (c *checker) checkClients(ctx context.Context) {
 	if c.snap.WritableNode() != cluster.NoNode { // Otherwise the clients wait for a primary.
 		c.checkWaits(groups)
 	}
+}
+
+// checkCatalogs reports the databases in which pgherd takes the slow, safe path for lack of a catalog.
+func (c *checker) checkCatalogs() {
+	list := c.Traffic.UnreadableCatalogs()
+	if len(list) == 0 {
+		return
+	}
+	first := slices.MinFunc(list, func(a, b report.UnreadableCatalog) int { return strings.Compare(a.Database, b.Database) })
+	where := describeDatabase(first.Database)
+	if len(list) > 1 {
+		where += fmt.Sprintf(" and %d more", len(list)-1)
+	}
+	c.add("catalog", "warning", "in "+where+", reads go to the primary, and sessions that write or call functions keep their server connections: "+first.Error,
+		"let monitor.user or the application's role connect to the database and read its system catalogs")
 }
 
 // checkGates reports the effects of PAUSE, SUSPEND, KILL and DISABLE.

@@ -65,6 +65,7 @@ type Traffic interface {
 	History() []report.Interval // History returns the recent intervals, oldest first.
 	Statements(ctx context.Context) ([]report.Statement, error)
 	ResetStatements(ctx context.Context) error
+	UnreadableCatalogs() []report.UnreadableCatalog
 }
 
 // Deps holds the dependencies of a Console. Admins, StatsUsers, Fleet, Senders, Ports, Problems,

@@ -267,3 +267,5 @@ func (e *fakeEngines) recordGateCall(call, database string) report.Gate {
 func (e *fakeEngines) Gate(database string) report.Gate {
 	return report.Gate{Paused: database == "held", Disabled: database == "held", Suspended: database == "held" || e.suspended.Load()}
 }
+
+func (e *fakeEngines) UnreadableCatalogs() []report.UnreadableCatalog { return nil }

@@ -10,8 +10,8 @@ import (
 // database, because pgherd does not consult the search path.
 type Name struct{ Schema, Name string }
 
-// Catalog is an immutable snapshot of a database's functions and relations. A nil Catalog stands for
-// one that could not be read: functions then count as writes, and relations as plain tables.
+// Catalog is an immutable snapshot of a database's functions and relations. A nil Catalog means that
+// catalogs are not consulted: functions then count as writes, and relations as plain tables.
 type Catalog struct {
 	readOnlyFunctions map[Name]struct{} // readOnlyFunctions holds the names under which no function is volatile.
 	// shadowingFunctions holds the volatile functions that have the name of a built-in function.
@@ -19,6 +19,8 @@ type Catalog struct {
 	primaryOnly        map[Name]struct{}     // primaryOnly holds the relations that can or should be read only on the primary.
 	keys               map[string][][]string // keys holds the columns of each unique key, by table name.
 	pending            bool                  // pending is set while the catalog has yet to be read or reread.
+	unknownCode        bool                  // See WithUnknownCode.
+	unknownRelations   bool                  // See WithUnknownRelations.
 	reach              reachTable
 
 	unaudited       bool // See Database.Unaudited.
@@ -30,6 +32,8 @@ type Catalog struct {
 	events          sqlparse.SideEffects // events holds the side effects of the event triggers that DDL fires.
 	// unknown holds the side effects assumed for functions that are not in the snapshot.
 	unknown sqlparse.SideEffects
+	// all holds the side effects of all functions and relations together.
+	all sqlparse.SideEffects
 }
 
 // Database holds the rows read from a database's system catalogs, from which NewCatalog builds a
@@ -53,9 +57,11 @@ type Database struct {
 	CachesSequences bool
 }
 
-// PendingCatalog returns the Catalog to use while a database's catalog is being read. It assumes that
+// PendingCatalog returns the Catalog to use until a database's catalog has been read. It assumes that
 // any function may write and any table may be unlogged.
-func PendingCatalog() *Catalog { return &Catalog{pending: true, unknown: anySideEffects} }
+func PendingCatalog() *Catalog {
+	return &Catalog{pending: true, unknownCode: true, unknown: anySideEffects}
+}
 
 // CatalogFunction describes one function of a database.
 type CatalogFunction struct {

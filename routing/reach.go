@@ -17,20 +17,21 @@ const (
 	ReachImmutable
 	// ReachRule is a rewrite rule for INSERT, UPDATE or DELETE.
 	ReachRule
-	// ReachUnknown is a relation that did not exist when the catalog was read.
-	ReachUnknown
 	// ReachSettings is set_config.
 	ReachSettings
 	// ReachCancel is pg_cancel_backend.
 	ReachCancel
 	// ReachTerminate is pg_terminate_backend.
 	ReachTerminate
+	// ReachCode is a function that is not on the allow-list. Whatever its source seems to say, it may
+	// leave state in the backend.
+	ReachCode
 
 	reachPrimary // a function uses an object whose state differs on a standby
 	reachNode    // the result describes the node, not the data
 
 	// reachAnything is assumed for objects that the catalog does not describe.
-	reachAnything = ReachUnproven | ReachImmutable | ReachRule
+	reachAnything = ReachUnproven | ReachCode | ReachImmutable | ReachRule
 )
 
 // Has reports whether any of the given bits is set.
@@ -66,12 +67,12 @@ type Relation struct {
 	Rules bool // one of them has a rule for INSERT, UPDATE or DELETE
 }
 
-// Reach returns what a statement can get to. A catalog that is pending or could not be read
+// Reach returns what a statement can get to. A catalog that is nil or pending
 // proves nothing about the objects that the statement names.
 func (c *Catalog) Reach(f *sqlparse.Facts) Reach {
 	r := ReachOfText(f)
 	if f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic) {
-		r |= ReachUnproven | ReachRule
+		r |= ReachUnproven | ReachCode | ReachRule
 		if c == nil || c.pending || c.reach.dynamic.Has(ReachImmutable) {
 			r |= ReachImmutable
 		}
@@ -118,7 +119,7 @@ func (c *Catalog) reachBesideFunctions(f *sqlparse.Facts) Reach {
 		t := &f.Tables[i]
 		read, known := c.reach.reads[t.Name]
 		if !known {
-			read = reachAnything | ReachUnknown
+			read = reachAnything
 		}
 		if r |= read; t.Written {
 			r |= c.reach.writes[t.Name]
@@ -145,7 +146,7 @@ func reachOfName(function string) Reach {
 
 // RelationCount returns how many relation names the catalog knows.
 func (c *Catalog) RelationCount() int {
-	if c == nil {
+	if c == nil || c.pending {
 		return 0
 	}
 	return len(c.reach.reads)

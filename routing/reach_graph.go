@@ -145,8 +145,8 @@ func (g *reachGraph) addDependency(d Dependency) {
 
 func (g *reachGraph) addView(v *CatalogView) {
 	view := Object{ReadObject, v.Name.Name}
-	if v.Locks {
-		g.mark(view, ReachUnproven)
+	if v.Locks { // This includes the views that have not been read yet.
+		g.mark(view, ReachUnproven|ReachCode)
 	}
 	for _, f := range v.Calls {
 		if f.Schema != "pg_catalog" {
@@ -220,7 +220,7 @@ func (f *CatalogFunction) ownReach() (r Reach) {
 	if f.Immutable {
 		r |= ReachImmutable
 	}
-	return r | ReachUnproven
+	return r | ReachUnproven | ReachCode
 }
 
 // builtInReach is the Reach of one of PostgreSQL's own functions or views.

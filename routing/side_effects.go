@@ -16,7 +16,7 @@ type CatalogRelation struct {
 // does not know may have any side effect.
 func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
 	if c == nil {
-		c = &unreadableCatalog
+		c = &noCatalog
 	}
 	for i := range f.Functions {
 		l = c.join(l, c.callSideEffects(&f.Functions[i]))
@@ -27,7 +27,7 @@ func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
 	if f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.MultiStatement) {
 		return l
 	}
-	if len(c.onWrite) == 0 && !c.pending {
+	if len(c.onWrite) == 0 && !c.pending && !c.unknownRelations {
 		return l
 	}
 	for i := range f.Tables {
@@ -43,7 +43,7 @@ func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
 // the functions and relations that those words could name.
 func (c *Catalog) SideEffectsOfSQL(sql string) sqlparse.SideEffects {
 	if c == nil {
-		c = &unreadableCatalog
+		c = &noCatalog
 	}
 	var named sqlparse.SideEffects
 	if c.pending {
@@ -57,26 +57,11 @@ func (c *Catalog) SideEffectsOfSQL(sql string) sqlparse.SideEffects {
 	return l
 }
 
-// unreadableCatalog stands for a catalog that could not be read.
-var unreadableCatalog = Catalog{pending: true, unknown: anySideEffects}
+// noCatalog stands for a nil Catalog.
+var noCatalog = Catalog{pending: true, unknown: anySideEffects}
 
 // anySideEffects is assumed for code that has not been analyzed.
 var anySideEffects = sqlparse.SideEffects{State: sqlparse.StateQueryable | sqlparse.StateLocks}
-
-// Pending reports whether the catalog is still to be read.
-func (c *Catalog) Pending() bool { return c != nil && c.pending }
-
-// Outdated returns the catalog to use from a DDL change until the next read. An object may then have
-// its known side effects, those of the new definitions (defined), or those assumed for unknown code.
-func (c *Catalog) Outdated(defined sqlparse.SideEffects) *Catalog {
-	if c == nil {
-		c = &unreadableCatalog
-	}
-	next := &Catalog{pending: true, functions: c.functions, onRead: c.onRead, onWrite: c.onWrite, events: c.events}
-	next.unknown.Merge(c.unknown)
-	next.unknown.Merge(sqlparse.SideEffects{State: defined.State & (sqlparse.StateHidden | sqlparse.StateProcess), Settings: defined.Settings, LocalSettings: defined.LocalSettings, Prepared: defined.Prepared})
-	return next
-}
 
 // join merges more into l, with a fast path for the common case that more is empty.
 func (c *Catalog) join(l, more sqlparse.SideEffects) sqlparse.SideEffects {
@@ -98,17 +83,27 @@ func (c *Catalog) callSideEffects(f *sqlparse.Function) sqlparse.SideEffects {
 	return l
 }
 
-// tableSideEffects returns the side effects of a statement that names a table. If the catalog is
-// unreadable, only writes are assumed to have side effects, so that reads do not all slow down.
+// tableSideEffects returns the side effects of a statement that names a table.
 func (c *Catalog) tableSideEffects(t *sqlparse.Table) sqlparse.SideEffects {
 	l := c.onRead[Name{t.Schema, t.Name}]
 	if t.Written {
 		l = c.onWrite[Name{t.Schema, t.Name}]
 	}
-	if c.pending && t.Schema != "pg_catalog" && (t.Written || c != &unreadableCatalog) {
+	switch {
+	case t.Schema == "pg_catalog":
+	case c.pending:
 		l = c.join(l, c.unknown)
+	case c.unknownRelations && c.mayRunCode(t):
+		some := c.all
+		some.State &^= sqlparse.StateHidden | sqlparse.StateProcess // They would pin every writer for good.
+		l = c.join(l, some)
 	}
 	return l
+}
+
+// AllSideEffects returns the side effects that any function or relation of the database may have.
+func (c *Catalog) AllSideEffects() (l sqlparse.SideEffects) {
+	return c.join(c.join(l, c.unknown), c.all)
 }
 
 // addSideEffects records the side effects of functions and relations under their qualified and
@@ -119,6 +114,7 @@ func (c *Catalog) addSideEffects(d *Database) {
 		f := &d.Functions[i]
 		c.addUnderBothNames(c.functions, f.Name, f.SideEffects)
 		c.unknown.Merge(sqlparse.SideEffects{Settings: f.Settings, LocalSettings: f.SideEffects.LocalSettings, Prepared: f.Prepared})
+		c.all.Merge(f.SideEffects)
 		if f.Event {
 			c.events.Merge(f.SideEffects)
 		}
@@ -126,6 +122,7 @@ func (c *Catalog) addSideEffects(d *Database) {
 	for i := range d.Relations {
 		r := &d.Relations[i]
 		c.addUnderBothNames(c.onWrite, r.Name, r.SideEffects)
+		c.all.Merge(r.SideEffects)
 		if r.OnRead {
 			c.addUnderBothNames(c.onRead, r.Name, r.SideEffects)
 		}

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/catalog"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -12,11 +14,7 @@ func (s *session) reach(f *sqlparse.Facts) routing.Reach {
 	if s.config().Catalogs == nil {
 		return routing.ReachOfText(f)
 	}
-	r := s.catalog().Reach(f)
-	if r.Has(routing.ReachUnknown) && f.Kind != sqlparse.DDL {
-		s.dbCatalog.NoteMissingRelation()
-	}
-	return r
+	return s.catalog().Reach(f)
 }
 
 // resolveFacts returns the facts of a statement, corrected by the configuration and the catalog.
@@ -32,13 +30,22 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 // functions. On the first use of a database it waits briefly for the catalog, so that a session is not
 // pinned to its server connection only because a function is still unknown.
 func (s *session) sideEffects(f *sqlparse.Facts) sqlparse.SideEffects {
-	return s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffects(f) })
+	return s.withTemporaryCode(s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffects(f) }), f)
+}
+
+// withTemporaryCode adds the side effects of the session's temporary objects to those of a statement that
+// may use them.
+func (s *session) withTemporaryCode(l sqlparse.SideEffects, f *sqlparse.Facts) sqlparse.SideEffects {
+	if temporary := s.OnServer.TemporaryCode(); temporary != nil && s.catalog().MayRunCode(f) {
+		l.Merge(*temporary)
+	}
+	return l
 }
 
 // sideEffectsOfSQL returns the possible session side effects of SQL that the parser does not
 // understand.
-func (s *session) sideEffectsOfSQL(text []byte) sqlparse.SideEffects {
-	return s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfSQL(string(text)) })
+func (s *session) sideEffectsOfSQL(text string) sqlparse.SideEffects {
+	return s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfSQL(text) })
 }
 
 // lookUpSideEffects applies lookUp to the catalog snapshot. If the snapshot is pending and a fresh one
@@ -50,7 +57,7 @@ func (s *session) lookUpSideEffects(lookUp func(*routing.Catalog) sqlparse.SideE
 	}
 	c := s.catalog()
 	l := lookUp(c)
-	if c.Pending() && l.State != 0 && (s.dbCatalog.IsPlaceholder(c) || l.State.Has(sqlparse.StateHidden)) {
+	if c.Pending() && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) && s.dbCatalog.WorthAwaiting() {
 		s.exchange.progress.yielded = true
 		s.exchange.task.Await(s.dbCatalog.Await)
 		c = s.catalog()
@@ -85,10 +92,25 @@ func (s *session) catalog() *routing.Catalog {
 	return s.catalogEntry().Snapshot()
 }
 
+// catalogVersion returns the version of the catalog snapshot, or 0 if the session's isolation does not
+// depend on one.
+func (s *session) catalogVersion() uint64 {
+	if s.InSessionMode() || s.config().Catalogs == nil {
+		return 0
+	}
+	return s.catalogEntry().Version()
+}
+
 // catalogEntry returns the cache entry for the session's database, and remembers it in the session.
 func (s *session) catalogEntry() *catalog.Entry {
-	if s.dbCatalog == nil {
+	if s.dbCatalog == nil || s.dbCatalog.Forgotten() {
 		s.dbCatalog = s.cluster.catalogs.ForDatabase(s.nodeDatabase())
+		s.dbCatalog.SetAccount(s.cluster.pools, pool.Key{Database: s.Database, User: s.serverUser()})
 	}
 	return s.dbCatalog
+}
+
+// UnreadableCatalogs lists the databases in use whose catalog could not be read.
+func (s *Server) UnreadableCatalogs() []report.UnreadableCatalog {
+	return s.cluster.catalogs.Unreadable()
 }

@@ -184,47 +184,61 @@ func patternsOf(t *testing.T, text string) []*regexp.Regexp {
 	return all
 }
 
-// fakeCatalogReader returns a catalog snapshot without functions, or an error.
-type fakeCatalogReader struct {
+// countingReader counts the reads of the catalog, and can make them fail.
+type countingReader struct {
+	catalog.Query
 	calls atomic.Int32
 	fails atomic.Bool
 }
 
-func (s *fakeCatalogReader) ReadCatalog(context.Context, string, *catalog.ReadState) (*routing.Catalog, error) {
+func (s *countingReader) ReadCatalog(ctx context.Context, target catalog.Target, state *catalog.ReadState) (catalog.Reading, error) {
 	s.calls.Add(1)
 	if s.fails.Load() {
-		return nil, errors.New("no")
+		return catalog.Reading{}, errors.New("no")
 	}
-	// A statement that names an unknown relation would cause another read after a second.
-	return routing.NewCatalog(&routing.Database{PrimaryOnly: []routing.Name{{Schema: "public", Name: "scratch"}},
-		AllRelations: []routing.Relation{{Name: "pg_class"}}}), nil
+	return s.Query.ReadCatalog(ctx, target, state)
+}
+
+// countReads makes the rig read catalogs through a countingReader.
+func (r *rig) countReads() *countingReader {
+	reader := &countingReader{Query: catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}}
+	r.reconfigure(func(c *rigConfig) { c.Catalogs = reader })
+	return reader
 }
 
 // TestCatalogExpires checks that a catalog is read once for many statements, and again when it is used
-// after relcache_expire. Queries continue if the catalog cannot be read.
+// after relcache_expire. If it cannot be read after DDL, queries continue on the primary.
 func TestCatalogExpires(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "in_hot_standby")
 	r := newRig(t, 1, nil)
-	reader := &fakeCatalogReader{}
 	c := r.connect()
 	r.execAll(c, "create function here()"+standbyProbeBody)
-	r.reconfigure(func(c *rigConfig) {
-		c.Catalogs, c.Judge = reader, routing.NewClassifier(routing.Lists{ReadOnly: patternsOf(t, "here")})
-	})
+	r.awaitCaughtUp()
+	reader := r.countReads()
+	r.awaitFirstCatalog()
 	query := "select here() from pg_class limit 1"
 	r.wantNode(c, true, query)
+	before := reader.calls.Load()
 	for range 20 {
 		r.ranOnStandby(c, query)
 	}
-	if n := reader.calls.Load(); n != 1 {
-		t.Errorf("read %d times", n)
+	if n := reader.calls.Load() - before; n != 0 {
+		t.Errorf("read %d more times", n)
 	}
 	r.reconfigure(func(c *rigConfig) { c.RelcacheExpire = 10 * time.Millisecond })
 	r.execAll(c, "create sequence s")
-	pgtest.Await(t, 20*time.Second, "a third reading", func() bool { r.ranOnStandby(c, query); return reader.calls.Load() >= 3 })
+	pgtest.Await(t, 20*time.Second, "three more reads", func() bool { r.ranOnStandby(c, query); return reader.calls.Load() >= before+3 })
 	r.reconfigure(func(c *rigConfig) { c.RelcacheExpire = time.Minute }) // A statement may take longer than 10 ms.
 	reader.fails.Store(true)
-	r.execAll(c, "create sequence s2")
+	await(t, func() bool {
+		r.execAll(c, "drop sequence s", "create sequence s")
+		return len(r.server.UnreadableCatalogs()) == 1
+	})
+	r.wantNode(c, false, query)
+	reader.fails.Store(false)
 	r.wantNode(c, true, query)
+	if list := r.server.UnreadableCatalogs(); len(list) > 0 {
+		t.Errorf("still reported: %v", list)
+	}
 }

@@ -13,19 +13,37 @@ import (
 // noteCalls records the side effects that a statement may have through user-defined functions. Some
 // functions execute dynamic SQL, which may come from the query or from its parameters.
 func (u *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
-	l := u.session.sideEffects(f)
+	s := u.session
+	version, dynamic := s.catalogVersion(), ""
+	l := s.sideEffects(f)
 	if f.Kind == sqlparse.Unknown || (f.State | l.State).Has(sqlparse.StateDynamic) {
-		l.Merge(u.session.sideEffectsOfSQL(text()))
+		dynamic = string(text())
+		l.Merge(s.sideEffectsOfSQL(dynamic))
 		if typ, size := wire.Peek(u.input.Pending()); typ != wire.Query {
-			l.Merge(u.session.sideEffectsOfSQL(u.input.Pending()[:min(size, len(u.input.Pending()))]))
+			l.Merge(s.sideEffectsOfSQL(string(u.input.Pending()[:min(size, len(u.input.Pending()))])))
 		}
+	}
+	u.noteUnconfirmed(f, version, dynamic)
+	if f.Traits.Has(sqlparse.SessionState) && f.State.Has(sqlparse.StateTemporary) && version != 0 {
+		u.noteTemporaryCode(string(text()))
+		l = s.withTemporaryCode(l, f)
 	}
 	if l.State == 0 {
 		return
 	}
+	s.server.Plans.Residue.RecordCode()
 	u.pipeline.Open().AddSideEffects(l)
 	for _, name := range l.Prepared {
 		u.prepareForFunction(name)
+	}
+}
+
+// noteTemporaryCode records the settings that the functions and defaults of new temporary objects may set.
+// The catalog snapshot does not have such objects.
+func (u *exchange) noteTemporaryCode(definition string) {
+	l := u.session.sideEffectsOfSQL(definition)
+	if l.State &^= sqlparse.StateTemporary; l.State != 0 {
+		u.session.OnServer.AddTemporaryCode(l)
 	}
 }
 
@@ -60,7 +78,7 @@ func (u *exchange) applyEffects(e *state.Effects, after wire.TxStatus) {
 	c := s.Apply(e, state.Outcome{Server: s.server, Encoding: s.currentEncoding(), Failed: u.current.failed, After: after})
 	s.route.OwnCommits = s.route.OwnCommits || c.SetsCommitMode
 	if c.Defined != nil {
-		s.catalogEntry().Invalidate(*c.Defined)
+		u.invalidateCatalog(*c.Defined)
 	}
 	if c.SettingsChanged {
 		s.updateRouting()
@@ -70,13 +88,20 @@ func (u *exchange) applyEffects(e *state.Effects, after wire.TxStatus) {
 	}
 }
 
-// queryState sends the state query if some session state is unknown and nothing else is in progress,
-// and reports whether it did. The query would drop a streamed unnamed statement, so it waits until that
+// queryState sends the catalog check or the state query if one is needed and nothing else is in progress,
+// and reports whether it did. A query would drop a streamed unnamed statement, so it waits until that
 // statement is replaced. The session keeps its connection until then anyway.
 func (u *exchange) queryState() bool {
 	s := u.session
-	if s.OnServer.Unknown() == 0 || s.server == nil || s.Tx.Status() != wire.TxIdle || !u.pipeline.Idle() ||
+	unconfirmed := s.OnServer.Unconfirmed()
+	if s.OnServer.Unknown() == 0 && unconfirmed == nil || s.server == nil || s.Tx.Status() != wire.TxIdle || !u.pipeline.Idle() ||
 		u.pipeline.Skipping() || u.input.FrameRemaining() > 0 || u.output.Streaming() || s.Statements.Unnamed.StreamedOn(s.server) {
+		return false
+	}
+	if unconfirmed != nil && u.confirmStatements(unconfirmed) {
+		return true
+	}
+	if s.OnServer.Unknown() == 0 {
 		return false
 	}
 	u.request = wire.AppendQuery(u.request, s.StateSQL(s.server, s.User))

@@ -40,6 +40,7 @@ func (u *exchange) discardForeignState() {
 // an error, the statement must be refused; that happens only to a Query with several statements.
 func (u *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 	s := u.session
+	version := s.catalogVersion()
 	reach := u.reachOf(f)
 	if reach.Has(routing.ReachUnproven) && s.leasedNode.role == cluster.Primary {
 		u.pipeline.Open().AddUnproven()
@@ -47,6 +48,7 @@ func (u *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 	if s.InSessionMode() {
 		return nil
 	}
+	u.noteResidue(f, reach, version)
 	if !u.guardSequences(f, simple) {
 		return pgerr.NoSequenceValue()
 	}

@@ -145,11 +145,11 @@ func TestAuditedDatabases(t *testing.T) {
 		database := fmt.Sprint("audit", i)
 		r.cluster.Exec(0, "create database "+database)
 		mustExec(t, r.connect("dbname="+database), strings.ReplaceAll(c.sql, "#", database))
-		snapshot, err := catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}.ReadCatalog(t.Context(), database, new(catalog.ReadState))
+		read, err := catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}.ReadCatalog(t.Context(), catalog.Target{Database: database}, new(catalog.ReadState))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := snapshot.MayRecordSQL(&sqlparse.Facts{}); got != c.recordsSQL {
+		if got := read.Catalog.MayRecordSQL(&sqlparse.Facts{}); got != c.recordsSQL {
 			t.Errorf("%s: %t", c.sql, got)
 		}
 	}

@@ -45,6 +45,11 @@ func (u *exchange) syncSettings() error {
 		s.updateRouting()
 	}
 	want := s.Settings.Required(s.server, s.defaults())
+	if s.mustReset() {
+		if err := u.resetBackend(want); err != nil {
+			return err
+		}
+	}
 	if s.server.Settings == want {
 		return nil
 	}
@@ -222,6 +227,11 @@ func (u *exchange) batchOverridesRejected(err error) bool {
 // sessions will use it.
 func (u *exchange) applyLoginSettings() error {
 	s := u.session
+	if s.server.Plans.Residue.Possible() { // The client must not be told the parameters of another session.
+		if err := u.resetAndWait(); err != nil {
+			return err
+		}
+	}
 	// This may be the account's first connection, so its login settings may be new.
 	s.Settings.ApplyConnectSettings(s.server.Base)
 	err := u.applySettings(s.server.Settings.Steps(s.Settings.Required(s.server, s.defaults())))

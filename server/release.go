@@ -99,7 +99,9 @@ func (u *exchange) resetAndRelease(query string) {
 		s.dropServer()
 		return
 	}
-	s.server.Settings = pool.Settings{}
+	if s.server.Settings = (pool.Settings{}); query == discardAll {
+		s.server.RecordReset()
+	}
 	s.server.Statements.Clear()
 	u.releaseServer()
 }

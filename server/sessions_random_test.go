@@ -78,6 +78,13 @@ type sessionGroup struct {
 func (c *sessionGroup) createDatabase(r *rig, definitions string) {
 	for _, on := range []*pgtest.TestCluster{r.cluster, c.reference} {
 		on.Exec(0, fmt.Sprintf("create database %s encoding '%s' locale 'C' template template0", c.database, c.encoding))
+	}
+	c.execDirectly(r, definitions)
+}
+
+// execDirectly runs SQL on both clusters, without pgherd.
+func (c *sessionGroup) execDirectly(r *rig, definitions string) {
+	for _, on := range []*pgtest.TestCluster{r.cluster, c.reference} {
 		conn, err := on.Connect(r.Context(), 0, c.database)
 		if err != nil {
 			r.Fatal(err)
@@ -119,13 +126,17 @@ func (c *sessionGroup) step(r *rig, b sqlGenerator) {
 		c.lockHolder = w
 	}
 	if w.status == 'I' && b.IntN(40) == 0 { // Replace the session with a new one.
-		w.direct.send(mTerminate())
-		w.pooled.send(mTerminate())
-		// The session's advisory locks are released by the time its connection is closed.
-		w.direct.until(0)
-		w.pooled.until(0)
+		w.leave()
 		c.all[slices.Index(c.all, w)] = c.connect(r, b)
 	}
+}
+
+// leave ends both sessions. Their advisory locks are released by the time their connections are closed.
+func (w *clientPair) leave() {
+	w.direct.send(mTerminate())
+	w.pooled.send(mTerminate())
+	w.direct.until(0)
+	w.pooled.until(0)
 }
 
 // TestRandomSessions checks that sessions get the same replies as on dedicated connections, however

@@ -1,6 +1,9 @@
 package sql
 
-import _ "embed"
+import (
+	_ "embed"
+	"strings"
+)
 
 // CatalogSources returns the source of the functions in $1, an array of OIDs as text. The columns are
 // oid (int8), language (text) and source (text). For a C function, the source is its library.
@@ -58,3 +61,32 @@ var CatalogDependencies string
 //
 //go:embed catalog_sequences.sql
 var CatalogSequences string
+
+// CatalogFingerprint returns one row of two texts, which change when the catalog does. It may run on a
+// client's server connection, and sets the parameters that it depends on for its own transaction.
+var CatalogFingerprint = `SET TRANSACTION ISOLATION LEVEL READ COMMITTED; SET LOCAL statement_timeout = '10s';
+SET LOCAL search_path = pg_catalog, pg_temp; SET LOCAL jit = off; SET LOCAL max_parallel_workers_per_gather = 0;
+` + withoutComments(catalogFingerprint)
+
+//go:embed catalog_fingerprint.sql
+var catalogFingerprint string
+
+// withoutComments removes the lines that are comments, and the indentation.
+func withoutComments(query string) string {
+	var lines []string
+	for line := range strings.Lines(query) {
+		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "--") {
+			lines = append(lines, line)
+		}
+	}
+	return strings.Join(lines, " ")
+}
+
+// The statistics of the system catalogs are often far off, as in a database that was just restored.
+// These settings keep the planner from choosing a plan whose cost is quadratic.
+const (
+	// CatalogPlanScans is for queries that read whole catalogs.
+	CatalogPlanScans = "SET enable_nestloop = off; SET enable_seqscan = on; SET max_parallel_workers_per_gather = 0; SET work_mem = '16MB'"
+	// CatalogPlanLookups is for queries that look up given objects.
+	CatalogPlanLookups = "SET enable_nestloop = on; SET enable_seqscan = off"
+)

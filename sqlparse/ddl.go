@@ -2,6 +2,7 @@ package sqlparse
 
 import (
 	"cmp"
+	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 )
@@ -71,9 +72,16 @@ func redefines(stmt *pg.Node) bool {
 	case *pg.Node_AlterTableStmt:
 		return altersRouting(n.AlterTableStmt) || callsUserFunction(stmt)
 	case *pg.Node_DropStmt:
-		return !dropsRelations(n.DropStmt.RemoveType)
+		return !dropsRelations(n.DropStmt.RemoveType) && slices.ContainsFunc(n.DropStmt.Objects, mayBePermanent)
 	}
 	return false
+}
+
+// mayBePermanent reports whether an object of a DROP statement is anything but a function in the
+// temporary schema.
+func mayBePermanent(object *pg.Node) bool {
+	name := object.GetObjectWithArgs().GetObjname()
+	return len(name) < 2 || !isTempSchema(name[0].GetString_().GetSval())
 }
 
 // callsUserFunction reports whether a statement contains a call of a function that may be user-defined.

@@ -138,17 +138,18 @@ const (
 	PinLoad             // PinLoad is LOAD.
 	PinProcess          // PinProcess is state that no reset clears; it lasts until the backend exits.
 	PinStatement        // PinStatement is a prepared statement too large to store for another connection.
+	PinUnknownCode      // PinUnknownCode is code whose side effects are unknown until the catalog has been read.
 )
 
 // String returns the reason as the admin console shows it.
 func (p Pin) String() string {
-	return [...]string{"none", "temporary table", "advisory lock", "holdable cursor", "listen", "prepare", "session set", "load", "process state", "large statement"}[p]
+	return [...]string{"none", "temporary table", "advisory lock", "holdable cursor", "listen", "prepare", "session set", "load", "process state", "large statement", "unknown code"}[p]
 }
 
 // State returns the kind of session state that causes the pin.
 func (p Pin) State() State {
 	return [...]State{PinTempTable: StateTemporary, PinAdvisoryLock: StateLocks, PinHoldCursor: StateCursors, PinListen: StateChannels,
-		PinPrepare: StatePrepared, PinSessionSet: StateHidden, PinLoad: StateHidden, PinProcess: StateProcess, PinStatement: 0}[p]
+		PinPrepare: StatePrepared, PinSessionSet: StateHidden, PinLoad: StateHidden, PinProcess: StateProcess, PinStatement: 0, PinUnknownCode: 0}[p]
 }
 
 // PinOf returns the pin for the given session state. If several kinds are set, it returns the first

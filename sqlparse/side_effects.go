@@ -1,6 +1,9 @@
 package sqlparse
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 // State is a set of kinds of session state that statements may leave on their server connection.
 type State uint16
@@ -200,7 +203,11 @@ func precedesTemporary(before string) bool {
 func (r *wordReader) classifyFirstWord(word string) {
 	switch word {
 	case "set", "reset":
-		r.readSet()
+		if word == "set" && r.setsComputedName() {
+			r.found.State |= StateSettings | StateHidden
+		} else {
+			r.readSet()
+		}
 	case "listen", "unlisten":
 		r.found.State |= StateChannels
 	case "prepare", "deallocate", "execute":
@@ -235,6 +242,21 @@ func (r *wordReader) readStatementName(verb string) {
 		ahead.next()
 	}
 	r.found.Prepared = appendNew(r.found.Prepared, []string{ahead.word})
+}
+
+// computedName matches what follows SET in a string if the parameter's name is completed at run time: by a
+// placeholder of format, by || or by concat.
+var computedName = regexp.MustCompile(`^(?i:\s+session\b)?(?:\s+[\w."]*(?:%|\{|(?:'+|\$\w*\$)\s*(?:\|\||,))|'+\s*\|\|)`)
+
+// setsComputedName reports whether the current word, SET, begins a statement that sets a parameter whose
+// name is not in the source. It excludes messages, and the SET clause of an UPDATE that is put together.
+func (r *wordReader) setsComputedName() bool {
+	switch r.prevWord {
+	case "raise", "debug", "log", "info", "notice", "warning", "exception":
+		return false
+	}
+	before := strings.TrimRight(r.in[:max(0, r.at-len(r.word))], "'E \t\r\n")
+	return !strings.HasSuffix(before, "||") && !strings.HasSuffix(before, ",") && computedName.MatchString(r.in[r.at:])
 }
 
 // readSet records the parameter that a SET or RESET names.
@@ -294,7 +316,7 @@ func (r *wordReader) readSetConfig() {
 	name := strings.TrimSpace(arguments[0])
 	name = strings.TrimSuffix(strings.TrimSuffix(name, "::text"), "::character varying")
 	constant := strings.Trim(name, "'")
-	known := constant != name && !strings.ContainsAny(constant, "'|() ")
+	known := constant != name && !strings.ContainsAny(constant, "'|() %{")
 	if len(arguments) == 3 && strings.EqualFold(strings.TrimSpace(arguments[2]), "true") {
 		if known || strings.HasPrefix(name, "$") {
 			r.addLocalSetting(strings.ToLower(constant))

@@ -110,6 +110,13 @@ func (b *Borrowed) hold(p *Pool, deadline time.Time) error {
 		}
 	}()
 	c.Socket.Attach(b.task)
+	if c.Plans.Residue.Possible() {
+		idle = false
+		if err := c.reset(b.task, deadline); err != nil {
+			return err
+		}
+		idle = true
+	}
 	b.Settings, b.Base = c.Settings, c.Base
 	b.replies <- nil
 	for !b.returned {

@@ -10,6 +10,7 @@ import (
 	"unique"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/routing"
@@ -22,6 +23,7 @@ import (
 type ReadState struct {
 	position    cluster.Token             // position is the primary's WAL position at the end of the last read.
 	systemID    string                    // systemID identifies the cluster of the last read.
+	database    string                    // database identifies the database of the last read, by its OID.
 	functions   map[int64]*cachedFunction // functions is keyed by the function's OID.
 	views       map[int64]*cachedView     // views is keyed by the OID of the view's rule.
 	unreadViews int                       // unreadViews is the number of views that remain to be read.
@@ -38,20 +40,20 @@ type cachedFunction struct {
 	library  string // library is the library of a C function, without directory and suffix.
 }
 
-// beginRead is called before a read, and recordPosition after it. beginRead clears the cache if a
-// failover may have lost what was read, because on the new primary the same row version may belong to a
-// different row.
-func (s *ReadState) beginRead(snap *cluster.Snapshot) {
-	if _, survives := snap.TranslateToken(s.position, false); !survives || s.functions == nil || s.systemID != snap.SystemID {
-		*s = ReadState{systemID: snap.SystemID, functions: map[int64]*cachedFunction{}, helperSlots: s.helperSlots}
+// beginRead is called before a read, and recordPosition after it. beginRead clears the cache if the name
+// now stands for another database, or if a failover may have lost what was read. The same row version may
+// then belong to a different row.
+func (s *ReadState) beginRead(snap *cluster.Snapshot, found Fingerprint) {
+	database, _, _ := strings.Cut(found.Code, " ")
+	if _, survives := snap.TranslateToken(s.position, false); !survives || s.functions == nil || s.systemID != snap.SystemID || s.database != database {
+		*s = ReadState{systemID: snap.SystemID, database: database, functions: map[int64]*cachedFunction{}, helperSlots: s.helperSlots}
 	}
 	s.position = cluster.Token{Epoch: snap.Epoch, LSN: cluster.MaxLSN}
 }
 
 // recordPosition stores the primary's current WAL position, which covers everything that s has cached.
-func (s *ReadState) recordPosition(ctx context.Context, conn *pgx.Conn) error {
-	var position string
-	err := conn.QueryRow(ctx, sql.Position).Scan(&position)
+func (s *ReadState) recordPosition(ctx context.Context, conn *pgconn.PgConn) error {
+	position, err := queryValue[string](ctx, conn, sql.Position)
 	if err != nil {
 		return err
 	}
@@ -78,7 +80,7 @@ func scanFunction(row pgx.CollectableRow) (f functionRow, err error) {
 // readFunctions reads the database's functions into d. It determines how a call of each function
 // affects routing, which session side effects the call can have, and which relations call functions
 // with such effects.
-func (s *ReadState) readFunctions(ctx context.Context, conn *pgx.Conn, d *routing.Database) error {
+func (s *ReadState) readFunctions(ctx context.Context, conn *pgconn.PgConn, d *routing.Database) error {
 	rows, err := queryRows(ctx, conn, sql.CatalogFunctions, scanFunction)
 	if err != nil {
 		return err
@@ -133,7 +135,7 @@ const sourceBatchSize = 500
 
 // readSources reads the sources of new and changed functions, and drops deleted functions from the
 // cache.
-func (s *ReadState) readSources(ctx context.Context, conn *pgx.Conn, rows []functionRow) error {
+func (s *ReadState) readSources(ctx context.Context, conn *pgconn.PgConn, rows []functionRow) error {
 	before, missing := s.functions, map[int64]*functionRow{}
 	s.functions = make(map[int64]*cachedFunction, len(rows))
 	for i := range rows {
@@ -156,7 +158,7 @@ func (s *ReadState) readSources(ctx context.Context, conn *pgx.Conn, rows []func
 	return s.readSourceBatch(ctx, conn, batch, missing)
 }
 
-func (s *ReadState) readSourceBatch(ctx context.Context, conn *pgx.Conn, oids []string, rows map[int64]*functionRow) error {
+func (s *ReadState) readSourceBatch(ctx context.Context, conn *pgconn.PgConn, oids []string, rows map[int64]*functionRow) error {
 	if len(oids) == 0 {
 		return nil
 	}
@@ -253,7 +255,7 @@ type expression struct {
 
 // readExpressions finds the expressions that have session side effects without calling a user-defined
 // function.
-func (s *ReadState) readExpressions(ctx context.Context, conn *pgx.Conn) ([]expression, error) {
+func (s *ReadState) readExpressions(ctx context.Context, conn *pgconn.PgConn) ([]expression, error) {
 	var rules []string
 	for rule, v := range s.views {
 		if slices.ContainsFunc(v.view.Calls, func(f routing.Name) bool {
@@ -277,7 +279,7 @@ const firstUserOID = 16384
 // readCallingRelations finds the relations that call a function with session side effects, or that own
 // one of the given expressions. In the query, expressions are identified by numbers below firstUserOID,
 // which no user-defined function has.
-func readCallingRelations(ctx context.Context, conn *pgx.Conn, rows []functionRow, code map[string]*routing.FunctionEffects, expressions []expression) ([]routing.CatalogRelation, error) {
+func readCallingRelations(ctx context.Context, conn *pgconn.PgConn, rows []functionRow, code map[string]*routing.FunctionEffects, expressions []expression) ([]routing.CatalogRelation, error) {
 	sideEffects, oids := map[int64]sqlparse.SideEffects{}, []string(nil)
 	for _, f := range rows {
 		if l := code[f.Name.Name].SideEffects; l.State != 0 {

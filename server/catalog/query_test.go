@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -24,13 +25,13 @@ func TestCatalogErrors(t *testing.T) {
 	c := pgtest.Cluster(t, 0)
 	topology := cluster.NewTopology(c.Nodes(), time.Now())
 	q := Query{Credentials: cluster.Credentials{User: "nobody", Password: "wrong"}, Topology: topology}
-	if _, err := q.ReadCatalog(t.Context(), "bench", new(ReadState)); err == nil || !strings.Contains(err.Error(), "no primary") {
+	if _, err := q.ReadCatalog(t.Context(), Target{Database: "bench"}, new(ReadState)); err == nil || !strings.Contains(err.Error(), "no node") {
 		t.Errorf("without a primary: %v", err)
 	}
 	snap := topology.Current().Clone()
 	snap.Primary = 0
 	topology.Publish(snap)
-	_, err := q.ReadCatalog(t.Context(), "bench", new(ReadState))
+	_, err := q.ReadCatalog(t.Context(), Target{Database: "bench"}, new(ReadState))
 	if err == nil || !strings.Contains(err.Error(), `database "bench", as user "nobody"`) || strings.Contains(err.Error(), "wrong") {
 		t.Errorf("got %v", err)
 	}
@@ -60,12 +61,12 @@ func TestCatalogIsReadIncrementally(t *testing.T) {
 		state := new(ReadState)
 		primary := func(table string) bool {
 			t.Helper()
-			catalog, err := q.ReadCatalog(t.Context(), database, state)
+			read, err := q.ReadCatalog(t.Context(), Target{Database: database}, state)
 			if err != nil {
 				t.Fatal(err)
 			}
 			f := sqlparse.New(1).Parse([]byte("select * from " + table))
-			return !routing.NewClassifier(routing.Lists{}).Classify(f, catalog, false).ReadOnly()
+			return !routing.NewClassifier(routing.Lists{}).Classify(f, read.Catalog, false).ReadOnly()
 		}
 		if !primary("s") || !primary("v") || !primary("next") || primary("plain") {
 			t.Errorf("%s: s %v, v %v, next %v, plain %v", database, primary("s"), primary("v"), primary("next"), primary("plain"))
@@ -84,7 +85,7 @@ func TestCatalogIsReadIncrementally(t *testing.T) {
 		}
 		functions = maps.Clone(state.functions)
 		endEpoch(topology, 1) // WAL was lost, possibly including the definitions that were read.
-		if _, err := q.ReadCatalog(t.Context(), database, state); err != nil || countCommon(functions, state.functions) > 0 {
+		if _, err := q.ReadCatalog(t.Context(), Target{Database: database}, state); err != nil || countCommon(functions, state.functions) > 0 {
 			t.Errorf("%s: of %d functions %d were not read again after a failover that lost WAL (%v)", database, len(functions), countCommon(functions, state.functions), err)
 		}
 	}
@@ -104,7 +105,13 @@ func TestViewsAreReadInParallel(t *testing.T) {
 	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	c.Exec(0, "do $$ begin for i in 1..200 loop execute format('create view v%s as select now()', i); end loop; end $$")
-	open := func(ctx context.Context) (*pgx.Conn, error) { return c.Connect(ctx, 0, "bench") }
+	open := func(ctx context.Context) (*pgconn.PgConn, error) {
+		conn, err := c.Connect(ctx, 0, "bench")
+		if err != nil {
+			return nil, err
+		}
+		return conn.PgConn(), nil
+	}
 	conn, err := open(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +125,7 @@ func TestViewsAreReadInParallel(t *testing.T) {
 	r := viewReader{state: &state, missing: state.pruneViews(rows), deadline: time.Now().Add(time.Minute)}
 	var asked atomic.Int32
 	started, failed := make(chan struct{}), make(chan struct{})
-	r.startHelpers(t.Context(), func(ctx context.Context) (*pgx.Conn, error) {
+	r.startHelpers(t.Context(), func(ctx context.Context) (*pgconn.PgConn, error) {
 		<-started // If a helper ended earlier, startHelpers would give its slot to a fourth.
 		conn, err := open(ctx)
 		if asked.Add(1) > 1 {

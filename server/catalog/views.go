@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sql"
@@ -39,12 +40,9 @@ func scanView(row pgx.CollectableRow) (v viewRow, err error) {
 	return v, err
 }
 
-// connector opens another connection to the same database.
-type connector func(context.Context) (*pgx.Conn, error)
-
 // readViews reads new and changed views until the time budget is spent, and returns all views. It sets
 // s.unreadViews to the number that remain.
-func (s *ReadState) readViews(ctx context.Context, conn *pgx.Conn, connect connector) ([]routing.CatalogView, error) {
+func (s *ReadState) readViews(ctx context.Context, conn *pgconn.PgConn, connect connector) ([]routing.CatalogView, error) {
 	rows, err := queryRows(ctx, conn, sql.CatalogViews, scanView)
 	if err != nil {
 		return nil, err
@@ -99,7 +97,7 @@ func (r *viewReader) startHelpers(ctx context.Context, connect connector) {
 				defer func() { <-r.state.helperSlots }()
 				limited, cancel := context.WithDeadline(ctx, r.deadline)
 				defer cancel()
-				if conn, err := connect(limited); err == nil {
+				if conn, err := connect.open(limited); err == nil {
 					// After an error, another connection or the next catalog read fetches the views.
 					_ = r.read(ctx, conn, r.deadline)
 					closeCatalogConn(conn)
@@ -112,7 +110,7 @@ func (r *viewReader) startHelpers(ctx context.Context, connect connector) {
 }
 
 // read reads batches of views on one connection until none are left or the time end has passed.
-func (r *viewReader) read(ctx context.Context, conn *pgx.Conn, end time.Time) error {
+func (r *viewReader) read(ctx context.Context, conn *pgconn.PgConn, end time.Time) error {
 	for batchSize := 10; time.Now().Before(end); {
 		rows := r.takeBatch(batchSize)
 		if len(rows) == 0 {
@@ -154,7 +152,7 @@ func (r *viewReader) storeBatch(rows []viewRow, views map[int64]*cachedView) {
 }
 
 // readViewParts reads the functions and relations that the views use. The result is keyed by rule OID.
-func readViewParts(ctx context.Context, conn *pgx.Conn, rows []viewRow) (map[int64]*cachedView, error) {
+func readViewParts(ctx context.Context, conn *pgconn.PgConn, rows []viewRow) (map[int64]*cachedView, error) {
 	views, rules := make(map[int64]*cachedView, len(rows)), make([]string, len(rows))
 	for i, v := range rows {
 		views[v.rule], rules[i] = &cachedView{version: v.version}, strconv.FormatInt(v.rule, 10)

@@ -25,6 +25,7 @@ type QueryResult struct {
 	prepared map[string]struct{} // prepared holds the names of the prepared statements.
 	held     sqlparse.State
 	failed   bool
+	check    *Unconfirmed // check gets the row instead, if the query is the catalog check.
 }
 
 // NewQueryResult returns a result without rows.
@@ -106,6 +107,10 @@ func (r *QueryResult) AddRow(frame []byte) {
 	if len(row) != 2 {
 		return
 	}
+	if r.check != nil {
+		r.check.checkRow = [2]string(row)
+		return
+	}
 	if row[0] != "" {
 		r.settings[row[0]] = unescapeBytea(row[1])
 		return
@@ -144,6 +149,9 @@ func unescapeBytea(text string) string {
 // ApplyStateQuery applies the result of the state query to the session. If the query failed, the
 // session is pinned to its connection.
 func (s *Session) ApplyStateQuery(answer QueryResult, server *pool.Conn, parser *sqlparse.Parser) (settingsChanged bool) {
+	if answer.check != nil {
+		return false
+	}
 	asked := s.OnServer.unknown
 	s.OnServer.ClearUnknown()
 	if answer.failed {

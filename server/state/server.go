@@ -37,6 +37,9 @@ func (k *ServerState) LastWriteConn() uint64   { return k.lastWriteConn }
 type namesToQuery struct {
 	settings   []string // settings lists extension or application settings that the session may have set.
 	statements []string // statements lists prepared statements that functions may have used or changed.
+
+	unconfirmed   *Unconfirmed
+	temporaryCode *sqlparse.SideEffects
 }
 
 func (k *ServerState) queryNames() *namesToQuery {
@@ -98,6 +101,9 @@ func (s *Session) updatePin(server *pool.Conn) {
 	s.OnServer.pin = sqlparse.PinOf(s.OnServer.held)
 	if s.OnServer.pin == sqlparse.PinNone && s.OnServer.streamed {
 		s.OnServer.pin = sqlparse.PinStatement
+	}
+	if u := s.OnServer.Unconfirmed(); s.OnServer.pin == sqlparse.PinNone && u != nil && u.holds {
+		s.OnServer.pin = sqlparse.PinUnknownCode
 	}
 }
 

@@ -70,7 +70,14 @@ func (s *Session) UseSessionMode() { s.Settings.sessionMode = true }
 func (s *Session) InSessionMode() bool { return s.Settings.sessionMode }
 
 // Detach records that the session has given up its server connection.
-func (s *Session) Detach() { s.Statements.Unnamed.server, s.OnServer.listens = nil, false }
+func (s *Session) Detach() {
+	s.Statements.Unnamed.server, s.OnServer.listens = nil, false
+	if q := s.OnServer.toQuery; q != nil {
+		if q.unconfirmed, q.temporaryCode = nil, nil; len(q.settings)+len(q.statements) == 0 {
+			s.OnServer.toQuery = nil
+		}
+	}
+}
 
 // PrimaryOnly reports whether all of the session's statements must run on the primary, because of its
 // settings or because it is in session pool mode.

@@ -1,0 +1,77 @@
+package routing
+
+import (
+	"slices"
+
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// From a change of a database's catalog until the next read, sessions use a copy of the last Catalog
+// that claims only what the change cannot have touched.
+
+// Pending reports whether the catalog is still to be read.
+func (c *Catalog) Pending() bool { return c != nil && c.pending }
+
+// IsPlaceholder reports whether the catalog has never been read.
+func (c *Catalog) IsPlaceholder() bool { return c.Pending() && c.reach.reads == nil }
+
+// Outdated returns the catalog to use after DDL whose text is known. An object may then have its known
+// side effects, those of the new definitions (defined), or those assumed for unknown code.
+func (c *Catalog) Outdated(defined sqlparse.SideEffects) *Catalog {
+	if c == nil {
+		c = &noCatalog
+	}
+	next := &Catalog{pending: true, unknownCode: c.unknownCode, reach: c.reach,
+		functions: c.functions, onRead: c.onRead, onWrite: c.onWrite, events: c.events, all: c.all}
+	next.unknown.Merge(c.unknown)
+	next.unknown.Merge(sqlparse.SideEffects{State: defined.State & (sqlparse.StateHidden | sqlparse.StateProcess), Settings: defined.Settings, LocalSettings: defined.LocalSettings, Prepared: defined.Prepared})
+	return next
+}
+
+// WithUnknownCode returns the catalog to use after functions, triggers or policies have changed in an
+// unknown way. It cannot tell which custom parameters a statement sets.
+func (c *Catalog) WithUnknownCode() *Catalog {
+	next := c.Outdated(sqlparse.SideEffects{})
+	next.unknownCode = true
+	return next
+}
+
+// HasUnknownCode reports whether the database may have code that pgherd has not seen.
+func (c *Catalog) HasUnknownCode() bool { return c != nil && c.unknownCode }
+
+// WithUnknownRelations returns the catalog to use after relations have changed in an unknown way. Its
+// functions are still the same, but any of them may have been attached to a relation.
+func (c *Catalog) WithUnknownRelations() *Catalog {
+	next := *c
+	next.unknownRelations, next.cachesSequences = true, false
+	return &next
+}
+
+// MayRunCode reports whether a statement may run user-defined code if the catalog has changed. Only
+// reads of relations that ran no code before are exempt.
+func (c *Catalog) MayRunCode(f *sqlparse.Facts) bool {
+	return f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic) ||
+		slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return !called.BuiltIn }) ||
+		slices.ContainsFunc(f.IndirectCalls, func(n sqlparse.IndirectCall) bool { return c.reach.implied[n.Name].Has(ReachCode) }) ||
+		f.Kind != sqlparse.DDL && slices.ContainsFunc(f.Tables, func(t sqlparse.Table) bool { return c.mayRunCode(&t) })
+}
+
+func (c *Catalog) mayRunCode(t *sqlparse.Table) bool {
+	r, known := c.reach.reads[t.Name]
+	return t.Written || r.Has(ReachUnproven) || !known && !c.IsPlaceholder()
+}
+
+// LacksFunction reports whether a statement calls a function that may have been created after the
+// catalog was read.
+func (c *Catalog) LacksFunction(f *sqlparse.Facts) bool {
+	for i := range f.Functions {
+		called := &f.Functions[i]
+		if called.BuiltIn || c.pending || called.Schema == "pg_catalog" || called.Schema == "pg_temp" {
+			continue
+		}
+		if _, known := c.functions[Name{called.Schema, called.Name}]; !known {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,108 @@
+package server
+
+import (
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/server/catalog"
+	"github.com/pgherd/pgherd/server/pipeline"
+	"github.com/pgherd/pgherd/server/state"
+	"github.com/pgherd/pgherd/sql"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// The catalog can change without this process seeing the DDL. A statement that runs when the snapshot has
+// not been checked for a second is therefore unconfirmed. When its transaction has ended, and the client
+// has its reply, the session checks the catalog's fingerprint on its server connection. If the code has
+// changed, or was never read, the session keeps that connection until the catalog has been read. The
+// statements are then judged again, and the state query finds what they have set.
+
+// dependsOnCatalog reports whether a change of the catalog could make a statement run other code.
+func dependsOnCatalog(f *sqlparse.Facts) bool {
+	return len(f.Tables)+len(f.Functions)+len(f.IndirectCalls) > 0 || f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic)
+}
+
+// noteUnconfirmed records a statement if the snapshot that judges it has to be confirmed. version is that
+// snapshot's. dynamic holds the SQL that the statement may execute, if its facts do not show that.
+func (u *exchange) noteUnconfirmed(f *sqlparse.Facts, version uint64, dynamic string) {
+	s := u.session
+	if version == 0 || !dependsOnCatalog(f) {
+		return
+	}
+	c := s.dbCatalog.Snapshot()
+	check := !c.HasUnknownCode() && (s.dbCatalog.ClaimCheck(s.server.Node(), s.worker.loop.Now()) || c.LacksFunction(f))
+	if !check && !c.HasUnknownCode() && s.OnServer.Unconfirmed() == nil {
+		return
+	}
+	list := s.OnServer.BeginUnconfirmed(version)
+	if list.Add(f, dynamic); check {
+		list.CheckAfter = time.Now()
+	}
+}
+
+// invalidateCatalog is called when a transaction with DDL has ended. A check then shows whether the catalog
+// must be read again, which it need not be if the DDL concerned only temporary objects.
+func (u *exchange) invalidateCatalog(defined sqlparse.SideEffects) {
+	s := u.session
+	if version := s.catalogVersion(); s.catalogEntry().Invalidate(defined) && version != 0 {
+		s.OnServer.BeginUnconfirmed(version).CheckAfter = time.Now()
+	}
+}
+
+// confirmStatements takes the next step for the unconfirmed statements of a session that is between
+// transactions. It reports whether it has sent a query.
+func (u *exchange) confirmStatements(list *state.Unconfirmed) bool {
+	s, entry := u.session, u.session.catalogEntry()
+	if sent, row := list.TakeCheck(); !sent.IsZero() {
+		entry.Report(catalog.Check{Node: s.server.Node(), Primary: s.leasedNode.role == cluster.Primary,
+			Fingerprint: catalog.Fingerprint{Code: row[0], Relations: row[1]}, Sent: sent, Took: time.Since(sent)})
+	}
+	if after := list.CheckAfter; !after.IsZero() {
+		if list.CheckAfter = (time.Time{}); !entry.CheckedSince(s.server.Node(), after) {
+			u.sendCatalogCheck(list)
+			return true
+		}
+	}
+	var late sqlparse.SideEffects
+	switch version, c := entry.Version(), entry.Snapshot(); {
+	case s.leasedNode.role != cluster.Primary: // A session cannot stay on a standby, and the reset isolates it.
+	case c.HasUnknownCode() && list.MayHaveRunCode(c):
+		s.HoldForCatalog(s.server)
+		s.awaitCatalog(list)
+		return false
+	case !c.HasUnknownCode() && version != list.Version:
+		late = list.SideEffects(c)
+	}
+	s.Confirm(late, s.server)
+	return false
+}
+
+func (u *exchange) sendCatalogCheck(list *state.Unconfirmed) {
+	u.disableRetry()
+	u.request = u.appendInternal(u.request, sql.CatalogFingerprint)
+	u.stateQuery = list.BeginCheck(time.Now())
+	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.StateQuery, Visibility: pipeline.Silent})
+}
+
+// awaitCatalog arranges for confirmStatements to run again when the catalog has been read.
+func (s *session) awaitCatalog(list *state.Unconfirmed) {
+	if list.Notified {
+		return
+	}
+	list.Notified = true
+	loop, entry := s.worker.loop, s.catalogEntry()
+	entry.SetAccount(s.cluster.pools, s.server.Key)
+	entry.Notify(func() { loop.Post(func() { s.onCatalogRead(list) }) })
+}
+
+func (s *session) onCatalogRead(list *state.Unconfirmed) {
+	switch list.Notified = false; {
+	case s.closed || s.OnServer.Unconfirmed() != list:
+	case s.catalog().HasUnknownCode():
+		s.awaitCatalog(list)
+	case s.exchange != nil:
+		s.exchange.task.Wake()
+	default:
+		s.worker.loop.Go(s.handler)
+	}
+}

@@ -1,0 +1,131 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// maxUnconfirmedSize limits the memory for unconfirmed statements, in bytes. Each counts as at least
+// unconfirmedOverhead.
+const maxUnconfirmedSize, unconfirmedOverhead = 256 << 10, 1 << 10
+
+// Unconfirmed lists the statements that were judged by a catalog snapshot that may be out of date.
+type Unconfirmed struct {
+	Version uint64 // Version is the version of the snapshot when the first statement was judged.
+	// CheckAfter is the time after which the catalog must have been checked, or zero if it need not be.
+	CheckAfter time.Time
+	Notified   bool // Notified is set while a wake-up by the catalog is outstanding.
+
+	checkSent  time.Time // checkSent is when the check was sent whose result has not been taken yet.
+	checkRow   [2]string
+	statements []unconfirmedStatement
+	size       int
+	holds      bool // holds is set if the session keeps its server connection until the catalog is read.
+}
+
+type unconfirmedStatement struct {
+	facts *sqlparse.Facts
+	sql   string // sql is "" unless the statement executes strings or could not be parsed.
+}
+
+// Unconfirmed returns the session's unconfirmed statements, or nil if there is nothing to confirm.
+func (k *ServerState) Unconfirmed() *Unconfirmed {
+	if k.toQuery == nil {
+		return nil
+	}
+	return k.toQuery.unconfirmed
+}
+
+// BeginUnconfirmed is like Unconfirmed, but starts a list if there is none.
+func (k *ServerState) BeginUnconfirmed(version uint64) *Unconfirmed {
+	q := k.queryNames()
+	if q.unconfirmed == nil {
+		q.unconfirmed = &Unconfirmed{Version: version}
+	}
+	return q.unconfirmed
+}
+
+// Add adds a statement. sql is needed only if its facts do not show what it runs.
+func (u *Unconfirmed) Add(f *sqlparse.Facts, sql string) {
+	next := unconfirmedStatement{f, sql}
+	if u.size > maxUnconfirmedSize || slices.Contains(u.statements, next) {
+		return
+	}
+	if u.size += unconfirmedOverhead + len(sql); u.size <= maxUnconfirmedSize {
+		u.statements = append(u.statements, next)
+	}
+}
+
+// BeginCheck records that the catalog check is being sent, and returns the value that collects its result.
+func (u *Unconfirmed) BeginCheck(now time.Time) QueryResult {
+	u.checkSent = now
+	return QueryResult{check: u}
+}
+
+// TakeCheck returns the result of the catalog check once. sent is zero if there is none, and the row is
+// empty if the check failed.
+func (u *Unconfirmed) TakeCheck() (sent time.Time, row [2]string) {
+	sent, row, u.checkSent, u.checkRow = u.checkSent, u.checkRow, time.Time{}, [2]string{}
+	return sent, row
+}
+
+// MayHaveRunCode reports whether one of the statements may have run code that c does not describe.
+func (u *Unconfirmed) MayHaveRunCode(c *routing.Catalog) bool {
+	return u.size > maxUnconfirmedSize || slices.ContainsFunc(u.statements, func(s unconfirmedStatement) bool { return c.MayRunCode(s.facts) })
+}
+
+// SideEffects returns the side effects that the statements have according to c.
+func (u *Unconfirmed) SideEffects(c *routing.Catalog) (l sqlparse.SideEffects) {
+	if u.size > maxUnconfirmedSize {
+		l.Merge(c.AllSideEffects())
+	}
+	for _, s := range u.statements {
+		if l.Merge(c.SideEffects(s.facts)); s.sql != "" {
+			l.Merge(c.SideEffectsOfSQL(s.sql))
+		}
+	}
+	return l
+}
+
+// HoldForCatalog pins the session until Confirm is called.
+func (s *Session) HoldForCatalog(server *pool.Conn) {
+	s.OnServer.Unconfirmed().holds = true
+	s.updatePin(server)
+}
+
+// Confirm ends the list of unconfirmed statements. late holds the side effects that they turn out to
+// have had, which the next state query then covers.
+func (s *Session) Confirm(late sqlparse.SideEffects, server *pool.Conn) {
+	held := s.OnServer.toQuery.unconfirmed.holds
+	s.OnServer.toQuery.unconfirmed = nil
+	if held {
+		s.updatePin(server)
+	}
+	var e Effects
+	if e.AddSideEffects(late); e.unknown.Has(sqlparse.StateNamedSettings) {
+		e.unknown |= unknownSettings // The change may have been rolled back.
+	}
+	s.pinFor(e.pin)
+	s.noteUnknown(&e)
+}
+
+// AddTemporaryCode records the side effects of a temporary function, which no catalog snapshot has.
+func (k *ServerState) AddTemporaryCode(l sqlparse.SideEffects) {
+	q := k.queryNames()
+	if q.temporaryCode == nil {
+		q.temporaryCode = new(sqlparse.SideEffects)
+	}
+	q.temporaryCode.Merge(l)
+}
+
+// TemporaryCode returns the side effects of the session's temporary functions, or nil if it has none.
+func (k *ServerState) TemporaryCode() *sqlparse.SideEffects {
+	if k.toQuery == nil {
+		return nil
+	}
+	return k.toQuery.temporaryCode
+}
