@@ -91,10 +91,22 @@ func restoreCommand(dir string) string {
 	return "cp " + quoted + `/%f "%p"`
 }
 
+// canRestoreAfterRewind reports whether a rewound node may get WAL that the primary has removed.
+func (t *Target) canRestoreAfterRewind(s *Source) bool {
+	return t.OwnArchive || t.Archive.Files != nil && t.Archive.firstMissing(s, t.WAL.afterRewind(s)) == ""
+}
+
 // enableArchiveRestore sets restore_command if the node needs WAL from the archive to follow the
 // primary.
 func (r *jobRunner) enableArchiveRestore(ctx context.Context) error {
-	if r.procedure != Follow || r.needsWALStore() || !primaryLacksWAL(r.facts.Source, r.facts.Target.WAL) {
+	if r.procedure == Rebuild || r.needsWALStore() {
+		return nil
+	}
+	s, t, l := r.facts.Source, r.facts.Target, r.facts.Target.WAL
+	if r.procedure == Rewind {
+		l = l.afterRewind(s)
+	}
+	if !primaryLacksWAL(s, l) || t.Archive.firstMissing(s, l) != "" {
 		return nil
 	}
 	return r.instance.ReplaceRestoreCommand(ctx, restoreCommand(r.engine.cfg.ArchiveDir))

@@ -28,6 +28,7 @@ func TestDataLossObstacles(t *testing.T) {
 		"a lost state file":               {func(f *Facts) { f.Switches = nil }, "not abandoned in a failover by pgherd"},
 		"an external promotion":           {func(f *Facts) { f.Switches[0].Cause.Kind = "outside" }, "not abandoned in a failover by pgherd"},
 		"it has been written to since":    {func(f *Facts) { f.Target.LastCommit = at.Add(time.Minute) }, "after the failover"},
+		"a rewind was interrupted":        {func(f *Facts) { f.Switches, f.Target.Incomplete = nil, reasonRewinding }, ""},
 		"an older disk":                   {func(f *Facts) { f.Target.Forked = true }, "on the same timeline"},
 		"it has a timeline of its own": {func(f *Facts) {
 			f.Target.WAL.Timeline, f.Target.WAL.History = 3, []cluster.Ancestor{{Timeline: 1, Switch: 500}}
@@ -41,6 +42,31 @@ func TestDataLossObstacles(t *testing.T) {
 		c.change(&f)
 		if _, found := Plan(f); c.want == "" && len(found) > 0 || c.want != "" && (len(found) != 1 || !strings.Contains(found[0].Problem, c.want)) {
 			t.Errorf("%s: got %v, want %q", name, found, c.want)
+		}
+	}
+}
+
+// TestLateCommitsAreSetAside checks that commits after a lossless failover lead to a rebuild that keeps
+// the old directory, and never to a rewind.
+func TestLateCommitsAreSetAside(t *testing.T) {
+	t.Parallel()
+	at := time.Unix(1000, 0)
+	for _, c := range []struct {
+		limit    Procedure
+		lossless bool
+		after    time.Duration
+		want     Procedure
+	}{
+		{Rebuild, true, 0, Rewind}, {Rebuild, true, time.Minute, Rebuild},
+		{Rebuild, false, time.Minute, Undecided}, {Rewind, true, time.Minute, Undecided},
+	} {
+		f := brokenStandby()
+		f.Options = newAutoScheduler().options(f.Node.ID, c.limit)
+		f.Source.Timeline, f.Source.Position, f.Source.History = 2, 900, []cluster.Ancestor{{Timeline: 1, Switch: 500}}
+		f.Target.WAL, f.Target.LastCommit = &WALState{Timeline: 1, End: 600, SegmentSize: 16 << 20, HintsLogged: true}, at.Add(c.after)
+		f.Switches = []cluster.Switch{{LSN: 500, Timeline: 1, Lossless: c.lossless, Cause: cluster.Cause{Kind: "failover", At: at}}}
+		if got, found := Plan(f); got != c.want {
+			t.Errorf("%+v: got %v, %v", c, got, found)
 		}
 	}
 }

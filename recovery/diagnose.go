@@ -26,6 +26,12 @@ func (l *WALState) history() cluster.History {
 	return cluster.History{Timeline: l.Timeline, Ancestors: l.History, End: l.End}
 }
 
+// afterRewind returns l without the WAL that a rewind discards.
+func (l WALState) afterRewind(s *Source) *WALState {
+	l.End = findDivergence(s, &l).lsn
+	return &l
+}
+
 func (s *Source) history() cluster.History {
 	return cluster.History{Timeline: s.Timeline, Ancestors: s.History, End: s.Position}
 }
@@ -91,15 +97,15 @@ func rewindSourceProblem(s *Source, l *WALState) string {
 // the cause to reason.
 func chooseRewindOrRebuild(s *Source, t *Target, reason string) (Procedure, string) {
 	l := t.WAL
-	switch fork := findDivergence(s, l).lsn; {
+	switch rewound := l.afterRewind(s); {
 	case !l.HintsLogged:
 		return Rebuild, reason + "; pg_rewind requires data checksums or wal_log_hints"
 	case rewindSourceProblem(s, l) != "":
 		return Rebuild, reason + "; " + rewindSourceProblem(s, l)
 	case l.WasStandby && !l.CleanShutdown:
 		return Rebuild, reason + "; the node is a standby that crashed, which pg_rewind cannot recover"
-	case fork > 0 && fork < s.OldestWAL && !t.OwnArchive:
-		return Rebuild, fmt.Sprintf("%s; after a rewind the node would need WAL from %s, but the primary's WAL begins at %s", reason, fork, s.OldestWAL)
+	case rewound.End > 0 && primaryLacksWAL(s, rewound) && !t.canRestoreAfterRewind(s):
+		return Rebuild, fmt.Sprintf("%s; after a rewind the node would need WAL from %s, but the primary's WAL begins at %s", reason, rewound.End, s.OldestWAL)
 	}
 	for _, p := range unlinkedDirs(t.TablespaceDirs) {
 		if p.Path != p.Location { // Replaying CREATE TABLESPACE recreates the link with the original path.

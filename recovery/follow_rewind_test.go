@@ -339,6 +339,37 @@ func (r *rig) divergeWithoutRetention() {
 	}
 }
 
+// TestRewoundNodeReadsTheArchive checks that a rewound node gets WAL from the archive if the new primary
+// has removed the beginning of its timeline.
+func TestRewoundNodeReadsTheArchive(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "128MB"))
+	r.engine.cfg.ArchiveDir = filepath.Join(r.db.Dir(), "archive")
+	r.divergeWithoutRetention()
+	r.db.Kill(0)
+	r.db.Exec(1, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+	for range 2 {
+		r.db.Exec(1, "SELECT pg_logical_emit_message(false, '', 'x'), pg_switch_wal()")
+	}
+	walDir := filepath.Join(r.db.Node(1).DataDirectory, "pg_wal")
+	if _, err := r.db.Instance(1).Host().Run(t.Context(), host.Command{Path: "cp", Args: []string{"-r", walDir, r.engine.cfg.ArchiveDir}}); err != nil {
+		t.Fatal(err)
+	}
+	current := r.queryText(1, "SELECT pg_walfile_name(pg_current_wal_insert_lsn())")
+	if err := os.RemoveAll(filepath.Join(r.engine.cfg.ArchiveDir, current)); err != nil { // An archive has only complete segments.
+		t.Fatal(err)
+	}
+	r.db.Exec(1, "ALTER SYSTEM SET wal_keep_size = 0")
+	r.db.Exec(1, "SELECT pg_reload_conf()")
+	pgtest.Await(t, time.Minute, "the removal of the WAL", func() bool {
+		r.db.Exec(1, "CHECKPOINT")
+		return r.queryText(1, "SELECT min(name) FROM pg_ls_waldir() WHERE length(name) = 24") >= current
+	})
+	r.setPrimary(1)
+	r.recoverWith(0, 1, DefaultOptions(Rewind), "will be rewound to node 1")
+	r.want(0, "SELECT (to_regclass('lost') IS NULL)::text", "true")
+}
+
 // TestRewindByTheArchive checks that a rewind reads WAL from the archive if the old primary has removed
 // the WAL from before the divergence.
 func TestRewindByTheArchive(t *testing.T) {

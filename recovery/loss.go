@@ -40,7 +40,7 @@ const maxClockSkew = time.Second
 func dataLossObstacles(f Facts) []Obstacle {
 	t, n := f.Target, f.Node.ID
 	hint := fmt.Sprintf("EXPLAIN RECOVER NODE %d shows what would be lost, and RECOVER NODE %d discards it", n, n)
-	if f.Options.Limit == Undecided || t.WAL == nil {
+	if f.Options.Limit == Undecided || t.WAL == nil || t.Incomplete == reasonRewinding { // A rewind mixes the WAL of both nodes.
 		return nil
 	}
 	if t.Forked {
@@ -54,10 +54,30 @@ func dataLossObstacles(f Facts) []Obstacle {
 	switch {
 	case !abandoned:
 		return oneObstacle(fmt.Sprintf("node %d has WAL after %s that was not abandoned in a failover by pgherd", n, diverged.lsn), hint)
-	case t.LastCommit.After(w.Cause.At.Add(maxClockSkew)):
+	case t.committedAfter(w) && !setsAsideLateCommits(f):
 		return oneObstacle(fmt.Sprintf("node %d committed transactions after the failover", n), hint)
 	}
 	return nil
+}
+
+func (t *Target) committedAfter(w cluster.Switch) bool {
+	return t.LastCommit.After(w.Cause.At.Add(maxClockSkew))
+}
+
+// reasonLateCommits is why a node for which setsAsideLateCommits is true is not rewound.
+const reasonLateCommits = "the node committed transactions after a synchronous failover, so its data directory is kept"
+
+// setsAsideLateCommits reports whether an automatic recovery rebuilds a node that committed transactions
+// after a lossless failover. Autovacuum does that on an old primary that is cut off, and so does a backend
+// that was suspended. No client that waited for a standby was told of such a commit. The WAL does not
+// show which clients waited, so the recovery must keep the old directory, which a rewind cannot.
+func setsAsideLateCommits(f Facts) bool {
+	t := f.Target
+	if f.Options.Limit != Rebuild || !f.Options.KeepOld || t.WAL == nil {
+		return false
+	}
+	w, abandoned := cluster.FindAbandoningSwitch(f.Switches, t.WAL.Timeline, findDivergence(f.Source, t.WAL).lsn)
+	return abandoned && w.Lossless && t.committedAfter(w)
 }
 
 // readLastCommit finds the time of the last commit in the node's diverged WAL. Only an automatic

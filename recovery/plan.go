@@ -149,10 +149,19 @@ func Plan(f Facts) (Procedure, []Obstacle) {
 	return procedure, nil
 }
 
+// diagnose is Diagnose, except that it avoids a rewind that would discard commits which must be kept.
+func (f Facts) diagnose() (Procedure, string) {
+	best, reason := Diagnose(f.Source, f.Target)
+	if best == Rewind && setsAsideLateCommits(f) {
+		return Rebuild, reason + "; " + reasonLateCommits
+	}
+	return best, reason
+}
+
 // chooseProcedure accepts the procedure that the operator requested, unless it could not recover the
 // node. Without a request it uses the result of Diagnose.
 func chooseProcedure(f Facts) (Procedure, []Obstacle) {
-	best, reason := Diagnose(f.Source, f.Target)
+	best, reason := f.diagnose()
 	wanted := f.Options.Procedure
 	switch {
 	case f.Options.Limit != Undecided && best > f.Options.Limit:

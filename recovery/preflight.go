@@ -56,7 +56,7 @@ func (e *Engine) preflight(ctx context.Context, j *job) (jobPlan, error) {
 
 // announcement describes what the job is about to do, and why.
 func (p jobPlan) announcement() string {
-	_, reason := Diagnose(p.facts.Source, p.facts.Target)
+	_, reason := p.facts.diagnose()
 	switch {
 	case p.procedure == Follow:
 		return fmt.Sprintf("node %d will follow node %d: %s", p.node.ID, p.primary.ID, reason)

@@ -32,7 +32,7 @@ func (r *jobRunner) rewind(ctx context.Context) error {
 	if err := r.checkpoint(ctx); err != nil {
 		return err
 	}
-	if !r.facts.Target.OwnArchive { // The checkpoint may have removed the WAL that the node needs afterwards.
+	if !r.facts.Target.canRestoreAfterRewind(r.facts.Source) { // The checkpoint may have removed the WAL that the node needs afterwards.
 		if err := r.checkWALRemoved(ctx, 0, nil); err != nil {
 			return err
 		}

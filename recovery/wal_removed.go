@@ -52,7 +52,7 @@ func (r *jobRunner) checkWALRemoved(ctx context.Context, at cluster.LSN, cause e
 	})
 	l := *r.facts.Target.WAL
 	if r.procedure == Rewind {
-		l.End = findDivergence(r.facts.Source, &l).lsn
+		l = *l.afterRewind(r.facts.Source)
 	}
 	l.End = max(l.End, at)
 	if err != nil || !primaryLacksWAL(&primary, &l) {

@@ -54,7 +54,7 @@ func rewindMarker(dataDirectory string) string {
 // started on it. A base backup writes its manifest last.
 func incompleteReason(h host.Host, dir string) (reason string, err error) {
 	if exists, err := h.Exists(rewindMarker(dir)); err != nil || exists {
-		return "a rewind of the data directory was interrupted", err
+		return reasonRewinding, err
 	}
 	label, err := h.ReadFile(filepath.Join(dir, "backup_label"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,6 +71,9 @@ func incompleteReason(h host.Host, dir string) (reason string, err error) {
 	}
 	return "the data directory is an incomplete base backup", nil
 }
+
+// reasonRewinding describes a directory that has the rewind marker.
+const reasonRewinding = "a rewind of the data directory was interrupted"
 
 // reasonRestored describes a directory that a backup tool has restored. Only that tool knows whether
 // the directory is complete, and the WAL that it needs is in the tool's archive.
