@@ -40,6 +40,8 @@ type Config struct {
 	// ByOthers is set if another tool manages the cluster. The engine then changes no node and ignores
 	// Auto.
 	ByOthers bool
+	// OnlyStandbys is set if the administrator has declared that the primary is not among the nodes.
+	OnlyStandbys bool
 
 	Auto           bool          // Auto enables automatic failover.
 	AutoRecover    bool          // AutoRecover is set unless failover.auto_recover is off.

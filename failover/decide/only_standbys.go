@@ -9,18 +9,25 @@ import (
 // A configuration may list only standbys, such as a read replica or a second site. Nothing should wait
 // for a primary then. This file tells such a configuration from a cluster whose primary has failed.
 
-// updateOnlyStandbys decides whether the primary is outside the configuration. The decision holds until
-// a node leaves recovery.
+// updateOnlyStandbys decides whether the primary is outside the configuration. Reads then lose their
+// guarantees, so the absence of a primary is not enough: a cluster whose manager has demoted the primary
+// looks the same. The decision holds until a node leaves recovery, or its reason no longer applies.
 func (s *stepper) updateOnlyStandbys() {
 	was := s.onlyStandbys
+	outside := s.allAreStandbys() && s.hasOutsideUpstream()
+	s.sawOutsideUpstream = outside || was && s.sawOutsideUpstream // A stream may break.
 	switch {
 	case slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.claimsPrimary() && !n.Detached && !s.isForeign(&n) }):
 		s.onlyStandbys = false
-	case was, !s.allAreStandbys():
+	case was:
+		s.onlyStandbys = s.config.OnlyStandbys || s.sawOutsideUpstream || s.listedCount() == 1
 	case s.epoch > 0: // A failover may be in progress, or the primary's host name may be about to move.
-		s.onlyStandbys = s.config.ByOthers && s.hasOutsideUpstream() && s.now.Sub(s.followed.servedAt) > s.config.FailoverTimeout
+		s.onlyStandbys = s.config.ByOthers && (outside || s.config.OnlyStandbys && s.allAreStandbys()) &&
+			s.now.Sub(s.followed.servedAt) > s.config.FailoverTimeout
+	case s.config.OnlyStandbys:
+		s.onlyStandbys = slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.isLiveStandby() })
 	default:
-		s.onlyStandbys = s.config.ByOthers || s.listedCount() == 1 || s.hasOutsideUpstream()
+		s.onlyStandbys = outside || s.listedCount() == 1 && s.allAreStandbys()
 	}
 	if s.onlyStandbys && !was {
 		s.primary = cluster.NoNode

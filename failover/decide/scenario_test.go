@@ -24,7 +24,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //
 //	cluster nodes=3 [by=others] [auto=false] [access=none|sql] [flag0=FLAG] [grace=DURATION] [synchronous=N] [wal_store=yes]
 //	        [priorities=N,...] [auto_failback=false] [detach_false_primary=false] [hooks=yes] [members=N] [auto_recover=yes]
-//	        [strict=yes]
+//	        [strict=yes] [only_standbys=yes]
 //	        [epoch=4 primary=0] [journal=promote/0/1/epoch] [detached=2] [needs_repoint=1] [demoted=0]
 //	        [commits=ACKS/NODE] [lag_mark=X/Y] [high_water=X/Y]
 //	    starts a new engine; the arguments from epoch on describe the stored record
@@ -306,7 +306,7 @@ func (sc *scenario) cluster(args arguments) {
 	c := Config{Auto: args["auto"] != "false", Monitor: cluster.Credentials{User: "mon", Database: "postgres"}, HealthCheck: HealthCheck{MaxRetries: 2}}
 	c.AutoRecover = args["auto_recover"] != ""
 	c.SyncStrict = args["strict"] != ""
-	c.ByOthers = args["by"] == "others"
+	c.ByOthers, c.OnlyStandbys = args["by"] == "others", args["only_standbys"] == "yes"
 	c.Synchronous, c.Members = args.number("synchronous", 0), args.number("members", 0)
 	if args["wal_store"] != "" {
 		c = c.WithWALStores(fakeStores(""))

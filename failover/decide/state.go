@@ -39,8 +39,9 @@ type State struct {
 	lastNote   lastNotes
 	followed   followState
 
-	onlyStandbys   bool   // onlyStandbys is set if the primary is not among the nodes.
-	standbysSystem string // standbysSystem stands in for systemID while pgherd manages such nodes. It is not saved.
+	onlyStandbys       bool   // onlyStandbys is set if the primary is not among the nodes.
+	sawOutsideUpstream bool   // sawOutsideUpstream is set if onlyStandbys rests on a stream from an unlisted server.
+	standbysSystem     string // standbysSystem stands in for systemID while pgherd manages such nodes. It is not saved.
 }
 
 // primaryRun is what has been observed about the primary's server.

@@ -21,11 +21,14 @@ var errNotOneCluster = errors.New("the nodes do not form one cluster with one pr
 var errNoPrimary = errors.New("no primary found: all nodes are in recovery; add the primary to the nodes list, or promote a standby")
 
 // compareNodes prints the problems that appear only when the nodes are compared with each other.
-func compareNodes(nodes []nodeCheck, by config.FailoverBy, out io.Writer) error {
+func compareNodes(nodes []nodeCheck, f config.Failover, out io.Writer) error {
 	answered := slices.DeleteFunc(slices.Clone(nodes), func(n nodeCheck) bool { return n.systemID == "" })
-	switch err := checkOneCluster(answered, len(nodes), by); {
-	case errors.Is(err, errNoPrimary) && (by == config.FailoverByOthers || len(nodes) == 1):
-		fmt.Fprintln(out, "all nodes are standbys: pgherd serves reads and refuses writes")
+	switch err := checkOneCluster(answered, len(nodes), f.By); {
+	case errors.Is(err, errNoPrimary) && (f.OnlyStandbys || len(nodes) == 1):
+		fmt.Fprintln(out, "all nodes are standbys: pgherd serves reads with eventual consistency and refuses writes")
+	case errors.Is(err, errNoPrimary) && f.By == config.FailoverByOthers:
+		fmt.Fprintln(out, "all nodes are standbys: pgherd waits for a primary, unless one of them streams from a server that is not listed "+
+			"or failover.only_standbys is set")
 	case err != nil:
 		fmt.Fprintln(out, err)
 		return errNotOneCluster

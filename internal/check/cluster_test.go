@@ -44,7 +44,7 @@ func TestFollowedCluster(t *testing.T) {
 	t.Parallel()
 	for role, want := range map[string]error{"standby": nil, "primary": errNotOneCluster} {
 		var out strings.Builder
-		err := compareNodes([]nodeCheck{{role: role, systemID: "7"}, {role: role, systemID: "7"}}, config.FailoverByOthers, &out)
+		err := compareNodes([]nodeCheck{{role: role, systemID: "7"}, {role: role, systemID: "7"}}, config.Failover{By: config.FailoverByOthers}, &out)
 		if !errors.Is(err, want) || out.Len() == 0 || strings.Contains(out.String(), "RECOVER") {
 			t.Errorf("two nodes that are each a %s: %v: %s", role, err, &out)
 		}

@@ -62,7 +62,7 @@ func checkNodes(ctx context.Context, cfg *config.Config, out io.Writer) error {
 		nodes = append(nodes, c)
 	}
 	printLag(nodes, out)
-	clusterErr := compareNodes(nodes, cfg.Failover.By, out)
+	clusterErr := compareNodes(nodes, cfg.Failover, out)
 	major := slices.MaxFunc(nodes, func(a, b nodeCheck) int { return a.major - b.major }).major
 	failed := 0
 	for i := range nodes {

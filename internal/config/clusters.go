@@ -36,7 +36,8 @@ type ClusterTLS struct {
 
 // ClusterFailover is the part of the failover section that a cluster can have for itself.
 type ClusterFailover struct {
-	By FailoverBy `yaml:"by"` // By is always FailoverByOthers.
+	By           FailoverBy `yaml:"by"` // By is always FailoverByOthers.
+	OnlyStandbys bool       `yaml:"only_standbys"`
 }
 
 // ClusterNames returns DefaultCluster, followed by the names of the further clusters in alphabetical order.
@@ -72,7 +73,8 @@ func (c *Config) ForCluster(name string) *Config {
 // ClusterKeys returns the keys, as the file has them, of those among keys that a further cluster can set.
 func ClusterKeys(name string, keys []string) (own []string) {
 	for _, key := range keys {
-		if section, _, _ := strings.Cut(key, "."); slices.Contains([]string{"nodes", "monitor", "auth", "health_check"}, section) || strings.HasPrefix(key, "tls.server.") {
+		if section, _, _ := strings.Cut(key, "."); slices.Contains([]string{"nodes", "monitor", "auth", "health_check"}, section) ||
+			strings.HasPrefix(key, "tls.server.") || key == "failover.only_standbys" {
 			own = append(own, "clusters."+name+"."+key)
 		}
 	}
@@ -96,11 +98,12 @@ func (c *Config) followedCopy() *Config {
 func (c *Config) setCluster(own Cluster) {
 	c.Nodes, c.Discovery, c.Monitor = own.Nodes, own.Discovery, own.Monitor
 	c.Auth, c.TLS.Server, c.HealthCheck = own.Auth, own.TLS.Server, own.HealthCheck
+	c.Failover.OnlyStandbys = own.Failover.OnlyStandbys
 }
 
 func (c *Config) cluster() Cluster {
 	return Cluster{Nodes: c.Nodes, Discovery: c.Discovery, Monitor: c.Monitor, Auth: c.Auth, TLS: ClusterTLS{c.TLS.Server}, HealthCheck: c.HealthCheck,
-		Failover: ClusterFailover{c.Failover.By}}
+		Failover: ClusterFailover{c.Failover.By, c.Failover.OnlyStandbys}}
 }
 
 // cutClusters removes the value of the key clusters from the file's tree and returns it, or nil. The

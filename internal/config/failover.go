@@ -30,6 +30,8 @@ func (b FailoverBy) String() string { return b.choices()[b] }
 type Failover struct {
 	// By says who manages the cluster. With FailoverByOthers, Auto is ignored.
 	By FailoverBy `yaml:"by"`
+	// OnlyStandbys declares that the primary is not among the nodes, so that nothing waits for it.
+	OnlyStandbys bool `yaml:"only_standbys"`
 	// Auto enables promotion of a standby when the primary is down.
 	Auto              bool          `yaml:"auto"`
 	Timeout           time.Duration `yaml:"timeout"`            // Timeout limits an unplanned failover.

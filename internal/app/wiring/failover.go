@@ -10,7 +10,7 @@ import (
 func Failover(cfg *config.Config, nodes []cluster.Node) decide.Config {
 	h, f := cfg.HealthCheck, cfg.Failover
 	return decide.Config{Nodes: nodes, Monitor: Monitor(cfg), Functions: Scripts(cfg).Credentials,
-		ByOthers: f.By == config.FailoverByOthers, Auto: f.Auto, AutoRecover: f.AutoRecover != config.AutoRecoverOff,
+		ByOthers: f.By == config.FailoverByOthers, OnlyStandbys: f.OnlyStandbys, Auto: f.Auto, AutoRecover: f.AutoRecover != config.AutoRecoverOff,
 		HealthCheck:     decide.HealthCheck{Period: h.Period, Timeout: h.Timeout, MaxRetries: h.MaxRetries, RetryDelay: h.RetryDelay},
 		FailoverTimeout: f.Timeout, SwitchoverTimeout: f.SwitchoverTimeout, CatchupTimeout: f.CatchupTimeout,
 		// The engine would replace 0 with its default.
