@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,6 +26,9 @@ type fleetModel struct {
 	blocked     map[[2]int]bool // blocked holds pairs of members; the first cannot send to the second.
 	unreachable map[[2]int]bool // unreachable holds pairs of a member and a node that are cut off.
 	newest      cluster.Epoch   // newest is the latest epoch with an acknowledged write.
+
+	identity     int            // identity counts the recoveries of the fleet.
+	formerRecord cluster.Record // formerRecord is the record of the fleet from before the last recovery.
 }
 
 // member is one pgherd instance. Durations are readings of its clock.
@@ -33,6 +37,7 @@ type member struct {
 	running     bool
 	frozen      bool // frozen is set while the process is suspended, which it does not notice.
 	term        int  // term is the latest term that the member has voted in or learned of.
+	identity    int  // identity is that of the member's fleet, or dismissed.
 	lastContact time.Duration
 	leaseUntil  time.Duration // leaseUntil is when the member's lease expires.
 	lastReply   time.Duration // lastReply is when the member last answered a heartbeat.
@@ -50,6 +55,9 @@ type member struct {
 	quiesceDeadline map[uint64]time.Duration // quiesceDeadline is when each operation stops waiting for other members.
 }
 
+// dismissed is the identity of a member that has discarded its state and waits to be added.
+const dismissed = -1
+
 // write is a client's write that has not been acknowledged yet.
 type write struct {
 	node       cluster.NodeID
@@ -61,7 +69,8 @@ type write struct {
 const (
 	heartbeatInterval = 50 * time.Millisecond
 	leaseTime         = 2 * time.Second
-	quiesceLimit      = 5 * time.Second // quiesceLimit is the timeout of Quiesce.
+	stepDownTime      = leaseTime + 600*time.Millisecond // A leader steps down after this long without a majority.
+	quiesceLimit      = 5 * time.Second                  // quiesceLimit is the timeout of Quiesce.
 )
 
 var errNoLeader = errors.New("the member is no longer the leader")
@@ -84,17 +93,61 @@ func (f *fleetModel) clock() time.Duration { return f.now.Sub(epochStart) + time
 
 func (f *fleetModel) isActive(m *member) bool { return m.running && !m.frozen }
 
-// reaches reports whether messages from a arrive at b.
-func (f *fleetModel) reaches(a, b *member) bool {
+// connects reports whether the network lets a connect to b.
+func (f *fleetModel) connects(a, b *member) bool {
 	return f.isActive(a) && f.isActive(b) && (a == b || !f.blocked[[2]int{a.id, b.id}])
 }
 
-func (f *fleetModel) majority(count int) bool { return 2*count > len(f.members) }
+// reaches reports whether b receives and accepts messages from a.
+func (f *fleetModel) reaches(a, b *member) bool {
+	return f.connects(a, b) && a.identity == b.identity && a.identity != dismissed
+}
+
+// roster returns the members of m's fleet. The former fleet still counts all members.
+func (f *fleetModel) roster(m *member) []*member {
+	if m.identity != f.identity {
+		return f.members
+	}
+	return slices.DeleteFunc(slices.Clone(f.members), func(o *member) bool { return o.identity != m.identity })
+}
+
+func (f *fleetModel) majority(m *member, count int) bool { return 2*count > len(f.roster(m)) }
+
+// record returns the record of m's fleet.
+func (f *fleetModel) record(m *member) *cluster.Record {
+	if m.identity != f.identity {
+		return &f.formerRecord
+	}
+	return &f.store
+}
+
+// dismissFormerMembers makes each member of the former fleet that has contact with the recovered one give
+// up its lease and its state.
+func (f *fleetModel) dismissFormerMembers() {
+	for _, m := range f.members {
+		contact := func(o *member) bool { return o.identity == f.identity && f.connects(m, o) && f.connects(o, m) }
+		if m.identity != f.identity && m.identity != dismissed && slices.ContainsFunc(f.members, contact) {
+			*m = member{id: m.id, running: true, identity: dismissed, snapshot: f.emptySnapshot()}
+		}
+	}
+}
+
+// addDismissedMembers has the leader add the members that wait for that.
+func (f *fleetModel) addDismissedMembers() {
+	leader := slices.IndexFunc(f.members, func(m *member) bool { return m.isLeader && m.identity == f.identity })
+	for _, m := range f.members {
+		if m.identity == dismissed && leader >= 0 {
+			m.identity = f.identity
+			f.members[leader].table.Join(strconv.Itoa(m.id), f.clock())
+		}
+	}
+}
 
 // tick advances the simulation by one heartbeat interval.
 func (f *fleetModel) tick() {
 	f.now = f.now.Add(heartbeatInterval)
 	f.replicate(false)
+	f.dismissFormerMembers()
 	for _, m := range f.members {
 		if f.isActive(m) {
 			f.serve(m)
@@ -155,21 +208,21 @@ func (f *fleetModel) campaign(m *member) {
 			voters, term = append(voters, v), max(term, v.term)
 		}
 	}
-	if !f.majority(len(voters)) {
+	if !f.majority(m, len(voters)) {
 		return
 	}
 	for _, v := range voters {
 		v.term = term + 1
 	}
 	var others []string
-	for _, o := range f.members {
+	for _, o := range f.roster(m) {
 		if o != m {
 			others = append(others, strconv.Itoa(o.id))
 		}
 	}
 	m.isLeader, m.deposed, m.hasEngine, m.pending, m.lastContact = true, false, false, nil, f.clock()
 	m.table, m.quiesceDeadline = lease.New(leaseTime, f.clock(), others), map[uint64]time.Duration{}
-	if p := m.snapshot; p.Primary != cluster.NoNode && (p.Epoch != f.store.Epoch || p.Primary != f.store.Primary || f.store.Journal != nil) {
+	if p, r := m.snapshot, f.record(m); p.Primary != cluster.NoNode && (p.Epoch != r.Epoch || p.Primary != r.Primary || r.Journal != nil) {
 		f.publish(m, f.emptySnapshot()) // The snapshot may be out of date.
 	}
 }
@@ -197,15 +250,17 @@ func (f *fleetModel) lead(m *member) {
 			}
 		}
 	}
-	if m.leaseUntil = max(m.leaseUntil, m.table.Authority(now)); f.majority(answered) {
+	if m.leaseUntil = max(m.leaseUntil, m.table.Authority(now)); f.majority(m, answered) {
 		m.lastContact = now
 	}
-	if m.deposed || now-m.lastContact > 400*time.Millisecond {
+	if m.deposed || now-m.lastContact > stepDownTime {
 		m.isLeader, m.hasEngine, m.lastContact = false, false, now
 		return
 	}
 	if !m.hasEngine && now < m.leaseUntil && m.inFlight == nil {
-		m.hasEngine, m.state = true, NewState(f.config, f.store, f.now)
+		config := f.config
+		config.Members = len(f.roster(m))
+		m.hasEngine, m.state = true, NewState(config, *f.record(m), f.now)
 		for i := range m.state.nodes {
 			m.state.MarkAnswered(cluster.NodeID(i))
 		}
@@ -338,13 +393,13 @@ func (f *fleetModel) replicateRecord(m *member, r *cluster.Record) error {
 			}
 		}
 	}
-	if r.Epoch < f.store.Epoch {
+	if r.Epoch < f.record(m).Epoch {
 		return cluster.ErrStaleEpoch
 	}
-	if f.majority(have) && !m.deposed {
-		f.store = *r
+	if f.majority(m, have) && !m.deposed {
+		*f.record(m) = *r
 	}
-	if !f.majority(confirmed) || m.deposed {
+	if !f.majority(m, confirmed) || m.deposed {
 		m.deposed = true
 		return errNoLeader
 	}
@@ -361,6 +416,7 @@ func (f *fleetModel) replicateRecord(m *member, r *cluster.Record) error {
 //	stop-streaming NODE             makes a standby receive no more WAL
 //	promote NODE                    asks the leader for a switchover
 //	promote-externally NODE         promotes a node outside pgherd and repoints the running standbys
+//	recover MEMBER                  runs pgherd fleet recover on a stopped member
 //	heal                            ends all faults
 //	wait DURATION                   lets time pass
 func (f *fleetModel) play(line string) {
@@ -375,7 +431,7 @@ func (f *fleetModel) play(line string) {
 	}
 	switch words[0] {
 	case "kill":
-		*f.members[args[0]] = member{id: args[0], term: f.members[args[0]].term, snapshot: f.emptySnapshot()}
+		*f.members[args[0]] = member{id: args[0], term: f.members[args[0]].term, identity: f.members[args[0]].identity, snapshot: f.emptySnapshot()}
 	case "start":
 		f.members[args[0]].running = true
 	case "freeze", "thaw":
@@ -401,6 +457,9 @@ func (f *fleetModel) play(line string) {
 		}
 	case "promote-externally":
 		f.promoteExternally(cluster.NodeID(args[0]))
+	case "recover":
+		f.identity, f.formerRecord = f.identity+1, f.store
+		f.members[args[0]].identity = f.identity
 	case "heal":
 		f.heal()
 	case "wait":
@@ -472,6 +531,7 @@ func (f *fleetModel) run(schedule string) {
 	}
 	f.heal()
 	for range maxSettleRounds {
+		f.addDismissedMembers()
 		for _, m := range f.members {
 			for _, n := range m.state.nodes {
 				if m.hasEngine && n.Detached {
