@@ -12,6 +12,10 @@ func (g *Group) Guard(f func(now time.Time) bool) {
 	}
 }
 
+// CallGuard calls the guard for a goroutine that serves a client outside the loop, and returns its result.
+// It may block, and is safe for concurrent use.
+func (l *Loop) CallGuard() bool { return l.guard != nil && l.guard(time.Now()) }
+
 // beginIteration updates the loop's clock and calls the guard.
 func (l *Loop) beginIteration() {
 	l.now = time.Now()

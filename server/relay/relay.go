@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -24,9 +25,10 @@ type Set struct {
 	draining bool
 }
 
-// Start relays bytes on a new goroutine until either side closes, and then calls done.
-func (all *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, done func()) {
-	r := &relay{owner: all, sessionID: sessionID, client: client, server: server}
+// Start relays bytes on a new goroutine until either side closes, and then calls done. guard is called
+// before bytes are passed on, and reports whether it has made the relay wait.
+func (all *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, done func()) {
+	r := &relay{owner: all, guard: guard, sessionID: sessionID, client: client, server: server}
 	all.mu.Lock()
 	if all.open == nil {
 		all.open = map[*relay]struct{}{}
@@ -105,12 +107,14 @@ func (all *Set) setPhase(r *relay, p phase) {
 
 // relay connects one replication client to its server connection.
 type relay struct {
-	owner     *Set
-	sessionID uint64
-	client    net.Conn
-	server    *pool.Direct
-	frames    frameReader // frames tracks the message boundaries in the server's output.
-	phase     phase       // phase is guarded by owner.mu.
+	owner       *Set
+	sessionID   uint64
+	client      net.Conn
+	server      *pool.Direct
+	guard       func() bool
+	interrupted atomic.Bool
+	frames      frameReader // frames tracks the message boundaries in the server's output.
+	phase       phase       // phase is guarded by owner.mu.
 }
 
 type phase int
@@ -122,6 +126,7 @@ const (
 
 // interrupt makes run return. It may be called from any goroutine.
 func (r *relay) interrupt() {
+	r.interrupted.Store(true)
 	_ = r.client.SetWriteDeadline(time.Now().Add(pgerr.FinalWriteTimeout))
 	_ = r.server.Conn.SetReadDeadline(time.Unix(1, 0))
 }
@@ -130,10 +135,10 @@ func (r *relay) interrupt() {
 func (r *relay) run() {
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		_ = copyBytes(r.server.Conn, r.client, func([]byte) {})
+		_ = r.copyBytes(r.server.Conn, r.client, func([]byte) {})
 		r.server.Conn.Close()
 	})
-	err := copyBytes(r.client, r.server.Conn, r.trackPhase)
+	err := r.copyBytes(r.client, r.server.Conn, r.trackPhase)
 	if errors.Is(err, os.ErrDeadlineExceeded) && r.frames.atBoundary() {
 		_, _ = r.client.Write(wire.AppendError(nil, pgerr.Shutdown()))
 	}
@@ -155,12 +160,15 @@ func (r *relay) trackPhase(b []byte) {
 }
 
 // copyBytes copies from one connection to another until an error occurs. It calls inspect with each
-// chunk before writing it.
-func copyBytes(to, from net.Conn, inspect func([]byte)) error {
+// chunk before writing it. A chunk is dropped if the relay was interrupted while the guard held it.
+func (r *relay) copyBytes(to, from net.Conn, inspect func([]byte)) error {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {
+			if r.guard() && r.interrupted.Load() {
+				return os.ErrDeadlineExceeded
+			}
 			inspect(buf[:n])
 			if _, err := to.Write(buf[:n]); err != nil {
 				return err

@@ -1,9 +1,12 @@
 package relay
 
 import (
+	"io"
+	"net"
 	"strings"
 	"testing"
 
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -20,5 +23,24 @@ func TestFrameReader(t *testing.T) {
 		if string(types) != "QSdH" || !f.atBoundary() {
 			t.Fatalf("in pieces of %d: %q, between %v", size, types, f.atBoundary())
 		}
+	}
+}
+
+// TestGuardHoldsReplies checks that a reply does not reach the client if the relay ends while the guard
+// holds it, as when a fleet member's lease is not renewed.
+func TestGuardHoldsReplies(t *testing.T) {
+	t.Parallel()
+	client, clientSide := net.Pipe()
+	node, nodeSide := net.Pipe()
+	defer client.Close()
+	defer node.Close()
+	var all Set
+	defer all.Close()
+	all.Start(1, clientSide, &pool.Direct{Conn: nodeSide}, func() bool { all.DisconnectSession(1); return true }, func() {})
+	if _, err := node.Write(wire.AppendFrame(nil, wire.CommandComplete, "COMMIT")); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := io.ReadAll(client); strings.Contains(string(got), "COMMIT") {
+		t.Errorf("the client received %q", got)
 	}
 }
