@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +18,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node/rights"
-	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -208,93 +205,4 @@ func recordEnd(insert cluster.LSN, blockSize, segmentSize int64) cluster.LSN {
 		return insert - segmentHeader
 	}
 	return insert
-}
-
-// queryReplication reads a node's replication settings, WAL receiver, WAL senders and slots.
-func queryReplication(ctx context.Context, conn *pgx.Conn, r *decide.Report) (err error) {
-	if r.Role == cluster.Standby {
-		if r.Receiver, err = queryReceiver(ctx, conn); err != nil {
-			return err
-		}
-	}
-	var delay float64
-	var limits []int
-	var restoreCommand string
-	if err := conn.QueryRow(ctx, sql.NodeSettings(decide.LimitSettings[:])).
-		Scan(&r.SyncNames, &r.Asynchronous, &r.ClusterName, &r.SlotName, &r.TargetTimeline, &r.ReadOnly, &restoreCommand, &delay, &limits); err != nil {
-		return err
-	}
-	_, r.RestoreReplaced = host.OwnRestoreCommand(restoreCommand)
-	copy(r.Limits[:], limits)
-	if r.Role == cluster.Standby {
-		r.Delay = seconds(delay)
-	} else {
-		r.Acks = cluster.RequiredAcks(r.SyncNames)
-		if err := conn.QueryRow(ctx, sql.ArchiverActivity).Scan(&r.Archiver.Busy, &r.Archiver.Last); err != nil {
-			return err
-		}
-		if err := conn.QueryRow(ctx, sql.DiskWaits).Scan(&r.Disk.WritesWAL, &r.Disk.Writes); err != nil {
-			return err
-		}
-	}
-	if r.Followers, err = queryFollowers(ctx, conn); err != nil {
-		return err
-	}
-	r.Slots, err = slots.Read(ctx, conn)
-	return err
-}
-
-func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
-
-// queryReceiver returns the standby's WAL receiver, or the zero Receiver if there is none. Durations
-// are measured entirely on the standby's clock.
-func queryReceiver(ctx context.Context, conn *pgx.Conn) (r decide.Receiver, err error) {
-	var age, silence float64
-	var start, conninfo string
-	asked := time.Now()
-	err = conn.QueryRow(ctx, sql.Receiver).Scan(&r.Status, &r.PID, &start, &age, &r.Slot, &conninfo, &r.Host, &r.Port, &silence)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return decide.Receiver{}, nil
-	}
-	if err != nil {
-		return r, err
-	}
-	r.Age, r.Started = seconds(silence), midpoint(asked).Add(-seconds(age))
-	if info, err := cluster.ParseConninfo(conninfo); err == nil {
-		r.Name, r.User = cmp.Or(info.Get("application_name"), info.Get("fallback_application_name")), info.Get("user")
-		if info.Get("sslmode") != "verify-full" { // With verify-full, the host may be only a name for the certificate.
-			r.Host = info.AddressOf(r.Host, r.Port)
-		}
-	}
-	r.Start, err = cluster.ParseLSN(start)
-	return r, err
-}
-
-// midpoint estimates when a node read its clock for a query that was sent at asked and has just
-// returned.
-func midpoint(asked time.Time) time.Time { return asked.Add(time.Since(asked) / 2) }
-
-func queryFollowers(ctx context.Context, conn *pgx.Conn) ([]decide.Follower, error) {
-	asked := time.Now()
-	rows, err := conn.Query(ctx, sql.Replication)
-	if err != nil {
-		return nil, err
-	}
-	var at time.Time
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (f decide.Follower, err error) {
-		if at.IsZero() {
-			at = midpoint(asked)
-		}
-		var sent, write, flush, replay string
-		var age float64
-		if err := row.Scan(&f.Name, &f.State, &f.SyncState, &sent, &write, &flush, &replay, &f.PID, &age, &f.Slot, &f.User, &f.Address); err != nil {
-			return f, err
-		}
-		f.Started = at.Add(-seconds(age))
-		if f.Written, err = cluster.ParseLSN(write); err != nil {
-			return f, err
-		}
-		f.Flushed, err = cluster.ParseLSN(flush)
-		return f, err
-	})
 }
