@@ -27,7 +27,7 @@ func (r *readRouter) choosesPrimaryByWeight() bool {
 // sharesWithPrimary reports whether the primary is one of the nodes to choose from.
 func (r *readRouter) sharesWithPrimary() bool {
 	switch {
-	case !r.Policy.PrimaryByWeight || r.snap.WritableNode() == cluster.NoNode:
+	case !r.Policy.PrimaryByWeight || r.snap.WritableNode() == cluster.NoNode || r.Full.Has(r.snap.Primary):
 		return false
 	case r.preference.Target == config.TargetStandby || r.preference.Target == config.TargetNode || !r.preference.admits(&r.snap.Nodes[r.snap.Primary]):
 		return false
@@ -41,7 +41,7 @@ func (r *readRouter) drawsPrimary() bool {
 	primaryWeight := r.snap.Nodes[r.snap.Primary].Weight
 	total := primaryWeight
 	for i := range r.snap.Nodes {
-		if n := &r.snap.Nodes[i]; n.ID != r.snap.Primary && inUse(n) && r.preference.admits(n) {
+		if n := &r.snap.Nodes[i]; n.ID != r.snap.Primary && inUse(n) && r.preference.admits(n) && !r.Full.Has(n.ID) {
 			total += n.Weight
 		}
 	}

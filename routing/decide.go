@@ -36,6 +36,7 @@ const (
 // Session is the part of a session's history and preferences that affects routing.
 type Session struct {
 	Consistency config.Consistency
+	QuickReads  bool // QuickReads is set if the pending observation includes a QuickRead.
 	// Standby is the node that the session's reads stick to, or NoNode if none is chosen yet.
 	Standby    cluster.NodeID
 	Route      Preference // Route is the value of pgherd.route.
@@ -111,6 +112,10 @@ type Input struct {
 	Now         time.Time     // Now is the current time. It is needed only if the session may leave its standby.
 	CatchupWait time.Duration // CatchupWait is the longest worthwhile wait for a standby to catch up; 0 means no wait.
 	Roll        uint32        // Roll is a random number.
+	// Quick is set if the read needs a poll of its own, takes about as long as one, and finds the primary
+	// nearly idle.
+	Quick bool
+	Full  NodeSet // Full has the nodes that the read avoids because it would queue there; see LeaveFullNode.
 }
 
 // Decide chooses the node for a statement. readRouter.decide lists the rules in the order in which they
@@ -131,6 +136,7 @@ func (r *readRouter) decide() Route {
 		return r.routeAmongStandbys()
 	}
 	s.confirmPendingWrite(in.Topology, r.snap)
+	s.coverQuickReads(in.Topology, r.snap)
 	// A write goes to the primary, regardless of preferences.
 	if in.Need == Write {
 		return r.routeToPrimary(in.WriteReason)
@@ -264,6 +270,6 @@ func (s *Session) resolveToken(b *cluster.Topology, snap *cluster.Snapshot) {
 	poll := b.LastPrimarySample()
 	if poll.Epoch == snap.Epoch && poll.Began.After(s.PendingSince.Time()) {
 		s.Token = cluster.Token{Epoch: snap.Epoch, LSN: max(poll.LSN, s.Token.LSN)}
-		s.PendingSince, s.Wrote = 0, false
+		s.PendingSince, s.Wrote, s.QuickReads = 0, false, false
 	}
 }

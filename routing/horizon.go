@@ -26,6 +26,7 @@ func HorizonOf(in *Input, s *Session) (h Horizon, ok bool) {
 	if h.Eventual = s.Consistency == config.ConsistencyEventual; h.Eventual {
 		return h, true
 	}
+	s.coverQuickReads(in.Topology, snap)
 	if s.confirmPendingWrite(in.Topology, snap); !s.advanceEpoch(snap) {
 		return h, false
 	}

@@ -63,6 +63,7 @@ const (
 	NeedsPrimary           // the statement cannot run on a standby
 	BoundElsewhere         // the session keeps a server connection to another node
 	NoPosition             // the nodes refuse the functions that return WAL positions
+	PoolFull               // the read would have to queue for a connection
 )
 
 var verdictNames = [...]string{
@@ -79,6 +80,7 @@ var verdictNames = [...]string{
 	NeedsPrimary:   "the statement needs the primary",
 	BoundElsewhere: "the session keeps its server on another node",
 	NoPosition:     "its WAL position cannot be read",
+	PoolFull:       "no free connection",
 }
 
 func (v Verdict) String() string { return verdictNames[v] }
@@ -100,6 +102,8 @@ func (r *readRouter) verdict(id cluster.NodeID) Verdict {
 		return ZeroWeight
 	case n.NoPositions && !r.eventual():
 		return NoPosition
+	case r.Full.Has(id):
+		return PoolFull
 	}
 	position := r.Topology.Position(id)
 	sample := position.Load()
@@ -166,15 +170,15 @@ func (r *readRouter) stickTo(to cluster.NodeID) Route {
 }
 
 // canSwitchStandby reports whether another standby has replayed everything that the current one can
-// have shown. The bound is the current standby's LSN in a poll that began after its last reply. On
-// success, that LSN becomes the session's token.
+// have shown. The bound is the LSN of the current standby, or of the primary, in a poll that began after
+// its last reply. On success, that LSN becomes the session's token.
 func (r *readRouter) canSwitchStandby(current, to cluster.NodeID) bool {
 	s := r.session
-	shown := r.Topology.Position(current).Load()
-	if s.LastStandbyReply == 0 || !shown.Began.After(s.LastStandbyReply.Time()) || shown.Epoch != r.snap.Epoch || current == r.snap.Primary {
+	shown, known := s.shownByStandby(r.Topology, r.snap)
+	if s.LastStandbyReply == 0 || !known || current == r.snap.Primary {
 		return false
 	}
-	token := max(s.Token.LSN, shown.LSN)
+	token := max(s.Token.LSN, shown)
 	if target := r.Topology.Position(to).Load(); target.Epoch != r.snap.Epoch || target.LSN < token {
 		return false
 	}
@@ -203,5 +207,9 @@ func (r *readRouter) fallback(why Reason) Route {
 	}
 	to := r.routeToPrimary(why)
 	to.WorthWaiting = worthWaiting && to.Reason == why
+	if to.WorthWaiting && why == TokenPending && r.runsQuicklyOnPrimary() {
+		r.session.QuickReads = true
+		return Route{Node: to.Node, Reason: QuickRead}
+	}
 	return to
 }

@@ -29,6 +29,7 @@ const (
 	Balanced          // this node was chosen, by weight or delay
 	KeptOnStandby     // the session stays on its node
 	KeptUntilCaughtUp // no other standby is known to have replayed what the session's standby has shown
+	QuickRead         // the read costs the idle primary no more than the proof that a standby is fresh
 	TokenPending      // the position of the session's last write is not known yet
 	Behind            // no standby has replayed what the session has seen
 	Delayed           // every standby is over delay_threshold
@@ -70,6 +71,7 @@ var reasonNames = [NumReasons]string{
 	Balanced:          "balanced",
 	KeptOnStandby:     "kept on its standby",
 	KeptUntilCaughtUp: "kept until another standby is known to be as far",
+	QuickRead:         "quicker than checking a standby",
 	TokenPending:      "position of the last write not known yet",
 	Behind:            "no standby has caught up",
 	Delayed:           "every standby is over the delay threshold",

@@ -37,6 +37,8 @@ var start = time.Unix(1_000_000, 0)
 //	hint TARGET                             set the hint of the following statements; auto clears it
 //	block none|reads|wrote                  set the transaction state of the following statements
 //	roll X                                  set the roll of the following statements, from 0 to 1
+//	quick yes|no                            set Input.Quick for the following statements
+//	full MS [ID...] -> moves|stays          check LeaveFullNode; after "moves", the following statements avoid the nodes
 //	write [MS] | select [MS] -> NODE REASON [hopeful] [ahead]   check the route of a statement
 //	stay ID -> REASON                       check whether a read may run on the standby that it is tied to
 //
@@ -100,6 +102,10 @@ func (s *scenario) step(line int, f []string) {
 		s.session.NoteRead(s.session.Standby, at(f[1]), s.topology.Current().Epoch)
 	case "policy", "prefer", "route", "hint", "block", "roll":
 		s.set(f)
+	case "quick":
+		s.in.Quick = f[1] == "yes"
+	case "full":
+		s.full(line, f)
 	case "own-commits":
 		s.session.OwnCommits = true
 	case "others":
@@ -255,6 +261,21 @@ func (s *scenario) decide(line int, f []string) {
 	}
 	if got != want {
 		s.t.Errorf("line %d: %s: got %s, want %s", line, step, got, want)
+	}
+}
+
+func (s *scenario) full(line int, f []string) {
+	in := s.in
+	in.Need, in.Topology, in.Now, in.CatchupWait, in.Full = Read, s.topology, at(f[1]), 20*time.Millisecond, NodeSet{}
+	for _, id := range f[2 : len(f)-2] {
+		in.Full.Add(cluster.NodeID(number(id)))
+	}
+	moves := LeaveFullNode(in, &s.session)
+	if s.in.Full = (NodeSet{}); moves {
+		s.in.Full = in.Full
+	}
+	if moves != (f[len(f)-1] == "moves") {
+		s.t.Errorf("line %d: %s: LeaveFullNode returned %v", line, strings.Join(f, " "), moves)
 	}
 }
 

@@ -61,6 +61,9 @@ type leaseSearch struct {
 	notified         bool
 	losses           int  // losses counts the server connections that closed before they were used.
 	inQueue          bool // inQueue is set while the exchange's waiter is in a pool's queue.
+
+	broadcasts uint64 // broadcasts is how many changes of the topology the search has examined.
+	change     nodeChange
 }
 
 // findServer returns a server connection, and waits for one if necessary. The statistics count the
@@ -91,6 +94,8 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 		return nil, l.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
 	case route.WorthWaiting && l.mayAwaitCatchup():
 		return nil, l.awaitTopology(l.catchupDeadline, nil)
+	case l.abandonsChange():
+		return nil, nil
 	case route.Role == cluster.Primary && l.session.route.AheadOfPrimary(l.session.cluster.topology):
 		return nil, l.awaitPrimaryVisibility()
 	case l.mustWaitForListeners():
@@ -106,27 +111,18 @@ func (l *leaseSearch) decideRoute() routing.Route {
 		s.route.Observe(time.Now(), s.leasedNode.epoch, s.route.Writes != routing.NeverWrote)
 	}
 	in := l.routingInput(l.need)
-	in.Tables = l.read.Tables()
+	in.Tables, in.Full = l.read.Tables(), l.change.full
+	l.broadcasts = s.cluster.changed.Broadcasts()
 	route := routing.Decide(in, &s.route)
-	switch route.Reason {
-	case routing.TokenPending, routing.Behind, routing.KeptUntilCaughtUp:
-		l.ahead.routingInfo.sawEarlierWrites = true
-		s.cluster.topology.RequestPoll(time.Now())
-		l.read.AwaitDecoded(in.Tables, s.route.Token.LSN)
-	}
+	l.requestPositions(route, in.Tables)
 	return route
 }
 
 // awaitPrimaryVisibility waits until the data that the session has read on a standby is also visible on
 // the primary.
 func (l *leaseSearch) awaitPrimaryVisibility() error {
-	s, topology := l.session, l.session.cluster.topology
-	s.cluster.changed.Watch(l.task)
-	if !s.route.AheadOfPrimary(topology) { // The data became visible before the watch began.
-		return nil
-	}
-	shown := s.route.LastStandbyRead
-	topology.RequestVisibilityProof(shown.From, shown.At.Time())
+	shown := l.session.route.LastStandbyRead
+	l.session.cluster.topology.RequestVisibilityProof(shown.From, shown.At.Time())
 	return l.awaitTopology(l.waitDeadline(), pgerr.PrimaryVisibilityTimeout(shown.From))
 }
 
@@ -160,7 +156,7 @@ func (l *leaseSearch) mayAwaitCatchup() bool {
 // awaitTopology waits for the cluster topology to change. If the deadline passes first, it returns
 // timeoutErr, which may be nil.
 func (l *leaseSearch) awaitTopology(deadline time.Time, timeoutErr *wire.Error) error {
-	l.session.cluster.changed.Watch(l.task)
+	l.broadcasts = l.session.cluster.changed.WatchSince(l.task, l.broadcasts)
 	inTime := l.await(deadline)
 	if err := l.checkInterrupted(); err != nil {
 		return err
@@ -254,7 +250,11 @@ func (l *leaseSearch) acquire(node cluster.NodeID) (*pool.Conn, error) {
 	if l.answerLocally(shortcutRequest{stage: onPoolEmpty}) {
 		return nil, errAnswered
 	}
+	if l.avoidsQueue(p) {
+		return nil, nil
+	}
 	l.waiter, l.inQueue = p.Enqueue(l.task, l.waiter), true
+	l.scheduleRecheck()
 	return l.waitInQueue()
 }
 
@@ -269,7 +269,7 @@ func (l *leaseSearch) waitInQueue() (*pool.Conn, error) {
 		}
 		return server, nil
 	case l.running: // Only a running exchange can park, because a login cannot be resumed.
-		l.task.Park(l.beginWait(l.waitDeadline()))
+		l.task.Park(l.beginWait(l.queueDeadline()))
 		return nil, errParked
 	}
 	l.task.Wait(l.beginWait(l.waitDeadline()))
@@ -277,16 +277,17 @@ func (l *leaseSearch) waitInQueue() (*pool.Conn, error) {
 }
 
 // resumeAfterQueueWait continues after a wait in the pool's queue. It leaves the queue if the wait was
-// interrupted or has timed out.
+// interrupted or has timed out, or if another node has a free connection.
 func (l *leaseSearch) resumeAfterQueueWait() (*pool.Conn, error) {
-	inTime := l.endWait(l.deadline)
+	wakeAt := l.queueDeadline()
+	inTime := l.endWait(wakeAt) || !wakeAt.Equal(l.deadline)
 	err := l.checkInterrupted()
 	if err == nil && !inTime && !l.waiter.Done() {
 		e := pgerr.QueryWait(l.pinHolders())
 		l.session.logError("query timed out waiting for a server connection", e)
 		err = e
 	}
-	if err == nil {
+	if err == nil && !l.leavesQueue() {
 		return l.waitInQueue()
 	}
 	l.waiter.Cancel()

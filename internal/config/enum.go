@@ -12,7 +12,7 @@ type enum interface {
 }
 
 // Consistency is how fresh a read must be.
-type Consistency int32
+type Consistency int8
 
 const (
 	ConsistencySession  Consistency = iota // A read sees the session's own writes.

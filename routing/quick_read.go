@@ -1,0 +1,34 @@
+package routing
+
+import (
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
+)
+
+// If other instances also acknowledge writes, every read with global consistency needs the primary's
+// position. That costs the primary a query and the read a round trip. A quick read may as well be that
+// query.
+
+// runsQuicklyOnPrimary reports whether a read that would wait for the primary's position runs there
+// instead. A transaction block does not, because its later statements would stay on the primary.
+func (r *readRouter) runsQuicklyOnPrimary() bool {
+	return r.Quick && r.session.Consistency == config.ConsistencyGlobal && r.Block == NoBlock && r.Full.Empty() &&
+		r.reason == Balanced && r.snap.Nodes[r.snap.Primary].Weight > 0
+}
+
+// coverQuickReads gives a session that has made quick reads a token once their epoch has ended. It has not
+// waited for one, but must still learn if the failover has lost what it read.
+func (s *Session) coverQuickReads(b *cluster.Topology, snap *cluster.Snapshot) {
+	if !s.QuickReads || s.Token.Epoch == snap.Epoch {
+		return
+	}
+	end := cluster.MaxLSN
+	if poll := b.FinalPrimarySample(s.Token.Epoch); poll.LSN != 0 {
+		end = poll.LSN
+	}
+	read := cluster.Token{Epoch: s.Token.Epoch, LSN: end}
+	if _, survived := snap.TranslateToken(read, !s.OwnCommits); !survived {
+		s.Token = read
+	}
+	s.QuickReads = false
+}
