@@ -146,7 +146,7 @@ func (w *accountWatch) settle(ctx context.Context, t pool.Termination, present m
 	case err != nil:
 	case !answer.Current:
 		err = errors.New("the primary does not answer")
-	case answer.ServerStarted.After(t.Connected): // A shutdown has ended the backends.
+	case answer.Started.Differs(t.Started): // A shutdown has ended the backends.
 		return true
 	default:
 		err = w.recheck(ctx, t.Node, concerned, reasons)

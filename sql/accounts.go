@@ -32,9 +32,6 @@ const (
 	// SeesRoleVersions returns whether the current user can see when a row of pg_authid has changed.
 	SeesRoleVersions = `SELECT has_column_privilege('pg_authid', 'xmin', 'SELECT') AND has_column_privilege('pg_authid', 'rolname', 'SELECT')`
 
-	// Uptime returns the seconds since the server started.
-	Uptime = `SELECT extract(epoch FROM now() - pg_postmaster_start_time())::float8`
-
 	// SeesPasswords returns whether the current user can read pg_authid.
 	SeesPasswords = `SELECT has_table_privilege('pg_authid', 'SELECT')`
 

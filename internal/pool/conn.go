@@ -44,7 +44,8 @@ type Conn struct {
 	cancelKey   []byte              // cancelKey is the secret key for cancel requests.
 	idleHandler func(*reactor.Task) // idleHandler is handleIdleEvent, bound once to avoid allocations.
 	connectedAt time.Time
-	localHost   string // localHost is pgherd's address, or "" for a Unix-domain socket.
+	started     cluster.ServerStart // started identifies the run of the node.
+	localHost   string              // localHost is pgherd's address, or "" for a Unix-domain socket.
 	localPort   int
 	expiresAt   uint32 // expiresAt is the tick at which server_lifetime ends; 0 means never.
 
@@ -72,7 +73,7 @@ func (c *Conn) expired(now uint32) bool { return c.expiresAt != 0 && now >= c.ex
 
 // newConn creates the Conn for a connection of pool p that has logged in successfully.
 func newConn(p *Pool, id uint64, conn *reactor.Conn, in *loginResult) *Conn {
-	c := &Conn{Socket: conn, ID: id, Key: p.key, PID: in.pid, pool: p, cancelKey: in.cancelKey, connectedAt: time.Now()}
+	c := &Conn{Socket: conn, ID: id, Key: p.key, PID: in.pid, pool: p, cancelKey: in.cancelKey, connectedAt: time.Now(), started: in.started}
 	c.localHost, c.localPort = report.HostPort(conn.LocalAddr())
 	c.Reported = NewSettings(in.params).Reported()
 	c.Base = in.baseSettings()
@@ -149,8 +150,9 @@ func (c *Conn) handleIdleEvent(*reactor.Task) {
 	if !c.pool.leaseIfIdle(c) {
 		return
 	}
-	var b [1]byte
+	var b [128]byte // The SQLSTATE is near the start of an error.
 	if n, err := c.Socket.TryRead(b[:]); n > 0 || err != nil {
+		c.pool.terminations.noteIdle(c, b[:n])
 		c.pool.Discard(c)
 		return
 	}

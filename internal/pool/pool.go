@@ -31,6 +31,8 @@ type Pool struct {
 	reportLost  func(*Conn, error) // reportLost reports a connection that failed unexpectedly.
 	closeSocket func(*reactor.Conn)
 
+	terminations *terminations
+
 	limiters hostLimiters     // limiters are the concurrency limiters of the node's host, indexed by loop.
 	queues   []admissionQueue // queues are the admission queues, indexed by loop.
 	adaptive atomic.Bool      // adaptive is set if the host's concurrency limit applies to this pool.

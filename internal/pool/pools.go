@@ -157,6 +157,7 @@ func (p *Pools) newPool(k Key) *Pool {
 	c := p.config()
 	pool := &Pool{key: k, limits: c.limitsOf(k), tick: p.ticks.Load, shared: &p.shared, makeRoom: p.makeRoom, reportLost: p.ReportLost, closeSocket: p.closeSocket,
 		limiters: p.hosts.limitersFor(c.Nodes[k.Node].Host, c.Loops), lastRequestAt: p.ticks.Load(), idle: make([][]*Conn, c.Loops), queues: make([]admissionQueue, c.Loops), paused: p.pausedLocked(k.Database)}
+	pool.terminations = &p.accounts.terminations
 	pool.adaptive.Store(pool.limits.Adaptive)
 	pool.dial = func(l *reactor.Loop) {
 		generation := pool.generation
@@ -223,6 +224,7 @@ func (p *Pools) suspectNode(node cluster.NodeID, err error) {
 // error suggests that the node is down, it notifies the observer.
 func (p *Pools) ReportLost(c *Conn, err error) {
 	p.log.Warn("lost a server connection", "node", c.Key.Node, "pid", c.PID, "error", err)
+	p.accounts.terminations.note(c, err, false)
 	p.suspectNode(c.Key.Node, err)
 }
 

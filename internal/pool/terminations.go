@@ -20,8 +20,9 @@ type Termination struct {
 	User string
 	At   time.Time // At is when the first of the backends ended.
 
-	// Connected is when the newest of them was opened. If the node has started since, the cause was a shutdown.
-	Connected time.Time
+	// Started is the run of the node to which the last of them belonged. If the node has another run by now, the
+	// cause was a shutdown.
+	Started cluster.ServerStart
 
 	// Isolated is set if only one backend has ended, which a session was using, and its pool has others. The
 	// administrator has then stopped a statement, and not the user.
@@ -44,16 +45,13 @@ func (t *terminations) note(c *Conn, err error, idle bool) {
 	defer t.mu.Unlock()
 	k := Key{Node: c.Key.Node, User: c.Key.User}
 	if known := t.all[k]; known != nil {
-		known.Isolated = false
-		if c.connectedAt.After(known.Connected) {
-			known.Connected = c.connectedAt
-		}
+		known.Isolated, known.Started = false, c.started
 		return
 	}
 	if t.all == nil {
 		t.all = map[Key]*Termination{}
 	}
-	t.all[k] = &Termination{Node: k.Node, User: k.User, At: time.Now(), Connected: c.connectedAt, Isolated: isolated}
+	t.all[k] = &Termination{Node: k.Node, User: k.User, At: time.Now(), Started: c.started, Isolated: isolated}
 }
 
 // noteIdle is note for the input of an idle connection.

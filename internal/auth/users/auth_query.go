@@ -46,8 +46,8 @@ type lookupConn struct {
 	canReadAuthid bool // canReadAuthid is set if the connection's user may read pg_authid.
 
 	// RoleQuery sets these fields at its first use of the connection.
-	rolesQuery string    // rolesQuery is the variant of sql.Roles that the connection may run.
-	started    time.Time // started is when the node was started.
+	rolesQuery string // rolesQuery is the variant of sql.Roles that the connection may run.
+	started    cluster.ServerStart
 }
 
 // NewAuthQuery returns a Lookup for auth.query, which takes a user name and returns the name and the

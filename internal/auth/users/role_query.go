@@ -45,14 +45,14 @@ const maxValidity = 100 * 365 * 24 * time.Hour
 
 func (a *lookupConn) queryRoles(ctx context.Context, users []string, memberships bool) (RoleAnswer, error) {
 	if a.rolesQuery == "" {
-		seesVersions, uptime := false, 0.0
+		seesVersions := false
 		if err := a.conn.QueryRow(ctx, sql.SeesRoleVersions).Scan(&seesVersions); err != nil {
 			return RoleAnswer{}, err
 		}
-		if err := a.conn.QueryRow(ctx, sql.Uptime).Scan(&uptime); err != nil {
+		if err := a.conn.QueryRow(ctx, sql.StartMicroseconds).Scan(&a.started); err != nil {
 			return RoleAnswer{}, err
 		}
-		a.rolesQuery, a.started = sql.Roles(seesVersions), time.Now().Add(-durationOf(uptime))
+		a.rolesQuery = sql.Roles(seesVersions)
 	}
 	ascii, others := []string{}, [][]byte{}
 	for _, user := range users {
@@ -80,7 +80,7 @@ func (a *lookupConn) queryRoles(ctx context.Context, users []string, memberships
 		found[string(name)] = role
 		return nil
 	})
-	answer := RoleAnswer{ServerStarted: a.started}
+	answer := RoleAnswer{Started: a.started}
 	for _, user := range users {
 		answer.Roles = append(answer.Roles, found[roleName(user)])
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // Role is what the nodes say about the role with a user's name. It is zero if there is no such role.
@@ -38,9 +40,9 @@ type RoleLookup interface {
 
 // RoleAnswer is one node's answer to a RoleLookup.
 type RoleAnswer struct {
-	Roles         []Role    // Roles has an element for each user, in the same order.
-	Current       bool      // Current is set unless the node is a standby that may not have replayed a change.
-	ServerStarted time.Time // ServerStarted is when the node was started, by this host's clock.
+	Roles   []Role              // Roles has an element for each user, in the same order.
+	Current bool                // Current is set unless the node is a standby that may not have replayed a change.
+	Started cluster.ServerStart // Started identifies the run of the node.
 }
 
 const (

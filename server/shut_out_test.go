@@ -1,0 +1,176 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+	"github.com/pgherd/pgherd/internal/wire"
+)
+
+// shutOutRig returns a rig that looks up secrets and roles. Its database "reports" has the forced user bench.
+func shutOutRig(t *testing.T, idleTimeout time.Duration) *rig {
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+		s.Auth, p.IdleTimeout = config.AuthScramSHA256, idleTimeout
+		s.Profile = func(database, _ string) Profile {
+			if database == "reports" {
+				return Profile{Mode: s.Mode, User: "bench", Database: "bench"}
+			}
+			return Profile{Mode: s.Mode}
+		}
+		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 5, Login: pool.LoginOptions{Database: "bench"}} }
+	})
+	r.pools.WatchAccounts(patientAccounts{pool.NewAccountQuery(r.cluster.Credentials(), r.topology)})
+	r.server.auth.Users().SetLookup(r.authQuery(defaultQuery), time.Hour)
+	r.lookUpRoles()
+	r.syncLoops()
+	return r
+}
+
+// sessionAs logs in, and retries while a cached secret is still the old one.
+func (r *rig) sessionAs(user, password, database string) (conn *pgx.Conn) {
+	r.Helper()
+	pgtest.Await(r, testTimeout, "a login of "+user, func() bool {
+		conn, _ = pgx.Connect(r.Context(), r.dsn("user="+user, "password="+password, "dbname="+database))
+		return conn != nil
+	})
+	r.Cleanup(func() { _ = conn.Close(context.Background()) })
+	return conn
+}
+
+func (r *rig) terminateBackendsOf(user string) {
+	r.cluster.Exec(0, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '"+user+"'")
+}
+
+// wantEnd waits until pgherd ends an idle session.
+func (r *rig) wantEnd(conn *pgx.Conn, want string) {
+	r.Helper()
+	ctx, cancel := context.WithTimeout(r.Context(), testTimeout)
+	defer cancel()
+	if _, err := conn.WaitForNotification(ctx); !strings.Contains(describeError(err), want) {
+		r.Errorf("the session of %s ends with %v, want %s", conn.Config().User, err, want)
+	}
+}
+
+// TestShutOut checks which changes to a role, with and without pg_terminate_backend, end which sessions.
+func TestShutOut(t *testing.T) {
+	t.Parallel()
+	r := shutOutRig(t, time.Minute)
+	sessions := map[string]*pgx.Conn{}
+	for _, user := range []string{"rotated", "draining", "terminated", "leaked", "renewed", "locked", "forced", "dropped"} {
+		r.createRole(user, "scram-sha-256", "PASSWORD 'old'")
+		sessions[user] = r.sessionAs(user, "old", map[bool]string{false: "bench", true: "reports"}[user == "forced" || user == "dropped"])
+	}
+	r.cluster.Exec(0, `ALTER ROLE rotated PASSWORD 'new'; ALTER ROLE leaked PASSWORD 'new'; ALTER ROLE renewed PASSWORD 'new';
+		ALTER ROLE draining NOLOGIN; ALTER ROLE locked NOLOGIN; ALTER ROLE forced NOLOGIN; DROP ROLE dropped`)
+	r.sessionAs("rotated", "new", "bench") // This replaces the role's server connections.
+	renewed := r.sessionAs("renewed", "new", "bench")
+	mustExec(t, renewed, "SELECT 1")
+	for _, user := range []string{"terminated", "renewed", "locked", "leaked"} {
+		r.terminateBackendsOf(user)
+	}
+	for _, user := range []string{"locked", "forced", "dropped"} {
+		r.wantEnd(sessions[user], fmt.Sprintf("28000 terminating connection because role %q may no longer log in", user))
+	}
+	for _, user := range []string{"renewed", "leaked"} {
+		r.wantEnd(sessions[user], fmt.Sprintf("57P01 terminating connection because the password of role %q has changed", user))
+	}
+	for _, conn := range []*pgx.Conn{sessions["rotated"], sessions["draining"], sessions["terminated"], renewed} {
+		mustExec(t, conn, "SELECT 1")
+	}
+	if _, err := pgx.Connect(t.Context(), r.dsn("user=forced password=old dbname=reports")); code(err) != "28000" {
+		t.Errorf("a new client of the forced user gets %v", err)
+	}
+}
+
+// TestShutOutAfterRestartAndIdleTimeout checks that a restart of the node does not count as a termination, and that
+// an idle session can still be shut out afterward, although idle server connections are closed.
+func TestShutOutAfterRestartAndIdleTimeout(t *testing.T) {
+	t.Parallel()
+	r := shutOutRig(t, time.Second)
+	r.createRole("app", "scram-sha-256", "PASSWORD 'old'")
+	old := r.sessionAs("app", "old", "bench")
+	r.cluster.Exec(0, "ALTER ROLE app PASSWORD 'new'")
+	mustExec(t, r.sessionAs("app", "new", "bench"), "SELECT 1")
+	r.cluster.Stop(0)
+	r.cluster.Start(0)
+	// The connection of a user without a session is closed after at least two rounds of the watch.
+	bystander := r.connect()
+	mustExec(t, bystander, "SELECT 1")
+	bystander.Close(t.Context())
+	pgtest.Await(t, testTimeout, "one connection of the user with sessions to remain", func() bool {
+		counts := r.pools.Connections()
+		return counts[pool.Key{Database: "bench", User: "bench"}] == 0 && counts[pool.Key{Database: "bench", User: "app"}] == 1
+	})
+	mustExec(t, old, "SELECT 1")
+	r.terminateBackendsOf("app")
+	r.wantEnd(old, "57P01 terminating connection because the password")
+}
+
+// TestNamesInOtherEncodings checks that names that are not ASCII, or are invalid in the nodes' encoding, are looked
+// up correctly and do not fail the lookup of other names.
+func TestNamesInOtherEncodings(t *testing.T) {
+	t.Parallel()
+	r := accountRig(t, 0, 2)
+	long := strings.Repeat("x", 63)
+	r.cluster.Exec(0, `CREATE ROLE "café" CONNECTION LIMIT 0; CREATE ROLE "a\b" CONNECTION LIMIT 0; CREATE ROLE `+long+` CONNECTION LIMIT 0 VALID UNTIL 'infinity'`)
+	names := []string{"caf\xe9", "café", `a\b`, long + "y", "bench"}
+	var accounts []pool.Account
+	for _, name := range names {
+		accounts = append(accounts, pool.Account{Database: name, User: name})
+	}
+	source := pool.NewAccountQuery(r.cluster.Credentials(), r.topology)
+	defer source.Close()
+	states, err := source.Describe(t.Context(), accounts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	directory := r.server.auth.Users()
+	pgtest.Await(t, testTimeout, "a lookup of the roles", func() bool {
+		_, err := directory.LookUpRoles(t.Context(), names...)
+		return err == nil
+	})
+	for i, name := range names {
+		role, _ := directory.KnownRole(name)
+		if closed := i > 0 && name != "bench"; role.Exists != (i > 0) || role.NoLogin != closed || role.Expired(time.Now()) || states[i].RoleClosed != closed {
+			t.Errorf("%q has the role %+v and the account %+v", name, role, states[i])
+		}
+	}
+}
+
+// TestLoginWithoutNode checks that a client waits for a node until client_login_timeout, whatever the source of its
+// secret.
+func TestLoginWithoutNode(t *testing.T) {
+	t.Parallel()
+	r := shutOutRig(t, time.Minute)
+	r.createRole("app", "scram-sha-256", "PASSWORD 'pw'")
+	down := r.topology.Current().Clone()
+	down.Primary, down.Nodes[0].Status = cluster.NoNode, cluster.Down
+	r.topology.Publish(down)
+	r.setLoginTimeout(testTimeout)
+	results := make(chan string, 2)
+	go func() { results <- r.tryLogin("app", "pw") }()
+	go func() { results <- r.tryLogin("bench", "bench") }()
+	await(t, func() bool { return r.server.ClientCount() == 2 })
+
+	r.setLoginTimeout(time.Second)
+	late := r.dialRaw()
+	late.send(wire.AppendStartup(nil, "user", "app", "database", "bench"))
+	if got := late.until('E'); got != "E:57P03" && got != "E:57P05" { // On a busy host, the startup packet may be late.
+		t.Errorf("after the timeout the client gets %s", got)
+	}
+	r.publish(0)
+	for range 2 {
+		if got := <-results; got != "ok" {
+			t.Errorf("a client that has waited gets %s", got)
+		}
+	}
+}
