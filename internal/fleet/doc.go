@@ -3,12 +3,15 @@
 // publish the leader's cluster snapshot in their own topology and send their commands to the leader.
 //
 // Member is the package's entry point. Member.Run owns every goroutine: Raft's own; one that tracks
-// Raft's elections and runs either Deps.Lead or Deps.Follow; one that watches for lease expiry; and one
-// that searches for a fleet while there is no leader (introduction.go). The leader also has a goroutine
-// for each other member, which sends heartbeats, and one that holds the virtual IP.
+// Raft's elections and runs either Deps.Lead or Deps.Follow; one that starts elections (election.go); one
+// that watches for lease expiry (guard.go); and one that searches for the other members (introduction.go).
+// The leader also has a goroutine for each other member, which sends heartbeats, one that holds the virtual
+// IP, and one that looks for members from before a recovery (identity.go). Run restarts all of them when the
+// member discards its state.
 //
 // Raft's configuration defines the membership (membership.go). The list in the configuration file is
-// used only to bootstrap a fleet and to tell a new member which addresses to contact.
+// used only to bootstrap a fleet, to tell a new member which addresses to contact, and to find members
+// that have moved (addresses.go).
 //
 // The safety rule is in internal/fleet/lease, which performs no I/O and has its scenarios in testdata. A
 // member whose lease has expired sends no write to any node. A leader considers the old primary unused
@@ -21,4 +24,6 @@
 //     that its lease has expired until its clock has advanced far enough.
 //   - A fleet forms only after all its members have been up at the same time, because any of them
 //     may have the record of a pgherd that ran alone until then.
+//   - The members from before a recovery form a second fleet for as long as they have no contact with
+//     the recovered one.
 package fleet

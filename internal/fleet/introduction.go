@@ -52,7 +52,8 @@ func (c introduction) checkJoinable(name string, leader introduction) error {
 		return &Error{name + " has the state of a different PostgreSQL cluster", notInPrerequisiteState,
 			"If its nodes are configured correctly, stop it, move its pgherd.state file away, and start it again."}
 	case leader.replaces(c):
-		return &Error{name + " still has the state from before the fleet's recovery", notInPrerequisiteState, "Restart it, and try again."}
+		return &Error{name + " has fleet state that is older than this fleet's recovery", notInPrerequisiteState,
+			"Stop it, remove the directory fleet in its state_dir, and start it again."}
 	case c.identity() > leader.identity() || len(c.Agreed) > 0 && !c.Agreed.overlaps(leader.Agreed, name):
 		return &Error{fmt.Sprintf("%s belongs to another fleet: %s", name, c.Agreed), notInPrerequisiteState,
 			"Stop it, remove the directory fleet in its state_dir, and start it again."}

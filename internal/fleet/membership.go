@@ -107,7 +107,8 @@ func (r *leadership) fetchCandidate(ctx context.Context, name, address string) (
 	ctx, cancel := context.WithTimeout(ctx, max(r.Lease(), membershipChangeTimeout))
 	defer cancel()
 	c, err := r.raft().port.fetchIntroduction(ctx, address)
-	for err == nil && c.Name == name && r.dismiss(ctx, c, address) && host.Sleep(ctx, 100*time.Millisecond) {
+	_, isFormer := r.records.loadFormer()[name]
+	for err == nil && isFormer && c.Name == name && r.dismiss(ctx, c, address) && host.Sleep(ctx, 100*time.Millisecond) {
 		if next, err := r.raft().port.fetchIntroduction(ctx, address); err == nil { // Its port is closed for a moment.
 			c = next
 		}
