@@ -63,6 +63,8 @@ type exchange struct {
 
 	read *cache.Read // read is nil until the exchange first consults the result cache. It is kept for reuse.
 
+	countedIn *primaryLoad // countedIn is nil unless the exchange counts toward the load of the primary.
+
 	meter      stats.Meter
 	retry      retryMode // retry says whether the current batch can be sent again.
 	fallback   fallback

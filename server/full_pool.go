@@ -39,7 +39,7 @@ func (l *leaseSearch) avoidsQueue(p *pool.Pool) bool {
 		return false
 	}
 	own := p.Occupancy(l.task.Loop())
-	return own != pool.Free && l.changeNode()
+	return (own == pool.Queueing || own == pool.Full && !l.isQuick()) && l.changeNode()
 }
 
 // leavesQueue reports whether a queued read changes its node now.

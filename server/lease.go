@@ -112,8 +112,10 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	}
 	in := l.routingInput(l.need)
 	in.Tables, in.Full = l.read.Tables(), l.change.full
+	in.Quick = l.need == routing.Read && l.catchupDeadline.IsZero() && l.isQuickOnIdlePrimary()
 	l.broadcasts = s.cluster.changed.Broadcasts()
 	route := routing.Decide(in, &s.route)
+	l.countOnPrimary(route.Role == cluster.Primary)
 	l.requestPositions(route, in.Tables)
 	return route
 }

@@ -228,7 +228,9 @@ func (u *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
 	if u.session.PrimaryOnly() {
 		need = routing.Write
 	}
-	return u.routingInput(need), u.session.route
+	in := u.routingInput(need)
+	in.Quick = u.isQuickOnIdlePrimary()
+	return in, u.session.route
 }
 
 // fixedRoute returns the route if the session is tied to its current server connection, and nil

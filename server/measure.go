@@ -61,6 +61,7 @@ func (u *exchange) recordStatement(e *pipeline.Reply, failed bool) {
 	if s := u.session; e.Facts != nil {
 		took, queued := u.meter.RecordStatement(s.group, stats.Answer{Text: e.Facts.Normalized(), ID: e.Facts.ID(), Reason: u.routeReason(),
 			Requested: s.clock.requested, Now: s.now(), Buffered: u.output.PendingBytes(), OnStandby: s.leasedNode.role != cluster.Primary, Failed: failed})
+		s.worker.recentTimes.Record(s.group, e.Facts.Normalized(), took-queued, s.leasedNode.role != cluster.Primary)
 		u.logIfSlow(e, took, queued)
 	}
 }

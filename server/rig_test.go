@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +42,8 @@ type rig struct {
 	addr     string
 	socket   string // socket is the path of the Unix-domain socket, for port 9999.
 	log      *logBuffer
+
+	roundTrip atomic.Int64 // roundTrip is the RoundTrip of the samples.
 }
 
 // rigConfig has the settings of a rig's server and of its authenticator.
@@ -239,7 +242,7 @@ func (r *rig) poll(ctx context.Context, conns []*pgx.Conn) {
 			if err != nil {
 				r.Error(err)
 			}
-			r.topology.RecordSample(cluster.NodeID(i), cluster.Sample{Began: began, Epoch: epoch, LSN: lsn})
+			r.topology.RecordSample(cluster.NodeID(i), cluster.Sample{Began: began, Epoch: epoch, LSN: lsn, RoundTrip: time.Duration(r.roundTrip.Load())})
 			// Replication is asynchronous here.
 			r.topology.SetVisibilityProof(cluster.NodeID(i), cluster.VisibilityProof{Epoch: epoch, Until: began})
 		}

@@ -22,6 +22,18 @@ type routingInfo struct {
 	// made before the batch. The batch need not see later ones, and would never catch up with them.
 	sawEarlierWrites   bool
 	readsSequenceValue bool // readsSequenceValue is set if a statement calls currval or lastval.
+
+	first   *sqlparse.Facts // first is the batch's first statement.
+	several bool            // several is set if the batch has another statement, or runs one repeatedly.
+	uses    uint8           // uses counts the messages that name the first statement, up to three.
+}
+
+// soleStatement returns the batch's only statement, or nil.
+func (r *routingInfo) soleStatement() *sqlparse.Facts {
+	if r.several {
+		return nil
+	}
+	return r.first
 }
 
 func (r *routingInfo) add(f *sqlparse.Facts, nodes int) {
@@ -31,6 +43,11 @@ func (r *routingInfo) add(f *sqlparse.Facts, nodes int) {
 	if needOf(f) == routing.Write {
 		r.needPrimary(routing.PrimaryReason(f))
 	}
+	if r.first == nil {
+		r.first = f
+	}
+	r.uses = min(r.uses+1, 3)
+	r.several = r.several || r.uses > 2 || f.Normalized() != r.first.Normalized() // Parse and Bind are two uses.
 	r.readsSequenceValue = r.readsSequenceValue || f.Traits.Has(sqlparse.Sequences)
 	if f.Traits.Has(sqlparse.Begins) {
 		r.block = routing.BlockReads

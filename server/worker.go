@@ -32,6 +32,7 @@ type worker struct {
 	admission     *admission
 	gates         *gates
 	consoles      *consoleClients
+	primaryLoad   *primaryLoad
 	uptime
 
 	loop          *reactor.Loop
@@ -47,6 +48,8 @@ type worker struct {
 	template      sqlparse.Template         // template is the scratch space of encodeTemplate.
 	beginSQL      map[sqlparse.Modes]string // beginSQL caches the BEGIN statement for each set of modes.
 
+	recentTimes stats.RecentTimes
+
 	sweeper    *reactor.Task // sweeper enforces timeouts. It is nil while no session has one.
 	sweepEvery time.Duration
 }
@@ -55,6 +58,9 @@ func (s *Server) newWorker(l *reactor.Loop, counts *stats.Loop) *worker {
 	w := &worker{loop: l, currentConfig: &s.currentConfig, auth: s.auth, parser: s.parser, log: s.log, uptime: s.uptime,
 		admission: s.admission, gates: &s.gates, consoles: &s.consoleClients, stats: counts,
 		sessions: map[*session]auth.Proof{}, stopConsole: map[*session]context.CancelFunc{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
+	if w.primaryLoad = new(primaryLoad); l.Index() > 0 {
+		w.primaryLoad = s.workers[0].primaryLoad
+	}
 	if first := s.servers[0]; first != s {
 		w.logins = first.workers[l.Index()].logins
 		return w
@@ -95,6 +101,7 @@ func (w *worker) acquireExchange(s *session, t *reactor.Task) *exchange {
 	}
 	u.session, u.task = s, t
 	w.replyBuffers.Lend(&u.output)
+	u.countOnPrimary(s.server != nil && u.onPrimary())
 	return u
 }
 
@@ -118,6 +125,7 @@ const maxFreeExchanges = 256
 // releaseExchange takes back a finished exchange and caches it for reuse.
 func (w *worker) releaseExchange(u *exchange) {
 	w.replyBuffers.Reclaim(&u.output)
+	u.countOnPrimary(false)
 	u.clear()
 	if len(w.freeExchanges) < maxFreeExchanges {
 		w.freeExchanges = append(w.freeExchanges, u)

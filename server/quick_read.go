@@ -1,0 +1,66 @@
+package server
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/config"
+)
+
+// This file finds out whether a read is quick and the primary is nearly idle; see routing.Input.Quick.
+
+const (
+	// quickReadTime is how much longer than two polls of the primary a quick read may take.
+	quickReadTime = 500 * time.Microsecond
+	// maxIdleLoad is how many requests a nearly idle primary may have, including the new read.
+	maxIdleLoad = 3
+	// burstDuration is how long the primary counts as busy after it had more. Each change between a
+	// standby and the primary costs a proof, so the gaps in a burst must not cause one.
+	burstDuration = 20 * time.Millisecond
+)
+
+// primaryLoad counts this instance's requests that run on the primary or wait for its position. It counts
+// only if other instances use the cluster too.
+type primaryLoad struct {
+	requests  atomic.Int32
+	busyUntil atomic.Int64 // busyUntil is in nanoseconds since the Server was created.
+}
+
+// countOnPrimary sets whether the exchange counts toward the primary's load.
+func (u *exchange) countOnPrimary(on bool) {
+	s := u.session
+	switch {
+	case !on && u.countedIn != nil:
+		u.countedIn.requests.Add(-1)
+		u.countedIn = nil
+	case on && u.countedIn == nil && s.config().Shared:
+		if u.countedIn = s.worker.primaryLoad; u.countedIn.requests.Add(1) > maxIdleLoad {
+			u.countedIn.busyUntil.Store(int64(s.now() + burstDuration))
+		}
+	}
+}
+
+// isQuickOnIdlePrimary returns routing.Input.Quick for the scanned batch.
+func (u *exchange) isQuickOnIdlePrimary() bool {
+	s := u.session
+	if !s.config().Shared || s.route.Consistency != config.ConsistencyGlobal {
+		return false
+	}
+	load := s.worker.primaryLoad
+	others := load.requests.Load()
+	if u.countedIn != nil {
+		others--
+	}
+	return others < maxIdleLoad && int64(s.now()) > load.busyUntil.Load() && u.isQuick()
+}
+
+// isQuick reports whether the client has sent only one statement, whose recent executions took about as
+// long as a poll of the primary.
+func (u *exchange) isQuick() bool {
+	s, f := u.session, u.ahead.routingInfo.soleStatement()
+	if size := u.ahead.batch.size; f == nil || size > 0 && len(u.input.Pending()) > size {
+		return false
+	}
+	took, known := s.worker.recentTimes.Mean(s.group, f.Normalized())
+	return known && took < 2*s.cluster.topology.LastPrimarySample().RoundTrip+quickReadTime
+}
