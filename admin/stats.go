@@ -30,7 +30,9 @@ func statsView(d Deps, name, help string, list []livesql.Column, values func(rep
 			all, err := d.Traffic.Traffic(ctx)
 			var rows [][]any
 			for _, t := range all {
-				rows = append(rows, append([]any{t.Database}, values(t)...))
+				if t.Database != "" {
+					rows = append(rows, append([]any{t.Database}, values(t)...))
+				}
 			}
 			return rows, err
 		}}

@@ -102,6 +102,9 @@ func (l *login) run() (err error) {
 		return err
 	}
 	l.keepProof(authentication.Proof())
+	if !l.console {
+		defer l.holdAccount()()
+	}
 	if err := l.account.Finish(l.cluster.topology, l.Database); err != nil {
 		return err
 	}

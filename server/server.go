@@ -16,6 +16,7 @@ import (
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/server/admit"
 	"github.com/pgherd/pgherd/server/handover"
+	"github.com/pgherd/pgherd/server/lifetime"
 	"github.com/pgherd/pgherd/server/pgerr"
 	"github.com/pgherd/pgherd/server/socket"
 	"github.com/pgherd/pgherd/server/stats"
@@ -46,6 +47,7 @@ type gates struct {
 	suspended    admit.Databases // In suspended, "" means all databases.
 	disabled     admit.Databases
 	clientCounts admit.Counts
+	accounts     lifetime.Register // accounts lists the accounts that have been let in.
 }
 
 // admission holds the listening sockets, the state that decides whether clients are admitted, and the
@@ -134,6 +136,7 @@ func (s *Server) runBackground(ctx context.Context) {
 	all.Go(func() { s.cluster.catalogs.Run(ctx) })
 	all.Go(func() { s.RecordHistory(ctx, s.cluster.topology, s.Pools) })
 	all.Go(func() { s.RunPeriods(ctx) })
+	all.Go(func() { s.forgetAccounts(ctx) })
 	if c := s.cluster.cache; c != nil {
 		all.Go(func() { c.Run(ctx) })
 	}

@@ -74,6 +74,7 @@ func (s *session) restoreSession(c handover.Client) {
 	s.authenticated, s.loggedIn, s.counted = true, true, true
 	w.admission.authenticatedClients.Add(1)
 	w.gates.clientCounts.Add(s.Database, s.User, 0, 0) // Client limits apply only to new logins.
+	defer s.holdAccount()()
 	s.joinGroup(s.worker.stats.GroupOf(*s.Account))
 	s.clock.connected = c.Connected.Sub(w.started)
 	if w.config().Followed { // The old process's epochs and node numbers mean nothing here, so get a new token.

@@ -8,7 +8,8 @@ SELECT pg_catalog.concat_ws(' ', r.oid, r.rolcanlogin, r.rolvaliduntil, r.rolval
        (SELECT pg_catalog.string_agg(pg_catalog.concat_ws(' ', s.setdatabase, s.setrole, s.setconfig), ' ' ORDER BY s.setdatabase, s.setrole)
           FROM pg_catalog.pg_db_role_setting s WHERE s.setdatabase IN (0, d.oid) AND s.setrole IN (0, r.oid))),
        coalesce(r.rolconnlimit = 0 AND NOT r.rolsuper, false),
-       coalesce(d.datconnlimit = 0 AND NOT r.rolsuper, false)
+       coalesce(d.datconnlimit = 0 AND NOT r.rolsuper, false),
+       r.oid IS NULL, d.oid IS NULL
   FROM ROWS FROM (pg_catalog.unnest($1::pg_catalog.bytea[]), pg_catalog.unnest($2::pg_catalog.bytea[])) WITH ORDINALITY AS a(datname, rolname, at)
   LEFT JOIN pg_catalog.pg_roles r ON r.rolname = CASE
        WHEN pg_catalog.length(pg_catalog.encode(a.rolname, 'escape')) = pg_catalog.length(a.rolname) THEN pg_catalog.encode(a.rolname, 'escape')::pg_catalog.name

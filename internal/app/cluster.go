@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -66,10 +65,9 @@ func newComponents(name string, cfg *config.Config, record cluster.Record, log h
 	if err != nil {
 		return nil, err
 	}
-	a := &components{name: name, followed: cfg.Failover.By == config.FailoverByOthers, stateDir: cfg.StateDir, log: log,
+	a := &components{name: name, followed: cfg.Failover.By == config.FailoverByOthers, stateDir: wiring.StateDir(cfg, name), log: log,
 		reloads: newReloadState(cfg), users: files.Users(), certs: tlsCerts}
 	if name != config.DefaultCluster && a.stateDir != "" {
-		a.stateDir = filepath.Join(a.stateDir, "clusters", name)
 		if err := os.MkdirAll(a.stateDir, 0o700); err != nil {
 			return nil, fmt.Errorf("state_dir: %w", err)
 		}

@@ -30,7 +30,7 @@ func levels() map[string]int {
 		2: {"failover", "recovery", "internal/pool", "internal/auth/users", "internal/peers", "internal/cache/changes"},
 		3: {"internal/auth", "internal/cache/depends"},
 
-		4: {"server/loops", "server/pgerr", "server/socket", "server/catalog", "server/explain", "server/message", "server/charset"},
+		4: {"server/loops", "server/lifetime", "server/pgerr", "server/socket", "server/catalog", "server/explain", "server/message", "server/charset"},
 		5: {"server/stream", "server/admit", "server/stats", "server/relay", "server/local", "server/startup", "server/guard", "internal/cache"},
 		6: {"server/notify", "server/state"},
 		7: {"server/pipeline", "server/handover"},

@@ -23,6 +23,8 @@ type AccountState struct {
 
 	// RoleClosed and DatabaseClosed are set if CONNECTION LIMIT 0 applies to the account.
 	RoleClosed, DatabaseClosed bool
+
+	NoRole, NoDatabase bool // NoRole and NoDatabase are set if the role or the database does not exist.
 }
 
 func (d AccountState) unknown() bool { return d.Fingerprint == "" }

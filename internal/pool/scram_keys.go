@@ -22,7 +22,7 @@ type deriver = func(salt []byte, iterations int) (wire.ClientKeys, error)
 func (h *handshake) scramKeys(secret string, ok bool) deriver {
 	return func(salt []byte, n int) (wire.ClientKeys, error) {
 		if ok && !wire.IsMD5Secret(secret) {
-			return h.keyCache.keys(secret, salt, n)
+			return h.keyCache.keys(h.key.User, secret, salt, n)
 		}
 		if keys, ok := h.secrets.KeysFor(h.secretsDatabase(), h.key.User, salt, n); ok {
 			return keys, nil
@@ -42,14 +42,14 @@ type keyCache struct {
 }
 
 type keySource struct {
-	secret, salt string
-	iterations   int
+	user, secret, salt string
+	iterations         int
 }
 
 const maxKeys = 10000
 
-func (c *keyCache) keys(secret string, salt []byte, iterations int) (wire.ClientKeys, error) {
-	source := keySource{secret, string(salt), iterations}
+func (c *keyCache) keys(user, secret string, salt []byte, iterations int) (wire.ClientKeys, error) {
+	source := keySource{user, secret, string(salt), iterations}
 	c.mu.Lock()
 	k, ok := c.keysOf[source]
 	c.mu.Unlock()

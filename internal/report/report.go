@@ -187,7 +187,7 @@ func (c Counts) Since(o Counts) Counts {
 
 // Traffic has the counters of one database.
 type Traffic struct {
-	Database string
+	Database string // Database is "" for the sum of the databases that pgherd has forgotten.
 	Total    Counts
 	Period   Counts        // Period has the increase during the last complete period.
 	Length   time.Duration // Length is the length of that period. It is 0 until the first period has ended.

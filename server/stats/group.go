@@ -20,8 +20,9 @@ type Group struct {
 	owner           *Loop
 	clients, active int // clients counts all sessions, and active those with a server connection.
 	waiting         waitList
-	counters        *counters      // counters belongs to the database, or to "" for the zero Account.
+	counters        *report.Counts // counters belongs to the database, or to "" for the zero Account.
 	usage           *userLatencies // usage is nil for the zero Account.
+	interned        *Account       // interned identifies the account in statement statistics, which outlive the group.
 }
 
 // GroupOf returns the group of an account, and creates it if necessary. A client of the account must
@@ -31,7 +32,10 @@ func (w *Loop) GroupOf(a Account) *Group {
 	if c == nil {
 		c = &Group{Account: a, owner: w, counters: w.countersOf(a.Database)}
 		if a != (Account{}) {
-			c.usage = c.counters.latenciesOf(a.User)
+			if w.accounts[a] == nil {
+				w.accounts[a] = new(a)
+			}
+			c.interned, c.usage = w.accounts[a], w.latenciesOf(a, w.collector.slots.claim(a, time.Now()))
 		}
 		w.groups[a] = c
 	}
@@ -62,7 +66,7 @@ func (c *Group) Leave(active bool) {
 func (c *Group) AddActive(n int) { c.active += n }
 
 // Counts returns the counters of the group's database, for the caller to increment.
-func (c *Group) Counts() *report.Counts { return &c.counters.Counts }
+func (c *Group) Counts() *report.Counts { return c.counters }
 
 // report returns the number of the group's clients in each state.
 func (c *Group) report(now time.Duration) []report.ClientGroup {

@@ -86,22 +86,28 @@ func (s *Collector) collectTotals(ctx context.Context) (*totals, error) {
 		for _, n := range w.errorCounts {
 			x.errors += n
 		}
+		x.transactions += w.forgotten.Transactions
 		for _, t := range w.counters {
 			x.transactions += t.Transactions
+		}
+		x.addLatencies(&w.retired)
+		for _, u := range w.latencies {
+			x.addLatencies(u)
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	err = s.eachUserLatencies(ctx, func(_ Account, u *userLatencies) {
-		for node, l := range u {
-			if l != nil {
-				x.nodes[node] += l.total.Count
-				x.all.Add(&l.total)
-			}
+	return x, nil
+}
+
+func (x *totals) addLatencies(u *userLatencies) {
+	for node, l := range u {
+		if l != nil {
+			x.nodes[node] += l.total.Count
+			x.all.Add(&l.total)
 		}
-	})
-	return x, err
+	}
 }
 
 // sampleBetween returns the rates of an interval. It counts a node as a primary if it was one at either end.

@@ -3,13 +3,14 @@ package stats
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/histogram"
 	"github.com/pgherd/pgherd/internal/report"
-	"github.com/pgherd/pgherd/server/loops"
 )
 
 // userLatencies holds the request latencies of one user in one database on one event loop, by node.
@@ -18,24 +19,114 @@ type userLatencies [cluster.MaxNodes]*latency
 
 type latency struct{ queue, server, total histogram.Histogram }
 
-// maxTrackedUsers limits the users of a database that one event loop counts separately.
-const maxTrackedUsers = 200
+const (
+	// maxLatencySlots is the number of accounts that have latency histograms of their own.
+	maxLatencySlots = 100
+	// slotIdleTime is how long an account must have had no client before another may take its slot.
+	slotIdleTime = 5 * time.Minute
+)
 
-// otherUsers is the name under which the users beyond maxTrackedUsers are counted.
-const otherUsers = "other"
+// otherAccounts is the name under which the accounts without a slot are measured.
+var otherAccounts = Account{"other", "other"}
 
-// latenciesOf returns the latency histograms of a user, creating them if necessary.
-func (t *counters) latenciesOf(user string) *userLatencies {
-	if t.users[user] == nil && len(t.users) >= maxTrackedUsers {
-		user = otherUsers
+// latencySlots decides which accounts have histograms of their own, on all event loops. A request is
+// counted once, under the name that applies at the time, so no histogram ever decreases.
+type latencySlots struct {
+	mu     sync.Mutex            // mu guards the fields below.
+	held   map[Account]time.Time // held has the time at which each holder last had a client.
+	wanted map[Account]bool      // wanted has the accounts that were refused since the last reassign.
+}
+
+// claim reports whether an account has a slot, and gives it a free one if necessary.
+func (s *latencySlots) claim(a Account, now time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, held := s.held[a]; !held && len(s.held) >= maxLatencySlots {
+		s.wanted[a] = true
+		return false
 	}
-	if t.users == nil {
-		t.users = map[string]*userLatencies{}
+	s.held[a] = now
+	return true
+}
+
+func (s *latencySlots) holders() map[Account]time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.held)
+}
+
+// reassign frees the slots of ended accounts, and passes free and idle slots to the accounts that have
+// had clients but no slot. It reports whether it has changed anything.
+func (s *latencySlots) reassign(inUse, ended map[Account]bool, now time.Time) (changed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.Copy(s.wanted, inUse)
+	var idle []Account
+	for a, usedAt := range s.held {
+		switch {
+		case s.wanted[a]:
+			s.held[a] = now
+			delete(s.wanted, a)
+		case ended[a]:
+			delete(s.held, a)
+			changed = true
+		case now.Sub(usedAt) >= slotIdleTime:
+			idle = append(idle, a)
+		}
 	}
-	if t.users[user] == nil {
-		t.users[user] = &userLatencies{}
+	slices.SortFunc(idle, func(a, b Account) int { return s.held[a].Compare(s.held[b]) })
+	for a := range s.wanted {
+		if !ended[a] && len(s.held) >= maxLatencySlots && len(idle) > 0 {
+			delete(s.held, idle[0])
+			idle = idle[1:]
+		}
+		if !ended[a] && len(s.held) < maxLatencySlots {
+			s.held[a], changed = now, true
+		}
 	}
-	return t.users[user]
+	s.wanted = map[Account]bool{}
+	return changed
+}
+
+// latenciesOf returns the histograms in which an account is measured, and creates them if necessary.
+func (w *Loop) latenciesOf(a Account, hasSlot bool) *userLatencies {
+	if !hasSlot {
+		a = otherAccounts
+	}
+	if w.latencies[a] == nil {
+		w.latencies[a] = &userLatencies{}
+	}
+	return w.latencies[a]
+}
+
+// applySlots retires the histograms of the accounts that have lost their slot, and lets the groups that
+// have gained one use it.
+func (w *Loop) applySlots() {
+	held := w.collector.slots.holders()
+	for a, u := range w.latencies {
+		if _, has := held[a]; !has && a != otherAccounts {
+			w.retired.add(u)
+			delete(w.latencies, a)
+		}
+	}
+	for a, g := range w.groups {
+		if _, has := held[a]; g.usage != nil {
+			g.usage = w.latenciesOf(a, has)
+		}
+	}
+}
+
+// add adds the total latencies of other to u.
+func (u *userLatencies) add(other *userLatencies) {
+	for node, l := range other {
+		if l == nil {
+			continue
+		}
+		if u[node] == nil {
+			u[node] = &latency{}
+		}
+		u[node].total.Add(&l.total)
+	}
 }
 
 // observe records the latency of one request.
@@ -49,7 +140,7 @@ func (u *userLatencies) observe(node cluster.NodeID, queued, total time.Duration
 	l.total.Observe(total)
 }
 
-// Latencies returns the request latencies since startup, by database, user and node.
+// Latencies returns the request latencies by database, user and node.
 func (s *Collector) Latencies(ctx context.Context) ([]*report.Latency, error) {
 	type key struct {
 		database, user string
@@ -64,10 +155,12 @@ func (s *Collector) Latencies(ctx context.Context) ([]*report.Latency, error) {
 		sum[k].Server.Add(&l.server)
 		sum[k].Total.Add(&l.total)
 	}
-	err := s.eachUserLatencies(ctx, func(a Account, u *userLatencies) {
-		for node, l := range u {
-			if l != nil {
-				add(key{a.Database, a.User, node}, l)
+	err := s.eachLoop(ctx, func(w *Loop) {
+		for a, u := range w.latencies {
+			for node, l := range u {
+				if l != nil {
+					add(key{a.Database, a.User, node}, l)
+				}
 			}
 		}
 	})
@@ -82,26 +175,4 @@ func (s *Collector) Latencies(ctx context.Context) ([]*report.Latency, error) {
 		return cmp.Or(cmp.Compare(a.Database, b.Database), cmp.Compare(a.User, b.User), cmp.Compare(a.Node, b.Node))
 	})
 	return all, nil
-}
-
-// eachUserLatencies calls f for each account that has logged in, once for each event loop.
-func (s *Collector) eachUserLatencies(ctx context.Context, f func(Account, *userLatencies)) error {
-	type used struct {
-		by Account
-		*userLatencies
-	}
-	for _, w := range s.loops {
-		list := func() (all []used) {
-			for database, t := range w.counters {
-				for user, u := range t.users {
-					all = append(all, used{Account{database, user}, u})
-				}
-			}
-			return all
-		}
-		if err := loops.Visit(ctx, w.loop, list, func(u used) { f(u.by, u.userLatencies) }); err != nil {
-			return err
-		}
-	}
-	return nil
 }

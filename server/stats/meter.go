@@ -86,7 +86,7 @@ type Answer struct {
 func (m *Meter) RecordStatement(g *Group, a Answer) (took, queued time.Duration) {
 	sent := m.sent + uint64(a.Buffered)
 	took, queued = a.Now-max(a.Requested, m.lastAnswerAt), m.queued-m.countedQueue
-	c := g.owner.statementStats.getOrCreate(g.usage, a.Text)
+	c := g.owner.statementStats.getOrCreate(g.interned, a.Text)
 	c.id = a.ID
 	c.reasons[a.Reason]++
 	c.times.Observe(took)

@@ -17,8 +17,8 @@ import (
 // the address of its string, which is faster to look up than the contents. If the parser's cache evicts
 // the query, it gets a second entry, and StatementsWith merges the two.
 type statementKey struct {
-	usage *userLatencies // usage identifies the database and the user.
-	text  *byte
+	account *Account // account is an element of Loop.accounts.
+	text    *byte
 }
 
 // statementStats holds the statistics of one statement.
@@ -59,8 +59,8 @@ const maxTrackedStatements = 1000
 
 // getOrCreate returns the statistics of a statement. If the map is full, it first evicts the least used
 // tenth of the entries.
-func (c statementStatsMap) getOrCreate(owner *userLatencies, text string) *statementStats {
-	id := statementKey{usage: owner}
+func (c statementStatsMap) getOrCreate(owner *Account, text string) *statementStats {
+	id := statementKey{account: owner}
 	if text != "" {
 		id.text = unsafe.StringData(text)
 	}
@@ -128,14 +128,8 @@ func (all statementTotals) of(a Account, text, id string) *statementTotal {
 }
 
 func (all statementTotals) addLoop(w *Loop) {
-	owners := map[*userLatencies]Account{}
-	for database, t := range w.counters {
-		for user, u := range t.users {
-			owners[u] = Account{database, user}
-		}
-	}
 	for key, c := range w.statementStats {
-		t := all.of(owners[key.usage], c.text, c.id)
+		t := all.of(*key.account, c.text, c.id)
 		t.Errors, t.Rows, t.Sent, t.Standby = t.Errors+c.errors, t.Rows+c.rows, t.Sent+c.sent, t.Standby+c.standby
 		t.Longest, t.Queued = max(t.Longest, c.longest), t.Queued+c.queued
 		t.Times.Add(&c.times)

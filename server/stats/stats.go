@@ -4,6 +4,7 @@ package stats
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,13 +22,20 @@ type Collector struct {
 	selects [cluster.MaxNodes]atomic.Uint64 // selects counts the reads sent to each node.
 	periods periodCounts
 	history history
+	slots   latencySlots
+	// forgetMu keeps the end of a period from recording counters that Forget is discarding.
+	forgetMu sync.Mutex
 }
 
 // Loop holds the statistics of one event loop. Only that loop may access it.
 type Loop struct {
 	collector      *Collector
 	loop           *reactor.Loop
-	counters       map[string]*counters // counters is keyed by database.
+	counters       map[string]*report.Counts // counters is keyed by database.
+	forgotten      report.Counts             // forgotten adds up the counters of the databases that Forget has discarded.
+	accounts       map[Account]*Account      // accounts interns the owners of statement statistics.
+	latencies      map[Account]*userLatencies
+	retired        userLatencies // retired adds up the latencies of the accounts that have lost their slot.
 	groups         map[Account]*Group
 	console        Group
 	statementStats statementStatsMap
@@ -41,8 +49,10 @@ type Loop struct {
 // durations since started.
 func New(all []*reactor.Loop, started time.Time) (*Collector, []*Loop) {
 	s := &Collector{started: started}
+	s.slots.held, s.slots.wanted = map[Account]time.Time{}, map[Account]bool{}
 	for _, l := range all {
-		w := &Loop{collector: s, loop: l, counters: map[string]*counters{}, groups: map[Account]*Group{}, statementStats: statementStatsMap{}, errorCounts: errorCounts{}}
+		w := &Loop{collector: s, loop: l, counters: map[string]*report.Counts{}, accounts: map[Account]*Account{},
+			latencies: map[Account]*userLatencies{}, groups: map[Account]*Group{}, statementStats: statementStatsMap{}, errorCounts: errorCounts{}}
 		w.console = Group{owner: w, counters: w.countersOf("")}
 		s.loops = append(s.loops, w)
 	}

@@ -10,29 +10,26 @@ import (
 	"github.com/pgherd/pgherd/internal/report"
 )
 
-// counters holds the statistics of one database on one event loop. Only that loop accesses them.
-type counters struct {
-	report.Counts
-	users map[string]*userLatencies // users is nil until the first login.
-}
-
 // countersOf returns this loop's counters for a database, and creates them if necessary.
-func (w *Loop) countersOf(database string) *counters {
+func (w *Loop) countersOf(database string) *report.Counts {
 	t := w.counters[database]
 	if t == nil {
-		t = &counters{}
+		t = &report.Counts{}
 		w.counters[database] = t
 	}
 	return t
 }
 
-// sumCounts adds up the counters of all event loops, by database.
+// sumCounts adds up the counters of all event loops, by database. The name "" stands for the databases
+// that were forgotten.
 func (s *Collector) sumCounts(ctx context.Context) (map[string]report.Counts, error) {
 	sum := map[string]report.Counts{}
+	var forgotten report.Counts
 	err := s.eachLoop(ctx, func(w *Loop) {
+		forgotten.Add(w.forgotten)
 		for database, t := range w.counters {
 			c := sum[database]
-			c.Add(t.Counts)
+			c.Add(*t)
 			sum[database] = c
 		}
 	})
@@ -40,10 +37,14 @@ func (s *Collector) sumCounts(ctx context.Context) (map[string]report.Counts, er
 		return nil, err // An event loop may still be adding to sum.
 	}
 	delete(sum, "") // This entry counts the clients that have not logged in.
+	if forgotten != (report.Counts{}) {
+		sum[""] = forgotten
+	}
 	return sum, nil
 }
 
-// Traffic returns the counters of each database that has had clients.
+// Traffic returns the counters of each database that has had clients. An entry without a name adds up
+// those that were forgotten.
 func (s *Collector) Traffic(ctx context.Context) ([]report.Traffic, error) {
 	sum, err := s.sumCounts(ctx)
 	if err != nil {
@@ -84,10 +85,13 @@ func (s *Collector) RunPeriods(ctx context.Context) {
 }
 
 func (s *Collector) endPeriod(ctx context.Context) {
+	s.forgetMu.Lock()
+	defer s.forgetMu.Unlock()
 	counts, err := s.sumCounts(ctx)
 	if err != nil {
 		return // The server is stopping.
 	}
+	delete(counts, "") // These counts belong to earlier periods.
 	p := &s.periods
 	p.mu.Lock()
 	defer p.mu.Unlock()

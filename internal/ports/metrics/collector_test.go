@@ -86,3 +86,33 @@ func TestNamesHaveALimit(t *testing.T) {
 		}
 	}
 }
+
+// TestNamesAreReleased checks that a database that is gone makes room for another, and that the overflow
+// counter does not decrease because of that.
+func TestNamesAreReleased(t *testing.T) {
+	view := &fakeView{columns: "database n"}
+	for i := range maxNames + 2 {
+		view.rows = append(view.rows, []any{fmt.Sprint("d", i), 5})
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(newCollector(view, []series{{name: "s", kind: counter, view: "t", labels: "database", value: "n", help: "help"}}))
+	scrape := func() map[string]float64 {
+		families, err := registry.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		values := map[string]float64{}
+		for _, m := range families[0].Metric {
+			values[m.Label[0].GetValue()] = m.Counter.GetValue()
+		}
+		return values
+	}
+	if got := scrape(); len(got) != maxNames+1 || got[overflowLabel] != 10 {
+		t.Fatalf("%d series, %v under other", len(got), got[overflowLabel])
+	}
+	view.rows = view.rows[1:]
+	view.rows[maxNames][1] = 6
+	if got := scrape(); len(got) != maxNames+1 || got[fmt.Sprint("d", maxNames)] != 5 || got[overflowLabel] != 11 {
+		t.Errorf("%d series, %v under other", len(got), got[overflowLabel])
+	}
+}

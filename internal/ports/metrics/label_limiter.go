@@ -1,6 +1,9 @@
 package metrics
 
-import "sync"
+import (
+	"maps"
+	"slices"
+)
 
 // maxNames is the number of databases, and the number of pairs of database and user, that get their own
 // series.
@@ -9,58 +12,79 @@ const maxNames = 500
 // overflowLabel is the label value for all databases and users beyond the limit.
 const overflowLabel = "other"
 
-// labelLimiter limits label cardinality. It remembers which databases and users have their own series,
-// so that a counter never moves between its own series and the overflow series.
+// nameSet holds pairs of database and user. The user is "" in series that have no such label.
+type nameSet map[[2]string]bool
+
+// labelLimiter limits label cardinality. A name keeps its own series for as long as the views show it.
 type labelLimiter struct {
-	capacity  int
-	mu        sync.Mutex // mu guards the fields below.
-	databases map[string]bool
-	pairs     map[[2]string]bool
+	databases, pairs nameSet
 }
 
-func newLabelLimiter(capacity int) *labelLimiter {
-	return &labelLimiter{capacity: capacity, databases: map[string]bool{}, pairs: map[[2]string]bool{}}
-}
-
-// admitPair reports whether a database and user have their own series. It admits a new pair if there is
-// room.
-func (n *labelLimiter) admitPair(database, user string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return admit(n.pairs, [2]string{database, user}, n.capacity)
-}
-
-// limit replaces the database and user in values with "other" if they do not have their own series.
-func (n *labelLimiter) limit(labels []label, values []string) {
-	database, user := -1, -1
+// nameIn returns the name in a row's label values and the set that it belongs in, which is nil if the row
+// has no database.
+func (n *labelLimiter) nameIn(labels []label, values []string) (known nameSet, name [2]string) {
 	for i, l := range labels {
-		switch l.name {
-		case "database":
-			database = i
-		case "user":
-			user = i
+		if at := slices.Index([]string{"database", "user"}, l.name); at >= 0 {
+			name[at] = values[i]
 		}
+	}
+	has := func(name string) bool {
+		return slices.ContainsFunc(labels, func(l label) bool { return l.name == name })
 	}
 	switch {
-	case database < 0:
-	case user < 0:
-		if !n.admitDatabase(values[database]) {
-			values[database] = overflowLabel
-		}
-	case !n.admitPair(values[database], values[user]):
-		values[database], values[user] = overflowLabel, overflowLabel
+	case !has("database"):
+		return nil, name
+	case has("user"):
+		return n.pairs, name
 	}
+	return n.databases, name
 }
 
-func (n *labelLimiter) admitDatabase(name string) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return admit(n.databases, name, n.capacity)
+// retain releases the names that are not in shown.
+func (n *labelLimiter) retain(shown *labelLimiter) {
+	maps.DeleteFunc(n.databases, func(name [2]string, _ bool) bool { return !shown.databases[name] })
+	maps.DeleteFunc(n.pairs, func(name [2]string, _ bool) bool { return !shown.pairs[name] })
 }
 
-func admit[K comparable](known map[K]bool, name K, capacity int) bool {
-	if !known[name] && len(known) < capacity {
+func newLabelLimiter() *labelLimiter { return &labelLimiter{nameSet{}, nameSet{}} }
+
+// limit replaces the database and user in values with "other" if they do not have their own series, and
+// reports whether it did. It admits a new name if there is room.
+func (n *labelLimiter) limit(labels []label, values []string) (replaced bool) {
+	known, name := n.nameIn(labels, values)
+	if known == nil {
+		return false
+	}
+	if known[name] || len(known) < maxNames {
 		known[name] = true
+		return false
 	}
-	return known[name]
+	for i, l := range labels {
+		if l.name == "database" || l.name == "user" {
+			values[i] = overflowLabel
+		}
+	}
+	return true
+}
+
+// overflowCounter keeps the overflow series of a counter from decreasing when a name leaves it, which
+// Prometheus would take for a restart.
+type overflowCounter struct {
+	members map[string]overflowMember // members is keyed by a row's own label values.
+	left    map[string]float64        // left adds up what former members had counted, by overflow series.
+}
+
+type overflowMember struct {
+	series string
+	value  float64
+}
+
+// update replaces the members with those of the current scrape.
+func (o *overflowCounter) update(members map[string]overflowMember) {
+	for name, before := range o.members {
+		if now, stays := members[name]; !stays || now.value < before.value {
+			o.left[before.series] += before.value
+		}
+	}
+	o.members = members
 }

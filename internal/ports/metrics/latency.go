@@ -13,23 +13,19 @@ import (
 	"github.com/pgherd/pgherd/internal/report"
 )
 
-// Latencies is the source of the request latency histograms.
+// Latencies is the source of the request latency histograms. It limits the number of names.
 type Latencies interface {
 	Latencies(ctx context.Context) ([]*report.Latency, error)
 }
-
-// maxLatencyPairs is the number of pairs of database and user that get their own histograms.
-const maxLatencyPairs = 100
 
 // latencyCollector exports request latencies as histograms.
 type latencyCollector struct {
 	source               Latencies
 	queue, server, total *prometheus.Desc
-	limiter              *labelLimiter
 }
 
 func newLatencyCollector(source Latencies) *latencyCollector {
-	t := &latencyCollector{source: source, limiter: newLabelLimiter(maxLatencyPairs)}
+	t := &latencyCollector{source: source}
 	for i, desc := range []**prometheus.Desc{&t.queue, &t.server, &t.total} {
 		s := latencySeries()[i]
 		*desc = s.desc()
@@ -64,34 +60,12 @@ func (t *latencyCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.NewInvalidMetric(t.total, err)
 		return
 	}
-	for _, l := range t.mergeOverflow(all) {
+	for _, l := range all {
 		labels := []string{labelValue(l.Database), labelValue(l.User), strconv.Itoa(l.Node)}
 		out <- newDualHistogram(t.queue, &l.Queue, labels)
 		out <- newDualHistogram(t.server, &l.Server, labels)
 		out <- newDualHistogram(t.total, &l.Total, labels)
 	}
-}
-
-// mergeOverflow merges the latencies of the pairs that have no series of their own into one entry per
-// node.
-func (t *latencyCollector) mergeOverflow(all []*report.Latency) (merged []*report.Latency) {
-	byNode := map[int]*report.Latency{}
-	for _, l := range all {
-		if t.limiter.admitPair(l.Database, l.User) {
-			merged = append(merged, l)
-			continue
-		}
-		overflow := byNode[l.Node]
-		if overflow == nil {
-			overflow = &report.Latency{Database: overflowLabel, User: overflowLabel, Node: l.Node}
-			byNode[l.Node] = overflow
-			merged = append(merged, overflow)
-		}
-		overflow.Queue.Add(&l.Queue)
-		overflow.Server.Add(&l.Server)
-		overflow.Total.Add(&l.Total)
-	}
-	return merged
 }
 
 // dualHistogram is a native histogram that also has classic buckets.

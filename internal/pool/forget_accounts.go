@@ -1,0 +1,75 @@
+package pool
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/wire"
+)
+
+// This file serves package server/lifetime, which decides when an account has ended.
+
+// InUse returns the databases and users that have pools, named as in Key.
+func (p *Pools) InUse() map[Account]bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	all := make(map[Account]bool, len(p.pools))
+	for k := range p.pools {
+		all[Account{k.Database, k.User}] = true
+	}
+	return all
+}
+
+// LookUpAccounts queries the primary for the states of several accounts. It returns nil if they are
+// unknown. It blocks.
+func (p *Pools) LookUpAccounts(accounts []Account) []AccountState {
+	s := &p.accounts
+	s.mu.Lock()
+	suspended := time.Now().Before(s.retryAt)
+	s.mu.Unlock()
+	if len(accounts) == 0 || p.accountSource == nil || suspended {
+		return nil
+	}
+	s.sourceMu.Lock()
+	defer s.sourceMu.Unlock()
+	ctx, cancel := context.WithTimeout(p.ctx, accountQueryTimeout)
+	defer cancel()
+	all, err := p.accountSource.Describe(ctx, accounts)
+	if err != nil { // The next login reports the error.
+		return nil
+	}
+	return all
+}
+
+// CloseAccounts closes the connections of the given databases and users, named as in Key, as soon as they
+// are idle. PostgreSQL does not end the backends of a dropped role.
+func (p *Pools) CloseAccounts(names map[Account]bool) {
+	for _, pool := range p.all() {
+		if names[Account{pool.key.Database, pool.key.User}] {
+			pool.invalidate()
+		}
+	}
+}
+
+// ForgetPool discards the login parameters of a database and user, named as in Key, that has no pool.
+func (p *Pools) ForgetPool(database, user string) {
+	p.loginParamsMu.Lock()
+	defer p.loginParamsMu.Unlock()
+	delete(p.loginParams, databaseUser{database, user})
+}
+
+// ForgetAccount discards the state of an account that has no pool.
+func (p *Pools) ForgetAccount(a Account) {
+	p.accounts.mu.Lock()
+	defer p.accounts.mu.Unlock()
+	delete(p.accounts.known, a)
+}
+
+// ForgetKeys discards the SCRAM keys of users, and the passwords that they were derived from.
+func (p *Pools) ForgetKeys(users map[string]bool) {
+	c := &p.keyCache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.keysOf, func(source keySource, _ wire.ClientKeys) bool { return users[source.user] })
+}
