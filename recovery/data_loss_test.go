@@ -29,6 +29,8 @@ func TestDataLossObstacles(t *testing.T) {
 		"an external promotion":           {func(f *Facts) { f.Switches[0].Cause.Kind = "outside" }, "not abandoned in a failover by pgherd"},
 		"it has been written to since":    {func(f *Facts) { f.Target.LastCommit = at.Add(time.Minute) }, "after the failover"},
 		"a rewind was interrupted":        {func(f *Facts) { f.Switches, f.Target.Incomplete = nil, reasonRewinding }, ""},
+		"it has been detached since":      {func(f *Facts) { f.Node.Detached = true }, "is detached"},
+		"failover has been paused since":  {func(f *Facts) { f.Paused = true }, "failover is paused"},
 		"an older disk":                   {func(f *Facts) { f.Target.Forked = true }, "on the same timeline"},
 		"it has a timeline of its own": {func(f *Facts) {
 			f.Target.WAL.Timeline, f.Target.WAL.History = 3, []cluster.Ancestor{{Timeline: 1, Switch: 500}}

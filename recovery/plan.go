@@ -28,7 +28,8 @@ func (p Procedure) String() string {
 type Facts struct {
 	RequestedNode cluster.NodeID // RequestedNode is the node ID that the operator gave.
 	Options       Options
-	NodeCount     int // NodeCount is the number of configured nodes.
+	NodeCount     int  // NodeCount is the number of configured nodes.
+	Paused        bool // Paused is set while failover is paused.
 	Node          cluster.NodeState
 	Primary       cluster.NodeState // Primary.ID is cluster.NoNode while there is no primary.
 	Origin        cluster.NodeState // Origin is the node to copy from, by default the primary.
@@ -198,6 +199,8 @@ func topologyObstacles(f Facts) []Obstacle {
 	case n.Host == f.Primary.Host && n.DataDirectory == f.Primary.DataDirectory:
 		return oneObstacle(fmt.Sprintf("node %d and the primary, node %d, are configured with the same data_directory", n.ID, f.Primary.ID),
 			"correct data_directory in the configuration")
+	case f.Options.Limit != Undecided && (n.Detached || f.Paused): // This may have begun during the preflight.
+		return oneObstacle(fmt.Sprintf("node %d is detached, or failover is paused", n.ID), fmt.Sprintf("run RECOVER NODE %d", n.ID))
 	case len(f.CopiedBy) > 0:
 		return beingCopiedObstacle(n.ID, f.CopiedBy[0])
 	case isHealthy(n) && !f.Options.Force:

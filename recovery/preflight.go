@@ -82,7 +82,7 @@ func (p jobPlan) describeTablespaces() string {
 // factsFromTopology returns the facts that the current topology snapshot provides.
 func (e *Engine) factsFromTopology(requested cluster.NodeID, opts Options) Facts {
 	s := e.topology.Current()
-	f := Facts{RequestedNode: requested, Options: opts, NodeCount: len(s.Nodes), Switches: s.Switches}
+	f := Facts{RequestedNode: requested, Options: opts, NodeCount: len(s.Nodes), Paused: s.FailoverPaused, Switches: s.Switches}
 	f.Primary.ID = cluster.NoNode
 	if requested >= 0 && int(requested) < len(s.Nodes) {
 		f.Node = s.Nodes[requested]

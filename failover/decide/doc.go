@@ -15,5 +15,8 @@
 // diverged.go for the standbys, external_promotion.go for promotions outside pgherd, and
 // step_choose.go for the choice of a standby in a failover.
 //
+// step_launch.go starts stopped servers while there is no primary, and step_stranded.go hands standbys
+// that cannot stream again to the recovery engine.
+//
 // If another tool manages the cluster, Step runs follow*.go instead, which only observe.
 package decide

@@ -35,6 +35,7 @@ func TestModel(t *testing.T) {
 				{access: cluster.AccessLocal, managed: true, planned: true, stride: 47},
 				{access: cluster.AccessLocal, managed: true, walStores: true, stride: 23},
 				{access: cluster.AccessLocal, managed: true, walStores: true, planned: true, stride: 47},
+				{access: cluster.AccessLocal, managed: true, launches: true, stride: 23},
 				{access: cluster.AccessNone, planned: true, stride: 23},
 				{access: cluster.AccessSQL, planned: true, stride: 47},
 				{access: cluster.AccessSQL, planned: true, force: true, stride: 97},
@@ -69,6 +70,7 @@ type model struct {
 	cleanShutdown bool // cleanShutdown makes the primary shut down cleanly outside pgherd instead of crashing.
 	managed       bool // managed makes pgherd write synchronous_standby_names.
 	walStores     bool // walStores makes commits wait for three WAL stores, one of which also dies.
+	launches      bool // launches makes pgherd start stopped servers (failover.auto_recover).
 	restart       bool // restart makes the planned operation a restart of the primary.
 	force         bool // force makes the planned operation a forced switchover to a disconnected standby.
 	access        cluster.Access
@@ -132,10 +134,14 @@ func (m *model) run(crash, kill, victim int) int {
 	name := fmt.Sprintf("%d nodes, access %s, acks %d, planned %v, managed %v, WAL stores %v, restart %v, clean shutdown %v, "+
 		"forced %v, canceled at %d, full at %d, detached at %d, crash at %d, node %d killed at %d",
 		m.nodes, m.access, m.acks, m.planned, m.managed, m.walStores, m.restart, m.cleanShutdown, m.force, m.cancel, m.full, m.detach, crash, victim, kill)
+	if m.launches {
+		name += ", with auto_recover"
+	}
 	w := newWorld(m.t, name, m.nodes, m.acks, m.access)
 	if m.walStores {
 		w.addWALStores(3)
 	}
+	w.config.AutoRecover = m.launches
 	if m.managed {
 		w.manageSync()
 	}

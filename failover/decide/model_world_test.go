@@ -305,7 +305,7 @@ func (w *world) perform(a Action) (Result, error) {
 		n.backlog = 0
 	}
 	f := n.result()
-	onHost := a.Kind == Fence || a.Kind == Start || a.Kind == Restart || a.Kind == Rejoin
+	onHost := a.Kind == Fence || a.Kind == Start || a.Kind == Restart || a.Kind == Rejoin || a.Kind == Launch
 	if !n.running && (!onHost || w.bySQL(a) && !w.nodes[a.To].running) {
 		return Result{}, errNoAnswer
 	}
@@ -332,6 +332,14 @@ func (w *world) perform(a Action) (Result, error) {
 	case Start:
 		n.start()
 		n.primary, n.standbySignal = true, false
+	case Launch:
+		if n.primary && a.Role == cluster.Standby {
+			return f, errNoAnswer
+		}
+		if n.primary && a.Node != w.store.Primary {
+			w.fail("node %d is started as a primary, but node %d has replaced it", a.Node, w.store.Primary)
+		}
+		n.start()
 	case SetSyncNames:
 		n.names = a.Text
 	case Restart:
