@@ -17,6 +17,8 @@ type Settings struct {
 	WALSynchronous bool          `json:"WALSynchronous"` // WALSynchronous is wal.synchronous.
 	Synchronous    int           `json:"Synchronous"`    // Synchronous is failover.synchronous.
 	MaximumLag     uint64        `json:"MaximumLag"`     // MaximumLag is failover.maximum_lag.
+
+	SyncStrict bool `json:"SyncStrict,omitempty"` // SyncStrict is failover.synchronous_strict.
 }
 
 // Differences describes the keys in which a file differs from the fleet's settings.
@@ -29,6 +31,7 @@ func (s Settings) Differences(file Settings) (all []string) {
 	add("fleet.lease", s.Lease, file.Lease)
 	add("wal.synchronous", s.WALSynchronous, file.WALSynchronous)
 	add("failover.synchronous", s.Synchronous, file.Synchronous)
+	add("failover.synchronous_strict", s.SyncStrict, file.SyncStrict)
 	add("failover.maximum_lag", s.MaximumLag, file.MaximumLag)
 	return all
 }
@@ -58,7 +61,7 @@ func nextSettings(current *agreedSettings, members []Status) agreedSettings {
 		safest := files[0] // The leader is always among the members.
 		for _, f := range files {
 			safest = Settings{max(safest.Lease, f.Lease), safest.WALSynchronous || f.WALSynchronous,
-				max(safest.Synchronous, f.Synchronous), min(safest.MaximumLag, f.MaximumLag)}
+				max(safest.Synchronous, f.Synchronous), min(safest.MaximumLag, f.MaximumLag), safest.SyncStrict || f.SyncStrict}
 		}
 		return agreedSettings{safest, safest.Lease}
 	}

@@ -1,12 +1,14 @@
 package fleet
 
 import (
+	"encoding/json"
+	"os"
 	"testing"
 	"time"
 )
 
 func TestNextSettings(t *testing.T) {
-	safe := Settings{Lease: 20 * time.Second, WALSynchronous: true, MaximumLag: 100}
+	safe := Settings{Lease: 20 * time.Second, WALSynchronous: true, MaximumLag: 100, SyncStrict: true}
 	loose := Settings{Lease: 2 * time.Second, MaximumLag: 900}
 	member := func(s *Settings) Status { return Status{Info: Info{Settings: s}, Role: "follower", Reachable: true} }
 	unreachable, witness := member(&loose), member(&safe)
@@ -26,6 +28,19 @@ func TestNextSettings(t *testing.T) {
 		if got := nextSettings(c.current, c.members); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
+	}
+}
+
+// TestStoredSettings checks that the settings in a fleet's record keep their format.
+func TestStoredSettings(t *testing.T) {
+	data, err := os.ReadFile("testdata/settings.json")
+	var got agreedSettings
+	if err == nil {
+		err = json.Unmarshal(data, &got)
+	}
+	want := agreedSettings{Settings{Lease: 2 * time.Second, Synchronous: 1, MaximumLag: 1 << 20, SyncStrict: true}, 2 * time.Second}
+	if err != nil || got != want {
+		t.Errorf("got %+v and %v, want %+v", got, err, want)
 	}
 }
 

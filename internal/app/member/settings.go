@@ -18,7 +18,8 @@ import (
 
 // settingsOf returns the keys of a file that a fleet agrees on. Package fleet adds the lease.
 func settingsOf(cfg *config.Config) *fleet.Settings {
-	return &fleet.Settings{WALSynchronous: cfg.WAL.Synchronous, Synchronous: cfg.Failover.Synchronous, MaximumLag: uint64(cfg.Failover.MaximumLag)}
+	return &fleet.Settings{WALSynchronous: cfg.WAL.Synchronous, Synchronous: cfg.Failover.Synchronous, MaximumLag: uint64(cfg.Failover.MaximumLag),
+		SyncStrict: cfg.Failover.SynchronousStrict}
 }
 
 // comparedKeys returns the keys that take effect on whichever member leads, and that CHECK therefore compares.
@@ -55,7 +56,7 @@ func (m *Member) WithSettings(c decide.Config) decide.Config {
 		return c
 	}
 	if s, agreed := m.Settings(); agreed {
-		c.Synchronous, c.MaximumLag = s.Synchronous, max(s.MaximumLag, 1)
+		c.Synchronous, c.SyncStrict, c.MaximumLag = s.Synchronous, s.SyncStrict, max(s.MaximumLag, 1)
 	}
 	c.QuiesceTimeout = max(5*time.Second, 2*m.LongestLease()) // By then an unreachable member's lease has expired.
 	return c
