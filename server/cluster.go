@@ -58,7 +58,7 @@ func (s *Server) newCluster(topology *cluster.Topology, pools *pool.Pools) *pgCl
 func (c *pgCluster) nodeCount() int { return len(c.topology.Current().Nodes) }
 
 // onTopologyChange runs on the goroutine that publishes a cluster snapshot. It wakes the sessions that
-// wait for a change. If a node has gone out of service, has restarted or is no longer the primary, its
+// wait for a change. If a node has gone out of service, or the primary has restarted or been replaced, its
 // server connections are closed at once instead of waiting for a network timeout. A node that was only
 // removed from the configuration is healthy, so sessions may finish their work there.
 func (c *pgCluster) onTopologyChange(workers []*worker) {
@@ -72,7 +72,9 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 			}
 			continue
 		}
-		if (was.Status.InService() && !n.Status.InService()) || (was.Role == cluster.Primary && n.Role != cluster.Primary) || n.Started.Differs(was.Started) {
+		if standbyWasReplaced(was, n) {
+			c.finishOnReplacedStandby(workers, n.ID)
+		} else if (was.Status.InService() && !n.Status.InService()) || (was.Role == cluster.Primary && n.Role != cluster.Primary) || n.Started.Differs(was.Started) {
 			c.disconnectNode(workers, n.ID)
 		} else if n.Moves != was.Moves { // The node's host name has lost an address.
 			c.pools.Retire(n.ID)

@@ -25,6 +25,9 @@ func (u *exchange) recordObservation(wrote bool) {
 	now := time.Now()
 	if s.leasedNode.role != cluster.Primary {
 		s.route.NoteRead(s.leasedNode.node, now, s.leasedNode.epoch)
+		if s.onReplacedStandby() { // Only the primary's position bounds what that server has shown.
+			s.route.Observe(now, s.leasedNode.epoch, false)
+		}
 		return
 	}
 	s.route.Observe(now, s.leasedNode.epoch, wrote)

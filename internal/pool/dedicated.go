@@ -82,6 +82,9 @@ func (c *Conn) Outdated() bool {
 	return c.generation != c.pool.generation
 }
 
+// ConnectedAt returns when the connection was opened.
+func (c *Conn) ConnectedAt() time.Time { return c.connectedAt }
+
 // reserveDedicated counts a dedicated connection that is being dialed. This keeps the pool from being
 // removed, and WaitDrained on a paused pool from returning.
 func (p *Pool) reserveDedicated() (generation int, err error) {
