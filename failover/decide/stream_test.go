@@ -133,6 +133,50 @@ func TestResolveLinksCorrectsMatch(t *testing.T) {
 	}
 }
 
+// TestProvenLinks checks which WAL sender of node 0, if any, is proven to serve node 1. All have the same name.
+func TestProvenLinks(t *testing.T) {
+	t.Parallel()
+	at := func(ms int) time.Time { return epochStart.Add(time.Duration(ms) * time.Millisecond) }
+	primary := func(starts ...int) Report { // A sender's PID is its start time.
+		r := Report{Outcome: Alive, Role: cluster.Primary}
+		for _, ms := range starts {
+			r.Followers = append(r.Followers, Follower{PID: ms, Started: at(ms), Name: "walreceiver"})
+		}
+		return r
+	}
+	standby := func(host string) Report {
+		return Report{Outcome: Alive, Role: cluster.Standby, Receiver: Receiver{Status: "streaming", PID: 1, Started: at(5000), Name: "walreceiver", Host: host}}
+	}
+	for what, c := range map[string]struct {
+		reports []Report
+		want    int
+	}{
+		"the sender started just after the receiver":   {[]Report{primary(4700, 5010), standby("alias")}, 5010},
+		"the primary died before the standby's report": {[]Report{primary(5010), {Outcome: Refused, Role: cluster.Primary}, standby("alias")}, 5010},
+		"the standby may stream from the stranger":     {[]Report{standby("alias"), primary(4700), standby("alias")}, 0},
+		"its own sender appears after the stranger's":  {[]Report{standby("alias"), primary(4700), primary(4700, 5010)}, 5010},
+		"a clock was changed":                          {[]Report{standby("db0"), primary(90000)}, 90000},
+		"a clock was changed, and there are two":       {[]Report{standby("db0"), primary(90000, 99000)}, 0},
+		"its sender ended unnoticed":                   {[]Report{standby("db0"), primary(5010, 9000), primary(9000), standby("db0")}, 0},
+		"a twin has ended":                             {[]Report{standby("db0"), primary(5010, 5020), primary(5010)}, 0},
+		"a twin has ended, and the standby streams on": {[]Report{standby("db0"), primary(5010, 5020), primary(5010), standby("db0")}, 5010},
+	} {
+		s := NewState(Config{Nodes: []cluster.Node{{ID: 0, Host: "db0"}, {ID: 1}}}, cluster.Record{}, epochStart)
+		for i, r := range c.reports {
+			r.Began = at(100_000 + i)
+			s.nodes[r.Role-cluster.Primary].applyReport(r, r.Began)
+			s.resolveLinks()
+		}
+		got := 0
+		if l := s.nodes[1].Link; s.provenStandby(0, l.Sender) != nil {
+			got = l.Sender
+		}
+		if got != c.want {
+			t.Errorf("%s: sender %d is proven, want %d", what, got, c.want)
+		}
+	}
+}
+
 // TestRejectedReceiverIsNoStream checks that a short-lived WAL receiver that is rejected does not count
 // as a stream, so the standby's previous upstream node stays known.
 func TestRejectedReceiverIsNoStream(t *testing.T) {
