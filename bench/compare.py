@@ -36,11 +36,21 @@ WORK = {
     "big": ["-f", "{dir}/big.sql"],  # a reply of 2 MB
     "app": ["-M", "extended", "-f", "{dir}/app.sql"],  # queries like those of an ORM
     "hot": ["-M", "extended", "-f", "{dir}/hot.sql"],  # lookups of 1,000 keys
+    "hot-in-block": ["-M", "extended", "-f", "{dir}/hot-in-block.sql"],  # the same between BEGIN and COMMIT
+    "disk-bound": ["-M", "extended", "-f", "{dir}/disk-bound.sql"],  # reads that wait for 5 ms
     "report": ["-M", "extended", "-f", "{dir}/report.sql"],  # nine aggregates that recur
     "connect": ["-S", "-C"],  # a login for each transaction
 }
 BIG = "select repeat('x', 1000) from generate_series(1, 2000);\n"
 HOT = "\\set key random(1, 1000)\nSELECT abalance FROM pgbench_accounts WHERE aid = :key;\n"
+HOT_IN_BLOCK = f"BEGIN;\n{HOT}COMMIT;\n"
+DISK_BOUND = r"""\set key random(1, 99000)
+\set dice random(1, 10)
+SELECT slow_read(:key);
+\if :dice = 1
+UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid = :key;
+\endif
+"""
 REPORT = r"""\set low 10000 * random(0, 8)
 SELECT bid, count(*), sum(abalance) FROM pgbench_accounts WHERE aid BETWEEN :low AND :low::int + 9999 GROUP BY bid;
 """
@@ -62,8 +72,7 @@ def main():
     args = arguments()
     with contextlib.ExitStack() as stack:
         base = scratch(stack)
-        for script, text in {"big": BIG, "app": APP, "hot": HOT, "report": REPORT}.items():
-            pathlib.Path(base, f"{script}.sql").write_text(text)
+        write_scripts(base)
         if args.tls:
             make_certificate(base)
         nodes = start_postgres(stack, base, args.standbys)
@@ -79,6 +88,12 @@ def main():
             print(f"\n{args.idle} idle clients")
             for name, peer in peers.items():
                 idle(name, peer, args.idle)
+
+
+def write_scripts(base):
+    scripts = {"big": BIG, "app": APP, "hot": HOT, "hot-in-block": HOT_IN_BLOCK, "disk-bound": DISK_BOUND, "report": REPORT}
+    for script, text in scripts.items():
+        pathlib.Path(base, f"{script}.sql").write_text(text)
 
 
 def arguments():
@@ -124,16 +139,19 @@ def measure(base, peer, work, clients, seconds):
 
 
 def compare(base, peers, work, clients, args):
+    """Measures and prints one workload. Returns the throughput of each peer relative to the first."""
     got = {name: [] for name in peers}
     for _ in range(args.rounds):
         for name, peer in peers.items():
             got[name].append(measure(base, peer, work, clients, args.seconds))
     print(f"\n{work}, {clients} clients")
-    first = None
+    first, ratios = None, {}
     for name, rounds in got.items():
         tps, ms, cpu = (statistics.median(x) for x in zip(*rounds))
         first = first or tps
-        print(f"  {name:10} {tps:9.0f} tps {ms:9.3f} ms {cpu:8.1f} us cpu/tx   x{tps / first:.2f}", flush=True)
+        ratios[name] = tps / first
+        print(f"  {name:10} {tps:9.0f} tps {ms:9.3f} ms {cpu:8.1f} us cpu/tx   x{ratios[name]:.2f}", flush=True)
+    return ratios
 
 
 if __name__ == "__main__":

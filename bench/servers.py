@@ -52,6 +52,9 @@ def children(pid):
 # WARM fills a standby's shared buffers; those of the primary are already filled by pgbench -i. It uses
 # an index scan, because a sequential scan would cache only a small part of a large table.
 WARM = "set enable_seqscan = off; set enable_bitmapscan = off; select count(abalance) from pgbench_accounts where aid > 0"
+# SLOW_READ defines a read that takes 5 ms without using the processor, like one that waits for a disk.
+SLOW_READ = """CREATE FUNCTION slow_read(int) RETURNS int STABLE LANGUAGE plpgsql
+AS 'BEGIN PERFORM pg_sleep(0.005); RETURN (SELECT abalance FROM pgbench_accounts WHERE aid = $1); END'"""
 
 
 def scratch(stack):
@@ -73,6 +76,7 @@ def start_postgres(stack, base, standbys, fsync="off"):
     start_node(stack, bindir, base, 0, primary.port, fsync)
     run(["psql", *address(primary), "-d", "postgres", "-qc", "create database bench"])
     run(pgbench(primary, "-i", "-q", "-s", "10"))
+    run(["psql", *address(primary), "-d", "bench", "-qc", SLOW_READ])
     nodes = [primary]
     for i in range(1, standbys + 1):
         as_postgres([f"{bindir}/pg_basebackup", *address(primary), "-D", f"{base}/pg/data{i}", "-R", "-c", "fast"])
@@ -100,20 +104,25 @@ def newest_postgres():
     return str(found[-1].parent)
 
 
-def start_other(stack, base, nodes, tls, size, name, cache=False):
-    """Starts PgBouncer, Odyssey or Pgpool-II, as identified by its --version. Returns its name and its Peer."""
+def start_other(stack, base, nodes, tls, size, name, cache=False, prepared=True):
+    """Starts PgBouncer, Odyssey or Pgpool-II, as identified by its --version. Returns its name and its Peer.
+
+    prepared says whether the clients will use named prepared statements.
+    """
     program = installed(name)
     said = subprocess.run([program, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
-    for kind, start in {"pgbouncer": start_pgbouncer, "odyssey": start_odyssey, "pgpool": functools.partial(start_pgpool, cache=cache)}.items():
+    starters = {"pgbouncer": functools.partial(start_pgbouncer, prepared=prepared), "odyssey": start_odyssey,
+                "pgpool": functools.partial(start_pgpool, cache=cache)}
+    for kind, start in starters.items():
         if kind in said.lower():
             print(said.splitlines()[0], flush=True)
             return kind, start(stack, base, nodes, tls, size, program)
     sys.exit(f"{program} is not PgBouncer, Odyssey or Pgpool-II: --version printed {said!r}")
 
 
-def start_pgbouncer(stack, base, nodes, tls, size, program):
+def start_pgbouncer(stack, base, nodes, tls, size, program, prepared=True):
     port = free_port()
-    mode = "session" if old_pgbouncer(program) else "transaction"
+    mode = "session" if prepared and old_pgbouncer(program) else "transaction"
     encryption = f"""client_tls_sslmode = require
 client_tls_cert_file = {base}/tls.crt
 client_tls_key_file = {base}/tls.key

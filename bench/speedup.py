@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+"""Measures what standbys and the result cache gain or cost, relative to PgBouncer in front of the primary.
+
+    bench/speedup.py [--against PATH] [--rows NAMES] [--seconds 3] [--rounds 3] [--warm 5] [--quick]
+
+Each row has its own set-up of pgherd, with consistency: global, and its own workload. Each round runs pgbench
+through PgBouncer and then through each pgherd of the row. The script prints the medians of each measurement,
+and at the end a table of the ratios.
+"""
+import argparse
+import contextlib
+import dataclasses
+import os
+import tempfile
+
+from compare import compare, write_scripts
+from servers import PGHERD, Peer, pgbench, run, scratch, start_other, start_pgherd, start_postgres
+
+FOLLOWED = "failover: {by: others}"
+CACHE = "cache: {size: 256MB}"
+
+
+@dataclasses.dataclass
+class Row:
+    """One row of the table."""
+
+    title: str
+    standbys: int
+    work: str
+    variants: dict[str, str]  # The additional configuration of each pgherd, by its name.
+    clients: tuple[int, ...] = (1, 16)
+    pool_size: int = 70
+
+
+ROWS = {
+    "followed-select": Row("Two standbys, `by: others`", 2, "select-prepared", {"pgherd": FOLLOWED}),
+    "followed-app": Row("Two standbys, `by: others`", 2, "app", {"pgherd": FOLLOWED}),
+    "standbys-app": Row("Two standbys, one instance", 2, "app", {"pgherd": ""}),
+    "disk-bound": Row("Two standbys, pools of 4", 2, "disk-bound", {"pgherd": "", "weight": "routing: {primary_reads: weight}"},
+                      clients=(12, 48), pool_size=4),
+    "cache-block": Row("Cache, one node", 0, "hot-in-block", {"pgherd": CACHE}),
+    "cache-followed": Row("Cache, one node, `by: others`", 0, "hot", {"pgherd": f"{CACHE}\n{FOLLOWED}"}),
+    "cache-app": Row("Cache, one node", 0, "app", {"pgherd": CACHE, "no cache": ""}),
+}
+
+
+def main() -> None:
+    args = arguments()
+    table = []
+    for name in args.rows:
+        row = ROWS[name]
+        print(f"\n== {name}: {row.title}", flush=True)
+        ratios = measure_row(row, args)
+        clients = " / ".join(map(str, row.clients))
+        for variant, figures in ratios.items():
+            title = row.title if variant == "pgherd" else f"{row.title}, {variant}"
+            table.append(f"| {title} | {row.work} | {clients} | {' / '.join(f'{r:.2f}' for r in figures)} |")
+    print("\n| Set-up | Workload | Clients | Ratio to PgBouncer |\n|---|---|---|---|", *table, sep="\n")
+
+
+def measure_row(row: Row, args: argparse.Namespace) -> dict[str, list[float]]:
+    """Returns for each pgherd of a row its throughput relative to PgBouncer, for each number of clients."""
+    with contextlib.ExitStack() as stack:
+        base = scratch(stack)
+        write_scripts(base)
+        nodes = start_postgres(stack, base, row.standbys)
+        name, other = start_other(stack, base, nodes, False, row.pool_size, args.against, prepared=row.work == "select-prepared")
+        peers = {name: other}
+        for variant, more in row.variants.items():
+            directory = tempfile.mkdtemp(dir=base)
+            peers[variant] = start_pgherd(stack, directory, nodes, False, row.pool_size, args.pgherd, more=f"consistency: global\n{more}")
+        for peer in peers.values():
+            warm_up(peer, max(row.clients), args.warm)
+        results = [compare(base, peers, row.work, clients, args) for clients in row.clients]
+    return {variant: [ratios[variant] for ratios in results] for variant in row.variants}
+
+
+def warm_up(peer: Peer, clients: int, seconds: int) -> None:
+    """Opens the server connections, and lets their backends touch the shared buffers."""
+    run(pgbench(peer, "-n", "-S", "-c", str(clients), "-T", str(seconds)))
+
+
+def arguments() -> argparse.Namespace:
+    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    p.add_argument("--against", default="pgbouncer", help="the path of a PgBouncer binary")
+    p.add_argument("--rows", type=lambda s: s.split(","), default=list(ROWS), help=", ".join(ROWS))
+    p.add_argument("--seconds", type=int, default=3, help="duration of each measurement")
+    p.add_argument("--rounds", type=int, default=3)
+    p.add_argument("--warm", type=int, default=5, help="seconds of warm-up through each pooler, because new backends are slower")
+    p.add_argument("--quick", action="store_true", help="one round of one second, after one second of warm-up")
+    p.add_argument("--pgherd", default=PGHERD)
+    args = p.parse_args()
+    if unknown := set(args.rows) - set(ROWS):
+        p.error(f"no such row: {', '.join(unknown)}")
+    if not os.access(args.pgherd, os.X_OK):
+        p.error(f"{args.pgherd} is missing: run make build")
+    if args.quick:
+        args.seconds = args.rounds = args.warm = 1
+    return args
+
+
+if __name__ == "__main__":
+    main()
