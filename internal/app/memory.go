@@ -17,10 +17,11 @@ import (
 // set. Memory is returned to the operating system as soon as a burst of logins or statements has ended,
 // or many clients have disconnected.
 func reclaimMemory(ctx context.Context, srv *server.Server) {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(50)
+	tune := os.Getenv("GOGC") == ""
+	if tune {
+		debug.SetGCPercent(usualGCPercent)
 	}
-	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	sample, percent := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}, usualGCPercent
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for b := (burstDetector{}); ; {
@@ -29,10 +30,28 @@ func reclaimMemory(ctx context.Context, srv *server.Server) {
 			return
 		case <-ticker.C:
 		}
-		if metrics.Read(sample); b.ended(sample[0].Value.Uint64(), srv.ClientCount()) && srv.Trim(ctx) == nil {
+		metrics.Read(sample)
+		if next := gcPercent(int64(sample[1].Value.Uint64()), srv.CacheMemory()); tune && next != percent {
+			percent = next
+			debug.SetGCPercent(percent)
+		}
+		if b.ended(sample[0].Value.Uint64(), srv.ClientCount()) && srv.Trim(ctx) == nil {
 			debug.FreeOSMemory()
 		}
 	}
+}
+
+// These are by how much the heap may grow between two collections, in percent of the result cache's memory
+// and of all other memory.
+const cacheGCPercent, usualGCPercent = 10, 50
+
+// gcPercent returns the value of GOGC for a live heap of which the result cache has the given bytes. A full
+// cache keeps producing garbage, and the process should nevertheless stay near cache.size.
+func gcPercent(live, cached int64) int {
+	if live == 0 {
+		return usualGCPercent
+	}
+	return usualGCPercent - int((usualGCPercent-cacheGCPercent)*min(cached, live)/live)
 }
 
 // burstDetector detects the end of a period of heavy allocation. Statements allocate only when more of

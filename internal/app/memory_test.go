@@ -20,6 +20,18 @@ func TestBurstOfAllocations(t *testing.T) {
 	}
 }
 
+func TestGCPercent(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		live, cached int64
+		want         int
+	}{{0, 0, 50}, {100, 0, 50}, {100, 50, 30}, {100, 100, 10}, {100, 200, 10}} {
+		if got := gcPercent(c.live, c.cached); got != c.want {
+			t.Errorf("%d bytes, of which %d are cached: got %d, want %d", c.live, c.cached, got, c.want)
+		}
+	}
+}
+
 // TestBurstOfClients checks that memory is released once when half of a large number of clients have
 // disconnected.
 func TestBurstOfClients(t *testing.T) {
