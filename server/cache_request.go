@@ -12,6 +12,7 @@ import (
 
 // soleRead describes a batch that runs one SELECT.
 type soleRead struct {
+	begin     []byte // begin has the messages of a BEGIN that precedes the SELECT in the batch, or is nil.
 	facts     *sqlparse.Facts
 	simple    bool           // simple is set for a Query.
 	parseBody []byte         // parseBody is set if the batch parses the unnamed statement, and has the Parse after the name.
@@ -22,10 +23,18 @@ type soleRead struct {
 var noCacheComment = []byte("/*NO QUERY CACHE*/")
 
 // describeRead fills in the request for the scanned batch. ok is false unless the batch is a Query, or has
-// the form [Parse [Describe]] Bind [Describe] Execute Sync, where only Bind may name a statement.
+// the form [Parse [Describe]] Bind [Describe] Execute Sync, where only Bind may name a statement. A BEGIN may
+// precede that form.
 func (u *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 	s, b := u.session, u.input.Pending()[:u.ahead.batch.size]
 	r.Scope, r.Key, r.Types = s.cacheScope(), r.Key[:0], r.Types[:0]
+	if r.AfterBegin = u.ahead.batch.begin != nil; r.AfterBegin {
+		if read.begin = u.leadingBegin(b); read.begin == nil {
+			return read, false
+		}
+		b = b[len(read.begin):]
+	}
+	r.InBlock = r.AfterBegin || s.Tx.Movable()
 	// next consumes a message of the given type whose body begins with prefix, and returns the rest of it.
 	next := func(want byte, prefix string) (rest []byte, found bool) {
 		typ, size := wire.Peek(b)
@@ -37,11 +46,11 @@ func (u *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 	}
 	if body, found := next(wire.Query, ""); found {
 		read.simple, r.Bind, r.Key = true, nil, append(r.Key, wire.Query)
-		if rest, ok := addSQL(r, body); !ok || len(rest) > 0 {
+		if rest, ok := addSQL(r, body); !ok || len(rest) > 0 || r.AfterBegin {
 			return read, false
 		}
 	} else {
-		r.Key = append(r.Key, u.input.Pending()[0])
+		r.Key = append(r.Key, b[0])
 		if read.parseBody, found = next(wire.Parse, "\x00"); found {
 			if rest, found := next(wire.Describe, "S\x00"); found && len(rest) == 0 {
 				r.Key[0] = wire.Describe
@@ -59,10 +68,37 @@ func (u *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 			r.Key[0] |= 0x80
 		}
 		r.Key = append(append(r.Key, limit...), values...)
+		if r.InBlock && binary.BigEndian.Uint32(limit) != 0 { // Only outside a block may an answer end at its row limit.
+			r.Key[0] |= 0x20
+		}
 	}
 	read.facts = u.ahead.batch.firstStatement
 	f := read.facts
-	return read, f != nil && f.Kind == sqlparse.Select && !f.Traits.Has(sqlparse.MultiStatement)
+	return read, f != nil && f.Kind == sqlparse.Select && !f.Traits.Has(sqlparse.MultiStatement) && (!r.InBlock || isMovableRead(f))
+}
+
+// leadingBegin returns the messages with which the scanned batch b runs its BEGIN, or nil unless they come
+// first and pgherd can answer them itself.
+func (u *exchange) leadingBegin(b []byte) []byte {
+	var seen batch
+	for size := 0; size < len(b) && seen.progress != progressComplex; {
+		typ, n := wire.Peek(b[size:])
+		body, f := b[size+wire.HeaderLen:size+n], seen.soleStatement
+		switch {
+		case typ == wire.Parse:
+			f = u.ahead.facts[0]
+		case typ == wire.Bind && !bytes.HasPrefix(body, []byte{0, 0}):
+			name, _, _ := wire.CString(body[min(1, len(body)):])
+			f = u.session.Statements.FactsOf(name)
+		case typ == wire.Query:
+			return nil
+		}
+		seen.trackProgress(typ, body, f)
+		if size += n; seen.progress == progressExecuted && seen.soleStatement == u.ahead.batch.begin && size < len(b) {
+			return b[:size]
+		}
+	}
+	return nil
 }
 
 // addSQL adds the SQL at the start of a message's body to the request, and returns the rest of the body. Comments
@@ -92,7 +128,7 @@ func (u *exchange) describeStatement(r *cache.Request, read *soleRead, name []by
 		sql, types, ok := wire.CString(r.Key[start:])
 		r.SQL = sql
 		return ok && !bytes.HasPrefix(sql, noCacheComment) && addTypes(r, types)
-	case body == nil && unnamed.Reported() != s.Settings.Reported():
+	case body == nil && (read.begin != nil || unnamed.Reported() != s.Settings.Reported()):
 		return false
 	case body == nil:
 		body = unnamed.Body()

@@ -9,7 +9,9 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/pipeline"
+	"github.com/pgherd/pgherd/server/state"
 	"github.com/pgherd/pgherd/server/stats"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // This file connects the query path to the result cache, and runs only if pgCluster.cache is not nil.
@@ -28,12 +30,12 @@ func (u *exchange) answerFromCache(need routing.Need) error {
 	}
 	u.read.Reset()
 	var read soleRead
-	ok := need == routing.Read && u.ahead.batch.size > 0 && s.mayUseCache()
+	ok := u.ahead.batch.size > 0 && u.mayUseCache(need, u.ahead.batch.begin)
 	if ok {
 		read, ok = u.describeRead(&u.read.Request)
 	}
 	if !ok {
-		(*cache.Streak)(&s.forgone).Note(false)
+		s.cacheStreak.Note(false)
 		return nil
 	}
 	u.read.Normalized = read.facts.Normalized()
@@ -50,35 +52,65 @@ func (u *exchange) answerFromCache(need routing.Need) error {
 		}
 	}
 	u.read.BeginFill(s.worker.loop.Now())
+	if u.read.Filling() && s.server != nil {
+		u.fillOnKeptServer()
+	}
 	if u.read.ReliesOnAnalysis() && read.named.Name() != "" {
 		s.Statements.RequireParseAfter(read.named, u.read.ParseFloor(s.cluster.parses.next))
 	}
 	return nil
 }
 
-// mayUseCache reports whether the session is outside a transaction, and has no state that pgherd cannot
-// put into a key.
-func (s *session) mayUseCache() bool { return s.MayRelease() && !s.Settings.RoleUnknown() }
+// mayUseCache reports whether a read would run with a new snapshot, and without state that pgherd cannot put
+// into a key. begin is the BEGIN in the read's batch, or nil. In a transaction block, need does not matter,
+// because it also reflects whether a node's answer would leave the block free to move. A cached answer always does.
+func (u *exchange) mayUseCache(need routing.Need, begin *sqlparse.Facts) bool {
+	s, modes := u.session, u.session.Tx.Modes()
+	switch {
+	case s.Tie() != state.NotTied || s.Settings.RoleUnknown() || u.fallback.toPrimary:
+		return false
+	case begin != nil:
+		modes = begin.Modes
+	case !s.Tx.Movable():
+		return need == routing.Read
+	}
+	return s.BlockScope(modes) == state.ScopeAnyNode && !s.inbox.Subscribed()
+}
+
+// fillOnKeptServer prepares a fill on the server connection that has the session's transaction block open.
+func (u *exchange) fillOnKeptServer() {
+	s := u.session
+	if !u.read.CatalogOlderThan(s.worker.started.Add(s.clock.leased), s.cluster.parses.next) {
+		u.read.Abandon()
+		return
+	}
+	u.read.Sending(routing.Route{Node: s.server.Node(), Role: s.leasedNode.role, Epoch: s.leasedNode.epoch}, s.cacheScope())
+}
 
 // lookUp looks for the answer, and waits for the proof of its freshness if that is likely to be faster than a
 // node.
 func (u *exchange) lookUp() (cache.Outcome, error) {
 	s, began := u.session, u.session.worker.loop.Now()
 	outcome := u.lookUpOnce(began)
-	if (*cache.Streak)(&s.forgone).Note(outcome != cache.Miss); outcome != cache.Unconfirmed {
+	if s.cacheStreak.Note(outcome != cache.Miss); outcome != cache.Unconfirmed {
 		return outcome, nil
 	}
-	patience := u.read.Patience(cache.Streak(s.forgone), began)
+	patience := u.read.Patience(s.cacheStreak, began)
 	if patience == 0 {
 		return outcome, nil
+	}
+	if s.server != nil { // A cancel request would go to the idle backend, and so be lost.
+		patience = min(patience, 2*recheckInterval)
 	}
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
 	wait, now := leaseSearch{exchange: u, notified: true}, began
 	defer u.stopWaiting()
 	for outcome == cache.Unconfirmed && now.Sub(began) < patience {
 		u.read.RequestProof()
-		if err := wait.awaitTopology(now.Add(min(recheckInterval, patience-now.Sub(began))), nil); err != nil {
+		if err := wait.awaitTopology(now.Add(min(recheckInterval, patience-now.Sub(began))), nil); err != nil && s.server == nil {
 			return outcome, err
+		} else if err != nil { // The batch must end on the server that has its transaction.
+			break
 		}
 		now = s.worker.loop.Now()
 		outcome = u.lookUpOnce(now)
@@ -102,11 +134,13 @@ func (u *exchange) lookUpOnce(now time.Time) cache.Outcome {
 func (u *exchange) answerWith(messages []byte, read soleRead) {
 	s := u.session
 	counts, now := s.group.Counts(), s.now()
+	u.ahead.batch.soleStatement = u.ahead.batch.begin
+	u.answerFrames(read.begin)
 	switch {
 	case read.simple:
 		s.Statements.DropUnnamed()
 	case read.parseBody != nil:
-		s.Statements.SetUnnamed(read.parseBody, u.ahead.facts[0], nil, s.Settings.Reported())
+		s.Statements.SetUnnamed(read.parseBody, u.ahead.facts[len(u.ahead.facts)-1], nil, s.Settings.Reported())
 		counts.ClientParses++
 	case read.named.Name() != "":
 		s.Statements.MarkUsed(read.named)
@@ -114,7 +148,11 @@ func (u *exchange) answerWith(messages []byte, read soleRead) {
 	u.output.Add(messages)
 	u.answerReady()
 	counts.Queries++
-	counts.Transactions++
+	if s.Tx.Movable() {
+		s.Tx.NoteSnapshot()
+	} else {
+		counts.Transactions++
+	}
 	u.meter.RecordStatement(s.group, stats.Answer{Text: read.facts.Normalized(), ID: read.facts.ID(), Reason: routing.Cached,
 		Requested: s.clock.requested, Now: now, Buffered: u.output.PendingBytes()})
 	u.beginRequest()
@@ -147,8 +185,8 @@ func (u *exchange) explainCache(sql string, need routing.Need) string {
 	switch {
 	case need != routing.Read:
 		verdict = "no, because it needs the primary"
-	case !s.mayUseCache():
-		verdict = "no, because the session is in a transaction or has state on its server connection"
+	case !u.mayUseCache(need, nil):
+		verdict = "no, because the session's transaction or other state ties it to a server connection"
 	default:
 		scope, text := s.cacheScope(), s.currentEncoding().Encode(sql)
 		u.task.Await(func() {
@@ -167,6 +205,15 @@ func (s *Server) CacheReport() (r report.Cache, on bool) {
 		return r, false
 	}
 	return s.cluster.cache.Report(), true
+}
+
+// CacheMemory returns the bytes that the result caches of all clusters hold.
+func (s *Server) CacheMemory() (bytes int64) {
+	for _, each := range s.servers {
+		r, _ := each.CacheReport()
+		bytes += r.Used
+	}
+	return bytes
 }
 
 // ResetCache discards all cached answers.

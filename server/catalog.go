@@ -19,7 +19,7 @@ func (s *session) reach(f *sqlparse.Facts) routing.Reach {
 
 // resolveFacts returns the facts of a statement, corrected by the configuration and the catalog.
 func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
-	if f == nil || s.cluster.nodeCount() == 1 {
+	if f == nil || s.cluster.nodeCount() == 1 && s.cluster.cache == nil { // Nothing then tells reads from writes.
 		return f
 	}
 	standby := s.route.WantsStandby(preferenceFromHint(f.Hint, s.cluster.nodeCount()))

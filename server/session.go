@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/auth/users"
+	"github.com/pgherd/pgherd/internal/cache"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
@@ -58,9 +59,8 @@ type session struct {
 	// records no observations.
 	unobserved bool
 	// canceled is set if a cancel request arrived while the session waited for a server connection.
-	canceled bool
-	// forgone is the time, in units of forgoneUnit, that the last reads could have saved by waiting for the cache.
-	forgone uint8
+	canceled    bool
+	cacheStreak cache.Streak
 	// terminateErr is the reason why the session must end. The running exchange sends it to the client.
 	terminateErr *wire.Error
 }

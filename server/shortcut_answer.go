@@ -18,7 +18,7 @@ func (u *exchange) answerLocally(c shortcutRequest) bool {
 		u.consumeInput(wire.HeaderLen + len(c.body))
 		return true
 	case answerBlock:
-		u.answerBlock()
+		u.answerFrames(u.input.Pending()[:u.ahead.batch.size])
 	case answerDeallocate:
 		u.answerDeallocate()
 	case answerParse:
@@ -75,8 +75,9 @@ func (u *exchange) recordParsed(e *pipeline.Reply) {
 	}
 }
 
-func (u *exchange) answerBlock() {
-	for b := u.input.Pending()[:u.ahead.batch.size]; len(b) > 0; {
+// answerFrames answers the messages that run the batch's sole statement, which begins or ends a block.
+func (u *exchange) answerFrames(b []byte) {
+	for len(b) > 0 {
 		typ, size := wire.Peek(b)
 		u.answerFrame(typ, b[wire.HeaderLen:size])
 		b = b[size:]
@@ -111,6 +112,9 @@ func (u *exchange) answerStatement(f *sqlparse.Facts) {
 	if f == u.ahead.batch.begin {
 		s.Tx.Begin(f.Modes)
 	} else {
+		if s.Tx.HasSnapshot() { // The cache has answered its reads.
+			s.group.Counts().Transactions++
+		}
 		s.Tx.End()
 	}
 	u.output.AddCommandComplete(f.Tag)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -139,6 +141,133 @@ func TestResultCache(t *testing.T) {
 	if n := r.count("SELECT num_cache_entries FROM pool_cache"); n != 0 {
 		t.Errorf("%d entries after RESET CACHE", n)
 	}
+}
+
+// exchange sends messages, and returns the replies up to ReadyForQuery in a short form.
+func (r cacheRig) exchange(c *pgx.Conn, messages ...pgproto3.FrontendMessage) string {
+	r.Helper()
+	wire := c.PgConn().Frontend()
+	for _, m := range messages {
+		wire.Send(m)
+	}
+	r.must(wire.Flush())
+	var replies []string
+	for {
+		reply, err := wire.Receive()
+		r.must(err)
+		switch m := reply.(type) {
+		case *pgproto3.DataRow:
+			replies = append(replies, string(m.Values[0]))
+		case *pgproto3.ErrorResponse:
+			replies = append(replies, m.Code)
+		case *pgproto3.CommandComplete:
+			replies = append(replies, strings.Fields(string(m.CommandTag))[0])
+		case *pgproto3.PortalSuspended:
+			replies = append(replies, "suspended")
+		case *pgproto3.ParseComplete, *pgproto3.BindComplete:
+			replies = append(replies, ".")
+		case *pgproto3.ReadyForQuery:
+			return strings.Join(append(replies, string(m.TxStatus)), " ")
+		}
+	}
+}
+
+// play runs batches, which "|" separates, and returns their replies. A batch is a simple query, unless it
+// starts with a row limit. It then has statements, separated by "&", in the extended protocol. A batch that is
+// only a limit continues the portal.
+func (r cacheRig) play(c *pgx.Conn, script string) string {
+	r.Helper()
+	var replies []string
+	for batch := range strings.SplitSeq(script, " | ") {
+		first, statements, _ := strings.Cut(batch, " ")
+		messages := []pgproto3.FrontendMessage{&pgproto3.Query{String: batch}}
+		if limit, err := strconv.Atoi(first); err == nil {
+			messages = nil
+			for text := range strings.SplitSeq(statements, " & ") {
+				if text != "" {
+					messages = append(messages, &pgproto3.Parse{Query: text}, &pgproto3.Bind{})
+				}
+				messages = append(messages, &pgproto3.Execute{MaxRows: uint32(limit)})
+			}
+			messages = append(messages, &pgproto3.Sync{})
+		}
+		replies = append(replies, r.exchange(c, messages...))
+	}
+	return strings.Join(replies, " | ")
+}
+
+// TestCacheInTransactions checks which reads of a transaction block hit, and that the client cannot tell.
+func TestCacheInTransactions(t *testing.T) {
+	t.Parallel()
+	r := startCacheRig(t, 0, "")
+	c, direct := r.open("bench", ""), r.cluster.Conn(0)
+	mustExecOn(t.Context(), t, c, `CREATE TABLE public.item AS SELECT generate_series(1, 2) AS n;
+		CREATE FUNCTION public.twice(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * $1'`)
+	request := 0
+	for _, step := range []struct {
+		script string
+		hits   int64
+	}{
+		{"SELECT twice(n) FROM item", 1},
+		{"SELECT n FROM item /* request # */", 1},
+		{"1 TABLE item | 3 TABLE item", 2},
+		{"BEGIN | TABLE item | SELECT 1 | COMMIT", 2},
+		{"0 BEGIN & TABLE item | 3 TABLE item | 0 COMMIT", 2},
+		{"BEGIN | SHOW port | TABLE item | ROLLBACK", 0},
+		{"BEGIN | 1 TABLE item | 1 | COMMIT", 0},
+		{"BEGIN | TABLE item | SET TRANSACTION ISOLATION LEVEL SERIALIZABLE | TABLE item | ROLLBACK", 1},
+		{"BEGIN | TABLE item | UPDATE item SET n = 7 | TABLE item | ROLLBACK", 1},
+		{"BEGIN | SET LOCAL search_path = '' | TABLE item | ROLLBACK", 0},
+		{"BEGIN | SELECT 1 / 0 | TABLE item | ROLLBACK", 0},
+		{"BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY | TABLE item | COMMIT", 0},
+		{"0 BEGIN ISOLATION LEVEL REPEATABLE READ & TABLE item | COMMIT", 0},
+		{"SET default_transaction_isolation = 'repeatable read' | TABLE item | BEGIN | TABLE item | COMMIT", 1},
+	} {
+		want, attempts := r.play(direct, step.script), 0
+		pgtest.Await(t, 30*time.Second, fmt.Sprint(step.hits, " hits in ", step.script), func() bool {
+			before := r.hits()
+			for range 10 { // A session waits for the proof of a quick read only if most of its reads find an answer.
+				r.play(c, "SELECT 0")
+			}
+			between := r.hits()
+			request++
+			if got := r.play(c, strings.Replace(step.script, "#", fmt.Sprint(request), 1)); got != want {
+				t.Fatalf("%s:\n got %s\nwant %s", step.script, got, want)
+			}
+			hits := r.hits() - between
+			if hits > step.hits {
+				t.Fatalf("%s: %d hits, want %d", step.script, hits, step.hits)
+			}
+			if between > before {
+				attempts++
+			}
+			return hits == step.hits && attempts >= 5
+		})
+	}
+}
+
+// TestCacheWithOldPrivileges checks that the cache does not keep what a transaction can still read after a
+// REVOKE, because its backend has not noticed.
+func TestCacheWithOldPrivileges(t *testing.T) {
+	t.Parallel()
+	r := startCacheRig(t, 0, "")
+	owner, early, late := r.open("bench", ""), r.open("bench", ""), r.open("bench", "")
+	r.play(owner, "CREATE TABLE public.item AS SELECT 1 AS n; CREATE ROLE tenant; GRANT SELECT ON item TO tenant")
+	r.play(early, "SET ROLE tenant")
+	r.play(late, "SET ROLE tenant")
+	pgtest.Await(t, 30*time.Second, "a hit", func() bool { return r.hitsOnce(late, "SELECT 1") })
+	r.play(early, "BEGIN | SELECT count(ctid) FROM item")
+	r.play(owner, "REVOKE SELECT ON item FROM tenant")
+	before := r.count("SELECT misses FROM pool_cache_stats")
+	pgtest.Await(t, 30*time.Second, "attempts to fill the cache", func() bool {
+		if strings.HasPrefix(r.play(early, "TABLE item"), "42501") {
+			r.play(early, "ROLLBACK")
+		}
+		if got := r.play(late, "TABLE item"); got != "42501 I" {
+			t.Fatalf("after REVOKE: %s", got)
+		}
+		return r.count("SELECT misses FROM pool_cache_stats") > before+20
+	})
 }
 
 // TestCacheWithHiddenTable checks what happens when a new table hides another one in search_path. A statement

@@ -135,6 +135,7 @@ func TestNodesFromDNS(t *testing.T) {
 nodes: %s
 tls: {server: {sslmode: verify-full, ca_file: %q}}
 routing: {database_redirect_preference_list: "bench:standby"}
+cache: {size: 1MB}
 clusters: {other: {nodes: %[1]s, monitor: {user: bench, password: bench}}}
 databases: {second: {cluster: other, dbname: bench}}`, source, authority.CAFile()))
 
@@ -163,6 +164,9 @@ databases: {second: {cluster: other, dbname: bench}}`, source, authority.CAFile(
 	}
 	run("CREATE TABLE discovered (n int)")
 	r.mustPSQL("second", "INSERT INTO discovered VALUES (1)")
+	pgtest.Await(t, 30*time.Second, "the cache's stream of WAL", func() bool {
+		return strings.Contains(r.mustPSQL("pgpool", "SELECT 'active: ' || count(*) FROM pool_cache_stats WHERE active"), "active: 1")
+	})
 
 	// Each of the two clusters has finished one round with a failed lookup when a third one fails.
 	dns.set("db")
@@ -176,7 +180,7 @@ databases: {second: {cluster: other, dbname: bench}}`, source, authority.CAFile(
 	r.awaitNodes("127.0.0.10 primary", "127.0.0.12 standby")
 	standby := r.app.Topology().Current().NodeAt(fmt.Sprint("127.0.0.12:", port))
 	pgtest.Await(t, 30*time.Second, "a read on the new node", func() bool {
-		run("SELECT count(*) FROM discovered")
+		run("SELECT count(*), now() FROM discovered")
 		return r.app.Selects(standby) > 0
 	})
 

@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 )
 
 // fill is the state of a Read that records the answer of a node.
 type fill struct {
 	filling  bool
+	skipping bool      // skipping is set until the reply to BEGIN has ended.
 	expected *answer   // expected is the cached answer that this execution verifies, or nil.
 	passedUp time.Time // passedUp is when the request went to a node although its answer was there, or zero.
 	visible  cluster.LSN
@@ -35,7 +37,7 @@ func (r *Read) BeginFill(now time.Time) {
 			return
 		}
 	}
-	r.filling = true
+	r.filling, r.skipping = true, r.AfterBegin
 }
 
 // Filling reports whether the Read wants the node's messages. r may be nil.
@@ -62,7 +64,14 @@ func (r *Read) Sending(to routing.Route, scope Scope) {
 // Add records one message of the answer. It abandons the fill if the answer is too large.
 func (r *Read) Add(message []byte) {
 	const firstSize = 128
-	if !r.filling {
+	switch {
+	case !r.filling:
+		return
+	case r.skipping:
+		r.skipping = message[0] != wire.CommandComplete
+		return
+	case r.InBlock && message[0] == wire.PortalSuspended: // The client may fetch more rows, which needs the node.
+		r.Abandon()
 		return
 	}
 	store := &r.cache.entries

@@ -20,6 +20,10 @@ type Request struct {
 	Normalized string   // Normalized is the SQL without its constants, for the log.
 	Types      []uint32 // Types has the parameter types that the client or the server has chosen.
 	Bind       []byte   // Bind is the part of the Bind message after the names, or nil.
+	// InBlock is set if the statement runs in a transaction block, whose node must suit later statements too.
+	InBlock bool
+	// AfterBegin is set if the batch starts with BEGIN, whose reply is not part of the answer.
+	AfterBegin bool
 }
 
 // Outcome is the result of a Lookup.
@@ -222,7 +226,7 @@ func (r *Read) Take() (messages []byte, shows cluster.LSN, ok bool) {
 
 // Tables returns what routing by table may assume about the request now.
 func (r *Read) Tables() routing.Tables {
-	if r == nil || r.analysis == nil || !r.cache.config.ByTable {
+	if r == nil || r.analysis == nil || !r.routesByTable() {
 		return routing.Tables{}
 	}
 	s := r.stream
@@ -243,5 +247,7 @@ func (r *Read) AwaitDecoded(known routing.Tables, token cluster.LSN) {
 // ReliesOnAnalysis reports whether the batch's answer may be stored, or its node may be chosen by its
 // tables. The server must then resolve the statement's names as the analysis did; see ParseFloor.
 func (r *Read) ReliesOnAnalysis() bool {
-	return r != nil && r.analysis != nil && (r.filling || r.cache.config.ByTable)
+	return r != nil && r.analysis != nil && (r.filling || r.routesByTable())
 }
+
+func (r *Read) routesByTable() bool { return r.cache.config.ByTable && !r.InBlock }

@@ -63,6 +63,9 @@ func (x *Transaction) Modes() sqlparse.Modes { return x.block.modes }
 // HasSnapshot reports whether a movable block has read.
 func (x *Transaction) HasSnapshot() bool { return x.block.hasSnapshot }
 
+// NoteSnapshot records a read of a movable block that no server has run.
+func (x *Transaction) NoteSnapshot() { x.block.hasSnapshot = true }
+
 // IsLost reports whether the transaction was lost with its server connection.
 func (x *Transaction) IsLost() bool { return x.lost != notLost }
 
