@@ -16,11 +16,14 @@ const (
 	waitWarning = time.Second
 	// maxWaitFindings is the number of pools whose waiting clients are reported.
 	maxWaitFindings = 5
+	// roleLookupWarning is how long lookups of roles may fail before that is reported.
+	roleLookupWarning = 5 * time.Second
 )
 
 // checkClients reports what keeps clients from being served although there may be a primary.
 func (c *checker) checkClients(ctx context.Context) {
 	c.checkGates()
+	c.checkRoleLookups()
 	c.checkCatalogs()
 	groups, err := c.Traffic.ClientGroups(ctx)
 	if err != nil {
@@ -54,6 +57,15 @@ func (c *checker) checkCatalogs() {
 	}
 	c.add("catalog", "warning", "in "+where+", reads go to the primary, and sessions that write or call functions keep their server connections: "+first.Error,
 		"let monitor.user or the application's role connect to the database and read its system catalogs")
+}
+
+// checkRoleLookups reports that pgherd cannot see changes to roles. While there is no primary, other findings say why.
+func (c *checker) checkRoleLookups() {
+	since, err := c.Traffic.RoleLookupFailure()
+	if err != nil && time.Since(since) >= roleLookupWarning && c.snap.CatalogNode() != cluster.NoNode {
+		c.add("clients", "warning", "roles cannot be looked up, so a new NOLOGIN or VALID UNTIL may have no effect: "+err.Error(),
+			"check that monitor.user can log in to the primary and read pg_roles")
+	}
 }
 
 // checkGates reports the effects of PAUSE, SUSPEND, KILL and DISABLE.

@@ -65,6 +65,7 @@ type Traffic interface {
 	History() []report.Interval // History returns the recent intervals, oldest first.
 	Statements(ctx context.Context) ([]report.Statement, error)
 	ResetStatements(ctx context.Context) error
+	RoleLookupFailure() (since time.Time, err error) // RoleLookupFailure returns nil if the last lookup has succeeded.
 	UnreadableCatalogs() []report.UnreadableCatalog
 }
 

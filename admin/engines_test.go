@@ -269,3 +269,5 @@ func (e *fakeEngines) Gate(database string) report.Gate {
 }
 
 func (e *fakeEngines) UnreadableCatalogs() []report.UnreadableCatalog { return nil }
+
+func (e *fakeEngines) RoleLookupFailure() (time.Time, error) { return time.Time{}, nil }

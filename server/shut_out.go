@@ -229,6 +229,11 @@ func (w *accountWatch) keepConnections(present map[identity]bool, ended map[iden
 	}
 }
 
+// RoleLookupFailure returns the error of the last lookup of roles, or nil, and since when the lookups fail.
+func (s *Server) RoleLookupFailure() (since time.Time, err error) {
+	return s.auth.Users().RoleLookupFailure()
+}
+
 func errRoleClosed(role string) *wire.Error {
 	return wire.Fatalf("28000", "terminating connection because role %q may no longer log in", role)
 }

@@ -30,6 +30,9 @@ func (r Role) restrictedBy(other Role) Role {
 	if r.ValidUntil.IsZero() || other.Expired(r.ValidUntil) {
 		r.ValidUntil = other.ValidUntil
 	}
+	if r.Exists && r.MemberOf == nil { // Memberships were not asked for at the time.
+		r.MemberOf = other.MemberOf
+	}
 	return r
 }
 
@@ -156,7 +159,7 @@ func (u *Directory) IsMember(ctx context.Context, user, group string) (bool, err
 			return false, err
 		}
 		if role, _ = u.KnownRole(user); role.Exists && role.MemberOf == nil {
-			return false, errNoNode // The primary is gone, and its last answer had no memberships.
+			return false, errNoNode // The primary is gone, and the standby lacks the role.
 		}
 	}
 	return slices.Contains(role.MemberOf, group), nil
