@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"crypto/sha256"
 	"sync"
 
 	"github.com/pgherd/pgherd/internal/wire"
@@ -42,14 +43,15 @@ type keyCache struct {
 }
 
 type keySource struct {
-	user, secret, salt string
-	iterations         int
+	user       string
+	digest     [sha256.Size]byte // digest stands for the password and the salt, because the cache outlives the password.
+	iterations int
 }
 
 const maxKeys = 10000
 
 func (c *keyCache) keys(user, secret string, salt []byte, iterations int) (wire.ClientKeys, error) {
-	source := keySource{user, secret, string(salt), iterations}
+	source := keySource{user, sha256.Sum256([]byte(secret + "\x00" + string(salt))), iterations}
 	c.mu.Lock()
 	k, ok := c.keysOf[source]
 	c.mu.Unlock()
