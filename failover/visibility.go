@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -96,16 +97,19 @@ func (c *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
 	}
 }
 
-// updateStandby applies one poll of the primary to one standby. A standby that cannot be queried is
-// assumed to have shown none of the transactions, because a session must not wait for another session's
-// long transaction just because a standby is gone.
+// updateStandby applies one poll of the primary to one standby.
 func (c *visibilityTracker) updateStandby(ctx context.Context, node cluster.NodeID, began time.Time, running []int64) {
 	needed := c.topology.VisibilityProofPending(node, c.epoch)
 	next, until := c.pending[node].observe(began, running)
 	if needed && next.shouldAskStandby() {
 		finished, err := c.finishedXIDs(ctx, node, next.xids)
-		if err != nil && ctx.Err() == nil {
+		if err != nil {
 			c.log.Debug("could not read finished transactions", "node", node, "error", err)
+			finished, err = c.committingXIDs(ctx, next)
+		}
+		if err != nil { // The sessions go on waiting.
+			c.pending[node], c.interval = next, pollRetryDelay
+			return
 		}
 		next, until = next.applyStandbyAnswer(finished)
 	}
@@ -134,12 +138,30 @@ func (c *visibilityTracker) runningXIDs(ctx context.Context, node cluster.NodeID
 // other standbys wait for this query, so it has a shorter timeout than the primary's.
 func (c *visibilityTracker) finishedXIDs(ctx context.Context, node cluster.NodeID, of []int64) (xids []int64, err error) {
 	if !c.topology.Current().Nodes[node].Status.InService() {
-		return nil, nil
+		return nil, errors.New("the node is out of service")
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout/retryProbeDivisor)
 	defer cancel()
 	err = c.query(ctx, node, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.CommittedTransactions, of).Scan(&xids)
+	})
+	return xids, err
+}
+
+// commitGrace is far more than a commit takes to become visible after it has been flushed, unless it waits
+// for synchronous replication.
+const commitGrace = 250 * time.Millisecond
+
+// committingXIDs stands in for a standby that cannot be asked. It returns the pending transactions that the
+// standby may have shown, which are those whose commit waits on the primary. Waiting for all of them would
+// hold sessions back for as long as any long transaction runs.
+func (c *visibilityTracker) committingXIDs(ctx context.Context, pending pendingXIDs) (xids []int64, err error) {
+	primary := c.topology.Current().Primary
+	if primary == cluster.NoNode || !host.Sleep(ctx, time.Until(pending.began.Add(commitGrace))) {
+		return nil, errors.New("the primary cannot be asked either")
+	}
+	err = c.query(ctx, primary, func(ctx context.Context, conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, sql.CommittingTransactions, pending.xids).Scan(&xids)
 	})
 	return xids, err
 }

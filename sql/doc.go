@@ -88,6 +88,12 @@ var RunningTransactions string
 //go:embed finished.sql
 var CommittedTransactions string
 
+// CommittingTransactions returns those transactions in $1, as for CommittedTransactions, whose commit may
+// be waiting for synchronous replication on the primary.
+//
+//go:embed committing.sql
+var CommittingTransactions string
+
 // RoleAndTimeline returns whether a node is in recovery (bool), and its timeline if it is a primary
 // (int8, 0 in recovery).
 //

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+	"github.com/pgherd/pgherd/sql"
 )
 
 const (
@@ -56,7 +57,16 @@ func TestCommitVisibleOnStandbyFirst(t *testing.T) {
 			return tag.RowsAffected(), tx.Commit(ctx)
 		})
 	})
-	r.Run("an open transaction blocks no session", func(t *testing.T) { r.on(t).testOpenTransaction() })
+	r.Run("an open transaction blocks no session", func(t *testing.T) { r.on(t).testOpenTransaction(10) })
+	r.Run("nor does it if the standby cannot be asked", func(t *testing.T) {
+		conn, err := r.cluster.Connect(t.Context(), 0, "postgres") // The monitor uses this database.
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close(t.Context())
+		r.on(t).execOn(conn, "ALTER FUNCTION pg_xact_status RENAME TO unavailable")
+		r.on(t).testOpenTransaction(2)
+	})
 }
 
 // replicateSynchronously makes both standbys synchronous and sets the default of synchronous_commit.
@@ -112,6 +122,7 @@ func (r *rig) wantVisibleOnPrimary(id int, countOnPrimary func(context.Context, 
 	if n := r.queryInt(0, "SELECT count(*) FROM shown WHERE id = $1", id); n != 0 {
 		r.Fatalf("the primary shows %d rows already: nothing is tested", n)
 	}
+	pgtest.Await(r, 10*time.Second, "the primary to name the waiting commit", func() bool { return r.committing() == 1 })
 	type finding struct {
 		n   int64
 		err error
@@ -133,6 +144,21 @@ func (r *rig) wantVisibleOnPrimary(id int, countOnPrimary func(context.Context, 
 	}
 }
 
+// committing counts the running transactions that pgherd would wait for if it could not ask a standby.
+func (r *rig) committing() int64 {
+	r.Helper()
+	var running []int64
+	conn, err := r.cluster.Connect(r.Context(), 0, "bench")
+	if err == nil {
+		defer conn.Close(context.Background())
+		err = conn.QueryRow(r.Context(), sql.RunningTransactions).Scan(nil, &running)
+	}
+	if err != nil {
+		r.Fatal(err)
+	}
+	return r.queryInt(0, "SELECT cardinality(committing) FROM ("+sql.CommittingTransactions+") AS c", running)
+}
+
 func (r *rig) insertEverywhere(id int) error {
 	conn, err := r.cluster.Connect(context.Background(), 0, "bench")
 	if err != nil {
@@ -148,7 +174,7 @@ func (r *rig) insertEverywhere(id int) error {
 
 // testOpenTransaction alternates reads on a standby with writes, while another transaction has written
 // and stays open.
-func (r *rig) testOpenTransaction() {
+func (r *rig) testOpenTransaction(rounds int) {
 	r.Helper()
 	other, err := r.cluster.Connect(r.Context(), 0, "bench")
 	if err != nil {
@@ -161,7 +187,7 @@ func (r *rig) testOpenTransaction() {
 	ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
 	defer cancel()
 	client := r.client()
-	for range 10 {
+	for range rounds {
 		for port := 0; port != r.cluster.Node(1).Port; { // Right after a write, another node may serve the read.
 			if err := client.QueryRow(ctx, "/*pgherd: node=1*/ SELECT port()").Scan(&port); err != nil {
 				r.Fatal(err)
