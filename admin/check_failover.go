@@ -53,7 +53,7 @@ func (c *checker) checkPrimary(leader leaderFacts) {
 	const seeEvents = "SHOW POOL_EVENTS shows its progress"
 	switch {
 	case c.snap.OnlyStandbys && slices.ContainsFunc(c.snap.Nodes, func(n cluster.NodeState) bool { return n.Status.InService() }):
-		c.addFinding(finding{subject: "primary", severity: severityInfo, problem: "only standbys are configured, so writes are refused"})
+		c.checkOnlyStandbys()
 	case c.snap.Primary == cluster.NoNode && leader.running != nil:
 		c.addCritical("primary", "failed", "there is no primary: "+describeChange(*leader.running)+" is in progress", seeEvents)
 	case c.snap.Primary == cluster.NoNode:
@@ -64,6 +64,22 @@ func (c *checker) checkPrimary(leader leaderFacts) {
 	default:
 		c.addOK("primary")
 	}
+	if d := c.Topology.LastPrimarySample().Databases; d != nil && !d.Known() && len(c.snap.Nodes) > 1 {
+		c.add("databases", "warning", "monitor.user may not read pg_database, so standbys may go on serving a database that has been renamed",
+			"run GRANT SELECT ON pg_database for that role, or run RECONNECT after a rename")
+	}
+}
+
+// checkOnlyStandbys reports what clients get without a primary. It is a warning if the configuration
+// promises them more.
+func (c *checker) checkOnlyStandbys() {
+	f := finding{subject: "primary", result: "ok", severity: severityInfo,
+		problem: "only standbys are configured, so writes are refused, and all reads have eventual consistency"}
+	if level := c.Config().Consistency; level != config.ConsistencyEventual {
+		f.result = "warning"
+		f.hint = fmt.Sprintf("add the primary to the nodes to get %s consistency, or set consistency to eventual", level)
+	}
+	c.addFinding(f)
 }
 
 // describeChange names a change of primary in a sentence.

@@ -106,6 +106,7 @@ type poller struct {
 	stall      stallCheck
 	flushed    cluster.LSN // flushed is a primary's flush position at the last poll.
 	tail       cluster.WALTail
+	databases  databaseList
 }
 
 func (p *poller) run(ctx context.Context) {
@@ -214,11 +215,13 @@ func (p *poller) queryPosition(ctx context.Context, now *cluster.Snapshot, s *cl
 	if !isPrimary {
 		return p.queryStandby(ctx, now, s)
 	}
-	var inserted, flushed string
-	if err := p.conn.QueryRow(ctx, sql.PrimaryPosition).Scan(&inserted, &flushed); err != nil {
+	var inserted, flushed, fingerprint string
+	if err := p.conn.QueryRow(ctx, sql.PrimaryPosition(p.databases.list.Known())).Scan(&inserted, &flushed, &fingerprint); err != nil {
 		return err
 	}
-	var errs [2]error
+	var errs [3]error
+	errs[2] = p.databases.update(ctx, p.conn, fingerprint)
+	s.Databases = p.databases.list
 	s.LSN, errs[0] = cluster.ParseLSN(inserted)
 	p.flushed, errs[1] = cluster.ParseLSN(flushed)
 	return errors.Join(errs[:]...)
@@ -260,8 +263,14 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 		p.trustedLSN = lsn
 	}
 	s.LSN = p.trustedLSN
-	p.checkReplayStall(ctx, s)
-	return nil
+	if now.OnlyStandbys {
+		err = p.databases.poll(ctx, p.conn)
+		s.Databases = p.databases.list
+	}
+	if err == nil {
+		p.checkReplayStall(ctx, s)
+	}
+	return err
 }
 
 // ensureConn connects if necessary. A connection that reads the primary's position must have shown that
@@ -279,7 +288,7 @@ func (p *poller) ensureConn(ctx context.Context, n *cluster.NodeState, isPrimary
 		if err != nil {
 			return err
 		}
-		p.conn, p.started, p.timeline, p.trustedLSN = conn, started, 0, 0
+		p.conn, p.started, p.timeline, p.trustedLSN, p.databases = conn, started, 0, 0, databaseList{}
 		rights.DisableStatementLogging(ctx, conn)
 	}
 	if !isPrimary || p.timeline != 0 {

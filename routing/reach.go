@@ -23,6 +23,8 @@ const (
 	ReachCancel
 	// ReachTerminate is pg_terminate_backend.
 	ReachTerminate
+	// ReachAdvisoryLock is a function that takes an advisory lock.
+	ReachAdvisoryLock
 	// ReachCode is a function that is not on the allow-list. Whatever its source seems to say, it may
 	// leave state in the backend.
 	ReachCode
@@ -140,6 +142,9 @@ func reachOfName(function string) Reach {
 		return ReachCancel
 	case "pg_terminate_backend":
 		return ReachTerminate
+	case "pg_advisory_lock", "pg_advisory_lock_shared", "pg_advisory_xact_lock", "pg_advisory_xact_lock_shared",
+		"pg_try_advisory_lock", "pg_try_advisory_lock_shared", "pg_try_advisory_xact_lock", "pg_try_advisory_xact_lock_shared":
+		return ReachAdvisoryLock
 	}
 	return 0
 }

@@ -93,6 +93,7 @@
 //   - retry.go: sending a failed batch again
 //   - disconnect.go: the client disconnects while its statement runs
 //   - isolation.go, sequences.go: keeping cached plans and sequence values apart between sessions
+//   - database.go: databases that are renamed, dropped or copied
 //   - cancel.go, timeouts.go: cancel requests and timeouts
 //
 // Administration:

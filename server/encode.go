@@ -147,7 +147,6 @@ func (u *exchange) encodeQuery(frame []byte) {
 		return
 	}
 	u.session.worker.stats.CountStatement(u.session.server.Node(), f)
-	u.closeIdleConnsFor(f)
 	u.pipeline.Open().AddTrackingLocks(s.resolveFacts(f), d)
 	u.syncNamesForQuery(f, d, text)
 	if !u.encodeTemplate(sql, f, before) {
@@ -166,16 +165,6 @@ func (u *exchange) encodeFunctionCall(frame []byte) {
 
 // fastPathCall holds the facts of a FunctionCall message, which names its function by OID.
 var fastPathCall = &sqlparse.Facts{Kind: sqlparse.Unknown, Traits: sqlparse.Writes}
-
-// closeIdleConnsFor closes pgherd's idle connections to a database that a statement such as DROP
-// DATABASE needs exclusively, provided that the database has no clients. PostgreSQL waits five seconds
-// for other connections to close.
-func (u *exchange) closeIdleConnsFor(f *sqlparse.Facts) {
-	w := u.session.worker
-	if f.ExclusiveDatabase != "" && w.gates.clientCounts.InDatabase(f.ExclusiveDatabase) == 0 {
-		u.session.cluster.pools.Reconnect(f.ExclusiveDatabase)
-	}
-}
 
 // A Parse larger than stream.MaxBufferedFrame is streamed to the server, and pgherd keeps no copy. The
 // statement cannot be prepared on another connection, so the session keeps this one until the statement

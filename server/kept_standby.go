@@ -2,13 +2,13 @@ package server
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -19,10 +19,20 @@ import (
 // admitStatement returns once a statement may be sent for execution on the session's server connection, or
 // returns the error that the statement gets instead.
 func (u *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
-	if u.onStandby() && u.takesAdvisoryLock(f) {
-		return pgerr.AdvisoryLockOnStandby(u.session.cluster.topology.Current(), u.session.server.Node())
+	s := u.session
+	switch {
+	case !u.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
+		return u.vacateDatabases(f)
+	case !u.onStandby() || readsNoData(f):
+		return nil
+	case u.reachOf(f).Has(routing.ReachAdvisoryLock):
+		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
 	}
-	return u.awaitFreshStandby(f)
+	e := u.awaitFreshStandby(f)
+	if e == nil && s.Tie() != state.NotTied && s.reachesOldDatabase() {
+		return pgerr.OldDatabase(s.nodeDatabase(), s.server.Node())
+	}
+	return e
 }
 
 // refuseUnanalyzed is admitStatement for a FunctionCall or a streamed Query of the given size, if applies
@@ -47,13 +57,6 @@ func (u *exchange) onStandby() bool {
 	return u.session.leasedNode.role != cluster.Primary && !u.onPrimary()
 }
 
-// takesAdvisoryLock reports whether a statement calls a function that takes an advisory lock.
-func (u *exchange) takesAdvisoryLock(f *sqlparse.Facts) bool {
-	return slices.ContainsFunc(f.Functions, func(c sqlparse.Function) bool {
-		return c.BuiltIn && strings.Contains(c.Name, "_advisory_") && !strings.Contains(c.Name, "unlock")
-	})
-}
-
 // markInputFresh records that the session's node is fresh enough for all requests that have arrived.
 func (u *exchange) markInputFresh() { u.freshUntil = u.input.Offset() + len(u.input.Pending()) }
 
@@ -63,7 +66,7 @@ func (u *exchange) standbyIsFresh() bool {
 	if u.input.Offset() < u.freshUntil {
 		return true
 	}
-	if routing.Stay(u.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby {
+	if routing.Stay(u.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby || s.reachesOldDatabase() {
 		return false
 	}
 	u.markInputFresh()

@@ -95,7 +95,7 @@ func (u *exchange) leaseServer(need routing.Need) error {
 // continueLease continues the search for a server connection. After errParked it is called again.
 func (u *exchange) continueLease() error {
 	s, need := u.session, u.leasing.need
-	err := u.leasing.acquireConfigured((*exchange).syncSettings)
+	err := u.leasing.acquireConfigured((*exchange).configureServer)
 	if err == errParked {
 		return err
 	}

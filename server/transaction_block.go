@@ -112,7 +112,7 @@ func (u *exchange) continueMovableBlock() (bool, error) {
 	if u.answerLocally(shortcutRequest{stage: onBatchScanned}) {
 		return true, errAnswered
 	}
-	if ends || u.onPrimary() || need == routing.Read && u.canStayOnStandby() {
+	if ends || u.onPrimary() || need == routing.Read && u.canStayOnStandby() && !u.session.reachesOldDatabase() {
 		u.markInputFresh()
 		u.noteBlockTie(need)
 		u.retry = u.retryModeFor(need)

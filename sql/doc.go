@@ -52,8 +52,15 @@ var Probe string
 //go:embed position.sql
 var Position string
 
-// PrimaryPosition returns Position and a primary's flush position, both as text.
-var PrimaryPosition = "SELECT position, pg_current_wal_flush_lsn()::text FROM (" + Position + ") AS p"
+// PrimaryPosition returns Position, a primary's flush position and DatabasesFingerprint, all as text. The
+// fingerprint is "" unless withDatabases is true.
+func PrimaryPosition(withDatabases bool) string {
+	fingerprint := "''"
+	if withDatabases {
+		fingerprint = DatabasesFingerprint
+	}
+	return "SELECT position, pg_current_wal_flush_lsn()::text, (" + fingerprint + ") FROM (" + Position + ") AS p"
+}
 
 // StandbyPosition returns one row that shows how far a standby has replayed and whether it can advance:
 //

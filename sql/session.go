@@ -25,10 +25,11 @@ const (
  (extract(epoch FROM pg_catalog.pg_postmaster_start_time()) OPERATOR(pg_catalog.*) 1000000)::pg_catalog.int8::pg_catalog.text`
 
 	// RoleDefaults returns the rows of IsolationAndStart, the row ('triggers', '') if there are login
-	// triggers, the row ('', the role's OID), and the name and value of each parameter that ALTER ROLE
-	// or ALTER DATABASE has set.
+	// triggers, the rows ('database', the database's OID) and ('', the role's OID), and the name and value
+	// of each parameter that ALTER ROLE or ALTER DATABASE has set.
 	RoleDefaults = IsolationAndStart + `
  UNION ALL SELECT 'triggers', '' FROM pg_catalog.pg_event_trigger e WHERE ` + isLoginTrigger + `
+ UNION ALL SELECT 'database', d.oid::pg_catalog.text FROM pg_catalog.pg_database d WHERE d.datname` + equals + `pg_catalog.current_database()
  UNION ALL SELECT '', r.oid::pg_catalog.text FROM pg_catalog.pg_roles r WHERE r.rolname` + equals + `SESSION_USER
  UNION SELECT pg_catalog.lower(n), pg_catalog.current_setting(n, true) FROM pg_catalog.pg_roles r,
   pg_catalog.pg_db_role_setting s, pg_catalog.unnest(s.setconfig) c, pg_catalog.split_part(c, '=', 1) n

@@ -50,7 +50,7 @@ func composed() map[string][]string {
 		"Set":                {sql.Set("work_mem", "8MB"), sql.Set("temp_tablespaces", "")},
 		"SetRecording":       {sql.SetRecording(true, true), sql.SetRecording(false, true)},
 		"Signal":             {sql.Signal(true, 0), sql.Signal(false, 0)},
-		"PrimaryPosition":    {sql.PrimaryPosition},
+		"PrimaryPosition":    {sql.PrimaryPosition(true), sql.PrimaryPosition(false)},
 		"StandbyProgress":    {sql.StandbyProgress},
 		"Unlisten":           {sql.Unlisten("a")},
 

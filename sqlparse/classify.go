@@ -15,13 +15,14 @@ type stmtFacts struct {
 	state  State // state is in addition to the state that pin implies.
 	tag    string
 
-	exclusiveDatabase string
-	executes          string // executes is the statement name in EXECUTE.
-	modes             Modes
-	advisory          Advisory
-	lookupColumns     []string
-	insertsValues     bool
-	pids              []PIDColumn
+	exclusiveDatabase  string
+	terminatesSessions bool
+	executes           string // executes is the statement name in EXECUTE.
+	modes              Modes
+	advisory           Advisory
+	lookupColumns      []string
+	insertsValues      bool
+	pids               []PIDColumn
 
 	tables        []Table
 	functions     []Function
@@ -70,7 +71,11 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 		if f.Pin == PinNone {
 			f.Pin = v.pin
 		}
-		f.ExclusiveDatabase = cmp.Or(f.ExclusiveDatabase, v.exclusiveDatabase)
+		if v.exclusiveDatabase != "" {
+			f.ExclusiveDatabase = cmp.Or(f.ExclusiveDatabase, v.exclusiveDatabase)
+			f.ExclusiveDatabases = append(f.ExclusiveDatabases, v.exclusiveDatabase)
+			f.TerminatesSessions = v.terminatesSessions
+		}
 		if v.executes != "" {
 			f.Executes = append(f.Executes, v.executes)
 		}

@@ -11,6 +11,7 @@ import (
 // temporary object.
 func classifyDDL(stmt *pg.Node) stmtFacts {
 	v := stmtFacts{kind: DDL, traits: Writes, exclusiveDatabase: exclusiveDatabaseOf(stmt)}
+	v.terminatesSessions = len(stmt.GetDropdbStmt().GetOptions()) > 0 // FORCE is the only option.
 	switch stmt.GetNode().(type) {
 	case *pg.Node_DropStmt, *pg.Node_DropOwnedStmt:
 		v.traits |= Releases

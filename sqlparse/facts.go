@@ -26,11 +26,15 @@ type Facts struct {
 
 	Modes // Modes come from BEGIN, SET TRANSACTION or SET SESSION CHARACTERISTICS.
 
-	ExclusiveDatabase string         // ExclusiveDatabase is the database that must have no other connections, as for DROP DATABASE.
-	Executes          []string       // Executes lists the prepared statements that EXECUTE names, in order.
-	Tables            []Table        // Tables lists each named relation once. It excludes the names of WITH queries.
-	Functions         []Function     // Functions lists each function called by name once, including built-in ones.
-	IndirectCalls     []IndirectCall // IndirectCalls lists each named operator and type once.
+	// ExclusiveDatabases lists the databases that must have no other connections, as for DROP DATABASE.
+	ExclusiveDatabases []string
+	ExclusiveDatabase  string // ExclusiveDatabase is the first of them, or "".
+	TerminatesSessions bool   // TerminatesSessions is set for DROP DATABASE ... WITH (FORCE).
+
+	Executes      []string       // Executes lists the prepared statements that EXECUTE names, in order.
+	Tables        []Table        // Tables lists each named relation once. It excludes the names of WITH queries.
+	Functions     []Function     // Functions lists each function called by name once, including built-in ones.
+	IndirectCalls []IndirectCall // IndirectCalls lists each named operator and type once.
 
 	Hint Hint // Hint comes from a comment before the first statement.
 

@@ -175,3 +175,15 @@ func TestFunctionsAreSortedAndSane(t *testing.T) {
 		}
 	}
 }
+
+func TestExclusiveDatabases(t *testing.T) {
+	t.Parallel()
+	parser := New(16)
+	f := parser.Parse([]byte("ALTER DATABASE a RENAME TO old; SELECT 1; ALTER DATABASE b RENAME TO a"))
+	if got := strings.Join(f.ExclusiveDatabases, " "); got != "a b" || f.TerminatesSessions {
+		t.Errorf("a swap needs %q, and terminates sessions: %t", got, f.TerminatesSessions)
+	}
+	if !parser.Parse([]byte("DROP DATABASE a WITH (FORCE)")).TerminatesSessions || parser.Parse([]byte("DROP DATABASE a")).TerminatesSessions {
+		t.Error("only FORCE terminates sessions")
+	}
+}

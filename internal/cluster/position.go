@@ -22,6 +22,10 @@ type Sample struct {
 	// RoundTrip is how long the quicker ones of the node's recent polls took.
 	RoundTrip time.Duration
 
+	// Databases lists the node's databases as of a moment after Began. It is nil for a standby, unless there
+	// are only standbys.
+	Databases *Databases
+
 	Started ServerStart // Started identifies the server that reported the position.
 }
 
@@ -29,6 +33,14 @@ type Sample struct {
 func (s *Sample) IsFrom(n *NodeState, epoch Epoch) bool {
 	return s.Epoch == epoch && !s.Started.Differs(n.Started)
 }
+
+// Databases is an immutable list of a node's databases.
+type Databases struct {
+	OIDs map[string]uint32 // OIDs is indexed by name. It is nil if the monitor role may not read pg_database.
+}
+
+// Known reports whether the list could be read. d may be nil.
+func (d *Databases) Known() bool { return d != nil && d.OIDs != nil }
 
 // Stall describes a standby whose WAL replay waits for a lock.
 type Stall struct {

@@ -44,6 +44,7 @@ type Conn struct {
 	cancelKey   []byte              // cancelKey is the secret key for cancel requests.
 	idleHandler func(*reactor.Task) // idleHandler is handleIdleEvent, bound once to avoid allocations.
 	connectedAt time.Time
+	databaseOID uint32
 	started     cluster.ServerStart // started identifies the run of the node.
 	localHost   string              // localHost is pgherd's address, or "" for a Unix-domain socket.
 	localPort   int
@@ -74,6 +75,7 @@ func (c *Conn) expired(now uint32) bool { return c.expiresAt != 0 && now >= c.ex
 // newConn creates the Conn for a connection of pool p that has logged in successfully.
 func newConn(p *Pool, id uint64, conn *reactor.Conn, in *loginResult) *Conn {
 	c := &Conn{Socket: conn, ID: id, Key: p.key, PID: in.pid, pool: p, cancelKey: in.cancelKey, connectedAt: time.Now(), started: in.started}
+	c.databaseOID = in.databaseOID
 	c.localHost, c.localPort = report.HostPort(conn.LocalAddr())
 	c.Reported = NewSettings(in.params).Reported()
 	c.Base = in.baseSettings()

@@ -72,7 +72,8 @@ type loginResult struct {
 	roleDefaults    Settings
 	connectSettings Settings // connectSettings were set by connect_query and login event triggers.
 
-	started cluster.ServerStart
+	started     cluster.ServerStart
+	databaseOID uint32 // databaseOID is 0 if the user may not read pg_database.
 }
 
 func (in *loginResult) close() { unix.Close(in.fd) }

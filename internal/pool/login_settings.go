@@ -14,9 +14,9 @@ import (
 // does not report it, so pgherd queries it on each new connection.
 const DefaultIsolation = "default_transaction_isolation"
 
-// queryRoleDefaults reads the settings from ALTER ROLE and ALTER DATABASE, the default isolation level
-// and the node's start time. Some shared hosting providers do not let users read the catalogs. In that
-// case it falls back to simpler queries, and the role is treated as having no defaults.
+// queryRoleDefaults reads the settings from ALTER ROLE and ALTER DATABASE, the default isolation level,
+// the database's OID and the node's start time. Some shared hosting providers do not let users read the
+// catalogs. In that case it falls back to simpler queries, and the role is treated as having no defaults.
 func (h *handshake) queryRoleDefaults() error {
 	defaults := map[string]string{}
 	onRow := func(body []byte) {
@@ -27,6 +27,9 @@ func (h *handshake) queryRoleDefaults() error {
 		case "started":
 			started, _ := strconv.ParseInt(value, 10, 64) // Zero stands for unknown.
 			h.result.started = cluster.ServerStart(started)
+		case "database":
+			oid, _ := strconv.ParseUint(value, 10, 32) // Zero stands for unknown.
+			h.result.databaseOID = uint32(oid)
 		default:
 			defaults[name] = value
 		}

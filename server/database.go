@@ -1,0 +1,123 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// PostgreSQL renames, drops or copies a database only while no other session is connected to it. The
+// primary checks that for itself, but it knows nothing of the standbys' sessions, and takes pgherd's idle
+// connections for clients. This file makes up for both.
+
+// reachesOldDatabase reports whether the session's server connection belongs to another database than the
+// one that now has the session's database name. A standby keeps its connections when it replays a rename.
+func (s *session) reachesOldDatabase() bool {
+	topology, server := s.cluster.topology, s.server
+	snap, sample := topology.Current(), topology.LastPrimarySample()
+	if snap.OnlyStandbys {
+		sample = topology.Position(server.Node()).Load()
+	}
+	if !sample.Databases.Known() || server.DatabaseOID() == 0 || sample.Databases.OIDs[s.nodeDatabase()] == server.DatabaseOID() {
+		return false
+	}
+	// A newer connection to the node that was polled knows better than the poll.
+	return server.OpenedBefore(sample.Began) || !snap.OnlyStandbys && server.Node() != snap.Primary
+}
+
+// configureServer prepares a newly leased server connection for the session. It rejects a connection to an
+// old database, and has the others of its pool closed too.
+func (u *exchange) configureServer() error {
+	s := u.session
+	if s.reachesOldDatabase() {
+		s.server.Pool().Reconnect()
+		s.cluster.topology.RequestPoll(time.Now()) // The database may also be newer than the last poll.
+		return pgerr.OldDatabase(s.nodeDatabase(), s.server.Node())
+	}
+	return u.syncSettings()
+}
+
+const (
+	// departureTimeout and departureInterval are how long and how often PostgreSQL looks for the other
+	// sessions of a database to end; see CountOtherDBBackends.
+	departureTimeout  = 5 * time.Second
+	departureInterval = 100 * time.Millisecond
+)
+
+// vacateDatabases runs before a statement that needs databases for itself. It waits for the transactions of
+// their clients on all nodes, and returns the statement's error if they go on. Idle clients are left to the
+// primary, which sees their pooled connections.
+func (u *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
+	s := u.session
+	defer u.stopWaiting()
+	s.canceled, u.progress.yielded = false, true
+	wait, deadline := leaseSearch{exchange: u, notified: true}, time.Now().Add(departureTimeout)
+	for _, database := range f.ExclusiveDatabases {
+		for !f.TerminatesSessions {
+			clients, err := s.otherClientsIn(u.task, database)
+			if err == nil && clients.inTransaction == 0 {
+				break
+			}
+			if time.Now().After(deadline) {
+				return pgerr.DatabaseInUse(database, clients.inTransaction)
+			}
+			if wait.await(time.Now().Add(departureInterval)); wait.checkInterrupted() != nil || u.dropHeldCancels() {
+				return pgerr.Canceled()
+			}
+		}
+		// Without FORCE the primary would wait for the idle connections anyway. With it, the user may lack the
+		// right to terminate them.
+		s.closeIdleConnsIfUnused(u.task, database)
+		answers := s.activity.answers + uint32(u.pipeline.Unanswered())
+		s.worker.loop.Go(func(t *reactor.Task) { s.followDepartures(t, database, answers) })
+	}
+	return nil
+}
+
+// followDepartures calls closeIdleConnsIfUnused for as long as the primary may be waiting for the database's
+// sessions. The statement is answered once the session has had more than the given number of answers.
+func (s *session) followDepartures(t *reactor.Task, database string, answers uint32) {
+	for deadline := time.Now().Add(departureTimeout); time.Now().Before(deadline); {
+		if t.Wait(time.Now().Add(departureInterval)); s.closed || int32(s.activity.answers-answers) > 0 {
+			return
+		}
+		s.closeIdleConnsIfUnused(t, database)
+	}
+}
+
+// closeIdleConnsIfUnused closes the pooled connections to a database that has no other clients.
+func (s *session) closeIdleConnsIfUnused(t *reactor.Task, database string) {
+	if clients, err := s.otherClientsIn(t, database); err == nil && clients.connected == 0 {
+		s.cluster.pools.ReconnectOnNodes(database)
+	}
+}
+
+// databaseClients counts the clients of a database.
+type databaseClients struct{ connected, inTransaction int }
+
+// otherClientsIn counts the other clients of a database, as the nodes name it, on all event loops.
+func (s *session) otherClientsIn(t *reactor.Task, database string) (clients databaseClients, err error) {
+	server := s.worker.admission.Cluster(s.cluster.name)
+	t.Await(func() {
+		ctx, cancel := context.WithTimeout(server.consoleCtx, departureTimeout)
+		defer cancel()
+		var counted databaseClients // After an error, an event loop may still change it.
+		err = server.eachSession(ctx, func(c *session) {
+			if c == s || !c.counted || c.profile == nil || c.nodeDatabase() != database {
+				return
+			}
+			counted.connected++
+			if c.Tx.Status() != wire.TxIdle && !c.Tx.IsLost() || c.server != nil && !c.isIdleOnServer() {
+				counted.inTransaction++
+			}
+		})
+		if err == nil {
+			clients = counted
+		}
+	})
+	return clients, err
+}
