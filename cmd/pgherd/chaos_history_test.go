@@ -65,11 +65,15 @@ func (c *chaos) backlog(primary, standby, other cluster.NodeID) {
 	c.awaitRounds()
 	c.crash(other)
 	c.awaitRounds()
+	// pgherd does not start a data directory that is being restored, so only a failover can end the outage.
+	h, signal := c.cluster.Instance(primary).Host(), filepath.Join(c.cluster.Node(primary).DataDirectory, "recovery.signal")
+	c.must(h.WriteFile(signal, nil, host.ServerFileMode))
 	c.crash(primary)
 	c.crash(standby)
 	c.start(other)
 	c.start(standby)
 	pgtest.Await(c, 2*time.Minute, "a failover, or its refusal", func() bool { return c.primary() != primary || c.kind.asynchronous })
+	c.must(h.RemoveAll(signal))
 	c.set(standby, "recovery_min_apply_delay", "DEFAULT")
 }
 
