@@ -1,23 +1,30 @@
 #!/usr/bin/env python3
 """Measures what standbys and the result cache gain or cost, relative to PgBouncer in front of the primary.
 
-    bench/speedup.py [--against PATH] [--rows NAMES] [--seconds 3] [--rounds 3] [--warm 5] [--quick]
+    bench/speedup.py [--against PATH] [--rows NAMES] [--seconds 3] [--rounds 3] [--warm 5] [--quick] [--delay MS]
 
 Each row has its own set-up of pgherd, with consistency: global, and its own workload. Each round runs pgbench
 through PgBouncer and then through each pgherd of the row. The script prints the medians of each measurement,
 and at the end a table of the ratios.
+
+--delay puts a relay before the nodes, which adds MS milliseconds to every round trip. The script then also prints
+the round trips to the nodes per read.
 """
 import argparse
 import contextlib
 import dataclasses
 import os
+import re
 import tempfile
 
-from compare import compare, write_scripts
+from compare import WORK, compare, write_scripts
+from network import Network
 from servers import PGHERD, Peer, pgbench, run, scratch, start_other, start_pgherd, start_postgres
 
 FOLLOWED = "failover: {by: others}"
 CACHE = "cache: {size: 256MB}"
+# STATEMENTS has the average numbers of reads and of other statements in a transaction of each workload.
+STATEMENTS = {"select-prepared": (1, 0), "app": (3, 0.4), "disk-bound": (1, 0.1), "hot": (1, 0), "hot-in-block": (1, 0)}
 
 
 @dataclasses.dataclass
@@ -64,6 +71,8 @@ def measure_row(row: Row, args: argparse.Namespace) -> dict[str, list[float]]:
         base = scratch(stack)
         write_scripts(base)
         nodes = start_postgres(stack, base, row.standbys)
+        network = None if args.delay is None else Network(stack, nodes, args.delay)
+        nodes = network.nodes if network else nodes
         name, other = start_other(stack, base, nodes, False, row.pool_size, args.against, prepared=row.work == "select-prepared")
         peers = {name: other}
         for variant, more in row.variants.items():
@@ -71,8 +80,24 @@ def measure_row(row: Row, args: argparse.Namespace) -> dict[str, list[float]]:
             peers[variant] = start_pgherd(stack, directory, nodes, False, row.pool_size, args.pgherd, more=f"consistency: global\n{more}")
         for peer in peers.values():
             warm_up(peer, max(row.clients), args.warm)
-        results = [compare(base, peers, row.work, clients, args) for clients in row.clients]
+        results = []
+        for clients in row.clients:
+            results.append(compare(base, peers, row.work, clients, args))
+            if network:
+                count_round_trips(base, peers, network, row.work, clients, args.seconds)
     return {variant: [ratios[variant] for ratios in results] for variant in row.variants}
+
+
+def count_round_trips(base: str, peers: dict[str, Peer], network: Network, work: str, clients: int, seconds: int) -> None:
+    """Prints each peer's round trips per read. Those of the workload's writes are left out, and all others count."""
+    reads, writes = STATEMENTS[work]
+    for name, peer in peers.items():
+        before = network.round_trips()
+        out = run(pgbench(peer, "-n", "-c", str(clients), "-T", str(seconds), *(o.format(dir=base) for o in WORK[work])))
+        transactions = max(int(re.findall(r"actually processed: (\d+)", out)[0]), 1)
+        primary, *standbys = ((now - then) / transactions for then, now in zip(before, network.round_trips()))
+        counts = f"{(primary - writes) / reads:5.2f} to the primary, {sum(standbys) / reads:5.2f} to standbys"
+        print(f"  {name:10} round trips per read: {counts}", flush=True)
 
 
 def warm_up(peer: Peer, clients: int, seconds: int) -> None:
@@ -88,6 +113,7 @@ def arguments() -> argparse.Namespace:
     p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--warm", type=int, default=5, help="seconds of warm-up through each pooler, because new backends are slower")
     p.add_argument("--quick", action="store_true", help="one round of one second, after one second of warm-up")
+    p.add_argument("--delay", type=float, metavar="MS", help="delay of each round trip to a node; 0 only counts them")
     p.add_argument("--pgherd", default=PGHERD)
     args = p.parse_args()
     if unknown := set(args.rows) - set(ROWS):
