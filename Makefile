@@ -92,7 +92,7 @@ corpus: setup compiler
 
 # Checks for stale reads in every protocol mode.
 consistency: setup compiler
-	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CONSISTENCY=$(CONSISTENCY) $(GO) test -count=1 -timeout 20m -run '^TestConsistency$$' -v ./cmd/pgherd
+	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CONSISTENCY=$(CONSISTENCY) $(GO) test -count=1 -timeout 45m -run '^TestConsistency$$' -v ./cmd/pgherd
 
 # Switches over and kills a Patroni cluster under load, through two pgherd instances.
 patroni: setup compiler

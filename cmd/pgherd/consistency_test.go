@@ -23,6 +23,7 @@ type trial struct {
 	paused      bool      // paused pauses replay on node 1 during the second third of the trial.
 	remoteApply bool      // remoteApply makes commits wait until both standbys have applied them.
 	share       float64   // share is the minimum fraction of reads on standbys under session consistency.
+	clients     int       // clients is the number of clients, or 0 for busyClients.
 }
 
 var trials = [...]trial{
@@ -33,19 +34,54 @@ var trials = [...]trial{
 	{name: "synchronous", delays: [2]string{"0", "0"}, remoteApply: true, share: 0.8},
 }
 
+// fewClients is a trial in which instances that share a cluster run quick reads on the primary.
+var fewClients = trial{name: "few clients", delays: [2]string{"0", "0"}, clients: 4}
+
 // TestConsistency checks the consistency guarantees with clients that write their own counters and read
-// all counters, in every protocol mode. PGHERD_CONSISTENCY is the duration of a trial, and PGHERD_SEED
+// all counters, in every protocol mode. The clients use one instance, two instances that follow the
+// cluster, or the members of a fleet. PGHERD_CONSISTENCY is the duration of a trial, and PGHERD_SEED
 // repeats a trial's random choices.
 func TestConsistency(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, 2, patientHealthCheck)
-	r.awaitStreaming()
+	t.Run("one instance", func(t *testing.T) {
+		t.Parallel()
+		runTrials(t, []*rig{startRig(t, 2, patientHealthCheck)})
+	})
+	t.Run("two followed instances", func(t *testing.T) {
+		t.Parallel()
+		pg := pgtest.Cluster(t, 2)
+		pg.Exec(0, "CREATE ROLE watcher LOGIN PASSWORD 'watcher' IN ROLE pg_monitor")
+		pg.AwaitCaughtUp(0, 1)
+		pg.AwaitCaughtUp(0, 2)
+		instances := []*rig{startFollower(t, pg, 0, 1, 2), startFollower(t, pg, 0, 1, 2)}
+		instances[1].mustPSQL("pgpool", "SET pool.size = 2") // Its reads often change their standby.
+		runTrials(t, instances)
+	})
+	t.Run("fleet", func(t *testing.T) {
+		t.Parallel()
+		f := serveFleet(t, pgtest.Cluster(t, 2), "local", func(string) string { return patientHealthCheck }, "a", "b", "c")
+		runTrials(t, []*rig{f.members["a"].rig, f.members["b"].rig, f.members["c"].rig})
+	})
+}
+
+// runTrials runs the trials with clients that are spread over the instances. Without PGHERD_CONSISTENCY,
+// several instances get only two trials.
+func runTrials(t *testing.T, instances []*rig) {
+	for _, r := range instances {
+		r.awaitStreaming()
+	}
+	r := instances[0]
 	r.mustPSQL("bench", "CREATE TABLE counter (id int PRIMARY KEY, n bigint)")
 	r.mustPSQL("bench", createPort)
-	for _, level := range []config.Consistency{config.ConsistencySession, config.ConsistencyGlobal} {
-		r.set("consistency", level)
-		for _, scenario := range trials {
-			t.Run(level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrialWithRetries(scenario, level) })
+	levels, scenarios := []config.Consistency{config.ConsistencySession, config.ConsistencyGlobal}, trials[:]
+	if len(instances) > 1 {
+		if scenarios = append([]trial{fewClients}, scenarios...); os.Getenv("PGHERD_CONSISTENCY") == "" {
+			levels, scenarios = levels[1:], scenarios[:2]
+		}
+	}
+	for _, level := range levels {
+		for _, scenario := range scenarios {
+			t.Run(level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrialWithRetries(scenario, level, instances) })
 		}
 	}
 }
@@ -62,7 +98,7 @@ func (r *rig) on(t *testing.T) *rig {
 	return &sub
 }
 
-// set changes a key as a reload does. A new consistency level affects clients that connect afterward.
+// set changes a key as a reload does.
 func (r *rig) set(key string, value fmt.Stringer) {
 	r.Helper()
 	if _, err := r.app.Set(key, value.String()); err != nil {
@@ -72,11 +108,11 @@ func (r *rig) set(key string, value fmt.Stringer) {
 
 // runTrialWithRetries runs a trial up to three times until enough reads go to the standbys, because
 // that share depends on the host's load. A stale read fails the test at once.
-func (r *rig) runTrialWithRetries(scenario trial, level config.Consistency) {
+func (r *rig) runTrialWithRetries(scenario trial, level config.Consistency, instances []*rig) {
 	r.Helper()
 	share := 0.0
 	for try := 0; try < 3 && !r.Failed(); try++ {
-		if share = r.runTrial(scenario, level); share >= scenario.share || level != config.ConsistencySession {
+		if share = r.runTrial(scenario, level, instances); share >= scenario.share || level != config.ConsistencySession {
 			return
 		}
 	}
@@ -84,7 +120,7 @@ func (r *rig) runTrialWithRetries(scenario trial, level config.Consistency) {
 }
 
 // runTrial runs a trial and returns the fraction of reads that went to standbys.
-func (r *rig) runTrial(scenario trial, level config.Consistency) float64 {
+func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*rig) float64 {
 	r.Helper()
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("PGHERD_CONSISTENCY"), "1500ms"))
 	if err != nil {
@@ -99,13 +135,12 @@ func (r *rig) runTrial(scenario trial, level config.Consistency) float64 {
 		defer r.replicateAsynchronously()
 	}
 	seed := pgtest.Seed(r)
-	before := r.reads()
 	began := time.Now()
 	ops := make([][]history.Op, busyClients)
 	var wg sync.WaitGroup
-	for id := range busyClients {
+	for id := range cmp.Or(scenario.clients, busyClients) {
 		wg.Go(func() {
-			c := &counterClient{rig: r, id: id, began: began, until: began.Add(length), random: rand.New(rand.NewPCG(seed, uint64(id)))}
+			c := &counterClient{rig: instances[id%len(instances)], level: level, id: id, began: began, until: began.Add(length), random: rand.New(rand.NewPCG(seed, uint64(id)))}
 			if err := c.run(); err != nil {
 				r.Errorf("client %d: %v", id, err)
 			}
@@ -119,8 +154,9 @@ func (r *rig) runTrial(scenario trial, level config.Consistency) float64 {
 		r.cluster.ResumeReplay(1)
 	}
 	wg.Wait()
-	r.verifyHistory(slices.Concat(ops...), level)
-	return r.standbyShare(before)
+	all := slices.Concat(ops...)
+	r.verifyHistory(all, level)
+	return r.standbyShare(all)
 }
 
 // setReplayDelays sets recovery_min_apply_delay on the standbys, starting with node 1, and waits until
@@ -173,13 +209,15 @@ func (r *rig) verifyLinearizable(ops []history.Op) {
 	}
 }
 
-// standbyShare returns the fraction of the reads since before that went to standbys.
-func (r *rig) standbyShare(before []uint64) float64 {
-	after := r.reads()
-	for i := range after {
-		after[i] -= before[i]
+// standbyShare returns the fraction of the reads that standbys have served.
+func (r *rig) standbyShare(ops []history.Op) float64 {
+	var reads [3]int
+	for _, o := range ops {
+		if o.Kind == history.Read {
+			reads[o.Node]++
+		}
 	}
-	share := 1 - float64(after[0])/max(float64(after[0]+after[1]+after[2]), 1)
-	r.Logf("%.1f %% of the reads on standbys: %v", 100*share, after)
+	share := 1 - float64(reads[0])/max(float64(reads[0]+reads[1]+reads[2]), 1)
+	r.Logf("%.1f %% of the reads on standbys: %v", 100*share, reads)
 	return share
 }

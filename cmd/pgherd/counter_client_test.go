@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/testsupport/history"
 )
 
@@ -23,6 +24,7 @@ const (
 // counterClient writes its own counter, reads the counters of all clients, and records every operation.
 type counterClient struct {
 	rig    *rig
+	level  config.Consistency
 	id     int
 	began  time.Time
 	until  time.Time
@@ -47,7 +49,7 @@ var protocols = [...]struct {
 func (c *counterClient) run() (err error) {
 	ctx := context.Background()
 	p := protocols[c.id%len(protocols)]
-	if c.conn, err = c.rig.connect(ctx, "bench", "default_query_exec_mode="+p.mode); err != nil {
+	if c.conn, err = c.rig.connect(ctx, "bench", "default_query_exec_mode="+p.mode+" pgherd.consistency="+c.level.String()); err != nil {
 		return err
 	}
 	defer c.conn.Close(ctx)
