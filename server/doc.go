@@ -64,6 +64,8 @@
 //   - routing_settings.go: session settings that affect routing
 //   - cache_request.go, cached_read.go: answering a read from the result cache, and filling it
 //   - placement.go, lease.go: leasing a server connection; a queued exchange has no coroutine
+//   - positions.go, quick_read.go, full_pool.go: asking for WAL positions, and sparing a read the wait for
+//     a position or for a connection
 //   - parameters.go: settings sent to the server, and parameters reported by it
 //   - encode.go, own_queries.go: the client's frames, and pgherd's own statements, to the server
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch

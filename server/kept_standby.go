@@ -105,7 +105,9 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 		case u.dropHeldCancels():
 			return pgerr.Canceled()
 		}
-		if reason == routing.TokenPending || time.Since(topology.LastPollRequest()) > renewPollInterval {
+		if reason == routing.TokenPending {
+			topology.RequestPollNow(s.route.PendingSince.Time())
+		} else if time.Since(topology.LastPollRequest()) > renewPollInterval {
 			topology.RequestPoll(time.Now())
 		}
 		u.progress.yielded = true

@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,7 +32,7 @@ func (r *rig) polls(id cluster.NodeID, text string) (calls int) {
 }
 
 // TestPollRate checks that pgherd polls each node about once a second while no session needs a WAL
-// position, and at most about once a millisecond while all sessions do.
+// position, and that only a waiting statement causes more than one poll per millisecond.
 func TestPollRate(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, 1, "", pgtest.WithSetting("shared_preload_libraries", "pg_stat_statements"))
@@ -52,8 +53,9 @@ func TestPollRate(t *testing.T) {
 		for i, q := range queries {
 			before[i] = r.polls(q.node, q.text)
 		}
+		rounds := 0
 		if busy {
-			r.alternate(4, func() bool {
+			rounds = r.alternate(4, func() bool {
 				for i, q := range queries {
 					if q.text != sql.CommittedTransactions && r.polls(q.node, q.text)-before[i] < 20 {
 						return false
@@ -69,7 +71,7 @@ func TestPollRate(t *testing.T) {
 			length := time.Since(began) // The period includes both readings of the counter.
 			limit := q.idle * int(math.Ceil(length.Seconds()))
 			if busy {
-				limit = int(length/time.Millisecond) + 2
+				limit = int(length/time.Millisecond) + 2 + 8*rounds // A statement may cause a few polls of each kind.
 			}
 			t.Logf("busy %v: node %d was asked %d times in %v: %.60s", busy, q.node, n, length, q.text)
 			if n > limit {
@@ -79,30 +81,36 @@ func TestPollRate(t *testing.T) {
 	}
 }
 
-// alternate runs clients that alternately write and read, until enough returns true.
-func (r *rig) alternate(clients int, enough func() bool) {
+// alternate runs clients that alternately write and read, until enough returns true. It returns how many
+// writes they have begun.
+func (r *rig) alternate(clients int, enough func() bool) int {
 	r.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
+	var rounds atomic.Int64
 	defer wg.Wait()
 	defer cancel()
 	for id := range clients {
 		wg.Go(func() {
-			if err := r.alternateOne(ctx, id); err != nil && ctx.Err() == nil {
+			if err := r.alternateOne(ctx, id, &rounds); err != nil && ctx.Err() == nil {
 				r.Error(err)
 			}
 		})
 	}
 	pgtest.Await(r, 20*time.Second, "all polling queries to run", enough)
+	cancel()
+	wg.Wait()
+	return int(rounds.Load())
 }
 
-func (r *rig) alternateOne(ctx context.Context, id int) error {
+func (r *rig) alternateOne(ctx context.Context, id int, rounds *atomic.Int64) error {
 	c, err := r.connect(ctx, "bench", "")
 	if err != nil {
 		return fmt.Errorf("client %d: %w", id, err)
 	}
 	defer c.Close(context.Background())
 	for {
+		rounds.Add(1)
 		if _, err := c.Exec(ctx, "UPDATE polled SET n = n + 1 WHERE id = $1", id); err != nil {
 			return err
 		}
