@@ -94,6 +94,8 @@
 //   - standby_refusal.go, stall.go: a standby refuses a statement, or its WAL replay waits for a lock
 //   - retry.go: sending a failed batch again
 //   - disconnect.go: the client disconnects while its statement runs
+//   - reset.go: resetting a backend after code that may have left state in it
+//   - catalog_check.go: noticing changes of the catalog that this process has not seen
 //   - isolation.go, sequences.go: keeping cached plans and sequence values apart between sessions
 //   - database.go: databases that are renamed, dropped or copied
 //   - cancel.go, timeouts.go: cancel requests and timeouts
