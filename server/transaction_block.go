@@ -112,6 +112,11 @@ func (u *exchange) continueMovableBlock() (bool, error) {
 	if u.answerLocally(shortcutRequest{stage: onBatchScanned}) {
 		return true, errAnswered
 	}
+	if u.session.cluster.cache != nil && !ends {
+		if err := u.answerFromCache(need); err != nil {
+			return true, err
+		}
+	}
 	if ends || u.onPrimary() || need == routing.Read && u.canStayOnStandby() && !u.session.reachesOldDatabase() {
 		u.markInputFresh()
 		u.noteBlockTie(need)
@@ -130,11 +135,11 @@ func (u *exchange) onPrimary() bool {
 
 // canStayOnStandby reports whether the current standby may also serve the session's next read. Routing
 // is consulted only for global consistency or a hint, because the session's own WAL position does not
-// change within the block.
+// change within the block, except through an answer from the cache.
 func (u *exchange) canStayOnStandby() bool {
 	s := u.session
 	if s.route.Consistency != config.ConsistencyGlobal && u.ahead.routingInfo.hint.Target == config.TargetAny {
-		return true
+		return s.cluster.cache == nil || s.cluster.topology.Position(s.server.Node()).Load().LSN >= s.route.Token.LSN
 	}
 	l := leaseSearch{exchange: u, need: routing.Read}
 	return l.decideRoute().Node == s.server.Node()

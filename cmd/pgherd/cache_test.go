@@ -214,6 +214,7 @@ func TestCacheInTransactions(t *testing.T) {
 		{"BEGIN | TABLE item | SELECT 1 | COMMIT", 2},
 		{"0 BEGIN & TABLE item | 3 TABLE item | 0 COMMIT", 2},
 		{"BEGIN | SHOW port | TABLE item | ROLLBACK", 0},
+		{"BEGIN | SELECT count(ctid) FROM item | SELECT max(n) FROM item | SELECT min(n) FROM item | SELECT 3 | COMMIT", 3},
 		{"BEGIN | 1 TABLE item | 1 | COMMIT", 0},
 		{"BEGIN | TABLE item | SET TRANSACTION ISOLATION LEVEL SERIALIZABLE | TABLE item | ROLLBACK", 1},
 		{"BEGIN | TABLE item | UPDATE item SET n = 7 | TABLE item | ROLLBACK", 1},
