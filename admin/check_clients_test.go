@@ -9,7 +9,7 @@ import (
 
 // failingRoleLookups is a Traffic whose lookups of roles have failed since a time.
 type failingRoleLookups struct {
-	Traffic
+	*fakeEngines
 	since time.Time
 }
 
