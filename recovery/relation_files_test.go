@@ -35,7 +35,8 @@ func TestFollowWithoutAFile(t *testing.T) {
 func TestFollowWithAShortFile(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
-	r.db.Exec(0, "CREATE TABLE cut AS SELECT g AS n FROM generate_series(1, 5000) g")
+	// A vacuum would give the pages a later LSN, and the truncation could then not be proven.
+	r.db.Exec(0, "CREATE TABLE cut WITH (autovacuum_enabled = off) AS SELECT g AS n FROM generate_series(1, 5000) g")
 	r.db.Exec(0, "CREATE TABLE grows AS SELECT g AS n FROM generate_series(1, 5000) g")
 	r.db.Exec(0, "CHECKPOINT")
 	r.db.AwaitCaughtUp(0, 1)
