@@ -105,8 +105,11 @@ func (u *exchange) lookUp() (cache.Outcome, error) {
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
 	wait, now := leaseSearch{exchange: u, notified: true}, began
 	defer u.stopWaiting()
-	for outcome == cache.Unconfirmed && now.Sub(began) < patience {
-		u.read.RequestProof()
+	for asked := time.Now(); outcome == cache.Unconfirmed && now.Sub(began) < patience; {
+		if s.cluster.topology.LastPrimarySample().Began.After(asked) { // Only an answered request is renewed.
+			asked = time.Now()
+		}
+		u.read.RequestProof(asked)
 		if err := wait.awaitTopology(now.Add(min(recheckInterval, patience-now.Sub(began))), nil); err != nil && s.server == nil {
 			return outcome, err
 		} else if err != nil { // The batch must end on the server that has its transaction.

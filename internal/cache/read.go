@@ -110,11 +110,11 @@ const (
 )
 
 // RequestProof asks for what the last Lookup lacked when it returned Unconfirmed. Deps.Wake or a new sample in
-// the topology signals most progress, after which Lookup may be called again.
-func (r *Read) RequestProof() {
+// the topology signals most progress, after which Lookup may be called again. A poll must begin after at.
+func (r *Read) RequestProof(at time.Time) {
 	switch r.lacks {
 	case positions:
-		r.cache.deps.Topology.RequestPoll(time.Now())
+		r.cache.deps.Topology.RequestPollNow(at)
 	case decoding:
 		r.wakeAt(r.needed)
 	case visibility:
