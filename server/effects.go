@@ -31,7 +31,7 @@ func (u *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 	if l.State == 0 {
 		return
 	}
-	s.server.Plans.Residue.RecordCode()
+	s.server.Residue.RecordCode()
 	u.pipeline.Open().AddSideEffects(l)
 	for _, name := range l.Prepared {
 		u.prepareForFunction(name)

@@ -227,7 +227,7 @@ func (u *exchange) batchOverridesRejected(err error) bool {
 // sessions will use it.
 func (u *exchange) applyLoginSettings() error {
 	s := u.session
-	if s.server.Plans.Residue.Possible() { // The client must not be told the parameters of another session.
+	if s.server.Residue.Possible() { // The client must not be told the parameters of another session.
 		if err := u.resetAndWait(); err != nil {
 			return err
 		}

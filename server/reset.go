@@ -1,11 +1,14 @@
 package server
 
 import (
+	"strings"
+
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/message"
 	"github.com/pgherd/pgherd/server/pipeline"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -19,7 +22,7 @@ import (
 // noteResidue records what a statement may leave in the backend. version is that of the catalog snapshot
 // from which reach comes.
 func (u *exchange) noteResidue(f *sqlparse.Facts, reach routing.Reach, version uint64) {
-	switch residue := &u.session.server.Plans.Residue; {
+	switch residue := &u.session.server.Residue; {
 	case reach.Has(routing.ReachCode), f.Kind == sqlparse.DDL, f.Kind == sqlparse.Unknown, f.Traits.Has(sqlparse.Redefines), f.State.Has(sqlparse.StateDynamic):
 		residue.RecordCode()
 	case dependsOnCatalog(f):
@@ -30,7 +33,7 @@ func (u *exchange) noteResidue(f *sqlparse.Facts, reach routing.Reach, version u
 // mustReset reports, at the start of a lease, whether the backend may have state that pgherd does not know
 // of. A proof by the catalog holds only while the catalog is known not to have changed.
 func (s *session) mustReset() bool {
-	residue := &s.server.Plans.Residue
+	residue := &s.server.Residue
 	if residue.Possible() || residue.JudgedBy() == 0 {
 		return residue.Possible()
 	}
@@ -48,9 +51,9 @@ func (u *exchange) resetBackend(want pool.Settings) error {
 	}
 	// No Sync follows, so after an error the server skips the client's batch. The transaction block then
 	// stays open and failed, which stops later batches too, and pgherd closes the connection.
-	u.sendResetStep(pool.ResetBegin)
-	for _, sql := range pool.ResetSteps {
-		u.sendResetStep(sql)
+	u.sendResetStep("BEGIN")
+	for statement := range strings.SplitSeq(sql.ResetSession, ";") {
+		u.sendResetStep(statement)
 	}
 	for _, t := range steps {
 		u.sendResetStep(t.SQL())
@@ -62,14 +65,14 @@ func (u *exchange) resetBackend(want pool.Settings) error {
 	return nil
 }
 
-func (u *exchange) sendResetStep(sql string) {
-	u.request = message.AppendExecute(message.AppendParse(u.request, "", sql+"\x00\x00\x00"), "", "")
+func (u *exchange) sendResetStep(statement string) {
+	u.request = message.AppendExecute(message.AppendParse(u.request, "", statement+"\x00\x00\x00"), "", "")
 	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden})
 }
 
 func (u *exchange) resetAndWait() error {
 	u.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
-	err := u.execSQL(pool.ResetSQL)
+	err := u.execSQL(sql.ResetSession)
 	if err == nil {
 		u.session.server.RecordReset()
 	}

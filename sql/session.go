@@ -46,6 +46,11 @@ const (
 	// ListeningChannels lists the channels that the connection listens to.
 	ListeningChannels = "SELECT pg_catalog.pg_listening_channels()"
 
+	// ResetSession does what DISCARD ALL does, except that prepared statements, plans and sequence values
+	// stay. It must start a transaction. RESET ALL comes early, because it ends the timeouts.
+	ResetSession = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;RESET ALL;RESET SESSION AUTHORIZATION;RESET ROLE;" +
+		"CLOSE ALL;UNLISTEN *;SELECT pg_catalog.pg_advisory_unlock_all();DISCARD TEMP"
+
 	isLoginTrigger = `e.evtevent` + equals + `'login' AND e.evtenabled` + notEquals + `'D'`
 
 	// sessionSettings lists the parameters set in the session, except the transaction's own.

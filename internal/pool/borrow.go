@@ -110,7 +110,7 @@ func (b *Borrowed) hold(p *Pool, deadline time.Time) error {
 		}
 	}()
 	c.Socket.Attach(b.task)
-	if c.Plans.Residue.Possible() {
+	if c.Residue.Possible() {
 		idle = false
 		if err := c.reset(b.task, deadline); err != nil {
 			return err

@@ -37,6 +37,7 @@ type Conn struct {
 	Statements Statements // Statements has the statements prepared on the connection.
 	Sequences  SequenceValues
 	Plans      Plans
+	Residue    Residue
 
 	canceling   atomic.Bool // canceling is set while pendingCancels is not 0.
 	permit      permit      // permit counts toward the host's concurrency limit while a session holds the connection.

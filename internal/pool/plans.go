@@ -4,8 +4,6 @@ package pool
 // that may contain the result of a user-defined IMMUTABLE function. The zero value represents a
 // connection that has no such plans.
 type Plans struct {
-	Residue Residue // Residue says what else earlier sessions may have left in the backend.
-
 	settings Settings
 	cached   bool // cached is set if there may be such plans.
 	unknown  bool // unknown is set if the plans may have been made under other settings than those recorded.

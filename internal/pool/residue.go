@@ -2,11 +2,11 @@ package pool
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sql"
 )
 
 // Residue says whether a backend may have session state that Conn.Settings does not describe. The zero
@@ -35,23 +35,12 @@ func (r *Residue) Possible() bool { return r.possible }
 // no such state, or 0.
 func (r *Residue) JudgedBy() uint64 { return r.judgedBy }
 
-// ResetSteps is what DISCARD ALL does, except that prepared statements, plans and sequence values stay.
-// RESET ALL comes first, because it ends the timeouts.
-var ResetSteps = [...]string{"RESET ALL", "RESET SESSION AUTHORIZATION", "RESET ROLE", "CLOSE ALL", "UNLISTEN *",
-	"SELECT pg_catalog.pg_advisory_unlock_all()", "DISCARD TEMP"}
+// RecordReset records that the backend runs sql.ResetSession.
+func (c *Conn) RecordReset() { c.Settings, c.Residue = Settings{}, Residue{} }
 
-// ResetBegin opens the transaction for ResetSteps, whatever defaults the backend has.
-const ResetBegin = "BEGIN ISOLATION LEVEL READ COMMITTED"
-
-// ResetSQL is ResetSteps as one query.
-var ResetSQL = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;" + strings.Join(ResetSteps[:], ";")
-
-// RecordReset records that the backend runs ResetSteps.
-func (c *Conn) RecordReset() { c.Settings, c.Plans.Residue = Settings{}, Residue{} }
-
-// reset runs ResetSQL and waits for the result.
+// reset runs sql.ResetSession and waits for the result.
 func (c *Conn) reset(t *reactor.Task, deadline time.Time) error {
-	reply, _, err := c.roundTrip(t, wire.AppendQuery(nil, ResetSQL), maxParameterBytes, deadline)
+	reply, _, err := c.roundTrip(t, wire.AppendQuery(nil, sql.ResetSession), maxParameterBytes, deadline)
 	if err != nil {
 		return err
 	}
