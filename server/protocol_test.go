@@ -95,8 +95,7 @@ func TestRareProtocolCases(t *testing.T) {
 	t.Parallel()
 	r := singleNodeRig(t, 2, 1)
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
-	direct := *r
-	direct.addr = r.cluster.Node(0).Address()
+	direct := &rig{T: t, addr: r.cluster.Node(0).Address()}
 	for _, x := range rareProtocolCases() {
 		t.Run(x.name, func(t *testing.T) {
 			c := direct.dialRaw()
