@@ -92,6 +92,7 @@
 // Failures and safeguards:
 //   - conn_lost.go, lost_transaction.go: the server connection is lost
 //   - standby_refusal.go, stall.go: a standby refuses a statement, or its WAL replay waits for a lock
+//   - standby_moved.go: a standby's name has moved to another server
 //   - retry.go: sending a failed batch again
 //   - disconnect.go: the client disconnects while its statement runs
 //   - reset.go: resetting a backend after code that may have left state in it
