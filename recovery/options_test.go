@@ -28,7 +28,7 @@ func TestSourceIsAStandby(t *testing.T) {
 	r.markStreaming(2)
 	r.db.Exec(0, "CREATE TABLE before AS SELECT 1")
 	opts := Options{Procedure: Rebuild, Source: 2, MaxRate: "40M", KeepOld: true}
-	r.recoverWith(1, 0, opts, "rebuilt from node 2", "streaming database files", "MB/s")
+	r.recoverWith(1, 0, opts, "rebuilt from node 2", "streaming database files", "B/s")
 	r.wantDirs("node0", "node1", "node1.old-1", "node2")
 	r.want(1, "SELECT count(*)::text FROM before", "1")
 

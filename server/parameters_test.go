@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
@@ -216,7 +218,14 @@ func TestSessionsFollowConfigFiles(t *testing.T) {
 func TestLoginWithoutPrimary(t *testing.T) {
 	t.Parallel()
 	r := standbyRig(t, 1, nil)
-	r.publish(cluster.NoNode)
+	// A poll of the primary must cover the writes from before the start, and the standby must have them.
+	other := r.connect()
+	await(t, func() bool {
+		return strings.Contains(explainRoute(t, other, "select 1", pgx.QueryExecModeSimpleProtocol), "Reason: balanced")
+	})
+	snap := r.topology.Current().Clone()
+	snap.Primary, snap.Nodes[0].Status = cluster.NoNode, cluster.Down
+	r.topology.Publish(snap)
 	c := r.raw("work_mem", "5MB")
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I")
 }
