@@ -40,7 +40,7 @@ func TestRandomSessionsWithoutKnowledge(t *testing.T) {
 	}
 	// The migration replaces the vocabulary's own DDL. Without a catalog, a function does not find a
 	// statement that its session has prepared on another connection.
-	omitted := regexp.MustCompile("create or replace|said\\(")
+	omitted := regexp.MustCompile(`create or replace|said\(`)
 	vocabulary := strings.Join(slices.DeleteFunc(strings.Split(stateVocabulary, "\n"), omitted.MatchString), "\n")
 	nodes, reference := pgtest.Cluster(t, 0), pgtest.Cluster(t, 0)
 	for _, condition := range []string{"unreadable", "monitor_refused", "bypassed", "two_instances"} {
