@@ -29,15 +29,17 @@ func TestDatabasesOnAllNodes(t *testing.T) {
 	}
 	defer shop.Close(t.Context())
 	r.execOn(shop, "SET pgherd.consistency = 'global'")
+	read := func(want string) (onStandby bool) {
+		t.Helper()
+		var note, port string
+		if err := shop.QueryRow(t.Context(), "/*pgherd: standby*/ SELECT note, port::text FROM stock").Scan(&note, &port); err != nil || note != want {
+			t.Fatalf("read %q, %v; want %q", note, err, want)
+		}
+		return port == strconv.Itoa(r.cluster.Node(1).Port)
+	}
 	readOnStandby := func(want string) {
 		t.Helper()
-		pgtest.Await(t, time.Minute, "a read on the standby", func() bool {
-			var note, port string
-			if err := shop.QueryRow(t.Context(), "/*pgherd: standby*/ SELECT note, port::text FROM stock").Scan(&note, &port); err != nil || note != want {
-				t.Fatalf("read %q, %v; want %q", note, err, want)
-			}
-			return port == strconv.Itoa(r.cluster.Node(1).Port)
-		})
+		pgtest.Await(t, time.Minute, "a read on the standby", func() bool { return read(want) })
 	}
 	readOnStandby("shop")
 
@@ -56,8 +58,14 @@ func TestDatabasesOnAllNodes(t *testing.T) {
 	r.execOn(admin, "CREATE TABLE written (n int)") // Reads must now see everything up to this write.
 	readOnStandby("restored")
 
-	r.execOn(shop, "BEGIN")
-	readOnStandby("restored")
+	pgtest.Await(t, time.Minute, "a transaction on the standby", func() bool {
+		r.execOn(shop, "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+		onStandby := read("restored")
+		if !onStandby {
+			r.execOn(shop, "ROLLBACK")
+		}
+		return onStandby
+	})
 	r.cluster.Exec(0, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = 'shop'")
 	_, err = admin.Exec(t.Context(), "DROP DATABASE shop")
 	if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != "55006" {
