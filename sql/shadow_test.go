@@ -46,7 +46,7 @@ func composed() map[string][]string {
 		"NodeSettings":       {sql.NodeSettings([]string{"max_connections"})},
 		"PrepareListener":    {sql.PrepareListener("a", "UTF8")},
 		"Recode":             {sql.Recode(names, "LATIN1")},
-		"ReplicationState":   {sql.ReplicationState(true, []string{"max_connections"}), sql.ReplicationState(false, nil)},
+		"ReplicationState":   {sql.ReplicationState(true, []string{"max_connections"}), sql.ReplicationState(false, []string{"max_connections"})},
 		"Roles":              {sql.Roles(true), sql.Roles(false)},
 		"CatalogFingerprint": {sql.CatalogFingerprint},
 		"Reset":              {sql.Reset("role"), sql.Reset("work_mem")},
