@@ -71,12 +71,12 @@ churn: setup compiler
 # Injects random faults while clients write and read: into the nodes and pgherd, in clusters of
 # every shape, and into a fleet's members, nodes and network. Also runs repeated takeovers.
 chaos: setup compiler
-	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(CHAOS) $(GO) test -count=1 -timeout 2h -run '^Test(Fleet|Takeover)?Chaos$$|^TestFleetCut$$|^TestFleetStoresWAL$$' -v ./cmd/pgherd
+	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(CHAOS) $(GO) test -count=1 -timeout 2h -run '^Test(Fleet|Takeover)?Chaos$$|^TestFleetCut$$|^TestFleetStoresWAL$$' -v ./cmd/e2e
 
 # Checks how long writes pause when members of a fleet fail or change. It needs an idle host.
 timing: setup compiler
 	PGHERD_TIMING=1 $(GO) test -count=1 -parallel 1 -timeout 20m -v \
-		-run '^Test(CrashOfThePrimary|FleetSurvives|FleetNodes|FleetCut|FleetPrimaryMoves|WALStoreCutOff|WALStoresWithFullDisks)$$' ./cmd/pgherd
+		-run '^Test(CrashOfThePrimary|FleetSurvives|FleetNodes|FleetCut|FleetPrimaryMoves|WALStoreCutOff|WALStoresWithFullDisks)$$' ./cmd/e2e
 
 # Repeats the randomized tests with new seeds, in clusters of all shapes. make test uses the
 # same seed in every run.
@@ -92,21 +92,21 @@ corpus: setup compiler
 
 # Checks for stale reads in every protocol mode.
 consistency: setup compiler
-	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CONSISTENCY=$(CONSISTENCY) $(GO) test -count=1 -timeout 45m -run '^TestConsistency$$' -v ./cmd/pgherd
+	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CONSISTENCY=$(CONSISTENCY) $(GO) test -count=1 -timeout 45m -run '^TestConsistency$$' -v ./cmd/e2e
 
 # Switches over and kills a Patroni cluster under load, through two pgherd instances.
 patroni: setup compiler
 	scripts/setup.sh patroni
-	$(GO) test -count=1 -tags patroni -timeout 10m -run TestPatroni -v ./cmd/pgherd
+	$(GO) test -count=1 -tags patroni -timeout 10m -run TestPatroni -v ./cmd/e2e
 
 # Checks the Helm chart against a Kubernetes API server on 127.0.0.1. It needs helm, etcd and kube-apiserver.
 helm: compiler
 	GO="$(GO)" scripts/helm.sh
 
 # Imports each pgbouncer.ini in the directory INI, and compares the result with PgBouncer itself.
-INI ?= internal/importer/testdata/differential
+INI ?= cmd/internal/importer/testdata/differential
 import-check: setup compiler
-	$(GO) test -tags differential -count=1 -timeout 20m -run TestSameAsPgBouncer ./internal/importer -args -dir=$(abspath $(INI))
+	$(GO) test -tags differential -count=1 -timeout 20m -run TestSameAsPgBouncer ./cmd/internal/importer -args -dir=$(abspath $(INI))
 
 # make install does not rebuild an existing binary, because Go is often not available under sudo.
 bin/pgherd:

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/report"
 )
 

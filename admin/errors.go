@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgproto3/v2"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 )
 
 // These are the SQLSTATE codes that the console itself reports (PostgreSQL documentation, appendix A).

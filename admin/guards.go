@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/sqlparse"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 )
 
 // poolHistory shows the last hour in intervals of ten seconds. Counters are shown as rates per second.

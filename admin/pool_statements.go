@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 )
 
 // poolStatements shows statistics by normalized query, which is the SQL without its constants.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgproto3/v2"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 )
 
 // flushSize is how many bytes of rows are written at a time.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 )
 
 func TestScan(t *testing.T) {

@@ -3,7 +3,7 @@ package admin
 import (
 	"strings"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 )
 
 // queryHelpEntries returns the HELP entries for SELECT and COPY. The parser handles these statements

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/livesql"
 )
 
 // set returns the SET command, which changes the running configuration. It accepts pgherd's keys

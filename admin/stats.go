@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/report"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/livesql"
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 )
 
 // view is a table of live state that both SHOW and SELECT can read.

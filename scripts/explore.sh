@@ -7,7 +7,7 @@
 set -euo pipefail
 random='Random|^TestStorm$|NeverStale|AnyOrder|SessionsAreFollowed|SessionModeIsDirect|Churn|Consistency|Chaos|PgxSuite'
 shapes='^Test(Follow|Rewind|Rebuild|Switchover|PrimaryKilled|PrimaryStopped|StandbyWasAway)'
-packages=(routing failover failover/decide recovery internal/reactor server cmd/pgherd)
+packages=(routing failover failover/decide recovery internal/reactor server cmd/e2e)
 first=$(od -An -N6 -tu8 /dev/urandom)
 
 dir=$(mktemp -d)

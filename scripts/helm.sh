@@ -21,4 +21,4 @@ elif [ ${#missing[@]} -gt 0 ]; then
 	exit 1
 fi
 
-PGHERD_HELM=1 "${GO:-go}" test -count=1 -timeout 15m -run '^TestHelm' -v ./cmd/pgherd
+PGHERD_HELM=1 "${GO:-go}" test -count=1 -timeout 15m -run '^TestHelm' -v ./cmd/e2e

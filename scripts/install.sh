@@ -8,10 +8,10 @@ binary=$1 prefix=$3
 to=$2$prefix
 
 install -D -m 755 "$binary" "$to/bin/pgherd"
-install -D -m 755 systemd/keeper "$to/lib/pgherd/keeper"
+install -D -m 755 packaging/systemd/keeper "$to/lib/pgherd/keeper"
 install -d "$to/lib/systemd/system" "$to/lib/sysusers.d" "$to/share/doc/pgherd/docs" "$to/share/doc/pgherd/systemd"
-sed "s|@PREFIX@|$prefix|g" systemd/pgherd.service | install -m 644 /dev/stdin "$to/lib/systemd/system/pgherd.service"
-install -m 644 systemd/pgherd.sysusers "$to/lib/sysusers.d/pgherd.conf"
+sed "s|@PREFIX@|$prefix|g" packaging/systemd/pgherd.service | install -m 644 /dev/stdin "$to/lib/systemd/system/pgherd.service"
+install -m 644 packaging/systemd/pgherd.sysusers "$to/lib/sysusers.d/pgherd.conf"
 install -m 644 ./*.md LICENSE pgherd.example.yaml "$to/share/doc/pgherd"
 install -m 644 docs/* "$to/share/doc/pgherd/docs"
-install -m 644 systemd/local.conf "$to/share/doc/pgherd/systemd"
+install -m 644 packaging/systemd/local.conf "$to/share/doc/pgherd/systemd"

@@ -18,7 +18,7 @@ chaos='Chaos$|TestCacheHistory$|FleetCut$|TestStorm$|RecoveryKilled|RecoveryUnde
 clock='^(TestPromoteTellsAllObstacles|TestAddressMoves|TestLargeJoin)$'
 
 # The slowest packages start first, so that none runs alone at the end.
-packages=(./cmd/pgherd ./server ./failover ./failover/decide ./recovery ./...)
+packages=(./cmd/e2e ./server ./failover ./failover/decide ./recovery ./...)
 
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
@@ -38,7 +38,7 @@ echo "PGHERD_SEED=${PGHERD_SEED-1}"
 case ${1-} in
 quick)
 	run -p 3 -parallel 3 -skip "$long|$chaos|$clock"
-	packages=(./failover ./internal/fleet ./internal/livesql)
+	packages=(./failover ./internal/fleet ./admin/internal/livesql)
 	run -run "$clock" || run -run "$clock"
 	;;
 long) run -p 2 -parallel 2 -run "$long" ;;

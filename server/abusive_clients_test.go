@@ -13,7 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/admit"
+	"github.com/pgherd/pgherd/server/internal/admit"
 )
 
 // TestStalledLogins checks that connections that never finish their login do not lock other clients

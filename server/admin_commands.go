@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // This file implements PgBouncer's commands for clients and databases. An empty database name means all

@@ -10,7 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // loginConn implements auth.Conn on an event loop.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/cache"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/pipeline"
-	"github.com/pgherd/pgherd/server/state"
-	"github.com/pgherd/pgherd/server/stats"
+	"github.com/pgherd/pgherd/server/cache"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

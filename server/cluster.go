@@ -5,14 +5,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/cache"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/catalog"
-	"github.com/pgherd/pgherd/server/guard"
-	"github.com/pgherd/pgherd/server/loops"
+	"github.com/pgherd/pgherd/server/internal/guard"
+	"github.com/pgherd/pgherd/server/internal/loops"
+	"github.com/pgherd/pgherd/server/internal/relay"
 	"github.com/pgherd/pgherd/server/notify"
-	"github.com/pgherd/pgherd/server/relay"
 )
 
 // pgCluster holds everything that belongs to one PostgreSQL cluster. Each session points to one. It is

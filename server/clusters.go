@@ -4,7 +4,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/stats"
+	"github.com/pgherd/pgherd/server/internal/stats"
 )
 
 // Each PostgreSQL cluster has a Server of its own, with its own accounts, settings, statistics and

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // TestCachedColumnsChange checks that a driver that caches a statement's description gets an error when

@@ -6,10 +6,10 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/cache"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/catalog"
 )
 

@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/message"
+	"github.com/pgherd/pgherd/server/internal/message"
 )
 
 // blockedByCopy reports whether a client message must wait until an earlier COPY has finished. If the

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
-	"github.com/pgherd/pgherd/server/stream"
+	"github.com/pgherd/pgherd/server/internal/stream"
 )
 
 // copyOrders are message sequences that follow COPY FROM STDIN. d is a valid row, x an invalid row, c

@@ -2,10 +2,10 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/message"
-	"github.com/pgherd/pgherd/server/pgerr"
-	"github.com/pgherd/pgherd/server/pipeline"
-	"github.com/pgherd/pgherd/server/stream"
+	"github.com/pgherd/pgherd/server/internal/message"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/stream"
 )
 
 // dispatchFrames processes frames from the client for as long as they are complete and the outgoing

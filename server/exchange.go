@@ -5,16 +5,16 @@ import (
 	"io"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/cache"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/guard"
-	"github.com/pgherd/pgherd/server/pgerr"
-	"github.com/pgherd/pgherd/server/pipeline"
-	"github.com/pgherd/pgherd/server/state"
-	"github.com/pgherd/pgherd/server/stats"
-	"github.com/pgherd/pgherd/server/stream"
+	"github.com/pgherd/pgherd/server/cache"
+	"github.com/pgherd/pgherd/server/internal/guard"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/server/internal/stats"
+	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

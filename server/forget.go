@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/server/lifetime"
-	"github.com/pgherd/pgherd/server/stats"
+	"github.com/pgherd/pgherd/server/internal/lifetime"
+	"github.com/pgherd/pgherd/server/internal/stats"
 )
 
 // Everything that the server keeps for an account or a database is discarded here, when package lifetime

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // idleCheckInterval is how often AwaitHeld looks for idle sessions.

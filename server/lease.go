@@ -8,8 +8,8 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/notify"
-	"github.com/pgherd/pgherd/server/pgerr"
 )
 
 // errAnswered means that the batch was answered without a server connection, locally or with an error.

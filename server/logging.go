@@ -9,8 +9,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/message"
-	"github.com/pgherd/pgherd/server/pipeline"
+	"github.com/pgherd/pgherd/server/internal/message"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 )
 
 // maxLoggedLength is the number of bytes that are logged of a query, and of each parameter.

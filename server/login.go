@@ -12,10 +12,10 @@ import (
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/admit"
-	"github.com/pgherd/pgherd/server/pgerr"
-	"github.com/pgherd/pgherd/server/startup"
-	"github.com/pgherd/pgherd/server/stats"
+	"github.com/pgherd/pgherd/server/internal/admit"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/startup"
+	"github.com/pgherd/pgherd/server/internal/stats"
 )
 
 // start is the handler of a new connection. It runs until the client has logged in or been refused, or

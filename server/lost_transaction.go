@@ -2,8 +2,8 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/state"
-	"github.com/pgherd/pgherd/server/stream"
+	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

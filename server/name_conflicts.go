@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/state"
+	"github.com/pgherd/pgherd/server/internal/state"
 )
 
 // mustWaitForNames reports whether a message must wait until the earlier batches are answered. For a

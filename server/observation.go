@@ -6,7 +6,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/state"
+	"github.com/pgherd/pgherd/server/internal/state"
 )
 
 // Read consistency rests on two records: what each session has seen, and when a write was last

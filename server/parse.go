@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/server/charset"
+	"github.com/pgherd/pgherd/server/internal/charset"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

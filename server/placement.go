@@ -5,7 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // ensureServer makes sure that the session has a server connection that suits the next batch. It

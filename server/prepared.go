@@ -5,11 +5,11 @@ import (
 
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/charset"
-	"github.com/pgherd/pgherd/server/message"
-	"github.com/pgherd/pgherd/server/pgerr"
-	"github.com/pgherd/pgherd/server/pipeline"
-	"github.com/pgherd/pgherd/server/state"
+	"github.com/pgherd/pgherd/server/internal/charset"
+	"github.com/pgherd/pgherd/server/internal/message"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

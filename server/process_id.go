@@ -8,7 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/local"
+	"github.com/pgherd/pgherd/server/internal/local"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

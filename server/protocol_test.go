@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/message"
+	"github.com/pgherd/pgherd/server/internal/message"
 )
 
 // mCall returns a FunctionCall message for the function with the given OID, in text format.

@@ -3,7 +3,7 @@ package server
 import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // dialReplication opens a dedicated connection to the primary for a replication client.

@@ -10,7 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/loops"
+	"github.com/pgherd/pgherd/server/internal/loops"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

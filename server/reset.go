@@ -6,8 +6,8 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/message"
-	"github.com/pgherd/pgherd/server/pipeline"
+	"github.com/pgherd/pgherd/server/internal/message"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/pgerr"
-	"github.com/pgherd/pgherd/server/stream"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/stream"
 )
 
 // canRetry reports whether the current batch can be sent again on another server connection.

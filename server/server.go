@@ -14,12 +14,12 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
-	"github.com/pgherd/pgherd/server/admit"
 	"github.com/pgherd/pgherd/server/handover"
-	"github.com/pgherd/pgherd/server/lifetime"
-	"github.com/pgherd/pgherd/server/pgerr"
+	"github.com/pgherd/pgherd/server/internal/admit"
+	"github.com/pgherd/pgherd/server/internal/lifetime"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/server/socket"
-	"github.com/pgherd/pgherd/server/stats"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

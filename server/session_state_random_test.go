@@ -14,7 +14,7 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/charset"
+	"github.com/pgherd/pgherd/server/internal/charset"
 )
 
 // vocabulary has the statements of the random sessions. Each line is a kind of statement, with variants

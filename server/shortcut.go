@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/message"
+	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

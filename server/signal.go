@@ -4,10 +4,10 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/admit"
-	"github.com/pgherd/pgherd/server/local"
-	"github.com/pgherd/pgherd/server/pgerr"
-	"github.com/pgherd/pgherd/server/state"
+	"github.com/pgherd/pgherd/server/internal/admit"
+	"github.com/pgherd/pgherd/server/internal/local"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sql"
 )
 

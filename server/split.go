@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/pipeline"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/message"
+	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/handover"
-	"github.com/pgherd/pgherd/server/loops"
+	"github.com/pgherd/pgherd/server/internal/loops"
 	"github.com/pgherd/pgherd/server/notify"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/server/handover"
+	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/server/notify"
 	"github.com/pgherd/pgherd/server/socket"
-	"github.com/pgherd/pgherd/server/state"
-	"github.com/pgherd/pgherd/server/stats"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/server/handover"
-	"github.com/pgherd/pgherd/server/loops"
+	"github.com/pgherd/pgherd/server/internal/loops"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/notify"
-	"github.com/pgherd/pgherd/server/pgerr"
 	"github.com/pgherd/pgherd/server/socket"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/server/loops"
+	"github.com/pgherd/pgherd/server/internal/loops"
 )
 
 // TestClientsAreVisitedInChunks checks that the event loop can do other work while many sessions are

@@ -11,14 +11,14 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/reactor"
-	"github.com/pgherd/pgherd/server/admit"
-	"github.com/pgherd/pgherd/server/charset"
-	"github.com/pgherd/pgherd/server/loops"
-	"github.com/pgherd/pgherd/server/pgerr"
-	"github.com/pgherd/pgherd/server/pipeline"
-	"github.com/pgherd/pgherd/server/startup"
-	"github.com/pgherd/pgherd/server/stats"
-	"github.com/pgherd/pgherd/server/stream"
+	"github.com/pgherd/pgherd/server/internal/admit"
+	"github.com/pgherd/pgherd/server/internal/charset"
+	"github.com/pgherd/pgherd/server/internal/loops"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/startup"
+	"github.com/pgherd/pgherd/server/internal/stats"
+	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 

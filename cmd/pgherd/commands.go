@@ -10,14 +10,14 @@ import (
 	"os"
 	"slices"
 
-	"github.com/pgherd/pgherd/internal/app/logging"
-	"github.com/pgherd/pgherd/internal/app/member"
-	"github.com/pgherd/pgherd/internal/check"
+	"github.com/pgherd/pgherd/cmd/internal/app/logging"
+	"github.com/pgherd/pgherd/cmd/internal/app/member"
+	"github.com/pgherd/pgherd/cmd/internal/check"
+	"github.com/pgherd/pgherd/cmd/internal/demo"
+	"github.com/pgherd/pgherd/cmd/internal/importer"
+	"github.com/pgherd/pgherd/cmd/internal/ports"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/demo"
-	"github.com/pgherd/pgherd/internal/importer"
-	"github.com/pgherd/pgherd/internal/ports"
 	"github.com/pgherd/pgherd/sql"
 )
 

@@ -1,5 +1,5 @@
 // Command pgherd runs in front of a PostgreSQL primary and its streaming standbys.
 //
 // This package parses the command line, handles signals, and calls the package that implements each
-// command. Its tests are the end-to-end tests, which run pgherd in front of real clusters.
+// command. The tests of the whole program are in cmd/e2e.
 package main

@@ -15,9 +15,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/pgherd/pgherd/internal/app/authfiles"
-	"github.com/pgherd/pgherd/internal/app/logging"
-	"github.com/pgherd/pgherd/internal/app/wiring"
+	"github.com/pgherd/pgherd/cmd/internal/app/authfiles"
+	"github.com/pgherd/pgherd/cmd/internal/app/logging"
+	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"

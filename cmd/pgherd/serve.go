@@ -11,8 +11,8 @@ import (
 	"runtime/pprof"
 	"syscall"
 
-	"github.com/pgherd/pgherd/internal/app"
-	"github.com/pgherd/pgherd/internal/app/logging"
+	"github.com/pgherd/pgherd/cmd/internal/app"
+	"github.com/pgherd/pgherd/cmd/internal/app/logging"
 	"github.com/pgherd/pgherd/internal/config"
 )
 

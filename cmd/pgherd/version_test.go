@@ -1,7 +1,9 @@
 package main
 
 import (
+	"os"
 	"runtime/debug"
+	"strings"
 	"testing"
 )
 
@@ -16,6 +18,17 @@ func TestVersionNamesTheCommit(t *testing.T) {
 	} {
 		if got := buildVersion(c.commit, &debug.BuildInfo{Main: debug.Module{Version: c.module}}); got != c.want {
 			t.Errorf("commit %q, module %q: got %s, want %s", c.commit, c.module, got, c.want)
+		}
+	}
+}
+
+// TestImageTags checks that the examples name the image of this release.
+func TestImageTags(t *testing.T) {
+	t.Parallel()
+	for file, want := range map[string]string{"helm/Chart.yaml": `appVersion: "` + release + `"`, "Dockerfile": "-t pgherd:" + release + " ",
+		"kubernetes.yaml": "image: pgherd:" + release, "compose.yaml": "image: pgherd:" + release, "../docs/containers.md": "-t pgherd:" + release + " "} {
+		if text, _ := os.ReadFile("../../packaging/" + file); !strings.Contains(string(text), want) {
+			t.Errorf("%s lacks %q", file, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestQueriesAreInPackageSQL(t *testing.T) {
 	query := regexp.MustCompile(`^.\s*\(?(SELECT|WITH|COPY) .*[(=]`)
 	// These packages query the console, the demo's cluster or a test cluster. config has the default of
 	// auth.query.
-	exempt := regexp.MustCompile(`^(sql|admin|internal/(livesql|ports/pcp|testsupport|config|demo))/|_test\.go$`)
+	exempt := regexp.MustCompile(`^(sql|admin|internal/(testsupport|config)|cmd/internal/(ports/pcp|demo))/|_test\.go$`)
 	files := 0
 	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
 		name := strings.TrimPrefix(path, "../../")

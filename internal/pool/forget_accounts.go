@@ -8,7 +8,7 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// This file serves package server/lifetime, which decides when an account has ended.
+// This file serves package server/internal/lifetime, which decides when an account has ended.
 
 // InUse returns the databases and users that have pools, named as in Key.
 func (p *Pools) InUse() map[Account]bool {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/notify"
-	"github.com/pgherd/pgherd/server/state"
 )
 
 // Client is the state of a session that is being transferred, encoded with encoding/gob. Each component

@@ -11,7 +11,7 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/report"
-	"github.com/pgherd/pgherd/server/loops"
+	"github.com/pgherd/pgherd/server/internal/loops"
 )
 
 // Hub holds the listening connections of one PostgreSQL cluster. Its methods may be called from any

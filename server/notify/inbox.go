@@ -11,7 +11,7 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/stream"
+	"github.com/pgherd/pgherd/server/internal/stream"
 )
 
 // MaxBacklog is how many bytes of notifications may be queued for a client that is not

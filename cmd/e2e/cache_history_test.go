@@ -1,0 +1,104 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/testsupport/history"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// TestCacheHistory runs the history checker on clients that the cache and routing by table serve: with a
+// lagging standby, with asynchronous commits, with commits that stall for a synchronous standby, and through
+// a switchover and a failover.
+func TestCacheHistory(t *testing.T) {
+	t.Parallel()
+	r := startCacheRig(t, 2, "routing: {by_table: true}\nfailover: {synchronous: 1}\n")
+	for id := range busyClients {
+		r.mustPSQL("bench", fmt.Sprintf("CREATE TABLE counter_%d AS SELECT 0::int8 AS n", id))
+	}
+	r.setReplayDelays("50ms", "0")
+	r.checkCacheHistory("", func() {})
+	r.checkCacheHistory("synchronous_commit=off", func() {})
+	r.setReplayDelays("50ms", "50ms") // Each commit is now decoded long before it is visible.
+	r.checkCacheHistory("synchronous_commit=remote_apply", func() {})
+	r.setReplayDelays("0", "0")
+	r.checkCacheHistory("", func() {
+		pgtest.Await(t, 30*time.Second, "a switchover", func() bool {
+			_, err := r.psql("pgpool", "PROMOTE NODE 1")
+			return err == nil || r.app.Topology().Current().Primary == 1
+		})
+		r.awaitHits()
+		pgtest.Await(t, 30*time.Second, "node 2 to be synchronous", func() bool {
+			state := r.app.Topology().Current().At(2).SyncState
+			return state == "quorum" || state == "sync"
+		})
+		r.awaitFailoverPossible()
+		r.cluster.Kill(1)
+		r.awaitPrimary(1)
+	})
+}
+
+// awaitHits waits until the cache has answered some more reads.
+func (r cacheRig) awaitHits() {
+	r.Helper()
+	before := r.hits()
+	pgtest.Await(r, 60*time.Second, "hits", func() bool { return r.hits() > before+300 })
+}
+
+// checkCacheHistory runs clients before, during and after an event, and checks what they saw.
+func (r cacheRig) checkCacheHistory(options string, event func()) {
+	r.Helper()
+	for id := range busyClients {
+		r.mustPSQL("bench", fmt.Sprintf("UPDATE counter_%d SET n = 0", id))
+	}
+	ctx, stop := context.WithCancel(r.Context())
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer stop()
+	began, seed, ops := time.Now(), pgtest.Seed(r), make([][]history.Op, busyClients)
+	for id := range busyClients {
+		c := r.open("bench", options+" default_query_exec_mode="+protocols[id%len(protocols)].mode)
+		random := rand.New(rand.NewPCG(seed, uint64(id)))
+		clients.Go(func() {
+			for version := int64(0); ctx.Err() == nil; {
+				op := history.Op{Client: id, Kind: history.Read, Key: random.IntN(busyClients), Call: time.Since(began)}
+				var err error
+				if random.IntN(30) == 0 {
+					version++
+					op.Kind, op.Key, op.Version = history.Write, id, version
+					for err = ctx.Err(); err == nil; { // A write whose outcome is unknown is repeated.
+						if _, failure := c.Exec(context.Background(), fmt.Sprintf("UPDATE counter_%d SET n = $1", id), version); failure == nil {
+							break
+						} else if c.IsClosed() {
+							r.Errorf("client %d: %v", id, failure)
+							return
+						}
+					}
+				} else {
+					err = c.QueryRow(context.Background(), fmt.Sprintf("SELECT n FROM counter_%d", op.Key)).Scan(&op.Version)
+				}
+				if op.Return = time.Since(began); err == nil {
+					ops[id] = append(ops[id], op)
+				}
+				time.Sleep(time.Millisecond) // The clients leave the processors to the other tests.
+			}
+		})
+	}
+	r.awaitHits()
+	event()
+	r.awaitHits()
+	stop()
+	clients.Wait()
+	all := slices.Concat(ops...)
+	found := append(history.Guarantees(all), history.Stale(all)...)
+	r.Logf("%d operations, %d violations", len(all), len(found))
+	for _, v := range found[:min(len(found), 10)] {
+		r.Error(v)
+	}
+}

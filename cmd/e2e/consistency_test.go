@@ -1,0 +1,223 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/testsupport/history"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// trial describes how the standbys behave while clients write and read.
+type trial struct {
+	name        string
+	delays      [2]string // delays has recovery_min_apply_delay for nodes 1 and 2.
+	paused      bool      // paused pauses replay on node 1 during the second third of the trial.
+	remoteApply bool      // remoteApply makes commits wait until both standbys have applied them.
+	share       float64   // share is the minimum fraction of reads on standbys under session consistency.
+	clients     int       // clients is the number of clients, or 0 for busyClients.
+}
+
+var trials = [...]trial{
+	{name: "at once", delays: [2]string{"0", "0"}, share: 0.8},
+	{name: "50 ms", delays: [2]string{"50ms", "50ms"}},
+	{name: "500 ms and 0", delays: [2]string{"500ms", "0"}},
+	{name: "paused", delays: [2]string{"0", "0"}, paused: true},
+	{name: "synchronous", delays: [2]string{"0", "0"}, remoteApply: true, share: 0.8},
+}
+
+// fewClients is a trial in which instances that share a cluster run quick reads on the primary.
+var fewClients = trial{name: "few clients", delays: [2]string{"0", "0"}, clients: 4}
+
+// TestConsistency checks the consistency guarantees with clients that write their own counters and read
+// all counters, in every protocol mode. The clients use one instance, two instances that follow the
+// cluster, or the members of a fleet. PGHERD_CONSISTENCY is the duration of a trial, and PGHERD_SEED
+// repeats a trial's random choices.
+func TestConsistency(t *testing.T) {
+	t.Parallel()
+	t.Run("one instance", func(t *testing.T) {
+		t.Parallel()
+		runTrials(t, []*rig{startRig(t, 2, patientHealthCheck)})
+	})
+	t.Run("two followed instances", func(t *testing.T) {
+		t.Parallel()
+		pg := pgtest.Cluster(t, 2)
+		pg.Exec(0, "CREATE ROLE watcher LOGIN PASSWORD 'watcher' IN ROLE pg_monitor")
+		pg.AwaitCaughtUp(0, 1)
+		pg.AwaitCaughtUp(0, 2)
+		instances := []*rig{startFollower(t, pg, 0, 1, 2), startFollower(t, pg, 0, 1, 2)}
+		instances[1].mustPSQL("pgpool", "SET pool.size = 2") // Its reads often change their standby.
+		runTrials(t, instances)
+	})
+	t.Run("fleet", func(t *testing.T) {
+		t.Parallel()
+		f := serveFleet(t, pgtest.Cluster(t, 2), "local", func(string) string { return patientHealthCheck }, "a", "b", "c")
+		runTrials(t, []*rig{f.members["a"].rig, f.members["b"].rig, f.members["c"].rig})
+	})
+}
+
+// runTrials runs the trials with clients that are spread over the instances. Without PGHERD_CONSISTENCY,
+// several instances get only two trials.
+func runTrials(t *testing.T, instances []*rig) {
+	for _, r := range instances {
+		r.awaitStreaming()
+	}
+	r := instances[0]
+	r.mustPSQL("bench", "CREATE TABLE counter (id int PRIMARY KEY, n bigint)")
+	r.mustPSQL("bench", createPort)
+	levels, scenarios := []config.Consistency{config.ConsistencySession, config.ConsistencyGlobal}, trials[:]
+	if len(instances) > 1 {
+		if scenarios = append([]trial{fewClients}, scenarios...); os.Getenv("PGHERD_CONSISTENCY") == "" {
+			levels, scenarios = levels[1:], scenarios[:2]
+		}
+	}
+	for _, level := range levels {
+		for _, scenario := range scenarios {
+			t.Run(level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrialWithRetries(scenario, level, instances) })
+		}
+	}
+}
+
+// nodeAt returns the number of the node that listens on port.
+func (r *rig) nodeAt(port int) int {
+	return slices.IndexFunc(r.cluster.Nodes(), func(n cluster.Node) bool { return n.Port == port })
+}
+
+// on returns a copy of the rig for a subtest.
+func (r *rig) on(t *testing.T) *rig {
+	sub := *r
+	sub.T = t
+	return &sub
+}
+
+// set changes a key as a reload does.
+func (r *rig) set(key string, value fmt.Stringer) {
+	r.Helper()
+	if _, err := r.app.Set(key, value.String()); err != nil {
+		r.Fatal(err)
+	}
+}
+
+// runTrialWithRetries runs a trial up to three times until enough reads go to the standbys, because
+// that share depends on the host's load. A stale read fails the test at once.
+func (r *rig) runTrialWithRetries(scenario trial, level config.Consistency, instances []*rig) {
+	r.Helper()
+	share := 0.0
+	for try := 0; try < 3 && !r.Failed(); try++ {
+		if share = r.runTrial(scenario, level, instances); share >= scenario.share || level != config.ConsistencySession {
+			return
+		}
+	}
+	r.Errorf("%.1f %% of the reads on standbys, want %.0f %%", 100*share, 100*scenario.share)
+}
+
+// runTrial runs a trial and returns the fraction of reads that went to standbys.
+func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*rig) float64 {
+	r.Helper()
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("PGHERD_CONSISTENCY"), "1500ms"))
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.mustPSQL("bench", "TRUNCATE counter")
+	r.mustPSQL("bench", fmt.Sprintf("INSERT INTO counter SELECT i, 0 FROM generate_series(0, %d) i", busyClients-1))
+	r.setReplayDelays(scenario.delays[:]...)
+	defer r.setReplayDelays("0", "0")
+	if scenario.remoteApply {
+		r.replicateSynchronously("remote_apply")
+		defer r.replicateAsynchronously()
+	}
+	seed := pgtest.Seed(r)
+	began := time.Now()
+	ops := make([][]history.Op, busyClients)
+	var wg sync.WaitGroup
+	for id := range cmp.Or(scenario.clients, busyClients) {
+		wg.Go(func() {
+			c := &counterClient{rig: instances[id%len(instances)], level: level, id: id, began: began, until: began.Add(length), random: rand.New(rand.NewPCG(seed, uint64(id)))}
+			if err := c.run(); err != nil {
+				r.Errorf("client %d: %v", id, err)
+			}
+			ops[id] = c.ops
+		})
+	}
+	if scenario.paused {
+		time.Sleep(length / 3) // The pause is part of the trial's schedule.
+		r.cluster.PauseReplay(1)
+		time.Sleep(length / 3)
+		r.cluster.ResumeReplay(1)
+	}
+	wg.Wait()
+	all := slices.Concat(ops...)
+	r.verifyHistory(all, level)
+	return r.standbyShare(all)
+}
+
+// setReplayDelays sets recovery_min_apply_delay on the standbys, starting with node 1, and waits until
+// it is in effect.
+func (r *rig) setReplayDelays(delays ...string) {
+	r.Helper()
+	for i, d := range delays {
+		id := cluster.NodeID(i + 1)
+		r.cluster.Exec(id, "ALTER SYSTEM SET recovery_min_apply_delay = '"+d+"'")
+		r.cluster.Exec(id, "SELECT pg_reload_conf()")
+		conn := r.cluster.Conn(id)
+		pgtest.Await(r, 10*time.Second, "the delay to take effect", func() bool {
+			var known bool
+			err := conn.QueryRow(r.Context(), "SELECT current_setting('recovery_min_apply_delay')::interval = $1::text::interval", d).Scan(&known)
+			return err == nil && known
+		})
+		r.cluster.AwaitCaughtUp(0, id)
+	}
+}
+
+// verifyHistory fails the test for reads that the consistency level does not allow.
+func (r *rig) verifyHistory(ops []history.Op, level config.Consistency) {
+	r.Helper()
+	found := history.Guarantees(ops)
+	if level == config.ConsistencyGlobal {
+		found = append(found, history.Stale(ops)...)
+		r.verifyLinearizable(ops)
+	}
+	writes := 0
+	for _, o := range ops {
+		if o.Kind == history.Write {
+			writes++
+		}
+	}
+	r.Logf("%d writes, %d reads, %d violations", writes, len(ops)-writes, len(found))
+	for _, v := range found[:min(len(found), 10)] {
+		r.Error(v)
+	}
+}
+
+// verifyLinearizable asserts that each client's reads, together with all writes, could have happened on
+// a single node.
+func (r *rig) verifyLinearizable(ops []history.Op) {
+	r.Helper()
+	for id := range busyClients {
+		yes, known := history.Linearizable(history.SeenBy(ops, id), 30*time.Second)
+		if !yes || !known {
+			r.Errorf("what client %d saw of %d operations: linearizable is %v, known %v", id, len(ops), yes, known)
+		}
+	}
+}
+
+// standbyShare returns the fraction of the reads that standbys have served.
+func (r *rig) standbyShare(ops []history.Op) float64 {
+	var reads [3]int
+	for _, o := range ops {
+		if o.Kind == history.Read {
+			reads[o.Node]++
+		}
+	}
+	share := 1 - float64(reads[0])/max(float64(reads[0]+reads[1]+reads[2]), 1)
+	r.Logf("%.1f %% of the reads on standbys: %v", 100*share, reads)
+	return share
+}

@@ -1,0 +1,32 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// TestOlderColumns checks that the pgbouncer database has the legacy columns that exporters for old
+// PgBouncer versions expect, and that the pgpool database has only the current columns.
+func TestOlderColumns(t *testing.T) {
+	t.Parallel()
+	r := startRig(t, 0, "databases: {postgres: {}}\n")
+	r.awaitPrimary(-1)
+	r.mustPSQL("postgres", "SELECT 1")
+	for _, c := range []struct{ database, command, last string }{
+		{"pgbouncer", "SHOW STATS", "total_requests"}, {"pgpool", "SHOW STATS", "avg_bind_count"},
+		{"pgbouncer", "SHOW DATABASES", "reserve_pool"}, {"pgpool", "SHOW DATABASES", "disabled"},
+	} {
+		head, _, _ := strings.Cut(r.psqlCommands(c.database, c.command), "\n")
+		columns := strings.Split(head, "|")
+		if got := strings.TrimSpace(columns[len(columns)-1]); got != c.last {
+			t.Errorf("%s in %s ends with %s, want %s", c.command, c.database, got, c.last)
+		}
+	}
+	// The session of an earlier psql counts until pgherd has noticed its end.
+	pgtest.Await(t, 10*time.Second, "SHOW POOLS to show the console with one client", func() bool {
+		return strings.Contains(r.psqlCommands("pgbouncer", "SHOW POOLS"), "\n pgbouncer | pgbouncer |         1 |")
+	})
+}

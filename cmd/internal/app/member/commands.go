@@ -1,0 +1,90 @@
+package member
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+
+	"github.com/pgherd/pgherd/admin"
+	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
+	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/recovery/walstore"
+)
+
+// ExtendConsole makes a console that is built from d show the fleet and send its cluster and recovery
+// commands to the leader.
+func (m *Member) ExtendConsole(d *admin.Deps) {
+	d.Cluster, d.Recovery, d.Fleet = leaderProxy{m}, leaderProxy{m}, fleetConsole{m}
+}
+
+// fleetConsole adapts the fleet for the admin console.
+type fleetConsole struct{ m *Member }
+
+// Members returns the rows of SHOW POOL_FLEET.
+func (c fleetConsole) Members() (all []admin.Member) {
+	statuses := c.m.Statuses()
+	for _, s := range statuses {
+		problems := slices.Clone(s.Problems)
+		if differences := c.m.settingsDifferences(s); differences != "" {
+			problems = append(problems, report.Problem{Text: differences, Hint: settingsHint})
+		}
+		if s.AddressError != "" {
+			problems = append(problems, wiring.VirtualIPProblem(s.AddressError))
+		}
+		all = append(all, admin.Member{Name: s.Name, Role: s.Role, Host: s.Host, Port: s.Port, PID: s.PID, Since: s.Started,
+			Reachable: s.Reachable, Behind: s.Behind, Version: s.Version, Clients: s.Clients, Address: s.Address, WALFailure: s.WALFailure,
+			WrongKey: s.WrongKey, Problems: append(problems, differencesFromLeader(s, statuses)...)})
+	}
+	return all
+}
+
+func (c fleetConsole) AddMember(ctx context.Context, name, address string, progress func(string)) error {
+	_, err := c.m.CallLeader(ctx, leaderCommand{Action: "add member", Member: name, Address: address}, progress)
+	return err
+}
+
+func (c fleetConsole) RemoveMember(ctx context.Context, name string, progress func(string)) error {
+	_, err := c.m.CallLeader(ctx, leaderCommand{Action: "remove member", Member: name}, progress)
+	return err
+}
+
+func (c fleetConsole) Send(ctx context.Context, member string, e admin.MemberCommand, progress func(string)) error {
+	return c.m.RunOnMember(ctx, member, e, progress)
+}
+
+// remoteCommand is a request from one member to another. It is an admin command that each member
+// executes locally, a cancel request, a request about statement guards, or a request to the member's WAL
+// store from a failover or a recovery.
+type remoteCommand struct {
+	admin.MemberCommand
+	Cancel *cancelRequest `json:"Cancel,omitempty"`
+	Guard  *guardRequest  `json:"Guard,omitempty"`
+	walstore.Request
+}
+
+// executeMemberCommand decodes and executes a remoteCommand from another member.
+func (m *Member) executeMemberCommand(ctx context.Context, data json.RawMessage, progress func(string)) (any, error) {
+	var e remoteCommand
+	if err := json.Unmarshal(data, &e); err != nil {
+		return nil, err
+	}
+	switch c := e.Cancel; {
+	case c != nil:
+		m.local.Server.Cancel(c.PID, c.Secret)
+		return nil, nil
+	case e.Guard != nil:
+		return m.executeGuardRequest(ctx, *e.Guard)
+	case e.Request != walstore.Request{}:
+		return m.local.WAL.Execute(ctx, e.Request)
+	}
+	return nil, m.local.Console.ExecuteMemberCommand(ctx, e.MemberCommand, progress)
+}
+
+// CallStore implements walstore.Peers.
+func (m *Member) CallStore(ctx context.Context, member string, r walstore.Request, result any) error {
+	data, err := m.CallMember(ctx, member, remoteCommand{Request: r}, nil)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(data, result)
+}

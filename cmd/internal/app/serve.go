@@ -1,0 +1,88 @@
+package app
+
+import (
+	"context"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/pgherd/pgherd/cmd/internal/app/authfiles"
+	"github.com/pgherd/pgherd/cmd/internal/app/succession"
+	"github.com/pgherd/pgherd/cmd/internal/app/systemd"
+	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/fleet"
+)
+
+// Serve runs pgherd as a service until ctx ends, and reloads its configuration with each signal on hangups.
+// If takeover is set, it first takes over from the process that uses the same state_dir.
+func Serve(ctx context.Context, cfg *config.Config, o Options, takeover bool, hangups <-chan os.Signal) (err error) {
+	if takeover { // The checks must pass before a running pgherd is asked to hand anything over.
+		if _, _, err := authfiles.LoadAll(cfg); err != nil {
+			return err
+		}
+	}
+	if f := cfg.Fleet; f.Name != "" {
+		if err := fleet.AwaitName(ctx, fleet.Config{Name: f.Name, Members: f.Members, Listen: f.Listen}, o.Log); err != nil {
+			return err
+		}
+	}
+	if takeover {
+		if o.predecessor, err = succession.FindPredecessor(ctx, cfg.StateDir, o.Version, o.Log); err != nil {
+			return err
+		}
+	}
+	defer o.predecessor.Close()
+	a, err := New(cfg, o)
+	if err != nil {
+		return err
+	}
+	if a.manager, err = systemd.FromEnv(); err != nil {
+		return err
+	}
+	if err := o.predecessor.TakeControl(a.process()); err != nil {
+		return err
+	}
+	return a.RunWithHangups(ctx, hangups)
+}
+
+// RunWithHangups runs a and reloads its configuration with each SIGHUP.
+func (a *App) RunWithHangups(ctx context.Context, hangups <-chan os.Signal) error {
+	var wg sync.WaitGroup
+	running, stop := context.WithCancel(context.Background()) // It outlives ctx, because a shutdown takes time.
+	wg.Go(func() { reclaimMemory(running, a.server) })
+	wg.Go(func() {
+		for {
+			select {
+			case <-hangups:
+				a.handleHangup()
+			case <-running.Done():
+				return
+			}
+		}
+	})
+	defer wg.Wait()
+	defer stop()
+	return a.Run(ctx)
+}
+
+// handleHangup reloads the configuration and notifies the service manager. Reload logs the result.
+func (a *App) handleHangup() {
+	a.logNotifyError(a.manager.Reloading())
+	status := a.servingStatus()
+	if _, err := a.Reload(); err != nil {
+		status = "reload failed, serving with the previous configuration: " + err.Error()
+	}
+	a.logNotifyError(a.manager.Ready(status))
+}
+
+// servingStatus returns the status line for the service manager.
+func (a *App) servingStatus() string {
+	return "serving clients at " + strings.Join(a.server.Addresses(), ", ")
+}
+
+// logNotifyError logs an error from notifying the service manager. err may be nil.
+func (a *App) logNotifyError(err error) {
+	if err != nil {
+		a.log.Warn("could not notify the service manager", "error", err)
+	}
+}

@@ -1,0 +1,114 @@
+package app
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pgherd/pgherd/admin"
+	"github.com/pgherd/pgherd/cmd/internal/app/succession"
+	"github.com/pgherd/pgherd/recovery/walstore"
+)
+
+// drainTimeout is how long sessions may continue after the first signal or a SHUTDOWN command.
+const drainTimeout = 30 * time.Second
+
+// clientPollInterval is how often SHUTDOWN WAIT_FOR_CLIENTS checks whether all clients have
+// disconnected.
+const clientPollInterval = 100 * time.Millisecond
+
+// Shutdown requests a shutdown of the process. It does not wait for the shutdown.
+func (a *App) Shutdown(mode admin.ShutdownMode) {
+	select {
+	case a.shutdownRequests <- mode:
+	default: // An earlier request is still pending.
+	}
+}
+
+// awaitStop waits for a reason to stop: a signal, which ends ctx, a SHUTDOWN command or a completed
+// takeover. Sessions may continue until drain ends. ok is false if the server has stopped by itself.
+func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain context.Context, cancel context.CancelFunc, ok bool) {
+	var poll <-chan time.Time
+	for {
+		select {
+		case mode := <-a.shutdownRequests:
+			a.log.Info("shutdown requested", "command", mode.String())
+			switch mode {
+			case admin.WaitForClients:
+				a.server.StopAccepting()
+				ticker := time.NewTicker(clientPollInterval)
+				defer ticker.Stop()
+				poll = ticker.C
+				continue
+			case admin.WaitForServers:
+				drain, cancel = a.drainUntilInterrupted(ctx)
+				return drain, cancel, true
+			}
+		case next := <-a.successors.Accepted():
+			a.successors.HandOverClients(ctx, next)
+		case <-poll:
+			if a.hasClients(ctx) {
+				continue
+			}
+		case <-ctx.Done():
+		case <-served:
+			return nil, nil, false
+		}
+		drain, cancel = context.WithTimeout(context.Background(), drainTimeout)
+		return drain, cancel, true
+	}
+}
+
+// hasClients reports whether any cluster may still have clients other than those of the console.
+func (a *App) hasClients(ctx context.Context) bool {
+	return slices.ContainsFunc(a.clusters(), func(c *components) bool {
+		clients, err := c.sessions.Clients(ctx)
+		return err != nil || len(clients) > 0
+	})
+}
+
+// drainUntilInterrupted returns a drain context without a time limit. After a signal or another
+// SHUTDOWN command, the context ends within drainTimeout.
+func (a *App) drainUntilInterrupted(ctx context.Context) (context.Context, context.CancelFunc) {
+	drain, stop := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-a.shutdownRequests:
+		case <-drain.Done():
+			return
+		}
+		select {
+		case <-time.After(drainTimeout):
+			stop()
+		case <-drain.Done():
+		}
+	})
+	return drain, func() {
+		stop()
+		wg.Wait()
+	}
+}
+
+// resources returns what the app gives up in a takeover.
+func (a *App) resources(stopWALStore context.CancelCauseFunc) succession.Resources {
+	return succession.Resources{StateDir: a.Config().StateDir, Lock: a.lock, Ports: a.ports, InFleet: a.fleet != nil,
+		Busy: a.runningRecovery, SwitchEngineMode: a.switchEngineMode, Shutdown: func() { a.Shutdown(admin.ShutdownFast) },
+		Release: func() {
+			stopWALStore(walstore.ErrReplaced)
+			a.manager.Detach()
+		}}
+}
+
+// runningRecovery describes a recovery that has not ended, or returns "".
+func (a *App) runningRecovery() string {
+	for _, j := range a.recovery.Jobs() {
+		if j.Ended.IsZero() {
+			return fmt.Sprintf("node %d is being recovered", j.Node)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,61 @@
+package succession
+
+import (
+	"encoding/gob"
+	"os"
+	"reflect"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/auth"
+	"github.com/pgherd/pgherd/server/handover"
+	"github.com/pgherd/pgherd/server/notify"
+)
+
+// TestTakeoverMessageFormats checks that the takeover messages of commit 8393d48 can be decoded,
+// because gob silently drops a renamed field. That version encoded takeoverSample into the file.
+func TestTakeoverMessageFormats(t *testing.T) {
+	t.Parallel()
+	file, err := os.Open("testdata/takeover.gob")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	in := gob.NewDecoder(file)
+	for i, want := range takeoverSample() {
+		var got message
+		if err := in.Decode(&got); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("message %d: got %+v, %v; want %+v", i, got, err, want)
+		}
+	}
+}
+
+// TestTakeoverProofFormat checks that a session's proof of its login can be decoded. The first version that sent one
+// encoded the file.
+func TestTakeoverProofFormat(t *testing.T) {
+	t.Parallel()
+	file, err := os.Open("testdata/takeover_proof.gob")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	var got message
+	want := auth.Proof{Source: 2, HadRole: true, Digest: [6]byte{1, 2, 3, 4, 5, 6}}
+	if err := gob.NewDecoder(file).Decode(&got); err != nil || got.Client.Proof != want {
+		t.Errorf("got %+v, %v; want %+v", got.Client, err, want)
+	}
+}
+
+// takeoverSample returns one message of each kind.
+func takeoverSample() []message {
+	client := handover.Client{ID: 7, Database: "app", User: "ann", ServerUser: "bob", Singly: true, Address: "10.0.0.9:4000",
+		Key: 12, Secret: []byte("key"), Unread: []byte("Q"), Unobserved: true,
+		Channels: notify.ChannelsRecord{Encoding: "UTF8", Names: []string{"news"}, Mark: "m"}}
+	client.Settings.Isolation = "serializable"
+	return []message{
+		{Greeting: &greeting{Protocol: 1, Version: "0.1.0", PID: 20, Files: 1024}},
+		{Estate: &takeoverState{Refused: "no", Ends: true, PID: 10, Version: "0.1.0", Sockets: []boundSocket{{forClients, ":9999"}},
+			Picture: []byte("{}"), Paused: []string{"app"}, Disabled: []string{"old"}}},
+		{Reigns: true}, {Yours: &takeoverRelease{LastID: 7}}, {Client: &client}, {Audience: &expectedSubscribers{Number: 3}}, {Listens: 3},
+		{Picture: []byte("{}")}, {Cancel: &cancelRequest{PID: 12, Secret: []byte("key")}},
+	}
+}

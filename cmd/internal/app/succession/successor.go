@@ -1,0 +1,280 @@
+package succession
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/pgherd/pgherd/cmd/internal/app/takeover"
+	"github.com/pgherd/pgherd/cmd/internal/ports"
+	"github.com/pgherd/pgherd/internal/cluster/statedir"
+	"github.com/pgherd/pgherd/server/handover"
+	"github.com/pgherd/pgherd/server/notify"
+)
+
+// Successors answers the takeover requests of new processes.
+type Successors struct {
+	self      Process
+	sessions  Sessions
+	accepted  chan *Successor  // accepted has one slot.
+	links     []*takeover.Link // links has the connections of successors that wait for this process to exit.
+	receivers sync.WaitGroup
+}
+
+// Resources are what only one process can own at a time.
+type Resources struct {
+	StateDir string
+	Lock     *statedir.Lock // Lock is the lock on StateDir.
+	Ports    ports.Set
+	InFleet  bool // InFleet is set for a fleet member, which shuts down instead of handing over.
+
+	Busy func() string // Busy says which work prevents a takeover at the moment, or returns "".
+	// SwitchEngineMode toggles the engines between making decisions and only monitoring.
+	SwitchEngineMode func(context.Context)
+	Shutdown         func() // Shutdown starts to shut this process down.
+	Release          func() // Release gives up the remaining resources when the new process has taken control.
+}
+
+// NewSuccessors returns the successors of self. old is its predecessor, or nil.
+func NewSuccessors(self Process, old *Predecessor) *Successors {
+	return &Successors{self: self, sessions: NewSessions(self, old), accepted: make(chan *Successor, 1)}
+}
+
+// Accepted returns the channel that receives the successor that has taken control. The caller must pass
+// it to HandOverClients.
+func (s *Successors) Accepted() <-chan *Successor { return s.accepted }
+
+// Listen opens the takeover socket, and returns the function that accepts requests until one succeeds or
+// ctx ends. A new process that starts after Listen has returned finds the socket.
+func (s *Successors) Listen(ctx context.Context, own Resources) (accept func()) {
+	if own.StateDir == "" {
+		return func() {}
+	}
+	port, err := takeover.Listen(own.StateDir, s.self.Log)
+	if err != nil {
+		s.self.Log.Warn("could not open the takeover socket; --takeover will not work for this process", "error", err)
+		return func() {}
+	}
+	return func() { s.accept(ctx, port, own) }
+}
+
+func (s *Successors) accept(ctx context.Context, port *takeover.Port, own Resources) {
+	defer port.Close()
+	defer context.AfterFunc(ctx, func() { _ = port.Close() })()
+	for {
+		link, err := port.Accept()
+		if err != nil {
+			return
+		}
+		timer := time.AfterFunc(greetingTimeout, func() { _ = link.Close() })
+		var m message
+		err = link.Receive(&m)
+		if timer.Stop() && err == nil && m.Greeting != nil && s.handleTakeover(ctx, link, m.Greeting, own) {
+			return
+		}
+	}
+}
+
+// greetingTimeout is how long a new process may take to send its greeting.
+const greetingTimeout = 10 * time.Second
+
+// handleTakeover answers one takeover request. It returns true if the new process has taken control, or
+// if this process shuts down to make way for it.
+func (s *Successors) handleTakeover(ctx context.Context, link *takeover.Link, to *greeting, own Resources) bool {
+	e := takeoverState{Obeys: true, PID: os.Getpid(), Version: s.self.Version}
+	if e.Refused = s.refusal(to, own); e.Refused != "" {
+		_ = link.Send(message{Estate: &e})
+		_ = link.Close()
+		return false
+	}
+	if own.InFleet || to.Protocol != takeoverProtocol {
+		e.Ends = true
+		s.links = append(s.links, link)
+		_ = link.Send(message{Estate: &e})
+		own.Shutdown()
+		return true
+	}
+	s.self.Log.Info("handing over to a new process", "process", to.PID, "version", to.Version)
+	own.SwitchEngineMode(ctx)
+	err := s.handOverState(ctx, link, e, own)
+	if err != nil {
+		_ = link.Close()
+		s.self.Log.Warn("the new process failed to start; this process continues to serve", "process", to.PID, "error", err)
+		own.SwitchEngineMode(ctx)
+		return false
+	}
+	own.Release()
+	s.accepted <- &Successor{link: link, ready: map[uint64]func(){}}
+	return true
+}
+
+// refusal returns the reason why this process cannot hand over now, or "" if it can.
+func (s *Successors) refusal(to *greeting, own Resources) string {
+	if why := own.Busy(); why != "" {
+		return why
+	}
+	if clients := s.self.Server.ClientCount(); uint64(clients)+100 > to.Files {
+		return fmt.Sprintf("the running process has %d clients, but the new process may open only %d files; raise the limit "+
+			"(ulimit -n, LimitNOFILE)", clients, to.Files)
+	}
+	return ""
+}
+
+// handOverState gives the new process everything that only one process can own, such as the lock on
+// state_dir and the listening sockets. If it returns nil, the new process owns them.
+func (s *Successors) handOverState(ctx context.Context, link *takeover.Link, e takeoverState, own Resources) error {
+	descriptors := []int{own.Lock.Descriptor()}
+	add := func(use, address string, fd int) {
+		e.Sockets, descriptors = append(e.Sockets, boundSocket{use, address}), append(descriptors, fd)
+	}
+	for _, socket := range s.self.Server.Sockets() {
+		add(map[bool]string{false: forClients, true: forProxies}[socket.Proxied], socket.Address, socket.FD)
+	}
+	for _, socket := range own.Ports.Duplicate() {
+		defer socket.File.Close()
+		add(socket.Use, socket.Address, int(socket.File.Fd()))
+	}
+	first := s.self.clusterState()
+	e.Picture, e.Learned, e.Paused, e.Disabled = encodeSnapshot(s.self.Topology), first.Learned, first.Paused, first.Disabled
+	e.Further = map[string]clusterState{}
+	for _, each := range s.self.Further {
+		e.Further[each.Cluster] = each.clusterState()
+	}
+	if err := link.Send(message{Estate: &e}, descriptors...); err != nil {
+		return err
+	}
+	var m message
+	if err := link.Receive(&m); err != nil || !m.Reigns {
+		return errors.Join(errors.New("the new process has exited"), err)
+	}
+	stopSharing := s.self.Server.ShareWrites() // The new process serves clients as soon as it gets the answer.
+	lastID, err := s.self.Server.PauseAccepting(ctx)
+	if err == nil {
+		err = link.Send(message{Yours: &takeoverRelease{lastID}})
+	}
+	if err != nil {
+		stopSharing()
+		s.self.Server.ResumeAccepting()
+		return err
+	}
+	s.self.Server.CloseListeners()
+	own.Ports.Close()
+	return own.Lock.Close()
+}
+
+// clientHandoverTimeout is how long clients that cannot be handed over may stay with the old process.
+const clientHandoverTimeout = time.Hour
+
+// HandOverClients passes clients to the successor until none is left, ctx ends or clientHandoverTimeout
+// has passed.
+func (s *Successors) HandOverClients(ctx context.Context, to *Successor) {
+	limit, cancel := context.WithTimeout(ctx, clientHandoverTimeout)
+	defer cancel()
+	s.links = append(s.links, to.link)
+	s.receivers.Go(func() {
+		to.receiveLoop(s.self, s.sessions)
+		cancel()
+	})
+	var oldExited <-chan struct{} // A predecessor can send more clients until it has exited.
+	if old := s.sessions.old; old != nil {
+		oldExited = old.exited
+	}
+	if err := s.self.Server.TransferClients(limit, to, oldExited); err != nil {
+		s.self.Log.Error("could not hand over the remaining clients to the new process", "error", err)
+	}
+	if oldExited != nil { // The predecessor's clients depend on this process for cluster snapshots.
+		select {
+		case <-oldExited:
+		case <-limit.Done():
+		}
+	}
+}
+
+// Close closes the links to all successors, which tells them that this process has finished.
+func (s *Successors) Close() {
+	for _, link := range s.links {
+		_ = link.Close()
+	}
+	s.receivers.Wait()
+}
+
+// Successor is the new process after it has taken control. It implements handover.Successor.
+type Successor struct {
+	link *takeover.Link
+
+	mu         sync.Mutex // mu guards the following fields.
+	lastNumber uint64     // lastNumber is the number of the last expectedSubscribers message.
+	ready      map[uint64]func()
+}
+
+// TakeClient implements handover.Successor.
+func (s *Successor) TakeClient(c handover.Client, fd int) error {
+	return s.link.Send(message{Client: &c}, fd)
+}
+
+// Listen implements handover.Successor.
+func (s *Successor) Listen(cluster string, to notify.Subscribers, ready func()) error {
+	s.mu.Lock()
+	s.lastNumber++
+	number := s.lastNumber
+	s.ready[number] = ready
+	s.mu.Unlock()
+	return s.link.Send(message{Audience: &expectedSubscribers{number, to, cluster}})
+}
+
+// receiveLoop handles the new process's snapshots, calls, cancel requests and LISTEN confirmations
+// until either process closes the link.
+func (s *Successor) receiveLoop(self Process, sessions Sessions) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	var running sync.Map // running maps the numbers of calls to the functions that cancel them.
+	for {
+		var m message
+		if err := s.link.Receive(&m); err != nil {
+			return
+		}
+		switch {
+		case m.Picture != nil:
+			if err := self.publishSnapshot(m.Picture, true); err != nil {
+				self.Log.Error("could not read the new process's cluster snapshot", "error", err)
+			}
+		case m.Call != nil && m.Call.Do == callCancel:
+			if cancel, ok := running.Load(m.Call.Number); ok {
+				cancel.(context.CancelFunc)()
+			}
+		case m.Call != nil:
+			ctx, cancel := context.WithCancel(ctx)
+			running.Store(m.Call.Number, cancel)
+			calls.Go(func() {
+				defer running.Delete(m.Call.Number)
+				defer cancel()
+				s.answerCall(ctx, sessions, *m.Call)
+			})
+		case m.Cancel != nil:
+			self.Server.Cancel(m.Cancel.PID, m.Cancel.Secret)
+		case m.Listens != 0:
+			s.mu.Lock()
+			ready := s.ready[m.Listens]
+			delete(s.ready, m.Listens)
+			s.mu.Unlock()
+			ready()
+		}
+	}
+}
+
+func (s *Successor) answerCall(ctx context.Context, sessions Sessions, c takeoverCall) {
+	var r takeoverReply
+	var err error
+	if self, found := sessions.self.cluster(c.Cluster); found { // This process has no clients of any other cluster.
+		r, err = NewSessions(self, sessions.old).executeCall(ctx, c)
+	}
+	if r.Number = c.Number; err != nil {
+		r.Error = err.Error()
+	}
+	_ = s.link.Send(message{Reply: &r}) // receiveLoop notices a broken link.
+}

@@ -1,0 +1,57 @@
+// Package admit keeps the registers that decide whether a client is let in, and by which it is found:
+// client counts, pending logins, disabled and suspended databases, and cancel keys.
+package admit
+
+import (
+	"sync"
+
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+)
+
+// Counts counts the clients that have logged in, by database and by user.
+type Counts struct {
+	mu        sync.Mutex // mu guards the maps.
+	databases map[string]int
+	users     map[string]int
+}
+
+// Add counts a client, or returns an error if the limit for its database or user is reached. A limit
+// of 0 means none.
+func (h *Counts) Add(database, user string, databaseLimit, userLimit int) *wire.Error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case databaseLimit > 0 && h.databases[database] >= databaseLimit:
+		return pgerr.TooManyClientsFor("database", database, databaseLimit, "max_db_client_connections")
+	case userLimit > 0 && h.users[user] >= userLimit:
+		return pgerr.TooManyClientsFor("user", user, userLimit, "max_user_client_connections")
+	}
+	if h.databases == nil {
+		h.databases, h.users = map[string]int{}, map[string]int{}
+	}
+	h.databases[database]++
+	h.users[user]++
+	return nil
+}
+
+// InDatabase returns the number of clients that are connected to a database.
+func (h *Counts) InDatabase(database string) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.databases[database]
+}
+
+// Remove undoes add.
+func (h *Counts) Remove(database, user string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	decrement(h.databases, database)
+	decrement(h.users, user)
+}
+
+func decrement(counts map[string]int, name string) {
+	if counts[name]--; counts[name] == 0 {
+		delete(counts, name)
+	}
+}

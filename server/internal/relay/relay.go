@@ -1,0 +1,208 @@
+// Package relay copies bytes between replication clients and their dedicated server connections.
+package relay
+
+import (
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+)
+
+// Set tracks the replication connections. Each is relayed unchanged between one client
+// and one dedicated server connection.
+type Set struct {
+	wg sync.WaitGroup
+
+	mu       sync.Mutex // mu guards the following fields and the phase of each relay.
+	open     map[*relay]struct{}
+	draining bool
+}
+
+// Start relays bytes on a new goroutine until either side closes, and then calls done. guard is called
+// before bytes are passed on, and reports whether it has made the relay wait.
+func (all *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, done func()) {
+	r := &relay{owner: all, guard: guard, sessionID: sessionID, client: client, server: server}
+	all.mu.Lock()
+	if all.open == nil {
+		all.open = map[*relay]struct{}{}
+	}
+	all.open[r] = struct{}{}
+	all.mu.Unlock()
+	all.wg.Go(func() {
+		defer done()
+		r.run()
+		all.mu.Lock()
+		defer all.mu.Unlock()
+		delete(all.open, r)
+		all.finishDrainLocked()
+	})
+}
+
+// DisconnectNode ends the relays to a node.
+func (all *Set) DisconnectNode(node cluster.NodeID) {
+	all.disconnect(func(r *relay) bool { return r.server.Node() == node })
+}
+
+// DisconnectSession ends the relay of a session.
+func (all *Set) DisconnectSession(id uint64) {
+	all.disconnect(func(r *relay) bool { return r.sessionID == id })
+}
+
+func (all *Set) disconnect(match func(*relay) bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for r := range all.open {
+		if match(r) {
+			r.interrupt()
+		}
+	}
+}
+
+// Drain lets base backups finish, and then ends the streaming relays, which would otherwise run
+// forever.
+func (all *Set) Drain() {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.draining = true
+	all.finishDrainLocked()
+}
+
+// finishDrainLocked ends the streaming relays during a drain, once no other relays are left. It waits
+// that long because a base backup needs both of its connections, and one of them streams.
+func (all *Set) finishDrainLocked() {
+	if !all.draining {
+		return
+	}
+	for r := range all.open {
+		if r.phase != phaseStreaming {
+			return
+		}
+	}
+	for r := range all.open {
+		r.interrupt()
+	}
+}
+
+// Close ends all relays and waits for their goroutines.
+func (all *Set) Close() {
+	all.disconnect(func(*relay) bool { return true })
+	all.wg.Wait()
+}
+
+func (all *Set) setPhase(r *relay, p phase) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if r.phase != p {
+		r.phase = p
+		all.finishDrainLocked()
+	}
+}
+
+// relay connects one replication client to its server connection.
+type relay struct {
+	owner       *Set
+	sessionID   uint64
+	client      net.Conn
+	server      *pool.Direct
+	guard       func() bool
+	interrupted atomic.Bool
+	frames      frameReader // frames tracks the message boundaries in the server's output.
+	phase       phase       // phase is guarded by owner.mu.
+}
+
+type phase int
+
+const (
+	phaseCommand   phase = iota // commands and base backups, which end by themselves
+	phaseStreaming              // CopyBoth mode, which does not end by itself
+)
+
+// interrupt makes run return. It may be called from any goroutine.
+func (r *relay) interrupt() {
+	r.interrupted.Store(true)
+	_ = r.client.SetWriteDeadline(time.Now().Add(pgerr.FinalWriteTimeout))
+	_ = r.server.Conn.SetReadDeadline(time.Unix(1, 0))
+}
+
+// run copies bytes in both directions until either side closes.
+func (r *relay) run() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		_ = r.copyBytes(r.server.Conn, r.client, func([]byte) {})
+		r.server.Conn.Close()
+	})
+	err := r.copyBytes(r.client, r.server.Conn, r.trackPhase)
+	if errors.Is(err, os.ErrDeadlineExceeded) && r.frames.atBoundary() {
+		_, _ = r.client.Write(wire.AppendError(nil, pgerr.Shutdown()))
+	}
+	r.client.Close()
+	r.server.Conn.Close() // This also ends a write to a node that is unreachable.
+	wg.Wait()
+}
+
+// trackPhase updates the phase from the server's messages.
+func (r *relay) trackPhase(b []byte) {
+	r.frames.read(b, func(typ byte) {
+		switch typ {
+		case wire.CopyBothResponse:
+			r.owner.setPhase(r, phaseStreaming)
+		case wire.CopyDone, wire.ReadyForQuery:
+			r.owner.setPhase(r, phaseCommand)
+		}
+	})
+}
+
+// copyBytes copies from one connection to another until an error occurs. It calls inspect with each
+// chunk before writing it. A chunk is dropped if the relay was interrupted while the guard held it.
+func (r *relay) copyBytes(to, from net.Conn, inspect func([]byte)) error {
+	buf := make([]byte, 64<<10)
+	for {
+		n, err := from.Read(buf)
+		if n > 0 {
+			if r.guard() && r.interrupted.Load() {
+				return os.ErrDeadlineExceeded
+			}
+			inspect(buf[:n])
+			if _, err := to.Write(buf[:n]); err != nil {
+				return err
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// frameReader finds the message headers in a stream that arrives in arbitrary chunks.
+type frameReader struct {
+	head     [wire.HeaderLen]byte
+	headLen  int // headLen is how many bytes of head are filled.
+	bodyLeft int // bodyLeft is how many bytes of the current message body have yet to arrive.
+}
+
+// atBoundary reports whether the stream is between two messages.
+func (f *frameReader) atBoundary() bool { return f.headLen == 0 && f.bodyLeft == 0 }
+
+func (f *frameReader) read(b []byte, begin func(typ byte)) {
+	for len(b) > 0 {
+		if f.bodyLeft > 0 {
+			n := min(f.bodyLeft, len(b))
+			b, f.bodyLeft = b[n:], f.bodyLeft-n
+			continue
+		}
+		n := copy(f.head[f.headLen:], b)
+		b = b[n:]
+		if f.headLen += n; f.headLen == wire.HeaderLen {
+			typ, size := wire.Peek(f.head[:])
+			f.headLen, f.bodyLeft = 0, max(0, size-wire.HeaderLen)
+			begin(typ)
+		}
+	}
+}

@@ -1,0 +1,237 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/charset"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// Outcome describes how a batch has ended.
+type Outcome struct {
+	Server   *pool.Conn
+	Encoding *charset.Encoding // Encoding is the session's SQL encoding.
+	Failed   bool
+	After    wire.TxStatus // After is the status of the batch's ReadyForQuery.
+}
+
+// Consequences holds what Apply leaves to its caller.
+type Consequences struct {
+	SettingsChanged bool
+	SetsCommitMode  bool // SetsCommitMode is set if the batch may have set synchronous_commit.
+	// Defined is not nil if the catalog snapshot must be invalidated, because a transaction that changed
+	// the catalog has ended. It holds the side effects of the functions that the transaction defined.
+	Defined *sqlparse.SideEffects
+}
+
+// Apply applies the effects of an answered batch to the session. Settings are tracked directly
+// only outside transaction blocks. For changes inside a block, the server is queried when the block
+// ends.
+func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
+	after := o.After
+	if e.unparsed != nil {
+		e.AddSideEffects(e.unparsed.sideEffects)
+	}
+	// A batch in a transaction that stays failed has executed nothing.
+	if s.Tx.status != wire.TxFailed || after != wire.TxFailed {
+		s.pinFor(e.pin)
+	}
+	c.SetsCommitMode = e.maySetByName(sqlparse.IsSynchronousCommit)
+	s.Tx.constantsDiffer = (s.Tx.constantsDiffer || e.ChangesConstants()) && after != wire.TxIdle
+	e.settings = slices.DeleteFunc(e.settings, func(set sqlparse.Setting) bool { return set.Local })
+	if e.unparsed != nil && e.unparsed.redefines {
+		e.changesCatalog = true
+		e.addDefinitions(e.unparsed.sideEffects)
+	}
+	c.Defined = s.Tx.noteCatalogChanges(e, after == wire.TxIdle)
+	s.Tx.ranDDL = (s.Tx.ranDDL || e.mayBeDDL) && after != wire.TxIdle
+	if len(e.settings) > 0 && (e.ends || s.Tx.status != wire.TxIdle || after != wire.TxIdle || !o.Encoding.ValuesAreExact(e.settings)) {
+		e.unknown |= unknownSettings
+		e.uncertain = append(e.uncertain, e.settings...)
+	} else if !o.Failed {
+		for _, set := range e.settings {
+			s.applySetting(set, o.Server)
+			c.SettingsChanged = true
+		}
+	}
+	for _, set := range e.uncertain {
+		e.customNames = append(e.customNames, set.Name)
+	}
+	if e.unknown.Has(sqlparse.StateNamedSettings) && (e.ends || o.Failed || s.Tx.status != wire.TxIdle || after != wire.TxIdle) {
+		e.unknown |= unknownSettings // The change may have been rolled back.
+	}
+	s.checkMentioned(e)
+	s.noteUnknown(e)
+	settled := after == wire.TxIdle && !s.OnServer.unknown.Has(unknownSettings|sqlparse.StateNamedSettings) && !s.InSessionMode()
+	s.Settings.roleUnknown = (s.Settings.roleUnknown || e.ChangesRole()) && !settled
+	return c
+}
+
+// noteCatalogChanges records the catalog changes of a batch. Once the transaction has ended, it
+// returns those of the whole transaction, or nil if there were none.
+func (x *Transaction) noteCatalogChanges(e *Effects, txEnded bool) (defined *sqlparse.SideEffects) {
+	if !e.changesCatalog && x.definedEffects == nil {
+		return nil
+	}
+	if x.definedEffects == nil {
+		x.definedEffects = new(sqlparse.SideEffects)
+	}
+	if e.definitions != nil {
+		x.definedEffects.Merge(*e.definitions)
+	}
+	if txEnded {
+		defined, x.definedEffects = x.definedEffects, nil
+	}
+	return defined
+}
+
+// checkMentioned schedules a query for custom parameters that a transaction has set for the first time.
+// The value ends with the transaction, but the server keeps the parameter defined, as an empty string.
+func (s *Session) checkMentioned(e *Effects) {
+	for _, name := range e.mentioned {
+		if _, known := s.Settings.current.Lookup(name); !known && strings.Contains(name, ".") {
+			e.unknown |= sqlparse.StateNamedSettings
+			e.customNames = append(e.customNames, name)
+		}
+	}
+}
+
+// applySetting applies one SET or RESET to the tracked settings. For RESET, the caller has
+// already sent the startup value to the server.
+func (s *Session) applySetting(set sqlparse.Setting, server *pool.Conn) {
+	value, given := set.Value, true
+	switch {
+	case set.ResetAll:
+		s.resetAll(server)
+		return
+	case set.Reset:
+		value, given = s.Settings.initial.Lookup(set.Name)
+		if !given && strings.Contains(set.Name, ".") {
+			given = true // A custom parameter stays defined on the server after RESET.
+			s.markDefaultUnknown(set.Name)
+		}
+	}
+	if given {
+		server.Settings = server.Settings.With(set.Name, value)
+		s.Settings.current = s.Settings.current.With(set.Name, value)
+	} else {
+		server.Settings = server.Settings.Without(set.Name)
+		s.Settings.current = s.Settings.current.Without(set.Name)
+	}
+	s.Settings.deriveTransactionDefaults()
+}
+
+// resetAll applies RESET ALL, which keeps the role and the session authorization (GUC_NO_RESET_ALL).
+func (s *Session) resetAll(server *pool.Conn) {
+	identity := pool.Settings{}
+	for _, name := range [...]string{pool.Role, pool.SessionAuthorization} {
+		if value, ok := s.Settings.current.Lookup(name); ok {
+			identity = identity.With(name, value)
+		}
+	}
+	s.resetToStartup(identity, server)
+}
+
+// resetToStartup returns the settings to those of the startup packet, except for those in keep. Custom
+// parameters, whose names contain a dot, stay defined on the server.
+func (s *Session) resetToStartup(keep pool.Settings, server *pool.Conn) {
+	reset := keep.Over(s.Settings.initial)
+	for _, e := range s.Settings.current.List() {
+		if _, given := reset.Lookup(e.Name); !given && strings.Contains(e.Name, ".") {
+			reset = reset.With(e.Name, "")
+			if e.Value != "" {
+				s.markDefaultUnknown(e.Name)
+			}
+		}
+	}
+	server.Settings, s.Settings.current = reset, reset
+	s.Settings.deriveTransactionDefaults()
+}
+
+// markDefaultUnknown schedules a query for a custom parameter that has been reset. Its value is usually
+// empty then, but the role, the database or a configuration file may provide a default, and the server
+// does not list such parameters.
+func (s *Session) markDefaultUnknown(name string) {
+	if !s.InSessionMode() {
+		s.OnServer.MarkUnknown(sqlparse.StateNamedSettings, name)
+	}
+}
+
+// noteUnknown records the state that has to be queried from the server. In session mode nothing is
+// recorded, because the session keeps its connection anyway.
+func (s *Session) noteUnknown(e *Effects) {
+	e.unknown |= e.releases & s.OnServer.held
+	if s.InSessionMode() || e.unknown == 0 {
+		return
+	}
+	s.OnServer.MarkUnknown(e.unknown&(unknownSettings|sqlparse.StateNamedSettings|unknownPins), e.customNames...)
+	s.OnServer.queryNames().statements = append(s.OnServer.queryNames().statements, e.preparedForFunctions...)
+}
+
+// OnTag updates the session for the command tag of a statement that creates or drops session state.
+// e holds the effects of its batch.
+func (s *Session) OnTag(tag string, e *Effects, server *pool.Conn) (settingsChanged bool) {
+	e.unparsed.onCommandComplete(tag)
+	switch {
+	case tag == "PREPARE":
+		if n, ok := e.popNaming(); ok {
+			s.PutStatement(n.name, n.Prepared)
+			server.Statements.Put(n.name, n.statement.Name, n.parseSeq)
+		} else if e.checkAllTags { // The statement's name is unknown.
+			e.pin = sqlparse.PinPrepare
+		}
+	case tag == "SET" && e.checkAllTags:
+		// It may have set a custom parameter, which the server does not list.
+		e.pin = sqlparse.PinSessionSet
+	case tag == "DEALLOCATE":
+		if n, ok := e.popNaming(); ok {
+			s.Statements.Remove(n.name)
+			server.Statements.Remove(n.name)
+		}
+	case tag == "DISCARD ALL":
+		s.OnServer.discardAll()
+		s.resetToStartup(pool.Settings{}, server)
+		e.unknown = 0
+		fallthrough
+	case strings.HasPrefix(tag, "DEALLOCATE ALL"):
+		server.Statements.Clear()
+		s.Statements.removeAll()
+		s.Statements.DropUnnamed()
+	}
+	return tag == "DISCARD ALL"
+}
+
+// popNaming removes and returns the effect of the PREPARE or DEALLOCATE that has just completed.
+func (e *Effects) popNaming() (nameChange, bool) {
+	if len(e.nameChanges) == 0 {
+		return nameChange{}, false
+	}
+	n := e.nameChanges[0]
+	e.nameChanges = e.nameChanges[1:]
+	return n, true
+}
+
+// StartupValuesReset returns the startup packet's values for the settings that the batch has reset and
+// not set again.
+func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
+	if e.discards {
+		return s.initial.List()
+	}
+	var reset pool.Settings
+	for _, set := range slices.Concat(e.settings, e.uncertain) {
+		value, given := s.initial.Lookup(set.Name)
+		switch {
+		case set.ResetAll:
+			reset = s.initial
+		case set.Local || !given:
+		case set.Reset:
+			reset = reset.With(set.Name, value)
+		default:
+			reset = reset.Without(set.Name)
+		}
+	}
+	return reset.List()
+}

@@ -1,0 +1,170 @@
+package state
+
+import (
+	"cmp"
+
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// Transaction is the state of the session's transaction as the client sees it.
+type Transaction struct {
+	status wire.TxStatus
+	wrote  bool
+	ranDDL bool // ranDDL is set if the transaction may have created or altered tables.
+	// constantsDiffer is set if the transaction changed how constants are read; see
+	// effects.ChangesConstants.
+	constantsDiffer bool
+	block           block
+	lost            lossState   // lost says whether the transaction was lost with its server connection.
+	lossErr         *wire.Error // lossErr is the last error from the lost connection, or nil.
+
+	// definedEffects holds the possible side effects of the functions that the transaction defined. It
+	// is nil unless the transaction has invalidated the catalog snapshot.
+	definedEffects *sqlparse.SideEffects
+}
+
+func (x *Transaction) Status() wire.TxStatus                 { return x.status }
+func (x *Transaction) Wrote() bool                           { return x.wrote }
+func (x *Transaction) RanDDL() bool                          { return x.ranDDL }
+func (x *Transaction) ConstantsDiffer() bool                 { return x.constantsDiffer }
+func (x *Transaction) DefinedEffects() *sqlparse.SideEffects { return x.definedEffects }
+
+// block describes the client's transaction block. It is movable if pgherd answered BEGIN itself, and any
+// statements since then have only read. Such a block can be restarted on another connection at any time,
+// because READ COMMITTED takes a new snapshot for each statement.
+type block struct {
+	movable bool // movable is false if the block is tied to a connection, or if there is no block.
+	// hasSnapshot is set once the block has read, which makes it too late for SET TRANSACTION ISOLATION
+	// LEVEL.
+	hasSnapshot bool
+	modes       sqlparse.Modes
+}
+
+// lossState says whether the transaction was lost, and whether the client has been told.
+type lossState uint8
+
+const (
+	notLost        lossState = iota
+	lostUnreported           // the client's next request gets the reason as an error
+	lostReported             // the client knows the reason; further requests get PostgreSQL's 25P02
+)
+
+// Movable reports whether a transaction block is open that can continue on another server connection.
+func (x *Transaction) Movable() bool { return x.block.movable }
+
+// Tied reports whether a transaction block is open that cannot.
+func (x *Transaction) Tied() bool { return x.status != wire.TxIdle && !x.block.movable }
+
+// Modes returns the modes of a movable block.
+func (x *Transaction) Modes() sqlparse.Modes { return x.block.modes }
+
+// HasSnapshot reports whether a movable block has read.
+func (x *Transaction) HasSnapshot() bool { return x.block.hasSnapshot }
+
+// NoteSnapshot records a read of a movable block that no server has run.
+func (x *Transaction) NoteSnapshot() { x.block.hasSnapshot = true }
+
+// IsLost reports whether the transaction was lost with its server connection.
+func (x *Transaction) IsLost() bool { return x.lost != notLost }
+
+// LostWrites reports whether the transaction has written and was lost, and the client does not know.
+func (x *Transaction) LostWrites() bool { return x.lost == lostUnreported && x.wrote }
+
+// ForgetWrites is called once routing has recorded the writes of a transaction that has ended.
+func (x *Transaction) ForgetWrites() { x.wrote = false }
+
+// Begin records a BEGIN that has not been sent to any server.
+func (x *Transaction) Begin(m sqlparse.Modes) {
+	x.status, x.block = wire.TxActive, block{movable: true, modes: m}
+}
+
+// End records a COMMIT or ROLLBACK that pgherd answered itself.
+func (x *Transaction) End() { x.status, x.block, x.lost = wire.TxIdle, block{}, notLost }
+
+// Fail marks an open block that has no server connection as failed, and returns the status to report to
+// the client.
+func (x *Transaction) Fail() wire.TxStatus {
+	if x.status != wire.TxIdle {
+		x.lost, x.status, x.block = lostReported, wire.TxFailed, block{}
+	}
+	return x.status
+}
+
+// MarkLost records that the transaction's server connection was lost. lastErr is the server's final
+// error, or nil.
+func (x *Transaction) MarkLost(lastErr *wire.Error) {
+	x.lost, x.status, x.block, x.lossErr = lostUnreported, wire.TxFailed, block{}, lastErr
+}
+
+// MarkLossReported records that the client has been told of the loss, and returns the status to report.
+// If the outcome is known, an open transaction has failed, and the client must still end it.
+func (x *Transaction) MarkLossReported(known bool) wire.TxStatus {
+	after := wire.TxIdle
+	if x.status != wire.TxIdle && known {
+		x.lost, after = lostReported, wire.TxFailed
+	}
+	x.status, x.wrote, x.block = after, false, block{}
+	return after
+}
+
+// Advance records a completed batch.
+func (x *Transaction) Advance(status wire.TxStatus, wrote bool) {
+	x.status, x.wrote = status, x.wrote || wrote
+}
+
+// UpdateBlock updates the block after a batch, and reports whether the block is tied to its server
+// connection. When a failed transaction is chained, PostgreSQL drops its modes, including READ ONLY,
+// except those that a later BEGIN sets. The new block therefore cannot stay tied to a standby.
+func (x *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChange, onStandby bool) (tied bool) {
+	switch {
+	case e.ends && x.status == wire.TxFailed && status == wire.TxActive && onStandby:
+		x.block = block{movable: true, modes: e.modes}
+		return false
+	case status == wire.TxIdle:
+		x.block = block{}
+	case status == wire.TxFailed || j.BindsServer || j.Begin == nil && !x.block.movable:
+		x.block.tie(e, status)
+	case j.Begin != nil:
+		x.block = block{movable: true, hasSnapshot: j.TakesSnapshot, modes: j.Begin.Modes}
+	default:
+		x.block.hasSnapshot = x.block.hasSnapshot || j.TakesSnapshot
+	}
+	return j.BindsServer
+}
+
+// tie updates the block after a batch that leaves it tied to its server connection.
+func (b *block) tie(e *Effects, status wire.TxStatus) {
+	if b.movable = false; e.ends || !b.hasSnapshot {
+		b.modes.Isolation = cmp.Or(e.isolation, b.modes.Isolation)
+		b.hasSnapshot = e.takesSnapshot && status == wire.TxActive
+	}
+}
+
+// KeepsSnapshot reports whether the session's transaction has taken the snapshot that all its statements
+// use, so that later commits cannot affect what it reads.
+func (s *Session) KeepsSnapshot() bool {
+	return s.Tx.block.hasSnapshot && cmp.Or(s.Tx.block.modes.Isolation, s.Settings.isolation) == sqlparse.RepeatableRead
+}
+
+// BlockChange is what the current batch does to its transaction block.
+type BlockChange struct {
+	BindsServer   bool // BindsServer is set if the batch ties the block to its server connection.
+	TakesSnapshot bool // TakesSnapshot is set if the batch takes a snapshot.
+	// Begin is the batch's BEGIN, if it opens a block that can still move to another connection.
+	Begin *sqlparse.Facts
+}
+
+// LossError returns the error that reports the loss on the first call, and PostgreSQL's error for a
+// failed transaction on later calls.
+func (x *Transaction) LossError() *wire.Error {
+	if x.lost != lostUnreported {
+		return pgerr.Aborted()
+	}
+	if x.MarkLossReported(true); x.lossErr != nil {
+		return x.lossErr
+	}
+	return wire.Errorf("40001", "the node was lost in the middle of the transaction, which was rolled back").
+		WithHint("Retry the transaction.")
+}
