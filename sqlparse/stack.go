@@ -1,3 +1,8 @@
+// With -trimpath, Go's build cache shares the output of cgo among checkouts, although that output names
+// this file by its absolute path. go vet opens that path, and fails if the checkout has been deleted.
+// The directive below makes it open the generated file instead.
+
+//line stack.cgo1.go:6
 package sqlparse
 
 // PostgreSQL's parser recurses on the stack of the calling thread. The C library derives the size of
