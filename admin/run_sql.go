@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/jackc/pgproto3/v2"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // RunSQL runs one query string in an in-process console session and calls onMessage for each message of
@@ -29,8 +31,8 @@ func (c *Console) RunSQL(ctx context.Context, user string, forceAdmin bool, sql 
 		return err
 	}
 	for {
-		m, err := frontend.Receive()
-		if err != nil {
+		var m pgproto3.BackendMessage
+		if err := wire.RecoverDecode(func() (err error) { m, err = frontend.Receive(); return err }); err != nil {
 			return err
 		}
 		if _, ready := m.(*pgproto3.ReadyForQuery); ready {

@@ -4,6 +4,9 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "17 4 * * 1" # A vulnerability can be published while the code does not change.
+  workflow_call: # release.yml runs these jobs first.
 
 permissions:
   contents: read
@@ -16,11 +19,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        postgres: [13, 19] # the oldest and the newest supported version
+        postgres: [13, 15, 18, 19] # 13 and 19 are the oldest and the newest supported version.
     env:
       POSTGRES: ${{ matrix.postgres }}
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
@@ -34,3 +39,15 @@ jobs:
       - name: Run all checks and tests
         # The tests that cut the network need root for their network namespaces.
         run: sudo --preserve-env=CI env "PATH=$PATH" "PGHERD_TEST_BIN=/usr/lib/postgresql/$POSTGRES/bin" .ci/run
+
+  vulnerabilities:
+    name: govulncheck
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26" # Releases are built with the newest patch release, not with that of go.mod.
+          check-latest: true
+      - run: scripts/vulncheck.sh

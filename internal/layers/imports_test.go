@@ -1,10 +1,13 @@
 package layers
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -34,6 +37,8 @@ var rules = []struct{ from, to, reason string }{
 type goPackage struct {
 	ImportPath string
 	Imports    []string
+	Dir        string
+	GoFiles    []string
 }
 
 // inTree reports whether a package of this module, or a directory above it, matches the pattern.
@@ -90,7 +95,7 @@ func TestRulesMatchTrees(t *testing.T) {
 // listPackages returns all packages of this module.
 func listPackages(t *testing.T) []goPackage {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-json=ImportPath,Imports", module+"...")
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-json=ImportPath,Imports,Dir,GoFiles", module+"...")
 	out, err := cmd.Output()
 	if err != nil {
 		exit := new(exec.ExitError)
@@ -136,5 +141,31 @@ func TestDecisionCoreImportsNoIO(t *testing.T) {
 				t.Errorf("%s imports %s", pending[i], path)
 			}
 		}
+	}
+}
+
+// TestOldDecodersAreGuarded checks what SECURITY.md says about pgproto3/v2: a file that decodes messages
+// with that library does so through wire.RecoverDecode.
+func TestOldDecodersAreGuarded(t *testing.T) {
+	decodes := regexp.MustCompile(`pgproto3\.New(Front|Back)end\(|\.Decode\(`)
+	guarded := 0
+	for _, p := range listPackages(t) {
+		for _, name := range p.GoFiles {
+			text, err := os.ReadFile(filepath.Join(p.Dir, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !bytes.Contains(text, []byte(`"github.com/jackc/pgproto3/v2"`)) {
+				continue
+			}
+			guards := bytes.Count(text, []byte("wire.RecoverDecode("))
+			if len(decodes.FindAll(text, -1)) > guards {
+				t.Errorf("%s/%s decodes with pgproto3/v2 without wire.RecoverDecode", p.ImportPath, name)
+			}
+			guarded += guards
+		}
+	}
+	if guarded == 0 {
+		t.Error("no file decodes with pgproto3/v2; update SECURITY.md and scripts/vulncheck.sh")
 	}
 }
