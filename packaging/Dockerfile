@@ -1,11 +1,13 @@
-# Build the image with: docker build -f packaging/Dockerfile -t pgherd:0.1.0 .
-# docs/containers.md describes how to run it.
+# Build the image with: docker build -f packaging/Dockerfile -t pgherd:0.2.0 .
+# docs/kubernetes.md describes how to run it.
 FROM golang:1.26-bookworm AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN go build -trimpath -buildvcs=false -ldflags=-s -o /pgherd ./cmd/pgherd && mkdir /state
+# COMMIT is what scripts/version.sh prints. pgherd reports it after its release number.
+ARG COMMIT
+RUN go build -trimpath -buildvcs=false -ldflags "-s -X main.commit=$COMMIT" -o /pgherd ./cmd/pgherd && mkdir /state
 
 FROM gcr.io/distroless/base-debian12:nonroot
 COPY --from=build /pgherd /usr/bin/pgherd

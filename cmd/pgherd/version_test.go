@@ -2,8 +2,9 @@ package main
 
 import (
 	"os"
+	"path/filepath"
+	"regexp"
 	"runtime/debug"
-	"strings"
 	"testing"
 )
 
@@ -22,13 +23,27 @@ func TestVersionNamesTheCommit(t *testing.T) {
 	}
 }
 
-// TestImageTags checks that the examples name the image of this release.
+// TestImageTags checks that the chart, the examples and the manual name this release.
 func TestImageTags(t *testing.T) {
 	t.Parallel()
-	for file, want := range map[string]string{"helm/Chart.yaml": `appVersion: "` + release + `"`, "Dockerfile": "-t pgherd:" + release + " ",
-		"kubernetes.yaml": "image: pgherd:" + release, "compose.yaml": "image: pgherd:" + release, "../docs/containers.md": "-t pgherd:" + release + " "} {
-		if text, _ := os.ReadFile("../../packaging/" + file); !strings.Contains(string(text), want) {
-			t.Errorf("%s lacks %q", file, want)
+	tag := regexp.MustCompile(`(?m)(?:pgherd:|^version: |^appVersion: ")(\d+\.\d+\.\d+)`)
+	for _, pattern := range []string{"packaging/helm/Chart.yaml", "packaging/Dockerfile", "packaging/*.yaml", "docs/*.md"} {
+		files, _ := filepath.Glob("../../" + pattern)
+		found := 0
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range tag.FindAllStringSubmatch(string(text), -1) {
+				found++
+				if m[1] != release {
+					t.Errorf("%s has %q, but the release is %s", file, m[0], release)
+				}
+			}
+		}
+		if found == 0 {
+			t.Errorf("%s names no release", pattern)
 		}
 	}
 }
