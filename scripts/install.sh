@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the pgherd binary, its systemd unit and its manual, for make install and the packages.
+# Installs the pgherd binary, its systemd unit, its manual and its dashboards, for make install and the packages.
 #
 # Usage: scripts/install.sh BINARY DESTDIR PREFIX
 set -euo pipefail
@@ -14,4 +14,5 @@ sed "s|@PREFIX@|$prefix|g" packaging/systemd/pgherd.service | install -m 644 /de
 install -m 644 packaging/systemd/pgherd.sysusers "$to/lib/sysusers.d/pgherd.conf"
 install -m 644 ./*.md LICENSE pgherd.example.yaml "$to/share/doc/pgherd"
 install -m 644 docs/* "$to/share/doc/pgherd/docs"
+install -D -m 644 -t "$to/share/doc/pgherd/dashboards" dashboards/alerts.yaml dashboards/grafana.json
 install -m 644 packaging/systemd/local.conf "$to/share/doc/pgherd/systemd"
