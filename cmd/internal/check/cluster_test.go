@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 )
 
 func TestOneCluster(t *testing.T) {
@@ -72,5 +73,34 @@ func TestLag(t *testing.T) {
 		"node 3 (h:5432): 0 bytes behind node 1\n"
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)
+	}
+}
+
+// TestMissingRights checks the output for three nodes whose monitor role was created with failover=off.
+func TestMissingRights(t *testing.T) {
+	t.Parallel()
+	withheld := privilege.All(15).For(privilege.Failover, privilege.SyncReplication, privilege.Demote, privilege.BaseBackup, privilege.Rewind)
+	for _, c := range []struct {
+		failover config.Failover
+		lines    int
+		want     string
+		fails    bool
+	}{
+		{config.Failover{}, 1, `note: role "mon" lacks privileges for PROMOTE NODE;`, false},
+		{config.Failover{Auto: true}, 4, `nodes 0, 1, 2: failover, PROMOTE NODE: role "mon" lacks pg_checkpoint; REPLICATION`, true},
+		{config.Failover{AutoRecover: config.AutoRecoverFollow}, 4, `ALTER ROLE "mon" REPLICATION`, false},
+		{config.Failover{Synchronous: 1}, 3, `nodes 0, 1, 2: failover.synchronous: role "mon" lacks ALTER SYSTEM`, true},
+	} {
+		cfg := &config.Config{Nodes: make([]config.Node, 3), Failover: c.failover}
+		cfg.Monitor.User = "mon"
+		var nodes []nodeCheck
+		for id := range cluster.NodeID(3) {
+			nodes = append(nodes, nodeCheck{Node: cluster.Node{ID: id}, missingRights: withheld})
+		}
+		var out strings.Builder
+		checkRights(cfg, nodes, &out)
+		if text := out.String(); strings.Count(text, "\n") != c.lines || !strings.Contains(text, c.want) || nodes[2].failed != c.fails {
+			t.Errorf("%+v: failed is %v, and the output is:\n%s", c.failover, nodes[2].failed, text)
+		}
 	}
 }

@@ -58,9 +58,9 @@ func checkNodes(ctx context.Context, cfg *config.Config, out io.Writer) error {
 		err := c.queryNode(ctx, monitor)
 		c.print(out, "", fmt.Sprintf("PostgreSQL %s, %s, at %s", c.version, c.role, c.lsn), err)
 		c.checkPositions(cfg, out)
-		c.checkRights(cfg, out)
 		nodes = append(nodes, c)
 	}
+	checkRights(cfg, nodes, out)
 	printLag(nodes, out)
 	clusterErr := compareNodes(nodes, cfg.Failover, out)
 	major := slices.MaxFunc(nodes, func(a, b nodeCheck) int { return a.major - b.major }).major

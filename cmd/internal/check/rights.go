@@ -1,9 +1,10 @@
 package check
 
 import (
-	"errors"
+	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -41,26 +42,77 @@ func (c *nodeCheck) rightsUses(cfg *config.Config) []rightsUse {
 	return list
 }
 
-// checkRights prints the privileges that the monitor user lacks. With a single node, only
-// wal.synchronous needs any.
-func (c *nodeCheck) checkRights(cfg *config.Config, out io.Writer) {
-	if c.failed || len(cfg.Nodes) < 2 && !cfg.WAL.Synchronous {
-		return
-	}
-	login := wiring.Monitor(cfg)
-	for _, p := range c.rightsUses(cfg) {
-		missing := c.missingRights.For(p.part)
-		if c.Access.HasHostAccess() {
-			missing = missing.Without(privilege.Failover).Without(privilege.SyncReplication) // pgherd does this work on the host instead.
-		}
-		if len(missing) == 0 {
+// rightsGap is a feature for which the monitor user lacks the same privileges on some nodes.
+type rightsGap struct {
+	rightsUse
+	missing privilege.Missing
+	nodes   []*nodeCheck
+}
+
+// findRightsGaps groups the nodes' missing privileges. Privileges are replicated, so the nodes usually
+// lack the same ones. With a single node, only wal.synchronous needs any.
+func findRightsGaps(cfg *config.Config, nodes []nodeCheck) []rightsGap {
+	var gaps []rightsGap
+	for i := range nodes {
+		c := &nodes[i]
+		if c.failed || len(cfg.Nodes) < 2 && !cfg.WAL.Synchronous {
 			continue
 		}
-		text := missing.Problem(login.User) + "\n" + missing.Remedy(login.User, login.Database)
-		if p.required {
-			c.print(out, p.prefix, "", errors.New(text))
-		} else {
-			c.print(out, p.prefix, text, nil)
+		for _, use := range c.rightsUses(cfg) {
+			missing := c.missingRights.For(use.part)
+			if c.Access.HasHostAccess() {
+				missing = missing.Without(privilege.Failover).Without(privilege.SyncReplication) // pgherd does this work on the host instead.
+			}
+			if len(missing) == 0 {
+				continue
+			}
+			if at := slices.IndexFunc(gaps, func(g rightsGap) bool { return g.rightsUse == use && slices.Equal(g.missing, missing) }); at >= 0 {
+				gaps[at].nodes = append(gaps[at].nodes, c)
+			} else {
+				gaps = append(gaps, rightsGap{use, missing, []*nodeCheck{c}})
+			}
 		}
 	}
+	return gaps
+}
+
+// checkRights prints the privileges that the monitor user lacks, and marks the nodes that lack a required
+// one as failed. A user who has turned off automatic failover and recovery usually withholds their
+// privileges on purpose, so one line then names the commands that need them.
+func checkRights(cfg *config.Config, nodes []nodeCheck, out io.Writer) {
+	login := wiring.Monitor(cfg)
+	automatic := cfg.Failover.Auto || cfg.Failover.AutoRecover != config.AutoRecoverOff
+	var commands []string
+	for _, g := range findRightsGaps(cfg, nodes) {
+		if !g.required && !automatic {
+			commands = append(commands, g.command())
+			continue
+		}
+		var ids []string
+		for _, c := range g.nodes {
+			c.failed = c.failed || g.required
+			ids = append(ids, fmt.Sprint(c.ID))
+		}
+		lines := []string{g.missing.Problem(login.User), g.missing.Remedy(login.User, login.Database)}
+		for _, line := range lines {
+			if len(ids) == 1 {
+				g.nodes[0].print(out, g.prefix, line, nil)
+			} else {
+				fmt.Fprintf(out, "nodes %s: %s%s\n", strings.Join(ids, ", "), g.prefix, line)
+			}
+		}
+	}
+	if len(commands) > 0 {
+		slices.Sort(commands)
+		fmt.Fprintf(out, "note: role %q lacks privileges for %s; the script that pgherd role prints grants them\n",
+			login.User, strings.Join(slices.Compact(commands), " and "))
+	}
+}
+
+// command returns the console command that needs the privileges of an optional feature.
+func (u rightsUse) command() string {
+	if u.part == privilege.BaseBackup || u.part == privilege.Rewind {
+		return "RECOVER NODE"
+	}
+	return "PROMOTE NODE"
 }
