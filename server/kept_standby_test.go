@@ -35,8 +35,7 @@ func TestKeptStandby(t *testing.T) {
 	rows := 0
 	counted := func(n int) string { return "T D:" + strconv.Itoa(n) + " C:SELECT_1 Z:T" }
 	writeBehindPause := func() {
-		mustExec(t, standby, "select pg_wal_replay_pause()")
-		await(t, func() bool { return query[string](t, standby, "select pg_get_wal_replay_pause_state()") == "paused" })
+		r.cluster.PauseReplay(1)
 		writer.do("insert into t values ('new')", "C:INSERT_0_1 Z:I")
 		rows++
 	}

@@ -53,7 +53,7 @@ func relocateServer(t *testing.T, c *pgtest.TestCluster, dest string) {
 		t.Fatal(err)
 	}
 	linkEntries(t, c.BinDir(), dest, "postgres")
-	linkEntries(t, filepath.Dir(c.BinDir()), dest, "bin")
+	linkEntries(t, filepath.Dir(c.BinDir()), dest, "bin", "share") // Except on Debian, share is next to bin.
 	linkEntries(t, share, dest, "extension")
 	linkEntries(t, filepath.Join(share, "extension"), dest, "pgherd_recovery.control", "pgherd_recovery--1.0.sql")
 	if out, err := exec.Command("cp", filepath.Join(c.BinDir(), "postgres"), dest+c.BinDir()).CombinedOutput(); err != nil {

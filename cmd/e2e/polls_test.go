@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"strings"
+	"regexp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -18,17 +21,32 @@ import (
 // polls returns how many times a node has run a polling query.
 func (r *rig) polls(id cluster.NodeID, text string) (calls int) {
 	r.Helper()
-	first, _, _ := strings.Cut(text, "\n")
 	conn, err := r.cluster.Connect(r.Context(), id, "bench")
 	if err != nil {
 		r.Fatal(err)
 	}
 	defer conn.Close(r.Context())
-	err = conn.QueryRow(r.Context(), "SELECT coalesce(sum(calls), 0)::int FROM pg_stat_statements WHERE starts_with(query, $1)", first).Scan(&calls)
+	var recorded string
+	var n int
+	rows, _ := conn.Query(r.Context(), "SELECT query, calls FROM pg_stat_statements")
+	_, err = pgx.ForEachRow(rows, []any{&recorded, &n}, func() error {
+		if slices.Equal(calledFunctions(recorded), calledFunctions(text)) {
+			calls += n
+		}
+		return nil
+	})
 	if err != nil {
 		r.Fatal(err)
 	}
 	return calls
+}
+
+var sqlComment, functionCall = regexp.MustCompile(`--.*`), regexp.MustCompile(`\w+\(`)
+
+// calledFunctions identifies a query in pg_stat_statements, which replaces its constants and, since
+// PostgreSQL 18, omits its leading comment.
+func calledFunctions(query string) []string {
+	return functionCall.FindAllString(sqlComment.ReplaceAllString(query, ""), -1)
 }
 
 // TestPollRate checks that pgherd polls each node about once a second while no session needs a WAL

@@ -78,6 +78,11 @@ func TestTwoStageRecovery(t *testing.T) {
 	for name, install := range map[string]string{"pgherd_recovery": sql.RecoveryFunctions, "pgpool_recovery": "CREATE EXTENSION pgpool_recovery"} {
 		t.Run(name, func(t *testing.T) {
 			r := startRig(t, 1, twoStage, pgtest.WithShape(pgtest.Managed())) // The scripts support only this layout.
+			// scripts/setup.sh installs Pgpool-II's extension for Debian's builds. Other builds may lack it.
+			if name == "pgpool_recovery" && !strings.HasPrefix(r.cluster.BinDir(), "/usr/lib/postgresql/") &&
+				r.queryInt(0, "SELECT count(*) FROM pg_available_extensions WHERE name = $1", name) == 0 {
+				t.Skipf("the PostgreSQL in %s does not have Pgpool-II's extension", r.cluster.BinDir())
+			}
 			r.awaitStreaming()
 			r.loseStandby()
 			if out := r.mustPSQL("pgpool", "EXPLAIN RECOVER NODE 1 WITH (two_stage)"); !strings.Contains(out, "refused|1|database bench of node 0 has no function") ||

@@ -47,7 +47,7 @@ func SSHD(t testing.TB) *SSHServer {
 		IdentityFile: filepath.Join(base, "id_ed25519"), KnownHostsFile: filepath.Join(base, "known_hosts"),
 		Options: []string{"GlobalKnownHostsFile=/dev/null"}, Socket: filepath.Join(base, "mux")}
 	s.writeKeys()
-	s.serve()
+	s.serve(system.bin)
 	return s
 }
 
@@ -130,15 +130,18 @@ func (s *SSHServer) Kill() {
 	_, _ = s.localHost.Run(s.t.Context(), host.Command{Path: "kill", Args: append([]string{"-KILL"}, pids...)})
 }
 
-func (s *SSHServer) serve() {
+// serve starts sshd. Its sessions have bin in their PATH, so that pgherd finds a PostgreSQL that is not
+// in a distribution's directory.
+func (s *SSHServer) serve(bin string) {
 	s.t.Helper()
 	pam := "no"
 	if os.Geteuid() == 0 { // Without PAM, an account that has no password counts as locked.
 		pam = "yes"
 	}
 	config := fmt.Sprintf("ListenAddress %s\nPort %d\nHostKey %s\nAuthorizedKeysFile %s\n"+
-		"StrictModes no\nUsePAM %s\nPidFile %s\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n",
-		s.Host, s.Port, s.file("host_key"), s.file("authorized_keys"), pam, s.file("pid"))
+		"StrictModes no\nUsePAM %s\nPidFile %s\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n"+
+		"SetEnv \"PATH=/usr/bin:/bin:%s\"\n",
+		s.Host, s.Port, s.file("host_key"), s.file("authorized_keys"), pam, s.file("pid"), bin)
 	s.must(s.localHost.WriteFile(s.file("sshd_config"), []byte(config), 0o600))
 	ctx, stop := context.WithCancel(context.Background())
 	var wait sync.WaitGroup
