@@ -39,12 +39,12 @@ func (c fleetConsole) Members() (all []admin.Member) {
 }
 
 func (c fleetConsole) AddMember(ctx context.Context, name, address string, progress func(string)) error {
-	_, err := c.m.CallLeader(ctx, leaderCommand{Action: "add member", Member: name, Address: address}, progress)
+	_, err := c.m.CallLeader(ctx, leaderCommand{Action: addMember, Member: name, Address: address}, progress)
 	return err
 }
 
 func (c fleetConsole) RemoveMember(ctx context.Context, name string, progress func(string)) error {
-	_, err := c.m.CallLeader(ctx, leaderCommand{Action: "remove member", Member: name}, progress)
+	_, err := c.m.CallLeader(ctx, leaderCommand{Action: removeMember, Member: name}, progress)
 	return err
 }
 

@@ -12,3 +12,15 @@ func TestFleetMessageFormats(t *testing.T) {
 	t.Parallel()
 	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"order": leaderCommand{}, "outcome": leaderResult{}, "command": remoteCommand{}})
 }
+
+// TestReleasedActions checks that the leader knows every command that a member of an earlier version sends.
+func TestReleasedActions(t *testing.T) {
+	t.Parallel()
+	for _, name := range []action{"promote", "attach", "detach", "detach gracefully", "restart", "pause failover", "resume failover",
+		"examine", "explain promote", "changes", "recover", "kill recovery", "explain recover", "check recovery", "jobs",
+		"add member", "remove member", "change rule"} {
+		if actions[name] == nil {
+			t.Errorf("the command %q is not declared", name)
+		}
+	}
+}

@@ -47,7 +47,7 @@ func (g fleetGuards) Rules() []report.RuleStatus { return g.m.rules[g.cluster].R
 
 // ChangeRule returns when the change is committed and every member has confirmed it or failed to answer.
 func (g fleetGuards) ChangeRule(ctx context.Context, change report.RuleChange, progress func(string)) error {
-	x, err := leaderProxy{g.m}.call(ctx, leaderCommand{Action: "change rule", Cluster: g.cluster, RuleChange: change}, progress)
+	x, err := leaderProxy{g.m}.call(ctx, leaderCommand{Action: changeRule, Cluster: g.cluster, RuleChange: change}, progress)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 
 // leaderCommand is a command that the leader executes. Action determines which other fields are used.
 type leaderCommand struct {
-	Action  string               `json:"Do"`
+	Action  action               `json:"Do"`
 	Node    cluster.NodeID       `json:"Node"`
 	Mode    report.PromoteMode   `json:"Mode,omitempty"`
 	Options admin.RecoverOptions `json:"How,omitzero"`
@@ -37,56 +37,105 @@ type leaderResult struct {
 	RulesVersion uint64              `json:"RulesVersion,omitempty"`
 }
 
+// These are the commands that a member forwards to the leader. Members of other versions send and expect the
+// same names, so a name must never change.
+var (
+	promote = declare("promote", func(ctx context.Context, e *execution) error {
+		return e.cluster.Promote(ctx, e.Node, e.Mode, e.progress)
+	})
+	attach = declare("attach", func(ctx context.Context, e *execution) error {
+		return e.cluster.Attach(ctx, e.Node)
+	})
+	detach = declare("detach", func(ctx context.Context, e *execution) error {
+		return e.cluster.Detach(ctx, e.Node)
+	})
+	detachGracefully = declare("detach gracefully", func(ctx context.Context, e *execution) error {
+		return e.cluster.DetachGracefully(ctx, e.Node, e.progress)
+	})
+	restart = declare("restart", func(ctx context.Context, e *execution) error {
+		return e.cluster.Restart(ctx, e.Node, e.progress)
+	})
+	pauseFailover = declare("pause failover", func(ctx context.Context, e *execution) error {
+		return e.cluster.PauseFailover(ctx)
+	})
+	resumeFailover = declare("resume failover", func(ctx context.Context, e *execution) error {
+		return e.cluster.ResumeFailover(ctx)
+	})
+	examine = declare("examine", func(ctx context.Context, e *execution) error {
+		e.result.Concerns = e.cluster.Examine(ctx)
+		return nil
+	})
+	explainPromote = declare("explain promote", func(ctx context.Context, e *execution) (err error) {
+		e.result.Plan, err = e.cluster.Explain(ctx, e.Node, e.Mode)
+		return err
+	})
+	listChanges = declare("changes", func(ctx context.Context, e *execution) (err error) {
+		e.result.Changes, err = e.cluster.Changes(ctx)
+		return err
+	})
+	recoverNode = declare("recover", func(ctx context.Context, e *execution) error {
+		return e.recovery.Recover(ctx, e.Node, e.Options, e.progress)
+	})
+	killRecovery = declare("kill recovery", func(ctx context.Context, e *execution) error {
+		return e.recovery.KillRecovery(ctx, e.Node)
+	})
+	explainRecover = declare("explain recover", func(ctx context.Context, e *execution) (err error) {
+		e.result.Plan, err = e.recovery.ExplainRecover(ctx, e.Node, e.Options)
+		return err
+	})
+	checkRecovery = declare("check recovery", func(ctx context.Context, e *execution) error {
+		return e.recovery.Check(ctx, e.Node)
+	})
+	listJobs = declare("jobs", func(_ context.Context, e *execution) error {
+		e.result.Jobs = e.recovery.RecoveryJobs()
+		return nil
+	})
+	addMember = declare("add member", func(ctx context.Context, e *execution) error {
+		return e.leader.Add(ctx, e.Member, e.Address, e.progress)
+	})
+	removeMember = declare("remove member", func(ctx context.Context, e *execution) error {
+		return e.leader.removeMember(ctx, e.Member, e.progress)
+	})
+	changeRule = declare("change rule", func(_ context.Context, e *execution) (err error) {
+		e.result.RulesVersion, err = e.leader.commitRuleChange(e.Cluster, e.RuleChange)
+		return err
+	})
+)
+
+// action is the name of a command in the messages between members.
+type action string
+
+// actions has the function that the leader runs for each command.
+var actions = map[action]func(context.Context, *execution) error{}
+
+// declare adds a command to actions.
+func declare(name action, run func(context.Context, *execution) error) action {
+	actions[name] = run
+	return name
+}
+
+// execution is a command while the leader executes it.
+type execution struct {
+	leaderCommand
+	leader   *Member
+	cluster  admin.Cluster
+	recovery admin.Recovery
+	progress func(string)
+	result   leaderResult
+}
+
 // executeLeaderCommand decodes and executes a leaderCommand on the leader.
 func (m *Member) executeLeaderCommand(ctx context.Context, data json.RawMessage, progress func(string)) (any, error) {
-	var o leaderCommand
-	if err := json.Unmarshal(data, &o); err != nil {
+	e := execution{leader: m, cluster: m.local.Cluster, recovery: m.local.Recovery, progress: progress}
+	if err := json.Unmarshal(data, &e.leaderCommand); err != nil {
 		return nil, err
 	}
-	var x leaderResult
-	var err error
-	c, r := m.local.Cluster, m.local.Recovery
-	switch o.Action {
-	case "promote":
-		err = c.Promote(ctx, o.Node, o.Mode, progress)
-	case "attach":
-		err = c.Attach(ctx, o.Node)
-	case "detach":
-		err = c.Detach(ctx, o.Node)
-	case "detach gracefully":
-		err = c.DetachGracefully(ctx, o.Node, progress)
-	case "restart":
-		err = c.Restart(ctx, o.Node, progress)
-	case "pause failover":
-		err = c.PauseFailover(ctx)
-	case "resume failover":
-		err = c.ResumeFailover(ctx)
-	case "examine":
-		x.Concerns = c.Examine(ctx)
-	case "explain promote":
-		x.Plan, err = c.Explain(ctx, o.Node, o.Mode)
-	case "changes":
-		x.Changes, err = c.Changes(ctx)
-	case "recover":
-		err = r.Recover(ctx, o.Node, o.Options, progress)
-	case "kill recovery":
-		err = r.KillRecovery(ctx, o.Node)
-	case "explain recover":
-		x.Plan, err = r.ExplainRecover(ctx, o.Node, o.Options)
-	case "check recovery":
-		err = r.Check(ctx, o.Node)
-	case "jobs":
-		x.Jobs = r.RecoveryJobs()
-	case "add member":
-		err = m.Add(ctx, o.Member, o.Address, progress)
-	case "remove member":
-		err = m.removeMember(ctx, o.Member, progress)
-	case "change rule":
-		x.RulesVersion, err = m.commitRuleChange(o.Cluster, o.RuleChange)
-	default:
-		err = fmt.Errorf("the fleet leader runs pgherd %s, which does not support the command %q", m.version, o.Action)
+	run := actions[e.Action]
+	if run == nil {
+		return nil, fmt.Errorf("the fleet leader runs pgherd %s, which does not support the command %q", m.version, e.Action)
 	}
-	return x, err
+	err := run(ctx, &e)
+	return e.result, err
 }
 
 // leaderProxy stands in for both engines in the admin console. It sends commands that concern the
@@ -110,70 +159,70 @@ func (c leaderProxy) execute(ctx context.Context, o leaderCommand, progress func
 }
 
 func (c leaderProxy) Promote(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: "promote", Node: node, Mode: mode}, progress)
+	return c.execute(ctx, leaderCommand{Action: promote, Node: node, Mode: mode}, progress)
 }
 
 func (c leaderProxy) Attach(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: "attach", Node: node}, nil)
+	return c.execute(ctx, leaderCommand{Action: attach, Node: node}, nil)
 }
 
 func (c leaderProxy) Detach(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: "detach", Node: node}, nil)
+	return c.execute(ctx, leaderCommand{Action: detach, Node: node}, nil)
 }
 
 func (c leaderProxy) DetachGracefully(ctx context.Context, node cluster.NodeID, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: "detach gracefully", Node: node}, progress)
+	return c.execute(ctx, leaderCommand{Action: detachGracefully, Node: node}, progress)
 }
 
 func (c leaderProxy) Restart(ctx context.Context, node cluster.NodeID, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: "restart", Node: node}, progress)
+	return c.execute(ctx, leaderCommand{Action: restart, Node: node}, progress)
 }
 
 func (c leaderProxy) PauseFailover(ctx context.Context) error {
-	return c.execute(ctx, leaderCommand{Action: "pause failover"}, nil)
+	return c.execute(ctx, leaderCommand{Action: pauseFailover}, nil)
 }
 
 func (c leaderProxy) ResumeFailover(ctx context.Context) error {
-	return c.execute(ctx, leaderCommand{Action: "resume failover"}, nil)
+	return c.execute(ctx, leaderCommand{Action: resumeFailover}, nil)
 }
 
 func (c leaderProxy) Examine(ctx context.Context) []report.Concern {
-	x, _ := c.call(ctx, leaderCommand{Action: "examine"}, nil) // Without a leader, the user already sees that there is no primary.
+	x, _ := c.call(ctx, leaderCommand{Action: examine}, nil) // Without a leader, the user already sees that there is no primary.
 	return x.Concerns
 }
 
 func (c leaderProxy) Explain(ctx context.Context, node cluster.NodeID, mode report.PromoteMode) (report.Plan, error) {
-	x, err := c.call(ctx, leaderCommand{Action: "explain promote", Node: node, Mode: mode}, nil)
+	x, err := c.call(ctx, leaderCommand{Action: explainPromote, Node: node, Mode: mode}, nil)
 	return x.Plan, err
 }
 
 func (c leaderProxy) Changes(ctx context.Context) ([]report.Change, error) {
-	x, err := c.call(ctx, leaderCommand{Action: "changes"}, nil)
+	x, err := c.call(ctx, leaderCommand{Action: listChanges}, nil)
 	return x.Changes, err
 }
 
 func (c leaderProxy) Recover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: "recover", Node: node, Options: options}, progress)
+	return c.execute(ctx, leaderCommand{Action: recoverNode, Node: node, Options: options}, progress)
 }
 
 func (c leaderProxy) KillRecovery(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: "kill recovery", Node: node}, nil)
+	return c.execute(ctx, leaderCommand{Action: killRecovery, Node: node}, nil)
 }
 
 func (c leaderProxy) ExplainRecover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions) (report.Plan, error) {
-	x, err := c.call(ctx, leaderCommand{Action: "explain recover", Node: node, Options: options}, nil)
+	x, err := c.call(ctx, leaderCommand{Action: explainRecover, Node: node, Options: options}, nil)
 	return x.Plan, err
 }
 
 func (c leaderProxy) Check(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: "check recovery", Node: node}, nil)
+	return c.execute(ctx, leaderCommand{Action: checkRecovery, Node: node}, nil)
 }
 
 // RecoveryJobs returns the leader's recovery jobs, or none while the fleet has no leader.
 func (c leaderProxy) RecoveryJobs() []admin.RecoveryJob {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	x, _ := c.call(ctx, leaderCommand{Action: "jobs"}, nil)
+	x, _ := c.call(ctx, leaderCommand{Action: listJobs}, nil)
 	return x.Jobs
 }
 

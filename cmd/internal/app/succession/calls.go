@@ -5,34 +5,153 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/report"
-	"github.com/pgherd/pgherd/server"
 )
 
-// notifyTimeout is how long a command without a result waits for the old process.
-const notifyTimeout = 5 * time.Second
+// Some clients stay with the old process after a takeover. The new process sends every command that
+// concerns clients to the old process as a call. The old process passes the call on if it has a
+// predecessor of its own.
 
-// Sessions is the server together with the clients that have stayed with the old process.
-type Sessions struct {
-	*server.Server
-	self Process
-	old  *Predecessor
+// These are the commands that run in both processes. Other versions send and expect the same names, so a name
+// must never change.
+var (
+	callPause = declare("pause", 0, func(_ context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		return takeoverReply{changed: p.Server.Pause(c.Database)}, nil
+	})
+	callResume = declare("resume", 0, func(_ context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		return takeoverReply{changed: p.Server.Resume(c.Database)}, nil
+	})
+	callReconnect = declare("reconnect", 0, func(_ context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		p.Server.Reconnect(c.Database)
+		return takeoverReply{}, nil
+	})
+	callAwaitReleased = declare("settle", mustReach, func(ctx context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		return takeoverReply{}, p.Server.AwaitReleased(ctx, c.Database)
+	})
+	callAwaitReconnected = declare("renewed", mustReach, func(ctx context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		return takeoverReply{}, p.Server.AwaitReconnected(ctx, c.Database)
+	})
+	callSuspend = declare("suspend", mustReach, func(ctx context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		dropped, err := p.Server.Suspend(ctx, c.Database)
+		return takeoverReply{Count: dropped}, err
+	})
+	callKill = declare("kill", mustReach, func(ctx context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		killed, err := p.Server.Kill(ctx, c.Database)
+		return takeoverReply{Count: killed}, err
+	})
+	callKillClient = declare("kill client", 0, func(ctx context.Context, p Process, c takeoverCall) (r takeoverReply, _ error) {
+		found, err := p.Server.KillClient(ctx, c.Client)
+		if found {
+			r.Count = 1
+		}
+		return r, err
+	})
+	callClients = declare("clients", hereFirst, func(ctx context.Context, p Process, _ takeoverCall) (takeoverReply, error) {
+		clients, err := p.Server.Clients(ctx)
+		return takeoverReply{Clients: clients}, err
+	})
+	callServers = declare("servers", hereFirst, func(ctx context.Context, p Process, _ takeoverCall) (takeoverReply, error) {
+		servers, err := p.Server.Servers(ctx)
+		return takeoverReply{Servers: servers}, err
+	})
+	callSetRules = declare("rules", hereFirst|mustReach, func(_ context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		p.Server.SetRules(c.Rules)
+		return takeoverReply{}, nil
+	})
+	callCancelStatement = declare("cancel statement", hereFirst|mustReach, func(ctx context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		canceled, err := p.Server.CancelStatement(ctx, c.Statement)
+		return takeoverReply{Count: canceled}, err
+	})
+	callRunningStatements = declare("running statements", hereFirst, func(ctx context.Context, p Process, _ takeoverCall) (r takeoverReply, _ error) {
+		all, err := p.Server.Statements(ctx)
+		for _, x := range all {
+			if x.Running > 0 {
+				r.Statements = append(r.Statements, report.Statement{Database: x.Database, User: x.User, Text: x.Text, ID: x.ID,
+					Route: x.Route, Running: x.Running, RunningFor: x.RunningFor})
+			}
+		}
+		return r, err
+	})
+	callAwaitTransactions = declare("end transactions", 0, func(ctx context.Context, p Process, c takeoverCall) (_ takeoverReply, err error) {
+		if c.node != cluster.NoNode {
+			err = p.Server.Quiesce(ctx, c.node)
+		}
+		return takeoverReply{}, err
+	})
+	callAwaitConnections = declare("leave node", 0, func(ctx context.Context, p Process, c takeoverCall) (_ takeoverReply, err error) {
+		if c.node != cluster.NoNode {
+			err = p.Pools.Quiesce(ctx, c.node)
+		}
+		return takeoverReply{}, err
+	})
+)
+
+// command is what a call does in one process.
+type command struct {
+	flags commandFlags
+	run   func(context.Context, Process, takeoverCall) (takeoverReply, error)
 }
 
-// NewSessions returns the sessions of self and of its predecessor old, which may be nil.
-func NewSessions(self Process, old *Predecessor) Sessions { return Sessions{self.Server, self, old} }
+type commandFlags uint8
 
-// call runs a command for this cluster in the old process.
-func (s Sessions) call(ctx context.Context, c takeoverCall) (takeoverReply, error) {
-	c.Cluster = s.self.Cluster
-	if !s.old.serves(c.Cluster) {
+const (
+	// hereFirst runs the command in this process before the old one. Otherwise the old process comes first, so that
+	// a client that moves meanwhile is not missed.
+	hereFirst commandFlags = 1 << iota
+	// mustReach makes the command fail if the old process may have clients but does not support calls.
+	mustReach
+)
+
+// commands has the declared commands by name.
+var commands = map[string]command{}
+
+// declare adds a command to commands, and returns its name.
+func declare(name string, flags commandFlags, run func(context.Context, Process, takeoverCall) (takeoverReply, error)) string {
+	commands[name] = command{flags, run}
+	return name
+}
+
+// executeCall runs a call from the new process.
+func (s Sessions) executeCall(ctx context.Context, c takeoverCall) (takeoverReply, error) {
+	if _, known := commands[c.Do]; !known {
+		return takeoverReply{}, fmt.Errorf("pgherd %s does not support the takeover call %q", s.self.Version, c.Do)
+	}
+	c.node = s.self.Topology.Current().NodeAt(c.Node)
+	return s.everywhere(ctx, c)
+}
+
+// everywhere runs a command in this process and in the old one, and adds up the results.
+func (s Sessions) everywhere(ctx context.Context, c takeoverCall) (takeoverReply, error) {
+	var own, old takeoverReply
+	var ownErr, oldErr error
+	if command := commands[c.Do]; command.flags&hereFirst != 0 {
+		own, ownErr = command.run(ctx, s.self, c)
+		old, oldErr = s.forward(ctx, c)
+	} else {
+		old, oldErr = s.forward(ctx, c)
+		own, ownErr = command.run(ctx, s.self, c)
+	}
+	own.Count += old.Count
+	own.Clients = append(own.Clients, old.Clients...)
+	own.Servers = append(own.Servers, old.Servers...)
+	own.Statements = append(own.Statements, old.Statements...)
+	return own, errors.Join(oldErr, ownErr)
+}
+
+// forward runs a command for this cluster in the old process only. It does nothing if there is no old process.
+func (s Sessions) forward(ctx context.Context, c takeoverCall) (takeoverReply, error) {
+	p := s.old
+	if p.running() && !p.state.Obeys && commands[c.Do].flags&mustReach != 0 {
+		return takeoverReply{}, fmt.Errorf("the command cannot reach the clients of the old process %d (pgherd %s); wait for that "+
+			"process to exit, or stop it", p.state.PID, p.state.Version)
+	}
+	if c.Cluster = s.self.Cluster; !p.serves(c.Cluster) {
 		return takeoverReply{}, nil
 	}
-	return s.old.call(ctx, c)
+	return p.call(ctx, c)
 }
 
 // serves reports whether the old process has the cluster. A version with only one cluster would apply the
@@ -45,157 +164,10 @@ func (p *Predecessor) serves(name string) bool {
 	return further || name == config.DefaultCluster
 }
 
-func (s Sessions) notify(do, database string) {
-	ctx, cancel := context.WithTimeout(context.Background(), notifyTimeout)
-	defer cancel()
-	if _, err := s.call(ctx, takeoverCall{Do: do, Database: database}); err != nil {
-		s.self.Log.Error("the old process did not confirm a command", "command", do, "error", err)
-	}
-}
-
-// checkReachable returns an error if the old process may have clients but does not support calls.
-func (s Sessions) checkReachable() error {
-	if p := s.old; p.running() && !p.state.Obeys {
-		return fmt.Errorf("the command cannot reach the clients of the old process %d (pgherd %s); wait for that "+
-			"process to exit, or stop it",
-			p.state.PID, p.state.Version)
-	}
-	return nil
-}
-
-// Pause implements admin.Gates.
-func (s Sessions) Pause(database string) bool {
-	s.notify("pause", database)
-	return s.Server.Pause(database)
-}
-
-// Resume implements admin.Gates.
-func (s Sessions) Resume(database string) bool {
-	s.notify("resume", database)
-	return s.Server.Resume(database)
-}
-
-// Reconnect implements admin.Gates.
-func (s Sessions) Reconnect(database string) {
-	s.notify("reconnect", database)
-	s.Server.Reconnect(database)
-}
-
-// AwaitReleased implements admin.Gates.
-func (s Sessions) AwaitReleased(ctx context.Context, database string) error {
-	_, err := s.call(ctx, takeoverCall{Do: "settle", Database: database})
-	return errors.Join(err, s.Server.AwaitReleased(ctx, database), s.checkReachable())
-}
-
-// AwaitReconnected implements admin.Gates.
-func (s Sessions) AwaitReconnected(ctx context.Context, database string) error {
-	_, err := s.call(ctx, takeoverCall{Do: "renewed", Database: database})
-	return errors.Join(err, s.Server.AwaitReconnected(ctx, database), s.checkReachable())
-}
-
-// Suspend implements admin.Gates.
-func (s Sessions) Suspend(ctx context.Context, database string) (int, error) {
-	r, err := s.call(ctx, takeoverCall{Do: "suspend", Database: database})
-	dropped, localErr := s.Server.Suspend(ctx, database)
-	return r.Count + dropped, errors.Join(err, localErr, s.checkReachable())
-}
-
-// Kill implements admin.Gates.
-func (s Sessions) Kill(ctx context.Context, database string) (int, error) {
-	r, err := s.call(ctx, takeoverCall{Do: "kill", Database: database})
-	killed, localErr := s.Server.Kill(ctx, database)
-	return r.Count + killed, errors.Join(err, localErr, s.checkReachable())
-}
-
-// KillClient implements admin.Gates.
-func (s Sessions) KillClient(ctx context.Context, id uint64) (bool, error) {
-	r, err := s.call(ctx, takeoverCall{Do: "kill client", Client: id})
-	found, localErr := s.Server.KillClient(ctx, id)
-	return found || r.Count > 0, errors.Join(err, localErr)
-}
-
-// Clients implements admin.Traffic.
-func (s Sessions) Clients(ctx context.Context) ([]report.Client, error) {
-	own, err := s.Server.Clients(ctx)
-	r, predecessorErr := s.call(ctx, takeoverCall{Do: "clients"})
-	return append(own, r.Clients...), errors.Join(err, predecessorErr)
-}
-
-// Servers implements admin.Traffic.
-func (s Sessions) Servers(ctx context.Context) ([]report.Server, error) {
-	own, err := s.Server.Servers(ctx)
-	r, predecessorErr := s.call(ctx, takeoverCall{Do: "servers"})
-	return append(own, r.Servers...), errors.Join(err, predecessorErr)
-}
-
-// AwaitTransactions waits for the open transactions on a node in both processes, for a switchover.
-func (s Sessions) AwaitTransactions(ctx context.Context, node cluster.NodeID) error {
-	_, err := s.call(ctx, takeoverCall{Do: "end transactions", Node: s.self.Topology.Current().At(node).Address()})
-	return errors.Join(err, s.Server.Quiesce(ctx, node))
-}
-
-// AwaitConnections waits until both processes have released their server connections to a node, for
-// DETACH NODE GRACEFULLY.
-func (s Sessions) AwaitConnections(ctx context.Context, node cluster.NodeID) error {
-	_, err := s.call(ctx, takeoverCall{Do: "leave node", Node: s.self.Topology.Current().At(node).Address()})
-	return errors.Join(err, s.self.Pools.Quiesce(ctx, node))
-}
-
-// executeCall runs a call from the new process.
-func (s Sessions) executeCall(ctx context.Context, c takeoverCall) (r takeoverReply, err error) {
-	switch c.Do {
-	case "pause":
-		s.Pause(c.Database)
-	case "resume":
-		s.Resume(c.Database)
-	case "reconnect":
-		s.Reconnect(c.Database)
-	case "settle":
-		err = s.AwaitReleased(ctx, c.Database)
-	case "renewed":
-		err = s.AwaitReconnected(ctx, c.Database)
-	case "suspend":
-		r.Count, err = s.Suspend(ctx, c.Database)
-	case "kill":
-		r.Count, err = s.Kill(ctx, c.Database)
-	case "kill client":
-		var found bool
-		if found, err = s.KillClient(ctx, c.Client); found {
-			r.Count = 1
-		}
-	case "clients":
-		r.Clients, err = s.Clients(ctx)
-	case "servers":
-		r.Servers, err = s.Servers(ctx)
-	case "rules":
-		s.SetRules(c.Rules)
-		err = s.PassRules(ctx, c.Rules)
-	case "cancel statement":
-		r.Count, err = s.CancelStatement(ctx, c.Statement)
-	case "running statements":
-		r.Statements, err = s.runningStatements(ctx)
-	case "end transactions":
-		if node := s.self.Topology.Current().NodeAt(c.Node); node != cluster.NoNode {
-			err = s.AwaitTransactions(ctx, node)
-		}
-	case "leave node":
-		if node := s.self.Topology.Current().NodeAt(c.Node); node != cluster.NoNode {
-			err = s.AwaitConnections(ctx, node)
-		}
-	default:
-		err = fmt.Errorf("pgherd %s does not support the takeover call %q", s.self.Version, c.Do)
-	}
-	return r, err
-}
-
-// Some clients stay with the old process after a takeover. The new process sends every command that
-// concerns clients to the old process as a call. The old process passes the call on if it has a
-// predecessor of its own.
-
 // takeoverCall is a command for the old process.
 type takeoverCall struct {
 	Number   uint64
-	Do       string // Do is callCancel, or a case of Sessions.executeCall.
+	Do       string // Do is callCancel, or the name of a command.
 	Cluster  string
 	Database string
 	Client   uint64
@@ -203,6 +175,8 @@ type takeoverCall struct {
 
 	Statement string // Statement is an ID of pool_statements.
 	Rules     []report.Rule
+
+	node cluster.NodeID // node is this process's number for Node, or NoNode. It is not sent.
 }
 
 // callCancel cancels the call with the same number.
@@ -217,6 +191,8 @@ type takeoverReply struct {
 	Servers []report.Server
 
 	Statements []report.Statement
+
+	changed bool // changed says that the command has changed the state of this process. It is not sent.
 }
 
 // pendingCalls tracks the calls that await a reply.

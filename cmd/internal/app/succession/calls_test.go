@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/config"
 )
 
 // TestCalls checks that a call returns the old process's error, is canceled there when its context ends,
@@ -29,5 +31,28 @@ func TestCalls(t *testing.T) {
 	close(p.exited)
 	if _, err := p.call(t.Context(), takeoverCall{Do: "kill"}); err != nil || len(p.outbox) > 0 {
 		t.Errorf("a call after the exit: %v, %d messages", err, len(p.outbox))
+	}
+}
+
+// TestReleasedCalls checks that every call of an earlier version is known.
+func TestReleasedCalls(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"pause", "resume", "reconnect", "settle", "renewed", "suspend", "kill", "kill client", "clients",
+		"servers", "rules", "cancel statement", "running statements", "end transactions", "leave node"} {
+		if commands[name].run == nil {
+			t.Errorf("the call %q is not declared", name)
+		}
+	}
+}
+
+// TestOldProcessWithoutCalls checks that only the commands that promise a result for all clients fail when the old
+// process does not support calls.
+func TestOldProcessWithoutCalls(t *testing.T) {
+	t.Parallel()
+	s := NewSessions(Process{Cluster: config.DefaultCluster}, &Predecessor{state: &takeoverState{PID: 7}, exited: make(chan struct{})})
+	for name, fails := range map[string]bool{callKill: true, callAwaitReleased: true, callSetRules: true, callClients: false, callPause: false} {
+		if _, err := s.forward(t.Context(), takeoverCall{Do: name}); (err != nil) != fails {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
