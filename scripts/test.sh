@@ -8,8 +8,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
 
-# The long tests run without the race detector: they measure memory, have one goroutine, or take minutes in another program.
-long='HistoryFaults|Allocate|StaySmall|TestIdleClients|TestClientBurst|TestChurn|Model$|PgxSuite|ShapesThatCome|ShapesOutOfUse|CorpusKeys|CorpusTokens|Monsters|SchemaScript'
+# The long tests run without the race detector: they measure memory, have one goroutine, take minutes in another program,
+# or build the last release.
+long='HistoryFaults|Allocate|StaySmall|TestIdleClients|TestClientBurst|TestChurn|Model$|PgxSuite|ShapesThatCome|ShapesOutOfUse|CorpusKeys|CorpusTokens|Monsters|SchemaScript|TestLastRelease'
 # The chaos tests run only with the race detector: they repeat under random faults what a quicker test does once.
 chaos='Chaos$|TestCacheHistory$|FleetCut$|TestStorm$|RecoveryKilled|RecoveryUnderPgbench|CrashInTheSwap|OtherKernels'
 

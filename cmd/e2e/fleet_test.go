@@ -36,13 +36,19 @@ func startFleet(t *testing.T, standbys int, access string, names ...string) *fle
 // serveFleet starts members in front of a cluster. extra is added to the configuration of each.
 func serveFleet(t *testing.T, c *pgtest.TestCluster, access string, extra func(name string) string, names ...string) *fleetRig {
 	t.Helper()
+	return serveFleetWith(t, program(t), c, access, extra, names...)
+}
+
+// serveFleetWith is like serveFleet, with the given executable as pgherd.
+func serveFleetWith(t *testing.T, program string, c *pgtest.TestCluster, access string, extra func(name string) string, names ...string) *fleetRig {
+	t.Helper()
 	f := &fleetRig{T: t, cluster: c, names: names, members: map[string]*processRig{}, all: map[string]*processRig{}}
 	var addresses []string
 	for _, name := range names {
 		addresses = append(addresses, fmt.Sprintf("%s: '127.0.0.1:%d'", name, pgtest.FreePort(t)))
 	}
 	for _, name := range names {
-		p := &processRig{rig: &rig{T: t, cluster: f.cluster, log: &logTail{}}, program: program(t)}
+		p := &processRig{rig: &rig{T: t, cluster: f.cluster, log: &logTail{}}, program: program}
 		p.config = p.writeConfig(fmt.Sprintf("fleet: {name: %s, secret_file: fleet.key, members: {%s}}\n%s", name, strings.Join(addresses, ", "), extra(name)))
 		text, err := os.ReadFile(p.config)
 		p.must(err)
