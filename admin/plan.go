@@ -23,6 +23,9 @@ func planRows(p report.Plan) [][]any {
 	for i, step := range p.Steps {
 		rows = append(rows, []any{"step", i + 1, step, nil})
 	}
+	for i, warning := range p.Warnings {
+		rows = append(rows, []any{"warning", i + 1, warning, nil})
+	}
 	for i, o := range p.Obstacles {
 		rows = append(rows, []any{obstacleKind(o), i + 1, o.Problem, nullIfZero(o.Hint)})
 	}

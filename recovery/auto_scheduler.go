@@ -59,12 +59,13 @@ func (a *autoScheduler) nodesToRecover(s *cluster.Snapshot, canceled map[cluster
 }
 
 // needsAutoRecovery reports whether a node has failed. It is false while failover is paused, and for a
-// node that an operator has detached or that is coming back on its own.
+// node that an operator has detached, that has the data from before a major upgrade, or that is coming back on
+// its own.
 func needsAutoRecovery(s *cluster.Snapshot, n cluster.NodeState, now time.Time) bool {
 	if s.FailoverPaused || s.Primary == cluster.NoNode || s.Hold != cluster.HoldNone || n.ID == s.Primary || !s.Nodes[s.Primary].PGUp {
 		return false
 	}
-	return n.Status == cluster.Down && !n.Detached && n.Access.HasHostAccess() &&
+	return n.Status == cluster.Down && !n.Detached && !n.Outdated && n.Access.HasHostAccess() &&
 		n.ReplicationState != "streaming" && now.Sub(n.Since) >= autoGracePeriod
 }
 

@@ -41,6 +41,8 @@ func (s *Source) history() cluster.History {
 // as a lack of disk space.
 func Diagnose(s *Source, t *Target) (Procedure, string) {
 	switch {
+	case t.Directory == DirOutdated:
+		return Rebuild, "the node has the data from before the major upgrade"
 	case t.Directory != DirReadable:
 		return Rebuild, "the node has no usable data directory"
 	case t.Incomplete != "":

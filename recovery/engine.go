@@ -41,6 +41,7 @@ type Config struct {
 type Instance interface {
 	Host() host.Host
 	Running() (bool, error)
+	SystemIdentifier() (string, error)
 	// OwnsBackend reports whether the backend behind conn runs in the data directory.
 	OwnsBackend(ctx context.Context, conn *pgx.Conn) (bool, error)
 	Stop(ctx context.Context, mode host.StopMode) error

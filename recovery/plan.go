@@ -78,6 +78,7 @@ const (
 	DirDamaged                  // DirDamaged is a data directory whose control file is unreadable.
 	DirOther                    // DirOther has files, but is not a data directory.
 	DirLink                     // DirLink is a symbolic link, which a rename would replace.
+	DirOutdated                 // DirOutdated is a data directory of a cluster that a major upgrade has replaced.
 )
 
 // Target holds the facts about the data directory and the host of the node to recover.
@@ -87,6 +88,7 @@ type Target struct {
 	SystemIdentifier string // SystemIdentifier is set only for DirReadable.
 	Volume           volume // Volume is the file system on which the new data directory would be built.
 	HasConfig        bool   // HasConfig is set if the node's own postgresql.conf is known.
+	ConfigFile       string // ConfigFile is the path of that file if it is outside the data directory.
 	// Leftovers lists the old data directories of earlier recoveries.
 	Leftovers []string
 	// TablespaceDirs has an entry for each of OriginSource.Tablespaces, in the same order, and possibly
@@ -244,7 +246,12 @@ func targetObstacles(f Facts) (obstacles []Obstacle) {
 		"correct data_directory, or move the files away")
 	add(t.Directory == DirLink, fmt.Sprintf("%s of node %d is a symbolic link", n.DataDirectory, n.ID),
 		"set data_directory to the target of the link")
-	add(t.Major != 0 && t.Major != s.Major, fmt.Sprintf("node %d has PostgreSQL %d, but the primary has PostgreSQL %d", n.ID, t.Major, s.Major),
+	add(t.Directory == DirOutdated && f.Options.Limit != Undecided, fmt.Sprintf("node %d has the data from before the major upgrade", n.ID),
+		fmt.Sprintf("run RECOVER NODE %d REBUILD", n.ID))
+	add(t.Directory == DirOutdated && strings.HasPrefix(t.ConfigFile, fmt.Sprintf("/etc/postgresql/%d/", t.Major)),
+		fmt.Sprintf("node %d belongs to a Debian cluster of PostgreSQL %d, whose service could not start PostgreSQL %d", n.ID, t.Major, s.Major),
+		fmt.Sprintf("stop it, run pg_createcluster %d with its port, empty the new data directory, set data_directory to it, and RELOAD", s.Major))
+	add(t.Directory != DirOutdated && t.Major != 0 && t.Major != s.Major, fmt.Sprintf("node %d has PostgreSQL %d, but the primary has PostgreSQL %d", n.ID, t.Major, s.Major),
 		"install the primary's major version on the node and move the old data directory away")
 	add(t.Directory == DirReadable && t.SystemIdentifier != s.SystemIdentifier,
 		fmt.Sprintf("%s of node %d belongs to another cluster (system identifier %s, but the primary has %s)", n.DataDirectory, n.ID, t.SystemIdentifier, s.SystemIdentifier),

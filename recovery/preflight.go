@@ -105,11 +105,11 @@ func (e *Engine) gatherFacts(ctx context.Context, p *jobPlan) (err error) {
 	if err := e.loadProfile(ctx, p); err != nil {
 		return err
 	}
-	p.facts.Target, err = inspectDataDir(ctx, p.instance, p.node.DataDirectory)
+	p.facts.Target, err = inspectDataDir(ctx, p.instance, p.node.DataDirectory, p.facts.Switches)
 	if err != nil {
 		return fmt.Errorf("node %d: %w", p.node.ID, err)
 	}
-	p.facts.Target.HasConfig, p.facts.Target.Forked = p.profile.hasConfig(), p.facts.Node.Forked
+	p.facts.Target.HasConfig, p.facts.Target.ConfigFile, p.facts.Target.Forked = p.profile.hasConfig(), p.profile.Config, p.facts.Node.Forked
 	p.facts.Target.DirMismatch = e.findDirMismatch(ctx, p)
 	p.facts.Target.Archive = readArchive(ctx, p.instance.Host(), e.cfg.ArchiveDir)
 	restoreCommand, _ := p.instance.RestoreCommand(ctx) // A node whose configuration is unreadable has no archive.
@@ -129,7 +129,7 @@ func (e *Engine) gatherFacts(ctx context.Context, p *jobPlan) (err error) {
 }
 
 // inspectDataDir inspects a data directory and the free space next to it.
-func inspectDataDir(ctx context.Context, i Instance, dir string) (*Target, error) {
+func inspectDataDir(ctx context.Context, i Instance, dir string, switches []cluster.Switch) (*Target, error) {
 	h := i.Host()
 	inPlace := host.NeedsInPlaceSwap(ctx, h, dir)
 	vol, err := volumeOf(ctx, h, filepath.Dir(host.SwapPrefix(dir, inPlace)))
@@ -149,7 +149,9 @@ func inspectDataDir(ctx context.Context, i Instance, dir string) (*Target, error
 		return t, err
 	}
 	t.Major = majorVersion(h, dir)
-	if c, err := i.Control(ctx); err == nil {
+	if systemID, _ := i.SystemIdentifier(); cluster.WasUpgraded(switches, systemID) { // After an error, Control fails too.
+		t.Directory = DirOutdated
+	} else if c, err := i.Control(ctx); err == nil {
 		t.Directory, t.SystemIdentifier = DirReadable, c.SystemIdentifier
 		if err := inspectWAL(ctx, i, dir, t); err != nil {
 			return t, err

@@ -81,7 +81,7 @@ func (r *jobRunner) undoTablespaceSwaps(cause error) error {
 // removeOldDirectory removes the former data directory, unless it must be kept or could not be
 // identified as this cluster's. The recovery has already succeeded, so errors are only warnings.
 func (r *jobRunner) removeOldDirectory(ctx context.Context) error {
-	keep := r.engine.cfg.KeepOld || r.facts.Options.KeepOld
+	keep := r.engine.cfg.KeepOld || r.facts.Options.KeepOld || r.facts.Target.Directory == DirOutdated
 	r.removeOldTablespaces(ctx, keep || r.facts.Target.Directory != DirReadable)
 	switch {
 	case r.oldDir == "":

@@ -69,6 +69,22 @@ const (
 	// UnloggedTables returns an array with the first ten unlogged tables of the current database.
 	UnloggedTables = `SELECT array(SELECT oid::regclass::text FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r' ORDER BY 1 LIMIT 10)`
 
+	// DatabasesAndNextXID returns an array with all databases that accept connections, and the first transaction
+	// ID after those that have finished.
+	DatabasesAndNextXID = `SELECT array(SELECT datname::text FROM pg_database WHERE datallowconn ORDER BY 1),
+		pg_snapshot_xmax(pg_current_snapshot())::text::bigint`
+
+	// TablesWithData returns an array with the OIDs of the users' logged tables and materialized views that have
+	// data, and one with their names.
+	TablesWithData = `SELECT coalesce(array_agg(oid ORDER BY oid), '{}'), coalesce(array_agg(oid::regclass::text ORDER BY oid), '{}')
+		FROM pg_class WHERE CASE WHEN oid >= 16384 AND relkind IN ('r', 'm') AND relpersistence = 'p' THEN pg_relation_size(oid) > 0 END
+		AND relnamespace <> to_regnamespace('information_schema') IS NOT FALSE`
+
+	// TablesWithoutData takes the results of TablesWithData, and returns an array with the names of the tables
+	// that are missing or have no data.
+	TablesWithoutData = `SELECT array(SELECT t.name FROM unnest($1::oid[], $2::text[]) t(id, name) LEFT JOIN pg_class c ON c.oid = t.id
+		WHERE c.relkind IN ('r', 'm') IS NOT TRUE OR coalesce(pg_relation_size(c.oid), 0) = 0)`
+
 	// ShutdownCheckpoint returns the LSN of the last checkpoint if a shutdown wrote it, and otherwise 0/0.
 	ShutdownCheckpoint = `SELECT CASE WHEN checkpoint_lsn = redo_lsn THEN checkpoint_lsn ELSE '0/0' END::text
 		FROM pg_control_checkpoint()`

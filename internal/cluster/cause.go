@@ -8,7 +8,7 @@ import (
 // Cause describes how an epoch ended. Kind is "" if the cause is unknown, as in state files that older
 // versions of pgherd wrote.
 type Cause struct {
-	Kind string    `json:"Kind"` // Kind is "promote", "failover", or "outside" for a promotion that pgherd did not perform.
+	Kind string    `json:"Kind"` // Kind is "promote", "failover", "upgrade", or "outside" for a promotion that pgherd did not perform.
 	From NodeID    `json:"From"`
 	To   NodeID    `json:"To"`
 	At   time.Time `json:"At"`

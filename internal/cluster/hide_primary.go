@@ -65,7 +65,7 @@ func (b *Topology) republish(reason string) {
 // withoutPrimary returns a copy of s in which the primary is hidden.
 func (s *Snapshot) withoutPrimary(reason string) *Snapshot {
 	h := s.Clone()
-	h.Primary, h.PrimaryHidden = NoNode, true
+	h.Primary, h.PrimaryHidden, h.FinalWAL = NoNode, true, FinalWAL{} // Other members may have resumed writes.
 	for i := range h.Nodes {
 		if n := &h.Nodes[i]; n.Role == Primary {
 			n.Role, n.Reason = RoleUnknown, reason

@@ -103,11 +103,15 @@ func (b *Topology) Position(id NodeID) *Position { return &b.positions[id] }
 func (b *Topology) RecordSample(id NodeID, s Sample) {
 	b.positions[id].sample.Store(&s)
 	if id == b.Current().Primary {
-		if before := b.lastPrimary.Swap(&s); before != nil && before.Epoch != s.Epoch {
-			b.endedPrimary.Store(before)
-		}
+		b.storePrimarySample(&s)
 	}
 	b.notify()
+}
+
+func (b *Topology) storePrimarySample(s *Sample) {
+	if before := b.lastPrimary.Swap(s); before != nil && before.Epoch != s.Epoch {
+		b.endedPrimary.Store(before)
+	}
 }
 
 // LastPrimarySample returns the newest sample of a primary, even if that primary has failed since.

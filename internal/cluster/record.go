@@ -47,6 +47,8 @@ type Record struct {
 	// Asynchronous is set if commits on Primary do not wait for standbys by default.
 	Asynchronous bool     `json:"Asynchronous,omitempty"`
 	Forked       []NodeID `json:"Forked,omitempty"` // Forked lists the nodes for which NodeState.Forked is set.
+
+	Upgrade *Upgrade `json:"Upgrade,omitempty"` // Upgrade is set while Primary is stopped for a major upgrade.
 }
 
 // Synchronous describes the primary's synchronous_standby_names: every acknowledged commit is on at

@@ -30,6 +30,8 @@ type NodeState struct {
 	Forked bool `json:"Forked,omitempty"`
 	// Foreign is set if the node has another system identifier than the cluster.
 	Foreign bool `json:"Foreign,omitempty"`
+	// Outdated is set instead of Foreign if the node has the data of a cluster that a major upgrade has replaced.
+	Outdated bool `json:"Outdated,omitempty"`
 	// NoPositions is set if the node or the primary refuses the functions that return WAL positions.
 	NoPositions bool `json:"NoPositions,omitempty"`
 	// Moves counts how often the node's host name has lost an address. Older connections must be retired.
@@ -66,12 +68,19 @@ type Switch struct {
 	// Timeline and Started describe the old primary. They are zero if it was never seen.
 	Timeline Timeline    `json:"Timeline,omitempty"`
 	Started  ServerStart `json:"Started,omitempty"`
+
+	// UpgradedFrom is the old system identifier if a major upgrade ended the epoch. Positions before and after
+	// such a switch cannot be compared.
+	UpgradedFrom string `json:"UpgradedFrom,omitempty"`
 }
 
 // FindAbandoningSwitch returns the change of primary by which pgherd itself abandoned the WAL after
 // fork on a timeline.
 func FindAbandoningSwitch(switches []Switch, timeline Timeline, fork LSN) (Switch, bool) {
 	for _, w := range slices.Backward(switches) {
+		if w.UpgradedFrom != "" {
+			break
+		}
 		byPgherd := w.Cause.Kind == "failover" || w.Cause.Kind == "promote"
 		if byPgherd && (w.Timeline == timeline && w.LSN <= fork || w.Timeline == 0 && w.LSN == fork) {
 			return w, true
@@ -110,6 +119,12 @@ type Snapshot struct {
 	ByOthers bool `json:"ByOthers,omitempty"`
 	// OnlyStandbys is set if the configuration lists no primary, so that nothing waits for one.
 	OnlyStandbys bool `json:"OnlyStandbys,omitempty"`
+
+	// Upgrading is set while the primary is stopped for a major upgrade.
+	Upgrading bool `json:"Upgrading,omitempty"`
+	// FinalWAL is set during an upgrade, for as long as no process can write. It then stands in for the
+	// primary's position.
+	FinalWAL FinalWAL `json:"FinalWAL,omitzero"`
 
 	// PrimaryHidden is set if the primary is hidden because this member of a fleet has no lease.
 	PrimaryHidden bool `json:"-"`
@@ -154,6 +169,9 @@ func (s *Snapshot) WritableNode() NodeID {
 // invalidate its token.
 func (s *Snapshot) TranslateToken(t Token, syncCommitsOnly bool) (Token, bool) {
 	for _, w := range s.Switches {
+		if w.UpgradedFrom != "" && w.EndedEpoch >= t.Epoch {
+			t.LSN = 0 // Every node of the new cluster has all data of the old one.
+		}
 		// A known position beyond the switch point refutes the presumption that nothing was lost.
 		complete := w.Complete && (!w.Presumed || t.LSN == MaxLSN)
 		if w.EndedEpoch < t.Epoch || complete || t.LSN <= w.LSN {

@@ -37,9 +37,9 @@ func FindBinaries(ctx context.Context, h Host, dataDirectory string) (string, er
 	return findMajor(ctx, h, lastUsedBinDir(h, dataDirectory), major, fmt.Sprintf("PostgreSQL %d (the version of data_directory %s)", major, dataDirectory))
 }
 
-// FindMajor returns the directory of the programs of a major version.
-func FindMajor(ctx context.Context, h Host, major int) (string, error) {
-	return findMajor(ctx, h, nil, major, fmt.Sprintf("PostgreSQL %d", major))
+// FindMajor returns the directory of the programs of a major version. It tries the preferred directories first.
+func FindMajor(ctx context.Context, h Host, major int, preferred ...string) (string, error) {
+	return findMajor(ctx, h, preferred, major, fmt.Sprintf("PostgreSQL %d", major))
 }
 
 func findMajor(ctx context.Context, h Host, preferred []string, major int, description string) (string, error) {

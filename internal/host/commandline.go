@@ -18,6 +18,9 @@ import (
 // options that Debian would use for its first start. It returns nil if they are unknown.
 func (i *Instance) startOptions() []string {
 	line, err := i.host.ReadFile(i.file("postmaster.opts"))
+	if slices.Contains(parseOptions(string(line)), "-b") { // pg_upgrade was the last to start the server.
+		line, err = i.host.ReadFile(i.file(savedOptionsFile))
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return i.debianOptions()
 	}

@@ -17,12 +17,22 @@ const (
 
 func (m PromoteMode) String() string { return [...]string{"switchover", "force"}[m] }
 
+// UpgradeStep is a command of a major upgrade. Its values are part of the messages between fleet members.
+type UpgradeStep string
+
+const (
+	StartUpgrade  UpgradeStep = "start"
+	FinishUpgrade UpgradeStep = "finish"
+	CancelUpgrade UpgradeStep = "cancel"
+)
+
 // Plan describes the steps of a promotion or recovery, and the obstacles to it.
 type Plan struct {
 	Diagnosis string     `json:"Diagnosis"` // Diagnosis explains why these steps were chosen. It may be "".
 	Loss      string     `json:"Loss"`      // Loss describes the data that a recovery would discard. It is "" if there is none.
 	Steps     []string   `json:"Steps"`
 	Obstacles []Obstacle `json:"Obstacles"`
+	Warnings  []string   `json:"Warnings,omitempty"` // Warnings lists consequences that do not prevent the operation.
 	// Outlook is set only in the plan for the node that is already the primary.
 	Outlook *FailoverOutlook `json:"Outlook,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -193,6 +194,37 @@ func (d *Directory) Oldest() (cluster.LSN, error) {
 		oldest = 0
 	}
 	return oldest, err
+}
+
+// SystemID returns the system identifier in the oldest segment that has one, or "".
+func (d *Directory) SystemID() (string, error) {
+	entries, err := os.ReadDir(d.path)
+	for _, e := range entries {
+		if segmentPattern.MatchString(e.Name()) {
+			if id, err := d.readSystemID(e.Name()); id != "" || err != nil {
+				return id, err
+			}
+		}
+	}
+	return "", err
+}
+
+// MoveFiles moves all files except keep to a subdirectory, before any WAL is read or received. The segment that
+// SystemID reads goes last, so that a caller who is interrupted finds the same identifier again.
+func (d *Directory) MoveFiles(subdirectory, keep string) error {
+	entries, err := os.ReadDir(d.path)
+	if err == nil {
+		err = os.MkdirAll(filepath.Join(d.path, subdirectory), 0o700)
+	}
+	for _, segments := range []bool{false, true} {
+		for _, e := range slices.Backward(entries) {
+			if name := e.Name(); err == nil && !e.IsDir() && name != keep && segmentPattern.MatchString(name) == segments {
+				err = os.Rename(filepath.Join(d.path, name), filepath.Join(d.path, subdirectory, name))
+			}
+		}
+		err = errors.Join(err, d.handle.Sync())
+	}
+	return err
 }
 
 // Path returns the path of the directory.

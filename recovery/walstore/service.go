@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -121,26 +122,53 @@ func (s *Service) Run(ctx context.Context) {
 		if cfg.Synchronous = synchronous(s.fleet, s.cfg); cfg.Synchronous && s.host != "" {
 			receiverConfig.TemporarySlot = invalidSlotChars.ReplaceAllString(strings.ToLower(s.cfg.Name), "_")
 		}
-		k, err := openStore(cfg, receiverConfig, s.upstream, s.access, s.log)
+		var k *store
+		snap := s.topology.Current()
+		err := s.setAsideOldCluster(snap)
+		if err == nil {
+			k, err = openStore(cfg, receiverConfig, s.upstream, s.access, s.log)
+		}
 		if errors.Is(err, unix.EWOULDBLOCK) && time.Since(began) < lockTimeout {
 			host.Sleep(ctx, 10*time.Millisecond)
 			continue
 		}
 		if err == nil {
 			if err = s.attachStore(k); err == nil {
-				err = k.run(ctx, func(ctx context.Context, a *walreceiver.Archiver) error { return s.receive(ctx, a, cfg.Synchronous) })
+				err = k.run(ctx, func(ctx context.Context, a *walreceiver.Archiver) error {
+					return s.receive(ctx, a, cfg.Synchronous, snap.LastUpgrade())
+				})
 			} else {
 				err = errors.Join(err, k.close())
 			}
 			s.detachStore()
 		}
-		if err != nil && ctx.Err() == nil {
+		// Commits may be waiting for the store after an upgrade.
+		if err != nil && ctx.Err() == nil && snap.LastUpgrade() == s.topology.Current().LastUpgrade() {
 			if !errors.Is(err, ErrReplaced) {
 				s.reportFailure(err)
 			}
 			host.Sleep(ctx, retryDelay)
 		}
 	}
+}
+
+// setAsideOldCluster moves the store's files to a subdirectory if a major upgrade has replaced their cluster.
+// The promise stays, because failover numbers and epochs continue.
+func (s *Service) setAsideOldCluster(snap *cluster.Snapshot) error {
+	if snap.LastUpgrade() == 0 {
+		return nil
+	}
+	d, err := walreceiver.OpenDirectory(s.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	systemID, err := d.SystemID()
+	if cluster.WasUpgraded(snap.Switches, systemID) {
+		name := "before-upgrade-" + systemID
+		s.log.Info("moving aside the WAL from before the major upgrade; remove it when it is no longer needed", "directory", filepath.Join(d.Path(), name))
+		err = d.MoveFiles(name, promiseFile)
+	}
+	return errors.Join(err, d.Close())
 }
 
 // attachStore makes k the current store and loads its promise. If the promise file was lost while this
@@ -206,11 +234,11 @@ func (s *Service) currentSource() (from source, ok bool) {
 
 // receive runs the archiver until ctx ends, and restarts it whenever the primary changes. After a
 // directory error, such as a full disk, it retries. It returns ErrReplaced if the store must be
-// reopened, because its files are gone or wal.synchronous has changed.
-func (s *Service) receive(ctx context.Context, a *walreceiver.Archiver, wasSynchronous bool) error {
+// reopened, because its files are gone, wal.synchronous has changed or the cluster has been upgraded.
+func (s *Service) receive(ctx context.Context, a *walreceiver.Archiver, wasSynchronous bool, lastUpgrade cluster.Epoch) error {
 	for {
 		from, ok := s.currentSource()
-		if from.synchronous != wasSynchronous {
+		if from.synchronous != wasSynchronous || s.topology.Current().LastUpgrade() != lastUpgrade {
 			return ErrReplaced
 		}
 		receiving, stopReceiving := s.beginReceiving(ctx, from)
@@ -228,6 +256,9 @@ func (s *Service) receive(ctx context.Context, a *walreceiver.Archiver, wasSynch
 		s.endReceiving()
 		if ctx.Err() != nil {
 			return err
+		}
+		if s.topology.Current().LastUpgrade() != lastUpgrade { // The archiver may have refused the new cluster.
+			return ErrReplaced
 		}
 		k := s.currentStore()
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

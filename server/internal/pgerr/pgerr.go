@@ -66,6 +66,8 @@ func NoticeNoPrimary(snap *cluster.Snapshot) *wire.Error {
 	n := wire.Errorf("00000", "there is no primary at the moment, waiting for one")
 	if snap.PrimaryHidden {
 		n.Message = noMajority + ", waiting until it does"
+	} else if snap.Upgrading {
+		n.Message = "the primary is being upgraded, waiting for it"
 	} else if snap.OnlyStandbys {
 		n.Message = "no standby is in service at the moment, waiting for one"
 	}
@@ -119,6 +121,8 @@ func NoPrimary(snap *cluster.Snapshot) *wire.Error {
 		return wire.Errorf("57P03", "no standby is in service at the moment").WithHint(hint)
 	case snap.OnlyStandbys:
 		return wire.Errorf("25006", "there is no primary: this pgherd has only standbys behind it").WithHint("Connect to the primary.")
+	case snap.Upgrading:
+		return wire.Errorf("57P03", "the primary is being upgraded").WithHint("FINISH UPGRADE or CANCEL UPGRADE in the console resumes writes.")
 	case snap.ByOthers:
 		return wire.Errorf("57P03", "there is no primary at the moment").WithHint(hint + " Another tool manages the failover.")
 	}

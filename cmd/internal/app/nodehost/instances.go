@@ -2,7 +2,10 @@ package nodehost
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -18,6 +21,7 @@ type Instances struct {
 	hosts     *Hosts
 	topology  *cluster.Topology // topology provides the list of nodes.
 	entries   [cluster.MaxNodes]instanceEntry
+	binDirs   sync.Map          // binDirs maps a major version to the directory in which some host has its programs.
 	unchecked chan cluster.Node // unchecked queues the nodes whose SSH login has not been tested yet.
 }
 
@@ -27,6 +31,7 @@ type instanceEntry struct {
 	mu       sync.Mutex // mu guards the following fields.
 	host     host.Host
 	instance *host.Instance
+	major    int // major is the version of the instance's programs, or 0 if it is not known.
 }
 
 // NewInstances returns the instances of the nodes in topology, which it reaches through m.
@@ -68,13 +73,18 @@ func (i *Instances) Get(id cluster.NodeID) (*host.Instance, error) {
 	o := &i.entries[id]
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.instance != nil {
+	if o.instance != nil && !i.mayHaveChanged(id, o) {
 		return o.instance, nil
 	}
-	if err := i.openNode(id, o); err != nil {
-		return nil, fmt.Errorf("node %d: %w", id, err)
-	}
-	return o.instance, nil
+	return i.reopen(id, o)
+}
+
+// mayHaveChanged reports whether a major upgrade may have given a node other programs or another directory.
+func (i *Instances) mayHaveChanged(id cluster.NodeID, o *instanceEntry) bool {
+	now := i.topology.Current()
+	n := now.At(id)
+	return now.Upgrading && n.Role == cluster.Primary || n.Major != 0 && o.major != 0 && n.Major != o.major ||
+		o.instance.DataDirectory() != filepath.Clean(n.DataDirectory)
 }
 
 // CheckSSHLogins opens each node that has "access: ssh", so that a broken login is logged before a
@@ -103,24 +113,33 @@ func (i *Instances) openNode(id cluster.NodeID, o *instanceEntry) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	bin, err := i.binaries(ctx, o.host, id)
+	bin, major, err := i.binaries(ctx, o.host, id)
 	if err != nil {
 		return err
 	}
-	o.instance = host.Open(o.host, i.node(id), bin)
+	i.binDirs.Store(major, bin)
+	o.instance, o.major = host.Open(o.host, i.node(id), bin), major
 	return nil
 }
 
-func (i *Instances) binaries(ctx context.Context, m host.Host, id cluster.NodeID) (string, error) {
-	dir := i.node(id).DataDirectory
-	exists, err := m.Exists(dir + "/PG_VERSION")
-	if err != nil {
-		return "", err
+// binaries finds the programs for a node's data directory. A directory from before a major upgrade counts as
+// empty, because only its server will be stopped, which the programs of any version can do.
+func (i *Instances) binaries(ctx context.Context, m host.Host, id cluster.NodeID) (bin string, major int, err error) {
+	dir, now := i.node(id).DataDirectory, i.topology.Current()
+	major, err = host.MajorVersion(m, dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", 0, err
 	}
-	if now := i.topology.Current(); !exists && now.At(now.Primary).Major != 0 {
-		return host.FindMajor(ctx, m, now.At(now.Primary).Major)
+	if wanted := now.At(now.Primary).Major; major < wanted && (err != nil || now.LastUpgrade() != 0) {
+		var preferred []string
+		if known, ok := i.binDirs.Load(wanted); ok {
+			preferred = []string{known.(string)}
+		}
+		bin, err = host.FindMajor(ctx, m, wanted, preferred...)
+		return bin, wanted, err
 	}
-	return host.FindBinaries(ctx, m, dir)
+	bin, err = host.FindBinaries(ctx, m, dir)
+	return bin, major, err
 }
 
 // Reopen is like Get, but searches for the node's binaries again. The data directory may have been
@@ -129,11 +148,15 @@ func (i *Instances) Reopen(id cluster.NodeID) (*host.Instance, error) {
 	o := &i.entries[id]
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	return i.reopen(id, o)
+}
+
+func (i *Instances) reopen(id cluster.NodeID, o *instanceEntry) (*host.Instance, error) {
 	before := o.instance
 	if err := i.openNode(id, o); err != nil {
 		return nil, fmt.Errorf("node %d: %w", id, err)
 	}
-	if before != nil && before.Binaries() == o.instance.Binaries() {
+	if before != nil && before.Binaries() == o.instance.Binaries() && before.DataDirectory() == o.instance.DataDirectory() {
 		o.instance = before // The old instance remembers whether it is keeping the server stopped.
 	}
 	return o.instance, nil
