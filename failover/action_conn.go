@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/abortive"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 // actionConn holds the connection on which actions query a node, one at a time. It stays open because a
@@ -25,9 +25,13 @@ const (
 	pingTimeout    = 300 * time.Millisecond // pingTimeout is how long to wait for a ping before reconnecting.
 )
 
-// keepAlive keeps firewalls from dropping a connection that is idle for days, and detects a peer that
-// has disappeared.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
+// forActions sends keepalives, which keep firewalls from dropping a connection that is idle for days, and
+// detect a peer that has disappeared.
+var forActions = node.Purpose{Application: applicationName, Configure: func(config *pgx.ConnConfig) {
+	keepAlive := net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
+	config.DialFunc = (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext
+	abortive.Configure(&config.Config) // The new dialer has replaced the abortive one.
+}}
 
 func newActionConns() (all [cluster.MaxNodes]actionConn) {
 	for i := range all {
@@ -51,7 +55,7 @@ func (r *runner) withActionConn(ctx context.Context, id cluster.NodeID, f func(*
 			}
 		}
 		if conn != nil && (err != nil || ctx.Err() != nil) { // The connection is in an unknown state.
-			closeConn(conn)
+			node.Close(conn)
 			conn = nil
 		}
 		r.conns[id] <- conn
@@ -68,23 +72,18 @@ func (r *runner) preconnect(ctx context.Context, id cluster.NodeID) {
 }
 
 // ensureConn returns conn if it still answers and matches the configured address and user. Otherwise it
-// opens a new connection.
+// opens a new connection. A renewed password does not close conn, which may hold the advisory locks.
 func (r *runner) ensureConn(ctx context.Context, id cluster.NodeID, conn *pgx.Conn) (*pgx.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.config.Load().ConnectTimeout)
 	defer cancel()
-	config, err := connConfig(r.node(id), r.config.Load().Monitor)
+	n, login := r.node(id), r.config.Load().Monitor
 	if conn != nil {
-		if err == nil && sameTarget(conn.Config(), config) && pingOK(ctx, conn) {
+		if node.SameTarget(conn, n, login, forActions) && pingOK(ctx, conn) {
 			return conn, nil
 		}
-		closeConn(conn)
+		node.Close(conn)
 	}
-	if err != nil {
-		return nil, err
-	}
-	config.DialFunc = (&net.Dialer{KeepAliveConfig: keepAlive}).DialContext
-	abortive.Configure(&config.Config) // The dialer has replaced that of connConfig.
-	return dialNode(ctx, r.node(id), config)
+	return connectFor(ctx, n, login, forActions)
 }
 
 func pingOK(ctx context.Context, conn *pgx.Conn) bool {
@@ -107,7 +106,7 @@ func (p actionConn) isOpen() bool {
 // close waits for the current action and closes the connection.
 func (p actionConn) close() {
 	if conn := <-p; conn != nil {
-		closeConn(conn)
+		node.Close(conn)
 	}
 	p <- nil
 }
@@ -119,12 +118,4 @@ func (r *runner) closeConns() {
 		p.close()
 	}
 	r.locks.reset()
-}
-
-// sameTarget reports whether two configurations differ at most in the password. A renewed password must
-// not close the connection that holds the advisory locks.
-func sameTarget(a, b *pgx.ConnConfig) bool {
-	first, errA := cluster.ParseConninfo(a.ConnString())
-	second, errB := cluster.ParseConninfo(b.ConnString())
-	return errA == nil && errB == nil && slices.Equal(first.Without("password"), second.Without("password"))
 }

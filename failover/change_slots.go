@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
 )
 
@@ -13,7 +14,7 @@ func ChangeSlots(ctx context.Context, n cluster.Node, as cluster.Credentials, ch
 	if err != nil {
 		return slots.Changes{}, err
 	}
-	defer closeConn(conn)
+	defer node.Close(conn)
 	actual, err := slots.Read(ctx, conn)
 	if err != nil {
 		return slots.Changes{}, err

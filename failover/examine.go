@@ -17,6 +17,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/internal/report"
@@ -88,7 +89,7 @@ func (x *Examination) checkNode(ctx context.Context, n cluster.NodeState) {
 		}
 		return
 	}
-	defer closeConn(conn)
+	defer node.Close(conn)
 	for _, check := range []func(context.Context, *pgx.Conn, cluster.NodeState) error{x.checkPasswordExpiry, x.checkSyncNamesRight, x.checkRemoteApply, x.checkSettings, x.checkConnectionLimit, x.readReplicationConfig, x.checkSlots, x.checkArchiver, x.checkSuperuserSessions, x.checkOtherManagers, x.readClock} {
 		if err := check(ctx, conn, n); err != nil {
 			return // The health check reports a failing node.
@@ -367,11 +368,7 @@ func (x *Examination) tryReplicationLocally(ctx context.Context, info cluster.Co
 	for _, key := range []string{"host", "port", "user", "password", "sslmode"} {
 		own = own.With(key, info.Get(key))
 	}
-	config, err := pgconn.ParseConfig(own.With("dbname", "replication").With("replication", "true").String())
-	if err != nil {
-		return nil
-	}
-	conn, err := pgconn.ConnectConfig(ctx, config)
+	conn, err := node.Dial(ctx, own.With("dbname", "replication").With("replication", "true").String(), nil)
 	if err == nil {
 		return conn.Close(ctx)
 	}

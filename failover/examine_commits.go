@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -18,7 +18,7 @@ func (x *Examination) checkSyncNamesRight(ctx context.Context, conn *pgx.Conn, n
 	if !x.Synchronous || n.Access.HasHostAccess() { // With access to the host, pgherd does not need the right.
 		return nil
 	}
-	lacks, err := rights.QueryMissing(ctx, conn)
+	lacks, err := node.MissingPrivileges(ctx, conn)
 	if lacks = lacks.For(privilege.SyncReplication); len(lacks) > 0 {
 		x.add(n.ID, lacks.Remedy(x.Monitor.User, x.Monitor.Database),
 			"pgherd cannot make commits on this node synchronous, so a failover may lose them: %s", lacks.Problem(x.Monitor.User))

@@ -12,6 +12,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 const (
@@ -176,7 +177,7 @@ func (m *monitor) probe(ctx context.Context) decide.Report {
 
 func (m *monitor) close() {
 	if m.conn != nil {
-		closeConn(m.conn)
+		node.Close(m.conn)
 		m.conn = nil
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -45,7 +46,7 @@ func (m *monitor) checkNewConn(ctx context.Context) {
 	conn, err := m.connect(ctx)
 	if err == nil {
 		err = conn.QueryRow(ctx, sql.StartMicroseconds).Scan(&started)
-		closeConn(conn)
+		node.Close(conn)
 	}
 	if e.otherServerHits++; !started.Differs(m.timelines.started) {
 		e.otherServerHits = 0

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 // Move changes the primary's address. The new address must lead to the same server. Move holds writes
@@ -57,6 +58,6 @@ func (r *runner) identifyServer(ctx context.Context, n cluster.Node, found *deci
 	if err != nil {
 		return err
 	}
-	defer closeConn(conn)
+	defer node.Close(conn)
 	return queryBasics(ctx, conn, found)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 // TestNetworkCut checks a failover when the primary's network drops all packets, so that connections
@@ -119,7 +120,7 @@ func (c *cable) routeNode(config *decide.Config, id cluster.NodeID) {
 		conn, err := connect(ctx, standby, config.Monitor)
 		if err == nil {
 			err = alterSystem(ctx, conn, map[string]string{"primary_conninfo": n.PrimaryConninfo(standby, config.Monitor)})
-			closeConn(conn)
+			node.Close(conn)
 		}
 		if err != nil {
 			c.t.Fatal(err)

@@ -8,11 +8,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -91,15 +90,13 @@ type poller struct {
 	shared *positionTracker
 	log    hclog.Logger
 
-	conn         *pgx.Conn
-	started      cluster.ServerStart // started identifies the server of conn.
-	moves        uint32              // moves is the node's Moves when conn was opened.
-	timeline     cluster.Timeline    // timeline is set once conn has shown that the node is not in recovery.
+	kept         node.KeptConn
+	timeline     cluster.Timeline    // timeline is set once the connection has shown that the node is not in recovery.
 	expected     cluster.ServerStart // expected is the server that the health check has seen.
 	epoch        cluster.Epoch
 	stream       cluster.Stream // stream is the stream through which a standby receives the primary's WAL in epoch.
 	probedStream cluster.Stream // probedStream is the last unknown stream for which a probe was requested.
-	// trustedLSN is a standby's last position known to be in the primary's history, for epoch and conn.
+	// trustedLSN is a standby's last position known to be in the primary's history, for epoch and kept.
 	trustedLSN cluster.LSN
 	schedule   pollSchedule
 	roundTrip  time.Duration // roundTrip is the RoundTrip of the last sample.
@@ -110,11 +107,11 @@ type poller struct {
 }
 
 func (p *poller) run(ctx context.Context) {
-	defer p.close()
+	defer p.kept.Close()
 	for p.awaitNextPoll(ctx) {
 		now := p.shared.topology.Current()
 		if !isPolled(now.At(p.node.ID)) {
-			p.close()
+			p.kept.Close()
 			p.schedule = pollSchedule{last: time.Now()}
 			continue
 		}
@@ -170,7 +167,7 @@ func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 	s := cluster.Sample{Began: time.Now(), Epoch: now.Epoch}
 	isPrimary, target := now.Primary == p.node.ID, p.shared.primaryLSN(now.Epoch)
 	if err := p.queryPosition(ctx, now, &s); err != nil {
-		p.close()
+		p.kept.Close()
 		p.schedule = p.schedule.afterFailure(s.Began)
 		if !isPrimary {
 			p.shared.topology.ForgetPosition(p.node.ID, time.Now()) // A standby that has restarted may be further behind.
@@ -211,16 +208,16 @@ func (p *poller) queryPosition(ctx context.Context, now *cluster.Snapshot, s *cl
 	if err := p.ensureConn(ctx, now.At(p.node.ID), isPrimary); err != nil {
 		return err
 	}
-	s.Started = p.started
+	s.Started = p.kept.Started
 	if !isPrimary {
 		return p.queryStandby(ctx, now, s)
 	}
 	var inserted, flushed, fingerprint string
-	if err := p.conn.QueryRow(ctx, sql.PrimaryPosition(p.databases.list.Known())).Scan(&inserted, &flushed, &fingerprint); err != nil {
+	if err := p.kept.Conn.QueryRow(ctx, sql.PrimaryPosition(p.databases.list.Known())).Scan(&inserted, &flushed, &fingerprint); err != nil {
 		return err
 	}
 	var errs [3]error
-	errs[2] = p.databases.update(ctx, p.conn, fingerprint)
+	errs[2] = p.databases.update(ctx, p.kept.Conn, fingerprint)
 	s.Databases = p.databases.list
 	s.LSN, errs[0] = cluster.ParseLSN(inserted)
 	p.flushed, errs[1] = cluster.ParseLSN(flushed)
@@ -237,7 +234,7 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 	var status, start string
 	var from cluster.Stream
 	var timeline int64
-	err := p.conn.QueryRow(ctx, sql.StandbyPosition).Scan(&text, &paused, &delay, &status, &from.PID, &start, &timeline)
+	err := p.kept.Conn.QueryRow(ctx, sql.StandbyPosition).Scan(&text, &paused, &delay, &status, &from.PID, &start, &timeline)
 	if err != nil {
 		return err
 	}
@@ -264,7 +261,7 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 	}
 	s.LSN = p.trustedLSN
 	if now.OnlyStandbys {
-		err = p.databases.poll(ctx, p.conn)
+		err = p.databases.poll(ctx, p.kept.Conn)
 		s.Databases = p.databases.list
 	}
 	if err == nil {
@@ -276,27 +273,22 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 // ensureConn connects if necessary. A connection that reads the primary's position must have shown that
 // the node is not in recovery, because a replay position would be too old for a token.
 func (p *poller) ensureConn(ctx context.Context, n *cluster.NodeState, isPrimary bool) error {
-	if p.started.Differs(n.Started) || p.moves != n.Moves {
-		p.close()
-		p.moves = n.Moves
+	isNew, err := p.kept.Open(ctx, n, p.config.Load().Monitor, node.Purpose{Application: applicationName, Unlogged: true})
+	if errors.Is(err, cluster.ErrOtherServer) {
+		p.shared.suspect(n.ID, err)
 	}
-	if p.conn == nil {
-		conn, started, err := connectVerified(ctx, n, p.config.Load().Monitor)
-		if errors.Is(err, cluster.ErrOtherServer) {
-			p.shared.suspect(n.ID, err)
-		}
-		if err != nil {
-			return err
-		}
-		p.conn, p.started, p.timeline, p.trustedLSN, p.databases = conn, started, 0, 0, databaseList{}
-		rights.DisableStatementLogging(ctx, conn)
+	if err != nil {
+		return err
+	}
+	if isNew {
+		p.timeline, p.trustedLSN, p.databases = 0, 0, databaseList{}
 	}
 	if !isPrimary || p.timeline != 0 {
 		return nil
 	}
 	var recovering bool
 	var timeline int64
-	if err := p.conn.QueryRow(ctx, sql.RoleAndTimeline).Scan(&recovering, &timeline); err != nil {
+	if err := p.kept.Conn.QueryRow(ctx, sql.RoleAndTimeline).Scan(&recovering, &timeline); err != nil {
 		return err
 	}
 	if recovering {
@@ -304,11 +296,4 @@ func (p *poller) ensureConn(ctx context.Context, n *cluster.NodeState, isPrimary
 	}
 	p.timeline = cluster.Timeline(timeline)
 	return nil
-}
-
-func (p *poller) close() {
-	if p.conn != nil {
-		closeConn(p.conn)
-		p.conn = nil
-	}
 }

@@ -10,67 +10,37 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/failover/decide"
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
-// connect opens a connection to n for pgherd's own queries. extra holds additional parameters as key
-// and value pairs.
-func connect(ctx context.Context, n cluster.Node, c cluster.Credentials, extra ...string) (*pgx.Conn, error) {
-	config, err := connConfig(n, c, extra...)
-	if err != nil {
-		return nil, err
-	}
-	return dialNode(ctx, n, config)
+// applicationName is the application_name of the engine's connections.
+const applicationName = "pgherd"
+
+// connect opens an ordinary connection to n.
+func connect(ctx context.Context, n cluster.Node, c cluster.Credentials) (*pgx.Conn, error) {
+	return connectFor(ctx, n, c, node.Purpose{Application: applicationName})
 }
 
-// connConfig returns the parameters of pgherd's own connections to n.
-func connConfig(n cluster.Node, c cluster.Credentials, extra ...string) (*pgx.ConnConfig, error) {
-	info := n.OwnConninfo(c).With("dbname", c.Database).With("application_name", "pgherd")
-	for i := 0; i+1 < len(extra); i += 2 {
-		info = info.With(extra[i], extra[i+1])
-	}
-	config, err := certs.ConnConfig(info.String())
-	if err != nil {
+// connectFor is node.Connect with an error that names the node.
+func connectFor(ctx context.Context, n cluster.Node, c cluster.Credentials, p node.Purpose) (*pgx.Conn, error) {
+	conn, err := node.Connect(ctx, n, c, p)
+	if _, invalid := errors.AsType[*pgconn.ParseConfigError](err); invalid {
 		return nil, fmt.Errorf("node %d: invalid connection parameters: %w", n.ID, err)
 	}
-	return config, nil
-}
-
-func dialNode(ctx context.Context, n cluster.Node, config *pgx.ConnConfig) (*pgx.Conn, error) {
-	conn, err := rights.Connect(ctx, config)
 	if err != nil {
 		return nil, &connectError{n, err}
 	}
 	return conn, nil
 }
 
-// connectVerified is like connect, but fails unless it reaches the same server as the health check.
-func connectVerified(ctx context.Context, n *cluster.NodeState, c cluster.Credentials) (*pgx.Conn, cluster.ServerStart, error) {
-	conn, err := connect(ctx, n.Node, c)
-	if err != nil {
-		return nil, 0, err
-	}
-	var started cluster.ServerStart
-	if err = conn.QueryRow(ctx, sql.StartMicroseconds).Scan(&started); err == nil && started.Differs(n.Started) {
-		err = cluster.ErrOtherServer
-	}
-	if err != nil {
-		closeConn(conn)
-		return nil, 0, err
-	}
-	return conn, started, nil
-}
-
-// connectError reports a failed connection in one line, whereas pgx lists every attempt.
+// connectError reports that a node could not be reached, or has refused the login.
 type connectError struct {
 	node cluster.Node
 	err  error
@@ -81,13 +51,6 @@ func (u *connectError) Error() string {
 }
 
 func (u *connectError) Unwrap() error { return u.err }
-
-// closeConn closes a connection without waiting long for a server that may be gone.
-func closeConn(conn *pgx.Conn) {
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-	defer cancel()
-	_ = conn.Close(ctx) // Nothing depends on a clean close.
-}
 
 // classifyError maps a connection or query error to an Outcome.
 func classifyError(err error) decide.Outcome {
@@ -142,7 +105,7 @@ func errorDetail(err error) string {
 	case o == decide.TimedOut:
 		return "timed out waiting for an answer"
 	}
-	return rights.Reason(err)
+	return node.Reason(err)
 }
 
 // isStorageError reports whether err shows that a server cannot open its own files. Messages may be

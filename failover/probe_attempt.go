@@ -9,7 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 // attempt is one try at probing a node. It runs on its own goroutine.
@@ -70,24 +70,22 @@ func (a *attempt) run(ctx context.Context, m *monitor) (err error) {
 		return err
 	}
 	if a.r.MissingRights, err = a.privileges.query(ctx, a.conn, a.r.Began); err == nil && fresh {
-		rights.DisableStatementLogging(ctx, a.conn)
+		node.DisableStatementLogging(ctx, a.conn)
 	}
 	return err
 }
 
 func (m *monitor) connect(ctx context.Context) (*pgx.Conn, error) {
-	config, err := connConfig(m.node, m.config.Load().Monitor)
-	if err != nil {
-		return nil, err
-	}
-	config.LookupFunc = m.dns.lookup
-	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		if n.Code == adminShutdown {
-			m.shutdownNotice.Store(true)
+	login := m.config.Load().Monitor
+	conn, err := connectFor(ctx, m.node, login, node.Purpose{Application: applicationName, Configure: func(config *pgx.ConnConfig) {
+		config.LookupFunc = m.dns.lookup
+		config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
+			if n.Code == adminShutdown {
+				m.shutdownNotice.Store(true)
+			}
 		}
-	}
-	conn, err := dialNode(ctx, m.node, config)
-	return conn, m.config.Load().Monitor.LoginFailed(m.node, err)
+	}})
+	return conn, login.LoginFailed(m.node, err)
 }
 
 // abandon cancels the attempt, waits for its goroutine and closes its connection.
@@ -95,7 +93,7 @@ func (a *attempt) abandon() {
 	a.stop()
 	<-a.done
 	if a.conn != nil {
-		closeConn(a.conn)
+		node.Close(a.conn)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -27,21 +28,18 @@ func TestReplicationStateInOneQuery(t *testing.T) {
 	t.Parallel()
 	pg := pgtest.Cluster(t, 1)
 	pg.Exec(0, "SELECT pg_create_physical_replication_slot('unused_slot', true)")
-	report := func(node cluster.NodeID, role cluster.Role) decide.Report {
+	report := func(id cluster.NodeID, role cluster.Role) decide.Report {
 		counter := &queryCounter{}
-		config, err := connConfig(pg.Node(node), pg.Credentials())
+		conn, err := connectFor(t.Context(), pg.Node(id), pg.Credentials(), node.Purpose{Configure: func(config *pgx.ConnConfig) {
+			config.Tracer = counter
+		}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		config.Tracer = counter
-		conn, err := dialNode(t.Context(), pg.Node(node), config)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer closeConn(conn)
+		defer node.Close(conn)
 		r, before := decide.Report{Role: role}, counter.queries
 		if err := queryReplication(t.Context(), conn, &r); err != nil || counter.queries != before+1 {
-			t.Fatalf("node %d got %d queries: %v", node, counter.queries-before, err)
+			t.Fatalf("node %d got %d queries: %v", id, counter.queries-before, err)
 		}
 		return r
 	}

@@ -31,7 +31,7 @@ func (p *poller) checkReplayStall(ctx context.Context, s *cluster.Sample) {
 	if s.Began.Sub(p.stall.at) >= stallCheckInterval {
 		var found cluster.Stall
 		p.stall = stallCheck{at: s.Began, lsn: s.LSN}
-		switch err := p.conn.QueryRow(ctx, sql.ReplayStall).Scan(&found.Holders, &found.Waiters); {
+		switch err := p.kept.Conn.QueryRow(ctx, sql.ReplayStall).Scan(&found.Holders, &found.Waiters); {
 		case err == nil:
 			p.stall.stall = &found
 		case !errors.Is(err, pgx.ErrNoRows):

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 )
 
@@ -25,7 +25,7 @@ func (a *privilegeCache) query(ctx context.Context, conn *pgx.Conn, now time.Tim
 	if len(a.missing) == 0 && now.Sub(a.checkedAt) < rightsTTL {
 		return nil, nil
 	}
-	lacks, err := rights.QueryMissing(ctx, conn)
+	lacks, err := node.MissingPrivileges(ctx, conn)
 	if err == nil {
 		a.missing, a.checkedAt = lacks, now
 	}

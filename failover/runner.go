@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -149,7 +150,7 @@ func (r *runner) withNewConnAs(ctx context.Context, id cluster.NodeID, creds clu
 	if err != nil {
 		return err
 	}
-	defer closeConn(conn)
+	defer node.Close(conn)
 	if err := f(conn); err != nil {
 		return fmt.Errorf("node %d: %w", id, err)
 	}

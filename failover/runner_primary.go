@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
 )
 
@@ -184,8 +184,8 @@ func (r *runner) currentSlot(ctx context.Context, a decide.Action) (name string,
 func alterSystem(ctx context.Context, c *pgx.Conn, set map[string]string) error {
 	// Only primary_conninfo can hold a password, and the extra queries would slow a failover.
 	if set["primary_conninfo"] != "" {
-		rights.DisableStatementLogging(ctx, c)
-		defer rights.RestoreStatementLogging(ctx, c)
+		node.DisableStatementLogging(ctx, c)
+		defer node.RestoreStatementLogging(ctx, c)
 	}
 	names := slices.Sorted(maps.Keys(set))
 	statements := []string{sql.StopLogging}

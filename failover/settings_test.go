@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -76,7 +77,7 @@ func TestTimeoutsOfOrdinarySessions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer closeConn(conn)
+	defer node.Close(conn)
 	if left := limits(conn, "setting <> '0'"); len(left) > 0 {
 		t.Errorf("pgherd's own connection has %v", left)
 	}

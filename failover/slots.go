@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
 )
 
@@ -133,7 +134,7 @@ func DropSlot(ctx context.Context, n cluster.Node, as cluster.Credentials, name 
 	if err != nil {
 		return err
 	}
-	defer closeConn(conn)
+	defer node.Close(conn)
 	for {
 		changes, err := slots.Reconcile(ctx, conn, slots.Want{Absent: []string{name}})
 		if err != nil || len(changes.Busy) == 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -117,7 +118,7 @@ func TestUpstreamStandbyDropsUnusedSlot(t *testing.T) {
 // slotActive reports whether a slot on node id is in use.
 func (r *rig) slotActive(id cluster.NodeID, slot string) (active bool) {
 	conn := r.pg.Conn(id)
-	defer closeConn(conn) // A caller that polls would otherwise reach max_connections.
+	defer node.Close(conn) // A caller that polls would otherwise reach max_connections.
 	err := conn.QueryRow(r.t.Context(), "SELECT active FROM pg_replication_slots WHERE slot_name = $1", slot).Scan(&active)
 	return err == nil && active
 }
@@ -125,7 +126,7 @@ func (r *rig) slotActive(id cluster.NodeID, slot string) (active bool) {
 func (r *rig) slots(id cluster.NodeID) []string {
 	r.t.Helper()
 	conn := r.pg.Conn(id)
-	defer closeConn(conn) // A caller that polls would otherwise reach max_connections.
+	defer node.Close(conn) // A caller that polls would otherwise reach max_connections.
 	rows, err := conn.Query(r.t.Context(), "SELECT slot_name::text FROM pg_replication_slots ORDER BY 1")
 	if err != nil {
 		r.t.Fatal(err)

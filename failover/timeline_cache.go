@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/identify"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 // historyRetryDelay is the wait after a failed attempt to read a node's timeline history.
@@ -56,10 +56,10 @@ func (l *timelineCache) fillReport(r *decide.Report, newest cluster.Timeline, as
 // queryHistory reads a node's timeline and its history. The replication connection names a database, so
 // that pg_hba.conf needs no separate line for it.
 func queryHistory(ctx context.Context, n cluster.Node, creds cluster.Credentials) (cluster.History, error) {
-	conn, err := connect(ctx, n, creds, "replication", "database")
+	conn, err := connectFor(ctx, n, creds, node.Purpose{Application: applicationName, Replication: node.DatabaseReplication})
 	if err != nil {
 		return cluster.History{}, err
 	}
-	defer closeConn(conn)
-	return identify.History(ctx, conn.PgConn())
+	defer node.Close(conn)
+	return node.History(ctx, conn.PgConn())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -24,9 +25,7 @@ type visibilityTracker struct {
 	topology *cluster.Topology
 	log      hclog.Logger
 
-	conns    []*pgx.Conn                           // conns is indexed by node, with nil for no connection.
-	started  [cluster.MaxNodes]cluster.ServerStart // started identifies the servers of conns.
-	moves    [cluster.MaxNodes]uint32              // moves holds each node's Moves when its connection was opened.
+	conns    [cluster.MaxNodes]node.KeptConn
 	epoch    cluster.Epoch
 	pending  []pendingXIDs // pending is indexed by node.
 	lastPoll time.Time
@@ -34,7 +33,7 @@ type visibilityTracker struct {
 }
 
 func newVisibilityTracker(c *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) *visibilityTracker {
-	return &visibilityTracker{config: c, topology: topology, log: log, conns: make([]*pgx.Conn, cluster.MaxNodes), pending: make([]pendingXIDs, cluster.MaxNodes)}
+	return &visibilityTracker{config: c, topology: topology, log: log, pending: make([]pendingXIDs, cluster.MaxNodes)}
 }
 
 func (c *visibilityTracker) run(ctx context.Context) {
@@ -90,42 +89,42 @@ func (c *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
 		return
 	}
 	c.interval = min(max(2*c.interval, minPollInterval), slowPollInterval)
-	for id := range now.Nodes {
-		if node := cluster.NodeID(id); node != now.Primary && c.topology.Current().Epoch == c.epoch {
-			c.updateStandby(ctx, node, began, running)
+	for i := range now.Nodes {
+		if id := cluster.NodeID(i); id != now.Primary && c.topology.Current().Epoch == c.epoch {
+			c.updateStandby(ctx, id, began, running)
 		}
 	}
 }
 
 // updateStandby applies one poll of the primary to one standby.
-func (c *visibilityTracker) updateStandby(ctx context.Context, node cluster.NodeID, began time.Time, running []int64) {
-	needed := c.topology.VisibilityProofPending(node, c.epoch)
-	next, until := c.pending[node].observe(began, running)
+func (c *visibilityTracker) updateStandby(ctx context.Context, id cluster.NodeID, began time.Time, running []int64) {
+	needed := c.topology.VisibilityProofPending(id, c.epoch)
+	next, until := c.pending[id].observe(began, running)
 	if needed && next.shouldAskStandby() {
-		finished, err := c.finishedXIDs(ctx, node, next.xids)
+		finished, err := c.finishedXIDs(ctx, id, next.xids)
 		if err != nil {
-			c.log.Debug("could not read finished transactions", "node", node, "error", err)
+			c.log.Debug("could not read finished transactions", "node", id, "error", err)
 			finished, err = c.committingXIDs(ctx, next)
 		}
 		if err != nil { // The sessions go on waiting.
-			c.pending[node], c.interval = next, pollRetryDelay
+			c.pending[id], c.interval = next, pollRetryDelay
 			return
 		}
 		next, until = next.applyStandbyAnswer(finished)
 	}
-	c.pending[node] = next
+	c.pending[id] = next
 	if needed && (!until.IsZero() || !next.asked) {
 		c.interval = 0
 	}
 	if !until.IsZero() {
-		c.topology.SetVisibilityProof(node, cluster.VisibilityProof{Epoch: c.epoch, Until: until})
+		c.topology.SetVisibilityProof(id, cluster.VisibilityProof{Epoch: c.epoch, Until: until})
 	}
 }
 
 // runningXIDs returns the primary's running transactions.
-func (c *visibilityTracker) runningXIDs(ctx context.Context, node cluster.NodeID) (xids []int64, err error) {
+func (c *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) (xids []int64, err error) {
 	var near int64
-	err = c.query(ctx, node, func(ctx context.Context, conn *pgx.Conn) error {
+	err = c.query(ctx, id, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.RunningTransactions).Scan(&near, &xids)
 	})
 	for i := range xids {
@@ -136,13 +135,13 @@ func (c *visibilityTracker) runningXIDs(ctx context.Context, node cluster.NodeID
 
 // finishedXIDs asks a standby in service which of the given transactions it shows as finished. The
 // other standbys wait for this query, so it has a shorter timeout than the primary's.
-func (c *visibilityTracker) finishedXIDs(ctx context.Context, node cluster.NodeID, of []int64) (xids []int64, err error) {
-	if !c.topology.Current().Nodes[node].Status.InService() {
+func (c *visibilityTracker) finishedXIDs(ctx context.Context, id cluster.NodeID, of []int64) (xids []int64, err error) {
+	if !c.topology.Current().Nodes[id].Status.InService() {
 		return nil, errors.New("the node is out of service")
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout/retryProbeDivisor)
 	defer cancel()
-	err = c.query(ctx, node, func(ctx context.Context, conn *pgx.Conn) error {
+	err = c.query(ctx, id, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.CommittedTransactions, of).Scan(&xids)
 	})
 	return xids, err
@@ -167,38 +166,30 @@ func (c *visibilityTracker) committingXIDs(ctx context.Context, pending pendingX
 }
 
 // query calls run with a connection to the node. After an error it closes the connection.
-func (c *visibilityTracker) query(ctx context.Context, node cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
+func (c *visibilityTracker) query(ctx context.Context, id cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout)
 	defer cancel()
-	if c.conns[node] == nil {
-		c.moves[node] = c.topology.Current().At(node).Moves
-		if c.conns[node], c.started[node], err = connectVerified(ctx, c.topology.Current().At(node), c.config.Load().Monitor); err != nil {
-			c.conns[node] = nil
-			return err
-		}
+	kept := &c.conns[id]
+	if _, err = kept.Open(ctx, c.topology.Current().At(id), c.config.Load().Monitor, node.Purpose{Application: applicationName}); err != nil {
+		return err
 	}
-	if err = run(ctx, c.conns[node]); err != nil {
-		closeConn(c.conns[node])
-		c.conns[node] = nil
+	if err = run(ctx, kept.Conn); err != nil {
+		kept.Close()
 	}
 	return err
 }
 
 // closeStaleConns closes the connections to servers that are out of service, have restarted or have moved.
 func (c *visibilityTracker) closeStaleConns(now *cluster.Snapshot) {
-	for id, conn := range c.conns {
-		if n := now.At(cluster.NodeID(id)); conn != nil && (!n.Status.InService() || n.Started.Differs(c.started[id]) || n.Moves != c.moves[id]) {
-			closeConn(conn)
-			c.conns[id] = nil
+	for id := range c.conns {
+		if n := now.At(cluster.NodeID(id)); !n.Status.InService() || c.conns[id].IsStale(n) {
+			c.conns[id].Close()
 		}
 	}
 }
 
 func (c *visibilityTracker) close() {
-	for id, conn := range c.conns {
-		if conn != nil {
-			closeConn(conn)
-			c.conns[id] = nil
-		}
+	for id := range c.conns {
+		c.conns[id].Close()
 	}
 }

@@ -21,11 +21,11 @@ func (p *poller) flushTail(ctx context.Context, s cluster.Sample) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.config.Load().HealthCheck.Timeout)
 	defer cancel()
-	if _, err := p.conn.Exec(ctx, sql.FlushWAL); err != nil {
+	if _, err := p.kept.Conn.Exec(ctx, sql.FlushWAL); err != nil {
 		p.log.Debug("could not flush WAL; reads may stay on the primary", "error", err)
 		p.tail.NoteRefusal(time.Now())
 	}
-	if p.conn.IsClosed() {
-		p.conn = nil
+	if p.kept.Conn.IsClosed() {
+		p.kept.Conn = nil
 	}
 }

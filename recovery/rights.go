@@ -7,13 +7,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 )
 
 // queryRights finds the privileges that the monitor user lacks on the node to copy from.
 func (e *Engine) queryRights(ctx context.Context, conn *pgx.Conn, n cluster.Node, s *Source) error {
-	missing, err := rights.QueryMissing(ctx, conn)
+	missing, err := node.MissingPrivileges(ctx, conn)
 	if err != nil {
 		return err
 	}

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 // scriptFacts are the facts that decide whether a recovery by scripts can start.
@@ -71,9 +70,7 @@ func (e *Engine) scriptsObstacles(f Facts) []Obstacle {
 // the connection through which the scripts are run later.
 func (s *scriptRunner) gatherFacts(ctx context.Context) (f scriptFacts, err error) {
 	f.nodeRunning = s.engine.serverResponds(ctx, s.node)
-	conninfo := s.primary.OwnConninfo(s.Credentials).With("dbname", s.Credentials.Database).
-		With("application_name", "pgherd recovery").With("connect_timeout", strconv.Itoa(int(connectTimeout.Seconds())))
-	if s.conn, err = certs.Connect(ctx, conninfo.String()); err == nil {
+	if s.conn, err = node.Connect(ctx, s.primary, s.Credentials, forRecovery); err == nil {
 		err = f.queryPrimary(ctx, s.conn, s.node.ID, s.Names())
 	}
 	if err != nil {

@@ -3,27 +3,18 @@ package recovery
 import (
 	"context"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
-// connectTimeout bounds one attempt to reach a node.
-const connectTimeout = 5 * time.Second
-
-// conninfo returns the parameters with which the engine connects to a node.
-func (e *Engine) conninfo(n cluster.Node) cluster.Conninfo {
-	return n.OwnConninfo(e.cfg.Monitor).With("application_name", "pgherd recovery").
-		With("connect_timeout", strconv.Itoa(int(connectTimeout.Seconds())))
-}
+// forRecovery describes the engine's connections.
+var forRecovery = node.Purpose{Application: "pgherd recovery", ConnectTimeout: 5 * time.Second}
 
 // withConn runs use on a new connection to n. The engine keeps no connection open, because a copy can
 // take hours.
@@ -32,15 +23,13 @@ func (e *Engine) withConn(ctx context.Context, n cluster.Node, use func(*pgx.Con
 }
 
 func (e *Engine) withDatabaseConn(ctx context.Context, n cluster.Node, database string, use func(*pgx.Conn) error) error {
-	config, err := certs.ConnConfig(e.conninfo(n).With("dbname", database).String())
+	login := e.cfg.Monitor
+	login.Database = database
+	conn, err := node.Connect(ctx, n, login, forRecovery)
 	if err != nil {
 		return fmt.Errorf("node %d (%s): %w", n.ID, n.Address(), err)
 	}
-	conn, err := rights.Connect(ctx, config)
-	if err != nil {
-		return fmt.Errorf("node %d (%s): %w", n.ID, n.Address(), err)
-	}
-	defer closeWithTimeout(ctx, conn.Close)
+	defer node.Close(conn)
 	if err := use(conn); err != nil {
 		return fmt.Errorf("node %d (%s): %w", n.ID, n.Address(), err)
 	}
@@ -87,8 +76,7 @@ func (e *Engine) querySource(ctx context.Context, source cluster.Node, slot stri
 		}
 	}
 	if err := e.queryHistory(ctx, source, s); err != nil {
-		// pgx spreads its errors over several lines.
-		s.ReplicationError = strings.Join(strings.Fields(err.Error()), " ")
+		s.ReplicationError = err.Error()
 	}
 	return s, ctx.Err()
 }

@@ -8,26 +8,27 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
-	"github.com/pgherd/pgherd/internal/node/identify"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 )
 
 // queryHistory opens a replication connection and reads the system identifier, the timeline and its
 // history (PostgreSQL documentation, "Streaming Replication Protocol").
 func (e *Engine) queryHistory(ctx context.Context, source cluster.Node, s *Source) error {
-	conn, err := certs.Connect(ctx, e.conninfo(source).With("replication", "true").String())
+	purpose := forRecovery
+	purpose.Replication = node.PhysicalReplication
+	conn, err := node.Connect(ctx, source, e.cfg.Monitor, purpose)
 	if err != nil {
 		return err
 	}
-	defer closeWithTimeout(ctx, conn.Close)
-	h, err := identify.History(ctx, conn.PgConn())
+	defer node.Close(conn)
+	h, err := node.History(ctx, conn.PgConn())
 	s.SystemIdentifier, s.Timeline, s.History, s.Position = h.SystemID, h.Timeline, h.Ancestors, h.End
 	return err
 }

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -69,7 +67,7 @@ func settingValues(ctx context.Context, conn *pgx.Conn, names []string) (map[str
 // loadDefaults reads the parameters that pgherd's own connections override, on a connection that does
 // not override them.
 func (q *AccountQuery) loadDefaults(ctx context.Context, n cluster.Node) error {
-	conn, err := q.open(ctx, n, n.OwnConninfo(q.credentials).Without("options"))
+	conn, err := q.open(ctx, n, node.Purpose{Application: accountsApplication, NoOverrides: true})
 	if err != nil {
 		return err
 	}
@@ -87,13 +85,10 @@ func (q *AccountQuery) Disconnect(node cluster.NodeID) {
 
 // Close closes the connection.
 func (q *AccountQuery) Close() {
-	if q.conn == nil {
-		return
+	if q.conn != nil {
+		node.Close(q.conn)
+		q.conn = nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-	defer cancel()
-	_ = q.conn.Close(ctx) // A failure to close is harmless.
-	q.conn = nil
 }
 
 var errNoPrimary = errors.New("there is no primary")
@@ -121,12 +116,10 @@ func queryPrimary[T any](ctx context.Context, q *AccountQuery, run func() (T, er
 	return result, nil
 }
 
-func (q *AccountQuery) open(ctx context.Context, n cluster.Node, info cluster.Conninfo) (*pgx.Conn, error) {
-	config, err := certs.ConnConfig(info.With("dbname", q.credentials.Database).With("application_name", "pgherd accounts").String())
-	if err != nil {
-		return nil, fmt.Errorf("node %d: invalid connection parameters: %w", n.ID, err)
-	}
-	conn, err := rights.Connect(ctx, config)
+const accountsApplication = "pgherd accounts"
+
+func (q *AccountQuery) open(ctx context.Context, n cluster.Node, p node.Purpose) (*pgx.Conn, error) {
+	conn, err := node.Connect(ctx, n, q.credentials, p)
 	if err != nil {
 		return nil, fmt.Errorf("node %d: could not connect to %s as %q: %w", n.ID, n.Address(), q.credentials.User, err)
 	}
@@ -137,7 +130,7 @@ func (q *AccountQuery) connect(ctx context.Context, n cluster.Node) error {
 	if err := q.loadDefaults(ctx, n); err != nil {
 		return err
 	}
-	conn, err := q.open(ctx, n, n.OwnConninfo(q.credentials))
+	conn, err := q.open(ctx, n, node.Purpose{Application: accountsApplication, Unlogged: true})
 	if err != nil {
 		return err
 	}
@@ -146,7 +139,6 @@ func (q *AccountQuery) connect(ctx context.Context, n cluster.Node) error {
 		_ = conn.Close(ctx)
 		return fmt.Errorf("node %d: %w", n.ID, err)
 	}
-	rights.DisableStatementLogging(ctx, conn)
 	q.conn, q.node, q.query = conn, n.ID, sql.Accounts(seesVersions)
 	return nil
 }

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgproto3/v2"
-	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5"
 	pgxproto "github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -42,28 +42,25 @@ const writeTimeout = 30 * time.Second
 
 // Dial connects with a libpq connection string.
 func (n Network) Dial(ctx context.Context, conninfo string) (Link, error) {
-	config, err := certs.ConnConfig(conninfo)
-	if err != nil {
-		return nil, err
-	}
-	config.RuntimeParams["replication"] = "true"
-	if dial := config.DialFunc; n.Wrap != nil {
-		config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := dial(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			return n.Wrap(conn), nil
-		}
-	}
 	var reader io.Reader // pgconn reads ahead during a slow write, so its reader may hold data that the link needs.
-	build := config.BuildFrontend
-	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgxproto.Frontend { reader = r; return build(r, w) }
-	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
+	conn, err := node.Dial(ctx, conninfo, func(config *pgx.ConnConfig) {
+		config.RuntimeParams["replication"] = string(node.PhysicalReplication)
+		if dial := config.DialFunc; n.Wrap != nil {
+			config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := dial(ctx, network, address)
+				if err != nil {
+					return nil, err
+				}
+				return n.Wrap(conn), nil
+			}
+		}
+		build := config.BuildFrontend
+		config.BuildFrontend = func(r io.Reader, w io.Writer) *pgxproto.Frontend { reader = r; return build(r, w) }
+	})
 	if err != nil {
 		return nil, err
 	}
-	h, err := conn.Hijack() // pgconn does not support CopyBoth.
+	h, err := conn.PgConn().Hijack() // pgconn does not support CopyBoth.
 	if err != nil {
 		return nil, err
 	}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/recovery/walreceiver"
 	"github.com/pgherd/pgherd/recovery/walsender"
 	"github.com/pgherd/pgherd/sql"
@@ -57,7 +57,7 @@ func queryNodeRole(ctx context.Context, n cluster.Node, monitor cluster.Credenti
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	s.node = n
-	conn, err := certs.Connect(ctx, n.OwnConninfo(monitor).With("dbname", monitor.Database).String())
+	conn, err := node.Connect(ctx, n, monitor, node.Purpose{})
 	if err != nil {
 		s.err = fmt.Errorf("node %d (%s): %w", n.ID, n.Address(), monitor.LoginFailed(n, err))
 		return s

@@ -11,9 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -97,12 +96,9 @@ const applicationName = "pgherd catalog"
 
 // Connect opens a connection to a database as the monitor role.
 func (q Query) Connect(ctx context.Context, n cluster.Node, database string) (*pgx.Conn, error) {
-	info := n.OwnConninfo(q.Credentials).With("dbname", database).With("application_name", applicationName)
-	config, err := certs.ConnConfig(info.String())
-	if err != nil {
-		return nil, err
-	}
-	return rights.Connect(ctx, config)
+	login := q.Credentials
+	login.Database = database
+	return node.Connect(ctx, n, login, node.Purpose{Application: applicationName})
 }
 
 // connector opens a connection to the database.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/pgherd/pgherd/cmd/internal/app/nodehost"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/recovery"
 )
 
@@ -21,7 +21,7 @@ import (
 // node needs them because any node may become the primary, whose functions stop that node and start and
 // recover the others.
 func (c *nodeCheck) checkSQLAccess(ctx context.Context, s recovery.Scripts) (string, error) {
-	conn, err := certs.Connect(ctx, c.OwnConninfo(s.Credentials).With("dbname", s.Credentials.Database).String())
+	conn, err := node.Connect(ctx, c.Node, s.Credentials, node.Purpose{})
 	if err != nil {
 		return "", err
 	}

@@ -14,10 +14,9 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/nodehost"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/failover"
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 	"github.com/pgherd/pgherd/internal/password"
 	"github.com/pgherd/pgherd/sql"
@@ -111,11 +110,7 @@ func (c *nodeCheck) queryNode(ctx context.Context, login cluster.Credentials) er
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	config, err := certs.ConnConfig(c.OwnConninfo(login).With("dbname", login.Database).String())
-	if err != nil {
-		return err
-	}
-	conn, err := rights.Connect(ctx, config)
+	conn, err := node.Connect(ctx, c.Node, login, node.Purpose{})
 	var pgErr *pgconn.PgError
 	switch {
 	case errors.As(err, &pgErr) && pgErr.Code == "28000" && pgErr.Routine == "InitializeSessionUserId":
@@ -132,7 +127,7 @@ func (c *nodeCheck) queryNode(ctx context.Context, login cluster.Credentials) er
 		err = conn.QueryRow(ctx, sql.RoleOverview).Scan(&c.version, &c.major, &c.role)
 	}
 	if err == nil {
-		c.missingRights, err = rights.QueryMissing(ctx, conn)
+		c.missingRights, err = node.MissingPrivileges(ctx, conn)
 	}
 	if err == nil {
 		err = conn.QueryRow(ctx, sql.SystemIdentifier).Scan(&c.systemID)

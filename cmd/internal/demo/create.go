@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 const (
@@ -206,7 +207,7 @@ func (m *maker) execute(ctx context.Context, statements []string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	login := m.credentials("postgres")
-	conn, err := pgx.Connect(ctx, m.instances[0].Node().Conninfo(login).With("dbname", login.Database).With("sslmode", "disable").String())
+	conn, err := node.Dial(ctx, m.instances[0].Node().Conninfo(login).With("dbname", login.Database).With("sslmode", "disable").String(), nil)
 	if err != nil {
 		return fmt.Errorf("node 0: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 const (
@@ -94,7 +95,7 @@ func (d *demo) poll(ctx context.Context, timeout time.Duration, checkExited func
 func (d *demo) connect(ctx context.Context, database string) (*pgx.Conn, error) {
 	pgherd := cluster.Node{Host: "127.0.0.1", Port: d.port()}
 	login := cluster.Credentials{User: demoUser, Password: demoUser}
-	return pgx.Connect(ctx, pgherd.Conninfo(login).With("dbname", database).With("sslmode", "disable").String())
+	return node.Dial(ctx, pgherd.Conninfo(login).With("dbname", database).With("sslmode", "disable").String(), nil)
 }
 
 func (d *demo) tryStatement(ctx context.Context) error {

@@ -15,13 +15,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/cmd/internal/importer/migration"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -62,19 +61,19 @@ func (n network) identify(t migration.Target) migration.Server {
 			break
 		}
 	}
-	return migration.Server{Err: errors.New(rights.Reason(first))}
+	return migration.Server{Err: errors.New(node.Reason(first))}
 }
 
 func (n network) ask(t migration.Target, login migration.Login) (s migration.Server, err error) {
 	ctx, cancel := context.WithTimeout(n.ctx, answerTimeout)
 	defer cancel()
 	host, port, _ := net.SplitHostPort(t.Address)
-	node := cluster.Node{Host: host, SSL: cluster.SSL{Mode: t.TLS.Mode, RootCert: t.TLS.CAFile, Cert: t.TLS.CertFile, Key: t.TLS.KeyFile}}
-	if node.Port, err = strconv.Atoi(port); err != nil {
+	target := cluster.Node{Host: host, SSL: cluster.SSL{Mode: t.TLS.Mode, RootCert: t.TLS.CAFile, Cert: t.TLS.CertFile, Key: t.TLS.KeyFile}}
+	if target.Port, err = strconv.Atoi(port); err != nil {
 		return s, fmt.Errorf("%q is not a port number", port)
 	}
-	info := node.OwnConninfo(cluster.Credentials{User: login.User, Password: login.Password})
-	conn, err := pgx.Connect(ctx, info.With("dbname", login.Database).With("application_name", "pgherd import").String())
+	as := cluster.Credentials{User: login.User, Password: login.Password, Database: login.Database}
+	conn, err := node.Connect(ctx, target, as, node.Purpose{Application: "pgherd import"})
 	if err != nil {
 		return s, err
 	}

@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"os"
@@ -39,7 +38,7 @@ func loadedFor(info cluster.Conninfo) (pair, ca *loadedFiles) {
 	return find(Files{Cert: info.Get("sslcert"), Key: info.Get("sslkey")}), find(Files{CA: info.Get("sslrootcert")})
 }
 
-// ConnConfig replaces pgx.ParseConfig for pgherd's own connections to a node. It uses the last valid
+// ConnConfig replaces pgx.ParseConfig for the connections of package node. It uses the last valid
 // contents of the files that conninfo names, so that a damaged file does not look like a failed node.
 // It also applies cluster.ServerNameParameter, and makes the connection abortive. The result is for one
 // connection.
@@ -85,15 +84,6 @@ func ConnConfig(conninfo string) (*pgx.ConnConfig, error) {
 		apply(f.TLSConfig, f.Host, f.Port)
 	}
 	return config, nil
-}
-
-// Connect replaces pgx.Connect in the same way.
-func Connect(ctx context.Context, conninfo string) (*pgx.Conn, error) {
-	config, err := ConnConfig(conninfo)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.ConnectConfig(ctx, config)
 }
 
 // ReadFiles returns the last valid contents of the files that info names in sslrootcert, sslcert and

@@ -8,14 +8,12 @@ import (
 	"maps"
 	"strconv"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -89,11 +87,7 @@ func (q *AuthQuery) Close() {
 	}
 }
 
-func (a *lookupConn) close() {
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-	defer cancel()
-	_ = a.conn.Close(ctx) // A failure to close has no consequences.
-}
+func (a *lookupConn) close() { node.Close(a.conn) }
 
 // Secret implements Lookup.
 func (q *AuthQuery) Secret(ctx context.Context, scope Scope, user string) (found LookupResult, err error) {
@@ -191,18 +185,14 @@ func (q *AuthQuery) releaseConn(a *lookupConn, err error) {
 }
 
 func (q *AuthQuery) connect(ctx context.Context, n cluster.Node, login cluster.Credentials, params map[string]string) (*lookupConn, error) {
-	info := n.OwnConninfo(login).With("dbname", login.Database).With("application_name", q.application)
-	config, err := certs.ConnConfig(info.String())
-	if err != nil {
-		return nil, fmt.Errorf("node %d: invalid connection parameters: %w", n.ID, err)
-	}
-	config.RuntimeParams["statement_timeout"] = fmt.Sprint(lookupTimeout.Milliseconds())
-	maps.Copy(config.RuntimeParams, params)
-	conn, err := rights.Connect(ctx, config)
+	// The statements are not logged, because an open web page causes a lookup every second.
+	conn, err := node.Connect(ctx, n, login, node.Purpose{Application: q.application, Unlogged: true, Configure: func(config *pgx.ConnConfig) {
+		config.RuntimeParams["statement_timeout"] = fmt.Sprint(lookupTimeout.Milliseconds())
+		maps.Copy(config.RuntimeParams, params)
+	}})
 	if err != nil {
 		return nil, fmt.Errorf("could not connect to node %d at %s as user %q: %w", n.ID, n.Address(), login.User, login.LoginFailed(n, err))
 	}
-	rights.DisableStatementLogging(ctx, conn) // An open web page causes a lookup every second.
 	a := &lookupConn{node: n.ID, conn: conn}
 	err = conn.QueryRow(ctx, sql.SeesPasswords).Scan(&a.canReadAuthid)
 	if err != nil {

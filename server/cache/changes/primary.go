@@ -6,15 +6,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/server/cache/waldecode"
 	"github.com/pgherd/pgherd/sql"
 )
 
 // primaryConn is the ordinary connection to the primary.
-type primaryConn struct{ conn *pgx.Conn }
+type primaryConn struct{ *node.KeptConn }
 
 // progress is the result of sql.WALProgress.
 type progress struct {
@@ -26,36 +25,14 @@ type progress struct {
 
 // connectPrimary connects to n, and fails unless it reaches the same server as the health check.
 func connectPrimary(ctx context.Context, n *cluster.NodeState, c cluster.Credentials) (primaryConn, error) {
-	config, err := certs.ConnConfig(n.OwnConninfo(c).With("dbname", c.Database).With("application_name", "pgherd").String())
-	if err != nil {
-		return primaryConn{}, err
-	}
-	conn, err := rights.Connect(ctx, config)
-	if err != nil {
-		return primaryConn{}, err
-	}
-	p := primaryConn{conn}
-	var started cluster.ServerStart
-	if err = conn.QueryRow(ctx, sql.StartMicroseconds).Scan(&started); err == nil && started.Differs(n.Started) {
-		err = cluster.ErrOtherServer
-	}
-	if err != nil {
-		p.close()
-		return primaryConn{}, err
-	}
-	rights.DisableStatementLogging(ctx, conn)
-	return p, nil
-}
-
-func (p primaryConn) close() {
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-	defer cancel()
-	_ = p.conn.Close(ctx) // Nothing depends on a clean close.
+	p := primaryConn{new(node.KeptConn)}
+	_, err := p.Open(ctx, n, c, node.Purpose{Application: "pgherd", Unlogged: true})
+	return p, err
 }
 
 func (p primaryConn) source(ctx context.Context) (s waldecode.Server, timeline cluster.Timeline, err error) {
 	var systemID int64
-	err = p.conn.QueryRow(ctx, sql.WALSource).Scan(&s.Major, &systemID, &timeline, &s.SegmentSize, &s.PageSize)
+	err = p.Conn.QueryRow(ctx, sql.WALSource).Scan(&s.Major, &systemID, &timeline, &s.SegmentSize, &s.PageSize)
 	s.SystemID = uint64(systemID)
 	return s, timeline, err
 }
@@ -63,7 +40,7 @@ func (p primaryConn) source(ctx context.Context) (s waldecode.Server, timeline c
 func (p primaryConn) progress(ctx context.Context) (r progress, err error) {
 	var text string
 	r.askedAt = clock()
-	if err := p.conn.QueryRow(ctx, sql.WALProgress).Scan(&r.flushed, &r.inserted, &text, &r.configLoadedAt); err != nil {
+	if err := p.Conn.QueryRow(ctx, sql.WALProgress).Scan(&r.flushed, &r.inserted, &text, &r.configLoadedAt); err != nil {
 		return r, err
 	}
 	r.snapshot, err = parseSnapshot(text)
@@ -71,7 +48,7 @@ func (p primaryConn) progress(ctx context.Context) (r progress, err error) {
 }
 
 func (p primaryConn) openTransactions(ctx context.Context) (openTransactions, error) {
-	rows, err := p.conn.Query(ctx, sql.OpenTransactions)
+	rows, err := p.Conn.Query(ctx, sql.OpenTransactions)
 	if err != nil {
 		return nil, err
 	}

@@ -107,7 +107,7 @@ func (p *prober) flushTail(ctx context.Context, now progress) {
 		return
 	}
 	// A refusal only costs cache misses, and a broken connection fails the next probe.
-	if _, err := p.primary.conn.Exec(ctx, sql.FlushWAL); err != nil {
+	if _, err := p.primary.Conn.Exec(ctx, sql.FlushWAL); err != nil {
 		p.tail.NoteRefusal(time.Now())
 	}
 }

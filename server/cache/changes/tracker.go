@@ -14,7 +14,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
-	"github.com/pgherd/pgherd/internal/node/rights"
+	"github.com/pgherd/pgherd/internal/node"
 )
 
 const (
@@ -91,7 +91,7 @@ func (t *Tracker) Run(ctx context.Context) {
 		} else if clock()-began > maxRetryDelay {
 			delay = minRetryDelay
 		}
-		t.setProblem(level, fmt.Sprintf("could not stream WAL from %s: %s%s", now.Primary.Label(), rights.Reason(err), advice(err)))
+		t.setProblem(level, fmt.Sprintf("could not stream WAL from %s: %s%s", now.Primary.Label(), node.Reason(err), advice(err)))
 		t.awaitRetry(ctx, now, delay)
 		delay = min(2*delay, maxRetryDelay)
 	}
@@ -133,7 +133,7 @@ func (t *Tracker) track(ctx context.Context, now *cluster.Snapshot) error {
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	defer primary.close()
+	defer primary.Close()
 	s := newStream()
 	defer s.conn.Disconnect()
 	if err := s.start(starting, t.config, now, primary); err != nil {
