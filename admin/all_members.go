@@ -142,7 +142,7 @@ type memberErrors []memberError
 // membersWithCode returns the members whose error has the given SQLSTATE.
 func (s memberErrors) membersWithCode(code string) (names []string) {
 	for _, f := range s {
-		if asSQLError(f.err).code == code {
+		if asSQLError(f.err).Code == code {
 			names = append(names, f.member)
 		}
 	}
@@ -168,9 +168,9 @@ func (s memberErrors) combine(done []string) error {
 		messages[i] = "on " + joinList(membersByMessage[m], "and") + ": " + m
 	}
 	first := asSQLError(s[0].err)
-	e := newError(first.code, "%s", strings.Join(messages, "; ")).withHint("%s", first.hint)
+	e := newError(first.Code, "%s", strings.Join(messages, "; ")).WithHint(first.Hint)
 	if len(done) > 0 {
-		e.detail = "The command succeeded on " + joinList(done, "and") + "."
+		e.Detail = "The command succeeded on " + joinList(done, "and") + "."
 	}
 	return e
 }

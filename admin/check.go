@@ -130,7 +130,7 @@ func (c *checker) addResult(subject string, err error) {
 		return
 	}
 	e := asSQLError(err)
-	c.add(subject, "refused", e.message, e.hint)
+	c.add(subject, "refused", e.Message, e.Hint)
 }
 
 // checkCommands tests whether a node could be recovered and promoted. An obstacle to one promotion does

@@ -3,12 +3,12 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/jackc/pgproto3/v2"
 
-	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // These are the SQLSTATE codes that the console itself reports (PostgreSQL documentation, appendix A).
@@ -39,53 +39,25 @@ var (
 	errShutdown      = errors.New("terminating connection due to administrator command")
 )
 
-// sqlError is an error as the client sees it.
-type sqlError struct {
-	code, message, detail, hint string
-	position                    int // position counts characters from 1. It is 0 if there is none.
-}
-
-func (e *sqlError) Error() string { return e.message }
-
-// SQLState returns the error's code. Like Hint, it lets the error be forwarded to another member of the
-// fleet.
-func (e *sqlError) SQLState() string { return e.code }
-
-// Hint returns the error's hint.
-func (e *sqlError) Hint() string { return e.hint }
-
-func newError(code, format string, args ...any) *sqlError {
-	return &sqlError{code: code, message: fmt.Sprintf(format, args...)}
-}
-
-func (e *sqlError) withHint(format string, args ...any) *sqlError {
-	e.hint = fmt.Sprintf(format, args...)
-	return e
+func newError(code, format string, args ...any) *wire.Error {
+	return wire.NewError(code, format, args...)
 }
 
 // protocolViolation returns an error after which the message stream cannot be trusted.
-func protocolViolation(format string, args ...any) *sqlError {
+func protocolViolation(format string, args ...any) *wire.Error {
 	return newError(codeProtocolViolation, format, args...)
 }
 
-// asSQLError converts any error to an sqlError, and preserves its SQLSTATE and hint if it has them.
-func asSQLError(err error) *sqlError {
-	if own, ok := errors.AsType[*sqlError](err); ok {
+// asSQLError returns err as the client sees it, with its SQLSTATE and hint if it has them.
+func asSQLError(err error) *wire.Error {
+	if own := wire.AsCommandError(err); own != nil {
 		return own
 	}
-	if q, ok := errors.AsType[*livesql.Error](err); ok {
-		return &sqlError{code: q.Code, message: q.Message, hint: q.Hint, position: q.Position}
+	code := sqlstate.Of(err)
+	if len(code) != 5 {
+		code = sqlstate.SystemError
 	}
-	e := newError(codeSystem, "%s", err.Error())
-	var coded interface{ SQLState() string }
-	if errors.As(err, &coded) && len(coded.SQLState()) == 5 {
-		e.code = coded.SQLState()
-	}
-	var hinted interface{ Hint() string }
-	if errors.As(err, &hinted) {
-		e.hint = hinted.Hint()
-	}
-	return e
+	return wire.NewError(code, "%s", err).WithHint(wire.HintOf(err))
 }
 
 // asCancelError returns a query_canceled error if err resulted from a cancel request, and err itself
@@ -96,21 +68,21 @@ func asCancelError(ctx context.Context, err error) error {
 	}
 	e := newError(codeCanceled, "%s", errCancelRequest)
 	if err != errCancelRequest {
-		e.detail, e.hint = err.Error(), asSQLError(err).hint
+		e.Detail, e.Hint = err.Error(), asSQLError(err).Hint
 	}
 	return e
 }
 
-// response returns e as a protocol message, with its text fields sanitized.
-func (e *sqlError) response(severity string) *pgproto3.ErrorResponse {
+// errorResponse returns e as a protocol message, with its text fields sanitized.
+func errorResponse(severity string, e *wire.Error) *pgproto3.ErrorResponse {
 	return &pgproto3.ErrorResponse{
 		Severity:            severity,
 		SeverityUnlocalized: severity,
-		Code:                e.code,
-		Message:             sanitize(e.message),
-		Detail:              sanitize(e.detail),
-		Hint:                sanitize(e.hint),
-		Position:            int32(e.position),
+		Code:                e.Code,
+		Message:             sanitize(e.Message),
+		Detail:              sanitize(e.Detail),
+		Hint:                sanitize(e.Hint),
+		Position:            int32(e.Position),
 	}
 }
 

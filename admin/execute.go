@@ -54,7 +54,7 @@ func (s *session) recordEvent(stmt *statement, suffix string) {
 
 func permissionDenied(c *command, user string) error {
 	return newError(codeInsufficientPrivilege, "permission denied for %s", c.name()).
-		withHint("%s; %q is not one of them", map[privilege]string{
+		WithHintf("%s; %q is not one of them", map[privilege]string{
 			privilegeAdmin: "only users in console.admin_users may run this command",
 			privilegeStats: "only users in console.stats_users or console.admin_users may read this view",
 		}[c.privilege], user)
@@ -106,7 +106,7 @@ func (s *session) classifyError(ctx context.Context, err error) error {
 // sendNotices sends the texts as notices and flushes them.
 func (s *session) sendNotices(texts []string) error {
 	for _, text := range texts {
-		notice := newError("00000", "%s", text).response("NOTICE")
+		notice := errorResponse("NOTICE", newError("00000", "%s", text))
 		s.out.add((*pgproto3.NoticeResponse)(notice))
 	}
 	return s.out.flush()

@@ -8,6 +8,6 @@ func explainRoute() command {
 		parse: func(a *args) (runFunc, error) {
 			a.rest()
 			return nil, newError(codeNotSupported, "cannot explain a route in the console: its statements are not sent to a node").
-				withHint("run EXPLAIN ROUTE in a session on any other database")
+				WithHint("run EXPLAIN ROUTE in a session on any other database")
 		}}
 }

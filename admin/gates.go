@@ -83,11 +83,11 @@ func findDatabase(ctx context.Context, d Deps, name token) (string, error) {
 		}
 	}
 	e := newError(codeUndefinedDatabase, "database %q is neither configured nor in use", wanted)
-	e.position = name.position
+	e.Position = name.position
 	if more := len(known) - maxDatabasesInHint; more > 0 {
-		e.hint = fmt.Sprintf("known databases: %s, and %d more; SHOW DATABASES lists them all", strings.Join(known[:maxDatabasesInHint], ", "), more)
+		e.Hint = fmt.Sprintf("known databases: %s, and %d more; SHOW DATABASES lists them all", strings.Join(known[:maxDatabasesInHint], ", "), more)
 	} else if len(known) > 0 {
-		e.hint = "known databases: " + joinList(known, "and")
+		e.Hint = "known databases: " + joinList(known, "and")
 	}
 	return "", e
 }
@@ -125,7 +125,7 @@ func noChangeError(database, state string) error {
 	if database == "" {
 		verb = "are"
 	}
-	return newError(codeWrongState, "%s %s %s", describeDatabase(database), verb, state).withHint(hintGates)
+	return newError(codeWrongState, "%s %s %s", describeDatabase(database), verb, state).WithHint(hintGates)
 }
 
 // hintGates explains how to see and undo PAUSE, SUSPEND and DISABLE.

@@ -91,7 +91,7 @@ func (a *args) statementID() (string, error) {
 	id := strings.ToLower(t.literal())
 	if _, err := strconv.ParseUint(id, 16, 64); err != nil || len(id) != sqlparse.IDLength {
 		return "", t.invalid("%s is not the id of a statement", t.text).
-			withHint("an id has %d hexadecimal digits; SHOW POOL_STATEMENTS lists the ids", sqlparse.IDLength)
+			WithHintf("an id has %d hexadecimal digits; SHOW POOL_STATEMENTS lists the ids", sqlparse.IDLength)
 	}
 	return id, nil
 }
@@ -115,7 +115,7 @@ func (d guardDeps) parseLimit(a *args, id string) (runFunc, error) {
 	}
 	limit, err := strconv.ParseInt(t.text, 10, 32)
 	if err != nil || limit == 0 {
-		return nil, t.invalid("the limit must be between 1 and %d", math.MaxInt32).withHint("use BLOCK STATEMENT to allow no execution")
+		return nil, t.invalid("the limit must be between 1 and %d", math.MaxInt32).WithHint("use BLOCK STATEMENT to allow no execution")
 	}
 	return d.parseRule(a, report.Rule{ID: id, Limit: int(limit)})
 }
@@ -130,7 +130,7 @@ func (d guardDeps) parseRule(a *args, rule report.Rule) (runFunc, error) {
 		}
 		var ok bool
 		if lifetime, ok = livesql.ParseDuration(t.literal()); !ok {
-			return nil, t.invalid("invalid duration %s", t.text).withHint("use a positive number with a unit, such as '30s', '10min' or '2h', up to ten years")
+			return nil, t.invalid("invalid duration %s", t.text).WithHint("use a positive number with a unit, such as '30s', '10min' or '2h', up to ten years")
 		}
 	}
 	return func(ctx context.Context, progress func(string)) ([][]any, error) {

@@ -21,7 +21,7 @@ func newGuestLimiter() guestLimiter { return make(guestLimiter, 1) }
 func (n guestLimiter) limit(run runFunc) runFunc {
 	return func(ctx context.Context, progress func(string)) ([][]any, error) {
 		timeoutErr := newError(codeCanceled, "canceling statement: queries of unprivileged users are limited to %v", guestQueryTimeout).
-			withHint("users in console.stats_users or console.admin_users do not have this limit")
+			WithHint("users in console.stats_users or console.admin_users do not have this limit")
 		ctx, cancel := context.WithTimeoutCause(ctx, guestQueryTimeout, timeoutErr)
 		defer cancel()
 		select {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // TestGuestLimiter checks that queries of unprivileged users run one at a time, and that none takes
@@ -35,7 +37,7 @@ func TestGuestLimiter(t *testing.T) {
 		}
 		var timedOut int
 		for range 3 {
-			if e, ok := errors.AsType[*sqlError](<-errs); ok && e.code == "57014" {
+			if e, ok := errors.AsType[*wire.Error](<-errs); ok && e.Code == "57014" {
 				timedOut++
 			}
 		}

@@ -82,7 +82,7 @@ func (*fakeFleet) RemoveMember(_ context.Context, name string, _ func(string)) e
 
 func (c *fakeFleet) Send(ctx context.Context, member string, e MemberCommand, progress func(string)) error {
 	if member == "b" {
-		return newError("08006", "the member does not answer").withHint("start it")
+		return newError("08006", "the member does not answer").WithHint("start it")
 	}
 	return c.console.ExecuteMemberCommand(ctx, e, progress)
 }

@@ -57,7 +57,7 @@ func (d Deps) killClient(ctx context.Context, number token) error {
 	if found || err != nil {
 		return err
 	}
-	e := newError(codeUndefinedObject, "client %s does not exist", number.text).withHint("SHOW CLIENTS lists the ids")
-	e.position = number.position
+	e := newError(codeUndefinedObject, "client %s does not exist", number.text).WithHint("SHOW CLIENTS lists the ids")
+	e.Position = number.position
 	return e
 }

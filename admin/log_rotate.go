@@ -12,11 +12,11 @@ func logRotate(p Process) command {
 		parse: noArgs(func(_ context.Context, progress func(string)) ([][]any, error) {
 			file, err := p.RotateLog()
 			if err != nil {
-				return nil, newError(codeSystem, "%s", err.Error()).withHint("logging continues in the file that was already open")
+				return nil, newError(codeSystem, "%s", err.Error()).WithHint("logging continues in the file that was already open")
 			}
 			if file == "" {
 				return nil, newError(codeWrongState, "pgherd logs to stderr and has no file to rotate").
-					withHint("rotate the log in the program that captures stderr (systemd, a container runtime), or set " +
+					WithHint("rotate the log in the program that captures stderr (systemd, a container runtime), or set " +
 						"log.file and restart pgherd")
 			}
 			progress("logging continues in " + file)

@@ -16,8 +16,8 @@ func findNode(topology *cluster.Topology, number token) (cluster.NodeID, error) 
 			return n.ID, nil
 		}
 	}
-	e := newError(codeUndefinedObject, "node %s does not exist", number.text).withHint("%s", listNodes(known))
-	e.position = number.position
+	e := newError(codeUndefinedObject, "node %s does not exist", number.text).WithHint(listNodes(known))
+	e.Position = number.position
 	return cluster.NoNode, e
 }
 

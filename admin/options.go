@@ -1,6 +1,10 @@
 package admin
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/pgherd/pgherd/internal/wire"
+)
 
 // option is an option that a command accepts in WITH (name = value, ...). An option that takes no value
 // is given by its name alone.
@@ -89,8 +93,8 @@ func (t token) unquoted(quote string) string {
 }
 
 // invalid returns an invalid_parameter_value error at the token's position.
-func (t token) invalid(format string, args ...any) *sqlError {
+func (t token) invalid(format string, args ...any) *wire.Error {
 	e := newError(codeInvalidParameter, format, args...)
-	e.position = t.position
+	e.Position = t.position
 	return e
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // statement is one parsed command, ready to run.
@@ -96,8 +97,8 @@ func isQuery(first token) bool {
 // shiftPosition converts an error's position from relative to the statement to relative to the query
 // string.
 func shiftPosition(err error, offset int) error {
-	if e, ok := errors.AsType[*sqlError](err); ok && e.position > 0 {
-		e.position += offset
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Position > 0 {
+		e.Position += offset
 	}
 	return err
 }
@@ -128,10 +129,10 @@ func (t commandTable) misreadsKey(depth int, a *args) bool {
 
 // addReadOnlyHint adds a hint to a syntax error if the statement begins with a DML or DDL keyword.
 func addReadOnlyHint(err error, depth int, word token) error {
-	e, ok := errors.AsType[*sqlError](err)
+	e, ok := errors.AsType[*wire.Error](err)
 	for _, keyword := range []string{"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "CREATE", "ALTER", "DROP", "GRANT", "REVOKE"} {
 		if ok && depth == 0 && word.is(keyword) {
-			e.hint = "the console's tables are read-only views; use commands to change state, which HELP lists"
+			e.Hint = "the console's tables are read-only views; use commands to change state, which HELP lists"
 		}
 	}
 	return err
@@ -217,9 +218,9 @@ func (a *args) fail() error {
 		where = `at or near "` + t.text + `"`
 	}
 	e := newError(codeSyntax, "syntax error %s: expected %s", where, joinList(a.expected, "or"))
-	e.position = t.position
+	e.Position = t.position
 	if word := livesql.Nearest(t.text, a.expected); word != "" {
-		e.hint = "did you mean " + word + "?"
+		e.Hint = "did you mean " + word + "?"
 	}
 	return e
 }

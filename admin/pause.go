@@ -40,7 +40,7 @@ func resume(d Deps) command {
 			case d.Gates.Resume(database):
 				return nil
 			case database == "":
-				return newError(codeWrongState, "nothing is paused or suspended").withHint(hintGates)
+				return newError(codeWrongState, "nothing is paused or suspended").WithHint(hintGates)
 			}
 			return noChangeError(database, "neither paused nor suspended")
 		}),

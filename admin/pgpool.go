@@ -71,8 +71,8 @@ func matchParameters(d Deps, name token) ([]parameter, error) {
 }
 
 func unknownParameter(name token) error {
-	e := newError(codeUndefinedObject, "config variable %q not found", name.identifier()).withHint("PGPOOL SHOW ALL lists the available parameters")
-	e.position = name.position
+	e := newError(codeUndefinedObject, "config variable %q not found", name.identifier()).WithHint("PGPOOL SHOW ALL lists the available parameters")
+	e.Position = name.position
 	return e
 }
 
@@ -135,8 +135,8 @@ func sessionParameter(d Deps, a *args) (string, error) {
 	if _, err := matchParameters(d, name); err != nil {
 		return "", err
 	}
-	e := newError(codeCannotChange, "parameter %q cannot be changed in a session", wanted).withHint("change it in the configuration file and RELOAD")
-	e.position = name.position
+	e := newError(codeCannotChange, "parameter %q cannot be changed in a session", wanted).WithHint("change it in the configuration file and RELOAD")
+	e.Position = name.position
 	return "", e
 }
 

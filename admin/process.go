@@ -38,7 +38,7 @@ func reload(p Process) command {
 			}
 			if err != nil {
 				err = newError(codeConfigFile, "could not reload the configuration: %s", err.Error()).
-					withHint("%s", cmp.Or(asSQLError(err).hint, "nothing has changed: fix the file and run RELOAD again"))
+					WithHint(cmp.Or(asSQLError(err).Hint, "nothing has changed: fix the file and run RELOAD again"))
 			}
 			return nil, err
 		}),

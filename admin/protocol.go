@@ -288,7 +288,7 @@ func findObject[T any](objects map[string]*T, name, what, code string) (*T, erro
 // storeObject adds a prepared statement or portal, unless that would exceed maxObjects.
 func storeObject[T any](objects map[string]*T, name string, o *T, what string) error {
 	if _, replaced := objects[name]; !replaced && len(objects) >= maxObjects {
-		return newError(codeLimitExceeded, "too many %s: a session may have at most %d", what, maxObjects).withHint("close those that are no longer needed")
+		return newError(codeLimitExceeded, "too many %s: a session may have at most %d", what, maxObjects).WithHint("close those that are no longer needed")
 	}
 	objects[name] = o
 	return nil

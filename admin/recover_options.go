@@ -53,7 +53,7 @@ func (r *recoverArgs) applyTwoStage() error {
 	if o.Mode != RecoverAny || r.source != (token{}) || o.MaxRate != 0 || o.KeepOld {
 		return newError(codeInvalidParameter, "cannot combine two_stage with a procedure or other options: the scripts decide "+
 			"how the node is recovered").
-			withHint("omit either two_stage, or the procedure and the other options")
+			WithHint("omit either two_stage, or the procedure and the other options")
 	}
 	o.Mode = RecoverTwoStage
 	return nil

@@ -124,7 +124,7 @@ func (s *scanner) skip() error {
 
 func (s *scanner) unterminated(message string) error {
 	e := newError(codeSyntax, "%s", message)
-	e.position = s.position
+	e.Position = s.position
 	return e
 }
 

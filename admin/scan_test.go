@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 func TestScan(t *testing.T) {
@@ -74,9 +75,9 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		e, ok := errors.AsType[*sqlError](err)
-		if !ok || e.position < 0 || e.position > utf8.RuneCountInString(sql)+1 {
-			t.Errorf("%q: %v at %d", sql, err, e.position)
+		e, ok := errors.AsType[*wire.Error](err)
+		if !ok || e.Position < 0 || e.Position > utf8.RuneCountInString(sql)+1 {
+			t.Errorf("%q: %v at %d", sql, err, e.Position)
 		}
 	})
 }

@@ -53,7 +53,7 @@ func (s *session) setCluster(words ...string) command {
 		return func(context.Context, func(string)) ([][]any, error) {
 			c := s.selected.Cluster(name)
 			if c == nil {
-				return nil, newError(codeInvalidParameter, "cluster %q does not exist", name).withHint("SHOW POOL_CLUSTERS lists the clusters")
+				return nil, newError(codeInvalidParameter, "cluster %q does not exist", name).WithHint("SHOW POOL_CLUSTERS lists the clusters")
 			}
 			s.selectCluster(c)
 			return nil, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // phase says what a session does with the next message.
@@ -144,7 +145,7 @@ func (s *session) reportError(err error) error {
 	if err == nil || errors.Is(err, errShutdown) {
 		return err
 	}
-	s.out.add(asSQLError(err).response("ERROR"))
+	s.out.add(errorResponse("ERROR", asSQLError(err)))
 	return s.out.flush()
 }
 
@@ -158,17 +159,17 @@ func (s *session) interrupted() bool {
 	}
 }
 
-// terminate sends a FATAL error if the session ends because of a shutdown or an sqlError. It returns
-// the result of Serve.
+// terminate sends a FATAL error if the session ends because of a shutdown or an error of the console.
+// It returns the result of Serve.
 func (s *session) terminate(err error) error {
-	fatal, isSQLError := errors.AsType[*sqlError](err)
+	fatal := wire.AsCommandError(err)
 	switch {
 	case errors.Is(err, errShutdown):
-		s.out.add(newError(codeShutdown, "%s", errShutdown).response("FATAL"))
+		s.out.add(errorResponse("FATAL", newError(codeShutdown, "%s", errShutdown)))
 		s.out.flush()
 		return nil
-	case isSQLError:
-		s.out.add(fatal.response("FATAL"))
+	case fatal != nil:
+		s.out.add(errorResponse("FATAL", fatal))
 		s.out.flush()
 	case isDisconnect(err):
 		return nil

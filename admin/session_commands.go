@@ -42,14 +42,14 @@ func (c *Console) Answer(ctx context.Context, user, sql string) ([]byte, error) 
 	}
 	out := outbox{}
 	rows, err := stmt.run(ctx, func(text string) {
-		out.add((*pgproto3.NoticeResponse)(newError("00000", "%s", text).response("NOTICE")))
+		out.add((*pgproto3.NoticeResponse)(errorResponse("NOTICE", newError("00000", "%s", text))))
 	})
 	if err != nil {
-		return nil, asSQLError(err).toWireError()
+		return nil, forSession(err)
 	}
 	for _, row := range rows {
 		if err := out.addRow(row, stmt.columns, nil); err != nil {
-			return nil, asSQLError(err).toWireError()
+			return nil, forSession(err)
 		}
 	}
 	tag := stmt.tag
@@ -66,11 +66,11 @@ func (c *Console) parseSessionStatement(user, sql string) (*statement, error) {
 	statements, err := parser{table: c.sessionTable}.parse(sql, nil)
 	switch {
 	case err != nil:
-		return nil, asSQLError(err).toWireError()
+		return nil, forSession(err)
 	case len(statements) != 1:
-		return nil, newError(codeSyntax, "a statement that pgherd answers itself must be the only statement in the query").toWireError()
+		return nil, forSession(newError(codeSyntax, "a statement that pgherd answers itself must be the only statement in the query"))
 	case !c.privilegeOf(user).covers(statements[0].privilege):
-		return nil, asSQLError(permissionDenied(statements[0].command, user)).toWireError()
+		return nil, forSession(permissionDenied(statements[0].command, user))
 	}
 	return &statements[0], nil
 }
@@ -86,8 +86,9 @@ func asText(columns []livesql.Column) []livesql.Column {
 	return textColumns(names...)
 }
 
-// toWireError converts e to the error type that ordinary client sessions use.
-func (e *sqlError) toWireError() *wire.Error {
-	return &wire.Error{Severity: wire.SeverityError, Code: e.code, Message: sanitize(e.message), Detail: sanitize(e.detail),
-		Hint: sanitize(e.hint), Position: e.position}
+// forSession returns err as a session on an ordinary database sends it.
+func forSession(err error) *wire.Error {
+	e := asSQLError(err)
+	return &wire.Error{Severity: wire.SeverityError, Code: e.Code, Message: sanitize(e.Message), Detail: sanitize(e.Detail),
+		Hint: sanitize(e.Hint), Position: e.Position}
 }

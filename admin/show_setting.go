@@ -77,13 +77,13 @@ func unknownShowTarget(a *args, name string, keys []string, views []view) error 
 	a.expected = []string{"the name of a view or a configuration key"}
 	e := asSQLError(a.fail())
 	if strings.Contains(name, ".") {
-		e.code, e.message = codeUndefinedObject, "unrecognized configuration key \""+name+"\""
+		e.Code, e.Message = codeUndefinedObject, "unrecognized configuration key \""+name+"\""
 	}
 	if meant[name] == "" {
 		name = livesql.Nearest(name, spellings)
 	}
 	if meant[name] != "" {
-		return e.withHint("did you mean SHOW %s?", meant[name])
+		return e.WithHintf("did you mean SHOW %s?", meant[name])
 	}
-	return e.withHint("HELP SHOW lists the views, and SHOW POOL_SETTINGS the keys")
+	return e.WithHint("HELP SHOW lists the views, and SHOW POOL_SETTINGS the keys")
 }

@@ -68,7 +68,7 @@ func (a *args) timeout() (time.Duration, error) {
 		"min": time.Minute, "h": time.Hour, "d": 24 * time.Hour}[strings.TrimSpace(unit)]
 	if err != nil || !known || n*float64(unitLength) > math.MaxInt32*float64(time.Millisecond) {
 		return 0, value.invalid("invalid value for parameter \"statement_timeout\": %q", text).
-			withHint(`use a number of milliseconds, or a number with one of the units "us", "ms", "s", "min", "h" and "d"`)
+			WithHint(`use a number of milliseconds, or a number with one of the units "us", "ms", "s", "min", "h" and "d"`)
 	}
 	return time.Duration(n * float64(unitLength)), nil
 }
@@ -97,7 +97,7 @@ func (s *session) withTimeout(run runFunc) runFunc {
 	limit := s.timeout
 	return func(ctx context.Context, progress func(string)) ([][]any, error) {
 		timeoutErr := newError(codeCanceled, "canceling statement due to statement timeout").
-			withHint("the timeout is %s; SET statement_timeout changes it for this session", formatGUCDuration(limit))
+			WithHintf("the timeout is %s; SET statement_timeout changes it for this session", formatGUCDuration(limit))
 		ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutErr)
 		defer cancel()
 		rows, err := run(ctx, progress)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // view is a table of live state that both SHOW and SELECT can read.
@@ -116,8 +117,8 @@ func (v view) shownRows(ctx context.Context) ([][]any, error) {
 func (v view) rejectArgs(a *args) error {
 	t := a.peek()
 	err := a.end()
-	if e, ok := errors.AsType[*sqlError](err); ok && (t.is("WHERE") || t.is("ORDER") || t.is("LIMIT") || t.is("LIKE")) {
-		e.hint = "use SELECT * FROM " + v.name + " " + strings.ToUpper(t.text) + " ... instead"
+	if e, ok := errors.AsType[*wire.Error](err); ok && (t.is("WHERE") || t.is("ORDER") || t.is("LIMIT") || t.is("LIKE")) {
+		e.Hint = "use SELECT * FROM " + v.name + " " + strings.ToUpper(t.text) + " ... instead"
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // ErrBusy is returned by RecoverWith for a node that already has a running job.
@@ -92,9 +93,8 @@ func (e *preflightError) Unwrap() error { return e.err }
 
 // Hint returns the hint of the underlying error if it has one, and general advice otherwise.
 func (e *preflightError) Hint() string {
-	var hinted interface{ Hint() string }
-	if errors.As(e.err, &hinted) {
-		return hinted.Hint()
+	if hint := wire.HintOf(e.err); hint != "" {
+		return hint
 	}
 	if isCancelled(e.err) {
 		return fmt.Sprintf("run RECOVER NODE %d again", e.node)

@@ -1,12 +1,16 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Error is a user-facing error with an SQLSTATE and a hint. It comes from this member or was received
-// from another one.
+// from another one. It is the form in which members exchange errors, so its JSON tags must stay.
 type Error struct {
 	Message string `json:"Message"`
 	Code    string `json:"Code"`
@@ -50,20 +54,9 @@ func toFleetError(err error) *Error {
 	if err == nil {
 		return nil
 	}
-	e := &Error{Message: err.Error(), Code: systemError}
-	if coded, ok := errors.AsType[interface {
-		error
-		SQLState() string
-	}](err); ok {
-		e.Code = coded.SQLState()
-	} else if errors.Is(err, context.Canceled) {
-		e.Code = queryCanceled
+	fallback := systemError
+	if errors.Is(err, context.Canceled) {
+		fallback = queryCanceled
 	}
-	if hinted, ok := errors.AsType[interface {
-		error
-		Hint() string
-	}](err); ok {
-		e.Advice = hinted.Hint()
-	}
-	return e
+	return &Error{Message: err.Error(), Code: cmp.Or(sqlstate.Of(err), fallback), Advice: wire.HintOf(err)}
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -12,9 +13,10 @@ const (
 	SeverityFatal = "FATAL"
 )
 
-// Error holds the fields of an ErrorResponse or NoticeResponse.
+// Error holds the fields of an ErrorResponse or NoticeResponse. It is the type of every error that has an
+// SQLSTATE and needs no further fields.
 type Error struct {
-	Severity string
+	Severity string // Severity is "" for the result of NewError.
 	Code     string // SQLSTATE
 	Message  string
 	Detail   string
@@ -23,7 +25,12 @@ type Error struct {
 	Routine  string // Routine is the function in the server's source code that raised the error.
 }
 
+// Error returns the text for a log or for a longer message. It includes the code, except for the result
+// of NewError, whose text reaches the user together with the code.
 func (e *Error) Error() string {
+	if e.Severity == "" {
+		return e.Message
+	}
 	if e.Detail != "" {
 		return e.Message + ": " + e.Detail + " (SQLSTATE " + e.Code + ")"
 	}
@@ -32,6 +39,33 @@ func (e *Error) Error() string {
 
 // SQLState returns the five-character error code.
 func (e *Error) SQLState() string { return e.Code }
+
+// NewError returns the error of a console command. The session that sends it chooses the severity.
+func NewError(code, format string, args ...any) *Error {
+	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+}
+
+// AsCommandError returns the result of NewError in the chain of err, or nil. It ignores the error of a
+// node, which is only the cause of what a command reports.
+func AsCommandError(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok && e.Severity == "" {
+		return e
+	}
+	return nil
+}
+
+// HintOf returns the hint of a command's error, or "". An error of another type provides it through a
+// method Hint.
+func HintOf(err error) string {
+	var hinted interface{ Hint() string }
+	if errors.As(err, &hinted) {
+		return hinted.Hint()
+	}
+	if e := AsCommandError(err); e != nil {
+		return e.Hint
+	}
+	return ""
+}
 
 // Errorf returns an error of severity ERROR.
 func Errorf(code, format string, args ...any) *Error {
@@ -53,6 +87,11 @@ func (e *Error) WithHint(hint string) *Error {
 	c := *e
 	c.Hint = hint
 	return &c
+}
+
+// WithHintf is like WithHint, but formats the hint.
+func (e *Error) WithHintf(format string, args ...any) *Error {
+	return e.WithHint(fmt.Sprintf(format, args...))
 }
 
 // AppendNotice appends n as NoticeResponse; its severity is NOTICE or WARNING.

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // compileCall compiles a function call.
@@ -56,7 +58,7 @@ func (t *compiler) callFunction(name string, args []expr) expr {
 	return e
 }
 
-func (t *compiler) undefinedFunction(name string, args []expr) *Error {
+func (t *compiler) undefinedFunction(name string, args []expr) *wire.Error {
 	types := mapSlice(args, func(e expr) string { return e.typ.String() })
 	e := newError(codeUndefinedFunction, "function %s(%s) does not exist in the console", name, strings.Join(types, ", "))
 	if t.catalog.functions[name] == nil {

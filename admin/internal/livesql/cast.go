@@ -7,6 +7,8 @@ import (
 	"time"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // compileTypeCast compiles CAST(x AS t), x::t and t 'literal'.
@@ -185,6 +187,6 @@ func (t *compiler) compileSubscript(s *scope, i *pg.A_Indirection) expr {
 	return item
 }
 
-func tooLong() *Error {
+func tooLong() *wire.Error {
 	return newError(codeTooLarge, "requested length too large")
 }

@@ -19,7 +19,7 @@ type Copy struct {
 }
 
 // PrepareCopy compiles COPY view [(columns)] TO STDOUT or COPY (SELECT ...) TO STDOUT, with the options
-// FORMAT, HEADER, DELIMITER and NULL. An error in the statement is an *Error.
+// FORMAT, HEADER, DELIMITER and NULL. An error in the statement is a *wire.Error.
 func (c *Catalog) PrepareCopy(sql string, env Env) (result *Copy, err error) {
 	defer recoverError(&err)
 	s := parse(sql).GetCopyStmt()

@@ -13,7 +13,7 @@
 // names and types. Most of this package implements what both lack: types, formats, functions and the
 // system catalogs.
 //
-// Inside the package, an error in a query is a panic with an *Error (error.go). Plans, rows and large
+// Inside the package, an error in a query is a panic with a *wire.Error (error.go). Plans, rows and large
 // values are charged to an Account (memory.go). A function that can produce a large result from a small
 // input must check the size first, and one that can run for a long time must call run.step (run.go).
 //

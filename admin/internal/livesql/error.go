@@ -2,21 +2,14 @@ package livesql
 
 import (
 	"errors"
-	"fmt"
 	"runtime"
 	"unicode/utf8"
 
 	"github.com/pganalyze/pg_query_go/v5/parser"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
-
-// Error is an error in a query, with the fields that PostgreSQL would report.
-type Error struct {
-	Code, Message, Hint string // Code is the SQLSTATE.
-	Position            int    // Position counts characters from 1; 0 means no position.
-}
-
-func (e *Error) Error() string { return e.Message }
 
 // SQLSTATE codes (PostgreSQL, appendix A).
 const (
@@ -56,19 +49,19 @@ const (
 	codeInternal          = "XX000"
 )
 
-func newError(code string, format string, args ...any) *Error {
-	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+func newError(code string, format string, args ...any) *wire.Error {
+	return wire.NewError(code, format, args...)
 }
 
-func unsupported(what string) *Error {
+func unsupported(what string) *wire.Error {
 	e := newError(codeUnsupported, "%s cannot be used in the console", what)
 	e.Hint = "the console supports plain SELECT over its views, with joins, filters, aggregates and subqueries"
 	return e
 }
 
-// withPosition sets the position of an *Error to that of the node being compiled.
+// withPosition sets the position of a *wire.Error to that of the node being compiled.
 func (t *compiler) withPosition(err error) error {
-	if e, ok := errors.AsType[*Error](err); ok && t.position >= 0 && int(t.position) <= len(t.sql) {
+	if e, ok := errors.AsType[*wire.Error](err); ok && t.position >= 0 && int(t.position) <= len(t.sql) {
 		e.Position = utf8.RuneCountInString(t.sql[:t.position]) + 1
 	}
 	return err
@@ -91,7 +84,7 @@ func (t *compiler) notePosition(part protoreflect.ProtoMessage) {
 }
 
 // syntaxError converts an error from the parser.
-func syntaxError(err error) *Error {
+func syntaxError(err error) *wire.Error {
 	e := newError(codeSyntax, "%s", err.Error())
 	if p, ok := errors.AsType[*parser.Error](err); ok {
 		e.Message, e.Position = p.Message, p.Cursorpos
@@ -104,11 +97,11 @@ func syntaxError(err error) *Error {
 type aborted struct{ cause error }
 
 // recoverError converts a panic to an error. Errors can occur deep inside any expression, so the
-// package reports them by panicking with an *Error, and exported functions defer recoverError.
+// package reports them by panicking with a *wire.Error, and exported functions defer recoverError.
 func recoverError(err *error) {
 	switch failed := recover().(type) {
 	case nil:
-	case *Error:
+	case *wire.Error:
 		*err = failed
 	case aborted:
 		*err = failed.cause

@@ -4,6 +4,8 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // All times are in UTC, which is the console's time zone.
@@ -98,7 +100,7 @@ func (r *run) checkSeries(step, rows int) {
 
 func midnight(t time.Time) time.Time { return t.UTC().Truncate(24 * time.Hour) }
 
-func unknownUnit(unit, of string) *Error {
+func unknownUnit(unit, of string) *wire.Error {
 	return newError(codeInvalidParameter, "unit %q is not recognized for type %s", unit, of)
 }
 

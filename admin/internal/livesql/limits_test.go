@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 func newAccount() *Account { return NewMemory(128<<20, nil).NewAccount() }
@@ -54,7 +56,7 @@ func TestShortQueriesStaySmall(t *testing.T) {
 			_, err = q.Run(t.Context(), account, nil)
 		}
 		runtime.ReadMemStats(&after)
-		if e, ok := errors.AsType[*Error](err); !ok || !strings.Contains("53200 54000 54001 54011 2201B", e.Code) {
+		if e, ok := errors.AsType[*wire.Error](err); !ok || !strings.Contains("53200 54000 54001 54011 2201B", e.Code) {
 			t.Errorf("%s: got %v, want an error about a limit", name, err)
 		}
 		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 12*budget {

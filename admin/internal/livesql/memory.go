@@ -32,7 +32,7 @@ type Account struct {
 // NewAccount returns an empty account.
 func (m *Memory) NewAccount() *Account { return &Account{memory: m} }
 
-// Reserve adds size bytes to the account, or returns an *Error if that would exceed the budget.
+// Reserve adds size bytes to the account, or returns a *wire.Error if that would exceed the budget.
 func (a *Account) Reserve(size int) error {
 	if exceeded := a.memory.add(size); exceeded != nil {
 		a.memory.add(-size)

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // compileAExpr compiles an A_Expr node, which is an operator or a construct such as IN or BETWEEN.
@@ -50,7 +52,7 @@ func (t *compiler) applyOperator(name string, args ...expr) expr {
 	return t.applyFunction(f, args)
 }
 
-func noOperator(name string, args []expr) *Error {
+func noOperator(name string, args []expr) *wire.Error {
 	text := name + " " + args[len(args)-1].typ.String()
 	if len(args) > 1 {
 		text = args[0].typ.String() + " " + text

@@ -5,6 +5,8 @@ import (
 	"regexp/syntax"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 const (
@@ -62,7 +64,7 @@ func (r *run) compilePattern(text string) *pattern {
 	return p
 }
 
-func patternTooComplex() *Error {
+func patternTooComplex() *wire.Error {
 	return newError(codeInvalidRegexp, "invalid regular expression: regular expression is too complex")
 }
 

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Env describes the session for functions such as current_user.
@@ -56,7 +58,7 @@ type compiler struct {
 }
 
 // Prepare compiles a SELECT. declared holds the parameter type OIDs from the Parse message, where 0
-// leaves a type unspecified. An error in the query is an *Error.
+// leaves a type unspecified. An error in the query is a *wire.Error.
 func (c *Catalog) Prepare(sql string, declared []uint32, env Env) (q *Query, err error) {
 	defer recoverError(&err)
 	statement := parse(sql).GetSelectStmt()
@@ -101,12 +103,14 @@ func (t *compiler) chargeParts(parts int) {
 	t.account.mustReserve(parts * partSize)
 }
 
-func tooComplex() *Error { return newError(codeTooComplex, "the query is too long or too complex") }
+func tooComplex() *wire.Error {
+	return newError(codeTooComplex, "the query is too long or too complex")
+}
 
 // isResourceError reports whether a query failed for lack of resources, rather than because it is
 // invalid.
 func isResourceError(err error) bool {
-	e, ok := errors.AsType[*Error](err)
+	e, ok := errors.AsType[*wire.Error](err)
 	return ok && (e.Code == codeOutOfMemory || e.Code == codeTooComplex)
 }
 

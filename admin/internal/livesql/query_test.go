@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the actual results to testdata")
@@ -71,7 +73,7 @@ func queryResult(ctx context.Context, c *Catalog, sql string, args []any) string
 		rows, err = q.Run(ctx, newAccount(), args)
 	}
 	if err != nil {
-		e, ok := errors.AsType[*Error](err)
+		e, ok := errors.AsType[*wire.Error](err)
 		if !ok {
 			return err.Error()
 		}
@@ -173,7 +175,7 @@ func TestSignatures(t *testing.T) {
 	}
 }
 
-// FuzzPrepare checks that any input gives either a query that runs or an *Error.
+// FuzzPrepare checks that any input gives either a query that runs or a *wire.Error.
 func FuzzPrepare(f *testing.F) {
 	for _, file := range []string{"queries.txt", "postgresql.txt"} {
 		for _, one := range readQueryCases(f, file) {
@@ -193,7 +195,7 @@ func FuzzPrepare(f *testing.F) {
 		} else {
 			_, err = copyQuery.Run(ctx, newAccount(), nil)
 		}
-		if _, ok := errors.AsType[*Error](err); err != nil && !ok && ctx.Err() == nil {
+		if _, ok := errors.AsType[*wire.Error](err); err != nil && !ok && ctx.Err() == nil {
 			t.Errorf("%s: %v", sql, err)
 		}
 	})

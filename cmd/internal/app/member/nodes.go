@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/fleet"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // fleetNodes is this member's state for keeping the fleet's node list consistent. All members use the
@@ -237,11 +238,8 @@ func (m *Member) reconcileNodes(ctx context.Context) {
 
 // errorWithHint appends the hint of err to its message, for places that have no separate field for it.
 func errorWithHint(err error) error {
-	if h, ok := errors.AsType[interface {
-		error
-		Hint() string
-	}](err); ok && h.Hint() != "" {
-		return fmt.Errorf("%w. %s", err, h.Hint())
+	if hint := wire.HintOf(err); hint != "" {
+		return fmt.Errorf("%w. %s", err, hint)
 	}
 	return err
 }
