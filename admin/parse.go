@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -219,7 +220,7 @@ func (a *args) fail() error {
 	}
 	e := newError(codeSyntax, "syntax error %s: expected %s", where, joinList(a.expected, "or"))
 	e.Position = t.position
-	if word := livesql.Nearest(t.text, a.expected); word != "" {
+	if word := text.Nearest(t.text, a.expected); word != "" {
 		e.Hint = "did you mean " + word + "?"
 	}
 	return e

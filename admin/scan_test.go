@@ -5,11 +5,9 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"strings"
 	"testing"
 	"unicode/utf8"
 
-	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -42,19 +40,6 @@ func TestScan(t *testing.T) {
 		}
 		if err != nil || !slices.EqualFunc(got, tt.want, slices.Equal) {
 			t.Errorf("%q: got %q, %v", tt.sql, got, err)
-		}
-	}
-}
-
-func TestNearest(t *testing.T) {
-	choices := []string{"SHOW", "PROMOTE", "RECOVER"}
-	tests := map[string]string{
-		"shwo": "SHOW", "sho": "SHOW", "PROMTE": "PROMOTE", "recovery": "RECOVER", "": "", "x": "",
-		strings.Repeat("A", 1000): "",
-	}
-	for text, want := range tests {
-		if got := livesql.Nearest(text, choices); got != want {
-			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
 }

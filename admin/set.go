@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/text"
 )
 
 // set returns the SET command, which changes the running configuration. It accepts pgherd's keys
@@ -59,7 +59,7 @@ func ignoreSet(d Deps, key string) runFunc {
 		for _, name := range pgbouncerNames() {
 			candidates[name] = name
 		}
-		near := livesql.Nearest(key, slices.Sorted(maps.Keys(candidates)))
+		near := text.Nearest(key, slices.Sorted(maps.Keys(candidates)))
 		if near != "" && !slices.Contains(driverSettings(), key) {
 			progress("SET " + key + " had no effect: did you mean " + candidates[near] + "?")
 		}

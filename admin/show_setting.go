@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/text"
 )
 
 // showKey returns the command SHOW key, which takes the names that SET takes. It also gets every SHOW that
@@ -80,7 +80,7 @@ func unknownShowTarget(a *args, name string, keys []string, views []view) error 
 		e.Code, e.Message = codeUndefinedObject, "unrecognized configuration key \""+name+"\""
 	}
 	if meant[name] == "" {
-		name = livesql.Nearest(name, spellings)
+		name = text.Nearest(name, spellings)
 	}
 	if meant[name] != "" {
 		return e.WithHintf("did you mean SHOW %s?", meant[name])

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/program"
 )
 
 // hookGrace is the time between a hook's SIGTERM and its SIGKILL.
@@ -73,26 +73,13 @@ func (e *Engine) runHook(ctx context.Context, a decide.Action) {
 func runShell(ctx context.Context, command string, timeout time.Duration) (output string, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timeout of %s exceeded", timeout))
 	defer cancel()
-	var captured limitedBuffer
+	captured := &program.Output{Limit: maxHookOutput}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
-	cmd.Stdout, cmd.Stderr = &captured, &captured
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
-	cmd.WaitDelay = hookGrace
-	err = cmd.Run()
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = captured, captured, hookGrace
+	err = program.Run(cmd, hookGrace)
 	if ctx.Err() != nil {
-		if cmd.Process != nil { // The command does not start if ctx has already ended.
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // Kill what remains of the process group.
-		}
+		program.Kill(cmd) // A child that has closed its output may have outlived the shell.
 		err = context.Cause(ctx)
 	}
-	return strings.TrimSpace(string(captured)), err
-}
-
-// limitedBuffer keeps the first maxHookOutput bytes written to it.
-type limitedBuffer []byte
-
-func (h *limitedBuffer) Write(p []byte) (int, error) {
-	*h = append(*h, p[:min(len(p), maxHookOutput-len(*h))]...)
-	return len(p), nil
+	return strings.TrimSpace(string(captured.Data)), err
 }

@@ -111,13 +111,11 @@ func (l *localHost) WriteFile(path string, data []byte, mode fs.FileMode) error 
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
-	err = errors.Join(err, l.setModeAndOwner(f, mode), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
+	if err := l.setModeAndOwner(f, mode); err != nil {
+		return errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
+	if err := durable.Replace(path, f, data); err != nil {
+		return err
 	}
 	return syncDir(filepath.Dir(path))
 }

@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,9 +9,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/program"
 )
 
 const (
@@ -43,54 +43,34 @@ var errOutputTooLarge = fmt.Errorf("the command printed more than %d bytes", max
 // Run sends SIGTERM to the command's process group when ctx ends, and SIGKILL if the command is still
 // running 5 s later. It returns after the command has exited.
 func (l *localHost) Run(ctx context.Context, c Command) ([]byte, error) {
-	var stdout limitedBuffer
+	stdout := &program.Output{Limit: maxOutput, OnFull: func() error { return errOutputTooLarge }}
 	stderr := &lineWriter{emit: c.Stderr}
-	cmd, disarm := l.buildCommand(ctx, c)
-	cmd.Stdout, cmd.Stderr = &stdout, stderr
-	err := cmd.Run()
-	disarm()
+	cmd := l.buildCommand(ctx, c)
+	cmd.Stdout, cmd.Stderr = stdout, stderr
+	err := program.Run(cmd, l.killAfter)
 	stderr.flush()
-	if stdout.full {
+	if stdout.Full {
 		err = errOutputTooLarge
 	}
 	if err == nil {
-		return stdout.data.Bytes(), nil
+		return stdout.Data, nil
 	}
-	return stdout.data.Bytes(), exitError(ctx, c, err, stderr.tail)
+	return stdout.Data, exitError(ctx, c, err, stderr.tail)
 }
 
-// buildCommand prepares c for execution. The caller must call disarm after the wait, to cancel a
-// pending SIGKILL.
-func (l *localHost) buildCommand(ctx context.Context, c Command) (cmd *exec.Cmd, disarm func()) {
-	cmd = exec.CommandContext(ctx, c.Path, c.Args...)
+// buildCommand prepares c for execution.
+func (l *localHost) buildCommand(ctx context.Context, c Command) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, c.Path, c.Args...)
 	cmd.Stdin, cmd.Dir = c.Stdin, "/"
 	if c.Dir != "" {
 		cmd.Dir = c.Dir
 	}
 	cmd.Env = append(l.environment(), c.Env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if l.runAsOwner && !c.Privileged {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: l.owner.uid, Gid: l.owner.gid, Groups: l.owner.groups}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: l.owner.uid, Gid: l.owner.gid, Groups: l.owner.groups}}
 	}
-	waited, killer := make(chan struct{}), new(sync.WaitGroup)
-	// A descendant may have left the process group and still hold the pipes open.
 	cmd.WaitDelay = l.killAfter + time.Second
-	cmd.Cancel = func() error {
-		killer.Go(func() { killLater(cmd.Process.Pid, l.killAfter, waited) })
-		return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
-	}
-	return cmd, func() { close(waited); killer.Wait() }
-}
-
-// killLater sends SIGKILL to a process group after a delay, unless waited is closed first.
-func killLater(group int, after time.Duration, waited <-chan struct{}) {
-	timer := time.NewTimer(after)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		_ = syscall.Kill(-group, syscall.SIGKILL) // An error means that the group has already exited.
-	case <-waited:
-	}
+	return cmd
 }
 
 // environment returns a minimal environment, because pgherd's own PGHOST or PGDATA would mislead the
@@ -114,21 +94,6 @@ func exitError(ctx context.Context, c Command, err error, tail []string) error {
 		e.Err = fmt.Errorf("interrupted: %w", context.Cause(ctx))
 	}
 	return e
-}
-
-// limitedBuffer keeps the first maxOutput bytes and rejects further writes, which ends the command with
-// SIGPIPE.
-type limitedBuffer struct {
-	data bytes.Buffer
-	full bool
-}
-
-func (l *limitedBuffer) Write(p []byte) (int, error) {
-	if l.data.Len()+len(p) > maxOutput {
-		l.full = true
-		return 0, errOutputTooLarge
-	}
-	return l.data.Write(p)
 }
 
 // lineWriter splits its input at \n and \r, passes each line to emit, and keeps the last lines. It

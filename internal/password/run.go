@@ -8,8 +8,9 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/program"
 )
 
 const (
@@ -27,15 +28,16 @@ func run(ctx context.Context, l login, timeout time.Duration, previous string) (
 	defer cancel()
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	stdout := &output{onFull: func() { abort(fmt.Errorf("it printed more than %d bytes", maxOutput)) }}
-	stderr := &output{onFull: func() {}}
+	stdout := &program.Output{Limit: maxOutput, OnFull: func() error {
+		abort(fmt.Errorf("it printed more than %d bytes", maxOutput))
+		return nil
+	}}
+	stderr := &program.Output{Limit: maxOutput}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", l.command)
 	cmd.Env = append(os.Environ(), "PGHOST="+l.host, "PGPORT="+strconv.Itoa(l.port), "PGUSER="+l.user)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = stdout, stderr, pipeGrace
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	err := cmd.Run()
-	password, invalid := parseOutput(string(stdout.data))
+	err := program.Run(cmd, 0)
+	password, invalid := parseOutput(string(stdout.Data))
 	switch {
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
@@ -45,7 +47,7 @@ func run(ctx context.Context, l login, timeout time.Duration, previous string) (
 	if err == nil {
 		return password, nil
 	}
-	detail := redact(strings.TrimSpace(string(stderr.data)), append(strings.Split(string(stdout.data), "\n"), previous)...)
+	detail := redact(strings.TrimSpace(string(stderr.Data)), append(strings.Split(string(stdout.Data), "\n"), previous)...)
 	return "", &Error{Summary: "password_command failed: " + err.Error(), Detail: detail[max(0, len(detail)-maxDetail):]}
 }
 
@@ -70,19 +72,4 @@ func redact(text string, passwords ...string) string {
 		}
 	}
 	return text
-}
-
-// output keeps the first maxOutput bytes that are written to it.
-type output struct {
-	data   []byte
-	onFull func()
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	room := maxOutput - len(o.data)
-	if len(p) > room {
-		o.onFull()
-	}
-	o.data = append(o.data, p[:min(len(p), room)]...)
-	return len(p), nil
 }

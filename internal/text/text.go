@@ -1,5 +1,6 @@
 // Package text reads hand-edited text files in the forms that editors and Windows tools save: with a
-// byte order mark, in UTF-16, or with any kind of line ending.
+// byte order mark, in UTF-16, or with any kind of line ending. It also finds the word that a user has
+// misspelled.
 package text
 
 import (
@@ -8,6 +9,9 @@ import (
 	"os"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/hbollon/go-edlib"
 )
 
 const byteOrderMark = "\ufeff"
@@ -47,4 +51,24 @@ func utf16ByteOrder(data []byte) binary.ByteOrder {
 		return binary.LittleEndian
 	}
 	return nil
+}
+
+// Nearest returns the choice that word most likely misspells, or "" if none is close. At most a third
+// of the characters may differ.
+func Nearest(word string, choices []string) string {
+	return NearestWithin(utf8.RuneCountInString(word)/3, word, choices)
+}
+
+// NearestWithin returns the first of the choices that are the fewest edits away from word, or "" if all
+// need more than maxEdits. It ignores case.
+func NearestWithin(maxEdits int, word string, choices []string) (best string) {
+	if len(word) > 64 { // No name is that long, and the search takes quadratic time.
+		return ""
+	}
+	for _, choice := range choices {
+		if d := edlib.OSADamerauLevenshteinDistance(strings.ToUpper(word), strings.ToUpper(choice)); d <= maxEdits {
+			best, maxEdits = choice, d-1
+		}
+	}
+	return best
 }

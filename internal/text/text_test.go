@@ -3,6 +3,7 @@ package text
 import (
 	"bytes"
 	"encoding/binary"
+	"strings"
 	"testing"
 	"unicode/utf16"
 )
@@ -38,5 +39,18 @@ func TestDecode(t *testing.T) {
 	}
 	if got := Decode([]byte("M\xfcller")); string(got) != "M\xfcller" {
 		t.Errorf("LATIN1 became %q", got)
+	}
+}
+
+func TestNearest(t *testing.T) {
+	choices := []string{"SHOW", "PROMOTE", "RECOVER"}
+	tests := map[string]string{
+		"shwo": "SHOW", "sho": "SHOW", "PROMTE": "PROMOTE", "recovery": "RECOVER", "": "", "x": "",
+		strings.Repeat("A", 1000): "",
+	}
+	for text, want := range tests {
+		if got := Nearest(text, choices); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
 	}
 }

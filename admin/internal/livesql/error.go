@@ -8,6 +8,7 @@ import (
 	"github.com/pganalyze/pg_query_go/v5/parser"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -57,6 +58,14 @@ func unsupported(what string) *wire.Error {
 	e := newError(codeUnsupported, "%s cannot be used in the console", what)
 	e.Hint = "the console supports plain SELECT over its views, with joins, filters, aggregates and subqueries"
 	return e
+}
+
+// didYouMean returns a hint that suggests the nearest choice, or "" if none is close.
+func didYouMean(word string, choices []string) string {
+	if name := text.Nearest(word, choices); name != "" {
+		return "did you mean " + name + "?"
+	}
+	return ""
 }
 
 // withPosition sets the position of a *wire.Error to that of the node being compiled.

@@ -58,7 +58,6 @@ func saveOnChange(path string, events *cluster.Events, warn func(error), stoppin
 	save := func() {
 		err := durable.WriteFile(path, encodeEvents(events.List()))
 		if err != nil {
-			_ = os.Remove(path + ".tmp") // A partial file must not take space from a full disk.
 			if !failing {
 				warn(err)
 			}

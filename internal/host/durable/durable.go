@@ -14,14 +14,23 @@ func WriteFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err := Replace(path, f, data); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
+}
+
+// Replace writes data to the new file tmp, closes it and renames it to path. After an error it removes
+// tmp, which must not take space from a full disk. The caller then syncs the directory.
+func Replace(path string, tmp *os.File, data []byte) error {
+	_, err := tmp.Write(data)
+	if err = errors.Join(err, tmp.Sync(), tmp.Close()); err == nil {
+		err = os.Rename(tmp.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(tmp.Name()))
+	}
+	return nil
 }
 
 // SyncDir makes the names in a directory durable.
