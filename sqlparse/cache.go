@@ -73,7 +73,7 @@ func (p *Parser) factsOfShape(s *scanner) *Facts {
 	switch {
 	case s.tooDeep():
 		return p.bypass(s.hint)
-	case s.certainty != scanExact:
+	case s.certainty != scanExact, len(s.doBlocks) > 0: // The shape of a DO block does not determine its ID.
 		p.bypassed.Add(1)
 		p.parsed.Add(1)
 		return s.classify()
@@ -112,8 +112,12 @@ func (s *scanner) classify() *Facts {
 	f := classify(string(s.in))
 	f.Hint = s.hint
 	if s.certainty != scanFailed {
-		f.shared.normalized = normalize(s.out, s.certainty == scanExact)
-		f.identify(s.out, s.sawAtomic)
+		statements, shown := s.statements(), s.out
+		if len(s.doBlocks) > 0 {
+			shown = joinStatements(statements, func(st statement) []byte { return st.shown })
+		}
+		f.shared.normalized = normalize(shown, s.certainty == scanExact)
+		f.identify(statements, s.sawAtomic)
 	}
 	return f
 }

@@ -106,7 +106,7 @@ func (d *Details) read(sql string, configures bool) {
 		d.Trackable = d.Trackable && tracked
 		if n := s.Stmt.GetPrepareStmt(); n != nil {
 			text, inner := textOf(s, sql), mergeStmtFacts([]stmtFacts{classifyStmt(n.Query)})
-			inner.identify(preparedShape(text), false)
+			inner.identify(preparedStatement(text), false)
 			d.PrepareCommands = append(d.PrepareCommands, PrepareCommand{n.Name, text, inner})
 		}
 		if n := s.Stmt.GetDeallocateStmt(); n.GetName() != "" {

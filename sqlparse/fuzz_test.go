@@ -24,6 +24,10 @@ func FuzzScanner(f *testing.F) {
 		if x, y := formatAllFacts(classify(sql)), formatAllFacts(classify(other)); x != y {
 			t.Errorf("%q and %q share the shape %q\n%s\n%s", sql, other, *a, x, y)
 		}
+		p := New(8)
+		if p.Parse([]byte(sql)); p.Parse([]byte(other)).ID() != New(8).Parse([]byte(other)).ID() {
+			t.Errorf("the ID of %q depends on whether %q is cached", other, sql)
+		}
 	})
 }
 
@@ -60,6 +64,7 @@ func FuzzParse(f *testing.F) {
 	for _, s := range samples(f) {
 		f.Add([]byte(s.sql))
 	}
+	f.Add([]byte("do $a$begin execute 'x'; perform array[[-1], [2]] in ((1), (+2)); end$a$; do language sql E'a'"))
 	p := New(1000)
 	f.Fuzz(func(t *testing.T, sql []byte) {
 		facts := p.Parse(sql)

@@ -13,9 +13,9 @@ import (
 // IDLength is the number of hexadecimal digits in the ID of a statement.
 const IDLength = 16
 
-// ID identifies a query by its whole normalized text, without a final semicolon. Rules that name IDs are
-// stored, so the ID of a text must never change. ID returns "" if the query is empty or could not be
-// tokenized.
+// ID identifies a query regardless of the values of its constants, the lengths of its lists and a final
+// semicolon. A DO block is identified by its code. Rules that name IDs are stored, so RuleIDs must keep
+// every ID that a text has ever had. ID returns "" if the query is empty or could not be tokenized.
 func (f *Facts) ID() string {
 	if f == nil || f.shared == nil {
 		return ""
@@ -25,7 +25,8 @@ func (f *Facts) ID() string {
 
 // RuleIDs returns the IDs by which a rule applies to the query: its own, and those of its statements if it
 // has several. Statements such as BEGIN and ROLLBACK are left out, so that no rule keeps a session from
-// ending its transaction. The result must not be modified.
+// ending its transaction. The result includes the IDs that earlier releases gave to the same texts, and
+// must not be modified.
 func (f *Facts) RuleIDs() []string {
 	if f == nil || f.shared == nil {
 		return nil
@@ -33,25 +34,38 @@ func (f *Facts) RuleIDs() []string {
 	return f.shared.ruleIDs
 }
 
-// identify computes the results of ID and RuleIDs from the query's shape. mayHaveBody is set if
-// semicolons may be part of a function body.
-func (f *Facts) identify(shape []byte, mayHaveBody bool) {
-	statements := splitShape(withoutHint(shape))
+// identify computes the results of ID and RuleIDs. mayHaveBody is set if semicolons may be part of a
+// function body.
+func (f *Facts) identify(statements []statement, mayHaveBody bool) {
 	if len(statements) == 0 {
 		return
 	}
-	f.shared.id = idOf(bytes.Join(statements, []byte(";")))
+	whole := idsOf(statements...)
+	f.shared.id = whole[0]
 	var ids []string
-	for _, s := range statements {
-		if !controlsTransaction(s) && (!mayHaveBody || len(statements) == f.Statements) {
-			ids = append(ids, idOf(s))
+	for _, st := range statements {
+		switch {
+		case controlsTransaction(st.shape), mayHaveBody && len(statements) != f.Statements:
+		case len(statements) == 1:
+			ids = whole
+		default:
+			ids = append(ids, idsOf(st)...)
 		}
 	}
 	if len(statements) > 1 && (len(ids) > 0 || mayHaveBody) {
-		ids = append(ids, f.shared.id)
+		ids = append(ids, whole...)
 	}
 	slices.Sort(ids)
 	f.shared.ruleIDs = slices.Clone(slices.Compact(ids))
+}
+
+// idsOf returns the ID of a sequence of statements, followed by the ID that earlier releases computed from
+// the unchanged shapes. The two are equal for most statements.
+func idsOf(statements ...statement) []string {
+	return []string{
+		idOf(joinStatements(statements, func(st statement) []byte { return append(canonical(st.shown), st.code...) })),
+		idOf(joinStatements(statements, func(st statement) []byte { return st.shape })),
+	}
 }
 
 func idOf(shape []byte) string {
@@ -104,13 +118,14 @@ func controlsTransaction(shape []byte) bool {
 	return slices.Contains(strings.Fields("begin start commit end rollback abort"), firstWord(shape))
 }
 
-// preparedShape returns the shape of the statement that a PREPARE command prepares.
-func preparedShape(prepare string) []byte {
+// preparedStatement returns the statement that a PREPARE command prepares, or nil if it finds none.
+func preparedStatement(prepare string) []statement {
 	var s scanner
 	s.scan([]byte(prepare))
 	for i := range topLevel(s.out) {
 		if s.out[i] == ' ' && firstWord(s.out[i:]) == "as" {
-			return s.out[i+len(" as"):]
+			s.out = s.out[i+len(" as"):]
+			return s.statements()
 		}
 	}
 	return nil

@@ -45,6 +45,7 @@ type scanner struct {
 	afterString       bool // afterString is set if the previous token is a string constant.
 	eraseComments     bool // eraseComments overwrites comments in the input with spaces.
 	constants         []constant
+	doBlocks          []int // doBlocks has the offset after each DO that starts a statement.
 }
 
 // constant is the position of a number or a '...' string in the query.
@@ -176,6 +177,10 @@ func (s *scanner) countWord(word []byte) {
 		s.markDoubtful()
 	case "atomic":
 		s.sawAtomic = true
+	case "do":
+		if s.treeTokens == 0 {
+			s.doBlocks = append(s.doBlocks, s.at)
+		}
 	}
 	s.treeTokens++
 }

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // fakeSessions records the rules that it is given.
@@ -113,6 +115,28 @@ func TestApply(t *testing.T) {
 		}
 		if got != c.want || full[7].Limit != 0 || full[0].ID != "0" {
 			t.Errorf("%+v after %v: got %s, want %s", c.change, c.after, got, c.want)
+		}
+	}
+}
+
+// TestRulesWithEarlierIDs checks that the rules that an earlier release has saved still apply to their
+// statements, although most of these now have another ID.
+func TestRulesWithEarlierIDs(t *testing.T) {
+	t.Parallel()
+	statements := []string{
+		"SELECT count(*) FROM places WHERE lat > 40.7 AND lon > -74.0",
+		"SELECT ARRAY[1, 2, 3]",
+		"SELECT lat FROM places WHERE lon IN (1) AND (lat > 0) = true",
+		"DO $$BEGIN PERFORM pg_sleep(0); END$$",
+		"SELECT lat FROM places WHERE lon > -1", // The rule was made for a positive constant.
+	}
+	saved, err := Load("testdata/earlier_ids")
+	if err != nil || len(saved) != len(statements) {
+		t.Fatalf("loaded %+v, %v", saved, err)
+	}
+	for i, sql := range statements {
+		if ids := sqlparse.New(1).Parse([]byte(sql)).RuleIDs(); !slices.Contains(ids, saved[i].ID) {
+			t.Errorf("the rule for %q does not apply to %q", saved[i].Text, sql)
 		}
 	}
 }
