@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -22,7 +21,7 @@ type decoder struct {
 // decodeValue decodes n, which was found at key, into v.
 func (d decoder) decodeValue(n *yaml.Node, v reflect.Value, key string) {
 	switch {
-	case n.Kind == yaml.AliasNode || n.Anchor != "" || n.Style&yaml.TaggedStyle != 0:
+	case usesReferences(n):
 		d.failAt(n.Line, key, "anchors, aliases and tags are not supported; quote a value that begins with &, * or !")
 	case isSection(v.Type()):
 		d.decodeSection(n, v, key)
@@ -102,10 +101,10 @@ func (s *section) field(name string) *field {
 }
 
 // fieldFor returns the field that receives the value n of a key. The key nodes has two fields: a list,
-// and a Discovery for a value that is a mapping.
+// and a Discovery for a mapping that is not a node.
 func (s *section) fieldFor(name string, n *yaml.Node) *field {
 	for i, f := range s.fields {
-		if f.name == name && n.Kind == yaml.MappingNode && f.value.Type() == reflect.TypeFor[*Discovery]() {
+		if f.name == name && n.Kind == yaml.MappingNode && f.value.Type() == reflect.TypeFor[*Discovery]() && !isSingleNode(n) {
 			return &s.fields[i]
 		}
 	}
@@ -119,6 +118,9 @@ func (s *section) names() []string {
 	}
 	return slices.Compact(names)
 }
+
+// nodeByNumber matches keys such as nodes.0.weight and nodes[0].weight, as the console and errors write them.
+var nodeByNumber = regexp.MustCompile(`^nodes(\.\d+|\[\d*\])($|\.)`)
 
 func (d decoder) decodeEntry(s *section, k, n *yaml.Node) {
 	previous := s.previous
@@ -137,6 +139,8 @@ func (d decoder) decodeEntry(s *section, k, n *yaml.Node) {
 		// The same goes for a shell command, which may contain a secret.
 		d.failAt(k.Line, joinKey(s.name, previous.name), "followed by an unknown key; quote a command that contains commas")
 		s.previous = previous
+	case s.previous == nil && nodeByNumber.MatchString(k.Value):
+		d.failAt(k.Line, key, "a node cannot be addressed by its number; write the key in the node's entry in the list nodes")
 	case s.previous == nil:
 		d.add(k.Line, key, unknownKeyMessage(s.name, k.Value, s.names()))
 	case duplicate:
@@ -150,39 +154,6 @@ func (d decoder) decodeEntry(s *section, k, n *yaml.Node) {
 
 func (f *field) isSecret() bool {
 	return f != nil && f.value.Type() == reflect.TypeFor[Secret]()
-}
-
-func (d decoder) decodeList(n *yaml.Node, v reflect.Value, key string) {
-	if isNull(n) {
-		return
-	}
-	if n.Kind == yaml.ScalarNode && v.Type() == reflect.TypeFor[[]Node]() {
-		if n = parseNodeAddresses(d.expandEnv(n, v, key), n.Line); d.hasError(key) {
-			return
-		}
-	}
-	if n.Kind == yaml.ScalarNode && (key == "pcp.listen" || key == "peers") {
-		single := &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}
-		if n.Value != "" {
-			single.Content = []*yaml.Node{n}
-		}
-		n = single
-	}
-	if n.Kind != yaml.SequenceNode {
-		d.failAt(n.Line, key, "expected a list, found %s", kindName(n))
-		return
-	}
-	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
-	for i, item := range n.Content {
-		itemKey := key + "[" + strconv.Itoa(i) + "]"
-		d.lines[itemKey] = item.Line
-		applyDefaults(v.Index(i))
-		if text := item.Value; item.Kind == yaml.ScalarNode && forbidsCommas(key) && regexp.MustCompile(`\S\s*,\s*\S`).MatchString(text) {
-			d.failAt(item.Line, itemKey, "%q is a single value that contains a comma; quote each value separately: [%s]", text, quoteEach(text))
-			continue
-		}
-		d.decodeValue(item, v.Index(i), itemKey)
-	}
 }
 
 // decodeMap decodes a mapping whose keys are names that the user chooses.
@@ -241,23 +212,6 @@ func (d decoder) decodeScalar(n *yaml.Node, v reflect.Value, key string) {
 	}
 }
 
-// forbidsCommas reports whether list is the key of a list whose items never contain a comma.
-func forbidsCommas(list string) bool {
-	switch list {
-	case "listen", "peers", "console.admin_users", "console.stats_users", "tls.client.ciphers", "tls.server.ciphers":
-		return true
-	}
-	return false
-}
-
-func quoteEach(text string) string {
-	values := strings.Split(text, ",")
-	for i, value := range values {
-		values[i] = strconv.Quote(strings.TrimSpace(value))
-	}
-	return strings.Join(values, ", ")
-}
-
 // typographicQuotes are the quotation marks that YAML treats as ordinary characters.
 const typographicQuotes = "“”„‟‘’‚«»"
 
@@ -288,6 +242,11 @@ func lookupVariable(text string, lookup func(string) (string, bool)) (string, er
 		return "", fmt.Errorf("the environment variable %s is not set", m[1])
 	}
 	return strings.TrimRight(value, "\r\n"), nil
+}
+
+// usesReferences reports whether n is an alias, or has an anchor or a tag.
+func usesReferences(n *yaml.Node) bool {
+	return n.Kind == yaml.AliasNode || n.Anchor != "" || n.Style&yaml.TaggedStyle != 0
 }
 
 func isNull(n *yaml.Node) bool {

@@ -38,7 +38,7 @@ func TestChangedDiscoveryNeedsRestart(t *testing.T) {
 func TestBadDiscoveryAndPeers(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"nodes: {host: a}":                                         "expected a list of nodes",
+		"nodes: {port: 1}":                                         "expected a list of nodes",
 		"nodes: {dns: a, prot: 1}":                                 `did you mean "nodes.port"`,
 		"nodes: {dns: 10.0.0.1}":                                   "nodes.dns: expected a DNS name, found the address",
 		"nodes: {dns: 'a:5432'}":                                   "nodes.dns: expected one DNS name without a port",
@@ -50,7 +50,7 @@ func TestBadDiscoveryAndPeers(t *testing.T) {
 		"nodes: a\npeers: [b]":                                     "peers[0]: expected the host:port",
 		"nodes: a\npeers: [':9999']":                               "peers[0]: expected the host:port",
 		"nodes: a\npeers: ['b:1', 'B:1']":                          "duplicates peers[0]",
-		"nodes: a\npeers: b:1, c:1":                                "quote each value separately",
+		"nodes: a\npeers: ['b:1, c:1']":                            "quote each value separately",
 		"nodes: a\npeers: [" + strings.Repeat("'b:1',", 33) + "]":  "too many peers",
 	} {
 		if _, err := parse("test.yaml", []byte(followedKeys+text), testEnvironment()); err == nil || !strings.Contains(err.Error(), want) {

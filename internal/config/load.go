@@ -102,6 +102,7 @@ func (r *report) decode(data []byte, env environment) (c *Config, clusters *yaml
 	if !ok {
 		return nil, nil, r.err()
 	}
+	nestDottedKeys(root, reflect.TypeFor[Config]())
 	c, clusters = new(Config), cutClusters(root)
 	c.setDefaults()
 	decoder{r, env.lookupEnv}.decodeValue(root, reflect.ValueOf(c).Elem(), "")

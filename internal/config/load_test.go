@@ -235,6 +235,9 @@ func FuzzLoad(f *testing.F) {
 		}
 		f.Add(data)
 	}
+	for _, form := range equivalentForms {
+		f.Add([]byte(withRequiredKeys(form.typed)))
+	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c, err := parse("fuzz.yaml", data, testEnvironment())
 		if (c == nil) == (err == nil) {
@@ -244,7 +247,7 @@ func FuzzLoad(f *testing.F) {
 		if err != nil && !errors.As(err, &e) {
 			t.Fatalf("%T is not an *Error", err)
 		}
-		if err == nil && (len(c.Nodes) == 0 || c.Monitor.User == "") {
+		if err == nil && (len(c.Nodes) == 0 && c.Discovery == nil || c.Monitor.User == "") {
 			t.Fatal("a configuration without nodes or monitor.user was accepted")
 		}
 	})

@@ -32,6 +32,6 @@ func parseThreshold(text string) (Threshold, error) {
 	if text == "-1" {
 		return Never, nil
 	}
-	d, err := time.ParseDuration(text)
+	d, err := parseDuration(text)
 	return Threshold(d), err
 }

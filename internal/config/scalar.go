@@ -1,7 +1,10 @@
 package config
 
 import (
+	"fmt"
+	"math"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +19,7 @@ func setScalar(v reflect.Value, text string) bool {
 		*p = NewSecret(text)
 		return true
 	case *time.Duration:
-		return parseInto(p, text, time.ParseDuration)
+		return parseInto(p, text, parseDuration)
 	case *Threshold:
 		return parseInto(p, text, parseThreshold)
 	case *Size:
@@ -44,6 +47,37 @@ func parseInto[T any](p *T, text string, parse func(string) (T, error)) bool {
 		*p = value
 	}
 	return err == nil
+}
+
+// durationUnits has the units of PostgreSQL's parameters and of Go, and their names in full.
+var durationUnits = map[string]time.Duration{
+	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond, "ms": time.Millisecond,
+	"s": time.Second, "sec": time.Second, "secs": time.Second, "second": time.Second, "seconds": time.Second,
+	"m": time.Minute, "min": time.Minute, "mins": time.Minute, "minute": time.Minute, "minutes": time.Minute,
+	"h": time.Hour, "hour": time.Hour, "hours": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour, "days": 24 * time.Hour,
+}
+
+// durationTerm matches a number and its unit at the start of a text.
+var durationTerm = regexp.MustCompile(`^(\d+\.?\d*|\.\d+) *(\pL+) *`)
+
+// parseDuration parses a duration such as 30s, 5min, 1 d or 1h30m. Only 0 may omit the unit.
+func parseDuration(text string) (sum time.Duration, _ error) {
+	if d, err := time.ParseDuration(text); err == nil || text == "" {
+		return d, err
+	}
+	for rest := text; rest != ""; {
+		m := durationTerm.FindStringSubmatch(rest)
+		if m == nil || durationUnits[m[2]] == 0 {
+			return 0, fmt.Errorf("%q is not a duration", text)
+		}
+		number, _ := parseFloat(m[1])
+		term := math.Round(number * float64(durationUnits[m[2]]))
+		if term+float64(sum) >= math.MaxInt64/2 {
+			return 0, fmt.Errorf("the duration %s is too long", text)
+		}
+		sum, rest = sum+time.Duration(term), rest[len(m[0]):]
+	}
+	return sum, nil
 }
 
 func parseFloat(text string) (float64, error) { return strconv.ParseFloat(text, 64) }

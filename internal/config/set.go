@@ -26,7 +26,7 @@ func (c *Config) With(key, value string) (*Config, error) {
 		return nil, fmt.Errorf("%s: cannot be changed without restarting pgherd", key)
 	}
 	node := yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}
-	if v.Kind() == reflect.Slice {
+	if v.Kind() == reflect.Slice && (strings.HasPrefix(strings.TrimSpace(value), "[") || strings.HasPrefix(value, "- ")) {
 		if node, err = parseList(value); err != nil {
 			return nil, fmt.Errorf("%s: expected a list such as [a, b], found %q", key, value)
 		}

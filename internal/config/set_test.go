@@ -12,9 +12,11 @@ func TestWith(t *testing.T) {
 	if err != nil || next.Pool.QueryTimeout != 7*time.Second || base.Pool.QueryTimeout != 0 {
 		t.Errorf("%v, %v", next, err)
 	}
-	next, err = base.With("console.stats_users", "[ann, joe]")
-	if err != nil || len(next.Console.StatsUsers) != 2 || len(base.Console.StatsUsers) != 0 {
-		t.Errorf("%v, %v", next, err)
+	for value, want := range map[string]string{"[ann, joe]": "ann joe", "ann, joe": "ann joe", "ann": "ann", "": ""} {
+		next, err = base.With("console.stats_users", value)
+		if err != nil || strings.Join(next.Console.StatsUsers, " ") != want || len(base.Console.StatsUsers) != 0 {
+			t.Errorf("%s: %v, %v", value, next, err)
+		}
 	}
 	for key, x := range map[string]struct{ value, want string }{
 		"pool.size":            {"many", "expected a whole number"},
@@ -25,7 +27,7 @@ func TestWith(t *testing.T) {
 		"nodes.0.weight":       {"3", "nodes is not a section"},
 		"pool.size.x":          {"3", "pool.size is not a section"},
 		"monitor.password":     {"secret", "cannot be changed without restarting pgherd"},
-		"console.admin_users":  {"ann", "expected a list"},
+		"console.admin_users":  {"[ann", "expected a list"},
 		"routing.catchup_wait": {"7", "catchup_wait"},
 		"":                     {"", "unknown key"},
 	} {

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -34,7 +35,7 @@ func (s Size) String() string {
 	return "" // This is unreachable, because the last unit divides every size.
 }
 
-// ParseSize parses a size such as 16MB, ignoring case. Only 0 may omit the unit.
+// ParseSize parses a size such as 16MB or 1.5GB, ignoring case. Only 0 may omit the unit.
 func ParseSize(text string) (Size, error) {
 	if text == "0" {
 		return 0, nil
@@ -47,15 +48,17 @@ func ParseSize(text string) (Size, error) {
 	return 0, errors.New("the size has no unit")
 }
 
-func multiply(digits string, by Size) (Size, error) {
-	n, err := strconv.ParseUint(digits, 10, 63)
-	if err != nil {
-		return 0, err
+// multiply returns a decimal number times by, rounded up to whole bytes.
+func multiply(number string, by Size) (Size, error) {
+	// Some countries write a thousand as 1.000, so exactly three decimals are ambiguous.
+	if !regexp.MustCompile(`^\d+(\.(\d{1,2}|\d{4,}))?$`).MatchString(number) {
+		return 0, errors.New("the size does not start with a number such as 16 or 1.5")
 	}
-	if n > math.MaxInt64/uint64(by) {
+	n, _ := strconv.ParseFloat(number, 64)
+	if n *= float64(by); n >= math.MaxInt64 {
 		return 0, errors.New("the size is too large")
 	}
-	return Size(n) * by, nil
+	return Size(math.Ceil(n)), nil
 }
 
 func cutSuffixFold(text, suffix string) (string, bool) {

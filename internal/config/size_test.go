@@ -14,6 +14,7 @@ func TestParseSize(t *testing.T) {
 		{"16MB", 16 << 20, "16MB"},
 		{"16 mb", 16 << 20, "16MB"},
 		{"1024MB", 1 << 30, "1GB"},
+		{"1.5GB", 1536 << 20, "1536MB"},
 		{"3TB", 3 << 40, "3TB"},
 		{"1536kB", 1536 << 10, "1536kB"},
 	}
@@ -26,7 +27,7 @@ func TestParseSize(t *testing.T) {
 }
 
 func TestParseSizeRefuses(t *testing.T) {
-	for _, text := range []string{"", "16", "MB", "-1MB", "+1MB", "1.5MB", "16M", "16MiB", "9000000TB", "99999999999999999999B"} {
+	for _, text := range []string{"", "16", "MB", "-1MB", "+1MB", "1.500MB", "1e3MB", "16M", "16MiB", "9000000TB", "99999999999999999999B"} {
 		if got, err := ParseSize(text); err == nil {
 			t.Errorf("%q: got %d, want an error", text, got)
 		}

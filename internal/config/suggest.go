@@ -22,6 +22,9 @@ func unknownKeyMessage(section, name string, known []string) string {
 	if near, ok := nearestKey(name, known); ok {
 		return fmt.Sprintf("%s; did you mean %q?", msg, joinKey(section, near))
 	}
+	if near, ok := nearestKey(name, allLeafKeys(reflect.TypeFor[Config](), "")); ok && strings.Contains(name, ".") {
+		return fmt.Sprintf("%s; did you mean %q?", msg, near)
+	}
 	if elsewhere, ok := findInOtherSection(name); ok {
 		return fmt.Sprintf("%s; did you mean %q?", msg, elsewhere)
 	}
