@@ -27,6 +27,9 @@ type Requested struct {
 	Remove []cluster.NodeID // Remove lists the nodes that RequestChange removes.
 	Add    []cluster.Node   // Add lists the nodes that RequestChange adds.
 	Target MoveTarget       // Target describes the new address for RequestMove and RequestMoved.
+	// KeepTransactions makes RequestRestart and RequestPromote fail with ErrOpenTransactions instead of
+	// aborting the transactions that do not finish in time.
+	KeepTransactions bool
 }
 
 // Canceled withdraws a request whose caller no longer wants it.

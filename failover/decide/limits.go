@@ -14,7 +14,7 @@ import (
 // (PostgreSQL, "Hot Standby"), and the server shuts down when replay is resumed.
 var LimitSettings = [...]string{"max_connections", "max_worker_processes", "max_wal_senders", "max_prepared_transactions", "max_locks_per_transaction"}
 
-// Limits holds a node's values of LimitSettings, with 0 for unknown.
+// Limits holds a node's values of LimitSettings. They are all 0 if they are unknown.
 type Limits [len(LimitSettings)]int
 
 // Shortfall returns the settings that must be raised to follow a primary with limits p, and their
@@ -22,7 +22,7 @@ type Limits [len(LimitSettings)]int
 func (l Limits) Shortfall(p Limits) map[string]string {
 	var raise map[string]string
 	for i, name := range LimitSettings {
-		if l[i] > 0 && l[i] < p[i] {
+		if l != (Limits{}) && l[i] < p[i] {
 			if raise == nil {
 				raise = map[string]string{}
 			}

@@ -71,6 +71,8 @@ type operation struct {
 	Request   uint64 // Request is the number of the request to answer, or 0 for an automatic operation.
 	Began     time.Time
 
+	KeepTransactions bool // KeepTransactions is explained at Requested.
+
 	Pending         []task           // Pending lists the actions that have not finished.
 	FreezeTargets   []cluster.NodeID // FreezeTargets lists the standbys whose WAL receivers are to be stopped.
 	Frozen          []cluster.NodeID // Frozen lists the standbys whose WAL receivers have stopped.

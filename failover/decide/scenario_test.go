@@ -44,7 +44,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	move|moved NODE same|other|gone [lsn=X/Y] [tli=N] [sys=ID] [error=WORD]
 //	    changes a node's address; the word says which server answers at the old address, and the
 //	    arguments describe the server at the new one
-//	promote NODE [force] / attach NODE / detach NODE / restart NODE / pause / resume
+//	promote NODE [force|keep] / attach NODE / detach NODE / restart NODE [keep] / pause / resume
 //	recover NODE / recovered NODE [error] / drain NODE / drained NODE
 //	add COUNT / remove NODE,... / re-add NODE,...
 //	member NAME reaches|misses NODE
@@ -415,6 +415,8 @@ func (sc *scenario) request(word string, plain []string) {
 	}
 	if len(plain) > 1 && plain[1] == "force" {
 		r.Mode = Force
+	} else if len(plain) > 1 && plain[1] == "keep" {
+		r.KeepTransactions = true
 	} else if len(plain) > 1 {
 		r.Err = errors.New(plain[1])
 	}

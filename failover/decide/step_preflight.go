@@ -20,6 +20,8 @@ type preflight struct {
 	Mode    Mode
 	Since   time.Time
 	Until   time.Time
+
+	KeepTransactions bool
 }
 
 func (s *stepper) requestPromote(e Requested, n *nodeView) {
@@ -31,7 +33,7 @@ func (s *stepper) requestPromote(e Requested, n *nodeView) {
 	case n.Status == cluster.Recovering:
 		s.reply(e.Number, refuseRecovering(n.ID))
 	default:
-		w := preflight{Request: e.Number, Node: n.ID, Mode: e.Mode, Since: s.now, Until: s.now.Add(PreflightTimeout)}
+		w := preflight{Request: e.Number, Node: n.ID, Mode: e.Mode, Since: s.now, Until: s.now.Add(PreflightTimeout), KeepTransactions: e.KeepTransactions}
 		if !s.startupDone {
 			w.Until = w.Until.Add(startupTimeout)
 		}
@@ -103,7 +105,7 @@ func (s *stepper) beginPromotion(w *preflight) {
 		s.acceptAsPrimary(w.Node, w.Request)
 		return
 	}
-	o := operation{To: w.Node, Force: w.Mode == Force, Request: w.Request}
+	o := operation{To: w.Node, Force: w.Mode == Force, Request: w.Request, KeepTransactions: w.KeepTransactions}
 	if !s.lacksPrimary() {
 		s.beginSwitchover(o)
 		return

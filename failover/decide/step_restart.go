@@ -26,7 +26,8 @@ func (s *stepper) requestRestart(e Requested, n *nodeView) {
 			"failover.restart_grace; for longer maintenance, run PAUSE FAILOVER first.",
 			"cannot restart node %d: its access is none", n.ID))
 	default:
-		s.beginOperation(operation{Kind: OpRestart, From: n.ID, To: cluster.NoNode, Standby: n.ID != s.primary, Drains: n.ID != s.primary, Request: e.Number})
+		s.beginOperation(operation{Kind: OpRestart, From: n.ID, To: cluster.NoNode, Standby: n.ID != s.primary, Drains: n.ID != s.primary, Request: e.Number,
+			KeepTransactions: e.KeepTransactions})
 		if s.op.Drains {
 			n.Drains++ // Reads go to other nodes.
 		}

@@ -33,7 +33,7 @@ func (s *stepper) onIntentSaved(e Done) {
 		s.op.Phase = phaseCheckpoint
 		access := s.nodes[s.op.From].Access
 		a := Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To, CheckHost: access.HasHostAccess() || access.CanStop() && s.op.Kind == OpSwitchover,
-			Force: s.op.Force, Handover: s.op.Kind == OpSwitchover}
+			Force: s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart}
 		if s.op.Standby && s.primary != cluster.NoNode {
 			a.MinLimits = s.nodes[s.primary].Last.Limits
 		}
@@ -63,8 +63,12 @@ func (s *stepper) onCheckpointDone(e Done) {
 }
 
 // onQuiesceDone continues even after a timeout, because the shutdown or demotion terminates the
-// remaining sessions.
+// remaining sessions, unless the request forbids that.
 func (s *stepper) onQuiesceDone(e Done) {
+	if e.Err != nil && s.op.KeepTransactions {
+		s.abort(ErrOpenTransactions)
+		return
+	}
 	if e.Err != nil {
 		s.note("sessions still use node %d and will be terminated: %v", s.op.From, e.Err)
 	}
