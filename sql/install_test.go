@@ -12,9 +12,7 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-// TestInstall checks that CREATE EXTENSION finds the files that make install installs. The files go
-// under a DESTDIR together with a copy of the postgres program, which looks for its files relative to
-// itself.
+// TestInstall checks that CREATE EXTENSION finds the files that make install installs under a DESTDIR.
 func TestInstall(t *testing.T) {
 	t.Parallel()
 	out, err := exec.Command("make", "-n", "-C", "..", "install", "DESTDIR=/d").CombinedOutput()
@@ -23,15 +21,16 @@ func TestInstall(t *testing.T) {
 	}
 	c := pgtest.Cluster(t, 0)
 	dest := filepath.Join(c.Dir(), "dest")
-	relocateServer(t, c, dest)
+	postgres := serverUnder(t, c, dest)
 	install := exec.Command("../scripts/install-extension.sh")
 	install.Env = append(os.Environ(), "DESTDIR="+dest)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	c.Stop(0)
-	output, err := c.Instance(0).Host().Run(t.Context(), host.Command{Path: dest + c.BinDir() + "/postgres",
-		Args: []string{"--single", "-D", c.Node(0).DataDirectory, "bench"}, Stdin: strings.NewReader("CREATE EXTENSION pgherd_recovery\n")})
+	postgres.Args = append(postgres.Args, "-D", c.Node(0).DataDirectory, "bench")
+	postgres.Stdin = strings.NewReader("CREATE EXTENSION pgherd_recovery\n")
+	output, err := c.Instance(0).Host().Run(t.Context(), postgres)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,13 +43,20 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-// relocateServer copies the postgres program under dest, and links everything else that the program
-// needs.
-func relocateServer(t *testing.T, c *pgtest.TestCluster, dest string) {
+// serverUnder returns a single-user server that looks for extensions under dest. PostgreSQL 18 has a
+// parameter for that. Older versions look relative to the program, which is therefore copied under dest,
+// with links to everything else that it needs.
+func serverUnder(t *testing.T, c *pgtest.TestCluster, dest string) host.Command {
 	t.Helper()
 	var share string
-	if err := c.Conn(0).QueryRow(t.Context(), "SELECT setting FROM pg_config WHERE name = 'SHAREDIR'").Scan(&share); err != nil {
+	var hasParameter bool
+	err := c.Conn(0).QueryRow(t.Context(), `SELECT setting, current_setting('extension_control_path', true) IS NOT NULL
+		FROM pg_config WHERE name = 'SHAREDIR'`).Scan(&share, &hasParameter)
+	if err != nil {
 		t.Fatal(err)
+	}
+	if hasParameter {
+		return host.Command{Path: c.BinDir() + "/postgres", Args: []string{"--single", "-c", "extension_control_path=" + dest + share}}
 	}
 	linkEntries(t, c.BinDir(), dest, "postgres")
 	linkEntries(t, filepath.Dir(c.BinDir()), dest, "bin", "share") // Except on Debian, share is next to bin.
@@ -59,6 +65,7 @@ func relocateServer(t *testing.T, c *pgtest.TestCluster, dest string) {
 	if out, err := exec.Command("cp", filepath.Join(c.BinDir(), "postgres"), dest+c.BinDir()).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	return host.Command{Path: dest + c.BinDir() + "/postgres", Args: []string{"--single"}}
 }
 
 // linkEntries creates a symbolic link under dest for each entry of dir that is not listed in except.
