@@ -86,7 +86,7 @@ func TestMissingRights(t *testing.T) {
 		want     string
 		fails    bool
 	}{
-		{config.Failover{}, 1, `note: role "mon" lacks privileges for PROMOTE NODE;`, false},
+		{config.Failover{}, 1, `if you want to use PROMOTE NODE, give role "mon" more privileges`, false},
 		{config.Failover{Auto: true}, 4, `nodes 0, 1, 2: failover, PROMOTE NODE: role "mon" lacks pg_checkpoint; REPLICATION`, true},
 		{config.Failover{AutoRecover: config.AutoRecoverFollow}, 4, `ALTER ROLE "mon" REPLICATION`, false},
 		{config.Failover{Synchronous: 1}, 3, `nodes 0, 1, 2: failover.synchronous: role "mon" lacks ALTER SYSTEM`, true},

@@ -104,8 +104,8 @@ func checkRights(cfg *config.Config, nodes []nodeCheck, out io.Writer) {
 	}
 	if len(commands) > 0 {
 		slices.Sort(commands)
-		fmt.Fprintf(out, "note: role %q lacks privileges for %s; the script that pgherd role prints grants them\n",
-			login.User, strings.Join(slices.Compact(commands), " and "))
+		fmt.Fprintf(out, "note: automatic failover is off; if you want to use %s, give role %q more privileges with the script of pgherd role\n",
+			strings.Join(slices.Compact(commands), " or "), login.User)
 	}
 }
 
