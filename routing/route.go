@@ -16,6 +16,10 @@ const (
 	KeepsState               // leaves session state on its server connection
 	Refused                  // a standby has refused it before
 
+	// The statement reads, but what may follow it requires the primary.
+	BlockNeedsPrimary // its transaction block may not run, or stay, on a standby
+	Incomplete        // the node is chosen before the request has ended
+
 	// A setting, hint or preference selects the node.
 	SessionBound // the session's settings or pool mode
 	Hinted       // a comment in the statement
@@ -59,6 +63,9 @@ var reasonNames = [NumReasons]string{
 	NodeBound:  "a standby's answer would differ",
 	KeepsState: "leaves state in its session",
 	Refused:    "a standby has refused it before",
+
+	BlockNeedsPrimary: "its transaction needs the primary",
+	Incomplete:        "the rest of the request may write",
 
 	SessionBound: "the session's settings or pool mode keep it there",
 	Hinted:       "a hint in the statement",

@@ -22,10 +22,10 @@ func (u *exchange) scanBatch() (need routing.Need, ok bool, err error) {
 		case size < 0:
 			return need, false, wire.BadLength(b)
 		case size > stream.MaxBufferedFrame && size > len(b), seen > stream.MaxBufferedFrame:
-			u.ahead.batch.progress, u.ahead.batch.tiesBlock = progressComplex, true
+			u.ahead.batch.progress, u.ahead.batch.tiesBlock, u.ahead.routingInfo.incomplete = progressComplex, true, true
 			return routing.Write, true, nil // The batch is too large to buffer.
 		case len(b) == 0 && seen > 0 && u.progress.clientSilent:
-			u.ahead.batch.progress = progressComplex
+			u.ahead.batch.progress, u.ahead.routingInfo.incomplete = progressComplex, true
 			return routing.Write, true, nil // As after Flush, the batch may continue with a write.
 		case size == 0 || size > len(b):
 			u.progress.awaitingClient = len(b) == 0 && seen > 0
@@ -75,8 +75,12 @@ func (u *exchange) scanFrame(typ byte, body []byte) (need routing.Need, end bool
 		}
 		u.ahead.batch.trackProgress(typ, body, f)
 		return min(u.statementNeed(f), u.needIfTying(len(portal) > 0)), false
-	case wire.FunctionCall, wire.Flush: // After Flush, the batch may continue with a write.
+	case wire.FunctionCall:
 		u.ahead.batch.progress = progressComplex
+		u.ahead.routingInfo.needPrimary(routing.Writes)
+		return routing.Write, true
+	case wire.Flush: // The batch may continue with a write.
+		u.ahead.batch.progress, u.ahead.routingInfo.incomplete = progressComplex, true
 		return routing.Write, true
 	}
 	if (typ == wire.Describe || typ == wire.Close) && string(body) == "S\x00" {

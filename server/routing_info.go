@@ -18,6 +18,7 @@ type routingInfo struct {
 	hint   routing.Preference // hint is the first routing hint in the batch.
 	block  routing.Block
 
+	incomplete bool // incomplete is set if the request continues beyond what has been scanned.
 	// sawEarlierWrites is set once the session's token, known or pending, covers the writes that all sessions
 	// made before the batch. The batch need not see later ones, and would never catch up with them.
 	sawEarlierWrites   bool
@@ -80,10 +81,17 @@ func preferenceFromHint(h sqlparse.Hint, nodes int) routing.Preference {
 
 // primaryReason returns why the batch must run on the primary.
 func (u *exchange) primaryReason() routing.Reason {
-	if !u.ahead.routingInfo.writes && u.session.PrimaryOnly() {
+	switch info := &u.ahead.routingInfo; {
+	case info.writes:
+		return info.reason
+	case u.session.PrimaryOnly():
 		return routing.SessionBound
+	case info.incomplete:
+		return routing.Incomplete
+	case u.ahead.batch.begin != nil || u.session.Tx.Movable():
+		return routing.BlockNeedsPrimary
 	}
-	return u.ahead.routingInfo.reason
+	return routing.Writes
 }
 
 // routingInput returns the input of routing.Decide for the scanned batch.

@@ -82,6 +82,42 @@ func TestRouteSettingAndHints(t *testing.T) {
 	}
 }
 
+// TestReadsAreNotCountedAsWrites checks that a read which goes to the primary because of its transaction,
+// or because its request has not ended, is counted under a reason of its own.
+func TestReadsAreNotCountedAsWrites(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, trust)
+	c, client := r.connect(), r.raw()
+	wantCounted := func(want routing.Reason, run func()) {
+		t.Helper()
+		count := func() (sum uint64) {
+			for _, n := range r.server.Routes() {
+				if n.Reason == want {
+					sum += n.Count
+				}
+			}
+			return sum
+		}
+		before := count()
+		if run(); count() != before+1 {
+			t.Errorf("%q was counted %d times, want once: %v", want, count()-before, r.server.Routes())
+		}
+	}
+	wantCounted(routing.BlockNeedsPrimary, func() {
+		r.exec(c, "begin")
+		wantContains(t, explainRoute(t, c, "select now()", pgx.QueryExecModeSimpleProtocol), "Reason: its transaction needs the primary")
+		r.execAll(c, "select now()", "commit")
+	})
+	wantCounted(routing.BlockNeedsPrimary, func() { r.execAll(c, "begin isolation level repeatable read", "select 1", "commit") })
+	wantCounted(routing.Incomplete, func() {
+		client.send(mUnnamed("select 1"), mFlush())
+		client.until('C')
+		client.send(mSync())
+		client.until('Z')
+	})
+	wantCounted(routing.Writes, func() { r.execAll(c, "begin", "create table counted ()", "commit") })
+}
+
 // TestStandardConformingStringsOnStandbys checks that a session reads on standbys with either value of
 // standard_conforming_strings. Rails and Sequel set it in every session.
 func TestStandardConformingStringsOnStandbys(t *testing.T) {
