@@ -14,6 +14,15 @@
 // their own goroutines (runner*.go), query a node on a long-lived connection (action_conn.go), and
 // report back as Done events.
 //
+// A poller asks once a second, and at once when a read waits for a position. Reads that arrive during a
+// poll share the next one. On a quiet primary, an open transaction can leave the end of the WAL unflushed,
+// so that no standby receives it. The poller then commits an empty logical message (wal_tail.go).
+//
+// Every health check reads the node's history: its system identifier, its timeline with the switch points,
+// the end of its WAL and its start time. The switch points need a replication connection. Without one, a
+// standby on an older timeline than the primary is never promoted automatically. The monitor also looks
+// the node's host name up regularly, so that pooled connections to an address that it has lost are closed.
+//
 // If another tool manages the cluster (decide.Config.ByOthers), the engine only observes: no action
 // runs on a node.
 //

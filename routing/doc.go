@@ -7,6 +7,17 @@
 // as long as it qualifies. Leaving that standby, or reading from the primary, requires a new token, so
 // that a session never sees older data than before.
 //
+// Decide applies the first of these rules that fits. A statement that may write goes to the primary. A
+// session whose data a failover may have lost gets no node. A read goes to the primary if an earlier write
+// of its transaction, a hint, pgherd.route, the Policy or a preference list says so, in that order. The
+// primary may take its share by weight. A standby serves the read if it has replayed the token and is
+// within the delay thresholds. Otherwise the primary does, possibly after a short wait for a standby.
+//
+// No read waits for a standby that lags by the catch-up wait or more, or that is paused, cut off or
+// delayed. A standby whose lag is unknown counts as over the delay threshold. A position is valid only for
+// the PostgreSQL instance that reported it, so a standby that has restarted serves no reads until it
+// streams again.
+//
 // A standby can show a commit before the primary does. Session.AheadOfPrimary reports whether the
 // session must wait for that before it uses the primary.
 //

@@ -7,5 +7,10 @@
 // the failover and recovery engines.
 //
 // A failover seals every store. A sealed store has durably promised to acknowledge no more WAL to the
-// old primary (seal.go).
+// old primary (seal.go). A store that returns with WAL from a primary that no node followed moves that WAL
+// aside.
+//
+// A store acknowledges only WAL that it still has. If its files are removed, it acknowledges nothing until
+// it has received the current segment again. After a crash, it serves its WAL up to the last complete
+// record, even if no primary is reachable.
 package walstore
