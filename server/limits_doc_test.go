@@ -12,7 +12,7 @@ import (
 // TestLimitsInManual checks that the manual states the limits that the code enforces.
 func TestLimitsInManual(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../docs/clients.md")
+	text, err := os.ReadFile("../docs/differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -114,7 +114,7 @@ func (r *rig) wantLimitError(row, want string, try func(context.Context) error) 
 
 func (r *rig) wantInManual(row, code string) {
 	r.Helper()
-	manual, err := os.ReadFile("../../docs/clients.md")
+	manual, err := os.ReadFile("../../docs/differences.md")
 	if err != nil {
 		r.Fatal(err)
 	}

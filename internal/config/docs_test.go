@@ -177,12 +177,24 @@ func defaultText(v reflect.Value) string {
 	}
 }
 
-// TestDocsListRestartKeys checks that the reference lists every key that needs a restart.
-func TestDocsListRestartKeys(t *testing.T) {
-	sentence := regexp.MustCompile(`a mistake changes nothing\..*with the next start`).FindString(readText(t, docsPath))
-	for _, key := range restartKeys() {
-		if !strings.Contains(sentence, "`"+key+"`") {
-			t.Errorf("%s is not documented as needing a restart", key)
+// TestReferenceMarksReloadableKeys checks the reference's column that says whether a reload applies a key.
+func TestReferenceMarksReloadableKeys(t *testing.T) {
+	row := regexp.MustCompile(`(?m)^\| ([^|]+) \|[^|]+\|[^|]+\| (yes|no) \|`)
+	documented := make(map[string]string)
+	for _, m := range row.FindAllStringSubmatch(readText(t, docsPath), -1) {
+		for key := range strings.SplitSeq(m[1], ", ") {
+			documented[strings.Trim(key, "`")] = m[2]
+		}
+	}
+	for _, key := range allKeys() {
+		want := "yes"
+		switch {
+		case key == "nodes[].weight", key == "nodes[].failover_priority":
+		case key == "clusters", strings.HasPrefix(key, "nodes[]."), len(NeedRestart([]string{key}, &Config{}, &Config{})) > 0:
+			want = "no"
+		}
+		if documented[key] != want {
+			t.Errorf("%s: the reference has %q in the column Reload, want %q", key, documented[key], want)
 		}
 	}
 }

@@ -67,7 +67,7 @@ tls:
 {{- fail "config.listen and config.http.listen cannot be set, because the Services and probes use these ports; set service.port instead" }}
 {{- end }}
 {{- if or (ne (dig "failover" "by" "others" .Values.config) "others") (hasKey .Values.config "fleet") }}
-{{- fail "this chart runs pgherd with failover.by: others and without lasting state; see docs/containers.md for a pgherd that manages failover" }}
+{{- fail "this chart runs pgherd with failover.by: others and without lasting state; see docs/kubernetes.md for a pgherd that manages failover" }}
 {{- end }}
 {{- mergeOverwrite (include "pgherd.baseConfig" . | fromYaml) (deepCopy .Values.config) | toYaml }}
 {{- end }}

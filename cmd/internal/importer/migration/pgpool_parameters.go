@@ -118,7 +118,7 @@ func (p *pgpoolConverter) convertParameter(s setting) {
 	case "recovery_1st_stage_command", "recovery_2nd_stage_command":
 		if s.value != "" {
 			p.warn("%s: %s was not imported; RECOVER NODE and pcp_recovery_node need nodes[].access, or the scripts as "+
-				"docs/recovery-scripts.md describes", s.location, s.name)
+				"docs/migrating.md#recovery-scripts describes", s.location, s.name)
 		}
 	default:
 		p.convertOtherParameter(s)
