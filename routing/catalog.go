@@ -27,8 +27,9 @@ type Catalog struct {
 	cachesSequences bool // See Database.CachesSequences.
 
 	functions map[Name]sqlparse.SideEffects // functions holds the side effects of every function.
-	// onRead and onWrite hold the side effects of reading and writing each relation that has any.
-	onRead, onWrite map[Name]sqlparse.SideEffects
+	// onRead and onWrite hold, by name, the side effects of reading and writing each relation that has any.
+	// onWrite also has those of operators and types.
+	onRead, onWrite map[string]sqlparse.SideEffects
 	events          sqlparse.SideEffects // events holds the side effects of the event triggers that DDL fires.
 	// unknown holds the side effects assumed for functions that are not in the snapshot.
 	unknown sqlparse.SideEffects
@@ -44,7 +45,7 @@ type Database struct {
 	// (sequences).
 	PrimaryOnly []Name
 	Views       []CatalogView
-	Relations   []CatalogRelation
+	Expressions []Expression
 	Keys        map[string][][]string // Keys holds the columns of each unique key, by table name.
 	// Unaudited is set if nothing records the SQL of statements, whether statement logging, pgaudit or
 	// a call of current_query. A rewrite may then replace constants with parameters.
@@ -75,7 +76,7 @@ type CatalogFunction struct {
 	Trusted   bool // Trusted is set for compiled code of a well-known extension that only computes a value.
 	Opaque    bool // Opaque is set if the source does not show what the function uses.
 
-	sqlparse.SideEffects          // The embedded value holds the session side effects of a call.
+	sqlparse.SideEffects          // The embedded value holds the session side effects of its own source.
 	Mentions             []string // Mentions holds the words of the source, which may name objects that the function uses.
 }
 
@@ -93,77 +94,50 @@ type CatalogView struct {
 func NewCatalog(d *Database) *Catalog {
 	c := &Catalog{readOnlyFunctions: map[Name]struct{}{}, shadowingFunctions: map[Name]struct{}{}, primaryOnly: map[Name]struct{}{}, keys: d.Keys,
 		unaudited: d.Unaudited, cachesSequences: d.CachesSequences}
-	c.unknown.Merge(anySideEffects)
-	c.addSideEffects(d)
-	for i := range d.Functions { // A function with session side effects does not count as read-only.
-		f := &d.Functions[i]
-		f.Volatile = f.Volatile || f.State != 0
-		if !f.NotCallable {
-			c.addFunction(*f)
-		}
+	c.addFunctions(d.Functions)
+	g := c.walkDependencies(d)
+	for object, r := range g.reach {
+		c.setReach(object, r)
 	}
-	for _, f := range d.Functions {
-		if f.NotCallable {
-			continue
-		}
-		if f.Volatile { // One volatile function makes its name count as writing.
-			delete(c.readOnlyFunctions, f.Name)
-		}
-		if f.Volatile || f.BuiltIn {
-			delete(c.readOnlyFunctions, Name{Name: f.Name.Name})
-		}
-	}
-	for _, n := range d.PrimaryOnly {
-		c.markPrimaryOnly(n)
-	}
-	for n := range c.onRead {
-		c.markPrimaryOnly(n)
-	}
-	for found := true; found; {
-		found = false
-		for _, v := range d.Views {
-			if _, known := c.primaryOnly[v.Name]; !known && c.needsPrimary(v) {
-				c.markPrimaryOnly(v.Name)
-				found = true
-			}
-		}
-	}
-	c.reach = newReachTable(d, c.primaryOnly)
+	c.setSideEffects(d.Functions, g.effects)
 	return c
 }
 
-func (c *Catalog) addFunction(f CatalogFunction) {
-	either := [...]Name{f.Name, {Name: f.Name.Name}}
-	for _, n := range either {
-		switch {
-		case !f.Volatile:
-			c.readOnlyFunctions[n] = struct{}{}
-		case f.BuiltIn:
+// addFunctions records which functions are declared to only read.
+func (c *Catalog) addFunctions(all []CatalogFunction) {
+	for _, f := range all {
+		if !f.NotCallable {
+			c.readOnlyFunctions[f.Name] = struct{}{}
+			c.readOnlyFunctions[Name{Name: f.Name.Name}] = struct{}{}
+		}
+	}
+	for i := range all {
+		switch f := &all[i]; {
+		case f.Volatile:
+			c.countAsWriting(f)
+		case f.BuiltIn && !f.NotCallable:
+			delete(c.readOnlyFunctions, Name{Name: f.Name.Name})
+		}
+	}
+}
+
+// countAsWriting makes every call that may mean f count as a write.
+func (c *Catalog) countAsWriting(f *CatalogFunction) {
+	if f.NotCallable {
+		return
+	}
+	for _, n := range [...]Name{f.Name, {Name: f.Name.Name}} {
+		if delete(c.readOnlyFunctions, n); f.BuiltIn {
 			c.shadowingFunctions[n] = struct{}{}
 		}
 	}
 }
 
-func (c *Catalog) markPrimaryOnly(n Name) {
-	c.primaryOnly[n] = struct{}{}
-	c.primaryOnly[Name{Name: n.Name}] = struct{}{}
-}
-
-func (c *Catalog) needsPrimary(v CatalogView) bool {
-	if v.Locks {
-		return true
-	}
-	for _, f := range v.Calls {
-		if !c.isReadOnlyFunction(f, f.Schema == "pg_catalog") {
-			return true
-		}
-	}
-	for _, r := range v.Relations {
-		if c.onPrimary(r.Schema, r.Name) || r.Schema == "pg_catalog" && sqlparse.NeedsPrimary(r.Name) {
-			return true
-		}
-	}
-	return false
+// needsPrimary reports whether a view needs the primary, apart from the user-defined relations that it reads.
+func (c *Catalog) needsPrimary(v *CatalogView) bool {
+	return v.Locks ||
+		slices.ContainsFunc(v.Calls, func(f Name) bool { return !c.isReadOnlyFunction(f, f.Schema == "pg_catalog") }) ||
+		slices.ContainsFunc(v.Relations, func(r Name) bool { return r.Schema == "pg_catalog" && sqlparse.NeedsPrimary(r.Name) })
 }
 
 // isReadOnlyFunction reports whether a function only reads.
@@ -194,7 +168,7 @@ func (c *Catalog) onPrimary(schema, name string) bool {
 		return c != nil && c.pending
 	}
 	_, ok := c.primaryOnly[Name{schema, name}]
-	return ok
+	return ok || len(c.onRead) > 0 && c.onRead[name].State != 0
 }
 
 // FindsRow reports whether a statement looks up one row of a table by a unique key.

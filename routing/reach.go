@@ -31,6 +31,8 @@ const (
 
 	reachPrimary // a function uses an object whose state differs on a standby
 	reachNode    // the result describes the node, not the data
+	// withSideEffects occurs only in the mask of a reachEdge, and lets session side effects pass.
+	withSideEffects
 
 	// reachAnything is assumed for objects that the catalog does not describe.
 	reachAnything = ReachUnproven | ReachCode | ReachImmutable | ReachRule
@@ -51,16 +53,33 @@ const (
 	// ImplicitObject has no name. It stands for what a statement can use without naming it:
 	// casts, operator classes, and the operators behind IN, BETWEEN, LIKE and the like.
 	ImplicitObject ObjectKind = "implicit"
+	// placedObject is a relation in one schema, or in any if the schema is empty. Its Reach says only whether
+	// it must be read on the primary, which often differs between schemas.
+	placedObject ObjectKind = "placed"
 )
 
 // Object is all objects of one kind that have the same name.
 type Object struct {
 	Kind ObjectKind
 	Name string
+
+	schema string // schema is set only for the kind placedObject.
 }
 
 // Dependency says that using one object uses another.
-type Dependency struct{ User, Used Object }
+type Dependency struct {
+	User, Used Object
+	Passes     Passes
+}
+
+// Passes says what the user of an object inherits from it. The values are those of sql.CatalogDependencies.
+type Passes string
+
+const (
+	PassesAll         Passes = "all"
+	PassesReach       Passes = "reach"
+	PassesSideEffects Passes = "side effects"
+)
 
 // Relation describes all relations that have the same name.
 type Relation struct {

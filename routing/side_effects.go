@@ -2,12 +2,10 @@ package routing
 
 import "github.com/pgherd/pgherd/sqlparse"
 
-// CatalogRelation is a relation whose triggers, defaults, constraints, policies, rules or partitions
-// call functions with session side effects. It can also be an operator, or a type with a cast or
-// constraint, that calls such functions.
-type CatalogRelation struct {
-	Name
-	OnRead bool // OnRead is set if a SELECT is enough to cause the side effects.
+// Expression is a default, constraint, policy or rule that has session side effects without calling a
+// user-defined function.
+type Expression struct {
+	Owner Object // Owner is the use of a relation or a type that evaluates the expression.
 	sqlparse.SideEffects
 }
 
@@ -34,7 +32,7 @@ func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
 		l = c.join(l, c.tableSideEffects(&f.Tables[i]))
 	}
 	for _, n := range f.IndirectCalls {
-		l = c.join(l, c.onWrite[Name(n)])
+		l = c.join(l, c.onWrite[n.Name])
 	}
 	return l
 }
@@ -51,7 +49,7 @@ func (c *Catalog) SideEffectsOfSQL(sql string) sqlparse.SideEffects {
 	}
 	l := sqlparse.SideEffectsOf(sql, func(word string) {
 		named = c.join(named, c.functions[Name{Name: word}])
-		named = c.join(named, c.onWrite[Name{Name: word}])
+		named = c.join(named, c.onWrite[word])
 	})
 	l.Merge(named)
 	return l
@@ -85,9 +83,9 @@ func (c *Catalog) callSideEffects(f *sqlparse.Function) sqlparse.SideEffects {
 
 // tableSideEffects returns the side effects of a statement that names a table.
 func (c *Catalog) tableSideEffects(t *sqlparse.Table) sqlparse.SideEffects {
-	l := c.onRead[Name{t.Schema, t.Name}]
+	l := c.onRead[t.Name]
 	if t.Written {
-		l = c.onWrite[Name{t.Schema, t.Name}]
+		l = c.onWrite[t.Name]
 	}
 	switch {
 	case t.Schema == "pg_catalog":
@@ -106,72 +104,33 @@ func (c *Catalog) AllSideEffects() (l sqlparse.SideEffects) {
 	return c.join(c.join(l, c.unknown), c.all)
 }
 
-// addSideEffects records the side effects of functions and relations under their qualified and
-// unqualified names.
-func (c *Catalog) addSideEffects(d *Database) {
-	c.functions, c.onRead, c.onWrite = map[Name]sqlparse.SideEffects{}, map[Name]sqlparse.SideEffects{}, map[Name]sqlparse.SideEffects{}
-	for i := range d.Functions {
-		f := &d.Functions[i]
-		c.addUnderBothNames(c.functions, f.Name, f.SideEffects)
-		c.unknown.Merge(sqlparse.SideEffects{Settings: f.Settings, LocalSettings: f.SideEffects.LocalSettings, Prepared: f.Prepared})
-		c.all.Merge(f.SideEffects)
+// setSideEffects stores the side effects that the walk has found. A function has those of all functions of its
+// name, and does not count as read-only if there are any.
+func (c *Catalog) setSideEffects(functions []CatalogFunction, found map[Object]sqlparse.SideEffects) {
+	c.functions, c.onRead, c.onWrite = map[Name]sqlparse.SideEffects{}, map[string]sqlparse.SideEffects{}, map[string]sqlparse.SideEffects{}
+	c.unknown.Merge(anySideEffects)
+	for i := range functions {
+		f := &functions[i]
+		l := found[calling(f.Name.Name)]
+		c.functions[f.Name], c.functions[Name{Name: f.Name.Name}] = l, l
+		if l.State != 0 {
+			c.countAsWriting(f)
+		}
 		if f.Event {
-			c.events.Merge(f.SideEffects)
+			c.events.Merge(l)
 		}
 	}
-	for i := range d.Relations {
-		r := &d.Relations[i]
-		c.addUnderBothNames(c.onWrite, r.Name, r.SideEffects)
-		c.all.Merge(r.SideEffects)
-		if r.OnRead {
-			c.addUnderBothNames(c.onRead, r.Name, r.SideEffects)
+	for object, l := range found {
+		switch object.Kind {
+		case FunctionObject:
+			c.unknown.Merge(sqlparse.SideEffects{Settings: l.Settings, LocalSettings: l.LocalSettings, Prepared: l.Prepared})
+		case ReadObject:
+			c.onRead[object.Name] = l
+		default:
+			all := c.onWrite[object.Name]
+			all.Merge(l)
+			c.onWrite[object.Name] = all
 		}
-	}
-}
-
-func (c *Catalog) addUnderBothNames(in map[Name]sqlparse.SideEffects, n Name, l sqlparse.SideEffects) {
-	for _, n := range [...]Name{n, {Name: n.Name}} {
-		all := in[n]
-		all.Merge(l)
-		in[n] = all
-	}
-}
-
-// FunctionEffects describes the functions that share one name: their side effects and what their source
-// mentions.
-type FunctionEffects struct {
-	SideEffects sqlparse.SideEffects
-	Mentions    []string // Mentions holds the names of the functions and relations that they may use.
-}
-
-// PropagateSideEffects adds to each function the side effects of everything that it mentions,
-// transitively. relations lists the relations whose triggers or other attached code have side effects.
-func PropagateSideEffects(code map[string]*FunctionEffects, relations []CatalogRelation) {
-	users := map[string][]string{}
-	for name, c := range code {
-		for _, mentioned := range c.Mentions {
-			users[mentioned] = append(users[mentioned], name)
-		}
-	}
-	var changed []string
-	propagate := func(from string, l sqlparse.SideEffects) {
-		for _, user := range users[from] {
-			if code[user].SideEffects.Merge(l) {
-				changed = append(changed, user)
-			}
-		}
-	}
-	for _, r := range relations {
-		propagate(r.Name.Name, r.SideEffects)
-	}
-	for name, c := range code {
-		if c.SideEffects.State != 0 {
-			changed = append(changed, name)
-		}
-	}
-	for len(changed) > 0 {
-		name := changed[len(changed)-1]
-		changed = changed[:len(changed)-1]
-		propagate(name, code[name].SideEffects)
+		c.all.Merge(l)
 	}
 }

@@ -12,19 +12,11 @@ import (
 var CatalogSources string
 
 // CatalogExpressions lists stored expressions that change session state by calling built-in functions,
-// and the view rules in $1, an array of OIDs as text. The columns are the class and OID of the owning
-// object (int8) and the expression's SQL.
+// and the view rules in $1, an array of OIDs as text. The text columns are the kind and name of the
+// owning object, as in CatalogDependencies, and the expression's SQL.
 //
 //go:embed catalog_expressions.sql
 var CatalogExpressions string
-
-// CatalogFunctionUsers lists the relations, operators and types that use the given functions or
-// expressions. $1 is an array of function OIDs as text. $2, $3 and $4 are arrays of the expressions'
-// classes, OIDs and identifying numbers. The columns are schema and name (text), the function's OID or
-// the expression's number (int8), and whether a SELECT evaluates it (bool).
-//
-//go:embed catalog_users.sql
-var CatalogFunctionUsers string
 
 // CatalogViewParts lists what views refer to. $1 is an array of the OIDs of their rules, as text. The
 // columns are the rule's OID (int8), the kind of reference (call, setting, relation or lock), and the
@@ -50,8 +42,9 @@ var CatalogAudited string
 //go:embed catalog_names.sql
 var CatalogNames string
 
-// CatalogDependencies lists which objects use which others. The four text columns are the kind and name
-// of the dependent object, and the kind and name of the object that it uses.
+// CatalogDependencies lists which objects use which others. The five text columns are the kind and name
+// of the dependent object, the kind and name of the object that it uses, and what passes between them: all,
+// reach or side effects.
 //
 //go:embed catalog_dependencies.sql
 var CatalogDependencies string

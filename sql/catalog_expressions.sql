@@ -9,19 +9,21 @@ WITH leaving AS MATERIALIZED (
      WHERE pronamespace = 'pg_catalog'::pg_catalog.regnamespace
        AND (proname IN ('set_config', 'setseed') OR proname ~ '^pg_(try_)?advisory_lock')
 )
-SELECT d.tableoid::int8, d.oid::int8, pg_catalog.pg_get_expr(d.adbin, d.adrelid)
-  FROM pg_catalog.pg_attrdef d, leaving
+SELECT 'write', c.relname::text, pg_catalog.pg_get_expr(d.adbin, d.adrelid)
+  FROM pg_catalog.pg_attrdef d JOIN pg_catalog.pg_class c ON c.oid = d.adrelid, leaving
  WHERE CASE WHEN d.adbin::text LIKE ANY (prefixes) THEN d.adbin::text LIKE ANY (calls) END
 UNION ALL
-SELECT c.tableoid::int8, c.oid::int8, pg_catalog.pg_get_constraintdef(c.oid)
-  FROM pg_catalog.pg_constraint c, leaving
- WHERE CASE WHEN c.conbin::text LIKE ANY (prefixes) THEN c.conbin::text LIKE ANY (calls) END
+SELECT CASE WHEN k.contypid = 0 THEN 'write' ELSE 'type' END, coalesce(c.relname, t.typname)::text, pg_catalog.pg_get_constraintdef(k.oid)
+  FROM pg_catalog.pg_constraint k
+  LEFT JOIN pg_catalog.pg_class c ON c.oid = k.conrelid
+  LEFT JOIN pg_catalog.pg_type t ON t.oid = k.contypid, leaving
+ WHERE CASE WHEN k.conbin::text LIKE ANY (prefixes) THEN k.conbin::text LIKE ANY (calls) END
 UNION ALL
-SELECT p.tableoid::int8, p.oid::int8,
+SELECT 'read', c.relname::text,
        pg_catalog.concat_ws(' ', pg_catalog.pg_get_expr(p.polqual, p.polrelid), pg_catalog.pg_get_expr(p.polwithcheck, p.polrelid))
-  FROM pg_catalog.pg_policy p, leaving
+  FROM pg_catalog.pg_policy p JOIN pg_catalog.pg_class c ON c.oid = p.polrelid, leaving
  WHERE p.polqual::text LIKE ANY (calls) OR p.polwithcheck::text LIKE ANY (calls)
 UNION ALL
-SELECT r.tableoid::int8, r.oid::int8, pg_catalog.pg_get_ruledef(r.oid)
-  FROM pg_catalog.pg_rewrite r, leaving
+SELECT CASE WHEN r.ev_type = '1' THEN 'read' ELSE 'write' END, c.relname::text, pg_catalog.pg_get_ruledef(r.oid)
+  FROM pg_catalog.pg_rewrite r JOIN pg_catalog.pg_class c ON c.oid = r.ev_class, leaving
  WHERE r.oid = ANY ($1::pg_catalog.oid[]) OR r.oid >= 16384 AND r.rulename <> '_RETURN' AND r.ev_action::text LIKE ANY (calls)

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"strconv"
@@ -35,7 +34,8 @@ type ReadState struct {
 // cachedFunction holds the analysis of one version of a function's source.
 type cachedFunction struct {
 	version  string
-	code     routing.FunctionEffects
+	effects  sqlparse.SideEffects
+	mentions []string // mentions holds the words of the source, each once.
 	language string
 	library  string // library is the library of a C function, without directory and suffix.
 }
@@ -77,9 +77,8 @@ func scanFunction(row pgx.CollectableRow) (f functionRow, err error) {
 	return f, err
 }
 
-// readFunctions reads the database's functions into d. It determines how a call of each function
-// affects routing, which session side effects the call can have, and which relations call functions
-// with such effects.
+// readFunctions reads the database's functions and the analysis of their sources into d, and the expressions
+// that have session side effects.
 func (s *ReadState) readFunctions(ctx context.Context, conn *pgconn.PgConn, d *routing.Database) error {
 	rows, err := queryRows(ctx, conn, sql.CatalogFunctions, scanFunction)
 	if err != nil {
@@ -88,27 +87,18 @@ func (s *ReadState) readFunctions(ctx context.Context, conn *pgconn.PgConn, d *r
 	if err := s.readSources(ctx, conn, rows); err != nil {
 		return err
 	}
-	expressions, err := s.readExpressions(ctx, conn)
-	if err != nil {
-		return err
-	}
-	code, known := s.codeByName(rows), -1
-	routing.PropagateSideEffects(code, nil)
-	// Repeat until no relation is added, because a function may write to a table whose trigger calls
-	// another function.
-	for known < len(d.Relations) {
-		known = len(d.Relations)
-		if d.Relations, err = readCallingRelations(ctx, conn, rows, code, expressions); err != nil {
-			return err
-		}
-		routing.PropagateSideEffects(code, d.Relations)
-	}
+	mentions := s.mentionsByName(rows)
 	for _, f := range rows {
-		f.SideEffects, f.Mentions = code[f.Name.Name].SideEffects, code[f.Name.Name].Mentions
-		f.Trusted, f.Opaque = s.functions[f.oid].trust(f.Volatile, f.inExtension)
+		known := s.functions[f.oid]
+		if known != nil { // A missing function was dropped during the read.
+			f.SideEffects = known.effects
+		}
+		f.Mentions = mentions[f.Name.Name]
+		f.Trusted, f.Opaque = known.trust(f.Volatile, f.inExtension)
 		d.Functions = append(d.Functions, f.CatalogFunction)
 	}
-	return nil
+	d.Expressions, err = s.readExpressions(ctx, conn)
+	return err
 }
 
 // trust returns the fields Trusted and Opaque of routing.CatalogFunction. f is nil for a function
@@ -181,24 +171,22 @@ func arrayLiteral(oids []string) string { return "{" + strings.Join(oids, ",") +
 func newCachedFunction(row *functionRow, language, source string) *cachedFunction {
 	f := &cachedFunction{version: row.version, language: unique.Make(language).Value()}
 	if language != "c" {
-		f.code = analyzeSource(language, source, row.Volatile)
+		f.analyzeSource(source, row.Volatile)
 		return f
 	}
 	f.library, _, _ = strings.Cut(strings.TrimSuffix(path.Base(source), ".so"), "-")
-	f.code.SideEffects = librarySideEffects(f.library, row.Volatile)
+	f.effects = librarySideEffects(f.library, row.Volatile)
 	return f
 }
 
-func analyzeSource(language, source string, volatile bool) routing.FunctionEffects {
-	var c routing.FunctionEffects
+func (f *cachedFunction) analyzeSource(source string, volatile bool) {
 	seen := map[string]struct{}{}
-	c.SideEffects = sqlparse.SideEffectsOfFunction(language, source, volatile, func(word string) {
+	f.effects = sqlparse.SideEffectsOfFunction(f.language, source, volatile, func(word string) {
 		if _, again := seen[word]; !again {
 			seen[word] = struct{}{}
-			c.Mentions = append(c.Mentions, unique.Make(word).Value()) // Interning lets the source be freed.
+			f.mentions = append(f.mentions, unique.Make(word).Value()) // Interning lets the source be freed.
 		}
 	})
-	return c
 }
 
 // librarySideEffects returns the possible session side effects of a C function. A function may do
@@ -226,36 +214,24 @@ func isKnownLibrary(name string) bool {
 	return false
 }
 
-// codeByName returns, for each function name, the combined analysis of all functions with that name.
-func (s *ReadState) codeByName(rows []functionRow) map[string]*routing.FunctionEffects {
-	code := make(map[string]*routing.FunctionEffects, len(rows))
+// mentionsByName returns, for each function name, the words in the sources of all functions with that name.
+func (s *ReadState) mentionsByName(rows []functionRow) map[string][]string {
+	mentions := make(map[string][]string, len(rows))
 	for _, f := range rows {
-		all := code[f.Name.Name]
-		if all == nil {
-			all = new(routing.FunctionEffects)
-			code[f.Name.Name] = all
-		}
-		if known := s.functions[f.oid]; known != nil { // A missing function was dropped during the read.
-			all.SideEffects.Merge(known.code.SideEffects)
-			all.Mentions = append(all.Mentions, known.code.Mentions...)
+		if known := s.functions[f.oid]; known != nil {
+			mentions[f.Name.Name] = append(mentions[f.Name.Name], known.mentions...)
 		}
 	}
-	for _, all := range code { // Remove duplicates, because thousands of schemas may have the same function.
-		slices.Sort(all.Mentions)
-		all.Mentions = slices.Compact(all.Mentions)
+	for name, words := range mentions { // Remove duplicates, because thousands of schemas may have the same function.
+		slices.Sort(words)
+		mentions[name] = slices.Compact(words)
 	}
-	return code
-}
-
-// expression is the expression of a default, constraint, policy or rule that has session side effects.
-type expression struct {
-	class, oid int64
-	sqlparse.SideEffects
+	return mentions
 }
 
 // readExpressions finds the expressions that have session side effects without calling a user-defined
 // function.
-func (s *ReadState) readExpressions(ctx context.Context, conn *pgconn.PgConn) ([]expression, error) {
+func (s *ReadState) readExpressions(ctx context.Context, conn *pgconn.PgConn) ([]routing.Expression, error) {
 	var rules []string
 	for rule, v := range s.views {
 		if slices.ContainsFunc(v.view.Calls, func(f routing.Name) bool {
@@ -264,49 +240,11 @@ func (s *ReadState) readExpressions(ctx context.Context, conn *pgconn.PgConn) ([
 			rules = append(rules, strconv.FormatInt(rule, 10))
 		}
 	}
-	return queryRows(ctx, conn, sql.CatalogExpressions, func(row pgx.CollectableRow) (e expression, err error) {
+	return queryRows(ctx, conn, sql.CatalogExpressions, func(row pgx.CollectableRow) (e routing.Expression, err error) {
 		var text string
-		if err = row.Scan(&e.class, &e.oid, &text); err == nil {
+		if err = row.Scan(&e.Owner.Kind, &e.Owner.Name, &text); err == nil {
 			e.SideEffects = sqlparse.SideEffectsOf(text, nil)
 		}
 		return e, err
 	}, arrayLiteral(rules))
-}
-
-// firstUserOID is the lowest OID of a user-created object (FirstNormalObjectId).
-const firstUserOID = 16384
-
-// readCallingRelations finds the relations that call a function with session side effects, or that own
-// one of the given expressions. In the query, expressions are identified by numbers below firstUserOID,
-// which no user-defined function has.
-func readCallingRelations(ctx context.Context, conn *pgconn.PgConn, rows []functionRow, code map[string]*routing.FunctionEffects, expressions []expression) ([]routing.CatalogRelation, error) {
-	sideEffects, oids := map[int64]sqlparse.SideEffects{}, []string(nil)
-	for _, f := range rows {
-		if l := code[f.Name.Name].SideEffects; l.State != 0 {
-			sideEffects[f.oid], oids = l, append(oids, strconv.FormatInt(f.oid, 10))
-		}
-	}
-	var classes, objects, numbers []string
-	for i, e := range expressions {
-		number := int64(1 + i%(firstUserOID-1))
-		l := sideEffects[number]
-		l.Merge(e.SideEffects)
-		sideEffects[number] = l
-		classes, objects = append(classes, strconv.FormatInt(e.class, 10)), append(objects, strconv.FormatInt(e.oid, 10))
-		numbers = append(numbers, strconv.FormatInt(number, 10))
-	}
-	if len(sideEffects) == 0 {
-		return nil, nil
-	}
-	list, err := queryRows(ctx, conn, sql.CatalogFunctionUsers, func(row pgx.CollectableRow) (r routing.CatalogRelation, err error) {
-		var callee int64
-		if err = row.Scan(&r.Schema, &r.Name.Name, &callee, &r.OnRead); err == nil {
-			r.SideEffects = sideEffects[callee]
-		}
-		return r, err
-	}, arrayLiteral(oids), arrayLiteral(classes), arrayLiteral(objects), arrayLiteral(numbers))
-	if err != nil {
-		return nil, fmt.Errorf("could not find the relations that call functions with session side effects: %w", err)
-	}
-	return list, nil
 }

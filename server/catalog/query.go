@@ -180,13 +180,13 @@ func (q Query) read(ctx context.Context, conn *pgconn.PgConn, state *ReadState, 
 	return routing.NewCatalog(&d), nil
 }
 
-// readDependencies reads what Catalog.Reach needs in addition to functions and views.
+// readDependencies reads what routing.NewCatalog needs in addition to functions and views.
 func readDependencies(ctx context.Context, conn *pgconn.PgConn, d *routing.Database) (err error) {
 	if d.AllRelations, err = queryRows(ctx, conn, sql.CatalogNames, pgx.RowToStructByPos[routing.Relation]); err != nil {
 		return err
 	}
 	d.Dependencies, err = queryRows(ctx, conn, sql.CatalogDependencies, func(row pgx.CollectableRow) (dep routing.Dependency, err error) {
-		err = row.Scan(&dep.User.Kind, &dep.User.Name, &dep.Used.Kind, &dep.Used.Name)
+		err = row.Scan(&dep.User.Kind, &dep.User.Name, &dep.Used.Kind, &dep.Used.Name, &dep.Passes)
 		return dep, err
 	})
 	if err != nil {
