@@ -3,8 +3,10 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
@@ -83,14 +85,17 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 	var leader leaderFacts
 	if hasLeader {
 		leader = c.askLeader(ctx, examine)
+	} else {
+		leader.concerns = report.NotExamined("the fleet has no leader", true)
 	}
 	c.checkPrimary(leader)
 	c.checkClients(ctx)
 	c.checkCache()
 	c.checkLastFailover()
 	c.checkFailover(leader)
+	c.addConcerns(cluster.NoNode, leader.concerns)
 	for _, n := range c.snap.ConfiguredNodes() {
-		c.addConcerns(n, leader.concerns)
+		c.addConcerns(n.ID, leader.concerns)
 		c.checkService(n)
 		if examine && hasLeader && n.Role != cluster.Primary {
 			if err := c.checkCommands(ctx, n); err != nil {
@@ -99,6 +104,25 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 		}
 	}
 	c.checkCertificates() // The examination has just seen the nodes' certificates.
+	return c.checkFurtherClusters(ctx)
+}
+
+// checkFurtherClusters makes the default cluster degraded if another one is down, because the default
+// cluster's verdict is the one that people see first.
+func (c *checker) checkFurtherClusters(ctx context.Context) error {
+	if c.clusters == nil || c.Name != config.DefaultCluster {
+		return nil
+	}
+	for _, console := range c.clusters.consoles[1:] {
+		other := newChecker(console.deps)
+		if err := other.checkAll(ctx, false); err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(other.findings, func(f finding) bool { return f.severity == severityCritical }); i >= 0 {
+			c.add("cluster "+other.Name, "failed", fmt.Sprintf("cluster %s is down: %s", other.Name, other.findings[i].problem),
+				fmt.Sprintf("run SET pgherd.cluster = '%s', and then CHECK", other.Name))
+		}
+	}
 	return nil
 }
 
@@ -150,7 +174,11 @@ func (c *checker) checkCommands(ctx context.Context, n cluster.NodeState) error 
 	for _, o := range plan.Obstacles {
 		c.addFinding(finding{subject: subject, result: obstacleKind(o), problem: o.Problem, hint: o.Hint})
 	}
-	if len(plan.Obstacles) == 0 {
+	switch {
+	case len(plan.Obstacles) > 0:
+	case c.isUnchecked(n.ID):
+		c.addFinding(finding{subject: subject, result: notChecked, problem: "the last health check shows no obstacle, but the node could not be examined"})
+	default:
 		c.addOK(subject)
 	}
 	return nil

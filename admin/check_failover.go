@@ -38,11 +38,17 @@ func (c *checker) askLeader(ctx context.Context, examine bool) (facts leaderFact
 	if changes, _ := c.Cluster.Changes(ctx); len(changes) > 0 && changes[len(changes)-1].Phase != "" {
 		facts.running = &changes[len(changes)-1]
 	}
-	if c.snap.Primary != cluster.NoNode {
-		plan, _ := c.Cluster.Explain(ctx, c.snap.Primary, report.Switchover) // checkFailover reports a missing outlook.
+	var err error
+	if c.snap.Primary != cluster.NoNode || c.managedByOthers() {
+		var plan report.Plan
+		plan, err = c.Cluster.Explain(ctx, c.snap.Primary, report.Switchover)
 		facts.outlook = plan.Outlook
 	}
-	if !examine && facts.outlook != nil {
+	switch {
+	case examine:
+	case err != nil:
+		facts.concerns = report.NotExamined(err.Error(), false)
+	case facts.outlook != nil:
 		facts.concerns = facts.outlook.Concerns
 	}
 	return facts
@@ -176,7 +182,10 @@ func (c *checker) checkFailover(leader leaderFacts) {
 		inform("it is not known whether a failover would succeed now")
 	case leader.outlook.Obstacle.Problem != "":
 		c.add("failover", "warning", "a failover would not succeed now: "+leader.outlook.Obstacle.Problem, leader.outlook.Obstacle.Hint)
-	case len(leader.concerns) > 0:
+	case slices.ContainsFunc(leader.concerns, func(x report.Concern) bool { return x.Unchecked && !x.Minor }):
+		c.addFinding(finding{subject: "failover", result: notChecked, severity: severityInfo,
+			problem: "it is not known whether a failover would succeed now, because not all nodes could be checked"})
+	case slices.ContainsFunc(leader.concerns, func(x report.Concern) bool { return !x.Minor }):
 		inform("a standby could be promoted now, but the warnings about the nodes may make a failover fail")
 	default:
 		c.addOK("failover")

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,12 +13,34 @@ import (
 // lagWarning is the lag from which a standby is reported even though it is below the configured limits.
 const lagWarning = 10 * time.Second
 
-func (c *checker) addConcerns(n cluster.NodeState, all []report.Concern) {
+// notChecked is the result of a check that could not finish.
+const notChecked = "not checked"
+
+// addConcerns adds the concerns about one node, or for cluster.NoNode those about all nodes.
+func (c *checker) addConcerns(id cluster.NodeID, all []report.Concern) {
 	for _, concern := range all {
-		if concern.Node == n.ID {
-			c.add(n.ID.Label(), "warning", concern.Problem, concern.Hint)
+		if concern.Node != id {
+			continue
 		}
+		f := finding{subject: "nodes", result: "warning", severity: severityWarning, problem: concern.Problem, hint: concern.Hint}
+		if id != cluster.NoNode {
+			f.subject = id.Label()
+		}
+		if concern.Unchecked {
+			f.result = notChecked
+		}
+		if concern.Minor {
+			f.severity = severityInfo
+		}
+		c.addFinding(f)
 	}
+}
+
+// isUnchecked reports whether the findings say that the examination of a node has failed.
+func (c *checker) isUnchecked(id cluster.NodeID) bool {
+	return slices.ContainsFunc(c.findings, func(f finding) bool {
+		return f.result == notChecked && f.severity >= severityWarning && (f.subject == id.Label() || f.subject == "nodes")
+	})
 }
 
 // checkService adds a finding that says whether a node is in service and, if it is a standby, whether it
@@ -54,6 +77,8 @@ func (c *checker) checkService(n cluster.NodeState) {
 		f.problem = lag
 		f.hint = fmt.Sprintf("look for long queries that delay replay on node %d, and check its disk and network; reads that "+
 			"need recent writes go to other nodes", n.ID)
+	case c.isUnchecked(n.ID):
+		return
 	default:
 		f = finding{subject: f.subject, result: "ok"}
 	}

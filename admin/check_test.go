@@ -101,11 +101,16 @@ func TestVerdict(t *testing.T) {
 		"older leader":    {func(s *situation) { s.outlook = nil }, "healthy info failover it is not known"},
 		"no candidate":    {func(s *situation) { s.outlook.Obstacle.Problem = "why" }, "degraded warning failover a failover would not succeed now: why"},
 		"concern":         {func(s *situation) { s.outlook.Concerns = []report.Concern{{Node: 1, Problem: "disk"}} }, "degraded warning node 1 disk"},
-		"lossless":        {func(s *situation) { s.failOver(0, true) }, ready},
-		"lossy":           {func(s *situation) { s.failOver(time.Minute, false); s.failOver(0, true) }, "degraded warning last failover a failover from node 1 to node 0"},
-		"lossy long ago":  {func(s *situation) { s.failOver(2*time.Hour, false) }, "healthy info last failover"},
-		"lag":             {func(s *situation) { s.standby.Lag, s.standby.LSN = time.Minute, 0x2000100 }, "degraded warning node 1 replication lags 1m0s (16 MB of WAL)"},
-		"unflushed WAL":   {func(s *situation) { s.standby.Lag = time.Minute }, ready},
+		"unchecked":       {func(s *situation) { s.outlook.Concerns = report.NotExamined("why", false) }, "degraded warning nodes the nodes' settings, slots and logins were not checked: why"},
+		"not checked yet": {func(s *situation) { s.outlook.Concerns = report.NotExamined("why", true) }, ready},
+		"followed": {func(s *situation) {
+			s.config.Failover.By, s.outlook.Concerns = config.FailoverByOthers, []report.Concern{{Node: 0, Problem: "slot"}}
+		}, "degraded warning node 0 slot"},
+		"lossless":       {func(s *situation) { s.failOver(0, true) }, ready},
+		"lossy":          {func(s *situation) { s.failOver(time.Minute, false); s.failOver(0, true) }, "degraded warning last failover a failover from node 1 to node 0"},
+		"lossy long ago": {func(s *situation) { s.failOver(2*time.Hour, false) }, "healthy info last failover"},
+		"lag":            {func(s *situation) { s.standby.Lag, s.standby.LSN = time.Minute, 0x2000100 }, "degraded warning node 1 replication lags 1m0s (16 MB of WAL)"},
+		"unflushed WAL":  {func(s *situation) { s.standby.Lag = time.Minute }, ready},
 		"only standbys": {func(s *situation) {
 			s.snap.Primary, s.snap.OnlyStandbys, s.snap.Nodes[0].Role = cluster.NoNode, true, cluster.Standby
 		}, "healthy info primary only standbys"},
@@ -135,5 +140,29 @@ func TestVerdict(t *testing.T) {
 		if err != nil || !strings.HasPrefix(fmt.Sprintln(rows[0]...), c.want) {
 			t.Errorf("%s: got %q, %v; want %q", name, rows, err, c.want)
 		}
+	}
+}
+
+// hungStandby is a cluster whose node 1 does not answer the examination.
+type hungStandby struct{ *fakeEngines }
+
+func (hungStandby) Examine(context.Context) []report.Concern {
+	return []report.Concern{{Node: 0, Problem: "slot"}, {Node: 1, Problem: "no answer", Unchecked: true}}
+}
+
+func TestUncheckedNodeIsNotOK(t *testing.T) {
+	e := &fakeEngines{}
+	c := newChecker(Deps{Topology: testTopology(), Cluster: hungStandby{e}, Gates: &situation{}, Traffic: trafficOf{fakeEngines: e}, Process: e, Config: testConfig})
+	c.snap = c.snap.Clone()
+	c.snap.Nodes = c.snap.Nodes[:2]
+	if err := c.checkAll(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+	results := map[string]string{}
+	for _, f := range c.findings {
+		results[f.subject] += f.result + ";"
+	}
+	if results["node 0"] != "warning;ok;" || results["node 1"] != "not checked;" || results["PROMOTE NODE 1"] != "not checked;" {
+		t.Errorf("the results are %q", results)
 	}
 }

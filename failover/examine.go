@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,8 +24,8 @@ import (
 	"github.com/pgherd/pgherd/internal/report"
 )
 
-// Examination checks the preconditions of a change of primary while the cluster is healthy. It changes
-// nothing.
+// Examination looks for problems that health checks do not see, above all for those that would prevent a
+// change of primary. It changes nothing.
 type Examination struct {
 	Nodes         []cluster.NodeState // Nodes lists the nodes to check. Those without PGUp are skipped.
 	Monitor       cluster.Credentials
@@ -32,8 +33,16 @@ type Examination struct {
 	PoolSize      int           // PoolSize is the most connections that one pool may have. 0 skips that check.
 	MinSessionAge time.Duration // MinSessionAge is the age from which a superuser's session is reported.
 
-	Synchronous  bool // Synchronous is set if pgherd manages synchronous_standby_names.
-	SyncWALStore bool // SyncWALStore is wal.synchronous.
+	Synchronous     bool // Synchronous is set if pgherd manages synchronous_standby_names.
+	SyncWALStore    bool // SyncWALStore is wal.synchronous.
+	AutoRewind      bool // AutoRewind is set if failover.auto_recover is rewind.
+	ReadsOnStandbys bool // ReadsOnStandbys is routing.load_balance_mode.
+	// NoFailover is set if pgherd never changes the primary, so that the preconditions of that do not matter.
+	NoFailover bool
+
+	// checkHost returns why pgherd could not stop or start a node's server. It may be nil.
+	checkHost func(context.Context, cluster.NodeID) error
+	timeout   time.Duration // timeout replaces examineTimeout in tests.
 
 	mu        sync.Mutex // mu guards the fields below.
 	found     []report.Concern
@@ -43,13 +52,18 @@ type Examination struct {
 	clocks    map[cluster.NodeID]clockOffset
 }
 
-// Run executes all checks and returns the problems found. An unresponsive node delays it until ctx
-// ends.
+// examineTimeout limits each stage of the examination of one node.
+const examineTimeout = 10 * time.Second
+
+// Run executes all checks and returns the problems found, and the checks that could not finish. An
+// unresponsive node delays it, but does not affect the results for the other nodes.
 func (x *Examination) Run(ctx context.Context) []report.Concern {
 	x.conninfos, x.nodeSlots, x.clocks = map[cluster.NodeID]string{}, map[cluster.NodeID][]cluster.Slot{}, map[cluster.NodeID]clockOffset{}
 	x.syncSlots = map[cluster.NodeID]string{}
-	x.forEachNode(func(n cluster.NodeState) { x.checkNode(ctx, n); x.checkFiles(ctx, n) })
-	x.forEachNode(func(n cluster.NodeState) { x.checkReplicationAccess(ctx, n) })
+	x.forEachNode(ctx, x.checkNode)
+	if !x.NoFailover {
+		x.forEachNode(ctx, x.checkFiles, x.checkReplicationAccess, x.checkHostAccess)
+	}
 	x.checkLogicalSlots()
 	x.compareClocks()
 	slices.SortFunc(x.found, func(a, b report.Concern) int {
@@ -61,21 +75,68 @@ func (x *Examination) Run(ctx context.Context) []report.Concern {
 	return x.found
 }
 
-// forEachNode calls check concurrently for all nodes that are up.
-func (x *Examination) forEachNode(check func(cluster.NodeState)) {
+// forEachNode runs the checks concurrently for all nodes that are up and have not failed to answer.
+func (x *Examination) forEachNode(ctx context.Context, checks ...func(context.Context, cluster.NodeState)) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(x.timeout, examineTimeout))
+	defer cancel()
 	var group sync.WaitGroup
+	earlier := slices.Clone(x.found)
 	for _, n := range x.Nodes {
-		if n.PGUp {
-			group.Go(func() { check(n) })
+		if !n.PGUp || slices.ContainsFunc(earlier, func(c report.Concern) bool { return c.Node == n.ID && c.Unchecked && !c.Minor }) {
+			continue
+		}
+		for _, check := range checks {
+			group.Go(func() { check(ctx, n) })
 		}
 	}
 	group.Wait()
 }
 
 func (x *Examination) add(node cluster.NodeID, hint, problem string, args ...any) {
+	x.addConcern(report.Concern{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint})
+}
+
+func (x *Examination) addConcern(c report.Concern) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.found = append(x.found, report.Concern{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint})
+	x.found = append(x.found, c)
+}
+
+// addUnchecked records that the check of what has ended with err. That is minor if the server is down, which
+// the health check reports, or if it never answers such a query, as is usual for managed services.
+func (x *Examination) addUnchecked(ctx context.Context, id cluster.NodeID, what string, err error) {
+	c := report.Concern{Node: id, Unchecked: true, Problem: what + ": not checked, because the node did not answer in time",
+		Hint: fmt.Sprintf("See whether node %d is overloaded or hangs, and run CHECK again.", id)}
+	if ctx.Err() == nil {
+		c.Problem, c.Hint = what+": not checked: "+errorDetail(err), fmt.Sprintf("See the server log of node %d, and run CHECK again.", id)
+		c.Minor = IsRefusedFunction(err) || classifyError(err) == decide.Refused
+	}
+	x.addConcern(c)
+}
+
+// sqlCheck is a check that needs a connection to the node.
+type sqlCheck struct {
+	what string
+	run  func(context.Context, *pgx.Conn, cluster.NodeState) error
+}
+
+func (x *Examination) sqlChecks() []sqlCheck {
+	checks := []sqlCheck{{"replication slots", x.checkSlots}, {"the archiver", x.checkArchiver}, {"hot_standby_feedback", x.checkFeedback}}
+	if x.NoFailover {
+		return checks
+	}
+	return append(checks, []sqlCheck{
+		{"the monitor role's password", x.checkPasswordExpiry},
+		{"the right to set synchronous_standby_names", x.checkSyncNamesRight},
+		{"synchronous_commit", x.checkRemoteApply},
+		{"the configuration files", x.checkSettings},
+		{"max_connections", x.checkConnectionLimit},
+		{"the replication settings", x.readReplicationConfig},
+		{"the requirements of pg_rewind", x.checkRewind},
+		{"superuser sessions", x.checkSuperuserSessions},
+		{"other failover tools", x.checkOtherManagers},
+		{"the clock", x.readClock},
+	}...)
 }
 
 // checkNode runs the SQL checks on one node. It opens a new connection, because pgherd's existing
@@ -84,21 +145,27 @@ func (x *Examination) checkNode(ctx context.Context, n cluster.NodeState) {
 	conn, err := connect(ctx, n.Node, x.Monitor)
 	if err != nil {
 		if classifyError(err) != decide.Refused && ctx.Err() == nil {
+			consequence := "a failover would fail"
+			if x.NoFailover {
+				consequence = "pgherd could not reconnect to the node"
+			}
 			x.add(n.ID, fmt.Sprintf("Check the monitor section of the configuration, and the role, certificates and pg_hba.conf on node %d.", n.ID),
-				"could not open a new connection as %q, so a failover would fail: %s", x.Monitor.User, errorDetail(err))
+				"could not open a new connection as %q, so %s: %s", x.Monitor.User, consequence, errorDetail(err))
 		}
+		x.addUnchecked(ctx, n.ID, "slots and settings", err)
 		return
 	}
 	defer node.Close(conn)
-	for _, check := range []func(context.Context, *pgx.Conn, cluster.NodeState) error{x.checkPasswordExpiry, x.checkSyncNamesRight, x.checkRemoteApply, x.checkSettings, x.checkConnectionLimit, x.readReplicationConfig, x.checkSlots, x.checkArchiver, x.checkSuperuserSessions, x.checkOtherManagers, x.readClock} {
-		if err := check(ctx, conn, n); err != nil {
-			return // The health check reports a failing node.
+	for _, check := range x.sqlChecks() {
+		switch err := check.run(ctx, conn, n); {
+		case err != nil && (conn.IsClosed() || ctx.Err() != nil):
+			x.addUnchecked(ctx, n.ID, check.what+" and later checks", err)
+			return
+		case err != nil:
+			x.addUnchecked(ctx, n.ID, check.what, err)
 		}
 	}
 }
-
-// fileCheckTimeout keeps a slow disk from using up the time of the other checks.
-const fileCheckTimeout = 3 * time.Second
 
 // minFreeSpace is the disk space that a promotion needs: two WAL segments of the default size.
 const minFreeSpace = 32 << 20
@@ -136,15 +203,33 @@ func (x *Examination) checkFiles(ctx context.Context, n cluster.NodeState) {
 	if err != nil {
 		return // Other checks report this error.
 	}
-	ctx, cancel := context.WithTimeout(ctx, fileCheckTimeout)
-	defer cancel()
-	if free, err := i.FreeSpace(); err == nil && free < minFreeSpace {
+	free, spaceErr := i.FreeSpace()
+	if spaceErr == nil && free < minFreeSpace {
 		x.add(n.ID, "Free space on that disk, or enlarge it.",
 			"the data or WAL disk has only %d MB free, so the node could not be promoted or follow a new primary", free>>20)
 	}
-	if file, err := i.FindInaccessibleFile(ctx); err == nil && file != "" {
+	file, err := i.FindInaccessibleFile(ctx)
+	if err == nil && file != "" {
 		x.add(n.ID, "On the node's host, run chown -R --reference "+n.DataDirectory+" "+n.DataDirectory+", or remove the files that do not belong there.",
 			"the server cannot access %s in its data directory, so restarting, recovering or copying the node may fail", file)
+	}
+	if err = cmp.Or(spaceErr, err); err != nil { // This is minor, because a large directory may always take too long.
+		x.addConcern(report.Concern{Node: n.ID, Unchecked: true, Minor: true, Problem: "disk space and file ownership: not checked: " + errorDetail(err)})
+	}
+}
+
+// checkHostAccess reports a node whose server pgherd could not stop or start.
+func (x *Examination) checkHostAccess(ctx context.Context, n cluster.NodeState) {
+	if x.checkHost == nil || !n.Access.HasHostAccess() {
+		return
+	}
+	switch err := x.checkHost(ctx, n.ID); {
+	case err == nil:
+	case ctx.Err() != nil, errors.As(err, new(*connectError)):
+		x.addUnchecked(ctx, n.ID, "access to the host", err)
+	default:
+		x.add(n.ID, fmt.Sprintf("Fix the cause and verify with pgherd check --connect. Or set access: none for node %d and "+
+			"manage its server yourself.", n.ID), "PROMOTE and RECOVER will fail: %s", errorDetail(err))
 	}
 }
 
@@ -209,39 +294,6 @@ func (x *Examination) checkLogicalSlots() {
 			}
 		}
 	}
-}
-
-// checkSlots reports invalidated logical slots, and unused slots, which retain WAL until the disk is
-// full. A standby's synchronized copies of the primary's slots are ignored, because they cannot be used
-// or dropped.
-func (x *Examination) checkSlots(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
-	var names []string
-	err := conn.QueryRow(ctx, sql.UnusedSlots).Scan(&names)
-	if len(names) > 0 {
-		x.add(n.ID, "Start their consumers, or drop the slots with SELECT pg_drop_replication_slot(name).",
-			"unused replication slots are retaining WAL: %s", strings.Join(names, ", "))
-	}
-	if err == nil {
-		err = conn.QueryRow(ctx, sql.LostLogicalSlots).Scan(&names)
-	}
-	if err == nil && len(names) > 0 {
-		x.add(n.ID, "Drop the slots and resynchronize their consumers. max_slot_wal_keep_size limits the WAL retained for a "+
-			"disconnected consumer.",
-			"logical replication slots have been invalidated and can no longer be read: %s", strings.Join(names, ", "))
-	}
-	return err
-}
-
-func (x *Examination) checkArchiver(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
-	var fails bool
-	var file string
-	err := conn.QueryRow(ctx, sql.ArchiverFailure).Scan(&fails, &file)
-	if fails && n.Role == cluster.Primary {
-		x.add(n.ID, fmt.Sprintf("Check the server log of node %d, its archive_command and the archive destination. WAL is "+
-			"accumulating, and a switchover would have to wait.", n.ID),
-			"the archiver is failing, most recently on %s", file)
-	}
-	return err
 }
 
 // checkSuperuserSessions reports sessions that the monitor's role cannot terminate. They block the
@@ -336,7 +388,10 @@ func (x *Examination) checkReplicationAccess(ctx context.Context, to cluster.Nod
 		if !n.Access.HasHostAccess() {
 			tried[text] = true
 		}
-		if err := x.tryReplication(ctx, n, info); err != nil {
+		if err := x.tryReplication(ctx, n, info); ctx.Err() != nil {
+			x.addUnchecked(ctx, to.ID, "replication logins from the other nodes", err)
+			return
+		} else if err != nil {
 			x.add(to.ID, fmt.Sprintf("Allow replication connections from the other nodes in pg_hba.conf on node %d, as on the "+
 				"primary, and reload it.", to.ID),
 				"node %d could not stream from this node as %q if this node became the primary: %s", n.ID, info.Get("user"), err)

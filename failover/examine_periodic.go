@@ -2,92 +2,124 @@ package failover
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
 const (
-	firstExamineDelay = 10 * time.Second // firstExamineDelay is measured from the start of Run.
-	examineInterval   = time.Minute
-	examineTimeout    = 10 * time.Second
+	examineInterval = time.Minute
+	// examineSoon is the time until the first examination, and at most until the next if the nodes have
+	// changed or one did not answer.
+	examineSoon = 10 * time.Second
 )
 
-// Examine checks the preconditions of a change of primary. It reports nothing while there is no
-// writable primary, because other problems matter more then, or if another tool manages the cluster.
+// NewExamination returns the examination that suits a configuration.
+func NewExamination(c decide.Config, nodes []cluster.NodeState, instances func(cluster.NodeID) (Instance, error)) *Examination {
+	return &Examination{Nodes: nodes, Monitor: c.Monitor, Instances: instances, PoolSize: c.PoolSize, Synchronous: c.Synchronous > 0,
+		SyncWALStore: c.SyncWALStore, AutoRewind: c.AutoRewind, ReadsOnStandbys: c.ReadsOnStandbys,
+		NoFailover: c.ByOthers || len(nodes) < 2 && !c.SyncWALStore}
+}
+
+// Examine runs an Examination. It does not while the cluster waits for a writable primary, because other
+// problems matter more then.
 func (e *Engine) Examine(ctx context.Context) []report.Concern {
-	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
-	defer cancel()
-	now, c := e.topology.Current(), e.config.Load()
-	if c.ByOthers || now.WritableNode() == cluster.NoNode || len(now.Nodes) < 2 && !c.SyncWALStore {
-		return nil
+	now := e.topology.Current()
+	if now.WritableNode() == cluster.NoNode && !now.OnlyStandbys {
+		return report.NotExamined("there is no writable primary", true)
 	}
-	x := Examination{Nodes: now.ConfiguredNodes(), Monitor: c.Monitor, Instances: e.runner.instances, PoolSize: c.PoolSize, MinSessionAge: examineInterval,
-		Synchronous: c.Synchronous > 0, SyncWALStore: c.SyncWALStore}
-	found := append(x.Run(ctx), e.checkHostAccess(ctx, now)...)
-	if e.writable != nil {
+	x := NewExamination(*e.config.Load(), now.ConfiguredNodes(), e.runner.instances)
+	x.MinSessionAge, x.checkHost, x.NoFailover = examineInterval, e.checkHost, x.NoFailover || now.OnlyStandbys
+	found := x.Run(ctx)
+	if e.writable != nil && !x.NoFailover {
 		if err := e.writable(); err != nil {
 			found = append(found, report.Concern{Node: now.Primary, Problem: "failover is impossible because pgherd cannot " +
 				"write to state_dir: " + err.Error(),
 				Hint: "Make state_dir and its files writable for the user that runs pgherd."})
 		}
 	}
-	if e.topology.Current().Epoch != now.Epoch || ctx.Err() != nil {
-		return nil
+	switch {
+	case e.topology.Current().Epoch != now.Epoch:
+		return report.NotExamined("the primary has changed during the check", true)
+	case ctx.Err() == nil: // Otherwise the caller has given up, which says nothing about the nodes.
+		e.examined.Store(&examinationResult{now, found})
 	}
-	e.examined.Store(&examinationResult{now.Epoch, found})
 	return found
 }
 
-// examinationResult is what Examine has found in an epoch.
+// examinationResult is what Examine has found in a snapshot.
 type examinationResult struct {
-	epoch    cluster.Epoch
+	snapshot *cluster.Snapshot
 	concerns []report.Concern
 }
 
-// checkHostAccess reports the nodes whose server pgherd could not stop or start.
-func (e *Engine) checkHostAccess(ctx context.Context, now *cluster.Snapshot) (found []report.Concern) {
-	for _, n := range now.ConfiguredNodes() {
-		if !n.Access.HasHostAccess() || !n.PGUp {
-			continue
-		}
-		i, err := e.runner.instances(n.ID)
-		if err == nil {
-			err = e.runner.checkDataDir(ctx, i, n.ID)
-		}
-		if err == nil {
-			err = i.CheckRestartable(ctx)
-		}
-		if err != nil && !errors.As(err, new(*connectError)) && ctx.Err() == nil {
-			found = append(found, report.Concern{Node: n.ID, Problem: "PROMOTE and RECOVER will fail: " + errorDetail(err),
-				Hint: fmt.Sprintf("Fix the cause and verify with pgherd check --connect. Or set access: none for node %d and "+
-					"manage its server yourself.", n.ID)})
-		}
+// lastConcerns returns the results of the last examination in this epoch.
+func (e *Engine) lastConcerns() []report.Concern {
+	if last := e.examined.Load(); last != nil && last.snapshot.Epoch == e.topology.Current().Epoch {
+		return last.concerns
 	}
-	return found
+	return report.NotExamined("pgherd or the primary has only just started", true)
+}
+
+// covers reports whether an examination has reached all nodes that are up now. r may be nil.
+func (r *examinationResult) covers(now *cluster.Snapshot) bool {
+	return r != nil && r.snapshot.Epoch == now.Epoch &&
+		slices.EqualFunc(r.snapshot.Nodes, now.Nodes, func(a, b cluster.NodeState) bool { return a.PGUp == b.PGUp && a.Started == b.Started }) &&
+		!slices.ContainsFunc(r.concerns, func(c report.Concern) bool { return c.Unchecked && !c.Minor })
+}
+
+// checkHost returns why pgherd could not stop or start a node's server.
+func (e *Engine) checkHost(ctx context.Context, id cluster.NodeID) error {
+	i, err := e.runner.instances(id)
+	if err == nil {
+		err = e.runner.checkDataDir(ctx, i, id)
+	}
+	if err == nil {
+		err = i.CheckRestartable(ctx)
+	}
+	return err
 }
 
 // examinePeriodically runs Examine regularly and logs the problems that are new or resolved.
 func (e *Engine) examinePeriodically(ctx context.Context) {
 	var known []report.Concern
-	for wait := firstExamineDelay; host.Sleep(ctx, wait); wait = examineInterval {
-		found := e.Examine(ctx)
-		for _, c := range found {
-			if !slices.Contains(known, c) {
-				e.log.Warn("failover readiness check found a problem", "node", c.Node, "problem", c.Problem, "hint", c.Hint)
-				e.recordEvent(cluster.EventFailover, c.Node, c.Problem+" ("+c.Hint+")")
-			}
+	for due := time.Now(); host.Sleep(ctx, examineSoon); {
+		if time.Now().Before(due) && e.examined.Load().covers(e.topology.Current()) {
+			continue
 		}
-		for _, c := range known {
-			if !slices.Contains(found, c) && e.topology.Current().WritableNode() != cluster.NoNode {
-				e.log.Info("failover readiness problem resolved", "node", c.Node, "problem", c.Problem)
-			}
+		due = time.Now().Add(examineInterval)
+		if found := e.Examine(ctx); ctx.Err() == nil {
+			known = e.logConcerns(known, found)
 		}
-		known = found
 	}
+}
+
+// logConcerns logs the differences between two examinations, and returns the problems that are known now.
+// A problem of a node that was not checked is not resolved.
+func (e *Engine) logConcerns(known, found []report.Concern) (next []report.Concern) {
+	for _, c := range found {
+		if c.Minor {
+			continue
+		}
+		if next = append(next, c); !slices.Contains(known, c) {
+			e.log.Warn("failover readiness check found a problem", "node", c.Node, "problem", c.Problem, "hint", c.Hint)
+			e.recordEvent(cluster.EventFailover, c.Node, c.Problem+" ("+c.Hint+")")
+		}
+	}
+	for _, c := range known {
+		switch {
+		case slices.Contains(found, c):
+		case slices.ContainsFunc(found, func(f report.Concern) bool {
+			return f.Node == cluster.NoNode || f.Node == c.Node && f.Unchecked && !f.Minor
+		}):
+			next = append(next, c)
+		default:
+			e.log.Info("failover readiness problem resolved", "node", c.Node, "problem", c.Problem)
+		}
+	}
+	return next
 }

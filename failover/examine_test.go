@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -165,5 +167,78 @@ func TestExamineSynchronizedSlots(t *testing.T) {
 		if x.checkLogicalSlots(); len(x.found) != c.want {
 			t.Errorf("%+v: found %v", c, x.found)
 		}
+	}
+}
+
+// concernsOf runs an examination, and returns one line for each concern.
+func concernsOf(t *testing.T, x *Examination) (text string) {
+	for _, c := range x.Run(t.Context()) {
+		text += c.Node.Label() + ": " + c.Problem + "\n"
+	}
+	return text
+}
+
+// TestExamineWithoutFailover checks that a followed cluster and a single server are examined too, and that
+// a node that accepts a connection but does not answer hides no problem of the others.
+func TestExamineWithoutFailover(t *testing.T) {
+	t.Parallel()
+	pg := pgtest.Cluster(t, 0)
+	pg.Exec(0, "SELECT pg_create_physical_replication_slot('forgotten', true)")
+	for range 3 {
+		pg.Exec(0, "SELECT pg_logical_emit_message(false, 'filler', '')")
+		pg.Exec(0, "SELECT pg_switch_wal()")
+	}
+	nodes := []cluster.NodeState{{Node: pg.Nodes()[0], PGUp: true, Role: cluster.Primary}}
+	const slot = "node 0: unused replication slots are retaining WAL: forgotten\n"
+	if got := concernsOf(t, NewExamination(decide.Config{Monitor: pg.Credentials()}, nodes, nil)); got != slot {
+		t.Errorf("a single server: %s", got)
+	}
+
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	nodes = append(nodes, cluster.NodeState{Node: cluster.Node{ID: 1, Host: "127.0.0.1", Port: silent.Addr().(*net.TCPAddr).Port}, PGUp: true, Role: cluster.Standby})
+	pgtest.Await(t, time.Minute, "the slot and the unchecked node", func() bool {
+		x := NewExamination(decide.Config{Monitor: pg.Credentials(), ByOthers: true}, nodes, nil)
+		x.timeout = 2 * time.Second
+		return concernsOf(t, x) == slot+"node 1: slots and settings: not checked, because the node did not answer in time\n"
+	})
+}
+
+// TestExamineRewindAndFeedback checks the warnings about settings that PostgreSQL has off by default.
+func TestExamineRewindAndFeedback(t *testing.T) {
+	t.Parallel()
+	pg := pgtest.Cluster(t, 1, pgtest.WithSetting("wal_log_hints", "off"), pgtest.WithSetting("hot_standby_feedback", "off"),
+		pgtest.WithSetting("max_standby_streaming_delay", "0"))
+	nodes := []cluster.NodeState{{Node: pg.Nodes()[0], PGUp: true, Role: cluster.Primary}, {Node: pg.Nodes()[1], PGUp: true, Role: cluster.Standby}}
+	nodes[0].Access, nodes[1].Access, nodes[1].Weight = cluster.AccessLocal, cluster.AccessNone, 1
+	examine := func(c decide.Config) string {
+		c.Monitor = pg.Credentials()
+		return concernsOf(t, NewExamination(c, nodes, func(id cluster.NodeID) (Instance, error) { return pg.Instance(id), nil }))
+	}
+	var checksums bool
+	if err := pg.Conn(0).QueryRow(t.Context(), "SELECT current_setting('data_checksums') <> 'off'").Scan(&checksums); err != nil {
+		t.Fatal(err)
+	}
+	got := examine(decide.Config{AutoRewind: true, ReadsOnStandbys: true})
+	if strings.Contains(got, "neither data checksums nor wal_log_hints") == checksums || !strings.Contains(got, "node 1: auto_recover: rewind cannot work") ||
+		strings.Contains(got, "hot_standby_feedback") {
+		t.Errorf("checksums %v: %s", checksums, got)
+	}
+
+	pg.Exec(0, "CREATE TABLE conflict AS SELECT 1 AS n")
+	pg.AwaitCaughtUp(0, 1)
+	reader := pg.Conn(1)
+	if _, err := reader.Exec(t.Context(), "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM conflict"); err != nil {
+		t.Fatal(err)
+	}
+	pg.Exec(0, "DROP TABLE conflict")
+	pgtest.Await(t, time.Minute, "the warning", func() bool {
+		return strings.Contains(examine(decide.Config{ReadsOnStandbys: true}), "node 1: the standby serves reads with hot_standby_feedback off")
+	})
+	if got := examine(decide.Config{}); strings.Contains(got, "hot_standby_feedback") || strings.Contains(got, "rewind") {
+		t.Errorf("without reads on standbys and auto_recover: %s", got)
 	}
 }

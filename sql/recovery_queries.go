@@ -36,6 +36,16 @@ SELECT path, head FROM (SELECT path, pg_read_binary_file(path, at, 8, true) AS h
                           FROM unnest($1::text[], $2::int8[]) AS u(path, at)) AS f
  WHERE length(head) = 8`
 
+	// socketInDataDirectory is true if the server has a Unix-domain socket in its data directory.
+	socketInDataDirectory = `EXISTS (SELECT FROM pg_settings u, pg_settings d, regexp_split_to_table(u.setting, '\s*,\s*') AS at
+                WHERE u.name = 'unix_socket_directories' AND d.name = 'data_directory' AND at <> ''
+                  AND (left(at, 1) NOT IN ('/', '@') OR starts_with(at || '/', d.setting || '/')))`
+
+	// RewindSettings returns whether changes of hint bits are logged, full_page_writes, and whether the data
+	// directory has a socket.
+	RewindSettings = `SELECT current_setting('data_checksums') <> 'off' OR current_setting('wal_log_hints')::bool,
+		current_setting('full_page_writes')::bool, ` + socketInDataDirectory
+
 	// SourceFacts returns what a recovery needs to know about its source; $1 is the slot of the node to
 	// recover.
 	// It reads pg_settings, because current_setting raises an error for a parameter that the role may not see.
@@ -48,9 +58,7 @@ SELECT pg_is_in_recovery(),
        EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1),
        current_setting('synchronous_standby_names'),
        current_setting('data_checksums') <> 'off',
-       EXISTS (SELECT FROM pg_settings u, pg_settings d, regexp_split_to_table(u.setting, '\s*,\s*') AS at
-                WHERE u.name = 'unix_socket_directories' AND d.name = 'data_directory' AND at <> ''
-                  AND (left(at, 1) NOT IN ('/', '@') OR starts_with(at || '/', d.setting || '/'))),
+       ` + socketInDataDirectory + `,
        ARRAY(SELECT f.name FROM pg_settings f, pg_settings d
               WHERE f.name IN ('config_file', 'hba_file', 'ident_file') AND d.name = 'data_directory'
                 AND NOT starts_with(f.setting, d.setting || '/') ORDER BY 1)`

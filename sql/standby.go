@@ -8,6 +8,12 @@ const (
 	// PromotedState returns a primary's current WAL file name and its synchronized_standby_slots.
 	PromotedState = "SELECT pg_walfile_name(pg_current_wal_insert_lsn()), coalesce(current_setting('synchronized_standby_slots', true), '')"
 
+	// StandbyFeedback returns hot_standby_feedback.
+	StandbyFeedback = "SELECT current_setting('hot_standby_feedback')::bool"
+
+	// RecoveryConflicts returns how many queries a standby has canceled in order to replay WAL.
+	RecoveryConflicts = "SELECT coalesce(sum(confl_snapshot + confl_bufferpin + confl_lock + confl_deadlock), 0)::int8 FROM pg_stat_database_conflicts"
+
 	// IfInRecovery returns $1 on a standby, and an empty string on a primary.
 	IfInRecovery = "SELECT CASE WHEN pg_is_in_recovery() THEN $1 ELSE '' END"
 

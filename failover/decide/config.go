@@ -43,9 +43,11 @@ type Config struct {
 	// OnlyStandbys is set if the administrator has declared that the primary is not among the nodes.
 	OnlyStandbys bool
 
-	Auto           bool          // Auto enables automatic failover.
-	AutoRecover    bool          // AutoRecover is set unless failover.auto_recover is off.
-	ConnectTimeout time.Duration // ConnectTimeout limits connecting for actions (default 5 s).
+	Auto            bool          // Auto enables automatic failover.
+	AutoRecover     bool          // AutoRecover is set unless failover.auto_recover is off.
+	AutoRewind      bool          // AutoRewind is set if failover.auto_recover is rewind, so that no full copy can replace a rewind.
+	ReadsOnStandbys bool          // ReadsOnStandbys is routing.load_balance_mode.
+	ConnectTimeout  time.Duration // ConnectTimeout limits connecting for actions (default 5 s).
 	// QuiesceTimeout is how long sessions may finish before a switchover stops the primary (default 5
 	// s).
 	QuiesceTimeout    time.Duration

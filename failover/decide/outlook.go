@@ -1,8 +1,11 @@
 package decide
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
@@ -21,8 +24,33 @@ func (s *stepper) failoverObstacle() report.Obstacle {
 	case s.sync.set.Acks > 0 && len(s.sync.set.WALStores) == 0 && slices.Equal(s.sync.set.Members, []cluster.NodeID{s.primary}):
 		return report.Obstacle{Problem: "no synchronous standby is up to date", Hint: hint}
 	}
-	if r, refused := errors.AsType[*RefusedError](s.precheckFailover()); refused {
-		return report.Obstacle{Problem: r.message, Hint: hint}
+	r, refused := errors.AsType[*RefusedError](s.precheckFailover())
+	if !refused {
+		return report.Obstacle{}
 	}
-	return report.Obstacle{}
+	if others := s.sync.set.Others; others > 0 {
+		if s.sync.set.Others = 0; others >= s.sync.set.Acks || s.precheckFailover() == nil {
+			return s.strangerObstacle()
+		}
+	}
+	return report.Obstacle{Problem: r.message, Hint: hint}
+}
+
+// strangerObstacle names the WAL senders that prevent a failover because they may confirm commits, and are
+// not proven to serve a node.
+func (s *stepper) strangerObstacle() report.Obstacle {
+	var names []string
+	for _, pid := range s.sync.unknownSenders {
+		if f, ok := s.nodes[s.primary].Last.followerByPID(pid); ok {
+			names = append(names, fmt.Sprintf("%q (user %q, address %s, WAL sender %d)", f.Name, f.User, cmp.Or(f.Address, "unknown"), f.PID))
+		}
+	}
+	if len(names) == 0 {
+		return report.Obstacle{Problem: "a replication client that pgherd did not identify as a node may have confirmed synchronous commits that no standby has",
+			Hint: "This ends when enough synchronous standbys have caught up with the primary."}
+	}
+	return report.Obstacle{
+		Problem: "replication clients that pgherd cannot identify as nodes can confirm synchronous commits, which then may be on no standby: " + strings.Join(names, ", "),
+		Hint: "Give such a client an application_name that synchronous_standby_names does not match, list the standbys there by name " +
+			"instead of *, or disconnect the client. If it is a standby, add it to nodes."}
 }

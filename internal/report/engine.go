@@ -58,6 +58,15 @@ type Concern struct {
 	Node    cluster.NodeID `json:"Node"`
 	Problem string         `json:"Problem"`
 	Hint    string         `json:"Hint"`
+	// Unchecked is set if Problem says why a check could not finish. Node is cluster.NoNode if that is so
+	// for all nodes.
+	Unchecked bool `json:"Unchecked,omitempty"`
+	Minor     bool `json:"Minor,omitempty"` // Minor is set if the concern does not make the cluster degraded.
+}
+
+// NotExamined returns the result of an examination that did not take place.
+func NotExamined(reason string, minor bool) []Concern {
+	return []Concern{{Node: cluster.NoNode, Problem: "the nodes' settings, slots and logins were not checked: " + reason, Unchecked: true, Minor: minor}}
 }
 
 // Problem is a problem with a pgherd process that would otherwise show only during a failover.

@@ -98,29 +98,29 @@ func (c *nodeCheck) printLag(primary nodeCheck, end cluster.LSN, out io.Writer) 
 	}
 }
 
-// checkFailoverReadiness prints problems that would appear only during a failover. They are warnings
-// and do not fail the check, because the cluster works.
+// checkFailoverReadiness prints problems that would appear only later, as during a failover. They are
+// warnings and do not fail the check, because the cluster works.
 func checkFailoverReadiness(ctx context.Context, cfg *config.Config, hosts *nodehost.Hosts, nodes []nodeCheck, out io.Writer) {
-	if len(nodes) < 2 && !cfg.WAL.Synchronous || cfg.Failover.By == config.FailoverByOthers {
-		return
+	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
+	defer cancel()
+	var states []cluster.NodeState
+	for _, n := range nodes {
+		state := cluster.NodeState{Node: n.Node, PGUp: n.systemID != "", Role: cluster.Standby, Upstream: cluster.NoNode}
+		if n.role == "primary" {
+			state.Role = cluster.Primary
+		}
+		states = append(states, state)
 	}
-	x := failover.Examination{Monitor: wiring.Monitor(cfg), PoolSize: cfg.Pool.Size, SyncWALStore: cfg.WAL.Synchronous, Instances: func(id cluster.NodeID) (failover.Instance, error) {
+	c := wiring.Failover(cfg, wiring.Nodes(cfg))
+	c.Synchronous, c.SyncWALStore = 0, cfg.WAL.Synchronous // checkRights has reported the privileges for failover.synchronous.
+	x := failover.NewExamination(c, states, func(id cluster.NodeID) (failover.Instance, error) {
 		m, err := hosts.Open(id)
 		if err != nil {
 			return nil, err
 		}
 		r, err := host.Check(ctx, m, nodes[id].DataDirectory, nodes[id].major)
 		return host.Open(m, nodes[id].Node, r.BinDir), err
-	}}
-	for _, n := range nodes {
-		state := cluster.NodeState{Node: n.Node, PGUp: n.systemID != "", Role: cluster.Standby, Upstream: cluster.NoNode}
-		if n.role == "primary" {
-			state.Role = cluster.Primary
-		}
-		x.Nodes = append(x.Nodes, state)
-	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
+	})
 	for _, c := range x.Run(ctx) {
 		nodes[c.Node].print(out, "warning: ", fmt.Sprintf("%s\n%s", c.Problem, c.Hint), nil)
 	}

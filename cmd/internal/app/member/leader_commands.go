@@ -187,7 +187,10 @@ func (c leaderProxy) ResumeFailover(ctx context.Context) error {
 }
 
 func (c leaderProxy) Examine(ctx context.Context) []report.Concern {
-	x, _ := c.call(ctx, leaderCommand{Action: examine}, nil) // Without a leader, the user already sees that there is no primary.
+	x, err := c.call(ctx, leaderCommand{Action: examine}, nil)
+	if err != nil {
+		return report.NotExamined("could not ask the fleet's leader: "+err.Error(), false)
+	}
 	return x.Concerns
 }
 
