@@ -1,6 +1,8 @@
 package routing
 
 import (
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -62,5 +64,18 @@ func BenchmarkDecide(b *testing.B) {
 				Decide(in, &s)
 			}
 		})
+	}
+}
+
+// TestManualExplainsReasons checks that the manual has the text of every route reason.
+func TestManualExplainsReasons(t *testing.T) {
+	manual, err := os.ReadFile("../docs/routing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for reason := range NumReasons {
+		if !strings.Contains(string(manual), "`"+reason.String()+"`") {
+			t.Errorf("docs/routing.md does not explain the reason %q", reason)
+		}
 	}
 }
