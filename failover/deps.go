@@ -37,6 +37,8 @@ type Instance interface {
 	OwnsBackend(ctx context.Context, conn *pgx.Conn) (bool, error)
 	// CheckRestartable returns why the server would not start again, or nil.
 	CheckRestartable(ctx context.Context) error
+	ReadSetting(ctx context.Context, name string) (string, error) // ReadSetting returns the value for the next start.
+	InstalledVersion(ctx context.Context) (major, minor int, err error)
 	ShutdownLSN(ctx context.Context) (cluster.LSN, error)
 	PrimaryConninfo(ctx context.Context) (string, error)
 	ConfigureStandby(primaryConninfo, slot string) error

@@ -52,6 +52,9 @@ type Engine struct {
 	members  func() int
 	writable func() error
 	examined atomic.Pointer[examinationResult] // examined is nil until Examine has completed.
+
+	settings          settingsCache
+	restartingCluster sync.Mutex // restartingCluster is held during RestartCluster.
 }
 
 // runState represents one call of Run. Its channel is closed when that call returns.

@@ -3,15 +3,12 @@ package failover
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -23,8 +20,10 @@ func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Resu
 			return f, err
 		}
 	}
-	if err := r.checkRestartable(ctx, a); err != nil {
-		return f, err
+	if a.Restarts {
+		if err := r.checkLimits(ctx, a); err != nil {
+			return f, err
+		}
 	}
 	if a.Handover {
 		f.Unlogged = r.unloggedTables(ctx, a.Node)
@@ -94,30 +93,4 @@ func (r *runner) unloggedTables(ctx context.Context, id cluster.NodeID) (tables 
 		}
 	}
 	return tables
-}
-
-// checkRestartable refuses to restart a standby whose configuration files have lower settings than the
-// primary runs with. PostgreSQL would not start it again.
-func (r *runner) checkRestartable(ctx context.Context, a decide.Action) error {
-	if a.MinLimits == (decide.Limits{}) {
-		return nil
-	}
-	var pending decide.Limits
-	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-		rows, _ := c.Query(ctx, sql.PendingSettings, decide.LimitSettings[:])
-		var name, value string
-		_, err := pgx.ForEachRow(rows, []any{&name, &value}, func() error {
-			pending[slices.Index(decide.LimitSettings[:], name)], _ = strconv.Atoi(value) // Zero stands for unknown.
-			return nil
-		})
-		return err
-	})
-	if lacks := pending.Shortfall(a.MinLimits); err == nil && len(lacks) > 0 {
-		return decide.Refuse(fmt.Sprintf("To lower the settings, restart the primary first. Otherwise, on node %d, run %s.", a.Node, decide.AlterSystemStatements(lacks)),
-			"cannot restart node %d: a standby does not start with settings lower than the primary's", a.Node)
-	}
-	if privilege.IsDenied(err) {
-		return nil
-	}
-	return err
 }

@@ -57,11 +57,6 @@ const (
 	ConfigurationErrors = `SELECT array(SELECT concat_ws(', ', sourcefile, 'line ' || sourceline) || ': ' || error FROM pg_file_settings
 		WHERE error IS NOT NULL AND (name IS NULL AND error NOT LIKE 'parameter % cannot be changed%' OR error LIKE 'unrecognized%') ORDER BY seqno)`
 
-	// PendingSettings returns name and value of those parameters of the array $1 that a restart would take from a file.
-	PendingSettings = `SELECT DISTINCT ON (s.name) s.name, coalesce(f.setting, s.boot_val) FROM pg_settings s
-		LEFT JOIN pg_file_settings f ON lower(f.name) = s.name
-		WHERE s.name = ANY($1) AND s.source <> 'command line' ORDER BY s.name, f.seqno DESC`
-
 	// ConnectableDatabases returns an array with the databases that the current user may connect to.
 	ConnectableDatabases = `SELECT array(SELECT datname::text FROM pg_database
 		WHERE datallowconn AND NOT datistemplate AND has_database_privilege(oid, 'CONNECT') ORDER BY 1)`

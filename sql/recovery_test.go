@@ -241,6 +241,13 @@ func TestPgctl(t *testing.T) {
 	t.Parallel()
 	f := newRecoveryServer(t)
 	f.wantReloaded("pgpool_pgctl")
+	stopped := filepath.Join(f.c.Dir(), "stopped")
+	f.exec("COPY (SELECT 15) TO PROGRAM 'mkdir " + stopped + " && cat >" + stopped + "/PG_VERSION'")
+	for dir, want := range map[string]bool{f.dataDir: true, "": true, stopped: false, f.dataDir + "/it's missing": false} {
+		if runs, err := call[bool](f.conn, t, "pgpool_pgctl", "status", dir); runs != want || err != nil {
+			t.Errorf("the status of %q is %v, %v", dir, runs, err)
+		}
+	}
 	before, err := call[time.Time](f.conn, t, "pg_postmaster_start_time")
 	if err != nil {
 		t.Fatal(err)

@@ -21,6 +21,21 @@ func (id NodeID) Label() string {
 	return "node " + strconv.Itoa(int(id))
 }
 
+// Labels formats a list of IDs for a message: "node 1", "nodes 1, 2", or "none".
+func Labels(ids []NodeID) string {
+	switch len(ids) {
+	case 0:
+		return NoNode.Label()
+	case 1:
+		return ids[0].Label()
+	}
+	numbers := make([]string, len(ids))
+	for i, id := range ids {
+		numbers[i] = strconv.Itoa(int(id))
+	}
+	return "nodes " + strings.Join(numbers, ", ")
+}
+
 // MaxNodes is the maximum number of nodes. Arrays indexed by NodeID have this size, because nodes can
 // be added while pgherd runs.
 const MaxNodes = 128

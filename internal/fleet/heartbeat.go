@@ -40,7 +40,7 @@ type heartbeatReply struct {
 	At     time.Duration `json:"At"`   // At is the time of the reply on the member's clock.
 	Number uint64        `json:"Has"`  // Number identifies the snapshot that the member has published.
 	// Settled is the newest snapshot under which no session of the member still uses an earlier
-	// primary.
+	// primary or a standby that is being drained.
 	Settled uint64 `json:"Settled"`
 	Applied uint64 `json:"Applied"` // Applied is the index of the last Raft entry that the member has applied.
 	// FileRecord is the record in the member's state file. It is sent only if the fleet has no record or
@@ -243,8 +243,8 @@ func (m *Member) handleHeartbeat(b heartbeat) heartbeatReply {
 }
 
 // publishSnapshot publishes the leader's snapshot in the local topology. The snapshot counts as settled
-// once no session holds a server connection to a node that took writes under an earlier snapshot. m.mu
-// must be held.
+// once no session holds a server connection to a node that took writes under an earlier snapshot, or to
+// a standby that is being drained. m.mu must be held.
 func (m *Member) publishSnapshot(snapshot *cluster.Snapshot, number uint64) {
 	f := &m.follower
 	if w := m.Topology.Published().WritableNode(); w != cluster.NoNode {
@@ -264,13 +264,19 @@ func (m *Member) publishSnapshot(snapshot *cluster.Snapshot, number uint64) {
 		f.cancelSettle()
 		f.cancelSettle = nil
 	}
-	if len(f.formerPrimaries) == 0 {
+	nodes := slices.Collect(maps.Keys(f.formerPrimaries))
+	for _, n := range next.Nodes {
+		if n.Draining && next.WritableNode() != cluster.NoNode { // A change of primary must not wait for a standby's sessions.
+			nodes = append(nodes, n.ID)
+		}
+	}
+	if len(nodes) == 0 {
 		f.settled = number
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.cancelSettle = cancel
-	term, nodes := f.term, slices.Collect(maps.Keys(f.formerPrimaries))
+	term := f.term
 	m.work.Go(func() { m.awaitSettled(ctx, term, number, nodes) })
 }
 
@@ -297,7 +303,7 @@ func (m *Member) stopSettling() {
 	m.work.Wait()
 }
 
-// awaitSettled waits until no session uses the former primaries, and then marks the snapshot as settled
+// awaitSettled waits until no session uses the nodes, and then marks the snapshot as settled
 // if it is still the current one.
 func (m *Member) awaitSettled(ctx context.Context, term, number uint64, nodes []cluster.NodeID) {
 	for _, id := range nodes {

@@ -87,3 +87,21 @@ func (p *Pools) ExecOnNewConn(k Key, statements string) error {
 	_ = h.send(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.
 	return err
 }
+
+// ExecAlone is ExecOnNewConn for a statement that must be alone in its query, such as ALTER SYSTEM. The
+// statement is in UTF-8, and the role's defaults do not affect how it is read or whether it may run.
+func (p *Pools) ExecAlone(k Key, statement string) error {
+	ctx, stop := context.WithTimeout(p.ctx, p.config().ConnectTimeout)
+	defer stop()
+	options := p.config().limitsOf(k).Login
+	options.Query, options.Params = "", []string{"application_name", "pgherd console", "client_encoding", "UTF8",
+		"standard_conforming_strings", "on", "statement_timeout", "0", DefaultIsolation, "read committed"}
+	h, err := p.dialAndLogin(ctx, k, options)
+	if err != nil {
+		return err
+	}
+	defer h.conn.socket.Close()
+	err = h.query(statement, func([]byte) {})
+	_ = h.send(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.
+	return err
+}

@@ -114,6 +114,9 @@ $$;
 -- Runs pg_ctl for this server in the background; true means only that it was started. The program is
 -- pgpool.pg_ctl from the configuration files, or else the server's own pg_ctl. It runs in its own
 -- session, so it survives when a stop terminates the backend.
+--
+-- The action status is different: the second argument is a data directory on this host, or an empty string
+-- for this server's, and the result says whether a server runs there.
 CREATE FUNCTION pgpool_pgctl(action text, stop_mode text) RETURNS boolean
 LANGUAGE plpgsql STRICT SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 AS $$
@@ -123,9 +126,21 @@ DECLARE
         (SELECT c.setting || '/pg_ctl' FROM pg_config AS c WHERE c.name = 'BINDIR'));
     words text[] := ARRAY[program, action, '-D', current_setting('data_directory')];
 BEGIN
+    IF action = 'status' THEN
+        words := ARRAY[program, action, '-D', coalesce(nullif(stop_mode, ''), current_setting('data_directory'))];
+        -- pg_ctl exits with 3 if no server runs, and with 4 if there is no data directory. COPY reports only
+        -- success or failure, so the first call raises the other errors, and the second one gives the answer.
+        PERFORM pgherd_recovery.run(pgherd_recovery.shell_words(VARIADIC words) || ' >/dev/null 2>&1; case $? in 0|3|4) ;; *) exit 1; esac');
+        BEGIN
+            PERFORM pgherd_recovery.run(pgherd_recovery.shell_words(VARIADIC words) || ' >/dev/null 2>&1');
+        EXCEPTION WHEN external_routine_exception THEN
+            RETURN false;
+        END;
+        RETURN true;
+    END IF;
     IF action NOT IN ('start', 'stop', 'restart', 'reload', 'promote') THEN
         RAISE EXCEPTION 'pgpool_pgctl failed' USING ERRCODE = 'invalid_parameter_value',
-            DETAIL = format('"%s" is not a valid action.', action), HINT = 'Valid actions are start, stop, restart, reload and promote.';
+            DETAIL = format('"%s" is not a valid action.', action), HINT = 'Valid actions are start, stop, restart, reload, promote and status.';
     END IF;
     IF stop_mode NOT IN ('', 'smart', 'fast', 'immediate') THEN
         RAISE EXCEPTION 'pgpool_pgctl failed' USING ERRCODE = 'invalid_parameter_value',

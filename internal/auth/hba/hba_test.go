@@ -22,7 +22,7 @@ func lines(t *testing.T, path string) []string {
 // newTestParser returns a parser for a host with the address 192.0.2.5/24.
 func newTestParser(file string, read func(string) ([]byte, error)) *parser {
 	nets := []netip.Prefix{netip.MustParsePrefix("192.0.2.5/24")}
-	return &parser{file, read, nets, hostPrefixes(nets)}
+	return &parser{file: file, readFile: read, nets: nets, hosts: hostPrefixes(nets)}
 }
 
 func TestMatch(t *testing.T) {

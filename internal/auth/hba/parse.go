@@ -20,7 +20,7 @@ func Load(path string) (*Rules, error) {
 	if err != nil {
 		return nil, err
 	}
-	rules, err := (&parser{path, text.Read, nets, hostPrefixes(nets)}).parse(string(data))
+	rules, err := (&parser{file: path, readFile: text.Read, nets: nets, hosts: hostPrefixes(nets)}).parse(string(data))
 	// PostgreSQL rejects an empty file too. The file may be in the middle of being written.
 	if err == nil && len(rules.list) == 0 {
 		return nil, &Error{path, 1, "the file has no entries, so no client could log in"}
@@ -28,11 +28,24 @@ func Load(path string) (*Rules, error) {
 	return rules, err
 }
 
+// LoadOfNode reads a PostgreSQL server's own pg_hba.conf, to find out whom it would refuse. Where pgherd cannot
+// tell, the rules admit the client: samehost and samenet match every address, the methods that pgherd lacks
+// count as Trust, and options are ignored.
+func LoadOfNode(path string, readFile func(path string) ([]byte, error)) (*Rules, error) {
+	data, err := readFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("could not read the HBA file: %w", err)
+	}
+	all := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	return (&parser{file: path, readFile: readFile, nets: all, hosts: all, ofNode: true}).parse(string(data))
+}
+
 // parser holds the path of the file that is being parsed, and what its lines may refer to.
 type parser struct {
 	file        string
 	readFile    func(path string) ([]byte, error)
 	nets, hosts []netip.Prefix // nets and hosts are this host's networks (samenet) and addresses (samehost).
+	ofNode      bool           // ofNode is set by LoadOfNode.
 }
 
 func (p *parser) parse(text string) (*Rules, error) {
@@ -84,6 +97,12 @@ func (p *parser) parseRule(l line) (*Rule, error) {
 			return nil, err
 		}
 		rest = rest[used:]
+	}
+	if p.ofNode && len(rest) > 0 {
+		if r.Method, err = ParseMethod(rest[0][0].text); err != nil {
+			r.Method = Trust
+		}
+		return r, nil
 	}
 	return r, r.parseMethodAndOptions(kind, rest)
 }

@@ -1,0 +1,272 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/sql"
+)
+
+const (
+	// restartAttempts is how often RestartCluster waits for the transactions on one node.
+	restartAttempts = 3
+	// restartRetryDelay is how long the clients work between two such attempts.
+	restartRetryDelay = 2 * time.Second
+	// reconnectInterval is the time between two requests that a standby reconnect.
+	reconnectInterval = 500 * time.Millisecond
+)
+
+// ExplainRestart returns what RestartCluster would do. It changes nothing.
+func (e *Engine) ExplainRestart(ctx context.Context, o report.RestartOptions) (report.Plan, error) {
+	plan, err := e.planRestart(ctx, o)
+	return plan.Plan, err
+}
+
+// RestartCluster restarts the nodes that need it, one at a time, and stops at the first failure. Canceling
+// ctx lets a server that is already restarting finish.
+func (e *Engine) RestartCluster(ctx context.Context, o report.RestartOptions, progress func(string)) error {
+	if !e.restartingCluster.TryLock() {
+		return decide.Refuse("SHOW POOL_EVENTS shows its progress.", "another RESTART CLUSTER is in progress")
+	}
+	defer e.restartingCluster.Unlock()
+	plan, err := e.awaitRestartPlan(ctx, o)
+	if err != nil {
+		return err
+	}
+	defer e.expireSettings()
+	if plan.Diagnosis != "" {
+		progress(plan.Diagnosis)
+	}
+	for _, warning := range plan.Warnings {
+		progress("warning: " + warning)
+	}
+	c := clusterRestart{Engine: e, plan: plan, force: o.Force, progress: progress}
+	for i, id := range plan.Nodes {
+		progress(fmt.Sprintf("restarting node %d (%d of %d)", id, i+1, len(plan.Nodes)))
+		if err := c.restartNode(ctx, id); err != nil {
+			return &restartError{err, id, plan.Nodes[:i], plan.Nodes[i:]}
+		}
+		if err := c.awaitStandbys(ctx, plan.Nodes[i+1:]); err != nil {
+			return &restartError{err, id, plan.Nodes[:i+1], plan.Nodes[i+1:]}
+		}
+	}
+	return nil
+}
+
+// awaitRestartPlan returns a plan without obstacles. It gives transient ones a few seconds to clear.
+func (e *Engine) awaitRestartPlan(ctx context.Context, o report.RestartOptions) (decide.RestartPlan, error) {
+	for until := time.Now().Add(attachTimeout); ; {
+		plan, err := e.planRestart(ctx, o)
+		if err != nil || len(plan.Obstacles) == 0 {
+			return plan, err
+		}
+		var problems, hints []string
+		transient := time.Now().Before(until)
+		for _, o := range plan.Obstacles {
+			problems, hints, transient = append(problems, o.Problem), append(hints, o.Hint), transient && o.Transient
+		}
+		if !transient {
+			return plan, decide.Refuse(strings.Join(slices.Compact(hints), " "), "cannot restart the cluster: %s", strings.Join(problems, "; "))
+		}
+		if !host.Sleep(ctx, reconnectInterval) {
+			return plan, ctx.Err()
+		}
+	}
+}
+
+func (e *Engine) planRestart(ctx context.Context, o report.RestartOptions) (plan decide.RestartPlan, err error) {
+	facts := map[cluster.NodeID]decide.RestartFacts{}
+	if !e.config.Load().ByOthers {
+		for _, s := range e.Settings(ctx) {
+			facts[s.Node] = e.runner.restartFacts(ctx, s)
+		}
+	}
+	if ctx.Err() != nil {
+		return plan, ctx.Err()
+	}
+	err = e.inspect(ctx, func(s *decide.State) { plan = s.PlanRestart(o, facts, time.Now()) })
+	return plan, err
+}
+
+// clusterRestart is one execution of a plan.
+type clusterRestart struct {
+	*Engine
+	plan     decide.RestartPlan
+	force    bool
+	progress func(string)
+}
+
+// checkPrimary returns an error if the primary has failed or changed, because the plan is then void.
+func (c *clusterRestart) checkPrimary(snap *cluster.Snapshot) error {
+	if snap.Epoch != c.plan.Epoch || snap.Primary != cluster.NoNode && !snap.At(snap.Primary).PGUp {
+		return decide.Refuse("SHOW POOL_EVENTS shows what has happened.", "the primary has failed or changed")
+	}
+	return nil
+}
+
+// restartNode restarts one node, or replaces the primary with the plan's successor.
+func (c *clusterRestart) restartNode(ctx context.Context, id cluster.NodeID) error {
+	for attempt := 1; ; attempt++ {
+		snap := c.topology.Current()
+		if err := errors.Join(ctx.Err(), c.checkPrimary(snap)); err != nil {
+			return err
+		}
+		r := decide.Requested{Kind: decide.RequestRestart, Node: id, KeepTransactions: !c.force}
+		if snap.At(id).Role == cluster.Primary && c.plan.Successor != cluster.NoNode {
+			r.Kind, r.Node, r.Mode = decide.RequestPromote, c.plan.Successor, decide.Switchover
+		}
+		err := c.request(ctx, r, c.progress)
+		if err == nil && r.Kind == decide.RequestPromote {
+			c.plan.Epoch = c.topology.Current().Epoch
+		}
+		if !errors.Is(err, decide.ErrOpenTransactions) || attempt == restartAttempts {
+			return err
+		}
+		c.progress(fmt.Sprintf("transactions on node %d have not finished; the clients continue, and attempt %d of %d follows", id, attempt+1, restartAttempts))
+		host.Sleep(ctx, restartRetryDelay)
+	}
+}
+
+// awaitStandbys waits until every standby is in service, streams, and has replayed the primary's current
+// position. That includes the record with the primary's new limits. remaining lists the nodes that have yet
+// to restart.
+func (c *clusterRestart) awaitStandbys(parent context.Context, remaining []cluster.NodeID) error {
+	limit := c.config.Load().CatchupTimeout
+	ctx, cancel := context.WithTimeout(parent, limit)
+	defer cancel()
+	w := standbyWait{clusterRestart: c, remaining: remaining, askedAt: map[cluster.NodeID]time.Time{}}
+	for began, reported := time.Now(), false; ; {
+		snap := c.topology.Current()
+		if err := c.checkPrimary(snap); err != nil {
+			return err
+		}
+		missing := w.check(ctx, snap)
+		if missing == nil {
+			return nil
+		}
+		if !reported && time.Since(began) > time.Second {
+			reported = true
+			c.progress(fmt.Sprintf("waiting for the standbys: %v", missing))
+		}
+		if ctx.Err() == nil {
+			w.lastMissing = missing
+		}
+		if host.Sleep(ctx, maxWaitInterval) {
+			continue
+		}
+		if parent.Err() != nil {
+			return parent.Err()
+		}
+		return decide.Refuse("Run CHECK, and see the node's server log.", "the standbys were not ready within %v (failover.catchup_timeout): %v", limit, w.lastMissing)
+	}
+}
+
+// standbyWait is the state of awaitStandbys.
+type standbyWait struct {
+	*clusterRestart
+	remaining   []cluster.NodeID
+	goal        cluster.LSN                  // goal is the position to replay, or 0 until it is known.
+	askedAt     map[cluster.NodeID]time.Time // askedAt is when each standby was last asked to reconnect.
+	lastMissing error
+}
+
+// check returns what is still missing, or nil.
+func (w *standbyWait) check(ctx context.Context, snap *cluster.Snapshot) error {
+	if snap.WritableNode() == cluster.NoNode {
+		return errors.New("there is no primary")
+	}
+	var missing error
+	for _, n := range slices.Backward(standbysFirst(snap)) { // The primary comes first, because it gives the goal.
+		if slices.Contains(w.plan.Delayed, n.ID) || slices.Contains(w.plan.Blocked, n.ID) && slices.Contains(w.remaining, n.ID) {
+			continue
+		}
+		var problem error
+		err := w.runner.withActionConn(ctx, n.ID, func(c *pgx.Conn) (err error) {
+			problem, err = w.checkNode(ctx, c, n)
+			return err
+		})
+		if missing == nil {
+			missing = errors.Join(err, problem)
+		}
+	}
+	return missing
+}
+
+// checkNode returns what one node still lacks. The snapshot must show the server as it is now, because the next
+// restart relies on it.
+func (w *standbyWait) checkNode(ctx context.Context, c *pgx.Conn, n cluster.NodeState) (problem, err error) {
+	var started cluster.ServerStart
+	if err := c.QueryRow(ctx, sql.StartMicroseconds).Scan(&started); err != nil {
+		return nil, err
+	}
+	if n.Role == cluster.Primary && w.goal == 0 {
+		if w.goal, err = queryLSN(ctx, c, sql.FlushLSN); err != nil {
+			return nil, err
+		}
+	}
+	if n.Role != cluster.Primary {
+		if problem, err = w.checkReplay(ctx, c, n.ID); problem != nil || err != nil {
+			return problem, err
+		}
+	}
+	if !n.Status.InService() || n.Started.Differs(started) || n.Role != cluster.Primary && n.ReplicationState != "streaming" {
+		for _, id := range []cluster.NodeID{n.ID, w.topology.Current().Primary} {
+			if id != cluster.NoNode && w.monitor(id) != nil {
+				w.monitor(id).wakeup.signal(false)
+			}
+		}
+		return fmt.Errorf("node %d is not back in service", n.ID), nil
+	}
+	return nil, nil
+}
+
+// checkReplay returns a problem unless a standby streams and has reached the goal.
+func (w *standbyWait) checkReplay(ctx context.Context, c *pgx.Conn, id cluster.NodeID) (problem, err error) {
+	receiver, err := queryReceiver(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if receiver.Status != "streaming" {
+		// A standby retries only after wal_retrieve_retry_interval, while synchronous commits wait for it.
+		// A reload ends that wait. If the role may not reload, the standby merely takes longer.
+		if receiver.Status == "" && time.Since(w.askedAt[id]) > reconnectInterval {
+			w.askedAt[id] = time.Now()
+			_, _ = c.Exec(ctx, sql.ReloadConfig)
+		}
+		return fmt.Errorf("node %d does not stream", id), nil
+	}
+	at, _, err := replayProgress(ctx, c)
+	if err == nil && at < w.goal {
+		problem = fmt.Errorf("the replay of node %d is %d bytes behind", id, w.goal.Sub(at))
+	}
+	return problem, err
+}
+
+// restartError reports where RestartCluster has stopped.
+type restartError struct {
+	err             error
+	node            cluster.NodeID
+	done, remaining []cluster.NodeID
+}
+
+func (e *restartError) Error() string {
+	return fmt.Sprintf("the restart of the cluster stopped at node %d: %v", e.node, e.err)
+}
+
+func (e *restartError) Unwrap() error { return e.err }
+
+// Hint says which nodes are done, after the hint of the cause.
+func (e *restartError) Hint() string {
+	return joinHint(e.err, fmt.Sprintf("Restarted: %s. Remaining: %s. RESTART CLUSTER continues with the nodes that still need it.",
+		cluster.Labels(e.done), cluster.Labels(e.remaining)))
+}

@@ -1,0 +1,52 @@
+package sql
+
+// These statements read a node's parameters, and who logs in to it.
+const (
+	// Parameters returns for each parameter its name, value, source, type, unit and default, whether only a
+	// restart changes it, and pg_settings.pending_restart.
+	Parameters = `SELECT name, coalesce(current_setting(name), ''), source, vartype, coalesce(unit, ''), coalesce(boot_val, ''),
+		context = 'postmaster', pending_restart FROM pg_settings`
+
+	// FileParameters returns name and value of each entry in the configuration files, in order, and whether a
+	// reload could not apply it.
+	FileParameters = `SELECT lower(name), coalesce(setting, ''), error IS NOT NULL FROM pg_file_settings
+		WHERE name IS NOT NULL ORDER BY seqno`
+
+	// SettingSources returns name, value and source file of the parameters in the array $1.
+	SettingSources = "SELECT name, setting, coalesce(sourcefile, '') FROM pg_settings WHERE name = ANY($1)"
+
+	// MonitorAddresses returns the address at which the node sees this connection, and an array with the
+	// addresses of other pgherd processes that monitor the node as the same user.
+	MonitorAddresses = `SELECT inet_client_addr(), array(SELECT DISTINCT client_addr FROM pg_stat_activity
+		WHERE usename = current_user AND application_name = 'pgherd' AND backend_type = 'client backend'
+		  AND client_addr IS NOT NULL AND client_addr IS DISTINCT FROM inet_client_addr())`
+
+	// LoginAccounts returns kind, user, database and an array of the user's roles for the logins that a new node
+	// must accept. The kind "monitor" is this connection. "in use" are the others from the addresses of pgherd
+	// processes. If there are none, "possible" are those of the other roles, unless this user is a superuser and
+	// may thus be the applications' user too.
+	LoginAccounts = `
+WITH RECURSIVE used AS (
+    SELECT DISTINCT a.usename, a.datname FROM pg_stat_activity a
+     WHERE a.backend_type = 'client backend' AND a.usename IS NOT NULL AND a.datname IS NOT NULL
+       AND a.application_name NOT IN ('pgherd', 'pgherd recovery')
+       AND EXISTS (SELECT FROM pg_stat_activity m WHERE m.usename = current_user AND m.application_name IN ('pgherd', 'pgherd recovery')
+                      AND m.client_addr IS NOT DISTINCT FROM a.client_addr)
+), logins (kind, usename, datname) AS (
+    SELECT 'monitor', current_user, current_database()
+    UNION ALL
+    SELECT 'in use', usename, datname FROM used
+    UNION ALL
+    (SELECT 'possible', r.rolname, d.datname FROM pg_roles r, pg_database d
+      WHERE NOT EXISTS (SELECT FROM used) AND current_setting('is_superuser') = 'off'
+        AND r.rolcanlogin AND r.rolname <> current_user AND d.datallowconn AND NOT d.datistemplate
+        AND (SELECT count(*) FROM pg_roles) * (SELECT count(*) FROM pg_database) < 100000)
+), memberships (usename, role) AS (
+    SELECT rolname, oid FROM pg_roles WHERE rolname IN (SELECT usename FROM logins)
+    UNION
+    SELECT s.usename, m.roleid FROM memberships s JOIN pg_auth_members m ON m.member = s.role
+)
+SELECT l.kind::text, l.usename::text, l.datname::text, s.roles
+  FROM logins l JOIN (SELECT usename, array_agg(pg_get_userbyid(role)::text) AS roles FROM memberships GROUP BY usename) s USING (usename)
+ ORDER BY 1, 2, 3`
+)
