@@ -96,9 +96,10 @@ func (u *exchange) lookUp() (cache.Outcome, error) {
 		return outcome, nil
 	}
 	patience := u.read.Patience(s.cacheStreak, began)
-	if patience == 0 {
+	if patience == 0 || u.pollsAlone() && u.read.CostsLessThanProof() {
 		return outcome, nil
 	}
+	u.countOnPrimary(true)
 	if s.server != nil { // A cancel request would go to the idle backend, and so be lost.
 		patience = min(patience, 2*recheckInterval)
 	}

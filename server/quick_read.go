@@ -41,7 +41,10 @@ func (u *exchange) countOnPrimary(on bool) {
 }
 
 // isQuickOnIdlePrimary returns routing.Input.Quick for the scanned batch.
-func (u *exchange) isQuickOnIdlePrimary() bool {
+func (u *exchange) isQuickOnIdlePrimary() bool { return u.pollsAlone() && u.isQuick() }
+
+// pollsAlone reports whether a read needs a poll of its own, while the primary is nearly idle.
+func (u *exchange) pollsAlone() bool {
 	s := u.session
 	if !s.config().Shared || s.route.Consistency != config.ConsistencyGlobal {
 		return false
@@ -51,7 +54,7 @@ func (u *exchange) isQuickOnIdlePrimary() bool {
 	if u.countedIn != nil {
 		others--
 	}
-	return others < maxIdleLoad && int64(s.now()) > load.busyUntil.Load() && u.isQuick()
+	return others < maxIdleLoad && int64(s.now()) > load.busyUntil.Load()
 }
 
 // isQuick reports whether the client has sent only one statement, whose recent executions took about as

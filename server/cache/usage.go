@@ -35,6 +35,7 @@ func (t *usageTable) of(scope *Scope, template []byte) *usage {
 // usage is the record of one statement. Concurrent updates may get lost.
 type usage struct {
 	seen        atomic.Int32
+	waits       atomic.Int32 // waits counts the waits for the primary's position, up to establishedWaits.
 	balance     atomic.Int64 // balance is a time.Duration.
 	recentCost  atomic.Int64 // recentCost is a moving average of how long the nodes take.
 	pause       atomic.Int64 // pause is the length of the last pause.

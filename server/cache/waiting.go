@@ -15,6 +15,9 @@ const (
 	usualPatience = 5 * time.Millisecond
 	// patienceDivisor gives the share of its own duration that a read may always spend on waiting.
 	patienceDivisor = 8
+	// establishedWaits is how often a statement waits for a poll before it may pass up its answer. For a
+	// statement that runs less often, the choice makes no measurable difference.
+	establishedWaits = 1000
 )
 
 // Streak says how regularly a session's requests have found an answer. Each reply from a node makes the
@@ -46,6 +49,15 @@ func (r *Read) Patience(s Streak, now time.Time) time.Duration {
 		return share
 	}
 	return 0
+}
+
+// CostsLessThanProof reports whether the request needs a poll of the primary that would take about as long as
+// running it there. That is the better choice if no other read shares the poll. It counts the request as a wait.
+func (r *Read) CostsLessThanProof() bool {
+	if r.lacks != positions || r.InBlock || r.found.leastCost() >= slowRead || r.cache.config.AdmitAll {
+		return false
+	}
+	return r.usage.waits.Load() >= establishedWaits || r.usage.waits.Add(1) >= establishedWaits
 }
 
 // NoteWait records how long the request has waited, and with which outcome.

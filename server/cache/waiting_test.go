@@ -57,3 +57,21 @@ func TestLossByWaiting(t *testing.T) {
 		}
 	}
 }
+
+// TestCostsLessThanProof checks that only frequent, quick reads outside a block pass up their answer.
+func TestCostsLessThanProof(t *testing.T) {
+	for _, c := range []struct {
+		cost    time.Duration
+		lacks   proof
+		inBlock bool
+		want    bool
+	}{{slowRead / 10, positions, false, true}, {slowRead, positions, false, false}, {slowRead / 10, decoding, false, false}, {slowRead / 10, positions, true, false}} {
+		r := readThatFound(c.cost)
+		r.lacks, r.InBlock = c.lacks, c.inBlock
+		for i := 1; i <= establishedWaits; i++ {
+			if got := r.CostsLessThanProof(); got != (c.want && i == establishedWaits) {
+				t.Fatalf("%+v: %v at wait %d", c, got, i)
+			}
+		}
+	}
+}
