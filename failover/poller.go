@@ -104,6 +104,8 @@ type poller struct {
 	flushed    cluster.LSN // flushed is a primary's flush position at the last poll.
 	tail       cluster.WALTail
 	databases  databaseList
+
+	blockSize, segmentSize int64 // These sizes of the WAL are read together with timeline.
 }
 
 func (p *poller) run(ctx context.Context) {
@@ -220,6 +222,7 @@ func (p *poller) queryPosition(ctx context.Context, now *cluster.Snapshot, s *cl
 	errs[2] = p.databases.update(ctx, p.kept.Conn, fingerprint)
 	s.Databases = p.databases.list
 	s.LSN, errs[0] = cluster.ParseLSN(inserted)
+	s.LSN = recordEnd(s.LSN, p.blockSize, p.segmentSize)
 	p.flushed, errs[1] = cluster.ParseLSN(flushed)
 	return errors.Join(errs[:]...)
 }
@@ -293,6 +296,9 @@ func (p *poller) ensureConn(ctx context.Context, n *cluster.NodeState, isPrimary
 	}
 	if recovering {
 		return errInRecovery
+	}
+	if err := p.kept.Conn.QueryRow(ctx, sql.WALSizes).Scan(&p.blockSize, &p.segmentSize); err != nil {
+		return err
 	}
 	p.timeline = cluster.Timeline(timeline)
 	return nil
