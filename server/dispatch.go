@@ -59,30 +59,72 @@ func (u *exchange) dispatchFrame() (bool, error) {
 	if u.progress.awaitingReplies = !u.pipeline.AwaitingCopyData() && u.pipeline.HasMidBatchQuery() || u.blockedByCopy(typ); u.progress.awaitingReplies {
 		return false, nil
 	}
-	s := u.session
-	if s.server != nil && u.pipeline.Skipping() && typ != wire.Sync {
+	if u.session.server != nil && u.pipeline.Skipping() && typ != wire.Sync {
 		return u.dropFrame(size), nil // The server would ignore this frame.
 	}
+	moved, err := u.answerOrForward(typ, size)
+	if err == errAnswered {
+		return true, nil
+	}
+	return moved, err
+}
+
+// answerOrForward lists, in order, everything that may answer the next frame or its batch without a server. If
+// nothing does, it gets a server connection and encodes the frame. It returns false if the frame has to wait, and
+// errAnswered if a step has answered or failed the whole batch.
+func (u *exchange) answerOrForward(typ byte, size int) (bool, error) {
+	s := u.session
+	// 1. What is left of a failed batch or a lost transaction, and a Sync that ends local answers.
 	if s.server == nil {
 		u.output.MoveScannedToLocal() // Local replies must follow what the server has already sent.
 		if done, handled := u.handleWithoutServer(typ, size); handled {
 			return done, nil
 		}
 	}
+	// 2. A local statement, such as EXPLAIN ROUTE.
 	if done, handled := u.handleLocalFrame(typ, size); handled {
 		return done, nil
 	}
+	// 3. The shortcut for Close.
 	if s.server == nil && size <= len(u.input.Pending()) &&
 		u.answerLocally(shortcutRequest{stage: onArrival, typ: typ, body: u.input.Pending()[wire.HeaderLen:size]}) {
 		return true, nil
 	}
+	// 4. A rule that blocks or limits a statement.
 	if u.rules != nil {
 		if admitted, err := u.admitBatch(typ); !admitted || err != nil {
-			return err == errAnswered, ignoreAnswered(err)
+			return false, err
 		}
 	}
-	if ready, err := u.ensureServer(); !ready || err != nil {
-		return err == errAnswered, ignoreAnswered(err)
+	// The remaining steps need the whole batch, and a session that has received all earlier replies.
+	where, need, err := u.examineBatch()
+	switch {
+	case err != nil, where == placementWaits:
+		return false, err
+	case where == placementKept:
+		return u.encodeFrame(typ, size)
+	// 5. The shortcuts for BEGIN, for the end of a block that no server has open, and for DEALLOCATE.
+	case u.answerLocally(shortcutRequest{stage: onBatchScanned}):
+		return false, errAnswered
+	case s.Tx.Movable() && !u.output.Flushed():
+		return false, nil // A standby may refuse the batch, and a retry is possible only if earlier output has been flushed.
+	// 6. The refusal of a transaction block in pool mode statement.
+	case s.server == nil && u.opensForbiddenBlock():
+		return false, u.failBatch(pgerr.TransactionBlock())
+	// 7. The result cache.
+	case s.cluster.cache != nil && (s.server == nil || !u.ahead.batch.onlyEndsBlock()):
+		if err := u.answerFromCache(need); err != nil {
+			return false, err
+		}
+	}
+	// 8. The shortcut for a known Parse, which leaseServer takes only if it would have to queue.
+	if s.server == nil {
+		err = u.leaseServer(need)
+	} else {
+		err = u.continueMovableBlock(need)
+	}
+	if err != nil {
+		return false, err
 	}
 	return u.encodeFrame(typ, size)
 }

@@ -5,21 +5,38 @@ import (
 
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
-// ensureServer makes sure that the session has a server connection that suits the next batch. It
-// returns false while it must wait for more of the batch or for the replies to earlier batches. The
-// error is errAnswered if the batch was answered without a server connection.
-func (u *exchange) ensureServer() (bool, error) {
+// placement says how far the server connection for the next batch is decided.
+type placement uint8
+
+const (
+	// placementWaits means that more of the batch must arrive, or the replies to earlier batches.
+	placementWaits placement = iota
+	placementKept            // The batch goes to the session's current server connection.
+	// placementOpen means that the batch is scanned and no reply is outstanding. pgherd may answer the batch itself.
+	placementOpen
+)
+
+// keptIf returns placementKept if the batch is ready to be sent, and otherwise placementWaits.
+func keptIf(ready bool) placement {
+	if ready {
+		return placementKept
+	}
+	return placementWaits
+}
+
+// examineBatch finds out whether the next batch is bound to the session's server connection. For placementOpen, it
+// also returns the kind of node that the batch needs.
+func (u *exchange) examineBatch() (placement, routing.Need, error) {
 	s := u.session
 	switch {
 	case u.pipeline.AwaitingCopyData(): // The next message is COPY data or ends the COPY.
-		return true, nil
+		return placementKept, 0, nil
 	case u.pipeline.BlocksNextBatch(), u.mustAwaitBatch(), u.blockChange.Begin != nil && u.pipeline.AtBoundary(), u.standbyBlockEnding():
-		return false, nil // The outcome of the outstanding batches decides where the next one may run.
+		return placementWaits, 0, nil // The outcome of the outstanding batches decides where the next one may run.
 	case u.blockMayMove():
-		return u.continueMovableBlock()
+		return u.examineInMovableBlock()
 	case u.keepsCurrentServer():
 		if !u.progress.sequenceDeadline.IsZero() && u.pipeline.Idle() {
 			u.beginRequest() // The exchange has stayed open since the previous request.
@@ -28,22 +45,23 @@ func (u *exchange) ensureServer() (bool, error) {
 		if u.pipeline.AtBoundary() && !u.pipeline.Empty() {
 			u.disableRetry() // At most one batch can be retried.
 		}
-		return u.prepareKeptServer()
+		ready, err := u.prepareKeptServer()
+		return keptIf(ready), 0, err
 	case s.server != nil && u.ahead.batch.unnamed == unnamedInherited:
-		return false, nil // The next batch may replace the unnamed statement that a retry of this batch would need.
+		return placementWaits, 0, nil // The next batch may replace the unnamed statement that a retry of this batch would need.
 	}
 	need, ok, err := u.scanBatch()
 	if !ok || err != nil {
-		return false, err
+		return placementWaits, 0, err
 	}
 	if s.PrimaryOnly() {
 		need = routing.Write
 	}
 	need = u.applyFallback(need)
 	if s.server != nil {
-		return u.canPipelineOnStandby(need), nil
+		return keptIf(u.canPipelineOnStandby(need)), 0, nil
 	}
-	return u.placeBatch(need)
+	return placementOpen, need, nil
 }
 
 // keepsCurrentServer reports whether the next batch uses the session's current server connection
@@ -59,26 +77,6 @@ func (u *exchange) keepsCurrentServer() bool {
 func (u *exchange) canPipelineOnStandby(need routing.Need) bool {
 	return need == routing.Read && u.leasing.route.Reason != routing.TablesUnchanged && u.ahead.batch.begin == nil && u.ahead.batch.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes &&
 		u.standbyIsFresh()
-}
-
-// placeBatch leases a server connection for the scanned batch, unless pgherd can answer the batch
-// itself.
-func (u *exchange) placeBatch(need routing.Need) (bool, error) {
-	switch {
-	case u.answerLocally(shortcutRequest{stage: onBatchScanned}):
-		return true, errAnswered
-	case u.session.Tx.Movable() && !u.output.Flushed():
-		// A standby may refuse the batch, and a retry is possible only if earlier output has been
-		// flushed.
-		return false, nil
-	case u.opensForbiddenBlock():
-		return true, u.failBatch(pgerr.TransactionBlock())
-	case u.session.cluster.cache != nil:
-		if err := u.answerFromCache(need); err != nil {
-			return true, err
-		}
-	}
-	return true, u.leaseServer(need)
 }
 
 // leaseServer gets a server connection that suits the batch. It may wait in the pool's queue, for a

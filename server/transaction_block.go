@@ -91,40 +91,37 @@ func (u *exchange) standbyBlockEnding() bool {
 	return s.server != nil && s.Tx.Status() != wire.TxIdle && u.pipeline.AtBoundary() && !u.onPrimary() && u.pipeline.AnyUnanswered((*state.Effects).Ends)
 }
 
-// continueMovableBlock chooses the server connection for the next batch of a transaction block that has
-// only read so far. A standby runs one batch at a time, because it may still refuse the batch. Only the
-// COMMIT or ROLLBACK may be pipelined behind it.
-func (u *exchange) continueMovableBlock() (bool, error) {
+// examineInMovableBlock is examineBatch for a transaction block that has a server connection and has only read so
+// far. A standby runs one batch at a time, because it may still refuse the batch. Only the COMMIT or ROLLBACK may be
+// pipelined behind it.
+func (u *exchange) examineInMovableBlock() (placement, routing.Need, error) {
 	need, ok, err := u.scanBatch()
 	if !ok || err != nil {
-		return false, err
+		return placementWaits, 0, err
 	}
 	ends := u.ahead.batch.onlyEndsBlock()
 	switch waits := !u.pipeline.Empty() || !u.output.Flushed(); {
 	case waits && !ends && u.onPrimary():
 		u.blockChange.BindsServer = true
 		u.disableRetry()
-		return true, nil
+		return placementKept, 0, nil
 	case waits:
-		return ends, nil
+		return keptIf(ends), 0, nil
 	}
 	u.disableRetry()
-	if u.answerLocally(shortcutRequest{stage: onBatchScanned}) {
-		return true, errAnswered
-	}
-	if u.session.cluster.cache != nil && !ends {
-		if err := u.answerFromCache(need); err != nil {
-			return true, err
-		}
-	}
-	if ends || u.onPrimary() || need == routing.Read && u.canStayOnStandby() && !u.session.reachesOldDatabase() {
+	return placementOpen, need, nil
+}
+
+// continueMovableBlock keeps the server connection of such a block for the scanned batch, or leases another.
+func (u *exchange) continueMovableBlock(need routing.Need) error {
+	if u.ahead.batch.onlyEndsBlock() || u.onPrimary() || need == routing.Read && u.canStayOnStandby() && !u.session.reachesOldDatabase() {
 		u.markInputFresh()
 		u.noteBlockTie(need)
 		u.retry = u.retryModeFor(need)
-		return true, nil
+		return nil
 	}
 	u.leaveStandby()
-	return true, u.leaseServer(need)
+	return u.leaseServer(need)
 }
 
 // onPrimary reports whether the session's server connection goes to the primary, which can run any
