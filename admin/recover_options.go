@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 )
@@ -81,7 +83,7 @@ func (r *recoverArgs) setSource(value token) error {
 const minCopyRate, maxCopyRate config.Size = 32 << 10, 1 << 30
 
 func (r *recoverArgs) setMaxRate(value token) (err error) {
-	r.options.MaxRate, err = config.ParseSize(value.literal())
+	r.options.MaxRate, err = sections.ParseSize(value.literal())
 	if err != nil || r.options.MaxRate < minCopyRate || r.options.MaxRate > maxCopyRate {
 		return value.invalid("max_rate must be a size per second from %s to %s, such as '50MB', not %s", minCopyRate, maxCopyRate, value.text)
 	}

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/cmd/internal/app/authfiles"
@@ -136,10 +138,10 @@ func (f *receivewalFlags) validate() (end cluster.LSN, err error) {
 			return end, fmt.Errorf("--endpos: %w", err)
 		}
 	}
-	if f.wal.KeepSize, err = config.ParseSize(f.keep); err != nil {
+	if f.wal.KeepSize, err = sections.ParseSize(f.keep); err != nil {
 		return end, fmt.Errorf("invalid --keep-size %q: expected a size such as 16GB: %w", f.keep, err)
 	}
-	if f.wal.MaxSlotKeepSize, err = config.ParseSize(f.keepForSlots); err != nil {
+	if f.wal.MaxSlotKeepSize, err = sections.ParseSize(f.keepForSlots); err != nil {
 		return end, fmt.Errorf("invalid --max-slot-keep-size %q: expected a size such as 16GB: %w", f.keepForSlots, err)
 	}
 	return end, nil

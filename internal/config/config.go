@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/password"
 )
 
@@ -109,6 +111,14 @@ type Recovery struct {
 	ClientIdleLimit int `yaml:"client_idle_limit_in_recovery"`
 }
 
+// Defaults returns a configuration with the defaults that do not depend on other keys. It has no nodes, and is
+// not valid as it is.
+func Defaults() *Config {
+	c := new(Config)
+	c.setDefaults()
+	return c
+}
+
 // setDefaults fills in every default that does not depend on other keys. For most
 // enums the zero value is the default.
 func (c *Config) setDefaults() {
@@ -147,32 +157,16 @@ func (c *Config) setDefaults() {
 		TCP: TCP{KeepAlive: true},
 		Routing: Routing{CatchupWait: 10 * time.Millisecond, DeferBegin: true, LoadBalanceMode: true, AllowSQLComments: true, CheckUnloggedTable: true,
 			ReadOnlyFunctions: []string{}, WriteFunctions: []string{}, PrimaryQueries: []string{}, RelcacheExpire: 5 * time.Minute},
-		Peers:    []string{},
-		StateDir: "/var/lib/pgherd",
-		Fleet:    Fleet{Lease: 2 * time.Second},
-		PCP:      PCP{Listen: []string{}},
-		WAL:      WAL{Name: "pgherd_wal", Users: []string{}},
-		Log:      Log{MinDuration: Never},
-		Console:  Console{Database: "pgpool", AdminUsers: []string{}, StatsUsers: []string{}},
-		HealthCheck: HealthCheck{
-			Period:     500 * time.Millisecond,
-			Timeout:    2 * time.Second,
-			MaxRetries: 2,
-			RetryDelay: 100 * time.Millisecond,
-		},
-		Failover: Failover{
-			Auto:               true,
-			Timeout:            60 * time.Second,
-			SwitchoverTimeout:  30 * time.Second,
-			CatchupTimeout:     10 * time.Second,
-			StallTimeout:       20 * time.Second,
-			RestartGrace:       15 * time.Second,
-			MaximumLag:         1 << 20,
-			AutoFailback:       true,
-			DetachFalsePrimary: true,
-			CommandTimeout:     60 * time.Second,
-		},
-		Recovery: Recovery{Timeout: 90 * time.Second, Database: "postgres", Password: NewSecret("")},
+		Peers:       []string{},
+		StateDir:    "/var/lib/pgherd",
+		Fleet:       Fleet{Lease: 2 * time.Second},
+		PCP:         PCP{Listen: []string{}},
+		WAL:         WAL{Name: "pgherd_wal", Users: []string{}},
+		Log:         Log{MinDuration: Never},
+		Console:     Console{Database: "pgpool", AdminUsers: []string{}, StatsUsers: []string{}},
+		HealthCheck: sections.DefaultHealthCheck(),
+		Failover:    sections.DefaultFailover(),
+		Recovery:    Recovery{Timeout: 90 * time.Second, Database: "postgres", Password: NewSecret("")},
 	}
 }
 

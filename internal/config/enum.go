@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// enum is implemented by enumerated settings. choices returns the names of the values, in numeric
+// enum is implemented by enumerated settings. Choices returns the names of the values, in numeric
 // order. Unless setDefaults sets another value, the zero value is the default.
 type enum interface {
-	choices() []string
+	Choices() []string
 }
 
 // Consistency is how fresh a read must be.
@@ -20,14 +20,14 @@ const (
 	ConsistencyEventual                    // A read may run on any standby within the delay limit.
 )
 
-func (Consistency) choices() []string { return []string{"session", "global", "eventual"} }
+func (Consistency) Choices() []string { return []string{"session", "global", "eventual"} }
 
 // String returns the value as it is written in the file.
-func (c Consistency) String() string { return c.choices()[c] }
+func (c Consistency) String() string { return c.Choices()[c] }
 
 // ParseConsistency parses the name of a consistency level, ignoring case.
 func ParseConsistency(word string) (c Consistency, ok bool) {
-	i := slices.Index(c.choices(), strings.ToLower(strings.TrimSpace(word)))
+	i := slices.Index(c.Choices(), strings.ToLower(strings.TrimSpace(word)))
 	return Consistency(max(i, 0)), i >= 0
 }
 
@@ -40,10 +40,10 @@ const (
 	PoolStatement                   // The connection returns after each statement. Transaction blocks are rejected.
 )
 
-func (PoolMode) choices() []string { return []string{"transaction", "session", "statement"} }
+func (PoolMode) Choices() []string { return []string{"transaction", "session", "statement"} }
 
 // String returns the value as it is written in the file.
-func (m PoolMode) String() string { return m.choices()[m] }
+func (m PoolMode) String() string { return m.Choices()[m] }
 
 // AuthType is the method by which clients authenticate (PgBouncer's auth_type).
 type AuthType int
@@ -60,12 +60,12 @@ const (
 	AuthPassthrough                 // Clients send a clear-text password, which a login to a node verifies.
 )
 
-func (AuthType) choices() []string {
+func (AuthType) Choices() []string {
 	return []string{"scram-sha-256", "trust", "reject", "password", "md5", "cert", "peer", "hba", "passthrough"}
 }
 
 // String returns the value as it is written in the file.
-func (t AuthType) String() string { return t.choices()[t] }
+func (t AuthType) String() string { return t.Choices()[t] }
 
 // Access is how pgherd runs commands on a node's host.
 type Access int
@@ -77,10 +77,10 @@ const (
 	AccessSQL                 // pgherd calls the functions of the pgherd_recovery or pgpool_recovery extension.
 )
 
-func (Access) choices() []string { return []string{"none", "local", "ssh", "sql"} }
+func (Access) Choices() []string { return []string{"none", "local", "ssh", "sql"} }
 
 // String returns the value as it is written in the file.
-func (a Access) String() string { return a.choices()[a] }
+func (a Access) String() string { return a.Choices()[a] }
 
 // Flag controls how automatic failover treats a node (Pgpool-II's backend_flag).
 type Flag int
@@ -91,28 +91,12 @@ const (
 	AlwaysPrimary
 )
 
-func (Flag) choices() []string {
+func (Flag) Choices() []string {
 	return []string{"ALLOW_TO_FAILOVER", "DISALLOW_TO_FAILOVER", "ALWAYS_PRIMARY"}
 }
 
 // String returns the value as it is written in the file.
-func (f Flag) String() string { return f.choices()[f] }
-
-// AutoRecover is the most invasive method that pgherd may use to recover a node automatically. Each
-// level includes the levels before it.
-type AutoRecover int
-
-const (
-	AutoRecoverOff     AutoRecover = iota
-	AutoRecoverFollow              // pgherd may start the node as a standby.
-	AutoRecoverRewind              // pgherd may also rewind the changes that only this node has.
-	AutoRecoverRebuild             // pgherd may also rebuild the node from a copy of the primary.
-)
-
-func (AutoRecover) choices() []string { return []string{"off", "follow", "rewind", "rebuild"} }
-
-// String returns the value as it is written in the file.
-func (a AutoRecover) String() string { return a.choices()[a] }
+func (f Flag) String() string { return f.Choices()[f] }
 
 // IOMethod is how the event loops wait for their sockets. It is named after PostgreSQL's io_method.
 type IOMethod int
@@ -124,10 +108,10 @@ const (
 	IOEpoll
 )
 
-func (IOMethod) choices() []string { return []string{"auto", "io_uring", "epoll"} }
+func (IOMethod) Choices() []string { return []string{"auto", "io_uring", "epoll"} }
 
 // String returns the value as it is written in the file.
-func (m IOMethod) String() string { return m.choices()[m] }
+func (m IOMethod) String() string { return m.Choices()[m] }
 
 // LogLevel is the least severe level that is logged. The level names are those of hclog.
 type LogLevel int
@@ -140,10 +124,10 @@ const (
 	LogError
 )
 
-func (LogLevel) choices() []string { return []string{"info", "trace", "debug", "warn", "error"} }
+func (LogLevel) Choices() []string { return []string{"info", "trace", "debug", "warn", "error"} }
 
 // String returns the value as it is written in the file, which hclog.LevelFromString accepts.
-func (l LogLevel) String() string { return l.choices()[l] }
+func (l LogLevel) String() string { return l.Choices()[l] }
 
 // LogFormat is the format of log lines.
 type LogFormat int
@@ -153,7 +137,7 @@ const (
 	LogJSON
 )
 
-func (LogFormat) choices() []string { return []string{"text", "json"} }
+func (LogFormat) Choices() []string { return []string{"text", "json"} }
 
 // String returns the value as it is written in the file.
-func (f LogFormat) String() string { return f.choices()[f] }
+func (f LogFormat) String() string { return f.Choices()[f] }

@@ -109,8 +109,4 @@ func EquivalentKey(name string) (key string, known bool) {
 }
 
 // Default returns the default value of a key.
-func Default(key string) any {
-	var c Config
-	c.setDefaults()
-	return valueAt(&c, key)
-}
+func Default(key string) any { return valueAt(Defaults(), key) }

@@ -3,76 +3,27 @@ package config
 import (
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/config/sections"
 )
 
-// HealthCheck determines when a node is considered down (Pgpool-II's health_check_*).
-type HealthCheck struct {
-	Period     time.Duration `yaml:"period"`  // Period is the time between checks. It is positive.
-	Timeout    time.Duration `yaml:"timeout"` // Timeout limits one attempt. It is positive.
-	MaxRetries int           `yaml:"max_retries"`
-	RetryDelay time.Duration `yaml:"retry_delay"`
-}
-
-// FailoverBy says who performs failovers and switchovers.
-type FailoverBy int
+// These types and values are declared in package sections, so that failover/decide can use them.
+type (
+	HealthCheck = sections.HealthCheck
+	Failover    = sections.Failover
+	FailoverBy  = sections.FailoverBy
+	AutoRecover = sections.AutoRecover
+	Size        = sections.Size
+)
 
 const (
-	FailoverByPgherd FailoverBy = iota // pgherd manages the cluster.
-	FailoverByOthers                   // Another tool manages the cluster. pgherd follows it and changes no node.
+	AutoRecoverOff     = sections.AutoRecoverOff
+	AutoRecoverFollow  = sections.AutoRecoverFollow
+	AutoRecoverRewind  = sections.AutoRecoverRewind
+	AutoRecoverRebuild = sections.AutoRecoverRebuild
+	FailoverByPgherd   = sections.FailoverByPgherd
+	FailoverByOthers   = sections.FailoverByOthers
 )
-
-func (FailoverBy) choices() []string { return []string{"pgherd", "others"} }
-
-// String returns the value as it is written in the file.
-func (b FailoverBy) String() string { return b.choices()[b] }
-
-// Failover configures failovers and switchovers. All timeouts are positive.
-type Failover struct {
-	// By says who manages the cluster. With FailoverByOthers, Auto is ignored.
-	By FailoverBy `yaml:"by"`
-	// OnlyStandbys declares that the primary is not among the nodes, so that nothing waits for it.
-	OnlyStandbys bool `yaml:"only_standbys"`
-	// Auto enables promotion of a standby when the primary is down.
-	Auto              bool          `yaml:"auto"`
-	Timeout           time.Duration `yaml:"timeout"`            // Timeout limits an unplanned failover.
-	SwitchoverTimeout time.Duration `yaml:"switchover_timeout"` // SwitchoverTimeout limits a step of PROMOTE NODE.
-	// CatchupTimeout limits the wait for a standby to replay the WAL that it has received.
-	CatchupTimeout time.Duration `yaml:"catchup_timeout"`
-
-	// StallTimeout is how long a node that still responds may take to flush WAL.
-	StallTimeout time.Duration `yaml:"stall_timeout"`
-	// RestartGrace is how long a primary that was shut down, or is starting, has to come back before it
-	// is replaced.
-	RestartGrace time.Duration `yaml:"restart_grace"`
-	// MaximumLag is how much of the old primary's WAL a standby may be missing and still be promoted
-	// automatically.
-	MaximumLag Size `yaml:"maximum_lag"`
-	// Synchronous is the number of synchronous standbys that pgherd configures; 0 leaves the setting to
-	// the administrator.
-	Synchronous int `yaml:"synchronous"`
-	// SynchronousStrict makes commits wait while no standby is available, instead of continuing without one.
-	SynchronousStrict bool `yaml:"synchronous_strict"`
-
-	// AutoFailback attaches a standby that was down once it streams again.
-	AutoFailback bool `yaml:"auto_failback"`
-	// AutoFailbackInterval is the minimum time between a standby going down and being attached
-	// automatically.
-	AutoFailbackInterval time.Duration `yaml:"auto_failback_interval"`
-	// AutoRecover is the most invasive method that pgherd may use to recover a node automatically.
-	AutoRecover AutoRecover `yaml:"auto_recover"`
-
-	// DetachFalsePrimary marks a second node that is out of recovery as down, instead of only
-	// quarantining it.
-	DetachFalsePrimary bool `yaml:"detach_false_primary"`
-
-	// FailoverCommand, FailbackCommand and FollowPrimaryCommand are shell commands that may contain
-	// Pgpool-II's placeholders; "" means no command.
-	FailoverCommand      string `yaml:"failover_command"`
-	FailbackCommand      string `yaml:"failback_command"`
-	FollowPrimaryCommand string `yaml:"follow_primary_command"`
-	// CommandTimeout limits each of these commands. It is positive.
-	CommandTimeout time.Duration `yaml:"command_timeout"`
-}
 
 func (v validator) checkHealthCheck(h HealthCheck) {
 	checkMin(v, "health_check.period", h.Period, 10*time.Millisecond)

@@ -23,10 +23,10 @@ const (
 	PCP43
 )
 
-func (PCPVersion) choices() []string { return []string{"4.4", "4.3"} }
+func (PCPVersion) Choices() []string { return []string{"4.4", "4.3"} }
 
 // String returns the value as it is written in the file.
-func (v PCPVersion) String() string { return v.choices()[v] }
+func (v PCPVersion) String() string { return v.Choices()[v] }
 
 func (v validator) checkPCP(p PCP) {
 	for i, address := range p.Listen {

@@ -54,10 +54,10 @@ const (
 	PrimaryByWeight                     // The primary also gets a share by its weight, as in Pgpool-II.
 )
 
-func (PrimaryReads) choices() []string { return []string{"fallback", "weight"} }
+func (PrimaryReads) Choices() []string { return []string{"fallback", "weight"} }
 
 // String returns the value as it is written in the file.
-func (p PrimaryReads) String() string { return p.choices()[p] }
+func (p PrimaryReads) String() string { return p.Choices()[p] }
 
 // DisableOnWrite determines which reads go to the primary after a write. A transaction always sees its
 // own writes.
@@ -78,12 +78,12 @@ const (
 	DisableAdaptive
 )
 
-func (DisableOnWrite) choices() []string {
+func (DisableOnWrite) Choices() []string {
 	return []string{"transaction", "off", "trans_transaction", "always", "dml_adaptive"}
 }
 
 // String returns the value as it is written in the file.
-func (d DisableOnWrite) String() string { return d.choices()[d] }
+func (d DisableOnWrite) String() string { return d.Choices()[d] }
 
 func (v validator) checkRouting(r Routing, nodes int) {
 	checkMin(v, "routing.catchup_wait", r.CatchupWait, 0)

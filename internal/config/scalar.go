@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/config/sections"
 )
 
 // setScalar parses text as a value of v's type and stores it in v. It reports whether text was valid.
@@ -23,7 +25,7 @@ func setScalar(v reflect.Value, text string) bool {
 	case *Threshold:
 		return parseInto(p, text, parseThreshold)
 	case *Size:
-		return parseInto(p, text, ParseSize)
+		return parseInto(p, text, sections.ParseSize)
 	case *string:
 		*p = text
 		return true
@@ -36,7 +38,7 @@ func setScalar(v reflect.Value, text string) bool {
 	case *FileMode:
 		return parseInto(p, text, parseFileMode)
 	case enum:
-		return setEnum(v, p.choices(), text)
+		return setEnum(v, p.Choices(), text)
 	}
 	panic("config: no parser for " + v.Type().String())
 }
@@ -115,7 +117,7 @@ func expectedFormat(v reflect.Value) string {
 	case *FileMode:
 		return "octal permissions, such as 0770"
 	case enum:
-		return oneOf(p.choices())
+		return oneOf(p.Choices())
 	default:
 		return "a single value"
 	}

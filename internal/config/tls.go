@@ -42,10 +42,10 @@ const (
 	NegotiationDirect                         // The handshake starts immediately (PostgreSQL 17 and later).
 )
 
-func (SSLNegotiation) choices() []string { return []string{"postgres", "direct"} }
+func (SSLNegotiation) Choices() []string { return []string{"postgres", "direct"} }
 
 // String returns the value as it is written in the file.
-func (n SSLNegotiation) String() string { return n.choices()[n] }
+func (n SSLNegotiation) String() string { return n.Choices()[n] }
 
 // SSLMode is libpq's sslmode. The values are ordered from weakest to strictest.
 type SSLMode int
@@ -59,12 +59,12 @@ const (
 	SSLVerifyFull                // A node's certificate must also match its host name.
 )
 
-func (SSLMode) choices() []string {
+func (SSLMode) Choices() []string {
 	return []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}
 }
 
 // String returns the value as it is written in the file.
-func (m SSLMode) String() string { return m.choices()[m] }
+func (m SSLMode) String() string { return m.Choices()[m] }
 
 // TLSVersion is the minimum protocol version. The names are those of PostgreSQL's
 // ssl_min_protocol_version.
@@ -75,10 +75,10 @@ const (
 	TLS13
 )
 
-func (TLSVersion) choices() []string { return []string{"TLSv1.2", "TLSv1.3"} }
+func (TLSVersion) Choices() []string { return []string{"TLSv1.2", "TLSv1.3"} }
 
 // String returns the value as it is written in the file.
-func (v TLSVersion) String() string { return v.choices()[v] }
+func (v TLSVersion) String() string { return v.Choices()[v] }
 
 // FileMode is the permissions of a file, in octal (unix_socket_mode).
 type FileMode uint32

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/config/sections"
 )
 
 // convertPooling converts the limits of Pgpool-II's child processes, each of which serves one client.
@@ -67,7 +67,7 @@ func (p *pgpoolConverter) convertCache(enabled setting) {
 	if strings.Trim(total, "0123456789") == "" {
 		total += "B"
 	}
-	size, err := config.ParseSize(total)
+	size, err := sections.ParseSize(total)
 	if err != nil {
 		p.refuse("%s: memqcache_total_size: %v", enabled.location, err)
 		return

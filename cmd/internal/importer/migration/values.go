@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/config"
 )
 
@@ -126,7 +128,7 @@ func convertValue(defaultValue any, text string, unit time.Duration) (value any,
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 			return config.Size(n).String(), true
 		}
-		size, err := config.ParseSize(text)
+		size, err := sections.ParseSize(text)
 		return size.String(), err == nil
 	}
 	return text, true

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 )
@@ -149,7 +151,7 @@ func parseMaxLag(r *http.Request) (lag config.Size, limited bool, err error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
 		return config.Size(n), true, nil
 	}
-	if lag, err = config.ParseSize(text); err != nil {
+	if lag, err = sections.ParseSize(text); err != nil {
 		return 0, false, fmt.Errorf("invalid lag %q: expected a number of bytes, or a size such as 16MB", text)
 	}
 	return lag, true, nil
