@@ -104,7 +104,7 @@ func (u *exchange) lookUp() (cache.Outcome, error) {
 		patience = min(patience, 2*recheckInterval)
 	}
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
-	wait, now := leaseSearch{exchange: u, notified: true}, began
+	wait, now := batchWait{exchange: u}, began
 	defer u.stopWaiting()
 	for asked := time.Now(); outcome == cache.Unconfirmed && now.Sub(began) < patience; {
 		if s.cluster.topology.LastPrimarySample().Began.After(asked) { // Only an answered request is renewed.

@@ -55,7 +55,7 @@ func (u *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 	s := u.session
 	defer u.stopWaiting()
 	s.canceled, u.progress.yielded = false, true
-	wait, deadline := leaseSearch{exchange: u, notified: true}, time.Now().Add(departureTimeout)
+	wait, deadline := batchWait{exchange: u}, time.Now().Add(departureTimeout)
 	for _, database := range f.ExclusiveDatabases {
 		for !f.TerminatesSessions {
 			clients, err := s.otherClientsIn(u.task, database)

@@ -49,7 +49,7 @@ func (u *exchange) admitBatch(typ byte) (bool, error) {
 // batch. The session has no server connection. In session mode it takes no slot yet, because it may have to
 // wait for a connection until another client leaves.
 func (u *exchange) awaitAdmission() error {
-	wait := leaseSearch{exchange: u, notified: true} // The notice of query_wait_notify is about pools.
+	wait := batchWait{exchange: u}
 	defer u.stopWaiting()
 	for {
 		switch p := u.previewBatch(u.scannedFacts()); {
@@ -86,16 +86,16 @@ func (u *exchange) giveUpServerFor(p batchPreview) bool {
 }
 
 // awaitSlots takes a slot of each limit in turn, and waits if necessary.
-func (l *leaseSearch) awaitSlots(limits []*guard.Guard) error {
-	l.slots.Release()
+func (w *batchWait) awaitSlots(limits []*guard.Guard) error {
+	w.slots.Release()
 	for _, g := range limits {
-		if l.slots.Take(g, 1) {
+		if w.slots.Take(g, 1) {
 			continue
 		}
-		if !l.meter.Waiting() {
-			l.session.canceled = false // Any earlier cancel request was meant for a previous statement.
+		if !w.meter.Waiting() {
+			w.session.canceled = false // Any earlier cancel request was meant for a previous statement.
 		}
-		if err := l.awaitSlot(g); err != nil {
+		if err := w.awaitSlot(g); err != nil {
 			return err
 		}
 	}
@@ -103,25 +103,25 @@ func (l *leaseSearch) awaitSlots(limits []*guard.Guard) error {
 }
 
 // awaitSlot waits in the queue of a limit until the session has a slot.
-func (l *leaseSearch) awaitSlot(g *guard.Guard) error {
-	task, waiting := l.task, true
+func (w *batchWait) awaitSlot(g *guard.Guard) error {
+	task, waiting := w.task, true
 	defer func() { waiting = false }()
-	w := l.slots.Enqueue(g, func() {
+	place := w.slots.Enqueue(g, func() {
 		task.Loop().Post(func() {
 			if waiting {
 				task.Wake()
 			}
 		})
 	})
-	defer w.Leave()
-	for inTime := true; !w.Granted(); {
+	defer place.Leave()
+	for inTime := true; !place.Granted(); {
 		if !inTime {
 			e := g.TimeOut()
-			l.session.logError("query timed out waiting for its statement limit", e)
+			w.session.logError("query timed out waiting for its statement limit", e)
 			return e
 		}
-		inTime = l.await(l.waitDeadline())
-		if err := l.checkInterrupted(); err != nil {
+		inTime = w.await(w.waitDeadline())
+		if err := w.checkInterrupted(); err != nil {
 			return err
 		}
 	}

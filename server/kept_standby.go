@@ -85,7 +85,7 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 		return nil
 	}
 	node, topology := s.server.Node(), s.cluster.topology
-	wait := leaseSearch{exchange: u, notified: true} // The notice of query_wait_notify is about pools.
+	wait := batchWait{exchange: u}
 	defer u.stopWaiting()
 	u.ahead.routingInfo.sawEarlierWrites = false
 	for s.canceled = false; ; {

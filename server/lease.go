@@ -50,20 +50,16 @@ func (l *leaseSearch) acquireConfigured(configure func(*exchange) error) error {
 // leaseSearch is the state of a search for a server connection. The deadlines are set only when the
 // session first has to wait, so the fast path does not read the clock.
 type leaseSearch struct {
-	*exchange
+	batchWait
 	need             routing.Need
 	route            routing.Route // route is the latest routing decision.
-	deadline         time.Time     // deadline is when query_wait_timeout expires.
 	loginDeadline    time.Time     // loginDeadline is when client_login_timeout expires. It is zero after the login.
 	catchupDeadline  time.Time     // catchupDeadline ends the wait for a standby to catch up.
 	listenerDeadline time.Time     // listenerDeadline ends the wait for listening connections to reconnect.
-	notifyAt         time.Time     // notifyAt is when the client gets a notice that it is waiting.
-	notified         bool
-	losses           int  // losses counts the server connections that closed before they were used.
-	inQueue          bool // inQueue is set while the exchange's waiter is in a pool's queue.
+	losses           int           // losses counts the server connections that closed before they were used.
+	inQueue          bool          // inQueue is set while the exchange's waiter is in a pool's queue.
 
-	broadcasts uint64 // broadcasts is how many changes of the topology the search has examined.
-	change     nodeChange
+	change nodeChange
 }
 
 // findServer returns a server connection, and waits for one if necessary. The statistics count the
@@ -128,15 +124,6 @@ func (l *leaseSearch) awaitPrimaryVisibility() error {
 	return l.awaitTopology(l.waitDeadline(), pgerr.PrimaryVisibilityTimeout(shown.From))
 }
 
-// waitDeadline returns when query_wait_timeout expires, or the zero time if it is disabled. The first
-// call starts the timeout.
-func (l *leaseSearch) waitDeadline() time.Time {
-	if timeout := l.session.profile.QueryWaitTimeout; l.deadline.IsZero() && timeout > 0 {
-		l.deadline = l.task.Loop().Now().Add(timeout)
-	}
-	return l.deadline
-}
-
 // nodeDeadline returns until when the session waits while no node is available.
 func (l *leaseSearch) nodeDeadline() time.Time {
 	if !l.loginDeadline.IsZero() {
@@ -153,89 +140,6 @@ func (l *leaseSearch) mayAwaitCatchup() bool {
 		l.catchupDeadline = now.Add(l.session.config().CatchupWait)
 	}
 	return now.Before(l.catchupDeadline)
-}
-
-// awaitTopology waits for the cluster topology to change. If the deadline passes first, it returns
-// timeoutErr, which may be nil.
-func (l *leaseSearch) awaitTopology(deadline time.Time, timeoutErr *wire.Error) error {
-	l.broadcasts = l.session.cluster.changed.WatchSince(l.task, l.broadcasts)
-	inTime := l.await(deadline)
-	if err := l.checkInterrupted(); err != nil {
-		return err
-	}
-	if !inTime && timeoutErr != nil {
-		return timeoutErr
-	}
-	return nil
-}
-
-// await waits for a wake-up or the deadline, like Task.Wait. If the session is suspended, it also waits
-// for RESUME.
-func (l *leaseSearch) await(deadline time.Time) (inTime bool) {
-	l.task.Wait(l.beginWait(deadline))
-	return l.endWait(deadline)
-}
-
-// beginWait marks the session as waiting and returns the latest time to wake up: the deadline, or the
-// time for the query_wait_notify notice if that is earlier.
-func (l *leaseSearch) beginWait(deadline time.Time) time.Time {
-	if !l.meter.Waiting() {
-		l.meter.StartWaiting(l.session.group, l.session.now())
-		l.flushToClient() // Replies that are complete need not wait.
-	}
-	// No notice is sent during login.
-	if after := l.session.config().QueryWaitNotify; after > 0 && l.notifyAt.IsZero() && l.running {
-		l.notifyAt = l.task.Loop().Now().Add(after)
-	}
-	if l.notifiesBefore(deadline) {
-		return l.notifyAt
-	}
-	return deadline
-}
-
-func (l *leaseSearch) notifiesBefore(deadline time.Time) bool {
-	return !l.notified && !l.notifyAt.IsZero() && (deadline.IsZero() || !deadline.Before(l.notifyAt))
-}
-
-// endWait sends the query_wait_notify notice if it is due, and reports whether the wait ended before
-// the deadline.
-func (l *leaseSearch) endWait(deadline time.Time) (inTime bool) {
-	inTime = !l.task.Expired()
-	if !inTime && l.notifiesBefore(deadline) {
-		inTime, l.notified = true, true
-		if l.route.Reason == routing.NoPrimary {
-			l.output.AddNotice(pgerr.NoticeNoPrimary(l.session.cluster.topology.Current()))
-		} else {
-			l.output.AddNotice(pgerr.NoticeWaiting(l.session.Database, l.pinHolders()))
-		}
-		l.flushToClient()
-	}
-	l.awaitResume()
-	return inTime
-}
-
-// flushToClient writes buffered output to the client. After a write error it wakes the task, so that
-// checkInterrupted notices the disconnect.
-func (l *leaseSearch) flushToClient() {
-	if _, err := l.flush(); err != nil {
-		l.task.Wake()
-	}
-}
-
-// checkInterrupted returns an error if the wait must end because the query was canceled, the session is
-// being terminated, or the client has disconnected.
-func (l *leaseSearch) checkInterrupted() error {
-	s := l.session
-	switch {
-	case s.canceled:
-		s.canceled = false
-		return pgerr.Canceled()
-	case s.terminateErr != nil:
-		return s.terminateErr
-	case s.conn.HungUp():
-		return pgerr.ErrClientGone
-	}
-	return nil
 }
 
 // acquire takes a connection from a node's pool, or joins the pool's queue. After a wait it may return
@@ -333,6 +237,14 @@ func (l *leaseSearch) mustWaitForListeners() bool {
 		l.listenerDeadline = now.Add(notify.ReconnectTimeout)
 	}
 	return now.Before(l.listenerDeadline)
+}
+
+// waitNotice returns the notice of query_wait_notify.
+func (l *leaseSearch) waitNotice() *wire.Error {
+	if l.route.Reason == routing.NoPrimary {
+		return pgerr.NoticeNoPrimary(l.session.cluster.topology.Current())
+	}
+	return pgerr.NoticeWaiting(l.session.Database, l.pinHolders())
 }
 
 // pinHolders describes the pinned sessions of the pool that this session waits for, with their reasons.

@@ -318,7 +318,7 @@ func (l *login) checkSettings() (pool.Settings, error) {
 		l.exchange = nil
 		l.worker.releaseExchange(u)
 	}()
-	search := leaseSearch{exchange: u, need: routing.Write, loginDeadline: l.deadline}
+	search := leaseSearch{batchWait: batchWait{exchange: u}, need: routing.Write, loginDeadline: l.deadline}
 	if l.cluster.topology.Current().Primary == cluster.NoNode && !l.InSessionMode() {
 		search.need = routing.Read
 	}

@@ -85,7 +85,7 @@ func (u *exchange) leaseServer(need routing.Need) error {
 	s := u.session
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
 	u.fallback.toPrimary = false
-	u.leasing = leaseSearch{exchange: u, need: need}
+	u.leasing = leaseSearch{batchWait: batchWait{exchange: u, notifies: true}, need: need}
 	u.markInputFresh()
 	return u.continueLease()
 }

@@ -138,7 +138,7 @@ func (u *exchange) canStayOnStandby() bool {
 	if s.route.Consistency != config.ConsistencyGlobal && u.ahead.routingInfo.hint.Target == config.TargetAny {
 		return s.cluster.cache == nil || s.cluster.topology.Position(s.server.Node()).Load().LSN >= s.route.Token.LSN
 	}
-	l := leaseSearch{exchange: u, need: routing.Read}
+	l := leaseSearch{batchWait: batchWait{exchange: u}, need: routing.Read}
 	return l.decideRoute().Node == s.server.Node()
 }
 
