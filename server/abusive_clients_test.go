@@ -21,7 +21,7 @@ import (
 func TestStalledLogins(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, n *int) {
-		s.Auth, s.MaxClients, s.LoginTimeout, *n = config.AuthScramSHA256, 4, 20*time.Second, 2
+		s.Auth, s.Pool.MaxClients, s.Pool.ClientLoginTimeout, *n = config.AuthScramSHA256, 4, 20*time.Second, 2
 	})
 	var clients []*rawClient
 	for i := range 3 * admit.MinLoginLimit {
@@ -56,7 +56,7 @@ func TestLoginStorm(t *testing.T) {
 	t.Parallel()
 	const maxClients = 10
 	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, n *int) {
-		s.Auth, s.AllowPlainPassword, s.MaxClients, *n = config.AuthPassword, true, maxClients, 2
+		s.Auth, s.AllowPlainPassword, s.Pool.MaxClients, *n = config.AuthPassword, true, maxClients, 2
 	})
 	var clients []*rawClient
 	for range 3 * admit.MinLoginLimit {

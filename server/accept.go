@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io/fs"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -12,12 +13,12 @@ import (
 // Listen binds an address of the form host:port, or directory:port for a Unix-domain socket. For common
 // failures, such as a port that is in use, the error suggests a fix.
 func (s *Server) Listen(address string) error {
-	return s.sockets.Listen(address, false, s.config().TCP, s.config().SocketMode)
+	return s.sockets.Listen(address, false, reactor.TCP(s.config().TCP), fs.FileMode(s.config().SocketMode))
 }
 
 // ListenProxied is like Listen, for connections that use the PROXY protocol.
 func (s *Server) ListenProxied(address string) error {
-	return s.sockets.Listen(address, true, s.config().TCP, s.config().SocketMode)
+	return s.sockets.Listen(address, true, reactor.TCP(s.config().TCP), fs.FileMode(s.config().SocketMode))
 }
 
 // Addresses returns the bound addresses, with the actual port where 0 was requested. It may be called

@@ -33,7 +33,7 @@ func TestRelayAllocates(t *testing.T) {
 		{"simple, with a standby", config.PoolTransaction, 1, nil, mQuery("select 1")},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t, c.standbys, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Mode = config.AuthTrust, c.mode })
+			r := newRig(t, c.standbys, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Pool.Mode = config.AuthTrust, c.mode })
 			client := r.raw()
 			if c.setup != nil {
 				client.send(c.setup)
@@ -54,10 +54,8 @@ func TestTimeoutsAllocate(t *testing.T) {
 	minute := time.Minute
 	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) {
 		s.Auth = config.AuthTrust
-		s.Profile = func(string, string) Profile {
-			// The shortest timeout sets the interval of the sweeps. It cannot expire outside a transaction.
-			return Profile{QueryTimeout: minute, TransactionTimeout: minute, IdleTransactionTimeout: time.Second, ClientIdleTimeout: minute}
-		}
+		// The shortest timeout sets the interval of the sweeps. It cannot expire outside a transaction.
+		s.setProfile(Profile{QueryTimeout: minute, TransactionTimeout: minute, IdleTransactionTimeout: time.Second, ClientIdleTimeout: minute})
 	})
 	if n := mallocs(r.raw(), mQuery("select 1"), 5000); n > 0.1 {
 		t.Errorf("%.2f allocations per round", n)

@@ -93,7 +93,7 @@ func (u *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
 // transaction.
 func (u *exchange) isDeferrableBegin(f *sqlparse.Facts) bool {
 	s := u.session
-	return f != nil && f.Kind == sqlparse.Begin && f.Tag != "" && s.Tx.Status() == wire.TxIdle && u.ahead.batch.firstStatement == nil && s.config().DeferBegin &&
+	return f != nil && f.Kind == sqlparse.Begin && f.Tag != "" && s.Tx.Status() == wire.TxIdle && u.ahead.batch.firstStatement == nil && s.config().Routing.DeferBegin &&
 		!s.InSessionMode() && !s.inStatementMode()
 }
 

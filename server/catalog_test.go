@@ -226,10 +226,10 @@ func TestCatalogExpires(t *testing.T) {
 	if n := reader.calls.Load() - before; n != 0 {
 		t.Errorf("read %d more times", n)
 	}
-	r.reconfigure(func(c *rigConfig) { c.RelcacheExpire = 10 * time.Millisecond })
+	r.reconfigure(func(c *rigConfig) { c.Routing.RelcacheExpire = 10 * time.Millisecond })
 	r.execAll(c, "create sequence s")
 	pgtest.Await(t, 20*time.Second, "three more reads", func() bool { r.ranOnStandby(c, query); return reader.calls.Load() >= before+3 })
-	r.reconfigure(func(c *rigConfig) { c.RelcacheExpire = time.Minute }) // A statement may take longer than 10 ms.
+	r.reconfigure(func(c *rigConfig) { c.Routing.RelcacheExpire = time.Minute }) // A statement may take longer than 10 ms.
 	reader.fails.Store(true)
 	await(t, func() bool {
 		r.execAll(c, "drop sequence s", "create sequence s")

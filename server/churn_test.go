@@ -47,7 +47,7 @@ func TestChurn(t *testing.T) {
 	const size = 10
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) {
 		// MaxClients leaves room for clients that are still being disconnected.
-		s.Auth, s.MaxClients, p.Size, *n = config.AuthTrust, 3*churnClients(), size, 2
+		s.Auth, s.Pool.MaxClients, p.Size, *n = config.AuthTrust, 3*churnClients(), size, 2
 	})
 	r.cluster.Exec(0, "create table t (a text)")
 	mustExec(t, r.connect(), "select 1")

@@ -14,7 +14,7 @@ import (
 // exceed it.
 func (r *rig) switchProfile(p Profile) {
 	r.Helper()
-	r.reconfigure(func(c *rigConfig) { c.Profile = func(string, string) Profile { return p } })
+	r.reconfigure(func(c *rigConfig) { c.setProfile(p) })
 	r.syncLoops()
 }
 
@@ -23,7 +23,7 @@ func (r *rig) switchProfile(p Profile) {
 func TestClientErrorsAreLogged(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.MaxClients, p.Size = config.AuthTrust, 2, 1
+		s.Auth, s.Pool.MaxClients, p.Size = config.AuthTrust, 2, 1
 	})
 	holds, waits := r.raw(), r.raw()
 	refused := r.dialRaw()

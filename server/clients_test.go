@@ -20,7 +20,7 @@ func TestPythonClients(t *testing.T) {
 	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"session": config.PoolSession, "transaction": config.PoolTransaction} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) { s.Mode, p.Size, *n = mode, 3, 2 })
+			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) { s.Pool.Mode, p.Size, *n = mode, 3, 2 })
 			for _, script := range []string{"psycopg2_client.py", "psycopg_client.py"} {
 				ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 				defer stop()

@@ -45,9 +45,9 @@ func (s *Server) newCluster(topology *cluster.Topology, pools *pool.Pools) *pgCl
 	c.listeners = notify.NewHub(s.group.Loops(), topology, c.changed, pools)
 	c.catalogs = catalog.NewCache(func() (catalog.Reader, time.Duration) {
 		config := s.config()
-		return config.Catalogs, config.RelcacheExpire
+		return config.Catalogs, config.Routing.RelcacheExpire
 	}, s.log)
-	if config := s.config().Cache; config.Size > 0 || config.ByTable {
+	if config := s.config().ResultCache; config.Size > 0 || config.ByTable {
 		c.cache = cache.New(config, cache.Deps{Topology: topology, Pools: pools, Loop: s.group.Next, Wake: c.changed.Broadcast, Log: s.log.Named("cache")})
 	}
 	c.lastSnapshot.Store(topology.Current())

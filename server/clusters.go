@@ -2,7 +2,6 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/auth"
-	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/stats"
 )
@@ -29,10 +28,7 @@ func (a *admission) Cluster(name string) *Server {
 
 // serverFor returns the Server of the cluster that has a database.
 func (a *admission) serverFor(c *Config, database string) (*Server, *wire.Error) {
-	name, open := config.DefaultCluster, true
-	if c.ClusterOf != nil {
-		name, open = c.ClusterOf(database)
-	}
+	name, open := c.ClusterOf(database)
 	s := a.Cluster(name)
 	switch {
 	case !open:

@@ -39,7 +39,7 @@ var consoleParameters = map[string]string{
 // isConsoleAdmin reports whether the login names an administrator and the console. Such a login is
 // exempt from max_clients. The user has not necessarily authenticated yet.
 func (l *login) isConsoleAdmin() bool {
-	return l.console && slices.Contains(l.config().Admins, l.User)
+	return l.console && slices.Contains(l.config().Console.AdminUsers, l.User)
 }
 
 // detachToConsole moves a logged-in client from the event loop to a goroutine that runs the console.
@@ -52,7 +52,7 @@ func (s *session) detachToConsole(cancels <-chan struct{}) {
 		return
 	}
 	loop := s.worker.loop
-	isAdmin := slices.Contains(w.config().Admins, s.User)
+	isAdmin := slices.Contains(w.config().Console.AdminUsers, s.User)
 	if isAdmin {
 		w.consoles.adminConsoles.Add(1)
 	}

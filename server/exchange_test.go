@@ -240,7 +240,9 @@ func TestStatementsFollowTheirClient(t *testing.T) {
 // errors and with more statements than the limit allows.
 func TestStatementsBeyondTheLimit(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 3 })
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) {
+		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 3
+	})
 	clients := []*rawClient{r.raw(), r.raw()}
 	for i := range 60 {
 		c := clients[i%2]

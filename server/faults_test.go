@@ -314,7 +314,7 @@ func TestBackendTerminated(t *testing.T) {
 func TestSessionMode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Auth, s.Mode, p.Size, *n = config.AuthTrust, config.PoolSession, 1, 2
+		s.Auth, s.Pool.Mode, p.Size, *n = config.AuthTrust, config.PoolSession, 1, 2
 	})
 	c := r.raw()
 	c.do("create temp table mine ()", "C:CREATE_TABLE Z:I")

@@ -16,7 +16,7 @@ import (
 func TestReadLeavesFullPool(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 2, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.CatchupWait, p.Size = config.AuthTrust, testTimeout, 1
+		s.Auth, s.Routing.CatchupWait, p.Size = config.AuthTrust, testTimeout, 1
 	})
 	reader := r.connect()
 	r.awaitReadOn(reader, "/*pgherd: node=1*/ select", 1)

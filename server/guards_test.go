@@ -1,6 +1,7 @@
 package server
 
 import (
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -124,13 +125,8 @@ func (r guardRig) awaitClients(state report.ClientState, n int) {
 // could exceed it.
 func (r guardRig) hastyClient() *rawClient {
 	c, next := r.rawAs("hasty"), *r.server.config()
-	others := next.Profile
-	next.Profile = func(database, user string) Profile {
-		if user == "hasty" {
-			return Profile{QueryWaitTimeout: 20 * time.Millisecond}
-		}
-		return others(database, user)
-	}
+	next.Users = maps.Clone(next.Users)
+	next.Users["hasty"] = config.User{Override: config.Override{QueryWaitTimeout: new(20 * time.Millisecond)}}
 	r.server.Configure(next)
 	r.syncLoops()
 	return c
@@ -153,9 +149,8 @@ func TestLimitStatement(t *testing.T) {
 	base := newRig(t, 0, func(s *rigConfig, c *pool.Config, loops *int) {
 		s.Auth, c.Size, *loops = config.AuthTrust, 3, 2
 		c.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 3} }
-		s.Profile = func(_, user string) Profile {
-			return map[string]Profile{"plain": {Mode: config.PoolSession}}[user]
-		}
+		s.Pool.QueryWaitTimeout = 0
+		s.Users = map[string]config.User{"plain": {Override: config.Override{PoolMode: new(config.PoolSession)}}}
 	})
 	gate, err := base.cluster.Connect(t.Context(), 0, "bench")
 	if err != nil {

@@ -64,6 +64,6 @@ func (r *rig) nodeAdmits(user string) bool {
 
 func (r *rig) setLoginTimeout(d time.Duration) {
 	c := *r.server.config()
-	c.LoginTimeout = d
+	c.Pool.ClientLoginTimeout = d
 	r.server.Configure(c)
 }

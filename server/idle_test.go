@@ -45,7 +45,7 @@ func dialDescriptor(t *testing.T, address string) fdConn {
 // TestIdleClients checks that an idle, logged-in client uses at most 1.5 KiB.
 func TestIdleClients(t *testing.T) {
 	const clients, maxBytes = 4000, 1536
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.MaxClients = clients + 10 })
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.MaxClients = clients + 10 })
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
 	var keys *wire.ClientKeys
 	derive := func(salt []byte, n int) (wire.ClientKeys, error) { // The keys are the same for all clients.

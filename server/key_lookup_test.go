@@ -19,7 +19,7 @@ import (
 // already run as a prepared statement.
 func keyLookupRig(t *testing.T) (*rig, *rawClient) {
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.ReuseLookups = config.AuthTrust, 1, time.Hour
+		s.Auth, p.Size, s.Pool.ReuseKeyLookups = config.AuthTrust, 1, time.Hour
 	})
 	r.cluster.Exec(0, "create table one (id int primary key, a int, name text unique, token uuid unique)")
 	r.cluster.Exec(0, "insert into one values (1, 1, 'it''s')")

@@ -137,7 +137,7 @@ func (l *leaseSearch) nodeDeadline() time.Time {
 func (l *leaseSearch) mayAwaitCatchup() bool {
 	now := time.Now()
 	if l.catchupDeadline.IsZero() {
-		l.catchupDeadline = now.Add(l.session.config().CatchupWait)
+		l.catchupDeadline = now.Add(l.session.config().Routing.CatchupWait)
 	}
 	return now.Before(l.catchupDeadline)
 }

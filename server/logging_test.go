@@ -15,7 +15,7 @@ import (
 func TestClientActivityIsLogged(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(c *rigConfig, _ *pool.Config, _ *int) {
-		c.Auth, c.AddHost = config.AuthTrust, true
+		c.Auth, c.Pool.AddHost = config.AuthTrust, true
 		c.Log = Log{Connections: true, Disconnections: true, Slow: true, Parameters: true}
 	})
 	c := r.dialRaw()

@@ -23,7 +23,7 @@ import (
 func (s *session) start(t *reactor.Task, proxied bool) {
 	s.conn.Attach(t)
 	w := s.worker
-	l := &login{session: s, task: t, proxied: proxied, deadline: time.Now().Add(w.config().loginTimeout())}
+	l := &login{session: s, task: t, proxied: proxied, deadline: time.Now().Add(w.config().Pool.ClientLoginTimeout)}
 	l.wait.Evict = l.evict
 	ready := false
 	defer func() {
@@ -93,8 +93,8 @@ func (l *login) run() (err error) {
 		return err
 	}
 	authentication.Redirect(l.worker.auth)
-	if int(l.worker.admission.authenticatedClients.Load()) >= l.config().MaxClients && !l.isConsoleAdmin() {
-		return pgerr.TooManyClients(l.config().MaxClients)
+	if int(l.worker.admission.authenticatedClients.Load()) >= l.config().Pool.MaxClients && !l.isConsoleAdmin() {
+		return pgerr.TooManyClients(l.config().Pool.MaxClients)
 	}
 	l.invalidateStaleSecret()
 	accepted, err := authentication.Authenticate(l.authRequest())
@@ -195,7 +195,7 @@ func (l *login) readStartupSettings() error {
 	if err != nil {
 		return err
 	}
-	if l.config().AddHost {
+	if l.config().Pool.AddHost {
 		name, _ := initial.Lookup("application_name")
 		initial = initial.With("application_name", startup.WithHost(name, l.peer()))
 	}
@@ -337,8 +337,8 @@ func (l *login) checkSettings() (pool.Settings, error) {
 func (l *login) countAuthenticated() error {
 	w := l.worker
 	l.authenticated = true
-	if n := w.admission.authenticatedClients.Add(1); int(n) > w.config().MaxClients && !l.isConsoleAdmin() {
-		return pgerr.TooManyClients(w.config().MaxClients)
+	if n := w.admission.authenticatedClients.Add(1); int(n) > w.config().Pool.MaxClients && !l.isConsoleAdmin() {
+		return pgerr.TooManyClients(w.config().Pool.MaxClients)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func TestClientBurst(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.MaxClients, p.Size, s.QueryWaitTimeout = config.AuthTrust, 2*size, 10, time.Minute
+		s.Auth, s.Pool.MaxClients, p.Size, s.Pool.QueryWaitTimeout = config.AuthTrust, 2*size, 10, time.Minute
 	})
 	mustExec(t, r.connect(), "select 1")
 	descriptors, memory := openFiles(t), memoryInUse()

@@ -58,7 +58,7 @@ func (c *rawClient) readNotifications() (all payloads, err error) {
 func TestThousandListeners(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, func(c *rigConfig, p *pool.Config, loops *int) {
-		c.Auth, c.MaxClients, p.Size, *loops = config.AuthTrust, 2*manyListeners, 10, 2
+		c.Auth, c.Pool.MaxClients, p.Size, *loops = config.AuthTrust, 2*manyListeners, 10, 2
 	})
 	received, failures := make([]payloads, manyListeners), make([]error, manyListeners)
 	var listeners sync.WaitGroup

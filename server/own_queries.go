@@ -62,7 +62,7 @@ const maxAttempts = 20
 // statement.
 func (u *exchange) execSQL(sql string) (err error) {
 	for range maxAttempts {
-		_, err = u.roundTrip(wire.AppendQuery(nil, sql), u.session.config().loginTimeout(), nil)
+		_, err = u.roundTrip(wire.AppendQuery(nil, sql), u.session.config().Pool.ClientLoginTimeout, nil)
 		var refused *wire.Error
 		if !errors.As(err, &refused) || refused.Code != "57014" {
 			break

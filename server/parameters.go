@@ -239,7 +239,7 @@ func (u *exchange) applyLoginSettings() error {
 	if !errors.As(err, &refused) || refused.cause.Code != "55P02" { // cant_change_runtime_param
 		return err
 	}
-	atLogin, failed := u.readColumn(wire.AppendQuery(nil, sql.LoginOnlyParameters), s.config().loginTimeout())
+	atLogin, failed := u.readColumn(wire.AppendQuery(nil, sql.LoginOnlyParameters), s.config().Pool.ClientLoginTimeout)
 	if failed != nil {
 		return failed
 	}

@@ -67,7 +67,7 @@ func newTrial(t *testing.T, on *pgtest.TestCluster, name string) *trial {
 	tr := &trial{name: name, reasons: readReasons(t, "testdata/pgx-"+name+".txt")}
 	mode := map[string]config.PoolMode{"session": config.PoolSession, "transaction": config.PoolTransaction}[name]
 	tr.rig = newRigOn(t, on, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Mode, p.Size, *n = mode, 60, 2
+		s.Pool.Mode, p.Size, *n = mode, 60, 2
 		s.Consistency = config.ConsistencyGlobal // database/sql reads and writes on different connections.
 	})
 	tr.rig.reconfigure(func(c *rigConfig) {

@@ -18,7 +18,7 @@ import (
 func TestPinnedSessionsLeaveRoom(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(c *rigConfig, p *pool.Config, _ *int) {
-		c.Auth, c.QueryWaitNotify = config.AuthTrust, 100*time.Millisecond
+		c.Auth, c.Pool.QueryWaitNotify = config.AuthTrust, 100*time.Millisecond
 		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, MaxPinned: 2} }
 	})
 	writer := r.connect()
@@ -29,7 +29,7 @@ func TestPinnedSessionsLeaveRoom(t *testing.T) {
 		r.raw("application_name", "worker").do(fmt.Sprintf("select pg_advisory_lock(%d)", i), "T D: C:SELECT_1 Z:I")
 	}
 	// The short timeout applies only now, because it also limits the wait for a new server connection.
-	r.reconfigure(func(c *rigConfig) { c.QueryWaitTimeout = time.Second })
+	r.reconfigure(func(c *rigConfig) { c.Pool.QueryWaitTimeout = time.Second })
 	r.syncLoops()
 	_, err := writer.Exec(t.Context(), "insert into t values (1)")
 	var pgErr *pgconn.PgError

@@ -67,7 +67,7 @@ func TestRandomNames(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-				s.Auth, s.Mode, p.Size, s.MaxPrepared, s.ReuseUnnamed, s.ReuseSimple = config.AuthTrust, c.mode, 2, 2, c.reuse, c.reuse
+				s.Auth, s.Pool.Mode, p.Size, s.Pool.MaxPreparedStatements, s.Pool.ReuseUnnamedStatements, s.Pool.ReuseSimpleQueries = config.AuthTrust, c.mode, 2, 2, c.reuse, c.reuse
 			})
 			seed := pgtest.Seed(t)
 			d := &nameBatchGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), comment: c.comment}

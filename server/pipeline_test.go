@@ -18,7 +18,7 @@ func TestSkippedNames(t *testing.T) {
 	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"transaction": config.PoolTransaction, "session": config.PoolSession} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, s.Mode, p.Size = config.AuthTrust, mode, 1 })
+			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, s.Pool.Mode, p.Size = config.AuthTrust, mode, 1 })
 			for _, c := range append(skippedUnnamed(), skippedNamed()...) {
 				compareSteps(t, c.name, newClientPair(r, "bench", nil), c.steps)
 			}
@@ -135,7 +135,9 @@ func skippedNamed() []scenario {
 // earlier batch, because the server may skip that Parse.
 func TestSkippedHiddenParse(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 2 })
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
+	})
 	c, other := r.raw(), r.raw()
 	c.send(concat(mParse("a", "select 'a'"), mParse("", "select 'unnamed'"), mSync()))
 	c.want(1, "1 1 Z:I")
@@ -165,7 +167,9 @@ func TestSkippedHiddenParse(t *testing.T) {
 // and a later batch evicted it.
 func TestSkippedCloseBeforeAnEviction(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 1 })
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 1
+	})
 	c := r.raw()
 	c.do("prepare a as select 1", "C:PREPARE Z:I")
 	c.send(concat(mParse("y", "select 2"), mSync())) // This evicts a.

@@ -124,7 +124,7 @@ func (u *exchange) prepare(p state.Prepared, e pipeline.Reply) string {
 // registerStatement records a statement that the server is about to parse; see pool.Statements.Add. To
 // make room, it closes the least recently used statement or one that is no longer in use.
 func (u *exchange) registerStatement(name, statementID string, parsed uint64) {
-	evicted, evictedID := u.session.server.Statements.Add(name, statementID, parsed, u.session.config().MaxPrepared)
+	evicted, evictedID := u.session.server.Statements.Add(name, statementID, parsed, u.session.config().Pool.MaxPreparedStatements)
 	if evicted != "" {
 		u.closeStatement(evicted, evictedID)
 	}
@@ -327,7 +327,7 @@ func (u *exchange) forwardNamedClose(name string, frame []byte) {
 // checkPreparedSize returns an error if another named statement of size bytes would exceed
 // max_prepared_statements_size.
 func (s *session) checkPreparedSize(name []byte, size int) *wire.Error {
-	limit := s.config().MaxPreparedSize
+	limit := int64(s.config().Pool.MaxPreparedSize)
 	if len(name) == 0 || limit == 0 || s.Statements.SizeWith(len(name)+size) <= limit {
 		return nil
 	}

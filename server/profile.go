@@ -27,10 +27,12 @@ type Profile struct {
 
 // profileOf returns the profile for a user in a database.
 func (c *Config) profileOf(database, user string) Profile {
-	if c.Profile == nil {
-		return Profile{Mode: c.Mode, QueryWaitTimeout: c.QueryWaitTimeout, Consistency: c.Consistency}
-	}
-	return c.Profile(database, user)
+	scope := c.Scope(database, user)
+	p := scope.Effective()
+	return Profile{Mode: p.Mode, User: scope.Database.User, Database: scope.Database.DBName, Consistency: scope.Consistency(),
+		MaxDatabaseClients: p.MaxDBClientConnections, MaxUserClients: p.MaxUserClientConnections,
+		QueryWaitTimeout: p.QueryWaitTimeout, QueryTimeout: p.QueryTimeout, TransactionTimeout: p.TransactionTimeout,
+		IdleTransactionTimeout: p.IdleTransactionTimeout, ClientIdleTimeout: p.ClientIdleTimeout}
 }
 
 // profiles interns the profiles of one event loop's sessions. Most sessions have equal profiles and

@@ -18,7 +18,7 @@ import (
 func TestProxyProtocol(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(c *rigConfig, _ *pool.Config, _ *int) {
-		c.Auth, c.Proxies, c.AddHost = config.AuthTrust, []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, true
+		c.Auth, c.Proxies, c.Pool.AddHost = config.AuthTrust, []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, true
 	})
 	proxied := &rig{T: t, addr: r.server.Addresses()[3]}
 	startup := wire.AppendStartup(nil, "user", "bench", "database", "bench", "application_name", "shop")

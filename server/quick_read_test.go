@@ -18,7 +18,7 @@ import (
 func TestQuickReads(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) {
-		s.Auth, s.Shared, s.CatchupWait = config.AuthTrust, true, testTimeout
+		s.Auth, s.Shared, s.Routing.CatchupWait = config.AuthTrust, true, testTimeout
 	})
 	const read = "select count(*) from generate_series(1, 20000)" // It takes more than a millisecond.
 	c := r.connect("pgherd.consistency=global")

@@ -20,7 +20,7 @@ func TestRecoveryConflicts(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) {
 		s.Auth, p.Size = config.AuthTrust, 3
-		s.CatchupWait = 20 * time.Second // Every read has to start on the standby.
+		s.Routing.CatchupWait = 20 * time.Second // Every read has to start on the standby.
 	}, pgtest.WithSetting("max_standby_streaming_delay", "0"))
 	r.cluster.Exec(0, "create table seen (a int)")
 	r.cluster.Exec(0, "insert into seen values (1)")

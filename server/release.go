@@ -20,8 +20,8 @@ func (u *exchange) releaseIfDone() bool {
 		return false
 	}
 	if s.server != nil && s.MayRelease() && !u.disconnectForwarded() {
-		if reset := &s.config().Reset; reset.Always {
-			u.resetAndRelease(reset.Query)
+		if c := &s.config().Pool; c.ServerResetQueryAlways {
+			u.resetAndRelease(c.ServerResetQuery)
 		} else {
 			u.releaseServer()
 		}
@@ -77,13 +77,13 @@ func (u *exchange) recycleServer() {
 		return
 	}
 	// The session held the connection only for currval; see sequences.go.
-	if s.MayRelease() && !s.config().Reset.Always {
+	if s.MayRelease() && !s.config().Pool.ServerResetQueryAlways {
 		u.releaseServer()
 		return
 	}
 	query := discardAll
 	if s.InSessionMode() {
-		query = s.config().Reset.Query
+		query = s.config().Pool.ServerResetQuery
 	}
 	u.resetAndRelease(query)
 }

@@ -108,7 +108,7 @@ func (r *rig) replicate(kind string) *pgconn.PgConn {
 
 func TestReplicationCommands(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.MaxClients = 2 })
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.MaxClients = 2 })
 	ctx := context.Background()
 	c := r.replicate("database")
 	results, err := c.Exec(ctx, "IDENTIFY_SYSTEM").ReadAll()

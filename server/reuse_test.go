@@ -14,7 +14,7 @@ import (
 
 func reusingRig(t *testing.T) *rig {
 	return newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.ReuseUnnamed, s.ReuseSimple = config.AuthTrust, 1, time.Hour, time.Hour
+		s.Auth, p.Size, s.Pool.ReuseUnnamedStatements, s.Pool.ReuseSimpleQueries = config.AuthTrust, 1, time.Hour, time.Hour
 	})
 }
 
@@ -191,7 +191,7 @@ func TestConstantsOnAnotherServer(t *testing.T) {
 func TestKeyLookupIsReused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.ReuseLookups = config.AuthTrust, 1, time.Hour
+		s.Auth, p.Size, s.Pool.ReuseKeyLookups = config.AuthTrust, 1, time.Hour
 	})
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}

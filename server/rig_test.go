@@ -95,14 +95,15 @@ func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigCon
 	r := &rig{T: t, cluster: testCluster}
 	loops := 1
 	pc := pool.Config{Nodes: r.cluster.Nodes(), Size: 5, ConnectTimeout: 20 * time.Second, IdleTimeout: time.Minute}
-	sc := rigConfig{Config: Config{MaxClients: 200, QueryWaitTimeout: time.Minute, MaxPrepared: 50, Reset: Reset{Query: "DISCARD ALL"},
-		Routing:          Routing{DeferBegin: true, CatchupWait: 2 * time.Second}, // Standbys lag on a busy host.
-		ConsoleDatabases: []string{"pgpool"}, SocketMode: 0o777}}
+	sc := rigConfig{Config: Config{Config: *config.Defaults(), ConsoleDatabases: []string{"pgpool"}}}
+	sc.Consistency, sc.Pool.MaxClients, sc.Pool.MaxPreparedStatements = config.ConsistencySession, 200, 50
+	// On a busy host, standbys lag, and a notice about a long wait would surprise tests that expect exact replies.
+	sc.Routing.CatchupWait, sc.Pool.QueryWaitNotify, sc.Pool.QueryWaitTimeout = 2*time.Second, 0, time.Minute
 	if change != nil {
 		change(&sc, &pc, &loops)
 	}
 	if verify, err := strconv.ParseFloat(os.Getenv("PGHERD_TEST_CACHE"), 64); err == nil {
-		sc.Cache = cache.Config{Size: 64 << 20, Verify: verify, ByTable: true, AdmitAll: true, Monitor: r.cluster.Credentials}
+		sc.ResultCache = cache.Config{Size: 64 << 20, Verify: verify, ByTable: true, AdmitAll: true, Monitor: r.cluster.Credentials}
 		t.Cleanup(r.wantNoCacheDifference)
 	}
 	if pc.Limits == nil {
@@ -131,7 +132,7 @@ func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigCon
 	}
 	r.addr, r.socket = r.server.Addresses()[0], r.server.Addresses()[2]
 	r.publish(0)
-	r.serve(len(testCluster.Nodes()) > 1 || sc.Cache.Size > 0)
+	r.serve(len(testCluster.Nodes()) > 1 || sc.ResultCache.Size > 0)
 	r.awaitPositions()
 	return r
 }

@@ -100,7 +100,7 @@ func (u *exchange) routingInput(need routing.Need) routing.Input {
 	w := s.worker
 	c := w.config()
 	in := routing.Input{Need: need, Hint: u.ahead.routingInfo.hint, Block: u.ahead.routingInfo.block, Policy: c.Policy,
-		Topology: s.cluster.topology, CatchupWait: c.CatchupWait, Roll: rand.Uint32()}
+		Topology: s.cluster.topology, CatchupWait: c.Routing.CatchupWait, Roll: rand.Uint32()}
 	if s.Tx.Movable() {
 		in.Block = routing.BlockReads
 	}

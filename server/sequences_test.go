@@ -18,7 +18,7 @@ func TestSequenceValuesArePerSession(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, n *int) {
 		s.Auth, p.Size, *n = config.AuthTrust, 4, 2
-		s.CatchupWait = 20 * time.Second // The read with a hint has to run on the standby.
+		s.Routing.CatchupWait = 20 * time.Second // The read with a hint has to run on the standby.
 	})
 	r.cluster.Exec(0, "create table orders (id serial primary key, client int); create table other (id serial)")
 	const insert = "insert into orders (client) values (-1)"

@@ -220,7 +220,7 @@ func TestCancelCompletesBeforeClose(t *testing.T) {
 
 func TestLoginRefusals(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.MaxClients = 2 })
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.MaxClients = 2 })
 	for _, c := range []struct{ option, code, says string }{
 		{"password=wrong", "28P01", `password authentication failed for user "bench"`},
 		{"user=nobody", "28P01", `password authentication failed for user "nobody"`},

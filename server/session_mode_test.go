@@ -16,7 +16,7 @@ import (
 // sessionModeRig returns a rig in which each client has a dedicated server connection.
 func sessionModeRig(t *testing.T, change func(*rigConfig, *pool.Config)) *rig {
 	return newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.Mode = config.AuthTrust, config.PoolSession
+		s.Auth, s.Pool.Mode = config.AuthTrust, config.PoolSession
 		if change != nil {
 			change(s, p)
 		}
@@ -160,7 +160,7 @@ func TestResetQuery(t *testing.T) {
 		{"begin", false, "4MB"},
 	} {
 		t.Run(c.query, func(t *testing.T) {
-			r := sessionModeRig(t, func(s *rigConfig, p *pool.Config) { p.Size, s.Reset.Query = 1, c.query })
+			r := sessionModeRig(t, func(s *rigConfig, p *pool.Config) { p.Size, s.Pool.ServerResetQuery = 1, c.query })
 			first := r.raw()
 			first.do("set work_mem = '5MB'", "C:SET Z:I")
 			first.send(mTerminate())
@@ -177,7 +177,9 @@ func TestResetQuery(t *testing.T) {
 // and that sessions keep their own settings and statements.
 func TestResetQueryAlways(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, s.Reset.Always, p.Size = config.AuthTrust, true, 1 })
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+		s.Auth, s.Pool.ServerResetQueryAlways, p.Size = config.AuthTrust, true, 1
+	})
 	r.cluster.Exec(0, `create function public.sly() returns text language plpgsql as $$ begin perform set_config('work_mem', '9MB', false); return 'set'; end $$`)
 	a, b := r.raw(), r.raw()
 	a.do("set lock_timeout = '3s'", "C:SET Z:I")

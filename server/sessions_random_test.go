@@ -147,7 +147,7 @@ func TestRandomSessions(t *testing.T) {
 	const sessions, steps = 4, 300
 	seed := pgtest.Seed(t)
 	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.ReuseSimple = config.AuthTrust, sessions, time.Duration(seed%2)*time.Hour
+		s.Auth, p.Size, s.Pool.ReuseSimpleQueries = config.AuthTrust, sessions, time.Duration(seed%2)*time.Hour
 	})
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}

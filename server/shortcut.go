@@ -145,13 +145,13 @@ func (u *exchange) standaloneParse() (name string, body []byte, ok bool) {
 // must be parsed now. A statement without parameters is unlikely to recur.
 func (u *exchange) maxUnnamedAge(body []byte, f *sqlparse.Facts) time.Duration {
 	s, c := u.session, u.session.config()
-	if c.ReuseUnnamed+c.ReuseLookups == 0 || bytes.IndexByte(body, '$') < 0 || !u.mayRewrite(f) {
+	if c.Pool.ReuseUnnamedStatements+c.Pool.ReuseKeyLookups == 0 || bytes.IndexByte(body, '$') < 0 || !u.mayRewrite(f) {
 		return 0
 	}
-	if c.ReuseUnnamed == 0 && f.Kind == sqlparse.Select && s.MayRelease() && message.HasIndexableTypes(body) && u.isKeyLookup(f) {
-		return c.ReuseLookups
+	if c.Pool.ReuseUnnamedStatements == 0 && f.Kind == sqlparse.Select && s.MayRelease() && message.HasIndexableTypes(body) && u.isKeyLookup(f) {
+		return c.Pool.ReuseKeyLookups
 	}
-	return c.ReuseUnnamed
+	return c.Pool.ReuseUnnamedStatements
 }
 
 // maxTemplateAge is maxUnnamedAge for a simple Query. It stores the query's template in
@@ -160,18 +160,18 @@ func (u *exchange) maxTemplateAge(sql []byte, f *sqlparse.Facts) time.Duration {
 	s, w := u.session, u.session.worker
 	c, t := w.config(), &s.worker.template
 	switch {
-	case c.ReuseSimple+c.ReuseLookups == 0, !u.pipeline.AtBoundary(), f.HasDetails(), f.Advisory != sqlparse.AdvisoryNone, !u.mayRewrite(f):
+	case c.Pool.ReuseSimpleQueries+c.Pool.ReuseKeyLookups == 0, !u.pipeline.AtBoundary(), f.HasDetails(), f.Advisory != sqlparse.AdvisoryNone, !u.mayRewrite(f):
 		return 0
-	case c.ReuseSimple == 0 && (!u.isKeyLookup(f) || s.catalog().MayRecordSQL(f)):
+	case c.Pool.ReuseSimpleQueries == 0 && (!u.isKeyLookup(f) || s.catalog().MayRecordSQL(f)):
 		return 0
 	case !w.parser.Template(sql, t):
 		return 0
-	case c.ReuseSimple > 0:
-		return c.ReuseSimple
+	case c.Pool.ReuseSimpleQueries > 0:
+		return c.Pool.ReuseSimpleQueries
 	case f.Kind != sqlparse.Select && (t.ReturnsRows || !t.Typed()): // a write cannot be retried if its types have changed
 		return 0
 	}
-	return c.ReuseLookups
+	return c.Pool.ReuseKeyLookups
 }
 
 // mayRewrite reports whether the session may use a server-side statement that other sessions share.
@@ -191,7 +191,7 @@ func (u *exchange) mayRewrite(f *sqlparse.Facts) bool {
 func (u *exchange) isKeyLookup(f *sqlparse.Facts) bool {
 	s := u.session
 	switch {
-	case s.config().MaxPrepared == 0:
+	case s.config().Pool.MaxPreparedStatements == 0:
 		return false
 	case f.Kind == sqlparse.Select && (f.Traits.Has(sqlparse.Writes) || !u.canRetry()):
 		return false

@@ -20,12 +20,7 @@ import (
 func shutOutRig(t *testing.T, idleTimeout time.Duration) *rig {
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
 		s.Auth, p.IdleTimeout = config.AuthScramSHA256, idleTimeout
-		s.Profile = func(database, _ string) Profile {
-			if database == "reports" {
-				return Profile{Mode: s.Mode, User: "bench", Database: "bench"}
-			}
-			return Profile{Mode: s.Mode}
-		}
+		s.Databases = map[string]config.Database{"reports": {User: "bench", DBName: "bench"}}
 		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 5, Login: pool.LoginOptions{Database: "bench"}} }
 	})
 	r.pools.WatchAccounts(patientAccounts{pool.NewAccountQuery(r.cluster.Credentials(), r.topology)})

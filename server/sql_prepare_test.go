@@ -15,7 +15,9 @@ import (
 // own statement, even if other sessions use the same name on the same server connection.
 func TestDescribeExecute(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 2 })
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
+	})
 	one, two, none := r.raw(), r.raw(), r.raw()
 	one.do("prepare s as select 1", "C:PREPARE Z:I")
 	two.send(concat(mParse("s", "select 1, 2"), mSync()))
@@ -51,7 +53,9 @@ func TestDescribeExecute(t *testing.T) {
 // own statement, whichever sessions used the server connection in between.
 func TestDescribeExecuteInAnyOrder(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size, s.MaxPrepared = config.AuthTrust, 1, 2 })
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
+	})
 	seed := pgtest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	one, two, none := r.raw(), r.raw(), r.raw()

@@ -150,7 +150,7 @@ func TestStatementGoneFromServer(t *testing.T) {
 // that terminating that backend ends the session.
 func TestSessionModeProcessID(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Mode = config.AuthTrust, config.PoolSession })
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Pool.Mode = config.AuthTrust, config.PoolSession })
 	c := r.raw("search_path", "pg_catalog")
 	c.do("select pg_backend_pid()", fmt.Sprintf("T D:%d C:SELECT_1 Z:I", c.pid))
 	c.do("set search_path = public", "C:SET Z:I")
@@ -171,7 +171,7 @@ func TestSessionModeProcessID(t *testing.T) {
 // changing server connections, inside and outside transactions.
 func TestPreparedEverywhere(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { p.Size, s.MaxPrepared = 2, 5 })
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { p.Size, s.Pool.MaxPreparedStatements = 2, 5 })
 	var all []*pgx.Conn
 	for _, mode := range []string{"simple_protocol", "exec", "describe_exec", "cache_describe", "cache_statement"} {
 		all = append(all, r.connect("default_query_exec_mode="+mode))

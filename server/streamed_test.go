@@ -60,7 +60,7 @@ func TestLargeStatements(t *testing.T) {
 	for name, mode := range map[string]config.PoolMode{"transaction": config.PoolTransaction, "session": config.PoolSession} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-				s.Auth, s.Mode, p.Size, s.MaxPrepared = config.AuthTrust, mode, 1, 2
+				s.Auth, s.Pool.Mode, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, mode, 1, 2
 			})
 			for _, c := range slices.Concat(largeUnnamed(), largeNamed(), largeWithInternalQueries()) {
 				compareSteps(t, c.name, newClientPair(r, "bench", []string{"options", "-c work_mem=3MB"}), c.steps)

@@ -34,7 +34,7 @@ func (s *Server) Suspend(ctx context.Context, database string) (dropped int, err
 		return 0, errSuspended
 	}
 	s.updateAccepting()
-	if dropped, err = s.waitUntilSuspended(ctx, database, s.config().SuspendTimeout); err != nil {
+	if dropped, err = s.waitUntilSuspended(ctx, database, s.config().Pool.SuspendTimeout); err != nil {
 		s.unsuspend(database)
 	}
 	return dropped, err

@@ -26,7 +26,7 @@ func (c *rawClient) wantSilence() {
 func suspendRig(t *testing.T, timeout time.Duration) *rig {
 	return newRig(t, 0, func(c *rigConfig, p *pool.Config, loops *int) {
 		trust(c, p, loops)
-		p.Size, c.SuspendTimeout, *loops = 2, timeout, 2
+		p.Size, c.Pool.SuspendTimeout, *loops = 2, timeout, 2
 	})
 }
 

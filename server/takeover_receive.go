@@ -77,7 +77,7 @@ func (s *session) restoreSession(c handover.Client) {
 	defer s.holdAccount()()
 	s.joinGroup(s.worker.stats.GroupOf(*s.Account))
 	s.clock.connected = c.Connected.Sub(w.started)
-	if w.config().Followed { // The old process's epochs and node numbers mean nothing here, so get a new token.
+	if w.config().Failover.ByOthers() { // The old process's epochs and node numbers mean nothing here, so get a new token.
 		c.Past.Token, c.Past.Epoch, c.Past.Seen, c.Past.Standby, c.Past.Shown = cluster.Token{}, 0, true, cluster.NoNode, false
 	}
 	s.route.Restore(c.Past, time.Now())

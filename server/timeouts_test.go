@@ -18,8 +18,14 @@ func profileRig(t *testing.T, size int, p Profile) *rig {
 	t.Helper()
 	return newRig(t, 0, func(s *rigConfig, c *pool.Config, _ *int) {
 		s.Auth, c.Size = config.AuthTrust, size
-		s.Profile = func(string, string) Profile { return p }
+		s.setProfile(p)
 	})
+}
+
+// setProfile gives all sessions the pool mode and the timeouts of p.
+func (c *Config) setProfile(p Profile) {
+	c.Pool.Mode, c.Pool.QueryWaitTimeout, c.Pool.QueryTimeout = p.Mode, p.QueryWaitTimeout, p.QueryTimeout
+	c.Pool.TransactionTimeout, c.Pool.IdleTransactionTimeout, c.Pool.ClientIdleTimeout = p.TransactionTimeout, p.IdleTransactionTimeout, p.ClientIdleTimeout
 }
 
 // busyBackends counts the backends that are not idle and whose query contains marker.
@@ -120,7 +126,7 @@ func TestTimeoutsFollowReload(t *testing.T) {
 	c := r.raw()
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I")
 	next := *r.server.config()
-	next.Profile = func(string, string) Profile { return Profile{ClientIdleTimeout: 100 * time.Millisecond} }
+	next.Pool.ClientIdleTimeout = 100 * time.Millisecond
 	r.server.Configure(next)
 	c.want(1, "E:57P05 closed")
 }
@@ -129,7 +135,7 @@ func TestTimeoutsFollowReload(t *testing.T) {
 func TestQueryWaitNotify(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.QueryWaitNotify = config.AuthTrust, 1, 500*time.Millisecond
+		s.Auth, p.Size, s.Pool.QueryWaitNotify = config.AuthTrust, 1, 500*time.Millisecond
 	})
 	holder, waiter := r.raw(), r.raw()
 	holder.do("begin", "C:BEGIN Z:T")
@@ -157,7 +163,7 @@ func TestQueryWaitNotify(t *testing.T) {
 // Ensure that a login that takes too long ends.
 func TestLoginTimeout(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.LoginTimeout = 500 * time.Millisecond })
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.ClientLoginTimeout = 500 * time.Millisecond })
 	silent, slow := r.dialRaw(), r.dialRaw()
 	slow.send([]byte{0, 0, 0})
 	slow.want(1, "E:57P05 closed")
@@ -169,16 +175,9 @@ func TestLoginTimeout(t *testing.T) {
 func TestClientLimits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) {
-		s.Auth, s.MaxClients, s.Admins = config.AuthTrust, 3, []string{"bench"}
-		s.Profile = func(database, user string) Profile {
-			switch {
-			case database == "bench":
-				return Profile{MaxDatabaseClients: 2}
-			case user == "bench":
-				return Profile{MaxUserClients: 3}
-			}
-			return Profile{}
-		}
+		s.Auth, s.Pool.MaxClients, s.Console.AdminUsers = config.AuthTrust, 3, []string{"bench"}
+		s.Databases = map[string]config.Database{"bench": {Override: config.Override{MaxClientConnections: new(2)}}}
+		s.Users = map[string]config.User{"bench": {Override: config.Override{MaxClientConnections: new(3)}}}
 	})
 	refused := func(user, database string) {
 		t.Helper()
@@ -258,7 +257,7 @@ func TestDatabaseAlias(t *testing.T) {
 	login := pool.LoginOptions{Database: "postgres", Query: "set work_mem to '7MB'", Params: []string{"timezone", "Asia/Tokyo"}}
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
 		s.Auth = config.AuthTrust
-		s.Profile = func(string, string) Profile { return Profile{User: "bench"} }
+		s.Databases = map[string]config.Database{"*": {User: "bench"}}
 		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, Login: login} }
 	})
 	c := r.raw("user", "somebody", "database", "alias")
@@ -266,5 +265,20 @@ func TestDatabaseAlias(t *testing.T) {
 		"T D:postgres,bench,7MB,Asia/Tokyo C:SELECT_1 Z:I")
 	if got := c.params["TimeZone"]; got != "Asia/Tokyo" {
 		t.Errorf("the client got the time zone %q", got)
+	}
+}
+
+// TestOverridesReachSessions checks that a profile has the values of the sections pool, databases and users.
+func TestOverridesReachSessions(t *testing.T) {
+	t.Parallel()
+	c := Config{Config: *config.Defaults()}
+	c.Pool.TransactionTimeout = 2 * time.Second
+	c.Databases = map[string]config.Database{"app": {DBName: "real", User: "forced", Override: config.Override{MaxClientConnections: new(5)}}}
+	c.Users = map[string]config.User{"alice": {QueryTimeout: new(7 * time.Second),
+		Override: config.Override{PoolMode: new(config.PoolSession), MaxClientConnections: new(8)}}}
+	want := Profile{Mode: config.PoolSession, User: "forced", Database: "real", Consistency: config.ConsistencyGlobal, MaxDatabaseClients: 5, MaxUserClients: 8,
+		QueryWaitTimeout: 2 * time.Minute, QueryTimeout: 7 * time.Second, TransactionTimeout: 2 * time.Second}
+	if got := c.profileOf("app", "alice"); got != want {
+		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
 }

@@ -196,7 +196,7 @@ func TestDeferBegin(t *testing.T) {
 
 	eager := standbyRig(t, 1, func(s *rigConfig, p *pool.Config, loops *int) {
 		waitForStandby(s, p, loops)
-		s.DeferBegin = false
+		s.Routing.DeferBegin = false
 	})
 	c = eager.raw()
 	c.do("begin", begun)

@@ -191,7 +191,9 @@ func standbyRig(t *testing.T, standbys int, change func(*rigConfig, *pool.Config
 
 // waitForStandby makes a read wait for a lagging standby instead of running on the primary. A standby
 // can lag for many seconds, because the primary is slow to flush WAL that no commit follows.
-func waitForStandby(s *rigConfig, _ *pool.Config, _ *int) { s.CatchupWait = testTimeout * 3 / 4 }
+func waitForStandby(s *rigConfig, _ *pool.Config, _ *int) {
+	s.Routing.CatchupWait = testTimeout * 3 / 4
+}
 
 func (r *rig) awaitCaughtUp() {
 	for _, n := range r.cluster.Nodes()[1:] {

@@ -64,7 +64,7 @@ func TestRandomTransactions(t *testing.T) {
 			} {
 				r.reconfigure(func(c *rigConfig) {
 					c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}
-					c.ReuseSimple, c.ReuseUnnamed = run.reuse, run.reuse
+					c.Pool.ReuseSimpleQueries, c.Pool.ReuseUnnamedStatements = run.reuse, run.reuse
 				})
 				(&sessionGroup{reference: reference, database: run.name, encoding: "UTF8"}).createDatabase(r, string(definitions))
 				r.awaitCaughtUp()
@@ -79,9 +79,8 @@ func TestRandomTransactions(t *testing.T) {
 
 // withDefaults gives the settings that control shortcuts the values of an empty configuration file.
 func withDefaults(s *rigConfig, p *pool.Config, _ *int) {
-	s.Auth, p.Size, s.CatchupWait = config.AuthTrust, tenants, time.Millisecond
-	s.Consistency = config.Default("consistency").(config.Consistency)
-	s.ReuseLookups = config.Default("pool.reuse_key_lookups").(time.Duration)
+	s.Auth, p.Size, s.Routing.CatchupWait = config.AuthTrust, tenants, time.Millisecond
+	s.Consistency = config.Defaults().Consistency
 }
 
 const tenants = 4

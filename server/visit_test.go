@@ -13,7 +13,7 @@ import (
 func TestClientsAreVisitedInChunks(t *testing.T) {
 	t.Parallel()
 	const clients = 2*loops.ChunkSize + 10
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.MaxClients = config.AuthTrust, clients })
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Pool.MaxClients = config.AuthTrust, clients })
 	for range clients {
 		r.raw()
 	}

@@ -57,7 +57,7 @@ func (w *batchWait) beginWait(deadline time.Time) time.Time {
 		w.meter.StartWaiting(w.session.group, w.session.now())
 		w.flushToClient() // Replies that are complete need not wait.
 	}
-	if after := w.session.config().QueryWaitNotify; after > 0 && w.notifyAt.IsZero() && w.notifies {
+	if after := w.session.config().Pool.QueryWaitNotify; after > 0 && w.notifyAt.IsZero() && w.notifies {
 		w.notifyAt = w.task.Loop().Now().Add(after)
 	}
 	if w.notifiesBefore(deadline) {

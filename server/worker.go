@@ -65,7 +65,7 @@ func (s *Server) newWorker(l *reactor.Loop, counts *stats.Loop) *worker {
 		w.logins = first.workers[l.Index()].logins
 		return w
 	}
-	w.logins = admit.NewPending(l, len(s.group.Loops()), func() (int, time.Duration) { return w.config().MaxClients, w.config().loginTimeout() })
+	w.logins = admit.NewPending(l, len(s.group.Loops()), func() (int, time.Duration) { return w.config().Pool.MaxClients, w.config().Pool.ClientLoginTimeout })
 	return w
 }
 

@@ -1,3 +1,3 @@
-// Package wiring converts the sections of the configuration file into the components' own
-// configurations. It starts nothing and keeps no state.
+// Package wiring gives each component its sections of the configuration file, and the values that are derived
+// from them. It has no defaults of its own, starts nothing and keeps no state.
 package wiring

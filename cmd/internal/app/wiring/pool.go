@@ -5,13 +5,14 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/reactor"
 )
 
 // Pool returns the configuration of the pools.
 func Pool(cfg *config.Config, nodes []cluster.Node, loops int, nodeCerts *certs.NodeTLS) pool.Config {
 	return pool.Config{Nodes: nodes, Limits: func(k pool.Key) pool.Limits { return limitsOf(cfg, k) },
 		ConnectTimeout: cfg.Pool.ServerConnectTimeout, IdleTimeout: cfg.Pool.ServerIdleTimeout,
-		LoginRetry: cfg.Pool.ServerLoginRetry, TCP: tcpOf(cfg), Loops: loops, AllowPlainPassword: cfg.Auth.AllowPlainPassword,
+		LoginRetry: cfg.Pool.ServerLoginRetry, TCP: reactor.TCP(cfg.TCP), Loops: loops, AllowPlainPassword: cfg.Auth.AllowPlainPassword,
 		TLS: pool.TLS{Certs: nodeCerts, Modes: TLSModes(cfg), Direct: cfg.TLS.Server.SSLNegotiation == config.NegotiationDirect}}
 }
 

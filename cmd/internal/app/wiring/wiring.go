@@ -2,7 +2,6 @@ package wiring
 
 import (
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -28,21 +27,6 @@ func IOMethod(m config.IOMethod) reactor.Method {
 	return map[config.IOMethod]reactor.Method{config.IOURing: reactor.IOUring, config.IOEpoll: reactor.Epoll}[m]
 }
 
-func tcpOf(cfg *config.Config) reactor.TCP {
-	t := cfg.TCP
-	return reactor.TCP{KeepAlive: t.KeepAlive, KeepIdle: t.KeepIdle, KeepIntvl: t.KeepIntvl, KeepCnt: t.KeepCnt, UserTimeout: t.UserTimeout}
-}
-
-// profileOf returns the settings for a user's sessions on a database.
-func profileOf(cfg *config.Config, database, user string) server.Profile {
-	scope := cfg.Scope(database, user)
-	p := scope.Effective()
-	return server.Profile{Mode: p.Mode, User: scope.Database.User, Database: scope.Database.DBName, Consistency: scope.Consistency(),
-		MaxDatabaseClients: p.MaxDBClientConnections, MaxUserClients: p.MaxUserClientConnections,
-		QueryWaitTimeout: p.QueryWaitTimeout, QueryTimeout: p.QueryTimeout, TransactionTimeout: p.TransactionTimeout,
-		IdleTransactionTimeout: p.IdleTransactionTimeout, ClientIdleTimeout: p.ClientIdleTimeout}
-}
-
 // judgeOf builds a routing.Classifier from the function and query lists. config.Load has validated the
 // patterns.
 func judgeOf(r config.Routing) *routing.Classifier {
@@ -64,18 +48,10 @@ func Server(cfg *config.Config, topology *cluster.Topology) server.Config {
 	if !slices.Contains(databases, "pgbouncer") {
 		databases = append(databases, "pgbouncer") // PgBouncer users expect the console under this name.
 	}
-	followed := cfg.Failover.By == config.FailoverByOthers // Other instances may then serve the same cluster.
-	return server.Config{MaxClients: cfg.Pool.MaxClients, Cache: cacheOf(cfg), ClusterOf: cfg.ClusterOf, Followed: followed,
-		Admins: cfg.Console.AdminUsers, Proxies: cfg.Proxy.Networks(),
-		Profile:         func(database, user string) server.Profile { return profileOf(cfg, database, user) },
-		QueryWaitNotify: cfg.Pool.QueryWaitNotify, LoginTimeout: cfg.Pool.ClientLoginTimeout, SuspendTimeout: cfg.Pool.SuspendTimeout, TCP: tcpOf(cfg),
-		Reset:       server.Reset{Query: cfg.Pool.ServerResetQuery, Always: cfg.Pool.ServerResetQueryAlways},
-		MaxPrepared: cfg.Pool.MaxPreparedStatements, MaxPreparedSize: int64(cfg.Pool.MaxPreparedSize),
-		ReuseUnnamed: cfg.Pool.ReuseUnnamedStatements, ReuseLookups: cfg.Pool.ReuseKeyLookups, ReuseSimple: cfg.Pool.ReuseSimpleQueries,
-		Routing: server.Routing{Shared: cfg.Fleet.Name != "" || followed || len(cfg.Peers) > 0, CatchupWait: cfg.Routing.CatchupWait, DeferBegin: cfg.Routing.DeferBegin, RelcacheExpire: cfg.Routing.RelcacheExpire,
-			Policy: routing.PolicyOf(cfg.Routing), Redirects: routing.RedirectsOf(cfg.Routing, len(cfg.Nodes)), Judge: judgeOf(cfg.Routing),
-			Catalogs: catalog.Query{Credentials: Monitor(cfg), Topology: topology, Unlogged: cfg.Routing.CheckUnloggedTable}},
-		ConsoleDatabases: databases, SocketMode: fs.FileMode(cfg.SocketMode), AddHost: cfg.Pool.AddHost,
+	return server.Config{Config: *cfg, Proxies: cfg.Proxy.Networks(), ConsoleDatabases: databases, ResultCache: cacheOf(cfg),
+		Shared: cfg.Fleet.Name != "" || cfg.Failover.ByOthers() || len(cfg.Peers) > 0,
+		Policy: routing.PolicyOf(cfg.Routing), Redirects: routing.RedirectsOf(cfg.Routing, len(cfg.Nodes)), Judge: judgeOf(cfg.Routing),
+		Catalogs: catalog.Query{Credentials: Monitor(cfg), Topology: topology, Unlogged: cfg.Routing.CheckUnloggedTable},
 		Log: server.Log{Connections: cfg.Log.Connections, Disconnections: cfg.Log.Disconnections,
 			Slow: cfg.Log.MinDuration != config.Never, MinDuration: time.Duration(cfg.Log.MinDuration), Parameters: cfg.Log.Parameters}}
 }

@@ -9,12 +9,11 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/server"
 )
 
-// TestOverridesReachPoolsAndSessions checks that the databases and users sections reach the pools and
-// sessions, and that a password is used only for its own user.
-func TestOverridesReachPoolsAndSessions(t *testing.T) {
+// TestOverridesReachPools checks that the databases and users sections reach the pools,
+// and that a password is used only for its own user.
+func TestOverridesReachPools(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "pgherd.yaml")
 	text := `
@@ -26,7 +25,6 @@ databases:
   app: {dbname: real, user: forced, password: secret, size: 3, max_connections: 4, max_client_connections: 5, timezone: UTC, connect_query: select 1}
 users:
   forced: {max_connections: 6, reserve_size: 2}
-  alice: {pool_mode: session, query_timeout: 7s, max_client_connections: 8}
 `
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -42,11 +40,6 @@ users:
 	}
 	if got := limitsOf(cfg, pool.Key{Database: "app", User: "alice"}).Login.Password; got != "" {
 		t.Errorf("alice would log in with another user's password: %q", got)
-	}
-	profile := server.Profile{Mode: config.PoolSession, User: "forced", Database: "real", Consistency: config.ConsistencyGlobal, MaxDatabaseClients: 5, MaxUserClients: 8,
-		QueryWaitTimeout: 2 * time.Minute, QueryTimeout: 7 * time.Second, TransactionTimeout: 2 * time.Second}
-	if got := profileOf(cfg, "app", "alice"); got != profile {
-		t.Errorf("got  %+v\nwant %+v", got, profile)
 	}
 }
 
