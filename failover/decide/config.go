@@ -4,32 +4,17 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
-// HealthCheck configures node probes (Pgpool-II's health_check_*).
-//
-// A node that hangs with its connections open is declared dead after at most
-//
-//	Period + Timeout/2 + MaxRetries * (RetryDelay + Timeout/4)
-//
-// which is 2.7 s with the defaults. When a probe has had no answer for half of Timeout, retries run
-// alongside it on new connections, each with a quarter of Timeout, and an answer on any connection
-// counts. Without retries a probe has all of Timeout. Fencing then takes another half second, and the
-// promotion about 0.2 s. A closed or refused connection is noticed immediately, whatever these settings
-// are.
-type HealthCheck struct {
-	Period time.Duration // Period is the time between probes (default 500 ms).
-	// Timeout limits one probe, including connecting (default 2 s). A login must fit in a quarter of
-	// it.
-	Timeout    time.Duration
-	MaxRetries int           // MaxRetries is how many consecutive failed probes are tolerated (usually 2).
-	RetryDelay time.Duration // RetryDelay is the wait after a failed probe (default 100 ms).
-}
+// HealthCheck configures node probes.
+type HealthCheck = sections.HealthCheck
 
-// Config configures the engine. A zero duration gets the default noted beside it. Zero MaxRetries means
-// no retries.
+// Config configures the engine. A zero duration gets its default; see WithDefaults. Zero MaxRetries means no
+// retries.
 type Config struct {
 	Nodes   []cluster.Node // Nodes is the initial node list. Engine.Change alters it later.
 	Monitor cluster.Credentials
@@ -47,16 +32,15 @@ type Config struct {
 	AutoRecover     bool          // AutoRecover is set unless failover.auto_recover is off.
 	AutoRewind      bool          // AutoRewind is set if failover.auto_recover is rewind, so that no full copy can replace a rewind.
 	ReadsOnStandbys bool          // ReadsOnStandbys is routing.load_balance_mode.
-	ConnectTimeout  time.Duration // ConnectTimeout limits connecting for actions (default 5 s).
-	// QuiesceTimeout is how long sessions may finish before a switchover stops the primary (default 5
-	// s).
+	ConnectTimeout  time.Duration // ConnectTimeout limits connecting for actions.
+	// QuiesceTimeout is how long sessions may finish before a switchover stops the primary.
 	QuiesceTimeout    time.Duration
-	FailoverTimeout   time.Duration // FailoverTimeout limits a failover up to the epoch change (default 60 s).
-	SwitchoverTimeout time.Duration // SwitchoverTimeout limits each shutdown, promotion and rejoin (default 30 s).
-	CatchupTimeout    time.Duration // CatchupTimeout limits the candidate's replay (default 30 s).
-	// RestartGrace is how long a stopped or starting primary has to return (default 15 s).
+	FailoverTimeout   time.Duration // FailoverTimeout limits a failover up to the epoch change.
+	SwitchoverTimeout time.Duration // SwitchoverTimeout limits each shutdown, promotion and rejoin.
+	CatchupTimeout    time.Duration // CatchupTimeout limits the candidate's replay.
+	// RestartGrace is how long a stopped or starting primary has to return.
 	RestartGrace time.Duration
-	// StallTimeout is how long a node that answers may fail to flush WAL (default 20 s).
+	// StallTimeout is how long a node that answers may fail to flush WAL.
 	StallTimeout time.Duration
 	// Synchronous is the number of standbys that pgherd makes commits wait for. With 0, pgherd resets
 	// the synchronous_standby_names that it wrote and leaves other values alone.
@@ -65,8 +49,7 @@ type Config struct {
 	WALStore     bool // WALStore is set if a WAL store is configured (Deps.WALStores).
 	SyncWALStore bool // SyncWALStore is set if commits are to wait for the WAL stores.
 	PoolSize     int  // PoolSize is the most connections that one pool may have to a node.
-	// MaximumLag is how many bytes of WAL a standby may lack and still be promoted automatically
-	// (default 1 MiB).
+	// MaximumLag is how many bytes of WAL a standby may lack and still be promoted automatically.
 	MaximumLag uint64
 
 	Members int // Members is the number of pgherd instances that use the nodes. Both 0 and 1 mean only this one.
@@ -86,24 +69,23 @@ type Hooks struct {
 	Failover      string        // Failover runs when a node has gone down.
 	Failback      string        // Failback runs when a node is back in service.
 	FollowPrimary string        // FollowPrimary runs for every other node after a change of primary.
-	Timeout       time.Duration // Timeout limits each command (default 60 s).
+	Timeout       time.Duration // Timeout limits each command.
 }
 
-// WithDefaults returns c with its zero values replaced by the defaults.
+// WithDefaults returns c with its zero values replaced by the defaults of the configuration file.
 func (c Config) WithDefaults() Config {
-	h := &c.HealthCheck
-	h.Period = cmp.Or(h.Period, 500*time.Millisecond)
-	h.Timeout = cmp.Or(h.Timeout, 2*time.Second)
-	h.RetryDelay = cmp.Or(h.RetryDelay, 100*time.Millisecond)
+	h, check, f := &c.HealthCheck, sections.DefaultHealthCheck(), sections.DefaultFailover()
+	h.Period, h.Timeout, h.RetryDelay = cmp.Or(h.Period, check.Period), cmp.Or(h.Timeout, check.Timeout), h.RetryWait()
+	c.FailoverTimeout = cmp.Or(c.FailoverTimeout, f.Timeout)
+	c.SwitchoverTimeout = cmp.Or(c.SwitchoverTimeout, f.SwitchoverTimeout)
+	c.CatchupTimeout = cmp.Or(c.CatchupTimeout, f.CatchupTimeout)
+	c.RestartGrace = cmp.Or(c.RestartGrace, f.RestartGrace)
+	c.StallTimeout = cmp.Or(c.StallTimeout, f.StallTimeout)
+	c.MaximumLag = cmp.Or(c.MaximumLag, uint64(f.MaximumLag))
+	c.Hooks.Timeout = cmp.Or(c.Hooks.Timeout, f.CommandTimeout)
+	// The file has no keys for these two.
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
 	c.QuiesceTimeout = cmp.Or(c.QuiesceTimeout, 5*time.Second)
-	c.FailoverTimeout = cmp.Or(c.FailoverTimeout, time.Minute)
-	c.SwitchoverTimeout = cmp.Or(c.SwitchoverTimeout, 30*time.Second)
-	c.CatchupTimeout = cmp.Or(c.CatchupTimeout, 30*time.Second)
-	c.RestartGrace = cmp.Or(c.RestartGrace, 15*time.Second)
-	c.StallTimeout = cmp.Or(c.StallTimeout, 20*time.Second)
-	c.MaximumLag = cmp.Or(c.MaximumLag, 1<<20)
-	c.Hooks.Timeout = cmp.Or(c.Hooks.Timeout, time.Minute)
 	return c
 }
 

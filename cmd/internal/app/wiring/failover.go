@@ -8,11 +8,11 @@ import (
 
 // Failover returns the configuration of the failover engine.
 func Failover(cfg *config.Config, nodes []cluster.Node) decide.Config {
-	h, f := cfg.HealthCheck, cfg.Failover
+	f := cfg.Failover
 	return decide.Config{Nodes: nodes, Monitor: Monitor(cfg), Functions: Scripts(cfg).Credentials,
-		ByOthers: f.By == config.FailoverByOthers, OnlyStandbys: f.OnlyStandbys, Auto: f.Auto, AutoRecover: f.AutoRecover != config.AutoRecoverOff,
+		ByOthers: f.ByOthers(), OnlyStandbys: f.OnlyStandbys, Auto: f.Auto, AutoRecover: f.AutoRecover != config.AutoRecoverOff,
 		AutoRewind: f.AutoRecover == config.AutoRecoverRewind, ReadsOnStandbys: cfg.Routing.LoadBalanceMode,
-		HealthCheck:     decide.HealthCheck{Period: h.Period, Timeout: h.Timeout, MaxRetries: h.MaxRetries, RetryDelay: h.RetryDelay},
+		HealthCheck:     cfg.HealthCheck,
 		FailoverTimeout: f.Timeout, SwitchoverTimeout: f.SwitchoverTimeout, CatchupTimeout: f.CatchupTimeout,
 		// The engine would replace 0 with its default.
 		StallTimeout: f.StallTimeout, RestartGrace: max(f.RestartGrace, 1), MaximumLag: max(uint64(f.MaximumLag), 1),
