@@ -89,6 +89,11 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 		leader.concerns = report.NotExamined("the fleet has no leader", true)
 	}
 	c.checkPrimary(leader)
+	refusals, err := c.checkOutcomes(ctx, examine)
+	if err != nil {
+		return err
+	}
+	leader.concerns = slices.Concat(leader.concerns, refusals)
 	c.checkClients(ctx)
 	c.checkCache()
 	c.checkLastFailover()

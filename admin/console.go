@@ -90,6 +90,7 @@ type Deps struct {
 	StatsUsers []string // StatsUsers lists the users who may read every view.
 	Fleet      Fleet    // Fleet is nil if this pgherd is standalone.
 	Cache      Cache    // Cache may be nil.
+	Outcomes   Outcomes // Outcomes may be nil, but TERMINATE BACKEND needs it.
 	Events     *cluster.Events
 	// Senders lists the clients that stream from the WAL store. It is nil if there is no WAL store.
 	Senders  func() []report.Sender
@@ -221,7 +222,7 @@ func commands(d Deps, views []view) commandTable {
 		explainPromote(d.Topology, d.Cluster), explainRoute(), check(d),
 		withAllMembers(d, "RESUME", pause(d)), withAllMembers(d, "", resume(d)), pauseFailover(d.Cluster), resumeFailover(d.Cluster),
 		withAllMembers(d, "", disable(d)), withAllMembers(d, "", enable(d)),
-		kill(d), killClient(d, "KILL", "CLIENT"), killClient(d, "KILL_CLIENT"), killRecovery(d),
+		kill(d), killClient(d, "KILL", "CLIENT"), killClient(d, "KILL_CLIENT"), killRecovery(d), terminateBackend(d),
 		withAllMembers(d, "", reconnect(d)), waitClose(d), withAllMembers(d, "RESUME", suspend(d)), resetStatements(d), withAllMembers(d, "", resetCache(d)),
 		set(d), withAllMembers(d, "", logRotate(d.Process)), withAllMembers(d, "", reload(d.Process)),
 		addMember(d), removeMember(d),

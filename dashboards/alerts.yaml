@@ -14,6 +14,23 @@ groups:
           summary: "pgherd at {{ $labels.instance }} is not responding"
           runbook_url: https://github.com/pgherd/pgherd/blob/main/docs/monitoring.md#pgherddown
 
+      - alert: PgherdVerdictDown
+        expr: pgherd_verdict{verdict="down"} == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "clients{{ with $labels.pgherd_cluster }} of cluster {{ . }}{{ end }} cannot work or cannot write; SHOW POOL_HEALTH says why"
+          runbook_url: https://github.com/pgherd/pgherd/blob/main/docs/monitoring.md#pgherdverdictdown
+
+      # This includes "down", so that a verdict that alternates between the two does not restart the wait.
+      - alert: PgherdVerdictNotHealthy
+        expr: max without (verdict) (pgherd_verdict{verdict="healthy"}) == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.pgherd_cluster }}cluster {{ . }}{{ else }}the cluster{{ end }} is not healthy; SHOW POOL_HEALTH says why"
+          runbook_url: https://github.com/pgherd/pgherd/blob/main/docs/monitoring.md#pgherdverdictnothealthy
+
       - alert: PgherdMemberAway
         expr: max without (instance, pod, node) (pgherd_fleet_member_reachable) == 0
         for: 1m

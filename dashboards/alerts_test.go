@@ -46,20 +46,20 @@ func TestAlerts(t *testing.T) {
 
 	w.cluster.PauseReplay(2)
 	w.cluster.Exec(0, "CREATE TABLE t (n int)")
-	w.await("PgherdStandbyBehind")
+	w.await("PgherdStandbyBehind PgherdVerdictNotHealthy")
 	w.cluster.ResumeReplay(2)
 	w.await("nothing")
 
 	disconnect := w.exhaustPool()
-	w.await("PgherdClientsNearLimit PgherdClientsWait")
+	w.await("PgherdClientsNearLimit PgherdClientsWait PgherdVerdictNotHealthy")
 	disconnect()
 	w.await("nothing")
 
 	w.console("PAUSE FAILOVER")
 	w.cluster.Kill(0)
-	w.await("PgherdNoPrimary PgherdNodeOut")
+	w.await("PgherdNoPrimary PgherdNodeOut PgherdVerdictDown PgherdVerdictNotHealthy")
 	w.console("RESUME FAILOVER")
-	w.await("PgherdNodeOut PgherdPrimaryChanged")
+	w.await("PgherdNodeOut PgherdPrimaryChanged PgherdVerdictNotHealthy")
 
 	w.stop()
 	w.await("PgherdDown")

@@ -19,6 +19,8 @@ func TestRules(t *testing.T) {
 	}{
 		{"all is well", `
 			up 1x40
+			pgherd_verdict{verdict="healthy"} 1x10 0 0 1x30
+			pgherd_verdict{verdict="down"} 0x40
 			pgherd_node_primary{node="0"} 1x40
 			pgherd_node_primary{node="1"} 0x40
 			pgherd_node_in_service{node="0"} 1x40
@@ -32,6 +34,12 @@ func TestRules(t *testing.T) {
 		{"the primary is down without a failover", `
 			pgherd_node_primary{node="0"} 1x40
 			pgherd_node_in_service{node="0"} 1 0x40`, time.Minute, "PgherdNoPrimary"},
+		{"clients hang behind a lock", `
+			pgherd_verdict{verdict="healthy"} 1 0x40
+			pgherd_verdict{verdict="down"} 0 1x40`, time.Minute, "PgherdVerdictDown"},
+		{"the verdict alternates between degraded and down", `
+			pgherd_verdict{verdict="healthy"} 0x40
+			pgherd_verdict{verdict="down"} 1 0 1 0 1 0 1 0 1 0 1`, 150 * time.Second, "PgherdVerdictNotHealthy"},
 		{"a failover is over", `
 			pgherd_node_primary{node="0"} 1 0x40
 			pgherd_node_primary{node="1"} 0 1x40

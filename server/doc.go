@@ -45,6 +45,7 @@
 //   - catalog, notify, relay: catalog snapshots; LISTEN; replication clients
 //   - socket, startup, admit: listening sockets; the steps of a login; limits and cancel keys
 //   - guard: the rules for statements
+//   - outcome, activity: judging what happens to clients; asking the nodes what their backends wait for
 //   - stats, handover, loops: statistics; sessions on their way to a new process; calls between loops
 //
 // # Files
@@ -106,5 +107,6 @@
 //   - guards.go, guard_commands.go, running.go: blocked and limited statements; CANCEL STATEMENT
 //   - takeover_send.go, takeover_receive.go: a takeover, in the old and the new process
 //   - forget.go: discarding what is kept for roles and databases that have gone
+//   - outcomes.go: gathering the facts for the verdict
 //   - report.go, measure.go, logging.go: views for the console; timing requests; log lines
 package server

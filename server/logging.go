@@ -124,13 +124,13 @@ func (s *session) logError(event string, e *wire.Error) {
 // sendFinalError counts an error and writes it to a client that is about to be disconnected, without
 // blocking.
 func (s *session) sendFinalError(e *wire.Error) {
-	s.worker.stats.CountError(e.Code)
+	s.countError(e)
 	_, _ = s.conn.TryWrite(wire.AppendError(nil, e))
 }
 
 // sendError counts an error that pgherd generated and appends it to the client's output.
 func (u *exchange) sendError(e *wire.Error) {
-	u.session.worker.stats.CountError(e.Code)
+	u.session.countError(e)
 	u.output.AddError(e)
 }
 

@@ -264,7 +264,7 @@ func (u *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		u.chooseReplacementError(e)
 	}
 	if visibility != pipeline.Silent && u.current.replacementErr == nil {
-		u.session.worker.stats.CountError(e.Code)
+		u.session.countError(e)
 	}
 	u.forwardError(frame, visibility != pipeline.Silent)
 	if request != pipeline.StateQuery && visibility != pipeline.Silent {
@@ -339,6 +339,9 @@ func (u *exchange) completeBatch(status wire.TxStatus) error {
 	s := u.session
 	if !u.slots.Empty() {
 		u.slots.BatchAnswered()
+	}
+	if status == wire.TxIdle && !u.current.failed && s.Tx.Status() != wire.TxFailed {
+		s.group.CountSuccess(s.Tx.Wrote() || done.MayCommit())
 	}
 	u.applyEffects(&done, status)
 	u.confirmRefusal()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -16,10 +17,11 @@ import (
 
 // Clients returns all clients except those of the console.
 func (s *Server) Clients(ctx context.Context) ([]report.Client, error) {
-	all := make([]report.Client, 0, s.ClientCount())
+	all, round := make([]report.Client, 0, s.ClientCount()), s.outcomes.latest.Load()
 	err := s.eachSession(ctx, func(c *session) {
 		if !c.inConsole {
 			all = append(all, c.report())
+			round.addWait(&all[len(all)-1])
 		}
 	})
 	if err != nil {
@@ -62,8 +64,9 @@ func (s *session) report() report.Client {
 	r.Host, r.Port = report.HostPort(s.peerAddr())
 	r.LocalHost, r.LocalPort = report.HostPort(s.conn.LocalAddr())
 	if s.server != nil {
-		r.Server, r.Node = s.server.ID, int(s.server.Node())
+		r.Server, r.Node, r.PID = s.server.ID, int(s.server.Node()), s.server.PID
 	}
+	r.Activity, r.Statement = s.reportActivity()
 	r.Waited = s.waited()
 	if lsn := s.route.Token.LSN; lsn > 0 {
 		r.Token = lsn.String()
@@ -72,6 +75,29 @@ func (s *session) report() report.Client {
 		r.TLS = pool.TLSName(conn.ConnectionState())
 	}
 	return r
+}
+
+// reportActivity returns the session's state in the words of pg_stat_activity, and the normalized statements
+// that are running. Inside a transaction, it returns the last statement if none is.
+func (s *session) reportActivity() (activity, statement string) {
+	if s.server != nil && s.Tx.Status() != wire.TxIdle {
+		statement = s.server.LastStatement
+	}
+	switch {
+	case s.pid == 0:
+		return "", ""
+	case s.runningFor() > 0 || s.waited() > 0:
+		var running []string
+		for _, f := range s.runningStatements() {
+			running = append(running, f.Normalized())
+		}
+		return report.Executing, strings.Join(running, "; ")
+	case s.Tx.Status() == wire.TxActive:
+		return "idle in transaction", statement
+	case s.Tx.Status() == wire.TxFailed:
+		return "idle in transaction (aborted)", statement
+	}
+	return "idle", ""
 }
 
 // pinReason returns why the session keeps its server connection between statements, or "" if it does

@@ -35,6 +35,7 @@ type Server struct {
 	cluster       *pgCluster
 	auth          *auth.Authenticator
 	parser        *sqlparse.Parser
+	outcomes      *outcomeWatch
 	log           hclog.Logger
 
 	uptime
@@ -74,7 +75,9 @@ type Deps struct {
 	Topology *cluster.Topology
 	Pools    *pool.Pools
 	Console  Console
-	Log      hclog.Logger
+	// Monitor returns the credentials of the monitor role. If it is nil, the outcomes are not judged.
+	Monitor func() cluster.Credentials
+	Log     hclog.Logger
 }
 
 // New creates the Server of the default cluster, which runs on the event loops of group. Call Listen and
@@ -94,6 +97,7 @@ func newServer(name string, c Config, group *reactor.Group, d Deps, first *Serve
 	}
 	s.servers = append(s.servers, s)
 	s.currentConfig.Store(&c)
+	s.outcomes = newOutcomeWatch(d.Monitor)
 	s.console, s.onAdminExit = d.Console, s.resumeWithoutAdmin
 	s.consoleCtx, s.stopConsoles = context.WithCancel(context.Background())
 	var counts []*stats.Loop
@@ -142,6 +146,9 @@ func (s *Server) runBackground(ctx context.Context) {
 	}
 	all.Go(func() { s.auth.Users().RunRoleLookups(ctx) })
 	all.Go(func() { s.watchAccounts(ctx) })
+	if s.outcomes.enabled {
+		all.Go(func() { s.watchOutcomes(ctx) })
+	}
 	all.Wait()
 }
 

@@ -237,7 +237,7 @@ func (s *session) attachServer(server *pool.Conn, route routing.Route) {
 // detachServer removes the leased server connection from the session and returns it.
 func (s *session) detachServer() *pool.Conn {
 	server := s.server
-	s.server = nil
+	s.server, server.LastStatement = nil, ""
 	if s.exchange != nil {
 		s.exchange.read.Reset()
 		s.exchange.dropHeldCancels()

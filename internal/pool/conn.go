@@ -38,6 +38,8 @@ type Conn struct {
 	Sequences  SequenceValues
 	Plans      Plans
 	Residue    Residue
+	// LastStatement is the normalized statement that the current session has run last, or "".
+	LastStatement string
 
 	canceling   atomic.Bool // canceling is set while pendingCancels is not 0.
 	permit      permit      // permit counts toward the host's concurrency limit while a session holds the connection.

@@ -83,7 +83,8 @@ const backendExitDelay = 50 * time.Millisecond
 
 // login opens a connection for a pool. If the node has no free connection slot, login closes idle
 // connections that compete for the slots and retries.
-func (p *Pools) login(ctx context.Context, k Key) (*loginResult, error) {
+func (p *Pools) login(ctx context.Context, k Key) (_ *loginResult, err error) {
+	defer func() { p.dials.note(k, err) }()
 	options := p.config().limitsOf(k).Login
 	h, err := p.dialAndLogin(ctx, k, options)
 	for blocks := slotCompetitors(k, err); blocks != nil; blocks = slotCompetitors(k, err) {

@@ -32,6 +32,7 @@ type Pool struct {
 	closeSocket func(*reactor.Conn)
 
 	terminations *terminations
+	dials        *dialResults
 
 	limiters hostLimiters     // limiters are the concurrency limiters of the node's host, indexed by loop.
 	queues   []admissionQueue // queues are the admission queues, indexed by loop.
@@ -149,6 +150,7 @@ func (p *Pool) enqueueWaiter(w *Waiter) (connExpected bool, err error) {
 	}
 	p.dialLoop, p.lastRequestAt = w.task.Loop(), p.tick()
 	if err := p.cachedRejectionLocked(); err != nil {
+		p.dials.note(p.key, err)
 		return false, err
 	}
 	w.sequence = p.shared.sequence.Add(1)

@@ -61,6 +61,7 @@ type Pools struct {
 	accountSource AccountSource // accountSource is nil if changes to roles and databases are not detected.
 	shared        sharedLimits
 	hosts         hostRegistry
+	dials         dialResults
 	// nodeFullAt is the tick at which each node last rejected a login with too_many_connections.
 	nodeFullAt [cluster.MaxNodes]atomic.Uint32
 
@@ -157,7 +158,7 @@ func (p *Pools) newPool(k Key) *Pool {
 	c := p.config()
 	pool := &Pool{key: k, limits: c.limitsOf(k), tick: p.ticks.Load, shared: &p.shared, makeRoom: p.makeRoom, reportLost: p.ReportLost, closeSocket: p.closeSocket,
 		limiters: p.hosts.limitersFor(c.Nodes[k.Node].Host, c.Loops), lastRequestAt: p.ticks.Load(), idle: make([][]*Conn, c.Loops), queues: make([]admissionQueue, c.Loops), paused: p.pausedLocked(k.Database)}
-	pool.terminations = &p.accounts.terminations
+	pool.terminations, pool.dials = &p.accounts.terminations, &p.dials
 	pool.adaptive.Store(pool.limits.Adaptive)
 	pool.dial = func(l *reactor.Loop) {
 		generation := pool.generation

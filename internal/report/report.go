@@ -40,6 +40,30 @@ type Client struct {
 	Consistency     string // Consistency is the consistency level of the client's reads.
 	Token           string // Token is the LSN that the client's reads must see, or "".
 	TokenPending    bool   // TokenPending is set if the client needs a newer token that is not known yet.
+
+	Activity  string // Activity is the client's state in the words of pg_stat_activity, or "" during the login.
+	Statement string // Statement is the running statement or the last one of the transaction, without constants.
+	PID       uint32 // PID is the process ID of the client's backend, or 0.
+	// WaitType and WaitEvent are what the backend waits for, and BlockedBy is its pg_blocking_pids. They are
+	// known only while a statement is slow on its node.
+	WaitType, WaitEvent string
+	BlockedBy           []uint32
+}
+
+// Executing is the Activity of a client that waits for the answer to a request.
+const Executing = "active"
+
+// Outcomes is the judgment of what happens to a cluster's clients.
+type Outcomes struct {
+	Incidents []Incident
+	Refusals  []Concern // Refusals lists the standbys that refuse the logins of applications.
+}
+
+// Incident is a problem that clients experience at present.
+type Incident struct {
+	Subject, Problem, Hint string
+	Command                string // Command is the console command that ends the incident, or "".
+	Outage                 bool   // Outage is set if no client can work, or none can write.
 }
 
 // ServerState is the state of a server connection.

@@ -116,13 +116,14 @@ func (a *components) buildEngines(store recordStore, stores walstore.Stores) {
 
 // serverDeps returns what the cluster's server is built from.
 func (a *components) serverDeps() server.Deps {
-	return server.Deps{Auth: a.auth, Topology: a.topology, Pools: a.pools, Console: &a.consoleOfServer, Log: a.log.Named("server")}
+	return server.Deps{Auth: a.auth, Topology: a.topology, Pools: a.pools, Console: &a.consoleOfServer, Log: a.log.Named("server"),
+		Monitor: func() cluster.Credentials { return wiring.Monitor(a.Config()) }}
 }
 
 // consoleDeps returns the dependencies of the console that belong to the cluster.
 func (a *components) consoleDeps() admin.Deps {
 	return admin.Deps{Name: a.name, Topology: a.topology, Cluster: a.clusterCommands(), Recovery: recoveryCommands{a.recovery, a.events},
-		Counters: a.server, Cache: a.server, Traffic: a.sessions, Gates: a.sessions, Guards: a.rules, Config: a.Config, Events: a.events, Certificates: a.certificateWarnings, Log: a.log.Named("console")}
+		Counters: a.server, Cache: a.server, Outcomes: a.server, Traffic: a.sessions, Gates: a.sessions, Guards: a.rules, Config: a.Config, Events: a.events, Certificates: a.certificateWarnings, Log: a.log.Named("console")}
 }
 
 func (a *components) certificateWarnings() []report.CertificateWarning {

@@ -17,12 +17,13 @@ type Account struct{ Database, User string }
 // accesses the group.
 type Group struct {
 	Account
-	owner           *Loop
-	clients, active int // clients counts all sessions, and active those with a server connection.
-	waiting         waitList
-	counters        *report.Counts // counters belongs to the database, or to "" for the zero Account.
-	usage           *userLatencies // usage is nil for the zero Account.
-	interned        *Account       // interned identifies the account in statement statistics, which outlive the group.
+	owner             *Loop
+	clients, active   int // clients counts all sessions, and active those with a server connection.
+	successes, writes int // successes and writes count the transactions that are not in a tally yet.
+	waiting           waitList
+	counters          *report.Counts // counters belongs to the database, or to "" for the zero Account.
+	usage             *userLatencies // usage is nil for the zero Account.
+	interned          *Account       // interned identifies the account in statement statistics, which outlive the group.
 }
 
 // GroupOf returns the group of an account, and creates it if necessary. A client of the account must
@@ -58,6 +59,7 @@ func (c *Group) Leave(active bool) {
 		c.active--
 	}
 	if c.clients == 0 && c.owner.groups[c.Account] == c {
+		c.moveToTally()
 		delete(c.owner.groups, c.Account)
 	}
 }

@@ -49,6 +49,9 @@ func (m *Meter) StopWaiting(g *Group, now time.Duration) {
 	g.counters.Waiting += took
 }
 
+// Queued returns how long the current request has waited for server connections.
+func (m *Meter) Queued() time.Duration { return m.queued }
+
 // ResetQueueTime forgets how long the previous request has waited.
 func (m *Meter) ResetQueueTime() { m.queued = 0 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/loops"
+	"github.com/pgherd/pgherd/server/internal/outcome"
 )
 
 // Collector adds up the statistics of all event loops. Its methods may be called from any goroutine.
@@ -41,6 +42,7 @@ type Loop struct {
 	statementStats statementStatsMap
 	nodeStats      [cluster.MaxNodes]report.NodeStats
 	errorCounts    errorCounts
+	tallies        map[Account]*outcome.Tally // tallies holds what TakeTallies has not returned yet.
 	// routeCounts counts routing decisions by node and reason. Any goroutine may read it.
 	routeCounts [cluster.MaxNodes][routing.NumReasons]atomic.Uint64
 }
@@ -52,7 +54,8 @@ func New(all []*reactor.Loop, started time.Time) (*Collector, []*Loop) {
 	s.slots.held, s.slots.wanted = map[Account]time.Time{}, map[Account]bool{}
 	for _, l := range all {
 		w := &Loop{collector: s, loop: l, counters: map[string]*report.Counts{}, accounts: map[Account]*Account{},
-			latencies: map[Account]*userLatencies{}, groups: map[Account]*Group{}, statementStats: statementStatsMap{}, errorCounts: errorCounts{}}
+			latencies: map[Account]*userLatencies{}, groups: map[Account]*Group{}, statementStats: statementStatsMap{}, errorCounts: errorCounts{},
+			tallies: map[Account]*outcome.Tally{}}
 		w.console = Group{owner: w, counters: w.countersOf("")}
 		s.loops = append(s.loops, w)
 	}

@@ -4,7 +4,15 @@ import "slices"
 
 // pgherdSeries returns the series of /metrics. docs/metrics.md has a line for each.
 func pgherdSeries() []series {
-	return slices.Concat(nodeSeries(), replicationSeries(), clientSeries(), trafficSeries(), changeSeries(), cacheSeries(), processSeries())
+	return slices.Concat(verdictSeries(), nodeSeries(), replicationSeries(), clientSeries(), trafficSeries(), changeSeries(), cacheSeries(), processSeries())
+}
+
+func verdictSeries() (all []series) {
+	for _, verdict := range []string{"healthy", "degraded", "down"} {
+		all = append(all, series{name: "pgherd_verdict", kind: gauge, view: "pool_health", labels: "verdict='" + verdict + "'", value: "verdict=" + verdict,
+			aggregate: aggregateMax, help: "1 for the verdict of SHOW POOL_HEALTH, and 0 for the other two: healthy, degraded or down"})
+	}
+	return all
 }
 
 func cacheSeries() []series {

@@ -16,6 +16,7 @@ const kinds = [
   {pattern: /^RESUME( .+)?$/s, title: 'Resume clients', description: 'Waiting clients continue.'},
   {pattern: /^ENABLE .+$/s, title: 'Enable database', description: 'The database accepts new clients again.'},
   {pattern: /^KILL CLIENT (\d+)$/, title: 'Disconnect client $1', description: 'pgherd closes the connection of the client. If a transaction is open, it is rolled back.'},
+  {pattern: /^TERMINATE BACKEND (\d+) ON NODE \d+$/, title: 'Terminate process $1', description: 'The node ends this process if clients still wait for its lock. Its transaction is rolled back, and its program loses the connection.'},
   {pattern: /^BLOCK .+$/, title: 'Block statement', expires: true, description: 'New executions of this statement fail with an error, for all users and databases. Executions that are running continue.'},
   {pattern: /^LIMIT .+$/, title: 'Limit statement', expires: true, limits: true, description: 'Only the given number of executions of this statement run at the same time. The others wait for their turn.'},
   {pattern: /^CANCEL .+$/, title: 'Cancel statement', description: 'The executions of this statement that are running now are canceled. Clients can run it again.'},

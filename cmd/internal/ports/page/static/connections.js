@@ -22,19 +22,32 @@ export const Pools = () => html`<${Table} title="Pools" note="server connections
 
 const describeClient = c => [c.application_name, c.client_addr ?? 'local socket'].filter(Boolean).join(' · ');
 
-// urgency sorts the clients that hold server connections before those that wait for them, and both before idle ones.
-const urgency = `CASE state WHEN 'active' THEN 3 WHEN 'waiting' THEN 2 WHEN 'login' THEN 1 ELSE 0 END`;
+// urgency sorts the clients that are idle in a transaction first, then the others that hold server connections, then those
+// that wait for one.
+const urgency = `CASE WHEN state = 'active' AND activity LIKE 'idle in%' THEN 4 WHEN state = 'active' THEN 3 WHEN state = 'waiting' THEN 2
+  WHEN state = 'login' THEN 1 ELSE 0 END`;
+
+function State({client: c}) {
+  const text = c.state === 'waiting' ? `queued for ${interval(c.waiting)}` : c.activity ?? c.state;
+  const tone = c.state === 'waiting' || c.blocked_by || text.startsWith('idle in') ? 'degraded' : text === 'active' ? 'healthy' : 'unknown';
+  return html`<span class=${'state ' + tone}>${text.replace(' (aborted)', '')}</span>
+    <small>${text.endsWith('(aborted)') ? 'aborted' : c.wait_event && `${c.wait_event_type}: ${c.wait_event}`}</small>
+    <small>${c.blocked_by && `blocked by ${c.blocked_by}`}</small>`;
+}
 
 const clientColumns = [
   {label: 'Client', kind: 'wide', order: 'id', cell: c => html`<b>client ${c.id}</b><small>${describeClient(c)}</small>`},
   textColumn('Database', 'database'), textColumn('User', 'username'),
-  {label: 'State', order: urgency, cell: c => html`<span class=${'state ' + ({active: 'healthy', waiting: 'degraded'}[c.state] ?? 'unknown')}>${c.state}</span>`},
-  nodeColumn, textColumn('Pinned by', 'pin'), numberColumn('Waiting', 'waiting', interval),
+  {label: 'State', kind: 'activity', order: urgency, cell: c => html`<${State} client=${c}/>`},
+  {...nodeColumn, cell: c => html`${nodeColumn.cell(c)}<small>${c.backend_pid && `process ${c.backend_pid}`}</small>`},
+  textColumn('Pinned by', 'pin'),
+  {label: 'Statement', kind: 'wide', order: 'query', cell: c => c.query && html`<code title=${c.query}>${c.query}</code>`},
   {label: 'Last request', kind: 'number', order: 'now() - request_time', cell: c => c.age === null ? '–' : interval(c.age) + ' ago'},
   {label: '', kind: 'buttons', cell: c => html`<${ActionButton} command=${'KILL CLIENT ' + c.id} label="Disconnect"
     about=${`${c.username} on ${c.database} · ${describeClient(c)}`}/>`},
 ];
 
-export const Clients = () => html`<${Table} title="Clients" note="an active client holds a server connection" period=${5000}
+export const Clients = () => html`<${Table} title="Clients" note="a client that is idle in a transaction shows its last statement" period=${5000}
   select="SELECT *, now() - request_time AS age FROM pool_sessions" columns=${clientColumns} sortedBy="State"
-  search=${['database', 'username', 'application_name', 'client_addr', 'state', 'pin', 'id::text']} rowKey=${['id']} thenBy="request_time" empty="No client is connected."/>`;
+  search=${['database', 'username', 'application_name', 'client_addr', 'state', 'activity', 'wait_event', 'pin', 'query', 'id::text', 'backend_pid::text']}
+  rowKey=${['id']} thenBy="request_time" empty="No client is connected."/>`;

@@ -66,7 +66,7 @@ function Finding({finding: f}) {
     <span class="subject">${sentence(f.subject)}</span>
     <div><p class="problem">${sentence(f.finding)}</p>
       ${f.hint && html`<p class="hint"><b>Next step:</b> ${f.hint}</p>`}</div>
-    ${f.command && html`<${ActionButton} command=${f.command} main/>`}
-    ${f.subject === 'pool' && !location.hash.startsWith('#clients') && html`<a class="button" href=${link('clients')}>Show clients</a>`}
+    ${f.command && html`<${ActionButton} command=${f.command} about=${f.subject === 'lock' && sentence(f.finding)} main/>`}
+    ${['pool', 'statements'].includes(f.subject) && !location.hash.startsWith('#clients') && html`<a class="button" href=${link('clients')}>Show clients</a>`}
   </li>`;
 }
