@@ -121,7 +121,7 @@ func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigCon
 	directory := users.New(map[string]config.Secret{"bench": config.NewSecret("bench"), "plain": config.NewSecret("bench"), "hasty": config.NewSecret("bench")}, 1)
 	r.topology = cluster.NewTopology(r.cluster.Nodes(), time.Now())
 	r.pools = pool.New(pc, directory, suspectRecorder{make(chan cluster.NodeID, 100)}, log)
-	r.server = New(sc.Config, group, Deps{auth.New(sc.Policy, directory, log), r.topology, r.pools, fakeConsole{}, log})
+	r.server = New(sc.Config, group, Deps{Auth: auth.New(sc.Policy, directory, log), Topology: r.topology, Pools: r.pools, Console: fakeConsole{}, Log: log})
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0", socketDir(t) + ":9999"} {
 		if err := r.server.Listen(address); err != nil {
 			t.Fatal(err)
