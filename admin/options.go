@@ -3,6 +3,7 @@ package admin
 import (
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/lex"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -89,7 +90,7 @@ func (t token) unquoted(quote string) string {
 	if t.kind != tokenQuoted || !strings.HasPrefix(t.text, quote) {
 		return t.text
 	}
-	return strings.ReplaceAll(t.text[1:len(t.text)-1], quote+quote, quote)
+	return lex.Unquote(t.text)
 }
 
 // invalid returns an invalid_parameter_value error at the token's position.

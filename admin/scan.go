@@ -1,9 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/pgherd/pgherd/internal/lex"
 )
 
 type tokenKind int
@@ -66,7 +69,7 @@ func (s *scanner) next() (token, error) {
 		return token{}, err
 	}
 	kind, size := s.measure()
-	if size < 0 {
+	if size == lex.Unterminated {
 		return token{}, s.unterminated("unterminated quoted string")
 	}
 	return s.consume(kind, size), nil
@@ -80,8 +83,8 @@ func (s *scanner) consume(kind tokenKind, size int) token {
 	return t
 }
 
-// measure returns the kind and the size in bytes of the next token. The size is -1 for an unterminated
-// quote.
+// measure returns the kind and the size in bytes of the next token. The size of a quoted token may be
+// lex.Unterminated.
 func (s *scanner) measure() (tokenKind, int) {
 	if s.rest == "" {
 		return tokenEnd, 0
@@ -91,9 +94,12 @@ func (s *scanner) measure() (tokenKind, int) {
 	case first == ';':
 		return tokenEnd, size
 	case first == '\'' || first == '"':
-		return tokenQuoted, quotedSize(s.rest, false)
+		return tokenQuoted, lex.QuotedSize(s.rest)
 	case isEscapeString(s.rest):
-		return tokenQuoted, quotedSize(s.rest, true)
+		if size = lex.EscapeStringSize(s.rest[1:]); size != lex.Unterminated {
+			size++
+		}
+		return tokenQuoted, size
 	case isWordStart(first):
 		return tokenWord, span(s.rest, isWordPart)
 	case isDigit(first):
@@ -105,14 +111,8 @@ func (s *scanner) measure() (tokenKind, int) {
 // skip advances past white space and comments.
 func (s *scanner) skip() error {
 	for {
-		size := span(s.rest, unicode.IsSpace)
-		switch {
-		case strings.HasPrefix(s.rest, "--"):
-			size = span(s.rest, func(r rune) bool { return r != '\n' && r != '\r' })
-		case strings.HasPrefix(s.rest, "/*"):
-			size = blockCommentSize(s.rest)
-		}
-		if size < 0 {
+		size := cmp.Or(lex.CommentSize(s.rest), span(s.rest, unicode.IsSpace))
+		if size == lex.Unterminated {
 			return s.unterminated("unterminated /* comment")
 		}
 		if size == 0 {
@@ -126,44 +126,6 @@ func (s *scanner) unterminated(message string) error {
 	e := newError(codeSyntax, "%s", message)
 	e.Position = s.position
 	return e
-}
-
-// blockCommentSize returns the size of the comment at the start of text, including nested comments, or
-// -1 if it is unterminated.
-func blockCommentSize(text string) int {
-	depth := 0
-	for i := 0; i+1 < len(text); {
-		switch text[i : i+2] {
-		case "/*":
-			depth, i = depth+1, i+2
-		case "*/":
-			depth, i = depth-1, i+2
-		default:
-			i++
-		}
-		if depth == 0 {
-			return i
-		}
-	}
-	return -1
-}
-
-// quotedSize returns the size of the literal or quoted name at the start of text, or -1 if it is
-// unterminated. A doubled quote stands for one quote.
-func quotedSize(text string, escapes bool) int {
-	start := strings.IndexAny(text, `'"`)
-	for i := start + 1; i < len(text); i++ {
-		switch {
-		case escapes && text[i] == '\\':
-			i++
-		case text[i] != text[start]:
-		case i+1 < len(text) && text[i+1] == text[start]:
-			i++
-		default:
-			return i + 1
-		}
-	}
-	return -1
 }
 
 func isEscapeString(text string) bool {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/lex"
 )
 
 // canonical returns a shape without the differences that come only from the values of constants: their
@@ -24,9 +26,9 @@ func canonical(shape []byte) []byte {
 
 // shapeTokenSize returns the length of the first token of a shape, including the space before it.
 func shapeTokenSize(shape []byte) int {
-	switch c := shape[0]; c {
+	switch shape[0] {
 	case '"', '\'':
-		return max(1, closingQuote(shape, 1, c)+1)
+		return max(1, lex.QuotedSize(shape))
 	case ' ':
 		return 1 + wordSize(shape[1:])
 	}

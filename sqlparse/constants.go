@@ -1,6 +1,10 @@
 package sqlparse
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/pgherd/pgherd/internal/lex"
+)
 
 // scanPrefixedString is called after a one-letter word. It scans an E'...' string and reports whether
 // there was one. For B'...', X'...', N'...' and U&'...' it only marks the shape as doubtful.
@@ -35,20 +39,19 @@ func (s *scanner) emitString(mark byte) {
 	s.out = append(s.out, mark)
 }
 
-// scanString scans a '...' string with doubled quotes inside. body is the offset after the opening
-// quote.
-func (s *scanner) scanString(body int) {
-	end := closingQuote(s.in, body, '\'')
-	if end < 0 {
+// scanString scans a '...' string with doubled quotes inside.
+func (s *scanner) scanString() {
+	size := lex.QuotedSize(s.in[s.at:])
+	if size == lex.Unterminated {
 		s.certainty = scanFailed
 		return
 	}
-	s.at = end + 1
+	s.at += size
 	if s.inCurrentSettingArg() {
-		s.afterString, s.out = true, append(s.out, s.in[body-1:end+1]...)
+		s.afterString, s.out = true, append(s.out, s.in[s.at-size:s.at]...)
 		return
 	}
-	s.emitString(stringOrEmpty(end - body))
+	s.emitString(stringOrEmpty(size - len("''")))
 }
 
 // inCurrentSettingArg reports whether the next constant is the argument of current_setting. That
@@ -61,25 +64,19 @@ func (s *scanner) inCurrentSettingArg() bool {
 // scanEscapeString scans the '...' part of E'...'. A numeric escape makes the shape doubtful, because
 // an invalid one is a syntax error.
 func (s *scanner) scanEscapeString() {
-	body := s.at + 1
-	for i := body; i < len(s.in); i++ {
-		switch s.in[i] {
-		case '\\':
-			i++
-			if i < len(s.in) && isNumericEscape(s.in[i]) {
+	size := lex.EscapeStringSize(s.in[s.at:])
+	if size == lex.Unterminated {
+		s.certainty = scanFailed
+		return
+	}
+	for end := s.at + size; s.at < end; s.at++ {
+		if s.in[s.at] == '\\' {
+			if s.at++; isNumericEscape(s.in[s.at]) {
 				s.markDoubtful()
 			}
-		case '\'':
-			if i+1 < len(s.in) && s.in[i+1] == '\'' {
-				i++
-				continue
-			}
-			s.at = i + 1
-			s.emitString(stringOrEmpty(i - body))
-			return
 		}
 	}
-	s.certainty = scanFailed
+	s.emitString(stringOrEmpty(size - len("''")))
 }
 
 func stringOrEmpty(size int) byte {
@@ -91,21 +88,6 @@ func stringOrEmpty(size int) byte {
 
 func isNumericEscape(c byte) bool {
 	return c == 'x' || c == 'u' || c == 'U' || '0' <= c && c <= '7'
-}
-
-// closingQuote returns the offset of the quote that ends the quoted text starting at from, or -1.
-func closingQuote(in []byte, from int, quote byte) int {
-	for {
-		i := bytes.IndexByte(in[from:], quote)
-		if i < 0 {
-			return -1
-		}
-		from += i
-		if from+1 == len(in) || in[from+1] != quote {
-			return from
-		}
-		from += 2
-	}
 }
 
 // scanDollar scans a parameter ($1) or a dollar-quoted string ($tag$...$tag$).

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/lex"
 )
 
 // SideEffectsOfFunction scans the source of a function for keywords, and returns the side effects that
@@ -100,11 +102,11 @@ func isStaticSQL(expression string) bool {
 func skipStaticPart(expression string) (rest string, ok bool) {
 	switch {
 	case strings.HasPrefix(expression, "'"):
-		end := closingQuote([]byte(expression), 1, '\'')
-		if end < 0 {
+		size := lex.QuotedSize(expression)
+		if size == lex.Unterminated {
 			return "", false
 		}
-		return expression[end+1:], true
+		return expression[size:], true
 	case strings.HasPrefix(expression, "function"), strings.HasPrefix(expression, "procedure"):
 		// This is CREATE TRIGGER ... EXECUTE.
 		return "", true

@@ -3,6 +3,8 @@ package sqlparse
 import (
 	"bytes"
 	"strconv"
+
+	"github.com/pgherd/pgherd/internal/lex"
 )
 
 // Hint is a routing request in a comment before the first statement. This package only parses hints;
@@ -53,8 +55,7 @@ func hintOf(sql []byte) Hint {
 
 // StartsWithComment reports whether a query begins with a comment, which may be a hint.
 func StartsWithComment(sql []byte) bool {
-	rest := bytes.TrimLeft(sql, " \t\n\r\f\v")
-	return bytes.HasPrefix(rest, []byte("--")) || bytes.HasPrefix(rest, []byte("/*"))
+	return lex.StartsComment(bytes.TrimLeft(sql, " \t\n\r\f\v"))
 }
 
 // readHint parses one comment as a hint. It ignores case and white space around words.

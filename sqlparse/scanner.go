@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strconv"
 	"unicode/utf8"
+
+	"github.com/pgherd/pgherd/internal/lex"
 )
 
 // certainty is how well the scanner understood a query.
@@ -97,7 +99,7 @@ func (s *scanner) scanToken() {
 		s.scanNumber()
 		s.constants = append(s.constants, constant{start, s.at})
 	case classQuote:
-		s.scanString(s.at + 1)
+		s.scanString()
 		s.constants = append(s.constants, constant{start, s.at})
 		return
 	case classDot:
@@ -187,13 +189,13 @@ func (s *scanner) countWord(word []byte) {
 
 // scanQuotedIdentifier copies a "..." identifier to the shape unchanged.
 func (s *scanner) scanQuotedIdentifier() {
-	end := closingQuote(s.in, s.at+1, '"')
-	if end < 0 {
+	size := lex.QuotedSize(s.in[s.at:])
+	if size == lex.Unterminated {
 		s.certainty = scanFailed
 		return
 	}
-	s.out = append(s.out, s.in[s.at:end+1]...)
-	s.at = end + 1
+	s.out = append(s.out, s.in[s.at:s.at+size]...)
+	s.at += size
 	s.treeTokens++
 }
 
@@ -219,56 +221,25 @@ func (s *scanner) scanDot() {
 // scanOperator scans a run of operator characters, stopping at a comment.
 func (s *scanner) scanOperator() {
 	s.out = append(s.out, ' ')
-	for s.at < len(s.in) && charClasses[s.in[s.at]] == classOperator && !s.atComment() {
+	for s.at < len(s.in) && charClasses[s.in[s.at]] == classOperator && !lex.StartsComment(s.in[s.at:]) {
 		s.out = append(s.out, s.in[s.at])
 		s.at++
 	}
 	s.treeTokens++
 }
 
-func (s *scanner) atComment() bool {
-	c := s.in[s.at]
-	return c == '-' && s.peek(1) == '-' || c == '/' && s.peek(1) == '*'
-}
-
 // skipComment skips a -- comment or a possibly nested /* */ comment, and reports whether there was one.
 func (s *scanner) skipComment() bool {
-	if !s.atComment() {
+	size := lex.CommentSize(s.in[s.at:])
+	switch {
+	case size == 0:
 		return false
+	case size == lex.Unterminated:
+		s.at, s.certainty = len(s.in), scanFailed
+		return true
+	case s.eraseComments:
+		copy(s.in[s.at:], bytes.Repeat([]byte{' '}, size))
 	}
-	start := s.at
-	if s.in[s.at] == '/' {
-		s.skipBlock()
-	} else {
-		s.skipLine()
-	}
-	if s.eraseComments && s.certainty != scanFailed {
-		copy(s.in[start:s.at], bytes.Repeat([]byte{' '}, s.at-start))
-	}
+	s.at += size
 	return true
-}
-
-func (s *scanner) skipLine() {
-	for s.at < len(s.in) && s.in[s.at] != '\r' && s.in[s.at] != '\n' {
-		s.at++
-	}
-}
-
-func (s *scanner) skipBlock() {
-	for depth := 0; s.at+1 < len(s.in); {
-		switch {
-		case s.in[s.at] == '/' && s.in[s.at+1] == '*':
-			depth++
-			s.at += 2
-		case s.in[s.at] == '*' && s.in[s.at+1] == '/':
-			depth--
-			s.at += 2
-		default:
-			s.at++
-		}
-		if depth == 0 {
-			return
-		}
-	}
-	s.certainty = scanFailed
 }

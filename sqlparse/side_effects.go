@@ -3,6 +3,8 @@ package sqlparse
 import (
 	"regexp"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/lex"
 )
 
 // State is a set of kinds of session state that statements may leave on their server connection.
@@ -125,21 +127,17 @@ func opensStatement(word string) bool {
 	return false
 }
 
+// skipComment skips a comment, and reports whether there was one. A comment that has no end in SQL may
+// be in a language whose comments do not nest, so it ends at the first */.
 func (r *wordReader) skipComment() bool {
-	rest, size := r.in[r.at:], -1
-	switch {
-	case strings.HasPrefix(rest, "--"):
-		size = strings.IndexByte(rest, '\n')
-	case strings.HasPrefix(rest, "/*"):
-		size = strings.Index(rest, "*/")
-	default:
-		return false
+	rest := r.in[r.at:]
+	size := lex.CommentSize(rest)
+	if size == lex.Unterminated {
+		_, after, _ := strings.Cut(rest, "*/")
+		size = len(rest) - len(after)
 	}
-	if size < 0 {
-		size = len(rest)
-	}
-	r.at += max(size, 2)
-	return true
+	r.at += size
+	return size > 0
 }
 
 // readWord reads a possibly qualified name, in any encoding, and returns it as the catalog stores it:

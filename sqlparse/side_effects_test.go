@@ -117,3 +117,20 @@ func TestSharedVariablesInBlocks(t *testing.T) {
 		}
 	}
 }
+
+// TestKeywordScanSkipsComments checks that a comment neither hides the statement after it nor counts as
+// code.
+func TestKeywordScanSkipsComments(t *testing.T) {
+	for code, want := range map[string]State{
+		"begin /* a */ listen x; end":                 StateChannels,
+		"begin /* a /* b */ it's -- */ listen x; end": StateChannels,
+		"begin -- a\rlisten x; end":                   StateChannels,
+		"/* lib/*.js */ run('listen x')":              StateChannels,
+		"begin /* /* a */ ; listen x; */ null; end":   0,
+		"update t /* a */ set b = 1":                  0,
+	} {
+		if got := SideEffectsOf(code, nil).State; got != want {
+			t.Errorf("%q: got %b, want %b", code, got, want)
+		}
+	}
+}

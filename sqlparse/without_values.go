@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"sync"
 	"unicode/utf8"
+
+	"github.com/pgherd/pgherd/internal/lex"
 )
 
 // scanners holds *scanner values for the functions of this file.
@@ -52,7 +54,7 @@ func AppendWithoutComments(dst, sql []byte) []byte {
 	*s = scanner{in: sql, out: s.out[:0], constants: s.constants[:0]}
 	copied := 0
 	for s.at < len(sql) && s.certainty != scanFailed {
-		start, isComment, afterString := s.at, s.atComment(), s.afterString
+		start, isComment, afterString := s.at, lex.StartsComment(s.in[s.at:]), s.afterString
 		s.scanToken()
 		// The meaning of a backslash depends on the settings, other bytes may be invalid in the client's
 		// encoding, and the kind of a comment decides whether two strings are joined.

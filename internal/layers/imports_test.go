@@ -16,6 +16,9 @@ import (
 
 const module = "github.com/pgherd/pgherd/"
 
+// leaves are small packages that import no others of this module, and that any package may import.
+const leaves = "internal/(lex|sleep|sqlstate)"
+
 // rules lists the forbidden imports. A package that matches from must not import one that matches to.
 // Go itself rejects cycles, and imports of another tree's internal packages. Tests are not restricted.
 //
@@ -29,7 +32,7 @@ var rules = []struct{ from, to, reason string }{
 	{"failover", "recovery", "a failover never waits for a recovery"},
 	{"recovery$", "failover", "a recovery asks for changes to the cluster through its own interface"},
 	{"routing", "server|internal/(pool|reactor)", "a route is a pure function of facts"},
-	{"sql|sqlparse|internal/cluster$", ".+", "nearly every package builds on these"},
+	{"sql|sqlparse|internal/cluster$|" + leaves, ".+", "nearly every package builds on these"},
 	{".+", "internal/testsupport", "test support must not end up in the program"},
 }
 
@@ -49,7 +52,7 @@ func inTree(pattern, name string) bool {
 // forbidden returns the reason why one package must not import another, or "".
 func forbidden(from, to string) string {
 	for _, rule := range rules {
-		if inTree(rule.from, from) && inTree(rule.to, to) {
+		if inTree(rule.from, from) && inTree(rule.to, to) && !inTree(leaves, to) {
 			return rule.reason
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/lex"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -34,21 +35,11 @@ func tokenize(text string) (all []token, ok bool) {
 		case strings.ContainsRune("(),", rune(c)):
 			all, text = append(all, token{text: text[:1]}), text[1:]
 		case c == '"' || c == '\'':
-			var name strings.Builder
-			end := 1
-			for ; end < len(text); end++ {
-				if text[end] == c {
-					if end+1 == len(text) || text[end+1] != c {
-						break
-					}
-					end++
-				}
-				name.WriteByte(text[end])
-			}
-			if end == len(text) {
+			size := lex.QuotedSize(text)
+			if size == lex.Unterminated {
 				return nil, false
 			}
-			all, text = append(all, token{name.String(), true}), text[end+1:]
+			all, text = append(all, token{lex.Unquote(text[:size]), true}), text[size:]
 		default:
 			end := strings.IndexAny(text, " \t\r\n(),\"'")
 			if end < 0 {
