@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // attachTimeout is how long a freshly started server has to answer and to stream. A WAL receiver that
@@ -27,7 +27,7 @@ func (e *Engine) Attach(ctx context.Context, node cluster.NodeID) error {
 			return err
 		}
 		e.monitor(node).wakeup.signal(false)
-		if !host.Sleep(ctx, attachInterval) {
+		if !sleep.For(ctx, attachInterval) {
 			return ctx.Err()
 		}
 	}
@@ -51,7 +51,7 @@ func (e *Engine) awaitQuorum(ctx context.Context, node cluster.NodeID) error {
 		}
 		e.monitor(node).wakeup.signal(false)
 		e.monitor(primary).wakeup.signal(false)
-		if !host.Sleep(ctx, attachInterval) {
+		if !sleep.For(ctx, attachInterval) {
 			return ctx.Err()
 		}
 	}

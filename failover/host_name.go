@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // resolveInterval is how often a node's host name is looked up, and the limit for each lookup.
@@ -18,7 +18,7 @@ func (m *monitor) watchHostName(ctx context.Context, interval time.Duration) {
 	if _, err := netip.ParseAddr(m.node.Host); err == nil || m.node.UsesUnixSocket() {
 		return
 	}
-	for seen := m.dns.moves.Load(); host.Sleep(ctx, interval); {
+	for seen := m.dns.moves.Load(); sleep.For(ctx, interval); {
 		limited, cancel := context.WithTimeout(ctx, resolveInterval)
 		_, _ = m.dns.refresh(limited, m.node.Host) // A failed lookup says nothing about the node.
 		cancel()

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 const (
@@ -210,8 +210,8 @@ func (a *wakeup) takeReconnect() bool {
 	return was
 }
 
-// wait runs sleep for up to d, or until signal is called. It takes at least minProbeInterval.
-func (a *wakeup) wait(ctx context.Context, d time.Duration, sleep func(context.Context)) {
+// wait runs idle for up to d, or until signal is called. It takes at least minProbeInterval.
+func (a *wakeup) wait(ctx context.Context, d time.Duration, idle func(context.Context)) {
 	began := time.Now()
 	sleepCtx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
@@ -222,10 +222,10 @@ func (a *wakeup) wait(ctx context.Context, d time.Duration, sleep func(context.C
 	a.stop = cancel
 	a.mu.Unlock()
 	if sleepCtx.Err() == nil {
-		sleep(sleepCtx)
+		idle(sleepCtx)
 	}
 	a.mu.Lock()
 	a.stop, a.signaled = nil, false
 	a.mu.Unlock()
-	host.Sleep(ctx, minProbeInterval-time.Since(began))
+	sleep.For(ctx, minProbeInterval-time.Since(began))
 }

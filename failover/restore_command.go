@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // A server always waits for its restore_command, even during a promotion, and the archive may have
@@ -97,7 +98,7 @@ func (r *runner) awaitTimeline(ctx context.Context, c *pgx.Conn, a decide.Action
 		r.identifyServer(ctx, r.node(a.To), &source) != nil {
 		return
 	}
-	for end := time.Now().Add(timelineSwitchTimeout); time.Now().Before(end); host.Sleep(ctx, minWaitInterval) {
+	for end := time.Now().Add(timelineSwitchTimeout); time.Now().Before(end); sleep.For(ctx, minWaitInterval) {
 		if queryBasics(ctx, c, &own) != nil || own.Timeline >= source.Timeline {
 			return
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -177,7 +178,7 @@ func waitUntil(ctx context.Context, what string, cond func() (bool, error)) erro
 		if ok && err == nil {
 			return nil
 		}
-		if !host.Sleep(ctx, min(max(minWaitInterval, time.Since(began)/16), maxWaitInterval)) {
+		if !sleep.For(ctx, min(max(minWaitInterval, time.Since(began)/16), maxWaitInterval)) {
 			return &waitError{what, ctx.Err()}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node/slots"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // runOnHost executes the actions that start or stop a server.
@@ -117,7 +118,7 @@ func (r *runner) shutDown(ctx context.Context, i Instance, a decide.Action) erro
 	waiting, stopped := context.WithCancel(ctx)
 	var ending sync.WaitGroup
 	ending.Go(func() {
-		if len(a.Senders) > 0 && host.Sleep(waiting, senderShutdownTimeout) {
+		if len(a.Senders) > 0 && sleep.For(waiting, senderShutdownTimeout) {
 			r.terminateSenders(waiting, i, a)
 		}
 	})
@@ -130,7 +131,7 @@ func (r *runner) shutDown(ctx context.Context, i Instance, a decide.Action) erro
 // second signal.
 func (r *runner) terminateSenders(ctx context.Context, i Instance, a decide.Action) {
 	r.log.Warn("terminating WAL senders that delay the shutdown", "node", a.Node, "processes", a.Senders)
-	for again := true; again; again = host.Sleep(ctx, time.Second) {
+	for again := true; again; again = sleep.For(ctx, time.Second) {
 		for _, pid := range a.Senders {
 			if err := i.EndSession(ctx, pid); err != nil && ctx.Err() == nil {
 				r.log.Warn("could not terminate WAL sender", "node", a.Node, "process", pid, "error", err)

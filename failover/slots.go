@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // reconcileSlots creates and drops slots on a node to match w.
@@ -140,7 +140,7 @@ func DropSlot(ctx context.Context, n cluster.Node, as cluster.Credentials, name 
 		if err != nil || len(changes.Busy) == 0 {
 			return err
 		}
-		if !host.Sleep(ctx, 100*time.Millisecond) {
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return errors.New("the slot is still in use")
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -49,7 +49,7 @@ func (c *visibilityTracker) run(ctx context.Context) {
 			c.awaitDemand(ctx, idlePollInterval)
 			continue
 		}
-		if !host.Sleep(ctx, time.Until(c.lastPoll.Add(c.interval))) {
+		if !sleep.For(ctx, time.Until(c.lastPoll.Add(c.interval))) {
 			return
 		}
 		c.poll(ctx, now)
@@ -156,7 +156,7 @@ const commitGrace = 250 * time.Millisecond
 // hold sessions back for as long as any long transaction runs.
 func (c *visibilityTracker) committingXIDs(ctx context.Context, pending pendingXIDs) (xids []int64, err error) {
 	primary := c.topology.Current().Primary
-	if primary == cluster.NoNode || !host.Sleep(ctx, time.Until(pending.began.Add(commitGrace))) {
+	if primary == cluster.NoNode || !sleep.For(ctx, time.Until(pending.began.Add(commitGrace))) {
 		return nil, errors.New("the primary cannot be asked either")
 	}
 	err = c.query(ctx, primary, func(ctx context.Context, conn *pgx.Conn) error {

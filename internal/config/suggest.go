@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hbollon/go-edlib"
+	"github.com/pgherd/pgherd/internal/text"
 )
 
 // unknownKeyMessage returns the error message for a key that the section does not have. section is ""
@@ -41,12 +41,8 @@ func joinKey(section, name string) string {
 // nearestKey returns the first key in known that has the smallest edit distance to name. At most a
 // third of the letters may differ, or one letter in a short name.
 func nearestKey(name string, known []string) (string, bool) {
-	best, distance := "", max(1, len(name)/3)+1
-	for _, k := range known {
-		if d := edlib.OSADamerauLevenshteinDistance(name, k); d < distance && !areOpposites(name, k) {
-			best, distance = k, d
-		}
-	}
+	plausible := slices.DeleteFunc(slices.Clone(known), func(key string) bool { return areOpposites(name, key) })
+	best := text.NearestWithin(max(1, len(name)/3), name, plausible)
 	return best, best != ""
 }
 

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
-
 	"github.com/hashicorp/raft"
+
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // request starts a command on another member, or cancels it.
@@ -56,7 +56,7 @@ func (m *Member) CallLeader(ctx context.Context, command any, progress func(stri
 		if time.Now().After(deadline) {
 			return nil, errNoLeader
 		}
-		if !host.Sleep(ctx, 50*time.Millisecond) {
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return nil, context.Cause(ctx)
 		}
 	}

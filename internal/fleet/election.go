@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // A change of leader cancels the leader's recoveries and commands, so the members wait a whole lease for a
@@ -57,7 +57,7 @@ func (m *Member) watchLeader(ctx context.Context, surveyed <-chan struct{}) {
 		case <-ctx.Done():
 		}
 	}
-	for n := m.raft(); host.Sleep(ctx, electionPoll); {
+	for n := m.raft(); sleep.For(ctx, electionPoll); {
 		contact := n.LastContact()
 		_, leader := n.LeaderWithID()
 		switch silence := time.Since(contact); {
@@ -85,7 +85,7 @@ func (m *Member) campaign(ctx context.Context, lost string, contact time.Time) {
 	rank := slices.Index(all.without(lost).names(), m.Name)
 	undisturbed := func() bool { return n.LastContact().Equal(contact) && n.State() != raft.Leader }
 	if rank < 0 || !undisturbed() || !m.mayElect(m.position()) || !m.awaitSupport(ctx, all) ||
-		!host.Sleep(ctx, time.Duration(rank)*electionStagger) || !undisturbed() {
+		!sleep.For(ctx, time.Duration(rank)*electionStagger) || !undisturbed() {
 		return
 	}
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
@@ -93,7 +93,7 @@ func (m *Member) campaign(ctx context.Context, lost string, contact time.Time) {
 		n.transport.deliver(ctx, &raft.AppendEntriesRequest{RPCHeader: header, Term: n.CurrentTerm() + 1})
 	}
 	n.transport.deliver(ctx, &raft.TimeoutNowRequest{RPCHeader: header})
-	host.Sleep(ctx, electionTime)
+	sleep.For(ctx, electionTime)
 }
 
 // awaitSupport reports whether a majority of all has no leader and could vote for this member. It keeps
@@ -106,7 +106,7 @@ func (m *Member) awaitSupport(ctx context.Context, all roster) bool {
 	own, support := m.position(), make(chan struct{}, len(all))
 	for name, address := range all.without(m.Name) {
 		group.Go(func() {
-			for pause := time.Duration(0); host.Sleep(ctx, pause); pause += electionPoll {
+			for pause := time.Duration(0); sleep.For(ctx, pause); pause += electionPoll {
 				if c, err := m.raft().port.fetchIntroduction(ctx, address); err == nil && c.Name == name && c.Leader == "" && !own.before(c.Last) {
 					support <- struct{}{}
 					return

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 const leaseExpiredReason = "writes are waiting: this pgherd has no contact with its fleet leader"
@@ -84,7 +84,7 @@ func (m *Member) watchLease(ctx context.Context) {
 			m.Guard(time.Now())
 			left = 100 * time.Millisecond
 		}
-		if !host.Sleep(ctx, left) {
+		if !sleep.For(ctx, left) {
 			return
 		}
 	}

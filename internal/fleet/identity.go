@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // A fleet that has lost its majority can be recovered on one member (OfflineState.Recover). The lost
@@ -169,7 +169,7 @@ const dismissalInterval = 500 * time.Millisecond
 // dismissFormerMembers looks for members of the fleet from before a recovery, until ctx ends.
 func (r *leadership) dismissFormerMembers(ctx context.Context) {
 	logged := map[string]bool{}
-	for pause := time.Duration(0); host.Sleep(ctx, pause); pause = dismissalInterval {
+	for pause := time.Duration(0); sleep.For(ctx, pause); pause = dismissalInterval {
 		former, current := r.records.loadFormer(), slices.Collect(maps.Values(r.addresses()))
 		maps.DeleteFunc(former, func(_, address string) bool { return slices.Contains(current, address) })
 		for name, c := range r.fetchIntroductions(ctx, former) {

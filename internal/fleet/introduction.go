@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
-
 	"github.com/hashicorp/raft"
+
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // introduction is what a member reports about itself to any process that has the fleet's secret.
@@ -159,7 +159,7 @@ func (m *Member) survey(ctx context.Context, starting bool) map[string]introduct
 // follow it. It calls surveyed after each search.
 func (m *Member) findFleet(ctx context.Context, surveyed func()) {
 	lastLogged, since, starting := "", time.Now(), true
-	for pause := 25 * time.Millisecond; host.Sleep(ctx, pause); surveyed() {
+	for pause := 25 * time.Millisecond; sleep.For(ctx, pause); surveyed() {
 		pause = min(2*pause, 400*time.Millisecond)
 		if r := m.leadership.Load(); r != nil || m.hasLease() {
 			lastLogged, since, starting = "", time.Now(), false

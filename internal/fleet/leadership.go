@@ -15,7 +15,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/fleet/lease"
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // leadership is a member's state during one term as leader.
@@ -94,7 +94,7 @@ func (m *Member) lead(ctx context.Context, term uint64, followEnded <-chan struc
 
 // syncPeersLoop calls syncPeers periodically until ctx ends.
 func (r *leadership) syncPeersLoop(ctx context.Context, group *sync.WaitGroup) {
-	for host.Sleep(ctx, r.heartbeatInterval()) {
+	for sleep.For(ctx, r.heartbeatInterval()) {
 		r.syncPeers(ctx, group)
 	}
 }
@@ -175,7 +175,7 @@ func (r *leadership) ensureRecord(ctx context.Context) bool {
 			lastLogged = why
 			r.Log.Warn("the fleet is not formed yet: " + why)
 		}
-		if !host.Sleep(ctx, 50*time.Millisecond) {
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return false
 		}
 	}
@@ -233,7 +233,7 @@ func (r *leadership) adoptSnapshot() {
 func (r *leadership) renewLease(ctx context.Context) {
 	for {
 		r.extendOwnLease()
-		if !host.Sleep(ctx, r.Lease()/20) {
+		if !sleep.For(ctx, r.Lease()/20) {
 			return
 		}
 	}
@@ -352,7 +352,7 @@ func (m *Member) Quiesce(ctx context.Context) error {
 		if len(writers) == 0 {
 			return nil
 		}
-		if !host.Sleep(ctx, fastHeartbeatInterval) {
+		if !sleep.For(ctx, fastHeartbeatInterval) {
 			return fmt.Errorf("could not confirm that fleet members %s have stopped writing: %w", strings.Join(writers, ", "), context.Cause(ctx))
 		}
 	}

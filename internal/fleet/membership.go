@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
-
 	"github.com/hashicorp/raft"
+
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // roster maps the members' names to the addresses at which the other members reach them.
@@ -108,7 +108,7 @@ func (r *leadership) fetchCandidate(ctx context.Context, name, address string) (
 	defer cancel()
 	c, err := r.raft().port.fetchIntroduction(ctx, address)
 	_, isFormer := r.records.loadFormer()[name]
-	for err == nil && isFormer && c.Name == name && r.dismiss(ctx, c, address) && host.Sleep(ctx, 100*time.Millisecond) {
+	for err == nil && isFormer && c.Name == name && r.dismiss(ctx, c, address) && sleep.For(ctx, 100*time.Millisecond) {
 		if next, err := r.raft().port.fetchIntroduction(ctx, address); err == nil { // Its port is closed for a moment.
 			c = next
 		}
@@ -210,7 +210,7 @@ func (r *leadership) awaitLeaseExpiry(ctx context.Context, name string) error {
 		if expired {
 			return nil
 		}
-		if !host.Sleep(ctx, r.Lease()/50) {
+		if !sleep.For(ctx, r.Lease()/50) {
 			return context.Cause(ctx)
 		}
 	}

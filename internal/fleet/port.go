@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/listener"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // connKind is the first byte on a connection between members, and says what the connection is for.
@@ -131,7 +131,7 @@ func AwaitName(ctx context.Context, c Config, log hclog.Logger) error {
 		if !logged {
 			log.Warn("waiting until this member's host name resolves; set fleet.listen to listen at another address", "name", name, "error", err)
 		}
-		if !host.Sleep(ctx, 250*time.Millisecond) {
+		if !sleep.For(ctx, 250*time.Millisecond) {
 			return fmt.Errorf("fleet: %w; correct fleet.members or set fleet.listen", err)
 		}
 	}

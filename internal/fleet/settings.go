@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Settings are the settings that safety depends on. The fleet keeps them in its record, so they stay the same
@@ -108,7 +108,7 @@ func (r *leadership) establishSettings(ctx context.Context) bool {
 // followFiles changes the fleet's settings when the members' files agree on new ones, until ctx ends.
 func (r *leadership) followFiles(ctx context.Context) {
 	changed := r.now()
-	for host.Sleep(ctx, 100*time.Millisecond) {
+	for sleep.For(ctx, 100*time.Millisecond) {
 		current := r.records.settings.Load()
 		next := nextSettings(current, r.statuses())
 		if next == *current && r.now() > changed+2*current.Longest {

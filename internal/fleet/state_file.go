@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Each member copies the fleet's record to its state file, and a pgherd that runs without its fleet for a
@@ -25,7 +25,7 @@ func (m *Member) syncStateFile(ctx context.Context) {
 			return
 		}
 		for m.raft().AppliedIndex() < m.raft().CommitIndex() && ctx.Err() == nil { // Raft is still replaying old entries.
-			host.Sleep(ctx, 10*time.Millisecond)
+			sleep.For(ctx, 10*time.Millisecond)
 		}
 		if r, formed := m.records.load(); formed && r.Epoch >= m.Store.Load().Epoch {
 			if err := m.Store.Save(r); err != nil {
@@ -96,7 +96,7 @@ func (r *leadership) adoptLaterRecord(ctx context.Context) bool {
 
 // awaitLaterRecord returns when a member that has joined late has a record to adopt, or when ctx ends.
 func (r *leadership) awaitLaterRecord(ctx context.Context) {
-	for r.laterRecord() == nil && host.Sleep(ctx, 100*time.Millisecond) {
+	for r.laterRecord() == nil && sleep.For(ctx, 100*time.Millisecond) {
 	}
 }
 

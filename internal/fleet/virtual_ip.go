@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // VirtualIP is an address that the leader holds, for clients that can be given only one address.
@@ -136,7 +136,7 @@ func (r *leadership) holdAddress(ctx context.Context) {
 		if err == nil && announced == 1 {
 			r.Log.Info("acquired the virtual IP", "address", r.Address.String())
 		}
-		if !host.Sleep(ctx, addressRenewal) {
+		if !sleep.For(ctx, addressRenewal) {
 			return
 		}
 	}
@@ -162,7 +162,7 @@ func (r *leadership) handleAddressFailure(cause error) {
 
 // watchAddress tests whether this member could hold the virtual IP, until ctx ends.
 func (m *Member) watchAddress(ctx context.Context) {
-	for m.Address != nil && host.Sleep(ctx, time.Second) {
+	for m.Address != nil && sleep.For(ctx, time.Second) {
 		if failed := time.Duration(m.addressFailed.Load()); failed == 0 || m.now() > failed+addressRetry {
 			_ = m.checkAddress() // checkAddress stores the result.
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Some servers are restarted as soon as they exit: by runit, by supervisord, or by a systemd unit with
@@ -66,7 +68,7 @@ func (i *Instance) awaitExternalStart(ctx context.Context, timeout time.Duration
 		if running && i.isReady() {
 			return true
 		}
-		if !Sleep(ctx, 20*time.Millisecond) {
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return false
 		}
 	}

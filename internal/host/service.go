@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // A server must be stopped and started by the same service manager. systemd considers a server that
@@ -68,7 +70,7 @@ func (i *Instance) startWithCommand(ctx context.Context, c Command) bool {
 			}
 			finished = false
 		}
-		if !Sleep(ctx, 20*time.Millisecond) {
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 const (
@@ -98,7 +99,7 @@ func (i *Instance) killAll(ctx context.Context) error {
 				return fmt.Errorf("could not send SIGKILL to process %d: %w", pid, err)
 			}
 		}
-		if !Sleep(ctx, killPollInterval) {
+		if !sleep.For(ctx, killPollInterval) {
 			return fmt.Errorf("%w: processes %v are probably blocked on a hung disk or network file system: restart the host: %w", ErrUnkillable, pids, ctx.Err())
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Upstream is a server to receive WAL from.
@@ -103,7 +103,7 @@ func (a *Archiver) Run(ctx context.Context) error {
 		}
 		wait := time.Duration(float64(backoff) * (0.5 + a.jitter()))
 		a.log.Warn("could not receive WAL; retrying", "error", err, "retry_in", wait.Round(time.Millisecond))
-		if !host.Sleep(ctx, wait) {
+		if !sleep.For(ctx, wait) {
 			return nil
 		}
 		backoff = min(2*backoff, maxBackoff)
@@ -148,7 +148,7 @@ func cancelCause(ctx context.Context, err error) error {
 // watchPrimary cancels the stream when the server is no longer the primary, even if the server is still
 // running.
 func (a *Archiver) watchPrimary(ctx context.Context, upstream Upstream, cancel context.CancelCauseFunc) {
-	for host.Sleep(ctx, a.cfg.StatusInterval) {
+	for sleep.For(ctx, a.cfg.StatusInterval) {
 		if current, err := a.findPrimary(ctx); err == nil && current != upstream {
 			cancel(fmt.Errorf("the primary has changed to %s", current.Name))
 			return

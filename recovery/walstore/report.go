@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/fleet"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/recovery/walsender"
 )
 
@@ -147,7 +147,7 @@ func (s *Service) setProblems(list *[]report.Problem, found []report.Problem) {
 
 // watchLogins repeats CheckLogins until ctx ends.
 func (s *Service) watchLogins(ctx context.Context) {
-	for pause := time.Second; host.Sleep(ctx, pause); pause = loginCheckPeriod {
+	for pause := time.Second; sleep.For(ctx, pause); pause = loginCheckPeriod {
 		s.CheckLogins(ctx)
 	}
 }

@@ -15,8 +15,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/recovery/walreceiver"
 	"github.com/pgherd/pgherd/recovery/walsender"
 )
@@ -129,7 +129,7 @@ func (s *Service) Run(ctx context.Context) {
 			k, err = openStore(cfg, receiverConfig, s.upstream, s.access, s.log)
 		}
 		if errors.Is(err, unix.EWOULDBLOCK) && time.Since(began) < lockTimeout {
-			host.Sleep(ctx, 10*time.Millisecond)
+			sleep.For(ctx, 10*time.Millisecond)
 			continue
 		}
 		if err == nil {
@@ -147,7 +147,7 @@ func (s *Service) Run(ctx context.Context) {
 			if !errors.Is(err, ErrReplaced) {
 				s.reportFailure(err)
 			}
-			host.Sleep(ctx, retryDelay)
+			sleep.For(ctx, retryDelay)
 		}
 	}
 }
@@ -270,7 +270,7 @@ func (s *Service) receive(ctx context.Context, a *walreceiver.Archiver, wasSynch
 				return ErrReplaced
 			}
 			s.reportFailure(err)
-			host.Sleep(ctx, retryDelay)
+			sleep.For(ctx, retryDelay)
 			err = k.ensureSpace(nil)
 		}
 	}

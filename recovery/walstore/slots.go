@@ -9,9 +9,9 @@ import (
 
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // A slot that no store uses makes its node retain WAL until the disk is full. A store leaves such slots
@@ -74,7 +74,7 @@ func (s *Service) slotNames(now *cluster.Snapshot) slotNames {
 func (s *Service) watchSlots(ctx context.Context) {
 	var cleaned string
 	var retryAt time.Time
-	for host.Sleep(ctx, slotPollPeriod) {
+	for sleep.For(ctx, slotPollPeriod) {
 		now := s.topology.Current()
 		names := s.slotNames(now)
 		if now.Primary == cluster.NoNode || names.current == "" && len(names.former) == 0 {

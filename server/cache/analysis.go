@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/server/cache/depends"
 )
 
@@ -38,7 +38,7 @@ func (c *Cache) analyze(ctx context.Context, scope depends.Scope, request depend
 // await polls a condition, and reports whether it has come true in time.
 func await(ctx context.Context, timeout time.Duration, condition func() bool) bool {
 	for deadline := time.Now().Add(timeout); !condition(); {
-		if time.Now().After(deadline) || !host.Sleep(ctx, time.Millisecond) {
+		if time.Now().After(deadline) || !sleep.For(ctx, time.Millisecond) {
 			return false
 		}
 	}

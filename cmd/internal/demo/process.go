@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // process identifies one run of a program. A PID alone is not enough, because the kernel reuses PIDs.
@@ -68,7 +69,7 @@ func readPidFile(path string) (process, bool) {
 func (p process) waitExit(ctx context.Context, timeout time.Duration) bool {
 	deadline := time.Now().Add(timeout)
 	for p.alive() {
-		if time.Now().After(deadline) || !host.Sleep(ctx, 20*time.Millisecond) {
+		if time.Now().After(deadline) || !sleep.For(ctx, 20*time.Millisecond) {
 			return false
 		}
 	}

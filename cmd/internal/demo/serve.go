@@ -16,6 +16,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 const (
@@ -84,7 +85,7 @@ func (d *demo) poll(ctx context.Context, timeout time.Duration, checkExited func
 		if done() {
 			return true
 		}
-		if !host.Sleep(ctx, 50*time.Millisecond) {
+		if !sleep.For(ctx, 50*time.Millisecond) {
 			return false
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -61,7 +61,7 @@ func (p *prober) run(ctx context.Context) error {
 		if backlog.needsLocks {
 			pause = max(pause, lockProbeInterval)
 		}
-		if !host.Sleep(ctx, pause) {
+		if !sleep.For(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 const (
@@ -107,7 +107,7 @@ func (t *Tracker) setProblem(level hclog.Level, problem string) {
 
 // awaitRetry returns after delay, or as soon as the primary differs from that of old.
 func (t *Tracker) awaitRetry(ctx context.Context, old *cluster.Snapshot, delay time.Duration) {
-	for ; delay > 0 && host.Sleep(ctx, minRetryDelay); delay -= minRetryDelay {
+	for ; delay > 0 && sleep.For(ctx, minRetryDelay); delay -= minRetryDelay {
 		if !samePrimary(old, t.config.Topology.Current()) {
 			return
 		}
@@ -121,7 +121,7 @@ func (t *Tracker) track(ctx context.Context, now *cluster.Snapshot) error {
 	defer helpers.Wait()
 	defer stop(nil)
 	helpers.Go(func() { // A failed primary may never answer, so do not wait for a timeout.
-		for host.Sleep(ctx, heartbeatInterval) {
+		for sleep.For(ctx, heartbeatInterval) {
 			if !samePrimary(now, t.config.Topology.Current()) {
 				stop(errPrimaryChanged)
 			}

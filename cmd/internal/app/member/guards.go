@@ -10,8 +10,8 @@ import (
 
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/app/rules"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // The leader commits each change of the rules for statements to the Raft log. Every member copies the rules
@@ -110,7 +110,7 @@ func (m *Member) executeGuardRequest(ctx context.Context, r guardRequest) (int, 
 		return m.rules[r.Cluster].CancelStatement(ctx, r.Cancel)
 	}
 	for m.adoptRules(ctx) < r.RulesVersion {
-		if !host.Sleep(ctx, 10*time.Millisecond) {
+		if !sleep.For(ctx, 10*time.Millisecond) {
 			return 0, errors.New("the member has not received the change from the fleet leader yet")
 		}
 	}
@@ -119,7 +119,7 @@ func (m *Member) executeGuardRequest(ctx context.Context, r guardRequest) (int, 
 
 // followRules keeps this member's rules equal to the fleet's until ctx ends.
 func (m *Member) followRules(ctx context.Context) {
-	for host.Sleep(ctx, rulesPollInterval) {
+	for sleep.For(ctx, rulesPollInterval) {
 		m.adoptRules(ctx)
 	}
 }

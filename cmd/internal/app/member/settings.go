@@ -12,8 +12,8 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/fleet"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // settingsOf returns the keys of a file that a fleet agrees on. Package fleet adds the lease.
@@ -116,7 +116,7 @@ func (m *Member) awaitSettings() (notes []string) {
 			m.local.ReconfigureFailover(ctx)
 			return nil
 		}
-		if !host.Sleep(ctx, 20*time.Millisecond) {
+		if !sleep.For(ctx, 20*time.Millisecond) {
 			return []string{"member " + m.Name + ": " + differences + "; " + settingsHint}
 		}
 	}

@@ -18,6 +18,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/host/durable"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Sessions enforces the rules.
@@ -135,21 +137,14 @@ func Apply(current []report.Rule, change report.RuleChange, now time.Time) ([]re
 	i := slices.IndexFunc(live, func(r report.Rule) bool { return r.ID == change.Rule.ID })
 	switch {
 	case change.Remove && i < 0:
-		return nil, &refusal{"42704", "statement " + change.Rule.ID + " is neither blocked nor limited", "SHOW POOL_RULES lists the rules"}
+		return nil, wire.NewError(sqlstate.UndefinedObject, "statement %s is neither blocked nor limited", change.Rule.ID).WithHint("SHOW POOL_RULES lists the rules")
 	case change.Remove:
 		return slices.Delete(live, i, i+1), nil
 	case i >= 0:
 		live[i] = change.Rule
 		return live, nil
 	case len(live) >= maxRules:
-		return nil, &refusal{"54000", fmt.Sprintf("cannot have more than %d rules", maxRules), "lift a rule with UNBLOCK STATEMENT"}
+		return nil, wire.NewError(sqlstate.ProgramLimitExceeded, "cannot have more than %d rules", maxRules).WithHint("lift a rule with UNBLOCK STATEMENT")
 	}
 	return append(live, change.Rule), nil
 }
-
-// refusal is an error with the SQLSTATE and the hint that the console shows.
-type refusal struct{ code, message, hint string }
-
-func (e *refusal) Error() string    { return e.message }
-func (e *refusal) SQLState() string { return e.code }
-func (e *refusal) Hint() string     { return e.hint }

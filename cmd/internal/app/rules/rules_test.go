@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -110,7 +111,7 @@ func TestApply(t *testing.T) {
 	} {
 		rules, err := Apply(full, c.change, now.Add(c.after))
 		got := fmt.Sprint(len(rules))
-		if e, ok := err.(*refusal); ok {
+		if e, ok := err.(*wire.Error); ok {
 			got = e.SQLState()
 		}
 		if got != c.want || full[7].Limit != 0 || full[0].ID != "0" {
