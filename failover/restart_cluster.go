@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -87,9 +88,17 @@ func (e *Engine) awaitRestartPlan(ctx context.Context, o report.RestartOptions) 
 func (e *Engine) planRestart(ctx context.Context, o report.RestartOptions) (plan decide.RestartPlan, err error) {
 	facts := map[cluster.NodeID]decide.RestartFacts{}
 	if !e.config.Load().ByOthers {
+		var mu sync.Mutex // mu guards facts.
+		var group sync.WaitGroup
 		for _, s := range e.Settings(ctx) {
-			facts[s.Node] = e.runner.restartFacts(ctx, s)
+			group.Go(func() {
+				f := e.runner.restartFacts(ctx, s)
+				mu.Lock()
+				defer mu.Unlock()
+				facts[s.Node] = f
+			})
 		}
+		group.Wait()
 	}
 	if ctx.Err() != nil {
 		return plan, ctx.Err()
@@ -108,7 +117,8 @@ type clusterRestart struct {
 
 // checkPrimary returns an error if the primary has failed or changed, because the plan is then void.
 func (c *clusterRestart) checkPrimary(snap *cluster.Snapshot) error {
-	if snap.Epoch != c.plan.Epoch || snap.Primary != cluster.NoNode && !snap.At(snap.Primary).PGUp {
+	failed := func(n cluster.NodeState) bool { return n.Role == cluster.Primary && n.Status == cluster.Down }
+	if snap.Epoch != c.plan.Epoch || slices.ContainsFunc(snap.Nodes, failed) {
 		return decide.Refuse("SHOW POOL_EVENTS shows what has happened.", "the primary has failed or changed")
 	}
 	return nil
@@ -219,7 +229,7 @@ func (w *standbyWait) checkNode(ctx context.Context, c *pgx.Conn, n cluster.Node
 			return problem, err
 		}
 	}
-	if !n.Status.InService() || n.Started.Differs(started) || n.Role != cluster.Primary && n.ReplicationState != "streaming" {
+	if !n.Status.InService() || !n.PGUp || n.Started.Differs(started) || n.Role != cluster.Primary && n.ReplicationState != "streaming" {
 		for _, id := range []cluster.NodeID{n.ID, w.topology.Current().Primary} {
 			if id != cluster.NoNode && w.monitor(id) != nil {
 				w.monitor(id).wakeup.signal(false)
