@@ -108,6 +108,7 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 			}
 		}
 	}
+	c.checkParameters(ctx, examine)
 	c.checkCertificates() // The examination has just seen the nodes' certificates.
 	return c.checkFurtherClusters(ctx)
 }

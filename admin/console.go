@@ -26,6 +26,8 @@ type Cluster interface {
 	// ctx ends before the node is detached, the node stays in service.
 	DetachGracefully(ctx context.Context, node cluster.NodeID, progress func(string)) error
 	Restart(ctx context.Context, node cluster.NodeID, progress func(string)) error
+	RestartCluster(ctx context.Context, o report.RestartOptions, progress func(string)) error
+	ExplainRestart(ctx context.Context, o report.RestartOptions) (report.Plan, error)
 	PauseFailover(ctx context.Context) error
 	ResumeFailover(ctx context.Context) error
 	Examine(ctx context.Context) []report.Concern // Examine tests the prerequisites of a change of primary.
@@ -92,6 +94,7 @@ type Deps struct {
 	Cache      Cache    // Cache may be nil.
 	Outcomes   Outcomes // Outcomes may be nil, but TERMINATE BACKEND needs it.
 	Events     *cluster.Events
+	Parameters Parameters // Parameters is nil only in tests.
 	// Senders lists the clients that stream from the WAL store. It is nil if there is no WAL store.
 	Senders  func() []report.Sender
 	Ports    func() []report.Port                   // Ports lists the addresses that pgherd listens on.
@@ -216,7 +219,8 @@ func commands(d Deps, views []view) commandTable {
 		promoteNode(d.Topology, d.Cluster),
 		attachNode(d.Topology, d.Cluster),
 		detachNode(d.Topology, d.Cluster),
-		restartNode(d.Topology, d.Cluster),
+		restartNode(d.Topology, d.Cluster), restartCluster(d.Cluster), explainRestart(d.Cluster),
+		alterSystem(d, "SET"), alterSystem(d, "RESET"),
 		recoverNode(d.Topology, d.Recovery),
 		explainRecover(d.Topology, d.Recovery),
 		explainPromote(d.Topology, d.Cluster), explainRoute(), check(d),

@@ -22,7 +22,7 @@ func (s *session) run(ctx context.Context, stmt *statement, args []any) ([][]any
 		s.log.Warn("console command denied", "user", s.user, "command", stmt.text)
 		return nil, permissionDenied(stmt.command, s.user)
 	}
-	ctx = withPrivilege(ctx, s.privilege())
+	ctx = context.WithValue(withPrivilege(ctx, s.privilege()), userKey{}, s.user)
 	switch {
 	case stmt.query != nil && s.privilege() == privilegeNone:
 		return s.supervise(ctx, s.guestLimiter.limit(s.withTimeout(stmt.bound(s.account, args))))

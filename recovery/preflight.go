@@ -40,15 +40,21 @@ func (e *Engine) preflight(ctx context.Context, j *job) (jobPlan, error) {
 		return p, &preflightError{p.node.ID, err}
 	}
 	procedure, obstacles := Plan(p.facts)
+	var unverified error
+	if p.procedure = procedure; len(obstacles) == 0 {
+		obstacles, unverified = e.findReachObstacles(ctx, &p)
+	}
 	if len(obstacles) == 0 { // The inspection takes time, and the node may have come back on its own.
 		obstacles = topologyObstacles(e.factsFromTopology(j.row.Node, j.opts))
 	}
 	if len(obstacles) > 0 {
 		return p, &RefusedError{p.node.ID, obstacles}
 	}
-	p.procedure = procedure
 	if err := e.commitPlan(j, p); err != nil {
 		return p, err
+	}
+	if unverified != nil {
+		j.reportMessage(fmt.Sprintf("warning: could not verify that node %d will accept connections: %v", p.node.ID, unverified))
 	}
 	j.reportMessage(p.announcement())
 	return p, nil

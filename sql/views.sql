@@ -145,6 +145,15 @@ $$;
 CREATE VIEW pgherd.pool_node_states AS SELECT * FROM pgherd.read_pool_node_states();
 COMMENT ON VIEW pgherd.pool_node_states IS 'the nodes, with their lag and the reason for their status';
 
+CREATE FUNCTION pgherd.read_pool_node_settings() RETURNS TABLE ("node_id" integer, "name" text, "setting" text, "source" text, "differs" boolean, "pending_restart" boolean, "pending_setting" text)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "node_id", "name", "setting", "source", "differs", "pending_restart", "pending_setting" FROM pool_node_settings'::text)
+        AS t ("node_id" integer, "name" text, "setting" text, "source" text, "differs" boolean, "pending_restart" boolean, "pending_setting" text)
+$$;
+CREATE VIEW pgherd.pool_node_settings AS SELECT * FROM pgherd.read_pool_node_settings();
+COMMENT ON VIEW pgherd.pool_node_settings IS 'PostgreSQL''s parameters on each node, and whether they differ or await a restart';
+
 CREATE FUNCTION pgherd.read_pool_saturation() RETURNS TABLE ("node_id" integer, "database" text, "username" text, "size" integer, "active" integer, "idle" integer, "waiting" integer, "saturation" numeric)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$

@@ -11,7 +11,9 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery"
 	"github.com/pgherd/pgherd/server"
@@ -67,6 +69,20 @@ func (c clusterCommands) DetachGracefully(ctx context.Context, node cluster.Node
 		return fmt.Errorf("could not detach node %d: %w", node, err)
 	}
 	return c.Engine.Detach(ctx, node)
+}
+
+// nodeParameters implements admin.Parameters. Every member of a fleet does that itself, because only the member
+// that an administrator has logged in to can log in to the nodes as that user.
+type nodeParameters struct {
+	*failover.Engine
+	pools  *pool.Pools
+	config func() *config.Config
+}
+
+func (p nodeParameters) AlterSystem(ctx context.Context, user, statement string, progress func(string)) error {
+	return p.Engine.AlterSystem(ctx, statement, func(node cluster.NodeID, statement string) error {
+		return p.pools.ExecAlone(pool.Key{Node: node, Database: wiring.Monitor(p.config()).Database, User: user}, statement)
+	}, progress)
 }
 
 // recoveryCommands adapts the recovery engine for the admin console.

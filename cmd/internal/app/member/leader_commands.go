@@ -16,10 +16,11 @@ import (
 
 // leaderCommand is a command that the leader executes. Action determines which other fields are used.
 type leaderCommand struct {
-	Action  action               `json:"Do"`
-	Node    cluster.NodeID       `json:"Node"`
-	Mode    report.PromoteMode   `json:"Mode,omitempty"`
-	Options admin.RecoverOptions `json:"How,omitzero"`
+	Action  action                `json:"Do"`
+	Node    cluster.NodeID        `json:"Node"`
+	Mode    report.PromoteMode    `json:"Mode,omitempty"`
+	Options admin.RecoverOptions  `json:"How,omitzero"`
+	Restart report.RestartOptions `json:"Restart,omitzero"`
 
 	Member  string `json:"Member,omitempty"`
 	Address string `json:"Address,omitempty"`
@@ -54,6 +55,13 @@ var (
 	})
 	restart = declare("restart", func(ctx context.Context, e *execution) error {
 		return e.cluster.Restart(ctx, e.Node, e.progress)
+	})
+	restartCluster = declare("restart cluster", func(ctx context.Context, e *execution) error {
+		return e.cluster.RestartCluster(ctx, e.Restart, e.progress)
+	})
+	explainRestart = declare("explain restart", func(ctx context.Context, e *execution) (err error) {
+		e.result.Plan, err = e.cluster.ExplainRestart(ctx, e.Restart)
+		return err
 	})
 	pauseFailover = declare("pause failover", func(ctx context.Context, e *execution) error {
 		return e.cluster.PauseFailover(ctx)
@@ -176,6 +184,15 @@ func (c leaderProxy) DetachGracefully(ctx context.Context, node cluster.NodeID, 
 
 func (c leaderProxy) Restart(ctx context.Context, node cluster.NodeID, progress func(string)) error {
 	return c.execute(ctx, leaderCommand{Action: restart, Node: node}, progress)
+}
+
+func (c leaderProxy) RestartCluster(ctx context.Context, o report.RestartOptions, progress func(string)) error {
+	return c.execute(ctx, leaderCommand{Action: restartCluster, Restart: o}, progress)
+}
+
+func (c leaderProxy) ExplainRestart(ctx context.Context, o report.RestartOptions) (report.Plan, error) {
+	x, err := c.call(ctx, leaderCommand{Action: explainRestart, Restart: o}, nil)
+	return x.Plan, err
 }
 
 func (c leaderProxy) PauseFailover(ctx context.Context) error {

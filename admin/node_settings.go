@@ -1,0 +1,222 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
+)
+
+// Parameters is the console's interface to PostgreSQL's parameters on the nodes.
+type Parameters interface {
+	Settings(ctx context.Context) []report.NodeSettings
+	RecentSettings(ctx context.Context) []report.NodeSettings // RecentSettings may return a result of some seconds ago.
+	// AlterSystem runs the statement on every node as the database role user, and reloads the nodes.
+	AlterSystem(ctx context.Context, user, statement string, progress func(string)) error
+}
+
+// userKey is the key under which the context of a statement has the name of the session's user.
+type userKey struct{}
+
+// alterSystem returns the command that changes a parameter on all nodes. verb is SET or RESET.
+func alterSystem(d Deps, verb string) command {
+	c := command{words: []string{"ALTER", "SYSTEM", verb}, tag: "ALTER SYSTEM", usage: "parameter = value",
+		help: "set a PostgreSQL parameter on every node and reload them, with your own database privileges"}
+	if verb == "RESET" {
+		c.usage, c.help = "parameter", "remove a PostgreSQL parameter from postgresql.auto.conf on every node and reload them"
+	}
+	c.parse = func(a *args) (runFunc, error) {
+		name, quoted, err := a.parameterName()
+		if err != nil {
+			return nil, err
+		}
+		statement := "ALTER SYSTEM " + verb + " " + quoted
+		a.logText = "ALTER SYSTEM " + verb + " " + name
+		if verb == "SET" {
+			value, err := a.parameterValue()
+			if err != nil {
+				return nil, err
+			}
+			statement += " = " + value
+			if !(report.Parameter{Name: name}).MayHoldSecret() {
+				a.logText += " = " + value
+			}
+		}
+		return func(ctx context.Context, progress func(string)) ([][]any, error) {
+			if err := checkAlterable(name); err != nil {
+				return nil, err
+			}
+			user, _ := ctx.Value(userKey{}).(string)
+			if err := d.Parameters.AlterSystem(ctx, user, statement, progress); err != nil {
+				return nil, err
+			}
+			describeEffect(name, d.Parameters.Settings(ctx), progress)
+			return nil, nil
+		}, a.end()
+	}
+	return c
+}
+
+// parameterName consumes a name that may have dots. It returns the name in lower case, and as quoted SQL.
+func (a *args) parameterName() (name, quoted string, err error) {
+	for {
+		part, ok := a.name()
+		if !ok {
+			a.expected = append(a.expected, "the name of a parameter")
+			return "", "", a.fail()
+		}
+		text := strings.ToLower(part.identifier())
+		name, quoted = name+text, quoted+`"`+strings.ReplaceAll(text, `"`, `""`)+`"`
+		if !a.trySymbol(".") {
+			return name, quoted, nil
+		}
+		name, quoted = name+".", quoted+"."
+	}
+}
+
+// parameterValue consumes "= value" and returns the value as written, because quotes decide whether it is one
+// item or a list.
+func (a *args) parameterValue() (string, error) {
+	if !a.try("TO") && !a.trySymbol("=") {
+		return "", a.fail()
+	}
+	tokens := a.rest()
+	if len(tokens) == 0 {
+		a.expected = append(a.expected, "a value")
+		return "", a.fail()
+	}
+	first, last := tokens[0], tokens[len(tokens)-1]
+	return first.rest[:len(first.rest)-len(last.rest)+len(last.text)], nil
+}
+
+// checkAlterable refuses the parameters that must not have the same value on all nodes.
+func checkAlterable(name string) error {
+	const onNode = "connect to a node directly to change it there"
+	refusal := newError(codeCannotChange, "cannot change %s on all nodes, because pgherd manages it", name)
+	switch {
+	case name == "all":
+		return newError(codeCannotChange, "cannot reset all parameters, because the standbys need some of them to replicate").
+			WithHint("reset each parameter by name")
+	case name == "synchronous_standby_names":
+		return refusal.WithHint("set failover.synchronous instead, or " + onNode)
+	case report.IsManagedParameter(name):
+		return refusal.WithHint("its value depends on the node's role; " + onNode)
+	case report.IdentifiesNode(name):
+		return newError(codeCannotChange, "cannot change %s on all nodes, because each node has its own value", name).WithHint(onNode)
+	}
+	return nil
+}
+
+// describeEffect tells the user if a changed parameter is not in effect on every node yet.
+func describeEffect(name string, nodes []report.NodeSettings, progress func(string)) {
+	var pending, overridden []cluster.NodeID
+	for _, n := range nodes {
+		i := slices.IndexFunc(n.Parameters, func(p report.Parameter) bool { return strings.EqualFold(p.Name, name) })
+		switch {
+		case n.FileError != "":
+			progress(fmt.Sprintf("warning: node %d ignores the change, because its configuration has an error: %s", n.Node, n.FileError))
+		case i < 0:
+		case n.Parameters[i].PendingRestart:
+			pending = append(pending, n.Node)
+		case n.Parameters[i].Source == report.SourceCommandLine:
+			overridden = append(overridden, n.Node)
+		}
+	}
+	if len(overridden) > 0 {
+		progress(fmt.Sprintf("warning: the server's command line overrides %s on %s", name, cluster.Labels(overridden)))
+	}
+	if len(pending) > 0 {
+		progress(fmt.Sprintf("%s takes effect after a restart of %s; run RESTART CLUSTER", name, cluster.Labels(pending)))
+	} else if slices.ContainsFunc(report.DifferingParameters(nodes), func(other string) bool { return strings.EqualFold(other, name) }) {
+		progress(fmt.Sprintf("warning: %s differs among the nodes; see pool_node_settings", name))
+	}
+}
+
+// poolNodeSettings shows PostgreSQL's parameters on each node that answers.
+func poolNodeSettings(d Deps) view {
+	return view{name: "pool_node_settings", help: "PostgreSQL's parameters on each node, and whether they differ or await a restart", privilege: privilegeStats,
+		columns: columns("node_id:i name:s setting:s source:s differs:b pending_restart:b pending_setting:s"),
+		rows: func(ctx context.Context) (rows [][]any, _ error) {
+			if d.Parameters == nil {
+				return nil, nil
+			}
+			nodes := d.Parameters.Settings(ctx)
+			differing := report.DifferingParameters(nodes)
+			for _, n := range nodes {
+				for _, p := range n.Parameters {
+					row := []any{int(n.Node), p.Name, p.Value, p.Source, slices.Contains(differing, p.Name), p.PendingRestart, nil}
+					if p.PendingRestart && !n.FilesUnread && n.FileError == "" {
+						row[6] = p.Pending
+					}
+					if p.MayHoldSecret() && !seesSecrets(ctx) {
+						row[2], row[6] = "***", nil
+					}
+					rows = append(rows, row)
+				}
+			}
+			return rows, context.Cause(ctx)
+		}}
+}
+
+// maxValuesShown is the number of differing parameters whose values CHECK prints.
+const maxValuesShown = 3
+
+// checkParameters reports the parameters that differ or await a restart. They do not affect the verdict,
+// because hosts of different sizes need different values. If examine is not set, the result may be some seconds old.
+func (c *checker) checkParameters(ctx context.Context, examine bool) {
+	if c.Parameters == nil {
+		return
+	}
+	read := c.Parameters.RecentSettings
+	if examine {
+		read = c.Parameters.Settings
+	}
+	nodes := read(ctx)
+	warn := func(subject, problem, hint string) {
+		if c.managedByOthers() {
+			hint = "use the tool that manages the cluster; pool_node_settings has the values"
+		}
+		c.addFinding(finding{subject: subject, result: "warning", severity: severityInfo, problem: problem, hint: hint})
+	}
+	if names := report.DifferingParameters(nodes); len(names) > 0 {
+		for i := range min(len(names), maxValuesShown) {
+			names[i] += describeValues(names[i], nodes)
+		}
+		warn("parameters", "a failover would change parameters that differ among the nodes: "+strings.Join(names, ", "),
+			"ALTER SYSTEM in the console sets a parameter on every node; pool_node_settings has the values")
+	}
+	var names []string
+	var pending, unread []cluster.NodeID
+	for _, n := range nodes {
+		if own := n.PendingNames(); len(own) > 0 {
+			names, pending = append(names, own...), append(pending, n.Node)
+		}
+		if n.Err != nil && c.snap.At(n.Node).Status.InService() {
+			unread = append(unread, n.Node)
+		}
+	}
+	if slices.Sort(names); len(names) > 0 {
+		warn("pending restart", fmt.Sprintf("parameters await a restart of %s: %s", cluster.Labels(pending), strings.Join(slices.Compact(names), ", ")),
+			"RESTART CLUSTER applies them, and EXPLAIN RESTART CLUSTER shows its steps")
+	}
+	if len(unread) > 0 && examine {
+		c.addFinding(finding{subject: "parameters", result: "warning", problem: "the parameters of " + cluster.Labels(unread) + " could not be read",
+			hint: "check that monitor.user can open a new connection there"})
+	}
+}
+
+// describeValues returns the nodes' values of a parameter in parentheses, or "" if they may hold a secret.
+func describeValues(name string, nodes []report.NodeSettings) string {
+	var values []string
+	for _, n := range nodes {
+		if p, found := n.Find(name); found && p.MayHoldSecret() {
+			return ""
+		} else if found {
+			values = append(values, fmt.Sprintf("'%s' on node %d", p.Value, n.Node))
+		}
+	}
+	return " (" + strings.Join(values, ", ") + ")"
+}

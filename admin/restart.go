@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
+)
+
+const restartClusterUsage = "[ALL] [SWITCHOVER] [FORCE]"
+
+func restartCluster(engine Cluster) command {
+	return command{
+		words: []string{"RESTART", "CLUSTER"},
+		usage: restartClusterUsage,
+		help: "restart the nodes that have a pending parameter or a newer release installed, in the right order; ALL restarts every " +
+			"node, SWITCHOVER promotes a standby instead of restarting the primary, FORCE aborts long transactions",
+		tag: "RESTART CLUSTER",
+		parse: withRestartOptions(func(ctx context.Context, o report.RestartOptions, progress func(string)) ([][]any, error) {
+			return nil, engine.RestartCluster(ctx, o, progress)
+		}),
+	}
+}
+
+func explainRestart(engine Cluster) command {
+	return command{
+		words:   []string{"EXPLAIN", "RESTART", "CLUSTER"},
+		usage:   restartClusterUsage,
+		help:    "show the steps that RESTART CLUSTER would take and every reason to refuse it, without changing anything",
+		columns: columns("kind:s number:i text:s hint:s"),
+		parse: withRestartOptions(func(ctx context.Context, o report.RestartOptions, _ func(string)) ([][]any, error) {
+			plan, err := engine.ExplainRestart(ctx, o)
+			return planRows(plan), err
+		}),
+	}
+}
+
+// withRestartOptions returns a parse function that reads the options of RESTART CLUSTER, in any order.
+func withRestartOptions(run func(context.Context, report.RestartOptions, func(string)) ([][]any, error)) func(*args) (runFunc, error) {
+	return func(a *args) (runFunc, error) {
+		var o report.RestartOptions
+		for {
+			switch {
+			case !o.All && a.try("ALL"):
+				o.All = true
+			case !o.Switchover && a.try("SWITCHOVER"):
+				o.Switchover = true
+			case !o.Force && a.try("FORCE"):
+				o.Force = true
+			default:
+				return func(ctx context.Context, progress func(string)) ([][]any, error) { return run(ctx, o, progress) }, a.end()
+			}
+		}
+	}
+}
+
+func restartNode(topology *cluster.Topology, engine Cluster) command {
+	return command{
+		words: []string{"RESTART", "NODE"},
+		usage: "n",
+		help:  "restart PostgreSQL on a node; while the primary restarts, writes wait and no failover occurs",
+		tag:   "RESTART NODE",
+		parse: withNodeArg(topology, engine.Restart),
+	}
+}
