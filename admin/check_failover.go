@@ -143,12 +143,12 @@ func (c *checker) checkLastFailover() {
 	}
 	for i, w := range slices.Backward(c.snap.Switches) {
 		recent := time.Since(w.Cause.At) < lossWarningPeriod
-		if w.Complete || w.Lossless || w.Cause.Kind == "" || w.Cause.From == cluster.NoNode || !recent && i < len(c.snap.Switches)-1 {
+		if w.Complete || w.Lossless || w.ProvenLossless() || w.Cause.Kind == "" || w.Cause.From == cluster.NoNode || !recent && i < len(c.snap.Switches)-1 {
 			continue
 		}
 		f := finding{subject: "last failover", severity: severityInfo,
-			problem: fmt.Sprintf("%s at %s was not lossless: commits after LSN %s may be lost",
-				describeChange(report.Change{Kind: w.Cause.Kind, From: w.Cause.From, To: w.Cause.To}), w.Cause.At.UTC().Format("2006-01-02 15:04:05 MST"), w.LSN),
+			problem: fmt.Sprintf("%s at %s %s",
+				describeChange(report.Change{Kind: w.Cause.Kind, From: w.Cause.From, To: w.Cause.To}), w.Cause.At.UTC().Format("2006-01-02 15:04:05 MST"), describeLoss(w)),
 			hint: "SHOW POOL_EVENTS and the column lost of SHOW POOL_RECOVERY say what is known to be lost"}
 		if old := c.snap.At(w.Cause.From); old.Status == cluster.Down {
 			f.hint = fmt.Sprintf("EXPLAIN RECOVER NODE %d shows the commits that only that node has; save them before you recover it", old.ID)
@@ -159,6 +159,17 @@ func (c *checker) checkLastFailover() {
 		c.addFinding(f)
 		return
 	}
+}
+
+// describeLoss ends a sentence about a change of primary with what is known to be lost.
+func describeLoss(w cluster.Switch) string {
+	switch w.Loss {
+	case cluster.LostCommits:
+		return fmt.Sprintf("was not lossless: commits after LSN %s are lost", w.LSN)
+	case cluster.LostWAL:
+		return fmt.Sprintf("is not proven to be lossless: the new primary lacks the WAL after LSN %s, which may contain commits", w.LSN)
+	}
+	return fmt.Sprintf("is not proven to be lossless: no loss is known, but the old primary may have commits after LSN %s", w.LSN)
 }
 
 // checkFailover reports whether a standby would be promoted if the primary failed now. A cluster that is

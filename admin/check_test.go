@@ -108,6 +108,7 @@ func TestVerdict(t *testing.T) {
 		}, "degraded warning node 0 slot"},
 		"lossless":       {func(s *situation) { s.failOver(0, true) }, ready},
 		"lossy":          {func(s *situation) { s.failOver(time.Minute, false); s.failOver(0, true) }, "degraded warning last failover a failover from node 1 to node 0"},
+		"loss disproved": {func(s *situation) { s.failOver(0, false); s.snap.Switches[0].Loss = cluster.LostNothing }, ready},
 		"lossy long ago": {func(s *situation) { s.failOver(2*time.Hour, false) }, "healthy info last failover"},
 		"lag":            {func(s *situation) { s.standby.Lag, s.standby.LSN = time.Minute, 0x2000100 }, "degraded warning node 1 replication lags 1m0s (16 MB of WAL)"},
 		"unflushed WAL":  {func(s *situation) { s.standby.Lag = time.Minute }, ready},
@@ -164,5 +165,24 @@ func TestUncheckedNodeIsNotOK(t *testing.T) {
 	}
 	if results["node 0"] != "warning;ok;" || results["node 1"] != "not checked;" || results["PROMOTE NODE 1"] != "not checked;" {
 		t.Errorf("the results are %q", results)
+	}
+}
+
+func TestFurtherClusterInVerdict(t *testing.T) {
+	for primary, want := range map[cluster.NodeID]string{0: "healthy", cluster.NoNode: "degraded warning cluster billing cluster billing is down: there is no primary"} {
+		all := &clusterSet{}
+		for _, name := range []string{config.DefaultCluster, "billing"} {
+			b, s := testTopology(), &situation{outlook: &report.FailoverOutlook{}}
+			snap := b.Current().Clone()
+			if snap.Nodes = snap.Nodes[:2]; name == "billing" {
+				snap.Primary = primary
+			}
+			b.Publish(snap)
+			all.consoles = append(all.consoles, &Console{deps: Deps{Name: name, clusters: all, Topology: b, Cluster: s, Gates: s,
+				Traffic: trafficOf{}, Process: &fakeEngines{}, Config: testConfig}})
+		}
+		if rows, err := poolHealth(all.consoles[0].deps).rows(t.Context()); err != nil || !strings.HasPrefix(fmt.Sprintln(rows[0]...), want) {
+			t.Errorf("got %q, %v; want %q", rows, err, want)
+		}
 	}
 }

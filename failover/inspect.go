@@ -41,3 +41,12 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.M
 	}
 	return x, err
 }
+
+// RecordLoss records what a recovery has found in the WAL of the primary of an earlier epoch.
+func (e *Engine) RecordLoss(ctx context.Context, epoch cluster.Epoch, loss cluster.Loss) {
+	select {
+	case e.events <- decide.LossExamined{Epoch: epoch, Loss: loss}:
+	case <-e.stopped():
+	case <-ctx.Done():
+	}
+}

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -26,7 +27,7 @@ func TestMixedUpDirectories(t *testing.T) {
 		}
 	}
 	found := r.engine.Examine(t.Context())
-	if len(found) < 2 || !strings.Contains(found[len(found)-1].Problem, "is not running in") {
+	if len(found) < 2 || !strings.Contains(fmt.Sprint(found), "is not running in") {
 		t.Errorf("CHECK finds %v", found)
 	}
 	r.await("both nodes to keep running", func(s *cluster.Snapshot) bool { return r.allUp(s) && s.WritableNode() == 0 && s.Epoch == 1 })

@@ -67,6 +67,7 @@ type Instance interface {
 	Rewind(ctx context.Context, r host.Rewind) error
 	ArchivePendingWAL(ctx context.Context) (done []string, err error)
 	Commits(ctx context.Context, t cluster.Timeline, from, end cluster.LSN) (host.Commits, error)
+	ExactEnd(ctx context.Context, t cluster.Timeline, end cluster.LSN) (cluster.LSN, error)
 }
 
 // Membership decides which nodes are in service. The failover engine implements it. Every successful
@@ -76,6 +77,8 @@ type Instance interface {
 type Membership interface {
 	BeginRecovery(ctx context.Context, node cluster.NodeID) error
 	EndRecovery(ctx context.Context, node cluster.NodeID, err error) error
+	// RecordLoss reports what the change of primary that ended an epoch has lost.
+	RecordLoss(ctx context.Context, epoch cluster.Epoch, loss cluster.Loss)
 }
 
 // Engine runs recoveries. It can recover several nodes at once, with one job for each node.

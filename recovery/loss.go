@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -112,8 +113,48 @@ func (p jobPlan) describeLoss(ctx context.Context) string {
 	return fmt.Sprintf("%s of WAL, from %s to %s on timeline %d, with %s", formatSize(int64(f.bytes)), f.lsn, l.End, l.Timeline, describeCommits(commits, err))
 }
 
+// examineLoss returns the change of primary that replaced the node, and what the node's WAL proves about it.
+func (p jobPlan) examineLoss(ctx context.Context) (cluster.Epoch, cluster.Loss) {
+	t, history := p.facts.Target, p.facts.Source.History
+	if t.WAL == nil || t.WAL.WasStandby || t.Forked || t.Incomplete != "" {
+		return 0, cluster.LossUnknown // The directory is not as the old primary left it.
+	}
+	i := slices.IndexFunc(history, func(a cluster.Ancestor) bool { return a.Timeline == t.WAL.Timeline })
+	if i < 0 {
+		return 0, cluster.LossUnknown
+	}
+	fork := history[i].Switch
+	w, found := cluster.FindAbandoningSwitch(p.facts.Switches, t.WAL.Timeline, fork)
+	if !found || w.Cause.From != p.facts.Node.ID || w.ProvenLossless() {
+		return 0, cluster.LossUnknown
+	}
+	return w.EndedEpoch, p.lossAfter(ctx, fork)
+}
+
+// lossAfter says what the node's WAL has after fork. WAL that ends before fork proves nothing, because it
+// is from an older copy of the directory, or from a disk that has lost writes.
+func (p jobPlan) lossAfter(ctx context.Context, fork cluster.LSN) cluster.Loss {
+	l := p.facts.Target.WAL
+	if l.End <= fork {
+		if end, err := p.instance.ExactEnd(ctx, l.Timeline, l.End); err != nil || end < fork {
+			return cluster.LossUnknown
+		}
+		return cluster.LostNothing
+	}
+	switch commits, err := p.instance.Commits(ctx, l.Timeline, fork, l.End); {
+	case len(commits.IDs) > 0:
+		return cluster.LostCommits
+	case err == nil && commits.Complete && !commits.Prepares:
+		return cluster.LostNothing
+	}
+	return cluster.LossUnknown
+}
+
 // reportLoss warns about the WAL that only the node has, before it is discarded.
 func (r *jobRunner) reportLoss(ctx context.Context) {
+	if epoch, loss := r.examineLoss(ctx); loss != cluster.LossUnknown {
+		r.engine.membership.RecordLoss(ctx, epoch, loss)
+	}
 	if lost := r.describeLoss(ctx); lost != "" {
 		r.job.setLoss(lost)
 		r.warn("discarding WAL that only node " + strconv.Itoa(int(r.node.ID)) + " has: " + lost)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 func TestFindDivergence(t *testing.T) {
@@ -53,5 +54,44 @@ func TestDescribeCommits(t *testing.T) {
 	}
 	if got := describeCommits(host.Commits{}, errors.New("no such file")); got != "an unknown number of transactions: no such file" {
 		t.Error(got)
+	}
+}
+
+// TestExamineLoss checks what the WAL of a crashed primary proves about failovers at several positions.
+func TestExamineLoss(t *testing.T) {
+	t.Parallel()
+	db := pgtest.Cluster(t, 0, pgtest.WithSetting("autovacuum", "off"), pgtest.WithSetting("max_prepared_transactions", "1"))
+	after := func(statement string) (at cluster.LSN) {
+		db.Exec(0, statement)
+		if err := db.Conn(0).QueryRow(t.Context(), "SELECT (pg_current_wal_insert_lsn() - '0/0')::int8").Scan(&at); err != nil {
+			t.Fatal(err)
+		}
+		return at
+	}
+	beforeCommit := after("CREATE TABLE t (n int)")
+	beforePrepare := after("INSERT INTO t VALUES (1)")
+	beforeCheckpoint := after("BEGIN; INSERT INTO t VALUES (2); PREPARE TRANSACTION 'p'")
+	reached := after("CHECKPOINT")
+	db.Kill(0)
+	p := jobPlan{instance: db.Instance(0), facts: Facts{Target: &Target{}}}
+	if err := inspectWAL(t.Context(), p.instance, db.Node(0).DataDirectory, p.facts.Target); err != nil {
+		t.Fatal(err)
+	}
+	l := p.facts.Target.WAL
+	end, err := p.instance.ExactEnd(t.Context(), l.Timeline, l.End)
+	if err != nil || end < l.End || end > reached+1000 {
+		t.Fatalf("the WAL ends at %s, %v; the last insert position was %s", end, err, reached)
+	}
+	for fork, want := range map[cluster.LSN]cluster.Loss{beforeCommit: cluster.LostCommits, beforePrepare: cluster.LossUnknown,
+		beforeCheckpoint: cluster.LostNothing, end: cluster.LostNothing, end + 8: cluster.LossUnknown} {
+		p.facts.Source = &Source{Timeline: l.Timeline + 1, History: []cluster.Ancestor{{Timeline: l.Timeline, Switch: fork}}}
+		p.facts.Switches = []cluster.Switch{{EndedEpoch: 4, LSN: fork, Timeline: l.Timeline, Cause: cluster.Cause{Kind: "failover", To: 1}}}
+		if epoch, got := p.examineLoss(t.Context()); got != want || epoch != 4 {
+			t.Errorf("a failover at %s, with WAL up to %s: got %q in epoch %d, want %q", fork, end, got, epoch, want)
+		}
+		p.facts.Switches[0].Cause.From = 2
+		if _, got := p.examineLoss(t.Context()); got != cluster.LossUnknown {
+			t.Errorf("the WAL of another node than the old primary proves %q", got)
+		}
 	}
 }

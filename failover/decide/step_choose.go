@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -138,14 +139,14 @@ func (s *stepper) isLossless() bool {
 	return !newPrimary.Diverged && !newPrimary.Forked && op.CandidateEnd >= s.wal.acknowledged && s.hasAcknowledged(op.Candidates[i], op.Candidates)
 }
 
-// reportLoss logs what is known to be lost when the new primary continues from w.LSN.
-func (s *stepper) reportLoss(w cluster.Switch) {
+// reportLoss logs and returns what is known to be lost when the new primary continues from w.LSN.
+func (s *stepper) reportLoss(w cluster.Switch) cluster.Loss {
 	op, end := s.op, w.LSN
 	if slots := s.logicalSlotsMissingOn(op.To); op.Kind == OpFailover && len(slots) > 0 {
 		s.note(missingSlotsFormat, op.To, strings.Join(slots, ", "), s.primary)
 	}
 	if op.From == cluster.NoNode || op.Kind == OpExternal || op.Kind == OpSwitchover && w.Complete {
-		return
+		return cluster.LossUnknown
 	}
 	had := max(s.wal.highWater.End, s.wal.lagMark)
 	if p := &s.nodes[op.From]; !s.isForeign(p) && !p.Forked {
@@ -164,8 +165,36 @@ func (s *stepper) reportLoss(w cluster.Switch) {
 	case had > end:
 		s.note("at least %d bytes of WAL are lost: node %d last reported WAL up to %s, but node %d has WAL only up to %s",
 			had-end, op.From, had, op.To, end)
+		return cluster.LostWAL
 	default:
 		s.note("node %d has all WAL that node %d last reported, up to %s; any later WAL that was not replicated is lost",
 			op.To, op.From, had)
 	}
+	return cluster.LossUnknown
+}
+
+// LossExamined is what a recovery has found in the WAL of the primary whose epoch has ended.
+type LossExamined struct {
+	Epoch cluster.Epoch
+	Loss  cluster.Loss
+}
+
+func (LossExamined) event() {}
+
+// Apply records the result, and is pure like Step. Lost commits stay on record, because a second recovery
+// may see only a part of the WAL.
+func (e LossExamined) Apply(before State, now time.Time) (State, []Action) {
+	i := slices.IndexFunc(before.switches, func(w cluster.Switch) bool { return w.EndedEpoch == e.Epoch })
+	if i < 0 || before.switches[i].ProvenLossless() || before.switches[i].Loss == cluster.LostCommits {
+		return before, nil
+	}
+	s := &stepper{State: before.clone(), now: now}
+	w := &s.switches[i]
+	w.Loss = e.Loss
+	s.emit(Action{Kind: Publish, Snapshot: s.Snapshot()})
+	if e.Loss == cluster.LostNothing {
+		s.note("no commit was lost when node %d was replaced: its WAL has none after %s", w.Cause.From, w.LSN)
+	}
+	s.save()
+	return s.State, s.out
 }

@@ -69,7 +69,7 @@ func (s *stepper) onDone(e Done) {
 // back.
 func (s *stepper) raiseEpoch() {
 	w := cluster.Switch{LSN: s.op.CandidateEnd, Complete: s.op.hasAllWAL(), Lossless: s.isLossless(), Cause: s.cause(string(s.op.Kind), s.op.From, s.op.To)}
-	s.reportLoss(w)
+	w.Loss = s.reportLoss(w)
 	s.op.Phase, s.op.Next = phaseEpoch, s.nextRecord(w)
 	s.startAction(Action{Kind: Save, Record: &s.op.Next})
 }

@@ -76,7 +76,7 @@ func (s *State) Changes() (list []report.Change) {
 // finishedChange converts a past change of primary for the console.
 func finishedChange(w cluster.Switch) report.Change {
 	c := report.Change{Epoch: w.EndedEpoch, From: cluster.NoNode, To: cluster.NoNode, End: w.LSN,
-		Complete: (w.Complete || w.Lossless) && !w.Presumed}
+		Complete: w.ProvenLossless()}
 	if w.Cause.Kind != "" {
 		c.Kind, c.From, c.To, c.Since = w.Cause.Kind, w.Cause.From, w.Cause.To, w.Cause.At
 	}

@@ -64,6 +64,9 @@ type Switch struct {
 	// another tool made the change. They then spare sessions an error, but are never reported.
 	Presumed bool  `json:"Presumed,omitempty"`
 	Cause    Cause `json:"By,omitzero"`
+	// Loss is what is known about a switch that is neither Complete nor Lossless. It is only reported, and
+	// does not affect the tokens of sessions.
+	Loss Loss `json:"Loss,omitempty"`
 
 	// Timeline and Started describe the old primary. They are zero if it was never seen.
 	Timeline Timeline    `json:"Timeline,omitempty"`
@@ -72,6 +75,21 @@ type Switch struct {
 	// UpgradedFrom is the old system identifier if a major upgrade ended the epoch. Positions before and after
 	// such a switch cannot be compared.
 	UpgradedFrom string `json:"UpgradedFrom,omitempty"`
+}
+
+// Loss says what a change of primary has lost. Its values are stored.
+type Loss string
+
+const (
+	LossUnknown Loss = ""        // LossUnknown means that a loss is neither known nor excluded.
+	LostWAL     Loss = "wal"     // LostWAL means that the old primary had reported WAL that the new one lacks.
+	LostCommits Loss = "commits" // LostCommits means that a recovery has found commits in that WAL.
+	LostNothing Loss = "none"    // LostNothing means that a recovery has found no commit that the new primary lacks.
+)
+
+// ProvenLossless reports whether the new primary is proven to have all acknowledged commits.
+func (w Switch) ProvenLossless() bool {
+	return (w.Complete || w.Lossless) && !w.Presumed || w.Loss == LostNothing
 }
 
 // FindAbandoningSwitch returns the change of primary by which pgherd itself abandoned the WAL after

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ type Commits struct {
 	// Complete is false if there may be more commits, because the WAL could not be read to its end or
 	// there are too many to list.
 	Complete bool
+	Prepares bool // Prepares is set if the range also has a PREPARE TRANSACTION.
 }
 
 // Commits lists the commits of one timeline in the pg_wal of a stopped server. It reads from the LSN
@@ -36,7 +38,9 @@ func (i *Instance) Commits(ctx context.Context, t cluster.Timeline, from, end cl
 		t.SegmentFile(from, segment), t.SegmentFile(max(end-1, from), segment),
 	}})
 	found := parseCommits(out)
-	found.Complete = err == nil || isEndOfWAL(err)
+	// pg_waldump reports a first segment that has been recycled as it does the end of the WAL.
+	began, _ := i.host.Exists(filepath.Join(i.file("pg_wal"), t.SegmentFile(from, segment)))
+	found.Complete = err == nil || began && isEndOfWAL(err)
 	if !found.Complete && len(found.IDs) == 0 {
 		return found, i.wrapError(fmt.Sprintf("could not read the WAL of timeline %d in %s", t, filepath.Base(i.file("pg_wal"))), err)
 	}
@@ -62,6 +66,7 @@ func parseCommits(out []byte) (c Commits) {
 		}
 		c.IDs, c.LastTimeText = append(c.IDs, uint32(id)), string(m[2])
 	}
+	c.Prepares = bytes.Contains(out, []byte("desc: PREPARE"))
 	c.LastTime, _ = time.Parse("2006-01-02 15:04:05.999999 UTC", c.LastTimeText)
 	return c
 }

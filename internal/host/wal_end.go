@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -138,7 +139,24 @@ func (i *Instance) endAfterRecord(ctx context.Context, t cluster.Timeline, recor
 	return at + 1, ctx.Err() // pg_waldump has read this record before, so any other error is about the next one.
 }
 
+// ExactEnd returns where the record after the last one would begin, given the End that WALEnd has returned.
+func (i *Instance) ExactEnd(ctx context.Context, t cluster.Timeline, end cluster.LSN) (cluster.LSN, error) {
+	c, err := i.Control(ctx)
+	if err != nil || end%recordAlignment == 0 { // Records are aligned, so any other End lies just inside the last record.
+		return end, err
+	}
+	at, size := end-1, uint64(c.WALSegmentSize)
+	out, err := i.run(ctx, Command{Path: "pg_waldump", Args: []string{"-p", i.file("pg_wal"), "-s", at.String(), "-n", "1", t.SegmentFile(at, size)}})
+	m := recordLength.FindSubmatch(out)
+	if m == nil {
+		return 0, i.wrapError("could not read the last WAL record", cmp.Or(err, errors.New("pg_waldump printed no record")))
+	}
+	length, _ := strconv.ParseUint(string(m[1]), 10, 32)
+	return recordEnd(at, length, c.WALSegmentSize), nil
+}
+
 var (
+	recordLength   = regexp.MustCompile(`len \(rec/tot\): *\d+/ *(\d+)`)
 	brokenRecord   = regexp.MustCompile(`error in WAL record at ([0-9A-F]+/[0-9A-F]+)`)
 	missingSegment = regexp.MustCompile(`could not (?:find|open|locate) file "(?:[^"]*/)?[0-9A-F]{8}([0-9A-F]{8})([0-9A-F]{8})"`)
 )
