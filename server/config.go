@@ -2,7 +2,6 @@ package server
 
 import (
 	"net/netip"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/reactor"
@@ -28,7 +27,6 @@ type Config struct {
 	// Catalogs reads the catalogs. If it is nil, functions that are not built in count as writing, and
 	// relations as plain tables.
 	Catalogs catalog.Reader
-	Log      Log
 }
 
 func (s *Server) config() *Config { return s.currentConfig.Load() }
@@ -60,14 +58,6 @@ func (w *worker) reconfigure() {
 		s.updateRouting()
 		w.watchTimeouts(s)
 	}
-}
-
-// Log says what is logged about clients and their statements, in addition to errors.
-type Log struct {
-	Connections, Disconnections bool
-	Slow                        bool // Slow logs statements that take MinDuration or longer.
-	MinDuration                 time.Duration
-	Parameters                  bool // Parameters includes the constants and parameters of statements.
 }
 
 func (s *session) config() *Config { return s.worker.config() }

@@ -59,12 +59,13 @@
 //   - shut_out.go: ending the sessions of a closed role or an old password
 //
 // An exchange, in the order in which a statement passes through it:
-//   - exchange.go, dispatch.go: the main loop; dispatching the client's frames
+//   - exchange.go, dispatch.go: the main loop; what answers a frame without a server (answerOrForward)
 //   - parse.go, catalog.go: parsing SQL, and looking up its objects in the catalog snapshot
 //   - lookahead.go, batch.go, routing_info.go: what a batch needs and what it says about routing
 //   - routing_settings.go: session settings that affect routing
 //   - cache_request.go, cached_read.go: answering a read from the result cache, and filling it
 //   - placement.go, lease.go: leasing a server connection; a queued exchange has no coroutine
+//   - wait.go: waiting for a connection, a standby, a slot or a proof, with timeouts and cancel requests
 //   - positions.go, quick_read.go, full_pool.go: asking for WAL positions, and sparing a read the wait for
 //     a position or for a connection
 //   - parameters.go: settings sent to the server, and parameters reported by it

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config"
+
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
@@ -57,7 +59,7 @@ func (s *session) logDisconnected() {
 func (u *exchange) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
 	s := u.session
 	c := &s.config().Log
-	if !c.Slow || took < c.MinDuration {
+	if c.MinDuration == config.Never || took < time.Duration(c.MinDuration) {
 		return
 	}
 	text := e.LogSQL
@@ -69,7 +71,7 @@ func (u *exchange) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
 
 func (u *exchange) noteBound(portal, name, values []byte) {
 	logSQL := ""
-	if c := &u.session.config().Log; c.Slow && c.Parameters {
+	if c := &u.session.config().Log; c.Parameters && c.MinDuration != config.Never {
 		logSQL = u.statementForLog(u.sqlOf(name), values)
 	}
 	u.pipeline.Bind(portal, logSQL)
@@ -79,7 +81,7 @@ func (u *exchange) noteBound(portal, name, values []byte) {
 // parameters are not logged, or if the SQL may contain a password.
 func (u *exchange) statementForLog(sql, bound []byte) string {
 	c := &u.session.config().Log
-	if !c.Slow || !c.Parameters || mentionsPassword(sql) {
+	if !c.Parameters || c.MinDuration == config.Never || mentionsPassword(sql) {
 		return ""
 	}
 	var text strings.Builder

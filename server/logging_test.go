@@ -16,7 +16,7 @@ func TestClientActivityIsLogged(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(c *rigConfig, _ *pool.Config, _ *int) {
 		c.Auth, c.Pool.AddHost = config.AuthTrust, true
-		c.Log = Log{Connections: true, Disconnections: true, Slow: true, Parameters: true}
+		c.Log = config.Log{Connections: true, Disconnections: true, MinDuration: 0, Parameters: true}
 	})
 	c := r.dialRaw()
 	c.send(wire.AppendStartup(nil, "user", "bench", "database", "bench", "application_name", "shop"))

@@ -81,7 +81,7 @@ type client struct {
 
 func newSession(w *worker, c *pgCluster, conn *reactor.Conn) *session {
 	s := &session{worker: w, cluster: c, conn: conn, id: w.admission.lastSessionID.Add(1), clock: sessionTimes{connected: w.now()},
-		Session: state.New(), route: routing.NewSession(w.config().Consistency)}
+		Session: state.New(), route: routing.NewSession(config.ConsistencySession)} // updateRouting sets the consistency at login.
 	s.route.Roll = rand.Uint32()
 	s.handler = s.run
 	s.joinGroup(w.stats.GroupOf(stats.Account{}))

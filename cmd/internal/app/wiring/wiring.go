@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
@@ -51,9 +50,7 @@ func Server(cfg *config.Config, topology *cluster.Topology) server.Config {
 	return server.Config{Config: *cfg, Proxies: cfg.Proxy.Networks(), ConsoleDatabases: databases, ResultCache: cacheOf(cfg),
 		Shared: cfg.Fleet.Name != "" || cfg.Failover.ByOthers() || len(cfg.Peers) > 0,
 		Policy: routing.PolicyOf(cfg.Routing), Redirects: routing.RedirectsOf(cfg.Routing, len(cfg.Nodes)), Judge: judgeOf(cfg.Routing),
-		Catalogs: catalog.Query{Credentials: Monitor(cfg), Topology: topology, Unlogged: cfg.Routing.CheckUnloggedTable},
-		Log: server.Log{Connections: cfg.Log.Connections, Disconnections: cfg.Log.Disconnections,
-			Slow: cfg.Log.MinDuration != config.Never, MinDuration: time.Duration(cfg.Log.MinDuration), Parameters: cfg.Log.Parameters}}
+		Catalogs: catalog.Query{Credentials: Monitor(cfg), Topology: topology, Unlogged: cfg.Routing.CheckUnloggedTable}}
 }
 
 // Recovery returns the configuration of the recovery engine.
