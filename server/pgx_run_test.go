@@ -77,15 +77,15 @@ func (s pgxSuite) awaitCompiled(t *testing.T) {
 	}
 }
 
-// outcome holds test results, keyed by "package.Test".
-type outcome struct {
+// suiteResults holds test results, keyed by "package.Test".
+type suiteResults struct {
 	passed map[string]bool
 	output map[string]string // output has the output of the failed tests.
 }
 
 // run runs all tests except those that hang. The packages run in parallel, as with go test.
-func (s pgxSuite) run(dsn string, hang []string) outcome {
-	o := outcome{map[string]bool{}, map[string]string{}}
+func (s pgxSuite) run(dsn string, hang []string) suiteResults {
+	o := suiteResults{map[string]bool{}, map[string]string{}}
 	var mu sync.Mutex // guards o
 	var wg sync.WaitGroup
 	for p := range pgxPackages {
@@ -117,13 +117,13 @@ func (s pgxSuite) tests(t *testing.T) (names []string) {
 
 // passing runs the named tests and returns those that pass.
 func (s pgxSuite) passing(names []string, dsn string) []string {
-	o := outcome{map[string]bool{}, map[string]string{}}
+	o := suiteResults{map[string]bool{}, map[string]string{}}
 	s.runSerially(o, names, dsn)
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !o.passed[name] })
 }
 
 // runSerially runs the named tests one after the other.
-func (s pgxSuite) runSerially(o outcome, names []string, dsn string) {
+func (s pgxSuite) runSerially(o suiteResults, names []string, dsn string) {
 	for p := range pgxPackages {
 		if only := testPattern(p, names); only != testPattern(p, nil) {
 			o.read(p, s.test(p, dsn, "-test.timeout", "60s", "-test.parallel", "1", "-test.run", only))
@@ -163,7 +163,7 @@ var (
 
 // read parses the output of a test binary. The output of parallel tests is interleaved, and may
 // continue after a verdict. A panic ends all tests and is recorded as the package's output.
-func (o outcome) read(pkg string, out []byte) {
+func (o suiteResults) read(pkg string, out []byte) {
 	text, panicked, _ := strings.Cut("\n"+string(out), "\npanic:")
 	o.output[pkg] = firstLines(panicked, 12) // The goroutine stacks that follow are dropped.
 	outputs := map[string]string{}
@@ -194,7 +194,7 @@ func firstLines(text string, lines int) string {
 var cause = regexp.MustCompile(`(?s)Error:\s+(.+?)\s*(?:Test:|Messages:|$)`)
 
 // summary returns the output of a failed test as one short line.
-func (o outcome) summary(name string) string {
+func (o suiteResults) summary(name string) string {
 	text := o.output[name]
 	if m := cause.FindStringSubmatch(text); m != nil {
 		text = m[1]
@@ -210,7 +210,7 @@ func (o outcome) summary(name string) string {
 // reported for tests without a verdict.
 func TestPgxOutcome(t *testing.T) {
 	t.Parallel()
-	o := outcome{map[string]bool{}, map[string]string{}}
+	o := suiteResults{map[string]bool{}, map[string]string{}}
 	o.read("pgconn", []byte(`=== RUN   TestA
 === PAUSE TestA
 === RUN   TestB/sub

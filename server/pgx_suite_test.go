@@ -34,7 +34,7 @@ type trial struct {
 	name    string
 	rig     *rig
 	reasons map[string]string // reasons says why each listed test cannot pass.
-	outcome
+	suiteResults
 }
 
 // tryPgxSuite runs the trials in parallel, because they mostly wait. Each has its own database.
@@ -52,7 +52,7 @@ func tryPgxSuite(t *testing.T) (problems []string) {
 	suite.awaitCompiled(t)
 	var wg sync.WaitGroup
 	for _, tr := range trials {
-		wg.Go(func() { tr.outcome = suite.run(tr.dsn(), hanging(tr.reasons)) })
+		wg.Go(func() { tr.suiteResults = suite.run(tr.dsn(), hanging(tr.reasons)) })
 	}
 	wg.Wait()
 	tests := suite.tests(t)
@@ -105,7 +105,7 @@ func (s pgxSuite) failures(t *testing.T, tr *trial, tests []string, direct strin
 		for _, name := range names {
 			t.Logf("%s: %s once more, after\n%s", tr.name, name, tr.output[name])
 		}
-		s.runSerially(tr.outcome, names, tr.dsn())
+		s.runSerially(tr.suiteResults, names, tr.dsn())
 		names = tr.failed(names)
 	}
 	return s.passing(names, direct)
