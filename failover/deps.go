@@ -35,6 +35,12 @@ type Instance interface {
 	StartMode() (host.StartMode, error)
 	// OwnsBackend reports whether conn's server runs in this data directory.
 	OwnsBackend(ctx context.Context, conn *pgx.Conn) (bool, error)
+	// ServerOf returns the instance on the same host in which conn's server runs.
+	ServerOf(ctx context.Context, conn *pgx.Conn, systemID string) (*host.Instance, error)
+	SystemIdentifier() (string, error)
+	SaveStartOptions() error
+	RestoreStartOptions() error
+	StartBlocked() bool
 	// CheckRestartable returns why the server would not start again, or nil.
 	CheckRestartable(ctx context.Context) error
 	ReadSetting(ctx context.Context, name string) (string, error) // ReadSetting returns the value for the next start.

@@ -94,8 +94,9 @@ type poller struct {
 	timeline     cluster.Timeline    // timeline is set once the connection has shown that the node is not in recovery.
 	expected     cluster.ServerStart // expected is the server that the health check has seen.
 	epoch        cluster.Epoch
-	stream       cluster.Stream // stream is the stream through which a standby receives the primary's WAL in epoch.
-	probedStream cluster.Stream // probedStream is the last unknown stream for which a probe was requested.
+	stream       cluster.Stream   // stream is the stream through which a standby receives the primary's WAL in epoch.
+	final        cluster.FinalWAL // final is the FinalWAL that schedule takes into account.
+	probedStream cluster.Stream   // probedStream is the last unknown stream for which a probe was requested.
 	// trustedLSN is a standby's last position known to be in the primary's history, for epoch and kept.
 	trustedLSN cluster.LSN
 	schedule   pollSchedule
@@ -115,6 +116,9 @@ func (p *poller) run(ctx context.Context) {
 		if !isPolled(now.At(p.node.ID)) {
 			p.kept.Close()
 			p.schedule = pollSchedule{last: time.Now()}
+			if isUpgraded(now, p.node.ID) {
+				p.shared.topology.RecordFinalSample()
+			}
 			continue
 		}
 		p.poll(ctx, now)
@@ -122,6 +126,11 @@ func (p *poller) run(ctx context.Context) {
 }
 
 func isPolled(n *cluster.NodeState) bool { return n.Status.InService() && !n.NoPositions }
+
+// isUpgraded reports whether a node is a primary that is stopped for an upgrade, and whose position is known.
+func isUpgraded(s *cluster.Snapshot, id cluster.NodeID) bool {
+	return s.FinalWAL.LSN != 0 && s.At(id).Role == cluster.Primary
+}
 
 // awaitNextPoll waits until the next poll is due. It returns false if ctx has ended.
 func (p *poller) awaitNextPoll(ctx context.Context) bool {
@@ -154,14 +163,19 @@ func (p *poller) nextPollAt() time.Time {
 	if stream := now.At(p.node.ID).Stream; stream != p.stream {
 		p.stream, p.schedule = stream, pollSchedule{}
 	}
+	if now.FinalWAL != p.final {
+		p.final, p.schedule = now.FinalWAL, pollSchedule{}
+	}
 	demand := pollDemand{latest: p.shared.topology.LastPollRequest(), urgent: p.shared.topology.LastUrgentPollRequest()}
 	switch {
+	case isUpgraded(now, p.node.ID):
+		return p.schedule.primaryDue(demand)
 	case !isPolled(now.At(p.node.ID)):
 		return p.schedule.last.Add(idlePollInterval)
 	case now.Primary == p.node.ID:
 		return p.schedule.primaryDue(demand)
 	}
-	return p.schedule.standbyDue(p.shared.primaryLSN(now.Epoch), demand)
+	return p.schedule.standbyDue(max(p.shared.primaryLSN(now.Epoch), now.FinalWAL.LSN), demand)
 }
 
 // poll takes one sample, and discards it if the epoch has changed in the meantime.
@@ -229,7 +243,8 @@ func (p *poller) queryPosition(ctx context.Context, now *cluster.Snapshot, s *cl
 
 // queryStandby trusts a standby's position only while the standby is on the primary's timeline and uses
 // a stream that has been traced to the primary. Only then is everything that it has replayed the
-// primary's WAL. A position on another timeline may be just as high and hold different rows.
+// primary's WAL. A position on another timeline may be just as high and hold different rows. During an upgrade
+// there is no stream, and the health check's verdict on the standby's history takes its place.
 func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *cluster.Sample) error {
 	var text string
 	var paused bool
@@ -254,7 +269,9 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 		p.probedStream = from
 		p.shared.requestProbe(p.node.ID) // Probe only once, because the stream may not come from any node.
 	}
-	switch primaryTimeline := p.shared.primaryTimeline(s.Epoch); {
+	switch primaryTimeline, n := p.shared.primaryTimeline(s.Epoch), now.At(p.node.ID); {
+	case n.Status == cluster.Up && now.FinalWAL.ReachedBy(n.Timeline, lsn):
+		p.trustedLSN = now.FinalWAL.LSN
 	case primaryTimeline == 0 || primaryTimeline != cluster.Timeline(timeline) || !streams || from != now.At(p.node.ID).Stream:
 		s.State = cluster.ReplayCutOff
 	case paused:

@@ -125,7 +125,9 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 		return c.CatchupTimeout
 	case decide.Checkpoint:
 		return 10 * c.SwitchoverTimeout // A checkpoint writes all dirty buffers.
-	case decide.Restart, decide.Launch:
+	case decide.Verify:
+		return 10 * c.SwitchoverTimeout // There may be many databases and tables.
+	case decide.Restart, decide.Launch, decide.Revert:
 		return 2 * c.SwitchoverTimeout
 	}
 	return c.SwitchoverTimeout
@@ -197,5 +199,9 @@ func (r *runner) quiesce(ctx context.Context, a decide.Action) error {
 	if r.sessions == nil {
 		return nil
 	}
-	return r.sessions.Quiesce(ctx, a.Node)
+	err := r.sessions.Quiesce(ctx, a.Node)
+	if a.ForUpgrade {
+		r.pollAfterQuiesce(ctx)
+	}
+	return err
 }

@@ -28,7 +28,14 @@ func (r *runner) runOnHost(ctx context.Context, a decide.Action) (decide.Result,
 	switch a.Kind {
 	case decide.Fence:
 		return r.fence(ctx, i, a)
+	case decide.Verify:
+		return r.verifyUpgraded(ctx, i, a)
+	case decide.Revert:
+		return decide.Result{}, r.revertUpgrade(ctx, i, a)
 	case decide.Stop:
+		if a.ForUpgrade {
+			return r.stopForUpgrade(ctx, i, a)
+		}
 		return r.stop(ctx, i, a)
 	case decide.Start:
 		return decide.Result{}, r.start(ctx, i, a)

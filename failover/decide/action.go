@@ -41,6 +41,8 @@ const (
 	// Launch starts the stopped server of Node in Role, unless its data directory conflicts with History.
 	// With Force, an administrator has asked for it, and only Role is checked.
 	Launch
+	Verify              // Verify compares the upgraded Node, which must belong to History's cluster, with the old standby To.
+	Revert              // Revert stops a server on Node that is later than Major, and starts that of History's cluster.
 	FindOldestWAL       // FindOldestWAL finds where the WAL of Node begins.
 	ResetRestoreCommand // ResetRestoreCommand replaces a temporary restore_command with the node's own.
 	// Demote makes the primary Node read-only by default, terminates its sessions and finds the end of
@@ -55,7 +57,7 @@ const (
 func (k ActionKind) String() string {
 	return [...]string{"publish", "probe", "reply", "progress", "note", "hook", "save", "watch", "unwatch", "yield",
 		"seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "checkpoint", "flush", "quiesce", "stop",
-		"start", "name", "unname", "keep", "restart", "launch", "oldest-wal", "reset-restore-command",
+		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal", "reset-restore-command",
 		"demote", "reopen", "promote", "repoint", "rejoin"}[k]
 }
 
@@ -73,10 +75,12 @@ type Action struct {
 	MinLimits Limits // MinLimits has the primary's limits if a standby is to be restarted.
 	// ReplayAll makes AwaitReplay finish when no more WAL can be replayed, and makes Collect replay all
 	// WAL first.
-	ReplayAll bool
-	SealCount uint64
-	Role      cluster.Role    // Role is the role in which Launch must start Node.
-	History   cluster.History // History is the high-water mark, for Launch.
+	ReplayAll  bool
+	ForUpgrade bool // ForUpgrade tells Quiesce and Stop that Node will stay down for a major upgrade.
+	Major      int  // Major is the version of the old cluster, for Revert.
+	SealCount  uint64
+	Role       cluster.Role    // Role is the role in which Launch must start Node.
+	History    cluster.History // History is the high-water mark, for Launch.
 	// MakeWritable tells PromoteNode that Node is read-only by default although the old primary was
 	// not.
 	MakeWritable bool
@@ -130,6 +134,8 @@ func (a Action) String() string {
 			return fmt.Sprintf("%s %d as %s, unless one of %v is on a later timeline", a.Kind, a.Node, a.Role, a.Standbys)
 		}
 		return fmt.Sprintf("%s %d as %s", a.Kind, a.Node, a.Role)
+	case Verify:
+		return fmt.Sprintf("%s %d against %d with names %q", a.Kind, a.Node, a.To, a.Text)
 	case Seal:
 		return fmt.Sprintf("%s %d", a.Kind, a.SealCount)
 	case PromoteNode:
@@ -148,6 +154,9 @@ func describeSnapshot(s *cluster.Snapshot) string {
 	fmt.Fprintf(&b, "epoch %d primary %d", s.Epoch, s.Primary)
 	if s.Hold == cluster.HoldWrites {
 		b.WriteString(" hold")
+	}
+	if s.FinalWAL.LSN != 0 {
+		fmt.Fprintf(&b, " final %s", s.FinalWAL.LSN)
 	}
 	if s.OnlyStandbys {
 		b.WriteString(" only standbys")
@@ -174,6 +183,9 @@ func describeRecord(r *cluster.Record) string {
 		}
 		if w.Lossless && w.Cause.Kind == string(OpExternal) {
 			b.WriteString(" lossless")
+		}
+		if w.UpgradedFrom != "" {
+			fmt.Fprintf(&b, " (cluster %s, now %s)", w.UpgradedFrom, r.SystemIdentifier)
 		}
 		if w.Presumed {
 			b.WriteString(" (presumed)")
@@ -205,6 +217,9 @@ func describeRecord(r *cluster.Record) string {
 	list("needs repoint", r.NeedsRepoint)
 	list("diverged", r.Diverged)
 	list("forked", r.Forked)
+	if u := r.Upgrade; u != nil {
+		fmt.Fprintf(&b, " | upgrade from %d at %s, paused %v", u.Major, u.Final.LSN, r.FailoverPaused)
+	}
 	if j := r.Journal; j != nil {
 		fmt.Fprintf(&b, " | journal %s %d->%d %s", j.Kind, j.From, j.To, j.Phase)
 	}

@@ -18,5 +18,7 @@
 // step_launch.go starts stopped servers while there is no primary, and step_stranded.go hands standbys
 // that cannot stream again to the recovery engine.
 //
+// step_upgrade.go holds writes while the administrator upgrades the primary to a new major version.
+//
 // If another tool manages the cluster, Step runs follow*.go instead, which only observe.
 package decide

@@ -4,10 +4,11 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
-// Event is an input to Step: Probed, Requested, Canceled, Done, WeightsChanged, Configured,
-// HealthReported or Tick.
+// Event is an input to Step: Probed, Requested, Canceled, Done, WeightsChanged, DirectoryChanged,
+// Configured, HealthReported or Tick.
 type Event interface{ event() }
 
 // Probed is a monitor's report.
@@ -22,11 +23,12 @@ type Requested struct {
 	Number uint64
 	Kind   RequestKind
 	Node   cluster.NodeID
-	Mode   Mode             // Mode applies to RequestPromote.
-	Err    error            // Err is the failure that RequestRecovered or RequestMoved reports, or nil.
-	Remove []cluster.NodeID // Remove lists the nodes that RequestChange removes.
-	Add    []cluster.Node   // Add lists the nodes that RequestChange adds.
-	Target MoveTarget       // Target describes the new address for RequestMove and RequestMoved.
+	Mode   Mode               // Mode applies to RequestPromote and RequestUpgrade.
+	Step   report.UpgradeStep // Step applies to RequestUpgrade.
+	Err    error              // Err is the failure that RequestRecovered or RequestMoved reports, or nil.
+	Remove []cluster.NodeID   // Remove lists the nodes that RequestChange removes.
+	Add    []cluster.Node     // Add lists the nodes that RequestChange adds.
+	Target MoveTarget         // Target describes the new address for RequestMove and RequestMoved.
 	// KeepTransactions makes RequestRestart and RequestPromote fail with ErrOpenTransactions instead of
 	// aborting the transactions that do not finish in time.
 	KeepTransactions bool
@@ -51,13 +53,14 @@ const (
 	// RequestMove begins moving the primary to another address. It is answered once the old address is
 	// unused.
 	RequestMove
-	RequestMoved  // RequestMoved finishes the move once the new address has been announced.
-	RequestPause  // RequestPause disables automatic failover.
-	RequestResume // RequestResume ends RequestPause.
+	RequestMoved   // RequestMoved finishes the move once the new address has been announced.
+	RequestUpgrade // RequestUpgrade starts, finishes or cancels a major upgrade.
+	RequestPause   // RequestPause disables automatic failover.
+	RequestResume  // RequestResume ends RequestPause.
 )
 
 func (k RequestKind) String() string {
-	return [...]string{"promote", "attach", "detach", "recover", "recovered", "drain", "drained", "change", "restart", "move", "moved", "pause", "resume"}[k]
+	return [...]string{"promote", "attach", "detach", "recover", "recovered", "drain", "drained", "change", "restart", "move", "moved", "upgrade", "pause", "resume"}[k]
 }
 
 // Done is the result of an action.
@@ -88,6 +91,9 @@ type Result struct {
 	OldestWAL cluster.LSN // OldestWAL is the result of FindOldestWAL, or 0 if it is unknown.
 
 	Unlogged []string // Unlogged lists some of the primary's unlogged tables, as found by Checkpoint.
+
+	StartBlocked bool     // StartBlocked is set if Stop has made the data directory unusable for a supervisor.
+	Differences  []string // Differences lists what Verify has found missing, or could not compare.
 }
 
 func (f Result) history() cluster.History {
@@ -97,16 +103,23 @@ func (f Result) history() cluster.History {
 // WeightsChanged sets the nodes' read-balancing weights, indexed by node ID.
 type WeightsChanged struct{ Weights []float64 }
 
+// DirectoryChanged gives a node another data directory.
+type DirectoryChanged struct {
+	Node      cluster.NodeID
+	Directory string
+}
+
 // Configured replaces the configuration. It does not change the node list.
 type Configured struct{ Config Config }
 
 // Tick tells Step that time has passed.
 type Tick struct{}
 
-func (Probed) event()         {}
-func (Requested) event()      {}
-func (Canceled) event()       {}
-func (Done) event()           {}
-func (WeightsChanged) event() {}
-func (Configured) event()     {}
-func (Tick) event()           {}
+func (Probed) event()           {}
+func (Requested) event()        {}
+func (Canceled) event()         {}
+func (Done) event()             {}
+func (WeightsChanged) event()   {}
+func (DirectoryChanged) event() {}
+func (Configured) event()       {}
+func (Tick) event()             {}

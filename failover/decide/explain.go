@@ -21,7 +21,7 @@ func (s *State) Explain(node cluster.NodeID, mode Mode, now time.Time) report.Pl
 	}
 	x := report.Plan{Steps: st.planSteps(node, mode)}
 	if s.op != nil || s.preflight != nil {
-		x.Obstacles = append(x.Obstacles, report.Obstacle{Problem: errBusy.message, Hint: errBusy.hint, Transient: true})
+		x.Obstacles = append(x.Obstacles, report.Obstacle{Problem: s.busyError().message, Hint: s.busyError().hint, Transient: s.upgrade == nil})
 	}
 	for _, o := range st.obstacles(&preflight{Node: node, Mode: mode}) {
 		x.Obstacles = append(x.Obstacles, report.Obstacle{Problem: o.problem, Hint: o.hint, Transient: o.kind != permanent})

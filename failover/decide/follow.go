@@ -113,6 +113,8 @@ func (s *stepper) followRequest(e Requested) error {
 		return nil
 	case RequestPause, RequestResume:
 		return Refuse(hintByOthers, "cannot %s failover: another tool manages the cluster", e.Kind)
+	case RequestUpgrade:
+		return Refuse(hintByOthers, "cannot %s an upgrade: another tool manages the cluster", e.Step)
 	case RequestPromote, RequestRecover, RequestRecovered, RequestRestart, RequestMove, RequestMoved:
 		return Refuse(hintByOthers, "cannot %s node %d: another tool manages the cluster", e.Kind, e.Node)
 	}
@@ -155,7 +157,7 @@ func (s *stepper) attachFollowed(n *nodeView) error {
 			n.ID, n.Last.describeOutcome()).markTransient(n)
 	}
 	if s.isForeign(n) {
-		return Refuse(foreignHint(n), "cannot attach node %d: %s", n.ID, s.foreignReason(n))
+		return Refuse(s.foreignHint(n), "cannot attach node %d: %s", n.ID, s.foreignReason(n))
 	}
 	if n.Status == cluster.Down {
 		n.Detached = false

@@ -78,6 +78,11 @@ func (s *stepper) undoJournaled(j *cluster.JournalEntry) {
 		s.restartNode()
 		return
 	}
+	if j.From != cluster.NoNode && OpKind(j.Kind) == OpUpgrade && s.nodes[j.From].Last.Outcome != Alive {
+		s.beginOperation(operation{Kind: OpUpgrade, From: j.From, To: cluster.NoNode})
+		s.rollBackSwitchover(errUpgradeInterrupted)
+		return
+	}
 	if j.From == cluster.NoNode || OpKind(j.Kind) != OpSwitchover {
 		s.save()
 		return

@@ -15,6 +15,7 @@ const (
 	OpFailover   OpKind = "failover"
 	OpRestart    OpKind = "restart" // OpRestart restarts From's server without changing the primary.
 	OpMove       OpKind = "move"    // OpMove moves the primary to another address.
+	OpUpgrade    OpKind = "upgrade" // OpUpgrade is a part of a major upgrade of From; see step_upgrade.go.
 	OpExternal   OpKind = "outside" // OpExternal makes a fleet agree on a primary To that pgherd did not promote.
 )
 
@@ -46,6 +47,11 @@ const (
 	// phaseRestart restores the old primary after an aborted switchover, or restarts the server for
 	// OpRestart.
 	phaseRestart
+	phaseRecord  // phaseRecord saves that an upgrade has begun or was canceled.
+	phaseWait    // phaseWait waits for FINISH UPGRADE or CANCEL UPGRADE.
+	phaseRevert  // phaseRevert starts the old primary for CANCEL UPGRADE.
+	phaseProbe   // phaseProbe waits for a new report of the node that is being upgraded.
+	phaseVerify  // phaseVerify compares the upgraded node with a standby.
 	phaseEpoch   // phaseEpoch saves the new epoch. It is the point of no return.
 	phasePromote // phasePromote waits for the candidate to leave recovery.
 	phaseRejoin  // phaseRejoin repoints the other nodes. Writes have already resumed.
@@ -53,10 +59,10 @@ const (
 
 func (p phase) String() string {
 	return [...]string{"intent", "checkpoint", "quiesce", "stop", "relieve", "freeze", "collect", "catchup",
-		"fence", "restart", "epoch", "promote", "rejoin"}[p]
+		"fence", "restart", "record", "wait", "revert", "probe", "verify", "epoch", "promote", "rejoin"}[p]
 }
 
-// operation is a switchover, failover, restart or move that is in progress.
+// operation is a switchover, failover, restart, move or upgrade that is in progress.
 type operation struct {
 	ID      uint64
 	Kind    OpKind
@@ -81,9 +87,10 @@ type operation struct {
 	Stores          []StoredWAL      // Stores is what the sealed WAL stores hold in a failover.
 	Next            cluster.Record   // Next is the record that phaseEpoch saves.
 	MovedNode       cluster.Node     // MovedNode is the node at its new address, for OpMove.
-	Err             error            // Err is why stopping the old primary, or the switchover, failed.
-	OldEnd          cluster.LSN      // OldEnd is the end of the old primary's WAL, or 0 or MaxLSN if unknown.
-	CandidateEnd    cluster.LSN      // CandidateEnd is the end of the candidate's WAL.
+	Upgrade         upgradeOp
+	Err             error       // Err is why stopping the old primary, or the switchover, failed.
+	OldEnd          cluster.LSN // OldEnd is the end of the old primary's WAL, or 0 or MaxLSN if unknown.
+	CandidateEnd    cluster.LSN // CandidateEnd is the end of the candidate's WAL.
 
 	// Unproven is set if the candidate has not replayed all its WAL, or if a node was promoted outside
 	// pgherd.
@@ -119,7 +126,7 @@ func (o *operation) clone() *operation {
 
 // holdsWrites reports whether sessions must wait with their writes.
 func (o *operation) holdsWrites() bool {
-	return (o.Kind == OpSwitchover || o.Kind == OpMove || o.Kind == OpRestart && !o.Standby) && o.Phase >= phaseQuiesce && o.Phase < phaseRejoin
+	return (o.Kind == OpSwitchover || o.Kind == OpMove || o.Kind == OpUpgrade || o.Kind == OpRestart && !o.Standby) && o.Phase >= phaseQuiesce && o.Phase < phaseRejoin
 }
 
 // hidesPrimary reports whether o leaves the cluster without a usable primary in its current phase.

@@ -15,6 +15,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 		SyncNames: strings.ReplaceAll(args["names"], "_", " ")}
 	r.Timeline, r.Ancestors = sc.timeline(cluster.NodeID(id), args)
 	r.Started = cluster.ServerStart(args.number("started", int(sc.state.nodes[id].Last.Started)))
+	r.Major = args.number("major", 0)
 	_, r.EndUnknown = args["end_unknown"]
 	_, r.TimelineUncertain = args["timeline_uncertain"]
 	if id := args["sys"]; id != "" {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write what Step does into testdata; commit it only when you know why it changed")
@@ -26,12 +27,12 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	        [priorities=N,...] [auto_failback=false] [detach_false_primary=false] [hooks=yes] [members=N] [auto_recover=yes]
 //	        [strict=yes] [only_standbys=yes]
 //	        [epoch=4 primary=0] [journal=promote/0/1/epoch] [detached=2] [needs_repoint=1] [demoted=0]
-//	        [commits=ACKS/NODE] [lag_mark=X/Y] [high_water=X/Y]
+//	        [commits=ACKS/NODE] [lag_mark=X/Y] [high_water=X/Y] [upgrade=MAJOR]
 //	    starts a new engine; the arguments from epoch on describe the stored record
 //	probe NODE primary|standby|refused|shutting-down|silent|starting|rejected|damaged
 //	        [from=NODE] [lsn=X/Y] [sys=ID] [age=DURATION] [tli=N] [paused=yes] [delay=DURATION] [switch=X/Y,...]
 //	        [started=N] [resumed=X/Y] [end_unknown=yes] [timeline_uncertain=yes] [writes=wal|data] [partial=yes]
-//	        [no_positions=yes] [outside=yes] [immediate=yes] [restore_replaced=yes] [read_only=yes]
+//	        [major=N] [no_positions=yes] [outside=yes] [immediate=yes] [restore_replaced=yes] [read_only=yes]
 //	        [unlisted=PID/NAME,...] [via=unlisted]
 //	        [lacks=all|failover|failover14|demote] [slots=LOGICAL,...] [slot=SLOT] [invalidated=SLOT]
 //	        [sync=NODE,...] [potential=NODE,...] [acks=N] [flush=X/Y] [names=SETTING] [asynchronous=yes]
@@ -39,13 +40,16 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	    delivers a health check (see Report); stores lists the WAL stores and the end of their WAL;
 //	    unlisted lists the senders of standbys that are not nodes, and via says that the node streams from one
 //	done ACTION NODE [lsn=X/Y] [tli=N] [paused=yes] [delay=DURATION] [stores=NAME@X/Y,...] [names=SETTING]
-//	        [end_unknown=yes] [unlogged=TABLE,...] [oldest_wal=X/Y] [error=WORD]
+//	        [end_unknown=yes] [unlogged=TABLE,...] [oldest_wal=X/Y] [differences=TEXT,...] [error=WORD]
 //	    finishes an action (see Result)
 //	move|moved NODE same|other|gone [lsn=X/Y] [tli=N] [sys=ID] [error=WORD]
 //	    changes a node's address; the word says which server answers at the old address, and the
 //	    arguments describe the server at the new one
 //	promote NODE [force|keep] / attach NODE / detach NODE / restart NODE [keep] / pause / resume
 //	recover NODE / recovered NODE [error] / drain NODE / drained NODE
+//	upgrade start|finish|cancel [force] / explain upgrade
+//	reboot
+//	    starts a new engine from the last saved record
 //	add COUNT / remove NODE,... / re-add NODE,...
 //	member NAME reaches|misses NODE
 //	configure synchronous=N [strict=yes]
@@ -110,6 +114,7 @@ type scenario struct {
 	// upstream maps each standby to the node that it last reported streaming from.
 	upstream  map[cluster.NodeID]cluster.NodeID
 	requests  uint64
+	saved     cluster.Record
 	saveError error
 	out       strings.Builder
 }
@@ -136,6 +141,9 @@ func (sc *scenario) step(e Event) {
 			sc.t.Errorf("%s, although another tool manages the cluster", a)
 		}
 		if a.Kind == Save {
+			if sc.saveError == nil {
+				sc.saved = *a.Record
+			}
 			sc.step(Done{Op: a.Op, Kind: Save, Node: a.Node, Err: sc.saveError})
 		}
 	}
@@ -206,6 +214,15 @@ func (sc *scenario) command(line string) {
 		sc.step(Configured{c})
 	case "saves":
 		sc.saveError = errors.New("disk full")
+	case "reboot":
+		sc.state, sc.saveError = NewState(sc.state.config, sc.saved, sc.now), nil
+	case "upgrade":
+		sc.requests++
+		r := Requested{Number: sc.requests, Kind: RequestUpgrade, Step: report.UpgradeStep(plain[0])}
+		if len(plain) > 1 {
+			r.Mode = Force
+		}
+		sc.step(r)
 	case "probe":
 		sc.probe(plain, args)
 	case "done":
@@ -291,11 +308,17 @@ func (sc *scenario) explain(plain []string) {
 	}
 	frozen := fmt.Sprintf("%+v", sc.state)
 	x := sc.state.Explain(cluster.NodeID(id), mode, sc.now)
+	if plain[0] == "upgrade" {
+		x = sc.state.ExplainUpgrade(sc.now)
+	}
 	if after := fmt.Sprintf("%+v", sc.state); after != frozen {
 		sc.t.Errorf("explain changed its argument:\n%s\n%s", frozen, after)
 	}
 	for i, step := range x.Steps {
 		fmt.Fprintf(&sc.out, "%d. %s\n", i+1, step)
+	}
+	for _, warning := range x.Warnings {
+		fmt.Fprintln(&sc.out, "warning:", warning)
 	}
 	for _, o := range x.Obstacles {
 		fmt.Fprintf(&sc.out, "obstacle (transient %v): %s\n  hint: %s\n", o.Transient, o.Problem, o.Hint)
@@ -342,6 +365,9 @@ func (sc *scenario) cluster(args arguments) {
 	}
 	if end, err := cluster.ParseLSN(args["high_water"]); err == nil {
 		r.HighWaterMark = cluster.History{SystemID: "7", Timeline: 1, End: end, Started: 1}
+	}
+	if major := args.number("upgrade", 0); major > 0 {
+		r.Upgrade, r.FailoverPaused = &cluster.Upgrade{Major: major, Final: cluster.FinalWAL{Timeline: 1, LSN: r.HighWaterMark.End}}, true
 	}
 	r.KnownPrimaryLSN, _ = cluster.ParseLSN(args["lag_mark"])
 	if acks, member, ok := strings.Cut(args["commits"], "/"); ok {
@@ -392,6 +418,7 @@ func (sc *scenario) done(plain []string, args arguments) {
 		d.Result.Unlogged = strings.Split(tables, ",")
 	}
 	d.Result.Stores, d.Result.SyncNames = parseStores(args["stores"]), strings.ReplaceAll(args["names"], "_", " ")
+	d.Result.Differences = strings.FieldsFunc(args["differences"], func(r rune) bool { return r == ',' })
 	d.Result.OldestWAL, _ = cluster.ParseLSN(args["oldest_wal"])
 	_, d.Result.Paused = args["paused"]
 	d.Result.Delay, _ = time.ParseDuration(args["delay"])

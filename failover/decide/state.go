@@ -27,7 +27,8 @@ type State struct {
 	op        *operation // op is the operation in progress, or nil.
 	lastOp    uint64
 	journal   *cluster.JournalEntry
-	preflight *preflight // preflight is a PROMOTE request that waits for fresh reports, or nil.
+	preflight *preflight       // preflight is a PROMOTE request that waits for fresh reports, or nil.
+	upgrade   *cluster.Upgrade // upgrade is set while the primary is stopped for a major upgrade. It is never modified in place.
 
 	primaryRun primaryRun
 	wal        walMarks
@@ -187,13 +188,14 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 		sync:      syncState{set: r.Synchronous, asynchronous: r.Asynchronous},
 		syncNames: syncNamesState{written: r.WrittenSyncNames},
 		stores:    storeState{sealCount: r.FailoverNumber, quorumAt: now},
-		auto:      autoState{paused: r.FailoverPaused},
+		auto:      autoState{paused: r.FailoverPaused && (r.Upgrade == nil || r.Upgrade.WasPaused)},
+		upgrade:   r.Upgrade,
 	}
 	if r.Epoch == 0 || int(r.Primary) >= len(c.Nodes) {
 		s.primary = cluster.NoNode
 	}
 	if s.primary == cluster.NoNode {
-		s.wal.highWater, s.wal.acknowledged = cluster.History{}, 0
+		s.wal.highWater, s.wal.acknowledged, s.upgrade = cluster.History{}, 0, nil
 	}
 	s.followed = followState{id: s.primary, servedAt: now}
 	for _, n := range c.Nodes {
@@ -241,6 +243,10 @@ func (s *State) record() cluster.Record {
 		Switches: slices.Clone(s.switches), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set, PromotionPending: s.promotionPending, FailoverPaused: s.auto.paused, KnownPrimaryLSN: s.wal.lagMark,
 		WrittenSyncNames: s.syncNames.written, FailoverNumber: s.stores.sealCount, HighWaterMark: s.wal.highWater, Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
 	}
+	if s.upgrade != nil {
+		r.Upgrade, r.FailoverPaused = new(*s.upgrade), true
+		r.Upgrade.WasPaused = s.auto.paused
+	}
 	for _, n := range s.nodes {
 		if n.isRemoved() {
 			continue
@@ -271,7 +277,8 @@ func (s *State) record() cluster.Record {
 func (s *State) Snapshot() *cluster.Snapshot {
 	p := &cluster.Snapshot{Epoch: s.epoch, Primary: s.activePrimary(), Switches: slices.Clone(s.switches), FailoverPaused: s.auto.paused, FailoverNumber: s.stores.sealCount,
 		SystemID: cmp.Or(s.systemID, s.standbysSystem), ByOthers: s.config.ByOthers, OnlyStandbys: s.onlyStandbys && s.primary == cluster.NoNode && s.op == nil}
-	if s.op != nil && s.op.holdsWrites() {
+	p.Upgrading, p.FinalWAL = s.upgrade != nil, s.publishedFinalWAL()
+	if p.Upgrading || s.op != nil && s.op.holdsWrites() {
 		p.Hold = cluster.HoldWrites
 	}
 	for _, n := range s.nodes {
@@ -288,6 +295,9 @@ func (s *State) nodeState(n nodeView) cluster.NodeState {
 		Major: n.Last.Major, Started: n.Last.Started, Forked: n.Forked, Moves: n.Last.Moves,
 		Foreign:     n.Last.SystemID != "" && s.isForeign(&n),
 		NoPositions: n.Last.NoPositions || s.primary != cluster.NoNode && s.nodes[s.primary].Last.NoPositions,
+	}
+	if s.isOutdated(&n) {
+		p.Foreign, p.Outdated, p.Draining = false, true, n.Status.InService()
 	}
 	if n.ID == s.primary && n.Last.Outcome == Rejected {
 		p.Started = 0 // The primary may restart unseen, and clients must not be locked out along with the health check.
@@ -334,7 +344,7 @@ func (s *State) replicationRow(n nodeView) (Follower, bool) {
 
 // activePrimary returns the primary if it can be used now, or NoNode.
 func (s *State) activePrimary() cluster.NodeID {
-	if s.primary == cluster.NoNode || !s.startupDone || s.op != nil && s.op.hidesPrimary() {
+	if s.primary == cluster.NoNode || !s.startupDone || s.upgrade != nil || s.op != nil && s.op.hidesPrimary() {
 		return cluster.NoNode
 	}
 	n := s.nodes[s.primary]

@@ -37,9 +37,13 @@ func (s *stepper) manage(e Event) {
 	case Canceled:
 		s.onCanceled(e)
 	case Done:
-		s.onDone(e)
+		if !s.onUpgradeDone(e) {
+			s.onDone(e)
+		}
 	case WeightsChanged:
 		s.setWeights(e.Weights)
+	case DirectoryChanged:
+		s.nodes[e.Node].DataDirectory = e.Directory
 	case Configured:
 		s.config = e.Config
 	case HealthReported:
@@ -62,6 +66,7 @@ type stepper struct {
 func SameSnapshot(a, b *cluster.Snapshot) bool {
 	return a.Epoch == b.Epoch && a.Primary == b.Primary && a.Hold == b.Hold && a.FailoverPaused == b.FailoverPaused &&
 		a.SystemID == b.SystemID && a.ByOthers == b.ByOthers && a.OnlyStandbys == b.OnlyStandbys &&
+		a.Upgrading == b.Upgrading && a.FinalWAL == b.FinalWAL &&
 		a.FailoverNumber == b.FailoverNumber && slices.Equal(a.Nodes, b.Nodes) && slices.Equal(a.Switches, b.Switches)
 }
 
@@ -131,7 +136,7 @@ func (s *stepper) evaluate() {
 	if o := s.op; o != nil && o.Kind == OpFailover && o.Phase < phaseEpoch && s.now.Sub(o.Began) > s.config.FailoverTimeout {
 		s.abort(fmt.Errorf("failover.timeout (%s) exceeded in phase %s", s.config.FailoverTimeout, o.Phase))
 	}
-	if s.op != nil || s.isLaunchingPrimary() {
+	if s.advanceUpgrade(); s.op != nil || s.isLaunchingPrimary() {
 		return
 	}
 	switch {

@@ -33,7 +33,11 @@ func (s *stepper) onCanceled(e Canceled) {
 func (s *stepper) cancelOperation() {
 	op := s.op
 	switch op.Phase {
-	case phaseCheckpoint, phaseQuiesce, phaseCollect, phaseCatchup, phaseRelieve:
+	case phaseCheckpoint, phaseQuiesce, phaseCollect, phaseCatchup, phaseRelieve, phaseProbe, phaseVerify:
+		if op.Kind == OpUpgrade && op.Phase > phaseStop {
+			s.abortUpgrade(canceledIn(op.Phase))
+			return
+		}
 		s.abort(canceledIn(op.Phase))
 	case phaseIntent, phaseStop, phaseFreeze, phaseFence:
 		op.Canceled = true

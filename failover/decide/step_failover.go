@@ -251,6 +251,10 @@ func (s *stepper) onCatchupDone(e Done) {
 		s.abort(e.Err)
 		return
 	}
+	if err := s.checkFinalWAL(end); err != nil {
+		s.abort(err)
+		return
+	}
 	s.op.CandidateEnd, s.op.Unproven = end, e.Err != nil || s.nodeOnLaterTimeline() != nil
 	switch cleanSwitchover := s.op.Kind == OpSwitchover && s.op.Err == nil; {
 	case cleanSwitchover && !s.usesDemotion():
@@ -331,7 +335,8 @@ func (s *stepper) onFenceDone(e Done) {
 	if s.abortIfCanceled() {
 		return
 	}
-	if end := e.Result.Received; end > 0 && end >= max(s.nodes[s.op.From].Last.Received, s.wal.highWater.End) && !s.nodes[s.op.From].Fault.failed() {
+	// After an upgrade has begun, the data directory may belong to the new cluster.
+	if end := e.Result.Received; s.upgrade == nil && end > 0 && end >= max(s.nodes[s.op.From].Last.Received, s.wal.highWater.End) && !s.nodes[s.op.From].Fault.failed() {
 		s.op.OldEnd = end
 	}
 	s.leaveOldPrimary()

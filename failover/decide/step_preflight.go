@@ -224,7 +224,7 @@ func (c *promotionCheck) checkCandidate() {
 	}
 	switch {
 	case c.isForeign(n):
-		c.add(permanent, foreignHint(n), "node %d %s", n.ID, c.foreignReason(n))
+		c.add(permanent, c.foreignHint(n), "node %d %s", n.ID, c.foreignReason(n))
 	case c.replacedDeadPrimary(n):
 		if c.w.Mode != Force && n.Last.Timeline < c.wal.highWater.Timeline {
 			c.add(permanent, fmt.Sprintf("Start node %d or promote a standby. PROMOTE NODE %d FORCE would lose every commit of the later timelines.", c.primary, n.ID),

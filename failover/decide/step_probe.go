@@ -147,6 +147,9 @@ func (s *stepper) updateStandbyStatus(n *nodeView) {
 // Such a standby may be promoted if it has enough WAL.
 func (s *stepper) lacksUpstream(n *nodeView) bool {
 	p := &s.nodes[s.primary]
+	if s.upgrade != nil {
+		return true
+	}
 	if n.Status == cluster.Waiting {
 		return !p.claimsPrimary()
 	}
@@ -223,7 +226,10 @@ func (s *stepper) failback(n *nodeView) {
 
 // foreignHint returns the hint for a node of another cluster. It must not advise a recovery, which would
 // overwrite that cluster's data.
-func foreignHint(n *nodeView) string {
+func (s *State) foreignHint(n *nodeView) string {
+	if s.isOutdated(n) {
+		return "Rebuild it from the upgraded primary first."
+	}
 	return fmt.Sprintf("Correct the address of node %d, or remove it from nodes and list it under clusters.", n.ID)
 }
 
@@ -244,5 +250,8 @@ func (s *stepper) noteForeignState() {
 }
 
 func (s *stepper) foreignReason(n *nodeView) string {
+	if s.isOutdated(n) {
+		return outdatedReason(n)
+	}
 	return fmt.Sprintf("belongs to another cluster: system identifier %s, expected %s", n.Last.SystemID, s.systemID)
 }

@@ -14,6 +14,9 @@ func (s *stepper) onRequested(e Requested) {
 	case RequestMoved:
 		s.requestMoved(e)
 		return
+	case RequestUpgrade:
+		s.requestUpgrade(e)
+		return
 	case RequestPause, RequestResume:
 		s.reply(e.Number, s.setPaused(e.Kind == RequestPause))
 		return
@@ -29,7 +32,7 @@ func (s *stepper) onRequested(e Requested) {
 		return
 	}
 	if s.op != nil && e.Kind != RequestRecovered && (e.Kind != RequestDetach || s.op.controlsNode(n.ID)) {
-		s.reply(e.Number, errBusy)
+		s.reply(e.Number, s.busyError())
 		return
 	}
 	switch e.Kind {
@@ -51,6 +54,14 @@ func (s *stepper) onRequested(e Requested) {
 	}
 }
 
+// busyError returns the refusal of a request that the operation in progress rules out.
+func (s *State) busyError() *RefusedError {
+	if s.upgrade != nil {
+		return errUpgrading
+	}
+	return errBusy
+}
+
 func (s *stepper) checkNodeExists(e Requested) error {
 	if e.Node < 0 || int(e.Node) >= len(s.nodes) {
 		return Refuse(fmt.Sprintf("Nodes are numbered from 0 to %d.", len(s.nodes)-1), "there is no node %d", e.Node)
@@ -68,12 +79,12 @@ func (s *stepper) attach(n *nodeView) error {
 	if n.Last.Outcome != Alive {
 		hint := fmt.Sprintf("Start it, or run RECOVER NODE %d.", n.ID)
 		if n.Last.SystemID != "" && s.isForeign(n) {
-			hint = foreignHint(n)
+			hint = s.foreignHint(n)
 		}
 		return Refuse(hint, "cannot attach node %d: it does not answer (%s)", n.ID, n.Last.describeOutcome()).markTransient(n)
 	}
 	if s.isForeign(n) {
-		return Refuse(foreignHint(n), "cannot attach node %d: %s", n.ID, s.foreignReason(n))
+		return Refuse(s.foreignHint(n), "cannot attach node %d: %s", n.ID, s.foreignReason(n))
 	}
 	was := n.Detached
 	n.Detached = false

@@ -162,7 +162,7 @@ func (s *stepper) endEpoch(w cluster.Switch) {
 	w.EndedEpoch, w.Timeline, w.Started = s.epoch, s.wal.highWater.Timeline, s.wal.highWater.Started
 	s.switches = append(s.switches, w)
 	s.switches = s.switches[max(0, len(s.switches)-maxSwitches):]
-	s.epoch++
+	s.epoch, s.upgrade = s.epoch+1, nil
 }
 
 // primaryInRecovery handles a recorded primary that is in recovery. An unfinished promotion by pgherd

@@ -59,7 +59,7 @@ func (s *stepper) onCheckpointDone(e Done) {
 		held = ""
 	}
 	s.progress("%s: %swaiting for sessions", s.op.Kind.title(), held)
-	s.startAction(Action{Kind: Quiesce, Node: s.op.From})
+	s.startAction(Action{Kind: Quiesce, Node: s.op.From, ForUpgrade: s.op.Kind == OpUpgrade})
 }
 
 // onQuiesceDone continues even after a timeout, because the shutdown or demotion terminates the
@@ -78,6 +78,9 @@ func (s *stepper) onQuiesceDone(e Done) {
 		return
 	case s.op.Kind == OpMove:
 		s.vacateOldAddress()
+		return
+	case s.op.Kind == OpUpgrade:
+		s.stopForUpgrade()
 		return
 	case s.usesDemotion():
 		s.freezeOtherStandbys()
@@ -117,7 +120,7 @@ func (s *stepper) rollBackSwitchover(cause error) {
 		s.unfreezeStandbys()
 		return
 	}
-	s.progress("switchover failed (%v): starting node %d again", cause, s.op.From)
+	s.progress("%s failed (%v): starting node %d again", s.op.Kind.title(), cause, s.op.From)
 	s.startAction(Action{Kind: Start, Node: s.op.From, To: s.op.To})
 }
 

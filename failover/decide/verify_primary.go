@@ -74,7 +74,7 @@ func (s *stepper) markInterrupted() {
 // verifyPrimary decides whether the primary may be used, and raises the high-water mark if so. It may
 // be called any number of times.
 func (s *stepper) verifyPrimary() {
-	if !s.startupDone || s.primary == cluster.NoNode {
+	if !s.startupDone || s.primary == cluster.NoNode || s.upgrade != nil {
 		return
 	}
 	p := &s.nodes[s.primary]

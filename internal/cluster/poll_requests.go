@@ -31,8 +31,12 @@ func (b *Topology) RequestPoll(at time.Time) {
 // requests made until then. A caller that repeats the request with the same time causes no further poll.
 func (b *Topology) RequestPollNow(at time.Time) {
 	b.raise(&b.pollRequests.latest, at)
-	if primary := b.Current().Primary; b.raise(&b.pollRequests.urgent, at) && primary != NoNode {
-		b.WakePoller(primary)
+	switch now := b.Current(); {
+	case !b.raise(&b.pollRequests.urgent, at):
+	case now.Primary != NoNode:
+		b.WakePoller(now.Primary)
+	case now.Upgrading:
+		b.WakePollers()
 	}
 }
 

@@ -1,0 +1,219 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/sql"
+)
+
+// Upgrade executes one command of a major upgrade; see step_upgrade.go in package decide.
+func (e *Engine) Upgrade(ctx context.Context, step report.UpgradeStep, mode decide.Mode, progress func(string)) error {
+	applied, cancel := context.WithTimeout(ctx, e.config.Load().ConnectTimeout)
+	defer cancel()
+	err := waitUntil(applied, "waiting for the new data_directory to take effect", func() (bool, error) {
+		now := e.topology.Current()
+		return !slices.ContainsFunc(e.Nodes(), func(n cluster.Node) bool { return !n.Removed && now.At(n.ID).DataDirectory != n.DataDirectory }), nil
+	})
+	if err != nil {
+		return err
+	}
+	return e.request(ctx, decide.Requested{Kind: decide.RequestUpgrade, Step: step, Mode: mode}, progress)
+}
+
+// ExplainUpgrade returns what START UPGRADE would do. It changes nothing.
+func (e *Engine) ExplainUpgrade(ctx context.Context) (x report.Plan, err error) {
+	err = e.inspect(ctx, func(s *decide.State) { x = s.ExplainUpgrade(time.Now()) })
+	if primary := e.topology.Current().Primary; err == nil && len(x.Obstacles) == 0 && primary != cluster.NoNode {
+		if problems := e.runner.unreadableDatabases(ctx, primary); len(problems) > 0 {
+			x.Warnings = append(x.Warnings, "FINISH UPGRADE will need FORCE unless the monitor's role may connect to every database: "+strings.Join(problems, "; "))
+		}
+	}
+	return x, err
+}
+
+// SetDataDirectory gives a node that is out of service another data directory.
+func (e *Engine) SetDataDirectory(ctx context.Context, id cluster.NodeID, dir string) {
+	nodes := slices.Clone(e.Nodes())
+	nodes[id].DataDirectory = dir
+	e.storeNodes(nodes)
+	select {
+	case e.events <- decide.DirectoryChanged{Node: id, Directory: dir}:
+	case <-e.stopped(): // A follower publishes its own nodes with the leader's snapshot.
+	case <-ctx.Done():
+	}
+}
+
+// finalPollTimeout limits the wait for the last poll of a primary that is about to stop.
+const finalPollTimeout = time.Second
+
+// stopForUpgrade stops a primary, and keeps what revertUpgrade needs to start it again.
+func (r *runner) stopForUpgrade(ctx context.Context, i Instance, a decide.Action) (decide.Result, error) {
+	if err := i.SaveStartOptions(); err != nil {
+		return decide.Result{}, err
+	}
+	f, err := r.stop(ctx, i, a)
+	f.StartBlocked = i.StartBlocked()
+	return f, err
+}
+
+// pollAfterQuiesce waits for a poll of the primary that covers the commits of the sessions that have just
+// finished. Their reads then need not wait until the primary has stopped.
+func (r *runner) pollAfterQuiesce(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, finalPollTimeout)
+	defer cancel()
+	now := time.Now()
+	r.topology.RequestPollNow(now)
+	_ = waitUntil(ctx, "waiting for a poll", func() (bool, error) { return r.topology.LastPrimarySample().Began.After(now), nil })
+}
+
+// revertUpgrade stops the new server and starts the old one. It fails unless the node's data directory has
+// the old cluster's control file, which pg_upgrade renames before it links or moves any file.
+func (r *runner) revertUpgrade(ctx context.Context, i Instance, a decide.Action) error {
+	if err := r.checkNoOtherNode(ctx, i, a.Node); err != nil {
+		return err
+	}
+	if err := r.stopUpgraded(ctx, i, a); err != nil {
+		r.log.Warn("could not stop the upgraded server", "node", a.Node, "error", err)
+	}
+	if err := i.Stop(ctx, host.Fast); err != nil { // The upgrade's programs may have left the old server running.
+		return err
+	}
+	if err := i.RestoreStartOptions(); err != nil {
+		return err
+	}
+	switch systemID, err := i.SystemIdentifier(); {
+	case err != nil:
+		return err
+	case systemID != a.History.SystemID:
+		return fmt.Errorf("its data_directory %s does not hold the old cluster", r.node(a.Node).DataDirectory)
+	}
+	return i.Start(ctx)
+}
+
+// stopUpgraded stops a server of a later version that answers at the node's address, whatever its data
+// directory is.
+func (r *runner) stopUpgraded(ctx context.Context, i Instance, a decide.Action) error {
+	var upgraded *host.Instance
+	var answers bool
+	err := r.withNewConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
+		var found decide.Report
+		answers = true
+		if err = queryBasics(ctx, c, &found); err == nil && found.Major > a.Major {
+			upgraded, err = i.ServerOf(ctx, c, found.SystemID)
+		}
+		return err
+	})
+	switch {
+	case answers && err != nil:
+		return err
+	case upgraded == nil:
+		return nil
+	}
+	return upgraded.Stop(ctx, host.Fast)
+}
+
+// verifyUpgraded checks that pgherd can control the new server, and compares it with the standby a.To. If
+// the server is acceptable, it sets synchronous_standby_names to a.Text, so that the first commit waits.
+func (r *runner) verifyUpgraded(ctx context.Context, i Instance, a decide.Action) (f decide.Result, err error) {
+	err = r.withNewConn(ctx, a.Node, func(c *pgx.Conn) error {
+		if owns, err := i.OwnsBackend(ctx, c); owns || err != nil {
+			return err
+		}
+		where := "the new server's data directory"
+		if other, err := i.ServerOf(ctx, c, a.History.SystemID); err == nil {
+			where = other.DataDirectory()
+		}
+		return decide.Refuse(fmt.Sprintf("Set data_directory of node %d to %s in the configuration file, and run FINISH UPGRADE again.", a.Node, where),
+			"the new server does not run in the node's data_directory, %s", r.node(a.Node).DataDirectory)
+	})
+	if err != nil {
+		return f, err
+	}
+	if a.To != cluster.NoNode {
+		f.Differences = r.compareUpgraded(ctx, a.To, a.Node)
+	}
+	if ctx.Err() != nil {
+		return f, fmt.Errorf("could not compare the tables in time: %w", ctx.Err())
+	}
+	if a.Text != "" && (a.Force || len(f.Differences) == 0) {
+		err = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
+			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.Text})
+		})
+	}
+	return f, err
+}
+
+// maxDifferences is how many differences a message lists.
+const maxDifferences = 5
+
+// compareUpgraded returns what the upgraded node lacks of the old standby's data. A pg_upgrade that has
+// failed halfway leaves a server that starts and has the roles, but not all tables. Whatever cannot be
+// read counts as a difference.
+func (r *runner) compareUpgraded(ctx context.Context, old, upgraded cluster.NodeID) (differences []string) {
+	databases, oldXID, err := r.databasesAndXID(ctx, old)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	_, newXID, err := r.databasesAndXID(ctx, upgraded)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	for _, database := range databases {
+		differences = append(differences, r.compareTables(ctx, old, upgraded, database)...)
+	}
+	if newXID < oldXID { // pg_upgrade has read an earlier copy, as in a rehearsal.
+		differences = append(differences, fmt.Sprintf("its next transaction ID is %d, but the old cluster's is %d", newXID, oldXID))
+	}
+	if more := len(differences) - maxDifferences; more > 0 {
+		differences = append(differences[:maxDifferences], fmt.Sprintf("there are %d more differences", more))
+	}
+	return differences
+}
+
+func (r *runner) databasesAndXID(ctx context.Context, id cluster.NodeID) (databases []string, nextXID int64, err error) {
+	err = r.withNewConn(ctx, id, func(c *pgx.Conn) error { return c.QueryRow(ctx, sql.DatabasesAndNextXID).Scan(&databases, &nextXID) })
+	return databases, nextXID, err
+}
+
+func (r *runner) compareTables(ctx context.Context, old, upgraded cluster.NodeID, database string) (differences []string) {
+	creds := r.config.Load().Monitor
+	creds.Database = database
+	var oids []uint32
+	var names []string
+	err := r.withNewConnAs(ctx, old, creds, func(c *pgx.Conn) error { return c.QueryRow(ctx, sql.TablesWithData).Scan(&oids, &names) })
+	if err == nil {
+		err = r.withNewConnAs(ctx, upgraded, creds, func(c *pgx.Conn) error { return c.QueryRow(ctx, sql.TablesWithoutData, oids, names).Scan(&names) })
+	}
+	if err != nil {
+		return []string{fmt.Sprintf("database %s could not be compared (%v)", database, err)}
+	}
+	for _, name := range names {
+		differences = append(differences, fmt.Sprintf("table %s in database %s is missing or empty", name, database))
+	}
+	return differences
+}
+
+// unreadableDatabases returns the errors with which the monitor's role cannot connect to a node's databases.
+func (r *runner) unreadableDatabases(ctx context.Context, id cluster.NodeID) (problems []string) {
+	databases, _, err := r.databasesAndXID(ctx, id)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	creds := r.config.Load().Monitor
+	for _, creds.Database = range databases {
+		if err := r.withNewConnAs(ctx, id, creds, func(*pgx.Conn) error { return nil }); err != nil && len(problems) < maxDifferences {
+			problems = append(problems, fmt.Sprintf("database %s (%v)", creds.Database, err))
+		}
+	}
+	return problems
+}
