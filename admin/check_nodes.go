@@ -118,6 +118,8 @@ func (c *checker) remedy(n cluster.NodeState) (hint, command string) {
 	switch {
 	case isForeign(n):
 		return fmt.Sprintf("correct the address of node %d, or remove it from nodes and list it under clusters", n.ID), ""
+	case c.snap.Upgrading && n.Role == cluster.Primary:
+		return hintEndUpgrade, ""
 	case n.Status == cluster.Recovering:
 		return "SHOW POOL_RECOVERY shows the progress", ""
 	case c.managedByOthers() && n.PGUp && n.Status == cluster.Quarantine:

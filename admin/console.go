@@ -79,6 +79,7 @@ type Deps struct {
 	Topology *cluster.Topology
 	Cluster  Cluster
 	Recovery Recovery
+	Upgrades Upgrades
 	Counters Counters
 	Process  Process
 	Traffic  Traffic
@@ -232,6 +233,7 @@ func commands(d Deps, views []view) commandTable {
 		addMember(d), removeMember(d),
 		shutdown(d.Process),
 	)
+	t = append(t, upgradeCommands(d.Upgrades)...)
 	t = append(t, guardCommands(d.Guards, d.Traffic)...)
 	t = append(t, showKey(d, views))
 	t = append(t, pgpoolCommands(d)...)

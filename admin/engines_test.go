@@ -45,6 +45,15 @@ func (e *fakeEngines) recordedCalls() []string {
 	return append([]string{}, e.calls...)
 }
 
+func (e *fakeEngines) Upgrade(_ context.Context, step report.UpgradeStep, mode report.PromoteMode, progress func(string)) error {
+	progress(fmt.Sprintf("%s, forced: %v", step, mode == report.Force))
+	return nil
+}
+
+func (e *fakeEngines) ExplainUpgrade(context.Context) (report.Plan, error) {
+	return report.Plan{Steps: []string{"shut down node 0"}, Warnings: []string{"node 0 has logical slots"}}, nil
+}
+
 func (e *fakeEngines) Promote(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, progress func(string)) error {
 	e.recordCall("promote " + mode.String())
 	if e.promote != nil {

@@ -57,7 +57,7 @@ func setNodeState(n *cluster.NodeState, status cluster.Status, role cluster.Role
 func testConsole(e *fakeEngines) *Console {
 	f := &fakeFleet{}
 	f.console = New(Deps{
-		Topology: testTopology(), Cluster: e, Recovery: e, Counters: e, Process: e, Traffic: e, Gates: e, Parameters: e, Outcomes: e, Guards: fakeGuards{}, Events: testEvents(), Config: testConfig, StatsUsers: []string{"stats"},
+		Topology: testTopology(), Cluster: e, Recovery: e, Upgrades: e, Counters: e, Process: e, Traffic: e, Gates: e, Parameters: e, Outcomes: e, Guards: fakeGuards{}, Events: testEvents(), Config: testConfig, StatsUsers: []string{"stats"},
 		Admins: []string{"admin"}, Version: "4.7.2 (pgherd 1)", Log: hclog.NewNullLogger(), Fleet: f,
 	})
 	return f.console

@@ -46,6 +46,10 @@ func helpEntries() map[string]helpEntry {
 		"KILL RECOVERY":           {topicNodes, "KILL RECOVERY 2"},
 		"EXPLAIN RECOVER NODE":    {topicNodes, "EXPLAIN RECOVER NODE 2"},
 		"EXPLAIN PROMOTE NODE":    {topicNodes, "EXPLAIN PROMOTE NODE 1"},
+		"START UPGRADE":           {topicNodes, ""},
+		"EXPLAIN START UPGRADE":   {topicNodes, ""},
+		"FINISH UPGRADE":          {topicNodes, "FINISH UPGRADE"},
+		"CANCEL UPGRADE":          {topicNodes, "CANCEL UPGRADE"},
 		"PAUSE FAILOVER":          {topicNodes, ""},
 		"RESUME FAILOVER":         {topicNodes, ""},
 

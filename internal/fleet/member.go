@@ -82,6 +82,8 @@ type Info struct {
 	// Keys are the values of keys that should be the same in all files, although safety does not depend on that.
 	Keys map[string]string `json:"Keys,omitempty"`
 
+	Upgrades bool `json:"Upgrades,omitempty"` // Upgrades is set if the member's version knows major upgrades.
+
 	// AddressError says why the member could not hold the virtual IP.
 	AddressError string `json:"AddressError,omitempty"`
 }
@@ -130,6 +132,7 @@ type Member struct {
 // info returns what this member reports about itself.
 func (m *Member) info() Info {
 	i := m.Info()
+	i.Upgrades = true
 	if i.Settings == nil {
 		i.Settings = &Settings{}
 	}

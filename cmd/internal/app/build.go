@@ -160,7 +160,7 @@ func (a *App) buildConsoles(cfg *config.Config) {
 	var all []admin.Deps
 	for _, c := range a.clusters() {
 		d := c.consoleDeps()
-		d.Process, d.Version, d.Ports = a, a.version, a.Ports
+		d.Process, d.Version, d.Ports, d.Upgrades = a, a.version, a.Ports, upgradeCommands{c, a.file}
 		if a.fleet != nil {
 			d.Guards = a.fleet.ShareRules(c.name, c.rules)
 		}
@@ -179,7 +179,7 @@ func (a *App) buildConsoles(cfg *config.Config) {
 	}
 	if a.fleet != nil {
 		a.fleet.Connect(member.Local{Config: a.Config, Failover: a.failover, Cluster: a.clusterCommands(), Recovery: recoveryCommands{a.recovery, a.events}, Server: a.server,
-			Console: a.console, WAL: a.walService, RunAutoRecovery: a.runAutoRecovery, ReconfigureFailover: a.reconfigureFailover,
+			Upgrades: upgradeCommands{a.components, a.file}, Console: a.console, WAL: a.walService, RunAutoRecovery: a.runAutoRecovery, ReconfigureFailover: a.reconfigureFailover,
 			RenumberNodes: a.renumberNodes, ChangeNodes: a.changeFleetNodes, SetLeader: a.reloads.setLeader})
 	}
 }

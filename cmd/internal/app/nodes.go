@@ -18,6 +18,8 @@ import (
 // nothing if the new list needs a restart or is refused. The components learn of a new node before it
 // appears in the topology, because sessions use a node as soon as it appears there.
 func (a *components) changeNodes(next *config.Config) (notes []string, err error) {
+	directories := a.changeDirectories(context.Background(), next.Nodes)
+	defer func() { notes = append(directories, notes...) }()
 	if a.fleet != nil {
 		return a.reloadFleetNodes(next), nil
 	}

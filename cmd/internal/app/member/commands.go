@@ -14,7 +14,7 @@ import (
 // ExtendConsole makes a console that is built from d show the fleet and send its cluster and recovery
 // commands to the leader.
 func (m *Member) ExtendConsole(d *admin.Deps) {
-	d.Cluster, d.Recovery, d.Fleet = leaderProxy{m}, leaderProxy{m}, fleetConsole{m}
+	d.Cluster, d.Recovery, d.Upgrades, d.Fleet = leaderProxy{m}, leaderProxy{m}, leaderProxy{m}, fleetConsole{m}
 }
 
 // fleetConsole adapts the fleet for the admin console.
@@ -59,6 +59,8 @@ type remoteCommand struct {
 	admin.MemberCommand
 	Cancel *cancelRequest `json:"Cancel,omitempty"`
 	Guard  *guardRequest  `json:"Guard,omitempty"`
+	// Directories asks the member to reread the nodes' data directories at the end of a major upgrade.
+	Directories bool `json:"Directories,omitempty"`
 	walstore.Request
 }
 
@@ -72,6 +74,8 @@ func (m *Member) executeMemberCommand(ctx context.Context, data json.RawMessage,
 	case c != nil:
 		m.local.Server.Cancel(c.PID, c.Secret)
 		return nil, nil
+	case e.Directories:
+		return nil, m.local.Upgrades.RereadDirectories(ctx, progress)
 	case e.Guard != nil:
 		return m.executeGuardRequest(ctx, *e.Guard)
 	case e.Request != walstore.Request{}:

@@ -20,6 +20,7 @@ type leaderCommand struct {
 	Node    cluster.NodeID        `json:"Node"`
 	Mode    report.PromoteMode    `json:"Mode,omitempty"`
 	Options admin.RecoverOptions  `json:"How,omitzero"`
+	Step    report.UpgradeStep    `json:"Step,omitempty"`
 	Restart report.RestartOptions `json:"Restart,omitzero"`
 
 	Member  string `json:"Member,omitempty"`
@@ -97,6 +98,13 @@ var (
 	listJobs = declare("jobs", func(_ context.Context, e *execution) error {
 		e.result.Jobs = e.recovery.RecoveryJobs()
 		return nil
+	})
+	upgrade = declare("upgrade", func(ctx context.Context, e *execution) error {
+		return e.leader.local.Upgrades.Upgrade(ctx, e.Step, e.Mode, e.progress)
+	})
+	explainUpgrade = declare("explain upgrade", func(ctx context.Context, e *execution) (err error) {
+		e.result.Plan, err = e.leader.local.Upgrades.ExplainUpgrade(ctx)
+		return err
 	})
 	addMember = declare("add member", func(ctx context.Context, e *execution) error {
 		return e.leader.Add(ctx, e.Member, e.Address, e.progress)

@@ -57,6 +57,7 @@ type Local struct {
 	Failover *failover.Engine
 	Cluster  admin.Cluster  // Cluster executes commands while the member is the leader.
 	Recovery admin.Recovery // Recovery does the same for recovery commands.
+	Upgrades Upgrades
 	Server   *server.Server
 	Console  *admin.Console
 	WAL      *walstore.Service // WAL is nil without wal.dir.
