@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/auth"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/notify"
 )
@@ -57,5 +58,23 @@ func takeoverSample() []message {
 			Picture: []byte("{}"), Paused: []string{"app"}, Disabled: []string{"old"}}},
 		{Reigns: true}, {Yours: &takeoverRelease{LastID: 7}}, {Client: &client}, {Audience: &expectedSubscribers{Number: 3}}, {Listens: 3},
 		{Picture: []byte("{}")}, {Cancel: &cancelRequest{PID: 12, Secret: []byte("key")}},
+	}
+}
+
+// activitySample is a client of the old process that waits for a lock.
+var activitySample = report.Client{ID: 7, Activity: report.Executing, Statement: "select $1", PID: 20, WaitType: "Lock", WaitEvent: "tuple", BlockedBy: []uint32{10}}
+
+// TestTakeoverActivityFormat checks that the activity of the old process's clients can be decoded. The first
+// version that reported it encoded the file.
+func TestTakeoverActivityFormat(t *testing.T) {
+	t.Parallel()
+	file, err := os.Open("testdata/takeover_activity.gob")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	var got takeoverReply
+	if err := gob.NewDecoder(file).Decode(&got); err != nil || !reflect.DeepEqual(got.Clients, []report.Client{activitySample}) {
+		t.Errorf("got %+v, %v; want %+v", got.Clients, err, activitySample)
 	}
 }
