@@ -60,6 +60,8 @@ func (c *checker) checkPrimary(leader leaderFacts) {
 	switch {
 	case c.snap.OnlyStandbys && slices.ContainsFunc(c.snap.Nodes, func(n cluster.NodeState) bool { return n.Status.InService() }):
 		c.checkOnlyStandbys()
+	case c.snap.Upgrading:
+		c.addCritical("primary", "failed", "writes wait, because a major upgrade is in progress", hintEndUpgrade)
 	case c.snap.Primary == cluster.NoNode && leader.running != nil:
 		c.addCritical("primary", "failed", "there is no primary: "+describeChange(*leader.running)+" is in progress", seeEvents)
 	case c.snap.Primary == cluster.NoNode:
