@@ -123,6 +123,8 @@ func TestFingerprint(t *testing.T) {
 		{"create policy p on a using (true)", "true false"},
 		{"alter table a enable row level security", "false true"},
 		{"alter table a alter id set default 1", "false true"},
+		{"create index on a (id)", "false false"},
+		{"create index on a (abs(id))", "false true"},
 		{"alter table a set unlogged", "false true"},
 		{"alter table a rename to z", "false true"},
 		{"create view w as select 1 as a", "false true"},

@@ -21,6 +21,7 @@ const reachSchema = `
 	create function folded() returns int language sql immutable as 'select 1';
 	create function calls_folded() returns int language plpgsql as 'begin return folded(); end';
 	create domain checked as int check (value > folded()); create table with_domain (n checked);
+	create table indexed (n int); create index on indexed ((n + folded()));
 	create table secured (id int); alter table secured enable row level security;
 	create policy p on secured using (id = stable_one());
 	create table computed (id int); create function label(computed) returns int language sql immutable as 'select 1';
@@ -56,6 +57,7 @@ func TestReach(t *testing.T) {
 		"select 1::checked":                                                          immutable,
 		"select c.label from computed c":                                             immutable,
 		"insert into with_domain values (2)":                                         immutable,
+		"insert into indexed values (2)":                                             immutable,
 		"delete from parent":                                                         immutable,
 		"insert into ruled values (1)":                                               routing.ReachRule,
 		"select * from not_there":                                                    immutable | routing.ReachRule,

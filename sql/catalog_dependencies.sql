@@ -28,7 +28,7 @@ WITH owners (classid, objid, kind, name, passes) AS (
       FROM pg_catalog.pg_class c
      WHERE c.oid >= 16384 AND c.relkind IN ('r', 'p', 'v', 'f')
     UNION ALL
-    SELECT c.tableoid, i.indexrelid, 'write', c.relname, 'side effects'
+    SELECT c.tableoid, i.indexrelid, 'write', c.relname, 'all'
       FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class c ON c.oid = i.indrelid
      WHERE i.indexprs IS NOT NULL OR i.indpred IS NOT NULL
     UNION ALL

@@ -30,6 +30,8 @@ SELECT pg_catalog.concat(pg_catalog.pg_relation_filepath('pg_catalog.pg_class'),
            (SELECT pg_catalog.sum(pg_catalog.hashoidextended(oid, xmin::text::int8)) FROM (
                 SELECT oid, xmin FROM pg_catalog.pg_namespace WHERE oid NOT IN (TABLE temp_schemas)
                 UNION ALL SELECT oid, xmin FROM pg_catalog.pg_rewrite WHERE ev_class NOT IN (TABLE temp_tables)
+                UNION ALL SELECT indexrelid, '0' FROM pg_catalog.pg_index
+                           WHERE (indexprs IS NOT NULL OR indpred IS NOT NULL) AND indrelid NOT IN (TABLE temp_tables)
                 UNION ALL SELECT inhrelid, xmin FROM pg_catalog.pg_inherits WHERE inhrelid NOT IN (TABLE temp_tables)
                 UNION ALL SELECT seqrelid, xmin FROM pg_catalog.pg_sequence WHERE seqcache > 1 AND seqrelid NOT IN (TABLE temp_tables)
                 UNION ALL SELECT oid, xmin FROM pg_catalog.pg_type WHERE typtype IN ('d', 'r') AND typnamespace NOT IN (TABLE temp_schemas)
