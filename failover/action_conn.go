@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/abortive"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
@@ -74,7 +75,7 @@ func (r *runner) preconnect(ctx context.Context, id cluster.NodeID) {
 // ensureConn returns conn if it still answers and matches the configured address and user. Otherwise it
 // opens a new connection. A renewed password does not close conn, which may hold the advisory locks.
 func (r *runner) ensureConn(ctx context.Context, id cluster.NodeID, conn *pgx.Conn) (*pgx.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.config.Load().ConnectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
 	defer cancel()
 	n, login := r.node(id), r.config.Load().Monitor
 	if conn != nil {

@@ -22,7 +22,7 @@ import (
 // exec runs a statement as the administrator's own role. pgherd's access to the hosts must not be used
 // instead, because parameters such as archive_command would let every console administrator run programs.
 func (e *Engine) AlterSystem(ctx context.Context, statement string, exec func(cluster.NodeID, string) error, progress func(string)) error {
-	if e.config.Load().ByOthers {
+	if e.config.Load().ByOthers() {
 		return decide.RefuseByOthers("run ALTER SYSTEM")
 	}
 	snap := e.topology.Current()
@@ -64,7 +64,7 @@ func standbysFirst(snap *cluster.Snapshot) []cluster.NodeState {
 // reloadNode reloads as the monitor role, because an administrator who was granted ALTER SYSTEM on a parameter
 // need not be allowed to reload. If that role may not do it either, exec is tried.
 func (e *Engine) reloadNode(ctx context.Context, id cluster.NodeID, exec func(cluster.NodeID, string) error) error {
-	ctx, cancel := context.WithTimeout(ctx, e.config.Load().ConnectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
 	defer cancel()
 	err := e.runner.withNewConn(ctx, id, func(c *pgx.Conn) error {
 		_, err := c.Exec(ctx, sql.ReloadConfig)

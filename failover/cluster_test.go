@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -61,14 +63,17 @@ func (h hookedInstance) Stop(ctx context.Context, mode host.StopMode) error {
 }
 
 // defaultProbeTimeout selects the default timeout of the health check, for a test in which a node hangs.
-func defaultProbeTimeout(c *decide.Config) { c.HealthCheck.Timeout = 0 }
+func defaultProbeTimeout(c *decide.Config) {
+	c.HealthCheck.Timeout = sections.DefaultHealthCheck().Timeout
+}
 
 // newRig starts a cluster and its engine. The health check and the replay have long timeouts, so that a node on
 // a busy host does not count as unresponsive.
 func newRig(t *testing.T, standbys int, change ...func(*decide.Config)) *rig {
 	r := &rig{t: t, pg: pgtest.Cluster(t, standbys), dir: t.TempDir(), events: cluster.NewEvents(100)}
-	r.config = decide.Config{Nodes: r.pg.Nodes(), Monitor: r.pg.Credentials(), Auto: true,
-		HealthCheck: decide.HealthCheck{Timeout: time.Minute, MaxRetries: 2}, RestartGrace: time.Millisecond, CatchupTimeout: 30 * time.Second}
+	r.config = decide.DefaultConfig(r.pg.Nodes()...)
+	r.config.Monitor, r.config.RestartGrace = r.pg.Credentials(), time.Millisecond
+	r.config.HealthCheck.Timeout, r.config.CatchupTimeout = time.Minute, 30*time.Second
 	for _, f := range change {
 		f(&r.config)
 	}

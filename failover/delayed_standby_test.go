@@ -27,7 +27,7 @@ func TestDelayedStandbyIsNotChosen(t *testing.T) {
 func TestDelayedStandbyIsTheLastChoice(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, func(c *decide.Config) {
-		c.Hooks = decide.Hooks{Failover: "echo lost %d of %P, now %m at %r; exit 3", FollowPrimary: "echo %d follows %m"}
+		c.FailoverCommand, c.FollowPrimaryCommand = "echo lost %d of %P, now %m at %r; exit 3", "echo %d follows %m"
 	})
 	r.setApplyDelay(1)
 	r.write(0)

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -15,7 +17,9 @@ import (
 func TestRefusedWriteProbesAllNodes(t *testing.T) {
 	t.Parallel()
 	nodes := []cluster.Node{{ID: 0}, {ID: 1}}
-	e := New(decide.Config{Nodes: nodes, ByOthers: true}, Deps{Topology: cluster.NewTopology(nodes, time.Now()), Log: hclog.NewNullLogger()})
+	config := decide.DefaultConfig(nodes...)
+	config.By = sections.FailoverByOthers
+	e := New(config, Deps{Topology: cluster.NewTopology(nodes, time.Now()), Log: hclog.NewNullLogger()})
 	for _, n := range nodes {
 		e.monitors[n.ID].Store(newMonitor(n, e.config, nil, nil))
 	}

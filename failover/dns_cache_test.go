@@ -17,7 +17,9 @@ func TestNameServerFails(t *testing.T) {
 	pg := pgtest.Cluster(t, 0)
 	node, address := pg.Node(0), pg.Node(0).Host
 	node.Host = "primary.example"
-	m := newMonitor(node, newSharedConfig(decide.Config{Monitor: pg.Credentials(), HealthCheck: decide.HealthCheck{Timeout: time.Minute, MaxRetries: 2}}), nil, nil)
+	config := decide.DefaultConfig()
+	config.Monitor, config.HealthCheck.Timeout = pg.Credentials(), time.Minute
+	m := newMonitor(node, newSharedConfig(config), nil, nil)
 	defer m.close()
 	answers := func(context.Context, string) ([]string, error) { return []string{address}, nil }
 	fails := func(context.Context, string) ([]string, error) { return nil, errors.New("server misbehaving") }

@@ -36,7 +36,7 @@
 //     standbys are affected, so they are repointed whatever happens, but it does not record the
 //     old value. If pgherd is killed at that moment, they get the monitor's credentials afterwards.
 //   - A primary that hangs with its connections open is declared dead after the time described at
-//     decide.HealthCheck. It is then killed if pgherd has access to its host, and only then replaced.
+//     sections.HealthCheck. It is then killed if pgherd has access to its host, and only then replaced.
 //     A process in an uninterruptible wait survives SIGKILL but can never run again, so the failover
 //     continues.
 //   - A primary with access none is not fenced. pgherd stops using it, but clients that bypass

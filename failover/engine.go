@@ -84,10 +84,9 @@ func New(c decide.Config, d Deps) *Engine {
 	return e
 }
 
-// newSharedConfig applies the defaults and returns the pointer through which all goroutines read the
-// configuration. A reload stores a new value in it.
+// newSharedConfig returns the pointer through which all goroutines read the configuration. A reload
+// stores a new value in it.
 func newSharedConfig(c decide.Config) *atomic.Pointer[decide.Config] {
-	c = c.WithDefaults()
 	p := &atomic.Pointer[decide.Config]{}
 	p.Store(&c)
 	return p
@@ -243,11 +242,11 @@ func (e *Engine) SetWeights(ctx context.Context, weights []float64) {
 	}
 }
 
-// Configure applies a reloaded configuration, except for the nodes, the credentials and ByOthers.
+// Configure applies a reloaded configuration, except for the nodes, the credentials and failover.by.
 func (e *Engine) Configure(ctx context.Context, c decide.Config) {
 	was := e.config.Load()
-	c.Nodes, c.Monitor, c.Functions, c.ByOthers = was.Nodes, was.Monitor, was.Functions, was.ByOthers
-	c = c.WithWALStores(e.stores).WithDefaults()
+	c.Nodes, c.Monitor, c.Functions, c.By = was.Nodes, was.Monitor, was.Functions, was.By
+	c = c.WithWALStores(e.stores)
 	c.Members = e.members()
 	e.config.Store(&c)
 	select {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
@@ -21,8 +23,8 @@ const (
 // NewExamination returns the examination that suits a configuration.
 func NewExamination(c decide.Config, nodes []cluster.NodeState, instances func(cluster.NodeID) (Instance, error)) *Examination {
 	return &Examination{Nodes: nodes, Monitor: c.Monitor, Instances: instances, PoolSize: c.PoolSize, Synchronous: c.Synchronous > 0,
-		SyncWALStore: c.SyncWALStore, AutoRewind: c.AutoRewind, ReadsOnStandbys: c.ReadsOnStandbys,
-		NoFailover: c.ByOthers || len(nodes) < 2 && !c.SyncWALStore}
+		SyncWALStore: c.SyncWALStore, AutoRewind: c.AutoRecover == sections.AutoRecoverRewind, ReadsOnStandbys: c.ReadsOnStandbys,
+		NoFailover: c.ByOthers() || len(nodes) < 2 && !c.SyncWALStore}
 }
 
 // Examine runs an Examination. It does not while the cluster waits for a writable primary, because other

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -201,7 +203,7 @@ func TestExamineWithoutFailover(t *testing.T) {
 	defer silent.Close()
 	nodes = append(nodes, cluster.NodeState{Node: cluster.Node{ID: 1, Host: "127.0.0.1", Port: silent.Addr().(*net.TCPAddr).Port}, PGUp: true, Role: cluster.Standby})
 	pgtest.Await(t, time.Minute, "the slot and the unchecked node", func() bool {
-		x := NewExamination(decide.Config{Monitor: pg.Credentials(), ByOthers: true}, nodes, nil)
+		x := NewExamination(decide.Config{Monitor: pg.Credentials(), Failover: sections.Failover{By: sections.FailoverByOthers}}, nodes, nil)
 		x.timeout = 2 * time.Second
 		return concernsOf(t, x) == slot+"node 1: slots and settings: not checked, because the node did not answer in time\n"
 	})
@@ -222,7 +224,7 @@ func TestExamineRewindAndFeedback(t *testing.T) {
 	if err := pg.Conn(0).QueryRow(t.Context(), "SELECT current_setting('data_checksums') <> 'off'").Scan(&checksums); err != nil {
 		t.Fatal(err)
 	}
-	got := examine(decide.Config{AutoRewind: true, ReadsOnStandbys: true})
+	got := examine(decide.Config{Failover: sections.Failover{AutoRecover: sections.AutoRecoverRewind}, ReadsOnStandbys: true})
 	if strings.Contains(got, "neither data checksums nor wal_log_hints") == checksums || !strings.Contains(got, "node 1: auto_recover: rewind cannot work") ||
 		strings.Contains(got, "hot_standby_feedback") {
 		t.Errorf("checksums %v: %s", checksums, got)

@@ -52,7 +52,7 @@ func (e *Engine) RunHook(ctx context.Context, name, command string) {
 // runHook runs one command. Its output and exit status are only logged; no decision depends on them.
 func (e *Engine) runHook(ctx context.Context, a decide.Action) {
 	began := time.Now()
-	output, err := runShell(ctx, a.Text, e.config.Load().Hooks.Timeout)
+	output, err := runShell(ctx, a.Text, e.config.Load().CommandTimeout)
 	took := time.Since(began).Round(time.Millisecond)
 	text := fmt.Sprintf("%s finished after %s", a.Hook, took)
 	if err != nil {

@@ -15,7 +15,7 @@ func TestHostNameMoves(t *testing.T) {
 	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	m := newMonitor(cluster.Node{Host: "db.example"}, newSharedConfig(decide.Config{}), nil, nil)
+	m := newMonitor(cluster.Node{Host: "db.example"}, newSharedConfig(decide.DefaultConfig()), nil, nil)
 	lookups := []struct {
 		found []string
 		err   error

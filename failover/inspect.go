@@ -33,7 +33,7 @@ func (e *Engine) Changes(ctx context.Context) (list []report.Change, err error) 
 // Explain returns what Promote would do, based on the last reports. It changes nothing.
 func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.Mode) (x report.Plan, err error) {
 	err = e.inspect(ctx, func(s *decide.State) { x = s.Explain(node, mode, time.Now()) })
-	if err == nil && e.config.Load().ByOthers {
+	if err == nil && e.config.Load().ByOthers() {
 		x.Outlook = new(report.FailoverOutlook) // pgherd makes no failovers, but it does examine the nodes.
 	}
 	if x.Outlook != nil {

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -62,7 +64,7 @@ func (m *monitor) run(ctx context.Context) {
 			return
 		}
 		if m.checkResources(ctx, r) {
-			m.wakeup.wait(ctx, m.config.Load().HealthCheck.RetryDelay, m.waitOnConn)
+			m.wakeup.wait(ctx, m.config.Load().HealthCheck.RetryWait(), m.waitOnConn)
 			continue
 		}
 		m.health.recordProbe(r, time.Now(), m.config.Load().HealthCheck.MaxRetries)
@@ -93,16 +95,16 @@ func (m *monitor) checkResources(ctx context.Context, r decide.Report) bool {
 const slowProbeInterval = time.Second
 
 // probeDelay returns the wait before the next probe, given the number of consecutive failures.
-func probeDelay(o decide.Outcome, failures int, c decide.HealthCheck) time.Duration {
+func probeDelay(o decide.Outcome, failures int, c sections.HealthCheck) time.Duration {
 	switch {
 	case failures == 0:
 		return c.Period
 	case o == decide.Refused && failures == 1:
 		return refusedRecheckDelay
 	case failures <= c.MaxRetries:
-		return c.RetryDelay
+		return c.RetryWait()
 	case o == decide.Refused, o == decide.Starting: // The server may return at any moment, but that grows less likely over time.
-		return min(c.RetryDelay*time.Duration(1+failures/20), max(c.RetryDelay, slowProbeInterval))
+		return min(c.RetryWait()*time.Duration(1+failures/20), max(c.RetryWait(), slowProbeInterval))
 	}
 	return c.Period
 }
@@ -114,7 +116,7 @@ const (
 
 // probeTimeout returns how long the next probe may take before a retry starts on a new connection,
 // given the number of consecutive failures.
-func probeTimeout(o decide.Outcome, failures int, c decide.HealthCheck) time.Duration {
+func probeTimeout(o decide.Outcome, failures int, c sections.HealthCheck) time.Duration {
 	switch {
 	case failures == 0 && c.MaxRetries > 0:
 		return c.Timeout / firstProbeDivisor

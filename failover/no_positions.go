@@ -32,7 +32,7 @@ type positionsRefusal struct {
 
 // worksWithoutPositions reports whether a node that refuses the functions can be used under c.
 func worksWithoutPositions(c *decide.Config) bool {
-	return c.ByOthers || len(slices.DeleteFunc(slices.Clone(c.Nodes), func(n cluster.Node) bool { return n.Removed })) == 1
+	return c.ByOthers() || len(slices.DeleteFunc(slices.Clone(c.Nodes), func(n cluster.Node) bool { return n.Removed })) == 1
 }
 
 // IsRefusedFunction reports whether err says that a function is denied, missing or unsupported.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 	"github.com/pgherd/pgherd/internal/report"
@@ -80,7 +81,7 @@ func (e *Engine) expireSettings() {
 
 // readSettings reads a node's parameters. It uses a new connection, which has seen every reload.
 func (r *runner) readSettings(ctx context.Context, id cluster.NodeID) (s report.NodeSettings) {
-	ctx, cancel := context.WithTimeout(ctx, r.config.Load().ConnectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
 	defer cancel()
 	err := r.withNewConn(ctx, id, func(c *pgx.Conn) (err error) {
 		s, err = querySettings(ctx, c)

@@ -61,7 +61,7 @@ func (a *attempt) run(ctx context.Context, m *monitor) (err error) {
 	}
 	a.basics <- a.r
 	a.timelines.fillReport(&a.r, m.newestTimeline(), func() (cluster.History, error) {
-		if c.ByOthers {
+		if c.ByOthers() {
 			return cluster.History{}, errNoReplication
 		}
 		return queryHistory(ctx, m.node, c.Monitor)

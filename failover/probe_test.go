@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -53,8 +55,9 @@ func TestProbeOfBrokenEndpoints(t *testing.T) {
 	}{{pgtest.FreePort(t), time.Minute, decide.Refused}, {port(silent), 100 * time.Millisecond, decide.TimedOut}, {port(closing), time.Minute, decide.Broken}}
 	for _, c := range cases {
 		node := cluster.Node{Host: "127.0.0.1", Port: c.port}
-		config := newSharedConfig(decide.Config{HealthCheck: decide.HealthCheck{Timeout: c.timeout}})
-		m := newMonitor(node, config, nil, nil)
+		config := decide.DefaultConfig()
+		config.HealthCheck.Timeout, config.HealthCheck.MaxRetries = c.timeout, 0
+		m := newMonitor(node, newSharedConfig(config), nil, nil)
 		if r := m.probe(t.Context()); r.Outcome != c.want || r.Detail == "" {
 			t.Errorf("got %v (%s), want %v", r.Outcome, r.Detail, c.want)
 		}
@@ -82,7 +85,7 @@ func closeEachConn(l net.Listener) {
 
 func TestProbeDelay(t *testing.T) {
 	t.Parallel()
-	c := decide.Config{HealthCheck: decide.HealthCheck{MaxRetries: 2}}.WithDefaults().HealthCheck
+	c := sections.DefaultHealthCheck()
 	cases := []struct {
 		o        decide.Outcome
 		failures int
@@ -106,9 +109,9 @@ func TestProbeDelay(t *testing.T) {
 // time that HealthCheck documents.
 func TestDetectionTimeOfHungNode(t *testing.T) {
 	t.Parallel()
-	c := decide.Config{HealthCheck: decide.HealthCheck{MaxRetries: 2}}.WithDefaults().HealthCheck
+	c := sections.DefaultHealthCheck()
 	sum, limit, began := c.Period, probeTimeout(decide.Alive, 0, c), epochStart
-	s := decide.NewState(decide.Config{HealthCheck: c, Nodes: []cluster.Node{{}}}, cluster.Record{Primary: cluster.NoNode}, began)
+	s := decide.NewState(decide.DefaultConfig(cluster.Node{}), cluster.Record{Primary: cluster.NoNode}, began)
 	s, _ = decide.Step(s, decide.Probed{Report: decide.Report{Began: began, Outcome: decide.Alive, Role: cluster.Primary, SystemID: "7"}}, began)
 	isDead := func() bool { return s.Snapshot().Nodes[0].Status != cluster.Up }
 	for failures := 1; !isDead(); failures++ {
@@ -130,7 +133,7 @@ func TestDetectionTimeOfHungNode(t *testing.T) {
 			t.Errorf("after %v the probe timeout is %v", o, got)
 		}
 	}
-	if got := probeTimeout(decide.Alive, 0, decide.HealthCheck{Timeout: time.Second}); got != time.Second {
+	if got := probeTimeout(decide.Alive, 0, sections.HealthCheck{Timeout: time.Second}); got != time.Second {
 		t.Errorf("without retries the probe timeout is %v", got)
 	}
 }

@@ -87,7 +87,7 @@ func (e *Engine) awaitRestartPlan(ctx context.Context, o report.RestartOptions) 
 
 func (e *Engine) planRestart(ctx context.Context, o report.RestartOptions) (plan decide.RestartPlan, err error) {
 	facts := map[cluster.NodeID]decide.RestartFacts{}
-	if !e.config.Load().ByOthers {
+	if !e.config.Load().ByOthers() {
 		var mu sync.Mutex // mu guards facts.
 		var group sync.WaitGroup
 		for _, s := range e.Settings(ctx) {

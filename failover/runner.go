@@ -111,16 +111,16 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 		if a.ReplayAll {
 			return c.CatchupTimeout
 		}
-		return min(c.ConnectTimeout, freezeTimeout)
+		return min(decide.ConnectTimeout, freezeTimeout)
 	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush, decide.FindOldestWAL, decide.ResetRestoreCommand:
-		return c.ConnectTimeout
+		return decide.ConnectTimeout
 	case decide.Fence:
 		return min(c.SwitchoverTimeout, fenceTimeout)
 	case decide.Quiesce:
-		return c.QuiesceTimeout
+		return c.QuiesceTimeout()
 	case decide.AwaitReplay:
 		if a.Store != nil { // The standby may have to fetch a lot of WAL.
-			return c.FailoverTimeout
+			return c.Failover.Timeout
 		}
 		return c.CatchupTimeout
 	case decide.Checkpoint:
@@ -147,7 +147,7 @@ func (r *runner) withNewConn(ctx context.Context, id cluster.NodeID, f func(*pgx
 }
 
 func (r *runner) withNewConnAs(ctx context.Context, id cluster.NodeID, creds cluster.Credentials, f func(*pgx.Conn) error) error {
-	dial, cancel := context.WithTimeout(ctx, r.config.Load().ConnectTimeout)
+	dial, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
 	defer cancel()
 	conn, err := connect(dial, r.node(id), creds)
 	if err != nil {

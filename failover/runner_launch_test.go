@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -21,7 +23,7 @@ func (r *rig) awaitReason(id cluster.NodeID, text string) {
 // while its data directory is being restored, and that RESTART NODE starts a stopped standby.
 func TestLaunchAfterPowerLoss(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(c *decide.Config) { c.AutoRecover, c.RestartGrace = true, time.Second })
+	r := newRig(t, 1, func(c *decide.Config) { c.AutoRecover, c.RestartGrace = sections.AutoRecoverFollow, time.Second })
 	r.write(0, 1)
 	if err := r.engine.Detach(t.Context(), 1); err != nil {
 		t.Fatal(err)
@@ -52,7 +54,7 @@ func TestLaunchAfterPowerLoss(t *testing.T) {
 // promoted while pgherd was down, and that RESTART NODE does not start that node as a standby.
 func TestLaunchCreatesNoSecondPrimary(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(c *decide.Config) { c.AutoRecover, c.RestartGrace = true, time.Second })
+	r := newRig(t, 1, func(c *decide.Config) { c.AutoRecover, c.RestartGrace = sections.AutoRecoverFollow, time.Second })
 	r.write(0, 1)
 	r.stop()
 	r.pg.Stop(0)

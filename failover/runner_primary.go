@@ -108,7 +108,7 @@ func (r *runner) awaitPromotion(ctx context.Context, c *pgx.Conn, a decide.Actio
 // asks the archive for more WAL before it leaves recovery, which may hang if the archive failed
 // together with the primary.
 func (r *runner) explainPromotionWait(ctx context.Context, c *pgx.Conn, err error) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.config.Load().ConnectTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), decide.ConnectTimeout)
 	defer cancel()
 	_, event, again := replayProgress(ctx, c)
 	if again != nil || event != "RestoreCommand" || errors.Is(err, errRestoreHangs) {

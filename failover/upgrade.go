@@ -18,7 +18,7 @@ import (
 
 // Upgrade executes one command of a major upgrade; see step_upgrade.go in package decide.
 func (e *Engine) Upgrade(ctx context.Context, step report.UpgradeStep, mode decide.Mode, progress func(string)) error {
-	applied, cancel := context.WithTimeout(ctx, e.config.Load().ConnectTimeout)
+	applied, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
 	defer cancel()
 	err := waitUntil(applied, "waiting for the new data_directory to take effect", func() (bool, error) {
 		now := e.topology.Current()

@@ -52,7 +52,8 @@ func (b *storedState) load() {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	c := Config{HealthCheck: HealthCheck{MaxRetries: 2}}
+	c := DefaultConfig()
+	c.Auto = false
 	for i := range 3 {
 		c.Nodes = append(c.Nodes, cluster.Node{ID: cluster.NodeID(i), Host: "h", Port: i, Access: cluster.AccessLocal})
 	}

@@ -11,7 +11,7 @@ import (
 
 // Explain returns the steps of a promotion and its obstacles, based on the last reports.
 func (s *State) Explain(node cluster.NodeID, mode Mode, now time.Time) report.Plan {
-	if s.config.ByOthers {
+	if s.config.ByOthers() {
 		return report.Plan{Obstacles: []report.Obstacle{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
 	}
 	st := &stepper{State: s.clone(), now: now}
@@ -50,7 +50,7 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 		if mode != Force {
 			add("wait until node %d has nearly caught up, for at most %v, while node %d stays in service", node, c.CatchupTimeout, s.primary)
 		}
-		add("hold writes, and wait until sessions have left node %d, for at most %v", s.primary, c.QuiesceTimeout)
+		add("hold writes, and wait until sessions have left node %d, for at most %v", s.primary, c.QuiesceTimeout())
 		if s.unstoppable(s.primary) {
 			if len(s.nodes) > 2 {
 				add("stop the WAL receivers of the other standbys")

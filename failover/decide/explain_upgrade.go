@@ -13,7 +13,7 @@ import (
 // ExplainUpgrade returns the steps of a major upgrade, its obstacles and its warnings, based on the last
 // reports.
 func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
-	if s.config.ByOthers {
+	if s.config.ByOthers() {
 		return report.Plan{Obstacles: []report.Obstacle{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
 	}
 	st := &stepper{State: s.clone(), now: now}
@@ -23,7 +23,7 @@ func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
 	p := &s.nodes[s.primary]
 	x.Steps = []string{
 		fmt.Sprintf("run a checkpoint on node %d, so that it shuts down quickly", p.ID),
-		fmt.Sprintf("hold writes, and wait until sessions have left node %d, for at most %v", p.ID, s.config.QuiesceTimeout),
+		fmt.Sprintf("hold writes, and wait until sessions have left node %d, for at most %v", p.ID, s.config.QuiesceTimeout()),
 		fmt.Sprintf("shut down node %d cleanly", p.ID),
 		fmt.Sprintf("wait until the standbys have replayed all of its WAL, for at most %v", s.config.CatchupTimeout),
 		"serve reads from the standbys, and make no failover or recovery until FINISH UPGRADE or CANCEL UPGRADE",
@@ -39,7 +39,7 @@ func (s *stepper) upgradeWarnings(p *nodeView) (warnings []string) {
 	}
 	switch {
 	case s.config.SyncWALStore:
-	case s.config.SyncStrict:
+	case s.config.SynchronousStrict:
 		warnings = append(warnings, "commits will wait until a standby has been rebuilt, because failover.synchronous_strict is on")
 	case s.config.Synchronous > 0:
 		warnings = append(warnings, "commits will be asynchronous until a standby has been rebuilt")
@@ -102,7 +102,7 @@ func (s *stepper) upgradeObstacles() (list []report.Obstacle) {
 func (s *stepper) caughtUpStandbys() (ids []cluster.NodeID) {
 	for _, n := range s.candidates() {
 		follows := s.streamsFrom(n, s.primary) && n.Last.Timeline == s.wal.highWater.Timeline
-		if follows && !n.Last.Paused && n.Last.Delay == 0 && s.missingBytes(n.Last.Replayed) <= s.config.MaximumLag {
+		if follows && !n.Last.Paused && n.Last.Delay == 0 && s.missingBytes(n.Last.Replayed) <= uint64(s.config.MaximumLag) {
 			ids = append(ids, n.ID)
 		}
 	}

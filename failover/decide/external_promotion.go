@@ -49,7 +49,7 @@ func (s *State) hasStandby(id cluster.NodeID) bool {
 // and n lacks no more of the old primary's WAL than a failover may lose.
 func (s *stepper) hasEnoughWAL(n *nodeView) bool {
 	fork, _ := cluster.Fork(n.Last.history(), s.wal.highWater)
-	if fork == cluster.MaxLSN || fork < s.wal.acknowledged || s.wal.highWater.End.Sub(fork) > s.config.MaximumLag {
+	if fork == cluster.MaxLSN || fork < s.wal.acknowledged || s.wal.highWater.End.Sub(fork) > uint64(s.config.MaximumLag) {
 		return false
 	}
 	return !slices.ContainsFunc(s.candidates(), func(standby *nodeView) bool {

@@ -32,7 +32,7 @@ func (s *stepper) recordLagMark(p *nodeView) {
 		return
 	}
 	for _, n := range s.nodes {
-		lags := func(end cluster.LSN) bool { return end.Sub(n.Last.Received) > s.config.MaximumLag }
+		lags := func(end cluster.LSN) bool { return end.Sub(n.Last.Received) > uint64(s.config.MaximumLag) }
 		if n.ID != p.ID && !n.isRemoved() && lags(p.RecentEnds[1].lsn) && !lags(s.wal.lagMark) {
 			s.wal.lagMark, s.wal.lagMarkAt = p.RecentEnds[1].lsn, s.now
 			s.save()
@@ -50,7 +50,7 @@ func (s *stepper) checkLag(found []candidate, end cluster.LSN) error {
 			end = max(end, k.End)
 		}
 	}
-	if s.missingBytes(end) <= s.config.MaximumLag || s.sync.set.Acks > 0 && s.checkQuorum(found) == nil {
+	if s.missingBytes(end) <= uint64(s.config.MaximumLag) || s.sync.set.Acks > 0 && s.checkQuorum(found) == nil {
 		return nil
 	}
 	p := s.primary

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -141,7 +143,9 @@ func (m *model) run(crash, kill, victim int) int {
 	if m.walStores {
 		w.addWALStores(3)
 	}
-	w.config.AutoRecover = m.launches
+	if m.launches {
+		w.config.AutoRecover = sections.AutoRecoverFollow
+	}
 	if m.managed {
 		w.manageSync()
 	}

@@ -68,7 +68,8 @@ var (
 func newWorld(t *testing.T, name string, nodes, acks int, access cluster.Access) *world {
 	w := &world{t: t, name: name, acks: acks, now: epochStart, primaries: map[cluster.Epoch]cluster.NodeID{},
 		store: cluster.Record{Primary: cluster.NoNode}, faults: map[int]func(){}}
-	w.config = Config{Auto: true, HealthCheck: HealthCheck{MaxRetries: 1}, RestartGrace: time.Second}
+	w.config = DefaultConfig()
+	w.config.HealthCheck.MaxRetries, w.config.RestartGrace = 1, time.Second
 	for i := range nodes {
 		w.config.Nodes = append(w.config.Nodes, cluster.Node{ID: cluster.NodeID(i), Name: fmt.Sprint("node", i), Host: "h", Port: i, Access: access})
 		w.nodes = append(w.nodes, &modelNode{running: true, primary: i == 0, tl: 1, run: 1, lags: nodes > 2 && i == 1})

@@ -22,8 +22,8 @@ func (s *stepper) updateOnlyStandbys() {
 	case was:
 		s.onlyStandbys = s.config.OnlyStandbys || s.sawOutsideUpstream || s.listedCount() == 1
 	case s.epoch > 0: // A failover may be in progress, or the primary's host name may be about to move.
-		s.onlyStandbys = s.config.ByOthers && (outside || s.config.OnlyStandbys && s.allAreStandbys()) &&
-			s.now.Sub(s.followed.servedAt) > s.config.FailoverTimeout
+		s.onlyStandbys = s.config.ByOthers() && (outside || s.config.OnlyStandbys && s.allAreStandbys()) &&
+			s.now.Sub(s.followed.servedAt) > s.config.Failover.Timeout
 	case s.config.OnlyStandbys:
 		s.onlyStandbys = slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.isLiveStandby() })
 	default:

@@ -44,7 +44,7 @@ func (s *State) PlanRestart(o report.RestartOptions, facts map[cluster.NodeID]Re
 	p := restartPlanner{stepper: &stepper{State: s.clone(), now: now}, options: o, facts: facts,
 		plan: RestartPlan{Epoch: s.epoch, Successor: cluster.NoNode}}
 	switch {
-	case s.config.ByOthers:
+	case s.config.ByOthers():
 		p.refuse(false, hintByOthers, "another tool manages the cluster")
 	case s.op != nil || s.preflight != nil:
 		p.refuse(true, errBusy.hint, "%s", errBusy.message)
@@ -193,7 +193,7 @@ func (p *restartPlanner) describe() {
 		p.warn("sessions that are pinned to a server connection end when its node restarts; SHOW POOL_SESSIONS lists the pins")
 	}
 	if len(p.plan.Nodes) > 0 && p.options.Force {
-		p.warn("transactions that do not finish within %v are aborted", p.config.QuiesceTimeout)
+		p.warn("transactions that do not finish within %v are aborted", p.config.QuiesceTimeout())
 	}
 	for _, n := range p.nodes {
 		if !n.isRemoved() && !n.Access.HasHostAccess() && !p.restarts(n.ID) {
@@ -226,7 +226,7 @@ func (p *restartPlanner) warnIfSynchronous(n *nodeView) {
 	others := slices.DeleteFunc(slices.Clone(primary.Followers), func(f Follower) bool { return !isSynchronous(f) || f.PID == own.PID })
 	switch {
 	case !streams || !isSynchronous(own) || len(others) >= primary.Acks:
-	case p.config.Synchronous > 0 && !p.config.SyncStrict:
+	case p.config.Synchronous > 0 && !p.config.SynchronousStrict:
 		p.warn("commits wait while node %d restarts, because no other synchronous standby can replace it; if it is slow to return, "+
 			"they are asynchronous until it has caught up", n.ID)
 	default:

@@ -12,11 +12,12 @@ import (
 
 // threeNodes returns the state of a healthy cluster whose primary is node 0.
 func threeNodes(now time.Time) *State {
-	var c Config
+	c := DefaultConfig()
+	c.Auto = false
 	for id := range cluster.NodeID(3) {
 		c.Nodes = append(c.Nodes, cluster.Node{ID: id, Access: cluster.AccessLocal})
 	}
-	s := NewState(c.WithDefaults(), cluster.Record{Primary: cluster.NoNode}, now)
+	s := NewState(c, cluster.Record{Primary: cluster.NoNode}, now)
 	s.primary, s.epoch, s.startupDone = 0, 1, true
 	for i := range s.nodes {
 		s.nodes[i].Status, s.nodes[i].Last = cluster.Up, Report{Outcome: Alive, Role: cluster.Standby}
@@ -68,7 +69,7 @@ func TestPlanRestart(t *testing.T) {
 		"node down":   {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.nodes[2].Status = cluster.Down }, want: "node 2 is not in service"},
 		"paused":      {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.nodes[1].Last.Paused = true }, want: "replay is paused on node 1"},
 		"access none": {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.nodes[1].Access = cluster.AccessNone }, want: "its access is none"},
-		"followed":    {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.config.ByOthers = true }, want: "another tool manages"},
+		"followed":    {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.config.ByOthers() = true }, want: "another tool manages"},
 		"only synchronous standby": {facts: [3]RestartFacts{raise, raise, raise}, want: "commits wait while node 1 restarts", change: func(s *State) {
 			s.nodes[0].Last.Acks, s.nodes[0].Last.Followers = 1, []Follower{{PID: 7, SyncState: "sync"}, {PID: 8, SyncState: "async"}}
 			s.nodes[1].Link = link{From: 0, Sender: 7}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 )
@@ -137,7 +139,7 @@ func (sc *scenario) step(e Event) {
 	for _, a := range actions {
 		fmt.Fprintln(&sc.out, a)
 		sc.hint(a)
-		if state.config.ByOthers && a.Kind >= Yield {
+		if state.config.ByOthers() && a.Kind >= Yield {
 			sc.t.Errorf("%s, although another tool manages the cluster", a)
 		}
 		if a.Kind == Save {
@@ -171,7 +173,7 @@ func checkInvariants(t *testing.T, before, after State) {
 	if after.epoch < before.epoch {
 		t.Errorf("epoch went from %d to %d", before.epoch, after.epoch)
 	}
-	if after.epoch == before.epoch && after.primary != before.primary && (after.primary != cluster.NoNode || !after.config.ByOthers && !after.onlyStandbys) {
+	if after.epoch == before.epoch && after.primary != before.primary && (after.primary != cluster.NoNode || !after.config.ByOthers() && !after.onlyStandbys) {
 		t.Errorf("primary went from %d to %d within epoch %d", before.primary, after.primary, after.epoch)
 	}
 }
@@ -210,7 +212,7 @@ func (sc *scenario) command(line string) {
 		sc.cluster(args)
 	case "configure":
 		c := sc.state.config
-		c.Synchronous, c.SyncStrict = args.number("synchronous", c.Synchronous), args["strict"] != ""
+		c.Synchronous, c.SynchronousStrict = args.number("synchronous", c.Synchronous), args["strict"] != ""
 		sc.step(Configured{c})
 	case "saves":
 		sc.saveError = errors.New("disk full")
@@ -326,15 +328,23 @@ func (sc *scenario) explain(plain []string) {
 }
 
 func (sc *scenario) cluster(args arguments) {
-	c := Config{Auto: args["auto"] != "false", Monitor: cluster.Credentials{User: "mon", Database: "postgres"}, HealthCheck: HealthCheck{MaxRetries: 2}}
-	c.AutoRecover = args["auto_recover"] != ""
-	c.SyncStrict = args["strict"] != ""
-	c.ByOthers, c.OnlyStandbys = args["by"] == "others", args["only_standbys"] == "yes"
+	c := DefaultConfig()
+	c.Auto, c.Monitor = args["auto"] != "false", cluster.Credentials{User: "mon", Database: "postgres"}
+	if args["auto_recover"] != "" {
+		c.AutoRecover = sections.AutoRecoverFollow
+	}
+	c.SynchronousStrict = args["strict"] != ""
+	if args["by"] == "others" {
+		c.By = sections.FailoverByOthers
+	}
+	c.OnlyStandbys = args["only_standbys"] == "yes"
 	c.Synchronous, c.Members = args.number("synchronous", 0), args.number("members", 0)
 	if args["wal_store"] != "" {
 		c = c.WithWALStores(fakeStores(""))
 	}
-	c.RestartGrace, _ = time.ParseDuration(args["grace"])
+	if grace, err := time.ParseDuration(args["grace"]); err == nil {
+		c.RestartGrace = grace
+	}
 	for _, p := range strings.FieldsFunc(args["priorities"], func(r rune) bool { return r == ',' }) {
 		c.Priorities = append(c.Priorities, arguments{"": p}.number("", 0))
 	}
@@ -353,11 +363,12 @@ func (sc *scenario) cluster(args arguments) {
 		}
 		c.Nodes = append(c.Nodes, n)
 	}
-	c.ManualFailback = args["auto_failback"] == "false"
-	c.KeepFalsePrimary = args["detach_false_primary"] == "false"
+	c.AutoFailback = args["auto_failback"] != "false"
+	c.DetachFalsePrimary = args["detach_false_primary"] != "false"
 	if args["hooks"] != "" {
 		c.Nodes[0].DataDirectory = "/data/0"
-		c.Hooks = Hooks{Failover: "down %d %h %p %D new %m %H %r %R old %M %P %N %S %%", Failback: "back %d new %m", FollowPrimary: "follow %d new %m old %P"}
+		c.FailoverCommand = "down %d %h %p %D new %m %H %r %R old %M %P %N %S %%"
+		c.FailbackCommand, c.FollowPrimaryCommand = "back %d new %m", "follow %d new %m old %P"
 	}
 	r := cluster.Record{Epoch: cluster.Epoch(args.number("epoch", 0)), Primary: cluster.NodeID(args.number("primary", -1))}
 	if r.Epoch > 0 {

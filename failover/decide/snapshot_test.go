@@ -10,7 +10,7 @@ import (
 // TestSnapshotShowsDetached checks that a snapshot distinguishes a detached node from a failed one.
 func TestSnapshotShowsDetached(t *testing.T) {
 	t.Parallel()
-	c := Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}}}
+	c := DefaultConfig([]cluster.Node{{ID: 0}, {ID: 1}}...)
 	s := NewState(c, cluster.Record{Epoch: 1, Detached: []cluster.NodeID{1}}, time.Unix(1000, 0))
 	nodes := s.Snapshot().Nodes
 	if nodes[0].Detached || !nodes[1].Detached || nodes[1].Status != cluster.Down {
@@ -22,7 +22,7 @@ func TestSnapshotShowsDetached(t *testing.T) {
 // of a primary that is out of service.
 func TestSnapshotClearsReplicationState(t *testing.T) {
 	t.Parallel()
-	c := Config{Nodes: []cluster.Node{{ID: 0, Name: "n0"}, {ID: 1, Name: "n1"}}}
+	c := DefaultConfig([]cluster.Node{{ID: 0, Name: "n0"}, {ID: 1, Name: "n1"}}...)
 	s := NewState(c, cluster.Record{Epoch: 1}, time.Unix(1000, 0))
 	s.nodes[1].Last = Report{Outcome: Alive, Role: cluster.Standby, Receiver: linkStream(&s, 1, 0)}
 	s.resolveLinks()

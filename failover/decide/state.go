@@ -182,7 +182,7 @@ type nodeView struct {
 func NewState(c Config, r cluster.Record, now time.Time) State {
 	r = r.Renumbered(c.Nodes)
 	s := State{
-		config: c.WithDefaults(), startedAt: now, systemID: r.SystemIdentifier, addresses: cluster.Addresses(c.Nodes),
+		config: c, startedAt: now, systemID: r.SystemIdentifier, addresses: cluster.Addresses(c.Nodes),
 		epoch: r.Epoch, primary: r.Primary, promotionPending: r.PromotionPending, switches: r.Switches, journal: r.Journal,
 		wal:       walMarks{highWater: r.HighWaterMark, highWaterSaved: timedLSN{now, r.HighWaterMark.End}, acknowledged: r.Acknowledged, lagMark: r.KnownPrimaryLSN},
 		sync:      syncState{set: r.Synchronous, asynchronous: r.Asynchronous},
@@ -276,7 +276,7 @@ func (s *State) record() cluster.Record {
 // Snapshot returns the view of the cluster that is published to the rest of pgherd.
 func (s *State) Snapshot() *cluster.Snapshot {
 	p := &cluster.Snapshot{Epoch: s.epoch, Primary: s.activePrimary(), Switches: slices.Clone(s.switches), FailoverPaused: s.auto.paused, FailoverNumber: s.stores.sealCount,
-		SystemID: cmp.Or(s.systemID, s.standbysSystem), ByOthers: s.config.ByOthers, OnlyStandbys: s.onlyStandbys && s.primary == cluster.NoNode && s.op == nil}
+		SystemID: cmp.Or(s.systemID, s.standbysSystem), ByOthers: s.config.ByOthers(), OnlyStandbys: s.onlyStandbys && s.primary == cluster.NoNode && s.op == nil}
 	p.Upgrading, p.FinalWAL = s.upgrade != nil, s.publishedFinalWAL()
 	if p.Upgrading || s.op != nil && s.op.holdsWrites() {
 		p.Hold = cluster.HoldWrites
@@ -313,7 +313,7 @@ func (s *State) nodeState(n nodeView) cluster.NodeState {
 
 func (s *State) role(id cluster.NodeID) cluster.Role {
 	switch {
-	case s.primary == cluster.NoNode && (s.onlyStandbys || s.config.ByOthers && s.startupDone) && s.nodes[id].Last.Role == cluster.Standby:
+	case s.primary == cluster.NoNode && (s.onlyStandbys || s.config.ByOthers() && s.startupDone) && s.nodes[id].Last.Role == cluster.Standby:
 		return cluster.Standby
 	case s.primary == cluster.NoNode, s.isBeingPromoted(id):
 		return cluster.RoleUnknown

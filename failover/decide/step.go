@@ -14,7 +14,7 @@ import (
 func Step(s State, e Event, now time.Time) (State, []Action) {
 	st := &stepper{State: s.clone(), now: now}
 	before := st.Snapshot()
-	if st.config.ByOthers {
+	if st.config.ByOthers() {
 		st.follow(e)
 	} else {
 		st.manage(e)
@@ -133,8 +133,8 @@ func (s *stepper) evaluate() {
 	if s.op != nil && s.op.Phase == phaseRejoin && p.isDead(s.config, s.now) {
 		s.endOperation(diedAfterPromotion(p.ID, errors.New(p.failureReason())))
 	}
-	if o := s.op; o != nil && o.Kind == OpFailover && o.Phase < phaseEpoch && s.now.Sub(o.Began) > s.config.FailoverTimeout {
-		s.abort(fmt.Errorf("failover.timeout (%s) exceeded in phase %s", s.config.FailoverTimeout, o.Phase))
+	if o := s.op; o != nil && o.Kind == OpFailover && o.Phase < phaseEpoch && s.now.Sub(o.Began) > s.config.Failover.Timeout {
+		s.abort(fmt.Errorf("failover.timeout (%s) exceeded in phase %s", s.config.Failover.Timeout, o.Phase))
 	}
 	if s.advanceUpgrade(); s.op != nil || s.isLaunchingPrimary() {
 		return

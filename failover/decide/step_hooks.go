@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 
 // emitHooks emits the configured hook commands for the changes made in this step.
 func (s *stepper) emitHooks(before *State) {
-	if !before.startupDone || s.config.Hooks == (Hooks{Timeout: s.config.Hooks.Timeout}) {
+	if !before.startupDone || cmp.Or(s.config.FailoverCommand, s.config.FailbackCommand, s.config.FollowPrimaryCommand) == "" {
 		return
 	}
 	old := before.primary
@@ -26,15 +27,15 @@ func (s *stepper) emitHooks(before *State) {
 		switch {
 		case opened && n.ID == old && n.Status == cluster.Down,
 			n.Status == cluster.Down && was != cluster.Down && was != cluster.Recovering && !beingReplaced:
-			s.emitHook("failover_command", s.config.Hooks.Failover, n.ID, old)
+			s.emitHook("failover_command", s.config.FailoverCommand, n.ID, old)
 		case n.Status.InService() && (was == cluster.Down || was == cluster.Recovering):
-			s.emitHook("failback_command", s.config.Hooks.Failback, n.ID, old)
+			s.emitHook("failback_command", s.config.FailbackCommand, n.ID, old)
 		}
 	}
 	if s.changeJustFinished(before) {
 		for _, n := range s.nodes {
 			if n.ID != s.primary && !n.Detached {
-				s.emitHook("follow_primary_command", s.config.Hooks.FollowPrimary, n.ID, old)
+				s.emitHook("follow_primary_command", s.config.FollowPrimaryCommand, n.ID, old)
 			}
 		}
 	}

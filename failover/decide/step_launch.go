@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -40,7 +42,7 @@ func (l launchState) reasonSuffix() string {
 // launchStoppedServers runs whenever the primary p is dead and no failover has started.
 func (s *stepper) launchStoppedServers(p *nodeView) {
 	switch {
-	case !s.config.AutoRecover || s.auto.paused || s.op != nil || s.preflight != nil:
+	case s.config.AutoRecover == sections.AutoRecoverOff || s.auto.paused || s.op != nil || s.preflight != nil:
 	case p.Status.InService() || !p.Fault.failed() && s.standbysStillReceive(p): // The primary may be running.
 	case p.Fault.ambiguous() || s.mayBeSuperseded():
 	case p.Last.Outcome == Starting:

@@ -172,7 +172,7 @@ func (s *stepper) describeUpstream(n *nodeView) string {
 // that is already down stays down.
 func (s *stepper) detachFalsePrimary(n *nodeView) {
 	status := cluster.Down
-	if s.config.KeepFalsePrimary && n.Status != cluster.Down {
+	if !s.config.DetachFalsePrimary && n.Status != cluster.Down {
 		status = cluster.Quarantine
 	}
 	s.setStatus(n.ID, status, fmt.Sprintf("claims to be primary, but node %d is the primary; %s", s.primary, rejoinAdvice(n)))
@@ -216,9 +216,9 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 // failback returns a streaming standby to service (Pgpool-II's auto_failback).
 func (s *stepper) failback(n *nodeView) {
 	switch {
-	case n.Status == cluster.Down && s.config.ManualFailback:
+	case n.Status == cluster.Down && !s.config.AutoFailback:
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("is streaming again, but auto_failback is off; run ATTACH NODE %d", n.ID))
-	case n.Status == cluster.Down && s.now.Sub(n.Since) < s.config.FailbackInterval:
+	case n.Status == cluster.Down && s.now.Sub(n.Since) < s.config.AutoFailbackInterval:
 	default:
 		s.setStatus(n.ID, cluster.Up, s.hungReason(n))
 	}

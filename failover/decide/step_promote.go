@@ -297,7 +297,7 @@ func (s *stepper) abort(cause error) {
 		s.auto.retryAt = s.now.Add(operationRetryDelay)
 	}
 	if errors.Is(cause, ErrConcurrentFailover) && op.From != cluster.NoNode { // The other instance may be fencing the primary.
-		s.nodes[op.From].Launch.NextAt = s.now.Add(s.config.FailoverTimeout)
+		s.nodes[op.From].Launch.NextAt = s.now.Add(s.config.Failover.Timeout)
 	}
 	s.endOperation(cause)
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config/sections"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -32,7 +34,7 @@ func (s *stepper) trackStall(n *nodeView) {
 	case n.Stall.Since.IsZero() || n.Stall.Replayed != n.Last.Replayed:
 		n.Stall = stall{Since: s.now, Replayed: n.Last.Replayed, CheckedAt: s.now}
 	case n.Stall.Verdict != "" || n.Status != cluster.Up:
-	case s.config.AutoRecover && !s.auto.paused && n.Access.HasHostAccess() && s.now.Sub(n.Stall.Since) >= s.config.StallTimeout:
+	case s.config.AutoRecover != sections.AutoRecoverOff && !s.auto.paused && n.Access.HasHostAccess() && s.now.Sub(n.Stall.Since) >= s.config.StallTimeout:
 		n.Stall.Verdict = fmt.Sprintf("does not stream from node %d, and has replayed no WAL for %v (failover.stall_timeout)", s.primary, s.config.StallTimeout)
 	case s.now.Sub(n.Stall.CheckedAt) >= walCheckDelay:
 		n.Stall.CheckedAt = s.now

@@ -96,7 +96,7 @@ func (s *stepper) wantedSyncNames(p *nodeView) syncChange {
 	w := syncChange{Names: formatSyncNames(acks, s.availableSyncNames(p))}
 	switch {
 	case w.Names != "":
-	case s.config.SyncStrict:
+	case s.config.SynchronousStrict:
 		w.Names = s.strictSyncNames(p)
 	default:
 		return syncChange{Set: cluster.Synchronous{Acks: 1, Members: []cluster.NodeID{p.ID}}}
@@ -145,7 +145,7 @@ func (s *stepper) waitingForStores(p *nodeView) bool {
 func (s *stepper) initialSyncNames() string {
 	var names []string
 	switch {
-	case !s.config.SyncWALStore && s.config.Synchronous > 0 && s.config.SyncStrict:
+	case !s.config.SyncWALStore && s.config.Synchronous > 0 && s.config.SynchronousStrict:
 		return noStandbyNames
 	case !s.config.SyncWALStore:
 	case s.op.Kind == OpSwitchover && s.op.From != cluster.NoNode:

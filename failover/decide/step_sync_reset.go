@@ -37,7 +37,7 @@ func (s *stepper) resetSyncNames(n *nodeView) bool {
 	case !slices.Contains(s.syncNames.written, n.Last.SyncNames):
 		s.markSyncNamesReset(n)
 	default:
-		s.syncNames.change, n.NextResetAt = syncChange{}, s.now.Add(s.config.ConnectTimeout+operationRetryDelay)
+		s.syncNames.change, n.NextResetAt = syncChange{}, s.now.Add(ConnectTimeout+operationRetryDelay)
 		s.emit(Action{Kind: ResetSyncNames, Node: n.ID})
 		return true
 	}

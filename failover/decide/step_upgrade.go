@@ -215,7 +215,7 @@ func (s *stepper) advanceUpgrade() {
 		}
 	case op.Phase == phaseRejoin && len(op.Pending) == 0:
 		// Other members do not report when their sessions have left a standby, so they get the full time.
-		if s.config.Members <= 1 || s.now.Sub(s.nodes[op.From].Since) >= s.config.QuiesceTimeout {
+		if s.config.Members <= 1 || s.now.Sub(s.nodes[op.From].Since) >= s.config.QuiesceTimeout() {
 			s.retireOldStandbys()
 		}
 	}
@@ -230,7 +230,7 @@ func (s *stepper) probeUpgradedNode() {
 func (s *stepper) upgradedNodeHasReported() bool {
 	r, since := s.nodes[s.op.From].Last, s.op.Upgrade.ProbedAt
 	conclusive := r.Outcome == Alive && !r.Partial || r.Outcome == Refused || r.Outcome == Rejected
-	return conclusive && !r.Began.Before(since) || s.now.Sub(since) > s.config.ConnectTimeout
+	return conclusive && !r.Began.Before(since) || s.now.Sub(since) > ConnectTimeout
 }
 
 // probeFailure returns why the upgraded node has not answered in phaseProbe, or "" if it has.
@@ -363,7 +363,7 @@ func (s *stepper) onUpgradeEpochSaved(e Done) {
 	s.setStatus(p.ID, cluster.Up, "")
 	s.verifyPrimary()
 	s.progress("node %d is the primary in epoch %d, with PostgreSQL %d", p.ID, s.epoch, p.Last.Major)
-	if s.fixNewPrimarySyncNames(p); s.config.Synchronous == 0 && p.Last.Acks > 0 || s.config.SyncStrict && !s.config.SyncWALStore {
+	if s.fixNewPrimarySyncNames(p); s.config.Synchronous == 0 && p.Last.Acks > 0 || s.config.SynchronousStrict && !s.config.SyncWALStore {
 		s.progress("warning: commits wait for a synchronous standby until one has been rebuilt")
 	}
 	for i := range s.nodes {

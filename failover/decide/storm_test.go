@@ -43,7 +43,8 @@ type storm struct {
 
 func newStorm(t *testing.T, seed uint64) *storm {
 	s := &storm{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 1)), now: epochStart, answers: map[uint64]int{}}
-	c := Config{Auto: seed%5 != 0, HealthCheck: HealthCheck{MaxRetries: 1}}
+	c := DefaultConfig()
+	c.Auto, c.HealthCheck.MaxRetries = seed%5 != 0, 1
 	for i := range 3 {
 		n := cluster.Node{ID: cluster.NodeID(i), Name: fmt.Sprint("node", i), Host: "h", Port: i, Access: cluster.AccessLocal}
 		c.Nodes = append(c.Nodes, n)

@@ -95,7 +95,7 @@ func TestResolveLinks(t *testing.T) {
 			followers: [3][]Follower{0: {follower(7, 10, "Z??rich")}},
 			want:      [3]cluster.NodeID{none, 0, none}},
 	} {
-		s := NewState(Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}, {ID: 2}}}, cluster.Record{Primary: none}, at(100))
+		s := NewState(DefaultConfig([]cluster.Node{{ID: 0}, {ID: 1}, {ID: 2}}...), cluster.Record{Primary: none}, at(100))
 		for i := range s.nodes {
 			s.nodes[i].applyReport(Report{Began: at(100 + c.probedAt[i]), Outcome: Alive, Receiver: c.receivers[i], Followers: c.followers[i]}, at(100))
 		}
@@ -118,7 +118,7 @@ func TestResolveLinks(t *testing.T) {
 func TestResolveLinksCorrectsMatch(t *testing.T) {
 	t.Parallel()
 	at := func(ms int) time.Time { return epochStart.Add(time.Duration(ms) * time.Millisecond) }
-	s := NewState(Config{Nodes: []cluster.Node{{ID: 0, Host: "a"}, {ID: 1, Host: "b"}, {ID: 2, Host: "c"}}}, cluster.Record{}, at(0))
+	s := NewState(DefaultConfig([]cluster.Node{{ID: 0, Host: "a"}, {ID: 1, Host: "b"}, {ID: 2, Host: "c"}}...), cluster.Record{}, at(0))
 	probe := func(id cluster.NodeID, when int, r Receiver, followers ...Follower) {
 		s.nodes[id].applyReport(Report{Began: at(when), Outcome: Alive, Receiver: r, Followers: followers}, at(when))
 		s.resolveLinks()
@@ -161,7 +161,7 @@ func TestProvenLinks(t *testing.T) {
 		"a twin has ended":                             {[]Report{standby("db0"), primary(5010, 5020), primary(5010)}, 0},
 		"a twin has ended, and the standby streams on": {[]Report{standby("db0"), primary(5010, 5020), primary(5010), standby("db0")}, 5010},
 	} {
-		s := NewState(Config{Nodes: []cluster.Node{{ID: 0, Host: "db0"}, {ID: 1}}}, cluster.Record{}, epochStart)
+		s := NewState(DefaultConfig([]cluster.Node{{ID: 0, Host: "db0"}, {ID: 1}}...), cluster.Record{}, epochStart)
 		for i, r := range c.reports {
 			r.Began = at(100_000 + i)
 			s.nodes[r.Role-cluster.Primary].applyReport(r, r.Began)
@@ -181,7 +181,7 @@ func TestProvenLinks(t *testing.T) {
 // as a stream, so the standby's previous upstream node stays known.
 func TestRejectedReceiverIsNoStream(t *testing.T) {
 	t.Parallel()
-	s := NewState(Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}}}, cluster.Record{}, epochStart)
+	s := NewState(DefaultConfig([]cluster.Node{{ID: 0}, {ID: 1}}...), cluster.Record{}, epochStart)
 	now := epochStart
 	probe := func(r Receiver, followers ...Follower) {
 		now = now.Add(time.Second)
@@ -212,7 +212,7 @@ func TestRejectedReceiverIsNoStream(t *testing.T) {
 // side is the first to report that the stream has ended.
 func TestSenderReportsEndFirst(t *testing.T) {
 	t.Parallel()
-	s := NewState(Config{Nodes: []cluster.Node{{ID: 0}, {ID: 1}}}, cluster.Record{}, epochStart)
+	s := NewState(DefaultConfig([]cluster.Node{{ID: 0}, {ID: 1}}...), cluster.Record{}, epochStart)
 	now := epochStart
 	probe := func(id cluster.NodeID, r Receiver, followers ...Follower) {
 		now = now.Add(time.Second)
@@ -239,7 +239,7 @@ func TestSenderReportsEndFirst(t *testing.T) {
 func TestVirtualIP(t *testing.T) {
 	t.Parallel()
 	for at, want := range map[string]string{"10.0.0.9": "10.0.0.1", "10.0.0.1": "10.0.0.1", "db0.internal": "db0.internal"} {
-		s := NewState(Config{Nodes: []cluster.Node{{ID: 0, Host: "db0"}, {ID: 1, Host: "db1"}}}, cluster.Record{}, epochStart)
+		s := NewState(DefaultConfig([]cluster.Node{{ID: 0, Host: "db0"}, {ID: 1, Host: "db1"}}...), cluster.Record{}, epochStart)
 		follows := func(standby, primary cluster.NodeID, host, address string) {
 			row := Follower{PID: 7, Started: epochStart.Add(time.Duration(primary) * time.Hour), State: "streaming", Address: address}
 			s.nodes[primary].applyReport(Report{Began: row.Started, Outcome: Alive, Followers: []Follower{row}}, row.Started)

@@ -80,7 +80,7 @@ func (s *State) commitStallReason(p *nodeView) string {
 		return fmt.Sprintf("commits wait for %d of the WAL stores %s, but only %d are connected; start pgherd on their "+
 			"hosts, or check wal.dir",
 			p.Last.Acks, strings.Join(p.Last.SyncStores, ", "), have)
-	case s.config.Synchronous > 0 && s.config.SyncStrict && !s.config.SyncWALStore && have == 0:
+	case s.config.Synchronous > 0 && s.config.SynchronousStrict && !s.config.SyncWALStore && have == 0:
 		return "commits wait because no synchronous standby is connected (failover.synchronous_strict); bring a standby back, " +
 			"or turn that key off and reload"
 	case s.config.Synchronous > 0:

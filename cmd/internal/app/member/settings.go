@@ -56,9 +56,9 @@ func (m *Member) WithSettings(c decide.Config) decide.Config {
 		return c
 	}
 	if s, agreed := m.Settings(); agreed {
-		c.Synchronous, c.SyncStrict, c.MaximumLag = s.Synchronous, s.SyncStrict, max(s.MaximumLag, 1)
+		c.Synchronous, c.SynchronousStrict, c.MaximumLag = s.Synchronous, s.SyncStrict, config.Size(s.MaximumLag)
 	}
-	c.QuiesceTimeout = max(5*time.Second, 2*m.LongestLease()) // By then an unreachable member's lease has expired.
+	c.Lease = m.LongestLease()
 	return c
 }
 

@@ -8,19 +8,8 @@ import (
 
 // Failover returns the configuration of the failover engine.
 func Failover(cfg *config.Config, nodes []cluster.Node) decide.Config {
-	f := cfg.Failover
-	return decide.Config{Nodes: nodes, Monitor: Monitor(cfg), Functions: Scripts(cfg).Credentials,
-		ByOthers: f.ByOthers(), OnlyStandbys: f.OnlyStandbys, Auto: f.Auto, AutoRecover: f.AutoRecover != config.AutoRecoverOff,
-		AutoRewind: f.AutoRecover == config.AutoRecoverRewind, ReadsOnStandbys: cfg.Routing.LoadBalanceMode,
-		HealthCheck:     cfg.HealthCheck,
-		FailoverTimeout: f.Timeout, SwitchoverTimeout: f.SwitchoverTimeout, CatchupTimeout: f.CatchupTimeout,
-		// The engine would replace 0 with its default.
-		StallTimeout: f.StallTimeout, RestartGrace: max(f.RestartGrace, 1), MaximumLag: max(uint64(f.MaximumLag), 1),
-		Synchronous: f.Synchronous, SyncStrict: f.SynchronousStrict,
-		PoolSize: largestPool(cfg.Pool), Priorities: perNode(cfg, func(n config.Node) int { return n.FailoverPriority }),
-		ManualFailback: !f.AutoFailback, FailbackInterval: f.AutoFailbackInterval, KeepFalsePrimary: !f.DetachFalsePrimary,
-		Hooks: decide.Hooks{Failover: f.FailoverCommand, Failback: f.FailbackCommand,
-			FollowPrimary: f.FollowPrimaryCommand, Timeout: f.CommandTimeout}}
+	return decide.Config{Failover: cfg.Failover, HealthCheck: cfg.HealthCheck, Nodes: nodes, Monitor: Monitor(cfg), Functions: Scripts(cfg).Credentials,
+		ReadsOnStandbys: cfg.Routing.LoadBalanceMode, PoolSize: largestPool(cfg.Pool), Priorities: perNode(cfg, func(n config.Node) int { return n.FailoverPriority })}
 }
 
 // largestPool returns how many connections one pool may have to a node.
