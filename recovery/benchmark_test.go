@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -31,7 +33,7 @@ func benchmarkRebuild(b *testing.B, rows int) {
 	next.Primary, next.Nodes[1].Status = 0, cluster.Down
 	topology.Publish(next)
 	open := func(id cluster.NodeID) (Instance, error) { return db.Instance(id), nil }
-	e := New(Config{Monitor: db.Credentials()}, topology, open, &fakeMembership{topology: topology}, hclog.NewNullLogger())
+	e := New(Config{Monitor: db.Credentials(), Timeout: config.Defaults().Recovery.Timeout}, topology, open, &fakeMembership{topology: topology}, hclog.NewNullLogger())
 	defer e.Close()
 	var hand, verify, step, whole time.Duration
 	for b.Loop() {

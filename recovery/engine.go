@@ -19,7 +19,7 @@ import (
 type Config struct {
 	Monitor cluster.Credentials // Monitor must be allowed to replicate and to create slots.
 	// Timeout is how long the node may take to stop or start, and how long its replay may stall before
-	// it has caught up (Pgpool-II's recovery_timeout). 0 means 90 s. The base backup has no time limit.
+	// it has caught up (Pgpool-II's recovery_timeout). The base backup has no time limit.
 	Timeout time.Duration
 	// TablespaceMapping returns a node's tablespace paths, keyed by their paths on the origin. It may
 	// be nil.
@@ -100,17 +100,12 @@ type Engine struct {
 	closed   bool
 }
 
-const (
-	defaultTimeout  = 90 * time.Second
-	maxFinishedJobs = 32 // maxFinishedJobs is the number of finished jobs that Jobs returns.
-)
+// maxFinishedJobs is the number of finished jobs that Jobs returns.
+const maxFinishedJobs = 32
 
 // New returns an engine without jobs. instances opens a node's Instance. The engine calls it at the
 // start of each job, for nodes whose access is not none.
 func New(cfg Config, topology *cluster.Topology, instances func(cluster.NodeID) (Instance, error), membership Membership, log hclog.Logger) *Engine {
-	if cfg.Timeout <= 0 {
-		cfg.Timeout = defaultTimeout
-	}
 	e := &Engine{
 		cfg: cfg, topology: topology, instances: instances, membership: membership, log: log, profiles: profileStore{cfg.ProfileDir},
 		running: make(map[cluster.NodeID]*job),

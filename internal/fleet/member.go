@@ -27,7 +27,7 @@ type Config struct {
 	Listen  string // Listen is the listen address, or "" for this member's address in Members.
 	Secret  string
 	Dir     string        // Dir holds the Raft log. It must not be shared with another member.
-	Lease   time.Duration // Lease is fleet.lease in this member's file, 2 s by default. See Member.Lease.
+	Lease   time.Duration // Lease is fleet.lease in this member's file. See Member.Lease.
 	Witness bool          // Witness is set if the member votes but never acts as the leader.
 }
 
@@ -165,7 +165,6 @@ func Open(c Config, d Deps) (*Member, error) {
 }
 
 func (c Config) withDefaults() Config {
-	c.Lease = cmp.Or(c.Lease, 2*time.Second)
 	c.Listen = cmp.Or(c.Listen, c.Members[c.Name])
 	return c
 }

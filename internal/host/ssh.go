@@ -30,7 +30,7 @@ type SSH struct {
 	IdentityFile   string        // IdentityFile is "" for ssh's default keys.
 	KnownHostsFile string        // KnownHostsFile is "" for ssh's default files.
 	Options        []string      // Options, such as "ProxyJump=bastion", take precedence over pgherd's.
-	ConnectTimeout time.Duration // ConnectTimeout defaults to 3 s. It is also the keepalive interval.
+	ConnectTimeout time.Duration // ConnectTimeout is positive. It is also the keepalive interval.
 	// Socket is the ControlPath of a connection that commands share. If it is "", each command opens
 	// its own connection.
 	Socket string
@@ -51,7 +51,6 @@ func NewRemote(config SSH) (*Remote, error) {
 	if err != nil {
 		return nil, err
 	}
-	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, 3*time.Second)
 	r := &Remote{config: config, local: &localHost{owner: own, killAfter: time.Second}}
 	r.remoteFiles = remoteFiles{r}
 	return r, nil

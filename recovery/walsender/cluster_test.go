@@ -53,7 +53,8 @@ func startWALStore(t *testing.T, c *pgtest.TestCluster, dir string, port int, cf
 	}
 	log := hclog.New(&hclog.LoggerOptions{Output: t.Output()})
 	own := config.NewSecret("secret")
-	access := walsender.Access{Auth: auth.New(auth.Policy{Auth: config.AuthScramSHA256}, users.New(nil, 1), log), Monitor: "monitor", MonitorPassword: func() config.Secret { return own }}
+	access := walsender.Access{Auth: auth.New(auth.Policy{Auth: config.AuthScramSHA256}, users.New(nil, 1), log), LoginTimeout: config.Defaults().Pool.ClientLoginTimeout,
+		Monitor: "monitor", MonitorPassword: func() config.Secret { return own }}
 	k.sender, err = walsender.New(cfg, d, access, log)
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ const idleTimeout = 5 * time.Minute
 // Access determines which users may stream WAL.
 type Access struct {
 	Auth         *auth.Authenticator
-	LoginTimeout time.Duration // LoginTimeout is a minute if it is 0.
+	LoginTimeout time.Duration // LoginTimeout is positive.
 
 	// Monitor is a user that may always stream. Its password is known even if the users file lacks it.
 	Monitor         string
@@ -85,7 +85,7 @@ func (s *Sender) Serve(l *listener.Listener) {
 	retention.Go(func() { s.runRetention(ctx) })
 	l.Serve(ctx, func(ctx context.Context, conn net.Conn) {
 		defer conn.Close()
-		_ = conn.SetDeadline(time.Now().Add(cmp.Or(s.access.LoginTimeout, time.Minute)))
+		_ = conn.SetDeadline(time.Now().Add(s.access.LoginTimeout))
 		defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now().Add(finalWriteTimeout)) })()
 		if err := s.handleConn(ctx, conn); err != nil && !errors.Is(err, errClientGone) {
 			s.log.Info("WAL client disconnected", "client", conn.RemoteAddr().String(), "error", err)
