@@ -9,8 +9,8 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 const (
@@ -89,7 +89,7 @@ func (e *Engine) checkHost(ctx context.Context, id cluster.NodeID) error {
 // examinePeriodically runs Examine regularly and logs the problems that are new or resolved.
 func (e *Engine) examinePeriodically(ctx context.Context) {
 	var known []report.Concern
-	for due := time.Now(); host.Sleep(ctx, examineSoon); {
+	for due := time.Now(); sleep.For(ctx, examineSoon); {
 		if time.Now().Before(due) && e.examined.Load().covers(e.topology.Current()) {
 			continue
 		}

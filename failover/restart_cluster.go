@@ -13,8 +13,8 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -79,7 +79,7 @@ func (e *Engine) awaitRestartPlan(ctx context.Context, o report.RestartOptions) 
 		if !transient {
 			return plan, decide.Refuse(strings.Join(slices.Compact(hints), " "), "cannot restart the cluster: %s", strings.Join(problems, "; "))
 		}
-		if !host.Sleep(ctx, reconnectInterval) {
+		if !sleep.For(ctx, reconnectInterval) {
 			return plan, ctx.Err()
 		}
 	}
@@ -143,7 +143,7 @@ func (c *clusterRestart) restartNode(ctx context.Context, id cluster.NodeID) err
 			return err
 		}
 		c.progress(fmt.Sprintf("transactions on node %d have not finished; the clients continue, and attempt %d of %d follows", id, attempt+1, restartAttempts))
-		host.Sleep(ctx, restartRetryDelay)
+		sleep.For(ctx, restartRetryDelay)
 	}
 }
 
@@ -171,7 +171,7 @@ func (c *clusterRestart) awaitStandbys(parent context.Context, remaining []clust
 		if ctx.Err() == nil {
 			w.lastMissing = missing
 		}
-		if host.Sleep(ctx, maxWaitInterval) {
+		if sleep.For(ctx, maxWaitInterval) {
 			continue
 		}
 		if parent.Err() != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Config holds the settings of the Engine.
@@ -187,7 +188,7 @@ func (e *Engine) awaitPrimary(ctx context.Context, j *job) {
 		return
 	}
 	j.enterStep(StepPreflight, "waiting for a primary")
-	for end := time.Now().Add(primaryWaitTimeout); !hasPrimary() && time.Now().Before(end) && host.Sleep(ctx, 20*time.Millisecond); {
+	for end := time.Now().Add(primaryWaitTimeout); !hasPrimary() && time.Now().Before(end) && sleep.For(ctx, 20*time.Millisecond); {
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // heartbeat is the message that the leader sends to each member several times per lease. It is separate
@@ -87,7 +87,7 @@ func (r *leadership) runHeartbeats(ctx context.Context, p *peer) {
 		if firstFailure {
 			r.Log.Warn("cannot reach a fleet member", "name", p.name, "error", err)
 		}
-		host.Sleep(ctx, r.heartbeatInterval())
+		sleep.For(ctx, r.heartbeatInterval())
 	}
 }
 
