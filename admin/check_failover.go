@@ -23,7 +23,7 @@ const (
 type leaderFacts struct {
 	running  *report.Change          // running is the change of primary in progress, or nil.
 	outlook  *report.FailoverOutlook // outlook is nil if there is no primary or the engine did not answer.
-	concerns []report.Concern
+	concerns []report.Finding
 }
 
 func (c *checker) managedByOthers() bool { return c.Config().Failover.By == config.FailoverByOthers }
@@ -195,10 +195,10 @@ func (c *checker) checkFailover(leader leaderFacts) {
 		inform("it is not known whether a failover would succeed now")
 	case leader.outlook.Obstacle.Problem != "":
 		c.add("failover", "warning", "a failover would not succeed now: "+leader.outlook.Obstacle.Problem, leader.outlook.Obstacle.Hint)
-	case slices.ContainsFunc(leader.concerns, func(x report.Concern) bool { return x.Unchecked && !x.Minor }):
+	case slices.ContainsFunc(leader.concerns, func(x report.Finding) bool { return x.Unchecked && !x.Minor }):
 		c.addFinding(finding{subject: "failover", result: notChecked, severity: severityInfo,
 			problem: "it is not known whether a failover would succeed now, because not all nodes could be checked"})
-	case slices.ContainsFunc(leader.concerns, func(x report.Concern) bool { return !x.Minor }):
+	case slices.ContainsFunc(leader.concerns, func(x report.Finding) bool { return !x.Minor }):
 		inform("a standby could be promoted now, but the warnings about the nodes may make a failover fail")
 	default:
 		c.addOK("failover")

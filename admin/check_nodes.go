@@ -17,7 +17,7 @@ const lagWarning = 10 * time.Second
 const notChecked = "not checked"
 
 // addConcerns adds the concerns about one node, or for cluster.NoNode those about all nodes.
-func (c *checker) addConcerns(id cluster.NodeID, all []report.Concern) {
+func (c *checker) addConcerns(id cluster.NodeID, all []report.Finding) {
 	for _, concern := range all {
 		if concern.Node != id {
 			continue

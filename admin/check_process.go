@@ -62,9 +62,9 @@ func (c *checker) checkMembers() (hasLeader bool) {
 	return hasLeader
 }
 
-func (c *checker) addProblems(subject string, all []report.Problem) {
+func (c *checker) addProblems(subject string, all []report.Finding) {
 	for _, p := range all {
-		c.add(subject, "warning", p.Text, p.Hint)
+		c.add(subject, "warning", p.Problem, p.Hint)
 	}
 }
 

@@ -100,11 +100,11 @@ func TestVerdict(t *testing.T) {
 		"other manager":   {func(s *situation) { s.config.Failover.By = config.FailoverByOthers; s.failOver(0, false) }, "healthy info failover another tool"},
 		"older leader":    {func(s *situation) { s.outlook = nil }, "healthy info failover it is not known"},
 		"no candidate":    {func(s *situation) { s.outlook.Obstacle.Problem = "why" }, "degraded warning failover a failover would not succeed now: why"},
-		"concern":         {func(s *situation) { s.outlook.Concerns = []report.Concern{{Node: 1, Problem: "disk"}} }, "degraded warning node 1 disk"},
+		"concern":         {func(s *situation) { s.outlook.Concerns = []report.Finding{{Node: 1, Problem: "disk"}} }, "degraded warning node 1 disk"},
 		"unchecked":       {func(s *situation) { s.outlook.Concerns = report.NotExamined("why", false) }, "degraded warning nodes the nodes' settings, slots and logins were not checked: why"},
 		"not checked yet": {func(s *situation) { s.outlook.Concerns = report.NotExamined("why", true) }, ready},
 		"followed": {func(s *situation) {
-			s.config.Failover.By, s.outlook.Concerns = config.FailoverByOthers, []report.Concern{{Node: 0, Problem: "slot"}}
+			s.config.Failover.By, s.outlook.Concerns = config.FailoverByOthers, []report.Finding{{Node: 0, Problem: "slot"}}
 		}, "degraded warning node 0 slot"},
 		"lossless":       {func(s *situation) { s.failOver(0, true) }, ready},
 		"lossy":          {func(s *situation) { s.failOver(time.Minute, false); s.failOver(0, true) }, "degraded warning last failover a failover from node 1 to node 0"},
@@ -147,8 +147,8 @@ func TestVerdict(t *testing.T) {
 // hungStandby is a cluster whose node 1 does not answer the examination.
 type hungStandby struct{ *fakeEngines }
 
-func (hungStandby) Examine(context.Context) []report.Concern {
-	return []report.Concern{{Node: 0, Problem: "slot"}, {Node: 1, Problem: "no answer", Unchecked: true}}
+func (hungStandby) Examine(context.Context) []report.Finding {
+	return []report.Finding{{Node: 0, Problem: "slot"}, {Node: 1, Problem: "no answer", Unchecked: true}}
 }
 
 func TestUncheckedNodeIsNotOK(t *testing.T) {

@@ -30,7 +30,7 @@ type Cluster interface {
 	ExplainRestart(ctx context.Context, o report.RestartOptions) (report.Plan, error)
 	PauseFailover(ctx context.Context) error
 	ResumeFailover(ctx context.Context) error
-	Examine(ctx context.Context) []report.Concern // Examine tests the prerequisites of a change of primary.
+	Examine(ctx context.Context) []report.Finding // Examine tests the prerequisites of a change of primary.
 	Explain(ctx context.Context, node cluster.NodeID, mode report.PromoteMode) (report.Plan, error)
 	Changes(ctx context.Context) ([]report.Change, error) // Changes returns the changes of primary, oldest first.
 	Health(node cluster.NodeID) report.Health
@@ -99,7 +99,7 @@ type Deps struct {
 	// Senders lists the clients that stream from the WAL store. It is nil if there is no WAL store.
 	Senders  func() []report.Sender
 	Ports    func() []report.Port                   // Ports lists the addresses that pgherd listens on.
-	Problems func(context.Context) []report.Problem // Problems runs this process's self-checks.
+	Problems func(context.Context) []report.Finding // Problems runs this process's self-checks.
 	// Certificates lists the certificate files that were refused, and the certificates that expire soon.
 	Certificates func() []report.CertificateWarning
 	// WALFailure returns the reason why the WAL store is not storing WAL, or "".

@@ -90,8 +90,8 @@ func (e *fakeEngines) Restart(_ context.Context, _ cluster.NodeID, progress func
 	return nil
 }
 
-func (e *fakeEngines) Examine(context.Context) []report.Concern {
-	return []report.Concern{{Node: 1, Problem: "the disk is old", Hint: "buy one"}}
+func (e *fakeEngines) Examine(context.Context) []report.Finding {
+	return []report.Finding{{Node: 1, Problem: "the disk is old", Hint: "buy one"}}
 }
 
 func (e *fakeEngines) PauseFailover(context.Context) error {
@@ -120,7 +120,7 @@ func (e *fakeEngines) Recover(ctx context.Context, node cluster.NodeID, how Reco
 
 func (e *fakeEngines) Explain(_ context.Context, node cluster.NodeID, mode report.PromoteMode) (report.Plan, error) {
 	if node == 2 && mode == report.Switchover {
-		return report.Plan{Steps: []string{"raise the epoch"}, Obstacles: []report.Obstacle{{Problem: "node 2 is detached", Hint: "ATTACH NODE 2"}, {Problem: "the node does not stream", Transient: true}}}, nil
+		return report.Plan{Steps: []string{"raise the epoch"}, Obstacles: []report.Finding{{Problem: "node 2 is detached", Hint: "ATTACH NODE 2"}, {Problem: "the node does not stream", Transient: true}}}, nil
 	}
 	return report.Plan{Steps: []string{"stop node 0", "promote node 1"}}, nil
 }

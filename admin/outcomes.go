@@ -19,7 +19,7 @@ type Outcomes interface {
 
 // checkOutcomes reports the incidents that affect clients. It returns the concerns about standbys that
 // refuse the applications' logins.
-func (c *checker) checkOutcomes(ctx context.Context, examine bool) ([]report.Concern, error) {
+func (c *checker) checkOutcomes(ctx context.Context, examine bool) ([]report.Finding, error) {
 	if c.Outcomes == nil {
 		return nil, nil
 	}

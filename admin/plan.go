@@ -3,7 +3,7 @@ package admin
 import "github.com/pgherd/pgherd/internal/report"
 
 // obstacleKind returns the value under which EXPLAIN and CHECK list an obstacle.
-func obstacleKind(o report.Obstacle) string {
+func obstacleKind(o report.Finding) string {
 	if o.Transient {
 		return "waits"
 	}

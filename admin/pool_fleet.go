@@ -23,7 +23,7 @@ type Member struct {
 	WrongKey bool // WrongKey is set if the member answers with a different secret.
 	// Problems has the results of the member's self-checks, and the differences between its
 	// configuration file and the fleet's.
-	Problems []report.Problem
+	Problems []report.Finding
 }
 
 // Fleet is the console's interface to the fleet.

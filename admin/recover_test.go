@@ -12,7 +12,7 @@ import (
 
 func (e *fakeEngines) ExplainRecover(_ context.Context, node cluster.NodeID, how RecoverOptions) (report.Plan, error) {
 	if node == 0 {
-		return report.Plan{Obstacles: []report.Obstacle{{Problem: "node 0 is the primary", Hint: "promote another node"}}}, nil
+		return report.Plan{Obstacles: []report.Finding{{Problem: "node 0 is the primary", Hint: "promote another node"}}}, nil
 	}
 	if how.Mode == RecoverRewind {
 		return report.Plan{Diagnosis: "the node has diverged", Loss: "8 kB of WAL", Steps: []string{"rewind"}}, nil

@@ -45,7 +45,7 @@ type Examination struct {
 	timeout   time.Duration // timeout replaces examineTimeout in tests.
 
 	mu        sync.Mutex // mu guards the fields below.
-	found     []report.Concern
+	found     []report.Finding
 	conninfos map[cluster.NodeID]string // conninfos holds each primary_conninfo, which may contain a password.
 	nodeSlots map[cluster.NodeID][]cluster.Slot
 	syncSlots map[cluster.NodeID]string // syncSlots holds each synchronized_standby_slots.
@@ -57,7 +57,7 @@ const examineTimeout = 10 * time.Second
 
 // Run executes all checks and returns the problems found, and the checks that could not finish. An
 // unresponsive node delays it, but does not affect the results for the other nodes.
-func (x *Examination) Run(ctx context.Context) []report.Concern {
+func (x *Examination) Run(ctx context.Context) []report.Finding {
 	x.conninfos, x.nodeSlots, x.clocks = map[cluster.NodeID]string{}, map[cluster.NodeID][]cluster.Slot{}, map[cluster.NodeID]clockOffset{}
 	x.syncSlots = map[cluster.NodeID]string{}
 	x.forEachNode(ctx, x.checkNode)
@@ -66,7 +66,7 @@ func (x *Examination) Run(ctx context.Context) []report.Concern {
 	}
 	x.checkLogicalSlots()
 	x.compareClocks()
-	slices.SortFunc(x.found, func(a, b report.Concern) int {
+	slices.SortFunc(x.found, func(a, b report.Finding) int {
 		if a.Node != b.Node {
 			return int(a.Node - b.Node)
 		}
@@ -82,7 +82,7 @@ func (x *Examination) forEachNode(ctx context.Context, checks ...func(context.Co
 	var group sync.WaitGroup
 	earlier := slices.Clone(x.found)
 	for _, n := range x.Nodes {
-		if !n.PGUp || slices.ContainsFunc(earlier, func(c report.Concern) bool { return c.Node == n.ID && c.Unchecked && !c.Minor }) {
+		if !n.PGUp || slices.ContainsFunc(earlier, func(c report.Finding) bool { return c.Node == n.ID && c.Unchecked && !c.Minor }) {
 			continue
 		}
 		for _, check := range checks {
@@ -93,10 +93,10 @@ func (x *Examination) forEachNode(ctx context.Context, checks ...func(context.Co
 }
 
 func (x *Examination) add(node cluster.NodeID, hint, problem string, args ...any) {
-	x.addConcern(report.Concern{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint})
+	x.addConcern(report.Finding{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint})
 }
 
-func (x *Examination) addConcern(c report.Concern) {
+func (x *Examination) addConcern(c report.Finding) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.found = append(x.found, c)
@@ -105,7 +105,7 @@ func (x *Examination) addConcern(c report.Concern) {
 // addUnchecked records that the check of what has ended with err. That is minor if the server is down, which
 // the health check reports, or if it never answers such a query, as is usual for managed services.
 func (x *Examination) addUnchecked(ctx context.Context, id cluster.NodeID, what string, err error) {
-	c := report.Concern{Node: id, Unchecked: true, Problem: what + ": not checked, because the node did not answer in time",
+	c := report.Finding{Node: id, Unchecked: true, Problem: what + ": not checked, because the node did not answer in time",
 		Hint: fmt.Sprintf("See whether node %d is overloaded or hangs, and run CHECK again.", id)}
 	if ctx.Err() == nil {
 		c.Problem, c.Hint = what+": not checked: "+errorDetail(err), fmt.Sprintf("See the server log of node %d, and run CHECK again.", id)
@@ -214,7 +214,7 @@ func (x *Examination) checkFiles(ctx context.Context, n cluster.NodeState) {
 			"the server cannot access %s in its data directory, so restarting, recovering or copying the node may fail", file)
 	}
 	if err = cmp.Or(spaceErr, err); err != nil { // This is minor, because a large directory may always take too long.
-		x.addConcern(report.Concern{Node: n.ID, Unchecked: true, Minor: true, Problem: "disk space and file ownership: not checked: " + errorDetail(err)})
+		x.addConcern(report.Finding{Node: n.ID, Unchecked: true, Minor: true, Problem: "disk space and file ownership: not checked: " + errorDetail(err)})
 	}
 }
 

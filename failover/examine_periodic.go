@@ -29,7 +29,7 @@ func NewExamination(c decide.Config, nodes []cluster.NodeState, instances func(c
 
 // Examine runs an Examination. It does not while the cluster waits for a writable primary, because other
 // problems matter more then.
-func (e *Engine) Examine(ctx context.Context) []report.Concern {
+func (e *Engine) Examine(ctx context.Context) []report.Finding {
 	now := e.topology.Current()
 	if now.WritableNode() == cluster.NoNode && !now.OnlyStandbys {
 		return report.NotExamined("there is no writable primary", true)
@@ -39,7 +39,7 @@ func (e *Engine) Examine(ctx context.Context) []report.Concern {
 	found := x.Run(ctx)
 	if e.writable != nil && !x.NoFailover {
 		if err := e.writable(); err != nil {
-			found = append(found, report.Concern{Node: now.Primary, Problem: "failover is impossible because pgherd cannot " +
+			found = append(found, report.Finding{Node: now.Primary, Problem: "failover is impossible because pgherd cannot " +
 				"write to state_dir: " + err.Error(),
 				Hint: "Make state_dir and its files writable for the user that runs pgherd."})
 		}
@@ -56,11 +56,11 @@ func (e *Engine) Examine(ctx context.Context) []report.Concern {
 // examinationResult is what Examine has found in a snapshot.
 type examinationResult struct {
 	snapshot *cluster.Snapshot
-	concerns []report.Concern
+	concerns []report.Finding
 }
 
 // lastConcerns returns the results of the last examination in this epoch.
-func (e *Engine) lastConcerns() []report.Concern {
+func (e *Engine) lastConcerns() []report.Finding {
 	if last := e.examined.Load(); last != nil && last.snapshot.Epoch == e.topology.Current().Epoch {
 		return last.concerns
 	}
@@ -71,7 +71,7 @@ func (e *Engine) lastConcerns() []report.Concern {
 func (r *examinationResult) covers(now *cluster.Snapshot) bool {
 	return r != nil && r.snapshot.Epoch == now.Epoch &&
 		slices.EqualFunc(r.snapshot.Nodes, now.Nodes, func(a, b cluster.NodeState) bool { return a.PGUp == b.PGUp && a.Started == b.Started }) &&
-		!slices.ContainsFunc(r.concerns, func(c report.Concern) bool { return c.Unchecked && !c.Minor })
+		!slices.ContainsFunc(r.concerns, func(c report.Finding) bool { return c.Unchecked && !c.Minor })
 }
 
 // checkHost returns why pgherd could not stop or start a node's server.
@@ -88,7 +88,7 @@ func (e *Engine) checkHost(ctx context.Context, id cluster.NodeID) error {
 
 // examinePeriodically runs Examine regularly and logs the problems that are new or resolved.
 func (e *Engine) examinePeriodically(ctx context.Context) {
-	var known []report.Concern
+	var known []report.Finding
 	for due := time.Now(); sleep.For(ctx, examineSoon); {
 		if time.Now().Before(due) && e.examined.Load().covers(e.topology.Current()) {
 			continue
@@ -102,7 +102,7 @@ func (e *Engine) examinePeriodically(ctx context.Context) {
 
 // logConcerns logs the differences between two examinations, and returns the problems that are known now.
 // A problem of a node that was not checked is not resolved.
-func (e *Engine) logConcerns(known, found []report.Concern) (next []report.Concern) {
+func (e *Engine) logConcerns(known, found []report.Finding) (next []report.Finding) {
 	for _, c := range found {
 		if c.Minor {
 			continue
@@ -115,7 +115,7 @@ func (e *Engine) logConcerns(known, found []report.Concern) (next []report.Conce
 	for _, c := range known {
 		switch {
 		case slices.Contains(found, c):
-		case slices.ContainsFunc(found, func(f report.Concern) bool {
+		case slices.ContainsFunc(found, func(f report.Finding) bool {
 			return f.Node == cluster.NoNode || f.Node == c.Node && f.Unchecked && !f.Minor
 		}):
 			next = append(next, c)

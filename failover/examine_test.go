@@ -130,7 +130,7 @@ func TestExamineCopiedSlots(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	warned := func() bool {
-		return slices.ContainsFunc(r.engine.Examine(t.Context()), func(c report.Concern) bool {
+		return slices.ContainsFunc(r.engine.Examine(t.Context()), func(c report.Finding) bool {
 			return c.Node == 1 && strings.Contains(c.Problem, "retaining WAL: copy")
 		})
 	}

@@ -80,7 +80,7 @@ func (x *Examination) checkRewind(ctx context.Context, conn *pgx.Conn, n cluster
 	if !n.Access.HasHostAccess() {
 		// It is probably intended that pgherd recovers only some of the nodes.
 		intended := slices.ContainsFunc(x.Nodes, func(other cluster.NodeState) bool { return other.Access.HasHostAccess() })
-		x.addConcern(report.Concern{Node: n.ID, Minor: intended, Problem: cannot + "on this node, because its access is " + n.Access.String(),
+		x.addConcern(report.Finding{Node: n.ID, Minor: intended, Problem: cannot + "on this node, because its access is " + n.Access.String(),
 			Hint: "Set access to local or ssh."})
 	}
 	var hintsLogged, fullPageWrites, socketInside bool

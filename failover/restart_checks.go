@@ -23,12 +23,12 @@ func (r *runner) restartFacts(ctx context.Context, s report.NodeSettings) (f dec
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	if s.Err != nil {
-		f.Obstacle = report.Obstacle{Problem: fmt.Sprintf("the parameters of node %d could not be read: %s", s.Node, errorDetail(s.Err)),
+		f.Obstacle = report.Finding{Problem: fmt.Sprintf("the parameters of node %d could not be read: %s", s.Node, errorDetail(s.Err)),
 			Hint: "Run CHECK to see the cause.", Transient: true}
 		return f
 	}
 	if s.FileError != "" {
-		f.Obstacle = report.Obstacle{Problem: fmt.Sprintf("the configuration of node %d has an error: %s", s.Node, s.FileError),
+		f.Obstacle = report.Finding{Problem: fmt.Sprintf("the configuration of node %d has an error: %s", s.Node, s.FileError),
 			Hint: "Correct the file. The view pg_file_settings lists all errors."}
 		return f
 	}
@@ -40,9 +40,9 @@ func (r *runner) restartFacts(ctx context.Context, s report.NodeSettings) (f dec
 		}
 	}
 	if refused, ok := errors.AsType[*decide.RefusedError](err); ok {
-		f.Obstacle = report.Obstacle{Problem: refused.Error(), Hint: refused.Hint()}
+		f.Obstacle = report.Finding{Problem: refused.Error(), Hint: refused.Hint()}
 	} else if err != nil {
-		f.Obstacle = report.Obstacle{Problem: errorDetail(err), Hint: "Fix the cause, and verify with pgherd check --connect."}
+		f.Obstacle = report.Finding{Problem: errorDetail(err), Hint: "Fix the cause, and verify with pgherd check --connect."}
 	}
 	return f
 }

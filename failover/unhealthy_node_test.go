@@ -91,7 +91,7 @@ func TestExamineSettings(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1)
 	finds := func(text string) bool {
-		return slices.ContainsFunc(r.engine.Examine(t.Context()), func(c report.Concern) bool { return c.Node == 1 && strings.Contains(c.Problem, text) })
+		return slices.ContainsFunc(r.engine.Examine(t.Context()), func(c report.Finding) bool { return c.Node == 1 && strings.Contains(c.Problem, text) })
 	}
 	r.pg.Stop(1)
 	dir, m := r.pg.Node(1).DataDirectory, r.pg.Instance(1).Host()

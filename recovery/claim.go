@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // A node whose files are being copied must keep its server and its data directory. It therefore cannot
@@ -35,7 +36,7 @@ func (e *Engine) commitPlan(j *job, p jobPlan) error {
 
 // claimNodes records the job's plan, unless another job is already copying the node to recover or
 // recovering the node to copy. The first job wins.
-func (e *Engine) claimNodes(j *job, p jobPlan) []Obstacle {
+func (e *Engine) claimNodes(j *job, p jobPlan) []report.Finding {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for id, other := range e.running {
@@ -53,7 +54,7 @@ func (e *Engine) claimNodes(j *job, p jobPlan) []Obstacle {
 	return nil
 }
 
-func beingCopiedObstacle(node, copier cluster.NodeID) []Obstacle {
+func beingCopiedObstacle(node, copier cluster.NodeID) []report.Finding {
 	return oneObstacle(fmt.Sprintf("node %d is being copied for the recovery of node %d", node, copier),
 		fmt.Sprintf("wait for that recovery to finish (SHOW POOL_RECOVERY), or cancel it with KILL RECOVERY %d", copier))
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -54,7 +55,7 @@ func (e *NodeError) SQLState() string {
 // RefusedError is returned by RecoverWith if Plan found obstacles. Nothing was changed.
 type RefusedError struct {
 	Node      cluster.NodeID
-	Obstacles []Obstacle
+	Obstacles []report.Finding
 }
 
 func (e *RefusedError) Error() string {

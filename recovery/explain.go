@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // Explanation describes what RecoverWith would do, or what prevents it.
@@ -14,7 +15,7 @@ type Explanation struct {
 	Reason    string    // Reason comes from Diagnose. It is "" if some facts are missing.
 	Loss      string    // Loss describes the WAL that the node would lose, or is "".
 	Steps     []Step    // Steps may change, because a running node is inspected again once stopped.
-	Obstacles []Obstacle
+	Obstacles []report.Finding
 }
 
 // Explain runs only the preflight of RecoverWith and changes nothing. It returns an error if it could

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // divergence describes where the node's WAL diverged from the primary's.
@@ -38,7 +39,7 @@ const maxClockSkew = time.Second
 
 // dataLossObstacles allows an automatic recovery to discard only WAL that pgherd itself abandoned in a
 // failover. Any other WAL may hold the only copy of a commit.
-func dataLossObstacles(f Facts) []Obstacle {
+func dataLossObstacles(f Facts) []report.Finding {
 	t, n := f.Target, f.Node.ID
 	hint := fmt.Sprintf("EXPLAIN RECOVER NODE %d shows what would be lost, and RECOVER NODE %d discards it", n, n)
 	if f.Options.Limit == Undecided || t.WAL == nil || t.Incomplete == reasonRewinding { // A rewind mixes the WAL of both nodes.

@@ -15,6 +15,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // The origin is the node whose files are copied. It is the primary, or a standby that spares the
@@ -32,7 +33,7 @@ func originState(s *cluster.Snapshot, primary cluster.NodeState, requested clust
 	return s.Nodes[requested]
 }
 
-func originObstacles(f Facts) []Obstacle {
+func originObstacles(f Facts) []report.Finding {
 	o := f.Origin.ID
 	switch {
 	case o == f.Primary.ID:
@@ -54,7 +55,7 @@ func originObstacles(f Facts) []Obstacle {
 const hintAllowReplication = "grant REPLICATION to the monitor user and add a line for database replication to pg_hba.conf"
 
 // rewindObstacles returns the obstacles that apply only to a rewind.
-func rewindObstacles(f Facts) []Obstacle {
+func rewindObstacles(f Facts) []report.Finding {
 	switch {
 	case f.Origin.ID != f.Primary.ID && f.Source.Major < 14:
 		return oneObstacle(fmt.Sprintf("node %d is a standby, but pg_rewind of PostgreSQL %d requires a primary as its source", f.Origin.ID, f.Source.Major),
@@ -68,7 +69,7 @@ func rewindObstacles(f Facts) []Obstacle {
 
 // unreadableFileObstacles reports files that the origin's server cannot read. They prevent every kind
 // of copy, because the server opens all files that it sends.
-func unreadableFileObstacles(f Facts) []Obstacle {
+func unreadableFileObstacles(f Facts) []report.Finding {
 	if len(f.OriginSource.Unreadable) == 0 {
 		return nil
 	}

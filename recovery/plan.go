@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // Procedure is a way to recover a node.
@@ -52,9 +53,9 @@ type Source struct {
 	OldestWAL        cluster.LSN        // OldestWAL is the start of the oldest segment, or 0 if unknown.
 	ReplicationError string             // ReplicationError is why a replication connection failed, or "".
 	// MissingRights are the privileges that the monitor user lacks for any recovery.
-	MissingRights []Obstacle
+	MissingRights []report.Finding
 	// MissingRewindRights are the further privileges that the monitor user lacks for a rewind.
-	MissingRewindRights []Obstacle
+	MissingRewindRights []report.Finding
 	Bytes               int64            // Bytes is the size of all databases.
 	FreeSenders         int              // FreeSenders is max_wal_senders minus the WAL senders in use.
 	FreeSlots           int              // FreeSlots is max_replication_slots minus the existing slots.
@@ -117,12 +118,9 @@ type Target struct {
 	WALStore   Archive // WALStore lists the WAL that the node can stream from pgherd.
 }
 
-// Obstacle is one reason to refuse a recovery, with its remedy.
-type Obstacle struct{ Problem, Hint string }
-
 // Plan chooses the procedure. It returns Undecided if there are obstacles or if some facts are still
 // missing.
-func Plan(f Facts) (Procedure, []Obstacle) {
+func Plan(f Facts) (Procedure, []report.Finding) {
 	obstacles := topologyObstacles(f)
 	if len(obstacles) == 0 {
 		obstacles = append(obstacles, originObstacles(f)...)
@@ -163,7 +161,7 @@ func (f Facts) diagnose() (Procedure, string) {
 
 // chooseProcedure accepts the procedure that the operator requested, unless it could not recover the
 // node. Without a request it uses the result of Diagnose.
-func chooseProcedure(f Facts) (Procedure, []Obstacle) {
+func chooseProcedure(f Facts) (Procedure, []report.Finding) {
 	best, reason := f.diagnose()
 	wanted := f.Options.Procedure
 	switch {
@@ -184,7 +182,7 @@ func chooseProcedure(f Facts) (Procedure, []Obstacle) {
 
 // topologyObstacles returns the obstacles that the topology snapshot shows, without contacting any
 // node. Each one makes the later checks meaningless, so it returns at most one.
-func topologyObstacles(f Facts) []Obstacle {
+func topologyObstacles(f Facts) []report.Finding {
 	n := f.Node
 	switch {
 	case f.RequestedNode < 0 || int(f.RequestedNode) >= f.NodeCount:
@@ -216,11 +214,11 @@ func isHealthy(n cluster.NodeState) bool {
 	return n.Status.InService() && n.PGUp && n.ReplicationState == "streaming"
 }
 
-func sourceObstacles(f Facts) (obstacles []Obstacle) {
+func sourceObstacles(f Facts) (obstacles []report.Finding) {
 	s, p := f.Source, f.Primary.ID
 	add := func(bad bool, problem, hint string) {
 		if bad {
-			obstacles = append(obstacles, Obstacle{problem, hint})
+			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
 		}
 	}
 	obstacles = append(obstacles, s.MissingRights...)
@@ -234,11 +232,11 @@ func sourceObstacles(f Facts) (obstacles []Obstacle) {
 	return obstacles
 }
 
-func targetObstacles(f Facts) (obstacles []Obstacle) {
+func targetObstacles(f Facts) (obstacles []report.Finding) {
 	s, t, n := f.Source, f.Target, f.Node
 	add := func(bad bool, problem, hint string) {
 		if bad {
-			obstacles = append(obstacles, Obstacle{problem, hint})
+			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
 		}
 	}
 	add(t.DirMismatch != "", t.DirMismatch, "correct data_directory or access in the configuration")
@@ -262,11 +260,11 @@ func targetObstacles(f Facts) (obstacles []Obstacle) {
 const hintMoreSenders = "raise max_wal_senders (needs a restart) or end unused replication connections"
 
 // rebuildObstacles returns the obstacles that apply only to a rebuild.
-func rebuildObstacles(f Facts) (obstacles []Obstacle) {
+func rebuildObstacles(f Facts) (obstacles []report.Finding) {
 	s, t, n, p := f.OriginSource, f.Target, f.Node, f.Origin.ID
 	add := func(bad bool, problem, hint string) {
 		if bad {
-			obstacles = append(obstacles, Obstacle{problem, hint})
+			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
 		}
 	}
 	add(s.FreeSenders < 2, fmt.Sprintf("node %d has %d free WAL senders, but a base backup needs 2", p, s.FreeSenders), hintMoreSenders)
@@ -298,4 +296,6 @@ func accessHint(a cluster.Access) string {
 	return "set access and data_directory of the node in the configuration"
 }
 
-func oneObstacle(problem, hint string) []Obstacle { return []Obstacle{{problem, hint}} }
+func oneObstacle(problem, hint string) []report.Finding {
+	return []report.Finding{{Problem: problem, Hint: hint}}
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth/hba"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // A recovered node is useless unless pgherd and the applications can log in to it. Its server cannot be asked
@@ -32,7 +33,7 @@ type listenFacts struct {
 func (f listenFacts) isOwn(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(f.own, a) }
 
 // obstacles returns the reasons why connections to the node's address would be refused.
-func (f listenFacts) obstacles() (obstacles []Obstacle) {
+func (f listenFacts) obstacles() (obstacles []report.Finding) {
 	direct := slices.ContainsFunc(f.expected, f.isOwn) // Otherwise the address and the port may be translated.
 	serves := func(a netip.Addr) bool {
 		if !direct {
@@ -41,12 +42,12 @@ func (f listenFacts) obstacles() (obstacles []Obstacle) {
 		return slices.ContainsFunc(f.expected, func(e netip.Addr) bool { return e == a || a.IsUnspecified() && e.Is4() == a.Is4() })
 	}
 	if !slices.ContainsFunc(f.listens, serves) {
-		obstacles = append(obstacles, Obstacle{
+		obstacles = append(obstacles, report.Finding{
 			fmt.Sprintf("node %d would not listen on %s, where pgherd connects to it: its listen_addresses is '%s'", f.node.ID, f.node.Host, f.setting),
 			fmt.Sprintf("add %s to listen_addresses, or set it to '*', in %s", f.node.Host, f.file)})
 	}
 	if direct && f.port != strconv.Itoa(f.node.Port) {
-		obstacles = append(obstacles, Obstacle{
+		obstacles = append(obstacles, report.Finding{
 			fmt.Sprintf("node %d would listen on port %s, but pgherd connects to port %d", f.node.ID, f.port, f.node.Port),
 			fmt.Sprintf("set port = %d in %s, or correct the port in pgherd's configuration", f.node.Port, f.portFile)})
 	}
@@ -74,7 +75,7 @@ type loginFacts struct {
 }
 
 // obstacles returns the logins that the node would refuse.
-func (f loginFacts) obstacles() (obstacles []Obstacle) {
+func (f loginFacts) obstacles() (obstacles []report.Finding) {
 	if len(f.transports()) == 0 {
 		return oneObstacle(fmt.Sprintf("node %d has ssl = off, but pgherd connects with sslmode %s", f.node.ID, f.node.SSL.Mode),
 			"set ssl = on in the node's configuration, and give it a certificate")
@@ -137,7 +138,7 @@ func (f loginFacts) refusal(a account, source netip.Addr, hasPassword bool) (rea
 	return reason
 }
 
-func (f loginFacts) missingLine(who string, a account, source netip.Addr, reason string) Obstacle {
+func (f loginFacts) missingLine(who string, a account, source netip.Addr, reason string) report.Finding {
 	method := "scram-sha-256"
 	if a.User == f.monitor.User && !f.hasPassword {
 		method = "METHOD"
@@ -152,7 +153,7 @@ func (f loginFacts) missingLine(who string, a account, source netip.Addr, reason
 	if !f.node.UsesUnixSocket() {
 		line, from = fmt.Sprintf("host %s %s %s %s", quote(a.Database), quote(a.User), netip.PrefixFrom(source, source.BitLen()), method), source.String()
 	}
-	return Obstacle{
+	return report.Finding{
 		fmt.Sprintf("%s could not log in to node %d (user %s, database %s, from %s): %s %s", who, f.node.ID, a.User, a.Database, from, f.file, reason),
 		fmt.Sprintf("copy the primary's pg_hba.conf to the node, or add the line '%s' above any other that matches", line)}
 }

@@ -17,12 +17,13 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth/hba"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/sql"
 )
 
 // findReachObstacles returns the reasons why pgherd or the applications could not use the recovered node. The
 // error says what could not be verified, which is no reason to leave a node down.
-func (e *Engine) findReachObstacles(ctx context.Context, p *jobPlan) ([]Obstacle, error) {
+func (e *Engine) findReachObstacles(ctx context.Context, p *jobPlan) ([]report.Finding, error) {
 	accepts := acceptsConnections(ctx, p)
 	switch {
 	case accepts && !p.facts.Target.Running:
@@ -34,7 +35,7 @@ func (e *Engine) findReachObstacles(ctx context.Context, p *jobPlan) ([]Obstacle
 	if err != nil {
 		return nil, err
 	}
-	var obstacles []Obstacle
+	var obstacles []report.Finding
 	var listenErr error
 	if !accepts && !p.node.UsesUnixSocket() {
 		var f listenFacts

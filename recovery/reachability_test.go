@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth/hba"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 func addressList(list string) (all []netip.Addr) {
@@ -17,7 +18,7 @@ func addressList(list string) (all []netip.Addr) {
 	return all
 }
 
-func wantReachObstacle(t *testing.T, what string, obstacles []Obstacle, want string) {
+func wantReachObstacle(t *testing.T, what string, obstacles []report.Finding, want string) {
 	t.Helper()
 	if got := fmt.Sprint(obstacles); (want == "") != (len(obstacles) == 0) || !strings.Contains(got, want) {
 		t.Errorf("%s: got %s, want %q", what, got, want)

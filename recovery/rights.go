@@ -9,6 +9,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // queryRights finds the privileges that the monitor user lacks on the node to copy from.
@@ -25,7 +26,7 @@ func (e *Engine) queryRights(ctx context.Context, conn *pgx.Conn, n cluster.Node
 	return nil
 }
 
-func (e *Engine) rightsObstacles(n cluster.Node, missing privilege.Missing, purpose string) []Obstacle {
+func (e *Engine) rightsObstacles(n cluster.Node, missing privilege.Missing, purpose string) []report.Finding {
 	if len(missing) == 0 {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // scriptFacts are the facts that decide whether a recovery by scripts can start.
@@ -58,7 +59,7 @@ func (s *scriptRunner) checkAndCommit(ctx context.Context) error {
 }
 
 // scriptsObstacles returns the obstacles that are known without contacting a node.
-func (e *Engine) scriptsObstacles(f Facts) []Obstacle {
+func (e *Engine) scriptsObstacles(f Facts) []report.Finding {
 	if e.cfg.Scripts.FirstStage == "" {
 		return oneObstacle("recovery_1st_stage_command is not configured, so there are no scripts to recover the node with",
 			"set recovery.recovery_1st_stage_command, or recover the node without two_stage")
@@ -103,10 +104,10 @@ func (f *scriptFacts) queryPrimary(ctx context.Context, conn *pgx.Conn, node clu
 	return err
 }
 
-func (f scriptFacts) obstacles(s *scriptRunner) (obstacles []Obstacle) {
+func (f scriptFacts) obstacles(s *scriptRunner) (obstacles []report.Finding) {
 	add := func(bad bool, problem, hint string) {
 		if bad {
-			obstacles = append(obstacles, Obstacle{problem, hint})
+			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
 		}
 	}
 	p := s.primary.ID
@@ -115,7 +116,8 @@ func (f scriptFacts) obstacles(s *scriptRunner) (obstacles []Obstacle) {
 	add(f.scriptsRunning, fmt.Sprintf("recovery scripts for node %d are still running on node %d", s.node.ID, p), "wait for them to finish, or terminate "+
 		"them; pg_locks shows their backend as the holder of an advisory lock")
 	if !f.functions.Superuser {
-		return append(obstacles, Obstacle{fmt.Sprintf("user %s is not a superuser on node %d", s.Credentials.User, p), "set recovery.recovery_user and recovery_password"})
+		return append(obstacles, report.Finding{Problem: fmt.Sprintf("user %s is not a superuser on node %d", s.Credentials.User, p),
+			Hint: "set recovery.recovery_user and recovery_password"})
 	}
 	add(f.functions.Recovery == "" || f.functions.Start == "",
 		fmt.Sprintf("database %s of node %d has no function pgpool_recovery or pgpool_remote_start that a superuser owns", s.Credentials.Database, p),

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // nodesOnSameHost returns the other nodes that the configuration places on the host of n.
@@ -20,10 +21,10 @@ func nodesOnSameHost(s *cluster.Snapshot, n cluster.Node) (ids []cluster.NodeID)
 }
 
 // tablespaceObstacles returns the reasons why the given tablespace directories cannot be used.
-func tablespaceObstacles(f Facts, dirs []TablespaceDir) (obstacles []Obstacle) {
+func tablespaceObstacles(f Facts, dirs []TablespaceDir) (obstacles []report.Finding) {
 	add := func(bad bool, problem, hint string) {
 		if bad {
-			obstacles = append(obstacles, Obstacle{problem, hint})
+			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
 		}
 	}
 	seen := map[string]string{}
@@ -91,7 +92,7 @@ func orphanedTablespaces(t *Target, p Procedure) (paths []string) {
 }
 
 // spaceObstacles compares the required space with the free space on each file system.
-func spaceObstacles(f Facts) (obstacles []Obstacle) {
+func spaceObstacles(f Facts) (obstacles []report.Finding) {
 	t, rest := f.Target, f.OriginSource.Bytes
 	demand := map[string]int64{}
 	for _, p := range t.TablespaceDirs {
@@ -101,8 +102,9 @@ func spaceObstacles(f Facts) (obstacles []Obstacle) {
 	demand[t.Volume.device] += max(rest, 0)
 	check := func(v volume, path string, leftovers []string) {
 		if need := spaceNeeded(demand[v.device]); v.free < need {
-			obstacles = append(obstacles, Obstacle{
-				fmt.Sprintf("node %d has %s free next to %s, but the copy needs %s", f.Node.ID, formatSize(v.free), path, formatSize(need)), spaceHint(leftovers)})
+			obstacles = append(obstacles, report.Finding{
+				Problem: fmt.Sprintf("node %d has %s free next to %s, but the copy needs %s", f.Node.ID, formatSize(v.free), path, formatSize(need)),
+				Hint:    spaceHint(leftovers)})
 		}
 		delete(demand, v.device) // Each file system is reported only once.
 	}

@@ -12,19 +12,19 @@ import (
 // Explain returns the steps of a promotion and its obstacles, based on the last reports.
 func (s *State) Explain(node cluster.NodeID, mode Mode, now time.Time) report.Plan {
 	if s.config.ByOthers() {
-		return report.Plan{Obstacles: []report.Obstacle{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
+		return report.Plan{Obstacles: []report.Finding{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
 	}
 	st := &stepper{State: s.clone(), now: now}
 	if node == st.activePrimary() {
-		return report.Plan{Obstacles: []report.Obstacle{{Problem: fmt.Sprintf("node %d is already the primary", node),
+		return report.Plan{Obstacles: []report.Finding{{Problem: fmt.Sprintf("node %d is already the primary", node),
 			Hint: "SHOW POOL_NODES lists the standbys that can be promoted."}}, Outlook: &report.FailoverOutlook{Obstacle: st.failoverObstacle()}}
 	}
 	x := report.Plan{Steps: st.planSteps(node, mode)}
 	if s.op != nil || s.preflight != nil {
-		x.Obstacles = append(x.Obstacles, report.Obstacle{Problem: s.busyError().message, Hint: s.busyError().hint, Transient: s.upgrade == nil})
+		x.Obstacles = append(x.Obstacles, report.Finding{Problem: s.busyError().message, Hint: s.busyError().hint, Transient: s.upgrade == nil})
 	}
 	for _, o := range st.obstacles(&preflight{Node: node, Mode: mode}) {
-		x.Obstacles = append(x.Obstacles, report.Obstacle{Problem: o.problem, Hint: o.hint, Transient: o.kind != permanent})
+		x.Obstacles = append(x.Obstacles, report.Finding{Problem: o.problem, Hint: o.hint, Transient: o.kind != permanent})
 	}
 	return x
 }

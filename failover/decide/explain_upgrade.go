@@ -14,7 +14,7 @@ import (
 // reports.
 func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
 	if s.config.ByOthers() {
-		return report.Plan{Obstacles: []report.Obstacle{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
+		return report.Plan{Obstacles: []report.Finding{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
 	}
 	st := &stepper{State: s.clone(), now: now}
 	if x.Obstacles = st.upgradeObstacles(); s.activePrimary() == cluster.NoNode {
@@ -50,7 +50,7 @@ func (s *stepper) upgradeWarnings(p *nodeView) (warnings []string) {
 }
 
 // RefuseUpgrade combines the obstacles to START UPGRADE into one error.
-func RefuseUpgrade(list []report.Obstacle) *RefusedError {
+func RefuseUpgrade(list []report.Finding) *RefusedError {
 	var problems, hints []string
 	for _, o := range list {
 		problems, hints = append(problems, o.Problem), append(hints, o.Hint)
@@ -59,9 +59,9 @@ func RefuseUpgrade(list []report.Obstacle) *RefusedError {
 }
 
 // upgradeObstacles returns the reasons to refuse START UPGRADE.
-func (s *stepper) upgradeObstacles() (list []report.Obstacle) {
+func (s *stepper) upgradeObstacles() (list []report.Finding) {
 	add := func(hint, problem string, args ...any) {
-		list = append(list, report.Obstacle{Problem: fmt.Sprintf(problem, args...), Hint: hint})
+		list = append(list, report.Finding{Problem: fmt.Sprintf(problem, args...), Hint: hint})
 	}
 	switch {
 	case s.upgrade != nil:

@@ -20,8 +20,8 @@ type RestartFacts struct {
 	Pending []string // Pending lists the parameters that a restart would change.
 	// Update is the installed release if it is newer than the running one, and otherwise "".
 	Update        string
-	Running, Next Limits          // Running and Next are the limits before and after a restart.
-	Obstacle      report.Obstacle // Obstacle is why the facts are unknown, or why the server would not start again.
+	Running, Next Limits         // Running and Next are the limits before and after a restart.
+	Obstacle      report.Finding // Obstacle is why the facts are unknown, or why the server would not start again.
 }
 
 // RestartPlan is the plan of RESTART CLUSTER, for the user and for the engine.
@@ -70,7 +70,7 @@ type restartPlanner struct {
 }
 
 func (p *restartPlanner) refuse(transient bool, hint, problem string, args ...any) {
-	p.plan.Obstacles = append(p.plan.Obstacles, report.Obstacle{Problem: fmt.Sprintf(problem, args...), Hint: hint, Transient: transient})
+	p.plan.Obstacles = append(p.plan.Obstacles, report.Finding{Problem: fmt.Sprintf(problem, args...), Hint: hint, Transient: transient})
 }
 
 func (p *restartPlanner) restarts(id cluster.NodeID) bool {

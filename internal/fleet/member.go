@@ -63,6 +63,32 @@ type Deps struct {
 	Log           hclog.Logger
 }
 
+// findings is a list of findings in the form in which members exchange it.
+type findings []report.Finding
+
+type sentFinding struct {
+	Problem string `json:"Text"`
+	Hint    string `json:"Hint"`
+}
+
+func (all findings) MarshalJSON() ([]byte, error) {
+	var sent []sentFinding
+	for _, f := range all {
+		sent = append(sent, sentFinding{f.Problem, f.Hint})
+	}
+	return json.Marshal(sent)
+}
+
+func (all *findings) UnmarshalJSON(data []byte) error {
+	var sent []sentFinding
+	err := json.Unmarshal(data, &sent)
+	*all = nil
+	for _, f := range sent {
+		*all = append(*all, report.Finding{Problem: f.Problem, Hint: f.Hint})
+	}
+	return err
+}
+
 // Info is what a member reports about itself.
 type Info struct {
 	Host       string    `json:"Host"` // Host and Port are the address for clients.
@@ -75,9 +101,9 @@ type Info struct {
 	Refused    string    `json:"Refused"`           // Refused says why the leader has not applied the node list in the members' files.
 	WALFailure string    `json:"Trouble,omitempty"` // WALFailure says why the member's WAL store is not storing WAL.
 
-	Settings *Settings        `json:"Settings,omitempty"` // Settings are those of its file. Older versions do not send them.
-	Problems []report.Problem `json:"Problems,omitempty"` // Problems are what its self-checks have found.
-	WAL      WALInfo          `json:"WAL,omitzero"`
+	Settings *Settings `json:"Settings,omitempty"` // Settings are those of its file. Older versions do not send them.
+	Problems findings  `json:"Problems,omitempty"` // Problems are what its self-checks have found.
+	WAL      WALInfo   `json:"WAL,omitzero"`
 
 	// Keys are the values of keys that should be the same in all files, although safety does not depend on that.
 	Keys map[string]string `json:"Keys,omitempty"`

@@ -101,14 +101,14 @@ func (r *leadership) awaitLaterRecord(ctx context.Context) {
 }
 
 // stateFileProblem describes a change of primary in this member's state file that the fleet has not adopted.
-func (m *Member) stateFileProblem() (p report.Problem, found bool) {
+func (m *Member) stateFileProblem() (p report.Finding, found bool) {
 	file := m.recordAhead()
 	if _, current := m.Rules(); file == nil || !current {
 		return p, false
 	}
 	fleet := m.Load()
-	return report.Problem{
-		Text: fmt.Sprintf("its pgherd.state has epoch %d with node %d as the primary, but the fleet has continued in epoch %d with node %d",
+	return report.Finding{
+		Problem: fmt.Sprintf("its pgherd.state has epoch %d with node %d as the primary, but the fleet has continued in epoch %d with node %d",
 			file.Epoch, file.Primary, fleet.Epoch, fleet.Primary),
 		Hint: fmt.Sprintf("node %d may have commits that the fleet's primary lacks; save them, then stop the member and remove its pgherd.state", file.Primary),
 	}, file.Primary != fleet.Primary

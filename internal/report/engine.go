@@ -28,11 +28,11 @@ const (
 
 // Plan describes the steps of a promotion or recovery, and the obstacles to it.
 type Plan struct {
-	Diagnosis string     `json:"Diagnosis"` // Diagnosis explains why these steps were chosen. It may be "".
-	Loss      string     `json:"Loss"`      // Loss describes the data that a recovery would discard. It is "" if there is none.
-	Steps     []string   `json:"Steps"`
-	Obstacles []Obstacle `json:"Obstacles"`
-	Warnings  []string   `json:"Warnings,omitempty"` // Warnings lists consequences that do not prevent the operation.
+	Diagnosis string    `json:"Diagnosis"` // Diagnosis explains why these steps were chosen. It may be "".
+	Loss      string    `json:"Loss"`      // Loss describes the data that a recovery would discard. It is "" if there is none.
+	Steps     []string  `json:"Steps"`
+	Obstacles []Finding `json:"Obstacles"`
+	Warnings  []string  `json:"Warnings,omitempty"` // Warnings lists consequences that do not prevent the operation.
 	// Outlook is set only in the plan for the node that is already the primary.
 	Outlook *FailoverOutlook `json:"Outlook,omitempty"`
 }
@@ -42,37 +42,29 @@ type Plan struct {
 type FailoverOutlook struct {
 	// Obstacle is the reason why no standby would be promoted. It is zero if one would. It disregards
 	// PAUSE FAILOVER, failover.auto and the primary's flag.
-	Obstacle Obstacle  `json:"Obstacle"`
-	Concerns []Concern `json:"Concerns"` // Concerns has the results of the latest examination of the nodes.
+	Obstacle Finding   `json:"Obstacle"`
+	Concerns []Finding `json:"Concerns"` // Concerns has the results of the latest examination of the nodes.
 }
 
-// Obstacle is a reason to refuse a promotion or recovery.
-type Obstacle struct {
-	Problem   string `json:"Problem"`
-	Hint      string `json:"Hint"`
-	Transient bool   `json:"Passing"` // Transient means that the obstacle may clear by itself. A promotion waits briefly for that.
-}
+// Finding is a problem and what to do about it: an obstacle to a promotion or a recovery, or a fault of a
+// node or a pgherd process that would otherwise show only during one.
+type Finding struct {
+	Problem string `json:"Problem"`
+	Hint    string `json:"Hint"`
+	// Transient means that an obstacle may clear by itself. A promotion waits briefly for that.
+	Transient bool `json:"Passing"`
 
-// Concern is a problem with a node that would otherwise show only during a failover or recovery.
-type Concern struct {
-	Node    cluster.NodeID `json:"Node"`
-	Problem string         `json:"Problem"`
-	Hint    string         `json:"Hint"`
+	// Node is the node that has the problem. Only the examination of the nodes sets it, and the fields below.
+	Node cluster.NodeID `json:"Node"`
 	// Unchecked is set if Problem says why a check could not finish. Node is cluster.NoNode if that is so
 	// for all nodes.
 	Unchecked bool `json:"Unchecked,omitempty"`
-	Minor     bool `json:"Minor,omitempty"` // Minor is set if the concern does not make the cluster degraded.
+	Minor     bool `json:"Minor,omitempty"` // Minor is set if the finding does not make the cluster degraded.
 }
 
 // NotExamined returns the result of an examination that did not take place.
-func NotExamined(reason string, minor bool) []Concern {
-	return []Concern{{Node: cluster.NoNode, Problem: "the nodes' settings, slots and logins were not checked: " + reason, Unchecked: true, Minor: minor}}
-}
-
-// Problem is a problem with a pgherd process that would otherwise show only during a failover.
-type Problem struct {
-	Text string `json:"Text"`
-	Hint string `json:"Hint"`
+func NotExamined(reason string, minor bool) []Finding {
+	return []Finding{{Node: cluster.NoNode, Problem: "the nodes' settings, slots and logins were not checked: " + reason, Unchecked: true, Minor: minor}}
 }
 
 // Change is a change of primary, either in progress or completed.

@@ -56,7 +56,7 @@ const Executing = "active"
 // Outcomes is the judgment of what happens to a cluster's clients.
 type Outcomes struct {
 	Incidents []Incident
-	Refusals  []Concern // Refusals lists the standbys that refuse the logins of applications.
+	Refusals  []Finding // Refusals lists the standbys that refuse the logins of applications.
 }
 
 // Incident is a problem that clients experience at present.

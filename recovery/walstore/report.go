@@ -89,7 +89,7 @@ const (
 
 // CheckNodeLogins reports the nodes that could not log in at wal.listen, where a failover may send them for WAL.
 // Every node counts, because the primary may be a standby later.
-func CheckNodeLogins(ctx context.Context, access walsender.Access, nodes []cluster.Node) (found []report.Problem) {
+func CheckNodeLogins(ctx context.Context, access walsender.Access, nodes []cluster.Node) (found []report.Finding) {
 	ctx, cancel := context.WithTimeout(ctx, loginCheckTimeout)
 	defer cancel()
 	for _, n := range nodes {
@@ -104,8 +104,8 @@ func CheckNodeLogins(ctx context.Context, access walsender.Access, nodes []clust
 			}
 		}
 		if refused != nil && ctx.Err() == nil {
-			found = append(found, report.Problem{
-				Text: fmt.Sprintf("node %d could not log in at wal.listen to fetch WAL in a failover: %v", n.ID, refused),
+			found = append(found, report.Finding{
+				Problem: fmt.Sprintf("node %d could not log in at wal.listen to fetch WAL in a failover: %v", n.ID, refused),
 				Hint: fmt.Sprintf("allow user %q to log in from that node with a password; with auth.hba_file, add a line for "+
 					"the database replication", access.Monitor)})
 		}
@@ -115,7 +115,7 @@ func CheckNodeLogins(ctx context.Context, access walsender.Access, nodes []clust
 
 // CheckLogins runs CheckNodeLogins for the current nodes. It returns the result together with the known
 // problems of the store's slots.
-func (s *Service) CheckLogins(ctx context.Context) []report.Problem {
+func (s *Service) CheckLogins(ctx context.Context) []report.Finding {
 	if s == nil {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (s *Service) CheckLogins(ctx context.Context) []report.Problem {
 	for _, n := range s.topology.Current().ConfiguredNodes() {
 		nodes = append(nodes, n.Node)
 	}
-	var found []report.Problem
+	var found []report.Finding
 	if s.cfg.Listen != "" && len(nodes) > 1 {
 		found = CheckNodeLogins(ctx, s.access, nodes)
 	}
@@ -134,12 +134,12 @@ func (s *Service) CheckLogins(ctx context.Context) []report.Problem {
 }
 
 // setProblems replaces one of the service's lists of problems, and logs those that are new.
-func (s *Service) setProblems(list *[]report.Problem, found []report.Problem) {
+func (s *Service) setProblems(list *[]report.Finding, found []report.Finding) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range found {
 		if !slices.Contains(*list, p) {
-			s.log.Warn(p.Text, "hint", p.Hint)
+			s.log.Warn(p.Problem, "hint", p.Hint)
 		}
 	}
 	*list = found

@@ -43,8 +43,8 @@ type Service struct {
 	receiving     chan struct{}
 	stopReceiving context.CancelFunc // stopReceiving stops the receiver, after which receiving is closed.
 	failure       string             // failure says why no WAL is being stored, or is "" if the store works.
-	loginProblems []report.Problem   // loginProblems is what CheckLogins has found last.
-	slotProblems  []report.Problem   // slotProblems is what cleanSlots has found last.
+	loginProblems []report.Finding   // loginProblems is what CheckLogins has found last.
+	slotProblems  []report.Finding   // slotProblems is what cleanSlots has found last.
 }
 
 // source identifies the primary in one cluster snapshot.

@@ -100,7 +100,7 @@ func (s *Service) watchSlots(ctx context.Context) {
 // cleanSlots drops and reports the unused slots on nodes. It returns true if it has found none.
 func (s *Service) cleanSlots(ctx context.Context, names slotNames, nodes []cluster.NodeState, primary cluster.NodeID) (clean bool) {
 	clean = true
-	var found []report.Problem
+	var found []report.Finding
 	for _, n := range nodes {
 		ctx, cancel := context.WithTimeout(ctx, slotTimeout)
 		var unknown []string
@@ -116,9 +116,9 @@ func (s *Service) cleanSlots(ctx context.Context, names slotNames, nodes []clust
 			s.log.Info("dropped replication slots that the WAL store no longer uses", "node", n.ID, "slots", changes.Drop)
 		}
 		for _, name := range unknown {
-			found = append(found, report.Problem{
-				Text: fmt.Sprintf("no WAL store uses the replication slot %s on node %d, which retains WAL", name, n.ID),
-				Hint: fmt.Sprintf("unless another program needs it, run SELECT pg_drop_replication_slot('%s') on that node", name)})
+			found = append(found, report.Finding{
+				Problem: fmt.Sprintf("no WAL store uses the replication slot %s on node %d, which retains WAL", name, n.ID),
+				Hint:    fmt.Sprintf("unless another program needs it, run SELECT pg_drop_replication_slot('%s') on that node", name)})
 		}
 		clean = clean && err == nil && len(unknown)+len(changes.Busy) == 0
 	}

@@ -117,15 +117,12 @@ func recoveryOptionsOf(options admin.RecoverOptions) recovery.Options {
 
 func (r recoveryCommands) ExplainRecover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions) (report.Plan, error) {
 	x, err := r.Engine.Explain(ctx, node, recoveryOptionsOf(options))
-	plan := report.Plan{Diagnosis: x.Reason, Loss: x.Loss}
+	plan := report.Plan{Diagnosis: x.Reason, Loss: x.Loss, Obstacles: x.Obstacles}
 	if x.Procedure != recovery.Undecided {
 		plan.Diagnosis = x.Procedure.String() + ": " + x.Reason
 	}
 	for _, s := range x.Steps {
 		plan.Steps = append(plan.Steps, s.Description())
-	}
-	for _, o := range x.Obstacles {
-		plan.Obstacles = append(plan.Obstacles, report.Obstacle{Problem: o.Problem, Hint: o.Hint})
 	}
 	return plan, err
 }

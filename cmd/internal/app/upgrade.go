@@ -26,7 +26,7 @@ func (u upgradeCommands) ExplainUpgrade(ctx context.Context) (report.Plan, error
 		return plan, err
 	}
 	if names := u.fleet.MembersWithoutUpgrades(); len(names) > 0 {
-		plan.Obstacles = append(plan.Obstacles, report.Obstacle{Problem: "these members are not known to run a pgherd that supports upgrades: " + strings.Join(names, ", "),
+		plan.Obstacles = append(plan.Obstacles, report.Finding{Problem: "these members are not known to run a pgherd that supports upgrades: " + strings.Join(names, ", "),
 			Hint: "Start them with this version of pgherd, or remove them with REMOVE MEMBER."})
 	}
 	if limit := u.Config().Pool.QueryWaitTimeout; limit > 0 {

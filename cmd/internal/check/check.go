@@ -73,17 +73,17 @@ func printCertificateWarnings(prefix string, c authfiles.Certificates, cfg *conf
 // checkWALPortAndVirtualIP prints a warning for each node that could not log in at wal.listen, and one
 // if this host could not hold the virtual IP.
 func checkWALPortAndVirtualIP(ctx context.Context, cfg *config.Config, authenticator *auth.Authenticator, out io.Writer) {
-	var found []report.Problem
+	var found []report.Finding
 	if cfg.WAL.Listen != "" && len(cfg.Nodes) > 1 {
 		found = walstore.CheckNodeLogins(ctx, wiring.StreamAccess(cfg, authenticator, nil), wiring.Nodes(cfg))
 	}
 	if address := wiring.VirtualIP(cfg.Fleet); address != nil {
 		if err := address.Check(); err != nil {
 			p := wiring.VirtualIPProblem(err.Error())
-			found = append(found, report.Problem{Text: "with the privileges of this command, " + p.Text, Hint: p.Hint})
+			found = append(found, report.Finding{Problem: "with the privileges of this command, " + p.Problem, Hint: p.Hint})
 		}
 	}
 	for _, p := range found {
-		fmt.Fprintf(out, "warning: %s; %s\n", p.Text, p.Hint)
+		fmt.Fprintf(out, "warning: %s; %s\n", p.Problem, p.Hint)
 	}
 }

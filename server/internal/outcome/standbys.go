@@ -133,7 +133,7 @@ func (j *Judge) NoteTest(t Test) {
 }
 
 // standbyRefusals returns a concern for each standby that refuses accounts, or else has not answered a test.
-func (j *Judge) standbyRefusals() (all []report.Concern) {
+func (j *Judge) standbyRefusals() (all []report.Finding) {
 	refused, unanswered := map[cluster.NodeID][]Pool{}, map[cluster.NodeID][]Pool{}
 	for p, l := range j.logins {
 		if l.refusal != nil {
@@ -146,11 +146,11 @@ func (j *Judge) standbyRefusals() (all []report.Concern) {
 		node := j.snap.Nodes[i].ID
 		if pools := refused[node]; pools != nil {
 			who, l := j.firstOf(pools)
-			all = append(all, report.Concern{Node: node, Hint: hintFor(l.refusal, Foreign, node.Label()),
+			all = append(all, report.Finding{Node: node, Hint: hintFor(l.refusal, Foreign, node.Label()),
 				Problem: fmt.Sprintf("the node refuses %s, whose clients could not work if it became the primary: %s", who, quote(l.refusal))})
 		} else if pools := unanswered[node]; pools != nil {
 			who, l := j.firstOf(pools)
-			all = append(all, report.Concern{Node: node, Hint: hintFor(l.failure, Foreign, node.Label()), Unchecked: true, Minor: l.unanswered == 1,
+			all = append(all, report.Finding{Node: node, Hint: hintFor(l.failure, Foreign, node.Label()), Unchecked: true, Minor: l.unanswered == 1,
 				Problem: fmt.Sprintf("could not test whether the node accepts %s: %s", who, quote(l.failure))})
 		}
 	}

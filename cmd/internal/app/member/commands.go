@@ -26,7 +26,7 @@ func (c fleetConsole) Members() (all []admin.Member) {
 	for _, s := range statuses {
 		problems := slices.Clone(s.Problems)
 		if differences := c.m.settingsDifferences(s); differences != "" {
-			problems = append(problems, report.Problem{Text: differences, Hint: settingsHint})
+			problems = append(problems, report.Finding{Problem: differences, Hint: settingsHint})
 		}
 		if s.AddressError != "" {
 			problems = append(problems, wiring.VirtualIPProblem(s.AddressError))

@@ -34,7 +34,7 @@ type leaderCommand struct {
 type leaderResult struct {
 	Plan         report.Plan         `json:"Plan,omitzero"`
 	Changes      []report.Change     `json:"Changes,omitempty"`
-	Concerns     []report.Concern    `json:"Concerns,omitempty"`
+	Concerns     []report.Finding    `json:"Concerns,omitempty"`
 	Jobs         []admin.RecoveryJob `json:"Jobs,omitempty"`
 	RulesVersion uint64              `json:"RulesVersion,omitempty"`
 }
@@ -211,7 +211,7 @@ func (c leaderProxy) ResumeFailover(ctx context.Context) error {
 	return c.execute(ctx, leaderCommand{Action: resumeFailover}, nil)
 }
 
-func (c leaderProxy) Examine(ctx context.Context) []report.Concern {
+func (c leaderProxy) Examine(ctx context.Context) []report.Finding {
 	x, err := c.call(ctx, leaderCommand{Action: examine}, nil)
 	if err != nil {
 		return report.NotExamined("could not ask the fleet's leader: "+err.Error(), false)

@@ -29,7 +29,7 @@ func comparedKeys(cfg *config.Config) *map[string]string {
 
 // differencesFromLeader returns a problem for each compared key in which a member's file differs from
 // the leader's.
-func differencesFromLeader(s fleet.Status, all []fleet.Status) (found []report.Problem) {
+func differencesFromLeader(s fleet.Status, all []fleet.Status) (found []report.Finding) {
 	i := slices.IndexFunc(all, func(other fleet.Status) bool { return other.Role == "leader" })
 	if i < 0 {
 		return nil
@@ -37,7 +37,7 @@ func differencesFromLeader(s fleet.Status, all []fleet.Status) (found []report.P
 	leader := all[i].Keys
 	for _, key := range slices.Sorted(maps.Keys(leader)) {
 		if own, known := s.Keys[key]; known && own != leader[key] {
-			found = append(found, report.Problem{Text: fmt.Sprintf("%s is %q in its file and %q in the leader's", key, own, leader[key]),
+			found = append(found, report.Finding{Problem: fmt.Sprintf("%s is %q in its file and %q in the leader's", key, own, leader[key]),
 				Hint: "use the same value in all files, because the fleet uses the value of whichever member is the leader"})
 		}
 	}

@@ -53,7 +53,7 @@ func VirtualIP(f config.Fleet) fleet.Address {
 }
 
 // VirtualIPProblem describes why the virtual IP could not be held.
-func VirtualIPProblem(cause string) report.Problem {
-	return report.Problem{Text: "could not hold the virtual IP: " + cause, Hint: "grant pgherd the required capabilities, " +
+func VirtualIPProblem(cause string) report.Finding {
+	return report.Finding{Problem: "could not hold the virtual IP: " + cause, Hint: "grant pgherd the required capabilities, " +
 		"or correct fleet.virtual_ip and fleet.interface"}
 }
