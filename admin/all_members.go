@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // MemberCommand is a command that each member of a fleet executes locally, because of ON ALL MEMBERS.
@@ -21,11 +23,11 @@ type MemberCommand struct {
 // ExecuteMemberCommand executes a command that a member of the fleet, possibly this one, has sent.
 func (c *Console) ExecuteMemberCommand(ctx context.Context, e MemberCommand, progress func(string)) error {
 	if c = c.Cluster(cmp.Or(e.Cluster, config.DefaultCluster)); c == nil {
-		return newError(codeInvalidParameter, "cluster %q does not exist", e.Cluster)
+		return wire.NewError(sqlstate.InvalidParameterValue, "cluster %q does not exist", e.Cluster)
 	}
 	statements, err := scan(e.Text)
 	if err != nil || len(statements) != 1 {
-		return errors.Join(err, newError(codeSyntax, "expected exactly one command: %s", e.Text))
+		return errors.Join(err, wire.NewError(sqlstate.SyntaxError, "expected exactly one command: %s", e.Text))
 	}
 	a := &args{tokens: statements[0], skipDatabaseCheck: e.SkipDatabaseCheck}
 	command, err := c.table.find(a)
@@ -104,7 +106,7 @@ func (t broadcast) run(ctx context.Context) error {
 		names = append(names, m.Name)
 	}
 	done, failed := t.send(ctx, names, MemberCommand{Text: t.text})
-	if unknown := failed.membersWithCode(codeUndefinedDatabase); len(unknown) > 0 && len(done) > 0 {
+	if unknown := failed.membersWithCode(sqlstate.InvalidCatalogName); len(unknown) > 0 && len(done) > 0 {
 		more, retryFailed := t.send(ctx, unknown, MemberCommand{Text: t.text, SkipDatabaseCheck: true})
 		done = append(done, more...)
 		failed = append(slices.DeleteFunc(failed, func(s memberError) bool { return slices.Contains(unknown, s.member) }), retryFailed...)
@@ -168,7 +170,7 @@ func (s memberErrors) combine(done []string) error {
 		messages[i] = "on " + joinList(membersByMessage[m], "and") + ": " + m
 	}
 	first := asSQLError(s[0].err)
-	e := newError(first.Code, "%s", strings.Join(messages, "; ")).WithHint(first.Hint)
+	e := wire.NewError(first.Code, "%s", strings.Join(messages, "; ")).WithHint(first.Hint)
 	if len(done) > 0 {
 		e.Detail = "The command succeeded on " + joinList(done, "and") + "."
 	}

@@ -4,6 +4,9 @@ import (
 	"strconv"
 
 	"github.com/jackc/pgproto3/v2"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // sendCopy sends the rows of COPY ... TO STDOUT (protocol, section 55.2.6).
@@ -22,7 +25,7 @@ func (s *session) sendCopy(p *portal) error {
 		}
 		if s.interrupted() {
 			p.rows = nil
-			return newError(codeCanceled, "%s", errCancelRequest)
+			return wire.NewError(sqlstate.QueryCanceled, "%s", errCancelRequest)
 		}
 	}
 	s.out.add(&pgproto3.CopyDone{})

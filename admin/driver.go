@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // showSettingCommands returns a hidden SHOW command for each of the sessionSettings, and for the forms
@@ -112,7 +114,7 @@ func (s *session) deallocate() command {
 			}
 			name := a.next().identifier()
 			return func(context.Context, func(string)) ([][]any, error) {
-				_, err := findObject(s.statements, name, "prepared statement", codeUnknownStatement)
+				_, err := findObject(s.statements, name, "prepared statement", sqlstate.InvalidStatementName)
 				delete(s.statements, name)
 				return nil, err
 			}, a.end()

@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pgproto3/v2"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // commandResult is the result of a runFunc.
@@ -53,7 +55,7 @@ func (s *session) recordEvent(stmt *statement, suffix string) {
 }
 
 func permissionDenied(c *command, user string) error {
-	return newError(codeInsufficientPrivilege, "permission denied for %s", c.name()).
+	return wire.NewError(sqlstate.InsufficientPrivilege, "permission denied for %s", c.name()).
 		WithHintf("%s; %q is not one of them", map[privilege]string{
 			privilegeAdmin: "only users in console.admin_users may run this command",
 			privilegeStats: "only users in console.stats_users or console.admin_users may read this view",
@@ -106,7 +108,7 @@ func (s *session) classifyError(ctx context.Context, err error) error {
 // sendNotices sends the texts as notices and flushes them.
 func (s *session) sendNotices(texts []string) error {
 	for _, text := range texts {
-		notice := errorResponse("NOTICE", newError("00000", "%s", text))
+		notice := errorResponse("NOTICE", wire.NewError(sqlstate.SuccessfulCompletion, "%s", text))
 		s.out.add((*pgproto3.NoticeResponse)(notice))
 	}
 	return s.out.flush()

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Gates is the console's interface for pausing, refusing and disconnecting clients. The database ""
@@ -82,7 +84,7 @@ func findDatabase(ctx context.Context, d Deps, name token) (string, error) {
 			return k, nil
 		}
 	}
-	e := newError(codeUndefinedDatabase, "database %q is neither configured nor in use", wanted)
+	e := wire.NewError(sqlstate.InvalidCatalogName, "database %q is neither configured nor in use", wanted)
 	e.Position = name.position
 	if more := len(known) - maxDatabasesInHint; more > 0 {
 		e.Hint = fmt.Sprintf("known databases: %s, and %d more; SHOW DATABASES lists them all", strings.Join(known[:maxDatabasesInHint], ", "), more)
@@ -114,7 +116,7 @@ func describeDatabase(database string) string {
 func awaitReleased(ctx context.Context, g Gates, database string) error {
 	err := g.AwaitReleased(ctx, database)
 	if err != nil && ctx.Err() == nil {
-		return newError(codeWrongState, "%s: clients still hold server connections, and %v", describeDatabase(database), err)
+		return wire.NewError(sqlstate.NotInPrerequisiteState, "%s: clients still hold server connections, and %v", describeDatabase(database), err)
 	}
 	return err
 }
@@ -125,7 +127,7 @@ func noChangeError(database, state string) error {
 	if database == "" {
 		verb = "are"
 	}
-	return newError(codeWrongState, "%s %s %s", describeDatabase(database), verb, state).WithHint(hintGates)
+	return wire.NewError(sqlstate.NotInPrerequisiteState, "%s %s %s", describeDatabase(database), verb, state).WithHint(hintGates)
 }
 
 // hintGates explains how to see and undo PAUSE, SUSPEND and DISABLE.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -71,7 +73,7 @@ func statementCommand(d guardDeps, verb, usage, help string, parseRest func(a *a
 		tag:   verb + " STATEMENT",
 		parse: func(a *args) (runFunc, error) {
 			if d.guards == nil {
-				return nil, newError(codeNotSupported, "this console has no rules for statements")
+				return nil, wire.NewError(sqlstate.FeatureNotSupported, "this console has no rules for statements")
 			}
 			id, err := a.statementID()
 			if err != nil {
@@ -144,7 +146,7 @@ func (d guardDeps) addRule(ctx context.Context, rule report.Rule, lifetime time.
 		return err
 	}
 	if f := sqlparse.New(1).Parse([]byte(rule.Text)); rule.Text != "" && f.ID() == rule.ID && len(f.RuleIDs()) == 0 {
-		return newError(codeNotSupported, "cannot block or limit %q, because sessions must be able to begin and end transactions", rule.Text)
+		return wire.NewError(sqlstate.FeatureNotSupported, "cannot block or limit %q, because sessions must be able to begin and end transactions", rule.Text)
 	}
 	if rule.Created = time.Now().Round(0); lifetime > 0 {
 		rule.Expires = rule.Created.Add(lifetime)

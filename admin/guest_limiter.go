@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // guestQueryTimeout limits a query of a user who is neither an administrator nor a stats user.
@@ -20,7 +23,7 @@ func newGuestLimiter() guestLimiter { return make(guestLimiter, 1) }
 // guestQueryTimeout.
 func (n guestLimiter) limit(run runFunc) runFunc {
 	return func(ctx context.Context, progress func(string)) ([][]any, error) {
-		timeoutErr := newError(codeCanceled, "canceling statement: queries of unprivileged users are limited to %v", guestQueryTimeout).
+		timeoutErr := wire.NewError(sqlstate.QueryCanceled, "canceling statement: queries of unprivileged users are limited to %v", guestQueryTimeout).
 			WithHint("users in console.stats_users or console.admin_users do not have this limit")
 		ctx, cancel := context.WithTimeoutCause(ctx, guestQueryTimeout, timeoutErr)
 		defer cancel()

@@ -13,6 +13,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // testEvents returns an event list with one event.
@@ -77,12 +79,12 @@ func (*fakeFleet) AddMember(_ context.Context, name, address string, progress fu
 }
 
 func (*fakeFleet) RemoveMember(_ context.Context, name string, _ func(string)) error {
-	return newError(codeUndefinedObject, "the fleet has no member %q", name)
+	return wire.NewError(sqlstate.UndefinedObject, "the fleet has no member %q", name)
 }
 
 func (c *fakeFleet) Send(ctx context.Context, member string, e MemberCommand, progress func(string)) error {
 	if member == "b" {
-		return newError("08006", "the member does not answer").WithHint("start it")
+		return wire.NewError("08006", "the member does not answer").WithHint("start it")
 	}
 	return c.console.ExecuteMemberCommand(ctx, e, progress)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgproto3/v2"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -101,7 +102,7 @@ func rejectTooLarge(r io.Reader, size int64) error {
 	if _, err := io.CopyN(io.Discard, r, size); err != nil {
 		return err
 	}
-	return newError(codeLimitExceeded, "a message of %d bytes is too large: the console accepts at most %d bytes", size, maxMessage)
+	return wire.NewError(sqlstate.ProgramLimitExceeded, "a message of %d bytes is too large: the console accepts at most %d bytes", size, maxMessage)
 }
 
 // newMessage returns an empty message of the given type, or nil if the type is invalid after

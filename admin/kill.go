@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // kill returns PgBouncer's KILL command. Clients are disconnected immediately, and new clients wait
@@ -57,7 +60,7 @@ func (d Deps) killClient(ctx context.Context, number token) error {
 	if found || err != nil {
 		return err
 	}
-	e := newError(codeUndefinedObject, "client %s does not exist", number.text).WithHint("SHOW CLIENTS lists the ids")
+	e := wire.NewError(sqlstate.UndefinedObject, "client %s does not exist", number.text).WithHint("SHOW CLIENTS lists the ids")
 	e.Position = number.position
 	return e
 }

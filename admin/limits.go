@@ -3,6 +3,9 @@ package admin
 import (
 	"net"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 const (
@@ -71,5 +74,5 @@ func (s *session) portalDeadline() <-chan time.Time {
 }
 
 func errIdlePortal() error {
-	return newError("25P03", "terminating connection because a portal was left unread for %v", portalTimeout)
+	return wire.NewError(sqlstate.IdleInTransactionTimeout, "terminating connection because a portal was left unread for %v", portalTimeout)
 }

@@ -1,6 +1,11 @@
 package admin
 
-import "context"
+import (
+	"context"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+)
 
 // logRotate returns the command that reopens the log file after it has been renamed. It fails if pgherd
 // logs to stderr, which its reader (systemd, a container runtime, a shell) must rotate.
@@ -12,10 +17,10 @@ func logRotate(p Process) command {
 		parse: noArgs(func(_ context.Context, progress func(string)) ([][]any, error) {
 			file, err := p.RotateLog()
 			if err != nil {
-				return nil, newError(codeSystem, "%s", err.Error()).WithHint("logging continues in the file that was already open")
+				return nil, wire.NewError(sqlstate.SystemError, "%s", err.Error()).WithHint("logging continues in the file that was already open")
 			}
 			if file == "" {
-				return nil, newError(codeWrongState, "pgherd logs to stderr and has no file to rotate").
+				return nil, wire.NewError(sqlstate.NotInPrerequisiteState, "pgherd logs to stderr and has no file to rotate").
 					WithHint("rotate the log in the program that captures stderr (systemd, a container runtime), or set " +
 						"log.file and restart pgherd")
 			}

@@ -1,6 +1,11 @@
 package admin
 
-import "context"
+import (
+	"context"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+)
 
 func addMember(d Deps) command {
 	return command{
@@ -57,7 +62,7 @@ func memberName(a *args) (string, error) {
 func requireFleet(d Deps, run func(ctx context.Context, progress func(string)) error) runFunc {
 	return func(ctx context.Context, progress func(string)) ([][]any, error) {
 		if d.Fleet == nil {
-			return nil, newError(codeWrongState, "this pgherd is not a member of a fleet").WithHint("add a fleet section to the configuration of " +
+			return nil, wire.NewError(sqlstate.NotInPrerequisiteState, "this pgherd is not a member of a fleet").WithHint("add a fleet section to the configuration of " +
 				"every member, and restart them")
 		}
 		return nil, run(ctx, progress)

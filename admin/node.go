@@ -4,6 +4,8 @@ import (
 	"strconv"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // findNode returns the configured node with the given number, or an error that lists the valid numbers.
@@ -16,7 +18,7 @@ func findNode(topology *cluster.Topology, number token) (cluster.NodeID, error) 
 			return n.ID, nil
 		}
 	}
-	e := newError(codeUndefinedObject, "node %s does not exist", number.text).WithHint(listNodes(known))
+	e := wire.NewError(sqlstate.UndefinedObject, "node %s does not exist", number.text).WithHint(listNodes(known))
 	e.Position = number.position
 	return cluster.NoNode, e
 }

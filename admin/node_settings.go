@@ -8,6 +8,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Parameters is the console's interface to PostgreSQL's parameters on the nodes.
@@ -95,17 +97,17 @@ func (a *args) parameterValue() (string, error) {
 // checkAlterable refuses the parameters that must not have the same value on all nodes.
 func checkAlterable(name string) error {
 	const onNode = "connect to a node directly to change it there"
-	refusal := newError(codeCannotChange, "cannot change %s on all nodes, because pgherd manages it", name)
+	refusal := wire.NewError(sqlstate.CannotChangeParameter, "cannot change %s on all nodes, because pgherd manages it", name)
 	switch {
 	case name == "all":
-		return newError(codeCannotChange, "cannot reset all parameters, because the standbys need some of them to replicate").
+		return wire.NewError(sqlstate.CannotChangeParameter, "cannot reset all parameters, because the standbys need some of them to replicate").
 			WithHint("reset each parameter by name")
 	case name == "synchronous_standby_names":
 		return refusal.WithHint("set failover.synchronous instead, or " + onNode)
 	case report.IsManagedParameter(name):
 		return refusal.WithHint("its value depends on the node's role; " + onNode)
 	case report.IdentifiesNode(name):
-		return newError(codeCannotChange, "cannot change %s on all nodes, because each node has its own value", name).WithHint(onNode)
+		return wire.NewError(sqlstate.CannotChangeParameter, "cannot change %s on all nodes, because each node has its own value", name).WithHint(onNode)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/lex"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -95,7 +96,7 @@ func (t token) unquoted(quote string) string {
 
 // invalid returns an invalid_parameter_value error at the token's position.
 func (t token) invalid(format string, args ...any) *wire.Error {
-	e := newError(codeInvalidParameter, format, args...)
+	e := wire.NewError(sqlstate.InvalidParameterValue, format, args...)
 	e.Position = t.position
 	return e
 }

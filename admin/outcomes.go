@@ -6,6 +6,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Outcomes is the console's interface to the judgment of what happens to the clients.
@@ -55,7 +57,7 @@ func terminateBackend(d Deps) command {
 			}
 			pid, err := strconv.ParseUint(number.text, 10, 32)
 			if err != nil {
-				e := newError(codeInvalidParameter, "%s is not a process ID", number.text)
+				e := wire.NewError(sqlstate.InvalidParameterValue, "%s is not a process ID", number.text)
 				e.Position = number.position
 				return nil, e
 			}

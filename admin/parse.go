@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -218,7 +219,7 @@ func (a *args) fail() error {
 	if t.text != "" {
 		where = `at or near "` + t.text + `"`
 	}
-	e := newError(codeSyntax, "syntax error %s: expected %s", where, joinList(a.expected, "or"))
+	e := wire.NewError(sqlstate.SyntaxError, "syntax error %s: expected %s", where, joinList(a.expected, "or"))
 	e.Position = t.position
 	if word := text.Nearest(t.text, a.expected); word != "" {
 		e.Hint = "did you mean " + word + "?"

@@ -3,6 +3,9 @@ package admin
 import (
 	"context"
 	"fmt"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // pause returns PgBouncer's PAUSE command, which returns when no client holds a server connection. If
@@ -40,7 +43,7 @@ func resume(d Deps) command {
 			case d.Gates.Resume(database):
 				return nil
 			case database == "":
-				return newError(codeWrongState, "nothing is paused or suspended").WithHint(hintGates)
+				return wire.NewError(sqlstate.NotInPrerequisiteState, "nothing is paused or suspended").WithHint(hintGates)
 			}
 			return noChangeError(database, "neither paused nor suspended")
 		}),

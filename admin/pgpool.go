@@ -4,6 +4,9 @@ import (
 	"context"
 	"slices"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // pgpoolCommands returns Pgpool-II's PGPOOL SHOW, SET and RESET. The parameters that Pgpool-II lets a
@@ -71,7 +74,7 @@ func matchParameters(d Deps, name token) ([]parameter, error) {
 }
 
 func unknownParameter(name token) error {
-	e := newError(codeUndefinedObject, "config variable %q not found", name.identifier()).WithHint("PGPOOL SHOW ALL lists the available parameters")
+	e := wire.NewError(sqlstate.UndefinedObject, "config variable %q not found", name.identifier()).WithHint("PGPOOL SHOW ALL lists the available parameters")
 	e.Position = name.position
 	return e
 }
@@ -135,7 +138,7 @@ func sessionParameter(d Deps, a *args) (string, error) {
 	if _, err := matchParameters(d, name); err != nil {
 		return "", err
 	}
-	e := newError(codeCannotChange, "parameter %q cannot be changed in a session", wanted).WithHint("change it in the configuration file and RELOAD")
+	e := wire.NewError(sqlstate.CannotChangeParameter, "parameter %q cannot be changed in a session", wanted).WithHint("change it in the configuration file and RELOAD")
 	e.Position = name.position
 	return "", e
 }

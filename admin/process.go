@@ -3,6 +3,9 @@ package admin
 import (
 	"cmp"
 	"context"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Process is the console's interface to the pgherd process.
@@ -37,7 +40,7 @@ func reload(p Process) command {
 				progress(note)
 			}
 			if err != nil {
-				err = newError(codeConfigFile, "could not reload the configuration: %s", err.Error()).
+				err = wire.NewError(sqlstate.ConfigFileError, "could not reload the configuration: %s", err.Error()).
 					WithHint(cmp.Or(asSQLError(err).Hint, "nothing has changed: fix the file and run RELOAD again"))
 			}
 			return nil, err

@@ -7,6 +7,8 @@ import (
 	"github.com/jackc/pgproto3/v2"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // flushSize is how many bytes of rows are written at a time.
@@ -89,7 +91,7 @@ func (s *session) handleExtended(ctx context.Context, m pgproto3.FrontendMessage
 	case *pgproto3.Describe:
 		return s.describe(m)
 	case *pgproto3.Execute:
-		p, err := findObject(s.portals, m.Portal, "portal", codeUnknownPortal)
+		p, err := findObject(s.portals, m.Portal, "portal", sqlstate.InvalidCursorName)
 		if err != nil {
 			return err
 		}
@@ -111,7 +113,7 @@ func (s *session) handleExtended(ctx context.Context, m pgproto3.FrontendMessage
 
 func (s *session) parse(m *pgproto3.Parse) error {
 	if _, exists := s.statements[m.Name]; exists && m.Name != "" {
-		return newError(codeDuplicateStmt, "prepared statement %q already exists", m.Name)
+		return wire.NewError(sqlstate.DuplicatePreparedStatement, "prepared statement %q already exists", m.Name)
 	}
 	statements, err := s.parser.parse(m.Query, m.ParameterOIDs)
 	if err != nil {
@@ -132,7 +134,7 @@ func (s *session) parse(m *pgproto3.Parse) error {
 			stmt.size += q.Size + 4*len(q.Params)
 		}
 	default:
-		return newError(codeSyntax, "cannot insert multiple commands into a prepared statement")
+		return wire.NewError(sqlstate.SyntaxError, "cannot insert multiple commands into a prepared statement")
 	}
 	if err := storeObject(s.statements, m.Name, stmt, "prepared statements"); err != nil {
 		return err
@@ -142,7 +144,7 @@ func (s *session) parse(m *pgproto3.Parse) error {
 }
 
 func (s *session) bind(m *pgproto3.Bind) error {
-	stmt, err := findObject(s.statements, m.PreparedStatement, "prepared statement", codeUnknownStatement)
+	stmt, err := findObject(s.statements, m.PreparedStatement, "prepared statement", sqlstate.InvalidStatementName)
 	if err != nil {
 		return err
 	}
@@ -150,7 +152,7 @@ func (s *session) bind(m *pgproto3.Bind) error {
 		return err
 	}
 	if _, exists := s.portals[m.DestinationPortal]; exists && m.DestinationPortal != "" {
-		return newError(codeDuplicatePortal, "portal %q already exists", m.DestinationPortal)
+		return wire.NewError(sqlstate.DuplicateCursor, "portal %q already exists", m.DestinationPortal)
 	}
 	if len(m.Parameters) != len(stmt.parameters) {
 		return protocolViolation("bind message supplies %d parameters, but the statement requires %d",
@@ -179,14 +181,14 @@ func (s *session) bind(m *pgproto3.Bind) error {
 
 func (s *session) describe(m *pgproto3.Describe) error {
 	if m.ObjectType == 'P' {
-		p, err := findObject(s.portals, m.Name, "portal", codeUnknownPortal)
+		p, err := findObject(s.portals, m.Name, "portal", sqlstate.InvalidCursorName)
 		if err != nil {
 			return err
 		}
 		s.out.add(describe(p.columns(), p.formats))
 		return nil
 	}
-	stmt, err := findObject(s.statements, m.Name, "prepared statement", codeUnknownStatement)
+	stmt, err := findObject(s.statements, m.Name, "prepared statement", sqlstate.InvalidStatementName)
 	if err != nil {
 		return err
 	}
@@ -222,7 +224,7 @@ func (s *session) execute(ctx context.Context, p *portal, limit int, a describeM
 		return nil
 	}
 	if p.state == portalRan && p.columns() == nil {
-		return newError(codeWrongState, "%s was already executed in this portal; bind it again", p.name())
+		return wire.NewError(sqlstate.NotInPrerequisiteState, "%s was already executed in this portal; bind it again", p.name())
 	}
 	if p.state == portalFresh {
 		p.state = portalRan
@@ -262,7 +264,7 @@ func (s *session) sendRows(p *portal, limit int) error {
 		}
 		if s.interrupted() {
 			p.rows = nil
-			return newError(codeCanceled, "%s", errCancelRequest)
+			return wire.NewError(sqlstate.QueryCanceled, "%s", errCancelRequest)
 		}
 	}
 	p.rows = p.rows[n:]
@@ -282,13 +284,13 @@ func findObject[T any](objects map[string]*T, name, what, code string) (*T, erro
 	if o, ok := objects[name]; ok {
 		return o, nil
 	}
-	return nil, newError(code, "%s %q does not exist", what, name)
+	return nil, wire.NewError(code, "%s %q does not exist", what, name)
 }
 
 // storeObject adds a prepared statement or portal, unless that would exceed maxObjects.
 func storeObject[T any](objects map[string]*T, name string, o *T, what string) error {
 	if _, replaced := objects[name]; !replaced && len(objects) >= maxObjects {
-		return newError(codeLimitExceeded, "too many %s: a session may have at most %d", what, maxObjects).WithHint("close those that are no longer needed")
+		return wire.NewError(sqlstate.ProgramLimitExceeded, "too many %s: a session may have at most %d", what, maxObjects).WithHint("close those that are no longer needed")
 	}
 	objects[name] = o
 	return nil

@@ -7,6 +7,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // RecoverOptions holds the arguments of RECOVER NODE other than the node.
@@ -53,7 +55,7 @@ func (r *recoverArgs) applyTwoStage() error {
 		return nil
 	}
 	if o.Mode != RecoverAny || r.source != (token{}) || o.MaxRate != 0 || o.KeepOld {
-		return newError(codeInvalidParameter, "cannot combine two_stage with a procedure or other options: the scripts decide "+
+		return wire.NewError(sqlstate.InvalidParameterValue, "cannot combine two_stage with a procedure or other options: the scripts decide "+
 			"how the node is recovered").
 			WithHint("omit either two_stage, or the procedure and the other options")
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgproto3/v2"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -52,7 +53,7 @@ func checkFormats(formats []int16, columns int) error {
 	}
 	for _, f := range formats {
 		if f != pgproto3.TextFormat && f != pgproto3.BinaryFormat {
-			return newError(codeInvalidParameter, "unsupported format code: %d", f)
+			return wire.NewError(sqlstate.InvalidParameterValue, "unsupported format code: %d", f)
 		}
 	}
 	return nil

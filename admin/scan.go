@@ -7,6 +7,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/pgherd/pgherd/internal/lex"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 type tokenKind int
@@ -123,7 +125,7 @@ func (s *scanner) skip() error {
 }
 
 func (s *scanner) unterminated(message string) error {
-	e := newError(codeSyntax, "%s", message)
+	e := wire.NewError(sqlstate.SyntaxError, "%s", message)
 	e.Position = s.position
 	return e
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // clusterSetting is the name of the session's setting that selects a cluster.
@@ -53,7 +55,7 @@ func (s *session) setCluster(words ...string) command {
 		return func(context.Context, func(string)) ([][]any, error) {
 			c := s.selected.Cluster(name)
 			if c == nil {
-				return nil, newError(codeInvalidParameter, "cluster %q does not exist", name).WithHint("SHOW POOL_CLUSTERS lists the clusters")
+				return nil, wire.NewError(sqlstate.InvalidParameterValue, "cluster %q does not exist", name).WithHint("SHOW POOL_CLUSTERS lists the clusters")
 			}
 			s.selectCluster(c)
 			return nil, nil

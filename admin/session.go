@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -107,7 +108,7 @@ func (s *session) handle(ctx context.Context, m pgproto3.FrontendMessage) error 
 	case *pgproto3.Query:
 		return s.finishBatch(s.query(ctx, m.String))
 	case *functionCall:
-		return s.finishBatch(newError(codeNotSupported, "the console does not support function calls"))
+		return s.finishBatch(wire.NewError(sqlstate.FeatureNotSupported, "the console does not support function calls"))
 	case *pgproto3.Sync:
 		s.phase = phaseReady
 		return s.finishBatch(nil)
@@ -165,7 +166,7 @@ func (s *session) terminate(err error) error {
 	fatal := wire.AsCommandError(err)
 	switch {
 	case errors.Is(err, errShutdown):
-		s.out.add(errorResponse("FATAL", newError(codeShutdown, "%s", errShutdown)))
+		s.out.add(errorResponse("FATAL", wire.NewError(sqlstate.AdminShutdown, "%s", errShutdown)))
 		s.out.flush()
 		return nil
 	case fatal != nil:

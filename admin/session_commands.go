@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgproto3/v2"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -42,7 +43,7 @@ func (c *Console) Answer(ctx context.Context, user, sql string) ([]byte, error) 
 	}
 	out := outbox{}
 	rows, err := stmt.run(ctx, func(text string) {
-		out.add((*pgproto3.NoticeResponse)(errorResponse("NOTICE", newError("00000", "%s", text))))
+		out.add((*pgproto3.NoticeResponse)(errorResponse("NOTICE", wire.NewError(sqlstate.SuccessfulCompletion, "%s", text))))
 	})
 	if err != nil {
 		return nil, forSession(err)
@@ -68,7 +69,7 @@ func (c *Console) parseSessionStatement(user, sql string) (*statement, error) {
 	case err != nil:
 		return nil, forSession(err)
 	case len(statements) != 1:
-		return nil, forSession(newError(codeSyntax, "a statement that pgherd answers itself must be the only statement in the query"))
+		return nil, forSession(wire.NewError(sqlstate.SyntaxError, "a statement that pgherd answers itself must be the only statement in the query"))
 	case !c.privilegeOf(user).covers(statements[0].privilege):
 		return nil, forSession(permissionDenied(statements[0].command, user))
 	}

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/text"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // set returns the SET command, which changes the running configuration. It accepts pgherd's keys
@@ -39,7 +41,7 @@ func set(d Deps) command {
 					progress(note)
 				}
 				if err != nil {
-					return nil, newError(codeInvalidParameter, "%s", err.Error()).WithHint("SHOW POOL_SETTINGS lists the " +
+					return nil, wire.NewError(sqlstate.InvalidParameterValue, "%s", err.Error()).WithHint("SHOW POOL_SETTINGS lists the " +
 						"keys, their values, and which of them can be set")
 				}
 				return nil, nil

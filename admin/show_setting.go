@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/text"
 )
 
@@ -77,7 +78,7 @@ func unknownShowTarget(a *args, name string, keys []string, views []view) error 
 	a.expected = []string{"the name of a view or a configuration key"}
 	e := asSQLError(a.fail())
 	if strings.Contains(name, ".") {
-		e.Code, e.Message = codeUndefinedObject, "unrecognized configuration key \""+name+"\""
+		e.Code, e.Message = sqlstate.UndefinedObject, "unrecognized configuration key \""+name+"\""
 	}
 	if meant[name] == "" {
 		name = text.Nearest(name, spellings)

@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // defaultTimeout is the default statement_timeout of a console session.
@@ -96,7 +99,7 @@ func (s *session) withTimeout(run runFunc) runFunc {
 	}
 	limit := s.timeout
 	return func(ctx context.Context, progress func(string)) ([][]any, error) {
-		timeoutErr := newError(codeCanceled, "canceling statement due to statement timeout").
+		timeoutErr := wire.NewError(sqlstate.QueryCanceled, "canceling statement due to statement timeout").
 			WithHintf("the timeout is %s; SET statement_timeout changes it for this session", formatGUCDuration(limit))
 		ctx, cancel := context.WithTimeoutCause(ctx, limit, timeoutErr)
 		defer cancel()

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -28,7 +29,7 @@ func (l *databaseList) read(ctx context.Context, conn *pgx.Conn) error {
 		next.list.OIDs[name] = oid
 		return nil
 	})
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == sqlstate.InsufficientPrivilege {
 		next, err = databaseList{list: &cluster.Databases{}}, nil
 	}
 	if err == nil {

@@ -22,6 +22,7 @@ import (
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // Examination looks for problems that health checks do not see, above all for those that would prevent a
@@ -427,7 +428,7 @@ func (x *Examination) tryReplicationLocally(ctx context.Context, info cluster.Co
 	if err == nil {
 		return conn.Close(ctx)
 	}
-	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && (refused.Code == "28000" || refused.Code == "28P01" && info.Get("password") != "") {
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && (refused.Code == sqlstate.InvalidAuthorization || refused.Code == sqlstate.InvalidPassword && info.Get("password") != "") {
 		return errors.New(errorDetail(err))
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -38,7 +39,8 @@ func worksWithoutPositions(c *decide.Config) bool {
 // IsRefusedFunction reports whether err says that a function is denied, missing or unsupported.
 func IsRefusedFunction(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && slices.Contains([]string{"42501", "42883", "0A000", "55000"}, pg.Code) && !isStorageError(err)
+	refusals := []string{sqlstate.InsufficientPrivilege, sqlstate.UndefinedFunction, sqlstate.FeatureNotSupported, sqlstate.NotInPrerequisiteState}
+	return ok && slices.Contains(refusals, pg.Code) && !isStorageError(err)
 }
 
 // queryBasicsOrRole is like queryBasics, but falls back to the node's role if the node refuses.

@@ -17,6 +17,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -76,29 +77,27 @@ func classifyError(err error) decide.Outcome {
 // running.
 func classifySQLState(code string) decide.Outcome {
 	switch code {
-	case "57P03": // cannot_connect_now
+	case sqlstate.CannotConnectNow:
 		return decide.Starting
-	case adminShutdown, "57P02": // crash_shutdown
+	case sqlstate.AdminShutdown, sqlstate.CrashShutdown:
 		return decide.Broken
 	}
 	return decide.Rejected
 }
-
-const adminShutdown = "57P01"
 
 // isShutdownError reports whether err is the message that a backend sends during a deliberate shutdown.
 // The backends of a killed postmaster send the same SQLSTATE (admin_shutdown), but from the secure_*
 // routines, where they wait for the client.
 func isShutdownError(err error) bool {
 	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code == adminShutdown && !strings.HasPrefix(pg.Routine, "secure_")
+	return errors.As(err, &pg) && pg.Code == sqlstate.AdminShutdown && !strings.HasPrefix(pg.Routine, "secure_")
 }
 
 // errorDetail formats err as one line for a node's reason.
 func errorDetail(err error) string {
 	var pg *pgconn.PgError
 	switch o := classifyError(err); {
-	case errors.As(err, &pg) && pg.Code == "3D000" && !isStorageError(err):
+	case errors.As(err, &pg) && pg.Code == sqlstate.InvalidCatalogName && !isStorageError(err):
 		return pg.Message + "; set monitor.database to an existing database and restart pgherd"
 	case o == decide.Refused:
 		return "connection refused"
@@ -116,9 +115,9 @@ func isStorageError(err error) bool {
 		return false
 	}
 	switch pg.Code {
-	case "58P01", "58030", "42501", "XX000", "XX001":
+	case sqlstate.UndefinedFile, sqlstate.IOError, sqlstate.InsufficientPrivilege, sqlstate.InternalError, sqlstate.DataCorrupted:
 		return slices.Contains([]string{"md.c", "relmapper.c", "controldata_utils.c", "slru.c", "fd.c"}, pg.File)
-	case "3D000": // A database that does not exist has no detail, but one whose directory is missing does.
+	case sqlstate.InvalidCatalogName: // A database that does not exist has no detail, but one whose directory is missing does.
 		return pg.Detail != "" && pg.File == "postinit.c"
 	}
 	return false

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // attempt is one try at probing a node. It runs on its own goroutine.
@@ -80,7 +81,7 @@ func (m *monitor) connect(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := connectFor(ctx, m.node, login, node.Purpose{Application: applicationName, Configure: func(config *pgx.ConnConfig) {
 		config.LookupFunc = m.dns.lookup
 		config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-			if n.Code == adminShutdown {
+			if n.Code == sqlstate.AdminShutdown {
 				m.shutdownNotice.Store(true)
 			}
 		}

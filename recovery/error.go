@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -47,9 +48,9 @@ func (e *NodeError) Hint() string {
 // SQLState returns object_in_use or object_not_in_prerequisite_state.
 func (e *NodeError) SQLState() string {
 	if e.Err == ErrBusy {
-		return "55006"
+		return sqlstate.ObjectInUse
 	}
-	return "55000"
+	return sqlstate.NotInPrerequisiteState
 }
 
 // RefusedError is returned by RecoverWith if Plan found obstacles. Nothing was changed.
@@ -76,7 +77,7 @@ func (e *RefusedError) Hint() string {
 }
 
 // SQLState returns object_not_in_prerequisite_state.
-func (e *RefusedError) SQLState() string { return "55000" }
+func (e *RefusedError) SQLState() string { return sqlstate.NotInPrerequisiteState }
 
 // preflightError means that the preflight could not gather all facts.
 type preflightError struct {
@@ -139,9 +140,9 @@ func (e *StepError) Hint() string {
 // SQLState returns query_canceled for a canceled job, and object_not_in_prerequisite_state otherwise.
 func (e *StepError) SQLState() string {
 	if isCancelled(e.Err) {
-		return "57014"
+		return sqlstate.QueryCanceled
 	}
-	return "55000"
+	return sqlstate.NotInPrerequisiteState
 }
 
 // cancelCause returns the reason why ctx ended. A cause that this package does not know comes from the

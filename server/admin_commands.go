@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
@@ -103,7 +104,7 @@ func (s *session) end(reason *wire.Error) {
 // checkEnabled returns an error if the session's database is disabled for new clients.
 func (s *session) checkEnabled() *wire.Error {
 	if s.worker.gates.disabled.Contains(s.Database) {
-		return wire.Fatalf("55000", "database %q does not accept connections at the moment", s.Database).
+		return wire.Fatalf(sqlstate.NotInPrerequisiteState, "database %q does not accept connections at the moment", s.Database).
 			WithHint("An administrator has run DISABLE for this database. Run ENABLE in the console to accept clients again.")
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
@@ -80,7 +81,7 @@ func loginIOError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, reactor.ErrTimeout):
-		return wire.Fatalf("57P05", "login took longer than client_login_timeout")
+		return wire.Fatalf(sqlstate.IdleSessionTimeout, "login took longer than client_login_timeout")
 	}
 	return fmt.Errorf("%w: %w", pgerr.ErrClientGone, err)
 }

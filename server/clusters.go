@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/auth"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/stats"
 )
@@ -32,10 +33,10 @@ func (a *admission) serverFor(c *Config, database string) (*Server, *wire.Error)
 	s := a.Cluster(name)
 	switch {
 	case !open:
-		return nil, wire.Fatalf("3D000", "database %q does not exist", database).
+		return nil, wire.Fatalf(sqlstate.InvalidCatalogName, "database %q does not exist", database).
 			WithHint("pgherd serves only the databases that its configuration lists (only_listed_databases).")
 	case s == nil:
-		return nil, wire.Fatalf("57P03", "database %q belongs to cluster %q, which was added after pgherd started", database, name).
+		return nil, wire.Fatalf(sqlstate.CannotConnectNow, "database %q belongs to cluster %q, which was added after pgherd started", database, name).
 			WithHint("Restart pgherd to serve the new cluster.")
 	}
 	return s, nil
@@ -59,6 +60,6 @@ func (s *session) checkCluster() *wire.Error {
 	if to, _ := s.worker.admission.serverFor(s.config(), s.Database); to != nil && to.cluster == s.cluster {
 		return nil
 	}
-	return wire.Fatalf("57P01", "terminating connection because the configuration has moved or closed database %q", s.Database).
+	return wire.Fatalf(sqlstate.AdminShutdown, "terminating connection because the configuration has moved or closed database %q", s.Database).
 		WithHint("Connect again.")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -39,7 +40,7 @@ func (u *exchange) handleConnLost(err error) error {
 		s.OnServer.ClearUnknown()
 	}
 	serverErr := pgerr.ServerFatalError(err)
-	unread := serverErr != nil && serverErr.Code == pgerr.IdleSessionTimeout && u.retry.possible() && u.pipeline.ClientWaiting()
+	unread := serverErr != nil && serverErr.Code == sqlstate.IdleSessionTimeout && u.retry.possible() && u.pipeline.ClientWaiting()
 	if (unread || u.retry.safeAfterLoss() && !pgerr.IsTransactionTimeout(serverErr)) && s.Tie() == state.NotTied {
 		u.resendBatch()
 		u.preferPrimary(err)
@@ -51,7 +52,7 @@ func (u *exchange) handleConnLost(err error) error {
 		u.resendBatch()
 		return nil
 	}
-	if serverErr != nil && serverErr.Code == pgerr.AdminShutdown && u.nodeEnded(key) {
+	if serverErr != nil && serverErr.Code == sqlstate.AdminShutdown && u.nodeEnded(key) {
 		serverErr = nil
 	}
 	if !u.pipeline.ClientWaiting() { // Only pgherd's own requests are pending, on behalf of the client's next batch.
@@ -77,7 +78,7 @@ func (u *exchange) handleConnLost(err error) error {
 	return u.failPendingBatches(cmp.Or(serverErr, u.outcomeError(node)))
 }
 
-// nodeEnded reports whether a backend that ended with pgerr.AdminShutdown did so because its node is
+// nodeEnded reports whether a backend that ended with sqlstate.AdminShutdown did so because its node is
 // shutting down. If the topology does not show that yet, nodeEnded tries to connect: a node refuses new
 // connections before it tells its backends to end.
 func (u *exchange) nodeEnded(at pool.Key) (ended bool) {
@@ -126,7 +127,7 @@ func (u *exchange) sessionModeError(err error, node int) error {
 // failPendingBatches sends the error e to the client for every batch whose reply will not arrive.
 func (u *exchange) failPendingBatches(e *wire.Error) error {
 	s := u.session
-	after := s.Tx.MarkLossReported(e.Code != "08007")
+	after := s.Tx.MarkLossReported(e.Code != sqlstate.TransactionResolutionUnknown)
 	if u.pipeline.AbandonSplit() == pipeline.SplitInQuery {
 		u.consumeQuery()
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/explain"
@@ -205,7 +206,7 @@ func (s *session) validateLocal(q *local.Statement) *wire.Error {
 	if f := s.worker.parser.Parse([]byte(q.SQL)); f.Kind != sqlparse.Empty {
 		return nil
 	}
-	e := wire.Errorf("42601", "EXPLAIN ROUTE has no statement to explain")
+	e := wire.Errorf(sqlstate.SyntaxError, "EXPLAIN ROUTE has no statement to explain")
 	e.Position = q.Offset + 1
 	return e
 }

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/activity"
 	"github.com/pgherd/pgherd/server/internal/outcome"
@@ -159,7 +159,7 @@ func (s *Server) testLogin(ctx context.Context, p outcome.Pool, primary cluster.
 	if t.Refused && p.Node != primary {
 		p.Node = primary
 		e, refused := describeDialError(s.cluster.pools.TestLogin(ctx, pool.Key(p)))
-		t.PrimaryRefuses = refused && (e.Code != "53300" || t.Err.Code == e.Code) // A full primary says nothing about the account.
+		t.PrimaryRefuses = refused && (e.Code != sqlstate.TooManyConnections || t.Err.Code == e.Code) // A full primary says nothing about the account.
 	}
 	return t
 }
@@ -237,10 +237,10 @@ func (s *Server) TerminateBackend(ctx context.Context, node cluster.NodeID, pid 
 		}
 		switch {
 		case errors.Is(err, activity.ErrGone):
-			return wire.NewError("55000", "no client is known to wait for a lock that process %d holds on node %d", pid, node).
+			return wire.NewError(sqlstate.NotInPrerequisiteState, "no client is known to wait for a lock that process %d holds on node %d", pid, node).
 				WithHint("SHOW POOL_HEALTH names the current holders")
 		case errors.Is(err, activity.ErrDenied):
-			return wire.NewError("42501", "monitor.user could not terminate process %d on node %d: %v", pid, node, err).
+			return wire.NewError(sqlstate.InsufficientPrivilege, "monitor.user could not terminate process %d on node %d: %v", pid, node, err).
 				WithHint(fmt.Sprintf("on node %d, run SELECT pg_terminate_backend(%d) as a superuser or as the role of that process", node, pid))
 		case err != nil:
 			return fmt.Errorf("could not terminate process %d on node %d: %w", pid, node, err)
@@ -254,7 +254,7 @@ func (s *session) countError(e *wire.Error) {
 	s.worker.stats.CountError(e.Code)
 	account, node := *s.Account, cluster.NoNode
 	switch u := s.exchange; {
-	case s.profile == nil || !s.authenticated && e.Code != auth.CodeUnavailable:
+	case s.profile == nil || !s.authenticated && e.Code != sqlstate.CannotConnectNow:
 		return // A client that may not log in must not be able to change the verdict.
 	case !s.authenticated:
 		account = stats.Account{}
@@ -263,7 +263,7 @@ func (s *session) countError(e *wire.Error) {
 	case u != nil && u.leasing.exchange != nil:
 		node = u.leasing.route.Node
 	}
-	s.worker.stats.TallyOf(account).AddError(e, outcome.Classify(e, e.Code == "25006" && s.onReadOnlyPrimary()), node)
+	s.worker.stats.TallyOf(account).AddError(e, outcome.Classify(e, e.Code == sqlstate.ReadOnlyTransaction && s.onReadOnlyPrimary()), node)
 }
 
 // onReadOnlyPrimary reports whether the session's transaction is on the primary, and is read-only although

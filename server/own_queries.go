@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
@@ -64,7 +65,7 @@ func (u *exchange) execSQL(sql string) (err error) {
 	for range maxAttempts {
 		_, err = u.roundTrip(wire.AppendQuery(nil, sql), u.session.config().Pool.ClientLoginTimeout, nil)
 		var refused *wire.Error
-		if !errors.As(err, &refused) || refused.Code != "57014" {
+		if !errors.As(err, &refused) || refused.Code != sqlstate.QueryCanceled {
 			break
 		}
 	}

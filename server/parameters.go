@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -138,7 +139,7 @@ func (u *exchange) dropExtensionSettings(err error) error {
 
 // extensionSettingErrors are the SQLSTATEs for a parameter that an extension does not define, an
 // invalid value, and a parameter that the user may not set.
-var extensionSettingErrors = [...]string{"42602", "22023", "42501"}
+var extensionSettingErrors = [...]string{sqlstate.InvalidName, sqlstate.InvalidParameterValue, sqlstate.InsufficientPrivilege}
 
 // applyEachSetting runs the steps one at a time. It returns the rejected steps and the first error.
 func (u *exchange) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {
@@ -191,7 +192,7 @@ func (l *leaseSearch) handleSettingsError(err error) error {
 // needsFreshConn reports whether the server rejected the client's SET because of how the connection was
 // used earlier, and the batch can be retried on another connection.
 func (u *exchange) needsFreshConn(e *wire.Error) bool {
-	return e.Code == "22023" && u.session.server.Reused() && u.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && u.canRetry()
+	return e.Code == sqlstate.InvalidParameterValue && u.session.server.Reused() && u.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && u.canRetry()
 }
 
 // batchOverridesRejected reports whether the next batch is a single statement that sets or resets every
@@ -236,7 +237,7 @@ func (u *exchange) applyLoginSettings() error {
 	s.Settings.ApplyConnectSettings(s.server.Base)
 	err := u.applySettings(s.server.Settings.Steps(s.Settings.Required(s.server, s.defaults())))
 	var refused *rejectedSettingsError
-	if !errors.As(err, &refused) || refused.cause.Code != "55P02" { // cant_change_runtime_param
+	if !errors.As(err, &refused) || refused.cause.Code != sqlstate.CannotChangeParameter {
 		return err
 	}
 	atLogin, failed := u.readColumn(wire.AppendQuery(nil, sql.LoginOnlyParameters), s.config().Pool.ClientLoginTimeout)

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/charset"
 	"github.com/pgherd/pgherd/server/internal/message"
@@ -343,7 +344,7 @@ func (s *session) usesClientNames() bool { return s.InSessionMode() }
 // function ran DEALLOCATE, and the batch can be retried on another connection.
 func (u *exchange) statementVanished(e *wire.Error) bool {
 	name := u.pipeline.SharedNameIn(e)
-	if e.Code != "26000" || name == "" {
+	if e.Code != sqlstate.InvalidStatementName || name == "" {
 		return false
 	}
 	u.session.server.Statements.Remove(name)

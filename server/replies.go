@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
@@ -226,7 +227,7 @@ func (u *exchange) onError(frame []byte) error {
 			u.retry = max(u.retry, retryUnsent)
 		}
 		return u.handleConnLost(e)
-	case e.Code == "57014" && u.pipeline.OwnBatchFirst() && u.pipeline.First().Visibility == pipeline.Hidden:
+	case e.Code == sqlstate.QueryCanceled && u.pipeline.OwnBatchFirst() && u.pipeline.First().Visibility == pipeline.Hidden:
 		// A timeout or a signal on the node has hit pgherd's statement. The client's batch may be running
 		// with the wrong settings, so it is stopped, and its result is not used.
 		u.session.cluster.pools.Cancel(u.session.server)

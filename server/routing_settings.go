@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
@@ -102,7 +103,7 @@ func (c *pgCluster) checkSetting(name, value string) *wire.Error {
 		}
 	default:
 		if strings.HasPrefix(name, "pgherd.") {
-			return wire.Errorf("42704", "unrecognized configuration parameter %q", name).
+			return wire.Errorf(sqlstate.UndefinedObject, "unrecognized configuration parameter %q", name).
 				WithHint("The available pgherd parameters are pgherd.route and pgherd.consistency.")
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -102,7 +103,7 @@ func (u *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.U
 // result columns. The second attempt succeeds or gets PostgreSQL's own error.
 func (u *exchange) rejectsRewrite(e *wire.Error) bool {
 	first := u.pipeline.First()
-	if first.ReusedName == "" || !strings.HasPrefix(e.Code, "22") && !strings.HasPrefix(e.Code, "42") && e.Code != "0A000" {
+	if first.ReusedName == "" || !strings.HasPrefix(e.Code, "22") && !strings.HasPrefix(e.Code, "42") && e.Code != sqlstate.FeatureNotSupported {
 		return false
 	}
 	if first.Request != pipeline.Parse {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -179,11 +180,11 @@ func (w *accountWatch) recheck(ctx context.Context, primary cluster.NodeID, sess
 			testLogins[key] = w.cluster.pools.TryLogin(key)
 		}
 		switch refusal, answered := errors.AsType[*wire.Error](testLogins[key]); {
-		case !answered || strings.HasPrefix(refusal.Code, "5") && refusal.Code != "55000":
+		case !answered || strings.HasPrefix(refusal.Code, "5") && refusal.Code != sqlstate.NotInPrerequisiteState:
 			unknown = cmp.Or(unknown, testLogins[key])
-		case refusal.Code == auth.CodeWrongPassword && id.user == id.serverUser && id.proof.MayBePassword():
+		case refusal.Code == sqlstate.InvalidPassword && id.user == id.serverUser && id.proof.MayBePassword():
 			reasons[id] = errPasswordReplaced(id.user)
-		case refusal.Code == "28000" || refusal.Code == "42501": // pg_hba.conf or CONNECT no longer admits the role.
+		case refusal.Code == sqlstate.InvalidAuthorization || refusal.Code == sqlstate.InsufficientPrivilege: // pg_hba.conf or CONNECT no longer admits the role.
 			reasons[id] = errRoleClosed(id.serverUser)
 		}
 	}
@@ -235,10 +236,10 @@ func (s *Server) RoleLookupFailure() (since time.Time, err error) {
 }
 
 func errRoleClosed(role string) *wire.Error {
-	return wire.Fatalf("28000", "terminating connection because role %q may no longer log in", role)
+	return wire.Fatalf(sqlstate.InvalidAuthorization, "terminating connection because role %q may no longer log in", role)
 }
 
 func errPasswordReplaced(role string) *wire.Error {
-	return wire.Fatalf("57P01", "terminating connection because the password of role %q has changed and its backends were terminated", role).
+	return wire.Fatalf(sqlstate.AdminShutdown, "terminating connection because the password of role %q has changed and its backends were terminated", role).
 		WithHint("Connect again with the new password.")
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/admit"
 	"github.com/pgherd/pgherd/server/internal/local"
@@ -45,7 +46,7 @@ func (u *exchange) maySignal(x *local.Signal) bool {
 func (u *exchange) authorizeSignal(x *local.Signal) *wire.Error {
 	s := u.session
 	if !u.maySignal(x) {
-		return wire.Errorf("42501", "permission denied to signal process %d", x.PID).
+		return wire.Errorf(sqlstate.InsufficientPrivilege, "permission denied to signal process %d", x.PID).
 			WithHint("The current role must be the client's user or a superuser, and must not have changed in this transaction.")
 	}
 	statements := ""

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
@@ -94,7 +95,7 @@ func (u *exchange) withStandbyHint(e *wire.Error) *wire.Error {
 func (u *exchange) withDatabaseInUseHint(e *wire.Error) *wire.Error {
 	switch e.Routine {
 	case "dropdb", "createdb", "RenameDatabase", "movedb":
-		if e.Code == "55006" {
+		if e.Code == sqlstate.ObjectInUse {
 			return e.WithHint("The other sessions may be pgherd's idle server connections. To close them, run RECONNECT with " +
 				"the database name in the pgherd console.")
 		}

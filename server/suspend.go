@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -180,7 +181,7 @@ func (s *session) resume() {
 
 // forceDisconnect ends a session that did not become quiescent within suspend_timeout.
 func (s *session) forceDisconnect() {
-	e := wire.Fatalf("57P01", "terminating connection because it could not be suspended within suspend_timeout")
+	e := wire.Fatalf(sqlstate.AdminShutdown, "terminating connection because it could not be suspended within suspend_timeout")
 	if s.pid != 0 {
 		s.terminate(e)
 		return

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/state"
@@ -170,7 +171,7 @@ func (s *session) terminate(e *wire.Error) {
 // the statement for query_timeout. Otherwise it returns nil.
 func (u *exchange) queryTimeoutError(e *wire.Error) *wire.Error {
 	w := u.session.timers
-	if w == nil || w.queryState != canceled || e.Code != "57014" {
+	if w == nil || w.queryState != canceled || e.Code != sqlstate.QueryCanceled {
 		return nil
 	}
 	w.queryState = inTime

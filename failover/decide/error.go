@@ -7,13 +7,8 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
-
-// notInPrerequisiteState is the SQLSTATE of every refused or aborted request (PostgreSQL, appendix A).
-const notInPrerequisiteState = "55000"
-
-// queryCanceled is the SQLSTATE of a request that its caller has canceled.
-const queryCanceled = "57014"
 
 // RefusedError rejects a request without having changed anything, and carries a hint.
 type RefusedError struct {
@@ -32,7 +27,7 @@ func (e *RefusedError) Error() string { return e.message }
 func (e *RefusedError) Hint() string { return e.hint }
 
 // SQLState returns object_not_in_prerequisite_state.
-func (e *RefusedError) SQLState() string { return notInPrerequisiteState }
+func (e *RefusedError) SQLState() string { return sqlstate.NotInPrerequisiteState }
 
 // Transient reports whether the cause may soon go away by itself.
 func (e *RefusedError) Transient() bool { return e.transient }
@@ -76,9 +71,9 @@ func (e *FailedError) Hint() string {
 // SQLState returns object_not_in_prerequisite_state, or query_canceled.
 func (e *FailedError) SQLState() string {
 	if errors.Is(e.Err, context.Canceled) {
-		return queryCanceled
+		return sqlstate.QueryCanceled
 	}
-	return notInPrerequisiteState
+	return sqlstate.NotInPrerequisiteState
 }
 
 // withHint formats an error and its hint as one line.

@@ -8,6 +8,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/hba"
 	"github.com/pgherd/pgherd/internal/auth/ldap"
 	"github.com/pgherd/pgherd/internal/auth/users"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -128,7 +129,7 @@ func unavailable(err error) bool {
 	var dial interface{ Unreachable() bool }
 	if errors.As(err, &dial) {
 		answer, answered := errors.AsType[*wire.Error](err)
-		return dial.Unreachable() || answered && answer.Code == "53300"
+		return dial.Unreachable() || answered && answer.Code == sqlstate.TooManyConnections
 	}
 	return users.Unavailable(err)
 }
@@ -150,7 +151,7 @@ func (t *attempt) checkLDAP() error {
 	}
 	t.lookUp(func(ctx context.Context) { err = ldap.Check(ctx, t.rule.LDAP, t.User, password) })
 	if err != nil {
-		return &Refusal{Response: wire.Fatalf("28000", "LDAP authentication failed for user %q", t.User),
+		return &Refusal{Response: wire.Fatalf(sqlstate.InvalidAuthorization, "LDAP authentication failed for user %q", t.User),
 			reason: err.Error(), revealsPassword: !ldap.Unavailable(err), lookupFailed: ldap.Unavailable(err)}
 	}
 	t.users.RememberPassword(t.User, password)

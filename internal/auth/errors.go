@@ -4,14 +4,8 @@ import (
 	"fmt"
 
 	"github.com/pgherd/pgherd/internal/auth/hba"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
-)
-
-// These are the SQLSTATEs that callers translate for their own protocol.
-const (
-	CodeWrongPassword = "28P01"
-	CodeThrottled     = "53300"
-	CodeUnavailable   = "57P03"
 )
 
 // Refusal is the error for a login that the Authenticator has refused and logged.
@@ -34,7 +28,7 @@ func refuse(response *wire.Error, reason string) error {
 
 // PasswordFailed is PostgreSQL's error for a wrong or expired password, and for an unknown user.
 func PasswordFailed(user string) *wire.Error {
-	return wire.Fatalf(CodeWrongPassword, "password authentication failed for user %q", user)
+	return wire.Fatalf(sqlstate.InvalidPassword, "password authentication failed for user %q", user)
 }
 
 func errWrongPassword(user, reason string) error {
@@ -42,29 +36,29 @@ func errWrongPassword(user, reason string) error {
 }
 
 func errNoLogin(user string) error {
-	return &Refusal{Response: wire.Fatalf("28000", "role %q is not permitted to log in", user), reason: "the role is NOLOGIN", revealsPassword: true}
+	return &Refusal{Response: wire.Fatalf(sqlstate.InvalidAuthorization, "role %q is not permitted to log in", user), reason: "the role is NOLOGIN", revealsPassword: true}
 }
 
 func errNoDatabase(name string) error {
-	return &Refusal{Response: wire.Fatalf("3D000", "database %q does not exist", name), reason: "the database does not exist", revealsPassword: true}
+	return &Refusal{Response: wire.Fatalf(sqlstate.InvalidCatalogName, "database %q does not exist", name), reason: "the database does not exist", revealsPassword: true}
 }
 
 func errNoCertificate() error {
-	return refuse(wire.Fatalf("28000", "connection requires a valid client certificate"), "no client certificate")
+	return refuse(wire.Fatalf(sqlstate.InvalidAuthorization, "connection requires a valid client certificate"), "no client certificate")
 }
 
 func errCleartext(hint string) error {
-	return refuse(wire.Fatalf("28000", "a cleartext password is only accepted over TLS").WithHint(hint), "no TLS")
+	return refuse(wire.Fatalf(sqlstate.InvalidAuthorization, "a cleartext password is only accepted over TLS").WithHint(hint), "no TLS")
 }
 
 // errLookup reports a failed lookup. The response is the same whether or not the user exists.
 func errLookup(cause error) error {
-	response := wire.Fatalf(CodeUnavailable, "the user cannot be looked up at the moment").WithHint("See the pgherd log for the reason.")
+	response := wire.Fatalf(sqlstate.CannotConnectNow, "the user cannot be looked up at the moment").WithHint("See the pgherd log for the reason.")
 	return &Refusal{Response: response, reason: "lookup failed: " + cause.Error(), lookupFailed: true}
 }
 
 func errThrottled(user string) error {
-	return refuse(wire.Fatalf(CodeThrottled, "too many failed logins for user %q from this address", user).
+	return refuse(wire.Fatalf(sqlstate.TooManyConnections, "too many failed logins for user %q from this address", user).
 		WithHint("This login has failed too. Check the password, and stop the clients that use a wrong one."), "too many failed logins")
 }
 
@@ -78,12 +72,12 @@ func errHBAEntry(problem string, peer Peer, r Request, reason string) error {
 	if r.Replication {
 		client = fmt.Sprintf("replication connection from host %q, user %q, %s", peer.host(), r.User, encryption)
 	}
-	return refuse(wire.Fatalf("28000", "%s %s", problem, client), reason)
+	return refuse(wire.Fatalf(sqlstate.InvalidAuthorization, "%s %s", problem, client), reason)
 }
 
 func errRejected(rule hba.Rule, peer Peer, r Request) error {
 	if rule.File == "" {
-		return refuse(wire.Fatalf("28000", "pgherd rejects all connections (auth.type: reject)"), "rejected")
+		return refuse(wire.Fatalf(sqlstate.InvalidAuthorization, "pgherd rejects all connections (auth.type: reject)"), "rejected")
 	}
 	return errHBAEntry("pg_hba.conf rejects connection for", peer, r, "rejected")
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/auth/hba"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -88,10 +89,10 @@ func (l *Login) readPacket() ([]byte, error) {
 func (l *Login) checkStartup() error {
 	t := &l.attempt
 	if t.policy.TLS != nil && t.policy.TLS.Required() && t.peer.transport() == hba.Plain {
-		return wire.Fatalf("28000", "pgherd accepts encrypted connections only").WithHint("Connect with sslmode=require or a stricter mode.")
+		return wire.Fatalf(sqlstate.InvalidAuthorization, "pgherd accepts encrypted connections only").WithHint("Connect with sslmode=require or a stricter mode.")
 	}
 	if l.startup.Params["user"] == "" {
-		return wire.Fatalf("28000", "no PostgreSQL user name specified in startup packet")
+		return wire.Fatalf(sqlstate.InvalidAuthorization, "no PostgreSQL user name specified in startup packet")
 	}
 	return nil
 }

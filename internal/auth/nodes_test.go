@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -162,7 +163,7 @@ func TestUnknownRole(t *testing.T) {
 		n.change(func() { n.failure, n.roles["listed"] = io.EOF, users.Role{Exists: true, NoLogin: true} })
 		n.want(t, "in the console", Request{User: "listed"}, "right", "ok")
 		n.want(t, "as its own user", toDatabase("listed"), "right", "ok")
-		n.want(t, "as a forced user", forced("listed"), "right", CodeUnavailable)
+		n.want(t, "as a forced user", forced("listed"), "right", sqlstate.CannotConnectNow)
 		time.AfterFunc(20*time.Second, func() { n.change(func() { n.failure = nil }) })
 		n.want(t, "when the node returns", forced("listed"), "right", "28000")
 		time.Sleep(time.Second)
@@ -179,7 +180,7 @@ func TestLoginWaitsForNode(t *testing.T) {
 			for failure, want := range map[error]time.Duration{io.EOF: time.Minute, errors.New("no such function"): 0} {
 				n.change(func() { n.failure = failure })
 				began := time.Now()
-				n.want(t, failure.Error(), toDatabase("ann"), "right", CodeUnavailable)
+				n.want(t, failure.Error(), toDatabase("ann"), "right", sqlstate.CannotConnectNow)
 				if took := time.Since(began); took.Round(2*time.Second) != want {
 					t.Errorf("%v: the login waits %v after %q, want %v", method, took, failure, want)
 				}
@@ -207,7 +208,7 @@ func TestNewPassword(t *testing.T) {
 			old, _ := n.logIn(forced("ann"), "right")
 			wantReplaced("before the change", old, false)
 			n.change(func() { n.passwords["ann"], n.roles["ann"] = "new", users.Role{Exists: true, Version: "2"} })
-			n.want(t, "after the change", forced("ann"), "right", CodeWrongPassword)
+			n.want(t, "after the change", forced("ann"), "right", sqlstate.InvalidPassword)
 			wantReplaced("after the change", old, true)
 			fresh, got := n.logIn(forced("ann"), "new")
 			if got != "ok" {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/auth/users"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -54,7 +55,7 @@ func (t *attempt) checkPassthrough() error {
 		return nil
 	case refusedByNode(err):
 		return errWrongPassword(t.User, err.Error())
-	case answered && answer.Code == "3D000":
+	case answered && answer.Code == sqlstate.InvalidCatalogName:
 		return errNoDatabase(t.Database)
 	}
 	return errLookup(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/hba"
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -97,7 +98,7 @@ func checkCertificate(rule hba.Rule, cert *x509.Certificate, name string, ident 
 		owner = certs.DistinguishedName(cert)
 	}
 	if owner == "" || !ident.Allow(rule.Map, owner, name) {
-		return refuse(wire.Fatalf("28000", "certificate authentication failed for user %q", name),
+		return refuse(wire.Fatalf(sqlstate.InvalidAuthorization, "certificate authentication failed for user %q", name),
 			fmt.Sprintf("the certificate belongs to %q", owner))
 	}
 	return nil
@@ -106,7 +107,7 @@ func checkCertificate(rule hba.Rule, cert *x509.Certificate, name string, ident 
 // checkPeer compares the operating system's user with the requested user.
 func checkPeer(rule hba.Rule, system, name string, ident *hba.Maps) error {
 	if system == "" || !ident.Allow(rule.Map, system, name) {
-		return refuse(wire.Fatalf("28000", "Peer authentication failed for user %q", name),
+		return refuse(wire.Fatalf(sqlstate.InvalidAuthorization, "Peer authentication failed for user %q", name),
 			fmt.Sprintf("the operating system user is %q", system))
 	}
 	return nil

@@ -2,8 +2,9 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // PasswordSource supplies a password that changes while pgherd runs. Package password implements it and
@@ -64,6 +65,6 @@ func (e *StalePasswordError) Unwrap() error { return e.Refusal }
 // IsLoginRefusal reports whether err is a server's invalid_password, or the
 // invalid_authorization_specification with which LDAP and PAM authentication fail.
 func IsLoginRefusal(err error) bool {
-	var coded interface{ SQLState() string }
-	return errors.As(err, &coded) && (coded.SQLState() == "28P01" || coded.SQLState() == "28000")
+	code := sqlstate.Of(err)
+	return code == sqlstate.InvalidPassword || code == sqlstate.InvalidAuthorization
 }

@@ -27,24 +27,17 @@ func (e *Error) SQLState() string { return e.Code }
 
 // Is makes a query_canceled error match context.Canceled, so that the caller recognizes its own
 // cancellation.
-func (e *Error) Is(target error) bool { return target == context.Canceled && e.Code == queryCanceled }
-
-const (
-	connectionFailure      = "08006"
-	undefinedObject        = "42704"
-	duplicateObject        = "42710"
-	notInPrerequisiteState = "55000"
-	queryCanceled          = "57014"
-	systemError            = "58000"
-)
+func (e *Error) Is(target error) bool {
+	return target == context.Canceled && e.Code == sqlstate.QueryCanceled
+}
 
 var (
-	errLeadershipLost = &Error{"this pgherd is no longer the fleet leader", notInPrerequisiteState, "Retry the command; it will go to the new leader."}
-	errNoLeader       = &Error{"the fleet has no leader", notInPrerequisiteState,
+	errLeadershipLost = &Error{"this pgherd is no longer the fleet leader", sqlstate.NotInPrerequisiteState, "Retry the command; it will go to the new leader."}
+	errNoLeader       = &Error{"the fleet has no leader", sqlstate.NotInPrerequisiteState,
 		"A majority of the members must be running and able to reach each other. SHOW POOL_FLEET shows which members are reachable."}
-	errMemberUnreachable    = &Error{"could not connect to the fleet member", connectionFailure, "Start the member, or remove it with REMOVE MEMBER."}
-	errMemberConnectionLost = &Error{"lost the connection to the fleet member during the command", connectionFailure, ""}
-	errLeaderConnectionLost = &Error{"lost the connection to the fleet leader during the command", notInPrerequisiteState,
+	errMemberUnreachable    = &Error{"could not connect to the fleet member", sqlstate.ConnectionFailure, "Start the member, or remove it with REMOVE MEMBER."}
+	errMemberConnectionLost = &Error{"lost the connection to the fleet member during the command", sqlstate.ConnectionFailure, ""}
+	errLeaderConnectionLost = &Error{"lost the connection to the fleet leader during the command", sqlstate.NotInPrerequisiteState,
 		"Check the outcome with SHOW POOL_FAILOVER and SHOW POOL_RECOVERY, then retry if necessary."}
 )
 
@@ -54,9 +47,9 @@ func toFleetError(err error) *Error {
 	if err == nil {
 		return nil
 	}
-	fallback := systemError
+	fallback := sqlstate.SystemError
 	if errors.Is(err, context.Canceled) {
-		fallback = queryCanceled
+		fallback = sqlstate.QueryCanceled
 	}
 	return &Error{Message: err.Error(), Code: cmp.Or(sqlstate.Of(err), fallback), Advice: wire.HintOf(err)}
 }

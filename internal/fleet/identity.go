@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/sleep"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // A fleet that has lost its majority can be recovered on one member (OfflineState.Recover). The lost
@@ -38,7 +39,7 @@ func recoveredTerm(term uint64, now time.Time) uint64 {
 // identity returns the identity of the member's fleet. An earlier release does not report its term.
 func (c introduction) identity() identity { return identityOf(max(c.Term, c.Last.Term)) }
 
-var errOtherFleet = &Error{"the members belong to different fleets, because one of the fleets was recovered", notInPrerequisiteState,
+var errOtherFleet = &Error{"the members belong to different fleets, because one of the fleets was recovered", sqlstate.NotInPrerequisiteState,
 	"The members of the former fleet discard their state. Add them again with ADD MEMBER."}
 
 // successor is the identity for which a member has discarded its state. For successorMemory, the member

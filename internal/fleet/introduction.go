@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pgherd/pgherd/internal/sleep"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // introduction is what a member reports about itself to any process that has the fleet's secret.
@@ -46,16 +47,16 @@ func (m *Member) introduction() introduction {
 func (c introduction) checkJoinable(name string, leader introduction) error {
 	switch {
 	case c.Name != name:
-		return &Error{fmt.Sprintf("the pgherd at that address is named %s, not %s", c.Name, name), notInPrerequisiteState,
+		return &Error{fmt.Sprintf("the pgherd at that address is named %s, not %s", c.Name, name), sqlstate.NotInPrerequisiteState,
 			"A member's name is fleet.name in its configuration."}
 	case !c.sameCluster(leader):
-		return &Error{name + " has the state of a different PostgreSQL cluster", notInPrerequisiteState,
+		return &Error{name + " has the state of a different PostgreSQL cluster", sqlstate.NotInPrerequisiteState,
 			"If its nodes are configured correctly, stop it, move its pgherd.state file away, and start it again."}
 	case leader.replaces(c):
-		return &Error{name + " has fleet state that is older than this fleet's recovery", notInPrerequisiteState,
+		return &Error{name + " has fleet state that is older than this fleet's recovery", sqlstate.NotInPrerequisiteState,
 			"Stop it, remove the directory fleet in its state_dir, and start it again."}
 	case c.identity() > leader.identity() || len(c.Agreed) > 0 && !c.Agreed.overlaps(leader.Agreed, name):
-		return &Error{fmt.Sprintf("%s belongs to another fleet: %s", name, c.Agreed), notInPrerequisiteState,
+		return &Error{fmt.Sprintf("%s belongs to another fleet: %s", name, c.Agreed), sqlstate.NotInPrerequisiteState,
 			"Stop it, remove the directory fleet in its state_dir, and start it again."}
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pgherd/pgherd/internal/sleep"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // roster maps the members' names to the addresses at which the other members reach them.
@@ -76,13 +77,13 @@ func (m *Member) Add(ctx context.Context, name, address string, progress func(st
 		if _, moved := r.relocated.LoadAndDelete(name); moved { // The leader was quicker than the administrator.
 			return nil
 		}
-		return &Error{fmt.Sprintf("%s is already a member, at %s", name, address), duplicateObject, "SHOW POOL_FLEET lists all members."}
+		return &Error{fmt.Sprintf("%s is already a member, at %s", name, address), sqlstate.DuplicateObject, "SHOW POOL_FLEET lists all members."}
 	}
 	c, err := r.fetchCandidate(ctx, name, address)
 	if err == nil {
 		err = c.checkJoinable(name, m.introduction())
 	} else {
-		err = &Error{fmt.Sprintf("member %s does not answer at %s: %v", name, address, err), notInPrerequisiteState,
+		err = &Error{fmt.Sprintf("member %s does not answer at %s: %v", name, address, err), sqlstate.NotInPrerequisiteState,
 			"Start pgherd there first, with fleet.name: " + name + " and the fleet's secret_file."}
 	}
 	if err != nil {
@@ -128,13 +129,13 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 	now := m.agreedMembers()
 	switch _, isMember := now[name]; {
 	case !isMember:
-		return &Error{fmt.Sprintf("the fleet has no member %q", name), undefinedObject, "Its members are " + now.String() + "."}
+		return &Error{fmt.Sprintf("the fleet has no member %q", name), sqlstate.UndefinedObject, "Its members are " + now.String() + "."}
 	case len(now) == 1:
-		return &Error{name + " is the only member", notInPrerequisiteState, "Remove the fleet section from its " +
+		return &Error{name + " is the only member", sqlstate.NotInPrerequisiteState, "Remove the fleet section from its " +
 			"configuration and restart it."}
 	case name == m.Name:
 		if err := m.transferLeadership(); err != nil {
-			return &Error{fmt.Sprintf("cannot remove the leader %s: could not transfer the leadership: %v", name, err), notInPrerequisiteState, "Try again."}
+			return &Error{fmt.Sprintf("cannot remove the leader %s: could not transfer the leadership: %v", name, err), sqlstate.NotInPrerequisiteState, "Try again."}
 		}
 		return errNotLeader
 	}
@@ -163,7 +164,7 @@ func (r *leadership) remove(ctx context.Context, name string) error {
 	}
 	if 2*len(unreachable) >= len(rest) {
 		return &Error{fmt.Sprintf("cannot remove %s: the remaining members would have no majority, with no answer from %s", name, strings.Join(unreachable, ", ")),
-			notInPrerequisiteState, "Start the unreachable members, or remove them first."}
+			sqlstate.NotInPrerequisiteState, "Start the unreachable members, or remove them first."}
 	}
 	r.setLeaving(name, true)
 	if err := r.awaitLeaseExpiry(ctx, name); err != nil {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // OfflineState is the Raft state of a stopped member. It is used to recover a fleet that has
@@ -75,7 +77,7 @@ func (r *OfflineState) CheckRecoverable(ctx context.Context) error {
 
 func (r *OfflineState) checkRecoverable(others map[string]introduction) error {
 	if _, isMember := r.agreed[r.Name]; !isMember {
-		return &Error{r.Name + " is not a member of a fleet", notInPrerequisiteState, "Start its pgherd and follow the advice in its log."}
+		return &Error{r.Name + " is not a member of a fleet", sqlstate.NotInPrerequisiteState, "Start its pgherd and follow the advice in its log."}
 	}
 	answering := []string{r.Name}
 	for name, c := range others {
@@ -84,15 +86,15 @@ func (r *OfflineState) checkRecoverable(others map[string]introduction) error {
 		}
 		switch {
 		case c.Leader != "":
-			return &Error{fmt.Sprintf("the fleet does not need recovery: %s follows the leader %s", name, c.Leader), notInPrerequisiteState, "Start pgherd on this member to rejoin the fleet."}
+			return &Error{fmt.Sprintf("the fleet does not need recovery: %s follows the leader %s", name, c.Leader), sqlstate.NotInPrerequisiteState, "Start pgherd on this member to rejoin the fleet."}
 		case c.Applied > r.lastIndex:
-			return &Error{fmt.Sprintf("%s has newer fleet state than %s", name, r.Name), notInPrerequisiteState,
+			return &Error{fmt.Sprintf("%s has newer fleet state than %s", name, r.Name), sqlstate.NotInPrerequisiteState,
 				"Start pgherd on this member, stop it on the other one, and recover the fleet on " + name + "."}
 		}
 	}
 	if 2*len(answering) > len(r.agreed) {
 		slices.Sort(answering)
-		return &Error{fmt.Sprintf("the fleet does not need recovery: a majority is available (%s out of %s)", strings.Join(answering, ", "), r.agreed), notInPrerequisiteState,
+		return &Error{fmt.Sprintf("the fleet does not need recovery: a majority is available (%s out of %s)", strings.Join(answering, ", "), r.agreed), sqlstate.NotInPrerequisiteState,
 			"Start pgherd on this member, and the fleet will resume."}
 	}
 	return nil

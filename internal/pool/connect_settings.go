@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -13,7 +14,7 @@ func (h *handshake) queryConnectSettings() error {
 		name, value := nameAndValue(body)
 		values[name] = value
 	})
-	if serverErr, ok := err.(*wire.Error); ok && serverErr.Code == "42501" { // The user may not read the catalogs.
+	if serverErr, ok := err.(*wire.Error); ok && serverErr.Code == sqlstate.InsufficientPrivilege { // The user may not read the catalogs.
 		err = nil
 	}
 	if defaultRole, _ := h.result.roleDefaults.Lookup(Role); defaultRole == values[Role] {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -58,7 +59,7 @@ func (p *Pools) encryptionAttempts(id cluster.NodeID) []encryption {
 // That is the case if pg_hba.conf rejected the attempt or TLS failed.
 func mayRetryOtherEncryption(err error) bool {
 	var serverErr *wire.Error
-	return errors.As(err, &serverErr) && serverErr.Code == "28000" || errors.As(err, new(*encryptionError))
+	return errors.As(err, &serverErr) && serverErr.Code == sqlstate.InvalidAuthorization || errors.As(err, new(*encryptionError))
 }
 
 // encryptionError is a TLS failure that retrying with the same settings will not fix.

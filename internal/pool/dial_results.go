@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -66,8 +67,8 @@ func (p *Pools) isWrongName(k Key, err error) bool {
 	if !ok {
 		return false
 	}
-	noDatabase := e.Code == "3D000" && p.config().limitsOf(k).Login.Database == ""
-	noRole := e.Code == "28000" && e.Routine == "InitializeSessionUserId"
+	noDatabase := e.Code == sqlstate.InvalidCatalogName && p.config().limitsOf(k).Login.Database == ""
+	noRole := e.Code == sqlstate.InvalidAuthorization && e.Routine == "InitializeSessionUserId"
 	params, _ := p.LoginParams(k.Database, k.User)
 	return (noDatabase || noRole) && params == Settings{}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -180,7 +181,7 @@ func (p *Pools) evictIdle(blocks func(Key) bool) bool {
 // too_many_connections error.
 func slotCompetitors(k Key, err error) func(Key) bool {
 	var serverErr *wire.Error
-	if !errors.As(err, &serverErr) || serverErr.Code != "53300" { // too_many_connections
+	if !errors.As(err, &serverErr) || serverErr.Code != sqlstate.TooManyConnections {
 		return nil
 	}
 	return func(other Key) bool {

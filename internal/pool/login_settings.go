@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -37,7 +38,7 @@ func (h *handshake) queryRoleDefaults() error {
 	var err error
 	for _, query := range []string{sql.RoleDefaults, sql.IsolationAndStart, sql.DefaultIsolation} {
 		err = h.queryWithoutTimeout(query, onRow)
-		if serverErr, ok := err.(*wire.Error); !ok || serverErr.Code != "42501" {
+		if serverErr, ok := err.(*wire.Error); !ok || serverErr.Code != sqlstate.InsufficientPrivilege {
 			break
 		}
 	}
@@ -65,7 +66,7 @@ func (h *handshake) queryWithoutTimeout(query string, row func(body []byte)) err
 func (h *handshake) queryWithRetry(query string, row func(body []byte)) (err error) {
 	for range 20 {
 		var serverErr *wire.Error
-		if err = h.query("SET LOCAL transaction_isolation = 'read committed';"+query, row); !errors.As(err, &serverErr) || serverErr.Code != "57014" {
+		if err = h.query("SET LOCAL transaction_isolation = 'read committed';"+query, row); !errors.As(err, &serverErr) || serverErr.Code != sqlstate.QueryCanceled {
 			break
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -72,13 +73,13 @@ func (v Verifier) ask(ctx context.Context, k Key, options LoginOptions) (answere
 		return true, err
 	case !errors.As(err, new(*afterPasswordError)):
 		return false, err
-	case serverErr.Code == "3D000" && k.Database != "":
+	case serverErr.Code == sqlstate.InvalidCatalogName && k.Database != "":
 		return true, err
 	}
 	// These errors follow the check of the role. They concern the database or a connection limit, so the
 	// pool's own login reports them if they apply to it.
 	switch serverErr.Code {
-	case "3D000", "42501", "53300", "55000":
+	case sqlstate.InvalidCatalogName, sqlstate.InsufficientPrivilege, sqlstate.TooManyConnections, sqlstate.NotInPrerequisiteState:
 		return true, nil
 	}
 	return false, err

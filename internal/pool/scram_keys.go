@@ -4,12 +4,13 @@ import (
 	"crypto/sha256"
 	"sync"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // loginFailed returns an authentication error, which does not suggest that the node is down.
 func loginFailed(format string, args ...any) *wire.Error {
-	return wire.Fatalf("28P01", format, args...)
+	return wire.Fatalf(sqlstate.InvalidPassword, format, args...)
 }
 
 // isPrivateLink reports whether l is safe from eavesdropping: it uses TLS or a Unix-domain socket.

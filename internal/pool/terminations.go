@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -37,7 +38,7 @@ type terminations struct {
 
 // note records the end of a connection, if err shows that its backend was terminated.
 func (t *terminations) note(c *Conn, err error, idle bool) {
-	if serverErr, ok := errors.AsType[*wire.Error](err); !ok || serverErr.Code != "57P01" {
+	if serverErr, ok := errors.AsType[*wire.Error](err); !ok || serverErr.Code != sqlstate.AdminShutdown {
 		return
 	}
 	isolated := !idle && c.pool.connections() > 1

@@ -69,11 +69,11 @@ const (
 	ObjectInUse                  = "55006"
 	CannotChangeParameter        = "55P02"
 	QueryCanceled                = "57014"
-	AdminShutdown                = "57P01"
+	AdminShutdown                = "57P01" // This follows pg_terminate_backend, a stop of the node or the death of its postmaster.
 	CrashShutdown                = "57P02"
 	CannotConnectNow             = "57P03"
 	DatabaseDropped              = "57P04"
-	IdleSessionTimeout           = "57P05"
+	IdleSessionTimeout           = "57P05" // The backend was waiting for a command outside a transaction, and has read none.
 	SystemError                  = "58000"
 	IOError                      = "58030"
 	UndefinedFile                = "58P01"

@@ -4,6 +4,8 @@ import (
 	"crypto"
 	"crypto/x509"
 	"slices"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // ScramSHA256Plus is the mechanism with channel binding (RFC 5802, section 6).
@@ -60,7 +62,7 @@ func (x *ServerExchange) checkFlag(flag string) error {
 	case x.bound && flag == channelBindingFlag, !x.bound && flag == "n", flag == "y" && x.endPoint == nil:
 		return nil
 	case !x.bound && flag == "y":
-		return Fatalf("28000", "SCRAM channel binding was offered, but the client did not receive the offer").
+		return Fatalf(sqlstate.InvalidAuthorization, "SCRAM channel binding was offered, but the client did not receive the offer").
 			WithHint("The messages between the client and pgherd may have been tampered with.")
 	}
 	return Violation("SCRAM message with the wrong channel binding flag")

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // Severities of the errors that a client sees.
@@ -79,7 +81,7 @@ func Fatalf(code, format string, args ...any) *Error {
 
 // Violation returns the fatal error for a peer that violates the protocol.
 func Violation(format string, args ...any) *Error {
-	return Fatalf("08P01", "protocol violation: "+format, args...)
+	return Fatalf(sqlstate.ProtocolViolation, "protocol violation: "+format, args...)
 }
 
 // WithHint returns a copy of e with the given hint.
@@ -126,7 +128,7 @@ func appendFields(b []byte, e *Error) []byte {
 // ParseError parses the body of an ErrorResponse. Every field is optional, because a server may omit
 // any of them. A missing SQLSTATE becomes XX000.
 func ParseError(body []byte) *Error {
-	e := &Error{Severity: SeverityError, Code: "XX000"}
+	e := &Error{Severity: SeverityError, Code: sqlstate.InternalError}
 	for len(body) > 1 && body[0] != 0 {
 		value, rest, ok := CString(body[1:])
 		if !ok {

@@ -3,6 +3,8 @@ package wire
 import (
 	"encoding/binary"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // Limits, in bytes, on the messages of a client that has not authenticated yet.
@@ -64,7 +66,7 @@ func ParseStartup(b []byte) (Startup, error) {
 		return Startup{Code: CancelRequest, Forwarded: true}.withKey(body)
 	}
 	if s.Code>>16 != 3 {
-		return s, Fatalf("0A000", "unsupported frontend protocol %d.%d: server supports 3.0 to 3.2", s.Code>>16, s.Code&0xffff)
+		return s, Fatalf(sqlstate.FeatureNotSupported, "unsupported frontend protocol %d.%d: server supports 3.0 to 3.2", s.Code>>16, s.Code&0xffff)
 	}
 	return s.withParams(body)
 }
@@ -179,6 +181,6 @@ func (s Startup) Replication() (Replication, error) {
 	case !given, v == "off", v == "of", v == "0", abbreviates("false"), abbreviates("no"):
 		return NoReplication, nil
 	}
-	return NoReplication, Fatalf("22023", "invalid value for parameter %q: %q", "replication", value).
+	return NoReplication, Fatalf(sqlstate.InvalidParameterValue, "invalid value for parameter %q: %q", "replication", value).
 		WithHint(`Valid values are: "false", 0, "true", 1, "database".`)
 }

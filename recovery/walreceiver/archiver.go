@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sleep"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // Upstream is a server to receive WAL from.
@@ -176,7 +177,7 @@ func (a *Archiver) receive(ctx context.Context, upstream Upstream) error {
 		a.log.Info("receiving WAL", "from", upstream.Name, "timeline", timeline, "position", start.String())
 		s := newStream(a, timeline, start)
 		next, err := s.run(ctx)
-		a.walRemoved = a.cfg.TrustServer && hasCode(err, codeUndefinedFile)
+		a.walRemoved = a.cfg.TrustServer && hasCode(err, sqlstate.UndefinedFile)
 		if err := errors.Join(err, asFileError(s.out.close())); err != nil || next.Kind != TimelineEnd {
 			return err
 		}
@@ -190,7 +191,7 @@ func (a *Archiver) receive(ctx context.Context, upstream Upstream) error {
 // and later refuse to stream from such a slot.
 func (a *Archiver) startStreaming(ctx context.Context, upstream Upstream, slot string, timeline cluster.Timeline, start cluster.LSN) error {
 	err := a.receiver.Connect(ctx, upstream.Conninfo, slot, timeline, start)
-	if slot == "" || !hasCode(err, codeWrongState) {
+	if slot == "" || !hasCode(err, sqlstate.NotInPrerequisiteState) {
 		return err
 	}
 	a.log.Warn("recreating a replication slot that the server invalidated", "slot", slot, "error", err)
@@ -227,7 +228,7 @@ func (a *Archiver) prepareSlot(ctx context.Context) (slot string, err error) {
 		return a.cfg.Slot, nil
 	}
 	slot, err = a.receiver.CreateTemporarySlot(ctx, a.cfg.TemporarySlot)
-	if hasCode(err, codeLimitExceeded) {
+	if hasCode(err, sqlstate.ConfigurationLimitExceeded) {
 		a.log.Warn("receiving WAL without a replication slot because the server has no free slot", "error", err)
 		return "", nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // Identity is the result of IDENTIFY_SYSTEM.
@@ -63,11 +64,11 @@ func (c *Conn) EnsureSlot(ctx context.Context, name string) (cluster.Timeline, c
 	if err == nil && row[0] != "" {
 		return parseSlotRow(row)
 	}
-	if err != nil && !hasCode(err, codeNotSupported) {
+	if err != nil && !hasCode(err, sqlstate.FeatureNotSupported) {
 		return 0, 0, err
 	}
 	_, err = c.queryRow(ctx, "CREATE_REPLICATION_SLOT "+quoteIdentifier(name)+" PHYSICAL RESERVE_WAL", 1)
-	if hasCode(err, codeDuplicateObject) {
+	if hasCode(err, sqlstate.DuplicateObject) {
 		return 0, 0, nil
 	}
 	return 0, 0, err
@@ -94,15 +95,6 @@ func (c *Conn) RecreateSlot(ctx context.Context, name string) error {
 	}
 	return err
 }
-
-// These are SQLSTATEs (PostgreSQL documentation, appendix A).
-const (
-	codeNotSupported    = "0A000" // The server treats an unknown replication command as SQL.
-	codeDuplicateObject = "42710"
-	codeLimitExceeded   = "53400" // This is configuration_limit_exceeded.
-	codeWrongState      = "55000" // This is object_not_in_prerequisite_state.
-	codeUndefinedFile   = "58P01"
-)
 
 func hasCode(err error, code string) bool {
 	var e *pgconn.PgError

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -68,7 +69,7 @@ func (c *client) write(b []byte) error {
 func (c *client) sendError(err error) error {
 	var e *wire.Error
 	if !errors.As(err, &e) {
-		e = wire.Errorf("58030", "%v", err) // Any other error is a failure of the WAL directory.
+		e = wire.Errorf(sqlstate.IOError, "%v", err) // Any other error is a failure of the WAL directory.
 		c.sender.log.Error("could not answer a WAL client", "client", c.row.ApplicationName, "error", err)
 	}
 	return c.write(wire.AppendReady(wire.AppendError(nil, e), wire.TxIdle))
@@ -93,7 +94,7 @@ func (c *client) serve(ctx context.Context) error {
 		case <-c.sender.stopping:
 			return c.write(wire.AppendError(nil, errStopping()))
 		case <-time.After(idleTimeout):
-			return c.write(wire.AppendError(nil, wire.Fatalf("57P05", "terminating connection that has been idle for %v", idleTimeout)))
+			return c.write(wire.AppendError(nil, wire.Fatalf(sqlstate.IdleSessionTimeout, "terminating connection that has been idle for %v", idleTimeout)))
 		case <-ctx.Done():
 			return nil
 		}
@@ -101,7 +102,7 @@ func (c *client) serve(ctx context.Context) error {
 }
 
 func errStopping() *wire.Error {
-	return wire.Fatalf("57P01", "terminating connection due to administrator command")
+	return wire.Fatalf(sqlstate.AdminShutdown, "terminating connection due to administrator command")
 }
 
 // execute runs a replication command. A returned error ends the connection.

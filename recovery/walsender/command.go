@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/lex"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -74,7 +75,7 @@ func (p *parser) fail() {
 	if len(p.rest) > 0 {
 		near = `"` + p.rest[0].text + `"`
 	}
-	p.err = wire.Errorf("42601", "syntax error at or near %s", near)
+	p.err = wire.Errorf(sqlstate.SyntaxError, "syntax error at or near %s", near)
 }
 
 func (p *parser) next() string {
@@ -97,7 +98,7 @@ func (p *parser) name() string {
 func (p *parser) timeline() (t cluster.Timeline) {
 	t, err := cluster.ParseTimeline(p.next())
 	if err != nil && p.err == nil {
-		p.err = wire.Errorf("42601", "invalid timeline: %v", err)
+		p.err = wire.Errorf(sqlstate.SyntaxError, "invalid timeline: %v", err)
 	}
 	return t
 }
@@ -105,7 +106,7 @@ func (p *parser) timeline() (t cluster.Timeline) {
 func (p *parser) lsn() cluster.LSN {
 	at, err := cluster.ParseLSN(p.next())
 	if err != nil && p.err == nil {
-		p.err = wire.Errorf("42601", "%v", err)
+		p.err = wire.Errorf(sqlstate.SyntaxError, "%v", err)
 	}
 	return at
 }
@@ -114,7 +115,7 @@ func (p *parser) lsn() cluster.LSN {
 func parseCommand(text string) (command, *wire.Error) {
 	all, ok := tokenize(text)
 	if !ok || len(all) == 0 {
-		return command{}, wire.Errorf("42601", "syntax error in replication command")
+		return command{}, wire.Errorf(sqlstate.SyntaxError, "syntax error in replication command")
 	}
 	p := &parser{rest: all}
 	c := command{name: strings.ToUpper(p.next())}
@@ -134,10 +135,10 @@ func parseCommand(text string) (command, *wire.Error) {
 	case "START_REPLICATION":
 		p.parseStartReplication(&c)
 	case "BASE_BACKUP":
-		return c, wire.Errorf("0A000", "BASE_BACKUP is not supported: this port serves only WAL and has no data files").
+		return c, wire.Errorf(sqlstate.FeatureNotSupported, "BASE_BACKUP is not supported: this port serves only WAL and has no data files").
 			WithHint("Take the base backup from one of the nodes. Use pg_basebackup -X none if its WAL is to come from this port.")
 	default:
-		return c, wire.Errorf("0A000", "this port serves only WAL and accepts only replication commands, not SQL")
+		return c, wire.Errorf(sqlstate.FeatureNotSupported, "this port serves only WAL and accepts only replication commands, not SQL")
 	}
 	if len(p.rest) > 0 {
 		p.fail()
@@ -185,6 +186,6 @@ func (p *parser) parseStartReplication(c *command) {
 }
 
 func errLogical() *wire.Error {
-	return wire.Errorf("0A000", "logical replication is not supported on this port").
+	return wire.Errorf(sqlstate.FeatureNotSupported, "logical replication is not supported on this port").
 		WithHint("Connect to the primary for logical replication.")
 }

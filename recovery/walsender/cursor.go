@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -72,13 +73,13 @@ func newCursor(wal AvailableWAL, t cluster.Timeline, start cluster.LSN, now time
 	end, next, ok := wal.timelineEnd(t)
 	switch {
 	case !ok, next != 0 && start > end:
-		e := wire.Errorf("22023", "requested starting point %s on timeline %d is not in this server's history", start, t)
+		e := wire.Errorf(sqlstate.InvalidParameterValue, "requested starting point %s on timeline %d is not in this server's history", start, t)
 		if ok {
 			e.Detail = "This server's history forked from timeline " + formatNumber(t) + " at " + end.String() + "."
 		}
 		return cursor{}, e
 	case start > end:
-		return cursor{}, wire.Errorf("22023", "requested starting point %s is ahead of the WAL flush position of this server %s", start, end)
+		return cursor{}, wire.Errorf(sqlstate.InvalidParameterValue, "requested starting point %s is ahead of the WAL flush position of this server %s", start, end)
 	}
 	return cursor{timeline: t, sent: start, lastReplyAt: now}, nil
 }

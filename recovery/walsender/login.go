@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -23,7 +24,7 @@ func (a Access) authenticate(conn *auth.NetConn) (params map[string]string, acce
 		return nil, nil, errClientGone // No command here takes long enough to be canceled.
 	}
 	if kind, err := startup.Replication(); err != nil || kind == wire.NoReplication {
-		return nil, nil, wire.Fatalf("0A000", "this port only streams WAL and has no databases").
+		return nil, nil, wire.Fatalf(sqlstate.FeatureNotSupported, "this port only streams WAL and has no databases").
 			WithHint("Connect to one of pgherd's other ports; standbys and pg_receivewal connect to this one.")
 	}
 	request := auth.Request{User: startup.Params["user"], Replication: true}
@@ -34,7 +35,7 @@ func (a Access) authenticate(conn *auth.NetConn) (params map[string]string, acce
 		return nil, nil, err
 	}
 	if request.User != a.Monitor && (a.Receivers == nil || !slices.Contains(a.Receivers(), request.User)) {
-		return nil, nil, wire.Fatalf("42501", "must be superuser or replication role to start walsender").
+		return nil, nil, wire.Fatalf(sqlstate.InsufficientPrivilege, "must be superuser or replication role to start walsender").
 			WithHint("wal.users lists the users that may receive WAL.")
 	}
 	return startup.Params, accepted, nil

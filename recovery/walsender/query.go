@@ -6,6 +6,7 @@ import (
 	"regexp"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -24,13 +25,13 @@ func (c *client) executeQuery(cmd command) ([]byte, error) {
 		values := map[string]string{"wal_segment_size": formatSize(x.SegmentSize), "data_directory_mode": "0700"}
 		value, known := values[cmd.parameter]
 		if !known {
-			return nil, wire.Errorf("42704", "unrecognized configuration parameter %q", cmd.parameter)
+			return nil, wire.Errorf(sqlstate.UndefinedObject, "unrecognized configuration parameter %q", cmd.parameter)
 		}
 		return appendRow(nil, []column{{cmd.parameter, textType}}, value), nil
 	case "TIMELINE_HISTORY":
 		name, content, err := s.dir.HistoryFile(cmd.timeline)
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil, wire.Errorf("58P01", "could not open file %q: No such file or directory", name)
+			return nil, wire.Errorf(sqlstate.UndefinedFile, "could not open file %q: No such file or directory", name)
 		}
 		return appendRow(nil, []column{{"filename", textType}, {"content", textType}}, name, content), err
 	}
@@ -56,7 +57,7 @@ func (c *client) executeSlotCommand(cmd command, wal AvailableWAL, segment uint6
 		return appendRow(nil, columns, "physical", existing.Restart.String(), formatNumber(existing.Timeline)), nil
 	}
 	if !slotName.MatchString(cmd.slot) {
-		return nil, wire.Errorf("42602", "replication slot name %q contains invalid character", cmd.slot).
+		return nil, wire.Errorf(sqlstate.InvalidName, "replication slot name %q contains invalid character", cmd.slot).
 			WithHint("Replication slot names may only contain lower case letters, numbers, and the underscore character.")
 	}
 	newSlot := slot{temporary: cmd.temporary}

@@ -17,6 +17,7 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/listener"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/recovery/walreceiver"
 )
@@ -153,9 +154,9 @@ func (s *Sender) registerClient(c *client, params map[string]string) *wire.Error
 	defer s.mu.Unlock()
 	switch {
 	case s.isStopping():
-		return wire.Fatalf("57P03", "the database system is shutting down")
+		return wire.Fatalf(sqlstate.CannotConnectNow, "the database system is shutting down")
 	case len(s.clients) >= maxClients:
-		return wire.Fatalf("53300", "sorry, too many WAL clients already")
+		return wire.Fatalf(sqlstate.TooManyConnections, "sorry, too many WAL clients already")
 	}
 	s.lastPID++
 	c.pid = s.lastPID
@@ -207,7 +208,7 @@ func (s *Sender) currentWAL() (wal AvailableWAL, x walreceiver.Extent, changed <
 func (s *Sender) requireWAL() (AvailableWAL, walreceiver.Extent, error) {
 	wal, x, _, err := s.currentWAL()
 	if err == nil && x.Timeline == 0 {
-		err = wire.Errorf("57P03", "no WAL is available because pgherd has not received any yet")
+		err = wire.Errorf(sqlstate.CannotConnectNow, "no WAL is available because pgherd has not received any yet")
 	}
 	return wal, x, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host/durable"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -66,7 +67,7 @@ func (s *slotStore) create(name string, newSlot slot) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.byName[name] != nil {
-		return wire.Errorf("42710", "replication slot %q already exists", name)
+		return wire.Errorf(sqlstate.DuplicateObject, "replication slot %q already exists", name)
 	}
 	s.byName[name] = &newSlot
 	if newSlot.temporary {
@@ -89,9 +90,9 @@ func (s *slotStore) findLocked(name string, pid int) (*slot, error) {
 	sl := s.byName[name]
 	switch {
 	case sl == nil:
-		return nil, wire.Errorf("42704", "replication slot %q does not exist", name)
+		return nil, wire.Errorf(sqlstate.UndefinedObject, "replication slot %q does not exist", name)
 	case sl.ownerPID != 0 && sl.ownerPID != pid:
-		return nil, wire.Errorf("55006", "replication slot %q is active for PID %d", name, sl.ownerPID)
+		return nil, wire.Errorf(sqlstate.ObjectInUse, "replication slot %q is active for PID %d", name, sl.ownerPID)
 	}
 	return sl, nil
 }
@@ -119,7 +120,7 @@ func (s *slotStore) acquire(name string, pid int) error {
 	case err != nil:
 		return err
 	case sl.Lost:
-		return wire.Errorf("55000", "cannot read from replication slot %q", name).
+		return wire.Errorf(sqlstate.NotInPrerequisiteState, "cannot read from replication slot %q", name).
 			WithHint("The slot retained more WAL than wal.max_slot_keep_size allows, and that WAL was removed. Drop the slot " +
 				"and rebuild the standby.")
 	}

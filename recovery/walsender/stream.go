@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/recovery/walreceiver"
 )
@@ -82,9 +83,9 @@ func (s *stream) run(ctx context.Context) error {
 			// This tells the receiver that it has all WAL, including the shutdown record.
 			return errors.Join(s.write(wire.AppendCommandComplete(nil, "COPY 0")), errClientGone)
 		case actionTimeOut:
-			return s.fail(wire.Fatalf("57P05", "terminating walsender process due to replication timeout"))
+			return s.fail(wire.Fatalf(sqlstate.IdleSessionTimeout, "terminating walsender process due to replication timeout"))
 		case actionDiverged:
-			return s.fail(wire.Fatalf("55000", "timeline %d is no longer in this server's history", s.cursor.timeline))
+			return s.fail(wire.Fatalf(sqlstate.NotInPrerequisiteState, "timeline %d is no longer in this server's history", s.cursor.timeline))
 		}
 		if err != nil {
 			return err
@@ -103,7 +104,7 @@ func (s *stream) run(ctx context.Context) error {
 func (s *stream) fail(err error) error {
 	var e *wire.Error
 	if !errors.As(err, &e) {
-		e = wire.Fatalf("58030", "%v", err)
+		e = wire.Fatalf(sqlstate.IOError, "%v", err)
 	}
 	return errors.Join(err, s.write(wire.AppendError(nil, e)))
 }
@@ -117,7 +118,7 @@ func (s *stream) sendWAL(wal AvailableWAL, act action, now time.Time) error {
 	b := s.buffer[:size]
 	if _, err := s.reader.ReadAt(b[dataHeaderSize:], int64(s.cursor.sent)); err != nil {
 		if missing, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrNotExist) {
-			err = wire.Fatalf("58P01", "requested WAL segment %s has already been removed", missing.Path)
+			err = wire.Fatalf(sqlstate.UndefinedFile, "requested WAL segment %s has already been removed", missing.Path)
 		}
 		return s.fail(err)
 	}

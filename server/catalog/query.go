@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -72,7 +73,7 @@ func sourceNode(snap *cluster.Snapshot) (node cluster.Node, found bool) {
 // succeed.
 func isRefusal(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (e.Code == "42501" || e.Code == "53300" || strings.HasPrefix(e.Code, "28"))
+	return ok && (e.Code == sqlstate.InsufficientPrivilege || e.Code == sqlstate.TooManyConnections || strings.HasPrefix(e.Code, "28"))
 }
 
 // connectAsAccount opens a connection with the credentials of a pool. The database's owner and the role

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/stream"
 )
@@ -234,12 +235,12 @@ func subtractFrames(all, received [][]byte) (rest [][]byte) {
 }
 
 func noticeMissedNotifications(database string) *wire.Error {
-	n := wire.Errorf("01000", "notifications may have been missed: the LISTEN connection for database %q was lost", database)
+	n := wire.Errorf(sqlstate.Warning, "notifications may have been missed: the LISTEN connection for database %q was lost", database)
 	n.Severity = "NOTICE"
 	return n.WithHint("Check the data that the notifications refer to. The connection is restored, and new notifications will be delivered.")
 }
 
 func errNotificationBacklog() *wire.Error {
-	return wire.Fatalf("53400", "terminating connection because more than %d MB of notifications were not read", MaxBacklog>>20).
+	return wire.Fatalf(sqlstate.ConfigurationLimitExceeded, "terminating connection because more than %d MB of notifications were not read", MaxBacklog>>20).
 		WithHint("Read notifications promptly, and keep transactions short in sessions that use LISTEN.")
 }

@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // accumulator computes an aggregate from its arguments, one row at a time. value may be called at any
@@ -34,7 +37,7 @@ func (t *compiler) isAggregate(name string) bool {
 // compileAggregateCall compiles a call of an aggregate without OVER.
 func (t *compiler) compileAggregateCall(s *scope, name string, c *pg.FuncCall) expr {
 	if s.clause != inTargets && s.clause != inHaving {
-		panic(newError(codeGrouping, "aggregate functions are not allowed in %s", s.clause))
+		panic(wire.NewError(sqlstate.GroupingError, "aggregate functions are not allowed in %s", s.clause))
 	}
 	defer s.enterClause(inAggregate)()
 	s.grouped = true

@@ -7,6 +7,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -60,7 +61,7 @@ func (t *compiler) callFunction(name string, args []expr) expr {
 
 func (t *compiler) undefinedFunction(name string, args []expr) *wire.Error {
 	types := mapSlice(args, func(e expr) string { return e.typ.String() })
-	e := newError(codeUndefinedFunction, "function %s(%s) does not exist in the console", name, strings.Join(types, ", "))
+	e := wire.NewError(sqlstate.UndefinedFunction, "function %s(%s) does not exist in the console", name, strings.Join(types, ", "))
 	if t.catalog.functions[name] == nil {
 		e.Hint = didYouMean(name, slices.Sorted(maps.Keys(t.catalog.functions)))
 	}

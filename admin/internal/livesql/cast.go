@@ -8,6 +8,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -32,7 +33,7 @@ func (t *compiler) castToNamedType(e expr, name string, to *pg.TypeName) expr {
 	typ := typeOf(name, 0)
 	if typ == Unknown {
 		t.notePosition(to)
-		panic(newError(codeUndefinedObject, "type %q is not supported in the console", name))
+		panic(wire.NewError(sqlstate.UndefinedObject, "type %q is not supported in the console", name))
 	}
 	if len(to.ArrayBounds) > 0 {
 		typ = arrayOf(typ)
@@ -80,7 +81,7 @@ func (t *compiler) cast(e expr, to Type) expr {
 		return e
 	case from.Type != Text && to != Text && !numbers && !(from.Type.isTemporal() && to.isTemporal()) &&
 		!(from.Type.isJSON() && to.isJSON()) && !(from.Type.isArray() && to.isArray()):
-		panic(newError(codeCannotCoerce, "cannot cast type %s to %s", from.Type, to))
+		panic(wire.NewError(sqlstate.CannotCoerce, "cannot cast type %s to %s", from.Type, to))
 	}
 	converted := e.mapValue(to, func(v any) any { return convert(v, from, to) })
 	converted.key, converted.isColumn = to.String()+"("+e.key+")", false
@@ -132,11 +133,11 @@ func checkValue(v any, typ Type) any {
 	f, _ := v.(float64)
 	switch text, _ := v.(string); {
 	case math.IsNaN(f) || math.IsInf(f, 0):
-		panic(newError(codeOutOfRange, "the value is out of range"))
+		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "the value is out of range"))
 	case typ.isInteger() && v != nil && !isInteger:
-		panic(newError(codeOutOfRange, "value out of range for type %s", typ))
+		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "value out of range for type %s", typ))
 	case typ == Int4 && n != int64(int32(n)):
-		panic(newError(codeOutOfRange, "value %d is out of range for type integer", n))
+		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "value %d is out of range for type integer", n))
 	case len(text) > maxValue:
 		panic(tooLong())
 	case typ == JSONB && v != nil:
@@ -157,7 +158,7 @@ func (t *compiler) castToRegType(e expr, name string) expr {
 	case name == "regclass":
 		return constant(int64(t.catalog.oid(t.catalog.findTable(&pg.RangeVar{Relname: text}))), OID)
 	case typ == Unknown:
-		panic(newError(codeUndefinedObject, "type %q is not supported in the console", text))
+		panic(wire.NewError(sqlstate.UndefinedObject, "type %q is not supported in the console", text))
 	}
 	return constant(int64(typ.OID()), OID)
 }
@@ -180,7 +181,7 @@ func (t *compiler) compileSubscript(s *scope, i *pg.A_Indirection) expr {
 		panic(unsupported("a field selection, an array slice or more than one subscript"))
 	}
 	if !e.typ.isArray() {
-		panic(newError(codeDatatypeMismatch, "cannot subscript type %s because it is not an array", e.typ))
+		panic(wire.NewError(sqlstate.DatatypeMismatch, "cannot subscript type %s because it is not an array", e.typ))
 	}
 	item := t.applyOperator("[]", e, t.compileExpr(s, i.Indirection[0].GetAIndices().Uidx))
 	item.name = e.name
@@ -188,5 +189,5 @@ func (t *compiler) compileSubscript(s *scope, i *pg.A_Indirection) expr {
 }
 
 func tooLong() *wire.Error {
-	return newError(codeTooLarge, "requested length too large")
+	return wire.NewError(sqlstate.ProgramLimitExceeded, "requested length too large")
 }

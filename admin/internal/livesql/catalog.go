@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // errUnknownSystemTable ends the compilation of a query that reads a system catalog that the console
@@ -53,9 +56,9 @@ func (c *Catalog) findTable(v *pg.RangeVar) *Table {
 		v.Schemaname == "" && len(v.Relname) > 3 && v.Relname[:3] == "pg_":
 		panic(aborted{errUnknownSystemTable})
 	case !known:
-		panic(newError(codeUndefinedTable, "relation \"%s.%s\" does not exist", v.Schemaname, v.Relname))
+		panic(wire.NewError(sqlstate.UndefinedTable, "relation \"%s.%s\" does not exist", v.Schemaname, v.Relname))
 	}
-	e := newError(codeUndefinedTable, "relation %q does not exist", v.Relname)
+	e := wire.NewError(sqlstate.UndefinedTable, "relation %q does not exist", v.Relname)
 	var names []string
 	for _, t := range c.tables {
 		names = append(names, t.Name)

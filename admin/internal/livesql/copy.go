@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Copy is a prepared COPY ... TO STDOUT: a query and its output format.
@@ -25,7 +28,7 @@ func (c *Catalog) PrepareCopy(sql string, env Env) (result *Copy, err error) {
 	s := parse(sql).GetCopyStmt()
 	switch {
 	case s == nil:
-		panic(newError(codeUnsupported, "only SELECT and COPY ... TO STDOUT are supported here"))
+		panic(wire.NewError(sqlstate.FeatureNotSupported, "only SELECT and COPY ... TO STDOUT are supported here"))
 	case s.IsFrom:
 		panic(unsupported("COPY FROM"))
 	case s.Query != nil && s.Query.GetSelectStmt() == nil:
@@ -35,7 +38,7 @@ func (c *Catalog) PrepareCopy(sql string, env Env) (result *Copy, err error) {
 	}
 	result = copyOptions(sql, s.Options)
 	if result.Query = c.prepare(sql, copySource(s), nil, env); len(result.Params) > 0 {
-		panic(newError(codeUndefinedParam, "there is no parameter $1"))
+		panic(wire.NewError(sqlstate.UndefinedParameter, "there is no parameter $1"))
 	}
 	return result, nil
 }
@@ -74,7 +77,7 @@ func copyOptions(sql string, list []*pg.Node) *Copy {
 		case !known:
 			panic(t.withPosition(unsupported("COPY option " + option.Defname)))
 		case !regexp.MustCompile(value.be).MatchString(text):
-			panic(t.withPosition(newError(codeInvalidParameter, "%s", value.otherwise)))
+			panic(t.withPosition(wire.NewError(sqlstate.InvalidParameterValue, "%s", value.otherwise)))
 		}
 	}
 	result := &Copy{CSV: given["format"] == "csv", Header: parseBool(given["header"]), Delimiter: "\t", Null: `\N`}

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // AppendText appends a value of column c in PostgreSQL's text format. The value must come from
@@ -143,7 +146,7 @@ func DecodeParam(oid uint32, format int16, data []byte) (v any, err error) {
 	m := pgtype.NewMap()
 	known, _ := m.TypeForOID(oid)
 	if v, err = known.Codec.DecodeValue(m, oid, format, data); err != nil {
-		return nil, newError(codeInvalidBinary, "incorrect binary data format in a parameter of type %s", t)
+		return nil, wire.NewError(sqlstate.InvalidBinaryRepresentation, "incorrect binary data format in a parameter of type %s", t)
 	}
 	if items, ok := v.([]any); ok {
 		return NormalizeRow(items), nil

@@ -8,54 +8,13 @@ import (
 	"github.com/pganalyze/pg_query_go/v5/parser"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// SQLSTATE codes (PostgreSQL, appendix A).
-const (
-	codeUnsupported       = "0A000"
-	codeInvalidText       = "22P02"
-	codeInvalidBinary     = "22P03"
-	codeRowCount          = "2201W"
-	codeSubstring         = "22011"
-	codeInvalidNtile      = "22014"
-	codeInvalidNth        = "22016"
-	codeDatetimeField     = "22008"
-	codeInvalidDatetime   = "22007"
-	codeCardinality       = "21000"
-	codeDivisionByZero    = "22012"
-	codeOutOfRange        = "22003"
-	codeInvalidParameter  = "22023"
-	codeNullValue         = "22004"
-	codeInvalidRegexp     = "2201B"
-	codeSyntax            = "42601"
-	codeAmbiguousColumn   = "42702"
-	codeUndefinedColumn   = "42703"
-	codeDatatypeMismatch  = "42804"
-	codeUndefinedFunction = "42883"
-	codeUndefinedTable    = "42P01"
-	codeUndefinedParam    = "42P02"
-	codeInvalidReference  = "42P10"
-	codeGrouping          = "42803"
-	codeCannotCoerce      = "42846"
-	codeWrongObject       = "42809"
-	codeWindowing         = "42P20"
-	codeUndefinedObject   = "42704"
-	codeDuplicateAlias    = "42712"
-	codeOutOfMemory       = "53200"
-	codeTooLarge          = "54000"
-	codeTooComplex        = "54001"
-	codeTooManyColumns    = "54011"
-	codeInternal          = "XX000"
-)
-
-func newError(code string, format string, args ...any) *wire.Error {
-	return wire.NewError(code, format, args...)
-}
-
 func unsupported(what string) *wire.Error {
-	e := newError(codeUnsupported, "%s cannot be used in the console", what)
+	e := wire.NewError(sqlstate.FeatureNotSupported, "%s cannot be used in the console", what)
 	e.Hint = "the console supports plain SELECT over its views, with joins, filters, aggregates and subqueries"
 	return e
 }
@@ -94,7 +53,7 @@ func (t *compiler) notePosition(part protoreflect.ProtoMessage) {
 
 // syntaxError converts an error from the parser.
 func syntaxError(err error) *wire.Error {
-	e := newError(codeSyntax, "%s", err.Error())
+	e := wire.NewError(sqlstate.SyntaxError, "%s", err.Error())
 	if p, ok := errors.AsType[*parser.Error](err); ok {
 		e.Message, e.Position = p.Message, p.Cursorpos
 	}
@@ -115,7 +74,7 @@ func recoverError(err *error) {
 	case aborted:
 		*err = failed.cause
 	case runtime.Error:
-		*err = newError(codeInternal, "could not execute the query in the console: %v", failed)
+		*err = wire.NewError(sqlstate.InternalError, "could not execute the query in the console: %v", failed)
 	default:
 		panic(failed)
 	}

@@ -9,6 +9,9 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // expr is a compiled expression. While its type is Unknown, it is an untyped literal or parameter;
@@ -209,7 +212,7 @@ const maxParams = 65535
 func (t *compiler) compileParam(p *pg.ParamRef) expr {
 	n := int(p.Number)
 	if n < 1 || n > maxParams {
-		panic(newError(codeUndefinedParam, "there is no parameter $%d", n))
+		panic(wire.NewError(sqlstate.UndefinedParameter, "there is no parameter $%d", n))
 	}
 	for len(t.params) < n {
 		t.params = append(t.params, Unknown)
@@ -242,7 +245,7 @@ func (t *compiler) coerce(e expr, typ Type) expr {
 	case widens(e.typ, typ) || e.typ.isInteger() && typ.isInteger():
 		return e.mapValue(typ, func(v any) any { return convert(v, Column{Type: e.typ}, typ) })
 	}
-	panic(newError(codeDatatypeMismatch, "found an expression of type %s where type %s is expected", e.typ, typ))
+	panic(wire.NewError(sqlstate.DatatypeMismatch, "found an expression of type %s where type %s is expected", e.typ, typ))
 }
 
 // coerceToPseudoType converts an argument for a parameter that accepts any type. Depending on the
@@ -268,7 +271,7 @@ func (t *compiler) coerceToPseudoType(e expr, as Type) expr {
 func (t *compiler) coerceToCommonType(list []expr) Type {
 	typ, ok := sharedType(list)
 	if !ok {
-		panic(newError(codeDatatypeMismatch, "types %s and %s cannot be matched", list[0].typ, typ))
+		panic(wire.NewError(sqlstate.DatatypeMismatch, "types %s and %s cannot be matched", list[0].typ, typ))
 	}
 	if typ == Unknown && slices.ContainsFunc(list, func(e expr) bool { return !e.null }) {
 		typ = Text
@@ -282,7 +285,7 @@ func (t *compiler) coerceToCommonType(list []expr) Type {
 func (t *compiler) compileBoolean(s *scope, node *pg.Node) expr {
 	e := t.compileExpr(s, node)
 	if t.notePosition(node); e.typ != Bool && e.typ != Unknown {
-		panic(newError(codeDatatypeMismatch, "a condition must be of type boolean, not %s", e.typ))
+		panic(wire.NewError(sqlstate.DatatypeMismatch, "a condition must be of type boolean, not %s", e.typ))
 	}
 	return t.coerce(e, Bool)
 }

@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // scan loads the rows of one or more relations into their cells, one row at a time, and calls each for
@@ -155,7 +158,7 @@ func (t *compiler) addRelation(s *scope, name string, p *plan, columns []Column,
 		name, columns = alias.Aliasname, applyAliases(columns, alias.Colnames)
 	}
 	if name != "" && s.relations[name] != nil {
-		panic(newError(codeDuplicateAlias, "table name %q specified more than once", name))
+		panic(wire.NewError(sqlstate.DuplicateAlias, "table name %q specified more than once", name))
 	}
 	t.usedCells = append(t.usedCells, p.outer...)
 	in := t.newInput(s, columns, func(r *run, add func([]any)) {
@@ -218,7 +221,7 @@ func (t *compiler) compileUsing(s *scope, j *pg.JoinExpr, first, middle int) (on
 	for _, name := range names {
 		l, r := columnsNamed(left, name), columnsNamed(right, name)
 		if len(l) != 1 || len(r) != 1 {
-			panic(newError(codeUndefinedColumn, "column %q specified in USING clause must appear exactly once in each table", name))
+			panic(wire.NewError(sqlstate.UndefinedColumn, "column %q specified in USING clause must appear exactly once in each table", name))
 		}
 		equal := t.applyOperator("=", l[0], r[0])
 		equal.cells = slices.Concat(l[0].cells, r[0].cells)

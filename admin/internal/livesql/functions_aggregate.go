@@ -2,6 +2,9 @@ package livesql
 
 import (
 	"math"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 func aggregateFunctions() map[string]any {
@@ -153,7 +156,7 @@ func percentile(pick func(rows [][]any, fraction float64) any) func() accumulato
 		case !known:
 			return nil
 		case fraction < 0 || fraction > 1:
-			panic(newError(codeOutOfRange, "percentile value %v is not between 0 and 1", fraction))
+			panic(wire.NewError(sqlstate.NumericValueOutOfRange, "percentile value %v is not between 0 and 1", fraction))
 		}
 		return pick(rows, fraction)
 	})

@@ -8,6 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // jsonFunctions returns the JSON functions and operators. A parameter of the pseudo-type "encoded"
@@ -88,7 +91,7 @@ func jsonArray(values ...any) string { return "[" + joinNonNull(", ", values) + 
 
 func jsonObject(values ...any) string {
 	if len(values)%2 != 0 {
-		panic(newError(codeInvalidParameter, "argument list must have even number of elements"))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "argument list must have even number of elements"))
 	}
 	var members []any
 	for i := 0; i < len(values); i += 2 {
@@ -102,7 +105,7 @@ func jsonObject(values ...any) string {
 func jsonMember(key, value any) string {
 	name := key.(string)
 	if name == "null" {
-		panic(newError(codeNullValue, "the key of a JSON object must not be null"))
+		panic(wire.NewError(sqlstate.NullValueNotAllowed, "the key of a JSON object must not be null"))
 	}
 	if !strings.HasPrefix(name, `"`) {
 		name = quoteJSON(name)
@@ -114,7 +117,7 @@ func decodeJSON(text string) (v any) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
 	if err := decoder.Decode(&v); err != nil || decoder.More() {
-		panic(newError(codeInvalidText, "invalid input syntax for type json: %q", text))
+		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "invalid input syntax for type json: %q", text))
 	}
 	return v
 }
@@ -187,7 +190,7 @@ func jsonText(v json.RawMessage, asText bool) any {
 
 func jsonElements(list string) (items []json.RawMessage) {
 	if json.Unmarshal(checkParseSize(list), &items) != nil {
-		panic(newError(codeInvalidParameter, "cannot extract elements from a JSON value that is not an array"))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "cannot extract elements from a JSON value that is not an array"))
 	}
 	return items
 }

@@ -6,6 +6,9 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // number is an int64 or a float64.
@@ -82,7 +85,7 @@ func absolute(x number) number {
 
 func notZero[T int64 | float64](divisor T) T {
 	if divisor == 0 {
-		panic(newError(codeDivisionByZero, "division by zero"))
+		panic(wire.NewError(sqlstate.DivisionByZero, "division by zero"))
 	}
 	return divisor
 }
@@ -133,7 +136,7 @@ func sizeBytes(text string) int64 {
 	factor, known := map[string]float64{"": 1, "bytes": 1, "b": 1, "kb": 1 << 10, "mb": 1 << 20, "gb": 1 << 30, "tb": 1 << 40,
 		"pb": 1 << 50}[strings.ToLower(strings.TrimSpace(unit))]
 	if err != nil || !known {
-		panic(newError(codeInvalidParameter, "invalid size: %q", text))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "invalid size: %q", text))
 	}
 	return int64(math.Round(n * factor))
 }
@@ -142,7 +145,7 @@ func sizeBytes(text string) int64 {
 func parseLSN(text string) int64 {
 	var high, low int64
 	if n, err := fmt.Sscanf(text+" ", "%X/%X ", &high, &low); n != 2 || err != nil {
-		panic(newError(codeInvalidText, "invalid input syntax for type pg_lsn: %q", text))
+		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "invalid input syntax for type pg_lsn: %q", text))
 	}
 	return high<<32 + low
 }

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // maxGeneratedLength limits the length of the text that repeat, lpad and rpad generate.
@@ -168,7 +171,7 @@ func translate(text, from, to string) string {
 func substring(text string, from int, length ...int) string {
 	size := first(append(length, math.MaxInt32))
 	if size < 0 {
-		panic(newError(codeSubstring, "negative substring length not allowed"))
+		panic(wire.NewError(sqlstate.SubstringError, "negative substring length not allowed"))
 	}
 	return sliceRunes(text, from-1, from-1+size)
 }
@@ -177,7 +180,7 @@ func substring(text string, from int, length ...int) string {
 func overlay(text, with string, from int, length ...int) string {
 	size := first(append(length, utf8.RuneCountInString(with)))
 	if from < 1 || size < 0 {
-		panic(newError(codeSubstring, "negative substring length not allowed"))
+		panic(wire.NewError(sqlstate.SubstringError, "negative substring length not allowed"))
 	}
 	return sliceRunes(text, 0, from-1) + with + substring(text, from+size)
 }
@@ -266,7 +269,7 @@ func format(template string, args ...any) string {
 			next = n - 1
 		}
 		if next < 0 || next >= len(args) {
-			panic(newError(codeInvalidParameter, "too few arguments for format()"))
+			panic(wire.NewError(sqlstate.InvalidParameterValue, "too few arguments for format()"))
 		}
 		next++
 		text := formatArgument(kind, args[next-1])
@@ -284,9 +287,9 @@ func formatArgument(kind rune, v any) string {
 	case kind == 's':
 		return joinNonNull("", []any{v})
 	case kind != 'I':
-		panic(newError(codeInvalidParameter, "unrecognized format() type specifier %q", kind))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "unrecognized format() type specifier %q", kind))
 	case v == nil:
-		panic(newError(codeInvalidParameter, "null values cannot be formatted as an SQL identifier"))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "null values cannot be formatted as an SQL identifier"))
 	}
 	return quoteIdent(v.(string))
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -92,16 +93,16 @@ func timeSeries(r *run, from, to time.Time, step interval) []any {
 func (r *run) checkSeries(step, rows int) {
 	switch r.step(); {
 	case step == 0:
-		panic(newError(codeInvalidParameter, "step size cannot equal zero"))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "step size cannot equal zero"))
 	case rows > maxRows:
-		panic(newError(codeTooLarge, "the series would have more than %d rows", maxRows))
+		panic(wire.NewError(sqlstate.ProgramLimitExceeded, "the series would have more than %d rows", maxRows))
 	}
 }
 
 func midnight(t time.Time) time.Time { return t.UTC().Truncate(24 * time.Hour) }
 
 func unknownUnit(unit, of string) *wire.Error {
-	return newError(codeInvalidParameter, "unit %q is not recognized for type %s", unit, of)
+	return wire.NewError(sqlstate.InvalidParameterValue, "unit %q is not recognized for type %s", unit, of)
 }
 
 // singular converts the name of a field to lower case and removes a plural s.
@@ -155,7 +156,7 @@ func truncateInterval(unit string, i interval) interval {
 // dateBin implements date_bin. It returns the start of the stride that contains t, counted from origin.
 func dateBin(stride interval, t, origin time.Time) time.Time {
 	if stride.totalMicros() <= 0 {
-		panic(newError(codeInvalidParameter, "stride must be greater than zero"))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "stride must be greater than zero"))
 	}
 	n := math.Floor(float64(t.UnixMicro()-origin.UnixMicro()) / float64(stride.totalMicros()))
 	return time.UnixMicro(origin.UnixMicro() + int64(n)*stride.totalMicros())
@@ -193,7 +194,7 @@ func partOfInterval(unit string, i interval) any {
 func zoneNamed(name string) *time.Location {
 	zone, err := time.LoadLocation(name)
 	if err != nil || name == "Local" {
-		panic(newError(codeInvalidParameter, "time zone %q not recognized", name))
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "time zone %q not recognized", name))
 	}
 	return zone
 }
@@ -213,7 +214,7 @@ func withWallClock(t time.Time, zone *time.Location) time.Time {
 func makeTime(year, month, date, hour, minute int, seconds float64) time.Time {
 	t := time.Date(year, time.Month(month), date, hour, minute, 0, 0, time.UTC)
 	if int(t.Month()) != month || t.Day() != date || t.Hour() != hour || t.Minute() != minute || seconds < 0 || seconds > 60 {
-		panic(newError(codeDatetimeField, "date field value out of range"))
+		panic(wire.NewError(sqlstate.DatetimeFieldOverflow, "date field value out of range"))
 	}
 	return t.Add(time.Duration(math.Round(seconds*1e6)) * time.Microsecond)
 }
@@ -224,7 +225,7 @@ func makeInterval(parts ...float64) (total interval) {
 	for i, n := range parts {
 		unit, ok := unitNamed(first([]string{"year", "month", "week", "day", "hour", "minute", "second"}[min(i, 6):]))
 		if !ok || i > 6 {
-			panic(newError(codeUndefinedFunction, "function make_interval takes at most 7 arguments"))
+			panic(wire.NewError(sqlstate.UndefinedFunction, "function make_interval takes at most 7 arguments"))
 		}
 		total = addIntervals(total, scaleInterval(unit, n))
 	}
@@ -237,7 +238,7 @@ func toTime(text, format string) time.Time {
 		"Month", "January", "Mon", "Jan").Replace(format)
 	t, err := time.Parse(layout, text)
 	if err != nil {
-		panic(newError(codeInvalidDatetime, "%q does not match the format %q", text, format))
+		panic(wire.NewError(sqlstate.InvalidDatetimeFormat, "%q does not match the format %q", text, format))
 	}
 	return t
 }

@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 func charFunctions() map[string]any {
@@ -115,7 +118,7 @@ func parseNumberFormat(fields []string) numberFormat {
 		case "PR":
 			f.bracket = true
 		case "RN", "TH", "EEEE", "V":
-			panic(newError(codeUnsupported, "to_char pattern %s cannot be used in the console", field))
+			panic(wire.NewError(sqlstate.FeatureNotSupported, "to_char pattern %s cannot be used in the console", field))
 		case "S":
 			f.showPlus, f.explicitSign = true, shape != ""
 		case "MI", "SG":

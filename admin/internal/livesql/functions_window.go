@@ -1,6 +1,11 @@
 package livesql
 
-import "sort"
+import (
+	"sort"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+)
 
 func windowFunctions() map[string]any {
 	return map[string]any{
@@ -17,7 +22,7 @@ func windowFunctions() map[string]any {
 		"nth_value(any, int4) same": windowFunction(func(p *partition, i int) any {
 			n, known := p.rows[i].args[1].(int64)
 			if known && n < 1 {
-				panic(newError(codeInvalidNth, "argument of nth_value must be greater than zero"))
+				panic(wire.NewError(sqlstate.InvalidArgumentForNthValue, "argument of nth_value must be greater than zero"))
 			}
 			return p.nth(i, int(n))
 		}),
@@ -38,7 +43,7 @@ func ntile(p *partition, i int) any {
 		return nil
 	}
 	if buckets < 1 {
-		panic(newError(codeInvalidNtile, "argument of ntile must be greater than zero"))
+		panic(wire.NewError(sqlstate.InvalidArgumentForNtile, "argument of ntile must be greater than zero"))
 	}
 	size, more := int64(len(p.rows))/buckets, int64(len(p.rows))%buckets
 	if bucket := int64(i) / (size + 1); bucket < more {

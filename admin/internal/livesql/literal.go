@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // parseValue parses a value in text format.
@@ -42,10 +45,10 @@ func parseValue(t Type, text string) any {
 		f, err = strconv.ParseFloat(trimmed, 64)
 	}
 	if errors.Is(err, strconv.ErrRange) {
-		panic(newError(codeOutOfRange, "value %q is out of range for type %s", text, t))
+		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "value %q is out of range for type %s", text, t))
 	}
 	if err != nil {
-		panic(newError(codeInvalidText, "invalid input syntax for type %s: %q", t, text))
+		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "invalid input syntax for type %s: %q", t, text))
 	}
 	return f
 }
@@ -56,7 +59,7 @@ func parseBool(text string) bool {
 	begins := func(whole string, least int) bool { return len(word) >= least && strings.HasPrefix(whole, word) }
 	is := begins("true", 1) || begins("yes", 1) || word == "on" || word == "1"
 	if !is && !begins("false", 1) && !begins("no", 1) && !begins("off", 2) && word != "0" {
-		panic(newError(codeInvalidText, "invalid input syntax for type boolean: %q", text))
+		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "invalid input syntax for type boolean: %q", text))
 	}
 	return is
 }
@@ -77,7 +80,7 @@ func parseTime(t Type, text string) int64 {
 		}
 	}
 	if !found {
-		panic(newError(codeInvalidDatetime, "invalid input syntax for type %s: %q", t, text))
+		panic(wire.NewError(sqlstate.InvalidDatetimeFormat, "invalid input syntax for type %s: %q", t, text))
 	}
 	if t == Date {
 		at = midnight(at)
@@ -112,7 +115,7 @@ func parseInterval(text string) (total interval) {
 	for more := true; more; more = len(words) > 0 {
 		part, used, ok := intervalPart(words)
 		if !ok {
-			panic(newError(codeInvalidDatetime, "invalid input syntax for type interval: %q", text))
+			panic(wire.NewError(sqlstate.InvalidDatetimeFormat, "invalid input syntax for type interval: %q", text))
 		}
 		total, words = addIntervals(total, part), words[used:]
 	}
@@ -149,7 +152,7 @@ func parseClock(text string) (int64, bool) {
 func parseArray(t Type, text string) []any {
 	var items []*string
 	if err := pgtype.NewMap().Scan(TextArray.OID(), pgtype.TextFormatCode, []byte(text), &items); err != nil {
-		panic(newError(codeInvalidText, "malformed array literal: %q", text))
+		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "malformed array literal: %q", text))
 	}
 	return mapSlice(items, func(item *string) any {
 		if item == nil {

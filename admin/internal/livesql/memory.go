@@ -1,6 +1,11 @@
 package livesql
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+)
 
 // Memory is a budget of bytes that several sessions share. It is safe for concurrent use.
 type Memory struct {
@@ -36,7 +41,7 @@ func (m *Memory) NewAccount() *Account { return &Account{memory: m} }
 func (a *Account) Reserve(size int) error {
 	if exceeded := a.memory.add(size); exceeded != nil {
 		a.memory.add(-size)
-		e := newError(codeOutOfMemory, "out of memory: console queries may use at most %d MiB in total", exceeded.limit>>20)
+		e := wire.NewError(sqlstate.OutOfMemory, "out of memory: console queries may use at most %d MiB in total", exceeded.limit>>20)
 		e.Hint = "reduce the amount of data that the query sorts, groups or joins"
 		return e
 	}

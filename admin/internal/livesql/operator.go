@@ -5,6 +5,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -57,7 +58,7 @@ func noOperator(name string, args []expr) *wire.Error {
 	if len(args) > 1 {
 		text = args[0].typ.String() + " " + text
 	}
-	e := newError(codeUndefinedFunction, "operator does not exist: %s", text)
+	e := wire.NewError(sqlstate.UndefinedFunction, "operator does not exist: %s", text)
 	e.Hint = "you might need to add explicit type casts"
 	return e
 }
@@ -66,7 +67,7 @@ func noOperator(name string, args []expr) *wire.Error {
 // determines the result.
 func (t *compiler) compareRows(name string, left, right []expr) expr {
 	if len(left) != len(right) {
-		panic(newError(codeSyntax, "unequal number of entries in row expressions"))
+		panic(wire.NewError(sqlstate.SyntaxError, "unequal number of entries in row expressions"))
 	}
 	first := t.applyOperator(name, left[0], right[0])
 	if len(left) == 1 {
@@ -122,7 +123,7 @@ func (t *compiler) compileAnyAll(s *scope, operator string, isOr bool, a *pg.A_E
 		array = t.coerce(array, arrayOf(e.typ))
 	}
 	if !array.typ.isArray() {
-		panic(newError(codeWrongObject, "op ANY/ALL (array) requires array on right side"))
+		panic(wire.NewError(sqlstate.WrongObjectType, "op ANY/ALL (array) requires array on right side"))
 	}
 	return t.compareWithRows(s, operator, isOr, e, []Column{{Type: types[array.typ].element}}, func(r *run) [][]any {
 		items, known := array.eval(r).([]any)

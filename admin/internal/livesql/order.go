@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // sortKey is one ORDER BY item. column is an index into the rows being sorted.
@@ -55,7 +58,7 @@ func outputPosition(node *pg.Node, columns int, clause string) int {
 	}
 	n := int(c.GetIval().Ival)
 	if n < 1 || n > columns {
-		panic(newError(codeInvalidReference, "%s position %d is not in select list", clause, n))
+		panic(wire.NewError(sqlstate.InvalidColumnReference, "%s position %d is not in select list", clause, n))
 	}
 	return n - 1
 }
@@ -140,7 +143,7 @@ func (t *compiler) compileRowCount(s *scope, node *pg.Node) expr {
 func (a *resultClauses) addDistinctOnKeys() {
 	for _, k := range a.keys[:min(len(a.distinctOn), len(a.keys))] {
 		if !slices.Contains(a.distinctOn, k.column) {
-			panic(newError(codeInvalidReference, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"))
+			panic(wire.NewError(sqlstate.InvalidColumnReference, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"))
 		}
 	}
 	for _, column := range a.distinctOn {
@@ -163,7 +166,7 @@ func (a resultClauses) apply(r *run, rows scan, targets []expr) *rowSet {
 			}
 			all = append(all, r.retainRow(slices.Concat(row, evalAll(r, a.sortOnly))))
 			if size += sizeOf(row); a.topLevel && (len(all) > maxRows || size > maxSize) {
-				panic(newError(codeTooLarge, "the result is too large"))
+				panic(wire.NewError(sqlstate.ProgramLimitExceeded, "the result is too large"))
 			}
 			if len(a.keys) == 0 && len(all) >= offset+count {
 				stop()
@@ -188,7 +191,7 @@ func evalRowCount(r *run, e expr, otherwise int) int {
 	case !given:
 		return otherwise
 	case n < 0:
-		panic(newError(codeRowCount, "LIMIT and OFFSET must not be negative"))
+		panic(wire.NewError(sqlstate.InvalidRowCountInLimit, "LIMIT and OFFSET must not be negative"))
 	}
 	return int(min(n, math.MaxInt32))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -47,7 +48,7 @@ func (r *run) compilePattern(text string) *pattern {
 	}
 	tree, err := syntax.Parse("(?s)"+text, syntax.Perl)
 	if err != nil {
-		panic(newError(codeInvalidRegexp, "invalid regular expression: %s", err))
+		panic(wire.NewError(sqlstate.InvalidRegularExpression, "invalid regular expression: %s", err))
 	}
 	size := estimateInstructions(tree)
 	p := &pattern{cost: size * (1 + tree.MaxCap())}
@@ -65,7 +66,7 @@ func (r *run) compilePattern(text string) *pattern {
 }
 
 func patternTooComplex() *wire.Error {
-	return newError(codeInvalidRegexp, "invalid regular expression: regular expression is too complex")
+	return wire.NewError(sqlstate.InvalidRegularExpression, "invalid regular expression: regular expression is too complex")
 }
 
 // estimateInstructions estimates the number of instructions to which a pattern compiles.

@@ -8,6 +8,7 @@ import (
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -63,7 +64,7 @@ func (c *Catalog) Prepare(sql string, declared []uint32, env Env) (q *Query, err
 	defer recoverError(&err)
 	statement := parse(sql).GetSelectStmt()
 	if statement == nil {
-		panic(newError(codeUnsupported, "only a single SELECT statement is supported here"))
+		panic(wire.NewError(sqlstate.FeatureNotSupported, "only a single SELECT statement is supported here"))
 	}
 	return c.prepare(sql, statement, declared, env), nil
 }
@@ -104,14 +105,14 @@ func (t *compiler) chargeParts(parts int) {
 }
 
 func tooComplex() *wire.Error {
-	return newError(codeTooComplex, "the query is too long or too complex")
+	return wire.NewError(sqlstate.StatementTooComplex, "the query is too long or too complex")
 }
 
 // isResourceError reports whether a query failed for lack of resources, rather than because it is
 // invalid.
 func isResourceError(err error) bool {
 	e, ok := errors.AsType[*wire.Error](err)
-	return ok && (e.Code == codeOutOfMemory || e.Code == codeTooComplex)
+	return ok && (e.Code == sqlstate.OutOfMemory || e.Code == sqlstate.StatementTooComplex)
 }
 
 // readsOnlySystemTables reports whether all tables seen so far are in pg_catalog. Drivers and psql send
@@ -143,7 +144,7 @@ func parse(sql string) *pg.Node {
 		panic(syntaxError(err))
 	}
 	if len(tree.Stmts) != 1 {
-		panic(newError(codeUnsupported, "only a single SELECT statement is supported here"))
+		panic(wire.NewError(sqlstate.FeatureNotSupported, "only a single SELECT statement is supported here"))
 	}
 	return tree.Stmts[0].Stmt
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -168,7 +169,7 @@ func TestSignatures(t *testing.T) {
 				args[i] = "NULL::" + types[unknownToText(max(f.paramType(i), Unknown))].name
 			}
 			sql := "SELECT pg_catalog." + name + "(" + strings.Join(args, ", ") + ")"
-			if got := queryResult(t.Context(), c, sql, nil); strings.HasPrefix(got, codeInternal) || strings.HasPrefix(got, codeUndefinedFunction) {
+			if got := queryResult(t.Context(), c, sql, nil); strings.HasPrefix(got, sqlstate.InternalError) || strings.HasPrefix(got, sqlstate.UndefinedFunction) {
 				t.Errorf("%s: %s", sql, got)
 			}
 		}

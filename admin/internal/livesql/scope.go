@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // scope holds the names that the expressions of one SELECT may use. A name that is not found is looked
@@ -68,7 +71,7 @@ func (t *compiler) resolveColumn(s *scope, parts []string) expr {
 	for ; s != nil; s = s.parent {
 		found := columnsNamed(s.columns(qualifier), name)
 		if len(found) > 1 {
-			panic(newError(codeAmbiguousColumn, "column reference %q is ambiguous", name))
+			panic(wire.NewError(sqlstate.AmbiguousColumn, "column reference %q is ambiguous", name))
 		}
 		if len(found) == 1 {
 			t.recordColumnUse(s, found[0], strings.Join(parts, "."))
@@ -78,9 +81,9 @@ func (t *compiler) resolveColumn(s *scope, parts []string) expr {
 		others = append(others, mapSlice(s.visible, func(e expr) string { return e.name })...)
 	}
 	if !relationKnown {
-		panic(newError(codeUndefinedTable, "missing FROM-clause entry for table %q", qualifier))
+		panic(wire.NewError(sqlstate.UndefinedTable, "missing FROM-clause entry for table %q", qualifier))
 	}
-	e := newError(codeUndefinedColumn, "column %q does not exist", strings.Join(parts, "."))
+	e := wire.NewError(sqlstate.UndefinedColumn, "column %q does not exist", strings.Join(parts, "."))
 	e.Hint = didYouMean(name, others)
 	panic(e)
 }
@@ -152,7 +155,7 @@ func (t *compiler) checkGrouping(s *scope) {
 	for _, c := range s.columnUses {
 		if s.grouped && !slices.ContainsFunc(c.keys, grouped) {
 			t.position = c.position
-			panic(newError(codeGrouping, "column %q must appear in the GROUP BY clause or be used in an aggregate function", c.name))
+			panic(wire.NewError(sqlstate.GroupingError, "column %q must appear in the GROUP BY clause or be used in an aggregate function", c.name))
 		}
 	}
 }

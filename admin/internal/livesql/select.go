@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // trackOuterReferences compiles a nested query by calling compile, and records the cells of enclosing
@@ -69,7 +72,7 @@ func (t *compiler) compileSimpleSelect(s *scope, q *pg.SelectStmt) (targets []ex
 	for _, node := range q.TargetList {
 		list, more := t.compileTarget(s, q, node.GetResTarget())
 		if targets, items = append(targets, list...), append(items, more...); len(targets) > maxColumns {
-			panic(newError(codeTooManyColumns, "target lists can have at most %d entries", maxColumns))
+			panic(wire.NewError(sqlstate.TooManyColumns, "target lists can have at most %d entries", maxColumns))
 		}
 		t.chargeParts(len(list))
 	}
@@ -117,7 +120,7 @@ func (t *compiler) compileTarget(s *scope, q *pg.SelectStmt, target *pg.ResTarge
 func (t *compiler) expandStar(s *scope, relation []*pg.Node) []expr {
 	columns := s.columns(nameOf(relation))
 	if len(columns) == 0 {
-		panic(newError(codeUndefinedTable, "missing FROM-clause entry for *"))
+		panic(wire.NewError(sqlstate.UndefinedTable, "missing FROM-clause entry for *"))
 	}
 	for _, e := range columns {
 		t.recordColumnUse(s, e, e.name)

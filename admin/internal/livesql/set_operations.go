@@ -5,6 +5,9 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // compileSetOperation compiles UNION, INTERSECT and EXCEPT.
@@ -56,7 +59,7 @@ func (r *run) newMembershipFilter(others *plan, wanted, all bool) func(row []any
 // unifyColumns returns a plan that has the result columns of a set operation on left and right.
 func unifyColumns(left, right *plan, word string) *plan {
 	if len(left.columns) != len(right.columns) {
-		panic(newError(codeSyntax, "each %s query must have the same number of columns", word))
+		panic(wire.NewError(sqlstate.SyntaxError, "each %s query must have the same number of columns", word))
 	}
 	p := &plan{}
 	for i, c := range left.columns {
@@ -65,7 +68,7 @@ func unifyColumns(left, right *plan, word string) *plan {
 		case left.untypedNull[i], widens(typ, other):
 			typ = other
 		case !right.untypedNull[i] && unknownToText(typ) != unknownToText(other) && !widens(other, typ):
-			panic(newError(codeDatatypeMismatch, "%s types %s and %s cannot be matched", word, typ, other))
+			panic(wire.NewError(sqlstate.DatatypeMismatch, "%s types %s and %s cannot be matched", word, typ, other))
 		}
 		p.columns = append(p.columns, Column{c.Name, typ, c.Scale})
 		p.untypedNull = append(p.untypedNull, left.untypedNull[i] && right.untypedNull[i])
@@ -79,7 +82,7 @@ func (t *compiler) compileValues(s *scope, q *pg.SelectStmt) ([]expr, scan) {
 	for _, node := range q.ValuesLists {
 		rows = append(rows, t.compileExprs(s, node.GetList().Items))
 		if len(rows[len(rows)-1]) != len(rows[0]) {
-			panic(newError(codeSyntax, "VALUES lists must all be the same length"))
+			panic(wire.NewError(sqlstate.SyntaxError, "VALUES lists must all be the same length"))
 		}
 	}
 	var columns []Column

@@ -6,6 +6,9 @@ import (
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // compileSubLink compiles a subquery in an expression.
@@ -28,7 +31,7 @@ func (t *compiler) compileSubLink(s *scope, l *pg.SubLink) expr {
 		return t.compileAnyAllSubquery(s, l, p)
 	}
 	if len(p.columns) != 1 {
-		panic(newError(codeSyntax, "subquery must return only one column"))
+		panic(wire.NewError(sqlstate.SyntaxError, "subquery must return only one column"))
 	}
 	column := p.columns[0]
 	if l.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK {
@@ -37,7 +40,7 @@ func (t *compiler) compileSubLink(s *scope, l *pg.SubLink) expr {
 	e := subqueryExpr(l, strings.TrimPrefix(column.Name, unnamed), unknownToText(column.Type), func(r *run) any {
 		rows := r.readRows(p).all
 		if len(rows) > 1 {
-			panic(newError(codeCardinality, "more than one row returned by a subquery used as an expression"))
+			panic(wire.NewError(sqlstate.CardinalityViolation, "more than one row returned by a subquery used as an expression"))
 		}
 		return first(first(rows))
 	})
@@ -63,7 +66,7 @@ func (t *compiler) compileAnyAllSubquery(s *scope, l *pg.SubLink, p *plan) expr 
 		operator = nameOf(l.OperName)
 	}
 	if wanted := max(len(e.fields), 1); wanted != len(p.columns) {
-		panic(newError(codeSyntax, "subquery returns %d columns, but the comparison needs %d", len(p.columns), wanted))
+		panic(wire.NewError(sqlstate.SyntaxError, "subquery returns %d columns, but the comparison needs %d", len(p.columns), wanted))
 	}
 	isAny := l.SubLinkType == pg.SubLinkType_ANY_SUBLINK
 	if isAny && operator == "=" && e.fields == nil && len(p.outer) == 0 {

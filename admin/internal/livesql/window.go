@@ -6,6 +6,9 @@ import (
 	"sort"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // windowFunction computes a window function's value for row i of a partition.
@@ -24,7 +27,7 @@ type window struct {
 func (t *compiler) compileWindowCall(s *scope, name string, c *pg.FuncCall) expr {
 	switch {
 	case s.clause != inTargets:
-		panic(newError(codeWindowing, "window functions are not allowed in %s", s.clause))
+		panic(wire.NewError(sqlstate.WindowingError, "window functions are not allowed in %s", s.clause))
 	case c.AggDistinct || len(c.AggOrder) > 0 || c.AggFilter != nil && !t.isAggregate(name):
 		panic(unsupported("DISTINCT, ORDER BY or this use of FILTER in a window function call"))
 	}
@@ -51,13 +54,13 @@ func (s *scope) resolveWindow(w *pg.WindowDef) *pg.WindowDef {
 		return w
 	}
 	if base == nil {
-		panic(newError(codeUndefinedObject, "window %q does not exist", name))
+		panic(wire.NewError(sqlstate.UndefinedObject, "window %q does not exist", name))
 	}
 	if w.Name != "" {
 		return base
 	}
 	if len(w.PartitionClause) > 0 || len(w.OrderClause) > 0 && len(base.OrderClause) > 0 {
-		panic(newError(codeWindowing, "cannot override PARTITION BY or ORDER BY of window %q", name))
+		panic(wire.NewError(sqlstate.WindowingError, "cannot override PARTITION BY or ORDER BY of window %q", name))
 	}
 	return &pg.WindowDef{PartitionClause: base.PartitionClause, OrderClause: slices.Concat(base.OrderClause, w.OrderClause),
 		FrameOptions: w.FrameOptions, StartOffset: w.StartOffset, EndOffset: w.EndOffset, Location: w.Location}
@@ -70,7 +73,7 @@ func (s *scope) defineWindows(list []*pg.Node) {
 		w := node.GetWindowDef()
 		name := w.Name
 		if s.windowNames[name] != nil {
-			panic(newError(codeWindowing, "window %q is already defined", name))
+			panic(wire.NewError(sqlstate.WindowingError, "window %q is already defined", name))
 		}
 		w.Name = ""
 		s.windowNames[name] = s.resolveWindow(w)
@@ -104,7 +107,7 @@ func (t *compiler) compileFrameBound(s *scope, w *pg.WindowDef, offset *pg.Node,
 	typ := Int8
 	if w.FrameOptions&(byRows|byGroups) == 0 {
 		if len(w.OrderClause) != 1 {
-			panic(newError(codeWindowing, "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column"))
+			panic(wire.NewError(sqlstate.WindowingError, "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column"))
 		}
 		if typ = t.compileExpr(s, w.OrderClause[0].GetSortBy().Node).typ; typ.isTemporal() {
 			typ = Interval

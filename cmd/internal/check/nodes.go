@@ -19,6 +19,7 @@ import (
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/rights/privilege"
 	"github.com/pgherd/pgherd/internal/password"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -113,7 +114,7 @@ func (c *nodeCheck) queryNode(ctx context.Context, login cluster.Credentials) er
 	conn, err := node.Connect(ctx, c.Node, login, node.Purpose{})
 	var pgErr *pgconn.PgError
 	switch {
-	case errors.As(err, &pgErr) && pgErr.Code == "28000" && pgErr.Routine == "InitializeSessionUserId":
+	case errors.As(err, &pgErr) && pgErr.Code == sqlstate.InvalidAuthorization && pgErr.Routine == "InitializeSessionUserId":
 		// The role was rejected, not the connection (pg_hba.conf).
 		return fmt.Errorf("%w; create the monitor user with the script that pgherd role prints", err)
 	case err != nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // ErrNoDatabase means that a user could not be looked up because the database that the client has asked
@@ -56,7 +57,7 @@ func (q *AuthQuery) withScopedConn(ctx context.Context, scope Scope, run func(*l
 
 func isUnknownDatabase(err error) bool {
 	serverErr, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && serverErr.Code == "3D000"
+	return ok && serverErr.Code == sqlstate.InvalidCatalogName
 }
 
 // oneLineError removes the line breaks from an error that may repeat the client's database name.

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 var (
@@ -20,7 +22,7 @@ var (
 func Unavailable(err error) bool {
 	if serverErr, ok := errors.AsType[*pgconn.PgError](err); ok {
 		switch serverErr.Code {
-		case "53300", "57014", "40001": // The node is full, or has canceled the query.
+		case sqlstate.TooManyConnections, sqlstate.QueryCanceled, sqlstate.SerializationFailure: // The node is full, or has canceled the query.
 			return true
 		}
 		return strings.HasPrefix(serverErr.Code, "57P") // The node is starting or stopping.

@@ -15,6 +15,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/sleep"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 const (
@@ -159,11 +160,11 @@ func advice(err error) string {
 		return "; if this persists, upgrade pgherd, or turn off the cache and routing by table"
 	case !errors.As(err, &e):
 		return ""
-	case e.Code == "42501": // This is insufficient_privilege.
+	case e.Code == sqlstate.InsufficientPrivilege:
 		return "; give the monitor role the REPLICATION attribute (ALTER ROLE ... REPLICATION) and the privileges that `pgherd role` grants"
-	case e.Code == "28000": // This is invalid_authorization_specification.
+	case e.Code == sqlstate.InvalidAuthorization:
 		return "; allow the monitor role to connect to its database and to \"replication\" in pg_hba.conf"
-	case e.Code == "53300": // This is too_many_connections.
+	case e.Code == sqlstate.TooManyConnections:
 		return "; each pgherd process needs one WAL sender (max_wal_senders, with wal_level = replica or logical) and one more connection"
 	}
 	return ""

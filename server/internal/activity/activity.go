@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/server/internal/outcome"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -117,7 +118,7 @@ func (r *Reader) Terminate(ctx context.Context, n *cluster.NodeState, b outcome.
 	}
 	ended := false
 	err := c.Conn.QueryRow(ctx, sql.TerminateBackend, int64(b.PID), b.Started, b.TransactionStarted).Scan(&ended)
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == "42501" {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == sqlstate.InsufficientPrivilege {
 		return fmt.Errorf("%w: %s", ErrDenied, e.Message)
 	}
 	if errors.Is(err, pgx.ErrNoRows) || err == nil && !ended {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -89,9 +90,9 @@ func (g *Guard) report() report.RuleStatus {
 func (g *Guard) Refuse() *wire.Error {
 	r := g.countRefusal()
 	if r.Blocks() {
-		return wire.Errorf("55000", "statement %s is blocked by an administrator", g.id).WithHint(hint(r))
+		return wire.Errorf(sqlstate.NotInPrerequisiteState, "statement %s is blocked by an administrator", g.id).WithHint(hint(r))
 	}
-	e := wire.Errorf("53400", "statement %s has reached its limit of concurrent executions (%d)", g.id, r.Limit).WithHint(hint(r))
+	e := wire.Errorf(sqlstate.ConfigurationLimitExceeded, "statement %s has reached its limit of concurrent executions (%d)", g.id, r.Limit).WithHint(hint(r))
 	e.Detail = "The statement cannot wait, because its session holds a server connection."
 	return e
 }
@@ -99,7 +100,7 @@ func (g *Guard) Refuse() *wire.Error {
 // TimeOut counts a request that has waited for a slot until query_wait_timeout, and returns the error for
 // the client.
 func (g *Guard) TimeOut() *wire.Error {
-	return wire.Errorf("53400", "statement %s stayed at its limit of concurrent executions until query_wait_timeout", g.id).
+	return wire.Errorf(sqlstate.ConfigurationLimitExceeded, "statement %s stayed at its limit of concurrent executions until query_wait_timeout", g.id).
 		WithHint(hint(g.countRefusal()))
 }
 

@@ -5,6 +5,7 @@ package local
 import (
 	"unicode/utf8"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -92,7 +93,7 @@ func (s *Set) CheckLimit(name string) *wire.Error {
 	if _, ok := s.names.statements[name]; ok {
 		return nil
 	}
-	return wire.Errorf("53400", "too many prepared statements that pgherd answers itself (the limit is %d)", maxLocalStatements).
+	return wire.Errorf(sqlstate.ConfigurationLimitExceeded, "too many prepared statements that pgherd answers itself (the limit is %d)", maxLocalStatements).
 		WithHint("Close the prepared EXPLAIN ROUTE statements, console commands and signal calls that are no longer needed.")
 }
 

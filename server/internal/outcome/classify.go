@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -37,23 +38,23 @@ func Classify(e *wire.Error, readOnlyPrimary bool) Fault {
 		return Own
 	}
 	switch e.Code {
-	case "25006": // read_only_sql_transaction
+	case sqlstate.ReadOnlyTransaction:
 		return faultIf(readOnlyPrimary, NoWrites)
-	case "54000": // program_limit_exceeded, which includes the protection against wraparound
+	case sqlstate.ProgramLimitExceeded: // program_limit_exceeded, which includes the protection against wraparound
 		return faultIf(e.Routine == "GetNewTransactionId" || e.Routine == "GetNewMultiXactId", NoWrites)
-	case "57014": // query_canceled
+	case sqlstate.QueryCanceled:
 		return faultIf(!strings.HasSuffix(e.Message, "user request"), Timeout)
 	case "55P03": // lock_not_available, from lock_timeout or NOWAIT
 		return faultIf(byServer, Timeout)
-	case "40001": // serialization_failure, which is also the code for a lost node and a conflict with recovery
+	case sqlstate.SerializationFailure: // serialization_failure, which is also the code for a lost node and a conflict with recovery
 		return faultIf(byPgherd || byServer, Foreign)
-	case "57P01": // admin_shutdown, which pgherd itself sends for KILL
+	case sqlstate.AdminShutdown: // admin_shutdown, which pgherd itself sends for KILL
 		return faultIf(!byPgherd, Foreign)
-	case "58P01", "58P02": // undefined_file and duplicate_file, which a client causes by naming a file
+	case sqlstate.UndefinedFile, "58P02": // undefined_file and duplicate_file, which a client causes by naming a file
 		return faultIf(strings.HasPrefix(e.Routine, "md") || strings.HasPrefix(e.Routine, "_md") || e.Routine == "internal_load_library", Foreign)
-	case "08P01", "53400", "57P05": // a protocol violation, a configured limit and an idle timeout
+	case sqlstate.ProtocolViolation, sqlstate.ConfigurationLimitExceeded, sqlstate.IdleSessionTimeout: // a protocol violation, a configured limit and an idle timeout
 		return Own
-	case "53100", "58030", "XX001", "XX002": // a full disk, an I/O error and corruption
+	case "53100", sqlstate.IOError, sqlstate.DataCorrupted, "XX002": // a full disk, an I/O error and corruption
 		return Damage
 	}
 	return faultIf(!slices.Contains(ownClasses, e.Code[:min(2, len(e.Code))]), Foreign)
@@ -71,13 +72,13 @@ func hintFor(e *wire.Error, f Fault, where string) string {
 	switch {
 	case e.Hint != "":
 		return e.Hint
-	case e.Code == "25006":
+	case e.Code == sqlstate.ReadOnlyTransaction:
 		return "on " + where + ", reset default_transaction_read_only for the server, the database or the role; then run RECONNECT"
-	case e.Code == "28P01":
+	case e.Code == sqlstate.InvalidPassword:
 		return "make the password that pgherd has for the user (auth.users_file or databases) match that of the role, and run RELOAD"
-	case e.Code == "28000":
+	case e.Code == sqlstate.InvalidAuthorization:
 		return "check the role, and pg_hba.conf on " + where
-	case e.Code == "53300":
+	case e.Code == sqlstate.TooManyConnections:
 		return "on " + where + ", see pg_stat_activity for what uses the connections; end some, raise the limit, or lower pool.size"
 	case e.Code == "53100":
 		return "free disk space on the host of " + where

@@ -4,20 +4,13 @@ import (
 	"errors"
 	"io"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Quickdie is the PostgreSQL routine that ends a backend at once, after an immediate shutdown or the
 // crash of another backend. The backend reports this in a warning.
 const Quickdie = "quickdie"
-
-// AdminShutdown is the SQLSTATE with which a backend ends after pg_terminate_backend. All backends of a
-// node also end with it when the node is stopped or its postmaster dies.
-const AdminShutdown = "57P01"
-
-// IdleSessionTimeout is the SQLSTATE with which a backend ends while it waits for a command outside a
-// transaction. The connection was idle in the pool, so the backend has not read the batch.
-const IdleSessionTimeout = "57P05"
 
 // ServerFatalError returns the FATAL error with which the backend ended, or nil if it sent none. The
 // severity is changed to ERROR, because the client stays connected. After such an error, the backend
@@ -33,7 +26,7 @@ func ServerFatalError(err error) *wire.Error {
 // idle_in_transaction_session_timeout or transaction_timeout. The transaction must not continue on
 // another connection then.
 func IsTransactionTimeout(serverErr *wire.Error) bool {
-	return serverErr != nil && (serverErr.Code == "25P03" || serverErr.Code == "25P04")
+	return serverErr != nil && (serverErr.Code == sqlstate.IdleInTransactionTimeout || serverErr.Code == sqlstate.TransactionTimeout)
 }
 
 // IsConnFatal reports whether an error makes the server connection unusable.
@@ -45,7 +38,7 @@ func IsConnFatal(err error) bool {
 // MissedSequenceValue reports whether an error comes from currval or lastval. That is how pgherd
 // learns that an application calls them from a function or a column default.
 func MissedSequenceValue(e *wire.Error) bool {
-	return e.Code == "55000" && (e.Routine == "lastval" || e.Routine == "currval_oid")
+	return e.Code == sqlstate.NotInPrerequisiteState && (e.Routine == "lastval" || e.Routine == "currval_oid")
 }
 
 // RefusalKind classifies an error from a standby by whether the primary might accept the statement.
@@ -63,22 +56,22 @@ const (
 // that need the primary: unlogged tables (0A000), WAL functions (55000) and transaction IDs (XX000).
 func ClassifyRefusal(e *wire.Error) RefusalKind {
 	switch e.Code {
-	case "25006": // read_only_sql_transaction
+	case sqlstate.ReadOnlyTransaction:
 		return RefusedReadOnly
-	case "0A000":
+	case sqlstate.FeatureNotSupported:
 		if e.Routine == RevalidateRoutine { // The result columns have changed, which is an error on any node.
 			return NotRefused
 		}
 		return RefusedMaybePrimaryOnly
-	case "55000", "XX000":
+	case sqlstate.NotInPrerequisiteState, sqlstate.InternalError:
 		return RefusedMaybePrimaryOnly
-	case "08001", "58P01", "F0000":
+	case sqlstate.UnableToEstablishConnection, sqlstate.UndefinedFile, sqlstate.ConfigFileError:
 		// The standby's host cannot reach a foreign server, or lacks an extension library or a
 		// dictionary.
 		return RefusedMaybePrimaryOnly
-	case "42P01", "42703", "42704", "42883", "3F000": // undefined tables, columns, objects, functions, schemas
+	case sqlstate.UndefinedTable, sqlstate.UndefinedColumn, sqlstate.UndefinedObject, sqlstate.UndefinedFunction, sqlstate.InvalidSchemaName:
 		return RefusedMissingObject
-	case "40001", "40P01", "57P04": // conflicts with recovery, also FATAL
+	case sqlstate.SerializationFailure, sqlstate.DeadlockDetected, sqlstate.DatabaseDropped: // conflicts with recovery, also FATAL
 		return RefusedConflict
 	}
 	return NotRefused
@@ -108,7 +101,7 @@ func AsClientError(err error) *wire.Error {
 		e.Severity = wire.SeverityError
 		return &e
 	}
-	return wire.Errorf("08006", "%v", err)
+	return wire.Errorf(sqlstate.ConnectionFailure, "%v", err)
 }
 
 // AsWireError is like AsClientError for an error of the console, which may be nil.
@@ -117,5 +110,5 @@ func AsWireError(err error) *wire.Error {
 	if err == nil || errors.As(err, &e) {
 		return e
 	}
-	return wire.Errorf("58000", "%v", err)
+	return wire.Errorf(sqlstate.SystemError, "%v", err)
 }

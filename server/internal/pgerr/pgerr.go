@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -22,38 +23,38 @@ var (
 // The following functions build the errors and notices that pgherd itself sends to clients.
 
 func TooManyClients(limit int) *wire.Error {
-	return wire.Fatalf("53300", "sorry, too many clients already").WithHint("pool.max_clients allows " + strconv.Itoa(limit) + ".")
+	return wire.Fatalf(sqlstate.TooManyConnections, "sorry, too many clients already").WithHint("pool.max_clients allows " + strconv.Itoa(limit) + ".")
 }
 
 func TooManyClientsFor(what, name string, limit int, key string) *wire.Error {
-	return wire.Fatalf("53300", "too many clients for %s %q", what, name).WithHint(key + " allows " + strconv.Itoa(limit) + ".")
+	return wire.Fatalf(sqlstate.TooManyConnections, "too many clients for %s %q", what, name).WithHint(key + " allows " + strconv.Itoa(limit) + ".")
 }
 
 func TransactionBlock() *wire.Error {
-	return wire.Errorf("0A000", "transaction blocks are not allowed in pool mode statement").
+	return wire.Errorf(sqlstate.FeatureNotSupported, "transaction blocks are not allowed in pool mode statement").
 		WithHint("Send the statements one at a time, or set pool.mode to transaction.")
 }
 
 func QueryTimeout() *wire.Error {
-	return wire.Errorf("57014", "canceling statement due to query_timeout")
+	return wire.Errorf(sqlstate.QueryCanceled, "canceling statement due to query_timeout")
 }
 
 func TransactionTimeout() *wire.Error {
-	return wire.Fatalf("25P04", "terminating connection due to transaction_timeout")
+	return wire.Fatalf(sqlstate.TransactionTimeout, "terminating connection due to transaction_timeout")
 }
 
 func IdleTransaction() *wire.Error {
-	return wire.Fatalf("25P03", "terminating connection due to idle_transaction_timeout")
+	return wire.Fatalf(sqlstate.IdleInTransactionTimeout, "terminating connection due to idle_transaction_timeout")
 }
 
 func ClientIdle() *wire.Error {
-	return wire.Fatalf("57P05", "terminating connection due to client_idle_timeout")
+	return wire.Fatalf(sqlstate.IdleSessionTimeout, "terminating connection due to client_idle_timeout")
 }
 
 // NoticeWaiting tells a client that it is waiting for a server connection. holders lists the sessions
 // that have pinned connections, with their reasons, and may be empty.
 func NoticeWaiting(database, holders string) *wire.Error {
-	n := wire.Errorf("00000", "no server connection for database %q is free yet, waiting in the queue", database)
+	n := wire.Errorf(sqlstate.SuccessfulCompletion, "no server connection for database %q is free yet, waiting in the queue", database)
 	n.Severity, n.Hint = "NOTICE", hintHolders(holders)
 	return n
 }
@@ -63,7 +64,7 @@ func NoticeWaiting(database, holders string) *wire.Error {
 const noMajority = "this pgherd does not reach a majority of its fleet"
 
 func NoticeNoPrimary(snap *cluster.Snapshot) *wire.Error {
-	n := wire.Errorf("00000", "there is no primary at the moment, waiting for one")
+	n := wire.Errorf(sqlstate.SuccessfulCompletion, "there is no primary at the moment, waiting for one")
 	if snap.PrimaryHidden {
 		n.Message = noMajority + ", waiting until it does"
 	} else if snap.Upgrading {
@@ -78,21 +79,21 @@ func NoticeNoPrimary(snap *cluster.Snapshot) *wire.Error {
 // InvalidSetting is PostgreSQL's error for an invalid parameter value, with a hint that lists the
 // valid values.
 func InvalidSetting(name, value, valid string) *wire.Error {
-	return wire.Errorf("22023", "invalid value for parameter %q: %q", name, value).WithHint("Available values: " + valid + ".")
+	return wire.Errorf(sqlstate.InvalidParameterValue, "invalid value for parameter %q: %q", name, value).WithHint("Available values: " + valid + ".")
 }
 
 func PreparedSizeLimit(limit int64) *wire.Error {
-	return wire.Errorf("53400", "the session's prepared statements exceed max_prepared_statements_size (%s)", config.Size(limit)).
+	return wire.Errorf(sqlstate.ConfigurationLimitExceeded, "the session's prepared statements exceed max_prepared_statements_size (%s)", config.Size(limit)).
 		WithHint("Close or DEALLOCATE statements that are no longer needed, or raise pool.max_prepared_statements_size.")
 }
 
 func Shutdown() *wire.Error {
-	return wire.Fatalf("57P01", "terminating connection due to administrator command")
+	return wire.Fatalf(sqlstate.AdminShutdown, "terminating connection due to administrator command")
 }
 
 func QueryWait(holders string) *wire.Error {
 	hint := "Raise pool.size or pool.query_wait_timeout, or look for long transactions."
-	return wire.Errorf("08000", "no server connection became free within query_wait_timeout").
+	return wire.Errorf(sqlstate.ConnectionException, "no server connection became free within query_wait_timeout").
 		WithHint(strings.TrimSpace(hint + " " + hintHolders(holders)))
 }
 
@@ -104,7 +105,7 @@ func hintHolders(holders string) string {
 }
 
 func CommitUnconfirmed() *wire.Error {
-	e := wire.Fatalf("08007", "query_timeout ended the wait for synchronous replication, so the outcome of the commit is unknown").
+	e := wire.Fatalf(sqlstate.TransactionResolutionUnknown, "query_timeout ended the wait for synchronous replication, so the outcome of the commit is unknown").
 		WithHint("Check whether the transaction took effect before you repeat it. CHECK in the console shows what commits wait for.")
 	e.Detail = "The transaction has committed on the primary, but a failover may lose it."
 	return e
@@ -112,80 +113,80 @@ func CommitUnconfirmed() *wire.Error {
 
 func NoPrimary(snap *cluster.Snapshot) *wire.Error {
 	if snap.PrimaryHidden {
-		return wire.Errorf("57P03", noMajority+", so it may not use the primary").
+		return wire.Errorf(sqlstate.CannotConnectNow, noMajority+", so it may not use the primary").
 			WithHint("Connect to another member, or start the members that are down. SHOW POOL_FLEET in the console lists them.")
 	}
 	const hint = "SHOW POOL_NODES in the console shows the state of the nodes."
 	switch {
 	case snap.OnlyStandbys && snap.CatalogNode() == cluster.NoNode:
-		return wire.Errorf("57P03", "no standby is in service at the moment").WithHint(hint)
+		return wire.Errorf(sqlstate.CannotConnectNow, "no standby is in service at the moment").WithHint(hint)
 	case snap.OnlyStandbys:
-		return wire.Errorf("25006", "there is no primary: this pgherd has only standbys behind it").WithHint("Connect to the primary.")
+		return wire.Errorf(sqlstate.ReadOnlyTransaction, "there is no primary: this pgherd has only standbys behind it").WithHint("Connect to the primary.")
 	case snap.Upgrading:
-		return wire.Errorf("57P03", "the primary is being upgraded").WithHint("FINISH UPGRADE or CANCEL UPGRADE in the console resumes writes.")
+		return wire.Errorf(sqlstate.CannotConnectNow, "the primary is being upgraded").WithHint("FINISH UPGRADE or CANCEL UPGRADE in the console resumes writes.")
 	case snap.ByOthers:
-		return wire.Errorf("57P03", "there is no primary at the moment").WithHint(hint + " Another tool manages the failover.")
+		return wire.Errorf(sqlstate.CannotConnectNow, "there is no primary at the moment").WithHint(hint + " Another tool manages the failover.")
 	}
-	return wire.Errorf("57P03", "there is no primary at the moment").WithHint(hint + " PROMOTE NODE n promotes a standby.")
+	return wire.Errorf(sqlstate.CannotConnectNow, "there is no primary at the moment").WithHint(hint + " PROMOTE NODE n promotes a standby.")
 }
 
 func PrimaryVisibilityTimeout(standby cluster.NodeID) *wire.Error {
-	return wire.Errorf("08000", "data that this session read on node %d did not become visible on the primary within query_wait_timeout", standby).
+	return wire.Errorf(sqlstate.ConnectionException, "data that this session read on node %d did not become visible on the primary within query_wait_timeout", standby).
 		WithHint("Check whether a transaction is waiting for synchronous standbys (wait_event SyncRep in pg_stat_activity), " +
 			"and whether the primary responds.")
 }
 
 func Canceled() *wire.Error {
-	return wire.Errorf("57014", "canceling statement due to user request")
+	return wire.Errorf(sqlstate.QueryCanceled, "canceling statement due to user request")
 }
 
 func UnknownOutcome(node int) *wire.Error {
-	return wire.Errorf("08007", "node %d was lost before it answered: whether the transaction was committed is unknown", node).
+	return wire.Errorf(sqlstate.TransactionResolutionUnknown, "node %d was lost before it answered: whether the transaction was committed is unknown", node).
 		WithHint("Check whether the transaction took effect before you retry it.")
 }
 
 func RolledBack(node int) *wire.Error {
-	return wire.Errorf("40001", "node %d was lost in the middle of the transaction, which was rolled back", node).
+	return wire.Errorf(sqlstate.SerializationFailure, "node %d was lost in the middle of the transaction, which was rolled back", node).
 		WithHint("Retry the transaction.")
 }
 
 func ReadLost(node int) *wire.Error {
-	return wire.Errorf("08006", "node %d was lost in the middle of the result", node).
+	return wire.Errorf(sqlstate.ConnectionFailure, "node %d was lost in the middle of the result", node).
 		WithHint("Retry the statement.")
 }
 
 func WritesLost() *wire.Error {
-	return wire.Errorf("40001", "the failover may have lost what this session wrote or read last").
+	return wire.Errorf(sqlstate.SerializationFailure, "the failover may have lost what this session wrote or read last").
 		WithHint("The new primary was promoted before it had received that part of the WAL. Read the data again before you " +
 			"rely on it. Synchronous replication prevents such a loss.")
 }
 
 func Aborted() *wire.Error {
-	return wire.Errorf("25P02", "current transaction is aborted, commands ignored until end of transaction block")
+	return wire.Errorf(sqlstate.InFailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
 }
 
 func PinLost(node int, pin string) *wire.Error {
-	return wire.Fatalf("57P01", "node %d was lost together with this session's state (%s)", node, pin)
+	return wire.Fatalf(sqlstate.AdminShutdown, "node %d was lost together with this session's state (%s)", node, pin)
 }
 
 func Desync(what string) *wire.Error {
-	return wire.Fatalf("08P01", "the server's reply does not match the request: %s", what)
+	return wire.Fatalf(sqlstate.ProtocolViolation, "the server's reply does not match the request: %s", what)
 }
 
 func IdleInRecovery() *wire.Error {
-	return wire.Fatalf("57P01", "terminating connection: a node is being recovered").
+	return wire.Fatalf(sqlstate.AdminShutdown, "terminating connection: a node is being recovered").
 		WithHint("The session was idle on a server connection for longer than recovery.client_idle_limit_in_recovery while " +
 			"the second stage of the recovery was waiting. Connect again.")
 }
 
 func TooManyLogins() *wire.Error {
-	return wire.Fatalf("53300", "sorry, too many clients are logging in").
+	return wire.Fatalf(sqlstate.TooManyConnections, "sorry, too many clients are logging in").
 		WithHint("pgherd closed the login that had been silent the longest. pool.max_clients also limits the number of concurrent logins.")
 }
 
 // ResultTypeChanged returns PostgreSQL's error for a changed result type.
 func ResultTypeChanged() *wire.Error {
-	e := wire.Errorf("0A000", "cached plan must not change result type")
+	e := wire.Errorf(sqlstate.FeatureNotSupported, "cached plan must not change result type")
 	e.Routine = RevalidateRoutine
 	return e
 }
@@ -195,13 +196,13 @@ func ResultTypeChanged() *wire.Error {
 const RevalidateRoutine = "RevalidateCachedQuery"
 
 func NoSequenceValue() *wire.Error {
-	return wire.Errorf("55000", "currval and lastval are not yet defined in this session")
+	return wire.Errorf(sqlstate.NotInPrerequisiteState, "currval and lastval are not yet defined in this session")
 }
 
 // FinalWriteTimeout is how long a client has to read the error that explains its disconnection.
 const FinalWriteTimeout = time.Second
 
 func ListenLost() *wire.Error {
-	return wire.Fatalf("08006", "terminating connection because its LISTEN channels could not be maintained").
+	return wire.Fatalf(sqlstate.ConnectionFailure, "terminating connection because its LISTEN channels could not be maintained").
 		WithHint("Reconnect and run LISTEN again.")
 }

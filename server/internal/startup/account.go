@@ -6,6 +6,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
@@ -89,9 +90,9 @@ func (c *AccountCheck) checkLimits() error {
 	account := c.account
 	switch d := c.pools.CachedAccountState(account); {
 	case d.RoleClosed:
-		return wire.Fatalf("53300", "too many connections for role %q", account.User)
+		return wire.Fatalf(sqlstate.TooManyConnections, "too many connections for role %q", account.User)
 	case d.DatabaseClosed:
-		return wire.Fatalf("53300", "too many connections for database %q", account.Database)
+		return wire.Fatalf(sqlstate.TooManyConnections, "too many connections for database %q", account.Database)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -47,11 +48,11 @@ func parseOptions(options string) ([]pool.Setting, error) {
 		case strings.HasPrefix(word, "--"):
 			word = word[2:]
 		default:
-			return nil, wire.Fatalf("0A000", "unsupported startup option %q", word).WithHint("-c name=value and --name=value are supported.")
+			return nil, wire.Fatalf(sqlstate.FeatureNotSupported, "unsupported startup option %q", word).WithHint("-c name=value and --name=value are supported.")
 		}
 		name, value, ok := strings.Cut(word, "=")
 		if !ok || name == "" {
-			return nil, wire.Fatalf("42601", "startup option %q is not of the form name=value", word)
+			return nil, wire.Fatalf(sqlstate.SyntaxError, "startup option %q is not of the form name=value", word)
 		}
 		list = append(list, pool.Setting{Name: strings.ReplaceAll(name, "-", "_"), Value: value})
 	}

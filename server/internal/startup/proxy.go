@@ -9,6 +9,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -26,7 +27,7 @@ func CheckProxy(proxy netip.Addr, trusted []netip.Prefix) error {
 	if slices.ContainsFunc(trusted, func(p netip.Prefix) bool { return p.Contains(proxy) }) {
 		return nil
 	}
-	return wire.Fatalf("28000", "address %s may not connect to the PROXY protocol port", proxy).
+	return wire.Fatalf(sqlstate.InvalidAuthorization, "address %s may not connect to the PROXY protocol port", proxy).
 		WithHint("This port accepts only the proxies listed in proxy_protocol.from. Clients must connect to an address " +
 			"in the listen setting.")
 }
@@ -48,7 +49,7 @@ func ReadProxyAddress(readFull func([]byte) error) (string, error) {
 }
 
 func errNoProxyHeader() error {
-	return wire.Fatalf("08P01", "connection does not start with a valid PROXY protocol header").
+	return wire.Fatalf(sqlstate.ProtocolViolation, "connection does not start with a valid PROXY protocol header").
 		WithHint("Configure the proxy to send the header (HAProxy: send-proxy-v2), or connect to an address in the listen setting.")
 }
 

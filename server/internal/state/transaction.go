@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -165,6 +166,6 @@ func (x *Transaction) LossError() *wire.Error {
 	if x.MarkLossReported(true); x.lossErr != nil {
 		return x.lossErr
 	}
-	return wire.Errorf("40001", "the node was lost in the middle of the transaction, which was rolled back").
+	return wire.Errorf(sqlstate.SerializationFailure, "the node was lost in the middle of the transaction, which was rolled back").
 		WithHint("Retry the transaction.")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/auth/hba"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // userOf returns the user that a request is logged in as, or "". A login ends as soon as the user's
@@ -74,11 +75,11 @@ func refuseLogin(w http.ResponseWriter, err error) {
 	status, e := http.StatusForbidden, refusal.Response
 	message := strings.TrimSuffix(e.Message+". "+e.Hint, ". ")
 	switch e.Code {
-	case auth.CodeWrongPassword:
+	case sqlstate.InvalidPassword:
 		status, message = http.StatusUnauthorized, "wrong user name or password"
-	case auth.CodeThrottled:
+	case sqlstate.TooManyConnections:
 		status = http.StatusTooManyRequests
-	case auth.CodeUnavailable:
+	case sqlstate.CannotConnectNow:
 		status = http.StatusServiceUnavailable
 	}
 	writeError(w, status, message)

@@ -1,9 +1,9 @@
 package privilege
 
 import (
-	"errors"
 	"slices"
 
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -108,8 +108,8 @@ func (r Right) CheckSQL() string {
 // IsDenied reports whether err is PostgreSQL's insufficient_privilege, or feature_not_supported, which
 // ALTER SYSTEM returns while allow_alter_system is off.
 func IsDenied(err error) bool {
-	var coded interface{ SQLState() string }
-	return errors.As(err, &coded) && (coded.SQLState() == "42501" || coded.SQLState() == "0A000")
+	code := sqlstate.Of(err)
+	return code == sqlstate.InsufficientPrivilege || code == sqlstate.FeatureNotSupported
 }
 
 // For returns the missing privileges that the given features need.
