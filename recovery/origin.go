@@ -14,7 +14,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/internal/report"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 )
 
 const reasonNoAnswerYet = "has not answered yet"

@@ -12,7 +12,7 @@ import (
 func TestImportsNoIO(t *testing.T) {
 	t.Parallel()
 	allowed := []string{"cmp", "context", "errors", "fmt", "maps", "net/netip", "slices", "strconv", "strings", "time",
-		"internal/cluster", "internal/config/sections", "internal/report", "internal/sqlstate", "internal/node/rights/privilege", "sql"}
+		"internal/cluster", "internal/config/sections", "internal/report", "internal/sqlstate", "internal/node/privilege", "sql"}
 	p, err := build.ImportDir(".", 0)
 	if err != nil {
 		t.Fatal(err)

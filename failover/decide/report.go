@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 )
 
 // Outcome classifies the result of one probe.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 )
 
 // missingPromoteRights returns the privileges that are missing to promote n. They must be known before

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 )
 
 const reasonDetached = "detached by command"

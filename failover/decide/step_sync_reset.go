@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 )
 
 // When failover.synchronous returns to 0, pgherd resets the synchronous_standby_names values that it

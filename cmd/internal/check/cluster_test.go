@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 )
 
 func TestOneCluster(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/node/rights/privilege"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 )
 
 // rightsUse is a feature that needs a group of privileges on a node.
