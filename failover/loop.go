@@ -57,11 +57,7 @@ func (l *loop) step(ctx context.Context, v decide.Event) {
 		undecided := !l.state.StartupDone()
 		op := l.state.OperationID()
 		l.state.SetMembers(l.engine.members())
-		if loss, ok := v.(decide.LossExamined); ok {
-			l.state, actions = loss.Apply(l.state, time.Now())
-		} else {
-			l.state, actions = decide.Step(l.state, v, time.Now())
-		}
+		l.state, actions = decide.Step(l.state, v, time.Now())
 		if op != 0 && l.state.OperationID() == 0 {
 			l.group.Go(func() { l.engine.runner.releaseLocks(ctx, op) })
 		}

@@ -63,6 +63,8 @@ type Instance interface {
 	PrimarySlot(ctx context.Context) (string, error)
 	ClusterName(ctx context.Context) (string, error)
 	ConfigFile() string
+	ReadSetting(ctx context.Context, name string) (string, error)
+	ReadOutsideSetting(ctx context.Context, config string, lastStart []byte, name string) (string, error)
 	RaiseSettings(ctx context.Context, minimums map[string]int32) (raised []string, err error)
 	WALEnd(ctx context.Context) (host.WALEnd, error)
 	Rewind(ctx context.Context, r host.Rewind) error

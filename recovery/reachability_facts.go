@@ -109,14 +109,6 @@ func (e *Engine) readNextSettings(ctx context.Context, p *jobPlan) (map[string]n
 	return settings, nil
 }
 
-// settingReader is an Instance that can evaluate its configuration files, as *host.Instance can.
-type settingReader interface {
-	ReadSetting(ctx context.Context, name string) (string, error)
-	ReadOutsideSetting(ctx context.Context, config string, lastStart []byte, name string) (string, error)
-}
-
-var _ settingReader = (*host.Instance)(nil)
-
 // readOwnSetting reads a parameter from the node's own configuration. autoConf is its postgresql.auto.conf,
 // which may exist only as a saved copy.
 func (p *jobPlan) readOwnSetting(ctx context.Context, name string, autoConf []byte) (s nextSetting, err error) {
@@ -127,16 +119,13 @@ func (p *jobPlan) readOwnSetting(ctx context.Context, name string, autoConf []by
 	if altered != nil {
 		s.file = filepath.Join(p.node.DataDirectory, autoConfFile)
 	}
-	reader, ok := p.instance.(settingReader)
 	switch {
-	case !ok:
-		err = errors.New("the node's configuration cannot be read")
 	case p.facts.Target.Directory != DirMissing:
-		s.value, err = reader.ReadSetting(ctx, name)
+		s.value, err = p.instance.ReadSetting(ctx, name)
 	case altered != nil:
 		s.value = string(altered[len(altered)-1][1])
 	default:
-		s.value, err = reader.ReadOutsideSetting(ctx, p.profile.Config, p.profile.Files[startOptionsFile], name)
+		s.value, err = p.instance.ReadOutsideSetting(ctx, p.profile.Config, p.profile.Files[startOptionsFile], name)
 	}
 	return s, err
 }

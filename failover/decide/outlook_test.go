@@ -53,8 +53,8 @@ func TestLossExamined(t *testing.T) {
 		if w := sc.state.Snapshot().Switches; len(w) != 1 || w[0].Loss != cluster.LostWAL || sc.state.Changes()[0].Complete {
 			t.Fatalf("after the failover: %+v\n%s", w, sc.takeOutput())
 		}
-		state, actions := LossExamined{Epoch: 1, Loss: found}.Apply(sc.state, sc.now)
-		state, _ = LossExamined{Epoch: 1, Loss: cluster.LostNothing}.Apply(state, sc.now)
+		state, actions := Step(sc.state, LossExamined{Epoch: 1, Loss: found}, sc.now)
+		state, _ = Step(state, LossExamined{Epoch: 1, Loss: cluster.LostNothing}, sc.now)
 		if got := state.Snapshot().Switches[0]; got.Loss != found || got.Complete || state.Changes()[0].Complete != (found == cluster.LostNothing) {
 			t.Errorf("after a recovery has found %q: %+v", found, got)
 		}

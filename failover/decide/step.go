@@ -48,6 +48,8 @@ func (s *stepper) manage(e Event) {
 		s.config = e.Config
 	case HealthReported:
 		s.onHealthReported(e)
+	case LossExamined:
+		s.onLossExamined(e)
 	case Tick:
 		s.probePreflightNodes()
 	}

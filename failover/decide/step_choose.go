@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -181,20 +180,15 @@ type LossExamined struct {
 
 func (LossExamined) event() {}
 
-// Apply records the result, and is pure like Step. Lost commits stay on record, because a second recovery
-// may see only a part of the WAL.
-func (e LossExamined) Apply(before State, now time.Time) (State, []Action) {
-	i := slices.IndexFunc(before.switches, func(w cluster.Switch) bool { return w.EndedEpoch == e.Epoch })
-	if i < 0 || before.switches[i].ProvenLossless() || before.switches[i].Loss == cluster.LostCommits {
-		return before, nil
+// onLossExamined records what a recovery has found out about the loss at a change of primary.
+func (s *stepper) onLossExamined(e LossExamined) {
+	i := slices.IndexFunc(s.switches, func(w cluster.Switch) bool { return w.EndedEpoch == e.Epoch })
+	if i < 0 || s.switches[i].ProvenLossless() || s.switches[i].Loss == cluster.LostCommits {
+		return
 	}
-	s := &stepper{State: before.clone(), now: now}
 	w := &s.switches[i]
-	w.Loss = e.Loss
-	s.emit(Action{Kind: Publish, Snapshot: s.Snapshot()})
-	if e.Loss == cluster.LostNothing {
+	if w.Loss = e.Loss; e.Loss == cluster.LostNothing {
 		s.note("no commit was lost when node %d was replaced: its WAL has none after %s", w.Cause.From, w.LSN)
 	}
 	s.save()
-	return s.State, s.out
 }
