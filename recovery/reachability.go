@@ -43,13 +43,13 @@ func (f listenFacts) obstacles() (obstacles []report.Finding) {
 	}
 	if !slices.ContainsFunc(f.listens, serves) {
 		obstacles = append(obstacles, report.Finding{
-			fmt.Sprintf("node %d would not listen on %s, where pgherd connects to it: its listen_addresses is '%s'", f.node.ID, f.node.Host, f.setting),
-			fmt.Sprintf("add %s to listen_addresses, or set it to '*', in %s", f.node.Host, f.file)})
+			Problem: fmt.Sprintf("node %d would not listen on %s, where pgherd connects to it: its listen_addresses is '%s'", f.node.ID, f.node.Host, f.setting),
+			Hint:    fmt.Sprintf("add %s to listen_addresses, or set it to '*', in %s", f.node.Host, f.file)})
 	}
 	if direct && f.port != strconv.Itoa(f.node.Port) {
 		obstacles = append(obstacles, report.Finding{
-			fmt.Sprintf("node %d would listen on port %s, but pgherd connects to port %d", f.node.ID, f.port, f.node.Port),
-			fmt.Sprintf("set port = %d in %s, or correct the port in pgherd's configuration", f.node.Port, f.portFile)})
+			Problem: fmt.Sprintf("node %d would listen on port %s, but pgherd connects to port %d", f.node.ID, f.port, f.node.Port),
+			Hint:    fmt.Sprintf("set port = %d in %s, or correct the port in pgherd's configuration", f.node.Port, f.portFile)})
 	}
 	return obstacles
 }
@@ -154,8 +154,8 @@ func (f loginFacts) missingLine(who string, a account, source netip.Addr, reason
 		line, from = fmt.Sprintf("host %s %s %s %s", quote(a.Database), quote(a.User), netip.PrefixFrom(source, source.BitLen()), method), source.String()
 	}
 	return report.Finding{
-		fmt.Sprintf("%s could not log in to node %d (user %s, database %s, from %s): %s %s", who, f.node.ID, a.User, a.Database, from, f.file, reason),
-		fmt.Sprintf("copy the primary's pg_hba.conf to the node, or add the line '%s' above any other that matches", line)}
+		Problem: fmt.Sprintf("%s could not log in to node %d (user %s, database %s, from %s): %s %s", who, f.node.ID, a.User, a.Database, from, f.file, reason),
+		Hint:    fmt.Sprintf("copy the primary's pg_hba.conf to the node, or add the line '%s' above any other that matches", line)}
 }
 
 // accountLookups answers the questions of an HBA line about one account.

@@ -180,7 +180,8 @@ type LossExamined struct {
 
 func (LossExamined) event() {}
 
-// onLossExamined records what a recovery has found out about the loss at a change of primary.
+// onLossExamined records what a recovery has found out about the loss at a change of primary. Lost
+// commits stay on record, because a second recovery may see only a part of the WAL.
 func (s *stepper) onLossExamined(e LossExamined) {
 	i := slices.IndexFunc(s.switches, func(w cluster.Switch) bool { return w.EndedEpoch == e.Epoch })
 	if i < 0 || s.switches[i].ProvenLossless() || s.switches[i].Loss == cluster.LostCommits {
