@@ -14,7 +14,6 @@ import (
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/admit"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
-	"github.com/pgherd/pgherd/server/internal/startup"
 	"github.com/pgherd/pgherd/server/internal/stats"
 )
 
@@ -66,7 +65,7 @@ type login struct {
 	console     bool
 	cancels     chan struct{} // cancels delivers cancel requests to a console client.
 
-	account startup.AccountCheck
+	account accountCheck
 
 	replication wire.Replication
 	direct      *pool.Direct // direct is the server connection of a replication client.
@@ -166,7 +165,7 @@ func (l *login) identify() error {
 		}
 	}
 	if !l.console && !l.isReplication() {
-		l.account = startup.NewAccountCheck(l.task, l.cluster.pools, pool.Account{Database: l.nodeDatabase(), User: l.serverUser()})
+		l.account = newAccountCheck(l.task, l.cluster.pools, pool.Account{Database: l.nodeDatabase(), User: l.serverUser()})
 	}
 	return nil
 }
@@ -191,13 +190,13 @@ func (l *login) readStartupSettings() error {
 	if l.isReplication() {
 		return nil // The server receives a replication client's settings unchanged.
 	}
-	initial, err := startup.Settings(l.startup.Params)
+	initial, err := startupSettings(l.startup.Params)
 	if err != nil {
 		return err
 	}
 	if l.config().Pool.AddHost {
 		name, _ := initial.Lookup("application_name")
-		initial = initial.With("application_name", startup.WithHost(name, l.peer()))
+		initial = initial.With("application_name", withClientHost(name, l.peer()))
 	}
 	for _, set := range initial.List() {
 		if e := l.cluster.checkSetting(set.Name, set.Value); e != nil {
@@ -265,11 +264,11 @@ func (l *login) cancelFunc() func(done func()) {
 
 // readProxyAddress takes the client's address from the PROXY header.
 func (l *login) readProxyAddress() (err error) {
-	if err := startup.CheckProxy(l.conn.PeerAddr().Addr(), l.config().Proxies); err != nil {
+	if err := checkProxy(l.conn.PeerAddr().Addr(), l.config().Proxies); err != nil {
 		return err
 	}
 	defer l.worker.logins.Begin(&l.wait)()
-	l.address, err = startup.ReadProxyAddress(loginConn{l}.ReadFull)
+	l.address, err = readProxyAddress(loginConn{l}.ReadFull)
 	return err
 }
 
@@ -278,12 +277,12 @@ func (l *login) readProxyAddress() (err error) {
 func (l *login) appendGreeting(b []byte) (_ []byte, err error) {
 	switch {
 	case l.console:
-		return append(b, startup.ParameterFrames(pool.NewSettings(consoleParameters))...), nil
+		return append(b, parameterFrames(pool.NewSettings(consoleParameters))...), nil
 	case l.isReplication():
 		if err := l.dialReplication(); err != nil {
 			return nil, err
 		}
-		return append(b, startup.ParameterFrames(pool.NewSettings(l.direct.Params))...), nil
+		return append(b, parameterFrames(pool.NewSettings(l.direct.Params))...), nil
 	}
 	var checked pool.Settings
 	welcome, base := l.cluster.pools.LoginParams(l.Database, l.serverUser())

@@ -16,7 +16,6 @@ import (
 	"github.com/pgherd/pgherd/server/internal/loops"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
-	"github.com/pgherd/pgherd/server/internal/startup"
 	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -43,7 +42,7 @@ type worker struct {
 	profiles      profiles
 	freeExchanges []*exchange               // freeExchanges holds unused exchanges for reuse.
 	replyBuffers  stream.Pool               // replyBuffers holds reply buffers, which are lent only to exchanges that have a coroutine.
-	greeting      *startup.Greeting         // greeting caches the greeting of the last login.
+	greeting      *greeting                 // greeting caches the greeting of the last login.
 	lastEncoding  *charset.Encoding         // lastEncoding caches the most recently requested SQL encoding.
 	template      sqlparse.Template         // template is the scratch space of encodeTemplate.
 	beginSQL      map[sqlparse.Modes]string // beginSQL caches the BEGIN statement for each set of modes.

@@ -1,7 +1,7 @@
 // Package succession passes the sockets and clients of a running pgherd to a new process.
 //
 // A pgherd that is started with --takeover replaces the process that uses the same state_dir. The two
-// exchange these fields of the message type over a takeover.Link:
+// exchange these fields of the message type over a processLink:
 //
 //	new process (predecessor.go)         old process (successor.go)
 //	checks its files
@@ -16,4 +16,12 @@
 //	Call ──────────────────────────────▶ for the same clients (calls.go)
 //
 // If the new process exits before it sends Reigns, the old process continues as before.
+//
+// The old process listens on a Unix-domain socket in its state_dir, to which only its own user and root
+// may connect. A processLink carries messages in both directions, and sockets can be attached to them
+// (SCM_RIGHTS). encoding/gob matches fields by name, so two
+// versions are compatible as long as each field keeps its name and meaning.
+//
+// Sockets arrive in the order in which they were sent, and no later than the message that they belong
+// to. The receiver must know from the message how many sockets to take.
 package succession

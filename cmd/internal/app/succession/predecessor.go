@@ -14,7 +14,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
-	"github.com/pgherd/pgherd/cmd/internal/app/takeover"
 	"github.com/pgherd/pgherd/cmd/internal/ports"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
@@ -25,7 +24,7 @@ import (
 // Predecessor is the old process in a takeover, as the new process sees it. It is nil if there was no
 // takeover, and its exported methods allow for that.
 type Predecessor struct {
-	link    *takeover.Link
+	link    *processLink
 	state   *takeoverState
 	lock    *statedir.Lock
 	sockets map[boundSocket]int // sockets has the inherited descriptors that no listener has claimed yet.
@@ -48,7 +47,7 @@ func FindPredecessor(ctx context.Context, dir, version string, log hclog.Logger)
 	if dir == "" {
 		return nil, errors.New("a takeover needs state_dir, where the two processes find each other; set it, and restart pgherd once")
 	}
-	link, err := takeover.Dial(dir)
+	link, err := dialPredecessor(dir)
 	if link == nil || err != nil {
 		return nil, err
 	}

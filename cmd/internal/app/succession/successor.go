@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgherd/pgherd/cmd/internal/app/takeover"
 	"github.com/pgherd/pgherd/cmd/internal/ports"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/server/handover"
@@ -19,8 +18,8 @@ import (
 type Successors struct {
 	self      Process
 	sessions  Sessions
-	accepted  chan *Successor  // accepted has one slot.
-	links     []*takeover.Link // links has the connections of successors that wait for this process to exit.
+	accepted  chan *Successor // accepted has one slot.
+	links     []*processLink  // links has the connections of successors that wait for this process to exit.
 	receivers sync.WaitGroup
 }
 
@@ -53,7 +52,7 @@ func (s *Successors) Listen(ctx context.Context, own Resources) (accept func()) 
 	if own.StateDir == "" {
 		return func() {}
 	}
-	port, err := takeover.Listen(own.StateDir, s.self.Log)
+	port, err := listenForSuccessors(own.StateDir, s.self.Log)
 	if err != nil {
 		s.self.Log.Warn("could not open the takeover socket; --takeover will not work for this process", "error", err)
 		return func() {}
@@ -61,7 +60,7 @@ func (s *Successors) Listen(ctx context.Context, own Resources) (accept func()) 
 	return func() { s.accept(ctx, port, own) }
 }
 
-func (s *Successors) accept(ctx context.Context, port *takeover.Port, own Resources) {
+func (s *Successors) accept(ctx context.Context, port *takeoverPort, own Resources) {
 	defer port.Close()
 	defer context.AfterFunc(ctx, func() { _ = port.Close() })()
 	for {
@@ -83,7 +82,7 @@ const greetingTimeout = 10 * time.Second
 
 // handleTakeover answers one takeover request. It returns true if the new process has taken control, or
 // if this process shuts down to make way for it.
-func (s *Successors) handleTakeover(ctx context.Context, link *takeover.Link, to *greeting, own Resources) bool {
+func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *greeting, own Resources) bool {
 	e := takeoverState{Obeys: true, PID: os.Getpid(), Version: s.self.Version}
 	if e.Refused = s.refusal(to, own); e.Refused != "" {
 		_ = link.Send(message{Estate: &e})
@@ -125,7 +124,7 @@ func (s *Successors) refusal(to *greeting, own Resources) string {
 
 // handOverState gives the new process everything that only one process can own, such as the lock on
 // state_dir and the listening sockets. If it returns nil, the new process owns them.
-func (s *Successors) handOverState(ctx context.Context, link *takeover.Link, e takeoverState, own Resources) error {
+func (s *Successors) handOverState(ctx context.Context, link *processLink, e takeoverState, own Resources) error {
 	descriptors := []int{own.Lock.Descriptor()}
 	add := func(use, address string, fd int) {
 		e.Sockets, descriptors = append(e.Sockets, boundSocket{use, address}), append(descriptors, fd)
@@ -203,7 +202,7 @@ func (s *Successors) Close() {
 
 // Successor is the new process after it has taken control. It implements handover.Successor.
 type Successor struct {
-	link *takeover.Link
+	link *processLink
 
 	mu         sync.Mutex // mu guards the following fields.
 	lastNumber uint64     // lastNumber is the number of the last expectedSubscribers message.

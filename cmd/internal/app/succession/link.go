@@ -1,4 +1,4 @@
-package takeover
+package succession
 
 import (
 	"bytes"
@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Link is a connection between two pgherd processes. Send is safe for concurrent use. Receive and
+// processLink is a connection between two pgherd processes. Send is safe for concurrent use. Receive and
 // Socket must be called from a single goroutine.
-type Link struct {
+type processLink struct {
 	conn *net.UnixConn
 	in   socketReader
 	dec  *gob.Decoder
@@ -23,8 +23,8 @@ type Link struct {
 	enc *gob.Encoder
 }
 
-func newLink(conn *net.UnixConn) *Link {
-	l := &Link{conn: conn, in: socketReader{conn: conn, buffer: make([]byte, 64<<10), control: make([]byte, unix.CmsgSpace(4*maxSocketsPerMessage))}}
+func newLink(conn *net.UnixConn) *processLink {
+	l := &processLink{conn: conn, in: socketReader{conn: conn, buffer: make([]byte, 64<<10), control: make([]byte, unix.CmsgSpace(4*maxSocketsPerMessage))}}
 	l.enc, l.dec = gob.NewEncoder(&l.out), gob.NewDecoder(&l.in)
 	return l
 }
@@ -34,7 +34,7 @@ const maxSocketsPerMessage = 100
 
 // Send sends a message with the given sockets attached. The caller keeps its own descriptors and must
 // close them.
-func (l *Link) Send(message any, sockets ...int) error {
+func (l *processLink) Send(message any, sockets ...int) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.out.Reset()
@@ -53,11 +53,11 @@ func (l *Link) Send(message any, sockets ...int) error {
 }
 
 // Receive waits for a message. The error is io.EOF when the other side has closed.
-func (l *Link) Receive(message any) error { return l.dec.Decode(message) }
+func (l *processLink) Receive(message any) error { return l.dec.Decode(message) }
 
 // Socket returns the next socket that has arrived with the messages so far, or -1 if there is none. The
 // caller takes ownership of the descriptor.
-func (l *Link) Socket() int {
+func (l *processLink) Socket() int {
 	if len(l.in.sockets) == 0 {
 		return -1
 	}
@@ -67,7 +67,7 @@ func (l *Link) Socket() int {
 }
 
 // Close closes the connection. Pending calls to Receive return in both processes.
-func (l *Link) Close() error {
+func (l *processLink) Close() error {
 	_ = l.conn.CloseRead() // The error of Close is the one to report.
 	return l.conn.Close()
 }

@@ -1,13 +1,13 @@
-package startup
+package server
 
 import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// Greeting holds the server parameters that a client receives at login. Consecutive clients usually get
+// greeting holds the server parameters that a client receives at login. Consecutive clients usually get
 // the same ones, so each worker caches the last greeting.
-type Greeting struct {
+type greeting struct {
 	welcome, checked pool.Settings
 	application      string
 
@@ -16,25 +16,25 @@ type Greeting struct {
 	isolation string // isolation is the nodes' default isolation level.
 }
 
-func (g *Greeting) Frames() []byte          { return g.frames }
-func (g *Greeting) Reported() pool.Settings { return g.reported }
-func (g *Greeting) Isolation() string       { return g.isolation }
+func (g *greeting) Frames() []byte          { return g.frames }
+func (g *greeting) Reported() pool.Settings { return g.reported }
+func (g *greeting) Isolation() string       { return g.isolation }
 
 // Next returns the greeting for a client, which is g if that fits. g may be nil. welcome holds the
 // parameters that the pools have cached for the database and user, and checked those that a server has
 // reported under the client's settings.
-func (g *Greeting) Next(welcome, checked pool.Settings, application string) *Greeting {
+func (g *greeting) Next(welcome, checked pool.Settings, application string) *greeting {
 	if g != nil && g.welcome == welcome && g.checked == checked && g.application == application {
 		return g
 	}
 	params := checked.Over(welcome).With("application_name", application)
 	isolation, _ := params.Lookup(pool.DefaultIsolation)
 	reported := params.Reported()
-	return &Greeting{welcome, checked, application, ParameterFrames(reported), reported, isolation}
+	return &greeting{welcome, checked, application, parameterFrames(reported), reported, isolation}
 }
 
-// ParameterFrames returns a ParameterStatus message for each parameter.
-func ParameterFrames(params pool.Settings) (b []byte) {
+// parameterFrames returns a ParameterStatus message for each parameter.
+func parameterFrames(params pool.Settings) (b []byte) {
 	for _, e := range params.List() {
 		b = wire.AppendParameterStatus(b, e.Name, e.Value)
 	}

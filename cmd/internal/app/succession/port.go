@@ -1,4 +1,4 @@
-package takeover
+package succession
 
 import (
 	"errors"
@@ -17,13 +17,13 @@ import (
 // socketName is the name of the takeover socket in state_dir.
 const socketName = "pgherd.takeover"
 
-// Port is the socket on which a pgherd waits for a successor.
-type Port struct{ listener *listener.Listener }
+// takeoverPort is the socket on which a pgherd waits for a successor.
+type takeoverPort struct{ listener *listener.Listener }
 
-// Listen creates the takeover socket in dir and replaces an existing one. The caller must have
+// listenForSuccessors creates the takeover socket in dir and replaces an existing one. The caller must have
 // exclusive use of dir.
-func Listen(dir string, log hclog.Logger) (*Port, error) {
-	p := &Port{}
+func listenForSuccessors(dir string, log hclog.Logger) (*takeoverPort, error) {
+	p := &takeoverPort{}
 	err := withSocketPath(dir, func(path string) error {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -40,7 +40,7 @@ func Listen(dir string, log hclog.Logger) (*Port, error) {
 }
 
 // Accept waits for a process of the same user or of root. It fails only after Close.
-func (p *Port) Accept() (*Link, error) {
+func (p *takeoverPort) Accept() (*processLink, error) {
 	for {
 		accepted, err := p.listener.Accept()
 		if err != nil {
@@ -55,11 +55,11 @@ func (p *Port) Accept() (*Link, error) {
 }
 
 // Close closes the socket, which makes Accept return.
-func (p *Port) Close() error { return p.listener.Close() }
+func (p *takeoverPort) Close() error { return p.listener.Close() }
 
-// Dial connects to the pgherd that listens in dir. It returns nil if there is none.
-func Dial(dir string) (*Link, error) {
-	var link *Link
+// dialPredecessor connects to the pgherd that listens in dir. It returns nil if there is none.
+func dialPredecessor(dir string) (*processLink, error) {
+	var link *processLink
 	err := withSocketPath(dir, func(path string) error {
 		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: path, Net: "unix"})
 		switch {

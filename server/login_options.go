@@ -1,7 +1,4 @@
-// Package startup has the steps of a login that come before and after authentication: the PROXY header,
-// the settings in the startup packet, the check of the account, and the server parameters that the
-// client receives.
-package startup
+package server
 
 import (
 	"cmp"
@@ -12,8 +9,8 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// Settings returns the settings in a startup packet, including those in its options parameter.
-func Settings(params map[string]string) (pool.Settings, error) {
+// startupSettings returns the settings in a startup packet, including those in its options parameter.
+func startupSettings(params map[string]string) (pool.Settings, error) {
 	var s pool.Settings
 	options, err := parseOptions(params["options"])
 	if err != nil {
@@ -90,9 +87,9 @@ func splitOptions(options string) []string {
 // maxApplicationName is the length, in bytes, to which PostgreSQL truncates application_name.
 const maxApplicationName = 63
 
-// WithHost appends the client's address to an application name, in the format of PgBouncer's
+// withClientHost appends the client's address to an application name, in the format of PgBouncer's
 // application_name_add_host. It truncates a long name to make room.
-func WithHost(name, address string) string {
+func withClientHost(name, address string) string {
 	name, suffix := cmp.Or(name, "app"), " - "+cmp.Or(address, "unix")
 	if room := maxApplicationName - len(suffix); len(name) > room {
 		name = strings.ToValidUTF8(name[:max(0, room)], "")

@@ -1,4 +1,4 @@
-package takeover
+package succession
 
 import (
 	"io"
@@ -20,14 +20,14 @@ type testMessage struct {
 // long path.
 func TestLink(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long", 30))
-	if link, err := Dial(dir); link != nil || err != nil {
+	if link, err := dialPredecessor(dir); link != nil || err != nil {
 		t.Fatalf("without a directory: %v, %v", link, err)
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // The second Listen replaces the socket file that the first left behind.
-		port, err := Listen(dir, hclog.NewNullLogger())
+	for range 2 { // The second listenForSuccessors replaces the socket file that the first left behind.
+		port, err := listenForSuccessors(dir, hclog.NewNullLogger())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -35,17 +35,17 @@ func TestLink(t *testing.T) {
 		if err := port.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if link, err := Dial(dir); link != nil || err != nil {
+		if link, err := dialPredecessor(dir); link != nil || err != nil {
 			t.Fatalf("without a listener: %v, %v", link, err)
 		}
 	}
 }
 
-func exchange(t *testing.T, port *Port, dir string) {
+func exchange(t *testing.T, port *takeoverPort, dir string) {
 	const messages = 300
 	senderErr := make(chan error, 1)
 	go func() {
-		link, err := Dial(dir)
+		link, err := dialPredecessor(dir)
 		for i := 0; err == nil && i < messages; i++ {
 			pipe := make([]int, 2)
 			if err = unix.Pipe(pipe); err == nil {

@@ -1,4 +1,4 @@
-package startup
+package server
 
 import (
 	"errors"
@@ -15,24 +15,24 @@ import (
 // role or database may have changed since the pooled server connections were opened. Existing sessions
 // keep the defaults that they got at login.
 
-// AccountCheck checks the role and database of one login. The zero value checks nothing, for console
+// accountCheck checks the role and database of one login. The zero value checks nothing, for console
 // and replication clients.
-type AccountCheck struct {
+type accountCheck struct {
 	task    *reactor.Task
 	pools   *pool.Pools
 	account pool.Account
 	changed func() bool // changed waits for the result of start. It is nil until the check has started.
 }
 
-// NewAccountCheck returns the check for the login that task runs. account is named as on the nodes.
-func NewAccountCheck(task *reactor.Task, pools *pool.Pools, account pool.Account) AccountCheck {
-	return AccountCheck{task: task, pools: pools, account: account}
+// newAccountCheck returns the check for the login that task runs. account is named as on the nodes.
+func newAccountCheck(task *reactor.Task, pools *pool.Pools, account pool.Account) accountCheck {
+	return accountCheck{task: task, pools: pools, account: account}
 }
 
 // Start starts asking the primary whether the role or database has changed, at most once. The login
 // continues meanwhile. Only accounts that have logged in before are checked, so that unknown clients
 // cannot cause queries on the nodes.
-func (c *AccountCheck) Start() {
+func (c *accountCheck) Start() {
 	switch {
 	case c.changed != nil:
 	case c.pools == nil || !c.pools.KnowsAccount(c.account) || c.pools.AccountUpToDate(c.account):
@@ -48,20 +48,20 @@ func (c *AccountCheck) Start() {
 }
 
 // Changed calls start and waits for the result.
-func (c *AccountCheck) Changed() bool {
+func (c *accountCheck) Changed() bool {
 	c.Start()
 	return c.changed()
 }
 
 // Unchanged reports whether the account has logged in before, and is not known to have changed since.
-func (c *AccountCheck) Unchanged() bool {
+func (c *accountCheck) Unchanged() bool {
 	return c.pools != nil && c.pools.KnowsAccount(c.account) && !c.Changed()
 }
 
 // Finish runs after authentication. It checks the account, and replaces its server connections if the
 // role or database has changed. It returns the error that PostgreSQL would give the client. database is
 // the name that the client gave.
-func (c *AccountCheck) Finish(topology *cluster.Topology, database string) (err error) {
+func (c *accountCheck) Finish(topology *cluster.Topology, database string) (err error) {
 	if c.pools == nil {
 		return nil
 	}
@@ -86,7 +86,7 @@ func (c *AccountCheck) Finish(topology *cluster.Topology, database string) (err 
 
 // checkLimits applies what PostgreSQL would check at login, but does not check when the client
 // gets a server connection that is already open.
-func (c *AccountCheck) checkLimits() error {
+func (c *accountCheck) checkLimits() error {
 	account := c.account
 	switch d := c.pools.CachedAccountState(account); {
 	case d.RoleClosed:

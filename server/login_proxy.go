@@ -1,4 +1,4 @@
-package startup
+package server
 
 import (
 	"bufio"
@@ -22,8 +22,8 @@ const (
 	proxySignature   = "\r\n\r\n\x00\r\nQUIT\n" // proxySignature starts a version 2 header.
 )
 
-// CheckProxy returns an error unless a connection comes from one of the trusted proxies.
-func CheckProxy(proxy netip.Addr, trusted []netip.Prefix) error {
+// checkProxy returns an error unless a connection comes from one of the trusted proxies.
+func checkProxy(proxy netip.Addr, trusted []netip.Prefix) error {
 	if slices.ContainsFunc(trusted, func(p netip.Prefix) bool { return p.Contains(proxy) }) {
 		return nil
 	}
@@ -32,8 +32,8 @@ func CheckProxy(proxy netip.Addr, trusted []netip.Prefix) error {
 			"in the listen setting.")
 }
 
-// ReadProxyAddress reads the PROXY header and returns the client's address, or "" if it has none.
-func ReadProxyAddress(readFull func([]byte) error) (string, error) {
+// readProxyAddress reads the PROXY header and returns the client's address, or "" if it has none.
+func readProxyAddress(readFull func([]byte) error) (string, error) {
 	raw, err := readProxyHeader(readFull)
 	if err != nil {
 		return "", err

@@ -1,4 +1,4 @@
-package startup
+package server
 
 import (
 	"io"
@@ -9,14 +9,14 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 )
 
-func TestSettings(t *testing.T) {
+func TestStartupSettings(t *testing.T) {
 	t.Parallel()
-	got, err := Settings(map[string]string{"user": "ann", "TimeZone": "UTC", "options": `-c search_path=a\ b --work-mem=1MB -ctimezone=CET`})
+	got, err := startupSettings(map[string]string{"user": "ann", "TimeZone": "UTC", "options": `-c search_path=a\ b --work-mem=1MB -ctimezone=CET`})
 	if want := pool.NewSettings(map[string]string{"timezone": "UTC", "search_path": "a b", "work_mem": "1MB"}); err != nil || !slices.Equal(got.List(), want.List()) {
 		t.Errorf("got %v, %v", got.List(), err)
 	}
 	for _, options := range []string{"-x", "-c name", "--=1"} {
-		if _, err := Settings(map[string]string{"options": options}); err == nil {
+		if _, err := startupSettings(map[string]string{"options": options}); err == nil {
 			t.Errorf("%s was accepted", options)
 		}
 	}
@@ -31,7 +31,7 @@ func TestProxyHeaderIsReadExactly(t *testing.T) {
 		"PROXY UNKNOWN\r\n": "",
 	} {
 		in := strings.NewReader(header + "rest")
-		got, err := ReadProxyAddress(func(b []byte) error {
+		got, err := readProxyAddress(func(b []byte) error {
 			_, err := io.ReadFull(in, b)
 			return err
 		})
