@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgproto3/v2"
@@ -112,4 +114,70 @@ func (s *session) sendNotices(texts []string) error {
 		s.out.add((*pgproto3.NoticeResponse)(notice))
 	}
 	return s.out.flush()
+}
+
+// guestQueryTimeout limits a query of a user who is neither an administrator nor a stats user.
+const guestQueryTimeout = 5 * time.Second
+
+// guestLimiter lets unprivileged users run only one query at a time, across all sessions. These users
+// must be able to query the system catalogs, because drivers and psql do so, but such a query can be
+// arbitrarily expensive.
+type guestLimiter chan struct{}
+
+func newGuestLimiter() guestLimiter { return make(guestLimiter, 1) }
+
+// limit wraps run so that it waits for the limiter. The wait and the query together may take
+// guestQueryTimeout.
+func (n guestLimiter) limit(run runFunc) runFunc {
+	return func(ctx context.Context, progress func(string)) ([][]any, error) {
+		timeoutErr := wire.NewError(sqlstate.QueryCanceled, "canceling statement: queries of unprivileged users are limited to %v", guestQueryTimeout).
+			WithHint("users in console.stats_users or console.admin_users do not have this limit")
+		ctx, cancel := context.WithTimeoutCause(ctx, guestQueryTimeout, timeoutErr)
+		defer cancel()
+		select {
+		case n <- struct{}{}:
+			defer func() { <-n }()
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+		rows, err := run(ctx, progress)
+		if err != nil && errors.Is(context.Cause(ctx), timeoutErr) {
+			err = timeoutErr
+		}
+		return rows, err
+	}
+}
+
+// progressQueue passes progress messages from a command to its session, so that the command never waits
+// for the client.
+type progressQueue struct {
+	began time.Time
+	wake  chan struct{} // wake has one slot, which is full while messages are pending.
+
+	mu    sync.Mutex
+	texts []string
+}
+
+func newProgressQueue(began time.Time) *progressQueue {
+	return &progressQueue{began: began, wake: make(chan struct{}, 1)}
+}
+
+// add queues a message, with the time since the command started appended.
+func (s *progressQueue) add(text string, now time.Time) {
+	s.mu.Lock()
+	s.texts = append(s.texts, fmt.Sprintf("%s (%.3f s)", text, now.Sub(s.began).Seconds()))
+	s.mu.Unlock()
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// drain returns the messages that were queued since the last call.
+func (s *progressQueue) drain() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	texts := s.texts
+	s.texts = nil
+	return texts
 }

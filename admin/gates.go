@@ -144,3 +144,59 @@ func serversInUse(t Traffic, database string) string {
 	}
 	return fmt.Sprintf("server connections in use: %d", n)
 }
+
+func disable(d Deps) command {
+	return command{
+		words: []string{"DISABLE"},
+		usage: "database",
+		help:  "refuse new client connections to a database; connected clients are not affected",
+		tag:   "DISABLE",
+		parse: withDatabaseArg(d, databaseRequired, func(_ context.Context, database string, _ func(string)) error {
+			if !d.Gates.Disable(database) {
+				return noChangeError(database, "already disabled")
+			}
+			return nil
+		}),
+	}
+}
+
+func enable(d Deps) command {
+	return command{
+		words: []string{"ENABLE"},
+		usage: "database",
+		help:  "accept new client connections again after DISABLE",
+		tag:   "ENABLE",
+		parse: withDatabaseArg(d, databaseRequired, func(_ context.Context, database string, _ func(string)) error {
+			if !d.Gates.Enable(database) {
+				return noChangeError(database, "not disabled")
+			}
+			return nil
+		}),
+	}
+}
+
+func reconnect(d Deps) command {
+	return command{
+		words: []string{"RECONNECT"},
+		usage: "[database]",
+		help:  "replace every server connection as soon as its client releases it; WAIT_CLOSE waits for this to finish",
+		tag:   "RECONNECT",
+		parse: withDatabaseArg(d, databaseOptional, func(_ context.Context, database string, _ func(string)) error {
+			d.Gates.Reconnect(database)
+			return nil
+		}),
+	}
+}
+
+func waitClose(d Deps) command {
+	return command{
+		words: []string{"WAIT_CLOSE"},
+		usage: "[database]",
+		help:  "wait until the connections that RECONNECT replaces are closed",
+		tag:   "WAIT_CLOSE",
+		parse: withDatabaseArg(d, databaseOptional, func(ctx context.Context, database string, progress func(string)) error {
+			progress(serversInUse(d.Traffic, database))
+			return d.Gates.AwaitReconnected(ctx, database)
+		}),
+	}
+}

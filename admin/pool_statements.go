@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
+	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // poolStatements shows statistics by normalized query, which is the SQL without its constants.
@@ -40,4 +41,19 @@ func resetStatements(d Deps) command {
 			return nil, d.Traffic.ResetStatements(ctx)
 		}),
 	}
+}
+
+// poolRoutes counts statements by node and routing reason.
+func poolRoutes(d Deps) view {
+	return view{name: "pool_routes", help: "number of statements sent to each node, by routing reason", privilege: privilegeStats,
+		columns: columns("node_id:i hostname:s port:i reason:s count:q"),
+		rows: func(context.Context) ([][]any, error) {
+			var rows [][]any
+			snap := d.Topology.Current()
+			for _, r := range d.Counters.RouteCounts() {
+				n := snap.At(cluster.NodeID(r.Node))
+				rows = append(rows, []any{r.Node, n.Host, n.Port, r.Reason, r.Count})
+			}
+			return rows, nil
+		}}
 }

@@ -47,3 +47,72 @@ func reload(p Process) command {
 		}),
 	}
 }
+
+// logRotate returns the command that reopens the log file after it has been renamed. It fails if pgherd
+// logs to stderr, which its reader (systemd, a container runtime, a shell) must rotate.
+func logRotate(p Process) command {
+	return command{
+		words: []string{"LOG", "ROTATE"},
+		help:  "reopen the log file (log.file) after it has been moved",
+		tag:   "LOG ROTATE",
+		parse: noArgs(func(_ context.Context, progress func(string)) ([][]any, error) {
+			file, err := p.RotateLog()
+			if err != nil {
+				return nil, wire.NewError(sqlstate.SystemError, "%s", err.Error()).WithHint("logging continues in the file that was already open")
+			}
+			if file == "" {
+				return nil, wire.NewError(sqlstate.NotInPrerequisiteState, "pgherd logs to stderr and has no file to rotate").
+					WithHint("rotate the log in the program that captures stderr (systemd, a container runtime), or set " +
+						"log.file and restart pgherd")
+			}
+			progress("logging continues in " + file)
+			return nil, nil
+		}),
+	}
+}
+
+// ShutdownMode says what pgherd waits for when it shuts down.
+type ShutdownMode int
+
+const (
+	ShutdownFast   ShutdownMode = iota // ShutdownFast gives transactions a limited time to end, as SIGTERM does.
+	WaitForServers                     // WaitForServers waits for transactions to end, without a time limit.
+	WaitForClients                     // WaitForClients refuses new clients and waits until the others disconnect.
+)
+
+func (m ShutdownMode) String() string {
+	return [...]string{"SHUTDOWN", "SHUTDOWN WAIT_FOR_SERVERS", "SHUTDOWN WAIT_FOR_CLIENTS"}[m]
+}
+
+func shutdown(p Process) command {
+	return command{
+		words: []string{"SHUTDOWN"},
+		usage: "[WAIT_FOR_SERVERS | WAIT_FOR_CLIENTS]",
+		help: "shut pgherd down: refuse new clients and give transactions 30 s to end; WAIT_FOR_SERVERS waits for them " +
+			"without a limit, and WAIT_FOR_CLIENTS waits until all clients disconnect",
+		tag: "SHUTDOWN",
+		parse: func(a *args) (runFunc, error) {
+			mode := ShutdownFast
+			if a.try("WAIT_FOR_SERVERS") {
+				mode = WaitForServers
+			} else if a.try("WAIT_FOR_CLIENTS") {
+				mode = WaitForClients
+			}
+			return func(context.Context, func(string)) ([][]any, error) {
+				p.Shutdown(mode)
+				return nil, nil
+			}, a.end()
+		},
+	}
+}
+
+func poolVersion(d Deps) view {
+	return view{name: "pool_version", help: "the version of pgherd", privilege: privilegeNone, columns: columns("pool_version:s"),
+		rows: func(context.Context) ([][]any, error) { return [][]any{{d.Version}}, nil }}
+}
+
+// version is PgBouncer's SHOW VERSION.
+func version(d Deps) view {
+	return view{name: "version", help: "the version of pgherd", privilege: privilegeStats, columns: columns("version:s"),
+		rows: func(context.Context) ([][]any, error) { return [][]any{{"pgherd " + d.Version}}, nil }}
+}

@@ -16,7 +16,7 @@
 //
 // A poller asks once a second, and at once when a read waits for a position. Reads that arrive during a
 // poll share the next one. On a quiet primary, an open transaction can leave the end of the WAL unflushed,
-// so that no standby receives it. The poller then commits an empty logical message (wal_tail.go).
+// so that no standby receives it. The poller then commits an empty logical message (poller_checks.go).
 //
 // Every health check reads the node's history: its system identifier, its timeline with the switch points,
 // the end of its WAL and its start time. The switch points need a replication connection. Without one, a

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
@@ -165,4 +166,26 @@ func (m *monitor) abandonLate() {
 		m.late.abandon()
 		m.late = nil
 	}
+}
+
+// rightsTTL is how long the finding that the role lacks no privilege is cached.
+const rightsTTL = time.Minute
+
+// privilegeCache remembers which privileges the monitor's role lacks on a node.
+type privilegeCache struct {
+	missing   privilege.Missing
+	checkedAt time.Time
+}
+
+// query returns the missing privileges. While any is missing it checks on every call, so that a GRANT
+// shows immediately.
+func (a *privilegeCache) query(ctx context.Context, conn *pgx.Conn, now time.Time) (privilege.Missing, error) {
+	if len(a.missing) == 0 && now.Sub(a.checkedAt) < rightsTTL {
+		return nil, nil
+	}
+	lacks, err := node.MissingPrivileges(ctx, conn)
+	if err == nil {
+		a.missing, a.checkedAt = lacks, now
+	}
+	return lacks, err
 }

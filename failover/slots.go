@@ -7,14 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgherd/pgherd/sql"
-
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/internal/sleep"
+	"github.com/pgherd/pgherd/sql"
 )
 
 // reconcileSlots creates and drops slots on a node to match w.
@@ -144,4 +143,18 @@ func DropSlot(ctx context.Context, n cluster.Node, as cluster.Credentials, name 
 			return errors.New("the slot is still in use")
 		}
 	}
+}
+
+// ChangeSlots connects to a node, and gives it the slots that choose wants for those that it has.
+func ChangeSlots(ctx context.Context, n cluster.Node, as cluster.Credentials, choose func(actual []cluster.Slot) slots.Want) (slots.Changes, error) {
+	conn, err := connect(ctx, n, as)
+	if err != nil {
+		return slots.Changes{}, err
+	}
+	defer node.Close(conn)
+	actual, err := slots.Read(ctx, conn)
+	if err != nil {
+		return slots.Changes{}, err
+	}
+	return slots.Reconcile(ctx, conn, choose(actual))
 }

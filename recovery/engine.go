@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sleep"
 )
 
@@ -322,3 +323,30 @@ func (e *Engine) onTopologyChange() {
 func cleanupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 }
+
+// refuseIfByOthers returns a refusal if another tool manages the cluster, and otherwise nil.
+func (e *Engine) refuseIfByOthers(node cluster.NodeID) *RefusedError {
+	if !e.topology.Current().ByOthers {
+		return nil
+	}
+	return &RefusedError{Node: node, Obstacles: []report.Finding{{Problem: "another tool manages the cluster",
+		Hint: "with failover.by: others, pgherd changes no node; recover it with that tool, such as patronictl reinit, and " +
+			"pgherd uses it again once it streams"}}}
+}
+
+// Options specifies how to recover a node. Use DefaultOptions to create them.
+type Options struct {
+	Procedure Procedure // Procedure is Undecided to let Diagnose choose.
+	// Limit is the most invasive procedure that an automatic recovery may use. It is Undecided for a
+	// recovery that an operator started.
+	Limit   Procedure
+	Force   bool           // Force also recovers a node that is in service and streaming.
+	Source  cluster.NodeID // Source is the standby to copy from, or NoNode for the primary.
+	MaxRate string         // MaxRate overrides Config.MaxRate unless it is "".
+	KeepOld bool           // KeepOld keeps the former data directory even without Config.KeepOld.
+
+	noFallbackRebuild bool // noFallbackRebuild allows a rebuild only if Diagnose asks for one.
+}
+
+// DefaultOptions returns the options for a recovery with procedure p and the configured defaults.
+func DefaultOptions(p Procedure) Options { return Options{Procedure: p, Source: cluster.NoNode} }

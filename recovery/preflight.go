@@ -11,8 +11,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/node/privilege"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // jobPlan is the result of the preflight. All facts have been gathered, and nothing has been changed
@@ -217,4 +222,57 @@ func newJobRunner(e *Engine, j *job, p jobPlan) *jobRunner {
 		jobPlan: p, engine: e, job: j,
 		work: newWorkdir(p.instance.Host(), host.SwapPrefix(p.node.DataDirectory, p.facts.Target.InPlace), time.Now()),
 	}
+}
+
+// findDirMismatch checks that the configured data directory belongs to the node. It returns a
+// description if another node's server runs in the directory or if the node's own server runs
+// elsewhere, and "" otherwise. With such a misconfiguration, a recovery would destroy another server.
+func (e *Engine) findDirMismatch(ctx context.Context, p *jobPlan) string {
+	if p.facts.Target.Running {
+		for _, n := range e.topology.Current().ConfiguredNodes() {
+			if runsThere, responded := e.serverRunsIn(ctx, n, p.instance); responded && runsThere && n.ID != p.node.ID {
+				return fmt.Sprintf("the server of node %d is running in %s, which is configured as the data_directory of node %d", n.ID, p.node.DataDirectory, p.node.ID)
+			}
+		}
+	}
+	if runsThere, responded := e.serverRunsIn(ctx, p.facts.Node, p.instance); responded && !runsThere {
+		return fmt.Sprintf("the server at %s is not running in %s on the host that the access setting of node %d reaches",
+			p.node.Address(), p.node.DataDirectory, p.node.ID)
+	}
+	return ""
+}
+
+func (e *Engine) serverRunsIn(ctx context.Context, n cluster.NodeState, i Instance) (runsThere, responded bool) {
+	if !n.PGUp {
+		return false, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	err := e.withConn(ctx, n.Node, func(conn *pgx.Conn) (err error) {
+		runsThere, err = i.OwnsBackend(ctx, conn)
+		return err
+	})
+	return runsThere, err == nil
+}
+
+// queryRights finds the privileges that the monitor user lacks on the node to copy from.
+func (e *Engine) queryRights(ctx context.Context, conn *pgx.Conn, n cluster.Node, s *Source) error {
+	missing, err := node.MissingPrivileges(ctx, conn)
+	if err != nil {
+		return err
+	}
+	s.MissingRights = e.rightsObstacles(n, missing.For(privilege.Monitoring, privilege.BaseBackup), "")
+	s.MissingRewindRights = e.rightsObstacles(n, missing.For(privilege.Rewind), " for pg_rewind")
+	for i := range s.MissingRewindRights {
+		s.MissingRewindRights[i].Hint += " Alternatively, request REBUILD."
+	}
+	return nil
+}
+
+func (e *Engine) rightsObstacles(n cluster.Node, missing privilege.Missing, purpose string) []report.Finding {
+	if len(missing) == 0 {
+		return nil
+	}
+	monitor := e.cfg.Monitor
+	return oneObstacle(fmt.Sprintf("on node %d, %s%s", n.ID, missing.Problem(monitor.User), purpose), missing.Remedy(monitor.User, monitor.Database))
 }

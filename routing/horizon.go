@@ -1,6 +1,8 @@
 package routing
 
 import (
+	"time"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 )
@@ -83,4 +85,26 @@ func (r *readRouter) requiredLSN() cluster.LSN {
 // serve the read as soon as the session's token is known and decoded, unless they change meanwhile.
 func (r *readRouter) hasTables(standby *cluster.Sample) bool {
 	return r.Tables.known(r.snap) && standby.LSN >= r.Tables.LastChange && r.CatchupWait > 0
+}
+
+// Moment is a time in a third of the size of a time.Time, to keep sessions small. The zero Moment is
+// the zero time.
+type Moment int64
+
+// momentOrigin is the time from which Moments are measured, on the monotonic clock.
+var momentOrigin = time.Now()
+
+func momentOf(t time.Time) Moment {
+	if t.IsZero() {
+		return 0
+	}
+	return Moment(t.Sub(momentOrigin))
+}
+
+// Time converts the Moment to a time.Time.
+func (m Moment) Time() time.Time {
+	if m == 0 {
+		return time.Time{}
+	}
+	return momentOrigin.Add(time.Duration(m))
 }

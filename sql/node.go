@@ -196,3 +196,40 @@ func AlterSystem(name, value string) string {
 
 // AlterSystemReset removes a parameter from postgresql.auto.conf.
 func AlterSystemReset(name string) string { return "ALTER SYSTEM RESET " + parameterName(name) }
+
+// RoleProbe returns whether the node is in recovery, server_version_num, and when the server started,
+// in microseconds since 1970. It replaces Probe on a node that refuses the WAL position functions.
+const RoleProbe = `SELECT pg_is_in_recovery(), current_setting('server_version_num')::int4,
+	(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::int8`
+
+// RoleOverview returns the first three columns of Overview, which need no WAL position.
+const RoleOverview = `SELECT current_setting('server_version'), current_setting('server_version_num')::integer / 10000,
+	CASE WHEN pg_is_in_recovery() THEN 'standby' ELSE 'primary' END`
+
+// ReplicationState returns in one row what a health check reads about replication, so that it costs a node
+// one query. It has the columns of NodeSettings, followed by arrays with the rows of Replication and Slots.
+// A standby then has an array with the row of Receiver, if there is one. A primary has the columns of
+// ArchiverActivity and DiskWaits instead.
+func ReplicationState(standby bool, integerSettings []string) string {
+	rowsOf := func(query string) string { return "ARRAY(SELECT each FROM (" + query + ") AS each)" }
+	common := "SELECT settings.*, " + rowsOf(Replication) + ", " + rowsOf(Slots)
+	from := " FROM (" + NodeSettings(integerSettings) + ") AS settings"
+	if standby {
+		return common + ", " + rowsOf(Receiver) + from
+	}
+	return common + ", archiver.*, disk.*" + from + ", (" + ArchiverActivity + ") AS archiver, (" + DiskWaits + ") AS disk"
+}
+
+// ServerIdentity returns the system identifier, the start time in seconds as text, and whether the
+// server is in recovery. It needs no privileges.
+const ServerIdentity = `SELECT system_identifier::pg_catalog.text,
+	pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())::pg_catalog.text,
+	pg_catalog.pg_is_in_recovery() FROM pg_catalog.pg_control_system()`
+
+const (
+	// DatabasesFingerprint returns a text that changes when a database is created, renamed or dropped.
+	DatabasesFingerprint = "SELECT pg_catalog.sum(pg_catalog.hashnameextended(datname, oid::pg_catalog.int8))::pg_catalog.text FROM pg_catalog.pg_database"
+
+	// Databases returns the name and OID of each database, and DatabasesFingerprint.
+	Databases = "SELECT datname::pg_catalog.text, oid, (" + DatabasesFingerprint + ") FROM pg_catalog.pg_database"
+)

@@ -152,3 +152,9 @@ func (l *Login) Authenticate(r Request) (accepted []byte, err error) {
 
 // Proof returns what the client has authenticated with, after a successful Authenticate.
 func (l *Login) Proof() Proof { return l.attempt.proof }
+
+// Redirect makes another Authenticator check the login. It must be called between ReadStartup and
+// Authenticate, when the database has shown which cluster's accounts apply.
+func (l *Login) Redirect(to *Authenticator) {
+	l.attempt.Authenticator, l.attempt.policy = to, to.policy.Load()
+}

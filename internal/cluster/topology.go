@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -279,4 +280,35 @@ func (b *Topology) notify() {
 	for _, f := range watchers {
 		f()
 	}
+}
+
+// ErrReadOnly means that the node that pgherd takes for the primary has refused a write.
+var ErrReadOnly = errors.New("the primary refused a write as read-only")
+
+// CatalogNode returns the node from which to read catalogs and accounts: the primary, or a standby in
+// service if the configuration lists only standbys. It returns NoNode if there is none.
+func (s *Snapshot) CatalogNode() NodeID {
+	if s.OnlyStandbys {
+		for _, n := range s.Nodes {
+			if n.Role == Standby && n.Status.InService() {
+				return n.ID
+			}
+		}
+	}
+	return s.Primary
+}
+
+// PrimaryFirst returns the nodes in service. The primary comes first, because only it is certain to know
+// the latest changes.
+func (s *Snapshot) PrimaryFirst() (nodes []Node) {
+	for _, n := range s.Nodes {
+		switch {
+		case !n.Status.InService():
+		case n.ID == s.Primary:
+			nodes = slices.Insert(nodes, 0, n.Node)
+		default:
+			nodes = append(nodes, n.Node)
+		}
+	}
+	return nodes
 }

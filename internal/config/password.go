@@ -2,12 +2,15 @@ package config
 
 import (
 	"fmt"
+	"io"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/pgherd/pgherd/internal/password"
 	"github.com/pgherd/pgherd/internal/text"
 )
 
@@ -95,3 +98,51 @@ func passwordFileProblem(text string) string {
 	}
 	return ""
 }
+
+// PasswordSource returns the source for the keys password_file and password_command of a section, or nil
+// if neither is set.
+func (c *Config) PasswordSource(file, command string) password.Source {
+	switch {
+	case file != "":
+		return c.Passwords.File(file, func(path string) (string, error) { return readPasswordFile(os.ReadFile, path) })
+	case command != "":
+		return c.Passwords.Command(password.Command{Text: command, TTL: c.Monitor.CommandTTL, Timeout: c.Monitor.CommandTimeout})
+	}
+	return nil
+}
+
+const masked = "***"
+
+// Secret is a password or a password verifier. It appears as *** however it is formatted, logged or
+// marshalled; only Reveal returns the text. Compare the revealed texts, not the Secrets.
+type Secret struct {
+	// text is a pointer because fmt calls no methods on a Secret in an unexported field. In that case
+	// fmt prints the address instead of the text.
+	text *string
+}
+
+// NewSecret wraps text in a Secret.
+func NewSecret(text string) Secret { return Secret{text: &text} }
+
+// Reveal returns the hidden text, or "" for the zero Secret.
+func (s Secret) Reveal() string {
+	if s.text == nil {
+		return ""
+	}
+	return *s.text
+}
+
+// IsZero reports whether the secret is unset or empty.
+func (s Secret) IsZero() bool { return s.Reveal() == "" }
+
+// String returns ***.
+func (s Secret) String() string { return masked }
+
+// GoString returns ***.
+func (s Secret) GoString() string { return masked }
+
+// MarshalText returns ***. JSON and YAML encoders use it.
+func (s Secret) MarshalText() ([]byte, error) { return []byte(masked), nil }
+
+// Format writes *** for every verb.
+func (s Secret) Format(f fmt.State, _ rune) { io.WriteString(f, masked) }

@@ -1,6 +1,10 @@
 package config
 
-import "time"
+import (
+	"fmt"
+	"regexp"
+	"time"
+)
 
 // Routing configures how the node for a read is chosen. A key has the name of the equivalent Pgpool-II
 // parameter, if there is one.
@@ -101,4 +105,48 @@ func (v validator) checkPreferences(key, list string, nodes int) {
 	if _, err := ParsePreferences(list, nodes); err != nil {
 		v.failf(key, "%v", err)
 	}
+}
+
+// Patterns compiles one of Pgpool-II's pattern lists. Each pattern is a case-insensitive RE2 regular
+// expression that must match a whole name or query. Load has already validated the patterns in the
+// file.
+func Patterns(list []string) ([]*regexp.Regexp, error) {
+	var all []*regexp.Regexp
+	for _, text := range list {
+		// Compile the pattern alone first, because ")(" would be valid inside the enclosing
+		// parentheses.
+		if _, err := regexp.Compile(text); err != nil {
+			return nil, err
+		}
+		p, err := regexp.Compile(`(?is)^(?:` + text + `)$`)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, p)
+	}
+	return all, nil
+}
+
+func (v validator) checkPatterns(key string, list []string) {
+	for i, text := range list {
+		item := fmt.Sprintf("%s[%d]", key, i)
+		v.checkNotEmpty(item, text)
+		if _, err := Patterns([]string{text}); err != nil {
+			v.failf(item, "%q: %v", text, err)
+		}
+	}
+}
+
+// Cache configures the result cache.
+type Cache struct {
+	Size Size `yaml:"size"` // Size limits the memory for cached answers; 0 turns the cache off.
+	// Verify is the share of hits that run on a node instead, so that the two answers can be compared.
+	Verify float64 `yaml:"verify"`
+}
+
+func (v validator) checkCache(c Cache) {
+	if c.Size != 0 {
+		checkRange(v, "cache.size", c.Size, 1<<20, 1<<40)
+	}
+	checkRange(v, "cache.verify", c.Verify, 0, 1)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 )
 
 // Swap replaces the data directory of a stopped node with newDir, whose path must begin with
@@ -60,4 +61,15 @@ func (i *Instance) setAside(dataDir, newDir string, inPlace bool) (string, error
 			return name, Move(i.host, dataDir, name)
 		}
 	}
+}
+
+// ResolveDataDir returns the target of dataDirectory if it is a symbolic link, as
+// /var/lib/postgresql/15/main often is, and otherwise dataDirectory itself. The target may be missing.
+// A swap renames the new directory to the target, so the link is preserved.
+func ResolveDataDir(ctx context.Context, h Host, dataDirectory string) string {
+	out, err := h.Run(ctx, Command{Path: "sh", Args: []string{"-c", `[ -L "$1" ] && exec readlink -m -- "$1"`, "pgherd", dataDirectory}})
+	if path := strings.TrimSuffix(string(out), "\n"); err == nil && filepath.IsAbs(path) {
+		return path
+	}
+	return dataDirectory
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -72,4 +73,46 @@ func (p *Pools) ForgetKeys(users map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.keysOf, func(source keySource, _ wire.ClientKeys) bool { return users[source.user] })
+}
+
+// ForgetNode removes what the pools know about a node that has left the cluster, so that its number can
+// be given to another node. It reports false if a connection to the node is still open or being opened.
+// The caller must have called Retire, and tries again later.
+func (p *Pools) ForgetNode(node cluster.NodeID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	nodes := p.config().Nodes
+	forgotten, hostInUse := true, false
+	for k, pool := range p.pools {
+		if k.Node == node && pool.removeIfUnused(true) {
+			delete(p.pools, k)
+			delete(p.loggedErrors, k)
+			continue
+		}
+		forgotten = forgotten && k.Node != node
+		hostInUse = hostInUse || nodes[k.Node].Host == nodes[node].Host
+	}
+	if !hostInUse {
+		p.hosts.forget(nodes[node].Host)
+	}
+	p.nodeFullAt[node].Store(0)
+	return forgotten
+}
+
+func (r *hostRegistry) forget(address string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.byAddress, address)
+}
+
+// ReportReadOnly notifies the observer that the supposed primary has refused a write with SQLSTATE 25006.
+func (p *Pools) ReportReadOnly(node cluster.NodeID) { p.observer.Suspect(node, cluster.ErrReadOnly) }
+
+// ForgetCluster discards what the pools have learned from the nodes, because they have been replaced by
+// another cluster, which may have another version and other accounts.
+func (p *Pools) ForgetCluster() {
+	p.loginParamsMu.Lock()
+	clear(p.loginParams)
+	p.loginParamsMu.Unlock()
+	p.InvalidateAccounts()
 }

@@ -127,3 +127,11 @@ func Assignments(list []Setting) (statements []string) {
 
 // SQL returns the statement that applies the setting.
 func (e Setting) SQL() string { return sql.Set(e.Name, e.Value) }
+
+// Size returns the number of bytes in the names and values of the settings.
+func (s Settings) Size() int {
+	if s == (Settings{}) {
+		return 0
+	}
+	return len(s.h.Value())
+}

@@ -3,6 +3,8 @@ package report
 import (
 	"net/netip"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // ClientState is the state of a client. The names follow PgBouncer.
@@ -222,4 +224,48 @@ type Port struct {
 	Key     string // Key is the configuration key, such as http.listen.
 	Address string
 	Problem error // Problem is nil while clients can connect.
+}
+
+// Cache is the state of the result cache.
+type Cache struct {
+	Size, Used int64 // Size is 0 if only routing by table is on.
+	Entries    int
+	// Problem says why the changes of tables are not known at the moment, or is "".
+	Problem string
+	// Hits and Misses count the executions of the statements that can be cached.
+	Hits, Misses uint64
+	Saved        time.Duration // Saved is how long the nodes took when they gave the answers of the hits.
+	// Verified counts the comparisons of cache.verify, and Differences those that failed.
+	Verified, Differences uint64
+}
+
+// UnreadableCatalog names a database whose catalog pgherd could not read.
+type UnreadableCatalog struct {
+	Database string
+	Error    string
+}
+
+// CertificateWarning is a certificate file that pgherd has refused, or a certificate in use that expires
+// soon.
+type CertificateWarning struct {
+	Section    string // Section is the section of the configuration that names the file.
+	Text, Hint string
+	Urgent     bool // Urgent is false while a routine renewal may still be pending.
+}
+
+// Sender describes a replication stream from pgherd's WAL store to one client, like a row of
+// pg_stat_replication.
+type Sender struct {
+	PID             int
+	User            string
+	ApplicationName string
+	Address         string
+	Port            int
+	Started         time.Time
+	State           string // State is "startup", "catchup" or "streaming".
+	Slot            string
+
+	Sent, Written, Flushed, Replayed cluster.LSN // Sent, Written, Flushed and Replayed are 0 if unknown.
+	WriteLag, FlushLag, ReplayLag    time.Duration
+	Replied                          time.Time // Replied is the time of the last reply, by the client's clock.
 }

@@ -3,6 +3,7 @@ package walreceiver
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -164,4 +165,17 @@ func (d *Directory) ContiguousStart() (cluster.LSN, error) {
 		first--
 	}
 	return cluster.LSN(first * x.SegmentSize), nil
+}
+
+// findEnd returns the LSN after the last complete record in wal, which is addressed by LSN. start must be
+// the start of a segment, and is returned if there is no such record.
+func findEnd(wal io.ReaderAt, format walrecord.Format, start cluster.LSN) cluster.LSN {
+	end := start
+	note := func(r *walrecord.Record) error { end = r.End; return nil }
+	scanner, page := walrecord.NewScanner(format, start, 0), make([]byte, format.PageSize)
+	for at := int64(start); ; at += int64(len(page)) {
+		if _, err := wal.ReadAt(page, at); err != nil || scanner.Feed(page, note) != nil {
+			return end
+		}
+	}
 }

@@ -3,6 +3,7 @@
 package notify
 
 import (
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -95,4 +96,11 @@ func (x *Hub) ReconnectingIn(database string) bool {
 		}
 	}
 	return false
+}
+
+// Forget drops the Listeners of the accounts that have ended. Those have neither sessions nor connections.
+func (x *Hub) Forget(ended func(database, user string) bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	maps.DeleteFunc(x.all, func(k listenerKey, _ *Listener) bool { return ended(k.database, k.user) })
 }

@@ -7,13 +7,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/cmd/internal/app/authfiles"
+	"github.com/pgherd/pgherd/cmd/internal/app/rules"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/internal/auth"
+	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
@@ -86,4 +89,32 @@ func checkWALPortAndVirtualIP(ctx context.Context, cfg *config.Config, authentic
 	for _, p := range found {
 		fmt.Fprintf(out, "warning: %s; %s\n", p.Problem, p.Hint)
 	}
+}
+
+// checkStateDir returns an error if a file in state_dir would prevent a start. A file that this command
+// may not read gets only a warning, because pgherd may run as another user.
+func checkStateDir(cfg *config.Config, out io.Writer) (failure error) {
+	if cfg.StateDir == "" {
+		return nil
+	}
+	var found []error
+	if cfg.Failover.By != config.FailoverByOthers {
+		found = append(found, statedir.CheckStore(cfg.StateDir))
+	}
+	for _, name := range cfg.ClusterNames() {
+		_, err := rules.Load(wiring.StateDir(cfg, name))
+		found = append(found, err)
+	}
+	denied := false
+	for _, err := range found {
+		if errors.Is(err, fs.ErrPermission) {
+			denied = true
+		} else {
+			failure = errors.Join(failure, err)
+		}
+	}
+	if denied {
+		fmt.Fprintf(out, "warning: state_dir: this user may not read the files in %s, so they were not checked\n", cfg.StateDir)
+	}
+	return failure
 }

@@ -4,6 +4,7 @@ package pgerr
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -205,4 +206,43 @@ const FinalWriteTimeout = time.Second
 func ListenLost() *wire.Error {
 	return wire.Fatalf(sqlstate.ConnectionFailure, "terminating connection because its LISTEN channels could not be maintained").
 		WithHint("Reconnect and run LISTEN again.")
+}
+
+// OldDatabase is the error for a server connection whose database is not the one that now has the name that
+// the client asked for.
+func OldDatabase(database string, node cluster.NodeID) *wire.Error {
+	e := wire.Errorf(sqlstate.NotInPrerequisiteState, "the connection to node %d does not belong to the current database %q", node, database)
+	e.Detail = "A database of that name has recently been created, renamed or dropped."
+	return e.WithHint("Retry the transaction.")
+}
+
+// DatabaseInUse is PostgreSQL's error for a database that a statement needs for itself, while clients have
+// transactions there.
+func DatabaseInUse(database string, clients int) *wire.Error {
+	e := wire.Errorf(sqlstate.ObjectInUse, "database %q is being accessed by other users", database).
+		WithHint("End their transactions, which may run on standbys. SHOW CLIENTS in the console lists the clients.")
+	e.Detail = fmt.Sprintf("Clients of pgherd that are in a transaction: %d.", clients)
+	return e
+}
+
+// UsePrimaryHint tells a client how to keep a transaction off the standbys.
+const UsePrimaryHint = "This transaction runs on a standby. To run it on the primary, execute SET pgherd.route = 'primary' before BEGIN."
+
+// OnlyStandbysHint tells a client that pgherd cannot send anything to a primary.
+const OnlyStandbysHint = "This pgherd has only standbys behind it. Send writes to the primary."
+
+// AdvisoryLockOnStandby is the error for a statement that would take an advisory lock on a standby.
+func AdvisoryLockOnStandby(snap *cluster.Snapshot, node cluster.NodeID) *wire.Error {
+	e := wire.Errorf(sqlstate.ReadOnlyTransaction, "cannot take an advisory lock on node %d, which is a standby", node)
+	e.Detail = "The lock would not exclude the sessions on other nodes."
+	if snap.OnlyStandbys {
+		return e.WithHint("This pgherd has only standbys behind it. Take the lock on the primary.")
+	}
+	return e.WithHint(UsePrimaryHint)
+}
+
+// StandbyBehind is the error for a statement that can neither leave its standby nor wait for it any longer.
+func StandbyBehind(node cluster.NodeID, why string) *wire.Error {
+	return wire.Errorf(sqlstate.SerializationFailure, "node %d has not replayed the writes that this statement must see, and %s", node, why).
+		WithHint("Retry the transaction. " + UsePrimaryHint)
 }

@@ -91,3 +91,11 @@ func WALStore(cfg *config.Config, access walsender.Access) walstore.Config {
 	}
 	return c
 }
+
+// StateDir returns the directory for the files of a cluster, or "" if pgherd keeps none.
+func StateDir(cfg *config.Config, name string) string {
+	if name == config.DefaultCluster || cfg.StateDir == "" {
+		return cfg.StateDir
+	}
+	return filepath.Join(cfg.StateDir, "clusters", name)
+}

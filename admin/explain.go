@@ -1,0 +1,87 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+)
+
+// obstacleKind returns the value under which EXPLAIN and CHECK list an obstacle.
+func obstacleKind(o report.Finding) string {
+	if o.Transient {
+		return "waits"
+	}
+	return "refused"
+}
+
+// planRows returns the rows of EXPLAIN for a plan. The columns are kind, number, text and hint.
+func planRows(p report.Plan) [][]any {
+	var rows [][]any
+	if p.Diagnosis != "" {
+		rows = append(rows, []any{"diagnosis", 1, p.Diagnosis, nil})
+	}
+	if p.Loss != "" {
+		rows = append(rows, []any{"loss", 1, p.Loss, "this data exists only on that node and will be discarded permanently; " +
+			"if it matters, inspect the node first"})
+	}
+	for i, step := range p.Steps {
+		rows = append(rows, []any{"step", i + 1, step, nil})
+	}
+	for i, warning := range p.Warnings {
+		rows = append(rows, []any{"warning", i + 1, warning, nil})
+	}
+	for i, o := range p.Obstacles {
+		rows = append(rows, []any{obstacleKind(o), i + 1, o.Problem, nullIfZero(o.Hint)})
+	}
+	return rows
+}
+
+// explainPromote returns the command that shows the plan of PROMOTE NODE without executing it.
+func explainPromote(topology *cluster.Topology, engine Cluster) command {
+	return command{
+		words:   []string{"EXPLAIN", "PROMOTE", "NODE"},
+		usage:   "n [SWITCHOVER | FORCE]",
+		help:    "show the steps that PROMOTE NODE would take and every reason to refuse it, without changing anything",
+		columns: columns("kind:s number:i text:s hint:s"),
+		parse: withPromoteArgs(topology, func(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, _ func(string)) ([][]any, error) {
+			plan, err := engine.Explain(ctx, node, mode)
+			return planRows(plan), err
+		}),
+	}
+}
+
+// explainRecover returns the command that shows the plan of RECOVER NODE without executing it.
+func explainRecover(topology *cluster.Topology, engine Recovery) command {
+	return command{
+		words:   []string{"EXPLAIN", "RECOVER", "NODE"},
+		usage:   recoverUsage,
+		help:    "show the diagnosis, the steps that RECOVER NODE would take and every reason to refuse it, without changing anything",
+		columns: columns("kind:s number:i text:s hint:s"),
+		parse: func(a *args) (runFunc, error) {
+			r, err := parseRecoverArgs(a)
+			return func(ctx context.Context, _ func(string)) (rows [][]any, err error) {
+				err = r.resolve(ctx, topology, func(ctx context.Context, node cluster.NodeID, o RecoverOptions) error {
+					plan, err := engine.ExplainRecover(ctx, node, o)
+					rows = planRows(plan)
+					return err
+				})
+				return rows, err
+			}, err
+		},
+	}
+}
+
+// explainRoute lists EXPLAIN ROUTE in HELP. In the console the command always fails, because console
+// statements are not routed.
+func explainRoute() command {
+	return command{words: []string{"EXPLAIN", "ROUTE"}, usage: "statement", privilege: privilegeNone,
+		help: "show which node a statement would be sent to, and why; available in every database except the console",
+		parse: func(a *args) (runFunc, error) {
+			a.rest()
+			return nil, wire.NewError(sqlstate.FeatureNotSupported, "cannot explain a route in the console: its statements are not sent to a node").
+				WithHint("run EXPLAIN ROUTE in a session on any other database")
+		}}
+}

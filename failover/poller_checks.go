@@ -1,0 +1,113 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/sql"
+)
+
+// stallCheckInterval is the minimum time between two checks of whether a standby's replay waits for a
+// lock.
+const stallCheckInterval = 250 * time.Millisecond
+
+// stallCheck is the result of the last check for a replay stall.
+type stallCheck struct {
+	at    time.Time
+	lsn   cluster.LSN // lsn is the replay position at the time of the check.
+	stall *cluster.Stall
+}
+
+// checkReplayStall adds to a lagging standby's sample whether its replay waits for a lock. A failed
+// check counts as no stall, because the position is valid without it.
+func (p *poller) checkReplayStall(ctx context.Context, s *cluster.Sample) {
+	if s.State != cluster.ReplayStreaming || s.LSN >= p.shared.primaryLSN(s.Epoch) {
+		return
+	}
+	if s.Began.Sub(p.stall.at) >= stallCheckInterval {
+		var found cluster.Stall
+		p.stall = stallCheck{at: s.Began, lsn: s.LSN}
+		switch err := p.kept.Conn.QueryRow(ctx, sql.ReplayStall).Scan(&found.Holders, &found.Waiters); {
+		case err == nil:
+			p.stall.stall = &found
+		case !errors.Is(err, pgx.ErrNoRows):
+			p.log.Debug("could not check whether replay waits for a lock", "error", err)
+		}
+	}
+	if p.stall.lsn == s.LSN {
+		s.Stall = p.stall.stall
+	}
+}
+
+// flushTail has the primary flush its WAL if reads are waiting for a standby to receive it. If another tool
+// manages the cluster, the poller writes no WAL, and reads stay on the primary until it flushes by itself.
+func (p *poller) flushTail(ctx context.Context, s cluster.Sample) {
+	now := p.shared.topology.Current()
+	streams := func(n cluster.NodeState) bool { return n.Status.InService() && n.Stream != cluster.Stream{} }
+	needed := !now.ByOthers && now.WritableNode() == p.node.ID && slices.ContainsFunc(now.Nodes, streams) &&
+		s.Began.Sub(p.shared.topology.LastPollRequest()) <= cluster.TailFlushInterval
+	if !p.tail.ShouldFlush(s.Began, p.flushed, s.LSN, needed) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.config.Load().HealthCheck.Timeout)
+	defer cancel()
+	if _, err := p.kept.Conn.Exec(ctx, sql.FlushWAL); err != nil {
+		p.log.Debug("could not flush WAL; reads may stay on the primary", "error", err)
+		p.tail.NoteRefusal(time.Now())
+	}
+	if p.kept.Conn.IsClosed() {
+		p.kept.Conn = nil
+	}
+}
+
+// databaseList is what a poller knows of its node's databases. Each poll of the primary checks the list,
+// so a session that has a token also knows to which database its name referred at that position.
+type databaseList struct {
+	list        *cluster.Databases // list is nil until the poller's connection has tried to read it.
+	fingerprint string
+}
+
+// read replaces the list.
+func (l *databaseList) read(ctx context.Context, conn *pgx.Conn) error {
+	next := databaseList{list: &cluster.Databases{OIDs: map[string]uint32{}}}
+	var name string
+	var oid uint32
+	rows, _ := conn.Query(ctx, sql.Databases)
+	_, err := pgx.ForEachRow(rows, []any{&name, &oid, &next.fingerprint}, func() error {
+		next.list.OIDs[name] = oid
+		return nil
+	})
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == sqlstate.InsufficientPrivilege {
+		next, err = databaseList{list: &cluster.Databases{}}, nil
+	}
+	if err == nil {
+		*l = next
+	}
+	return err
+}
+
+// update reads the list if it has not been read, or if the node now has another fingerprint.
+func (l *databaseList) update(ctx context.Context, conn *pgx.Conn, fingerprint string) error {
+	if l.list != nil && fingerprint == l.fingerprint {
+		return nil
+	}
+	return l.read(ctx, conn)
+}
+
+// poll is update for a standby, whose position query has no fingerprint.
+func (l *databaseList) poll(ctx context.Context, conn *pgx.Conn) error {
+	fingerprint := ""
+	if l.list.Known() {
+		if err := conn.QueryRow(ctx, sql.DatabasesFingerprint).Scan(&fingerprint); err != nil {
+			return err
+		}
+	}
+	return l.update(ctx, conn, fingerprint)
+}
