@@ -43,7 +43,7 @@
 //   - stream, message, charset, pgerr: buffers; protocol messages; client encodings; errors
 //   - local, explain: the statements that pgherd answers itself; the output of EXPLAIN ROUTE
 //   - catalog, notify, relay: catalog snapshots; LISTEN; replication clients
-//   - socket, startup, admit: listening sockets; the steps of a login; limits and cancel keys
+//   - socket, admit: listening sockets; limits and cancel keys
 //   - guard: the rules for statements
 //   - outcome, activity: judging what happens to clients; asking the nodes what their backends wait for
 //   - stats, handover, loops: statistics; sessions on their way to a new process; calls between loops
@@ -55,6 +55,7 @@
 //   - cluster.go, clusters.go: what belongs to one PostgreSQL cluster; one Server for each cluster
 //   - config.go, profile.go: configuration and reload; the limits and timeouts of a user in a database
 //   - accept.go, login.go, auth.go: from accept to the first ReadyForQuery
+//   - login_proxy.go, login_options.go, login_account.go, login_greeting.go: the steps around authentication
 //   - console.go, replication.go: clients that run on their own goroutines
 //   - shut_out.go: ending the sessions of a closed role or an old password
 //
@@ -66,8 +67,7 @@
 //   - cache_request.go, cached_read.go: answering a read from the result cache, and filling it
 //   - placement.go, lease.go: leasing a server connection; a queued exchange has no coroutine
 //   - wait.go: waiting for a connection, a standby, a slot or a proof, with timeouts and cancel requests
-//   - positions.go, quick_read.go, full_pool.go: asking for WAL positions, and sparing a read the wait for
-//     a position or for a connection
+//   - quick_read.go, full_pool.go: sparing a read the wait for a WAL position or for a connection
 //   - parameters.go: settings sent to the server, and parameters reported by it
 //   - encode.go, own_queries.go: the client's frames, and pgherd's own statements, to the server
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch
@@ -94,7 +94,6 @@
 // Failures and safeguards:
 //   - conn_lost.go, lost_transaction.go: the server connection is lost
 //   - standby_refusal.go, stall.go: a standby refuses a statement, or its WAL replay waits for a lock
-//   - standby_moved.go: a standby's name has moved to another server
 //   - retry.go: sending a failed batch again
 //   - disconnect.go: the client disconnects while its statement runs
 //   - reset.go: resetting a backend after code that may have left state in it

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config/sections"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
@@ -69,7 +70,7 @@ func TestPlanRestart(t *testing.T) {
 		"node down":   {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.nodes[2].Status = cluster.Down }, want: "node 2 is not in service"},
 		"paused":      {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.nodes[1].Last.Paused = true }, want: "replay is paused on node 1"},
 		"access none": {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.nodes[1].Access = cluster.AccessNone }, want: "its access is none"},
-		"followed":    {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.config.ByOthers() = true }, want: "another tool manages"},
+		"followed":    {facts: [3]RestartFacts{raise, raise, raise}, change: func(s *State) { s.config.By = sections.FailoverByOthers }, want: "another tool manages"},
 		"only synchronous standby": {facts: [3]RestartFacts{raise, raise, raise}, want: "commits wait while node 1 restarts", change: func(s *State) {
 			s.nodes[0].Last.Acks, s.nodes[0].Last.Followers = 1, []Follower{{PID: 7, SyncState: "sync"}, {PID: 8, SyncState: "async"}}
 			s.nodes[1].Link = link{From: 0, Sender: 7}

@@ -1,0 +1,219 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// upgradeClient is a session with a setting and prepared statements that stays connected during an upgrade.
+type upgradeClient struct {
+	*testing.T
+	conn *pgx.Conn
+	rows int // rows counts the acknowledged inserts.
+}
+
+const createUpgradeTable = "CREATE TYPE mood AS ENUM ('good'); CREATE TABLE kept (who text, how mood)"
+
+func (r *rig) newUpgradeClient(rows int) *upgradeClient {
+	c := &upgradeClient{T: r.T, conn: r.client(), rows: rows}
+	_, err := c.conn.Exec(r.Context(), "SET app.who = 'me'")
+	r.must(err)
+	return c
+}
+
+// beginWrite starts an insert, which may have to wait. finish waits for it, and checks what the session reads.
+func (c *upgradeClient) beginWrite() (finish func()) {
+	done := make(chan error, 1)
+	go func() {
+		_, err := c.conn.Exec(c.Context(), "INSERT INTO kept VALUES (current_setting('app.who'), $1)", "good")
+		done <- err
+	}()
+	return func() {
+		c.Helper()
+		if err := <-done; err != nil {
+			c.Fatalf("the write failed: %v", err)
+		}
+		c.rows++
+		c.read()
+	}
+}
+
+func (c *upgradeClient) read() {
+	c.Helper()
+	var rows int
+	if err := c.conn.QueryRow(c.Context(), "SELECT count(*) FROM kept WHERE who = $1", "me").Scan(&rows); err != nil || rows != c.rows {
+		c.Fatalf("read %d rows, want %d: %v", rows, c.rows, err)
+	}
+}
+
+// wantRefusal checks that a console command fails with the given text.
+func (r *rig) wantRefusal(command, text string) {
+	r.Helper()
+	if out, err := r.psql("pgpool", command); err == nil || !strings.Contains(out, text) {
+		r.Fatalf("%s: want an error with %q, got %s", command, text, out)
+	}
+}
+
+// startUpgrade waits until START UPGRADE has no obstacle, and runs it.
+func (r *rig) startUpgrade() {
+	r.Helper()
+	pgtest.Await(r, 30*time.Second, "an upgrade to be possible", func() bool {
+		out, err := r.psql("pgpool", "EXPLAIN START UPGRADE")
+		return err == nil && !strings.Contains(out, "refused|")
+	})
+	r.mustPSQL("pgpool", "START UPGRADE")
+}
+
+// onHost runs a shell script in the cluster's directory, as the owner of the servers.
+func (r *rig) onHost(format string, args ...any) {
+	r.Helper()
+	script := fmt.Sprintf("set -e; cd %s; ", r.cluster.Dir()) + fmt.Sprintf(format, args...)
+	if out, err := r.cluster.Instance(0).Host().Run(context.Background(), host.Command{Path: "sh", Args: []string{"-c", script}}); err != nil {
+		r.Fatalf("%s: %v\n%s", script, err, out)
+	}
+}
+
+// patientHealthChecks keeps a busy host from taking a standby out of service during an upgrade.
+const patientHealthChecks = "health_check: {timeout: 20s}\n"
+
+// TestMajorUpgradeCanceled checks both ways back from an upgrade, and that a restart of pgherd resumes it.
+func TestMajorUpgradeCanceled(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, 1, patientHealthChecks)
+	p.cluster.Exec(0, createUpgradeTable)
+	p.launch()
+	p.awaitStreaming()
+	p.wantRefusal("FINISH UPGRADE", "no major upgrade is in progress")
+	c := p.newUpgradeClient(0)
+	c.beginWrite()()
+	p.startUpgrade()
+	c.read()
+	p.wantRefusal("PROMOTE NODE 1 FORCE", "a major upgrade is in progress")
+	p.wantRefusal("FINISH UPGRADE FORCE", "node 0 does not answer")
+
+	p.signal(syscall.SIGKILL)
+	p.awaitExit()
+	dir := p.cluster.Node(0).DataDirectory
+	p.onHost(`echo '%s/postgres "-D" "%s" "-p" "1" "-c" "hba_file=/missing"' >%[2]s/postmaster.opts`, p.cluster.BinDir(), dir)
+	p.launch()
+	p.awaitLog("a major upgrade of node 0 is in progress")
+	c = p.newUpgradeClient(c.rows)
+	c.read()
+	finish := c.beginWrite()
+	if out := p.mustPSQL("pgpool", "CANCEL UPGRADE"); !strings.Contains(out, "node 0 is the primary again") {
+		t.Fatal(out)
+	}
+	finish()
+
+	p.startUpgrade()
+	p.onHost("mv %s/global/pg_control %[1]s/global/pg_control.old", dir) // pg_upgrade --link does that.
+	finish = c.beginWrite()
+	p.mustPSQL("pgpool", "CANCEL UPGRADE")
+	finish()
+	if out := p.mustPSQL("pgpool", "SELECT node_id FROM pool_nodes WHERE role = 'primary'"); out != "1\n" || !strings.Contains(p.log.String(), "nothing is lost") {
+		t.Errorf("the primary is node %s, or the promotion was not proven to be lossless", out)
+	}
+}
+
+// TestMajorUpgradeInFleet checks that the members keep serving fresh reads, and that the next leader resumes
+// the upgrade.
+func TestMajorUpgradeInFleet(t *testing.T) {
+	t.Parallel()
+	f := serveFleet(t, pgtest.Cluster(t, 1), "local", func(string) string { return patientHealthChecks }, "a", "b", "c")
+	f.cluster.Exec(0, createUpgradeTable)
+	f.awaitHealthy()
+	leader, follower := f.leader(), f.members[f.follower()]
+	c := follower.newUpgradeClient(0)
+	_, err := c.conn.Exec(t.Context(), "SET pgherd.consistency = global")
+	follower.must(err)
+	c.beginWrite()()
+	follower.startUpgrade()
+	c.read()
+	f.kill(leader)
+	f.await("the next leader to resume the upgrade", func() bool {
+		return f.query("SELECT count(*) FROM pool_fleet WHERE role = 'leader' AND name <> '"+leader+"'") == "1" &&
+			f.query("SELECT count(*) FROM pool_failover WHERE phase = 'wait'") == "1"
+	})
+	c.read()
+	finish := c.beginWrite()
+	follower.mustPSQL("pgpool", "CANCEL UPGRADE")
+	finish()
+}
+
+// TestMajorUpgradeFinished upgrades to the version in PGHERD_TEST_NEW_BIN, with another data directory and a
+// synchronous WAL store.
+func TestMajorUpgradeFinished(t *testing.T) {
+	bin := os.Getenv("PGHERD_TEST_NEW_BIN")
+	if bin == "" {
+		t.Skip("PGHERD_TEST_NEW_BIN does not name the programs of a later major version")
+	}
+	t.Parallel()
+	r := &rig{T: t, cluster: pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), log: &logTail{}}
+	r.cluster.Exec(0, createUpgradeTable)
+	store := filepath.Join(r.cluster.Dir(), "store")
+	r.file = r.writeConfig(patientHealthChecks + fmt.Sprintf("wal: {dir: %s, listen: '127.0.0.1:%d', synchronous: true}\n", store, pgtest.FreePort(t)))
+	r.serve(r.file)
+	r.awaitWALStore(0)
+	c := r.newUpgradeClient(0)
+	c.beginWrite()()
+	r.startUpgrade()
+
+	old, upgraded := r.cluster.Node(0).DataDirectory, filepath.Join(r.cluster.Dir(), "upgraded")
+	control, err := r.cluster.Instance(0).Control(t.Context())
+	r.must(err)
+	checksums := "$(" + bin + "/initdb --help | grep -o -- --no-data-checksums || true)"
+	if control.Checksums {
+		checksums = "-k"
+	}
+	initdb := fmt.Sprintf("rm -rf upgraded; echo bench >pw; %s/initdb -D upgraded -U bench --pwfile pw -A trust -E UTF8 --locale C -N %s", bin, checksums)
+	start := fmt.Sprintf("cp %s/postgresql.conf upgraded; %s/pg_ctl -D %s -l upgraded.log -o '-p %d' start >/dev/null", old, bin, upgraded, r.cluster.Node(0).Port)
+	stop := fmt.Sprintf("%s/pg_ctl -D upgraded -m immediate stop || true", bin)
+	t.Cleanup(func() { r.onHost("%s", stop) })
+
+	r.onHost("%s; %s; %s/createdb -h 127.0.0.1 -p %d -U bench bench", initdb, start, bin, r.cluster.Node(0).Port)
+	r.wantRefusal("FINISH UPGRADE", "Set data_directory of node 0 to "+upgraded)
+	text, err := os.ReadFile(r.file)
+	r.must(err)
+	r.write(r.file, strings.Replace(string(text), old+",", upgraded+",", 1))
+	r.wantRefusal("FINISH UPGRADE", "table public.kept in database bench is missing or empty")
+
+	r.onHost("%s; %s; PGPASSWORD=bench %s/pg_upgrade -b %s -B %[3]s -d %[5]s -D upgraded -U bench -N --link; %s", stop, initdb, bin, r.cluster.BinDir(), old, start)
+	c.read()
+	finish := c.beginWrite()
+	r.mustPSQL("pgpool", "FINISH UPGRADE")
+	finish()
+	r.awaitWALStore(0)
+	if aside, _ := filepath.Glob(filepath.Join(store, "before-upgrade-"+control.SystemIdentifier, "0000*")); len(aside) == 0 {
+		t.Error("the WAL store has not kept the old cluster's files")
+	}
+	if out := r.mustPSQL("pgpool", "RECOVER NODE 1 REBUILD"); !strings.Contains(out, "the former data directory is kept") {
+		t.Errorf("the old standby's directory was not kept: %s", out)
+	}
+	r.awaitStreaming()
+	r.mustPSQL("pgpool", "PROMOTE NODE 1")
+	c.beginWrite()()
+	r.wantMajor(1, bin)
+}
+
+// wantMajor checks that a node runs the version of the programs in bin.
+func (r *rig) wantMajor(id cluster.NodeID, bin string) {
+	r.Helper()
+	out, err := r.cluster.Instance(0).Host().Run(r.Context(), host.Command{Path: bin + "/postgres", Args: []string{"-V"}})
+	r.must(err)
+	if major := r.app.Topology().Current().At(id).Major; !strings.Contains(string(out), ") "+strconv.Itoa(major)) {
+		r.Errorf("node %d runs PostgreSQL %d, want %s", id, major, out)
+	}
+}
