@@ -1,6 +1,7 @@
 package server
 
 import (
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/routing"
@@ -24,6 +25,16 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 	}
 	standby := s.route.WantsStandby(preferenceFromHint(f.Hint, s.cluster.nodeCount()))
 	return s.config().Judge.Classify(f, s.catalog(), standby)
+}
+
+// awaitCatalogWithoutPrimary waits briefly for a pending catalog while no primary is writable. A read that only
+// the catalog can prove to be one would otherwise wait for a primary, which may be gone for a whole upgrade.
+func (u *exchange) awaitCatalogWithoutPrimary() {
+	s := u.session
+	if s.cluster.topology.Current().WritableNode() == cluster.NoNode && s.catalog() != nil && s.dbCatalog.WorthAwaiting() {
+		u.progress.yielded = true
+		u.task.Await(s.dbCatalog.Await)
+	}
 }
 
 // sideEffects returns the session side effects that a statement may have through user-defined

@@ -119,6 +119,7 @@ func (u *exchange) yieldIfParsing() {
 // noteRouting corrects the facts of a statement by the catalog, adds them to the batch's routing
 // information, and returns them.
 func (u *exchange) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
+	u.awaitCatalogWithoutPrimary()
 	f = u.session.resolveFacts(f)
 	u.ahead.routingInfo.add(f, u.session.cluster.nodeCount())
 	return f

@@ -181,6 +181,13 @@ const (
 func (l *leaseSearch) requestPositions(route routing.Route, tables routing.Tables) {
 	s, topology := l.session, l.session.cluster.topology
 	switch route.Reason {
+	case routing.NoPrimary:
+		if l.need == routing.Read && topology.Current().FinalWAL.LSN != 0 { // The final position of an upgrade stands in for a poll.
+			l.ahead.routingInfo.sawEarlierWrites = true
+			if s.route.PendingSince != 0 {
+				topology.RequestPoll(time.Now())
+			}
+		}
 	case routing.QuickRead:
 		if now := l.task.Loop().Now(); now.Sub(topology.LastPollRequest()) >= quickReadPollInterval {
 			topology.RequestPoll(now)

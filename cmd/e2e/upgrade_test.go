@@ -190,6 +190,7 @@ func TestMajorUpgradeFinished(t *testing.T) {
 	r.write(r.file, strings.Replace(string(text), old+",", upgraded+",", 1))
 	r.wantRefusal("FINISH UPGRADE", "table public.kept in database bench is missing or empty")
 
+	r.onHost("echo 'local all all trust' >>%s/pg_hba.conf", old)
 	r.onHost("%s; %s; PGPASSWORD=bench %s/pg_upgrade -b %s -B %[3]s -d %[5]s -D upgraded -U bench -N --link; %s", stop, initdb, bin, r.cluster.BinDir(), old, start)
 	c.read()
 	finish := c.beginWrite()
