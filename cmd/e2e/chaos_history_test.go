@@ -53,10 +53,19 @@ func (c *chaos) injectHistoryFault(i int) {
 	historyFaults[i].cause(c, primary, (primary+1)%3, (primary+2)%3)
 }
 
-// set changes a parameter of a node, or resets it to "DEFAULT".
+// set changes a parameter of a node, or resets it to "DEFAULT". It waits while pgherd restarts the node.
 func (c *chaos) set(id cluster.NodeID, name, value string) {
-	c.cluster.Exec(id, "ALTER SYSTEM SET "+name+" = "+value)
-	c.cluster.Exec(id, "SELECT pg_reload_conf()")
+	pgtest.Await(c, time.Minute, "a change of "+name, func() bool {
+		conn, err := c.cluster.Connect(c.Context(), id, "postgres")
+		if err != nil {
+			return false
+		}
+		defer conn.Close(c.Context())
+		if _, err = conn.Exec(c.Context(), "ALTER SYSTEM SET "+name+" = "+value); err == nil {
+			_, err = conn.Exec(c.Context(), "SELECT pg_reload_conf()")
+		}
+		return err == nil
+	})
 }
 
 // backlog has one standby acknowledge commits alone and restart before it replays them.
