@@ -53,6 +53,14 @@ func (p *positionTracker) primaryLSN(epoch cluster.Epoch) cluster.LSN {
 	return p.history.newest
 }
 
+// flushedLSN returns the primary's newest position in epoch that is known to be flushed, or 0.
+func (p *positionTracker) flushedLSN(epoch cluster.Epoch) cluster.LSN {
+	if s := p.topology.LastPrimarySample(); s.Epoch == epoch {
+		return s.Flushed.LSN
+	}
+	return 0
+}
+
 // recordPrimary stores a sample of the primary.
 func (p *positionTracker) recordPrimary(s cluster.Sample, timeline cluster.Timeline) {
 	p.mu.Lock()
@@ -175,6 +183,7 @@ func (p *poller) nextPollAt() time.Time {
 	case now.Primary == p.node.ID:
 		return p.schedule.primaryDue(demand)
 	}
+	p.schedule = p.schedule.afterFlush(p.shared.flushedLSN(now.Epoch))
 	return p.schedule.standbyDue(max(p.shared.primaryLSN(now.Epoch), now.FinalWAL.LSN), demand)
 }
 
@@ -206,12 +215,14 @@ func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 
 func (p *poller) record(s cluster.Sample, isPrimary bool) {
 	if isPrimary {
+		s.Flushed = s.FlushedAfter(p.shared.topology.LastPrimarySample(), p.flushed)
 		p.shared.recordPrimary(s, p.timeline)
 		p.shared.topology.RecordSample(p.node.ID, s)
 		p.shared.wakeStandbysBehind(s.LSN)
 		return
 	}
-	s.Lag = p.shared.lag(s)
+	flushed := p.shared.flushedLSN(s.Epoch)
+	s.Lag, s.AwaitsFlush = p.shared.lag(s), flushed != 0 && s.LSN >= flushed
 	p.shared.topology.RecordSample(p.node.ID, s)
 }
 

@@ -30,8 +30,9 @@ type pollDemand struct {
 type pollSchedule struct {
 	last      time.Time // last is when the last poll began.
 	lsn       cluster.LSN
-	behind    int // behind counts consecutive polls in which the node was behind.
-	unchanged int // unchanged counts consecutive polls in which the node was behind and made no progress.
+	flushed   cluster.LSN // flushed is how far the primary is known to have flushed its WAL.
+	behind    int         // behind counts consecutive polls in which the node was behind.
+	unchanged int         // unchanged counts consecutive polls in which the node was behind and made no progress.
 	failed    bool
 }
 
@@ -67,7 +68,7 @@ func (p pollSchedule) standbyDue(target cluster.LSN, d pollDemand) time.Time {
 // afterPoll returns the schedule after a poll that started at began and found lsn. target is the
 // primary's newest position at that time.
 func (p pollSchedule) afterPoll(began time.Time, lsn, target cluster.LSN) pollSchedule {
-	next := pollSchedule{last: began, lsn: lsn}
+	next := pollSchedule{last: began, lsn: lsn, flushed: p.flushed}
 	if lsn < target {
 		next.behind = p.behind + 1
 	}
@@ -75,6 +76,16 @@ func (p pollSchedule) afterPoll(began time.Time, lsn, target cluster.LSN) pollSc
 		next.unchanged = p.unchanged + 1
 	}
 	return next
+}
+
+// afterFlush returns a standby's schedule once the primary has flushed its WAL up to lsn. If the standby had
+// all earlier flushed WAL, it could not make progress until now, and its polls are no longer slowed down.
+func (p pollSchedule) afterFlush(lsn cluster.LSN) pollSchedule {
+	if p.flushed <= p.lsn && p.lsn < lsn {
+		p.behind, p.unchanged = 0, 0
+	}
+	p.flushed = lsn
+	return p
 }
 
 // nextRoundTrip updates the estimate of a node's round-trip time with the duration of a poll. The estimate

@@ -66,6 +66,24 @@ func TestStandbyDue(t *testing.T) {
 	}
 }
 
+// TestStandbyDueAfterFlush checks that a standby is polled at once when the primary flushes the WAL that it
+// was waiting for, but not if it had failed to replay flushed WAL.
+func TestStandbyDueAfterFlush(t *testing.T) {
+	t.Parallel()
+	for flushed, want := range map[cluster.LSN]time.Duration{100: 0, 150: slowPollInterval} {
+		p := pollSchedule{}
+		for range 20 {
+			p = p.afterFlush(flushed).afterPoll(at(0), 100, 200)
+		}
+		if got := p.standbyDue(200, urgently(0)); !got.Equal(at(slowPollInterval)) {
+			t.Errorf("flushed up to %d: due after %v", flushed, got.Sub(epochStart))
+		}
+		if got := p.afterFlush(200).standbyDue(200, urgently(0)); !got.Equal(at(want)) {
+			t.Errorf("flushed from %d to 200: due after %v, want %v", flushed, got.Sub(epochStart), want)
+		}
+	}
+}
+
 // TestPollsPerSecond checks that a request every 100 us causes at most one poll per millisecond if no
 // statement waits for it, and that an idle second causes only one poll.
 func TestPollsPerSecond(t *testing.T) {

@@ -268,8 +268,8 @@ func (s *Session) resolveToken(b *cluster.Topology, snap *cluster.Snapshot) {
 		return
 	}
 	poll := b.LastPrimarySample()
-	if poll.Epoch == snap.Epoch && poll.Began.After(s.PendingSince.Time()) {
-		s.Token = cluster.Token{Epoch: snap.Epoch, LSN: max(poll.LSN, s.Token.LSN)}
+	if lsn, ok := poll.Covering(s.PendingSince.Time()); ok && poll.Epoch == snap.Epoch {
+		s.Token = cluster.Token{Epoch: snap.Epoch, LSN: max(lsn, s.Token.LSN)}
 		s.PendingSince, s.Wrote, s.QuickReads = 0, false, false
 	}
 }

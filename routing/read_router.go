@@ -189,6 +189,7 @@ func (r *readRouter) canSwitchStandby(current, to cluster.NodeID) bool {
 // fallback routes a read to the primary because no standby can serve it.
 func (r *readRouter) fallback(why Reason) Route {
 	candidates, delayed, worthWaiting := 0, 0, false
+	flushed := r.minLSN <= r.Topology.LastPrimarySample().Flushed.LSN
 	for i := range r.snap.Nodes {
 		switch id := r.snap.Nodes[i].ID; r.verdict(id) {
 		case OverDelay:
@@ -196,7 +197,7 @@ func (r *readRouter) fallback(why Reason) Route {
 		case Eligible, NotCaughtUp:
 			candidates++
 			sample := r.Topology.Position(id).Load()
-			worthWaiting = worthWaiting || (sample.Epoch == r.snap.Epoch && (sample.NearlyCaughtUp(r.CatchupWait) || r.hasTables(sample)))
+			worthWaiting = worthWaiting || (sample.Epoch == r.snap.Epoch && (sample.NearlyCaughtUp(r.CatchupWait, flushed) || r.hasTables(sample)))
 		}
 	}
 	switch {

@@ -23,7 +23,7 @@ var start = time.Unix(1_000_000, 0)
 //	session session|global|eventual         start a new session with this consistency
 //	epoch N primary ID [hold] [switch ENDED LSN|complete] [lossless]   publish a snapshot
 //	forget ID MS                            the node's position becomes unknown
-//	sample ID MS LSN [epoch N] [lag MS]     record a position poll that began at MS
+//	sample ID MS LSN [epoch N] [lag MS] [flushed LSN]   record a position poll that began at MS
 //	wrote MS | read MS                      the primary answered the session's write or read at MS
 //	wrote MS block                          like wrote, inside a transaction block
 //	seen MS                                 the session's standby answered a read at MS
@@ -235,8 +235,12 @@ func (s *scenario) sample(f []string) {
 			sample.Epoch = cluster.Epoch(number(f[i+1]))
 		case "lag":
 			sample.Lag = time.Duration(number(f[i+1])) * time.Millisecond
+		case "flushed":
+			sample.Flushed = sample.FlushedAfter(s.topology.LastPrimarySample(), cluster.LSN(number(f[i+1])))
 		}
 	}
+	flushed := s.topology.LastPrimarySample().Flushed.LSN
+	sample.AwaitsFlush = flushed != 0 && sample.LSN >= flushed
 	s.topology.RecordSample(cluster.NodeID(number(f[1])), sample)
 }
 

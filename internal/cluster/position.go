@@ -19,6 +19,12 @@ type Sample struct {
 	Delay time.Duration // Delay is a standby's recovery_min_apply_delay.
 	Stall *Stall        // Stall is nil unless the node is a standby whose replay waits for a lock.
 
+	// Flushed is the latest poll of a primary whose WAL is known to be flushed. Reads on the primary can add
+	// WAL that stays unflushed for a while, and no standby can reach LSN until then.
+	Flushed Mark
+	// AwaitsFlush is set if a standby has replayed the primary's Flushed position, so that its lag is not its fault.
+	AwaitsFlush bool
+
 	// RoundTrip is how long the quicker ones of the node's recent polls took.
 	RoundTrip time.Duration
 
@@ -27,6 +33,35 @@ type Sample struct {
 	Databases *Databases
 
 	Started ServerStart // Started identifies the server that reported the position.
+}
+
+// Mark is a primary's position at a poll. It includes every commit acknowledged before Began.
+type Mark struct {
+	Began time.Time
+	LSN   LSN
+}
+
+// FlushedAfter returns the value of Flushed for a primary's sample, given the sample before it and the
+// flush position that its poll has found.
+func (s *Sample) FlushedAfter(before *Sample, flushed LSN) Mark {
+	switch {
+	case s.LSN <= flushed:
+		return Mark{s.Began, s.LSN}
+	case before.Epoch != s.Epoch || before.Started != s.Started:
+		return Mark{}
+	case before.LSN <= flushed:
+		return Mark{before.Began, before.LSN}
+	}
+	return before.Flushed
+}
+
+// Covering returns a primary's position that includes every commit acknowledged before at. It prefers one
+// that the standbys can reach. ok is false if the poll began too early.
+func (s *Sample) Covering(at time.Time) (lsn LSN, ok bool) {
+	if s.Flushed.Began.After(at) {
+		return s.Flushed.LSN, true
+	}
+	return s.LSN, s.Began.After(at)
 }
 
 // IsFrom reports whether the sample was taken in an epoch, from the server that now runs as node n.
@@ -61,10 +96,10 @@ const (
 
 func (r ReplayState) String() string { return [...]string{"follows", "paused", "cut off"}[r] }
 
-// NearlyCaughtUp reports whether the standby is likely to replay the primary's current WAL within
-// maxLag. Only such a standby is worth waiting for.
-func (s *Sample) NearlyCaughtUp(maxLag time.Duration) bool {
-	return s.State == ReplayStreaming && s.Lag < maxLag && s.Delay < maxLag
+// NearlyCaughtUp reports whether the standby is likely to replay the WAL that a read needs within maxLag.
+// Only such a standby is worth waiting for. flushed says whether the primary has flushed that WAL.
+func (s *Sample) NearlyCaughtUp(maxLag time.Duration, flushed bool) bool {
+	return s.State == ReplayStreaming && (s.Lag < maxLag || s.AwaitsFlush && flushed) && s.Delay < maxLag
 }
 
 // Position holds a node's newest Sample and, for a standby, its VisibilityProof.
