@@ -31,10 +31,20 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 // the catalog can prove to be one would otherwise wait for a primary, which may be gone for a whole upgrade.
 func (u *exchange) awaitCatalogWithoutPrimary() {
 	s := u.session
-	if s.cluster.topology.Current().WritableNode() == cluster.NoNode && s.catalog() != nil && s.dbCatalog.WorthAwaiting() {
-		u.progress.yielded = true
-		u.task.Await(s.dbCatalog.Await)
+	if s.cluster.topology.Current().WritableNode() == cluster.NoNode && s.catalog() != nil {
+		u.awaitCatalog()
 	}
+}
+
+// awaitCatalog waits briefly for a pending catalog, and reports whether there was one to wait for.
+func (u *exchange) awaitCatalog() bool {
+	entry := u.session.dbCatalog
+	if !entry.WorthAwaiting() {
+		return false
+	}
+	u.progress.yielded = true
+	u.task.Await(entry.Await)
+	return true
 }
 
 // sideEffects returns the session side effects that a statement may have through user-defined
@@ -68,9 +78,7 @@ func (s *session) lookUpSideEffects(lookUp func(*routing.Catalog) sqlparse.SideE
 	}
 	c := s.catalog()
 	l := lookUp(c)
-	if c.Pending() && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) && s.dbCatalog.WorthAwaiting() {
-		s.exchange.progress.yielded = true
-		s.exchange.task.Await(s.dbCatalog.Await)
+	if c.Pending() && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) && s.exchange.awaitCatalog() {
 		c = s.catalog()
 		l = lookUp(c)
 	}
