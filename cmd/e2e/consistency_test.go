@@ -81,7 +81,7 @@ func runTrials(t *testing.T, instances []*rig) {
 	}
 	for _, level := range levels {
 		for _, scenario := range scenarios {
-			t.Run(level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrialWithRetries(scenario, level, instances) })
+			t.Run(level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrial(scenario, level, instances) })
 		}
 	}
 }
@@ -106,21 +106,8 @@ func (r *rig) set(key string, value fmt.Stringer) {
 	}
 }
 
-// runTrialWithRetries runs a trial up to three times until enough reads go to the standbys, because
-// that share depends on the host's load. A stale read fails the test at once.
-func (r *rig) runTrialWithRetries(scenario trial, level config.Consistency, instances []*rig) {
-	r.Helper()
-	share := 0.0
-	for try := 0; try < 3 && !r.Failed(); try++ {
-		if share = r.runTrial(scenario, level, instances); share >= scenario.share || level != config.ConsistencySession {
-			return
-		}
-	}
-	r.Errorf("%.1f %% of the reads on standbys, want %.0f %%", 100*share, 100*scenario.share)
-}
-
-// runTrial runs a trial and returns the fraction of reads that went to standbys.
-func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*rig) float64 {
+// runTrial runs a trial, and checks its history and the fraction of reads that went to standbys.
+func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*rig) {
 	r.Helper()
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("PGHERD_CONSISTENCY"), "1500ms"))
 	if err != nil {
@@ -133,6 +120,13 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 	if scenario.remoteApply {
 		r.replicateSynchronously("remote_apply")
 		defer r.replicateAsynchronously()
+	}
+	checksShare := scenario.share > 0 && level == config.ConsistencySession
+	if checksShare { // With the usual wait, the share would depend on the host's load.
+		for _, each := range instances {
+			each.on(r.T).mustPSQL("pgpool", "SET routing.catchup_wait = '10s'")
+			defer each.on(r.T).mustPSQL("pgpool", "SET routing.catchup_wait = '10ms'")
+		}
 	}
 	seed := pgtest.Seed(r)
 	began := time.Now()
@@ -156,7 +150,9 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 	wg.Wait()
 	all := slices.Concat(ops...)
 	r.verifyHistory(all, level)
-	return r.standbyShare(all)
+	if share := r.standbyShare(all); checksShare && share < scenario.share {
+		r.Errorf("%.1f %% of the reads on standbys, want %.0f %%", 100*share, 100*scenario.share)
+	}
 }
 
 // setReplayDelays sets recovery_min_apply_delay on the standbys, starting with node 1, and waits until
