@@ -79,7 +79,7 @@ func (s *stepper) acceptAsPrimary(newPrimary cluster.NodeID, request uint64) {
 	}
 	old := s.primary
 	end, complete := s.survivingWAL(&s.nodes[newPrimary])
-	s.endEpoch(cluster.Switch{LSN: end, Complete: complete, Cause: s.cause(string(OpExternal), old, newPrimary)})
+	s.endEpoch(s.newSwitch(OpExternal, old, newPrimary, end, complete))
 	s.resetHistory(&s.nodes[newPrimary])
 	s.primary, s.promotionPending, s.lastNote.general, s.wal.lagMark = newPrimary, false, "", 0
 	s.installPrimary(old)
@@ -87,16 +87,18 @@ func (s *stepper) acceptAsPrimary(newPrimary cluster.NodeID, request uint64) {
 }
 
 // survivingWAL returns how far newPrimary is proven to have the old primary's WAL, or 0, and whether
-// that is all of it.
+// that appears to be all of it.
 func (s *stepper) survivingWAL(newPrimary *nodeView) (end cluster.LSN, complete bool) {
 	if newPrimary.ID == s.primary && newPrimary.Fault.Kind == faultContested {
 		return newPrimary.Last.Received, true
 	}
-	if s.primary != cluster.NoNode && s.streamsFrom(&s.nodes[s.primary], newPrimary.ID) {
-		return s.nodes[s.primary].Last.Replayed, true // The old primary could not stream if it had other WAL.
-	}
-	if fork, exact := cluster.Fork(newPrimary.Last.history(), s.wal.highWater); exact && fork != cluster.MaxLSN {
-		return fork, false
+	// The old primary could not stream if it had other WAL, unless it has been rewound or rebuilt.
+	follows := s.primary != cluster.NoNode && s.streamsFrom(&s.nodes[s.primary], newPrimary.ID)
+	switch fork, exact := cluster.Fork(newPrimary.Last.history(), s.wal.highWater); {
+	case exact && fork != cluster.MaxLSN:
+		return fork, follows && fork >= s.wal.highWater.End
+	case follows && fork >= s.wal.highWater.End:
+		return s.nodes[s.primary].Last.Replayed, true
 	}
 	return 0, false
 }

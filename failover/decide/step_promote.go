@@ -68,7 +68,8 @@ func (s *stepper) onDone(e Done) {
 // raiseEpoch saves the record with the new epoch. Once it is saved, the operation cannot be rolled
 // back.
 func (s *stepper) raiseEpoch() {
-	w := cluster.Switch{LSN: s.op.CandidateEnd, Complete: s.op.hasAllWAL(), Lossless: s.isLossless(), Cause: s.cause(string(s.op.Kind), s.op.From, s.op.To)}
+	w := s.newSwitch(s.op.Kind, s.op.From, s.op.To, s.op.CandidateEnd, s.op.hasAllWAL())
+	w.Lossless = s.isLossless()
 	w.Loss = s.reportLoss(w)
 	s.op.Phase, s.op.Next = phaseEpoch, s.nextRecord(w)
 	s.startAction(Action{Kind: Save, Record: &s.op.Next})
@@ -104,7 +105,8 @@ func (s *stepper) promote() {
 	if names != "" {
 		s.recordSyncNames(names)
 	}
-	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, Text: names, MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted})
+	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, Text: names, Force: s.op.Force,
+		MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted})
 }
 
 // onPromoteDone continues after the promotion. After an error the node may still leave recovery. The

@@ -129,7 +129,7 @@ func (s *stepper) adoptPrimary(p cluster.NodeID) {
 	if s.primary != p {
 		if s.primary != cluster.NoNode {
 			end, complete := s.survivingWAL(&s.nodes[p])
-			s.endEpoch(cluster.Switch{LSN: end, Complete: complete, Cause: s.cause(string(OpExternal), s.primary, p)})
+			s.endEpoch(s.newSwitch(OpExternal, s.primary, p, end, complete))
 			s.resetHistory(&s.nodes[p])
 		} else {
 			s.epoch++
@@ -158,6 +158,12 @@ func (s *stepper) cause(kind string, from, to cluster.NodeID) cluster.Cause {
 	return cluster.Cause{Kind: kind, From: from, To: to, At: s.now}
 }
 
+// newSwitch describes a change of primary at the given position. pgherd can only presume that a promotion
+// which it has not performed is complete, because the old primary may have been rewound since.
+func (s *stepper) newSwitch(kind OpKind, from, to cluster.NodeID, at cluster.LSN, complete bool) cluster.Switch {
+	return cluster.Switch{LSN: at, Complete: complete, Presumed: complete && kind == OpExternal && from != to, Cause: s.cause(string(kind), from, to)}
+}
+
 func (s *stepper) endEpoch(w cluster.Switch) {
 	w.EndedEpoch, w.Timeline, w.Started = s.epoch, s.wal.highWater.Timeline, s.wal.highWater.Started
 	s.switches = append(s.switches, w)
@@ -167,7 +173,7 @@ func (s *stepper) endEpoch(w cluster.Switch) {
 
 // primaryInRecovery handles a recorded primary that is in recovery. An unfinished promotion by pgherd
 // is retried. Otherwise, if the node streams from another primary, a switchover was done outside
-// pgherd. That primary then has all of the old primary's WAL and is adopted.
+// pgherd. That primary is then adopted.
 func (s *stepper) primaryInRecovery(p *nodeView) {
 	if s.isPromotionPending(p.ID) {
 		if !s.now.Before(s.auto.retryAt) {

@@ -149,7 +149,9 @@ func (s *stepper) initialSyncNames() string {
 		return noStandbyNames
 	case !s.config.SyncWALStore:
 	case s.op.Kind == OpSwitchover && s.op.From != cluster.NoNode:
-		names = syncStoreNames(&s.nodes[s.op.From])
+		if names = syncStoreNames(&s.nodes[s.op.From]); len(names) == 0 { // Commits wait until a store is back.
+			names = s.nodes[s.op.From].Last.SyncStores
+		}
 	case len(s.op.Stores) > 0:
 		for _, k := range s.op.Stores {
 			names = append(names, k.Name)

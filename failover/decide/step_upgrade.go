@@ -337,7 +337,8 @@ func (s *stepper) onFinalWALWithdrawn(e Done) {
 
 // adoptUpgraded begins the new cluster's first epoch, and forgets all that refers to the old cluster's WAL.
 func (s *stepper) adoptUpgraded() {
-	s.endEpoch(cluster.Switch{LSN: s.upgrade.Final.LSN, Complete: true, UpgradedFrom: s.systemID, Cause: s.cause(string(OpUpgrade), s.primary, s.primary)})
+	s.endEpoch(cluster.Switch{LSN: s.upgrade.Final.LSN, Complete: true, Presumed: s.op.Upgrade.Forced, UpgradedFrom: s.systemID,
+		Cause: s.cause(string(OpUpgrade), s.primary, s.primary)})
 	s.systemID, s.wal, s.primaryRun, s.syncNames.change, s.stores.quorumAt = s.op.Upgrade.SystemID, walMarks{}, primaryRun{}, syncChange{}, s.now
 	awaited := s.sync.set.Acks > 0
 	if s.sync = (syncState{}); awaited {

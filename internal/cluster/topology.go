@@ -62,7 +62,7 @@ type Switch struct {
 	// standbys.
 	Lossless bool `json:"Lossless,omitempty"`
 	// Presumed means that Complete and Lossless rest on the last health checks instead of a proof, because
-	// another tool made the change. They then spare sessions an error, but are never reported.
+	// another tool made the change or FORCE skipped the proof. They then spare sessions an error, but are never reported.
 	Presumed bool  `json:"Presumed,omitempty"`
 	Cause    Cause `json:"By,omitzero"`
 	// Loss is what is known about a switch that is neither Complete nor Lossless. It is only reported, and
