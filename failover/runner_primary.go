@@ -17,6 +17,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/internal/node/slots"
 )
 
@@ -121,12 +122,15 @@ func (r *runner) explainPromotionWait(ctx context.Context, c *pgx.Conn, err erro
 
 // presetSyncNames sets synchronous_standby_names to a.Text before the promotion, so that it applies
 // from the first commit. It returns a.Text if the node was still in recovery afterwards, and otherwise
-// "".
+// "". A failure stops the promotion, unless that is forced or pgherd may not manage the setting at all.
 func (r *runner) presetSyncNames(ctx context.Context, c *pgx.Conn, a decide.Action) (names string, err error) {
 	if a.Text == "" {
 		return "", nil
 	}
 	if err := r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.Text}); err != nil {
+		if !a.Force && !privilege.IsDenied(err) {
+			return "", fmt.Errorf("could not set synchronous_standby_names before the promotion: %w", err)
+		}
 		r.log.Warn("could not set synchronous_standby_names before promotion; the first commits will not be synchronous", "node", a.Node, "error", err)
 		return "", nil
 	}

@@ -1,7 +1,10 @@
 package failover
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -70,6 +73,31 @@ func TestSynchronousIsManaged(t *testing.T) {
 			return err == nil && set == want
 		})
 	}
+}
+
+// TestStrictPromotionNeedsItsSetting checks that a standby is not promoted in strict mode while its commits
+// cannot be made to wait.
+func TestStrictPromotionNeedsItsSetting(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, func(c *decide.Config) { c.Synchronous, c.SynchronousStrict = 1, true })
+	pgtest.Await(t, 20*time.Second, "the standby to be recorded as synchronous", func() bool {
+		store, err := statedir.OpenStore(r.dir)
+		return err == nil && slices.Equal(store.Load().Synchronous.Members, []cluster.NodeID{1})
+	})
+	obstacle := filepath.Join(r.pg.Node(1).DataDirectory, "postgresql.auto.conf.tmp") // ALTER SYSTEM writes this file.
+	if err := os.Mkdir(obstacle, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.engine.Promote(t.Context(), 1, decide.Switchover, func(string) {}); err == nil || !strings.Contains(err.Error(), "could not set synchronous_standby_names") {
+		t.Fatalf("the switchover ended with %v", err)
+	}
+	if got := r.topology.Current().WritableNode(); got != cluster.NoNode {
+		t.Errorf("node %d accepts writes", got)
+	}
+	if err := os.Remove(obstacle); err != nil {
+		t.Fatal(err)
+	}
+	r.await("the promotion", func(s *cluster.Snapshot) bool { return s.WritableNode() == 1 })
 }
 
 // awaitReportedSyncNames waits until every further report of a node has the given synchronous_standby_names.
