@@ -264,7 +264,7 @@ func (r *Remote) connectionError(stderr string) error {
 	case strings.Contains(stderr, "Host key verification failed"):
 		return loginErrorf("ssh %s: the host key is not known: verify it and add it to %s (ssh-keyscan -p %d %s >> %s): %s",
 			r, knownHosts, r.config.Port, r.config.Host, knownHosts, stderr)
-	case strings.Contains(stderr, "Permission denied"):
+	case strings.Contains(stderr, "Permission denied"), strings.Contains(stderr, "Too many authentication failures"):
 		return loginErrorf("ssh %s: the host accepted none of pgherd's keys: add the public key of %s to "+
 			"~/.ssh/authorized_keys of user %s on that host: %s",
 			r, cmp.Or(r.config.IdentityFile, "pgherd's user"), r.config.User, stderr)

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -228,6 +229,12 @@ func TestBrokenConnectionEndsTheCommand(t *testing.T) {
 func TestSSHErrors(t *testing.T) {
 	t.Parallel()
 	server := pgtest.SSHD(t)
+	manyKeys := []string{"StrictHostKeyChecking=no"}
+	for range 7 { // sshd disconnects after six attempts.
+		key := filepath.Join(t.TempDir(), "key")
+		must(t, exec.Command("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key).Run())
+		manyKeys = append(manyKeys, "IdentityFile="+key)
+	}
 	for name, c := range map[string]struct {
 		change func(*host.SSH)
 		want   string
@@ -235,6 +242,7 @@ func TestSSHErrors(t *testing.T) {
 		"connection refused": {func(s *host.SSH) { s.Port = pgtest.FreePort(t) }, "the host is unreachable over SSH"},
 		"wrong host key":     {func(*host.SSH) { server.TrustWrongKey() }, "the host key differs from the one in " + server.KnownHostsFile + ":"},
 		"unknown host key":   {func(s *host.SSH) { s.KnownHostsFile = "/dev/null" }, "the host key is not known"},
+		"too many keys":      {func(s *host.SSH) { s.IdentityFile, s.Options = "/dev/null", manyKeys }, "Too many authentication failures"},
 		"key not authorized": {func(s *host.SSH) { s.IdentityFile, s.Options = "/dev/null", []string{"StrictHostKeyChecking=no"} },
 			"add the public key of /dev/null to ~/.ssh/authorized_keys of user " + server.User},
 	} {
