@@ -97,11 +97,12 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 // wait.
 func (s *Server) DisconnectNode(node cluster.NodeID) { s.cluster.disconnectNode(s.workers, node) }
 
-// disconnectNode closes all connections to a node, including the leased ones.
+// disconnectNode closes all connections to a node, including the leased ones. Replies that have not been
+// read are dropped, because they may confirm a commit that the node made after it was replaced.
 func (c *pgCluster) disconnectNode(workers []*worker, node cluster.NodeID) {
 	c.pools.Retire(node)
 	c.replications.DisconnectNode(node)
-	c.postToSessionsOn(workers, node, func(s *session) { s.server.Socket.Shutdown() })
+	c.postToSessionsOn(workers, node, func(s *session) { s.server.Socket.Abandon() })
 }
 
 // postToSessionsOn calls f for each session that has a server connection to a node, on the session's

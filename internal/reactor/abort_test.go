@@ -131,6 +131,28 @@ func TestAbandonedWriteIsDiscarded(t *testing.T) {
 	}
 }
 
+// TestAbandonedReplyIsDiscarded checks that a reply which has arrived cannot be read after Abandon.
+func TestAbandonedReplyIsDiscarded(t *testing.T) {
+	for name, m := range methods(t) {
+		t.Run(name, func(t *testing.T) {
+			p := newPartitioned(t)
+			if _, err := p.server.Write([]byte("COMMIT")); err != nil {
+				t.Fatal(err)
+			}
+			p.onLoop(start(t, 1, m, mustNotPanic(t)).Loops()[0], func(task *Task, c *Conn) {
+				defer c.Close()
+				for n, err := c.TryRead([]byte{0}); n == 0 && err == nil; n, err = c.TryRead([]byte{0}) {
+					task.Wait(time.Time{})
+				}
+				c.Abandon()
+				if n, err := c.TryRead(make([]byte, 8)); n != 0 || err != io.EOF {
+					t.Errorf("read %d more bytes and got %v, want the end of the stream", n, err)
+				}
+			})
+		})
+	}
+}
+
 // TestTimedOutStatementIsDiscarded checks that one of pgherd's own statements cannot run after its context
 // has ended, although pgx has not closed the socket yet.
 func TestTimedOutStatementIsDiscarded(t *testing.T) {

@@ -22,7 +22,9 @@ type Conn struct {
 	starting bool // starting is set while the Conn is in the loop's pendingStarts.
 	watched  bool // watched is set while the socket is registered with epoll.
 	paused   bool // paused is set between Pause and Resume.
-	uring    uringState
+	// abandoned is set by Abandon.
+	abandoned bool
+	uring     uringState
 
 	tls   *tlsLayer   // tls is nil if the connection is not encrypted.
 	abort *abortState // abort is nil unless MakeAbortive was called.
@@ -56,8 +58,11 @@ func (c *Conn) Idle(handler func(*Task)) {
 }
 
 // TryRead reads the available data without waiting. It returns 0, nil if there is none yet, and io.EOF
-// if the peer has closed its side.
+// if the peer has closed its side or after Abandon.
 func (c *Conn) TryRead(b []byte) (int, error) {
+	if c.abandoned {
+		return 0, io.EOF
+	}
 	if c.tls != nil {
 		return c.readSecure(b)
 	}
@@ -156,6 +161,12 @@ func (c *Conn) Close() {
 func (c *Conn) Shutdown() {
 	c.discardOutput()
 	c.shutdown(unix.SHUT_RDWR)
+}
+
+// Abandon is like Shutdown, but also discards the input that has arrived and has not been read.
+func (c *Conn) Abandon() {
+	c.abandoned = true
+	c.Shutdown()
 }
 
 // CloseWrite ends the sending direction. The peer reads the end of the stream and can still answer.
