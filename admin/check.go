@@ -15,7 +15,7 @@ import (
 func check(d Deps) command {
 	return command{
 		words:   []string{"CHECK"},
-		help:    "report why RELOAD, PROMOTE NODE or RECOVER NODE would be refused now, without changing anything",
+		help:    "report what harms clients, and why RELOAD, PROMOTE NODE or RECOVER NODE would be refused now",
 		columns: columns("subject:s result:s problem:s hint:s"),
 		parse: noArgs(func(ctx context.Context, _ func(string)) ([][]any, error) {
 			c := newChecker(d)

@@ -56,7 +56,7 @@ groups:
           runbook_url: https://github.com/pgherd/pgherd/blob/main/docs/monitoring.md#pgherdnodeout
 
       - alert: PgherdPrimaryChanged
-        expr: time() - pgherd_primary_changed_timestamp_seconds{kind!="promote"} < 600
+        expr: time() - pgherd_primary_changed_timestamp_seconds{kind!~"promote|upgrade"} < 600
         labels: {severity: warning}
         annotations:
           summary: "the primary{{ with $labels.pgherd_cluster }} of cluster {{ . }}{{ end }} changed without a PROMOTE NODE command ({{ $labels.kind }})"

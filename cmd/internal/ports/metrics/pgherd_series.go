@@ -133,7 +133,7 @@ func changeSeries() []series {
 		{name: "pgherd_epoch", kind: gauge, view: "pool_replication", value: "epoch", aggregate: aggregateMax,
 			help: "current epoch, which counts the decisions about which node is the primary"},
 		{name: "pgherd_primary_changed_timestamp_seconds", kind: gauge, view: "pool_failover", labels: "kind", value: "since", where: "state=done", aggregate: aggregateMax,
-			help: "time of the last change of primary, by kind: promote, failover or outside (not performed by pgherd)"},
+			help: "time of the last change of primary, by kind: promote, failover, upgrade or outside (not performed by pgherd)"},
 		{name: "pgherd_primary_change_running", kind: gauge, view: "pool_failover", labels: "kind phase", where: "state=running",
 			help: "1 while a change of primary is in progress; the labels have its kind and phase"},
 		{name: "pgherd_recovery_running", kind: gauge, view: "pool_recovery", labels: "node=node_id procedure step", where: "!ended",
