@@ -12,8 +12,8 @@ import (
 )
 
 // cleanUpInterrupted cleans up after a recovery during which pgherd itself was killed. It restores a
-// data directory that a swap had moved aside, removes unfinished copies, and restores a control file
-// that a rewind left half written. If it restored anything, it plans the job again.
+// data directory that a swap had moved aside, removes unfinished copies, and restores the files
+// that a rewind has overwritten. If it restored anything, it plans the job again.
 func (r *jobRunner) cleanUpInterrupted(ctx context.Context) error {
 	h, dir := r.instance.Host(), r.node.DataDirectory
 	restoredFrom, err := undoInterruptedSwaps(ctx, h, dir)
@@ -30,7 +30,7 @@ func (r *jobRunner) cleanUpInterrupted(ctx context.Context) error {
 	if restoredFrom != "" {
 		r.job.reportMessage("restored " + restoredFrom + ", which an unfinished recovery had moved aside")
 	}
-	restored, err := r.restoreControlFile(ctx)
+	restored, err := r.undoRewind(ctx)
 	if err != nil || restoredFrom == "" && !restored {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/host/durable"
 )
 
@@ -114,6 +115,10 @@ func (e *Engine) refreshProfile(ctx context.Context, i Instance, n cluster.Node)
 	current := readProfile(ctx, i, n.DataDirectory)
 	if !current.hasConfig() || ctx.Err() != nil {
 		return nil
+	}
+	rewinding, err := i.Host().Exists(configFilesCopy(host.ResolveDataDir(ctx, i.Host(), n.DataDirectory)))
+	if running, _ := i.Running(); err != nil || rewinding && !running { // The files may be those of the rewind's source.
+		return err
 	}
 	p, err := current.withoutSecrets(n.DataDirectory)
 	if err != nil {

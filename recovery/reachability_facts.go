@@ -31,6 +31,9 @@ func (e *Engine) findReachObstacles(ctx context.Context, p *jobPlan) ([]report.F
 	case p.profile.hasConfig() && p.profile.Config == "" && p.facts.Target.Directory == DirMissing:
 		return nil, nil // The node gets back the saved files, with which pgherd has used it.
 	}
+	if rewinding, err := p.instance.Host().Exists(configFilesCopy(p.node.DataDirectory)); err != nil || rewinding {
+		return nil, err // The node gets back the files that were checked before the interrupted rewind.
+	}
 	settings, err := e.readNextSettings(ctx, p)
 	if err != nil {
 		return nil, err

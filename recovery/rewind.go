@@ -16,8 +16,8 @@ func (r *jobRunner) rewindOrFallBack(ctx context.Context) *StepError {
 	}
 	cleanupCtx, cancel := cleanupContext(ctx)
 	defer cancel()
-	if _, err := r.restoreControlFile(cleanupCtx); err != nil {
-		r.warn("could not restore the control file after the rewind: " + err.Error())
+	if _, err := r.undoRewind(cleanupCtx); err != nil {
+		r.warn("could not restore the control file or the configuration after the rewind: " + err.Error())
 	}
 	if ctx.Err() != nil || !r.mayRebuild() {
 		return r.fail(ctx, StepRewind, err)
@@ -58,6 +58,9 @@ func (r *jobRunner) rewind(ctx context.Context) error {
 		return err
 	}
 	if err := r.profile.Files.write(h, dir); err != nil {
+		return err
+	}
+	if err := h.RemoveAll(configFilesCopy(dir)); err != nil {
 		return err
 	}
 	r.phase = phaseRewound

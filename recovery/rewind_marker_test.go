@@ -1,0 +1,63 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
+)
+
+// interruptedRewind is an Instance whose rewind fails after it has copied the source's files.
+type interruptedRewind struct {
+	Instance
+	losesHost bool // losesHost makes the host unreachable afterwards, so that the job cannot clean up.
+	failed    bool
+}
+
+func (i *interruptedRewind) Rewind(ctx context.Context, r host.Rewind) error {
+	i.failed = true
+	return errors.Join(i.Instance.Rewind(ctx, r), errors.New("interrupted"))
+}
+
+func (i *interruptedRewind) Running() (bool, error) {
+	if i.failed && i.losesHost {
+		return false, cluster.ErrHostUnreachable
+	}
+	return i.Instance.Running()
+}
+
+// TestInterruptedRewindKeepsConfiguration checks that the rebuild after an interrupted rewind gives the node its
+// own configuration, and not the one that pg_rewind has copied from the source.
+func TestInterruptedRewindKeepsConfiguration(t *testing.T) {
+	t.Parallel()
+	for name, losesHost := range map[string]bool{"cleaned up": false, "left behind": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRewindRig(t)
+			r.diverge(r.db.Stop)
+			node, open := r.db.Node(0), r.engine.instances
+			r.engine.instances = func(id cluster.NodeID) (Instance, error) {
+				return &interruptedRewind{Instance: r.db.Instance(id), losesHost: losesHost}, nil
+			}
+			if err := r.engine.RecoverWith(t.Context(), 0, DefaultOptions(Rewind), nil); err == nil || !strings.Contains(err.Error(), "interrupted") {
+				t.Fatalf("the rewind ended with %v", err)
+			}
+			r.engine.instances = open
+			r.engine.tryRefreshProfile(t.Context(), node)
+			if saved, err := r.engine.profiles.load(node); err != nil || saved.Slot == r.db.Node(1).SlotName() {
+				t.Errorf("the saved profile has the slot %q, error %v", saved.Slot, err)
+			}
+
+			r.wantRecovery(0, 1, Rebuild, StepBackup)
+			r.want(0, "SHOW work_mem", "7MB")
+			r.want(0, "SHOW primary_slot_name", node.SlotName())
+			if _, err := os.Stat(configFilesCopy(node.DataDirectory)); err == nil {
+				t.Error("the copy of the configuration is still there")
+			}
+		})
+	}
+}
