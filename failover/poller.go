@@ -215,7 +215,6 @@ func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 
 func (p *poller) record(s cluster.Sample, isPrimary bool) {
 	if isPrimary {
-		s.Flushed = s.FlushedAfter(p.shared.topology.LastPrimarySample(), p.flushed)
 		p.shared.recordPrimary(s, p.timeline)
 		p.shared.topology.RecordSample(p.node.ID, s)
 		p.shared.wakeStandbysBehind(s.LSN)
@@ -239,8 +238,8 @@ func (p *poller) queryPosition(ctx context.Context, now *cluster.Snapshot, s *cl
 	if !isPrimary {
 		return p.queryStandby(ctx, now, s)
 	}
-	var inserted, flushed, fingerprint string
-	if err := p.kept.Conn.QueryRow(ctx, sql.PrimaryPosition(p.databases.list.Known())).Scan(&inserted, &flushed, &fingerprint); err != nil {
+	var snapshot, inserted, flushed, fingerprint string
+	if err := p.kept.Conn.QueryRow(ctx, sql.PrimaryPosition(p.databases.list.Known())).Scan(&snapshot, &inserted, &flushed, &fingerprint); err != nil {
 		return err
 	}
 	var errs [3]error
@@ -249,6 +248,7 @@ func (p *poller) queryPosition(ctx context.Context, now *cluster.Snapshot, s *cl
 	s.LSN, errs[0] = cluster.ParseLSN(inserted)
 	s.LSN = recordEnd(s.LSN, p.blockSize, p.segmentSize)
 	p.flushed, errs[1] = cluster.ParseLSN(flushed)
+	s.SetFlushed(p.shared.topology.LastPrimarySample(), snapshot, p.flushed)
 	return errors.Join(errs[:]...)
 }
 

@@ -23,7 +23,7 @@ var start = time.Unix(1_000_000, 0)
 //	session session|global|eventual         start a new session with this consistency
 //	epoch N primary ID [hold] [switch ENDED LSN|complete] [lossless]   publish a snapshot
 //	forget ID MS                            the node's position becomes unknown
-//	sample ID MS LSN [epoch N] [lag MS] [flushed LSN]   record a position poll that began at MS
+//	sample ID MS LSN [epoch N] [lag MS] [snapshot TEXT] [flushed LSN]   record a position poll that began at MS
 //	wrote MS | read MS                      the primary answered the session's write or read at MS
 //	wrote MS block                          like wrote, inside a transaction block
 //	seen MS                                 the session's standby answered a read at MS
@@ -229,14 +229,17 @@ func (s *scenario) epoch(f []string) {
 
 func (s *scenario) sample(f []string) {
 	sample := cluster.Sample{Began: at(f[2]), LSN: cluster.LSN(number(f[3])), Epoch: s.topology.Current().Epoch}
+	snapshot := ""
 	for i := 4; i+1 < len(f); i += 2 {
 		switch f[i] {
 		case "epoch":
 			sample.Epoch = cluster.Epoch(number(f[i+1]))
 		case "lag":
 			sample.Lag = time.Duration(number(f[i+1])) * time.Millisecond
+		case "snapshot":
+			snapshot = f[i+1]
 		case "flushed":
-			sample.Flushed = sample.FlushedAfter(s.topology.LastPrimarySample(), cluster.LSN(number(f[i+1])))
+			sample.SetFlushed(s.topology.LastPrimarySample(), snapshot, cluster.LSN(number(f[i+1])))
 		}
 	}
 	flushed := s.topology.LastPrimarySample().Flushed.LSN

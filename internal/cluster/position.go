@@ -19,9 +19,10 @@ type Sample struct {
 	Delay time.Duration // Delay is a standby's recovery_min_apply_delay.
 	Stall *Stall        // Stall is nil unless the node is a standby whose replay waits for a lock.
 
-	// Flushed is the latest poll of a primary whose WAL is known to be flushed. Reads on the primary can add
+	// Flushed is a primary's latest position that is known to be flushed. Open transactions and even reads add
 	// WAL that stays unflushed for a while, and no standby can reach LSN until then.
-	Flushed Mark
+	Flushed  Mark
+	snapshot string
 	// AwaitsFlush is set if a standby has replayed the primary's Flushed position, so that its lag is not its fault.
 	AwaitsFlush bool
 
@@ -35,24 +36,34 @@ type Sample struct {
 	Started ServerStart // Started identifies the server that reported the position.
 }
 
-// Mark is a primary's position at a poll. It includes every commit acknowledged before Began.
+// Mark is a primary's position that includes every commit acknowledged before Began, and all WAL that a
+// standby had by then.
 type Mark struct {
 	Began time.Time
 	LSN   LSN
+	// snapshot is the primary's snapshot from before LSN was read, so LSN includes all of its commits.
+	snapshot string
 }
 
-// FlushedAfter returns the value of Flushed for a primary's sample, given the sample before it and the
-// flush position that its poll has found.
-func (s *Sample) FlushedAfter(before *Sample, flushed LSN) Mark {
-	switch {
+// SetFlushed computes Flushed for a primary's sample. Its poll has found the given snapshot, and then the
+// flush position. before is the previous sample.
+func (s *Sample) SetFlushed(before *Sample, snapshot string, flushed LSN) {
+	s.snapshot = snapshot
+	switch mark := before.Flushed; {
 	case s.LSN <= flushed:
-		return Mark{s.Began, s.LSN}
+		s.Flushed = Mark{s.Began, s.LSN, snapshot}
+		return
 	case before.Epoch != s.Epoch || before.Started != s.Started:
-		return Mark{}
+		return
 	case before.LSN <= flushed:
-		return Mark{before.Began, before.LSN}
+		s.Flushed = Mark{before.Began, before.LSN, before.snapshot}
+	default:
+		s.Flushed = mark
 	}
-	return before.Flushed
+	// If no transaction has ended since and no further WAL has been flushed, nobody can have seen more.
+	if snapshot != "" && snapshot == s.Flushed.snapshot && flushed == s.Flushed.LSN {
+		s.Flushed.Began = s.Began
+	}
 }
 
 // Covering returns a primary's position that includes every commit acknowledged before at. It prefers one
