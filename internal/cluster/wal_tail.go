@@ -13,7 +13,7 @@ const (
 
 // WALTail decides when to make a primary flush the end of its WAL.
 //
-// A session's token is the primary's insert position, but standbys and the result cache receive only
+// After a commit, a token is the primary's insert position, but standbys and the result cache receive only
 // flushed WAL. On a quiet server an open transaction can leave the last page unflushed for many seconds,
 // and they do not reach the token. The flush position cannot serve as the token, because asynchronous
 // commits are visible before it moves.
