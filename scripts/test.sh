@@ -10,7 +10,7 @@ go=${GO:-go}
 
 # The long tests run without the race detector: they measure memory, have one goroutine, take minutes in another program,
 # or build the last release.
-long='HistoryFaults|MajorUpgrade|Allocate|StaySmall|TestIdleClients|TestClientBurst|TestChurn|Model$|PgxSuite|ShapesThatCome|ShapesOutOfUse|CorpusKeys|CorpusTokens|Monsters|SchemaScript|TestLastRelease|TestRestartCluster'
+long='HistoryFaults|MajorUpgrade|Allocate|StaySmall|TestIdleClients|TestClientBurst|TestChurn|Model$|PgxSuite|ShapesThatCome|ShapesOutOfUse|CorpusKeys|CorpusTokens|Monsters|SchemaScript|TestLastRelease|TestRestartCluster|TestCacheOfSeveralInstances'
 # The chaos tests run only with the race detector: they repeat under random faults what a quicker test does once.
 chaos='Chaos$|TestCacheHistory$|FleetCut$|TestStorm$|RecoveryKilled|RecoveryUnderPgbench|CrashInTheSwap|OtherKernels'
 

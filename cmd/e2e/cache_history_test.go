@@ -19,9 +19,7 @@ import (
 func TestCacheHistory(t *testing.T) {
 	t.Parallel()
 	r := startCacheRig(t, 2, "routing: {by_table: true}\nfailover: {synchronous: 1}\n")
-	for id := range busyClients {
-		r.mustPSQL("bench", fmt.Sprintf("CREATE TABLE counter_%d AS SELECT 0::int8 AS n", id))
-	}
+	r.createCounters()
 	r.setReplayDelays("50ms", "0")
 	r.checkCacheHistory("", func() {})
 	r.checkCacheHistory("synchronous_commit=off", func() {})
@@ -44,6 +42,43 @@ func TestCacheHistory(t *testing.T) {
 	})
 }
 
+// TestCacheOfSeveralInstances checks that an instance serves no stale answer after another one has acknowledged
+// a write. Half of the hits are also compared with the answer of a node.
+func TestCacheOfSeveralInstances(t *testing.T) {
+	t.Parallel()
+	const config = "cache: {size: 16MB, verify: 0.5}\n"
+	for name, start := range map[string]func(*testing.T, *pgtest.TestCluster) []*rig{
+		"followed": func(t *testing.T, pg *pgtest.TestCluster) []*rig {
+			pg.Exec(0, "CREATE ROLE watcher LOGIN REPLICATION PASSWORD 'watcher' IN ROLE pg_monitor")
+			pg.AwaitCaughtUp(0, 1)
+			return []*rig{startFollowerWith(t, pg, config, 0, 1), startFollowerWith(t, pg, config, 0, 1)}
+		},
+		"fleet": func(t *testing.T, pg *pgtest.TestCluster) []*rig {
+			f := serveFleet(t, pg, "local", func(string) string { return config + patientHealthCheck }, "a", "b", "c")
+			return []*rig{f.members["a"].rig, f.members["b"].rig}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			all := start(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())))
+			r := cacheRig{rig: all[0], console: all[0].open("pgpool", "")}
+			r.createCounters()
+			r.checkCacheHistory("pgherd.consistency=global", func() {}, all[1:]...)
+			if r.count("SELECT verified FROM pool_cache_stats") == 0 || r.count("SELECT differences FROM pool_cache_stats") > 0 {
+				t.Errorf("no hit was compared, or one differed: %s", r.mustPSQL("pgpool", "SELECT * FROM pool_cache_stats"))
+			}
+		})
+	}
+}
+
+// createCounters creates a table for each client of checkCacheHistory.
+func (r cacheRig) createCounters() {
+	r.Helper()
+	for id := range busyClients {
+		r.mustPSQL("bench", fmt.Sprintf("CREATE TABLE counter_%d AS SELECT 0::int8 AS n", id))
+	}
+}
+
 // awaitHits waits until the cache has answered some more reads.
 func (r cacheRig) awaitHits() {
 	r.Helper()
@@ -51,9 +86,11 @@ func (r cacheRig) awaitHits() {
 	pgtest.Await(r, 60*time.Second, "hits", func() bool { return r.hits() > before+300 })
 }
 
-// checkCacheHistory runs clients before, during and after an event, and checks what they saw.
-func (r cacheRig) checkCacheHistory(options string, event func()) {
+// checkCacheHistory runs clients before, during and after an event, and checks what they saw. The clients
+// are spread over r and the other instances.
+func (r cacheRig) checkCacheHistory(options string, event func(), others ...*rig) {
 	r.Helper()
+	instances := append([]*rig{r.rig}, others...)
 	for id := range busyClients {
 		r.mustPSQL("bench", fmt.Sprintf("UPDATE counter_%d SET n = 0", id))
 	}
@@ -63,7 +100,7 @@ func (r cacheRig) checkCacheHistory(options string, event func()) {
 	defer stop()
 	began, seed, ops := time.Now(), pgtest.Seed(r), make([][]history.Op, busyClients)
 	for id := range busyClients {
-		c := r.open("bench", options+" default_query_exec_mode="+protocols[id%len(protocols)].mode)
+		c := instances[id%len(instances)].open("bench", options+" default_query_exec_mode="+protocols[id%len(protocols)].mode)
 		random := rand.New(rand.NewPCG(seed, uint64(id)))
 		clients.Go(func() {
 			for version := int64(0); ctx.Err() == nil; {

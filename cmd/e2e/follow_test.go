@@ -32,8 +32,13 @@ func newFollowedCluster(t *testing.T, setup string) *pgtest.TestCluster {
 
 // startFollower serves the given nodes with failover.by: others. Its health check outlasts a busy host.
 func startFollower(t *testing.T, pg *pgtest.TestCluster, ids ...cluster.NodeID) *rig {
+	return startFollowerWith(t, pg, "", ids...)
+}
+
+// startFollowerWith is like startFollower, with additional configuration.
+func startFollowerWith(t *testing.T, pg *pgtest.TestCluster, extra string, ids ...cluster.NodeID) *rig {
 	r, dir := &rig{T: t, cluster: pg, log: &logTail{}}, t.TempDir()
-	text := `listen: ["127.0.0.1:0"]
+	text := extra + `listen: ["127.0.0.1:0"]
 failover: {by: others}
 health_check: {timeout: 1m}
 monitor: {user: watcher, password: watcher, database: bench}
