@@ -106,7 +106,12 @@ func (i *Instance) Start(ctx context.Context) error {
 	if options := i.startOptions(); len(options) > 0 {
 		args = append(args, "-o", quoteWords(options)) // pg_ctl passes the options to a shell.
 	}
-	if _, err := i.run(ctx, Command{Path: "pg_ctl", Args: args}); err != nil && !i.awaitExternalStart(ctx, 0) {
+	_, err := i.run(ctx, Command{Path: "pg_ctl", Args: args})
+	// Since PostgreSQL 18, pg_ctl reports success if a standby that was shut down cleanly exits at once.
+	if running, unknown := i.Running(); err == nil && !running {
+		err = cmp.Or(unknown, errors.New("the server exited while it was starting"))
+	}
+	if err != nil && !i.awaitExternalStart(ctx, 0) {
 		return i.wrapError("could not start the server", fmt.Errorf("%w\nlast lines of %s:\n%s", err, i.LogFile(), i.LogTail(20)))
 	}
 	return nil
