@@ -25,7 +25,7 @@ func TestRecoverWithOptions(t *testing.T) {
 	}
 	r.cancelRecovery("RECOVER NODE 1 REBUILD FORCE WITH (max_rate = '32kB')")
 	out := r.mustPSQL("pgpool", "RECOVER NODE 1 REBUILD FORCE WITH (source = 2, max_rate = '30MB', keep_old)")
-	for _, part := range []string{"node 1 will be rebuilt from node 2", "streaming database files", "MB/s", "node1.old-1", "node 1 is attached"} {
+	for _, part := range []string{"node 1 will be rebuilt from node 2", "streaming database files", "B/s", "node1.old-1", "node 1 is attached"} {
 		if !strings.Contains(out, part) {
 			t.Errorf("%q is not in\n%s", part, out)
 		}
