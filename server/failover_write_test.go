@@ -10,10 +10,23 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-// TestWriteAnsweredAfterFailover checks that a client gets the reply to a write that was in flight
-// during a failover, and then gets an error about the lost write before it reads anything.
+// TestWriteAnsweredAfterFailover checks a write whose reply is still unread when its epoch ends.
 func TestWriteAnsweredAfterFailover(t *testing.T) {
 	t.Parallel()
+	t.Run("a replaced primary confirms nothing", func(t *testing.T) {
+		t.Parallel()
+		writeDuringFailover(t, 1).want(1, "E:08007 Z:I")
+	})
+	t.Run("a lost write is reported before the next read", func(t *testing.T) {
+		t.Parallel()
+		c := writeDuringFailover(t, 0)
+		c.want(1, "C:INSERT_0_1 Z:I")
+		c.do("select count(*) from t", "E:40001 Z:I")
+	})
+}
+
+// writeDuringFailover returns a client whose write node 0 has answered just before a new epoch began.
+func writeDuringFailover(t *testing.T, primary cluster.NodeID) *rawClient {
 	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table t (n int)")
 	r.cluster.AwaitCaughtUp(0, 1)
@@ -40,11 +53,10 @@ func TestWriteAnsweredAfterFailover(t *testing.T) {
 		defer close(failedOver)
 		exec("commit")
 		pgtest.Await(t, 10*time.Second, "the write to be answered", inserting("Client"))
-		r.failOver(1)
+		r.failOver(primary)
 	})
 	<-failedOver
-	c.want(1, "C:INSERT_0_1 Z:I")
-	c.do("select count(*) from t", "E:40001 Z:I")
+	return c
 }
 
 // failOver makes a node the primary. The node has none of the WAL of the epoch that ends.

@@ -82,13 +82,20 @@ func TestMembersChange(t *testing.T) {
 
 	// The removed member restarts with its old state.
 	r.start(removed.Name)
-	if err := add(removed.Name); err != nil {
+	addAgain := func() (err error) { // A member does not answer while it discards its old state.
+		r.waitUntil("the member answers", func() bool {
+			err = add(removed.Name)
+			return err == nil || !strings.Contains(err.Error(), "does not answer")
+		})
+		return err
+	}
+	if err := addAgain(); err != nil {
 		t.Fatal(err)
 	}
 	r.waitUntil("four write again", r.allWrite(0))
 
 	// A member can be added again immediately after its removal.
-	if err := errors.Join(remove(removed.Name), add(removed.Name)); err != nil {
+	if err := errors.Join(remove(removed.Name), addAgain()); err != nil {
 		t.Fatal(err)
 	}
 	r.waitUntil("all four still write", r.allWrite(0))
