@@ -216,9 +216,9 @@ func (f *fleetRig) writeDuring(what string, survivors []string, do func()) (paus
 		}
 	}
 	f.Logf("%s: errors %q; %s leads", what, errs, lead)
-	// An overloaded host can keep the members from electing a leader until their leases are given up. The
-	// outcome of a running write is then unknown. "make timing" allows neither the pause nor the error.
-	if pause > 3*time.Second && os.Getenv("PGHERD_TIMING") == "" {
+	// An overloaded host can delay an election until the members give up the primary, after a pause of 1.5 s.
+	// The outcome of a running write is then unknown. "make timing" does not allow that error.
+	if pause > 1500*time.Millisecond && os.Getenv("PGHERD_TIMING") == "" {
 		errs = slices.DeleteFunc(errs, func(e string) bool { return strings.Contains(e, "SQLSTATE 08007") })
 	}
 	return pause, errs
