@@ -23,7 +23,7 @@ type Sample struct {
 	// WAL that stays unflushed for a while, and no standby can reach LSN until then.
 	Flushed  Mark
 	snapshot string
-	// AwaitsFlush is set if a standby has replayed the primary's Flushed position, so that its lag is not its fault.
+	// AwaitsFlush is set if a standby has replayed the primary's Flushed position. It lags only by unflushed WAL.
 	AwaitsFlush bool
 
 	// RoundTrip is how long the quicker ones of the node's recent polls took.
@@ -60,7 +60,8 @@ func (s *Sample) SetFlushed(before *Sample, snapshot string, flushed LSN) {
 	default:
 		s.Flushed = mark
 	}
-	// If no transaction has ended since and no further WAL has been flushed, nobody can have seen more.
+	// An unchanged snapshot proves that the primary shows no new commit, and an unchanged flush position
+	// proves that no standby has received more WAL. The mark is then still valid at this poll.
 	if snapshot != "" && snapshot == s.Flushed.snapshot && flushed == s.Flushed.LSN {
 		s.Flushed.Began = s.Began
 	}
