@@ -268,6 +268,21 @@ func TestDatabaseNewToStandby(t *testing.T) {
 	r.cluster.Exec(1, "select pg_wal_replay_resume()")
 }
 
+// TestUnreachableStandby checks that the primary serves a read whose standby cannot be reached, although the
+// health checks still report that standby as up and fresh.
+func TestUnreachableStandby(t *testing.T) {
+	t.Parallel()
+	r := newPositionRig(t)
+	r.withoutPolls(func(func()) {
+		r.pools.Retire(1)
+		r.cluster.Stop(1)
+		r.writer.do(readCounter, r.answer(false)+" Z:I")
+	})
+	pgtest.Await(t, testTimeout, "the failed attempt in the log", func() bool {
+		return strings.Contains(r.log.String(), "could not connect to node")
+	})
+}
+
 // TestTableNewToStandby checks that a table that another client has just created is found before the
 // standby has replayed its creation, and that the standby is used again afterwards.
 func TestTableNewToStandby(t *testing.T) {
