@@ -32,10 +32,10 @@ func (r *rig) installFunctions() {
 }
 
 // installStartScript installs a start script like the one in Pgpool-II's documentation, adapted to
-// nodes on a single host.
+// nodes on a single host. pg_ctl restart repeats the options that say where the configuration files are.
 func (r *rig) installStartScript(id cluster.NodeID) {
 	r.t.Helper()
-	text := "#!/bin/sh\nexec " + r.pg.BinDir() + `/pg_ctl -w -D "$2" -l "$2/log" start </dev/null >/dev/null 2>&1` + "\n"
+	text := "#!/bin/sh\nexec " + r.pg.BinDir() + `/pg_ctl -w -D "$2" -l "$2/log" restart </dev/null >/dev/null 2>&1` + "\n"
 	if err := os.WriteFile(filepath.Join(r.pg.Node(id).DataDirectory, cluster.RemoteStartScript), []byte(text), 0o755); err != nil {
 		r.t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func TestSwitchoverBySQLStartedAtOnce(t *testing.T) {
 	r.write(0, 1)
 	dir, ctl := r.pg.Node(0).DataDirectory, r.pg.BinDir()+"/pg_ctl"
 	manager := filepath.Join(r.pg.Dir(), "manager")
-	text := fmt.Sprintf("#!/bin/sh\n%s -w \"$@\" && exec %s -w -D %s -l %s/log start\n", ctl, ctl, dir, dir)
+	text := fmt.Sprintf("#!/bin/sh\n%s -w \"$@\" && exec %s -w -D %s -l %s/log restart\n", ctl, ctl, dir, dir)
 	if err := os.WriteFile(manager, []byte(text), 0o755); err != nil {
 		t.Fatal(err)
 	}
