@@ -58,9 +58,7 @@ func (u *exchange) sendWithheldReady() bool {
 	} else {
 		s.inbox.Flush(&u.output)
 	}
-	if s.server != nil && s.inbox.Subscribed() && s.inbox.Listener().Encoding() != s.encoding() {
-		u.switchEncoding()
-	}
+	u.followEncoding()
 	u.output.AddReady(wire.TxIdle)
 	u.current.readyDeferred = false
 	return true
@@ -79,13 +77,20 @@ func (u *exchange) moveToListener() {
 		s.terminate(pgerr.ListenLost())
 		return
 	}
+	complete := s.inbox.Restored()
 	s.inbox.Reconcile(channels)
 	s.inbox.Flush(&u.output)
+	if !u.followEncoding() {
+		return
+	}
 	before := s.inbox.Channels()
-	added := s.inbox.Missing(channels)
+	added := s.inbox.Missing(slices.Clone(channels))
 	if len(before)+len(added) > maxSessionChannels || (len(added) > 0 && !u.joinListener(added)) {
 		u.listenOnServer(before)
 		return
+	}
+	if complete {
+		s.inbox.Reorder(channels)
 	}
 	if err := u.unlistenOnServer(added); err != nil {
 		s.terminate(pgerr.ListenLost())
@@ -124,13 +129,19 @@ func (u *exchange) listenOnServer(shared []string) {
 	s.SetServerListens(true, s.server)
 }
 
-// switchEncoding moves the session to the listening connection for its new client_encoding.
-func (u *exchange) switchEncoding() {
+// followEncoding moves the session to another listening connection if its client_encoding has changed. It
+// reports whether the session is still alive.
+func (u *exchange) followEncoding() bool {
 	s := u.session
+	if s.server == nil || !s.inbox.Subscribed() || s.inbox.Listener().Encoding() == s.encoding() {
+		return true
+	}
 	names, err := u.queryColumn(sql.Recode(s.inbox.Channels(), s.inbox.Listener().Encoding()))
 	if err != nil || !u.joinListener(names) {
 		s.terminate(pgerr.ListenLost())
+		return false
 	}
+	return true
 }
 
 // joinListener asks the listening connection to listen on channels for the session. It waits for the

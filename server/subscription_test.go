@@ -70,6 +70,8 @@ var listenScripts = []string{
 	`a listen "Odd ""name"""|a listen Mixed|b notify "Odd ""name""", 'q'|b notify mixed, 'm'|b notify "Mixed"|a select 1`,
 	`a listen x|a discard all|b notify x|a select 1|a listen x|b notify x|a select 1`,
 	`a listen x|a listen "Y"|a select pg_listening_channels()|a select count(*) from pg_listening_channels() c where c = 'Y'|a unlisten x|a select * from pg_listening_channels()`,
+	`a listen x|a listen y|a unlisten x; listen x|a select pg_listening_channels()`,
+	`a listen x|a begin|a set client_encoding = 'LATIN1'|a listen y|a commit|b notify x|b notify y|a select pg_listening_channels()`,
 	`a listen x|a begin|a select pg_listening_channels()|a commit|b notify x|a select 1`,
 	`a select starts('f')|b notify f, 'by function'|a select 1|a select pg_listening_channels()|a select stops('f')|b notify f|a select 1`,
 	`a do $$ begin execute 'listen d'; end $$|b notify d|a select 1`,

@@ -153,6 +153,17 @@ func (n *Inbox) Reconcile(channels []string) {
 	}
 }
 
+// Reorder gives the session's channels the order in which its server connection lists them all. That differs
+// after UNLISTEN and LISTEN of a channel in one transaction.
+func (n *Inbox) Reorder(channels []string) {
+	for _, name := range channels {
+		if h := n.subscription; h.has(name) {
+			h.lastOrder++
+			h.channels[name] = h.lastOrder
+		}
+	}
+}
+
 // subtractNames returns the names that are not in others. It modifies names.
 func subtractNames(names, others []string) []string {
 	exclude := map[string]bool{}
