@@ -21,6 +21,13 @@ func sqlAccess(c *decide.Config) {
 	}
 }
 
+// newSQLRig returns a rig with access sql. Its shape is fixed, because that access cannot raise a parameter that
+// differs between the nodes, and because a synchronous cluster refuses a failover right after a switchover.
+func newSQLRig(t *testing.T, standbys int, layout pgtest.Layout) *rig {
+	shape := pgtest.Shape{Name: "sql-access", Layout: layout}
+	return newRigOn(t, pgtest.Cluster(t, standbys, pgtest.WithShape(shape)), sqlAccess)
+}
+
 // installFunctions installs the SQL functions and start scripts that access sql needs on all nodes.
 func (r *rig) installFunctions() {
 	r.t.Helper()
@@ -58,7 +65,7 @@ func (r *rig) mustPromote(id cluster.NodeID) string {
 // function, and a script on the new primary starts it as a standby.
 func TestSwitchoverBySQL(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2, sqlAccess)
+	r := newSQLRig(t, 2, pgtest.Outside)
 	r.write(0, 1, 2)
 	err := r.engine.Promote(t.Context(), 1, decide.Switchover, nil)
 	if err == nil || !strings.Contains(err.Error(), "node 0: function pgpool_pgctl does not exist or is not owned by a superuser: run CREATE EXTENSION") {
@@ -97,7 +104,7 @@ func TestSwitchoverBySQL(t *testing.T) {
 // and rejoins as a standby when it is started manually.
 func TestSwitchoverBySQLWithoutScript(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, sqlAccess)
+	r := newSQLRig(t, 1, pgtest.Inside)
 	r.installFunctions()
 	r.write(0, 1)
 	if err := os.Remove(filepath.Join(r.pg.Node(1).DataDirectory, cluster.RemoteStartScript)); err != nil {
@@ -155,7 +162,7 @@ func TestKilledAfterStopBySQL(t *testing.T) {
 // manager restarts it as soon as it has stopped.
 func TestSwitchoverBySQLStartedAtOnce(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, sqlAccess)
+	r := newSQLRig(t, 1, pgtest.Directory)
 	r.installFunctions()
 	r.write(0, 1)
 	dir, ctl := r.pg.Node(0).DataDirectory, r.pg.BinDir()+"/pg_ctl"
