@@ -74,7 +74,7 @@ type CatalogFunction struct {
 	Event       bool // Event is set if an event trigger calls the function.
 	NotCallable bool // NotCallable is set for procedures and trigger functions, which no query can call.
 
-	Arguments string // Arguments tells the function from the others of its name.
+	Arguments string // Arguments holds the OIDs of the argument types, separated by spaces.
 
 	Immutable bool // Immutable is set if the function is declared IMMUTABLE.
 	Trusted   bool // Trusted is set for compiled code of a well-known extension that only computes a value.
@@ -91,6 +91,7 @@ type Code struct {
 	Quoted   sqlparse.SideEffects
 	Mentions []string        // Mentions holds the words of the source, which may name objects that it uses.
 	Harmless *sqlparse.Facts // Harmless is the result of sqlparse.HarmlessBody.
+	Fields   []string        // Fields is the result of sqlparse.FieldNames for harmless code.
 }
 
 // CatalogView describes a view and the objects that it uses.

@@ -2,12 +2,14 @@ package routing
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // This file adds the code of functions and stored expressions to the reachGraph. Harmless code is linked to
-// exactly the objects that it names. All other code is linked to every object that one of its words could name.
+// the objects that it names. All other code is linked to every object that one of its words could name.
 
 func (f *CatalogFunction) routine() Object {
 	return Object{Kind: RoutineObject, Name: f.Name.Name + "(" + f.Arguments + ")"}
@@ -117,6 +119,47 @@ func (g *reachGraph) linkHarmless(owner Object, code *Code) {
 		g.link(owner, Object{Kind: OperatorObject, Name: n.Name}, everyBit)
 		g.link(owner, ofType(n.Name), everyBit)
 	}
+	g.linkUnnamedCalls(owner, code)
+}
+
+// linkUnnamedCalls adds the functions that harmless code can run without the syntax of a call: the constraints of a
+// domain, which any row or variable can contain, and x.f for f(x).
+func (g *reachGraph) linkUnnamedCalls(owner Object, code *Code) {
+	for _, word := range code.Mentions {
+		if g.types[word] {
+			g.link(owner, ofType(word), ReachCode)
+		}
+	}
+	for _, field := range code.Fields {
+		for _, f := range g.asFields[field] {
+			if f.takesBuiltInType() {
+				g.link(owner, f.routine(), everyBit)
+			} else { // The field is almost always a column, as geometry is, so this may cost only a reset.
+				g.link(owner, f.routine(), ReachCode)
+			}
+		}
+	}
+}
+
+func functionsAsFields(all []CatalogFunction) map[string][]*CatalogFunction {
+	byName := map[string][]*CatalogFunction{}
+	seen := map[Object]bool{}
+	for i := range all {
+		if f := &all[i]; f.Arguments != "" && !f.NotCallable && !seen[f.routine()] {
+			seen[f.routine()] = true
+			name := strings.ToLower(f.Name.Name)
+			byName[name] = append(byName[name], f)
+		}
+	}
+	return byName
+}
+
+// takesBuiltInType reports whether the first argument has one of PostgreSQL's own types.
+func (f *CatalogFunction) takesBuiltInType() bool {
+	const firstUserOID = 16384
+	first, _, _ := strings.Cut(f.Arguments, " ")
+	oid, err := strconv.ParseUint(first, 10, 32)
+	return err != nil || oid < firstUserOID
 }
 
 // linkRelation adds a read of a relation, and reports whether there is one of that name.

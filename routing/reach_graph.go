@@ -23,6 +23,8 @@ type reachGraph struct {
 	changed []Object
 	known   *reachTable     // known has the names that exist.
 	types   map[string]bool // types holds the names of the types that use other objects.
+	// asFields holds the functions that have arguments, so that x.f can call them, by their names in lower case.
+	asFields map[string][]*CatalogFunction
 }
 
 // reachEdge leads from an object to an object that uses it, which inherits the bits in mask.
@@ -63,7 +65,7 @@ func (c *Catalog) walkDependencies(d *Database) *reachGraph {
 		t.dynamic |= f.ownReach() & ReachImmutable
 	}
 	g := &reachGraph{users: map[Object][]reachEdge{}, reach: map[Object]Reach{}, effects: map[Object]sqlparse.SideEffects{},
-		causes: map[Object]*Cause{}, known: t, types: map[string]bool{}}
+		causes: map[Object]*Cause{}, known: t, types: map[string]bool{}, asFields: functionsAsFields(d.Functions)}
 	for _, r := range d.AllRelations {
 		t.reads[r.Name] = 0
 		g.addRelation(r)
@@ -245,7 +247,9 @@ func (g *reachGraph) addView(v *CatalogView) {
 	}
 	for _, r := range v.Relations {
 		if r.Schema == "pg_catalog" {
-			g.useBuiltIn(view, r.Name, ^reachPrimary)
+			if g.useBuiltIn(view, r.Name, ^reachPrimary); r.Name == "pg_settings" { // An UPDATE of it acts as SET.
+				g.blame(writing(v.Name.Name), ReachUnproven|ReachCode, "is a view of pg_settings")
+			}
 		} else {
 			g.addDependency(Dependency{view, reading(r.Name), PassesAll})
 			g.link(placed(v.Name), placed(r), reachPrimary)

@@ -2,10 +2,10 @@ package routing
 
 import "github.com/pgherd/pgherd/sqlparse"
 
-// Expression is a policy, or a default, constraint or rule that has session side effects without calling a
-// user-defined function.
+// Expression is stored code whose calls of built-in functions matter, such as a policy, a default, a constraint,
+// a rule or the condition of a trigger.
 type Expression struct {
-	Owner Object // Owner is the use of a relation or a type that evaluates the expression.
+	Owner Object // Owner is the object whose use evaluates the expression.
 	Code  *Code
 }
 

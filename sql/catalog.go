@@ -18,9 +18,9 @@ var CatalogSources string
 //go:embed catalog_object_names.sql
 var CatalogObjectNames string
 
-// CatalogExpressions lists policies, stored expressions that change session state by calling built-in
-// functions, and the view rules in $1, an array of OIDs as text. The text columns are the kind and name of the
-// owning object, as in CatalogDependencies, and the expression's node tree.
+// CatalogExpressions lists policies, the defaults of parameters, stored expressions that may change the session
+// through built-in functions, and the view rules in $1, an array of OIDs as text. The text columns are the kind and
+// name of the owning object, as in CatalogDependencies, and the expression's node tree.
 //
 //go:embed catalog_expressions.sql
 var CatalogExpressions string

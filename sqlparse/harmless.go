@@ -43,6 +43,19 @@ func HarmlessBody(language, source string) *Facts {
 	return f
 }
 
+// FieldNames returns the names that the source of a function selects from a value, in lower case. Such a name can
+// also be a function, because PostgreSQL reads (x).f as f(x) if x has no field f.
+func FieldNames(source string) []string {
+	var names orderedSet[string]
+	code := tokenize(source)
+	for i, each := range code.list {
+		if code.word(i-1) == "." && code.word(i+1) != "(" {
+			names.add([]string{strings.Clone(strings.Trim(each.word, `"`))}) // The copy lets the source be freed.
+		}
+	}
+	return names.list
+}
+
 // leavesNothing is the allow-list of statements whose effects end with their transaction.
 func (v *stmtFacts) leavesNothing() bool {
 	switch v.kind {

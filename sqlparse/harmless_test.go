@@ -61,6 +61,7 @@ func FuzzHarmlessBody(f *testing.F) {
 		f.Add(line[2])
 	}
 	f.Fuzz(func(t *testing.T, source string) {
+		FieldNames(source)
 		if facts := HarmlessBody("plpgsql", source); facts != nil && facts.Pin != PinNone {
 			t.Errorf("%q is harmless, but has the pin %s", source, facts.Pin)
 		}

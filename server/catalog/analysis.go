@@ -72,5 +72,8 @@ func analyze(key codeKey, prove bool) *routing.Code {
 	if code.Quoted = sqlparse.SideEffectsOf(key.source, nil); prove {
 		code.Harmless = sqlparse.HarmlessBody(key.language, key.source)
 	}
+	if code.Harmless != nil {
+		code.Fields = sqlparse.FieldNames(key.source)
+	}
 	return code
 }

@@ -64,17 +64,10 @@ create view a.w as select n from a.v; create view b.w as select n from b.v;
 create function reads_view() returns int language sql stable as 'select n from a.w';
 `
 
-// TestDependencies checks which statements get the session side effects of other objects, and which must run on
-// the primary.
-func TestDependencies(t *testing.T) {
-	t.Parallel()
-	c := pgtest.Cluster(t, 0)
-	conn, err := c.Connect(t.Context(), 0, "bench")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close(t.Context())
-	execSQL(t, conn, dependentObjects)
+// catalogAfter runs statements on the primary, and then reads the catalog.
+func catalogAfter(t *testing.T, c *pgtest.TestCluster, statements string) *routing.Catalog {
+	t.Helper()
+	c.Exec(0, statements)
 	topology := cluster.NewTopology(c.Nodes(), time.Now())
 	snap := topology.Current().Clone()
 	snap.Primary = 0
@@ -84,6 +77,15 @@ func TestDependencies(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return read.Catalog
+}
+
+// TestDependencies checks which statements get the session side effects of other objects, and which must run on
+// the primary.
+func TestDependencies(t *testing.T) {
+	t.Parallel()
+	c := pgtest.Cluster(t, 0)
+	catalog := catalogAfter(t, c, dependentObjects)
 	parser := sqlparse.New(100)
 	for want, statements := range map[string][]string{
 		"app.f": {"insert into triggered values (1)", "insert into public.defaulted default values", "insert into checked values (1)",
@@ -96,18 +98,15 @@ func TestDependencies(t *testing.T) {
 			"select n + 1 from plain where n = 1", "select reads_view()"},
 	} {
 		for _, text := range statements {
-			if got := read.Catalog.SideEffects(parser.Parse([]byte(text))).Settings; strings.Join(got, " ") != want {
+			if got := catalog.SideEffects(parser.Parse([]byte(text))).Settings; strings.Join(got, " ") != want {
 				t.Errorf("%s may set %q, want %q", text, got, want)
 			}
 		}
 	}
-	execSQL(t, conn, "drop cast (int as mood); drop function of_row") // A statement may use these without naming them.
-	if read, err = q.ReadCatalog(t.Context(), Target{Database: "bench"}, new(ReadState)); err != nil {
-		t.Fatal(err)
-	}
+	catalog = catalogAfter(t, c, "drop cast (int as mood); drop function of_row") // A statement may use these without naming them.
 	onPrimary := []string{"table a.t", "table t", "table a.v", "table a.w", "table w", "select reads_view()", "table public.guarded", "table public.above", "select f(1)"}
 	for _, text := range slices.Concat(onPrimary, []string{"table b.t", "table b.v", "table b.w", "table plain", "table triggered", "table writable"}) {
-		f := routing.NewClassifier(routing.Lists{}).Classify(parser.Parse([]byte(text)), read.Catalog, false)
+		f := routing.NewClassifier(routing.Lists{}).Classify(parser.Parse([]byte(text)), catalog, false)
 		if want := slices.Contains(onPrimary, text); f.ReadOnly() == want {
 			t.Errorf("%s: needs the primary is %v, want %v", text, !want, want)
 		}

@@ -242,13 +242,12 @@ func runsQueries(library string) bool {
 	return library == "refint" || library == "pgxml" || library == "postgis_topology"
 }
 
-// readExpressions reads the policies, and the expressions that have session side effects without calling a
-// user-defined function.
+// readExpressions reads the stored expressions whose calls of built-in functions matter.
 func (s *ReadState) readExpressions(ctx context.Context, conn *pgconn.PgConn) ([]routing.Expression, error) {
 	var rules []string
 	for rule, v := range s.views {
 		if slices.ContainsFunc(v.view.Calls, func(f routing.Name) bool {
-			return f.Schema == "pg_catalog" && sqlparse.SideEffectsOf(f.Name+"('','')", nil).State != 0
+			return f.Schema == "pg_catalog" && s.analysis.ofExpression(callOf(f.Name, "unknown")).Harmless == nil
 		}) {
 			rules = append(rules, strconv.FormatInt(rule, 10))
 		}
