@@ -197,7 +197,7 @@ func (u *exchange) encodeLargeParse(b []byte) error {
 	case s.usesClientNames():
 		e.ClientName, e.Previous = name, s.Statements.Lookup(name)
 		s.PutStatement(name, state.NewPrepared(pool.NewStreamedStatement(), f, 0))
-	case u.serverWillRejectParse(f): // The server reports the error.
+	case u.serverWillReject(f): // The server reports the error.
 	case s.Statements.Has(name):
 		u.preparePlaceholder(name)
 	default:

@@ -84,6 +84,9 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	if u.input.Offset() < u.freshUntil || !u.onStandby() || s.KeepsSnapshot() || readsNoData(f) {
 		return nil
 	}
+	if single := f.Kind != sqlparse.Unknown && !f.Traits.Has(sqlparse.MultiStatement); single && u.serverWillReject(f) {
+		return nil
+	}
 	node, topology := s.server.Node(), s.cluster.topology
 	wait := batchWait{exchange: u}
 	defer u.stopWaiting()

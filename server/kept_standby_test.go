@@ -55,6 +55,13 @@ func TestKeptStandby(t *testing.T) {
 	r.awaitExchange(waiting)
 	r.server.Cancel(asked.pid, asked.secret)
 	asked.want(1, "E:57014 Z:E")
+	asked.do(count, "E:25P02 Z:E") // A failed transaction reads nothing, so it does not wait.
+	asked.send(mStatements(count))
+	asked.want(1, "E:25P02 Z:E")
+	asked.send(mQuery("rollback to a; " + count))
+	r.awaitExchange(waiting)
+	r.server.Cancel(asked.pid, asked.secret)
+	asked.want(1, "E:57014 Z:E")
 	asked.do("rollback to a", "C:ROLLBACK Z:T")
 	asked.send(mStatements(count))
 	r.awaitExchange(waiting)

@@ -46,7 +46,7 @@ func (u *exchange) encodeParse(frame []byte) error {
 		u.forwardNamedParse(string(name), frame, state.NewPrepared(pool.NewClientNamedStatement(string(name), body), f, 0))
 		return nil
 	}
-	if u.serverWillRejectParse(f) {
+	if u.serverWillReject(f) {
 		u.forward(frame, pipeline.Reply{Request: pipeline.Parse})
 		return nil
 	}
@@ -93,9 +93,9 @@ func (u *exchange) forwardNamedParse(name string, frame []byte, p state.Prepared
 	u.forward(frame, pipeline.Reply{Request: pipeline.Parse, ClientName: name, Previous: before})
 }
 
-// serverWillRejectParse reports whether a Parse is certain to fail, because the transaction has failed
+// serverWillReject reports whether a single statement is certain to fail, because the transaction has failed
 // and the statement does not end it.
-func (u *exchange) serverWillRejectParse(f *sqlparse.Facts) bool {
+func (u *exchange) serverWillReject(f *sqlparse.Facts) bool {
 	if u.session.Tx.Status() != wire.TxFailed {
 		return false
 	}
