@@ -81,7 +81,7 @@ func (r *rig) replicateSynchronously(commit string) {
 func (r *rig) replicateAsynchronously() {
 	r.Helper()
 	r.cluster.Exec(0, "ALTER SYSTEM RESET synchronous_commit")
-	r.cluster.Exec(0, "ALTER SYSTEM RESET synchronous_standby_names")
+	r.cluster.Exec(0, "ALTER SYSTEM SET synchronous_standby_names = ''") // postgresql.conf may name some.
 	r.reloadPrimary("asynchronous standbys", "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'async'")
 }
 
