@@ -37,7 +37,7 @@ func (u *exchange) endsWithOnlyBatch() bool {
 func (u *exchange) commitsPlainWrite(e *state.Effects) bool {
 	s, last := u.session, e.Facts()
 	switch {
-	case last == nil, !e.MayCommit() && !s.Tx.Wrote():
+	case last == nil, last.Traits.Has(sqlparse.MultiStatement), !e.MayCommit() && !s.Tx.Wrote():
 		return false
 	case e.BlocksNextBatch(), e.ChangesCatalog(), s.Tx.DefinedEffects() != nil:
 		return false
@@ -46,9 +46,9 @@ func (u *exchange) commitsPlainWrite(e *state.Effects) bool {
 	}
 	switch last.Kind {
 	case sqlparse.Commit:
-		return !last.Traits.Has(sqlparse.Begins | sqlparse.MultiStatement)
+		return !last.Traits.Has(sqlparse.Begins) // After AND CHAIN, the query would take the next transaction's snapshot.
 	case sqlparse.Select, sqlparse.Insert, sqlparse.Update, sqlparse.Delete, sqlparse.Merge, sqlparse.Call:
-		return s.Tx.Status() == wire.TxIdle && !e.Begins() && !last.Traits.Has(sqlparse.MultiStatement)
+		return s.Tx.Status() == wire.TxIdle && !e.Begins()
 	}
 	return false
 }

@@ -161,6 +161,20 @@ func TestAsynchronousCommit(t *testing.T) {
 	})
 }
 
+// TestChainedCommit checks that the transaction after COMMIT AND CHAIN takes its snapshot with its own first query.
+func TestChainedCommit(t *testing.T) {
+	t.Parallel()
+	r := newPositionRig(t)
+	r.withoutPolls(func(func()) {
+		r.writer.do("begin isolation level repeatable read", begun)
+		r.writer.do("update counter set n = 1", "C:UPDATE_1 Z:T")
+		r.writer.do("commit and chain", "C:COMMIT Z:T")
+		r.writer.do("set local work_mem = '2MB'", "C:SET Z:T") // The server has then run whatever followed the commit.
+		r.cluster.Exec(0, "update counter set n = 2")
+		r.writer.do("select n from counter", "T D:2 C:SELECT_1 Z:T")
+	})
+}
+
 // TestRoleWithoutPositions checks that reads reach the standby by polls if the role may not call the functions, and that
 // the servers do not refuse them again and again.
 func TestRoleWithoutPositions(t *testing.T) {
