@@ -4,13 +4,15 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestStandbyWasAwayDuringAFailover checks that a standby that was down during a failover is repointed
 // automatically when it returns, even if pgherd was restarted in between.
 func TestStandbyWasAwayDuringAFailover(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2)
+	// Replication is asynchronous, because the absence of a synchronous standby would block the failover.
+	r := newRigOn(t, pgtest.Cluster(t, 2, pgtest.WithSetting("synchronous_standby_names", "")))
 	r.write(0, 1, 2)
 	r.pg.Kill(2)
 	r.await("node 2 down", func(s *cluster.Snapshot) bool { return s.Nodes[2].Status == cluster.Down })

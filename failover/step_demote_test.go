@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 func noAccess(c *decide.Config) {
@@ -23,7 +24,8 @@ func noAccess(c *decide.Config) {
 // standby is repointed, and the old primary keeps running read-only.
 func TestSwitchoverWithoutAccess(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2, noAccess)
+	// The nodes have equal parameters, because pgherd cannot raise any without access.
+	r := newRigOn(t, pgtest.Cluster(t, 2, pgtest.WithSetting("max_connections", "100")), noAccess)
 	r.write(0, 1, 2)
 	if _, err := r.promoteAndCancelAt(1, "switchover: node 0 cannot be stopped"); err == nil {
 		t.Fatal("the switchover succeeded although it was canceled")
