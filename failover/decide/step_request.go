@@ -167,6 +167,7 @@ func (s *stepper) endRecovery(n *nodeView, err error) {
 		return
 	}
 	n.Detached, n.Diverged, n.Forked, n.SeenNotAhead, n.MaxReplayed = false, false, false, true, 0
+	n.NeedsRepoint = false // The node streams, although its last probe may be from before that.
 	n.Last.Timeline, n.Last.Ancestors, n.Last.Started = s.wal.highWater.Timeline, s.wal.highWater.Ancestors, 0
 	s.markAlive(n.ID, cluster.Standby)
 	s.setStatus(n.ID, cluster.Up, "")
