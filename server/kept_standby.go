@@ -23,7 +23,7 @@ func (u *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	switch {
 	case !u.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return u.vacateDatabases(f)
-	case !u.onStandby() || readsNoData(f):
+	case !u.onStandby() || readsNoData(f) || u.cannotRun(f):
 		return nil
 	case u.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
@@ -81,10 +81,7 @@ const renewPollInterval = 100 * time.Millisecond
 // see. It returns an error for the statement if that takes longer than query_wait_timeout or cannot happen.
 func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	s := u.session
-	if u.input.Offset() < u.freshUntil || !u.onStandby() || s.KeepsSnapshot() || readsNoData(f) {
-		return nil
-	}
-	if single := f.Kind != sqlparse.Unknown && !f.Traits.Has(sqlparse.MultiStatement); single && u.serverWillReject(f) {
+	if u.input.Offset() < u.freshUntil || !u.onStandby() || s.KeepsSnapshot() || readsNoData(f) || u.cannotRun(f) {
 		return nil
 	}
 	node, topology := s.server.Node(), s.cluster.topology
@@ -121,6 +118,11 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 			return pgerr.Canceled()
 		}
 	}
+}
+
+// cannotRun reports whether the server will answer a query only with the error of a failed transaction.
+func (u *exchange) cannotRun(f *sqlparse.Facts) bool {
+	return f.Kind != sqlparse.Unknown && !f.Traits.Has(sqlparse.MultiStatement) && u.serverWillReject(f)
 }
 
 // readsNoData reports whether a statement's result is the same however far the standby has replayed. A

@@ -69,6 +69,7 @@ func TestKeptStandby(t *testing.T) {
 	asked.want(1, "1 2 D:1 C:SELECT_1 Z:T")
 	asked.do(whichNode, onStandbyInBlock)
 	asked.do("select pg_try_advisory_xact_lock(1)", "E:25006 Z:E")
+	asked.do("select pg_try_advisory_xact_lock(1)", "E:25P02 Z:E")
 	asked.do("rollback to a", "C:ROLLBACK Z:T")
 	asked.send(mStatements("select pg_advisory_lock(1)"))
 	asked.want(1, "1 E:25006 Z:E")
