@@ -95,7 +95,7 @@ type replyState struct {
 	commits commitSigns
 	// readyDeferred is set if only the batch's ReadyForQuery remains to be sent; see withholdReady.
 	readyDeferred bool
-	// earlyReplyIn counts down to the batch whose replies pgherd requested before the batch's end: 1
+	// earlyReplyIn counts down to the last batch whose replies pgherd requested before the batch's end: 1
 	// means the current batch, and 0 means none. See holdsBackReply.
 	earlyReplyIn   int
 	replacementErr *wire.Error // replacementErr is sent to the client instead of the server's next error; see forwardError.
@@ -280,10 +280,10 @@ func (u *exchange) relay() (moved bool, err error) {
 	return moved, nil
 }
 
-// holdsBackReply reports whether to keep the start of a reply from the client for now. pgherd requested
+// holdsBackReply reports whether to keep the start of a reply from the client for now. pgherd may have requested
 // that part early, and forwarding it would make the batch impossible to retry.
 func (u *exchange) holdsBackReply() bool {
-	return u.current.earlyReplyIn == 1 && u.retry.readOnly() && u.output.PendingBytes() < stream.BufferSize/2
+	return u.current.earlyReplyIn > 0 && u.retry.readOnly() && u.output.PendingBytes() < stream.BufferSize/2
 }
 
 // flush writes the pending output to the client, and reports whether some of it did not fit.

@@ -67,6 +67,24 @@ func TestRefusedOnStandby(t *testing.T) {
 	t.Run("pool", func(t *testing.T) { testPoolAfterRefusals(t, r) })
 }
 
+// TestRefusedBetweenDescribes checks that a batch is retried if both it and the next batch have waited for the standby to
+// describe a statement.
+func TestRefusedBetweenDescribes(t *testing.T) {
+	t.Parallel()
+	r := refusalRig(t, 2)
+	c := r.raw()
+	c.do("begin; insert into log values (0)", "C:BEGIN C:INSERT_0_1 Z:T") // The statements are prepared on the primary.
+	c.send(concat(mParse("a", "select 1 <~> 2"), mDescribe('S', "a"), mParse("b", "select 3"), mDescribe('S', "b"), mSync()))
+	c.want(1, "1 t T 1 t T Z:T")
+	c.do("commit", "C:COMMIT Z:I")
+	pgtest.Await(t, time.Minute, "a read on the standby", func() bool {
+		c.do("select 0", "T D:0 C:SELECT_1 Z:I")
+		return r.server.Selects(1) > 0
+	})
+	c.send(concat(mUnnamed("select 1"), mBind("", "a"), mExecute("", 0), mSync(), mBind("", "b"), mExecute("", 0), mSync()))
+	c.want(2, "1 2 D:1 C:SELECT_1 2 D:2 C:SELECT_1 Z:I 2 D:3 C:SELECT_1 Z:I")
+}
+
 func testReasonsForRefusal(t *testing.T, r *rig) {
 	wrote := query[int](t, r.cluster.Conn(0), "select count(*) from log")
 	for i, operator := range []string{"<!>", "<%>", "<~>", "<#>", "<@>", "<^>"} {
