@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"strconv"
 	"strings"
@@ -60,8 +61,12 @@ func TestRandomNotifications(t *testing.T) {
 		}
 		want := direct[client].step(frames)
 		got := pooled[client].step(frames)
-		if strings.HasSuffix(want, "Z:I") {
+		switch {
+		case strings.HasSuffix(want, "Z:I"):
 			since[client] = direct[client].listensSince(since[client], n)
+		case strings.HasSuffix(want, "C:COMMIT Z:T"): // After COMMIT AND CHAIN, a channel that has ended can begin again.
+			since[client] = direct[client].listensSince(since[client], n)
+			maps.DeleteFunc(since[client], func(_ string, began int) bool { return began == n })
 		}
 		log = append(log, fmt.Sprintf("%d: %s -> %s", client, text, want))
 		if dropEarlyNotifications(got, since[client]) != dropEarlyNotifications(want, since[client]) {
