@@ -10,7 +10,6 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -34,7 +33,7 @@ func queryReplication(ctx context.Context, conn *pgx.Conn, r *decide.Report) (er
 		return err
 	}
 	at := midpoint(asked)
-	_, r.RestoreReplaced = host.OwnRestoreCommand(restoreCommand)
+	r.RestoreReplaced = needsOwnRestoreCommand(ctx, conn, restoreCommand)
 	copy(r.Limits[:], limits)
 	if standby {
 		r.Delay = seconds(delay)

@@ -105,6 +105,16 @@ func (r *runner) awaitTimeline(ctx context.Context, c *pgx.Conn, a decide.Action
 	}
 }
 
+// needsOwnRestoreCommand reports whether a server's current restore_command is a temporary one that has not been
+// reset yet. PostgreSQL 13 keeps running the temporary command after the reset, until it restarts.
+func needsOwnRestoreCommand(ctx context.Context, c *pgx.Conn, current string) bool {
+	if _, temporary := host.OwnRestoreCommand(current); !temporary {
+		return false
+	}
+	var awaitsRestart bool
+	return c.QueryRow(ctx, sql.RestoreCommandAwaitsRestart).Scan(&awaitsRestart) != nil || !awaitsRestart
+}
+
 // reenableRestoreCommand restores the original restore_command on a server that has left recovery or is
 // streaming.
 func (r *runner) reenableRestoreCommand(ctx context.Context, c *pgx.Conn, id cluster.NodeID) {

@@ -95,12 +95,29 @@ func TestLaunchCreatesNoSecondPrimary(t *testing.T) {
 // process has left.
 func TestRestoreCommandIsResetLater(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1)
-	r.pg.Exec(1, "ALTER SYSTEM SET restore_command = '"+disabledRestorePrefix+"false'")
-	r.pg.Exec(1, "SELECT pg_reload_conf()")
-	conn := r.pg.Conn(1)
-	pgtest.Await(t, time.Minute, "the node's own restore_command", func() bool {
-		var command string
-		return conn.QueryRow(t.Context(), "SHOW restore_command").Scan(&command) == nil && command == "false"
-	})
+	pg := pgtest.Cluster(t, 1)
+	pg.Exec(1, "ALTER SYSTEM SET restore_command = '"+disabledRestorePrefix+"false'")
+	pg.Stop(1)
+	pg.Start(1)
+	conn := pg.Conn(1)
+	wantsReset := func() bool {
+		report := decide.Report{Role: cluster.Standby}
+		if err := queryReplication(t.Context(), conn, &report); err != nil {
+			t.Fatal(err)
+		}
+		return report.RestoreReplaced
+	}
+	if !wantsReset() {
+		t.Fatal("the probe does not report the temporary restore_command")
+	}
+	newRigOn(t, pg)
+	pgtest.Await(t, time.Minute, "the probe to ask for no further reset", func() bool { return !wantsReset() })
+	if pgtest.Major(t) == 13 { // This version changes restore_command only when it starts.
+		pg.Stop(1)
+		pg.Start(1)
+	}
+	var command string
+	if err := pg.Conn(1).QueryRow(t.Context(), "SHOW restore_command").Scan(&command); err != nil || command != "false" {
+		t.Errorf("restore_command is %q, want the node's own: %v", command, err)
+	}
 }

@@ -65,6 +65,9 @@ const (
 	// RestoreCommandSource returns restore_command and the file that sets it.
 	RestoreCommandSource = "SELECT setting, coalesce(sourcefile, '') FROM pg_settings WHERE name = 'restore_command'"
 
+	// RestoreCommandAwaitsRestart returns whether the configuration has a restore_command that only a restart applies.
+	RestoreCommandAwaitsRestart = "SELECT pending_restart FROM pg_settings WHERE name = 'restore_command'"
+
 	// SyncsSlots returns whether the standby runs a slot synchronization worker.
 	SyncsSlots = "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'slotsync worker')"
 )
