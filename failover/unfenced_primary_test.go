@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestPrimarySilent checks a failover from a primary whose host hangs and which pgherd cannot fence.
@@ -14,7 +15,8 @@ import (
 // old primary is not used when it resumes.
 func TestPrimarySilent(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2, defaultProbeTimeout, noAccess)
+	// Without access to its host, pgherd cannot raise a standby's limits, so all nodes have the same.
+	r := newRigOn(t, pgtest.Cluster(t, 2, pgtest.WithSetting("max_connections", "100")), defaultProbeTimeout, noAccess)
 	r.write(0, 1, 2)
 	// The short timeout applies only until the hang is detected, because a healthy node may also exceed it.
 	r.configure(func(c *decide.Config) { c.HealthCheck.Timeout = 500 * time.Millisecond })

@@ -32,6 +32,7 @@ func TestSourceIsAStandby(t *testing.T) {
 	r.wantDirs("node0", "node1", "node1.old-1", "node2")
 	r.want(1, "SELECT count(*)::text FROM before", "1")
 
+	pgtest.Requires(t, 14, "a pg_rewind that reads from a standby")
 	r.db.AwaitCaughtUp(0, 1)
 	r.db.Stop(2) // Node 2 must not receive the WAL that will be lost.
 	r.db.Exec(1, "SELECT pg_promote()")

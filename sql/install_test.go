@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,18 +31,28 @@ func TestInstall(t *testing.T) {
 	c.Stop(0)
 	postgres.Args = append(postgres.Args, "-D", c.Node(0).DataDirectory, "bench")
 	postgres.Stdin = strings.NewReader("CREATE EXTENSION pgherd_recovery\n")
-	output, err := c.Instance(0).Host().Run(t.Context(), postgres)
-	if err != nil {
+	var log strings.Builder
+	postgres.Stderr = func(line string) { log.WriteString(line + "\n") }
+	if _, err := c.Instance(0).Host().Run(t.Context(), postgres); err != nil {
 		t.Fatal(err)
+	}
+	// Some builds, such as conda's, have a fixed share directory. The file must then be in the same place under dest.
+	if m := missingControlFile.FindStringSubmatch(log.String()); m != nil && !strings.HasPrefix(m[1], dest) {
+		if _, err := os.Stat(dest + m[1]); err != nil {
+			t.Fatal(err)
+		}
+		t.Skip("this build of PostgreSQL cannot be moved under DESTDIR")
 	}
 	c.Start(0)
 	var members int
 	err = c.Conn(0).QueryRow(t.Context(), `SELECT count(*) FROM pg_extension e JOIN pg_depend d ON d.refobjid = e.oid
 		WHERE e.extname = 'pgherd_recovery' AND d.deptype = 'e' AND d.classid = 'pg_proc'::regclass`).Scan(&members)
 	if err != nil || members < 8 {
-		t.Errorf("the extension has %d functions, %v\n%s", members, err, output)
+		t.Errorf("the extension has %d functions, %v\n%s", members, err, &log)
 	}
 }
+
+var missingControlFile = regexp.MustCompile(`could not open extension control file "([^"]+)"`)
 
 // serverUnder returns a single-user server that looks for extensions under dest. PostgreSQL 18 has a
 // parameter for that. Older versions look relative to the program, which is therefore copied under dest,

@@ -97,7 +97,7 @@ func TestSeveralClusters(t *testing.T) {
 	wantValue(t, console, nodePort, r.cluster.Node(0).Port)
 	_, err = console.Exec(ctx, "SET pgherd.cluster = 'stock'")
 	wantError(t, err, `cluster "stock" does not exist`)
-	if got, want := r.mustPSQL("pgpool", "SET pgherd.cluster TO 'billing'; "+nodePort), fmt.Sprintf("SET\n%d\n", billing.Node(0).Port); got != want {
+	if got, want := r.mustPSQL("pgpool", "SET pgherd.cluster TO 'billing'; "+nodePort), printedByPSQL(t, "SET\n", fmt.Sprintf("%d\n", billing.Node(0).Port)); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got, want := r.mustPSQL("pgpool", "SHOW POOL_CLUSTERS"), "default|t|1|0|1|bench\nbilling|f|1|0|1|invoices\n"; got != want {

@@ -67,7 +67,7 @@ func commandsOnClients(r *rig, c *pgx.Conn) {
 	if err := <-held; err != nil {
 		r.Error(err)
 	}
-	r.expect("pgpool", "SUSPEND; SHOW STATE; RESUME", "paused|no\nsuspended|yes\nRESUME\n")
+	r.expect("pgpool", "SUSPEND; SHOW STATE; RESUME", printedByPSQL(r, "paused|no\nsuspended|yes\n", "RESUME\n"))
 	r.expect("pgbouncer", "SUSPEND", "SUSPEND\n") // psql then disconnects, which ends the suspension.
 	r.awaitConsole("SHOW STATE", "suspended|no\n")
 	r.expect("pgpool", "SELECT sum(count) > 0 FROM pool_routes", "t\n")

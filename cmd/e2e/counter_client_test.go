@@ -18,7 +18,7 @@ const (
 
 	// pgherd treats a setting whose name is not a constant as an application setting, which any node
 	// may report.
-	createPort = "CREATE FUNCTION port() RETURNS int STABLE LANGUAGE sql RETURN current_setting(lower('port'))::int"
+	createPort = "CREATE FUNCTION port() RETURNS int STABLE LANGUAGE sql AS $$SELECT current_setting(lower('port'))::int$$"
 )
 
 // counterClient writes its own counter, reads the counters of all clients, and records every operation.

@@ -36,6 +36,11 @@ func startEncryptedNode(t *testing.T) *portsRig {
 func TestLDAPMatchesPostgreSQL(t *testing.T) {
 	t.Parallel()
 	r := startEncryptedNode(t)
+	var hasLDAP bool
+	r.must(r.cluster.Conn(0).QueryRow(t.Context(), "SELECT setting LIKE '%--with-ldap%' FROM pg_config WHERE name = 'CONFIGURE'").Scan(&hasLDAP))
+	if !hasLDAP {
+		t.Skip("this PostgreSQL was built without LDAP")
+	}
 	port, _ := pgtest.OpenLDAP(t, r.authority, ldapEntries, true)
 	for options, want := range map[string]bool{
 		`ldapurl="@" ldapprefix="uid=" ldapsuffix=",dc=example"`:        true,

@@ -100,7 +100,7 @@ func TestPromoteUnderPgbench(t *testing.T) {
 	if err := load.Process.Signal(syscall.SIGALRM); err != nil { // SIGALRM ends pgbench's run normally.
 		t.Error(err)
 	}
-	if err := load.Wait(); err != nil || !strings.Contains(out.String(), "number of failed transactions: 0 ") {
+	if err := load.Wait(); err != nil || !pgbenchPassed(t, out.String()) {
 		t.Errorf("pgbench: %v\n%s", err, &out)
 	}
 	t.Logf("%s", &out)

@@ -213,13 +213,23 @@ func (b *pgbench) writeCount() (n int) {
 	return n
 }
 
+// pgbenchPassed reports whether pgbench's output shows a run without a failure. Before version 15, pgbench counts no
+// failed transactions, because every failure aborts its client.
+func pgbenchPassed(t testing.TB, out string) bool {
+	summary := "number of failed transactions: 0 ("
+	if pgtest.Major(t) < 15 {
+		summary = "number of transactions actually processed"
+	}
+	return strings.Contains(out, summary) && !strings.Contains(out, "abort")
+}
+
 // end makes pgbench finish its run now, and asserts that no transaction failed.
 func (b *pgbench) end() {
 	b.Helper()
 	b.signal(syscall.SIGALRM)
 	err := b.cmd.Wait()
 	out := b.out.String()
-	if err != nil || !strings.Contains(out, "number of failed transactions: 0 (") || strings.Contains(out, "abort") {
+	if err != nil || !pgbenchPassed(b, out) {
 		b.Errorf("pgbench: %v\n%s", err, out)
 	}
 	for line := range strings.Lines(out) {

@@ -147,6 +147,14 @@ func (r *rig) psql(database, command string) (string, error) {
 	return string(out), err
 }
 
+// printedByPSQL returns what psql prints for one command with several results. Before version 15, that is only the last.
+func printedByPSQL(t testing.TB, results ...string) string {
+	if pgtest.Major(t) < 15 {
+		return results[len(results)-1]
+	}
+	return strings.Join(results, "")
+}
+
 func (r *rig) mustPSQL(database, command string) string {
 	r.Helper()
 	out, err := r.psql(database, command)

@@ -21,7 +21,9 @@ func (r *rig) makeRole(primary cluster.NodeID, options ...string) {
 	dsn := r.cluster.Node(primary).Conninfo(r.cluster.Credentials()).With("dbname", "postgres").String()
 	cmd := exec.Command("psql", append([]string{"-X", "-q", dsn}, options...)...)
 	cmd.Stdin = strings.NewReader(script.String() + "ALTER ROLE :\"role\" PASSWORD 'secret';\n")
-	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
+	out, err := cmd.CombinedOutput()
+	versionWarning := pgtest.Major(r) < 15 && strings.HasPrefix(string(out), "PostgreSQL 13 and 14 cannot grant") && strings.Count(string(out), "\n") == 1
+	if err != nil || (len(out) > 0 && !versionWarning) {
 		r.Fatalf("the script: %v\n%s", err, out)
 	}
 }
@@ -111,6 +113,7 @@ func (r *rig) wantConsole(command, want string) {
 // TestMonitoringRole checks that pg_monitor is enough for pooling, routing and monitoring. pgherd must
 // refuse other operations before it changes anything, and name the missing GRANT.
 func TestMonitoringRole(t *testing.T) {
+	pgtest.Requires(t, 15, "GRANT on parameters") // TestRoleWithHostAccess covers the older versions.
 	t.Parallel()
 	r := startWithRole(t, 1, accessNone, "-v", "failover=off")
 	r.wantReadWrite()
@@ -192,7 +195,11 @@ func TestFailoverRole(t *testing.T) {
 		t.Error(log)
 	}
 	for id := range r.cluster.Nodes() {
-		if tail := r.cluster.Instance(cluster.NodeID(id)).LogTail(1000); strings.Contains(tail, "permission denied") {
+		tail := r.cluster.Instance(cluster.NodeID(id)).LogTail(1000)
+		if pgtest.Major(t) < 15 { // This privilege cannot be granted. After the refusal, pgherd uses its access to the host.
+			tail = strings.ReplaceAll(tail, `permission denied to set parameter "log_statement"`, "")
+		}
+		if strings.Contains(tail, "permission denied") {
 			t.Errorf("the log of node %d:\n%s", id, tail)
 		}
 	}
@@ -202,6 +209,7 @@ func TestFailoverRole(t *testing.T) {
 // terminated. Superuser sessions, which the role cannot terminate, must be reported before anything is
 // changed.
 func TestFailoverRoleDemotes(t *testing.T) {
+	pgtest.Requires(t, 15, "GRANT on parameters")
 	t.Parallel()
 	r := startWithRole(t, 1, func(config string) string { return strings.ReplaceAll(config, "access: local", "access: none") })
 	r.wantReadWrite()

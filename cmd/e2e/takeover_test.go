@@ -59,7 +59,7 @@ func TestTakeover(t *testing.T) {
 		}
 	}
 	p.must(bench.Process.Signal(syscall.SIGALRM))
-	if err := bench.Wait(); err != nil || !strings.Contains(out.String(), "number of failed transactions: 0 (") {
+	if err := bench.Wait(); err != nil || !pgbenchPassed(t, out.String()) {
 		t.Errorf("pgbench: %v\n%s", err, out.String())
 	}
 	listener.Wait()
