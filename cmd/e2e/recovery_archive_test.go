@@ -103,6 +103,9 @@ func (r *rig) segment(at cluster.LSN) (name string) {
 
 func (r *rig) wantNoRestoreCommand() {
 	r.Helper()
+	if pgtest.Major(r) == 13 { // This version changes restore_command only when it starts.
+		r.mustPSQL("pgpool", "RESTART NODE 1")
+	}
 	var command string
 	conn := r.cluster.Conn(1)
 	pgtest.Await(r, 10*time.Second, "restore_command to be gone", func() bool {

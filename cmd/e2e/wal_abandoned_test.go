@@ -43,7 +43,7 @@ func TestWALStoreRejoinsWithAbandonedWAL(t *testing.T) {
 	end := k.cluster.Position(0)
 	k.await("the member to receive WAL that only it has", func() bool {
 		var has bool
-		err := k.all[away].queryNode(0, fmt.Sprintf("SELECT flush_lsn >= '%s'::pg_lsn - 8192 FROM pg_stat_replication WHERE application_name = '%s'",
+		err := k.all[away].queryNode(0, fmt.Sprintf("SELECT '%s'::pg_lsn - flush_lsn <= 8192 FROM pg_stat_replication WHERE application_name = '%s'",
 			end, walstore.MemberName("pgherd_wal", away)), &has)
 		return err == nil && has
 	})
