@@ -134,7 +134,8 @@ func trialProblems(t *testing.T, tr *trial, failures []string) (problems []strin
 	return problems
 }
 
-// readReasons reads lines of the form "package.Test reason".
+// readReasons reads lines of the form "package.Test reason". A reason that starts with "before 18:" applies only to
+// older versions of PostgreSQL.
 func readReasons(t *testing.T, file string) map[string]string {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -142,7 +143,9 @@ func readReasons(t *testing.T, file string) map[string]string {
 	}
 	reasons := map[string]string{}
 	for line := range strings.Lines(string(text)) {
-		if name, reason, ok := strings.Cut(strings.TrimSpace(line), " "); ok && !strings.HasPrefix(line, "#") {
+		name, reason, ok := strings.Cut(strings.TrimSpace(line), " ")
+		outdated := strings.HasPrefix(reason, "before 18:") && pgtest.Major(t) >= 18
+		if ok && !outdated && !strings.HasPrefix(line, "#") {
 			reasons[name] = reason
 		}
 	}
