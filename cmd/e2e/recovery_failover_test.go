@@ -17,6 +17,11 @@ func TestRewindAfterAFailover(t *testing.T) {
 	r.awaitStreaming()
 	r.mustPSQL("bench", "CREATE TABLE kept AS SELECT 1 AS n")
 	r.awaitCaughtUp()
+	// With synchronous_standby_names = '*', pgherd must have identified the standbys' WAL senders before they end.
+	pgtest.Await(t, time.Minute, "a failover to be possible", func() bool {
+		out, _ := r.psql("pgpool", "CHECK")
+		return strings.Contains(out, "PROMOTE NODE 1|ok") && !strings.Contains(out, "a failover would not succeed now")
+	})
 	r.cutOff(1)
 	r.cutOff(2)
 	r.cluster.Exec(0, "SET synchronous_commit = local; CREATE TABLE unsent AS SELECT 1 AS n; UPDATE kept SET n = 2")
