@@ -41,7 +41,7 @@ func TestInstall(t *testing.T) {
 		if _, err := os.Stat(dest + m[1]); err != nil {
 			t.Fatal(err)
 		}
-		t.Skip("this build of PostgreSQL cannot be moved under DESTDIR")
+		pgtest.Unavailable(t, "this build of PostgreSQL cannot be moved under DESTDIR")
 	}
 	c.Start(0)
 	var members int

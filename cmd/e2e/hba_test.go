@@ -39,7 +39,7 @@ func TestLDAPMatchesPostgreSQL(t *testing.T) {
 	var hasLDAP bool
 	r.must(r.cluster.Conn(0).QueryRow(t.Context(), "SELECT setting LIKE '%--with-ldap%' FROM pg_config WHERE name = 'CONFIGURE'").Scan(&hasLDAP))
 	if !hasLDAP {
-		t.Skip("this PostgreSQL was built without LDAP")
+		pgtest.Unavailable(t, "this PostgreSQL was built without LDAP")
 	}
 	port, _ := pgtest.OpenLDAP(t, r.authority, ldapEntries, true)
 	for options, want := range map[string]bool{
