@@ -18,14 +18,8 @@ import (
 	"github.com/pgherd/pgherd/sql"
 )
 
-const (
-	// restartAttempts is how often RestartCluster waits for the transactions on one node.
-	restartAttempts = 3
-	// restartRetryDelay is how long the clients work between two such attempts.
-	restartRetryDelay = 2 * time.Second
-	// reconnectInterval is the time between two requests that a standby reconnect.
-	reconnectInterval = 500 * time.Millisecond
-)
+// reconnectInterval is the time between two requests that a standby reconnect.
+const reconnectInterval = 500 * time.Millisecond
 
 // ExplainRestart returns what RestartCluster would do. It changes nothing.
 func (e *Engine) ExplainRestart(ctx context.Context, o report.RestartOptions) (report.Plan, error) {
@@ -126,25 +120,22 @@ func (c *clusterRestart) checkPrimary(snap *cluster.Snapshot) error {
 
 // restartNode restarts one node, or replaces the primary with the plan's successor.
 func (c *clusterRestart) restartNode(ctx context.Context, id cluster.NodeID) error {
-	for attempt := 1; ; attempt++ {
-		snap := c.topology.Current()
-		if err := errors.Join(ctx.Err(), c.checkPrimary(snap)); err != nil {
-			return err
-		}
-		r := decide.Requested{Kind: decide.RequestRestart, Node: id, KeepTransactions: !c.force}
-		if snap.At(id).Role == cluster.Primary && c.plan.Successor != cluster.NoNode {
-			r.Kind, r.Node, r.Mode = decide.RequestPromote, c.plan.Successor, decide.Switchover
-		}
-		err := c.request(ctx, r, c.progress)
-		if err == nil && r.Kind == decide.RequestPromote {
-			c.plan.Epoch = c.topology.Current().Epoch
-		}
-		if !errors.Is(err, decide.ErrOpenTransactions) || attempt == restartAttempts {
-			return err
-		}
-		c.progress(fmt.Sprintf("transactions on node %d have not finished; the clients continue, and attempt %d of %d follows", id, attempt+1, restartAttempts))
-		sleep.For(ctx, restartRetryDelay)
+	snap := c.topology.Current()
+	if err := errors.Join(ctx.Err(), c.checkPrimary(snap)); err != nil {
+		return err
 	}
+	r := decide.Requested{Kind: decide.RequestRestart, Node: id, Unfinished: decide.RetryThenFail}
+	if c.force {
+		r.Unfinished = decide.AbortAtOnce
+	}
+	if snap.At(id).Role == cluster.Primary && c.plan.Successor != cluster.NoNode {
+		r.Kind, r.Node, r.Mode = decide.RequestPromote, c.plan.Successor, decide.Switchover
+	}
+	err := c.request(ctx, r, c.progress)
+	if err == nil && r.Kind == decide.RequestPromote {
+		c.plan.Epoch = c.topology.Current().Epoch
+	}
+	return err
 }
 
 // awaitStandbys waits until every standby is in service, streams, and has replayed the primary's current

@@ -48,6 +48,9 @@ const (
 )
 
 func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error) {
+	if a.Delay > 0 {
+		sleep.For(ctx, a.Delay)
+	}
 	if r.fleet != nil { // This process may have been suspended, and another member may be the leader by now.
 		if err := r.fleet.Authority(); err != nil {
 			return decide.Result{}, err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
@@ -67,39 +66,6 @@ func (s *Server) terminateIdle(ctx context.Context, seen idleSessions, limit tim
 			}
 		}
 	})
-}
-
-// quiescePollInterval is how often Quiesce checks for open transactions.
-const quiescePollInterval = 20 * time.Millisecond
-
-// Quiesce waits until no client has a transaction on a node. It does not wait for an idle session that
-// only keeps its connection there, for example because of a pin, which can last for days. Nor does it
-// wait for a transaction that can continue on another node.
-func (s *Server) Quiesce(ctx context.Context, node cluster.NodeID) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	result := make(chan error, 1)
-	go func() { result <- s.cluster.pools.Quiesce(ctx, node) }()
-	ticker := time.NewTicker(quiescePollInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case err := <-result:
-			return err
-		case <-ticker.C:
-		}
-		busy := false
-		err := s.eachWorker(ctx, func(w *worker) {
-			for c := range w.sessions {
-				busy = busy || (c.server != nil && c.server.Node() == node && (!c.isIdleOnServer() || c.Tx.Tied()))
-			}
-		})
-		if err == nil && !busy {
-			cancel()
-			<-result
-			return nil
-		}
-	}
 }
 
 // isIdleOnServer reports whether the session has a server connection but no request in progress.

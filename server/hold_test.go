@@ -8,7 +8,7 @@ import (
 )
 
 // TestQuiesceWaitsForTransactions checks that a switchover waits for transactions that may write, but
-// not for idle pinned sessions or movable blocks.
+// only briefly for idle pinned sessions, and not for movable blocks.
 func TestQuiesceWaitsForTransactions(t *testing.T) {
 	t.Parallel()
 	r := singleNodeRig(t, 1, 3)
@@ -21,6 +21,9 @@ func TestQuiesceWaitsForTransactions(t *testing.T) {
 	c.do("select from (select pg_advisory_lock(7)) x", "T D: C:SELECT_1 Z:I")
 	if r.leased() != 1 {
 		t.Fatal("the session is not pinned")
+	}
+	if err := quiesce(100 * time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("with a session that has just taken a lock: %v", err)
 	}
 	if err := quiesce(20 * time.Second); err != nil {
 		t.Errorf("with a session that is pinned: %v", err)

@@ -3,6 +3,7 @@ package decide
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -78,8 +79,9 @@ type Action struct {
 	// ReplayAll makes AwaitReplay finish when no more WAL can be replayed, and makes Collect replay all
 	// WAL first.
 	ReplayAll  bool
-	ForUpgrade bool // ForUpgrade tells Quiesce and Stop that Node will stay down for a major upgrade.
-	Major      int  // Major is the version of the old cluster, for Revert.
+	ForUpgrade bool          // ForUpgrade tells Quiesce and Stop that Node will stay down for a major upgrade.
+	Major      int           // Major is the version of the old cluster, for Revert.
+	Delay      time.Duration // Delay is the time to wait before the action starts.
 	SealCount  uint64
 	Role       cluster.Role    // Role is the role in which Launch must start Node.
 	History    cluster.History // History is the high-water mark, for Launch.

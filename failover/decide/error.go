@@ -87,7 +87,7 @@ func withHint(err error) string {
 // ErrConcurrentFailover aborts a failover before it has changed anything.
 var ErrConcurrentFailover = errors.New("another pgherd instance, which is not in a fleet with this one, is changing the primary")
 
-// ErrOpenTransactions ends a request with KeepTransactions before it has stopped a server.
+// ErrOpenTransactions ends a request with RetryThenFail before it has stopped a server.
 var ErrOpenTransactions = Refuse("Try again when they have finished; SHOW POOL_SESSIONS lists the sessions. RESTART CLUSTER FORCE aborts them.",
 	"transactions on the node did not finish in time")
 

@@ -29,10 +29,18 @@ type Requested struct {
 	Remove []cluster.NodeID   // Remove lists the nodes that RequestChange removes.
 	Add    []cluster.Node     // Add lists the nodes that RequestChange adds.
 	Target MoveTarget         // Target describes the new address for RequestMove and RequestMoved.
-	// KeepTransactions makes RequestRestart and RequestPromote fail with ErrOpenTransactions instead of
-	// aborting the transactions that do not finish in time.
-	KeepTransactions bool
+
+	Unfinished Unfinished // Unfinished applies to RequestRestart and RequestPromote.
 }
+
+// Unfinished says what an operation does about the transactions that do not finish in time.
+type Unfinished int
+
+const (
+	RetryThenAbort Unfinished = iota // RetryThenAbort aborts them after the last attempt.
+	RetryThenFail                    // RetryThenFail fails with ErrOpenTransactions after the last attempt.
+	AbortAtOnce                      // AbortAtOnce aborts them after the first attempt.
+)
 
 // Canceled withdraws a request whose caller no longer wants it.
 type Canceled struct{ Number uint64 }

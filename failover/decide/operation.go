@@ -47,7 +47,8 @@ type operation struct {
 	Request         uint64 // Request is the number of the request to answer, or 0 for an automatic operation.
 	Began           time.Time
 
-	KeepTransactions bool // KeepTransactions is explained at Requested.
+	Unfinished Unfinished
+	Attempts   int // Attempts counts how often the operation has begun to wait for sessions.
 
 	Pending         []task           // Pending lists the actions that have not finished.
 	FreezeTargets   []cluster.NodeID // FreezeTargets lists the standbys whose WAL receivers are to be stopped.

@@ -462,7 +462,7 @@ func (sc *scenario) request(word string, plain []string) {
 	if len(plain) > 1 && plain[1] == "force" {
 		r.Mode = Force
 	} else if len(plain) > 1 && plain[1] == "keep" {
-		r.KeepTransactions = true
+		r.Unfinished = RetryThenFail
 	} else if len(plain) > 1 {
 		r.Err = errors.New(plain[1])
 	}

@@ -21,7 +21,7 @@ type preflight struct {
 	Since   time.Time
 	Until   time.Time
 
-	KeepTransactions bool
+	Unfinished Unfinished
 }
 
 func (s *stepper) requestPromote(e Requested, n *nodeView) {
@@ -33,7 +33,7 @@ func (s *stepper) requestPromote(e Requested, n *nodeView) {
 	case n.Status == cluster.Recovering:
 		s.reply(e.Number, refuseRecovering(n.ID))
 	default:
-		w := preflight{Request: e.Number, Node: n.ID, Mode: e.Mode, Since: s.now, Until: s.now.Add(PreflightTimeout), KeepTransactions: e.KeepTransactions}
+		w := preflight{Request: e.Number, Node: n.ID, Mode: e.Mode, Since: s.now, Until: s.now.Add(PreflightTimeout), Unfinished: e.Unfinished}
 		if !s.startupDone {
 			w.Until = w.Until.Add(startupTimeout)
 		}
@@ -105,7 +105,7 @@ func (s *stepper) beginPromotion(w *preflight) {
 		s.acceptAsPrimary(w.Node, w.Request)
 		return
 	}
-	o := operation{To: w.Node, Force: w.Mode == Force, Request: w.Request, KeepTransactions: w.KeepTransactions}
+	o := operation{To: w.Node, Force: w.Mode == Force, Request: w.Request, Unfinished: w.Unfinished}
 	if !s.lacksPrimary() {
 		s.beginSwitchover(o)
 		return

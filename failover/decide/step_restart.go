@@ -28,7 +28,7 @@ func (s *stepper) requestRestart(e Requested, n *nodeView) {
 			"cannot restart node %d: its access is none", n.ID))
 	default:
 		s.beginOperation(operation{Kind: OpRestart, From: n.ID, To: cluster.NoNode, Standby: n.ID != s.primary, Drains: n.ID != s.primary, Request: e.Number,
-			KeepTransactions: e.KeepTransactions})
+			Unfinished: e.Unfinished})
 		if s.op.Drains {
 			n.Drains++ // Reads go to other nodes.
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -30,15 +31,20 @@ func (s *stepper) onIntentSaved(e Done) {
 	case s.op.Kind == OpFailover:
 		s.freeze()
 	default:
-		s.op.Phase = phaseCheckpoint
-		access := s.nodes[s.op.From].Access
-		a := Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To, CheckHost: access.HasHostAccess() || (access.CanStop() && s.op.Kind == OpSwitchover),
-			Force: s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart}
-		if s.op.Standby && s.primary != cluster.NoNode {
-			a.MinLimits = s.nodes[s.primary].Last.Limits
-		}
-		s.startAction(a)
+		s.checkpoint(0)
 	}
+}
+
+// checkpoint begins the phase in which the clients still work. Its action starts after delay.
+func (s *stepper) checkpoint(delay time.Duration) {
+	s.op.Phase = phaseCheckpoint
+	access := s.nodes[s.op.From].Access
+	a := Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To, CheckHost: access.HasHostAccess() || (access.CanStop() && s.op.Kind == OpSwitchover),
+		Force: s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart, Delay: delay}
+	if s.op.Standby && s.primary != cluster.NoNode {
+		a.MinLimits = s.nodes[s.primary].Last.Limits
+	}
+	s.startAction(a)
 }
 
 func (s *stepper) onCheckpointDone(e Done) {
@@ -50,10 +56,11 @@ func (s *stepper) onCheckpointDone(e Done) {
 		s.op.LockedOut = true
 		s.progress("warning: could not log in to the host of node %d, so its server will keep running: %v", s.op.From, e.Err)
 	}
-	if tables := e.Result.Unlogged; len(tables) > 0 {
+	if tables := e.Result.Unlogged; len(tables) > 0 && s.op.Attempts == 0 {
 		s.progress("warning: unlogged tables are not replicated, and will be empty on node %d: %s", s.op.To, strings.Join(tables, ", "))
 	}
 	s.op.Phase = phaseQuiesce
+	s.op.Attempts++
 	held := "holding writes, "
 	if s.op.Standby {
 		held = ""
@@ -62,10 +69,34 @@ func (s *stepper) onCheckpointDone(e Done) {
 	s.startAction(Action{Kind: Quiesce, Node: s.op.From, ForUpgrade: s.op.Kind == OpUpgrade, Restarts: s.op.Kind == OpRestart && !s.op.Standby})
 }
 
-// onQuiesceDone continues even after a timeout, because the shutdown or demotion terminates the
+const (
+	// quiesceAttempts is how often an operation waits for the transactions on its node.
+	quiesceAttempts = 3
+	// quiesceRetryDelay is how long the clients work between two attempts.
+	quiesceRetryDelay = 2 * time.Second
+)
+
+// retriesQuiesce reports whether o releases the held writes and then waits again. A transaction may itself be
+// waiting for one of those writes, which its application has sent on a second connection.
+func (o *operation) retriesQuiesce() bool {
+	switch {
+	case o.Attempts >= quiesceAttempts, o.Force, o.Unfinished == AbortAtOnce:
+		return false
+	case o.Kind == OpMove: // The old address may no longer work.
+		return false
+	}
+	return !o.Standby || o.Unfinished == RetryThenFail
+}
+
+// onQuiesceDone continues even after the last timeout, because the shutdown or demotion terminates the
 // remaining sessions, unless the request forbids that.
 func (s *stepper) onQuiesceDone(e Done) {
-	if e.Err != nil && s.op.KeepTransactions {
+	if e.Err != nil && s.op.retriesQuiesce() {
+		s.progress("transactions on node %d have not finished; the clients continue, and attempt %d of %d follows", s.op.From, s.op.Attempts+1, quiesceAttempts)
+		s.checkpoint(quiesceRetryDelay)
+		return
+	}
+	if e.Err != nil && s.op.Unfinished == RetryThenFail {
 		s.abort(ErrOpenTransactions)
 		return
 	}

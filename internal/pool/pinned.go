@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // A session is pinned to its server connection while it has state that cannot be moved, such as a
@@ -17,6 +18,8 @@ type PinHolder struct {
 	Application string // Application is the application_name, or "".
 	Address     string // Address is the client's address, or "".
 	Reason      string
+
+	since time.Time
 }
 
 func (h PinHolder) String() string {
@@ -31,6 +34,9 @@ func (h PinHolder) String() string {
 // holds c may call it.
 func (c *Conn) PinReason() string { return c.pinHolder.Reason }
 
+// PinnedSince returns the time of the last call of Pin. Only the session that holds c may call it.
+func (c *Conn) PinnedSince() time.Time { return c.pinHolder.since }
+
 // Pin records that the session that holds c is pinned to it. The pin ends when c is released or
 // discarded.
 func (p *Pool) Pin(c *Conn, h PinHolder) {
@@ -40,6 +46,7 @@ func (p *Pool) Pin(c *Conn, h PinHolder) {
 		c.pinnedIndex = len(p.pinned)
 		p.pinned = append(p.pinned, c)
 	}
+	h.since = time.Now()
 	c.pinHolder = h
 	if p.waiters.len() > 0 {
 		p.growLocked(c.Socket.Loop())
