@@ -28,9 +28,11 @@ type batch struct {
 	setsLocally, reads bool
 	maySetRole         bool // maySetRole is set unless the parameters that it sets are known not to include the role.
 	isQuery            bool // isQuery is set if the batch ends with a simple Query.
+	hasQuery           bool // hasQuery is set if any statement takes a snapshot.
 	binds, executes    int
-	// syncAt is the input offset of a Flush that ends the batch like a Sync, or 0; see splitAtFlush.
-	syncAt int
+	describes          bool // describes is set if the batch has a Describe.
+	// onlyDescribes is set if the scan has ended at a Flush, and a standby may have what precedes it; see described_read.go.
+	onlyDescribes bool
 
 	unproven     bool // unproven is set unless the catalog proves that all statements are plain reads.
 	usesChannels bool // usesChannels is set if the result depends on the session's LISTEN channels.
@@ -81,6 +83,9 @@ func (u *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
 	}
 	if f != nil && u.reach(f).Has(routing.ReachUnproven) {
 		u.ahead.batch.unproven = true
+	}
+	if f != nil && (isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)) {
+		u.ahead.batch.hasQuery = true
 	}
 	if f != nil && f.Kind != sqlparse.Begin && !f.OnlySetsLocally {
 		u.ahead.batch.reads = true

@@ -132,6 +132,7 @@ func (u *exchange) describeStatement(r *cache.Request, read *soleRead, name []by
 		return false
 	case body == nil:
 		body = unnamed.Body()
+		r.Key = append(binary.BigEndian.AppendUint32(append(r.Key, 1), uint32(len(unnamed.Description()))), unnamed.Description()...)
 	}
 	r.Key = append(r.Key, 0)
 	types, ok := addSQL(r, body)

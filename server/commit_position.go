@@ -22,7 +22,8 @@ func (u *exchange) askForCommitPosition() {
 		return
 	}
 	if e := u.pipeline.CurrentEffects(); u.commitsPlainWrite(e) && u.positionSparesPoll() && s.cluster.writes.WantsPosition() {
-		u.sendPositionQuery(commitPositionName, sql.CommitPosition)
+		u.request = wire.AppendFrame(u.appendPositionQuery(u.request, commitPositionName, sql.CommitPosition), wire.Sync, "")
+		u.position = positionQuery{on: s.server}
 	}
 }
 

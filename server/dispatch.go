@@ -76,6 +76,9 @@ func (u *exchange) dispatchFrame() (bool, error) {
 // errAnswered if a step has answered or failed the whole batch.
 func (u *exchange) answerOrForward(typ byte, size int) (bool, error) {
 	s := u.session
+	if u.described.returns {
+		u.returnToReserve()
+	}
 	// 1. What is left of a failed batch or a lost transaction, and a Sync that ends local answers.
 	if s.server == nil {
 		u.output.MoveScannedToLocal() // Local replies must follow what the server has already sent.
@@ -119,13 +122,17 @@ func (u *exchange) answerOrForward(typ byte, size int) (bool, error) {
 	// 7. The result cache.
 	case s.cluster.cache != nil && (s.server == nil || !u.ahead.batch.onlyEndsBlock()):
 		if err := u.answerFromCache(need); err != nil {
+			u.leaveDescribed()
 			return false, err
 		}
 	}
 	// 8. The shortcut for a known Parse, which leaseServer takes only if it would have to queue.
-	if s.server == nil {
+	switch {
+	case s.server == nil:
 		err = u.leaseServer(need)
-	} else {
+	case u.described.open:
+		err = u.continueDescribed(need)
+	default:
 		err = u.continueMovableBlock(need)
 	}
 	if err != nil {

@@ -64,10 +64,11 @@ func (u *exchange) encode(typ byte, size int) (bool, error) {
 		}
 		u.forward(frame, pipeline.Reply{Request: pipeline.Sync})
 		u.pipeline.FinishBatch()
-	case wire.Flush, wire.CopyData:
-		if !u.splitAtFlush(typ) {
-			u.request = append(u.request, frame...)
-		}
+	case wire.Flush:
+		u.request = append(u.request, frame...)
+		u.noteFlush()
+	case wire.CopyData:
+		u.request = append(u.request, frame...)
 	case wire.CopyDone, wire.CopyFail:
 		u.pipeline.EndCopyData()
 		u.forward(frame, pipeline.Reply{Request: pipeline.CopyEnd})

@@ -47,6 +47,7 @@ type exchange struct {
 	output      stream.Output // output holds the bytes to send to the client.
 	stateQuery  state.QueryResult
 	position    positionQuery
+	described   describedRead
 	blockChange state.BlockChange
 	lostTxEnd   *sqlparse.Facts // lostTxEnd is the COMMIT or ROLLBACK in the current batch of a lost transaction, or nil.
 
@@ -109,6 +110,7 @@ func (u *exchange) clear() {
 	u.slots.Release()
 	u.read.Reset()
 	u.dropHeldCancels()
+	u.releaseReserve()
 	*u = exchange{input: u.input.Emptied(), output: u.output.Emptied(), request: stream.Emptied(u.request),
 		pipeline: u.pipeline.Emptied(), ahead: lookahead{facts: u.ahead.facts}, waiter: u.waiter, read: u.read}
 }
@@ -155,6 +157,9 @@ func (u *exchange) serve() error {
 		}
 		if !u.slots.Empty() && (s.server == nil || u.pipeline.Idle()) { // Its batch has failed or will be retried.
 			u.slots.Release()
+		}
+		if !u.retry.possible() && !u.described.returns {
+			u.releaseReserve()
 		}
 		if u.heldCancels != nil {
 			u.forwardHeldCancels()
@@ -283,7 +288,8 @@ func (u *exchange) relay() (moved bool, err error) {
 // holdsBackReply reports whether to keep the start of a reply from the client for now. pgherd may have requested
 // that part early, and forwarding it would make the batch impossible to retry.
 func (u *exchange) holdsBackReply() bool {
-	return u.current.earlyReplyIn > 0 && u.retry.readOnly() && u.output.PendingBytes() < stream.BufferSize/2
+	moreFollows := !u.pipeline.Empty() || u.progress.awaitingReplies
+	return u.current.earlyReplyIn > 0 && moreFollows && u.retry.readOnly() && u.output.PendingBytes() < stream.BufferSize/2
 }
 
 // flush writes the pending output to the client, and reports whether some of it did not fit.

@@ -1,9 +1,13 @@
 package server
 
 import (
+	"bytes"
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/charset"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -11,6 +15,51 @@ import (
 
 // Applications that use row-level security begin each transaction with SET LOCAL or set_config. Such a statement
 // leaves the block free to move. The session keeps its messages, and sends them again after the deferred BEGIN.
+// Unless the block is READ ONLY, the primary runs the settings that precede its first read, so that a block that
+// only writes never depends on a standby.
+
+// isRepeatable reports whether repeatLocalSettings can split a Query as the server did, whatever the settings are.
+func isRepeatable(f *sqlparse.Facts, sql []byte) bool {
+	isPlainText := charset.IsASCII(sql) && bytes.IndexByte(sql, '\\') < 0 && len(sql) <= sqlparse.MaxDetailLength
+	return f.Statements == 1 || isPlainText
+}
+
+// precedesFirstRead reports whether the scanned batch only sets parameters for a block that has yet to show which node it needs.
+func (u *exchange) precedesFirstRead() bool {
+	b, s := &u.ahead.batch, u.session
+	return b.setsLocally && !b.reads && !b.tiesBlock && !s.Tx.HasRead() && s.cluster.nodeCount() > 1
+}
+
+// beginsOnPrimary reports whether the scanned batch is such a one, and its block may go on to write.
+func (u *exchange) beginsOnPrimary() bool {
+	if !u.precedesFirstRead() {
+		return false
+	}
+	s, modes := u.session, u.session.Tx.Modes()
+	if begin := u.ahead.batch.begin; begin != nil {
+		modes = begin.Modes
+	}
+	onlyReads := s.Settings.IsReadOnly(modes) || s.route.WantsStandby(u.ahead.routingInfo.hint)
+	return !onlyReads && s.cluster.topology.Current().WritableNode() != cluster.NoNode
+}
+
+// firstReadLeavesPrimary reports whether the scanned batch is the first read of such a block, and a standby may serve it.
+func (u *exchange) firstReadLeavesPrimary() bool {
+	s := u.session
+	if !s.Tx.HasOnlySet() || !u.ahead.batch.reads || !s.Unpinned() {
+		return false
+	}
+	l := u.newLeaseSearch(routing.Read)
+	if l.awaitsCommitPositions() {
+		return true
+	}
+	u.leasing.route = l.decideRoute()
+	if u.leasing.route.Node == s.server.Node() && !u.leasing.route.WorthWaiting {
+		return false
+	}
+	u.fallback.wait.firstRead = l.firstRead
+	return true
+}
 
 // keepsLocalSetting reports whether a statement that is being encoded must be kept for that.
 func (u *exchange) keepsLocalSetting(f *sqlparse.Facts) bool {

@@ -41,7 +41,7 @@ func (u *exchange) scanBatch() (need routing.Need, ok bool, err error) {
 			u.noteRoleSetting(typ, b[wire.HeaderLen:size])
 		}
 		if typ == wire.Flush {
-			frameNeed = u.needAtFlush(need, u.input.Offset()+seen)
+			frameNeed = u.needAtFlush(need)
 		}
 		if frameNeed == routing.Write {
 			need = routing.Write
@@ -66,7 +66,7 @@ func (u *exchange) scanFrame(typ byte, body []byte) (need routing.Need, end bool
 		u.ahead.batch.isQuery = true
 		u.ahead.batch.noteUnnamedUse(unnamedReplaced)
 		u.ahead.batch.trackProgress(typ, body, f)
-		return u.statementNeed(f), true
+		return min(u.statementNeed(f), u.needIfTying(f.OnlySetsLocally && !isRepeatable(f, sql))), true
 	case wire.Parse:
 		name, rest, _ := wire.CString(body)
 		sql, _, _ := wire.CString(rest)
@@ -96,6 +96,8 @@ func (u *exchange) scanFrame(typ byte, body []byte) (need routing.Need, end bool
 		return routing.Read, true
 	case wire.Execute:
 		u.ahead.batch.executes++
+	case wire.Describe:
+		u.ahead.batch.describes = true
 	}
 	if (typ == wire.Describe || typ == wire.Close) && string(body) == "S\x00" {
 		u.ahead.batch.noteUnnamedUse(unnamedInherited)
@@ -105,20 +107,6 @@ func (u *exchange) scanFrame(typ byte, body []byte) (need routing.Need, end bool
 	}
 	u.ahead.batch.trackProgress(typ, body, nil)
 	return u.needIfTying(typ == wire.Execute && message.HasRowLimit(body)), typ == wire.Sync || typ == wire.Terminate
-}
-
-// needAtFlush returns the kind of node for a batch that has a Flush at an offset of the input, and needs so far the
-// given kind. The batch may continue with a write. If it has only parsed and described reads, it has run nothing, and
-// the rest can be a batch of its own.
-func (u *exchange) needAtFlush(soFar routing.Need, offset int) routing.Need {
-	b := &u.ahead.batch
-	onlyDescribes := b.binds+b.executes == 0 && b.firstStatement != nil && b.begin == nil
-	if soFar == routing.Read && onlyDescribes && u.session.cluster.nodeCount() > 1 {
-		b.syncAt, b.setsLocally = offset, false
-		return routing.Read
-	}
-	u.ahead.routingInfo.incomplete = true
-	return routing.Write
 }
 
 // classify parses a query and keeps its facts for encode. It returns the facts as corrected by the

@@ -53,10 +53,10 @@ func (u *exchange) rejectInLostTx(typ byte) {
 // of the transaction, it returns true and leaves the rest for a server to execute.
 func (u *exchange) queryInLostTx(body []byte) (rest bool) {
 	sql, _, _ := wire.CString(body)
-	f := u.session.worker.parser.Parse(sql)
+	f := u.session.parse(sql)
 	n, first := 0, f.Traits.Has(sqlparse.Ends)
 	if f.Traits.Has(sqlparse.MultiStatement) {
-		n, first = sqlparse.SplitAfterTransactionEnd(string(sql))
+		n, first = u.session.currentEncoding().SplitAfterTransactionEnd(sql)
 	}
 	switch {
 	case !first:

@@ -22,7 +22,7 @@ func (u *exchange) recordObservation(wrote bool) {
 		s.unobserved = true
 		return
 	}
-	if s.Tx.HasOnlySet() { // The session has seen no data.
+	if s.Tx.HasOnlySet() && !u.blockChange.BindsServer && !wrote { // The session has seen no data.
 		return
 	}
 	now := time.Now()

@@ -17,6 +17,11 @@ import (
 // ReadyForQuery. If row is not nil, it is called with each DataRow. An error from the server is
 // returned as a *wire.Error; unless that error is fatal, the connection remains usable.
 func (u *exchange) roundTrip(request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
+	return u.roundTripUntil(wire.ReadyForQuery, request, timeout, row)
+}
+
+// roundTripUntil is roundTrip for a reply that ends with ReadyForQuery or CommandComplete.
+func (u *exchange) roundTripUntil(last byte, request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
 	deadline := time.Now().Add(timeout)
 	if err := u.awaitCancelDelivered(deadline); err != nil {
 		return 0, err
@@ -33,7 +38,7 @@ func (u *exchange) roundTrip(request []byte, timeout time.Duration, row func(fra
 		switch frame[0] {
 		case wire.ErrorResponse:
 			refused = wire.ParseError(frame[wire.HeaderLen:])
-			if pgerr.IsConnFatal(refused) {
+			if pgerr.IsConnFatal(refused) || last != wire.ReadyForQuery {
 				return 0, refused
 			}
 		case wire.ParameterStatus:
@@ -51,6 +56,8 @@ func (u *exchange) roundTrip(request []byte, timeout time.Duration, row func(fra
 		case wire.ReadyForQuery:
 			status, err := wire.ParseReady(frame)
 			return status, cmp.Or(refused, err)
+		case last:
+			return 0, nil
 		}
 	}
 }

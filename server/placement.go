@@ -35,8 +35,12 @@ func (u *exchange) examineBatch() (placement, routing.Need, error) {
 	switch {
 	case u.pipeline.AwaitingCopyData(): // The next message is COPY data or ends the COPY.
 		return placementKept, 0, nil
+	case u.described.open:
+		return u.examineDescribed()
 	case u.pipeline.BlocksNextBatch(), u.mustAwaitBatch(), u.blockChange.Begin != nil && u.pipeline.AtBoundary(), u.standbyBlockEnding():
 		return placementWaits, 0, nil // The outcome of the outstanding batches decides where the next one may run.
+	case u.ahead.batch.unnamed == unnamedInherited && u.pipeline.AtBoundary() && u.pipeline.DescribePending(""):
+		return placementWaits, 0, nil // The batch must stay ready for a retry; see verifyUnnamed.
 	case u.blockMayMove():
 		return u.examineInMovableBlock()
 	case u.keepsCurrentServer():
@@ -78,7 +82,7 @@ func (u *exchange) keepsCurrentServer() bool {
 // which may have to be retried. A standby that was chosen by the first batch's tables is too far behind.
 func (u *exchange) canPipelineOnStandby(need routing.Need) bool {
 	b := &u.ahead.batch
-	mayBeRetried := b.begin == nil && b.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes
+	mayBeRetried := b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes
 	return need == routing.Read && u.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried && u.standbyIsFresh()
 }
 

@@ -42,16 +42,15 @@ const (
 	awaitReplayName    = pool.SharedPrefix + "replay"
 )
 
-// sendPositionQuery encodes the statement with binary parameters and results.
-func (u *exchange) sendPositionQuery(name, sql string, parameters ...[]byte) {
+// appendPositionQuery encodes the statement with binary parameters and results.
+func (u *exchange) appendPositionQuery(b []byte, name, sql string, parameters ...[]byte) []byte {
 	server := u.session.server
 	if _, prepared := server.Statements.Lookup(name); !prepared {
 		server.Statements.Put(name, sql, 0)
-		u.request = message.AppendForStatement(u.request, wire.Close, name) // It may have survived an error.
-		u.request = message.AppendParse(u.request, name, sql+"\x00\x00\x00")
+		b = message.AppendForStatement(b, wire.Close, name) // It may have survived an error.
+		b = message.AppendParse(b, name, sql+"\x00\x00\x00")
 	}
-	u.request = wire.AppendFrame(message.AppendBinaryExecute(u.request, name, parameters...), wire.Sync, "")
-	u.position = positionQuery{on: server}
+	return message.AppendBinaryExecute(b, name, parameters...)
 }
 
 func (u *exchange) expectPosition() {
@@ -79,10 +78,10 @@ func (u *exchange) abandonPosition() {
 	u.position = positionQuery{}
 }
 
-func (u *exchange) onPositionRow(frame []byte) {
+func parsePositionRow(frame []byte) positionRow {
 	values, _ := wire.ParseDataRow(frame[wire.HeaderLen:])
 	if len(values) != 2 || len(values[0]) != 8 {
-		return
+		return positionRow{}
 	}
 	row := positionRow{lsn: cluster.LSN(binary.BigEndian.Uint64(values[0]))}
 	switch second := values[1]; len(second) {
@@ -91,7 +90,7 @@ func (u *exchange) onPositionRow(frame []byte) {
 	case 4:
 		row.receiver = int(binary.BigEndian.Uint32(second))
 	}
-	u.position.answer = row
+	return row
 }
 
 // onPositionError hides an error of the statement, which then has no answer.

@@ -163,8 +163,7 @@ func (u *exchange) ensurePrepared(p state.Prepared) (string, error) {
 // rejects it.
 func (u *exchange) resolveStatement(name []byte) (string, state.Prepared, error) {
 	if len(name) == 0 {
-		server, p := u.resolveUnnamed()
-		return server, p, nil
+		return u.resolveUnnamed()
 	}
 	p, ok := u.session.Statements.Find(name)
 	switch {
@@ -189,35 +188,42 @@ func (u *exchange) resolveStatement(name []byte) (string, state.Prepared, error)
 
 // resolveUnnamed makes the client's unnamed statement available on the server connection. If the client
 // has none, it closes any unnamed statement that another session left there.
-func (u *exchange) resolveUnnamed() (server string, p state.Prepared) {
+func (u *exchange) resolveUnnamed() (server string, p state.Prepared, err error) {
 	s, n := u.session, &u.session.Statements.Unnamed
 	switch {
 	case s.usesClientNames():
 	case n.StreamedOn(s.server):
-		return "", state.NewPrepared(pool.NewStreamedStatement(), n.Facts(), 0)
+		return "", state.NewPrepared(pool.NewStreamedStatement(), n.Facts(), 0), nil
 	case n.Body() == nil:
 		u.closeStatement("", "")
+	case n.TakeChanged():
+		u.pipeline.Expect(u.rejectParse(message.HiddenName, pgerr.ResultTypeChanged()))
+		server = message.HiddenName
+	case len(n.Description()) > 0 && u.pipeline.DescribePending(""):
+		err = errAwaitingDescribe
 	case n.ParsedOn(s.server) && !n.Reused():
 	default:
 		if server = u.reusedName(); server == "" {
-			u.reparseUnnamed()
+			err = u.reparseUnnamed()
 		}
 	}
-	return server, state.NewPrepared(pool.Statement{}, n.Facts(), 0)
+	return server, state.NewPrepared(pool.Statement{}, n.Facts(), 0), err
 }
 
 // reparseUnnamed parses the client's unnamed statement on the current server connection.
-func (u *exchange) reparseUnnamed() {
+func (u *exchange) reparseUnnamed() error {
 	s, n := u.session, &u.session.Statements.Unnamed
-	body, encodable := charset.Reencode(string(n.Body()), n.Reported(), s.Settings.Reported())
+	body, columns := n.AsDescribed()
+	body, encodable := charset.Reencode(body, n.Reported(), s.Settings.Reported())
 	if !encodable {
 		u.closeStatement("", "")
-		return
+		return nil
 	}
 	u.prepareExecuteTargets(n.Facts())
 	u.request = message.AppendParse(u.request, "", body)
 	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: n.Facts(), UnnamedEffect: pipeline.ReparsesUnnamed})
 	n.MarkParsed(s.server, false)
+	return u.verifyUnnamed(columns)
 }
 
 // encodeBind forwards a Bind message with the server-side name of the statement. size is the length of

@@ -62,6 +62,20 @@ func (u *exchange) returnToPool() {
 	server.Pool().Release(server)
 }
 
+// endAndRelease returns a connection to its pool after a request that ends its transaction, without waiting for that.
+func endAndRelease(server *pool.Conn, request []byte) {
+	if !mayEndUnattended(server) {
+		server.Pool().Discard(server)
+		return
+	}
+	server.Pool().EndAndRelease(server, request)
+}
+
+func mayEndUnattended(server *pool.Conn) bool {
+	_, timesOut := server.Settings.Lookup(idleSessionTimeout)
+	return !timesOut && !server.Canceling()
+}
+
 // discardAll is the only reset query that is known to remove the state that pins a session.
 const discardAll = "DISCARD ALL"
 

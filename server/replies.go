@@ -130,12 +130,14 @@ func (u *exchange) onFrame(typ byte, frame []byte) error {
 				u.session.updateRouting()
 			}
 		}
-	case request == pipeline.DescribeStatement && u.onDescribeReply(typ, frame):
-		return nil
+	case request == pipeline.DescribeStatement:
+		if err := u.onDescribeReply(typ, frame); err != nil || u.session.server == nil {
+			return err
+		}
 	case typ == wire.DataRow && request == pipeline.StateQuery:
 		u.stateQuery.AddRow(frame)
 	case typ == wire.DataRow && request == pipeline.Position:
-		u.onPositionRow(frame)
+		u.position.answer = parsePositionRow(frame)
 	case typ == wire.DataRow && visibility == pipeline.Shown:
 		if f := u.pipeline.First().Facts; f != nil && f.Advisory != sqlparse.AdvisoryNone {
 			u.session.CountLock(f.Advisory, frame, u.session.server)
@@ -249,6 +251,9 @@ func (u *exchange) onError(frame []byte) error {
 		// with the wrong settings, so it is stopped, and its result is not used.
 		u.session.cluster.pools.Cancel(u.session.server)
 		return u.handleConnLost(e)
+	case u.overtakenByMigration(e):
+		u.retryFailedBatch()
+		u.described.returns = true
 	case u.statementVanished(e), u.needsFreshConn(e):
 		u.dropServerAndRetry()
 	case u.rejectsRewrite(e):

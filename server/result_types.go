@@ -15,7 +15,8 @@ import (
 // that share server connections get the same behavior. Every client Parse goes to a server, which then
 // describes the statement. The session uses only server-side copies that were parsed since then and
 // have the same description. If the statement must be parsed again, pgherd uses the same parameter
-// types and compares the result columns before it forwards the client's next message.
+// types and compares the result columns before it forwards the client's next message. The same holds for the
+// unnamed statement, once the client has had it described.
 
 // describeAfterParse sends a hidden Describe for a statement that was just parsed. private is set if
 // other sessions must not use the statement.
@@ -25,17 +26,23 @@ func (u *exchange) describeAfterParse(server string, p state.Prepared, private b
 		DescribeCheck: &pipeline.DescribeCheck{ClientName: p.Name(), ServerName: server, Statement: p.Statement(), Private: private}})
 }
 
-// onDescribeReply handles a reply to Describe, if describeAfterParse sent the request. It reports
-// whether the batch is being retried as a result.
-func (u *exchange) onDescribeReply(typ byte, frame []byte) bool {
+// onDescribeReply handles a reply to the Describe of a statement. It may give up the server connection.
+func (u *exchange) onDescribeReply(typ byte, frame []byte) error {
 	e := u.pipeline.First()
 	in := e.DescribeCheck
 	switch {
+	case e.DescribesUnnamed:
+		u.recordUnnamedDescription(typ, frame)
+		return nil
 	case in == nil:
-		return false
+		return nil
 	case typ == wire.ParameterDescription:
 		in.ParamTypes = bytes.Clone(frame[wire.HeaderLen:])
-		return false
+		return nil
+	case in.ClientName == "" && in.Columns != message.ColumnSignature(typ, frame, e.Facts):
+		return u.onUnnamedChanged(in)
+	case in.ClientName == "":
+		return nil
 	}
 	found := in.Statement.WithDescription(in.ParamTypes, message.ColumnSignature(typ, frame, e.Facts))
 	s := u.session
@@ -44,13 +51,54 @@ func (u *exchange) onDescribeReply(typ byte, frame []byte) bool {
 	}
 	p := s.Statements.Get(in.ClientName)
 	if p.Name() == "" || p.Statement() != in.Statement { // The client has closed the statement in the meantime.
-		return false
+		return nil
 	}
 	if p.ClientKnowsColumns() && !found.SameColumns(p.Statement()) {
-		return u.onResultTypeChanged(p)
+		u.onResultTypeChanged(p)
+		return nil
 	}
 	s.Statements.Redefine(p, found)
-	return false
+	return nil
+}
+
+func (u *exchange) recordUnnamedDescription(typ byte, frame []byte) {
+	switch n := &u.session.Statements.Unnamed; {
+	case n.Body() == nil || n.Facts() != u.pipeline.First().Facts || u.pipeline.UnnamedChanges() > 0: // It has been replaced.
+	case typ == wire.ParameterDescription:
+		n.DescribeParameters(frame[wire.HeaderLen:])
+	default:
+		n.DescribeColumns(message.ColumnSignature(typ, frame, n.Facts()))
+	}
+}
+
+// verifyUnnamed is verifyColumns for the unnamed statement, which has just been parsed again. Some drivers cause that for
+// every query, so a read that can be taken back does not wait for the answer.
+func (u *exchange) verifyUnnamed(columns string) error {
+	if columns == "" {
+		return nil
+	}
+	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: u.retry.readOnly() && u.canRetry() && !u.pipeline.ClientWaiting()}
+	u.request = message.AppendForStatement(u.request, wire.Describe, "")
+	u.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
+		Facts: u.session.Statements.Unnamed.Facts(), DescribeCheck: check})
+	if check.Overtaken {
+		return nil
+	}
+	return errAwaitingDescribe
+}
+
+// onUnnamedChanged is onResultTypeChanged for the unnamed statement.
+func (u *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
+	switch {
+	case u.retry.readOnly() && u.canRetry():
+		u.dropServerAndRetry()
+		u.fallback.toPrimary = true // There, the batch waits for the check.
+	case check.Overtaken:
+		return u.handleConnLost(pgerr.ResultTypeChanged())
+	default:
+		u.session.Statements.Unnamed.MarkChanged()
+	}
+	return nil
 }
 
 // verifyColumns checks that a statement has the result columns that the client knows on this server
@@ -75,15 +123,14 @@ func (u *exchange) verifyColumns(p state.Prepared) (string, error) {
 // onResultTypeChanged handles a statement whose result columns differ from those that the client knows.
 // A read on a standby is retried on the primary, because the standby may not have replayed a change
 // that the client has seen. Otherwise the statement's next use fails.
-func (u *exchange) onResultTypeChanged(p state.Prepared) (startsOver bool) {
+func (u *exchange) onResultTypeChanged(p state.Prepared) {
 	s := u.session
 	if u.retry.readOnly() && !u.onPrimary() && s.Unpinned() {
 		u.dropServerAndRetry()
 		u.fallback.toPrimary = true
-		return true
+		return
 	}
 	s.Statements.SetResultTypeChanged(p, true)
-	return false
 }
 
 // expectUse returns the pending reply for a request that uses the prepared statement p. For a named,
@@ -91,7 +138,7 @@ func (u *exchange) onResultTypeChanged(p state.Prepared) (startsOver bool) {
 // statement's names on each side.
 func (u *exchange) expectUse(r pipeline.Request, p state.Prepared, client []byte, server string) pipeline.Reply {
 	if len(client) == 0 {
-		return pipeline.Reply{Request: r, Facts: p.Facts(), ReusedName: server}
+		return pipeline.Reply{Request: r, Facts: p.Facts(), ReusedName: server, DescribesUnnamed: r == pipeline.DescribeStatement}
 	}
 	if !p.Statement().Shared() {
 		return pipeline.Reply{Request: r, Facts: p.Facts()}

@@ -45,7 +45,7 @@ func (u *exchange) retryElsewhere(reusable bool) {
 // leavesNoTrace reports whether the server has received all of the batch and nothing else, and the batch changes no
 // session state.
 func (u *exchange) leavesNoTrace() bool {
-	whole := u.pipeline.HoldsOneBatch() && len(u.request) == 0 && u.input.FrameRemaining() == 0 && u.position.on == nil
+	whole := (u.pipeline.HoldsOneBatch() || u.described.open) && len(u.request) == 0 && u.input.FrameRemaining() == 0 && u.position.on == nil
 	return whole && u.pipeline.CurrentEffects().LeavesNoState() && !u.session.OnServer.Listens()
 }
 
@@ -53,7 +53,11 @@ func (u *exchange) leavesNoTrace() bool {
 // the connection is idle afterwards.
 func (u *exchange) rollBack(timeout time.Duration) bool {
 	u.output.MoveScannedToLocal()
-	status, err := u.roundTrip(nil, timeout, nil)
+	var rest []byte
+	if u.described.open {
+		rest = wire.AppendFrame(nil, wire.Sync, "")
+	}
+	status, err := u.roundTrip(rest, timeout, nil)
 	if !pgerr.IsConnFatal(err) && status != wire.TxIdle {
 		status, err = u.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil)
 	}

@@ -110,8 +110,8 @@ func (u *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) r
 	if s.Tx.Movable() {
 		in.Block = routing.BlockReads
 	}
-	if need == routing.Write {
-		in.WriteReason = u.primaryReason()
+	if need == routing.Write || u.beginsOnPrimary() {
+		in.Need, in.WriteReason = routing.Write, u.primaryReason()
 		return in
 	}
 	switch {

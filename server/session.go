@@ -241,6 +241,7 @@ func (s *session) detachServer() *pool.Conn {
 	if s.exchange != nil {
 		s.exchange.read.Reset()
 		s.exchange.dropHeldCancels()
+		s.exchange.described.open = false
 	}
 	s.Detach()
 	s.group.AddActive(-1)

@@ -21,25 +21,11 @@ func (u *exchange) splitBefore(typ byte) bool {
 	if !u.pipeline.Open().Ends() || !u.splittable() {
 		return false
 	}
-	u.sendSplitSync()
-	return true
-}
-
-// splitAtFlush ends the batch at a Flush that needAtFlush has chosen, and reports whether the next message is that one.
-func (u *exchange) splitAtFlush(typ byte) bool {
-	if typ != wire.Flush || u.ahead.batch.syncAt != u.input.Offset() || u.ahead.batch.syncAt == 0 {
-		return false
-	}
-	u.ahead.batch.syncAt = 0
-	u.sendSplitSync()
-	return true
-}
-
-func (u *exchange) sendSplitSync() {
 	u.pipeline.BeginSplit(pipeline.SplitInFrames)
 	u.request = wire.AppendFrame(u.request, wire.Sync, "")
 	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
 	u.pipeline.FinishBatch()
+	return true
 }
 
 // splitQuery sends a multi-statement Query up to the end of its transaction block, and leaves the
@@ -50,7 +36,7 @@ func (u *exchange) splitQuery(frame []byte) bool {
 	if !u.splittable() || u.session.parse(sql).Traits&both != both {
 		return false
 	}
-	n, _ := sqlparse.SplitAfterTransactionEnd(string(sql))
+	n, _ := u.session.currentEncoding().SplitAfterTransactionEnd(sql)
 	if n == 0 {
 		return false
 	}
@@ -91,7 +77,8 @@ func (u *exchange) consumeQuery() {
 // positions in the remainder still count from the start of the query.
 func commentOut(sql []byte) {
 	for i, c := range sql {
-		if c < 0x80 && c != '\n' {
+		mayContinueCharacter := i > 0 && sql[i-1] >= 0x80 && c >= '0' // as in SJIS
+		if c < 0x80 && c != '\n' && !mayContinueCharacter {
 			sql[i] = ' '
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -33,6 +34,10 @@ func (u *exchange) mayCarryProof() bool {
 	if !u.running || u.ahead.batch.unnamed == unnamedBoth || s.Tx.Tied() || !s.Unpinned() {
 		return false // The batch could not be retried.
 	}
+	inOpenBlock := s.server != nil && s.Tx.Movable() && u.onStandby()
+	if inOpenBlock && !s.Tx.HasSnapshot() && !u.ahead.batch.takesSnapshot() {
+		return false // The proof would take the block's first snapshot, after which SET TRANSACTION fails.
+	}
 	f := u.ahead.routingInfo.soleStatement()
 	return f == nil || s.worker.recentTimes.Estimate(s.group, f.Normalized()) < maxUnprovenTime
 }
@@ -42,15 +47,26 @@ func (u *exchange) sendProof(route routing.Route) {
 	if route.MustReplay == 0 {
 		return
 	}
+	u.request = wire.AppendFrame(u.appendProof(u.request, route.MustReplay), wire.Sync, "")
+	u.position = positionQuery{on: u.session.server, proves: route.MustReplay, sent: u.task.Loop().Now()}
+	u.expectPosition()
+}
+
+func (u *exchange) appendProof(b []byte, mustReplay cluster.LSN) []byte {
 	wait := min(u.session.config().Routing.CatchupWait, maxProofWait).Milliseconds()
 	var lsn [8]byte
 	var milliseconds [4]byte
-	binary.BigEndian.PutUint64(lsn[:], uint64(route.MustReplay))
+	binary.BigEndian.PutUint64(lsn[:], uint64(mustReplay))
 	binary.BigEndian.PutUint32(milliseconds[:], uint32(wait))
-	u.sendPositionQuery(awaitReplayName, sql.AwaitReplay, lsn[:], milliseconds[:])
-	u.position.proves = route.MustReplay
-	u.position.sent = u.task.Loop().Now()
-	u.expectPosition()
+	return u.appendPositionQuery(b, awaitReplayName, sql.AwaitReplay, lsn[:], milliseconds[:])
+}
+
+// recordProof reports whether an answer proves that the session's standby has replayed a position.
+func (u *exchange) recordProof(mustReplay cluster.LSN, answer positionRow) bool {
+	s := u.session
+	token := cluster.Token{Epoch: s.leasedNode.epoch, LSN: mustReplay}
+	proof := cluster.ReplayProof{Replayed: answer.lsn, Receiver: answer.receiver}
+	return !s.onReplacedStandby() && s.cluster.topology.Position(s.server.Node()).RecordProof(token, proof)
 }
 
 var errUnproven = errors.New("the standby has not replayed what the session must see")
@@ -59,9 +75,7 @@ var errUnproven = errors.New("the standby has not replayed what the session must
 // again, for what is left of routing.catchup_wait.
 func (u *exchange) judgeProof(q positionQuery) error {
 	s := u.session
-	token := cluster.Token{Epoch: s.leasedNode.epoch, LSN: q.proves}
-	answer := cluster.ReplayProof{Replayed: q.answer.lsn, Receiver: q.answer.receiver}
-	if !s.onReplacedStandby() && s.cluster.topology.Position(s.server.Node()).RecordProof(token, answer) {
+	if u.recordProof(q.proves, q.answer) {
 		u.countProven(&q)
 		u.emitLocalIfSafe()
 		return nil

@@ -72,9 +72,9 @@ func (u *exchange) sendBlockPrefix(sql string) {
 func (u *exchange) noteBlockTie(need routing.Need) {
 	// The session's channels are restored on this connection.
 	listens := u.session.inbox.Subscribed() && u.onPrimary()
-	u.blockChange.BindsServer, u.blockChange.TakesSnapshot = u.ahead.batch.tiesBlock || need == routing.Write || listens, u.ahead.batch.takesSnapshot()
+	u.blockChange.BindsServer, u.blockChange.TakesSnapshot = u.ahead.batch.tiesBlock || need == routing.Write || listens, u.ahead.batch.hasQuery
 	u.blockChange.Begin, u.blockChange.Reads = nil, u.ahead.batch.reads
-	if u.ahead.batch.setsLocally && u.onPrimary() { // The block has no need to move, so its settings are not kept.
+	if u.ahead.batch.setsLocally && u.onPrimary() && !u.precedesFirstRead() { // The block has no need to move, so its settings are not kept.
 		u.blockChange.BindsServer = true
 	}
 	if !u.blockChange.BindsServer {
@@ -128,13 +128,17 @@ func (u *exchange) examineInMovableBlock() (placement, routing.Need, error) {
 // continueMovableBlock keeps the server connection of such a block for the scanned batch, or leases another.
 func (u *exchange) continueMovableBlock(need routing.Need) error {
 	var route routing.Route
-	stays := u.ahead.batch.onlyEndsBlock() || u.onPrimary()
-	if !stays && need == routing.Read {
+	stays := u.ahead.batch.onlyEndsBlock()
+	switch {
+	case stays:
+	case u.onPrimary():
+		stays = need != routing.Read || !u.firstReadLeavesPrimary()
+	case need == routing.Read:
 		route = u.routeFromStandby()
 		stays = route.Node == u.session.server.Node() && !u.session.reachesOldDatabase()
 	}
 	if !stays {
-		u.leaveStandby()
+		u.leaveBlock()
 		return u.leaseServer(need)
 	}
 	u.markInputFresh()
@@ -185,20 +189,19 @@ func (u *exchange) routeFromStandby() routing.Route {
 	}
 }
 
-// leaveStandby rolls back the part of the transaction that ran on a standby and releases the
-// server connection. If the transaction has read, it waits for the answer, so that no lock is left there when the
+// leaveBlock rolls back the part of the transaction that ran on the server connection, and releases
+// that. If the transaction has read, it waits for the answer, so that no lock is left there when the
 // transaction ends.
-func (u *exchange) leaveStandby() {
+func (u *exchange) leaveBlock() {
 	s := u.session
 	if len(u.output.Unscanned()) > 0 || !s.Unpinned() {
 		s.dropServer() // The connection has unread data or session state, so no other client may use it.
 		return
 	}
 	s.server.Plans.SettingsReverted(true)
-	if _, timesOut := s.server.Settings.Lookup(idleSessionTimeout); s.Tx.HasOnlySet() && !timesOut && !s.server.Canceling() {
+	if s.Tx.HasOnlySet() && mayEndUnattended(s.server) {
 		u.disableRetry()
-		server := s.detachServer()
-		server.Pool().RollBackAndRelease(server)
+		endAndRelease(s.detachServer(), wire.AppendQuery(nil, "ROLLBACK"))
 		return
 	}
 	if _, err := u.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil); err != nil {

@@ -188,3 +188,8 @@ const AwaitReplay = `SELECT pg_catalog.pg_last_wal_replay_lsn(), (pg_catalog.pg_
  WHEN (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) pg_catalog.statement_timestamp())
  OPERATOR(pg_catalog.>=) ('1 ms'::pg_catalog.interval OPERATOR(pg_catalog.*) $2::pg_catalog.int4) THEN true
  ELSE pg_catalog.pg_sleep(0.001) IS NULL END LIMIT 1`
+
+// BlocksReplay returns rows on a standby whose replay waits for a lock of this backend. Nothing else asks for such locks there.
+const BlocksReplay = `SELECT FROM pg_catalog.pg_locks wanted, pg_catalog.pg_locks held
+ WHERE NOT wanted.granted AND wanted.mode` + equals + `'AccessExclusiveLock' AND held.pid` + equals + `pg_catalog.pg_backend_pid()
+ AND held.database` + equals + `wanted.database AND held.relation` + equals + `wanted.relation`

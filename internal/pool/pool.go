@@ -210,12 +210,12 @@ func (p *Pool) Release(c *Conn) {
 // rollbackTimeout is how long a server may take to roll back a transaction that has not written.
 const rollbackTimeout = 5 * time.Second
 
-// RollBackAndRelease is Release for a connection in a transaction block. It does not wait for the server, and must
+// EndAndRelease is Release for a connection with a transaction that request ends. It does not wait for the server, and must
 // be called on the connection's loop.
-func (p *Pool) RollBackAndRelease(c *Conn) {
+func (p *Pool) EndAndRelease(c *Conn, request []byte) {
 	c.Socket.Loop().Go(func(t *reactor.Task) {
 		c.Socket.Attach(t)
-		_, status, err := c.roundTrip(t, wire.AppendQuery(nil, "ROLLBACK"), maxParameterBytes, time.Now().Add(rollbackTimeout))
+		_, status, err := c.roundTrip(t, request, maxParameterBytes, time.Now().Add(rollbackTimeout))
 		if err != nil || status != wire.TxIdle {
 			p.Discard(c)
 			return

@@ -154,3 +154,13 @@ func (w *Encoding) ValuesAreExact(settings []sqlparse.Setting) bool {
 	}
 	return !slices.ContainsFunc(settings, func(set sqlparse.Setting) bool { return !IsASCII(set.Value) })
 }
+
+// SplitAfterTransactionEnd is sqlparse.SplitAfterTransactionEnd for SQL in this encoding.
+func (w *Encoding) SplitAfterTransactionEnd(sql []byte) (n int, first bool) {
+	decoded, readable := w.Decode(sql)
+	if !readable {
+		return 0, false
+	}
+	n, first = sqlparse.SplitAfterTransactionEnd(string(decoded))
+	return len(w.Encode(string(decoded[:n]))), first
+}

@@ -124,7 +124,7 @@ func BindParameter(b []byte, n int) (string, bool) {
 // compares when it replans the statement. It returns "" for FETCH, CALL and similar statements, whose
 // columns PostgreSQL does not compare.
 func ColumnSignature(typ byte, frame []byte, f *sqlparse.Facts) string {
-	if !HasFixedColumns(f) || len(frame) < wire.HeaderLen+2 {
+	if (!HasFixedColumns(f) && f.Kind != sqlparse.Unknown) || len(frame) < wire.HeaderLen+2 {
 		return ""
 	}
 	all := []byte{typ}

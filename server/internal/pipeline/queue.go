@@ -122,6 +122,9 @@ func (q *Queue) SilenceAfter(n int) bool {
 // StartLease records that the next request is the first on a newly leased server connection.
 func (q *Queue) StartLease() { q.atBoundary = true }
 
+// ResumeBatch records that the server connection already has the beginning of a batch.
+func (q *Queue) ResumeBatch() { q.atBoundary = false }
+
 // NeedsFlush reports whether the server has part of a batch whose replies it may be buffering. The
 // caller must then send Flush.
 func (q *Queue) NeedsFlush() bool {

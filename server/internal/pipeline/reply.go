@@ -130,7 +130,8 @@ type Reply struct {
 	Rewritten bool
 	// AsQuery marks an Execute that replaces a simple Query. The client gets its command tag only after
 	// the commit.
-	AsQuery bool
+	AsQuery          bool
+	DescribesUnnamed bool // DescribesUnnamed marks the client's Describe of its unnamed statement.
 	// Repeats marks a Begin that repeats a setting of a transaction that has moved.
 	Repeats         bool
 	Completed       int             // Completed counts the statements of a Query that the server has completed.
@@ -157,6 +158,10 @@ type DescribeCheck struct {
 	Statement  pool.Statement // Statement is the statement as it was sent.
 	ParamTypes []byte         // ParamTypes is the body of the ParameterDescription, once it has arrived.
 	Private    bool           // Private is set if the statement has a meaning specific to this transaction.
+
+	// These fields are for the unnamed statement, whose ClientName is "".
+	Columns   string // Columns is the signature of the columns that the client knows.
+	Overtaken bool   // Overtaken is set if the statement's use was sent without waiting for the check.
 }
 
 // changesNames reports whether the request changes what a statement name refers to, in the session or

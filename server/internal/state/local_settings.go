@@ -40,3 +40,6 @@ func (s *Session) MayKeepLocalSetting() bool { return len(s.LocalSettings()) < m
 func (x *Transaction) HasOnlySet() bool {
 	return x.block.movable && x.block.hasLocals && !x.block.hasRead
 }
+
+// HasRead reports whether a movable block has run any other statement.
+func (x *Transaction) HasRead() bool { return x.block.hasRead }

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"strings"
+
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/server/internal/local"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -33,7 +35,8 @@ func (s *Statements) Record() StatementsRecord {
 		r.Named = append(r.Named, PreparedRecord{Name: name, Statement: p.statement.Record(), Used: p.used, Outgrown: p.resultTypeChanged, Reported: p.reported})
 	}
 	if s.Unnamed.body != nil {
-		r.Unnamed = &PreparedRecord{Statement: pool.StatementRecord{Body: string(s.Unnamed.body)}, Reported: s.Unnamed.reported}
+		body, columns := s.Unnamed.AsDescribed()
+		r.Unnamed = &PreparedRecord{Statement: pool.StatementRecord{Body: body, Described: s.Unnamed.described > 0, Columns: columns}, Reported: s.Unnamed.reported}
 	}
 	return r
 }
@@ -50,6 +53,10 @@ func (s *Session) RestoreStatements(r StatementsRecord, factsOf func(st pool.Sta
 	}
 	if p := r.Unnamed; p != nil {
 		s.Statements.SetUnnamed([]byte(p.Statement.Body), factsOf(p.Statement.Statement(), p.Reported), nil, p.Reported)
+		if _, types, _ := strings.Cut(p.Statement.Body, "\x00"); p.Statement.Described {
+			s.Statements.Unnamed.DescribeParameters([]byte(types))
+			s.Statements.Unnamed.DescribeColumns(p.Statement.Columns)
+		}
 	}
 	for _, q := range r.Questions {
 		if s.Statements.Locals.Restore(q); q.Name == "" && !q.DecidedAtBind {

@@ -1,23 +1,29 @@
 package state
 
 import (
+	"encoding/binary"
+
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // Unnamed is the client's unnamed statement. It outlives the lease of the server connection that parsed
 // it.
 type Unnamed struct {
-	body     []byte // body is the part of the Parse message after the name, or nil if there is no statement.
+	// body is the part of the Parse message after the name, followed by the Description. It is nil if there is no statement.
+	body     []byte
 	facts    *sqlparse.Facts
 	server   *pool.Conn    // server is the connection on which the statement is currently parsed, or nil.
 	reported pool.Settings // reported has the same meaning as in prepared.
 
-	streamed bool // streamed is set if the body was too large to keep, so the statement exists only on server.
-	reused   bool // reused is set if the statement has a name on server, under which other sessions find it too.
+	streamed  bool   // streamed is set if the body was too large to keep, so the statement exists only on server.
+	reused    bool   // reused is set if the statement has a name on server, under which other sessions find it too.
+	changed   bool   // changed is set if the next use must fail, because the result columns have changed.
+	described uint32 // described is the length of the Description.
 }
 
-func (n *Unnamed) Body() []byte            { return n.body }
+func (n *Unnamed) Body() []byte            { return n.body[:len(n.body)-int(n.described)] }
 func (n *Unnamed) Facts() *sqlparse.Facts  { return n.facts }
 func (n *Unnamed) Reported() pool.Settings { return n.reported }
 func (n *Unnamed) Reused() bool            { return n.reused }
@@ -58,4 +64,39 @@ func (n *Unnamed) MarkParsed(server *pool.Conn, reused bool) { n.server, n.reuse
 func (n *Unnamed) MarkUnparsed() { n.server = nil }
 
 // ClearSQL forgets the statement, which a simple Query drops.
-func (n *Unnamed) ClearSQL() { n.body, n.facts = nil, nil }
+func (n *Unnamed) ClearSQL() { n.body, n.facts, n.described, n.changed = nil, nil, 0, false }
+
+// Description returns what a server has told the client of the statement: the body of the ParameterDescription, followed by
+// the signature of the columns. It is empty if the client has not asked.
+func (n *Unnamed) Description() []byte { return n.body[len(n.body)-int(n.described):] }
+
+// DescribeParameters begins the Description.
+func (n *Unnamed) DescribeParameters(types []byte) {
+	n.body, n.described = append(n.Body(), types...), uint32(len(types))
+}
+
+// DescribeColumns completes the Description.
+func (n *Unnamed) DescribeColumns(signature string) {
+	n.body, n.described = append(n.body, signature...), n.described+uint32(len(signature))
+}
+
+// AsDescribed returns the body with the parameter types that the client knows, and the signature of the columns that it
+// knows, or "".
+func (n *Unnamed) AsDescribed() (body, columns string) {
+	d := n.Description()
+	if len(d) < 2 {
+		return string(n.Body()), ""
+	}
+	sql, _, _ := wire.CString(n.body)
+	end := min(len(d), 2+4*int(binary.BigEndian.Uint16(d)))
+	return string(sql) + "\x00" + string(d[:end]), string(d[end:])
+}
+
+// MarkChanged records that a server has found other columns than the client knows.
+func (n *Unnamed) MarkChanged() { n.server, n.changed = nil, true }
+
+// TakeChanged reports once whether MarkChanged was called.
+func (n *Unnamed) TakeChanged() (changed bool) {
+	changed, n.changed = n.changed, false
+	return changed
+}

@@ -1,0 +1,197 @@
+package server
+
+import (
+	"strings"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/message"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/sql"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// Some drivers send Parse, Describe and Flush, and the rest of the batch only when they have the description. In PostgreSQL,
+// the locks of the Parse keep that description true until the Sync. A standby may describe a read, and the session keeps
+// that connection with its locks. The rest of the batch is routed when it arrives:
+//
+//  1. It usually runs on the same connection.
+//  2. If it needs the primary, or the standby has fallen behind, the primary parses the statement again, and
+//     result_types.go compares the descriptions. The standby's connection stays in reserve meanwhile.
+//  3. The descriptions differ if a migration has committed, which a standby's lock cannot prevent. The standby then runs
+//     the read when its replay has come to wait for that lock. The client sees what it would if the migration had waited.
+
+// describedRead is the state of such a batch.
+type describedRead struct {
+	open bool // open is set while the session's standby has a batch that has only parsed and described.
+
+	reserve     *pool.Conn // reserve is the standby's connection in step 2, or nil.
+	reserveNode chosenNode
+	returns     bool // returns is set in step 3.
+}
+
+// needAtFlush returns the kind of node for a batch that has a Flush, and needs so far the given kind.
+func (u *exchange) needAtFlush(soFar routing.Need) routing.Need {
+	s, b := u.session, &u.ahead.batch
+	runsNothing := soFar == routing.Read && b.binds+b.executes == 0 && u.ahead.routingInfo.block == routing.NoBlock
+	describes := u.described.open || (b.describes && b.takesSnapshot() && s.cluster.nodeCount() > 1)
+	// A block that can move would leave the locks behind. At a higher level, the Parse takes the snapshot of the read.
+	keepsLocks := b.tiesBlock || (s.Tx.Status() == wire.TxIdle && s.Settings.Isolation() == sqlparse.ReadCommitted)
+	if runsNothing && describes && keepsLocks {
+		b.onlyDescribes = true
+		return routing.Read
+	}
+	u.ahead.routingInfo.incomplete = true
+	return routing.Write
+}
+
+// noteFlush runs when a Flush has been encoded.
+func (u *exchange) noteFlush() {
+	if !u.ahead.batch.onlyDescribes {
+		return
+	}
+	u.ahead.batch.onlyDescribes = false
+	switch {
+	case u.onPrimary():
+		u.disableRetry() // The rest of the batch may write.
+	case u.session.Tx.Status() == wire.TxIdle:
+		u.described.open = true
+	default:
+		u.session.Tx.NoteSnapshot()
+	}
+	u.emitLocal()
+}
+
+// examineDescribed is examineBatch for the rest of such a batch.
+func (u *exchange) examineDescribed() (placement, routing.Need, error) {
+	if !u.pipeline.Empty() || !u.output.Flushed() {
+		return placementWaits, 0, nil
+	}
+	u.disableRetry()
+	u.current.earlyReplyIn = 0
+	if u.pipeline.Skipping() || u.onPrimary() {
+		u.described.open = false
+		return placementKept, 0, nil
+	}
+	need, ok, err := u.scanBatch()
+	if !ok || err != nil {
+		return placementWaits, 0, err
+	}
+	u.beginRequest()
+	if info := &u.ahead.routingInfo; info.writes || info.block != routing.NoBlock || u.ahead.batch.isQuery {
+		u.leaveDescribed()
+	}
+	return placementOpen, need, nil
+}
+
+// continueDescribed chooses between steps 1 and 2.
+func (u *exchange) continueDescribed(need routing.Need) error {
+	s := u.session
+	if need == routing.Read && u.standbyMayContinue() {
+		u.described.open = false
+		u.markInputFresh()
+		u.retry = u.retryModeFor(need)
+		u.output.Settle()
+		return nil
+	}
+	primaryWaits := s.cluster.topology.Current().WritableNode() == cluster.NoNode || s.cluster.pools.Paused(s.Database)
+	if s.server == nil || primaryWaits {
+		u.leaveDescribed()
+		return u.leaseServer(need)
+	}
+	u.putInReserve()
+	if need == routing.Read { // Sessions that hold standbys' connections must not queue for more of them.
+		u.ahead.routingInfo.needPrimary(routing.Behind)
+	}
+	return u.leaseServer(routing.Write)
+}
+
+// standbyMayContinue reports whether the standby is fresh enough for the rest of the batch. The proof gets a round trip of
+// its own, because the batch's Sync would release the locks even if the proof had failed.
+func (u *exchange) standbyMayContinue() bool {
+	s := u.session
+	if u.ahead.batch.firstStatement == nil {
+		return true
+	}
+	route := u.routeFromStandby()
+	if route.Node != s.server.Node() || s.reachesOldDatabase() {
+		return false
+	}
+	if route.MustReplay == 0 {
+		return true
+	}
+	var answer positionRow
+	u.queryInOpenBatch(u.appendProof(nil, route.MustReplay), func(frame []byte) { answer = parsePositionRow(frame) })
+	return s.server != nil && u.recordProof(route.MustReplay, answer)
+}
+
+// maxDescribedWait limits each wait for the standby of a described read.
+const maxDescribedWait = 2 * time.Second
+
+// queryInOpenBatch runs a statement without ending the open batch. It closes the connection if that fails.
+func (u *exchange) queryInOpenBatch(request []byte, row func(frame []byte)) {
+	u.progress.yielded = true
+	if _, err := u.roundTripUntil(wire.CommandComplete, wire.AppendFrame(request, wire.Flush, ""), maxDescribedWait, row); err != nil {
+		u.output.DropUnscanned()
+		u.session.dropServer()
+		u.pipeline.Abandon(false)
+	}
+}
+
+func (u *exchange) putInReserve() {
+	u.described.reserveNode = u.session.leasedNode
+	u.described.reserve = u.session.detachServer()
+	u.pipeline.Abandon(false)
+}
+
+// leaveDescribed gives up the standby's connection, if the session has one with such a batch.
+func (u *exchange) leaveDescribed() {
+	if u.described.open {
+		u.putInReserve()
+		u.releaseReserve()
+	}
+}
+
+func (u *exchange) releaseReserve() {
+	if server := u.described.reserve; server != nil {
+		u.described = describedRead{}
+		endAndRelease(server, wire.AppendFrame(nil, wire.Sync, ""))
+	}
+}
+
+// overtakenByMigration reports whether an error in step 2 shows that the statement no longer is what was described.
+func (u *exchange) overtakenByMigration(e *wire.Error) bool {
+	changed := strings.HasPrefix(e.Code, "42") || e.Code == sqlstate.FeatureNotSupported
+	return u.described.reserve != nil && changed && u.pipeline.First().Request != pipeline.Execute && u.canRetry()
+}
+
+// returnToReserve is step 3. If the standby does not get that far, the batch is routed anew, and gets the primary's error.
+func (u *exchange) returnToReserve() {
+	s, d := u.session, u.described
+	u.described, u.freshUntil = describedRead{open: true}, 0
+	s.attachServer(d.reserve, routing.Route{Epoch: d.reserveNode.epoch, Role: d.reserveNode.role})
+	u.pipeline.ResumeBatch()
+	for deadline := time.Now().Add(maxDescribedWait); s.server != nil && time.Now().Before(deadline); {
+		if u.standbyIsFresh() || u.blocksReplay() {
+			u.described.open = false
+			u.markInputFresh()
+			return
+		}
+		u.ahead.routingInfo.sawEarlierWrites = true
+		s.cluster.topology.RequestPoll(time.Now())
+		u.task.Wait(time.Now().Add(recheckInterval))
+	}
+	u.leaveDescribed()
+}
+
+// blocksReplay reports whether the standby's replay waits for a lock of the open batch.
+func (u *exchange) blocksReplay() (blocks bool) {
+	request := message.AppendForStatement(nil, wire.Close, message.HiddenName)
+	request = message.AppendParse(request, message.HiddenName, sql.BlocksReplay+"\x00\x00\x00")
+	u.queryInOpenBatch(message.AppendExecute(request, "", message.HiddenName), func([]byte) { blocks = true })
+	return blocks && u.session.server != nil
+}
