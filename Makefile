@@ -11,6 +11,8 @@ CONSISTENCY ?= 30s
 CHAOS ?= 1m
 # Minimum duration of make explore.
 EXPLORE ?= 1m
+# Minimum duration of make twin.
+TWIN ?= 1m
 # Duration of each fuzz target in make fuzz.
 FUZZTIME ?= 10s
 
@@ -18,7 +20,7 @@ FUZZTIME ?= 10s
 # that. -trimpath keeps paths out of the build cache, so that all checkouts can share it.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 
-.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos timing explore fuzz corpus consistency patroni helm import-check install package clean setup compiler
+.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos timing explore twin fuzz corpus consistency patroni helm import-check install package clean setup compiler
 .DEFAULT_GOAL := build
 .NOTPARALLEL:
 
@@ -92,6 +94,10 @@ timing: setup compiler
 # same seed in every run.
 explore: setup compiler
 	scripts/explore.sh $(EXPLORE)
+
+# Compares pgherd's replies with PostgreSQL's, with new seeds.
+twin: setup compiler
+	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_TWIN=$(TWIN) $(GO) test -count=1 -timeout 0 -run '^TestRandomInterleavings$$' ./server
 
 fuzz: compiler
 	scripts/fuzz.sh $(FUZZTIME)

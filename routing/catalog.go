@@ -24,6 +24,7 @@ type Catalog struct {
 	sameTables         bool                  // See WithUnknownFunctions.
 	reach              reachTable
 	causes             map[Object]*Cause
+	fields             map[sqlparse.Field]possibleCall // fields has those that may run code.
 
 	unaudited       bool // See Database.Unaudited.
 	cachesSequences bool // See Database.CachesSequences.
@@ -113,6 +114,7 @@ func NewCatalog(d *Database) *Catalog {
 		c.setReach(object, r)
 	}
 	c.causes = g.causes
+	c.setFields(g)
 	c.setSideEffects(d.Functions, g.effects)
 	return c
 }

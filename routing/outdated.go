@@ -16,15 +16,23 @@ func (c *Catalog) Pending() bool { return c != nil && c.pending }
 func (c *Catalog) IsPlaceholder() bool { return c.Pending() && c.reach.reads == nil }
 
 // Outdated returns the catalog to use after DDL whose text is known. An object may then have its known
-// side effects, those of the new definitions (defined), or those assumed for unknown code.
+// side effects, those of the new definitions (defined), or those assumed for unknown code. A mere possibility must
+// not pin a session for good, so a definition with such an effect counts as unknown code until the catalog has been read.
 func (c *Catalog) Outdated(defined sqlparse.SideEffects) *Catalog {
 	if c == nil {
 		c = &noCatalog
 	}
-	next := &Catalog{pending: true, unknownCode: c.unknownCode, reach: c.reach,
+	next := &Catalog{pending: true, unknownCode: c.unknownCode || defined.State.Has(sqlparse.StateLasting), reach: c.reach, fields: c.fields,
 		functions: c.functions, onRead: c.onRead, onWrite: c.onWrite, events: c.events, all: c.all}
 	next.unknown.Merge(c.unknown)
-	next.unknown.Merge(sqlparse.SideEffects{State: defined.State & (sqlparse.StateHidden | sqlparse.StateProcess), Settings: defined.Settings, LocalSettings: defined.LocalSettings, Prepared: defined.Prepared})
+	next.unknown.Merge(sqlparse.SideEffects{Settings: defined.Settings, LocalSettings: defined.LocalSettings, Prepared: defined.Prepared})
+	return next
+}
+
+// WithUncommitted is Outdated for the session that has run the DDL. No later read will show what it rolls back.
+func (c *Catalog) WithUncommitted(defined sqlparse.SideEffects) *Catalog {
+	next := c.Outdated(defined)
+	next.unknown.State |= defined.State & sqlparse.StateLasting
 	return next
 }
 
@@ -60,6 +68,8 @@ func (c *Catalog) WithUnknownRelations() *Catalog {
 func (c *Catalog) MayRunCode(f *sqlparse.Facts) bool {
 	switch {
 	case f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic): // The text does not show what runs.
+		return true
+	case mayCallAnyFunction(f), c.possibleCalls(f).reach != 0:
 		return true
 	case slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return !called.BuiltIn }):
 		return true

@@ -98,7 +98,10 @@ type Relation struct {
 // proves nothing about the objects that the statement names.
 func (c *Catalog) Reach(f *sqlparse.Facts) Reach {
 	r := ReachOfText(f)
-	if f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic) {
+	if f.Kind == sqlparse.Unknown {
+		r |= ReachUnproven
+	}
+	if f.Opaque() || f.State.Has(sqlparse.StateDynamic) {
 		r |= ReachUnproven | ReachCode | ReachRule
 		if c == nil || c.pending || c.reach.dynamic.Has(ReachImmutable) {
 			r |= ReachImmutable
@@ -144,12 +147,12 @@ func (c *Catalog) functionReach(f *sqlparse.Function) Reach {
 
 func (c *Catalog) reachBesideFunctions(f *sqlparse.Facts) Reach {
 	switch {
-	case len(f.Tables)+len(f.Functions)+len(f.IndirectCalls) == 0:
+	case !f.NamesObjects():
 		return 0
 	case c == nil || c.pending:
 		return reachAnything
 	}
-	r := c.reach.implicit
+	r := c.reach.implicit | c.possibleCalls(f).reach
 	for i := range f.Tables {
 		t := &f.Tables[i]
 		read, known := c.reach.reads[t.Name]

@@ -19,6 +19,10 @@ func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
 	for i := range f.Functions {
 		l = c.join(l, c.callSideEffects(&f.Functions[i]))
 	}
+	l = c.join(l, c.possibleCalls(f).effects)
+	if c.pending && mayCallAnyFunction(f) {
+		l = c.join(l, c.unknown)
+	}
 	if f.Kind == sqlparse.DDL || f.Traits.Has(sqlparse.MultiStatement|sqlparse.Redefines) {
 		l = c.join(l, c.events)
 	}
@@ -40,6 +44,22 @@ func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
 // SideEffectsOfSQL estimates the side effects of SQL that could not be parsed, from its words and from
 // the functions and relations that those words could name.
 func (c *Catalog) SideEffectsOfSQL(sql string) sqlparse.SideEffects {
+	return c.sideEffectsOfWords(sql, sqlparse.SideEffectsOf)
+}
+
+// SideEffectsOfStatements is SideEffectsOfSQL for a client's query. Its data causes no lasting pin, unless a function may
+// execute that.
+func (c *Catalog) SideEffectsOfStatements(sql string) sqlparse.SideEffects {
+	l := c.SideEffectsOfSQL(sql)
+	if l.State.Has(sqlparse.StateLasting | sqlparse.StateDynamic) {
+		if code := c.sideEffectsOfWords(sql, sqlparse.SideEffectsWithoutData); !code.State.Has(sqlparse.StateDynamic) {
+			l.State &^= (sqlparse.StateLasting | sqlparse.StateDynamic) &^ code.State
+		}
+	}
+	return l
+}
+
+func (c *Catalog) sideEffectsOfWords(sql string, scan func(string, func(string)) sqlparse.SideEffects) sqlparse.SideEffects {
 	if c == nil {
 		c = &noCatalog
 	}
@@ -47,7 +67,7 @@ func (c *Catalog) SideEffectsOfSQL(sql string) sqlparse.SideEffects {
 	if c.pending {
 		named.Merge(c.unknown)
 	}
-	l := sqlparse.SideEffectsOf(sql, func(word string) {
+	l := scan(sql, func(word string) {
 		named = c.join(named, c.functions[Name{Name: word}])
 		named = c.join(named, c.onWrite[word])
 	})
@@ -93,15 +113,18 @@ func (c *Catalog) tableSideEffects(t *sqlparse.Table) sqlparse.SideEffects {
 		l = c.join(l, c.unknown)
 	case c.unknownRelations && c.mayRunCode(t):
 		some := c.all
-		some.State &^= sqlparse.StateHidden | sqlparse.StateProcess // They would pin every writer for good.
+		some.State &^= sqlparse.StateLasting // They would pin every writer for good.
 		l = c.join(l, some)
 	}
 	return l
 }
 
-// AllSideEffects returns the side effects that any function or relation of the database may have.
+// AllSideEffects returns the side effects that any function or relation of the database may have, except for
+// those that would pin a session for good.
 func (c *Catalog) AllSideEffects() (l sqlparse.SideEffects) {
-	return c.join(c.join(l, c.unknown), c.all)
+	l = c.join(c.join(l, c.unknown), c.all)
+	l.State &^= sqlparse.StateLasting
+	return l
 }
 
 // setSideEffects stores the side effects that the walk has found. A function has those of all functions of its

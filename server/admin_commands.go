@@ -93,6 +93,7 @@ func (s *session) end(reason *wire.Error) {
 		s.cluster.replications.DisconnectSession(s.id)
 	case s.pid == 0: // The client is still logging in.
 		if s.exchange != nil { // The client has authenticated, so it can be told why.
+			s.logError("client terminated", reason)
 			s.sendFinalError(reason)
 		}
 		s.conn.Shutdown()

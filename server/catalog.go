@@ -88,7 +88,7 @@ func (s *session) lookUpSideEffects(lookUp func(*routing.Catalog) sqlparse.SideE
 		l = lookUp(c)
 	}
 	if defined, found := s.exchange.uncommittedDefinitions(); found {
-		l.Merge(lookUp(c.Outdated(defined)))
+		l.Merge(lookUp(c.WithUncommitted(defined)))
 	}
 	return l
 }

@@ -19,7 +19,7 @@ import (
 
 // dependsOnCatalog reports whether a change of the catalog could make a statement run other code.
 func dependsOnCatalog(f *sqlparse.Facts) bool {
-	return len(f.Tables)+len(f.Functions)+len(f.IndirectCalls) > 0 || f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic)
+	return f.NamesObjects() || f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic)
 }
 
 // noteUnconfirmed records a statement if the snapshot that judges it has to be confirmed. version is that
@@ -110,7 +110,7 @@ func (u *exchange) mustCheckCatalog(list *state.Unconfirmed) bool {
 
 func (u *exchange) sendCatalogCheck(list *state.Unconfirmed) {
 	u.disableRetry()
-	u.request = u.appendInternal(u.request, sql.CatalogFingerprint)
+	u.request = u.appendTransaction(u.request, sql.CatalogFingerprint)
 	u.stateQuery = list.BeginCheck(time.Now())
 	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.StateQuery, Visibility: pipeline.Silent})
 }

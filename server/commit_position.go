@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/writes"
@@ -41,6 +42,8 @@ func (u *exchange) commitsPlainWrite(e *state.Effects) bool {
 	case last == nil, last.Traits.Has(sqlparse.MultiStatement), !e.MayCommit() && !s.Tx.Wrote():
 		return false
 	case e.BlocksNextBatch(), e.ChangesCatalog(), s.Tx.DefinedEffects() != nil:
+		return false
+	case s.MayBeSerializable(), e.MaySet(func(name string) bool { return name == pool.DefaultIsolation }): // See sql.ReadCommitted.
 		return false
 	case (e.Unknown()|s.OnServer.Unknown())&^sqlparse.StateLocalSettings != 0:
 		return false

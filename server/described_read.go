@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -27,7 +28,8 @@ import (
 
 // describedRead is the state of such a batch.
 type describedRead struct {
-	open bool // open is set while the session's standby has a batch that has only parsed and described.
+	open      bool   // open is set while the session's standby has a batch that has only parsed and described.
+	statement string // statement is the ID of the read.
 
 	reserve     *pool.Conn // reserve is the standby's connection in step 2, or nil.
 	reserveNode chosenNode
@@ -59,7 +61,7 @@ func (u *exchange) noteFlush() {
 	case u.onPrimary():
 		u.disableRetry() // The rest of the batch may write.
 	case u.session.Tx.Status() == wire.TxIdle:
-		u.described.open = true
+		u.described.open, u.described.statement = true, cmp.Or(u.ahead.batch.firstStatement.ID(), u.described.statement)
 	default:
 		u.session.Tx.NoteSnapshot()
 	}
@@ -82,7 +84,10 @@ func (u *exchange) examineDescribed() (placement, routing.Need, error) {
 		return placementWaits, 0, err
 	}
 	u.beginRequest()
-	if info := &u.ahead.routingInfo; info.writes || info.block != routing.NoBlock || u.ahead.batch.isQuery {
+	// Just after DDL, the catalog proves nothing, so even the described read may seem to write.
+	info := &u.ahead.routingInfo
+	mayWrite := info.writes && (u.described.statement == "" || info.soleStatement().ID() != u.described.statement)
+	if mayWrite || info.block != routing.NoBlock || u.ahead.batch.isQuery {
 		u.leaveDescribed()
 	}
 	return placementOpen, need, nil

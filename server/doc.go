@@ -86,6 +86,7 @@
 // Special batches:
 //   - transaction_block.go: transaction blocks that may continue on another node
 //   - local_settings.go: SET LOCAL in such a block
+//   - described_read.go: a read that a standby has described before a Flush
 //   - default_isolation.go: running a transaction at the isolation level that pgherd assumes
 //   - kept_standby.go: statements of a session that cannot leave its standby
 //   - shortcut.go: the decision to forward a request, rewrite it or answer it locally

@@ -16,7 +16,12 @@ func (u *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 	s := u.session
 	version, dynamic := s.catalogVersion(), ""
 	l := s.sideEffects(f)
-	if f.Kind == sqlparse.Unknown || (f.State | l.State).Has(sqlparse.StateDynamic) {
+	if f.Opaque() {
+		statements := string(s.currentEncoding().WithoutEscapes(text()))
+		l.Merge(s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfStatements(statements) }))
+		dynamic = statements
+	}
+	if (f.State | l.State).Has(sqlparse.StateDynamic) {
 		dynamic = string(text())
 		l.Merge(s.sideEffectsOfSQL(dynamic))
 		if typ, size := wire.Peek(u.input.Pending()); typ != wire.Query {
@@ -97,9 +102,9 @@ func (u *exchange) queryState() bool {
 	s := u.session
 	unconfirmed := s.OnServer.Unconfirmed()
 	switch {
-	case s.OnServer.Unknown() == 0 && unconfirmed == nil: // There is nothing to ask.
-		return false
 	case s.server == nil || s.Tx.Status() != wire.TxIdle: // The query must run outside the session's transactions.
+		return false
+	case s.OnServer.Unknown() == 0 && unconfirmed == nil && !s.server.Residue.SettingsUnread(): // There is nothing to ask.
 		return false
 	case !u.pipeline.Idle() || u.pipeline.Skipping(): // A batch is not complete.
 		return false
@@ -111,12 +116,12 @@ func (u *exchange) queryState() bool {
 	if unconfirmed != nil && u.confirmStatements(unconfirmed) {
 		return true
 	}
-	if s.OnServer.Unknown() == 0 {
+	query, result := s.BeginStateQuery(s.server, s.User)
+	if query == "" {
 		return false
 	}
-	u.request = wire.AppendQuery(u.request, s.StateSQL(s.server, s.User))
-	s.Statements.Unnamed.MarkUnparsed() // A simple Query drops the unnamed statement on the server.
-	u.stateQuery = state.NewQueryResult()
+	u.disableRetry()
+	u.request, u.stateQuery = u.appendTransaction(u.request, query), result
 	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.StateQuery, Visibility: pipeline.Silent})
 	return true
 }

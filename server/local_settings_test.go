@@ -3,6 +3,9 @@ package server
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 const tenantRows = `
@@ -48,7 +51,7 @@ func TestRepeatedSettingFails(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, 1, 1, tenantRows+"; create role leaving; grant leaving to bench")
 	c := r.raw()
-	c.do("begin", begun)
+	c.do("begin read only", begun)
 	c.do("set local role leaving", "C:SET Z:T")
 	r.cluster.Exec(0, "drop role leaving")
 	c.do("delete from todos", "E:22023 Z:E")
@@ -86,4 +89,56 @@ func TestDescribeBeforeRead(t *testing.T) {
 		t.Errorf("the failed request got %s", got)
 	}
 	c.do("select count(*) from todos", "T D:2 C:SELECT_1 Z:I")
+}
+
+// TestLeadingSettingChangesNothing checks the statements that follow a transaction's first SET LOCAL.
+func TestLeadingSettingChangesNothing(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 2, priceList)
+	c, other := r.raw("client_encoding", "LATIN1"), r.raw()
+	begin := func(modes string) {
+		c.send(mQuery("select n from visits"), mQuery("begin "+modes))
+		c.replies(2)
+		c.do("set local work_mem = '2MB'", "C:SET Z:T")
+	}
+	for range 10 { // A poll may make the proof unnecessary.
+		begin("read only")
+		other.do("update visits set n = 0", "C:UPDATE_1 Z:I")
+		c.do("set transaction isolation level repeatable read, read only", "C:SET Z:T")
+		c.do("commit", committed)
+	}
+
+	begin("read only")
+	c.do("set local app.a = 'caf\xe9'; set local app.b = '7'", "C:SET C:SET Z:T")
+	c.do("show app.a", "T D:caf\xe9 C:SHOW Z:T")
+	c.do("commit", committed)
+
+	begin("")
+	r.cluster.PauseReplay(1)
+	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = time.Millisecond })
+	c.send(mUnnamed("update visits set n = 1"), mUnnamed("commit"), mFlush())
+	c.until('C')
+	c.until('C')
+	other.do("select n from visits", "T D:1 C:SELECT_1 Z:I")
+}
+
+// TestWriteIgnoresFrozenStandby checks that a transaction with SET LOCAL and a write never uses the session's standby.
+func TestWriteIgnoresFrozenStandby(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 2, priceList)
+	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	c := r.raw()
+	c.do("select n from visits", "T D:0 C:SELECT_1 Z:I")
+	r.polling.Lock()
+	defer r.polling.Unlock()
+	r.topology.SetVisibilityProof(1, cluster.VisibilityProof{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
+	c.do("begin", begun)
+	c.do("set local app.author = 'ann'", "C:SET Z:T")
+	if r.openOnStandby() != 0 {
+		t.Fatal("the standby has run the setting")
+	}
+	r.cluster.Freeze(1)
+	defer r.cluster.Thaw(1)
+	c.do("update visits set n = 1", "C:UPDATE_1 Z:T")
+	c.do("commit", committed)
 }

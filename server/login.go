@@ -348,6 +348,7 @@ func (l *login) countAuthenticated() error {
 // evict closes a login that has been silent for too long.
 func (l *login) evict() {
 	if !l.inHandshake {
+		l.logError("client refused", pgerr.TooManyLogins())
 		l.sendFinalError(pgerr.TooManyLogins())
 	}
 	l.conn.Shutdown()

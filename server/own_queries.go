@@ -11,6 +11,8 @@ import (
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/sql"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // roundTrip sends a request on an otherwise idle server connection and reads the replies up to
@@ -82,13 +84,21 @@ func (u *exchange) execSQL(sql string) (err error) {
 // queryColumn runs statements on the session's server connection and returns the values of the single
 // result column. No other request may be in progress.
 func (u *exchange) queryColumn(statements ...string) ([]string, error) {
-	return u.readColumn(u.appendInternal(nil, statements...), resetTimeout)
+	return u.readColumn(u.appendTransaction(nil, statements...), resetTimeout)
 }
 
 // sendHidden queues statements for the server whose results the client does not see.
 func (u *exchange) sendHidden(statements ...string) {
-	u.request = u.appendInternal(u.request, statements...)
+	u.request = u.appendTransaction(u.request, statements...)
 	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
+}
+
+// appendTransaction is appendInternal outside a transaction block.
+func (u *exchange) appendTransaction(b []byte, statements ...string) []byte {
+	if u.session.MayBeSerializable() {
+		statements = append([]string{sql.ReadCommitted}, statements...)
+	}
+	return u.appendInternal(b, statements...)
 }
 
 // appendInternal appends a batch of pgherd's own statements, which ends with one ReadyForQuery. A
@@ -100,8 +110,10 @@ func (u *exchange) appendInternal(b []byte, statements ...string) []byte {
 		s.Statements.Unnamed.MarkUnparsed()
 		return wire.AppendQuery(b, strings.Join(statements, ";"))
 	}
-	for _, sql := range statements {
-		b = message.AppendHidden(message.AppendForStatement(b, wire.Close, message.HiddenName), sql)
+	for _, text := range statements {
+		for _, one := range sqlparse.SplitStatements(text) {
+			b = message.AppendHidden(message.AppendForStatement(b, wire.Close, message.HiddenName), one)
+		}
 	}
 	b = message.AppendForStatement(b, wire.Close, message.HiddenName)
 	return wire.AppendFrame(b, wire.Sync, "")

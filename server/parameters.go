@@ -55,11 +55,15 @@ func (u *exchange) syncSettings() error {
 		return nil
 	}
 	steps := s.server.Settings.Steps(want)
-	if !s.server.Settings.CannotFail(steps) {
+	switch hasCustom := slices.ContainsFunc(steps, pool.Step.IsCustom); {
+	case !s.server.Settings.CannotFail(steps), hasCustom && !u.maySendGuarded():
 		return u.dropExtensionSettings(u.applySettings(steps))
+	case hasCustom:
+		u.sendGuarded(pool.StepsSQL(steps))
+	default:
+		u.request = wire.AppendQuery(u.request, pool.StepsSQL(steps))
+		u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
 	}
-	u.request = wire.AppendQuery(u.request, pool.StepsSQL(steps))
-	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
 	s.server.Settings = want
 	return nil
 }
@@ -128,13 +132,13 @@ func (u *exchange) dropExtensionSettings(err error) error {
 	}
 	for _, t := range refused.steps {
 		var pgErr *wire.Error
-		if t.Reset || !strings.Contains(t.Name, ".") || !errors.As(u.execSQL(t.SQL()), &pgErr) || !slices.Contains(extensionSettingErrors[:], pgErr.Code) {
+		if t.Reset || !strings.Contains(t.Name, ".") || !errors.As(u.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) || !slices.Contains(extensionSettingErrors[:], pgErr.Code) {
 			return err
 		}
 	}
 	u.session.Settings.Remove(refused.steps)
 	u.session.updateRouting()
-	return nil
+	return u.syncSettings() // The connection may still have another session's values.
 }
 
 // extensionSettingErrors are the SQLSTATEs for a parameter that an extension does not define, an
@@ -145,7 +149,7 @@ var extensionSettingErrors = [...]string{sqlstate.InvalidName, sqlstate.InvalidP
 func (u *exchange) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {
 	server := u.session.server
 	for _, t := range steps {
-		err := u.execSQL(t.SQL())
+		err := u.execSQL(pool.StepsSQL([]pool.Step{t}))
 		if err == nil {
 			server.Settings = t.Apply(server.Settings)
 			continue

@@ -27,7 +27,7 @@ func (w *worker) encodingOf(reported pool.Settings) *charset.Encoding {
 
 // details returns what the facts of a query leave open, or nil if the facts are complete.
 func (s *session) details(f *sqlparse.Facts, getSQL func() []byte) *sqlparse.Details {
-	if !f.HasDetails() {
+	if !f.HasDetails() || f.Words != nil {
 		return nil
 	}
 	return s.currentEncoding().Details(s.worker.parser, f, getSQL())

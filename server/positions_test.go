@@ -73,7 +73,7 @@ func TestProofDecidesTheNode(t *testing.T) {
 		{"one snapshot", "begin isolation level repeatable read read only", "T", mQuery(readCounter), ""},
 		{"one snapshot by default", "set default_transaction_isolation = 'repeatable read'", "I", mQuery(readCounter), ""},
 		{"a later read in a transaction", "begin|" + readCounter, "T", mQuery(readCounter), ""},
-		{"after SET LOCAL", "begin|set local work_mem = '2MB'", "T", mQuery(readCounter), ""},
+		{"after SET LOCAL", "begin read only|set local work_mem = '2MB'", "T", mQuery(readCounter), ""},
 	} {
 		read := func(replays bool) (onStandby bool) {
 			r.withoutPolls(func(write func()) {

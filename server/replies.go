@@ -243,7 +243,7 @@ func (u *exchange) onError(frame []byte) error {
 		return u.onRepeatFailed(e)
 	case u.pipeline.First().Request == pipeline.Begin, u.pipeline.First().Request == pipeline.Reset:
 		if u.retry.possible() { // The deferred BEGIN or the reset failed, so the server does not run the batch.
-			u.retry = max(u.retry, retryUnsent)
+			u.retry, u.fallback.verbatim = max(u.retry, retryUnsent), true
 		}
 		return u.handleConnLost(e)
 	case e.Code == sqlstate.QueryCanceled && u.pipeline.OwnBatchFirst() && u.pipeline.First().Visibility == pipeline.Hidden:

@@ -56,7 +56,7 @@ func residueOf(f *sqlparse.Facts, reach routing.Reach) residue {
 	switch {
 	case reach.Has(routing.ReachCode), f.State.Has(sqlparse.StateDynamic):
 		return unknownResidue
-	case f.Kind == sqlparse.DDL, f.Kind == sqlparse.Unknown, f.Traits.Has(sqlparse.Redefines):
+	case f.Kind == sqlparse.DDL, f.Opaque(), f.Traits.Has(sqlparse.Redefines):
 		return unknownResidue
 	case f.Traits&(sqlparse.SessionState|sqlparse.Releases) != 0:
 		return trackedResidue
@@ -79,18 +79,27 @@ func (s *session) mustReset() bool {
 func (u *exchange) resetBackend(want pool.Settings) error {
 	s := u.session
 	steps := pool.Settings{}.Steps(want)
-	if s.inbox.Subscribed() || !s.server.Settings.AcceptsAgain(steps) || !u.ahead.batch.failsInFailedBlock() {
+	if !s.server.Settings.AcceptsAgain(steps) || !u.maySendGuarded() {
 		return u.resetAndWait()
 	}
+	u.sendGuarded(sql.ResetInBlock + ";" + pool.StepsSQL(steps))
+	s.server.RecordReset()
+	s.server.Settings = want
+	return nil
+}
+
+func (u *exchange) maySendGuarded() bool {
+	return !u.session.inbox.Subscribed() && !u.fallback.verbatim && u.ahead.batch.failsInFailedBlock()
+}
+
+// sendGuarded sends statements ahead of the scanned batch, which runs only if they succeed.
+func (u *exchange) sendGuarded(statements string) {
 	// No Sync follows BEGIN, so if that fails, the server skips everything up to the end of the client's batch.
 	// Any later error leaves a failed transaction block, in which the batch fails too. pgherd then closes the connection.
 	u.request = message.AppendExecute(message.AppendParse(u.request, "", sql.BeginReset+"\x00\x00\x00"), "", "")
 	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden})
-	u.request = wire.AppendQuery(u.request, sql.ResetInBlock+";"+pool.StepsSQL(steps)+";COMMIT")
+	u.request = wire.AppendQuery(u.request, statements+";COMMIT")
 	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Reset, Visibility: pipeline.Hidden})
-	s.server.RecordReset()
-	s.server.Settings = want
-	return nil
 }
 
 func (u *exchange) resetAndWait() error {

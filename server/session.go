@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"math/rand/v2"
 
 	"github.com/pgherd/pgherd/internal/auth"
@@ -165,8 +166,13 @@ func (s *session) closeAfterExchange(u *exchange) {
 	}
 	u.stopWaiting() // A panic may have left the session in the wait list.
 	u.cancelAbandonedQuery()
-	if e := pgerr.AsFatal(u.err); e != nil && !s.closed && u.flushToFrameBoundary() {
-		s.sendFinalError(e)
+	if e := pgerr.AsFatal(u.err); e != nil && !s.closed {
+		if !errors.Is(u.err, s.terminateErr) { // terminate has logged its reason.
+			s.logError("client terminated", e)
+		}
+		if u.flushToFrameBoundary() {
+			s.sendFinalError(e)
+		}
 	}
 	if !u.running {
 		u.recycleServer()

@@ -22,7 +22,8 @@ import (
 //
 //   - A session of a closed role ends when pgherd has no connection of that role to the primary left.
 //   - A session whose password is outdated lives as long as its pool has a connection to the primary that was
-//     opened before the change. pgherd keeps one open. After that, the session ends between transactions.
+//     opened before the change. pgherd keeps one open, and all of them until a client has brought the new password.
+//     The session ends between transactions when there is none, or when it waits for one that cannot be opened.
 //
 // As in PostgreSQL, a change to the role alone leaves sessions running, and so does a termination alone.
 
@@ -32,6 +33,8 @@ const (
 	recheckTimeout = 10 * time.Second
 	// passwordMemory is how long the state of a password outlives its last session.
 	passwordMemory = time.Minute
+	// maxOutdatedWait is how long a session with an outdated password may queue in a pool that cannot grow.
+	maxOutdatedWait = time.Second
 )
 
 // identity is what the sessions have in common that are shut out together.
@@ -157,6 +160,37 @@ func (w *accountWatch) runRound(ctx context.Context, round int) {
 	}
 	maps.DeleteFunc(w.passwords, func(_ identity, state *passwordState) bool { return began.Sub(state.seenAt) > passwordMemory })
 	w.endSessions(ctx, closed, outdated, lastID)
+	w.serveOutdated(ctx, present, standings, primary)
+}
+
+// serveOutdated keeps the connections that pgherd has no password to replace, and ends the sessions for which they do not suffice.
+func (w *accountWatch) serveOutdated(ctx context.Context, present map[identity]bool, standings map[pool.Key]pool.Standing, primary cluster.NodeID) {
+	reasons, irreplaceable := map[identity]*wire.Error{}, map[pool.Key]bool{}
+	for id := range present {
+		if reason := w.passwordOf(id).reason; reason != nil && id.user == id.serverUser {
+			reasons[id], irreplaceable[pool.Key{Database: id.database, User: id.user}] = reason, true
+		}
+	}
+	if len(reasons) == 0 {
+		return
+	}
+	for id := range present {
+		refused := standings[pool.Key{Node: primary, Database: id.database, User: id.user}].Refused
+		if reasons[id] == nil && id.user == id.serverUser && id.proof.MayBePassword() && !refused {
+			delete(irreplaceable, pool.Key{Database: id.database, User: id.user})
+		}
+	}
+	w.cluster.pools.KeepAll(irreplaceable)
+	_ = w.eachSession(ctx, func(s *session) { // An error means that pgherd is stopping.
+		id, _ := s.identity()
+		u := s.exchange
+		if reasons[id] == nil || u == nil || !u.leasing.inQueue {
+			return
+		}
+		if u.meter.Waited(s.now()) >= maxOutdatedWait && s.poolOn(u.leasing.route.Node).CannotGrow() {
+			s.end(reasons[id])
+		}
+	})
 }
 
 func (w *accountWatch) passwordOf(id identity) *passwordState {

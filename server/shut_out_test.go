@@ -165,3 +165,29 @@ func TestLoginWithoutNode(t *testing.T) {
 		}
 	}
 }
+
+// TestPoolAfterPasswordChange checks that a pool keeps the connections that it cannot replace, and that a session for which
+// they do not suffice is ended.
+func TestPoolAfterPasswordChange(t *testing.T) {
+	t.Parallel()
+	r := shutOutRig(t, 5*time.Second)
+	r.createRole("app", "scram-sha-256", "PASSWORD 'old'")
+	working, third := []*pgx.Conn{r.sessionAs("app", "old", "bench"), r.sessionAs("app", "old", "bench")}, r.sessionAs("app", "old", "bench")
+	run := func(sql string) {
+		for _, conn := range working {
+			mustExec(t, conn, sql)
+		}
+	}
+	run("BEGIN; SELECT txid_current()")
+	r.cluster.Exec(0, "ALTER ROLE app PASSWORD 'old'")
+	run("COMMIT")
+	bystander := r.connect()
+	mustExec(t, bystander, "SELECT 1")
+	bystander.Close(t.Context())
+	pgtest.Await(t, testTimeout, "the idle timeout", func() bool { return r.pools.Connections()[pool.Key{Database: "bench", User: "bench"}] == 0 })
+	run("BEGIN; SELECT txid_current()")
+	if _, err := third.Exec(t.Context(), "SELECT 1"); !strings.Contains(describeError(err), "57P01 terminating connection because the password") {
+		t.Errorf("the third session gets %v", err)
+	}
+	run("COMMIT")
+}

@@ -22,7 +22,7 @@ type fallback struct {
 
 	wait earlierWait
 
-	verbatim  bool       // verbatim is set if the batch is retried without rewrites; see rejectsRewrite.
+	verbatim  bool       // verbatim is set if the batch is retried without rewrites and sendGuarded.
 	stalledOn *pool.Conn // stalledOn is the connection on which the batch is queued behind WAL replay; see stall.go.
 }
 

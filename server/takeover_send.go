@@ -58,6 +58,7 @@ func (s *session) closeAfterGrace(t *reactor.Task) {
 		t.Wait(time.Now().Add(shutdownGrace))
 	}
 	if !s.closed {
+		s.logError("client terminated", pgerr.Shutdown())
 		s.sendFinalError(pgerr.Shutdown())
 		s.close()
 	}

@@ -86,8 +86,7 @@ func (w *worker) startSession(c *pgCluster, fd int, proxied bool) {
 func (w *worker) drain() {
 	for s := range w.sessions {
 		if s.idle() {
-			s.sendFinalError(pgerr.Shutdown())
-			s.close()
+			s.terminate(pgerr.Shutdown())
 		}
 	}
 }

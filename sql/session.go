@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // The statements in this file run on clients' server connections, under whatever search_path the
@@ -15,6 +16,10 @@ const (
 	equals    = " OPERATOR(pg_catalog.=) "
 	notEquals = " OPERATOR(pg_catalog.<>) "
 )
+
+// ReadCommitted begins a query of pgherd's own outside a transaction block. With the session's defaults, the query could
+// wait for a safe snapshot, fail to serialize, or be refused by a standby.
+const ReadCommitted = "SET transaction_isolation = 'read committed';"
 
 const (
 	// DefaultIsolation returns the row ('is', default_transaction_isolation).
@@ -41,7 +46,7 @@ const (
 	SettingValues = `SELECT n, coalesce(pg_catalog.current_setting(n, true), '') FROM pg_catalog.unnest($1::pg_catalog.text[]) n`
 
 	// LoginOnlyParameters lists the parameters that can be set only when a connection starts.
-	LoginOnlyParameters = `SELECT pg_catalog.lower(name) FROM pg_catalog.pg_settings WHERE context` + equals + `ANY ('{backend,superuser-backend}')`
+	LoginOnlyParameters = ReadCommitted + `SELECT pg_catalog.lower(name) FROM pg_catalog.pg_settings WHERE context` + equals + `ANY ('{backend,superuser-backend}')`
 
 	// ListeningChannels lists the channels that the connection listens to.
 	ListeningChannels = "SELECT pg_catalog.pg_listening_channels()"
@@ -130,6 +135,9 @@ func Set(name, value string) string {
 	case "search_path", "temp_tablespaces", "local_preload_libraries", "session_preload_libraries":
 		return "SELECT pg_catalog.set_config(" + Literal(name) + "," + Literal(value) + ",false);"
 	}
+	if value == "" && strings.Contains(name, ".") { // An empty placeholder must not become the value of an extension that is loaded later.
+		return Reset(name) + "SELECT pg_catalog.set_config(" + Literal(name) + ",'',false) WHERE pg_catalog.current_setting(" + Literal(name) + ")" + notEquals + "'';"
+	}
 	return "SET " + parameterName(name) + " TO " + Literal(value) + ";"
 }
 
@@ -147,7 +155,7 @@ func Reset(name string) string {
 // PrepareListener sets the application name and encoding of a connection that only listens, and turns
 // off the timeouts that would end it. It needs no privilege to read the catalog.
 func PrepareListener(applicationName, encoding string) string {
-	return Set("application_name", applicationName) + Set("client_encoding", encoding) + `
+	return ReadCommitted + Set("application_name", applicationName) + Set("client_encoding", encoding) + `
 SELECT pg_catalog.set_config(n, '0', false) FROM pg_catalog.unnest(` + textArray([]string{"idle_session_timeout", "statement_timeout"}) + `) n
  WHERE pg_catalog.current_setting(n, true) IS NOT NULL`
 }

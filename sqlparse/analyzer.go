@@ -16,7 +16,10 @@ type analyzer struct {
 	callsUserFunctions bool  // callsUserFunctions is set if the statement calls functions that are not built in.
 	selects            int   // selects counts the SELECTs, including subqueries.
 	createsTable       bool  // createsTable is set for SELECT INTO.
+	hasWith            bool
+	fields             []Field
 	inventory
+	selections
 }
 
 // classifyQuery returns the facts of a statement that executes as a query. base has the traits that it
@@ -35,6 +38,7 @@ func (s *analyzer) classifyQuery(kind Kind, base Traits) stmtFacts {
 func analyze(stmt *pg.Node) *analyzer {
 	s := &analyzer{inventory: inventory{role: map[*pg.RangeVar]role{}, inDDL: isDefinition(stmt)}}
 	s.walk(stmt.ProtoReflect())
+	s.fields = s.resolveFields()
 	return s
 }
 
@@ -88,6 +92,10 @@ func (s *analyzer) visit(part any) {
 		s.addIndirectCall(n.Name)
 	case *pg.SubLink:
 		s.addIndirectCall(n.OperName)
+	case *pg.SortBy:
+		s.addIndirectCall(n.UseOp)
+	case *pg.CommonTableExpr:
+		s.hasWith = true
 	case *pg.TypeName:
 		s.addIndirectCall(n.Names)
 	}

@@ -29,6 +29,7 @@ type stmtFacts struct {
 	tables        []Table
 	functions     []Function
 	indirectCalls []IndirectCall
+	fields        []Field
 }
 
 // classify parses sql and returns the combined facts of its statements.
@@ -37,7 +38,9 @@ func classify(sql string) *Facts {
 	for _, chunk := range splitChunks(sql) {
 		tree, err := parse(chunk)
 		if err != nil {
-			return unknownFacts()
+			f := unknownFacts()
+			f.readWords(sql)
+			return f
 		}
 		for _, s := range tree.Stmts {
 			stmts = append(stmts, classifyStmt(s.Stmt))
@@ -67,6 +70,7 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 		tables.add(v.tables)
 		functions.add(v.functions)
 		indirectCalls.add(v.indirectCalls)
+		f.Fields = append(f.Fields, v.fields...)
 		if v.traits.Has(Begins) && !v.traits.Has(ReadOnlyTx) {
 			f.Traits &^= ReadOnlyTx // This block may be the one that stays open.
 		}
@@ -84,6 +88,8 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 		}
 	}
 	f.Tables, f.Functions, f.IndirectCalls = tables.list, functions.list, indirectCalls.list
+	slices.Sort(f.Fields)
+	f.Fields = slices.Clone(slices.Compact(f.Fields))
 	if slices.ContainsFunc(f.Tables, func(t Table) bool { return t.Written && t.Name == "pg_settings" }) {
 		f.State |= StateSettings // An UPDATE of pg_settings acts as SET.
 	}
@@ -101,7 +107,7 @@ func classifyStmt(stmt *pg.Node) stmtFacts {
 	v.advisory, v.pids = advisoryOf(stmt), pidColumns(stmt.GetSelectStmt())
 	v.lookupColumns, v.insertsValues = s.lookupColumns(stmt), s.insertsValues(stmt)
 	v.createsTable, v.setsLocally = s.createsTable, onlySetsLocally(stmt)
-	v.tables, v.functions, v.indirectCalls = s.tables, s.functions, s.indirectCalls
+	v.tables, v.functions, v.indirectCalls, v.fields = s.tables, s.functions, s.indirectCalls, s.fields
 	return v
 }
 

@@ -74,6 +74,9 @@ func (f *Facts) details(sql string) *Details {
 			d.Cancels = d.Cancels || word == "pg_cancel_backend"
 			d.Terminates = d.Terminates || word == "pg_terminate_backend"
 		})
+		if d.SideEffects.State.Has(StateLasting) {
+			d.SideEffects.State &^= StateLasting &^ SideEffectsWithoutData(sql, nil).State
+		}
 		d.SideEffects.State |= stateOfBlocks(sql)
 	}
 	return d

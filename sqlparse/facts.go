@@ -38,6 +38,8 @@ type Facts struct {
 	Tables        []Table        // Tables lists each named relation once. It excludes the names of WITH queries.
 	Functions     []Function     // Functions lists each function called by name once, including built-in ones.
 	IndirectCalls []IndirectCall // IndirectCalls lists each named operator and type once.
+	Fields        []Field        // Fields lists each name that is selected from a value once.
+	Words         []string       // Words lists each token of a statement in newer syntax once, except for constants; see Opaque.
 
 	Hint Hint // Hint comes from a comment before the first statement.
 
@@ -61,6 +63,11 @@ type Function struct {
 
 // IndirectCall is an operator or a type that a statement names. Using either may call functions.
 type IndirectCall struct{ Schema, Name string }
+
+// NamesObjects reports whether the query has a name that the catalog may have.
+func (f *Facts) NamesObjects() bool {
+	return len(f.Tables)+len(f.Functions)+len(f.IndirectCalls)+len(f.Fields)+len(f.Words) > 0
+}
 
 // ReadOnly reports whether a hot standby may run the query: it neither writes nor needs the primary,
 // and no standby has rejected it.

@@ -27,6 +27,12 @@ func SideEffectsOfFunction(language, source string, volatile bool, onWord func(w
 	return l
 }
 
+// SideEffectsWithoutData is like SideEffectsOf for the statements of a query, but slower. It skips the string constants
+// that the statements themselves do not execute.
+func SideEffectsWithoutData(sql string, onWord func(word string)) SideEffects {
+	return sideEffectsOfCode(tokenize(sql), false, onWord)
+}
+
 // sideEffectsOfCode scans SQL or PL/pgSQL without the string constants that are only data.
 func sideEffectsOfCode(code tokens, assembled bool, onWord func(word string)) SideEffects {
 	r := wordReader{in: code.source, constants: code.dataConstants(), assembled: assembled}

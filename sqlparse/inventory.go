@@ -42,6 +42,7 @@ func (s *analyzer) walk(m protoreflect.Message) {
 	part := m.Interface()
 	s.assignRoles(part)
 	s.visit(part)
+	s.visitSelection(part)
 	depth, inDDL := len(s.scope), s.inDDL
 	if _, isQuery := part.(*pg.SelectStmt); isQuery {
 		s.inDDL = false

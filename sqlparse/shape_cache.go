@@ -18,7 +18,7 @@ const (
 	// maxBucketBytes and maxEntryBytes limit the size of the facts in a bucket and of one shape, so
 	// that neither long nor numerous queries can exhaust memory.
 	maxBucketBytes = 16 << 10
-	maxEntryBytes  = maxBucketBytes / 4
+	maxEntryBytes  = maxBucketBytes / 2
 )
 
 // shapeCache is a bounded, set-associative map from shapes to facts. Lookups take no lock.

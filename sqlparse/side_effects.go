@@ -34,6 +34,9 @@ const (
 // time in proportion to the locks of all sessions.
 const StateQueryable = StateSettings | StateTemporary | StateCursors | StateChannels | StatePrepared
 
+// StateLasting is the state whose pin no query can lift.
+const StateLasting = StateHidden | StateProcess
+
 // Has reports whether s contains any of the kinds in want.
 func (s State) Has(want State) bool { return s&want != 0 }
 
@@ -217,6 +220,8 @@ func (r *wordReader) classifyFirstWord(word string) {
 	case "set", "reset":
 		if word == "set" && r.setsComputedName() {
 			r.found.State |= StateSettings | StateHidden
+		} else if r.setsComputedName() { // RESET can affect only the parameters that the session is known to have.
+			r.found.State |= StateSettings
 		} else {
 			r.readSet()
 		}

@@ -17,7 +17,12 @@ type tokens struct {
 type lexeme struct {
 	start, end int    // end is where the next token starts.
 	word       string // word is the token in lower case. It is "'" for a string constant.
+	isKeyword  bool
+	isValue    bool // isValue is set for a constant or a parameter.
 }
+
+var valueTokens = []pg.Token{pg.Token_SCONST, pg.Token_USCONST, pg.Token_BCONST, pg.Token_XCONST, pg.Token_ICONST, pg.Token_FCONST, pg.Token_PARAM,
+	pg.Token_NULL_P, pg.Token_TRUE_P, pg.Token_FALSE_P, pg.Token_DEFAULT}
 
 func tokenize(source string) tokens {
 	t := tokens{source: source, failed: true}
@@ -29,7 +34,8 @@ func tokenize(source string) tokens {
 		return t
 	}
 	for i, s := range scanned.Tokens {
-		next := lexeme{start: int(s.Start), end: len(source), word: "'"}
+		next := lexeme{start: int(s.Start), end: len(source), word: "'", isKeyword: s.KeywordKind != pg.KeywordKind_NO_KEYWORD}
+		next.isValue = slices.Contains(valueTokens, s.Token)
 		if i+1 < len(scanned.Tokens) {
 			next.end = int(scanned.Tokens[i+1].Start)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sql"
 )
 
 // A closed connection is noticed immediately, but a peer that has silently disappeared is not. A
@@ -38,6 +39,9 @@ func (p *Pool) startChecksLocked() {
 
 // check runs the check query on c, and then releases or discards c. It runs as a coroutine on c's loop.
 func (p *Pool) check(t *reactor.Task, c *Conn, query string) {
+	if _, given := c.Settings.Lookup(DefaultIsolation); given || c.HasRoleIsolation() {
+		query = sql.ReadCommitted + query
+	}
 	err := c.Exec(t, query, time.Now().Add(checkTimeout))
 	p.mu.Lock()
 	p.checking--

@@ -137,7 +137,7 @@ func (s Settings) withPrefix(prefix string) Settings {
 	var matching []Setting
 	for _, e := range s.List() {
 		if name, ok := strings.CutPrefix(e.Name, prefix); ok {
-			matching = append(matching, Setting{name, e.Value})
+			matching = append(matching, Setting{Name: name, Value: e.Value})
 		}
 	}
 	return intern(matching)

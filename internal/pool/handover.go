@@ -1,6 +1,9 @@
 package pool
 
-import "unique"
+import (
+	"strings"
+	"unique"
+)
 
 // This file encodes Settings and Statement values with encoding/gob for the new process in a takeover.
 
@@ -9,7 +12,7 @@ func (s Settings) MarshalBinary() ([]byte, error) {
 	if s == (Settings{}) {
 		return nil, nil
 	}
-	return []byte(s.h.Value()), nil
+	return []byte(strings.ReplaceAll(s.h.Value(), placeholderValue, "")), nil // Earlier releases know no placeholders.
 }
 
 // UnmarshalBinary decodes the output of MarshalBinary.

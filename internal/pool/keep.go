@@ -9,7 +9,7 @@ import (
 )
 
 // A session whose password is outdated lives as long as a connection from before the change. This file finds
-// such connections, and keeps the last one open.
+// such connections, and keeps them open.
 
 // keepSeconds is how long a call of KeepOldest lasts. It covers a round of the caller that waits for a slow node.
 const keepSeconds = 30
@@ -70,11 +70,35 @@ func (p *Pools) Standings(node cluster.NodeID) map[Key]Standing {
 
 // KeepOldest exempts the oldest pooled connection from server_lifetime and server_idle_timeout for a while.
 func (s Standing) KeepOldest() {
-	if c := s.oldest; c != nil {
-		c.pool.mu.Lock()
-		defer c.pool.mu.Unlock()
-		if c.keptUntil = c.pool.tick() + keepSeconds; c.expiresAt != 0 {
-			c.expiresAt = max(c.expiresAt, c.keptUntil)
+	if s.oldest != nil {
+		s.oldest.keep()
+	}
+}
+
+// KeepAll is KeepOldest for all connections of some accounts, on every node. The Node of the keys is 0.
+func (p *Pools) KeepAll(accounts map[Key]bool) {
+	if len(accounts) == 0 {
+		return
+	}
+	for _, c := range p.opened.prune() {
+		if accounts[Key{Database: c.Key.Database, User: c.Key.User}] {
+			c.keep()
 		}
 	}
+}
+
+func (c *Conn) keep() {
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	c.keptUntil = c.pool.tick() + keepSeconds
+	if c.expiresAt != 0 {
+		c.expiresAt = max(c.expiresAt, c.keptUntil)
+	}
+}
+
+// CannotGrow reports whether the pool is below its size because the node has rejected its last login.
+func (p *Pool) CannotGrow() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.rejection.err != nil && !p.paused && p.open-p.pinnedAllowanceLocked() < p.limits.Size
 }

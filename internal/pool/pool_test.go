@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sql"
 )
 
 // TestFirstComeFirstServed checks that waiters are served in order of arrival, across loops, and that
@@ -233,7 +234,7 @@ func TestSettingsDifference(t *testing.T) {
 		{set(), set(`x" TO 1; DROP TABLE t; --`, "1"), `SET "x"" TO 1; DROP TABLE t; --" TO '1';`},
 		{set(), set("a", `\'; DROP TABLE t; --`), `SET "a" TO E'\\''; DROP TABLE t; --';`},
 		{set(), set("a", ""), `SET "a" TO '';`},
-		{set(), set("search_path", `a, "B"`), `SELECT pg_catalog.set_config('search_path','a, "B"',false);`},
+		{set(), set("search_path", `a, "B"`), sql.ReadCommitted + `SELECT pg_catalog.set_config('search_path','a, "B"',false);`},
 		{set(), set("role", "r", "session_authorization", "u", "a", "1"),
 			`SET "a" TO '1';SET "session_authorization" TO 'u';SET "role" TO 'r';`},
 		{set("role", "r", "a", "1"), set("role", "r"), `RESET SESSION AUTHORIZATION;RESET ROLE;RESET "a";SET "role" TO 'r';`},

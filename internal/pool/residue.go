@@ -13,6 +13,8 @@ import (
 // Residue says whether a backend may have session state that Conn.Settings does not describe, and whose it is.
 // The zero value stands for a backend that is known to have none.
 type Residue struct {
+	settingsUnread bool
+
 	code     Owner // code has run statements that are not proven harmless.
 	harmless Owner // harmless has run statements that judgedBy proves harmless.
 	// judgedBy is the version of the catalog snapshot that proved the earliest statement since the last
@@ -41,6 +43,7 @@ func (o *Owner) add(by Owner) {
 // RecordCode records a statement that may have run code that is not proven harmless.
 func (r *Residue) RecordCode(by Owner) {
 	r.code.add(by)
+	r.settingsUnread = true
 	r.RecordChange(by)
 }
 
@@ -62,6 +65,12 @@ func (r *Residue) RecordChange(by Owner) {
 
 // Possible reports whether RecordCode was called.
 func (r *Residue) Possible() bool { return r.code.Session != 0 }
+
+// SettingsUnread reports whether RecordCode was called after the last RecordSettingsRead.
+func (r *Residue) SettingsUnread() bool { return r.settingsUnread }
+
+// RecordSettingsRead records that the session's settings are being read back from the backend.
+func (r *Residue) RecordSettingsRead() { r.settingsUnread = false }
 
 // ReliesOnCatalog reports whether RecordHarmless was called.
 func (r *Residue) ReliesOnCatalog() bool { return r.judgedBy != 0 }
@@ -119,8 +128,8 @@ func (c *Conn) reset(t *reactor.Task, deadline time.Time) error {
 // AcceptsAgain reports whether a connection with settings s can be expected to accept steps after a
 // reset, because they cannot fail or only restore what it had.
 func (s Settings) AcceptsAgain(steps []Step) bool {
+	had := s.List()
 	return s.CannotFail(slices.DeleteFunc(slices.Clone(steps), func(t Step) bool {
-		value, had := s.Lookup(t.Name)
-		return had && value == t.Value
+		return slices.Contains(had, t.Setting)
 	}))
 }

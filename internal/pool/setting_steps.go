@@ -53,7 +53,7 @@ func diffSteps(before, after []Setting, include func(name string) bool) (steps [
 	}
 	for _, e := range after {
 		at, known := find(before, e.Name)
-		if include(e.Name) && !(known && before[at].Value == e.Value) {
+		if include(e.Name) && !(known && before[at] == e) {
 			steps = append(steps, Step{Setting: e})
 		}
 	}
@@ -114,7 +114,7 @@ func (t Step) Apply(before Settings) Settings {
 	if t.Reset {
 		return before.Without(t.Name)
 	}
-	return before.With(t.Name, t.Value)
+	return before.Put(t.Setting)
 }
 
 // SQL returns the step's statement.
@@ -131,11 +131,14 @@ func StepsSQL(steps []Step) string {
 	for _, t := range steps {
 		text.WriteString(t.SQL())
 	}
+	if takesSnapshot := strings.Contains(text.String(), "SELECT"); takesSnapshot {
+		return sql.ReadCommitted + text.String()
+	}
 	return text.String()
 }
 
 // CannotFail reports whether steps that succeeded on another connection are sure to succeed on a
-// connection with settings s. If so, the caller need not wait for their result.
+// connection with settings s, unless one IsCustom. If so, the caller need not wait for their result.
 func (s Settings) CannotFail(steps []Step) bool {
 	set := s.List()
 	if slices.ContainsFunc(set, func(e Setting) bool { return isTimeoutParam(e.Name) && isShortTimeout(e.Value) }) {

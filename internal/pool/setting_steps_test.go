@@ -1,6 +1,10 @@
 package pool
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pgherd/pgherd/sql"
+)
 
 // Difference returns the SQL that changes the settings from s to want.
 func (s Settings) Difference(want Settings) string { return StepsSQL(s.Steps(want)) }
@@ -24,7 +28,7 @@ func TestSteps(t *testing.T) {
 		{set("statement_timeout", "30s"), set(), `RESET "statement_timeout";`},
 		{set("role", "r"), set("role", "none", "a", "1"), `RESET SESSION AUTHORIZATION;RESET ROLE;SET "role" TO 'none';SET "a" TO '1';`},
 		{set("a", "1", "statement_timeout", "1ms"), set("default_text_search_config", "x", "search_path", "s", "statement_timeout", "2ms"),
-			`RESET "statement_timeout";RESET "statement_timeout";RESET "a";SELECT pg_catalog.set_config('search_path','s',false);` +
+			sql.ReadCommitted + `RESET "statement_timeout";RESET "statement_timeout";RESET "a";SELECT pg_catalog.set_config('search_path','s',false);` +
 				`SET "default_text_search_config" TO 'x';SET "statement_timeout" TO '2ms';`},
 	} {
 		if got := c.from.Difference(c.to); got != c.want {

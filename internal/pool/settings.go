@@ -14,13 +14,32 @@ import (
 type Settings struct{ h unique.Handle[string] }
 
 // Setting is one parameter. Value has the form that set_config accepts and current_setting returns.
-type Setting struct{ Name, Value string }
+type Setting struct {
+	Name, Value string
+	// Placeholder is set for a custom parameter that only exists, as after SET LOCAL or RESET. It reads as "", and gets its
+	// default if an extension defines it.
+	Placeholder bool
+}
+
+// IsCustom reports whether the parameter belongs to an application or an extension. A backend that has not loaded the
+// extension accepts values that another rejects.
+func (e Setting) IsCustom() bool { return strings.Contains(e.Name, ".") }
+
+// placeholderValue stands for Setting.Placeholder in the interned form.
+const placeholderValue = "\xff\x01placeholder"
+
+func decodeSetting(name, value string) Setting {
+	if value == placeholderValue {
+		return Setting{Name: name, Placeholder: true}
+	}
+	return Setting{Name: name, Value: value}
+}
 
 // NewSettings creates Settings from a map of names to values.
 func NewSettings(values map[string]string) Settings {
 	list := make([]Setting, 0, len(values))
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		list = append(list, Setting{name, values[name]})
+		list = append(list, Setting{Name: name, Value: values[name]})
 	}
 	return intern(list)
 }
@@ -31,6 +50,9 @@ func intern(list []Setting) Settings {
 	}
 	var b strings.Builder
 	for _, s := range list {
+		if s.Placeholder {
+			s.Value = placeholderValue
+		}
 		b.WriteString(s.Name + "\x00" + s.Value + "\x00")
 	}
 	return Settings{unique.Make(b.String())}
@@ -44,7 +66,7 @@ func (s Settings) List() []Setting {
 	fields := strings.Split(s.h.Value(), "\x00")
 	list := make([]Setting, 0, len(fields)/2)
 	for i := 0; i+1 < len(fields); i += 2 {
-		list = append(list, Setting{fields[i], fields[i+1]})
+		list = append(list, decodeSetting(fields[i], fields[i+1]))
 	}
 	return list
 }
@@ -59,7 +81,7 @@ func (s Settings) Lookup(name string) (string, bool) {
 		known, rest, _ = strings.Cut(rest, "\x00")
 		value, rest, _ = strings.Cut(rest, "\x00")
 		if known == name {
-			return value, true
+			return decodeSetting(name, value).Value, true
 		}
 	}
 	return "", false
@@ -70,13 +92,16 @@ func find(list []Setting, name string) (int, bool) {
 }
 
 // With returns s with one parameter set.
-func (s Settings) With(name, value string) Settings {
+func (s Settings) With(name, value string) Settings { return s.Put(Setting{Name: name, Value: value}) }
+
+// Put is With for a Setting.
+func (s Settings) Put(e Setting) Settings {
 	list := s.List()
-	at, found := find(list, name)
+	at, found := find(list, e.Name)
 	if found {
-		list[at].Value = value
+		list[at] = e
 	} else {
-		list = slices.Insert(list, at, Setting{name, value})
+		list = slices.Insert(list, at, e)
 	}
 	return intern(list)
 }
@@ -125,8 +150,13 @@ func Assignments(list []Setting) (statements []string) {
 	return statements
 }
 
-// SQL returns the statement that applies the setting.
-func (e Setting) SQL() string { return sql.Set(e.Name, e.Value) }
+// SQL returns the statements that apply the setting.
+func (e Setting) SQL() string {
+	if e.Placeholder {
+		return sql.Reset(e.Name)
+	}
+	return sql.Set(e.Name, e.Value)
+}
 
 // Size returns the number of bytes in the names and values of the settings.
 func (s Settings) Size() int {

@@ -100,6 +100,9 @@ func (w *Encoding) Describes(reported pool.Settings) bool {
 // Details returns what the facts of a query leave open, with names and values in this
 // encoding.
 func (w *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byte) *sqlparse.Details {
+	if f.Kind == sqlparse.Unknown {
+		sql = w.WithoutEscapes(sql)
+	}
 	d := parser.Details(f, sql)
 	if w.encoding == nil || IsASCII(sql) {
 		return d
@@ -163,4 +166,14 @@ func (w *Encoding) SplitAfterTransactionEnd(sql []byte) (n int, first bool) {
 	}
 	n, first = sqlparse.SplitAfterTransactionEnd(string(decoded))
 	return len(w.Encode(string(decoded[:n]))), first
+}
+
+var escapedQuotes = strings.NewReplacer(`\\`, "__", `\'`, "''")
+
+// WithoutEscapes returns SQL whose string constants end in the same places if standard_conforming_strings is on.
+func (w *Encoding) WithoutEscapes(sql []byte) []byte {
+	if !w.backslashEscapes || bytes.IndexByte(sql, '\\') < 0 {
+		return sql
+	}
+	return []byte(escapedQuotes.Replace(string(sql)))
 }

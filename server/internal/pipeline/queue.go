@@ -82,6 +82,8 @@ func (q *Queue) OwnBatchFirst() bool {
 	switch first.Request {
 	case Query, StateQuery, Restore, Reset, Position:
 		return first.Visibility != Shown
+	case Begin:
+		return q.head+1 < len(q.pending) && q.pending[q.head+1].Request == Reset
 	}
 	return false
 }

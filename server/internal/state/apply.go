@@ -58,7 +58,11 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 		}
 	}
 	for _, set := range e.uncertain {
-		e.customNames = append(e.customNames, set.Name)
+		if set.Local {
+			e.mentioned = append(e.mentioned, set.Name)
+		} else {
+			e.customNames = append(e.customNames, set.Name)
+		}
 	}
 	if e.unknown.Has(sqlparse.StateNamedSettings) && (e.ends || o.Failed || s.Tx.status != wire.TxIdle || after != wire.TxIdle) {
 		e.unknown |= unknownSettings // The change may have been rolled back.
@@ -101,9 +105,8 @@ func (s *Session) checkMentioned(e *Effects, after wire.TxStatus) {
 		}
 	}
 	if q := s.OnServer.toQuery; q != nil && after == wire.TxIdle {
-		if len(q.mentioned) > 0 {
-			e.unknown |= sqlparse.StateNamedSettings
-			e.customNames = append(e.customNames, q.mentioned...)
+		for _, name := range q.mentioned {
+			s.markDefaultUnknown(name)
 		}
 		q.mentioned, q.locals = nil, nil
 	}
@@ -112,21 +115,21 @@ func (s *Session) checkMentioned(e *Effects, after wire.TxStatus) {
 // applySetting applies one SET or RESET to the tracked settings. For RESET, the caller has
 // already sent the startup value to the server.
 func (s *Session) applySetting(set sqlparse.Setting, server *pool.Conn) {
-	value, given := set.Value, true
+	e, given := pool.Setting{Name: set.Name, Value: set.Value}, true
 	switch {
 	case set.ResetAll:
 		s.resetAll(server)
 		return
 	case set.Reset:
-		value, given = s.Settings.initial.Lookup(set.Name)
+		e.Value, given = s.Settings.initial.Lookup(set.Name)
 		if !given && strings.Contains(set.Name, ".") {
-			given = true // A custom parameter stays defined on the server after RESET.
+			given, e.Placeholder = true, true // A custom parameter stays defined on the server after RESET.
 			s.markDefaultUnknown(set.Name)
 		}
 	}
 	if given {
-		server.Settings = server.Settings.With(set.Name, value)
-		s.Settings.current = s.Settings.current.With(set.Name, value)
+		server.Settings = server.Settings.Put(e)
+		s.Settings.current = s.Settings.current.Put(e)
 	} else {
 		server.Settings = server.Settings.Without(set.Name)
 		s.Settings.current = s.Settings.current.Without(set.Name)
@@ -151,8 +154,8 @@ func (s *Session) resetToStartup(keep pool.Settings, server *pool.Conn) {
 	reset := keep.Over(s.Settings.initial)
 	for _, e := range s.Settings.current.List() {
 		if _, given := reset.Lookup(e.Name); !given && strings.Contains(e.Name, ".") {
-			reset = reset.With(e.Name, "")
-			if e.Value != "" {
+			reset = reset.Put(pool.Setting{Name: e.Name, Placeholder: true})
+			if !e.Placeholder {
 				s.markDefaultUnknown(e.Name)
 			}
 		}
@@ -166,7 +169,8 @@ func (s *Session) resetToStartup(keep pool.Settings, server *pool.Conn) {
 // does not list such parameters.
 func (s *Session) markDefaultUnknown(name string) {
 	if !s.InSessionMode() {
-		s.OnServer.MarkUnknown(sqlparse.StateNamedSettings, name)
+		s.OnServer.MarkUnknown(sqlparse.StateNamedSettings)
+		s.OnServer.queryNames().defaults = append(s.OnServer.queryNames().defaults, strings.ToLower(name))
 	}
 }
 

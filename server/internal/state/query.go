@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
@@ -25,12 +26,9 @@ type QueryResult struct {
 	prepared map[string]struct{} // prepared holds the names of the prepared statements.
 	held     sqlparse.State
 	failed   bool
+	asked    sqlparse.State
+	names    []string     // names lists the settings that are queried by name.
 	check    *Unconfirmed // check gets the row instead, if the query is the catalog check.
-}
-
-// NewQueryResult returns a result without rows.
-func NewQueryResult() QueryResult {
-	return QueryResult{settings: map[string]string{}, prepared: map[string]struct{}{}}
 }
 
 // Fail records that the state query has failed.
@@ -48,28 +46,61 @@ var heldQueries = [...]struct {
 	{sqlparse.PinPrepare, sql.HoldsStatements(pool.SharedPrefix)},
 }
 
-// StateSQL returns the query for the unknown state. Each row has a name and a value. The name is empty
-// for state that pins the session, and is otherwise the name of a setting.
-func (s *Session) StateSQL(server *pool.Conn, user string) string {
+// BeginStateQuery returns the query for the unknown state, or "", and the value that collects its rows. Each row has a name
+// and a value. The name is empty for state that pins the session, and is otherwise the name of a setting.
+//
+// After code that is not proven harmless, the query also reads the known settings back. They do not count as unknown
+// meanwhile, because the code's source shows no change, and a lost connection would end the session.
+func (s *Session) BeginStateQuery(server *pool.Conn, user string) (string, QueryResult) {
+	r := QueryResult{asked: s.OnServer.unknown}
+	if server.Residue.SettingsUnread() && !s.InSessionMode() {
+		r.names = s.Settings.unreported(server.Reported)
+	}
+	server.Residue.RecordSettingsRead()
+	if len(r.names) > 0 {
+		r.asked |= sqlparse.StateNamedSettings
+	}
+	if r.asked == 0 {
+		return "", r
+	}
+	r.settings, r.prepared = map[string]string{}, map[string]struct{}{}
+	r.names = slices.Concat(r.names, s.OnServer.queryNames().settings, s.OnServer.queryNames().defaults)
 	var parts []string
-	if s.OnServer.unknown.Has(unknownSettings | sqlparse.StateNamedSettings) {
-		parts = append(parts, s.settingsSQL(server, user))
+	switch {
+	case r.asked.Has(unknownSettings):
+		parts = append(parts, sql.AllSettings(s.omittedValue(server, pool.SessionAuthorization, user), s.omittedValue(server, pool.Role, "none"), s.customSettingNames(r.names)))
+	case r.asked.Has(sqlparse.StateNamedSettings):
+		parts = append(parts, sql.NamedSettings(r.names))
 	}
 	for i := range heldQueries {
-		if s.OnServer.unknown.Has(heldQueries[i].pin.State()) {
+		if r.asked.Has(heldQueries[i].pin.State()) {
 			parts = append(parts, heldQueries[i].sql)
 		}
 	}
-	return strings.Join(parts, "\n UNION ALL ")
+	return strings.Join(parts, "\n UNION ALL "), r
 }
 
-// settingsSQL returns the query for all settings, or only for the recorded names if no others are
-// unknown.
-func (s *Session) settingsSQL(server *pool.Conn, user string) string {
-	if !s.OnServer.unknown.Has(unknownSettings) {
-		return sql.NamedSettings(s.OnServer.queryNames().settings)
+// unreported returns the names of the session's settings, except those that the server has reported to be unchanged.
+func (s *Settings) unreported(reported pool.Settings) (names []string) {
+	all := reported.List()
+	for _, e := range s.current.List() {
+		if !slices.ContainsFunc(all, func(r pool.Setting) bool { return r.Value == e.Value && strings.EqualFold(r.Name, e.Name) }) {
+			names = append(names, e.Name)
+		}
 	}
-	return sql.AllSettings(s.omittedValue(server, pool.SessionAuthorization, user), s.omittedValue(server, pool.Role, "none"), s.customSettingNames())
+	return names
+}
+
+// withPlaceholders marks the empty custom parameters of an answer that the session cannot have given that value.
+func (s *Session) withPlaceholders(found pool.Settings) pool.Settings {
+	known := s.Settings.current.List()
+	for _, e := range found.List() {
+		hadValue := slices.ContainsFunc(known, func(k pool.Setting) bool { return k.Name == e.Name && !k.Placeholder })
+		if e.IsCustom() && e.Value == "" && !hadValue && !slices.Contains(s.OnServer.queryNames().settings, e.Name) {
+			found = found.Put(pool.Setting{Name: e.Name, Placeholder: true})
+		}
+	}
+	return found
 }
 
 // omittedValue returns the value of a parameter that the state query can leave out, because a new
@@ -87,8 +118,8 @@ func (s *Session) omittedValue(server *pool.Conn, name, value string) string {
 
 // customSettingNames returns the session's custom parameters. The server does not list them, so they
 // must be queried by name.
-func (s *Session) customSettingNames() (names []string) {
-	for _, name := range s.OnServer.queryNames().settings {
+func (s *Session) customSettingNames(recorded []string) (names []string) {
+	for _, name := range recorded {
 		if strings.Contains(name, ".") {
 			names = append(names, name)
 		}
@@ -152,14 +183,18 @@ func (s *Session) ApplyStateQuery(answer QueryResult, server *pool.Conn, parser 
 	if answer.check != nil {
 		return false
 	}
-	asked := s.OnServer.unknown
+	if answer.failed && s.OnServer.unknown == 0 { // A timeout may have canceled it, so it gets a second attempt.
+		s.OnServer.MarkUnknown(answer.asked, answer.names...)
+		return false
+	}
+	asked, found := answer.asked, s.withPlaceholders(pool.NewSettings(answer.settings))
 	s.OnServer.ClearUnknown()
 	if answer.failed {
 		s.pinFor(sqlparse.PinSessionSet)
 		return false
 	}
 	s.Settings.roleUnknown = false
-	switch found := pool.NewSettings(answer.settings); {
+	switch {
 	case asked.Has(unknownSettings):
 		server.Settings, s.Settings.current = found, found.Over(s.Settings.initial)
 		s.Settings.deriveTransactionDefaults()

@@ -40,6 +40,7 @@ func (k *ServerState) CountChange() { k.changes++ }
 // namesToQuery holds the names that the next state query must check individually.
 type namesToQuery struct {
 	settings   []string       // settings lists extension or application settings that the session may have set.
+	defaults   []string       // defaults lists custom parameters that may exist without a value of the session.
 	statements []string       // statements lists prepared statements that functions may have used or changed.
 	mentioned  []string       // mentioned lists the custom parameters that the open transaction has defined.
 	locals     []LocalSetting // locals is valid only while block.hasLocals is set.
@@ -83,7 +84,7 @@ func (k *ServerState) discardAll() {
 // ClearUnknown records that no state has to be queried.
 func (k *ServerState) ClearUnknown() {
 	if k.unknown = 0; k.toQuery != nil {
-		k.toQuery.settings = nil
+		k.toQuery.settings, k.toQuery.defaults = nil, nil
 	}
 }
 

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
@@ -179,4 +180,11 @@ func (s *Session) BlockScope(m sqlparse.Modes) BlockScope {
 		return ScopeOneNode
 	}
 	return ScopePrimary
+}
+
+// MayBeSerializable reports whether a transaction without modes may run as SERIALIZABLE on the session's server connection.
+func (s *Session) MayBeSerializable() bool {
+	level, k := s.Settings.isolation, &s.OnServer
+	mayHaveChanged := k.unknown.Has(unknownSettings) || isPermanentPin(k.pin) || (k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation))
+	return mayHaveChanged || level == sqlparse.SerializableLevel || s.Settings.IsolationUnknown()
 }

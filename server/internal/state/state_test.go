@@ -59,7 +59,7 @@ func TestSetIsTrackedOutsideBlocks(t *testing.T) {
 	if run(&s, "rollback", wire.TxIdle); s.Settings.ApplicationName() != "one" || s.Tie() != tiedByUnknownState {
 		t.Errorf("got %q, tie %d", s.Settings.ApplicationName(), s.Tie())
 	}
-	result := NewQueryResult()
+	_, result := s.BeginStateQuery(&pool.Conn{}, "bench")
 	result.Fail()
 	if s.ApplyStateQuery(result, &pool.Conn{}, nil); s.Tie() != TiedByPin {
 		t.Errorf("after a failed state query: tie %d", s.Tie())

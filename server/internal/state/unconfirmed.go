@@ -86,7 +86,7 @@ func (u *Unconfirmed) SideEffects(c *routing.Catalog) (l sqlparse.SideEffects) {
 	}
 	for _, s := range u.statements {
 		if l.Merge(c.SideEffects(s.facts)); s.sql != "" {
-			l.Merge(c.SideEffectsOfSQL(s.sql))
+			l.Merge(c.SideEffectsOfStatements(s.sql))
 		}
 	}
 	return l

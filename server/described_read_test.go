@@ -1,0 +1,73 @@
+package server
+
+import (
+	"testing"
+	"time"
+)
+
+const priceList = "create table prices as select 100 as price; create table visits as select 0 as n"
+
+// describeOnStandby sends Parse, Describe and Flush, which the standby must answer.
+func (r *rig) describeOnStandby(c *rawClient, name, sql string) {
+	r.Helper()
+	await(r.T, func() bool { return !r.catalog().Pending() })
+	r.awaitCaughtUp()
+	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	c.send(mParse(name, sql), mDescribe('S', name), mFlush())
+	c.until('T')
+	if locks := query[int](r.T, r.cluster.Conn(1), "select count(*) from pg_locks where relation = 'prices'::regclass"); locks == 0 {
+		r.Fatal("the standby does not hold the lock of the Parse")
+	}
+	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = 10 * time.Millisecond })
+}
+
+// TestMigrationAfterFlush checks that a read gets the rows that were described, and sees the commits before the migration.
+func TestMigrationAfterFlush(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 2, priceList)
+	c, other := r.raw(), r.raw()
+	for _, migration := range []string{"alter price type numeric(5, 1)", "rename price to cost"} {
+		for _, name := range []string{"", migration} {
+			r.describeOnStandby(c, name, "select price, n from prices, visits")
+			other.do("update visits set n = 1", "C:UPDATE_1 Z:I")
+			other.do("alter table prices "+migration, "C:ALTER_TABLE Z:I")
+			c.send(mBind("", name), mExecute("", 0), mSync())
+			c.want(1, "2 D:100,1 C:SELECT_1 Z:I")
+			other.do("drop table prices, visits;"+priceList, "C:DROP_TABLE C:SELECT_1 C:SELECT_1 Z:I")
+		}
+	}
+}
+
+// TestStandbyFailsAfterFlush checks that a described read neither waits for a standby that falls behind, nor fails with it.
+func TestStandbyFailsAfterFlush(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 1, priceList)
+	c, other := r.raw(), r.raw()
+	r.describeOnStandby(c, "", "select price from prices")
+	r.cluster.PauseReplay(1)
+	other.do("update prices set price = 101", "C:UPDATE_1 Z:I")
+	c.send(mBind("", ""), mExecute("", 0), mSync())
+	c.want(1, "2 D:101 C:SELECT_1 Z:I")
+	r.cluster.ResumeReplay(1)
+
+	r.describeOnStandby(c, "", "select price from prices") // The pool's only connection has come back.
+	r.terminateBackends(1)
+	c.send(mBind("", ""), mExecute("", 0), mSync())
+	c.want(1, "2 D:101 C:SELECT_1 Z:I")
+}
+
+// TestMigrationAfterSync checks a driver that describes its unnamed statement in a batch of its own, as lib/pq does.
+func TestMigrationAfterSync(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 1, priceList)
+	c, other := r.raw(), r.raw()
+	for sql, tag := range map[string]string{"select price from prices": "SELECT", "update prices set price = price returning price": "UPDATE"} {
+		c.send(mParse("", sql), mDescribe('S', ""), mSync())
+		c.want(1, "1 t T Z:I")
+		for _, step := range [][2]string{{"real", "E:0A000 Z:I"}, {"int", "2 D:100 C:" + tag + "_1 Z:I"}} {
+			other.do("alter table prices alter price type "+step[0], "C:ALTER_TABLE Z:I")
+			c.send(mBind("", ""), mExecute("", 0), mSync())
+			c.want(1, step[1])
+		}
+	}
+}

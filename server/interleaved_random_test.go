@@ -1,0 +1,239 @@
+package server
+
+import (
+	"encoding/binary"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+	"github.com/pgherd/pgherd/internal/wire"
+)
+
+// TestRandomInterleavings sends the same messages through pgherd and to a twin database, and compares the replies. Wherever
+// a client waits for a reply, another session may commit, read or run a migration, and the standby may fall behind.
+// PGHERD_TWIN is how long to go on with further seeds.
+func TestRandomInterleavings(t *testing.T) {
+	t.Parallel()
+	schema, err := os.ReadFile("testdata/interleaved.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := schemaRig(t, 1, 3, string(schema))
+	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = 20 * time.Millisecond })
+	r.cluster.Exec(0, "create database twin")
+	w := &twinWorld{rig: r, standby: r.cluster.Conn(1), serializable: r.cluster.Conn(0)}
+	setUp := newClientPairOn(r, r.cluster.Node(0), "bench", "twin", nil)
+	setUp.direct.send(mQuery(string(schema)))
+	setUp.direct.until('Z')
+
+	duration, _ := time.ParseDuration(os.Getenv("PGHERD_TWIN"))
+	first, end := pgtest.Seed(t), time.Now().Add(duration)
+	for seed := first; seed < first+twinRounds || time.Now().Before(end); seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { w.play(t, seed) })
+	}
+	if reads := r.server.Selects(1); reads < twinRounds {
+		t.Errorf("only %d reads ran on the standby", reads)
+	}
+}
+
+const twinRounds, scriptsPerRound = 12, 40
+
+// twinWorld is what the sessions of TestRandomInterleavings share.
+type twinWorld struct {
+	*testing.T
+	scriptWriter
+	rig     *rig
+	standby *pgx.Conn
+	// serializable may have a transaction open, for which DEFERRABLE transactions wait.
+	serializable *pgx.Conn
+	paused       bool
+	other        *twinSession
+	owed         string // owed is a migration that has run through pgherd, and waits for a lock in the twin.
+	log          []string
+}
+
+type twinSession struct {
+	*clientPair
+	letter   string
+	skipping bool // skipping is set from an error until the next Sync.
+}
+
+func (w *twinWorld) play(t *testing.T, seed uint64) {
+	w.T, w.log, w.owed = t, nil, ""
+	w.scriptWriter = scriptWriter{sqlGenerator: newSQLGenerator(seed, ""), omitted: map[string]bool{}}
+	for _, n := range w.rig.cluster.Nodes() { // Each round has new backends, so that its seed repeats it.
+		w.rig.pools.Pool(pool.Key{Node: n.ID, Database: "bench", User: "bench"}).Reconnect()
+	}
+	defer w.unblock()
+	w.other = w.connect("other", "", interleavedEncodings[0])
+	w.query(w.other, "alter table prices alter price type int; update counter set n = 0; update notes set n = 0, author = ''")
+	var sessions []*twinSession
+	encoding := interleavedEncodings[w.IntN(len(interleavedEncodings))]
+	for _, name := range []string{"a", "b", "c"} {
+		sessions = append(sessions, w.connect(name, w.pick(interleavedDefaults), encoding))
+	}
+	for range scriptsPerRound {
+		await(t, func() bool { return !w.rig.catalog().Pending() })
+		w.run(sessions[w.IntN(len(sessions))])
+	}
+}
+
+func (w *twinWorld) connect(name, options string, encoding [2]string) *twinSession {
+	r := &rig{T: w.T, addr: w.rig.addr, server: w.rig.server}
+	pair := newClientPairOn(r, w.rig.cluster.Node(0), "bench", "twin", []string{"client_encoding", encoding[0], "options", options})
+	pair.name = strings.TrimSpace(name + " " + encoding[0] + " " + strings.ReplaceAll(options, "-c default_transaction_", ""))
+	return &twinSession{clientPair: pair, letter: encoding[1]}
+}
+
+// run sends one script, in the parts after which a client can wait for replies.
+func (w *twinWorld) run(s *twinSession) {
+	for script := w.next(s.letter); len(script) > 0; {
+		n := 1 + slices.IndexFunc(script, func(m scriptMessage) bool { return m.is(wire.Flush, wire.Sync, wire.Query) })
+		if script[n-1].is(wire.Sync, wire.Query) && w.IntN(6) == 0 { // The next part is pipelined.
+			n += 1 + slices.IndexFunc(script[n:], func(m scriptMessage) bool { return m.is(wire.Flush, wire.Sync, wire.Query) })
+		}
+		w.compare(s, script[:n])
+		script = script[n:]
+		lastStatement := !slices.ContainsFunc(script, func(m scriptMessage) bool { return m.is(wire.Parse, wire.Query) })
+		for w.owed == "" && w.IntN(2) == 0 {
+			w.interfere(s.status == 'I' && lastStatement)
+		}
+	}
+	if s.status != 'I' {
+		w.query(s, "rollback")
+	}
+	if w.owed != "" {
+		w.other.direct.do(w.owed, "C:ALTER_TABLE Z:I")
+		w.owed = ""
+	}
+	w.unblock()
+}
+
+// interfere does something beside the session that runs a script. If mayOvertake is set, a migration is tried through
+// pgherd even if it has to wait in the twin. The rest of a transaction block could tell; see docs/differences.md.
+func (w *twinWorld) interfere(mayOvertake bool) {
+	switch n := w.IntN(20); {
+	case n < 6:
+		w.query(w.other, "update counter set n = n + 1")
+	case n < 12:
+		w.query(w.other, "select n, coalesce(current_setting('app.tenant', true), '') from notes")
+	case n < 15:
+		w.migrate(mayOvertake)
+	case n < 18:
+		w.log, w.paused = append(w.log, "replay pauses"), true
+		mustExec(w.T, w.standby, "select pg_wal_replay_pause()")
+	case w.serializable.PgConn().TxStatus() == 'I':
+		w.log = append(w.log, "a serializable transaction begins")
+		mustExec(w.T, w.serializable, "begin isolation level serializable; select 1")
+	}
+}
+
+func (w *twinWorld) migrate(mayOvertake bool) {
+	migration := "alter table prices alter price type " + w.pick([]string{"int", "real", "bigint"})
+	try := func(c *rawClient) bool {
+		c.send(mQuery("lock prices nowait; " + migration))
+		return !strings.Contains(c.until('Z'), "E:")
+	}
+	switch {
+	case try(w.other.direct):
+		w.log = append(w.log, migration)
+		w.other.pooled.do(migration, "C:ALTER_TABLE Z:I")
+	case mayOvertake && try(w.other.pooled):
+		w.log, w.owed = append(w.log, migration+" (waits in the twin)"), migration
+	}
+}
+
+func (w *twinWorld) unblock() {
+	w.resumeReplay()
+	w.endSerializable()
+}
+
+func (w *twinWorld) resumeReplay() {
+	if w.paused {
+		w.paused = false
+		execOrError(w.T, w.standby, "select pg_wal_replay_resume()")
+	}
+}
+
+func (w *twinWorld) endSerializable() {
+	if w.serializable.PgConn().TxStatus() != 'I' {
+		execOrError(w.T, w.serializable, "rollback")
+	}
+}
+
+func (w *twinWorld) query(s *twinSession, sql string) {
+	w.compare(s, []scriptMessage{{sql, mQuery(sql)}})
+}
+
+// compare sends messages on both connections. pgherd may wait for the standby, but for nothing else that the twin did not wait for.
+func (w *twinWorld) compare(s *twinSession, messages []scriptMessage) {
+	var texts []string
+	for _, m := range messages {
+		texts = append(texts, m.text)
+	}
+	want, skipping := s.direct.exchangeWith(messages, s.skipping, w.endSerializable)
+	got, _ := s.pooled.exchangeWith(messages, s.skipping, w.resumeReplay)
+	w.log = append(w.log, fmt.Sprintf("%s: %s -> %+q", s.name, strings.Join(texts, ", "), want))
+	if got != want {
+		w.Fatalf("\n%s\npgherd answers %+q", strings.Join(w.log[max(0, len(w.log)-40):], "\n"), got)
+	}
+	s.skipping = skipping
+	if at := strings.LastIndex(want, "Z:"); at >= 0 {
+		s.status = want[at+2]
+	}
+}
+
+// exchangeWith sends messages and describes the replies, with their types and warnings. If they take long, it calls unblock.
+func (c *rawClient) exchangeWith(messages []scriptMessage, skipping bool, unblock func()) (replies string, stillSkipping bool) {
+	unblocked := make(chan struct{})
+	timer := time.AfterFunc(60*time.Millisecond, func() { unblock(); close(unblocked) })
+	defer func() {
+		if !timer.Stop() {
+			<-unblocked
+		}
+	}()
+	var request []byte
+	for _, m := range messages {
+		request = append(request, m.bytes...)
+	}
+	c.send(request)
+	lastReplies := map[byte]string{wire.Query: "Z", wire.Sync: "Z", wire.Parse: "1E", wire.Bind: "2E", wire.Describe: "TnE", wire.Execute: "CsE"}
+	var all []string
+	for _, m := range messages {
+		for done := m.is(wire.Flush) || (skipping && !m.is(wire.Sync)); !done; {
+			typ, body, err := c.frame()
+			if err != nil {
+				return strings.Join(append(all, err.Error()), " "), false
+			}
+			if typ != wire.ParameterStatus {
+				all = append(all, describeWithTypes(typ, body))
+			}
+			done, skipping = strings.IndexByte(lastReplies[m.bytes[0]], typ) >= 0, typ == wire.ErrorResponse
+		}
+	}
+	return strings.Join(all, " "), skipping
+}
+
+func describeWithTypes(typ byte, body []byte) string {
+	switch typ {
+	case wire.NoticeResponse:
+		return "N:" + wire.ParseError(body).Code
+	case wire.ParameterDescription:
+		return fmt.Sprintf("t:%x", body[2:])
+	case wire.RowDescription:
+		text := "T"
+		for rest := body[2:]; len(rest) > 0; rest = rest[18:] {
+			_, rest, _ = wire.CString(rest)
+			text += fmt.Sprint(":", binary.BigEndian.Uint32(rest[6:]))
+		}
+		return text
+	}
+	return describe(typ, body)
+}
