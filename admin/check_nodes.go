@@ -69,6 +69,8 @@ func (c *checker) checkService(n cluster.NodeState) {
 		f.problem = lag
 		f.hint = fmt.Sprintf("look for long queries that delay replay on node %d, and check its disk and network; reads that "+
 			"need recent writes go to other nodes", n.ID)
+	case standby && c.Counters.NodeLoad(n.ID).Avoided():
+		f.problem, f.hint = c.describeAvoidance(n.ID)
 	case standby && n.NoPositions:
 		f.severity, f.problem = severityInfo, "the nodes refuse the WAL position functions, so this standby serves only sessions with consistency eventual"
 	case c.isUnchecked(n.ID):

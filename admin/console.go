@@ -51,6 +51,7 @@ type Recovery interface {
 // Counters reports the statements that were sent to each node since pgherd started.
 type Counters interface {
 	Selects(node cluster.NodeID) uint64
+	NodeLoad(node cluster.NodeID) report.NodeLoad
 	RouteCounts() []report.Route
 	NodeStats(ctx context.Context) ([]report.NodeStats, error) // NodeStats returns a slice indexed by node ID.
 }

@@ -150,6 +150,14 @@ func (e *fakeEngines) Health(node cluster.NodeID) report.Health {
 		Sum: 13 * time.Millisecond, Last: at, LastSuccess: at}
 }
 
+func (e *fakeEngines) NodeLoad(node cluster.NodeID) report.NodeLoad {
+	if node != 1 {
+		return report.NodeLoad{}
+	}
+	return report.NodeLoad{Reads: 70, Errors: 2, Time: time.Second, Running: 3, Rate: 1.5, P50: time.Millisecond, P99: 40 * time.Millisecond,
+		Reduction: 0.5, Reason: "it is slower or busier than another standby"}
+}
+
 func (e *fakeEngines) RouteCounts() []report.Route {
 	return []report.Route{{Node: 0, Reason: "writes", Count: 7}, {Node: 1, Reason: "balanced", Count: 11}}
 }

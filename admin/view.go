@@ -165,7 +165,7 @@ func views(d Deps) []view {
 		poolNodes(d), poolVersion(d), poolProcesses(d), poolPools(d), poolCache(d), poolStatus(d),
 		poolHealthCheckStats(d), poolBackendStats(d),
 		poolHealth(d), poolNodeStates(d), poolNodeSettings(d), poolSaturation(d),
-		poolReplication(d), poolSenders(d), poolSettings(d), poolEvents(d), poolFailover(d), poolRoutes(d), poolSessions(d), poolRecovery(d), poolFleet(d), poolClusters(d),
+		poolReplication(d), poolSenders(d), poolSettings(d), poolEvents(d), poolFailover(d), poolRoutes(d), poolLoad(d), poolSessions(d), poolRecovery(d), poolFleet(d), poolClusters(d),
 		poolClients(d), poolErrors(d), poolLoops(d), poolStatements(d), poolCacheStats(d), poolRules(d.Guards), poolHistory(d),
 		databases(d), pools(d), clients(d), servers(d), sockets(d), activeSockets(d), usersView(d), lists(d),
 		stats(d), statsTotals(d), statsAverages(d), totals(d), configView(d), mem(), state(d), version(d),

@@ -238,21 +238,15 @@ func TestExamineRewindAndFeedback(t *testing.T) {
 	}
 	got := examine(decide.Config{Failover: sections.Failover{AutoRecover: sections.AutoRecoverRewind}, ReadsOnStandbys: true})
 	if strings.Contains(got, "neither data checksums nor wal_log_hints") == checksums || !strings.Contains(got, "node 1: auto_recover: rewind cannot work") ||
-		strings.Contains(got, "hot_standby_feedback") {
+		!strings.Contains(got, "node 1: the standby serves reads with hot_standby_feedback off") {
 		t.Errorf("checksums %v: %s", checksums, got)
 	}
-
-	pg.Exec(0, "CREATE TABLE conflict AS SELECT 1 AS n")
-	pg.AwaitCaughtUp(0, 1)
-	reader := pg.Conn(1)
-	if _, err := reader.Exec(t.Context(), "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM conflict"); err != nil {
-		t.Fatal(err)
-	}
-	pg.Exec(0, "DROP TABLE conflict")
-	pgtest.Await(t, time.Minute, "the warning", func() bool {
-		return strings.Contains(examine(decide.Config{ReadsOnStandbys: true}), "node 1: the standby serves reads with hot_standby_feedback off")
-	})
 	if got := examine(decide.Config{}); strings.Contains(got, "hot_standby_feedback") || strings.Contains(got, "rewind") {
 		t.Errorf("without reads on standbys and auto_recover: %s", got)
 	}
+	pg.Exec(1, "ALTER SYSTEM SET hot_standby_feedback = on")
+	pg.Exec(1, "SELECT pg_reload_conf()")
+	pgtest.Await(t, time.Minute, "the end of the warning", func() bool {
+		return !strings.Contains(examine(decide.Config{ReadsOnStandbys: true}), "hot_standby_feedback")
+	})
 }

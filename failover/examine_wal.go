@@ -48,22 +48,20 @@ func (x *Examination) checkArchiver(ctx context.Context, conn *pgx.Conn, n clust
 	return err
 }
 
-// checkFeedback reports a standby that serves reads, has canceled queries, and does not ask the primary to
-// keep the rows that they need.
+// checkFeedback reports a standby that serves reads, and does not ask the primary to keep the rows that they need.
 func (x *Examination) checkFeedback(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	if !x.ReadsOnStandbys || n.Role != cluster.Standby || n.Weight == 0 {
 		return nil
 	}
-	var feedback bool
-	if err := conn.QueryRow(ctx, sql.StandbyFeedback).Scan(&feedback); err != nil || feedback {
-		return err
+	var cancels bool
+	err := conn.QueryRow(ctx, sql.CancelsReads).Scan(&cancels)
+	hint := "Run ALTER SYSTEM SET hot_standby_feedback = on in the pgherd console."
+	if x.NoFailover {
+		hint = "Run ALTER SYSTEM SET hot_standby_feedback = on and reload, or set it with the tool that manages the nodes."
 	}
-	var canceled int64
-	err := conn.QueryRow(ctx, sql.RecoveryConflicts).Scan(&canceled)
-	if canceled > 0 { // The text omits the number, because each new text is logged as a new problem.
-		x.advise(n.ID, "Set hot_standby_feedback = on and reload, which lets long queries delay VACUUM on the primary. Or raise "+
-			"max_standby_streaming_delay, and reset pg_stat_database_conflicts with pg_stat_reset().",
-			"the standby serves reads with hot_standby_feedback off, and has canceled queries because of conflicts with recovery")
+	if cancels {
+		x.advise(n.ID, hint+" Long reads then delay VACUUM, as they do on the primary.",
+			"the standby serves reads with hot_standby_feedback off, so REPEATABLE READ transactions, COPY TO and long reads avoid it")
 	}
 	return err
 }

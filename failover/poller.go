@@ -114,6 +114,7 @@ type poller struct {
 	schedule   pollSchedule
 	roundTrips roundTrips
 	stall      stallCheck
+	blockedAt  time.Time // blockedAt is when checkBlockedReads last asked the node.
 	tail       cluster.WALTail
 	databases  databaseList
 
@@ -238,6 +239,7 @@ func (p *poller) pollStandby(ctx context.Context, now *cluster.Snapshot) error {
 	}
 	flushed := p.shared.flushedLSN(s.Epoch)
 	s.Lag, s.AwaitsFlush = p.shared.lag(s), flushed != 0 && s.LSN >= flushed
+	p.checkBlockedReads(ctx, &s)
 	p.shared.topology.RecordSample(p.node.ID, s)
 	return nil
 }
@@ -255,7 +257,7 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 	var status, start string
 	var from cluster.Stream
 	var timeline int64
-	err := p.kept.Conn.QueryRow(ctx, sql.StandbyPosition).Scan(&text, &paused, &delay, &status, &from.PID, &start, &timeline)
+	err := p.kept.Conn.QueryRow(ctx, sql.StandbyPosition).Scan(&text, &paused, &delay, &status, &from.PID, &start, &timeline, &s.CancelsReads)
 	if err != nil {
 		return err
 	}

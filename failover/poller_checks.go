@@ -46,6 +46,22 @@ func (p *poller) checkReplayStall(ctx context.Context, s *cluster.Sample) {
 	}
 }
 
+// checkBlockedReads adds to a lagging standby's sample the backends that wait for a lock that replay holds. The primary may
+// have released that lock long ago. If it has not, they lose nothing by waiting there.
+func (p *poller) checkBlockedReads(ctx context.Context, s *cluster.Sample) {
+	lags := s.Lag >= stallCheckInterval && !s.AwaitsFlush
+	if !lags || s.Stall != nil || s.Began.Sub(p.blockedAt) < stallCheckInterval {
+		return
+	}
+	p.blockedAt = s.Began
+	var found cluster.Stall
+	if err := p.kept.Conn.QueryRow(ctx, sql.BlockedByReplay).Scan(&found.Waiters); err != nil {
+		p.log.Debug("could not check whether reads wait for a lock", "error", err)
+	} else if len(found.Waiters) > 0 {
+		s.Blocked = &found
+	}
+}
+
 // shouldFlush reports whether the primary should flush its WAL, because reads are waiting for a standby to receive it. If
 // another tool manages the cluster, the poller writes no WAL, and reads stay on the primary until it flushes by itself.
 func (p *poller) shouldFlush(s *cluster.Sample, flushed cluster.LSN) bool {

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,21 +20,35 @@ import (
 // visibilityTracker finds, for each standby, the time up to which every commit that the standby has
 // shown is also visible on the primary. It runs only while sessions need to know. It polls the
 // primary's running transactions, and asks a standby once about those that keep running. One goroutine
-// owns it.
+// owns it. Each question to a standby runs on another, so that a distant standby delays only its own sessions.
 type visibilityTracker struct {
 	config   *atomic.Pointer[decide.Config]
 	topology *cluster.Topology
 	log      hclog.Logger
 
-	conns    [cluster.MaxNodes]node.KeptConn
+	conns    [cluster.MaxNodes]node.KeptConn // conns has the connections to the standbys.
 	epoch    cluster.Epoch
 	pending  []pendingXIDs // pending is indexed by node.
 	lastPoll time.Time
 	interval time.Duration // interval is the time between two polls. It is 0 unless they make no progress.
+
+	asking    [cluster.MaxNodes]bool // asking is set while a question to the node is under way, which owns its connection.
+	questions sync.WaitGroup
+	answers   chan standbyAnswer // answers has room for one of each node.
+	primary   node.KeptConn
+}
+
+// standbyAnswer says which of the transactions that were pending at a poll a standby shows as finished.
+type standbyAnswer struct {
+	node     cluster.NodeID
+	began    time.Time // began identifies the poll.
+	finished []int64
+	err      error
 }
 
 func newVisibilityTracker(c *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) *visibilityTracker {
-	return &visibilityTracker{config: c, topology: topology, log: log, pending: make([]pendingXIDs, cluster.MaxNodes)}
+	return &visibilityTracker{config: c, topology: topology, log: log, pending: make([]pendingXIDs, cluster.MaxNodes),
+		answers: make(chan standbyAnswer, cluster.MaxNodes)}
 }
 
 func (c *visibilityTracker) run(ctx context.Context) {
@@ -41,7 +56,7 @@ func (c *visibilityTracker) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		now := c.topology.Current()
 		if now.Epoch != c.epoch {
-			c.close()
+			c.primary.Close()
 			c.epoch, c.pending = now.Epoch, make([]pendingXIDs, len(c.pending))
 		}
 		c.closeStaleConns(now)
@@ -49,8 +64,9 @@ func (c *visibilityTracker) run(ctx context.Context) {
 			c.awaitDemand(ctx, idlePollInterval)
 			continue
 		}
-		if !sleep.For(ctx, time.Until(c.lastPoll.Add(c.interval))) {
-			return
+		if wait := time.Until(c.lastPoll.Add(c.interval)); len(c.answers) > 0 || (wait > 0 && !c.hasNewDemand()) {
+			c.awaitDemand(ctx, wait)
+			continue
 		}
 		c.poll(ctx, now)
 	}
@@ -65,7 +81,22 @@ func (c *visibilityTracker) needed() bool {
 	return false
 }
 
-// awaitDemand returns when a session needs the tracker, or after limit.
+// hasNewDemand reports whether a session waits for a standby for which a poll would make progress. It must not wait for an
+// interval that has grown because of another standby.
+func (c *visibilityTracker) hasNewDemand() bool {
+	for i := range c.topology.Current().Nodes {
+		if id := cluster.NodeID(i); c.interval != pollRetryDelay && c.pollHelps(id) && c.topology.VisibilityProofPending(id, c.epoch) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *visibilityTracker) pollHelps(id cluster.NodeID) bool {
+	return !c.asking[id] && !c.pending[id].asked && id != c.topology.Current().Primary
+}
+
+// awaitDemand returns when a session needs the tracker, when it has applied a standby's answer, or after limit.
 func (c *visibilityTracker) awaitDemand(ctx context.Context, limit time.Duration) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
@@ -73,6 +104,8 @@ func (c *visibilityTracker) awaitDemand(ctx context.Context, limit time.Duration
 	case <-ctx.Done():
 	case <-timer.C:
 	case <-c.topology.VisibilityProofRequests():
+	case a := <-c.answers:
+		c.applyAnswer(ctx, a)
 	}
 }
 
@@ -100,31 +133,55 @@ func (c *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
 func (c *visibilityTracker) updateStandby(ctx context.Context, id cluster.NodeID, began time.Time, running []int64) {
 	needed := c.topology.VisibilityProofPending(id, c.epoch)
 	next, until := c.pending[id].observe(began, running)
-	if needed && next.shouldAskStandby() {
-		finished, err := c.finishedXIDs(ctx, id, next.xids)
-		if err != nil {
-			c.log.Debug("could not read finished transactions", "node", id, "error", err)
-			finished, err = c.committingXIDs(ctx, next)
-		}
-		if err != nil { // The sessions go on waiting.
-			c.pending[id], c.interval = next, pollRetryDelay
-			return
-		}
-		next, until = next.applyStandbyAnswer(finished)
+	if needed && next.shouldAskStandby() && !c.asking[id] {
+		c.asking[id] = true
+		c.questions.Go(func() { c.answers <- c.ask(ctx, id, next) })
 	}
-	c.pending[id] = next
-	if needed && (!until.IsZero() || !next.asked) {
+	if needed && !until.IsZero() {
 		c.interval = 0
 	}
+	c.advance(id, next, until)
+}
+
+func (c *visibilityTracker) advance(id cluster.NodeID, next pendingXIDs, until time.Time) {
+	c.pending[id] = next
 	if !until.IsZero() {
 		c.topology.SetVisibilityProof(id, cluster.VisibilityProof{Epoch: c.epoch, Until: until})
 	}
 }
 
+// ask puts the question to a standby. After a failure, it waits until committingXIDs may stand in.
+func (c *visibilityTracker) ask(ctx context.Context, id cluster.NodeID, pending pendingXIDs) standbyAnswer {
+	finished, err := c.finishedXIDs(ctx, id, pending.xids)
+	if err != nil {
+		c.log.Debug("could not read finished transactions", "node", id, "error", err)
+		sleep.For(ctx, time.Until(pending.began.Add(commitGrace)))
+	}
+	return standbyAnswer{id, pending.began, finished, err}
+}
+
+func (c *visibilityTracker) applyAnswer(ctx context.Context, a standbyAnswer) {
+	c.asking[a.node] = false
+	pending := c.pending[a.node]
+	if !pending.began.Equal(a.began) || c.topology.Current().Epoch != c.epoch { // The transactions or the epoch have ended meanwhile.
+		return
+	}
+	if a.err != nil {
+		a.finished, a.err = c.committingXIDs(ctx, pending)
+	}
+	if a.err != nil { // The sessions go on waiting.
+		c.interval = pollRetryDelay
+		return
+	}
+	next, until := pending.applyStandbyAnswer(a.finished)
+	c.interval = 0
+	c.advance(a.node, next, until)
+}
+
 // runningXIDs returns the primary's running transactions.
 func (c *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) (xids []int64, err error) {
 	var near int64
-	err = c.query(ctx, id, func(ctx context.Context, conn *pgx.Conn) error {
+	err = c.query(ctx, &c.primary, id, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.RunningTransactions).Scan(&near, &xids)
 	})
 	for i := range xids {
@@ -134,14 +191,16 @@ func (c *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) 
 }
 
 // finishedXIDs asks a standby in service which of the given transactions it shows as finished. The
-// other standbys wait for this query, so it has a shorter timeout than the primary's.
+// primary can stand in, so the timeout is short, but it leaves a distant standby the time for a login.
 func (c *visibilityTracker) finishedXIDs(ctx context.Context, id cluster.NodeID, of []int64) (xids []int64, err error) {
 	if !c.topology.Current().Nodes[id].Status.InService() {
 		return nil, errors.New("the node is out of service")
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout/retryProbeDivisor)
+	const loginRoundTrips = 10
+	login := loginRoundTrips * c.topology.Position(id).Load().RoundTrip
+	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout/retryProbeDivisor+login)
 	defer cancel()
-	err = c.query(ctx, id, func(ctx context.Context, conn *pgx.Conn) error {
+	err = c.query(ctx, &c.conns[id], id, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.CommittedTransactions, of).Scan(&xids)
 	})
 	return xids, err
@@ -156,20 +215,19 @@ const commitGrace = 250 * time.Millisecond
 // hold sessions back for as long as any long transaction runs.
 func (c *visibilityTracker) committingXIDs(ctx context.Context, pending pendingXIDs) (xids []int64, err error) {
 	primary := c.topology.Current().Primary
-	if primary == cluster.NoNode || !sleep.For(ctx, time.Until(pending.began.Add(commitGrace))) {
+	if primary == cluster.NoNode || ctx.Err() != nil {
 		return nil, errors.New("the primary cannot be asked either")
 	}
-	err = c.query(ctx, primary, func(ctx context.Context, conn *pgx.Conn) error {
+	err = c.query(ctx, &c.primary, primary, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.CommittingTransactions, pending.xids).Scan(&xids)
 	})
 	return xids, err
 }
 
 // query calls run with a connection to the node. After an error it closes the connection.
-func (c *visibilityTracker) query(ctx context.Context, id cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
+func (c *visibilityTracker) query(ctx context.Context, kept *node.KeptConn, id cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout)
 	defer cancel()
-	kept := &c.conns[id]
 	if _, err = kept.Open(ctx, c.topology.Current().At(id), c.config.Load().Monitor, node.Purpose{Application: applicationName}); err != nil {
 		return err
 	}
@@ -181,14 +239,19 @@ func (c *visibilityTracker) query(ctx context.Context, id cluster.NodeID, run fu
 
 // closeStaleConns closes the connections to servers that are out of service, have restarted or have moved.
 func (c *visibilityTracker) closeStaleConns(now *cluster.Snapshot) {
-	for id := range c.conns {
-		if n := now.At(cluster.NodeID(id)); !n.Status.InService() || c.conns[id].IsStale(n) {
+	if now.Primary == cluster.NoNode || c.primary.IsStale(now.At(now.Primary)) {
+		c.primary.Close()
+	}
+	for id := range now.Nodes {
+		if n := &now.Nodes[id]; !c.asking[id] && (!n.Status.InService() || n.ID == now.Primary || c.conns[id].IsStale(n)) {
 			c.conns[id].Close()
 		}
 	}
 }
 
 func (c *visibilityTracker) close() {
+	c.questions.Wait()
+	c.primary.Close()
 	for id := range c.conns {
 		c.conns[id].Close()
 	}

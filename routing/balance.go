@@ -64,7 +64,7 @@ func (r *readRouter) drawStandby() cluster.NodeID {
 	total, last := 0.0, cluster.NoNode
 	for i := range r.snap.Nodes {
 		if n := &r.snap.Nodes[i]; mayDraw(n.ID) {
-			total, last = total+n.Weight, n.ID
+			total, last = total+r.weightOf(n), n.ID
 		}
 	}
 	point := total * float64(r.Roll) / (1 << 32)
@@ -73,11 +73,15 @@ func (r *readRouter) drawStandby() cluster.NodeID {
 		if !mayDraw(n.ID) {
 			continue
 		}
-		if point -= n.Weight; point < 0 {
+		if point -= r.weightOf(n); point < 0 {
 			return n.ID
 		}
 	}
 	return last // A node that a preference names may have weight 0.
+}
+
+func (r *readRouter) weightOf(n *cluster.NodeState) float64 {
+	return n.Weight * r.Standings.Of(n.ID).WeightFactor()
 }
 
 // drawLimits returns the position that a standby must have replayed to be drawn, and whether such a standby is
@@ -107,7 +111,7 @@ func (r *readRouter) keepsStandby(current cluster.NodeID) bool {
 }
 
 func (r *readRouter) mayDraw(id cluster.NodeID, minLSN cluster.LSN) bool {
-	return r.verdict(id) == Eligible && (minLSN == 0 || r.replayed(id) >= minLSN)
+	return (r.verdict(id) == Eligible || r.awaitsCascade(id)) && (minLSN == 0 || r.replayed(id) >= minLSN)
 }
 
 // maxReplayed returns the highest replay LSN among the eligible standbys.

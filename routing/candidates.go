@@ -45,6 +45,7 @@ func readCandidates(in Input, s Session) []Candidate {
 	if !r.preferredNodeInUse() || (r.wantsPrimary() && r.snap.OnlyStandbys) {
 		r.preference = Preference{}
 	}
+	r.setTolerance()
 	if !r.eventual() {
 		r.minLSN = r.requiredLSN()
 	}

@@ -36,7 +36,8 @@ const (
 // Session is the part of a session's history and preferences that affects routing.
 type Session struct {
 	Consistency config.Consistency
-	QuickReads  bool // QuickReads is set if the pending observation includes a QuickRead.
+	QuickReads  bool  // QuickReads is set if the pending observation includes a QuickRead.
+	Round       uint8 // Round is Standings.Round as of when the session last reconsidered its node.
 	// Standby is the node that the session's reads stick to, or NoNode if none is chosen yet.
 	Standby    cluster.NodeID
 	Route      Preference // Route is the value of pgherd.route.
@@ -120,7 +121,8 @@ type Input struct {
 	LastWrite   time.Time
 	Now         time.Time     // Now is the current time. It is needed only if the session may leave its standby.
 	CatchupWait time.Duration // CatchupWait is the longest worthwhile wait for a standby to catch up; 0 means no wait.
-	Roll        uint32        // Roll is a random number.
+	Roll        uint32        // Roll selects a node by weight. It is random for statement-level balancing; otherwise see Place.
+	Rank        uint32        // Rank orders the sessions that a standby sheds, lowest first.
 	// Quick is set if the read needs a poll of its own, takes about as long as one, and finds the primary
 	// nearly idle.
 	Quick bool
@@ -129,6 +131,15 @@ type Input struct {
 	// ReadsNoData is set if the statement only sets parameters, so that it needs no fresh standby.
 	ReadsNoData bool
 	Full        NodeSet // Full has the nodes that the read avoids because it would queue there; see LeaveFullNode.
+
+	Standings *Standings
+	Trial     Preference // Trial names the node of the Trial that the read has taken on, if any.
+	// BetweenTransactions is set if the session has no server connection, so that a change of its node costs little.
+	BetweenTransactions bool
+	MayWait             bool // MayWait is set while the read has some of CatchupWait left.
+	PrimaryIsShort      bool // PrimaryIsShort is set if the read has queued in vain for a connection to the primary.
+	// Unrepeatable is set if the read could probably not be repeated after a conflict with recovery, or only at great cost.
+	Unrepeatable bool
 }
 
 // Decide chooses the node for a statement. readRouter.decide lists the rules in the order in which they
@@ -165,6 +176,11 @@ func (r *readRouter) decide() Route {
 	}
 	if !r.preferredNodeInUse() {
 		r.preference = Preference{}
+	}
+	// Sessions follow the standbys' shares, and a few reads serve as trials.
+	r.followStandings()
+	if r.wantsPrimary() {
+		return r.routeToPrimary(r.reason)
 	}
 	// The primary may serve a share of the reads, by its weight.
 	if r.choosesPrimaryByWeight() {

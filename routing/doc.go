@@ -4,7 +4,7 @@
 //
 // Session holds the relevant part of a session's history: the Token, a WAL position that its reads must
 // not fall behind, or the time since which that token has been unknown. Reads stay on one standby for
-// as long as it qualifies. Leaving that standby, or reading from the primary, requires a new token, so
+// as long as it qualifies and keeps its share. Leaving that standby, or reading from the primary, requires a new token, so
 // that a session never sees older data than before.
 //
 // Decide applies the first of these rules that fits. A statement that may write goes to the primary. A
@@ -12,6 +12,9 @@
 // of its transaction, a hint, pgherd.route, the Policy or a preference list says so, in that order. The
 // primary may take its share by weight. A standby serves the read if it has replayed the token and is
 // within the delay thresholds. Otherwise the primary does, possibly after a short wait for a standby.
+//
+// A Balancer compares the nodes' times for the same statements, and computes the Standings: how much of its
+// weight each standby keeps, and how many sessions avoid it. Sessions follow them between transactions.
 //
 // A standby that has probably replayed the token gets the read too, together with the demand to prove it; see
 // Route.MustReplay.

@@ -33,11 +33,7 @@ func LeaveFullNode(in Input, s *Session) bool {
 	if !r.hasFreeNode() {
 		return false
 	}
-	// The token covers what the primary has shown, but not what a standby has.
-	if onlyPrimary := s.Standby == r.snap.Primary && s.LastStandbyReply == 0; s.Standby != cluster.NoNode && !onlyPrimary && !r.eventual() {
-		s.Observe(in.Now, r.snap.Epoch, false)
-	}
-	s.Standby, s.LastStandbyReply = cluster.NoNode, 0
+	r.leaveNode()
 	return true
 }
 
@@ -50,9 +46,7 @@ func (r *readRouter) hasFreeNode() bool {
 		return false
 	}
 	for i := range r.snap.Nodes {
-		id := r.snap.Nodes[i].ID
-		sample := r.Topology.Position(id).Load()
-		if r.verdict(id) == Eligible && (r.eventual() || (sample.Epoch == r.snap.Epoch && sample.NearlyCaughtUp(r.CatchupWait, true))) {
+		if r.keepsUp(r.snap.Nodes[i].ID) {
 			return true
 		}
 	}

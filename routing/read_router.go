@@ -15,6 +15,7 @@ type readRouter struct {
 	preference Preference
 	reason     Reason      // reason is the source of preference.
 	minLSN     cluster.LSN // minLSN is the LSN that a standby must have replayed; 0 means no requirement.
+	tolerant   bool        // tolerant is set if the read may use an avoided standby.
 }
 
 func (r *readRouter) eventual() bool {
@@ -64,6 +65,8 @@ const (
 	BoundElsewhere         // the session keeps a server connection to another node
 	NoPosition             // the nodes refuse the functions that return WAL positions
 	PoolFull               // the read would have to queue for a connection
+	Avoided                // the standby does far worse than other nodes
+	MayCancel              // replay may cancel the read, which could not be repeated
 )
 
 var verdictNames = [...]string{
@@ -81,6 +84,8 @@ var verdictNames = [...]string{
 	BoundElsewhere: "the session keeps its server on another node",
 	NoPosition:     "its WAL position cannot be read",
 	PoolFull:       "no free connection",
+	Avoided:        "avoided",
+	MayCancel:      "replay may cancel the read, because hot_standby_feedback is off",
 }
 
 func (v Verdict) String() string { return verdictNames[v] }
@@ -114,6 +119,10 @@ func (r *readRouter) verdict(id cluster.NodeID) Verdict {
 		return ReplayPaused
 	case sample.Stall != nil && r.snap.WritableNode() != cluster.NoNode:
 		return Stalled
+	case r.avoids(id):
+		return Avoided
+	case r.Unrepeatable && sample.CancelsReads && r.primaryMayStandIn():
+		return MayCancel
 	case position.Forgotten() && !r.eventual() && r.snap.Primary != cluster.NoNode:
 		return NotCaughtUp
 	case !r.hasReplayed(id, r.minLSN) && !r.mayProve(id, r.minLSN):
@@ -139,6 +148,8 @@ func (r *readRouter) routeToStandby() Route {
 	}
 	to := r.drawStandby()
 	switch {
+	case r.awaitsCascade(to):
+		return r.fallback(Behind)
 	case to == cluster.NoNode && (current == cluster.NoNode || r.eventual() || inUse(&r.snap.Nodes[current])):
 		return r.fallback(Behind)
 	case to != cluster.NoNode && (current == cluster.NoNode || to == current || r.eventual() || r.canSwitchStandby(current, to)):
@@ -189,9 +200,13 @@ func (r *readRouter) canSwitchStandby(current, to cluster.NodeID) bool {
 // fallback routes a read to the primary because no standby can serve it.
 func (r *readRouter) fallback(why Reason) Route {
 	candidates, delayed, worthWaiting := 0, 0, false
-	flushed := r.mayBeFlushed(r.minLSN)
+	flushed, whyNone := r.mayBeFlushed(r.minLSN), NoStandby
 	for i := range r.snap.Nodes {
 		switch id := r.snap.Nodes[i].ID; r.verdict(id) {
+		case Avoided:
+			whyNone = StandbysAvoided
+		case MayCancel:
+			whyNone = Cancelable
 		case OverDelay:
 			candidates, delayed = candidates+1, delayed+1
 		case Eligible, NotCaughtUp:
@@ -202,7 +217,7 @@ func (r *readRouter) fallback(why Reason) Route {
 	}
 	switch {
 	case candidates == 0:
-		why = NoStandby
+		why = whyNone
 	case candidates == delayed && why == Behind:
 		why = Delayed
 	}
@@ -222,6 +237,7 @@ func (r *readRouter) routeAmongStandbys() Route {
 	if r.preference, r.reason = r.Input.preference(r.session); r.wantsPrimary() || !r.preferredNodeInUse() {
 		r.preference = Preference{}
 	}
+	r.followStandings()
 	if current := r.session.Standby; r.keepsStandby(current) {
 		return r.stickTo(current)
 	}

@@ -49,7 +49,11 @@ func (t *ReadTally) Add(f *sqlparse.Facts, why Reason, onPrimary bool) {
 }
 
 func (r Reason) keepsFromStandbys() bool {
-	return r <= Incomplete || r == TokenPending || r == Behind || r == InBlock || r == Pinned
+	switch r {
+	case TokenPending, Behind, Cancelable, InBlock, Pinned:
+		return true
+	}
+	return r <= Incomplete
 }
 
 // MostKept returns the most frequent kept read and the share of all kept ones, if most reads are kept. f is nil otherwise.

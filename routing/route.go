@@ -41,6 +41,9 @@ const (
 	Behind            // no standby has replayed what the session has seen
 	Delayed           // every standby is over delay_threshold
 	NoStandby         // no standby is in use
+	StandbysAvoided   // the standbys do far worse than the primary
+	Cancelable        // replay could cancel the read on a standby, and it could not be repeated
+	TrialRead         // the read shows how well the node is doing
 
 	// The session's server connection determines the node.
 	InBlock // a transaction is open on the connection
@@ -86,6 +89,9 @@ var reasonNames = [NumReasons]string{
 	Behind:            "no standby has caught up",
 	Delayed:           "every standby is over the delay threshold",
 	NoStandby:         "no standby in use",
+	StandbysAvoided:   "the standbys are slow or failing",
+	Cancelable:        "a standby might cancel it",
+	TrialRead:         "a trial of the node",
 
 	InBlock: "in a transaction",
 	Pinned:  "its server holds state of the session",

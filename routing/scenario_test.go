@@ -19,11 +19,11 @@ var start = time.Unix(1_000_000, 0)
 
 // scenario runs one file of testdata. Each line is one step:
 //
-//	node ID primary|standby STATUS WEIGHT   define a node for the next snapshot
+//	node ID primary|standby STATUS WEIGHT [UPSTREAM]   define a node for the next snapshot
 //	session session|global|eventual         start a new session with this consistency
 //	epoch N primary ID [hold] [switch ENDED LSN|complete] [lossless]   publish a snapshot
 //	forget ID MS                            the node's position becomes unknown
-//	sample ID MS LSN [epoch N] [lag MS] [snapshot TEXT] [flushed LSN] [receiver PID]   record a position poll that began at MS
+//	sample ID MS LSN [epoch N] [lag MS] [snapshot TEXT] [flushed LSN] [receiver PID] [feedback off]   record a position poll that began at MS
 //	wrote MS | read MS                      the primary answered the session's write or read at MS
 //	wrote MS block                          like wrote, inside a transaction block
 //	seen MS                                 the session's standby answered a read at MS
@@ -42,6 +42,8 @@ var start = time.Unix(1_000_000, 0)
 //	block none|reads|wrote                  set the transaction state of the following statements
 //	roll X                                  set the roll of the following statements, from 0 to 1
 //	quick yes|no                            set Input.Quick for the following statements
+//	round [ID...]                           start a new round of the standings, in which these nodes are avoided
+//	primary-short, unrepeatable, may-wait yes|no   set these fields of Input
 //	full MS [ID...] -> moves|stays          check LeaveFullNode; after "moves", the following statements avoid the nodes
 //	write [MS] | select [MS] -> NODE REASON [hopeful] [ahead] [proves LSN]   check the route of a statement
 //	stay ID -> REASON                       check whether a read may run on the standby that it is tied to
@@ -110,6 +112,17 @@ func (s *scenario) step(line int, f []string) {
 		s.in.Quick = f[1] == "yes"
 	case "position", "written", "answer", "carries-proof", "no-data":
 		s.proof(line, f)
+	case "round":
+		s.in.Standings, s.in.BetweenTransactions = &Standings{Round: s.session.Round + 1, Nodes: make([]Standing, len(s.nodes))}, true
+		for _, id := range f[1:] {
+			s.in.Standings.Nodes[number(id)].Shed = 1
+		}
+	case "primary-short":
+		s.in.PrimaryIsShort = f[1] == "yes"
+	case "unrepeatable":
+		s.in.Unrepeatable = f[1] == "yes"
+	case "may-wait":
+		s.in.MayWait = f[1] == "yes"
 	case "full":
 		s.full(line, f)
 	case "own-commits":
@@ -222,6 +235,9 @@ func (s *scenario) node(f []string) {
 	if f[2] == "primary" {
 		n.Role = cluster.Primary
 	}
+	if len(f) > 5 {
+		n.Upstream = cluster.NodeID(number(f[5]))
+	}
 	for st := cluster.Unused; st <= cluster.Recovering; st++ {
 		if st.String() == f[3] {
 			n.Status = st
@@ -270,6 +286,8 @@ func (s *scenario) sample(f []string) {
 			sample.Lag = time.Duration(number(f[i+1])) * time.Millisecond
 		case "receiver":
 			sample.Receiver = number(f[i+1])
+		case "feedback":
+			sample.CancelsReads = f[i+1] == "off"
 		case "snapshot":
 			snapshot = f[i+1]
 		case "flushed":

@@ -92,6 +92,11 @@ func (w *simulation) read(snap *cluster.Snapshot) {
 	if !w.readMostly && w.IntN(4) == 0 {
 		in.Hint, _ = ParsePreference([...]string{"primary", "standby", "node=0", "node=1", "node=2"}[w.IntN(5)], 3)
 	}
+	if w.IntN(4) == 0 {
+		in.Standings = &Standings{Round: uint8(w.IntN(2)), Nodes: []Standing{{Shed: w.Float64()}, {Shed: w.Float64()}, {Shed: w.Float64()}}}
+		in.Rank, in.BetweenTransactions, in.PrimaryIsShort = w.Uint32(), true, w.IntN(4) == 0
+		in.Trial, _ = ParsePreference([...]string{"", "", "node=0", "node=1", "node=2"}[w.IntN(5)], 3)
+	}
 	r := Decide(in, &w.session)
 	switch {
 	case r.Reason == WritesLost:

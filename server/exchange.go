@@ -68,6 +68,7 @@ type exchange struct {
 	countedIn *primaryLoad // countedIn is nil unless the exchange counts toward the load of the primary.
 
 	meter      stats.Meter
+	timing     readTiming
 	retry      retryMode // retry says whether the current batch can be sent again.
 	fallback   fallback
 	disconnect disconnect

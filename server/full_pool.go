@@ -48,12 +48,30 @@ func (l *leaseSearch) leavesQueue() bool {
 		return false
 	}
 	l.scheduleRecheck()
-	return l.session.poolOn(l.route.Node).Occupancy(l.task.Loop()) != pool.Free && l.changeNode()
+	switch {
+	case l.session.poolOn(l.route.Node).Occupancy(l.task.Loop()) == pool.Free:
+		return false
+	case l.standsIn():
+		l.primaryIsShort, l.catchupDeadline = l.meter.Waited(l.session.now()) >= maxStandInWait, time.Time{}
+		return l.primaryIsShort
+	}
+	return l.changeNode()
+}
+
+// maxStandInWait is how long a read that a standby could serve queues for the primary. The primary is then short of
+// connections, and its writes need them more.
+const maxStandInWait = 50 * time.Millisecond
+
+// standsIn reports whether the read goes to the primary only because a standby does badly.
+func (l *leaseSearch) standsIn() bool {
+	byStandings := l.route.Reason == routing.StandbysAvoided || l.route.Reason == routing.TrialRead
+	return l.running && byStandings && l.route.Role == cluster.Primary && !l.primaryIsShort
 }
 
 // scheduleRecheck sets when the read, which is queued, looks at the other nodes again.
 func (l *leaseSearch) scheduleRecheck() {
-	if l.change = (nodeChange{}); l.mayChangeNode() {
+	l.change = nodeChange{}
+	if l.mayChangeNode() || l.standsIn() {
 		l.change.recheckAt = l.task.Loop().Now().Add(min(max(l.meter.Waited(l.session.now()), minQueueRecheck), maxQueueRecheck))
 	}
 }

@@ -66,7 +66,9 @@ type leaseSearch struct {
 	positionsDeadline time.Time     // positionsDeadline ends the wait for those positions.
 	retried           bool          // retried is set if the batch has waited for a standby before this search.
 
-	change nodeChange
+	change         nodeChange
+	trial          routing.Preference // See routing.Input.Trial.
+	primaryIsShort bool               // See routing.Input.PrimaryIsShort.
 }
 
 func (u *exchange) newLeaseSearch(need routing.Need) leaseSearch {
@@ -157,6 +159,9 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	in.Quick = l.need == routing.Read && l.catchupDeadline.IsZero() && l.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
 		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.onlySetsParameters()
+		in.MayWait, in.PrimaryIsShort = l.catchupDeadline.IsZero() || time.Now().Before(l.catchupDeadline), l.primaryIsShort
+		l.takeTrial(&in)
+		in.Trial = l.trial
 	}
 	l.broadcasts = s.cluster.changed.Broadcasts()
 	route := routing.Decide(in, &s.route)

@@ -224,7 +224,7 @@ func (u *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
 	batchBefore, before := u.ahead.batch, u.ahead.routingInfo
 	defer func() { u.ahead.batch, u.ahead.routingInfo = batchBefore, before }()
 	u.ahead.batch, u.ahead.routingInfo = batch{}, routingInfo{}
-	u.ahead.routingInfo.add(f, u.session.cluster.nodeCount())
+	u.ahead.routingInfo.add(f, u.session)
 	need := u.statementNeed(f)
 	if u.session.PrimaryOnly() {
 		need = routing.Write

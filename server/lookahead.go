@@ -137,7 +137,7 @@ func (u *exchange) yieldIfParsing() {
 func (u *exchange) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
 	u.awaitCatalogWithoutPrimary()
 	f = u.session.resolveFacts(f)
-	u.ahead.routingInfo.add(f, u.session.cluster.nodeCount())
+	u.ahead.routingInfo.add(f, u.session)
 	return f
 }
 

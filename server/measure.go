@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -60,6 +61,9 @@ func (u *exchange) recordAnswer(status wire.TxStatus) {
 // recordStatement updates the statistics of the statement of e, whose reply has ended.
 func (u *exchange) recordStatement(e *pipeline.Reply, failed bool) {
 	if s := u.session; e.Facts != nil {
+		if !failed && u.isTimedRead(e.Facts) {
+			u.recordRead(e.Facts, routing.Answered)
+		}
 		took, queued := u.meter.RecordStatement(s.group, stats.Answer{Text: e.Facts.Normalized(), ID: e.Facts.ID(), Reason: u.routeReason(),
 			Requested: s.clock.requested, Now: s.now(), Buffered: u.output.PendingBytes(), OnStandby: s.leasedNode.role != cluster.Primary, Failed: failed})
 		s.worker.recentTimes.Record(s.group, e.Facts.Normalized(), took-queued, s.leasedNode.role != cluster.Primary)
@@ -103,6 +107,7 @@ func (u *exchange) countProven(q *positionQuery) {
 func (u *exchange) stopWaiting() {
 	if u.meter.Waiting() {
 		u.meter.StopWaiting(u.session.group, u.session.now())
+		u.timing.waitEnded = u.session.now()
 	}
 }
 

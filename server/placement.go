@@ -118,7 +118,7 @@ func (u *exchange) continueLease() error {
 		u.read.Sending(u.leasing.route, s.cacheScope())
 	}
 	s.group.Counts().Assignments++
-	s.clock.leased = s.clock.requested
+	s.clock.leased, u.timing.waitEnded = s.clock.requested, s.now()
 	u.prepareForBatch(need)
 	u.pipeline.StartLease()
 	inBatch := u.discardForeignState()

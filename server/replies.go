@@ -178,6 +178,9 @@ func (u *exchange) onNotice(frame []byte) error {
 		u.session.dropServer()
 		return pgerr.CommitUnconfirmed()
 	}
+	if pgerr.ClassifyRefusal(e) == pgerr.RefusedNodeFault && u.refusedByStandby(e) { // A wrong checksum is reported ahead of its error.
+		u.current.earlyReplyIn = max(u.current.earlyReplyIn, 1)
+	}
 	u.noteOutcome()
 	u.output.ConsumeFrame(frame, !u.deliverSignal(e) && (u.pipeline.Visible() || u.pipeline.First().Visibility == pipeline.ErrorsOnly))
 	return nil
@@ -236,6 +239,7 @@ func (u *exchange) onError(frame []byte) error {
 	}
 	u.pipeline.CurrentEffects().NoteError(e)
 	u.noteReadOnlyError(e)
+	u.recordReadError(e)
 	switch {
 	case u.pipeline.Empty():
 		return pgerr.Desync("ErrorResponse without a request")

@@ -24,6 +24,8 @@ type routingInfo struct {
 	// made before the batch. The batch need not see later ones, and would never catch up with them.
 	sawEarlierWrites   bool
 	readsSequenceValue bool // readsSequenceValue is set if a statement calls currval or lastval.
+	leavesBlockOpen    bool // leavesBlockOpen is set if a query begins a transaction block and does not end it.
+	heavy              bool // heavy is set if a statement is expected to be long or large.
 
 	first   *sqlparse.Facts // first is the batch's first statement.
 	several bool            // several is set if the batch has another statement, or runs one repeatedly.
@@ -38,7 +40,7 @@ func (r *routingInfo) soleStatement() *sqlparse.Facts {
 	return r.first
 }
 
-func (r *routingInfo) add(f *sqlparse.Facts, nodes int) {
+func (r *routingInfo) add(f *sqlparse.Facts, s *session) {
 	if f == nil {
 		return
 	}
@@ -52,10 +54,11 @@ func (r *routingInfo) add(f *sqlparse.Facts, nodes int) {
 	r.several = r.several || r.uses > 2 || f.Normalized() != r.first.Normalized() // Parse and Bind are two uses.
 	r.readsSequenceValue = r.readsSequenceValue || f.Traits.Has(sqlparse.Sequences)
 	if f.Traits.Has(sqlparse.Begins) {
-		r.block = routing.BlockReads
+		r.block, r.leavesBlockOpen = routing.BlockReads, !f.Traits.Has(sqlparse.Ends)
 	}
+	r.heavy = r.heavy || (!r.writes && s.isHeavy(f))
 	if r.hint.Target == config.TargetAny {
-		r.hint = preferenceFromHint(f.Hint, nodes)
+		r.hint = preferenceFromHint(f.Hint, s.cluster.nodeCount())
 	}
 }
 
@@ -106,13 +109,18 @@ func (u *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) r
 	w := s.worker
 	c := w.config()
 	in := routing.Input{Need: need, Hint: u.ahead.routingInfo.hint, Block: u.ahead.routingInfo.block, Policy: c.Policy,
-		Topology: s.cluster.topology, CatchupWait: c.Routing.CatchupWait, Roll: rand.Uint32()}
+		Topology: s.cluster.topology, CatchupWait: c.Routing.CatchupWait}
 	if s.Tx.Movable() {
 		in.Block = routing.BlockReads
 	}
 	if need == routing.Write || u.beginsOnPrimary() {
 		in.Need, in.WriteReason = routing.Write, u.primaryReason()
 		return in
+	}
+	in.Standings, in.BetweenTransactions, in.Unrepeatable = w.balance.latest.Load().standings, s.server == nil, u.isUnrepeatable()
+	in.Roll, in.Rank = routing.Place(s.id)
+	if c.Policy.StatementLevel {
+		in.Roll = rand.Uint32()
 	}
 	switch {
 	case u.ahead.routingInfo.sawEarlierWrites:

@@ -36,6 +36,7 @@ type Server struct {
 	auth          *auth.Authenticator
 	parser        *sqlparse.Parser
 	outcomes      *outcomeWatch
+	balance       *balance
 	log           hclog.Logger
 
 	uptime
@@ -89,7 +90,7 @@ func New(c Config, group *reactor.Group, d Deps) *Server {
 
 // newServer creates the Server of a cluster. first is the default cluster's Server, or nil to create it.
 func newServer(name string, c Config, group *reactor.Group, d Deps, first *Server) *Server {
-	s := &Server{name: name, auth: d.Auth, log: d.Log, group: group}
+	s := &Server{name: name, auth: d.Auth, log: d.Log, group: group, balance: newBalance()}
 	if first != nil {
 		s.admission, s.parser, s.uptime = first.admission, first.parser, first.uptime
 	} else {
@@ -141,6 +142,7 @@ func (s *Server) runBackground(ctx context.Context) {
 	all.Go(func() { s.cluster.catalogs.Run(ctx) })
 	all.Go(func() { s.RecordHistory(ctx, s.cluster.topology, s.Pools) })
 	all.Go(func() { s.RunPeriods(ctx) })
+	all.Go(func() { s.runBalancer(ctx) })
 	all.Go(func() { s.forgetAccounts(ctx) })
 	if c := s.cluster.cache; c != nil {
 		all.Go(func() { c.Run(ctx) })

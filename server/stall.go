@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -8,13 +9,15 @@ import (
 
 // WAL replay on a standby can wait for a lock that a transaction holds there, for as long as
 // max_standby_streaming_delay. Reads of the same table queue behind replay. The poller reports
-// such a stall with the backends that are involved, and their sessions leave the standby.
+// such a stall with the backends that are involved, and their sessions leave the standby. So do reads that
+// wait for a lock that replay itself holds while it lags.
 
 // dispatchStalls passes each new report of a stall to the event loops.
 func (c *pgCluster) dispatchStalls(workers []*worker, now *cluster.Snapshot) {
 	for i := range now.Nodes {
 		node := now.Nodes[i].ID
-		if stall := c.topology.Position(node).Load().Stall; stall != nil && c.stalls[node].Swap(stall) != stall {
+		sample := c.topology.Position(node).Load()
+		if stall := cmp.Or(sample.Stall, sample.Blocked); stall != nil && c.stalls[node].Swap(stall) != stall {
 			c.postToSessionsOn(workers, node, func(s *session) { s.leaveStalled(stall) })
 		}
 	}

@@ -1,9 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -16,8 +18,7 @@ import (
 // refused it, or without rewrites.
 type fallback struct {
 	toPrimary bool // toPrimary is set until a connection to the primary is leased for the retry.
-	// suspect is the refused statement. If it succeeds on the primary, it is never sent to a standby
-	// again.
+	// suspect is the refused statement. If it succeeds on the primary, it stays there for a while.
 	suspect *sqlparse.Facts
 
 	wait earlierWait
@@ -30,8 +31,17 @@ type fallback struct {
 // client saw any of its replies.
 func (u *exchange) refusedByStandby(e *wire.Error) bool {
 	s := u.session
-	return u.retry.readOnly() && !u.onPrimary() && s.Unpinned() && pgerr.ClassifyRefusal(e) != pgerr.NotRefused &&
-		!s.cluster.topology.Current().OnlyStandbys
+	return u.retry.readOnly() && !u.onPrimary() && s.Unpinned() && u.mayBeStandbysFault(e) && !s.cluster.topology.Current().OnlyStandbys
+}
+
+func (u *exchange) mayBeStandbysFault(e *wire.Error) bool {
+	switch pgerr.ClassifyRefusal(e) {
+	case pgerr.NotRefused: // A trial's statement is known to be in time elsewhere.
+		return u.isTrial() && pgerr.IsStatementTimeout(e)
+	case pgerr.RefusedNodeFault: // A client that names the node may be looking for such faults, as with amcheck.
+		return cmp.Or(u.ahead.routingInfo.hint.Target, u.session.route.Route.Target) != config.TargetNode
+	}
+	return true
 }
 
 // noteReadOnlyError has the nodes probed if the primary refuses a write, because it may have been
@@ -43,7 +53,7 @@ func (u *exchange) noteReadOnlyError(e *wire.Error) {
 }
 
 // retryOnPrimary retries on the primary a batch that a standby refused. If the statement itself is the
-// cause, its later executions go to the primary too.
+// cause, its next executions go to the primary too.
 func (u *exchange) retryOnPrimary(e *wire.Error) {
 	failed := u.pipeline.FailedFacts()
 	u.retryFailedBatch()

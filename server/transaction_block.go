@@ -155,12 +155,13 @@ func (u *exchange) onPrimary() bool {
 }
 
 // routeFromStandby returns the route of the next read of a block that has a connection to a standby. It keeps that
-// connection while the read waits for a position. Once the block has read, routing is consulted only for global consistency or
-// a hint, because the session's own WAL position does not change within the block, except through an answer from the cache.
+// connection while the read waits for a position. Once the block has read, routing is consulted only for global consistency,
+// a hint or a heavy read, because the session's own WAL position does not change within the block, except through an answer from the cache.
 func (u *exchange) routeFromStandby() routing.Route {
 	s := u.session
 	node := s.server.Node()
-	if s.route.Consistency != config.ConsistencyGlobal && u.ahead.routingInfo.hint.Target == config.TargetAny && !s.Tx.HasOnlySet() {
+	ordinary := u.ahead.routingInfo.hint.Target == config.TargetAny && !u.ahead.routingInfo.heavy
+	if s.route.Consistency != config.ConsistencyGlobal && ordinary && !s.Tx.HasOnlySet() {
 		if s.cluster.cache == nil || s.cluster.topology.Position(node).Load().LSN >= s.route.Token.LSN {
 			return routing.Route{Node: node}
 		}

@@ -33,6 +33,7 @@ type worker struct {
 	gates         *gates
 	consoles      *consoleClients
 	primaryLoad   *primaryLoad
+	balance       *balance
 	uptime
 
 	loop          *reactor.Loop
@@ -50,6 +51,8 @@ type worker struct {
 	beginSQL      map[sqlparse.Modes]string // beginSQL caches the BEGIN statement for each set of modes.
 
 	recentTimes stats.RecentTimes
+	reads       stats.Reads // reads has the reads that have ended in the balancer's current period.
+	exchanges   []*exchange // exchanges has those that are lent to sessions.
 
 	sweeper    *reactor.Task // sweeper enforces timeouts. It is nil while no session has one.
 	sweepEvery time.Duration
@@ -57,7 +60,7 @@ type worker struct {
 
 func (s *Server) newWorker(l *reactor.Loop, counts *stats.Loop) *worker {
 	w := &worker{loop: l, currentConfig: &s.currentConfig, auth: s.auth, parser: s.parser, log: s.log, uptime: s.uptime,
-		admission: s.admission, gates: &s.gates, consoles: &s.consoleClients, stats: counts,
+		admission: s.admission, gates: &s.gates, consoles: &s.consoleClients, stats: counts, balance: s.balance,
 		sessions: map[*session]auth.Proof{}, outdated: map[*session]*wire.Error{}, stopConsole: map[*session]context.CancelFunc{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
 	if w.primaryLoad = new(primaryLoad); l.Index() > 0 {
 		w.primaryLoad = s.workers[0].primaryLoad
@@ -100,6 +103,7 @@ func (w *worker) acquireExchange(s *session, t *reactor.Task) *exchange {
 		u = &exchange{input: stream.NewInput(), pipeline: pipeline.New()}
 	}
 	u.session, u.task = s, t
+	w.addExchange(u)
 	w.replyBuffers.Lend(&u.output)
 	u.countOnPrimary(s.server != nil && u.onPrimary())
 	return u
@@ -127,6 +131,7 @@ func (w *worker) releaseExchange(u *exchange) {
 	w.replyBuffers.Reclaim(&u.output)
 	u.countOnPrimary(false)
 	u.abandonPosition()
+	w.removeExchange(u)
 	u.clear()
 	if len(w.freeExchanges) < maxFreeExchanges {
 		w.freeExchanges = append(w.freeExchanges, u)

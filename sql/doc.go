@@ -77,6 +77,7 @@ func PrimaryPosition(withDatabases bool) string {
 //	receiver_pid     int8, or 0. Together with receiver_start it identifies the stream
 //	receiver_start   text: the LSN at which the stream began
 //	timeline         int8: the timeline of the last WAL received, or 0
+//	cancels_reads    bool: whether VACUUM on the primary can make replay cancel a read
 //
 // The position is read before the WAL receiver's state, so all WAL up to that position had been
 // replayed when the state was read.

@@ -8,11 +8,11 @@ const (
 	// PromotedState returns a primary's current WAL file name and its synchronized_standby_slots.
 	PromotedState = "SELECT pg_walfile_name(pg_current_wal_insert_lsn()), coalesce(current_setting('synchronized_standby_slots', true), '')"
 
-	// StandbyFeedback returns hot_standby_feedback.
-	StandbyFeedback = "SELECT current_setting('hot_standby_feedback')::bool"
+	// BlockedByReplay returns the process IDs of a standby's backends that wait for a table. Only replay can lock them out.
+	BlockedByReplay = "SELECT ARRAY(SELECT pid::int8 FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend' AND wait_event = 'relation')"
 
-	// RecoveryConflicts returns how many queries a standby has canceled in order to replay WAL.
-	RecoveryConflicts = "SELECT coalesce(sum(confl_snapshot + confl_bufferpin + confl_lock + confl_deadlock), 0)::int8 FROM pg_stat_database_conflicts"
+	// CancelsReads returns the column cancels_reads of StandbyPosition.
+	CancelsReads = "SELECT NOT current_setting('hot_standby_feedback')::bool AND current_setting('max_standby_streaming_delay') <> '-1'"
 
 	// IfInRecovery returns $1 on a standby, and an empty string on a primary.
 	IfInRecovery = "SELECT CASE WHEN pg_is_in_recovery() THEN $1 ELSE '' END"

@@ -217,6 +217,15 @@ $$;
 CREATE VIEW pgherd.pool_routes AS SELECT * FROM pgherd.read_pool_routes();
 COMMENT ON VIEW pgherd.pool_routes IS 'number of statements sent to each node, by routing reason';
 
+CREATE FUNCTION pgherd.read_pool_load() RETURNS TABLE ("node_id" integer, "role" text, "balancing" text, "effective_weight" numeric, "reads" bigint, "errors" bigint, "read_time" interval, "running" integer, "reads_per_second" numeric, "p50" interval, "p99" interval, "reason" text)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "node_id", "role", "balancing", "effective_weight", "reads", "errors", "read_time", "running", "reads_per_second", "p50", "p99", "reason" FROM pool_load'::text)
+        AS t ("node_id" integer, "role" text, "balancing" text, "effective_weight" numeric, "reads" bigint, "errors" bigint, "read_time" interval, "running" integer, "reads_per_second" numeric, "p50" interval, "p99" interval, "reason" text)
+$$;
+CREATE VIEW pgherd.pool_load AS SELECT * FROM pgherd.read_pool_load();
+COMMENT ON VIEW pgherd.pool_load IS 'reads, latency and errors of each node, and whether load balancing avoids it';
+
 CREATE FUNCTION pgherd.read_pool_sessions() RETURNS TABLE ("id" bigint, "database" text, "username" text, "application_name" text, "client_addr" text, "state" text, "node_id" integer, "pin" text, "request_time" timestamp with time zone, "waiting" interval, "consistency" text, "token" text, "token_pending" boolean, "activity" text, "backend_pid" bigint, "wait_event_type" text, "wait_event" text, "blocked_by" text, "query" text)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$

@@ -1,32 +1,44 @@
 package sqlparse
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // sharedState is the state that all variants of a Facts value have in common.
 type sharedState struct {
-	standbyRefused  atomic.Bool
-	precedesCurrval atomic.Bool // See PrecedesCurrval.
-	normalized      string      // See Normalized.
-	id              string      // See ID.
-	ruleIDs         []string    // See RuleIDs.
+	refusedUntil    atomic.Pointer[time.Time] // See RefuseStandby.
+	precedesCurrval atomic.Bool               // See PrecedesCurrval.
+	normalized      string                    // See Normalized.
+	id              string                    // See ID.
+	ruleIDs         []string                  // See RuleIDs.
 
 	read, write, primary, anywhere atomic.Pointer[Facts] // These cache the variants, so that each is created once.
 }
 
+// refusalLifetime is how long a refusal is remembered. Its cause may have been one node, or a definition that has changed since.
+const refusalLifetime = 20 * time.Second
+
 // RefuseStandby records, for all variants of f, that a standby rejected a statement of this shape with
-// SQLSTATE 25006 (read_only_sql_transaction) or a similar error. The record is lost when the cache
+// SQLSTATE 25006 (read_only_sql_transaction) or a similar error. The record expires, or is lost when the cache
 // evicts the shape. If the query is not cached, other executions are not affected.
 func (f *Facts) RefuseStandby() {
 	if f.shared != nil {
-		f.shared.standbyRefused.Store(true)
+		f.shared.refusedUntil.Store(new(time.Now().Add(refusalLifetime)))
 	}
 }
 
-// StandbyRefused reports whether RefuseStandby was called.
-func (f *Facts) StandbyRefused() bool { return f.shared != nil && f.shared.standbyRefused.Load() }
+// StandbyRefused reports whether RefuseStandby was called in the last 20 seconds.
+func (f *Facts) StandbyRefused() bool {
+	if f.shared == nil {
+		return false
+	}
+	until := f.shared.refusedUntil.Load()
+	return until != nil && time.Until(*until) > 0
+}
 
 // SetPrecedesCurrval records whether applications follow a statement of this shape with a call of
-// currval or lastval. It is remembered like RefuseStandby.
+// currval or lastval. It is remembered until the cache evicts the shape.
 func (f *Facts) SetPrecedesCurrval(precedes bool) {
 	if f.shared != nil {
 		f.shared.precedesCurrval.Store(precedes)

@@ -18,6 +18,10 @@ type Sample struct {
 	State ReplayState   // State is set only for a standby.
 	Delay time.Duration // Delay is a standby's recovery_min_apply_delay.
 	Stall *Stall        // Stall is nil unless the node is a standby whose replay waits for a lock.
+	// Blocked is nil unless the node is a lagging standby whose backends wait for a lock that replay holds. It has no Holders.
+	Blocked *Stall
+	// CancelsReads is set for a standby whose replay cancels reads that need rows which VACUUM has removed.
+	CancelsReads bool
 
 	// Flushed is a primary's latest position that is known to be flushed. Open transactions and even reads add
 	// WAL that stays unflushed for a while, and no standby can reach LSN until then.

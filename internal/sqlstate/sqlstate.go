@@ -59,6 +59,8 @@ const (
 	DuplicatePreparedStatement   = "42P05"
 	InvalidColumnReference       = "42P10"
 	WindowingError               = "42P20"
+	InsufficientResources        = "53000"
+	DiskFull                     = "53100"
 	OutOfMemory                  = "53200"
 	TooManyConnections           = "53300"
 	ConfigurationLimitExceeded   = "53400"
@@ -80,6 +82,7 @@ const (
 	ConfigFileError              = "F0000"
 	InternalError                = "XX000"
 	DataCorrupted                = "XX001"
+	IndexCorrupted               = "XX002"
 )
 
 // Of returns the code of the first error in the chain of err that has a method SQLState, or "". The

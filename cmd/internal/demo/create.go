@@ -180,7 +180,7 @@ func (m *maker) makePrimary(ctx context.Context) error {
 	i := m.instances[0]
 	m.printLine("node 0: creating the primary on port %d", i.Node().Port)
 	err := i.InitDB(ctx, host.InitDB{Superuser: demoUser, Password: demoUser, Options: map[string]string{
-		"shared_buffers": "64MB", "log_line_prefix": "%m [%p] %q%u@%d ",
+		"shared_buffers": "64MB", "hot_standby_feedback": "on", "log_line_prefix": "%m [%p] %q%u@%d ",
 	}})
 	if err != nil {
 		return err

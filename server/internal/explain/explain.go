@@ -46,7 +46,7 @@ func Lines(q Query, in routing.Input, session routing.Session, fixed *routing.Ro
 	lines = append(lines, objectLines(f)...)
 	lines = append(lines, sessionLines(&session)...)
 	for _, c := range candidates {
-		lines = append(lines, candidateLine(topology, c))
+		lines = append(lines, candidateLine(topology, c, in.Standings.Of(c.Node)))
 	}
 	return lines
 }
@@ -156,11 +156,13 @@ func tokenText(s *routing.Session) string {
 	return fmt.Sprintf("%s of epoch %d", s.Token.LSN, s.Token.Epoch)
 }
 
-func candidateLine(topology *cluster.Topology, c routing.Candidate) string {
+func candidateLine(topology *cluster.Topology, c routing.Candidate, standing routing.Standing) string {
 	n := &topology.Current().Nodes[c.Node]
 	line := fmt.Sprintf("Node %d (%s): %s", c.Node, n.Address(), c.Verdict)
 	sample := topology.Position(c.Node).Load()
 	switch c.Verdict {
+	case routing.Avoided:
+		return line + ", because " + standing.Trouble.String()
 	case routing.OutOfService:
 		line += fmt.Sprintf(", %s %s", n.Status, n.Role)
 	case routing.NotCaughtUp, routing.CutOff, routing.ReplayPaused, routing.Stalled, routing.OverDelay, routing.Eligible:

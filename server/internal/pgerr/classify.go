@@ -3,6 +3,7 @@ package pgerr
 import (
 	"errors"
 	"io"
+	"strings"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -50,6 +51,7 @@ const (
 	RefusedMissingObject                       // the standby may not have replayed the creation of an object yet
 	RefusedReadOnly                            // no standby can run the statement
 	RefusedMaybePrimaryOnly                    // no standby can run the statement, if it succeeds on the primary
+	RefusedNodeFault                           // the node lacks disk space or memory, or its files are damaged
 )
 
 // ClassifyRefusal classifies an error by its SQLSTATE. PostgreSQL has no specific code for some things
@@ -73,8 +75,22 @@ func ClassifyRefusal(e *wire.Error) RefusalKind {
 		return RefusedMissingObject
 	case sqlstate.SerializationFailure, sqlstate.DeadlockDetected, sqlstate.DatabaseDropped: // conflicts with recovery, also FATAL
 		return RefusedConflict
+	case sqlstate.InsufficientResources, sqlstate.DiskFull, sqlstate.OutOfMemory, sqlstate.SystemError, sqlstate.IOError,
+		sqlstate.DataCorrupted, sqlstate.IndexCorrupted:
+		return RefusedNodeFault
+	case sqlstate.InsufficientPrivilege:
+		switch e.Routine { // PostgreSQL also uses this code for a file that it may not open, or a read-only file system.
+		case "mdopenfork", "_mdfd_getseg", "PathNameCreateTemporaryDir", "PathNameCreateTemporaryFile", "BufFileDumpBuffer":
+			return RefusedNodeFault
+		}
 	}
 	return NotRefused
+}
+
+// IsStatementTimeout reports whether statement_timeout has caused an error. Only the text tells that from a cancel request,
+// so the result is false if lc_messages is not English.
+func IsStatementTimeout(e *wire.Error) bool {
+	return e.Code == sqlstate.QueryCanceled && strings.Contains(e.Message, "statement timeout")
 }
 
 // AsFatal converts the error that ended a session to a FATAL error for the client. It returns nil if

@@ -59,6 +59,15 @@ func (m *Meter) ResetQueueTime() { m.queued = 0 }
 // ResetStatements makes the next statement the first of its request.
 func (m *Meter) ResetStatements() { m.lastAnswerAt, m.countedQueue = 0, 0 }
 
+// LastAnswerAt returns when the previous statement of the request was answered, or 0 for the first.
+func (m *Meter) LastAnswerAt() time.Duration { return m.lastAnswerAt }
+
+// StatementBytes returns the size of the current statement's reply so far. buffered is as in Answer.
+func (m *Meter) StatementBytes(buffered int) uint64 {
+	sent := m.sent + uint64(buffered)
+	return sent - min(m.counted, sent)
+}
+
 // CountSent counts bytes that were written to the client.
 func (m *Meter) CountSent(g *Group, n int) {
 	g.counters.Sent += uint64(n)
@@ -99,7 +108,7 @@ func (m *Meter) RecordStatement(g *Group, a Answer) (took, queued time.Duration)
 	c.longest = max(c.longest, took)
 	c.queued += queued
 	c.rows += m.rows
-	c.sent += sent - min(m.counted, sent)
+	c.sent += m.StatementBytes(a.Buffered)
 	if a.OnStandby {
 		c.standby++
 	}

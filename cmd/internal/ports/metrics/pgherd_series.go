@@ -48,6 +48,11 @@ func nodeSeries() []series {
 		checks("success", "success_count"), checks("failure", "fail_count"),
 		{name: "pgherd_health_check_retries_total", kind: counter, view: "pool_health_check_stats", labels: node, value: "retry_count",
 			help: "number of retries of failed health checks"},
+		{name: "pgherd_node_reads_total", kind: counter, view: "pool_load", labels: node, value: "reads", help: "number of reads that the node has finished"},
+		{name: "pgherd_node_read_seconds_total", kind: counter, view: "pool_load", labels: node, value: "read_time", help: "time that the node has taken for its reads"},
+		{name: "pgherd_node_read_errors_total", kind: counter, view: "pool_load", labels: node, value: "errors",
+			help: "number of reads that were canceled or met a fault of the node, even if they were retried"},
+		{name: "pgherd_node_avoided", kind: gauge, view: "pool_load", labels: node, value: "balancing=avoided", help: "1 while the standby gets only trial reads"},
 		{name: "pgherd_routed_statements_total", kind: counter, view: "pool_routes", labels: node + " reason", value: "count",
 			help: "number of times that a session was assigned a server connection to the node, by routing reason; a transaction counts once per assignment, not per statement"},
 	}

@@ -12,6 +12,7 @@ const statusQueries = {
   nodes: 'SELECT *, now() - since AS age FROM pool_node_states',
   receivers: `SELECT *, strpos(application_name, (SELECT setting FROM pool_settings WHERE name = 'wal.name')) = 1 AS is_store
     FROM pool_replication WHERE role = 'receiver'`,
+  loads: 'SELECT * FROM pool_load',
   members: 'SELECT * FROM pool_fleet',
   clients: 'SELECT state, sum(count) AS count, max(longest_wait) AS longest_wait FROM pool_clients GROUP BY state',
   fullestPool: 'SELECT * FROM pool_saturation LIMIT 1',
@@ -54,7 +55,7 @@ export function Overview({status}) {
   return html`
     <${RecentEvents} events=${status.events}/>
     <${Figures} now=${now} status=${status}/>
-    <${Topology} nodes=${status.nodes} receivers=${status.receivers} members=${status.members} recoveries=${operations.error ? [] : recoveries}
+    <${Topology} nodes=${status.nodes} loads=${status.loads} receivers=${status.receivers} members=${status.members} recoveries=${operations.error ? [] : recoveries}
       failoverPaused=${status.health.some(f => f.command === 'RESUME FAILOVER')}/>
     <${Charts} samples=${samples} now=${now} changes=${changes.filter(c => c.state === 'done' && c.kind)}/>`;
 }

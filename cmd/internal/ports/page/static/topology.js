@@ -2,7 +2,7 @@ import {html, useContext} from './vendor/htm-preact.js';
 import {seconds} from './console.js';
 import {Scope} from './poll.js';
 import {ActionButton} from './action.js';
-import {bytes, duration, plural, sentence} from './format.js';
+import {bytes, count, duration, plural, sentence} from './format.js';
 
 export const inService = node => node.status === 'up' || node.status === 'waiting';
 
@@ -24,15 +24,16 @@ function arrange(nodes, receivers) {
 }
 
 // Topology shows the nodes, the other receivers of the primary's WAL, and the members of the fleet.
-export function Topology({nodes, receivers = [], members = [], recoveries = [], failoverPaused}) {
+export function Topology({nodes, loads = [], receivers = [], members = [], recoveries = [], failoverPaused}) {
   const {managed} = useContext(Scope);
   const hasPrimary = nodes.some(n => n.role === 'primary' && inService(n));
   return html`<section class="card topology" aria-labelledby="topology">
     <div class="title"><h2 id="topology">Topology</h2>
       ${managed && nodes.length > 1 && html`<${ActionButton} command=${failoverPaused ? 'RESUME FAILOVER' : 'PAUSE FAILOVER'}/>`}</div>
-    <div class="row labels" aria-hidden="true"><span>Node</span><span>Role</span><span>State</span><span>Lag</span><span>Timeline</span></div>
+    <div class="row labels" aria-hidden="true"><span>Node</span><span>Role</span><span>State</span><span>Lag</span><span>Reads</span><span>Timeline</span></div>
     <ul>${arrange(nodes, receivers).map(({node, receiver, depth}, i) => node
-      ? html`<${Node} key=${node.node_id} node=${node} depth=${depth} hasPrimary=${hasPrimary} recovery=${recoveries.find(r => r.node_id === node.node_id)}/>`
+      ? html`<${Node} key=${node.node_id} node=${node} depth=${depth} hasPrimary=${hasPrimary} load=${loads.find(l => l.node_id === node.node_id)}
+          recovery=${recoveries.find(r => r.node_id === node.node_id)}/>`
       : html`<${Receiver} key=${'receiver' + i} receiver=${receiver} depth=${depth}/>`)}</ul>
     ${members.length > 0 && html`<ul class="members" aria-label="Fleet members">${members.map(m => html`<${Member} key=${m.name} member=${m}/>`)}</ul>`}
   </section>`;
@@ -52,10 +53,11 @@ function commandsFor(node, hasPrimary, managed) {
   return hasPrimary ? ['RECOVER', 'ATTACH'] : [];
 }
 
-function Node({node, depth, hasPrimary, recovery}) {
+function Node({node, depth, hasPrimary, load, recovery}) {
   const {managed} = useContext(Scope);
   const serving = inService(node), behind = seconds(node.behind), isPrimary = node.role === 'primary';
-  const color = node.status === 'recovering' || serving && (node.reason || node.status !== 'up') ? 'degraded' : serving ? 'healthy' : 'down';
+  const avoided = load?.balancing === 'avoided', reason = node.reason ?? (load?.reason && `${avoided ? 'avoided' : 'gets fewer reads'}, because ${load.reason}`);
+  const color = node.status === 'recovering' || serving && (node.reason || avoided || node.status !== 'up') ? 'degraded' : serving ? 'healthy' : 'down';
   const detail = !serving ? node.age && `for ${duration(Math.round(seconds(node.age)))}` : isPrimary ? '' : describeStream(node) || (managed || !hasPrimary ? 'not streaming' : '');
   const lag = isPrimary ? '' : node.behind_bytes === null ? 'unknown' : +node.behind_bytes === 0 ? 'none' : behind ? duration(behind) : bytes(node.behind_bytes);
   return html`<li class=${'row' + (color === 'down' ? ' out' : '')}>
@@ -63,11 +65,18 @@ function Node({node, depth, hasPrimary, recovery}) {
     <div><span class=${'tag' + (isPrimary && serving ? ' primary' : '')}>${node.role === 'unknown' ? 'role unknown' : node.role}</span></div>
     <div><span class=${'state ' + color}>${node.status}</span><small>${detail}</small></div>
     <div data-label=${lag && 'Lag'}>${lag}${behind > 0 && +node.behind_bytes > 0 && html`<small>${bytes(node.behind_bytes)}</small>`}</div>
+    <${Reads} load=${load}/>
     <div data-label="Timeline">${node.timeline ?? '–'}</div>
     <div class="buttons">${commandsFor(node, hasPrimary, managed).map(word =>
       html`<${ActionButton} key=${word} command=${`${word} NODE ${node.node_id}`} label=${sentence(word.toLowerCase())}/>`)}</div>
-    ${recovery ? html`<${Recovery} recovery=${recovery}/>` : node.reason && html`<p class="reason">${sentence(node.reason)}</p>`}
+    ${recovery ? html`<${Recovery} recovery=${recovery}/>` : reason && html`<p class="reason">${sentence(reason)}</p>`}
   </li>`;
+}
+
+function Reads({load}) {
+  if (!load) return html`<div></div>`;
+  const details = [load.p99 && `p99 ${duration(seconds(load.p99))}`, +load.errors > 0 && plural(load.errors, 'error')];
+  return html`<div data-label="Reads">${count(+load.reads_per_second)}/s<small>${details.filter(Boolean).join(', ')}</small></div>`;
 }
 
 const Recovery = ({recovery: r}) => html`<p class="reason" role="status">Recovery: ${r.message}

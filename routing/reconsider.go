@@ -1,0 +1,110 @@
+package routing
+
+import (
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
+)
+
+// This file applies the Standings to one read.
+
+// followStandings decides which standbys the read avoids, and lets its session reconsider.
+func (r *readRouter) followStandings() {
+	if r.Trial.Target == config.TargetNode && r.acceptsTrial(r.Trial.Node) {
+		r.preference, r.reason = r.Trial, TrialRead
+	}
+	if r.Standings == nil {
+		return
+	}
+	r.setTolerance()
+	if s := r.session; r.BetweenTransactions && s.Round != r.Standings.Round && r.preference.Target != config.TargetNode {
+		s.Round = r.Standings.Round
+		r.reconsider()
+	}
+}
+
+// AcceptsTrial reports whether a read may serve as a trial of a node.
+func AcceptsTrial(in Input, s *Session, node cluster.NodeID) bool {
+	r := readRouter{Input: &in, session: s, snap: in.Topology.Current()}
+	r.preference, r.reason = in.preference(s)
+	return r.acceptsTrial(node)
+}
+
+func (r *readRouter) acceptsTrial(node cluster.NodeID) bool {
+	switch {
+	case r.wantsPrimary(), r.preference.Target == config.TargetNode:
+		return false
+	case node == r.snap.Primary:
+		return r.primaryMayStandIn() && !r.PrimaryIsShort
+	}
+	return r.verdict(node) == Avoided && !r.Unrepeatable
+}
+
+// primaryMayStandIn reports whether the primary may take a read that a standby could serve, but not as well.
+func (r *readRouter) primaryMayStandIn() bool {
+	askedForStandby := r.preference.Target == config.TargetStandby || r.preference.Target == config.TargetNode
+	return !askedForStandby && takesReads(r.snap, r.snap.Primary) && r.preference.admits(&r.snap.Nodes[r.snap.Primary])
+}
+
+// setTolerance lets the read use an avoided standby if it has no other node to go to.
+func (r *readRouter) setTolerance() {
+	if r.primaryMayStandIn() && !r.PrimaryIsShort {
+		return
+	}
+	for i := range r.snap.Nodes {
+		if r.keepsUp(r.snap.Nodes[i].ID) {
+			return
+		}
+	}
+	r.tolerant = true
+}
+
+func (r *readRouter) avoids(id cluster.NodeID) bool {
+	return !r.tolerant && float64(r.Rank) < r.Standings.Of(id).Shed*(1<<32)
+}
+
+// keepsUp reports whether a standby may serve the session, and would soon have replayed a new token.
+func (r *readRouter) keepsUp(id cluster.NodeID) bool {
+	sample := r.Topology.Position(id).Load()
+	current := sample.NearlyCaughtUp(max(r.CatchupWait, 1), true) // Without a wait, it must have no lag at all.
+	return r.verdict(id) == Eligible && (r.eventual() || (sample.Epoch == r.snap.Epoch && current))
+}
+
+// reconsider makes the session give up its node if a new session in its place would get another.
+func (r *readRouter) reconsider() {
+	s := r.session
+	getsToken := r.eventual() || r.snap.WritableNode() != cluster.NoNode
+	if s.Standby == cluster.NoNode || r.Policy.StatementLevel || !getsToken {
+		return
+	}
+	roll, to := r.Roll, r.snap.Primary
+	if !r.sharesWithPrimary() || !r.drawsPrimary() {
+		to = r.drawStandby()
+	}
+	r.Roll = roll
+	if to != s.Standby && to != cluster.NoNode && (to == r.snap.Primary || r.keepsUp(to)) {
+		r.leaveNode()
+	}
+}
+
+// leaveNode frees the session to choose a node anew. Its token covers what the primary has shown, but not what a standby has.
+func (r *readRouter) leaveNode() {
+	s := r.session
+	if onlyPrimary := s.Standby == r.snap.Primary && s.LastStandbyReply == 0; s.Standby != cluster.NoNode && !onlyPrimary && !r.eventual() {
+		s.Observe(r.Now, r.snap.Epoch, false)
+	}
+	s.Standby, s.LastStandbyReply = cluster.NoNode, 0
+}
+
+// awaitsCascade reports whether the read should wait for a poll of a standby that streams from another one. Such a standby
+// cannot give a proof, so under steady writes it would lose all its sessions to those that can.
+func (r *readRouter) awaitsCascade(id cluster.NodeID) bool {
+	if !r.MayWait || id == cluster.NoNode {
+		return false
+	}
+	if upstream := r.snap.Nodes[id].Upstream; upstream == r.snap.Primary || upstream == cluster.NoNode || r.snap.WritableNode() == cluster.NoNode {
+		return false
+	}
+	sample := r.Topology.Position(id).Load()
+	answersInTime := sample.Epoch == r.snap.Epoch && sample.RoundTrip < r.CatchupWait
+	return answersInTime && r.verdict(id) == NotCaughtUp && sample.NearlyCaughtUp(r.CatchupWait, r.mayBeFlushed(r.minLSN))
+}

@@ -1,0 +1,119 @@
+package server
+
+import (
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/stats"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// This file measures how the nodes do with their reads; see balance.go.
+
+// A read is heavy from this time or this size of its reply; see routing.Input.Unrepeatable.
+const heavyTime, heavyBytes = time.Second, 1 << 20
+
+// readTiming is an exchange's state for these measurements.
+type readTiming struct {
+	// waitEnded is when the request last got a server connection or ended a wait. Earlier time is not its node's.
+	waitEnded time.Duration
+	index     int // index is the exchange's position in worker.exchanges.
+}
+
+func (w *worker) addExchange(u *exchange) {
+	u.timing.index, w.exchanges = len(w.exchanges), append(w.exchanges, u)
+}
+
+func (w *worker) removeExchange(u *exchange) {
+	end := len(w.exchanges) - 1
+	last := w.exchanges[end]
+	w.exchanges[u.timing.index], last.timing.index = last, u.timing.index
+	w.exchanges[end] = nil
+	w.exchanges = w.exchanges[:end]
+}
+
+// isTimedRead reports whether a statement reads data, and could do so on a standby. f lacks what the catalog says about its
+// functions, but the route shows that.
+func (u *exchange) isTimedRead(f *sqlparse.Facts) bool {
+	if f.ID() == "" || readsNoData(f) {
+		return false
+	}
+	routedAsRead := u.session.leasedNode.role != cluster.Primary || u.leasing.need == routing.Read || u.leasing.route.Reason == routing.Refused
+	return f.ReadOnly() || (f.Traits.Has(sqlparse.CatalogDecides) && routedAsRead)
+}
+
+func (s *session) statementOf(f *sqlparse.Facts) routing.Statement {
+	return routing.Statement{Database: s.Database, User: s.User, ID: f.ID()}
+}
+
+// timingOf describes the statement that the session's node is answering.
+func (u *exchange) timingOf(f *sqlparse.Facts, outcome routing.Outcome) routing.Timing {
+	s := u.session
+	began := max(s.clock.requested, u.timing.waitEnded, u.meter.LastAnswerAt())
+	return routing.Timing{Statement: s.statementOf(f), Node: s.leasedNode.node, Session: s.id, Took: s.now() - began, Outcome: outcome}
+}
+
+func (u *exchange) isTrial() bool { return u.leasing.route.Reason == routing.TrialRead }
+
+// recordRead records a read that has ended. It must precede Meter.RecordStatement.
+func (u *exchange) recordRead(f *sqlparse.Facts, outcome routing.Outcome) {
+	s, t := u.session, u.timingOf(f, outcome)
+	large := u.meter.StatementBytes(u.output.PendingBytes()) >= heavyBytes
+	hasStandbys, how := s.cluster.nodeCount() > 1, stats.SampleRandomly
+	switch {
+	case large, !hasStandbys: // The time of a large reply depends on the client.
+		how = stats.SampleNever
+	case u.isTrial():
+		how = stats.SampleAlways
+	}
+	s.worker.reads.Record(t, how)
+	if hasStandbys && outcome == routing.Answered {
+		s.worker.balance.heavy.Record(s.Database, f.ID(), large || t.Took >= heavyTime)
+	}
+}
+
+// recordReadError records an error of the current statement, whether or not it will be retried.
+func (u *exchange) recordReadError(e *wire.Error) {
+	if u.pipeline.Empty() || u.pipeline.OwnBatchFirst() {
+		return
+	}
+	s, f := u.session, u.pipeline.FailedFacts()
+	switch kind := pgerr.ClassifyRefusal(e); {
+	case !u.isTimedRead(f):
+	case kind == pgerr.RefusedNodeFault, e.Code == sqlstate.QueryCanceled: // Many drivers enforce their timeouts with cancel requests.
+		u.recordRead(f, routing.Failed)
+	case kind == pgerr.RefusedConflict && u.onStandby():
+		s.worker.balance.heavy.Record(s.Database, f.ID(), true)
+	}
+}
+
+// appendRunningReads adds the reads for which this event loop awaits a node's answer.
+func (w *worker) appendRunningReads(list []routing.Timing) []routing.Timing {
+	for _, u := range w.exchanges {
+		if u.session.server == nil || u.meter.Waiting() || !u.output.Flushed() || u.serverNeedsInput() || u.session.suspended() {
+			continue
+		}
+		for _, e := range u.pipeline.Outstanding() {
+			if e.Visibility == pipeline.Shown && u.isTimedRead(e.Facts) {
+				list = append(list, u.timingOf(e.Facts, routing.Unfinished))
+				break
+			}
+		}
+	}
+	return list
+}
+
+// isUnrepeatable returns routing.Input.Unrepeatable for the scanned batch.
+func (u *exchange) isUnrepeatable() bool {
+	return u.ahead.batch.tiesBlock || u.ahead.routingInfo.heavy || (u.ahead.routingInfo.leavesBlockOpen && u.ahead.batch.begin == nil)
+}
+
+// isHeavy reports whether a read is expected to be long or large.
+func (s *session) isHeavy(f *sqlparse.Facts) bool {
+	return f.Kind == sqlparse.CopyTo || (s.cluster.nodeCount() > 1 && s.worker.balance.heavy.Has(s.Database, f.ID()))
+}
