@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how long fresh reads take if the nodes are a network away and the primary keeps committing.
 
-    bench/latency.py [--against PATH] [--delay 2] [--work NAMES] [--seconds 3] [--rounds 3]
+    bench/latency.py [--against PATH] [--delay 2] [--work NAMES] [--seconds 3] [--rounds 3] [--zones]
 
 The result is a table of mean latencies, relative to PgBouncer in front of the primary.
 """
@@ -26,6 +26,7 @@ WORK = {
     "tenant": TENANT,
 }
 SET_UPS = {"One instance": "failover: {auto: false}", "`by: others`": "failover: {by: others}"}
+ZONES = ["Beside the primary", "Beside a standby"]  # The index is the number of the node.
 POOL_SIZE = 20
 
 
@@ -35,18 +36,22 @@ def main() -> None:
         base = scratch(stack)
         for work, script in {**WORK, "writer": TRIGGER}.items():
             pathlib.Path(base, f"{work}.sql").write_text(script)
-        nodes = start_distant_nodes(stack, base, args.delay)
+        near = start_postgres(stack, base, 2)
+        nodes = add_network(stack, near, args.delay)
         _, other = start_other(stack, base, nodes, False, POOL_SIZE, args.against, prepared=False)
-        herds = [start_pgherd(stack, tempfile.mkdtemp(dir=base), nodes, False, POOL_SIZE, args.pgherd, more=more)
-                 for more in SET_UPS.values()]
-        print(f"\n| Workload | PgBouncer | {' | '.join(SET_UPS)} |\n|---|---|{'---|' * len(herds)}")
+        if args.zones:
+            herds = [start_pgherd(stack, tempfile.mkdtemp(dir=base), [*nodes[:i], near[i], *nodes[i + 1:]], False, POOL_SIZE, args.pgherd,
+                                  more="failover: {by: others}", zone=i) for i in range(len(ZONES))]
+        else:
+            herds = [start_pgherd(stack, tempfile.mkdtemp(dir=base), nodes, False, POOL_SIZE, args.pgherd, more=more)
+                     for more in SET_UPS.values()]
+        print(f"\n| Workload | PgBouncer | {' | '.join(ZONES if args.zones else SET_UPS)} |\n|---|---|{'---|' * len(herds)}")
         for work in args.work:
             print(f"| {work} | {' | '.join(measure_row(base, work, other, herds, args))} |", flush=True)
 
 
-def start_distant_nodes(stack: contextlib.ExitStack, base: str, delay: float) -> list[Peer]:
-    """Starts a primary and two standbys, which the poolers and the standbys reach with a delay."""
-    nodes = start_postgres(stack, base, 2)
+def add_network(stack: contextlib.ExitStack, nodes: list[Peer], delay: float) -> list[Peer]:
+    """Delays the replication, and returns the addresses at which poolers reach the nodes with the same delay."""
     distant = Network(stack, nodes, delay).nodes
     upstream = f"host=127.0.0.1 port={distant[0].port} user={USER} password={PASSWORD}"
     for standby in nodes[1:]:
@@ -93,6 +98,7 @@ def arguments() -> argparse.Namespace:
     p.add_argument("--work", type=lambda s: s.split(","), default=list(WORK), help=", ".join(WORK))
     p.add_argument("--seconds", type=int, default=3, help="duration of each measurement")
     p.add_argument("--rounds", type=int, default=3)
+    p.add_argument("--zones", action="store_true", help="measure instances with by: others that reach one node without the delay")
     p.add_argument("--pgherd", default=PGHERD)
     args = p.parse_args()
     if unknown := set(args.work) - set(WORK):

@@ -230,9 +230,12 @@ work_dir = '{base}/pg'
     return spawn(stack, unprivileged(command), port)
 
 
-def start_pgherd(stack, base, nodes, tls, size, program, pool="", more=""):
+def start_pgherd(stack, base, nodes, tls, size, program, pool="", more="", zone=None):
+    """Starts pgherd. With zone, each node has a zone of its own, and pgherd is in that of the node with this number."""
     port = free_port()
-    listed = "".join(f"  - {{host: 127.0.0.1, port: {n.port}}}\n" for n in nodes)
+    listed = "".join(f"  - {{host: 127.0.0.1, port: {n.port}{'' if zone is None else f', zone: z{i}'}}}\n" for i, n in enumerate(nodes))
+    if zone is not None:
+        more += f"\nzone: z{zone}"
     encryption = f"tls: {{client: {{sslmode: require, cert_file: {base}/tls.crt, key_file: {base}/tls.key}}}}\n"
     hand_over(base, "users.txt", f'"{USER}" "{PASSWORD}"\n')
     pathlib.Path(base, "pgherd.yaml").write_text(f"""listen: ["127.0.0.1:{port}"]

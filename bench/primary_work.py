@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""Measures how much work two standbys leave to the primary.
+
+    bench/primary_work.py [--against PATH] [--rates 200,900] [--seconds 4] [--rounds 3]
+
+The workload app runs at fixed rates. The result is the CPU time of all the primary's processes per transaction, relative to
+that with PgBouncer in front of the primary. Two instances each get half of the clients.
+"""
+import argparse
+import concurrent.futures
+import contextlib
+import pathlib
+import re
+import statistics
+import tempfile
+
+from compare import APP
+from servers import PGHERD, Peer, pgbench, run, scratch, start_other, start_pgherd, start_postgres, stat
+
+SET_UPS = {
+    "One instance": ["failover: {auto: false}"],
+    "`by: others`": ["failover: {by: others}"],
+    "Two instances, `by: others`": ["failover: {by: others}"] * 2,
+}
+CLIENTS, POOL_SIZE = 8, 20
+
+
+def main() -> None:
+    args = arguments()
+    with contextlib.ExitStack() as stack:
+        base = scratch(stack)
+        pathlib.Path(base, "app.sql").write_text(APP)
+        nodes = start_postgres(stack, base, 2)
+        _, other = start_other(stack, base, nodes, False, POOL_SIZE, args.against, prepared=False)
+        print(f"\n| Set-up | {' | '.join(f'{rate} a second' for rate in args.rates)} |\n|---|{'---|' * len(args.rates)}")
+        for name, files in SET_UPS.items():
+            with contextlib.ExitStack() as row:  # The health checks of the other rows' instances must not count.
+                herds = [start_pgherd(row, tempfile.mkdtemp(dir=base), nodes, False, POOL_SIZE, args.pgherd, more=more) for more in files]
+                for poolers in herds, [other]:
+                    measure(base, poolers, max(args.rates), 2)
+                ratios = [statistics.median(measure(base, herds, rate, args.seconds) / measure(base, [other], rate, args.seconds)
+                                            for _ in range(args.rounds)) for rate in args.rates]
+            print(f"| {name} | {' | '.join(f'{ratio:.2f}' for ratio in ratios)} |", flush=True)
+
+
+def measure(base: str, poolers: list[Peer], rate: int, seconds: int) -> float:
+    """Returns the primary's CPU time per transaction, in nanoseconds."""
+    options = ["-n", "-M", "extended", "-f", f"{base}/app.sql", f"-c{CLIENTS // len(poolers)}", f"-R{rate / len(poolers)}", f"-T{seconds}"]
+    earlier = primary_cpu(base)
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        reports = "".join(threads.map(run, [pgbench(pooler, *options) for pooler in poolers]))
+    used = sum(total - earlier.get(process, 0) for process, total in primary_cpu(base).items())
+    return used / sum(map(int, re.findall(r"actually processed: (\d+)", reports)))
+
+
+def primary_cpu(base: str) -> dict[str, int]:
+    """Returns the nanoseconds of each of the primary's processes. The clock ticks of Peer.cpu are too coarse for low rates."""
+    postmaster = int(pathlib.Path(base, "pg/data0/postmaster.pid").read_text().split()[0])
+    used = {}
+    for entry in pathlib.Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if int(entry.name) == postmaster or stat(entry.name)[1] == postmaster:
+                used[entry.name] = int((entry / "schedstat").read_text().split()[0])
+    return used
+
+
+def arguments() -> argparse.Namespace:
+    p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    p.add_argument("--against", default="pgbouncer", help="the path of a PgBouncer binary")
+    p.add_argument("--rates", type=lambda s: [int(n) for n in s.split(",")], default=[200, 900], help="transactions per second")
+    p.add_argument("--seconds", type=int, default=4, help="duration of each measurement")
+    p.add_argument("--rounds", type=int, default=3)
+    p.add_argument("--pgherd", default=PGHERD)
+    return p.parse_args()
+
+
+if __name__ == "__main__":
+    main()
