@@ -62,8 +62,6 @@ func (u *exchange) noteFlush() {
 		u.disableRetry() // The rest of the batch may write.
 	case u.session.Tx.Status() == wire.TxIdle:
 		u.described.open, u.described.statement = true, cmp.Or(u.ahead.batch.firstStatement.ID(), u.described.statement)
-	default:
-		u.session.Tx.NoteSnapshot()
 	}
 	u.emitLocal()
 }

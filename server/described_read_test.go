@@ -71,3 +71,20 @@ func TestMigrationAfterSync(t *testing.T) {
 		}
 	}
 }
+
+// TestSnapshotNeedsNoReplay checks that a REPEATABLE READ transaction does not wait for its standby once a Parse has taken
+// its snapshot, however it got that level.
+func TestSnapshotNeedsNoReplay(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 2, priceList)
+	c, other := r.raw("options", "-c pgherd.route=standby"), r.raw()
+	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	c.do("begin", begun)
+	c.do("set transaction isolation level repeatable read, read only", "C:SET Z:T")
+	r.describeOnStandby(c, "", "select price from prices")
+	r.cluster.PauseReplay(1)
+	other.do("update prices set price = 101", "C:UPDATE_1 Z:I")
+	c.send(mBind("", ""), mExecute("", 0), mSync())
+	c.want(1, "2 D:100 C:SELECT_1 Z:T")
+	c.do("select price from prices", "T D:100 C:SELECT_1 Z:T")
+}

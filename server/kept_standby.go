@@ -84,6 +84,9 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	if u.input.Offset() < u.freshUntil || !u.onStandby() || s.KeepsSnapshot() || readsNoData(f) || u.cannotRun(f) {
 		return nil
 	}
+	if u.pipeline.Unanswered() == 0 && s.KeepsSnapshotAfter(u.pipeline.Open()) {
+		return nil
+	}
 	node, topology := s.server.Node(), s.cluster.topology
 	wait := batchWait{exchange: u}
 	defer u.stopWaiting()

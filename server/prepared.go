@@ -123,6 +123,7 @@ func (u *exchange) prepare(p state.Prepared, e pipeline.Reply) string {
 	u.request = message.AppendParse(u.request, name, body)
 	e.ServerName = name
 	u.pipeline.Expect(e)
+	u.pipeline.Open().NoteParse(p.Facts())
 	u.describeAfterParse(name, p, private)
 	return name
 }

@@ -33,6 +33,7 @@ func (u *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
 		u.request = message.AppendParse(u.request, e.ServerName, body)
 	default:
 		u.request = append(u.request, frame...)
+		u.pipeline.Open().NoteParse(f)
 	}
 	s.Statements.Unnamed.MarkParsed(s.server, e.Request == pipeline.LocalParse || e.ServerName != "")
 	u.pipeline.Expect(e)

@@ -79,10 +79,15 @@ func (b *blockEffects) noteSnapshot(f *sqlparse.Facts) {
 	switch {
 	case f.Traits.Has(sqlparse.Serializable), ends && (!begins || f.Traits.Has(sqlparse.MultiStatement)):
 		b.isolation = sqlparse.ReadCommitted // SET transaction_isolation counts as SERIALIZABLE, whatever its value.
-	case begins, f.Isolation != sqlparse.RepeatableRead: // SET SESSION CHARACTERISTICS has modes too.
+	case begins, f.Isolation != sqlparse.RepeatableRead, f.Traits&(sqlparse.SessionState|sqlparse.MultiStatement) == 0: // SET SESSION CHARACTERISTICS has modes too.
 		b.isolation = cmp.Or(f.Isolation, b.isolation)
 	}
 	b.takesSnapshot = !ends && (b.takesSnapshot || f.Kind == sqlparse.Select || f.Kind == sqlparse.Declare || f.Kind == sqlparse.CopyTo)
+}
+
+// NoteParse records a Parse that reaches the server. That of a SELECT takes the snapshot.
+func (b *blockEffects) NoteParse(f *sqlparse.Facts) {
+	b.takesSnapshot = b.takesSnapshot || f.Kind == sqlparse.Select
 }
 
 func (b *blockEffects) Begins() bool { return b.begins }

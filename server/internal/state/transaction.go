@@ -140,7 +140,9 @@ func (x *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 // tie updates the block after a batch that leaves it tied to its server connection.
 func (b *block) tie(e *Effects, status wire.TxStatus) {
 	if b.movable = false; e.ends || !b.hasSnapshot {
-		b.modes.Isolation = cmp.Or(e.isolation, b.modes.Isolation)
+		if refused := status == wire.TxFailed && !e.begins && e.isolation == sqlparse.RepeatableRead; !refused {
+			b.modes.Isolation = cmp.Or(e.isolation, b.modes.Isolation)
+		}
 		b.hasSnapshot = e.takesSnapshot && status == wire.TxActive
 	}
 }
@@ -149,6 +151,13 @@ func (b *block) tie(e *Effects, status wire.TxStatus) {
 // use, so that later commits cannot affect what it reads.
 func (s *Session) KeepsSnapshot() bool {
 	return s.Tx.block.hasSnapshot && cmp.Or(s.Tx.block.modes.Isolation, s.Settings.isolation) == sqlparse.RepeatableRead
+}
+
+// KeepsSnapshotAfter is KeepsSnapshot for the end of a batch that has not been answered.
+func (s *Session) KeepsSnapshotAfter(e *Effects) bool {
+	next := Session{Settings: s.Settings, Tx: s.Tx}
+	next.Tx.block.tie(e, s.Tx.status)
+	return next.KeepsSnapshot()
 }
 
 // BlockChange is what the current batch does to its transaction block.
