@@ -8,7 +8,10 @@ import (
 
 // maxParseOnLoop is the longest SQL, in bytes, that is parsed on the event loop. Parsing can take a
 // microsecond per byte.
-const maxParseOnLoop = 8 << 10
+const maxParseOnLoop = 512
+
+// maxLookupOnLoop is the longest SQL whose facts are looked up in the cache on the event loop, which is 30 times faster.
+const maxLookupOnLoop = 16 << 10
 
 // currentEncoding returns the session's current SQL encoding.
 func (s *session) currentEncoding() *charset.Encoding {
@@ -50,6 +53,11 @@ func (s *session) parseIn(w *charset.Encoding, sql []byte) *sqlparse.Facts {
 func (s *session) parseUTF8(sql []byte) *sqlparse.Facts {
 	if len(sql) <= maxParseOnLoop || s.exchange == nil {
 		return s.worker.parser.Parse(sql)
+	}
+	if len(sql) <= maxLookupOnLoop {
+		if f := s.worker.parser.Cached(sql); f != nil {
+			return f
+		}
 	}
 	s.exchange.progress.yielded = true
 	return s.parseOffLoop(sql)

@@ -11,6 +11,7 @@ type Parser struct {
 	seeds     [2]maphash.Seed
 	exact     *exactCache
 	shapes    *shapeCache
+	outlines  *shapeCache
 	templates templates
 	states    sync.Pool     // states holds *parseState values.
 	bypassed  atomic.Uint64 // bypassed counts the queries that have no usable shape, for tests.
@@ -22,15 +23,17 @@ type parseState struct {
 	scanner      // The scanner is reused for its buffers.
 	constantsBuf [32]constant
 	throttle     lookupThrottle
+	outliner     outliner
 }
 
 // key consists of two hashes with random seeds, so that a client cannot construct a collision.
 type key struct{ a, b uint64 }
 
 // New returns a parser that caches about entries shapes, preferring those that are used often. The
-// cached facts take at most entries times 2 KiB.
+// cached facts take at most entries times 2.25 KiB.
 func New(entries int) *Parser {
-	p := &Parser{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, exact: new(exactCache), shapes: newShapeCache(entries)}
+	p := &Parser{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, exact: new(exactCache), shapes: newShapeCache(entries),
+		outlines: newShapeCache(entries / 8)}
 	p.states.New = func() any {
 		r := &parseState{scanner: scanner{out: make([]byte, 0, 1024)}}
 		r.constants = r.constantsBuf[:0]
@@ -41,21 +44,26 @@ func New(entries int) *Parser {
 
 // Parse returns the facts of sql and does not retain sql. It never returns nil: a query that the
 // grammar rejects has the kind Unknown and the trait Writes. A cache hit does not allocate.
-func (p *Parser) Parse(sql []byte) *Facts {
+func (p *Parser) Parse(sql []byte) *Facts { return p.facts(sql, true) }
+
+// Cached is like Parse, but returns nil instead of running PostgreSQL's parser.
+func (p *Parser) Cached(sql []byte) *Facts { return p.facts(sql, false) }
+
+func (p *Parser) facts(sql []byte, mayParse bool) *Facts {
 	if len(sql) > MaxQueryLength {
 		return p.bypass(hintOf(sql))
 	}
 	r := p.states.Get().(*parseState)
-	f := p.lookup(r, sql)
+	f := p.lookup(r, sql, mayParse)
 	r.in = nil
 	p.states.Put(r)
 	return f
 }
 
-func (p *Parser) lookup(r *parseState, sql []byte) *Facts {
+func (p *Parser) lookup(r *parseState, sql []byte, mayParse bool) *Facts {
 	if !r.throttle.allow() {
 		r.scan(sql)
-		return p.factsOfShape(&r.scanner)
+		return p.factsOfShape(r, mayParse)
 	}
 	k := p.key(sql)
 	known := p.exact.get(k)
@@ -63,27 +71,48 @@ func (p *Parser) lookup(r *parseState, sql []byte) *Facts {
 		return known.facts
 	}
 	r.scan(sql)
-	f := p.factsOfShape(&r.scanner)
-	p.exact.put(k, f)
+	f := p.factsOfShape(r, mayParse)
+	if f != nil {
+		p.exact.put(k, f)
+	}
 	return f
 }
 
-// factsOfShape returns the facts of the query that s has scanned, from the shape cache if possible.
-func (p *Parser) factsOfShape(s *scanner) *Facts {
-	switch {
+// factsOfShape returns the facts of the query that r has scanned, from the shape cache if possible.
+func (p *Parser) factsOfShape(r *parseState, mayParse bool) *Facts {
+	s := &r.scanner
+	switch uncacheable := s.certainty != scanExact || len(s.doBlocks) > 0; { // The shape of a DO block does not determine its ID.
 	case s.tooDeep():
 		return p.bypass(s.hint)
-	case s.certainty != scanExact, len(s.doBlocks) > 0: // The shape of a DO block does not determine its ID.
+	case uncacheable && !mayParse:
+		return nil
+	case uncacheable:
 		p.bypassed.Add(1)
-		p.parsed.Add(1)
-		return s.classify()
+		return p.parse(s)
 	}
 	k := p.key(s.out)
 	if f := p.shapes.get(k); f != nil {
 		return f
 	}
+	shape := withoutHint(s.out)
+	outline := r.outliner.outline(shape)
+	outlineKey := p.key(outline)
+	if similar := p.outlines.get(outlineKey); similar != nil {
+		return p.shapes.put(k, s.identify(similar.forShape(shape)))
+	}
+	if !mayParse {
+		return nil
+	}
+	f := p.parse(s)
+	if outline != nil && f.holdsForOutline() {
+		p.outlines.put(outlineKey, f)
+	}
+	return p.shapes.put(k, f)
+}
+
+func (p *Parser) parse(s *scanner) *Facts {
 	p.parsed.Add(1)
-	return p.shapes.put(k, s.classify())
+	return s.identify(classify(string(s.in)))
 }
 
 // Parsed returns the number of queries that were parsed because the cache could not answer. A parse
@@ -108,8 +137,8 @@ func (p *Parser) bypass(h Hint) *Facts {
 	return f
 }
 
-func (s *scanner) classify() *Facts {
-	f := classify(string(s.in))
+// identify gives new facts the hint, the normalized text and the IDs of the scanned query.
+func (s *scanner) identify(f *Facts) *Facts {
 	f.Hint = s.hint
 	if s.certainty != scanFailed {
 		statements, shown := s.statements(), s.out

@@ -15,7 +15,7 @@ import (
 // A statement with unsigned constants and with lists of several constants keeps its normalized text, and
 // so has the ID that it had before IDs were computed from this form.
 func canonical(shape []byte) []byte {
-	var c canonicalizer
+	c := canonicalizer{out: make([]byte, 0, len(shape)+8)}
 	for len(shape) > 0 {
 		size := shapeTokenSize(shape)
 		c.write(shape[:size])

@@ -81,6 +81,9 @@ func stringValue(constant []byte) []byte {
 
 // joinStatements joins one form of each statement with semicolons.
 func joinStatements(all []statement, form func(statement) []byte) []byte {
+	if len(all) == 1 {
+		return form(all[0])
+	}
 	forms := make([][]byte, len(all))
 	for i, st := range all {
 		forms[i] = form(st)

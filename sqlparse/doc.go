@@ -11,13 +11,13 @@
 // comments removed, except for a hint. Facts therefore never depend on the value of a constant, or on
 // the length of an IN or VALUES list. The shape is not used where the grammar itself depends on a value
 // (float(n), ALTER INDEX ... ALTER COLUMN n) or where the scanner is uncertain. A query that repeats
-// byte for byte is not even scanned.
+// byte for byte is not even scanned. A new shape is parsed only if its outline is new too; see outline.go.
 //
 // Anything that is not provably a read counts as a write. The package does not look up names in the
 // catalogs, which has these consequences:
 //   - An apparent read may call any function: through a user-defined function with the name of
 //     a built-in one, an operator, a cast, the notation t.f for f(t), or a view. The catalog
-//     reveals the first and the last case (routing.Classifier). Otherwise the standby rejects the
+//     reveals that (routing.Classifier). If it is out of date, the standby rejects the
 //     write, and the caller records that with RefuseStandby.
 //   - A function that is not built in counts as a write. If nothing else in the query writes,
 //     the trait CatalogDecides lets pg_proc.provolatile override this (routing.Classifier).

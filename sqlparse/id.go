@@ -7,7 +7,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strings"
 )
 
 // IDLength is the number of hexadecimal digits in the ID of a statement.
@@ -69,12 +68,15 @@ func idsOf(statements ...statement) []string {
 }
 
 func idOf(shape []byte) string {
-	sum := sha256.Sum256([]byte(normalizeUpTo(shape, true, math.MaxInt)))
+	sum := sha256.Sum256(appendNormalized(make([]byte, 0, len(shape)*3/2), shape, true, math.MaxInt))
 	return hex.EncodeToString(sum[:IDLength/2])
 }
 
 // splitShape returns the shapes of the statements of a query, without the empty ones.
 func splitShape(shape []byte) (statements [][]byte) {
+	if len(shape) > 0 && bytes.IndexByte(shape, ';') < 0 {
+		return [][]byte{shape}
+	}
 	start := 0
 	for i := range topLevel(shape) {
 		if shape[i] == ';' {
@@ -115,7 +117,7 @@ func firstWord(shape []byte) string {
 // controlsTransaction reports whether the shape of a statement is that of BEGIN, COMMIT, ROLLBACK or one of
 // their synonyms.
 func controlsTransaction(shape []byte) bool {
-	return slices.Contains(strings.Fields("begin start commit end rollback abort"), firstWord(shape))
+	return slices.Contains([]string{"begin", "start", "commit", "end", "rollback", "abort"}, firstWord(shape))
 }
 
 // preparedStatement returns the statement that a PREPARE command prepares, or nil if it finds none.

@@ -2,7 +2,6 @@ package sqlparse
 
 import (
 	"strconv"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -22,7 +21,8 @@ func (f *Facts) Normalized() string {
 // normalize converts a shape to the form that Normalized returns. If the shape is not exact, letters
 // after a number are dropped, because they may be part of the number, as in 0x1F.
 func normalize(shape []byte, exact bool) string {
-	return normalizeUpTo(withoutHint(shape), exact, maxNormalizedLength)
+	var buffer [maxNormalizedLength + 16]byte
+	return string(appendNormalized(buffer[:0], withoutHint(shape), exact, maxNormalizedLength))
 }
 
 // withoutHint returns a shape without the hint that it may start with.
@@ -36,27 +36,28 @@ func withoutHint(shape []byte) []byte {
 	return shape
 }
 
-// normalizeUpTo is normalize for a shape without a hint. It cuts the text off after about limit bytes.
-func normalizeUpTo(shape []byte, exact bool, limit int) string {
-	var text strings.Builder
-	marks, number := 0, false
+// appendNormalized is normalize for a shape without a hint. It cuts the text off after about limit bytes.
+func appendNormalized(text, shape []byte, exact bool, limit int) []byte {
+	marks, number := int64(0), false
 	for i, c := range shape {
 		number = number && (c == ' ' || isIdentChar(c))
 		switch {
 		case number:
-		case text.Len() >= limit && utf8.RuneStart(c):
-			return text.String() + "..."
+		case len(text) >= limit && utf8.RuneStart(c):
+			return append(text, "..."...)
+		case c > ' ':
+			text = append(text, c)
 		case c >= integerMark && c <= valueMark:
 			marks++
 			if i > 0 && shape[i-1] != '(' && shape[i-1] != '[' {
-				text.WriteByte(' ')
+				text = append(text, ' ')
 			}
-			text.WriteString("$" + strconv.Itoa(marks))
+			text = strconv.AppendInt(append(text, '$'), marks, 10)
 			number = !exact && (c == integerMark || c == floatMark)
 		case c == ' ' && (i == 0 || shape[i-1] == '(' || shape[i-1] == '.'):
 		default:
-			text.WriteByte(c)
+			text = append(text, c)
 		}
 	}
-	return text.String()
+	return text
 }

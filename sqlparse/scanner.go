@@ -194,6 +194,9 @@ func (s *scanner) scanQuotedIdentifier() {
 		s.certainty = scanFailed
 		return
 	}
+	if size == len(`""`) || bytes.IndexByte(s.in[s.at+1:s.at+size-1], '"') >= 0 { // "a""b" has the shape of "a" "b".
+		s.markDoubtful()
+	}
 	s.out = append(s.out, s.in[s.at:s.at+size]...)
 	s.at += size
 	s.treeTokens++

@@ -79,10 +79,20 @@ func (c statementStatsMap) getOrCreate(owner *Account, text string) *statementSt
 }
 
 func (c statementStatsMap) evict(n int) {
-	all := slices.SortedFunc(maps.Keys(c), func(a, b statementKey) int { return cmp.Compare(c[a].times.Count, c[b].times.Count) })
-	for _, id := range all[:n] {
-		delete(c, id)
+	counts := make([]uint64, 0, len(c))
+	for _, s := range c {
+		counts = append(counts, s.times.Count)
 	}
+	slices.Sort(counts)
+	limit := counts[n-1]
+	ties := n - slices.Index(counts, limit)
+	maps.DeleteFunc(c, func(_ statementKey, s *statementStats) bool {
+		if s.times.Count == limit {
+			ties--
+			return ties >= 0
+		}
+		return s.times.Count < limit
+	})
 }
 
 // StatementsWith returns the statistics of all statements, including those that are running for the first
