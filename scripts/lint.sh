@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the linters and the type checker. A check that cannot run fails.
+# Runs the linters and the type checker. In CI, a check that cannot run fails.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
@@ -20,9 +20,16 @@ scripts() {
 	find . -name "$1" -not -path './bin/*' -not -path './.git/*' | cut -c3- | grep -vxFf scripts/unlinted.txt
 }
 
-for program in shellcheck flake8 mypy; do
-	command -v "$program" >/dev/null || missing "$program is not installed; run scripts/setup.sh lint"
-done
+# on_each PROGRAM ARGUMENT... runs an installed linter on the files that its input names.
+on_each() {
+	if command -v "$1" >/dev/null; then
+		xargs "$@"
+	elif [ -n "${CI-}" ]; then
+		missing "$1 is not installed; run scripts/setup.sh lint"
+	else
+		echo "lint: skipped $(wc -l) files, because $1 is not installed"
+	fi
+}
 
 echo "lint: go mod tidy"
 "$go" mod tidy -diff || missing "go.mod is not tidy, or its modules cannot be downloaded; run go mod tidy"
@@ -31,11 +38,11 @@ echo "lint: staticcheck"
 go_tool honnef.co/go/tools/cmd/staticcheck@v0.7.0 ./...
 
 echo "lint: shellcheck"
-scripts '*.sh' | xargs shellcheck .ci/run
+scripts '*.sh' | on_each shellcheck .ci/run
 
 echo "lint: flake8 and mypy"
-scripts '*.py' | xargs flake8 --max-line-length 140
-scripts '*.py' | grep -v testdata/ | xargs mypy --disallow-untyped-defs --follow-imports silent --cache-dir bin/mypy
+scripts '*.py' | on_each flake8 --max-line-length 140
+scripts '*.py' | grep -v testdata/ | on_each mypy --disallow-untyped-defs --follow-imports silent --cache-dir bin/mypy
 
 echo "lint: actionlint"
 go_tool github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml

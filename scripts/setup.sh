@@ -1,136 +1,129 @@
 #!/usr/bin/env bash
-# Installs what is needed to build and test pgherd, except Go and make. It prints nothing if
-# nothing is missing.
+# Installs what is needed to build and test pgherd, except Go and make. It prints nothing if nothing is missing.
+# It fails if something required stays missing. Tests that lack something optional are skipped, except in CI.
 #
-#   scripts/setup.sh                        everything: a C compiler, the linters, PostgreSQL 13 to 18 (server,
-#                                           client and pgbench), Pgpool-II and its extension, psycopg2, psycopg 3,
-#                                           OpenSSH, iproute2, an LDAP server and a browser; with micromamba,
-#                                           also PostgreSQL 18 for the test of a major upgrade
+#   scripts/setup.sh                        everything for make test
 #   scripts/setup.sh compiler               the C compiler, which is all that a build needs
 #   scripts/setup.sh lint                   the C compiler and the linters
 #   scripts/setup.sh demo                   the C compiler and PostgreSQL
 #   scripts/setup.sh patroni                the C compiler, PostgreSQL, Patroni, etcd, HAProxy and PgBouncer
 #   scripts/setup.sh aarch64-linux-gnu-gcc  the C compiler and a cross compiler
 set -euo pipefail
+scripts=$(cd "$(dirname "$0")" && pwd)
+purpose=${1:-test}
+PATH=$PATH:/usr/sbin:/sbin
 
-missing=()
+fail() {
+	echo "setup: $*" >&2
+	exit 1
+}
 
-have_server() {
+check_system() {
+	local needed found
+	[ "$(uname -s)" = Linux ] || fail "pgherd runs only on Linux, so use a Linux container or virtual machine."
+	needed=$(sed -n 's/^go \([0-9]*\.[0-9]*\).*/\1/p' "$scripts/../go.mod")
+	# Within the module, Go 1.21 and later fetch the version that it asks for.
+	found=$(cd "$scripts/.." && { "${GO:-go}" env GOVERSION || GOTOOLCHAIN=local "${GO:-go}" env GOVERSION; } 2>/dev/null | grep -oE '[0-9]+\.[0-9]+' | head -1) ||
+		fail "pgherd needs Go $needed or later, but there is no go in PATH; get it from https://go.dev/dl/."
+	printf '%s\n' "$needed" "$found" | sort -CV || fail "pgherd needs Go $needed or later, but this is Go $found; get it from https://go.dev/dl/."
+}
+
+has() { [ -x "$(command -v "$1")" ]; }
+has_module() { /usr/bin/python3 -c "import $1" 2>/dev/null; }
+
+has_server() {
 	local dir
-	for dir in /usr/lib/postgresql/1[3-9]/bin /usr/pgsql-1[3-9]/bin "$(pg_config --bindir 2>/dev/null || true)"; do
+	for dir in "${PGHERD_TEST_BIN-}" /usr/lib/postgresql/1[3-9]/bin /usr/pgsql-1[3-9]/bin "$(pg_config --bindir 2>/dev/null || true)"; do
 		[ -n "$dir" ] && [ -x "$dir/postgres" ] && [ -x "$dir/initdb" ] && [ -x "$dir/pgbench" ] && return 0
 	done
 	return 1
 }
 
-# A compiler without the C library's headers cannot build anything.
-have_compiler() {
-	echo '#include <stdlib.h>' | ${CC:-gcc} -E -x c -o /dev/null - 2>/dev/null
+find_server() {
+	has_server || required+=(postgresql)
+	has psql || required+=(postgresql-client)
 }
 
-case "${1-}" in *-gcc)
-	command -v "$1" >/dev/null || missing+=("gcc-${1%-gcc}" "libc6-dev-$([ "$1" = aarch64-linux-gnu-gcc ] && echo arm64 || echo amd64)-cross")
-	set -- compiler ;;
-esac
-if [ -z "${1-}" ] || [ "$1" = lint ]; then
+find_linters() {
 	for program in shellcheck flake8 mypy; do
-		command -v $program >/dev/null || missing+=("$program")
+		has $program || optional+=("$program")
 	done
-	[ -z "${1-}" ] || set -- compiler
-fi
-if [ "${1-}" != compiler ]; then
-	have_server || missing+=(postgresql) # Since version 10, this package includes contrib and pgbench.
-	command -v psql >/dev/null || missing+=(postgresql-client)
-fi
-if [ -z "${1-}" ]; then
-	# The tests start their own sshd on 127.0.0.1.
-	[ -x /usr/sbin/sshd ] || missing+=(openssh-server)
-	command -v ssh >/dev/null || missing+=(openssh-client)
-	command -v ip >/dev/null || missing+=(iproute2) # The tests simulate hosts with network namespaces.
-	# The web page is tested in a real browser.
-	command -v chromium >/dev/null || missing+=(chromium)
-	command -v pcp_node_info >/dev/null || missing+=(pgpool2) # The tests run its pcp_* programs.
-	[ -x /usr/sbin/slapd ] || missing+=(slapd) # an LDAP server
-	# The client tests use psycopg2 and psycopg 3.
-	/usr/bin/python3 -c 'import psycopg2' 2>/dev/null || missing+=(python3-psycopg2)
-	/usr/bin/python3 -c 'import psycopg' 2>/dev/null || missing+=(python3-psycopg)
-	# Install Pgpool-II's recovery extension for the newest PostgreSQL, which the tests use.
+}
+
+find_test_tools() {
+	local newest
+	has openssl || required+=(openssl)
+	has sshd || optional+=(openssh-server)
+	has ssh || optional+=(openssh-client)
+	has ip || optional+=(iproute2) # The tests simulate hosts with network namespaces.
+	has chromium || optional+=(chromium)
+	has pcp_node_info || optional+=(pgpool2)
+	has slapd || optional+=(slapd) # an LDAP server
+	has_module psycopg2 || optional+=(python3-psycopg2)
+	has_module psycopg || optional+=(python3-psycopg)
+	# The tests use the newest PostgreSQL, and Pgpool-II's recovery extension for it.
 	newest=$(find /usr/lib/postgresql -path '*/bin/postgres' 2>/dev/null | cut -d/ -f5 | sort -n | tail -1 || true)
-	[ -z "$newest" ] || [ -f "/usr/share/postgresql/$newest/extension/pgpool_recovery.control" ] || missing+=("postgresql-$newest-pgpool2")
-fi
-if [ "${1-}" = patroni ]; then
-	command -v patroni >/dev/null || missing+=(patroni)
-	/usr/bin/python3 -c 'import etcd' 2>/dev/null || missing+=(python3-etcd)
-	command -v etcd >/dev/null || missing+=(etcd-server)
-	[ -x /usr/sbin/haproxy ] || missing+=(haproxy)
-	[ -x /usr/sbin/pgbouncer ] || missing+=(pgbouncer)
-fi
-have_compiler || missing+=(gcc libc6-dev)
+	[ -z "$newest" ] || [ -f "/usr/share/postgresql/$newest/extension/pgpool_recovery.control" ] || optional+=("postgresql-$newest-pgpool2")
+}
+
+# find_missing fills the arrays required and optional with Debian's names of the missing packages.
+find_missing() {
+	required=() optional=()
+	echo '#include <stdlib.h>' | ${CC:-gcc} -E -x c -o /dev/null - 2>/dev/null || required+=(gcc libc6-dev)
+	case $purpose in
+	compiler) ;;
+	aarch64-*-gcc) has "$purpose" || required+=("gcc-${purpose%-gcc}" libc6-dev-arm64-cross) ;;
+	x86_64-*-gcc) has "$purpose" || required+=(gcc-x86-64-linux-gnu libc6-dev-amd64-cross) ;;
+	lint) find_linters ;;
+	demo) find_server ;;
+	test)
+		find_server
+		find_linters
+		find_test_tools
+		;;
+	patroni)
+		find_server
+		for program in patroni haproxy pgbouncer; do
+			has $program || required+=("$program")
+		done
+		has_module etcd || required+=(python3-etcd)
+		has etcd || required+=(etcd-server)
+		;;
+	*) fail "unknown argument $purpose" ;;
+	esac
+}
+
+install_missing() {
+	local packages=("${required[@]}" "${optional[@]}") as_root=()
+	[ "$(id -u)" -eq 0 ] || as_root=(sudo)
+	if [ ${#packages[@]} -gt 0 ] && has apt-get && has "${as_root[0]-sh}"; then
+		echo "setup: installing with ${as_root[*]/%/ }apt-get: ${packages[*]}"
+		"${as_root[@]}" "$scripts/install-packages.sh" "${packages[@]}" || true # What stays missing is reported below.
+		find_missing
+	fi
+}
 
 # install_later_server installs the version to which TestMajorUpgradeFinished upgrades. A distribution has only one
 # version, and the tests would use a second one in /usr/lib/postgresql for everything, so it comes from conda-forge.
 install_later_server() {
 	local prefix=/usr/local/lib/pgherd-tests/postgresql-18
-	if [ -n "${PGHERD_TEST_NEW_BIN-}" ] || [ -x $prefix/bin/pg_upgrade ] || [ ! -w /usr/local/lib ] || ! command -v micromamba >/dev/null; then
+	if [ -n "${PGHERD_TEST_NEW_BIN-}" ] || [ -x $prefix/bin/pg_upgrade ] || [ ! -w /usr/local/lib ] || ! has micromamba; then
 		return
 	fi
 	echo "setup: installing PostgreSQL 18 in $prefix"
-	if ! (umask 022 && micromamba create --quiet --yes --prefix $prefix --override-channels --channel conda-forge postgresql=18); then
-		echo "setup: micromamba failed; install a later PostgreSQL yourself, and set PGHERD_TEST_NEW_BIN" >&2
-		exit 1
+	if (umask 022 && micromamba create --quiet --yes --prefix $prefix --override-channels --channel conda-forge postgresql=18); then
+		chmod -R a+rX "$(dirname $prefix)" # The servers run as postgres.
 	fi
-	chmod -R a+rX "$(dirname $prefix)" # The servers run as postgres.
 }
-[ -n "${1-}" ] || install_later_server
 
-[ ${#missing[@]} -eq 0 ] && exit 0
-
-if ! command -v apt-get >/dev/null; then
-	echo "setup: install PostgreSQL 13 to 18 (server, contrib with pgbench, client), OpenSSH's client and server," \
-		"a C compiler and the C library's headers." >&2
-	echo "setup: on Debian, the missing packages are: ${missing[*]}" >&2
-	exit 1
+check_system
+find_missing
+lacked=${required[*]}
+install_missing
+if [[ " $lacked " == *" postgresql "* ]] && has_server; then
+	install_missing # Only now is the extension's package known.
 fi
-
-as_root=()
-if [ "$(id -u)" -ne 0 ]; then
-	if ! command -v sudo >/dev/null; then
-		echo "setup: as root, run: apt-get install ${missing[*]}" >&2
-		exit 1
-	fi
-	as_root=(sudo)
-fi
-
-echo "setup: installing ${missing[*]}"
-log=$(mktemp)
-trap 'rm -f "$log"' EXIT
-apt() {
-	"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300 "$@" >>"$log" 2>&1
-}
-# Mask the new services, so that they open no ports. To use one, run systemctl unmask.
-services=()
-for package in "${missing[@]}"; do
-	case $package in
-	openssh-server) services+=(ssh) ;;
-	etcd-server) services+=(etcd) ;;
-	pgpool2 | slapd | patroni | haproxy | pgbouncer) services+=("$package") ;;
-	esac
-done
-for service in "${services[@]}"; do
-	"${as_root[@]}" systemctl mask "$service.service" "$service.socket" >>"$log" 2>&1 || true
-done
-if ! { apt update && apt install --no-install-recommends "${missing[@]}"; }; then
-	tail -20 "$log" >&2
-	echo "setup: apt-get failed; install ${missing[*]} yourself and try again" >&2
-	exit 1
-fi
-# Without systemd, the packages have started their services. Stop them.
-for service in "${services[@]}"; do
-	[ "$service" = ssh ] || "${as_root[@]}" "/etc/init.d/$service" stop >>"$log" 2>&1 || true
-done
-if [ "${1-}" != compiler ] && ! have_server; then
-	echo "setup: apt-get did not install PostgreSQL 13 to 18 with pgbench" >&2
-	exit 1
-fi
-# The extension's package depends on the PostgreSQL version, so run again now that PostgreSQL is installed.
-case " ${missing[*]} " in *" postgresql "*) exec "$0" "$@" ;; esac
+[ "$purpose" != test ] || install_later_server
+[ -z "${CI-}" ] || required+=("${optional[@]}")
+[ ${#required[@]} -eq 0 ] || fail "could not install ${required[*]}; as root, install these Debian packages or their equivalents, and try again."
+[ ${#optional[@]} -eq 0 ] || echo "setup: continuing without ${optional[*]}"

@@ -9,10 +9,8 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
-
-// python is the system's interpreter, for which scripts/setup.sh installs the drivers.
-const python = "/usr/bin/python3"
 
 // TestPythonClients checks that typical uses of psycopg2 and psycopg 3 work with a small pool, in
 // session and transaction mode.
@@ -24,7 +22,7 @@ func TestPythonClients(t *testing.T) {
 			for _, script := range []string{"psycopg2_client.py", "psycopg_client.py"} {
 				ctx, stop := context.WithTimeout(t.Context(), 4*time.Minute)
 				defer stop()
-				out, err := exec.CommandContext(ctx, python, "testdata/clients/"+script, r.dsn()).CombinedOutput()
+				out, err := exec.CommandContext(ctx, pgtest.Python(t, strings.TrimSuffix(script, "_client.py")), "testdata/clients/"+script, r.dsn()).CombinedOutput()
 				if err != nil || strings.TrimSpace(string(out)) != "ok" {
 					t.Errorf("%s: %v\n%s", script, err, out)
 				}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -35,10 +34,7 @@ type browser struct {
 
 func (r httpRig) browse() browser {
 	r.Helper()
-	program, err := exec.LookPath("chromium")
-	if err != nil {
-		r.Fatal("chromium is missing: scripts/setup.sh installs it")
-	}
+	program := pgtest.Program(r, "chromium")
 	const startTimeout = 5 * time.Minute // The first start on a busy host also builds the font cache.
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program), chromedp.NoSandbox,
 		chromedp.WindowSize(desktop.width, desktop.height), chromedp.StartTimeout(startTimeout), chromedp.WSURLReadTimeout(startTimeout))

@@ -23,7 +23,7 @@ func TestPCP(t *testing.T) {
 	// The hash is from "pg_md5 secret".
 	r.write(filepath.Join(dir, "pcp.conf"), "ann:5ebe2294ecd0e0f08eab7690d2a6ee69\n")
 	version := config.PCP44
-	if out, _ := exec.Command("pcp_node_info", "--version").CombinedOutput(); strings.Contains(string(out), " 4.3") {
+	if out, _ := exec.Command(pgtest.Program(t, "pcp_node_info"), "--version").CombinedOutput(); strings.Contains(string(out), " 4.3") {
 		version = config.PCP43
 	}
 	r.serve(r.writeConfig(fmt.Sprintf("pcp: {version: %q, listen: [%q, %q], users_file: %q}\n", version, "127.0.0.1:"+port, dir+":9898", filepath.Join(dir, "pcp.conf"))))
@@ -32,7 +32,7 @@ func TestPCP(t *testing.T) {
 	r.write(filepath.Join(dir, "pcppass"), "*:*:ann:secret\n")
 	run := func(program string, args ...string) string {
 		t.Helper()
-		cmd := exec.Command(program, append([]string{"-h", "127.0.0.1", "-p", port, "-U", "ann", "-w"}, args...)...)
+		cmd := exec.Command(pgtest.Program(t, program), append([]string{"-h", "127.0.0.1", "-p", port, "-U", "ann", "-w"}, args...)...)
 		cmd.Env = append(os.Environ(), "PCPPASSFILE="+filepath.Join(dir, "pcppass"))
 		out, err := cmd.CombinedOutput()
 		return fmt.Sprintf("%s%v", out, err)

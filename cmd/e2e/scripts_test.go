@@ -79,8 +79,10 @@ func TestTwoStageRecovery(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := startRig(t, 1, twoStage, pgtest.WithShape(pgtest.Managed())) // The scripts support only this layout.
 			// scripts/setup.sh installs Pgpool-II's extension for Debian's builds. Other builds may lack it.
-			if name == "pgpool_recovery" && !strings.HasPrefix(r.cluster.BinDir(), "/usr/lib/postgresql/") &&
-				r.queryInt(0, "SELECT count(*) FROM pg_available_extensions WHERE name = $1", name) == 0 {
+			if name == "pgpool_recovery" && r.queryInt(0, "SELECT count(*) FROM pg_available_extensions WHERE name = $1", name) == 0 {
+				if strings.HasPrefix(r.cluster.BinDir(), "/usr/lib/postgresql/") {
+					pgtest.Unavailable(t, "Pgpool-II's extension is not installed")
+				}
 				t.Skipf("the PostgreSQL in %s does not have Pgpool-II's extension", r.cluster.BinDir())
 			}
 			r.awaitStreaming()

@@ -154,7 +154,11 @@ func freeNodePorts(n, clientPort int) ([]int, error) {
 func checkPort(port int) error {
 	l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
-		return fmt.Errorf("port %d is in use by another program (%w); choose another with --port", port, err)
+		option := "--port"
+		if os.Getenv("MAKELEVEL") != "" {
+			option = fmt.Sprintf(`make demo DEMO="--port %d"`, port-1)
+		}
+		return fmt.Errorf("port %d is in use by another program (%w); choose another with %s", port, err, option)
 	}
 	return l.Close()
 }

@@ -2,6 +2,7 @@ package pgtest
 
 import (
 	"os"
+	"os/exec"
 	"testing"
 )
 
@@ -33,5 +34,29 @@ func Unavailable(t testing.TB, format string, args ...any) {
 	if os.Getenv("CI") != "" {
 		t.Fatalf("CI must run this test, but "+format, args...)
 	}
-	t.Skipf(format, args...)
+	t.Skipf("skipped because "+format, args...) // scripts/skipped.sh looks for these words.
+}
+
+// Program returns the path of a program that scripts/setup.sh installs if it may, or calls Unavailable.
+func Program(t testing.TB, name string) string {
+	t.Helper()
+	for _, candidate := range []string{name, "/usr/sbin/" + name} { // Debian's PATH for ordinary users lacks that directory.
+		if path, err := exec.LookPath(candidate); err == nil {
+			return path
+		}
+	}
+	Unavailable(t, "%s is not installed", name)
+	return ""
+}
+
+// Python returns the system's interpreter if it has the modules, or calls Unavailable.
+func Python(t testing.TB, modules ...string) string {
+	t.Helper()
+	const python = "/usr/bin/python3"
+	for _, module := range modules {
+		if exec.Command(python, "-c", "import "+module).Run() != nil {
+			Unavailable(t, "Python's module %s is not installed", module)
+		}
+	}
+	return python
 }

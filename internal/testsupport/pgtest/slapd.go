@@ -42,14 +42,14 @@ func OpenLDAP(t testing.TB, a *Authority, entries string, public bool) (port, tl
 	}
 	conf := filepath.Join(dir, "slapd.conf")
 	a.must(os.WriteFile(conf, []byte(fmt.Sprintf(slapdConf, dir, cert.Cert, cert.Key, readers)), 0o600))
-	add := exec.Command("/usr/sbin/slapadd", "-f", conf)
+	add := exec.Command(Program(t, "slapadd"), "-f", conf)
 	add.Stdin = strings.NewReader(entries)
 	if out, err := add.CombinedOutput(); err != nil {
 		t.Fatalf("slapadd: %v\n%s", err, out)
 	}
 	port, tlsPort = FreePort(t), FreePort(t)
 	var log strings.Builder
-	slapd := exec.Command("/usr/sbin/slapd", "-f", conf, "-d", "0", "-h", fmt.Sprintf("ldap://127.0.0.1:%d ldaps://127.0.0.1:%d", port, tlsPort))
+	slapd := exec.Command(Program(t, "slapd"), "-f", conf, "-d", "0", "-h", fmt.Sprintf("ldap://127.0.0.1:%d ldaps://127.0.0.1:%d", port, tlsPort))
 	slapd.Stdout, slapd.Stderr = &log, &log
 	a.must(slapd.Start())
 	t.Cleanup(func() {

@@ -31,6 +31,8 @@ type SSHServer struct {
 func SSHD(t testing.TB) *SSHServer {
 	t.Helper()
 	SkipIfShort(t)
+	Program(t, "sshd")
+	Program(t, "ssh")
 	system, err := prepare()
 	if err != nil {
 		t.Fatalf("this test needs PostgreSQL: %v", err)
