@@ -63,6 +63,9 @@ func (u *exchange) confirmStatements(list *state.Unconfirmed) bool {
 	if sent, row := list.TakeCheck(); !sent.IsZero() {
 		entry.Report(catalog.Check{Node: s.server.Node(), Primary: s.leasedNode.role == cluster.Primary,
 			Fingerprint: catalog.Fingerprint{Code: row[0], Relations: row[1]}, Sent: sent, Took: time.Since(sent)})
+		if version := entry.Version(); entry.Trusted(s.server.Node(), sent) {
+			s.server.Residue.Confirm(version)
+		}
 	}
 	if !list.CheckAfter.IsZero() && u.mustCheckCatalog(list) {
 		u.sendCatalogCheck(list)

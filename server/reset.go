@@ -70,6 +70,9 @@ func (s *session) mustReset() bool {
 		return s.server.Residue.NeedsReset(s.owner(), 0, false)
 	}
 	entry, node, now := s.catalogEntry(), s.server.Node(), s.worker.loop.Now()
+	if s.server.Residue.CheckSparesReset(s.owner()) {
+		entry.NoteHandover(node, now)
+	}
 	entry.CheckDue(node, s.cluster.topology.Position(node).Load(), now) // The polls may show that nothing has changed.
 	return s.server.Residue.NeedsReset(s.owner(), entry.Version(), entry.Trusted(node, now))
 }

@@ -20,6 +20,8 @@ type Residue struct {
 	// judgedBy is the version of the catalog snapshot that proved the earliest statement since the last
 	// reset harmless, or 0 if no statement needed one.
 	judgedBy uint64
+	// confirmed is set if a check after the last of those statements has agreed with that snapshot.
+	confirmed bool
 }
 
 // Owner identifies a session, and counts how often it may have changed its state on any connection. The zero
@@ -49,6 +51,7 @@ func (r *Residue) RecordCode(by Owner) {
 
 // RecordHarmless records a statement that a version of the catalog snapshot proves harmless.
 func (r *Residue) RecordHarmless(by Owner, version uint64) {
+	r.confirmed = false
 	if r.harmless.add(by); r.judgedBy == 0 {
 		r.judgedBy = version
 	}
@@ -75,6 +78,14 @@ func (r *Residue) RecordSettingsRead() { r.settingsUnread = false }
 // ReliesOnCatalog reports whether RecordHarmless was called.
 func (r *Residue) ReliesOnCatalog() bool { return r.judgedBy != 0 }
 
+// Confirm records that a check in this backend has just agreed with a version of the catalog snapshot.
+func (r *Residue) Confirm(version uint64) { r.confirmed = r.judgedBy == version }
+
+// CheckSparesReset reports whether only the checks of the catalog keep the backend from being reset for a session.
+func (r *Residue) CheckSparesReset(next Owner) bool {
+	return r.harmless != next && (!r.Possible() || r.code == next)
+}
+
 // NeedsReset reports whether the backend must be reset before it serves a session. A session may find what it
 // has left itself, unless it has since changed its state elsewhere. version is that of the current catalog snapshot,
 // and checked says whether the snapshot is known to describe the node.
@@ -87,7 +98,7 @@ func (r *Residue) NeedsReset(next Owner, version uint64, checked bool) bool {
 	case r.judgedBy != version:
 		return true
 	}
-	return !checked && r.harmless != next
+	return !checked && !r.confirmed && r.harmless != next
 }
 
 // maxOwnerSearch limits how many idle connections are searched for a session's own.

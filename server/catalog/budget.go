@@ -38,6 +38,7 @@ type budget struct {
 	spent   time.Duration
 	at      time.Time // at is when spent was last reduced.
 	running time.Time // running is when the current check began, or zero.
+	extra   time.Time // extra is when the last check beyond the budget began.
 }
 
 func (b *budget) begin(now time.Time) Permit {
@@ -56,9 +57,24 @@ func (b *budget) begin(now time.Time) Permit {
 	return RunCheck
 }
 
+// beginExtra permits one check in each interval beyond the budget, for all databases together. A single site with
+// a large schema would otherwise exhaust the budget, and then have a reset before every transaction.
+func (b *budget) beginExtra(now time.Time, interval time.Duration) Permit {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now.Sub(b.running) < abandonedAfter || now.Sub(b.extra) < interval {
+		return SkipCheck
+	}
+	b.running, b.extra = now, now
+	return RunCheck
+}
+
 // end records the end of a check that has cost the node the given time.
 func (b *budget) end(cost time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.spent, b.running = b.spent+cost, time.Time{}
+	if !b.running.Equal(b.extra) {
+		b.spent += cost
+	}
+	b.running = time.Time{}
 }

@@ -49,6 +49,8 @@ type nodeTimes struct {
 	due     atomic.Int64 // due is when the next check should run.
 	overdue atomic.Int64 // overdue is when the snapshot is no longer trusted without it.
 	trusted atomic.Bool  // trusted is set if the check agreed with the snapshot, and nothing is in doubt.
+
+	handover, earlierHandover atomic.Int64 // These are the last two times of NoteHandover, or 0.
 }
 
 func newEntry(c *Cache, database string) *Entry {
@@ -94,6 +96,20 @@ func (e *Entry) CheckDue(node cluster.NodeID, polled *cluster.Sample, now time.T
 	return at >= n.due.Load()
 }
 
+// NoteHandover records that a server connection passes to another session, and needs a reset unless the snapshot is trusted.
+func (e *Entry) NoteHandover(node cluster.NodeID, now time.Time) {
+	n, at := &e.nodes[node], int64(now.Sub(e.created))
+	if at-n.handover.Load() > int64(time.Millisecond) { // The event loops rarely write to the memory that they share.
+		n.earlierHandover.Store(n.handover.Swap(at))
+	}
+}
+
+// sharedLocked reports whether connections change hands so often that a check will probably spare several resets.
+func (e *Entry) sharedLocked(node cluster.NodeID, now time.Time) bool {
+	earlier := time.Duration(e.nodes[node].earlierHandover.Load())
+	return earlier != 0 && now.Sub(e.created)-earlier < 2*e.known.checkInterval()
+}
+
 // IsNewName reports whether a name that the snapshot lacks has yet to cause a check. It does so only once.
 func (e *Entry) IsNewName(name string) bool {
 	e.mu.Lock()
@@ -111,16 +127,19 @@ func (e *Entry) BeginCheck(node cluster.NodeID, after, now time.Time, why Urgenc
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	n := e.known.nodes[node]
-	trusted := e.Trusted(node, now)
+	trusted, shared := e.Trusted(node, now), e.sharedLocked(node, now)
 	switch {
 	case n.last.Sent.After(after):
 		return SkipCheck
 	case why != Changed && int64(now.Sub(e.created)) < e.nodes[node].due.Load(): // Another session has just checked.
 		return SkipCheck
-	case why == OnlyReads && !e.known.worthChecking(node, now):
+	case why == OnlyReads && !shared && !e.known.worthChecking(node, now):
 		return SkipCheck
 	}
 	permit := e.cache.budgets[node].begin(now)
+	if permit == SkipCheck && shared {
+		permit = e.cache.budgets[node].beginExtra(now, e.known.checkInterval())
+	}
 	if permit == AwaitCheck && (why == OnlyReads || (why == MayRunCode && trusted)) {
 		return SkipCheck
 	}

@@ -189,9 +189,13 @@ func (k *knowledge) addQuiet(node cluster.NodeID, since, until time.Time) bool {
 	return true
 }
 
+func (k *knowledge) checkInterval() time.Duration {
+	return max(minCheckInterval, checkRest*k.checkTook)
+}
+
 // deadlines returns when a node should be checked again, and when its last check no longer proves anything.
 func (k *knowledge) deadlines(node cluster.NodeID) (due, overdue time.Time) {
-	n, interval := k.nodes[node], max(minCheckInterval, checkRest*k.checkTook)
+	n, interval := k.nodes[node], k.checkInterval()
 	if n.quietUntil.IsZero() {
 		return n.last.Sent.Add(interval), n.last.Sent.Add(2 * interval)
 	}

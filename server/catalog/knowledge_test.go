@@ -188,3 +188,35 @@ func TestMissingNameCausesOneCheck(t *testing.T) {
 		t.Error("each name must be new exactly once")
 	}
 }
+
+// TestSharedDatabases passes connections from session to session for minutes. One database stays trusted although its
+// checks exceed the budget, and many databases together get only one further check a second.
+func TestSharedDatabases(t *testing.T) {
+	t.Parallel()
+	const took, seconds = 30 * time.Millisecond, 200
+	for _, count := range []int{1, 100} {
+		c, now := NewCache(nil, hclog.NewNullLogger()), time.Now()
+		var entries []*Entry
+		for i := range count {
+			e := checkedEntry(c, fmt.Sprint(i), now)
+			e.known.checkTook = took
+			entries = append(entries, e)
+		}
+		var spent time.Duration
+		for i := range seconds * 100 {
+			e := entries[i%count]
+			now = now.Add(10 * time.Millisecond)
+			e.NoteHandover(0, now)
+			if count == 1 && !e.Trusted(0, now) {
+				t.Fatalf("transaction %d needs a reset", i)
+			}
+			if e.BeginCheck(0, now, now, OnlyReads) == RunCheck {
+				e.Report(Check{Primary: true, Fingerprint: Fingerprint{"a", "1"}, Sent: now, Took: took})
+				spent += took
+			}
+		}
+		if limit := seconds*(time.Second/checkShare+took) + maxSavedTime + took; spent > limit {
+			t.Errorf("the checks of %d databases took %v, want at most %v", count, spent, limit)
+		}
+	}
+}
