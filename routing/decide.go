@@ -268,21 +268,23 @@ func (s *Session) advanceEpoch(snap *cluster.Snapshot) bool {
 	return true
 }
 
-// confirmPendingWrite checks a pending write of an ended epoch against the last poll of that epoch's
-// primary. pgherd often cannot prove that another tool's change of primary lost nothing at all, but it
-// can prove that this write has survived. The observation then no longer counts as a write. If the poll
+// confirmPendingWrite gives a pending write the position of an early poll that covers it. pgherd often cannot
+// prove that a change of primary lost nothing at all, but it can prove that this write has survived. If the poll
 // shows WAL that was lost, it becomes the token, which advanceEpoch refuses.
 func (s *Session) confirmPendingWrite(b *cluster.Topology, snap *cluster.Snapshot) {
-	if !snap.ByOthers || !s.Wrote || s.Epoch == snap.Epoch {
+	if !s.Wrote || !b.LastPrimarySample().Began.After(s.PendingSince.Time()) {
 		return
 	}
-	if poll := b.FinalPrimarySample(s.Epoch); poll.Began.After(s.PendingSince.Time()) {
-		write := cluster.Token{Epoch: s.Epoch, LSN: poll.LSN}
-		if _, survived := snap.TranslateToken(write, !s.OwnCommits); survived {
-			s.Wrote = false
-		} else {
-			s.Token = write
-		}
+	write, covered := b.LowestCovering(s.Epoch, s.PendingSince.Time())
+	if !covered {
+		return
+	}
+	if s.Epoch == snap.Epoch { // Further reads on the primary would keep the write pending forever.
+		s.ResolveWrite(write)
+	} else if _, survived := snap.TranslateToken(write, !s.OwnCommits); survived {
+		s.Wrote = false
+	} else {
+		s.Token = write
 	}
 }
 

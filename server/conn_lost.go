@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -47,7 +48,7 @@ func (u *exchange) handleConnLost(err error) error {
 		return nil
 	}
 	u.output.DropUnscanned()
-	if u.canResendLaterBatches() {
+	if u.canResendLaterBatches() && !s.disconnectsOnLoss() {
 		u.failCurrentBatch(node)
 		u.resendBatch()
 		return nil
@@ -71,11 +72,26 @@ func (u *exchange) handleConnLost(err error) error {
 	case u.pipeline.Empty() && s.Tx.Movable() && !pgerr.IsTransactionTimeout(serverErr):
 		// The transaction block continues on another connection.
 		return nil
+	case s.disconnectsOnLoss() && (!u.pipeline.Empty() || s.Tx.Status() != wire.TxIdle):
+		return pgerr.AsFatal(cmp.Or(serverErr, u.outcomeError(node)))
 	case u.pipeline.Empty() && s.Tx.Status() != wire.TxIdle:
 		s.Tx.MarkLost(serverErr)
 		return nil
 	}
 	return u.failPendingBatches(cmp.Or(serverErr, u.outcomeError(node)))
+}
+
+// disconnectsOnLoss reports whether the client is one that repeats its work only after a broken connection.
+func (s *session) disconnectsOnLoss() bool {
+	return s.profile.OnLostTransaction == config.LossDisconnect
+}
+
+// writesLostError returns the error for a session whose earlier transactions a failover may have lost.
+func (s *session) writesLostError() *wire.Error {
+	if s.disconnectsOnLoss() {
+		return pgerr.AsFatal(pgerr.WritesLost())
+	}
+	return pgerr.WritesLost()
 }
 
 // nodeEnded reports whether a backend that ended with sqlstate.AdminShutdown did so because its node is

@@ -124,3 +124,28 @@ func TestImmediateStop(t *testing.T) {
 	r.topology.Publish(down)
 	c.want(1, "T D:,stopped C:SELECT_1 Z:I")
 }
+
+// TestDisconnectOnLostTransaction checks that on_lost_transaction ends only the sessions that have lost something.
+func TestDisconnectOnLostTransaction(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+		s.Auth, p.Size, s.Pool.OnLostTransaction = config.AuthTrust, 4, config.LossDisconnect
+	})
+	r.cluster.Exec(0, "create table t (a text)")
+	idle, reader, open, write := r.raw(), r.raw(), r.raw(), r.raw()
+	idle.do("insert into t values ('x')", "C:INSERT_0_1 Z:I")
+	reader.do("begin", begun)
+	reader.do("select 1", "T D:1 C:SELECT_1 Z:T")
+	open.do("begin; insert into t values ('x')", "C:BEGIN C:INSERT_0_1 Z:T")
+	write.send(mQuery("insert into t select pg_sleep(60)"))
+	conn := r.cluster.Conn(0)
+	await(t, func() bool {
+		return query[int](t, conn, "select count(*) from pg_stat_activity where wait_event = 'PgSleep'") == 1
+	})
+	r.server.DisconnectNode(0)
+	if got := open.until('!') + ", " + write.until('!'); got != "E:40001 closed, E:08007 closed" {
+		t.Errorf("the open transaction and the running write got %s", got)
+	}
+	idle.do("select 1", "T D:1 C:SELECT_1 Z:I")
+	reader.do("select 1", "T D:1 C:SELECT_1 Z:T")
+}

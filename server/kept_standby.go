@@ -100,7 +100,7 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 			return nil
 		case reason == routing.WritesLost:
 			s.route.ResetAfterLoss(topology.Current().Epoch)
-			return pgerr.WritesLost()
+			return s.writesLostError()
 		case reason == routing.NoStandby:
 			return pgerr.StandbyBehind(node, "it is out of service")
 		case stall != nil && slices.Contains(stall.Holders, s.server.PID):

@@ -107,7 +107,7 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 			l.session.route.HasRead = false
 			return nil, nil
 		}
-		return nil, pgerr.WritesLost()
+		return nil, l.session.writesLostError()
 	case route.Reason == routing.NoPrimary:
 		return nil, l.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
 	case route.WorthWaiting && l.mayAwaitCatchup():

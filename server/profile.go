@@ -15,6 +15,7 @@ type Profile struct {
 	// Database is the database's name on the nodes; "" means the name that the client gave.
 	Database           string
 	Consistency        config.Consistency
+	OnLostTransaction  config.LossResponse
 	MaxDatabaseClients int // max_db_client_connections
 	MaxUserClients     int // max_user_client_connections
 
@@ -30,7 +31,7 @@ func (c *Config) profileOf(database, user string) Profile {
 	scope := c.Scope(database, user)
 	p := scope.Effective()
 	return Profile{Mode: p.Mode, User: scope.Database.User, Database: scope.Database.DBName, Consistency: scope.Consistency(),
-		MaxDatabaseClients: p.MaxDBClientConnections, MaxUserClients: p.MaxUserClientConnections,
+		MaxDatabaseClients: p.MaxDBClientConnections, MaxUserClients: p.MaxUserClientConnections, OnLostTransaction: p.OnLostTransaction,
 		QueryWaitTimeout: p.QueryWaitTimeout, QueryTimeout: p.QueryTimeout, TransactionTimeout: p.TransactionTimeout,
 		IdleTransactionTimeout: p.IdleTransactionTimeout, ClientIdleTimeout: p.ClientIdleTimeout}
 }

@@ -188,6 +188,7 @@ func (b *Topology) RecordSample(id NodeID, s Sample) {
 }
 
 func (b *Topology) storePrimarySample(s *Sample) {
+	b.history.add(s)
 	if before := b.lastPrimary.Swap(s); before != nil && before.Epoch != s.Epoch {
 		b.endedPrimary.Store(before)
 	}

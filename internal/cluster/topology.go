@@ -69,8 +69,7 @@ type Switch struct {
 	// another tool made the change or FORCE skipped the proof. They then spare sessions an error, but are never reported.
 	Presumed bool  `json:"Presumed,omitempty"`
 	Cause    Cause `json:"By,omitzero"`
-	// Loss is what is known about a switch that is neither Complete nor Lossless. It is only reported, and
-	// does not affect the tokens of sessions.
+	// Loss is what is known about a switch that is neither Complete nor Lossless.
 	Loss Loss `json:"Loss,omitempty"`
 
 	// Timeline and Started describe the old primary. They are zero if it was never seen.
@@ -202,7 +201,7 @@ func (s *Snapshot) TranslateToken(t Token, syncCommitsOnly bool) (Token, bool) {
 		if w.EndedEpoch < t.Epoch || complete || t.LSN <= w.LSN {
 			continue
 		}
-		if !w.Lossless || !syncCommitsOnly {
+		if keptCommits := w.Lossless || w.Loss == LostNothing; !keptCommits || !syncCommitsOnly {
 			return t, false
 		}
 		t.LSN = w.LSN
@@ -220,6 +219,7 @@ type Topology struct {
 	endedPrimary atomic.Pointer[Sample] // endedPrimary is the last sample of the primary before that of lastPrimary.
 	receivers    atomic.Pointer[Receivers]
 	pollRequests pollRequests
+	history      pollHistory
 
 	// proofRequests has one slot, which is full while a request for a VisibilityProof is pending.
 	proofRequests chan struct{}

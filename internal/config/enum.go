@@ -45,6 +45,19 @@ func (PoolMode) Choices() []string { return []string{"transaction", "session", "
 // String returns the value as it is written in the file.
 func (m PoolMode) String() string { return m.Choices()[m] }
 
+// LossResponse determines how a client learns that its transaction was lost or is in doubt.
+type LossResponse int
+
+const (
+	LossError      LossResponse = iota // The client gets an error and stays connected.
+	LossDisconnect                     // The error is FATAL.
+)
+
+func (LossResponse) Choices() []string { return []string{"error", "disconnect"} }
+
+// String returns the value as it is written in the file.
+func (r LossResponse) String() string { return r.Choices()[r] }
+
 // AuthType is the method by which clients authenticate (PgBouncer's auth_type).
 type AuthType int
 

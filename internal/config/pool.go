@@ -41,6 +41,8 @@ type Pool struct {
 	// SuspendTimeout is how long SUSPEND waits for clients.
 	SuspendTimeout time.Duration `yaml:"suspend_timeout"`
 
+	OnLostTransaction LossResponse `yaml:"on_lost_transaction"`
+
 	// ServerResetQuery resets a server connection for the next session. If it is "", the connection is
 	// closed instead.
 	ServerResetQuery string `yaml:"server_reset_query"`
@@ -94,6 +96,7 @@ type Override struct {
 	MaxClientConnections *int           `yaml:"max_client_connections"`
 	QueryWaitTimeout     *time.Duration `yaml:"query_wait_timeout"`
 	Consistency          *Consistency   `yaml:"consistency"`
+	OnLostTransaction    *LossResponse  `yaml:"on_lost_transaction"`
 }
 
 // Database holds the settings of one database (PgBouncer's [databases]). A nil field inherits the value
@@ -200,6 +203,7 @@ func (s Scope) Effective() Pool {
 	p.TransactionTimeout = firstOverride(p.TransactionTimeout, u.TransactionTimeout)
 	p.IdleTransactionTimeout = firstOverride(p.IdleTransactionTimeout, u.IdleTransactionTimeout)
 	p.ClientIdleTimeout = firstOverride(p.ClientIdleTimeout, u.ClientIdleTimeout)
+	p.OnLostTransaction = firstOverride(p.OnLostTransaction, u.OnLostTransaction, d.OnLostTransaction)
 	p.ServerLifetime = firstOverride(p.ServerLifetime, d.ServerLifetime)
 	return p
 }

@@ -169,6 +169,7 @@ func (d *draft) leaveFailoverToOthers(reason string) {
 }
 
 func (d *draft) finish() (*Result, error) {
+	d.set("pool.on_lost_transaction", "disconnect", "as before; with error, a client stays connected when a failover ends its transaction")
 	if len(d.refusals) > 0 {
 		return nil, errors.Join(d.refusals...)
 	}
