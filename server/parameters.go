@@ -61,7 +61,7 @@ func (u *exchange) syncSettings() error {
 	case hasCustom:
 		u.sendGuarded(pool.StepsSQL(steps))
 	default:
-		u.request = wire.AppendQuery(u.request, pool.StepsSQL(steps))
+		u.request = wire.AppendQuery(u.request, s.server.ShortestSQL(steps, want))
 		u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
 	}
 	s.server.Settings = want

@@ -137,6 +137,21 @@ func StepsSQL(steps []Step) string {
 	return text.String()
 }
 
+// ShortestSQL is like StepsSQL for steps that lead to want and cannot fail. It starts over with RESET ALL if that
+// takes fewer statements, as for a program that connects and sets many parameters in each request.
+func (c *Conn) ShortestSQL(steps []Step, want Settings) string {
+	needsOwnStep := func(e Setting) bool {
+		return isTimeoutParam(e.Name) || (!isAlwaysSettable(e.Name) && e.Name != "timezone")
+	}
+	if len(steps) <= 2 || c.Residue.Possible() || slices.ContainsFunc(c.Settings.List(), needsOwnStep) {
+		return StepsSQL(steps)
+	}
+	if fresh := (Settings{}).Steps(want); len(fresh)+1 < len(steps) {
+		return "RESET ALL;" + StepsSQL(fresh)
+	}
+	return StepsSQL(steps)
+}
+
 // CannotFail reports whether steps that succeeded on another connection are sure to succeed on a
 // connection with settings s, unless one IsCustom. If so, the caller need not wait for their result.
 func (s Settings) CannotFail(steps []Step) bool {

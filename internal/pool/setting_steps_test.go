@@ -56,3 +56,15 @@ func TestSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestShortestSQL(t *testing.T) {
+	want := settingsOf("work_mem", "64")
+	c := &Conn{Settings: settingsOf("work_mem", "64", "timezone", "GMT", "datestyle", "ISO", "bytea_output", "escape")}
+	if got := c.ShortestSQL(c.Settings.Steps(want), want); got != `RESET ALL;SET "work_mem" TO '64';` {
+		t.Errorf("got %s", got)
+	}
+	c.Settings = c.Settings.With(Role, "r")
+	if got := c.ShortestSQL(c.Settings.Steps(want), want); got != c.Settings.Difference(want) {
+		t.Errorf("with a role, which RESET ALL would keep: %s", got)
+	}
+}
