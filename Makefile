@@ -15,12 +15,14 @@ EXPLORE ?= 1m
 TWIN ?= 1m
 # Duration of each fuzz target in make fuzz.
 FUZZTIME ?= 10s
+# Directory in which make products installs its programs.
+PRODUCTS_DIR ?= /usr/local/lib/pgherd-tests/products
 
 # Go cannot read the commit of a checkout that belongs to another user, so scripts/version.sh does
 # that. -trimpath keeps paths out of the build cache, so that all checkouts can share it.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 
-.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos timing explore twin fuzz corpus consistency patroni helm import-check install package clean setup compiler
+.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos timing explore twin fuzz corpus consistency products patroni helm import-check install package clean setup compiler
 .DEFAULT_GOAL := build
 .NOTPARALLEL:
 
@@ -109,6 +111,14 @@ corpus: setup compiler
 # Checks for stale reads in every protocol mode.
 consistency: setup compiler
 	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CONSISTENCY=$(CONSISTENCY) $(GO) test -count=1 -timeout 45m -run '^TestConsistency$$' -v ./cmd/e2e
+
+# Installs whole programs through pgherd, and uses them during a switchover and a failover, in a network of their
+# own. It needs root. PRODUCT is a regular expression for their names.
+products: compiler
+	@scripts/setup.sh demo
+	scripts/install-products.sh $(PRODUCTS_DIR)
+	PGHERD_TEST_PRODUCTS=$(abspath $(PRODUCTS_DIR)) $(GO) test -count=1 -timeout 45m -run '^TestProducts$$/($(PRODUCT))' -v \
+		-exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' -" ./cmd/e2e
 
 # Switches over and kills a Patroni cluster under load, through two pgherd instances.
 patroni: setup compiler

@@ -52,6 +52,19 @@ jobs:
           name: test-results-${{ matrix.postgres }}
           path: bin/test-results
 
+  products:
+    name: Whole products
+    if: ${{ github.event_name == 'schedule' || github.ref_type == 'tag' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo env "PATH=$PATH" make products
+
   vulnerabilities:
     name: govulncheck
     runs-on: ubuntu-24.04

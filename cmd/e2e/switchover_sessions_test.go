@@ -57,7 +57,7 @@ func TestSwitchoverRepeatsRead(t *testing.T) {
 	reader, direct := r.client(), r.cluster.Conn(0)
 	r.mustRun(reader, "CREATE TABLE t AS SELECT 7 AS n")
 	pgtest.Await(t, time.Minute, "the catalog to show the table", func() bool {
-		return strings.Contains(r.mustPSQL("bench", "EXPLAIN ROUTE SELECT n FROM t"), "standby")
+		return strings.Contains(r.mustPSQL("bench", "EXPLAIN ROUTE SELECT n FROM t"), "balanced")
 	})
 	r.mustRun(reader, "SET pgherd.route = 'primary'")
 	r.mustRun(direct, "BEGIN", "LOCK t")
