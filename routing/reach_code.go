@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -156,10 +157,9 @@ func functionsAsFields(all []CatalogFunction) map[string][]*CatalogFunction {
 
 // takesBuiltInType reports whether the first argument has one of PostgreSQL's own types.
 func (f *CatalogFunction) takesBuiltInType() bool {
-	const firstUserOID = 16384
 	first, _, _ := strings.Cut(f.Arguments, " ")
 	oid, err := strconv.ParseUint(first, 10, 32)
-	return err != nil || oid < firstUserOID
+	return err != nil || oid < sql.FirstUserOID
 }
 
 // linkRelation adds a read of a relation, and reports whether there is one of that name.

@@ -90,3 +90,6 @@ const (
 	// CatalogPlanLookups is for queries that look up given objects.
 	CatalogPlanLookups = "SET enable_nestloop = on; SET enable_seqscan = off"
 )
+
+// FirstUserOID is the lowest OID of an object that initdb has not created (FirstNormalObjectId).
+const FirstUserOID = 16384

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgherd/pgherd/sql"
 )
 
 // This file recognizes what PostgreSQL's packages create on a new host, and creates it if they have not.
@@ -56,9 +58,6 @@ func ActiveLines(text []byte) (lines []string) {
 // initialDatabases counts template0, template1 and postgres.
 const initialDatabases = 3
 
-// firstUserOID is the lowest OID that an object gets after initdb.
-const firstUserOID = 16384
-
 // IsUnused reports whether no database, table or tablespace has been created in the data directory. The files of
 // those are named after their OIDs.
 func (i *Instance) IsUnused(ctx context.Context) (bool, error) {
@@ -74,7 +73,7 @@ func (i *Instance) IsUnused(ctx context.Context) (bool, error) {
 	}
 	isUsers := func(name string) bool {
 		oid, err := strconv.Atoi(name)
-		return err != nil || oid >= firstUserOID
+		return err != nil || oid >= sql.FirstUserOID
 	}
 	return err == nil && !slices.ContainsFunc(strings.Fields(string(out)), isUsers), err
 }

@@ -74,13 +74,10 @@ func translateTrees(ctx context.Context, conn *pgconn.PgConn, trees []*string) e
 	return err
 }
 
-// firstUserOID is the lowest OID of an object that initdb has not created.
-const firstUserOID = 16384
-
 func (u *treeUses) add(n *nodetree.Node) {
 	switch n.Kind {
 	case "FUNCEXPR":
-		if id := n.Get("funcid"); len(id.OIDs()) == 1 && id.OIDs()[0] < firstUserOID {
+		if id := n.Get("funcid"); len(id.OIDs()) == 1 && id.OIDs()[0] < sql.FirstUserOID {
 			u.calls = append(u.calls, treeCall{id.Word, argumentsOf(n.Get("args"))})
 		}
 	case "RTE", "RANGETBLENTRY":

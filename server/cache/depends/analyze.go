@@ -21,8 +21,6 @@ const MaxStatementLength = 64 << 10
 const (
 	// firstInitdbOID is the lowest OID that is not assigned in PostgreSQL's source code.
 	firstInitdbOID = 10000
-	// firstUserOID is the lowest OID of an object that was created after initdb.
-	firstUserOID = 16384
 )
 
 // refusal is the error that ends an analysis with Result.Refusal.

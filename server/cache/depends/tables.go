@@ -57,7 +57,7 @@ func (a *analysis) findTables() error {
 		name, kind, persistence, file, heap, virtual := r[1], r[2], r[3], r.oid(4), r.flag(5), r.flag(6)
 		what := ""
 		switch {
-		case r.oid(0) < firstUserOID:
+		case r.oid(0) < sql.FirstUserOID:
 			what = "is part of the system catalog"
 		case kind == "S":
 			what = "is a sequence"

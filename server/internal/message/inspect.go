@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -156,10 +157,9 @@ func HasFixedColumns(f *sqlparse.Facts) bool {
 
 // HasUserTypes reports whether a Parse message, after the statement's name, gives a parameter a user-defined type.
 func HasUserTypes(body string) bool {
-	const firstUserOID = 16384
 	_, types, _ := strings.Cut(body, "\x00")
 	for types = types[min(2, len(types)):]; len(types) >= 4; types = types[4:] {
-		if binary.BigEndian.Uint32([]byte(types[:4])) >= firstUserOID {
+		if binary.BigEndian.Uint32([]byte(types[:4])) >= sql.FirstUserOID {
 			return true
 		}
 	}
