@@ -56,5 +56,5 @@ func appendError(b []byte, severity, message, detail string) []byte {
 	if detail != "" {
 		fields += "D" + detail + "\x00"
 	}
-	return appendFrame(b, 'E', fields+"\x00")
+	return appendFrame(b, replyError, fields+"\x00")
 }

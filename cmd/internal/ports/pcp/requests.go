@@ -11,6 +11,9 @@ import (
 
 const commandComplete = "CommandComplete"
 
+// smartShutdown is how pcp_stop_pgpool sends --mode=smart.
+const smartShutdown = "s"
+
 // execute executes a request and returns the encoded reply.
 func (c *client) execute(ctx context.Context, f frame) []byte {
 	runSQL := func(sql string) ([][]string, error) { return c.server.Console.RunSQL(ctx, c.user, sql) }
@@ -23,38 +26,38 @@ func (c *client) execute(ctx context.Context, f frame) []byte {
 	}
 	words := f.fields()
 	number, err := strconv.Atoi(strings.TrimSpace(words[0]))
-	if strings.IndexByte("CDdHIJjOPW", f.kind) >= 0 && err != nil {
+	if takesNumber(f.kind) && err != nil {
 		return appendError(nil, "ERROR", "invalid number", words[0])
 	}
 	switch f.kind {
-	case 'A':
-		return appendReply(nil, 'a', commandComplete)
-	case 'C':
-		return command('c', fmt.Sprintf("ATTACH NODE %d", number))
-	case 'D':
-		return command('d', fmt.Sprintf("DETACH NODE %d", number))
-	case 'd':
-		return command('d', fmt.Sprintf("DETACH NODE %d GRACEFULLY", number))
-	case 'J', 'j':
-		return command('d', fmt.Sprintf("PROMOTE NODE %d", number))
-	case 'O':
-		return command('c', fmt.Sprintf("RECOVER NODE %d", number))
-	case 'T', 't':
-		if f.kind == 't' && c.server.Fleet.Name != "" {
+	case requestSetParameter:
+		return appendReply(nil, replyParameterSet, commandComplete)
+	case requestAttachNode:
+		return command(replyNodeAdded, fmt.Sprintf("ATTACH NODE %d", number))
+	case requestDetachNode:
+		return command(replyNodeChanged, fmt.Sprintf("DETACH NODE %d", number))
+	case requestDetachNodeGracefully:
+		return command(replyNodeChanged, fmt.Sprintf("DETACH NODE %d GRACEFULLY", number))
+	case requestPromoteNode, requestPromoteNodeGracefully:
+		return command(replyNodeChanged, fmt.Sprintf("PROMOTE NODE %d", number))
+	case requestRecoverNode:
+		return command(replyNodeAdded, fmt.Sprintf("RECOVER NODE %d", number))
+	case requestShutDown, requestShutDownCluster:
+		if f.kind == requestShutDownCluster && c.server.Fleet.Name != "" {
 			return appendError(nil, "ERROR", "--scope=cluster is not supported for a shutdown: stop each member of the fleet separately", "")
 		}
-		if words[0] == "s" {
-			return command('t', "SHUTDOWN WAIT_FOR_CLIENTS")
+		if words[0] == smartShutdown {
+			return command(replyShutDown, "SHUTDOWN WAIT_FOR_CLIENTS")
 		}
-		return command('t', "SHUTDOWN")
-	case 'V':
-		return command('v', "LOG ROTATE"+scopeClause(words[0]))
-	case 'Z':
-		return command('z', "RELOAD"+scopeClause(words[0]))
-	case 'F':
+		return command(replyShutDown, "SHUTDOWN")
+	case requestRotateLog:
+		return command(replyLogRotated, "LOG ROTATE"+scopeClause(words[0]))
+	case requestReloadConfig:
+		return command(replyReloaded, "RELOAD"+scopeClause(words[0]))
+	case requestFailover:
 		return nil
-	case 'G':
-		return command('g', "RESET CACHE")
+	case requestInvalidateCache:
+		return command(replyCacheInvalidated, "RESET CACHE")
 	}
 	request, known := infoRequests[f.kind]
 	if !known {
@@ -82,41 +85,41 @@ type infoRequest struct {
 }
 
 var infoRequests = map[byte]infoRequest{
-	'B': {"SHOW POOL_STATUS", statusReply},
-	'H': {"SHOW POOL_HEALTH_CHECK_STATS", func(_ *Server, rows [][]string, number int) []byte {
+	requestPoolStatus: {"SHOW POOL_STATUS", statusReply},
+	requestHealthCheckStats: {"SHOW POOL_HEALTH_CHECK_STATS", func(_ *Server, rows [][]string, number int) []byte {
 		if rows = filterByID(rows, number); len(rows) == 0 {
 			return appendError(nil, "ERROR", "invalid node ID", strconv.Itoa(number))
 		}
-		return appendReply(nil, 'h', append([]string{commandComplete}, rows[0]...)...)
+		return appendReply(nil, replyHealthCheckStats, append([]string{commandComplete}, rows[0]...)...)
 	}},
-	'I': {"SELECT node_id, hostname, port, status, pg_status, lb_weight, role, pg_role, replication_delay, replication_state, replication_sync_state, last_status_change FROM pool_nodes", nodeInfoReply},
-	'L': {"SHOW POOL_NODES", func(_ *Server, rows [][]string, _ int) []byte {
-		return appendReply(nil, 'l', commandComplete, strconv.Itoa(len(rows)))
+	requestNodeInfo: {nodeInfoQuery, nodeInfoReply},
+	requestNodeCount: {"SHOW POOL_NODES", func(_ *Server, rows [][]string, _ int) []byte {
+		return appendReply(nil, replyNodeCount, commandComplete, strconv.Itoa(len(rows)))
 	}},
-	'N': {"SHOW POOL_PROCESSES", func(_ *Server, rows [][]string, _ int) []byte {
+	requestProcessCount: {"SHOW POOL_PROCESSES", func(_ *Server, rows [][]string, _ int) []byte {
 		pids := []string{commandComplete, strconv.Itoa(len(rows))}
 		for _, row := range rows {
 			pids = append(pids, row[0])
 		}
-		return appendReply(nil, 'n', pids...)
+		return appendReply(nil, replyProcessCount, pids...)
 	}},
-	'P': {"SHOW POOL_POOLS", processInfoReply},
-	'W': {membersQuery, watchdogReply},
+	requestProcessInfo:  {"SHOW POOL_POOLS", processInfoReply},
+	requestWatchdogInfo: {membersQuery, watchdogReply},
 }
 
 // statusReply returns the name, value and description of each parameter. Only the number of parameters
 // is encoded in binary.
 func statusReply(_ *Server, rows [][]string, _ int) []byte {
-	b := appendFrame(nil, 'b', "ArraySize\x00"+string(binary.BigEndian.AppendUint32(nil, uint32(len(rows)))))
+	b := appendFrame(nil, replyPoolStatus, "ArraySize\x00"+string(binary.BigEndian.AppendUint32(nil, uint32(len(rows)))))
 	for _, row := range rows {
-		b = appendReply(b, 'b', append([]string{"ProcessConfig"}, row...)...)
+		b = appendReply(b, replyPoolStatus, append([]string{"ProcessConfig"}, row...)...)
 	}
-	return appendReply(b, 'b', commandComplete)
+	return appendReply(b, replyPoolStatus, commandComplete)
 }
 
 // statuses and roles map the values in the views to Pgpool-II's numeric codes.
 var (
-	statuses = map[string]string{"unused": "0", "waiting": "1", "up": "2"} // Any other status is reported as down.
+	statuses = map[string]string{"unused": "0", "waiting": "1", "up": "2", "down": "3"} // Any other status is reported as down.
 	roles    = map[string]string{"primary": "2", "standby": "3"}
 )
 
@@ -130,6 +133,27 @@ func filterByID(rows [][]string, number int) (matches [][]string) {
 	return matches
 }
 
+const nodeInfoQuery = "SELECT node_id, hostname, port, status, pg_status, lb_weight, role, pg_role, " +
+	"replication_delay, replication_state, replication_sync_state, last_status_change FROM pool_nodes"
+
+// These are the columns of nodeInfoQuery after node_id.
+const (
+	columnHostname = 1 + iota
+	columnPort
+	columnStatus
+	columnPGStatus
+	columnWeight
+	columnRole
+	columnPGRole
+	columnDelay
+	columnReplicationState
+	columnSyncState
+	columnLastChange
+)
+
+// weightScale is RAND_MAX, by which the pcp_* programs divide a weight.
+const weightScale = 1<<31 - 1
+
 // nodeInfoReply describes one node, or all nodes if number is -1. Clients of version 4.4 and later get
 // an extra field, which says that the replication delay is not a time.
 func nodeInfoReply(s *Server, rows [][]string, number int) []byte {
@@ -138,26 +162,26 @@ func nodeInfoReply(s *Server, rows [][]string, number int) []byte {
 			return appendError(nil, "ERROR", "invalid node ID", strconv.Itoa(number))
 		}
 	}
-	b := appendReply(nil, 'i', "ArraySize", strconv.Itoa(len(rows)))
+	b := appendReply(nil, replyNodeInfo, "ArraySize", strconv.Itoa(len(rows)))
 	for _, row := range rows {
-		r := row[1:]
-		state, known := statuses[r[2]]
+		state, known := statuses[row[columnStatus]]
 		if !known {
-			state = "3"
+			state = statuses["down"]
 		}
 		quarantine := "0"
-		if r[2] == "quarantine" {
+		if row[columnStatus] == "quarantine" {
 			quarantine = "1"
 		}
-		weight, _ := strconv.ParseFloat(r[4], 64) // The console always returns a valid number.
-		changed, _ := time.Parse("2006-01-02 15:04:05.999999-07", r[10])
-		fields := []string{"NodeInfo", r[0], r[1], state, quarantine, r[3], fmt.Sprintf("%f", weight*(1<<31-1)), roles[r[5]], r[6]}
+		weight, _ := strconv.ParseFloat(row[columnWeight], 64) // The console always returns a valid number.
+		changed, _ := time.Parse("2006-01-02 15:04:05.999999-07", row[columnLastChange])
+		fields := []string{"NodeInfo", row[columnHostname], row[columnPort], state, quarantine, row[columnPGStatus],
+			fmt.Sprintf("%f", weight*weightScale), roles[row[columnRole]], row[columnPGRole]}
 		if !s.Version43 {
 			fields = append(fields, "0")
 		}
-		b = appendReply(b, 'i', append(fields, r[7], r[8], r[9], strconv.FormatInt(changed.Unix(), 10))...)
+		b = appendReply(b, replyNodeInfo, append(fields, row[columnDelay], row[columnReplicationState], row[columnSyncState], strconv.FormatInt(changed.Unix(), 10))...)
 	}
-	return appendReply(b, 'i', commandComplete)
+	return appendReply(b, replyNodeInfo, commandComplete)
 }
 
 // processInfoReply describes the process with the given ID, or all processes if pid is 0.
@@ -165,9 +189,9 @@ func processInfoReply(_ *Server, rows [][]string, pid int) []byte {
 	if pid != 0 {
 		rows = filterByID(rows, pid)
 	}
-	b := appendReply(nil, 'p', "ArraySize", strconv.Itoa(len(rows)))
+	b := appendReply(nil, replyProcessInfo, "ArraySize", strconv.Itoa(len(rows)))
 	for _, row := range rows {
-		b = appendReply(b, 'p', append([]string{"ProcessInfo"}, row...)...)
+		b = appendReply(b, replyProcessInfo, append([]string{"ProcessInfo"}, row...)...)
 	}
-	return appendReply(b, 'p', commandComplete)
+	return appendReply(b, replyProcessInfo, commandComplete)
 }

@@ -64,7 +64,7 @@ func (c *client) serve(ctx context.Context) error {
 	for {
 		_ = c.conn.SetDeadline(time.Now().Add(idleTimeout))
 		f, err := readFrame(c.conn)
-		if err != nil || f.kind == 'X' {
+		if err != nil || f.kind == requestDisconnect {
 			return err
 		}
 		reply := c.execute(ctx, f) // A recovery may take hours.
@@ -83,8 +83,8 @@ func (c *client) login(ctx context.Context) (ok bool, err error) {
 		return false, err
 	}
 	salt := newSalt()
-	if f.kind == 'M' {
-		if _, err := c.conn.Write(appendFrame(nil, 'm', string(salt[:]))); err != nil {
+	if f.kind == requestSalt {
+		if _, err := c.conn.Write(appendFrame(nil, replySalt, string(salt[:]))); err != nil {
 			return false, err
 		}
 		if f, err = readFrame(c.conn); err != nil {
@@ -97,12 +97,12 @@ func (c *client) login(ctx context.Context) (ok bool, err error) {
 	}
 	words := f.fields()
 	c.user = words[0]
-	ok = f.kind == 'R' && len(words) == 2 && known.verify(c.user, words[1], salt)
+	ok = f.kind == requestAuthentication && len(words) == 2 && known.verify(c.user, words[1], salt)
 	reason := "username and/or password does not match"
 	if err := c.server.Auth.Throttle(ctx, auth.PeerAt(c.conn.RemoteAddr().String()), "pcp "+c.user, !ok); err != nil {
 		ok, reason = false, err.Error()
 	}
-	reply := appendReply(nil, 'r', "AuthenticationOK")
+	reply := appendReply(nil, replyAuthentication, "AuthenticationOK")
 	if !ok {
 		c.server.Log.Warn("PCP login failed", "user", users.SanitizeName(c.user), "client", c.conn.RemoteAddr().String(), "reason", reason)
 		reply = appendError(nil, "FATAL", "authentication failed", reason)

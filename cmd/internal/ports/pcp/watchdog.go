@@ -87,7 +87,7 @@ func watchdogReply(s *Server, rows [][]string, number int) []byte {
 		return appendError(nil, "ERROR", "invalid watchdog ID", strconv.Itoa(number))
 	}
 	text, _ := json.Marshal(info) // Marshal cannot fail for these types.
-	return appendReply(nil, 'w', commandComplete, string(text))
+	return appendReply(nil, replyWatchdogInfo, commandComplete, string(text))
 }
 
 // sortKey returns 0 for this member and 1 for the others.
