@@ -57,7 +57,7 @@ const (
 	ReplayBlockers = `SELECT array(SELECT pid::int8 FROM pg_stat_activity
 	WHERE backend_type = 'client backend' AND xact_start IS NOT NULL AND pid <> pg_backend_pid()
 	AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-		AND (wait_event LIKE 'RecoveryConflict%' OR wait_event_type IN ('Lock', 'BufferPin'))))`
+		AND (wait_event LIKE 'RecoveryConflict%' OR wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup')))`
 
 	// RestoreCommand returns restore_command.
 	RestoreCommand = "SELECT current_setting('restore_command')"
