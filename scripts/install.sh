@@ -17,3 +17,6 @@ install -m 644 ./*.md LICENSE THIRD_PARTY_NOTICES pgherd.example.yaml "$to/share
 install -m 644 docs/* "$to/share/doc/pgherd/docs"
 install -D -m 644 -t "$to/share/doc/pgherd/dashboards" dashboards/alerts.yaml dashboards/grafana.json
 install -m 644 packaging/systemd/local.conf "$to/share/doc/pgherd/systemd"
+for linked in bench/README.md packaging/{container,compose,kubernetes}.yaml packaging/helm/values.yaml packaging/helm/examples/*.yaml; do
+	install -D -m 644 "$linked" "$to/share/doc/pgherd/$linked"
+done

@@ -3,6 +3,7 @@ package layers
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -13,7 +14,18 @@ const root = "../.."
 
 // Ensure that each link in a page, and each page that a source names, leads to a file and to
 // a heading in it.
-func TestLinks(t *testing.T) {
+func TestLinks(t *testing.T) { checkLinks(t, root) }
+
+// TestInstalledLinks checks the same for the manual in the packages.
+func TestInstalledLinks(t *testing.T) {
+	dir := t.TempDir()
+	if out, err := exec.Command(root+"/scripts/install.sh", os.DevNull, dir, "/usr").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	checkLinks(t, dir+"/usr/share/doc/pgherd")
+}
+
+func checkLinks(t *testing.T, root string) {
 	link := regexp.MustCompile(`\]\(([^):\s]*)\)`)
 	named := regexp.MustCompile(`\b(docs/[\w-]+\.md(?:#[\w-]+)?)`)
 	found := 0
