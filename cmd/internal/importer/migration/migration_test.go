@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -279,4 +280,30 @@ func FuzzRead(f *testing.F) {
 		}
 		newDraft("", path, Options{}).parseHBA(path, text)
 	})
+}
+
+// TestMappedParametersHaveCounterparts checks the import against the manual's table of Pgpool-II's parameters.
+func TestMappedParametersHaveCounterparts(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../../docs/migrating.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), "### Pgpool-II parameters\n")
+	table, _, _ = strings.Cut(table, "###")
+	firstColumn := strings.Join(regexp.MustCompile("(?m)^\\| `[^|]*").FindAllString(table, -1), "")
+	imported := 0
+	for _, name := range regexp.MustCompile(`\w+`).FindAllString(firstColumn, -1) {
+		result, err := readString(t, "backend_hostname0 = 'db1.example'\nsr_check_user = 'a'\n"+name+" = 1\n")
+		if err != nil { // The parameter needs another kind of value.
+			continue
+		}
+		imported++
+		if slices.Contains(result.NoEquivalent, name) {
+			t.Errorf("%s is said to have no counterpart", name)
+		}
+	}
+	if imported < 40 {
+		t.Errorf("only %d parameters were imported", imported)
+	}
 }

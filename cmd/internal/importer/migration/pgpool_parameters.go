@@ -49,8 +49,15 @@ var (
 		`use_watchdog|(hostname|wd_port|other_pgpool_hostname|other_wd_port)\d+|wd_(hostname|port|escalation_command|de_escalation_command)|delegate_ip|if_up_cmd)$`)
 
 	// notNeeded matches parameters without a counterpart that package config does not know as such.
-	notNeeded = regexp.MustCompile(`^((log|logging|syslog|heartbeat|other|replication|memqcache|query_cache|statement_cache)_.*|logdir|debug_level|` +
+	notNeeded = regexp.MustCompile(`^((log|logging|syslog|heartbeat|other|replication|memqcache|query_cache|statement_cache)_.*|debug_level|` +
 		`pgpool_port\d+|(white|black)_memqcache_table_list|use_syslog|print_timestamp|parallel_mode|system_db_.*|pgpool2_hostname|pcp_timeout)$`)
+
+	// leftToUser has the counterparts of the parameters whose values are rarely right for pgherd.
+	leftToUser = map[string]string{
+		"logdir": "state_dir", "log_destination": "log.file", "recovery_timeout": "recovery.timeout",
+		"recovery_user": "recovery.recovery_user", "recovery_password": "recovery.recovery_password",
+		"recovery_database": "recovery.recovery_database", "client_idle_limit_in_recovery": "recovery.client_idle_limit_in_recovery",
+	}
 
 	// patternListItem matches one item of a semicolon-separated list, in which \; is a literal semicolon.
 	patternListItem = regexp.MustCompile(`(?:\\.|[^\\;])+`)
@@ -128,6 +135,8 @@ func (p *pgpoolConverter) convertParameter(s setting) {
 func (p *pgpoolConverter) convertOtherParameter(s setting) {
 	switch {
 	case convertedElsewhere.MatchString(s.name):
+	case leftToUser[s.name] != "":
+		p.note("%s: %s was not imported; its counterpart is %s", s.location, s.name, leftToUser[s.name])
 	case notNeeded.MatchString(s.name), strings.Contains(s.name, "recovery"):
 		p.noEquivalent(s.name)
 	case strings.HasPrefix(s.name, "connect_timeout"):
