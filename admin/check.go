@@ -90,13 +90,16 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 	} else {
 		leader.concerns = report.NotExamined("the fleet has no leader", true)
 	}
+	if leader.running == nil { // An operation may have ended in the meantime.
+		c.snap = c.Topology.Current()
+	}
 	c.checkPrimary(leader)
 	refusals, err := c.checkOutcomes(ctx, examine)
 	if err != nil {
 		return err
 	}
 	leader.concerns = slices.Concat(leader.concerns, refusals)
-	c.checkClients(ctx)
+	c.checkClients()
 	c.checkCache()
 	c.checkLastFailover()
 	c.checkFailover(leader)
@@ -104,6 +107,10 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 	c.addConcerns(cluster.NoNode, leader.concerns)
 	for _, n := range c.snap.ConfiguredNodes() {
 		c.addConcerns(n.ID, leader.concerns)
+		if c.isBeingChanged(n, leader.latest) {
+			c.add(n.ID.Label(), "warning", "the node takes part in "+describeChange(leader.latest), seeEvents)
+			continue
+		}
 		c.checkService(n)
 		if examine && hasLeader && n.Role != cluster.Primary {
 			if err := c.checkCommands(ctx, n); err != nil {

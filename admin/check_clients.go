@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,22 +15,12 @@ import (
 const roleLookupWarning = 5 * time.Second
 
 // checkClients reports what keeps clients from being served although there may be a primary.
-func (c *checker) checkClients(ctx context.Context) {
+func (c *checker) checkClients() {
 	c.checkGates()
 	c.checkRoleLookups()
 	c.checkCatalogs()
 	c.checkKeptReads()
-	groups, err := c.Traffic.ClientGroups(ctx)
-	if err != nil {
-		return // The session has been canceled, or pgherd is stopping.
-	}
-	clients := 0
-	for _, g := range groups {
-		if g.State != report.ClientLogin {
-			clients += g.Clients
-		}
-	}
-	if limit := c.Config().Pool.MaxClients; limit > 0 && clients >= limit {
+	if limit := c.Config().Pool.MaxClients; limit > 0 && c.Traffic.CountedClients() >= limit {
 		c.add("clients", "warning", fmt.Sprintf("new clients are refused, because pool.max_clients (%d) is reached", limit),
 			"SHOW POOL_CLIENTS counts the clients by database and user; disconnect some, or raise pool.max_clients")
 	}

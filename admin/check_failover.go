@@ -22,6 +22,7 @@ const (
 // leaderFacts is what the failover engine has told the checker.
 type leaderFacts struct {
 	running  *report.Change          // running is the change of primary in progress, or nil.
+	latest   report.Change           // latest is that change, or else the last one.
 	outlook  *report.FailoverOutlook // outlook is nil if there is no primary or the engine did not answer.
 	concerns []report.Finding
 }
@@ -35,8 +36,11 @@ func (c *checker) askLeader(ctx context.Context, examine bool) (facts leaderFact
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	if changes, _ := c.Cluster.Changes(ctx); len(changes) > 0 && changes[len(changes)-1].Phase != "" {
-		facts.running = &changes[len(changes)-1]
+	if changes, _ := c.Cluster.Changes(ctx); len(changes) > 0 {
+		facts.latest = changes[len(changes)-1]
+		if facts.latest.Phase != "" {
+			facts.running = &changes[len(changes)-1]
+		}
 	}
 	var err error
 	if c.snap.Primary != cluster.NoNode || c.managedByOthers() {
@@ -54,14 +58,39 @@ func (c *checker) askLeader(ctx context.Context, examine bool) (facts leaderFact
 	return facts
 }
 
+const seeEvents = "SHOW POOL_EVENTS shows its progress"
+
+// plannedPause is how long a switchover or a restart may leave the cluster without a primary before that is an outage.
+const plannedPause = 15 * time.Second
+
+// goesAsPlanned reports whether a running change is a switchover or a restart that is neither rolled back nor overdue.
+func (c *checker) goesAsPlanned(running *report.Change) bool {
+	if running == nil || time.Since(c.Topology.LastPrimarySample().Began) > plannedPause {
+		return false
+	}
+	return running.Kind == "restart" || (running.Kind == "promote" && running.Phase != "restart")
+}
+
+// isBeingChanged reports whether a planned change explains why a node is stopped or does not stream.
+func (c *checker) isBeingChanged(n cluster.NodeState, change report.Change) bool {
+	switch {
+	case n.Status == cluster.Up && (n.ID == c.snap.Primary || n.ReplicationState == "streaming"):
+		return false
+	case change.Phase == "": // The new primary's next health check will show its standbys.
+		return change.Kind == "promote" && time.Since(change.Since) < plannedPause && n.Status == cluster.Up
+	}
+	return c.goesAsPlanned(&change) && (n.ID == change.From || n.Status.InService())
+}
+
 // checkPrimary reports whether writes can reach a primary, and otherwise why not.
 func (c *checker) checkPrimary(leader leaderFacts) {
-	const seeEvents = "SHOW POOL_EVENTS shows its progress"
 	switch {
 	case c.snap.OnlyStandbys && slices.ContainsFunc(c.snap.Nodes, func(n cluster.NodeState) bool { return n.Status.InService() }):
 		c.checkOnlyStandbys()
 	case c.snap.Upgrading:
 		c.addCritical("primary", "writes wait, because a major upgrade is in progress", hintEndUpgrade)
+	case c.snap.Primary == cluster.NoNode && c.goesAsPlanned(leader.running):
+		c.add("primary", "warning", "writes are held, because "+describeChange(*leader.running)+" is in progress", seeEvents)
 	case c.snap.Primary == cluster.NoNode && leader.running != nil:
 		c.addCritical("primary", "there is no primary: "+describeChange(*leader.running)+" is in progress", seeEvents)
 	case c.snap.Primary == cluster.NoNode:

@@ -41,6 +41,7 @@ func TestRemedies(t *testing.T) {
 type situation struct {
 	Cluster
 	Gates
+	Counters
 	fakeTraffic
 	snap    *cluster.Snapshot
 	config  *config.Config
@@ -51,8 +52,7 @@ type situation struct {
 }
 
 type fakeTraffic struct {
-	groups []report.ClientGroup
-	pools  []report.Pool
+	pools []report.Pool
 }
 
 // trafficOf implements the methods of Traffic that pool_health uses.
@@ -61,8 +61,8 @@ type trafficOf struct {
 	fakeTraffic
 }
 
-func (s trafficOf) ClientGroups(context.Context) ([]report.ClientGroup, error) { return s.groups, nil }
-func (s trafficOf) Pools() []report.Pool                                       { return s.pools }
+func (s trafficOf) CountedClients() int  { return 0 }
+func (s trafficOf) Pools() []report.Pool { return s.pools }
 
 func (s *situation) Changes(context.Context) ([]report.Change, error) { return s.changes, nil }
 func (s *situation) Gate(database string) report.Gate                 { return s.gates[database] }
@@ -135,6 +135,9 @@ func TestVerdict(t *testing.T) {
 		"running failover": {func(s *situation) {
 			s.snap.Primary, s.changes = cluster.NoNode, []report.Change{{Kind: "failover", To: cluster.NoNode, Phase: "freeze"}}
 		}, "down critical primary there is no primary: a failover from node 0 is in progress"},
+		"a switchover is overdue": {func(s *situation) {
+			s.snap.Primary, s.changes = cluster.NoNode, []report.Change{{Kind: "promote", To: 1, Phase: "catchup"}}
+		}, "down critical primary there is no primary: a switchover"},
 	} {
 		b := testTopology()
 		s := &situation{snap: b.Current().Clone(), config: testConfig(), standby: *b.Position(1).Load(), outlook: &report.FailoverOutlook{}, gates: map[string]report.Gate{}}
@@ -142,7 +145,7 @@ func TestVerdict(t *testing.T) {
 		c.change(s)
 		b.Publish(s.snap)
 		b.RecordSample(1, s.standby)
-		rows, err := poolHealth(Deps{Topology: b, Cluster: s, Gates: s, Traffic: trafficOf{fakeTraffic: s.fakeTraffic}, Process: &fakeEngines{},
+		rows, err := poolHealth(Deps{Topology: b, Cluster: s, Gates: s, Counters: s, Traffic: trafficOf{fakeTraffic: s.fakeTraffic}, Process: &fakeEngines{},
 			Config: func() *config.Config { return s.config }}).rows(t.Context())
 		if err != nil || !strings.HasPrefix(fmt.Sprintln(rows[0]...), c.want) {
 			t.Errorf("%s: got %q, %v; want %q", name, rows, err, c.want)
@@ -189,7 +192,7 @@ func (hungStandby) Examine(context.Context) []report.Finding {
 
 func TestUncheckedNodeIsNotOK(t *testing.T) {
 	e := &fakeEngines{}
-	c := newChecker(Deps{Topology: testTopology(), Cluster: hungStandby{e}, Gates: &situation{}, Traffic: trafficOf{fakeEngines: e}, Process: e, Config: testConfig})
+	c := newChecker(Deps{Topology: testTopology(), Cluster: hungStandby{e}, Gates: &situation{}, Counters: &situation{}, Traffic: trafficOf{fakeEngines: e}, Process: e, Config: testConfig})
 	c.snap = c.snap.Clone()
 	c.snap.Nodes = c.snap.Nodes[:2]
 	if err := c.checkAll(t.Context(), true); err != nil {
@@ -214,7 +217,7 @@ func TestFurtherClusterInVerdict(t *testing.T) {
 				snap.Primary = primary
 			}
 			b.Publish(snap)
-			all.consoles = append(all.consoles, &Console{deps: Deps{Name: name, clusters: all, Topology: b, Cluster: s, Gates: s,
+			all.consoles = append(all.consoles, &Console{deps: Deps{Name: name, clusters: all, Topology: b, Cluster: s, Gates: s, Counters: s,
 				Traffic: trafficOf{}, Process: &fakeEngines{}, Config: testConfig}})
 		}
 		if rows, err := poolHealth(all.consoles[0].deps).rows(t.Context()); err != nil || !strings.HasPrefix(fmt.Sprintln(rows[0]...), want) {
@@ -222,3 +225,5 @@ func TestFurtherClusterInVerdict(t *testing.T) {
 		}
 	}
 }
+
+func (s *situation) NodeLoad(cluster.NodeID) report.NodeLoad { return report.NodeLoad{} }

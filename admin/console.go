@@ -60,6 +60,7 @@ type Counters interface {
 type Traffic interface {
 	Clients(ctx context.Context) ([]report.Client, error)
 	ClientGroups(ctx context.Context) ([]report.ClientGroup, error) // ClientGroups is cheaper than Clients.
+	CountedClients() int                                            // CountedClients returns the number that pool.max_clients limits.
 	Servers(ctx context.Context) ([]report.Server, error)
 	Pools() []report.Pool
 	Traffic(ctx context.Context) ([]report.Traffic, error)

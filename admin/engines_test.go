@@ -290,3 +290,5 @@ func (e *fakeEngines) KeptReads() []report.KeptReads                  { return n
 func (e *fakeEngines) UnreadableCatalogs() []report.UnreadableCatalog { return nil }
 
 func (e *fakeEngines) RoleLookupFailure() (time.Time, error) { return time.Time{}, nil }
+
+func (e *fakeEngines) CountedClients() int { return 0 }

@@ -48,7 +48,7 @@ func TestVerdictFollowsOutcomes(t *testing.T) {
 		s := &situation{snap: b.Current().Clone(), config: testConfig(), outlook: &report.FailoverOutlook{}}
 		s.snap.Nodes, s.config.Failover.Auto = s.snap.Nodes[:2], true
 		b.Publish(s.snap)
-		rows, err := poolHealth(Deps{Topology: b, Cluster: s, Gates: s, Traffic: trafficOf{}, Process: &fakeEngines{}, Outcomes: fixedOutcomes{report: o},
+		rows, err := poolHealth(Deps{Counters: &situation{}, Topology: b, Cluster: s, Gates: s, Traffic: trafficOf{}, Process: &fakeEngines{}, Outcomes: fixedOutcomes{report: o},
 			Config: func() *config.Config { return s.config }}).rows(t.Context())
 		if err != nil || !strings.HasPrefix(fmt.Sprintln(rows[0]...), want) {
 			t.Errorf("got %q, %v; want %q", rows, err, want)

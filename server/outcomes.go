@@ -295,7 +295,19 @@ func (s *session) countError(e *wire.Error) {
 		node = u.leasing.route.Node
 	}
 	fault := outcome.Classify(e, e.Code == sqlstate.ReadOnlyTransaction && s.onReadOnlyPrimary())
-	s.worker.stats.TallyOf(account).AddFailure(outcome.Failure{Last: e, Fault: fault, Node: node, Count: 1})
+	failure := outcome.Failure{Last: e, Fault: fault, Node: node, Count: 1}
+	if s.Tx.Wrote() || (s.exchange != nil && s.exchange.mayBeWriting()) {
+		failure.Writes = 1
+	}
+	s.worker.stats.TallyOf(account).AddFailure(failure)
+}
+
+// mayBeWriting reports whether the current batch may write, or waits for a connection to do so.
+func (u *exchange) mayBeWriting() bool {
+	if u.session.server == nil {
+		return u.ahead.routingInfo.writes
+	}
+	return u.pipeline.CurrentEffects().MayCommit()
 }
 
 // onReadOnlyPrimary reports whether the session's transaction is on the primary, and is read-only although

@@ -2,14 +2,11 @@ package outcome
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -42,17 +39,18 @@ type Tally struct {
 
 // Failure counts the errors with one SQLSTATE and fault.
 type Failure struct {
-	Last  *wire.Error
-	Fault Fault
-	Node  cluster.NodeID // Node is where the last one happened, or NoNode.
-	Count int
+	Last   *wire.Error
+	Fault  Fault
+	Node   cluster.NodeID // Node is where the last one happened, or NoNode.
+	Count  int
+	Writes int // Writes counts those of the errors that have hit a transaction that writes.
 }
 
 // AddFailure counts errors. Of the many SQLSTATEs that RAISE can choose, only the first few are told apart.
 func (t *Tally) AddFailure(f Failure) {
 	full := len(t.Failures) >= enough
 	if i := slices.IndexFunc(t.Failures, func(o Failure) bool { return o.Fault == f.Fault && (full || o.Last.Code == f.Last.Code) }); i >= 0 {
-		f.Count += t.Failures[i].Count
+		f.Count, f.Writes = f.Count+t.Failures[i].Count, f.Writes+t.Failures[i].Writes
 		t.Failures[i] = f
 	} else {
 		t.Failures = append(t.Failures, f)
@@ -66,6 +64,36 @@ func (t *Tally) add(o Tally) {
 	}
 }
 
+// kind selects transactions. Writes and reads are also judged separately, so that neither hides the failure of the other.
+type kind int
+
+const (
+	anyKind kind = iota
+	writes
+	reads
+	numKinds
+)
+
+func (k kind) String() string { return [...]string{"transactions", "writes", "reads"}[k] }
+
+// of returns how many of some transactions have the kind.
+func (k kind) of(all, writing int) int { return [...]int{all, writing, all - writing}[k] }
+
+// only returns the counts for one kind of transaction.
+func (t Tally) only(k kind) Tally {
+	if k == anyKind {
+		return t
+	}
+	part := Tally{Successes: k.of(t.Successes, t.Writes)}
+	for _, f := range t.Failures {
+		f.Count = k.of(f.Count, f.Writes)
+		if f.Count > 0 && f.Fault != NoConnection {
+			part.Failures = append(part.Failures, f)
+		}
+	}
+	return part
+}
+
 // Dial says how a pool's attempts to open server connections have gone since the last round.
 type Dial struct {
 	Pool
@@ -77,8 +105,8 @@ type Dial struct {
 
 // history is what has happened to an account.
 type history struct {
-	rounds []round // rounds has the rounds with traffic within failureMemory, in order of time.
-	past   totals  // past has the normal rounds before those.
+	rounds []round          // rounds has the rounds with traffic within failureMemory, in order of time.
+	past   [numKinds]totals // past has the normal rounds before those.
 	used   time.Time
 	// troubled and lastTroubled are the first and the last round of the latest incident.
 	troubled, lastTroubled time.Time
@@ -96,11 +124,12 @@ type totals struct {
 	failed                                   [numFaults]float64
 }
 
-func (t *totals) add(r round) {
+func (t *totals) add(r round, k kind) {
 	const fading = 1 - 1.0/pastRounds
 	if r.abnormal {
 		return
 	}
+	r.Tally = r.only(k)
 	t.rounds, t.seconds = t.rounds*fading+1, t.seconds*fading+r.Time.Seconds()
 	t.successes, t.transactions = t.successes*fading+float64(r.Successes), t.transactions*fading+float64(r.Successes)
 	for fault := range t.failed {
@@ -121,16 +150,18 @@ func (h *history) add(now time.Time, t Tally) {
 }
 
 // split returns what has happened after a time, and what was usual before it. h may be nil.
-func (h *history) split(at time.Time) (present Tally, usual totals) {
+func (h *history) split(at time.Time) (present Tally, usual totals) { return h.splitKind(at, anyKind) }
+
+func (h *history) splitKind(at time.Time, k kind) (present Tally, usual totals) {
 	if h == nil {
 		return present, usual
 	}
-	usual = h.past
+	usual = h.past[k]
 	for _, r := range h.rounds {
 		if r.at.After(at) {
-			present.add(r.Tally)
+			present.add(r.only(k))
 		} else {
-			usual.add(r)
+			usual.add(r, k)
 		}
 	}
 	return present, usual
@@ -139,7 +170,9 @@ func (h *history) split(at time.Time) (present Tally, usual totals) {
 // age moves the old rounds to the past.
 func (h *history) age(now time.Time) {
 	for ; len(h.rounds) > 0 && now.Sub(h.rounds[0].at) >= failureMemory; h.rounds = h.rounds[1:] {
-		h.past.add(h.rounds[0])
+		for k := range numKinds {
+			h.past[k].add(h.rounds[0], k)
+		}
 	}
 }
 
@@ -184,7 +217,7 @@ func (j *Judge) NoteTraffic(tallies []Tally, dials []Dial, open []Pool) {
 			j.forgetDials(d.Pool)
 		}
 		if harmless := j.isStandby(d.Node) && j.noteStandbyDial(d); !harmless && d.Failures > 0 {
-			j.historyOf(d.Pool).add(j.now, Tally{Failures: []Failure{{d.Last, NoConnection, d.Node, d.Failures}}})
+			j.historyOf(d.Pool).add(j.now, Tally{Failures: []Failure{{Last: d.Last, Fault: NoConnection, Node: d.Node, Count: d.Failures}}})
 		}
 	}
 	j.whole.age(j.now)
@@ -216,99 +249,3 @@ func (j *Judge) collapsed(account Pool, period time.Duration, failures int) bool
 	_, usual := j.histories[account].split(j.now.Add(-period))
 	return 10*float64(all.Successes) <= max(usual.successes/max(usual.rounds, recent.Seconds())*recent.Seconds(), float64(failures))
 }
-
-// failureSymptoms returns a symptom for each account whose failures are alarming.
-func (j *Judge) failureSymptoms() (all []symptom) {
-	for p, h := range j.histories {
-		period := recent
-		present, usual := h.split(j.now.Add(-period))
-		if recovered := present.Successes > 0 && present.Failures == nil; !recovered && present.total() < enough {
-			period = failureMemory
-			present, usual = h.split(j.now.Add(-period))
-		}
-		if h.failedFor(j.now.Add(-period)) < persistence {
-			continue
-		}
-		alarming := slices.DeleteFunc(slices.Clone(present.Failures), func(f Failure) bool { return !isAlarming(f.Fault, present, usual) })
-		if len(alarming) > 0 {
-			all = append(all, j.describeFailures(p, period, present, alarming))
-		} else if present.Successes == 0 && present.total() >= manyFailures { // The account is not known to have worked.
-			s := j.describeFailures(p, period, present, present.Failures)
-			s.Advice, s.Outage = true, false
-			all = append(all, s)
-		}
-	}
-	return all
-}
-
-func (t Tally) total() int {
-	total := t.Successes
-	for _, f := range t.Failures {
-		if f.Fault != NoConnection {
-			total += f.Count
-		}
-	}
-	return total
-}
-
-// failedFor returns the time from the first round with failures after a time to the last.
-func (h *history) failedFor(after time.Time) (lasted time.Duration) {
-	var first time.Time
-	for _, r := range h.rounds {
-		if r.at.After(after) && len(r.Failures) > 0 {
-			first = cmp.Or(first, r.at)
-			lasted = r.at.Sub(first)
-		}
-	}
-	return lasted
-}
-
-// isAlarming reports whether there are too many failures with a fault. An application's own errors must exceed
-// their usual share, and by more than chance.
-func isAlarming(fault Fault, present Tally, usual totals) bool {
-	n, failed := float64(present.total()), 0.0
-	for _, f := range present.Failures {
-		if f.Fault == fault {
-			failed += float64(f.Count)
-		}
-	}
-	if fault >= Foreign {
-		return failed >= max(minFailures, alarmingShare[fault]*n)
-	}
-	if usual.successes < enough-1 { // Fading takes a little off the count.
-		return false
-	}
-	share := usual.failed[fault] / usual.transactions
-	chance := 3 * math.Sqrt(n*share*(1-share)*(1+n/usual.transactions))
-	return failed-n*share >= max(manyFailures, chance, alarmingShare[fault]*n*usual.successes/usual.transactions)
-}
-
-// describeFailures quotes the most frequent of the failures, or the reason why no connection can be opened.
-func (j *Judge) describeFailures(p Pool, period time.Duration, present Tally, failures []Failure) symptom {
-	f := slices.MaxFunc(failures, func(a, b Failure) int {
-		return cmp.Or(int(a.Fault/NoConnection-b.Fault/NoConnection), a.Count-b.Count)
-	})
-	failed, where := max(present.total()-present.Successes, f.Count), "the primary"
-	all, _ := j.whole.split(j.now.Add(-period))
-	stopped := j.collapsed(p, period, failed) || (f.Fault == NoWrites && all.Writes == 0)
-	s := symptom{accounts: []Pool{p}, rank: rankErrors, Incident: report.Incident{Subject: "errors", Outage: stopped && failed >= manyFailures,
-		Problem: fmt.Sprintf("%d of %d transactions of %s have failed in the last %v", failed, present.total(), p.account(), period)}}
-	if p.User == "" {
-		s.Problem = fmt.Sprintf("%d logins have failed in the last %v", failed, period)
-	}
-	if f.Node != cluster.NoNode {
-		where = f.Node.Label()
-		s.Problem += ", the latest on " + where
-	}
-	if f.Fault != Foreign {
-		s.rank = unranked
-	}
-	if f.Fault == NoConnection {
-		s.Subject, s.rank, s.Problem = "connections", rankRefused, fmt.Sprintf("server connections for %s cannot be opened on %s", p.account(), where)
-	}
-	s.Problem, s.Hint = s.Problem+": "+quote(f.Last), hintFor(f.Last, f.Fault, where)
-	return s
-}
-
-// quote returns an error without its detail, which may contain users' data.
-func quote(e *wire.Error) string { return fmt.Sprintf("%s (SQLSTATE %s)", shorten(e.Message), e.Code) }

@@ -2,7 +2,7 @@
 // I/O: the server passes in facts once a second, and the scenarios in testdata do the same.
 //
 // A Judge compares each account, which is a user in a database, with its own recent past. An account suffers
-// if a larger share of its transactions fails (history.go), or if its clients wait much longer than their
+// if a larger share of its transactions fails (failures.go), or if its clients wait much longer than their
 // statements usually take (waits.go). The Judge then names one cause, such as the head of a queue for a lock
 // (locks.go). An incident is an outage if the throughput has collapsed too. A wait that may be intended is
 // only advice. standbys.go finds the standbys that refuse an account which the primary accepts.

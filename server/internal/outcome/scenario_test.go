@@ -147,11 +147,11 @@ func (s *scenario) parse(input string, elapsed time.Duration) facts {
 		case "tally":
 			var t Tally
 			var given struct {
-				Errors, Every int
+				Errors, InWrites, Every int
 			}
 			s.fill("Database=app User=ann "+fields, 0, &t, &given, &at, &e)
 			if given.Errors > 0 {
-				t.AddFailure(Failure{&e, Classify(&e, true), at.Node, given.Errors})
+				t.AddFailure(Failure{&e, Classify(&e, true), at.Node, given.Errors, given.InWrites})
 			}
 			if given.Every > 0 && s.now.Unix()%int64(given.Every) != 0 {
 				continue
