@@ -32,7 +32,7 @@ func sessionSettings(params map[string]string) map[string]string {
 		"transaction_isolation": "read committed", "default_transaction_isolation": "read committed", "transaction_read_only": "off",
 		"default_transaction_read_only": "off", "search_path": "public", "max_identifier_length": "63", "lc_collate": "C", "lc_ctype": "C",
 		"lc_messages": "C", "bytea_output": "hex", "extra_float_digits": "1", "TimeZone": "UTC",
-		"server_encoding": "UTF8", "is_superuser": "off", "in_hot_standby": "off",
+		"server_encoding": "UTF8", "is_superuser": "off", "in_hot_standby": "off", "jit": "off",
 	}
 	maps.Copy(all, params)
 	all["server_version_num"] = versionNumber(all["server_version"])

@@ -59,9 +59,11 @@ func queryStatement(word string, q *livesql.Query) statement {
 
 // env returns the session information that a session's queries can access.
 func (c *Console) env(s Session, account *livesql.Account) livesql.Env {
-	env := livesql.Env{Account: account, User: s.User, Database: s.Database, Version: "pgherd " + c.version, Settings: map[string]string{}}
+	env := livesql.Env{Account: account, User: s.User, Database: s.Database, Settings: map[string]string{}}
 	for name, value := range sessionSettings(s.Params) {
 		env.Settings[strings.ToLower(name)] = value
 	}
+	number, _, _ := strings.Cut(env.Settings["server_version"], " ")
+	env.Version = "pgherd " + c.version + " (compatible with PostgreSQL " + number + ")" // SQLAlchemy looks for this number.
 	return env
 }

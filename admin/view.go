@@ -184,9 +184,9 @@ func catalog(d Deps) *livesql.Catalog {
 	settings := &livesql.Table{Name: "pg_settings", Columns: textColumns("name"),
 		Rows: func(context.Context) ([][]any, error) { return names, nil }}
 	databases := &livesql.Table{Name: "pg_database", Columns: columns("oid:q datname:s datdba:i encoding:i datcollate:s datctype:s " +
-		"daticulocale:s datlocprovider:s datistemplate:b datallowconn:b datacl:s dattablespace:q"),
+		"daticulocale:s datlocprovider:s datistemplate:b datallowconn:b datacl:s dattablespace:q datlocale:s daticurules:s"),
 		Rows: func(context.Context) ([][]any, error) {
-			return [][]any{{1, d.Config().Console.Database, 10, 6, "C", "C", nil, "c", false, true, nil, 1663}}, nil
+			return [][]any{{1, d.Config().Console.Database, 10, 6, "C", "C", nil, "c", false, true, nil, 1663, nil, nil}}, nil
 		}}
 	return livesql.NewCatalog(tables, settings, databases)
 }

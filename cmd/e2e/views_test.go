@@ -69,7 +69,7 @@ func TestViews(t *testing.T) {
 func TestMetaCommands(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, 0, "")
-	for _, command := range []string{`\d`, `\dt`, `\dt pool_*`} {
+	for _, command := range []string{`\d`, `\dt`, `\dt pool_*`, `\dv`} {
 		if out := r.psqlCommands("pgpool", command); !strings.Contains(out, "| pool_nodes ") {
 			t.Errorf("%s:\n%s", command, out)
 		}

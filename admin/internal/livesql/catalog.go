@@ -3,7 +3,6 @@ package livesql
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 
@@ -13,14 +12,11 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// errUnknownSystemTable ends the compilation of a query that reads a system catalog that the console
-// does not have. Such a query returns no rows.
-var errUnknownSystemTable = errors.New("unknown system catalog")
-
 // Catalog holds the tables and functions that queries can use.
 type Catalog struct {
 	tables    []*Table
 	system    []*Table // system holds the tables of pg_catalog.
+	standard  []*Table // standard holds the tables of information_schema.
 	functions map[string][]function
 }
 
@@ -39,14 +35,14 @@ const (
 func NewCatalog(tables []*Table, extra ...*Table) *Catalog {
 	c := &Catalog{tables: tables, functions: loadFunctions(compareFunctions(), textFunctions(), numberFunctions(), timeFunctions(), charFunctions(),
 		arrayFunctions(), jsonFunctions(), aggregateFunctions(), windowFunctions(), systemFunctions())}
-	c.system = append(c.systemTables(), extra...)
+	c.system, c.standard = slices.Concat(c.systemTables(), emptyTables(), extra), c.informationSchema()
 	return c
 }
 
 // findTable looks up a table by name, and panics if there is none.
 func (c *Catalog) findTable(v *pg.RangeVar) *Table {
 	lists := map[string][]*Table{"": append(c.tables[:len(c.tables):len(c.tables)], c.system...),
-		"public": c.tables, "pgherd": c.tables, "pg_catalog": c.system}
+		"public": c.tables, "pgherd": c.tables, "pg_catalog": c.system, "information_schema": c.standard}
 	list, known := lists[v.Schemaname]
 	i := slices.IndexFunc(list, func(t *Table) bool { return t.Name == v.Relname })
 	switch {
@@ -54,7 +50,7 @@ func (c *Catalog) findTable(v *pg.RangeVar) *Table {
 		return list[i]
 	case v.Schemaname == "pg_catalog" || v.Schemaname == "information_schema",
 		v.Schemaname == "" && len(v.Relname) > 3 && v.Relname[:3] == "pg_":
-		panic(aborted{errUnknownSystemTable})
+		panic(missingSystemRelation(v.Relname))
 	case !known:
 		panic(wire.NewError(sqlstate.UndefinedTable, "relation \"%s.%s\" does not exist", v.Schemaname, v.Relname))
 	}
@@ -86,20 +82,12 @@ func (c *Catalog) systemTables() []*Table {
 	return []*Table{
 		systemTable("pg_namespace", "oid:oid nspname:text nspowner:oid nspacl:text",
 			fixed([]any{catalogOID, "pg_catalog", ownerOID, nil}, []any{publicOID, "public", ownerOID, nil})),
-		systemTable("pg_class", "oid:oid relname:text relnamespace:oid reltype:oid reloftype:oid relowner:oid relam:oid reltablespace:oid "+
-			"reltoastrelid:oid relhasindex:bool relpersistence:text relkind:text relnatts:int4 relchecks:int4 relhasrules:bool "+
-			"relhastriggers:bool relrowsecurity:bool relforcerowsecurity:bool relispartition:bool relreplident:text relpartbound:text "+
-			"reloptions:text relacl:text", c.pgClass),
+		c.pgClass("r"),
 		systemTable("pg_attribute", "attrelid:oid attname:text atttypid:oid attnum:int4 atttypmod:int4 attnotnull:bool atthasdef:bool "+
 			"attisdropped:bool attidentity:text attgenerated:text attcollation:oid attstorage:text attcompression:text "+
 			"attstattarget:int4 attlen:int4", c.pgAttribute),
 		systemTable("pg_type", "oid:oid typname:text typnamespace:oid typowner:oid typlen:int4 typtype:text typcategory:text typdelim:text "+
-			"typrelid:oid typelem:oid typarray:oid typbasetype:oid typcollation:oid typtypmod:int4 typisdefined:bool", pgType),
-		systemTable("pg_am", "oid:oid amname:text amtype:text", fixed()),
-		systemTable("pg_attrdef", "oid:oid adrelid:oid adnum:int4 adbin:text", fixed()),
-		systemTable("pg_collation", "oid:oid collname:text", fixed()),
-		systemTable("pg_description", "objoid:oid classoid:oid objsubid:int4 description:text", fixed()),
-		systemTable("pg_index", "indexrelid:oid indrelid:oid", fixed()),
+			"typrelid:oid typelem:oid typarray:oid typbasetype:oid typcollation:oid typtypmod:int4 typisdefined:bool typnotnull:bool", pgType),
 		systemTable("pg_roles", "oid:oid rolname:text rolsuper:bool rolinherit:bool rolcreaterole:bool rolcreatedb:bool rolcanlogin:bool "+
 			"rolreplication:bool rolbypassrls:bool rolconnlimit:int4 rolvaliduntil:timestamptz",
 			fixed([]any{ownerOID, catalogOwner, false, true, false, false, true, false, false, -1, nil})),
@@ -107,12 +95,40 @@ func (c *Catalog) systemTables() []*Table {
 	}
 }
 
-func (c *Catalog) pgClass() (rows [][]any) {
+// pgClass returns pg_class, in which the console's views have the given relkind.
+func (c *Catalog) pgClass(kind string) *Table {
+	return systemTable("pg_class", "oid:oid relname:text relnamespace:oid reltype:oid reloftype:oid relowner:oid relam:oid reltablespace:oid "+
+		"reltoastrelid:oid relhasindex:bool relpersistence:text relkind:text relnatts:int4 relchecks:int4 relhasrules:bool "+
+		"relhastriggers:bool relrowsecurity:bool relforcerowsecurity:bool relispartition:bool relreplident:text relpartbound:text "+
+		"reloptions:text relacl:text", func() (rows [][]any) {
+		for _, t := range c.tables {
+			rows = append(rows, []any{c.oid(t), t.Name, publicOID, 0, 0, ownerOID, 0, 0, 0, false, "p", kind, len(t.Columns), 0,
+				false, false, false, false, false, "d", nil, nil, nil})
+		}
+		return rows
+	})
+}
+
+// informationSchema returns the tables from which query builders learn the views and their columns.
+func (c *Catalog) informationSchema() []*Table {
+	const names = "table_catalog:text table_schema:text table_name:text "
+	var tables, columns [][]any
 	for _, t := range c.tables {
-		rows = append(rows, []any{c.oid(t), t.Name, publicOID, 0, 0, ownerOID, 0, 0, 0, false, "p", "r", len(t.Columns), 0,
-			false, false, false, false, false, "d", nil, nil, nil})
+		tables = append(tables, []any{"public", t.Name, "VIEW", "NO"})
+		for i, a := range t.Columns {
+			columns = append(columns, []any{"public", t.Name, a.Name, i + 1, nil, "YES", a.Type.String(), nil, "pg_catalog", types[a.Type].name})
+		}
 	}
-	return rows
+	all := []*Table{
+		systemTable("tables", names+"table_type:text is_insertable_into:text", func() [][]any { return tables }),
+		systemTable("columns", names+"column_name:text ordinal_position:int4 column_default:text is_nullable:text data_type:text "+
+			"character_maximum_length:int4 udt_schema:text udt_name:text", func() [][]any { return columns }),
+		systemTable("schemata", "catalog_name:text schema_name:text", func() [][]any { return [][]any{{"pg_catalog"}, {"public"}} }),
+	}
+	for _, t := range all {
+		t.namesDatabase = true
+	}
+	return all
 }
 
 func (c *Catalog) pgAttribute() (rows [][]any) {
@@ -126,7 +142,11 @@ func (c *Catalog) pgAttribute() (rows [][]any) {
 
 func pgType() (rows [][]any) {
 	for _, f := range types[Text:Record] {
-		rows = append(rows, []any{f.oid, f.name, catalogOID, ownerOID, int(f.size), "b", "U", ",", 0, 0, 0, 0, 0, -1, true})
+		var element uint32
+		if f.element != Unknown {
+			element = f.element.OID()
+		}
+		rows = append(rows, []any{f.oid, f.name, catalogOID, ownerOID, int(f.size), "b", "U", ",", 0, element, 0, 0, 0, -1, true, false})
 	}
 	return rows
 }

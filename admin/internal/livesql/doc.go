@@ -19,9 +19,9 @@
 //
 // The package has these limits:
 //
-// Only the pg_catalog relations and columns that psql and drivers need exist (catalog.go). A query that
-// reads any other pg_catalog relation returns no rows. So does a query that reads only pg_catalog and
-// cannot be compiled.
+// Only the pg_catalog relations and columns that psql and drivers need exist (catalog.go). Any other is an
+// error. A query on pg_catalog that cannot be compiled returns no rows if it asks for objects that the console has
+// none of (catalog_missing.go).
 //
 // A numeric is a 64-bit integer or a double. A day in an interval is 24 hours. The time zone is UTC.
 // Arrays have one dimension, and their elements are text or integers.

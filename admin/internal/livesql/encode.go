@@ -127,7 +127,7 @@ func AppendBinary(b []byte, v any, c Column) ([]byte, error) {
 		v = n
 	case JSONB:
 		return AppendText(append(b, 1), v, c), nil // The first byte is the version of the jsonb format.
-	case Text, JSON, Unknown:
+	case Text, JSON, Unknown, singleByte:
 		return AppendText(b, v, c), nil
 	}
 	return pgtype.NewMap().Encode(c.Type.OID(), pgtype.BinaryFormatCode, v, b)

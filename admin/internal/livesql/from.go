@@ -146,6 +146,9 @@ func (t *compiler) resolveRelation(s *scope, v *pg.RangeVar) *plan {
 		}
 	}
 	table := t.catalog.findTable(v)
+	if table.Name == "pg_class" && listsViews(t.sql) {
+		table = t.catalog.pgClass("v")
+	}
 	if t.plans[table] == nil {
 		t.tables, t.plans[table] = append(t.tables, table), table.plan()
 	}
@@ -254,7 +257,7 @@ func (t *compiler) mergeUsingColumn(l, r expr, kind pg.JoinType) expr {
 func (t *compiler) compileRangeFunction(s *scope, f *pg.RangeFunction) input {
 	call := f.Functions[0].GetList().GetItems()[0].GetFuncCall()
 	name := nameOf(call.GetFuncname())
-	if f.IsRowsfrom || len(f.Coldeflist) > 0 || len(f.Functions) != 1 || !t.isSetReturning(name) {
+	if f.IsRowsfrom || len(f.Coldeflist) > 0 || len(f.Functions) != 1 || call == nil || t.isAggregate(name) {
 		panic(unsupported("this function in FROM"))
 	}
 	p := t.compileSetFunction(s, call, f.Ordinality)
@@ -269,19 +272,23 @@ func (t *compiler) isSetReturning(name string) bool {
 	return first(t.catalog.functions[name]).returnsSet
 }
 
-// compileSetFunction compiles a call of a set-returning function to a relation. numbered adds the
+// compileSetFunction compiles a call of a function to a relation. numbered adds the
 // column of WITH ORDINALITY. The arguments may refer to earlier FROM items.
 func (t *compiler) compileSetFunction(s *scope, call *pg.FuncCall, numbered bool) *plan {
 	return t.trackOuterReferences(func() *plan {
 		defer s.enterClause(inSetFunction)()
 		t.notePosition(call)
 		e := t.callFunction(nameOf(call.Funcname), t.compileExprs(s, call.Args))
-		p := &plan{columns: []Column{e.column()}}
+		p, isSet := &plan{columns: []Column{e.column()}}, t.isSetReturning(nameOf(call.Funcname))
 		if numbered {
 			p.columns = append(p.columns, Column{Name: "ordinality", Type: Int8})
 		}
 		p.read = func(r *run) *rowSet {
-			items, _ := e.eval(r).([]any)
+			value := e.eval(r)
+			items, _ := value.([]any)
+			if !isSet {
+				items = []any{value}
+			}
 			r.retainRow(items)
 			rows := make([][]any, len(items))
 			for i := range items {

@@ -3,6 +3,11 @@ package livesql
 import (
 	"slices"
 	"strings"
+
+	pg "github.com/pganalyze/pg_query_go/v5"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 func arrayFunctions() map[string]any {
@@ -25,6 +30,13 @@ func arrayFunctions() map[string]any {
 			}
 			return len(items)
 		},
+		"array_lower(ARRAY, int4) int4": func(items []any, dimension int) any {
+			if dimension != 1 || len(items) == 0 {
+				return nil
+			}
+			return 1
+		},
+		"parse_ident(text) _text": parseIdent,
 		"array_position(ARRAY, ELEMENT) int4": func(items []any, v any) any {
 			if i := slices.Index(items, v); i >= 0 {
 				return i + 1
@@ -80,4 +92,14 @@ func arrayToString(items []any, separator string, null ...string) string {
 		}
 	}
 	return joinNonNull(separator, shown)
+}
+
+// parseIdent splits a qualified name as the parser does. After a dot, even a keyword is a name.
+func parseIdent(name string) []any {
+	targets := parse("SELECT x." + name + " AS x").GetSelectStmt().GetTargetList()
+	fields := first(targets).GetResTarget().GetVal().GetColumnRef().GetFields()
+	if len(targets) != 1 || len(fields) < 2 || fields[len(fields)-1].GetString_() == nil {
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "string is not a valid identifier: %q", name))
+	}
+	return mapSlice(fields[1:], func(n *pg.Node) any { return n.GetString_().GetSval() })
 }

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // systemFunctions returns the functions that describe the session and the objects in pg_catalog.
@@ -16,7 +19,8 @@ func systemFunctions() map[string]any {
 		"current_schema() text":                              "public",
 		"current_schemas(bool) _text":                        searchPath,
 		"version() text":                                     func(r *run) string { return r.env.Version },
-		"current_setting(text, bool?) text":                  func(r *run, name string, _ ...bool) string { return r.env.Settings[strings.ToLower(name)] },
+		"current_setting(text, bool?) text":                  currentSetting,
+		"pg_advisory_unlock_all() text":                      "", // Pools call it when they take a connection back.
 		"set_config(text, printed, bool) text":               func(_, value string, _ bool) string { return value },
 		"pg_typeof(typename) text":                           func(name string) string { return name },
 		"num_nulls(printed...) int4":                         func(values ...any) int { return len(values) - countNonNull(values...) },
@@ -28,6 +32,12 @@ func systemFunctions() map[string]any {
 				return t.Name
 			}
 			return strconv.FormatInt(oid, 10)
+		},
+		"to_regtype(text) oid": func(name string) any {
+			if t := typeOf(name, 0); t != Unknown {
+				return int64(t.OID())
+			}
+			return nil
 		},
 		"regnamespace(oid) text": func(oid int64) string { return map[int64]string{catalogOID: "pg_catalog", publicOID: "public"}[oid] },
 		"obj_description(oid, text?) text": func(r *run, oid int64, _ ...string) any {
@@ -50,6 +60,17 @@ func systemFunctions() map[string]any {
 		"pg_client_encoding() text": "UTF8", "pg_encoding_to_char(int4) text": "UTF8",
 		"inet_server_addr() text": nil, "inet_server_port() int4": nil,
 	}
+}
+
+func currentSetting(r *run, name string, missingOK ...bool) any {
+	if value, known := r.env.Settings[strings.ToLower(name)]; known {
+		return value
+	}
+	if !first(missingOK) {
+		panic(wire.NewError(sqlstate.UndefinedObject, "unrecognized configuration parameter %q", name).
+			WithHint("pool_settings has the configuration of pgherd, and pool_node_settings that of the nodes"))
+	}
+	return nil
 }
 
 // searchPath implements current_schemas, which includes pg_catalog if implicit is true.

@@ -62,6 +62,9 @@ type compiler struct {
 // leaves a type unspecified. An error in the query is a *wire.Error.
 func (c *Catalog) Prepare(sql string, declared []uint32, env Env) (q *Query, err error) {
 	defer recoverError(&err)
+	if strings.HasPrefix(sql, asyncpgTypeLookup) {
+		return c.prepareArrayLookup(env), nil
+	}
 	statement := parse(sql).GetSelectStmt()
 	if statement == nil {
 		panic(wire.NewError(sqlstate.FeatureNotSupported, "only a single SELECT statement is supported here"))
@@ -70,9 +73,15 @@ func (c *Catalog) Prepare(sql string, declared []uint32, env Env) (q *Query, err
 }
 
 func (c *Catalog) prepare(sql string, statement *pg.SelectStmt, declared []uint32, env Env) *Query {
+	for i, oid := range declared {
+		if oid != 0 && TypeOf(oid) == Unknown {
+			panic(wire.NewError(sqlstate.FeatureNotSupported, "the type of parameter $%d (OID %d) is not supported in the console", i+1, oid).
+				WithHint("pass text, a number, a Boolean, a time, or a list of texts or integers"))
+		}
+	}
 	t := &compiler{catalog: c, sql: sql, params: mapSlice(declared, TypeOf), plans: map[*Table]*plan{}, position: -1, account: env.Account}
 	p, err := t.compileStatement(statement)
-	if errors.Is(err, errUnknownSystemTable) || (err != nil && t.readsOnlySystemTables() && !isResourceError(err)) {
+	if err != nil && !isResourceError(err) && t.answersEmpty(statement) {
 		return &Query{Columns: emptyColumns(statement), Params: t.paramOIDs(nil)}
 	}
 	if err != nil {
@@ -115,8 +124,7 @@ func isResourceError(err error) bool {
 	return ok && (e.Code == sqlstate.OutOfMemory || e.Code == sqlstate.StatementTooComplex)
 }
 
-// readsOnlySystemTables reports whether all tables seen so far are in pg_catalog. Drivers and psql send
-// catalog queries that the console cannot compile, and they cope with an empty result.
+// readsOnlySystemTables reports whether all tables seen so far are in pg_catalog.
 func (t *compiler) readsOnlySystemTables() bool {
 	isConsoleTable := func(table *Table) bool { return slices.Contains(t.catalog.tables, table) }
 	return len(t.tables) > 0 && !slices.ContainsFunc(t.tables, isConsoleTable)

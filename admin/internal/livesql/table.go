@@ -20,6 +20,8 @@ type Table struct {
 	// Rows returns the current rows. A value is nil, a string, bool, integer, float64, time.Time (zero
 	// is NULL) or time.Duration.
 	Rows func(ctx context.Context) ([][]any, error)
+
+	namesDatabase bool // namesDatabase is set if the first column is the session's database, which Rows omits.
 }
 
 func (t *Table) plan() *plan {
@@ -27,6 +29,9 @@ func (t *Table) plan() *plan {
 		rows, err := t.Rows(r.ctx)
 		if err != nil {
 			panic(aborted{fmt.Errorf("%s: %w", t.Name, err)})
+		}
+		if t.namesDatabase {
+			rows = mapSlice(rows, func(row []any) []any { return append([]any{r.env.Database}, row...) })
 		}
 		return &rowSet{all: mapSlice(rows, NormalizeRow)}
 	}}

@@ -24,6 +24,7 @@ const (
 	JSON // A JSON value is stored as its text.
 	JSONB
 	Record
+	singleByte // singleByte is "char". Only the result of prepareArrayLookup has it.
 )
 
 // typeInfo holds the pg_type attributes of a type.
@@ -54,19 +55,23 @@ var types = [...]typeInfo{
 	JSON:        {"json", "json", 114, -1, 0},
 	JSONB:       {"jsonb", "jsonb", 3802, -1, 0},
 	Record:      {"record", "record", 2249, -1, 0},
+	singleByte:  {"char", `"char"`, 18, 1, 0},
 }
+
+const oidArrayOID = 1028 // oidArrayOID is the OID of oid[].
 
 // substituteTypes lists types that no column has, each with the closest supported type.
 var substituteTypes = []struct {
 	name string
 	oid  uint32
 	Type
-}{{"varchar", 1043, Text}, {"bpchar", 1042, Text}, {"name", 19, Text}, {"char", 18, Text}, {"unknown", 705, Text}, {"int2", 21, Int4}, {"float4", 700, Float8}}
+}{{"varchar", 1043, Text}, {"bpchar", 1042, Text}, {"name", 19, Text}, {"char", 18, Text}, {"unknown", 705, Text}, {"int2", 21, Int4}, {"float4", 700, Float8},
+	{"_varchar", 1015, TextArray}, {"_bpchar", 1014, TextArray}, {"_name", 1003, TextArray}, {"_int2", 1005, Int4Array}, {"_oid", oidArrayOID, Int8Array}}
 
 // typeOf looks up a type by its SQL name, its pg_type name or its OID.
 func typeOf(name string, oid uint32) Type {
 	for t, f := range types {
-		if t := Type(t); t != Unknown && t != Record && (name == f.name || name == f.alias || oid == f.oid) {
+		if t := Type(t); t != Unknown && t < Record && (name == f.name || name == f.alias || oid == f.oid) {
 			return t
 		}
 	}
