@@ -1,7 +1,7 @@
 # On a fresh Debian or Ubuntu system, the targets need only Go and make. They call
 # scripts/setup.sh to install everything else. CONTRIBUTING.md describes the test targets.
 
-GO     ?= go
+export GO ?= go
 PREFIX ?= /usr/local
 # Additional flags for the demo: make demo DEMO="--detach --port 9998"
 DEMO   ?=
@@ -37,6 +37,7 @@ demo:
 # Runs the format check and the linters, and tests every feature against real PostgreSQL.
 test: setup compiler fmt vet lint
 	GO="$(GO)" scripts/test.sh quick
+	@scripts/skipped.sh
 
 # Runs the tests that have concurrency worth checking under the race detector.
 race: setup compiler
@@ -65,7 +66,7 @@ vet:
 	$(GO) vet ./...
 
 lint:
-	@scripts/setup.sh lint
+	@$(if $(filter test test-full,$(MAKECMDGOALS)),,scripts/setup.sh lint)
 	GO="$(GO)" scripts/lint.sh
 
 layers:
