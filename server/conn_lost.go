@@ -56,6 +56,10 @@ func (u *exchange) handleConnLost(err error) error {
 	if serverErr != nil && serverErr.Code == sqlstate.AdminShutdown && u.nodeEnded(key) {
 		serverErr = nil
 	}
+	// A batch that has been answered up to a Flush is lost too. Its Sync or its COMMIT must not succeed elsewhere.
+	if ran := u.pipeline.Open().Facts(); !u.pipeline.ClientWaiting() && !u.pipeline.AtBoundary() && (ran != nil || u.current.failed) {
+		u.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Facts: ran})
+	}
 	if !u.pipeline.ClientWaiting() { // Only pgherd's own requests are pending, on behalf of the client's next batch.
 		u.pipeline.UndoAll(&u.session.Session, u.session.server)
 		u.pipeline.Abandon(u.pipeline.Skipping())

@@ -3,6 +3,8 @@ package server
 import (
 	"testing"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/pool"
 )
 
 const priceList = "create table prices as select 100 as price; create table visits as select 0 as n"
@@ -87,4 +89,20 @@ func TestSnapshotNeedsNoReplay(t *testing.T) {
 	c.send(mBind("", ""), mExecute("", 0), mSync())
 	c.want(1, "2 D:100 C:SELECT_1 Z:T")
 	c.do("select price from prices", "T D:100 C:SELECT_1 Z:T")
+}
+
+// TestWriteLostAfterFlush checks that a client learns of the loss of a write that was answered, but not committed.
+func TestWriteLostAfterFlush(t *testing.T) {
+	t.Parallel()
+	r := singleNodeRig(t, 1, 1)
+	for before, want := range map[string]string{"": "E:57P01 Z:I", "begin": "E:57P01 Z:E"} {
+		c := r.raw()
+		c.send(mQuery(before), mUnnamed("insert into t values ('x')"), mFlush())
+		c.until('Z')
+		c.until('C')
+		r.terminateBackends(0)
+		await(t, func() bool { return r.pools.Connections()[pool.Key{Database: "bench", User: "bench"}] == 0 })
+		c.send(mSync())
+		c.want(1, want)
+	}
 }

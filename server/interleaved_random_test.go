@@ -54,9 +54,12 @@ type twinWorld struct {
 	// serializable may have a transaction open, for which DEFERRABLE transactions wait.
 	serializable *pgx.Conn
 	paused       bool
-	other        *twinSession
-	owed         string // owed is a migration that has run through pgherd, and waits for a lock in the twin.
-	log          []string
+	// keepsSchema is set during a transaction with one snapshot. A standby may show it a table as of that snapshot, where
+	// PostgreSQL shows the rewritten table without rows.
+	keepsSchema bool
+	other       *twinSession
+	owed        string // owed is a migration that has run through pgherd, and waits for a lock in the twin.
+	log         []string
 }
 
 type twinSession struct {
@@ -94,7 +97,12 @@ func (w *twinWorld) connect(name, options string, encoding [2]string) *twinSessi
 
 // run sends one script, in the parts after which a client can wait for replies.
 func (w *twinWorld) run(s *twinSession) {
-	for script := w.next(s.letter); len(script) > 0; {
+	script := w.next(s.letter)
+	mentions := func(word string) bool {
+		return strings.Contains(s.name, word) || slices.ContainsFunc(script, func(m scriptMessage) bool { return strings.Contains(m.text, word) })
+	}
+	w.keepsSchema = mentions("begin") && mentions("repeatable")
+	for len(script) > 0 {
 		n := 1 + slices.IndexFunc(script, func(m scriptMessage) bool { return m.is(wire.Flush, wire.Sync, wire.Query) })
 		if script[n-1].is(wire.Sync, wire.Query) && w.IntN(6) == 0 { // The next part is pipelined.
 			n += 1 + slices.IndexFunc(script[n:], func(m scriptMessage) bool { return m.is(wire.Flush, wire.Sync, wire.Query) })
@@ -142,6 +150,7 @@ func (w *twinWorld) migrate(mayOvertake bool) {
 		return !strings.Contains(c.until('Z'), "E:")
 	}
 	switch {
+	case w.keepsSchema:
 	case try(w.other.direct):
 		w.log = append(w.log, migration)
 		w.other.pooled.do(migration, "C:ALTER_TABLE Z:I")
@@ -181,7 +190,9 @@ func (w *twinWorld) compare(s *twinSession, messages []scriptMessage) {
 	want, skipping := s.direct.exchangeWith(messages, s.skipping, w.endSerializable)
 	got, _ := s.pooled.exchangeWith(messages, s.skipping, w.resumeReplay)
 	w.log = append(w.log, fmt.Sprintf("%s: %s -> %+q", s.name, strings.Join(texts, ", "), want))
-	if got != want {
+	// In a failed transaction, pgherd may report that before it finds that a statement does not exist.
+	eitherError := strings.NewReplacer("Z:E E:26000", "Z:E E:25P02")
+	if eitherError.Replace(got) != eitherError.Replace(want) {
 		w.Fatalf("\n%s\npgherd answers %+q", strings.Join(w.log[max(0, len(w.log)-40):], "\n"), got)
 	}
 	s.skipping = skipping

@@ -131,3 +131,13 @@ func TestConstantsStayWithTheirSession(t *testing.T) {
 	b.send(mBind("", "p"), mExecute("", 0), mSync())
 	b.want(1, "2 D:86400,0 C:SELECT_1 Z:I")
 }
+
+// TestDiscardInFailedTransaction checks a hidden DISCARD that is pipelined behind an error.
+func TestDiscardInFailedTransaction(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 1, tenantSchema)
+	c := r.raw("app.tenant", "a")
+	c.do("begin; select cached_tenant()", "C:BEGIN T D:a C:SELECT_1 Z:T")
+	c.send(concat(mQuery("select 1/0"), mQuery("rollback; select cached_tenant()::int")))
+	c.want(2, "E:22012 Z:E C:ROLLBACK T E:22P02 Z:I")
+}

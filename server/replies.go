@@ -282,6 +282,10 @@ func (u *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		u.stateQuery.Fail()
 	case visibility == pipeline.Hidden && request == pipeline.Query:
 		return pgerr.Desync("the server rejected the session's settings: " + e.Message)
+	case visibility == pipeline.Silent && e.Code == sqlstate.InFailedTransaction:
+		// The client's query may end that transaction and go on, although a hidden DISCARD has not run.
+		u.session.server.Plans.Invalidate()
+		u.pipeline.CurrentEffects().UndoDiscardSequences()
 	case visibility == pipeline.Silent: // Keep the error, because it explains why a later request will fail.
 		u.current.replacementErr = e
 	default:

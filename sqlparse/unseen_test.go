@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // repeated joins n results of item.
@@ -116,4 +118,25 @@ func FuzzOutline(f *testing.F) {
 			wantParsersFacts(t, p, strings.Join(slices.Concat(words[:end], words[at:]), " "))
 		}
 	})
+}
+
+// TestRandomOutlines checks queries that consist of the words at which the outliner could go wrong.
+func TestRandomOutlines(t *testing.T) {
+	t.Parallel()
+	r := rand.New(rand.NewPCG(pgtest.Seed(t), 0))
+	pieces := strings.Split(`a|b|t.a|t.b|"a"|s.t|,|, a|, b|, t.a|, 1|, *|, f(a, a)|, pg_backend_pid()|, current_date|(a)|, (b)|::a|as a|as b|case|when|end|else|select|values|in|`+
+		`from|from t|from t, a|, (select a, b)|, (table a)|when a then f()|when a then b|, case when a then 1 end|in (1, 1, f())|where a = 1|into a|on|`+
+		`union select a|order by a|returning a|for update|distinct|join a using (a, b)|, unnest(a) t|is distinct from|.nextval|over (order by a, b)|, a[1]`, "|")
+	for range 100 {
+		p := New(1000)
+		words := strings.Fields([]string{"select a , b", "insert into t values (1) , (a)", "update t set a = 1 , b = 1", "delete from t using a , b"}[r.IntN(4)])
+		for range 60 {
+			at := 1 + r.IntN(len(words))
+			next := slices.Concat(words[:at], strings.Fields(pieces[r.IntN(len(pieces))]), words[min(at+r.IntN(2), len(words)):])
+			if sql := strings.Join(next, " "); classify(sql).Kind != Unknown {
+				wantParsersFacts(t, p, sql)
+				words = next
+			}
+		}
+	}
 }

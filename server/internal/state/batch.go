@@ -43,6 +43,9 @@ func (e *Effects) AddDiscardPlans() { e.discardsPlans = true }
 // AddDiscardSequences records a hidden DISCARD SEQUENCES.
 func (e *Effects) AddDiscardSequences() { e.discardsSequences = true }
 
+// UndoDiscardSequences records that it has failed.
+func (e *Effects) UndoDiscardSequences() { e.discardsSequences = false }
+
 // AddSequenceRead records a call of currval or lastval.
 func (e *Effects) AddSequenceRead() { e.readsSequenceValue = true }
 
