@@ -32,6 +32,10 @@ type Instance interface {
 	Start(ctx context.Context) error
 	Stop(ctx context.Context, mode host.StopMode) error
 	Running() (bool, error)
+	AwaitExit(ctx context.Context) (running bool, err error)
+	PauseArchiver(ctx context.Context) error
+	CheckUnit(ctx context.Context) (host.UnitProblem, error)
+	TakeWarning() string
 	Reach(ctx context.Context) error
 	RecoveryTarget(ctx context.Context) (string, error)
 	Control(ctx context.Context) (host.Control, error)

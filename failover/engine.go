@@ -361,6 +361,9 @@ func (e *Engine) onProbed(ctx context.Context, node cluster.NodeID, r decide.Rep
 		return
 	}
 	e.recordObservation(node, r)
+	if r.Outcome != decide.TimedOut && r.Outcome != decide.Broken {
+		e.runner.silence[node].latest.Store(nil)
+	}
 	r.MarkWALStores(e.stores)
 	if r.Outcome == decide.Alive || r.Outcome == decide.Rejected {
 		e.hasAnswered[node].Store(true)

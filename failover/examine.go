@@ -41,6 +41,7 @@ type Examination struct {
 	ReadsOnStandbys bool // ReadsOnStandbys is routing.load_balance_mode.
 	// NoFailover is set if pgherd never changes the primary, so that the preconditions of that do not matter.
 	NoFailover bool
+	byOthers   bool // byOthers is set if another tool starts and stops the servers.
 
 	// checkHost returns why pgherd could not stop or start a node's server. It may be nil.
 	checkHost func(context.Context, cluster.NodeID) error
@@ -63,8 +64,11 @@ func (x *Examination) Run(ctx context.Context) []report.Finding {
 	x.conninfos, x.nodeSlots, x.clocks = map[cluster.NodeID]string{}, map[cluster.NodeID][]cluster.Slot{}, map[cluster.NodeID]clockOffset{}
 	x.syncSlots = map[cluster.NodeID]string{}
 	x.forEachNode(ctx, x.checkNode)
-	if !x.NoFailover {
-		x.forEachNode(ctx, x.checkFiles, x.checkOldDirectories, x.checkReplicationAccess, x.checkHostAccess)
+	switch {
+	case !x.NoFailover:
+		x.forEachNode(ctx, x.checkUnit, x.checkFiles, x.checkOldDirectories, x.checkReplicationAccess, x.checkHostAccess)
+	case !x.byOthers: // pgherd restarts a single node too.
+		x.forEachNode(ctx, x.checkUnit)
 	}
 	x.checkLogicalSlots()
 	x.compareClocks()
@@ -200,46 +204,6 @@ func (x *Examination) checkSettings(ctx context.Context, conn *pgx.Conn, n clust
 			"the server's configuration has an error, so it would ignore the reload that a failover needs: %s", errs[0])
 	}
 	return nil
-}
-
-// checkFiles checks free disk space and file ownership. A file that the server cannot access otherwise
-// goes unnoticed until the node is restarted or copied.
-func (x *Examination) checkFiles(ctx context.Context, n cluster.NodeState) {
-	if !n.Access.HasHostAccess() {
-		return
-	}
-	i, err := x.Instances(n.ID)
-	if err != nil {
-		return // Other checks report this error.
-	}
-	free, spaceErr := i.FreeSpace()
-	if spaceErr == nil && free < minFreeSpace {
-		x.add(n.ID, "Free space on that disk, or enlarge it.",
-			"the data or WAL disk has only %d MB free, so the node could not be promoted or follow a new primary", free>>20)
-	}
-	file, err := i.FindInaccessibleFile(ctx)
-	if err == nil && file != "" {
-		x.advise(n.ID, "On the node's host, run chown -R --reference "+n.DataDirectory+" "+n.DataDirectory+", or remove the files that do not belong there.",
-			"the server cannot access %s in its data directory, so restarting, recovering or copying the node may fail", file)
-	}
-	if err = cmp.Or(spaceErr, err); err != nil { // This is minor, because a large directory may always take too long.
-		x.addConcern(report.Finding{Node: n.ID, Unchecked: true, Minor: true, Problem: "disk space and file ownership: not checked: " + errorDetail(err)})
-	}
-}
-
-// checkHostAccess reports a node whose server pgherd could not stop or start.
-func (x *Examination) checkHostAccess(ctx context.Context, n cluster.NodeState) {
-	if x.checkHost == nil || !n.Access.HasHostAccess() {
-		return
-	}
-	switch err := x.checkHost(ctx, n.ID); {
-	case err == nil:
-	case ctx.Err() != nil, errors.As(err, new(*connectError)):
-		x.addUnchecked(ctx, n.ID, "access to the host", err)
-	default:
-		x.add(n.ID, fmt.Sprintf("Fix the cause and verify with pgherd check --connect. Or set access: none for node %d and "+
-			"manage its server yourself.", n.ID), "PROMOTE and RECOVER will fail: %s", errorDetail(err))
-	}
 }
 
 func (x *Examination) checkPasswordExpiry(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {

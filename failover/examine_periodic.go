@@ -24,7 +24,7 @@ const (
 func NewExamination(c decide.Config, nodes []cluster.NodeState, instances func(cluster.NodeID) (Instance, error)) *Examination {
 	return &Examination{Nodes: nodes, Monitor: c.Monitor, Instances: instances, Synchronous: c.Synchronous > 0,
 		SyncWALStore: c.SyncWALStore, AutoRewind: c.AutoRecover == sections.AutoRecoverRewind, ReadsOnStandbys: c.ReadsOnStandbys,
-		NoFailover: c.ByOthers() || (len(nodes) < 2 && !c.SyncWALStore)}
+		byOthers: c.ByOthers(), NoFailover: c.ByOthers() || (len(nodes) < 2 && !c.SyncWALStore)}
 }
 
 // Examine runs an Examination. It does not while the cluster waits for a writable primary, because other

@@ -204,7 +204,7 @@ func TestExamineWithoutFailover(t *testing.T) {
 	}
 	nodes := []cluster.NodeState{{Node: pg.Nodes()[0], PGUp: true, Role: cluster.Primary}}
 	const slot = "node 0: unused replication slots are retaining WAL: forgotten\n"
-	if got := concernsOf(t, NewExamination(decide.Config{Monitor: pg.Credentials()}, nodes, nil)); got != slot {
+	if got := concernsOf(t, NewExamination(decide.Config{Monitor: pg.Credentials()}, nodes, func(id cluster.NodeID) (Instance, error) { return pg.Instance(id), nil })); got != slot {
 		t.Errorf("a single server: %s", got)
 	}
 

@@ -32,6 +32,7 @@ type monitor struct {
 	onConnLost     func(cluster.NodeID)    // onConnLost is called when the connection breaks.
 	newestTimeline func() cluster.Timeline // newestTimeline returns the latest timeline of any node.
 	wakeup         wakeup
+	overdue        chan struct{} // overdue signals to a waiting receiver that a probe takes unusually long.
 	dns            *dns.Name
 	conn           *pgx.Conn
 	late           *attempt      // late is an attempt that timed out but may still be answered, or nil.
@@ -50,7 +51,7 @@ type monitor struct {
 
 func newMonitor(n cluster.Node, c *atomic.Pointer[decide.Config], report func(context.Context, cluster.NodeID, decide.Report), onConnLost func(cluster.NodeID)) *monitor {
 	return &monitor{node: n, config: c, report: report, onConnLost: onConnLost, timeout: probeTimeout(decide.Alive, 0, c.Load().HealthCheck),
-		newestTimeline: func() cluster.Timeline { return 0 }, dns: dns.Watch(n.Host)}
+		newestTimeline: func() cluster.Timeline { return 0 }, dns: dns.Watch(n.Host), overdue: make(chan struct{})}
 }
 
 func (m *monitor) run(ctx context.Context) {
@@ -111,6 +112,7 @@ func probeDelay(o decide.Outcome, failures int, c sections.HealthCheck) time.Dur
 
 const (
 	firstProbeDivisor = 2 // firstProbeDivisor divides Timeout to give the time before retries start.
+	overdueDivisor    = 4 // overdueDivisor divides the time for a probe to give the time after which it is overdue.
 	retryProbeDivisor = 4 // retryProbeDivisor divides Timeout to give the time for each retry.
 )
 

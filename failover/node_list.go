@@ -53,6 +53,7 @@ func (e *Engine) watch(ctx context.Context, group *sync.WaitGroup, n cluster.Nod
 	}
 	e.monitors[n.ID].Store(m)
 	group.Go(func() { m.run(ctx) })
+	group.Go(func() { e.watchHost(ctx, m) })
 	group.Go(func() { m.watchHostName(ctx, resolveInterval) })
 	group.Go(func() { p.run(ctx) })
 }

@@ -105,8 +105,13 @@ func (m *monitor) probeOnce(ctx context.Context) (decide.Report, error) {
 	a := m.startAttempt(ctx)
 	timer := time.NewTimer(m.timeout)
 	defer timer.Stop()
-	for {
+	for overdue := time.After(m.timeout / overdueDivisor); ; {
 		select {
+		case <-overdue:
+			select {
+			case m.overdue <- struct{}{}:
+			default:
+			}
 		case <-a.done:
 			return m.acceptAttempt(a)
 		case <-m.lateDone():

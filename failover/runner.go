@@ -31,6 +31,7 @@ type runner struct {
 	conns     [cluster.MaxNodes]actionConn
 	log       hclog.Logger
 	locks     failoverLocks
+	silence   [cluster.MaxNodes]hostSilence
 	ranWith   [cluster.MaxNodes]atomic.Pointer[runningValues]
 	// upgradeInventory describes the data of a single node before its upgrade, or is nil.
 	upgradeInventory atomic.Pointer[inventory]

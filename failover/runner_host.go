@@ -25,6 +25,12 @@ func (r *runner) runOnHost(ctx context.Context, a decide.Action) (decide.Result,
 	if err != nil {
 		return decide.Result{}, fmt.Errorf("node %d: %s: %w", a.Node, a.Kind, err)
 	}
+	f, err := r.runOnInstance(ctx, i, a)
+	f.Warning = i.TakeWarning()
+	return f, err
+}
+
+func (r *runner) runOnInstance(ctx context.Context, i Instance, a decide.Action) (decide.Result, error) {
 	switch a.Kind {
 	case decide.Fence:
 		return r.fence(ctx, i, a)
@@ -72,7 +78,7 @@ func (r *runner) checkHost(ctx context.Context, a decide.Action) error {
 // fence makes sure that an old primary has stopped. If it had been shut down cleanly, the result gives
 // the end of its WAL.
 func (r *runner) fence(ctx context.Context, i Instance, a decide.Action) (decide.Result, error) {
-	if err := i.Reach(ctx); err != nil {
+	if err := r.silence[a.Node].reach(ctx, i.Reach); err != nil {
 		return decide.Result{}, fmt.Errorf("node %d: %w", a.Node, err)
 	}
 	if err := r.checkNoOtherNode(ctx, i, a.Node); err != nil {
@@ -139,6 +145,9 @@ func (r *runner) shutDown(ctx context.Context, i Instance, a decide.Action) erro
 	})
 	defer ending.Wait()
 	defer stopped()
+	if a.Kind == decide.Stop && !a.ForUpgrade {
+		return i.Stop(ctx, host.Handover)
+	}
 	return i.Stop(ctx, host.Fast)
 }
 
@@ -170,13 +179,17 @@ func (r *runner) start(ctx context.Context, i Instance, a decide.Action) (f deci
 
 // restart stops a server cleanly and starts it. If the shutdown does not finish, for example because
 // archive_command hangs, the server is stopped immediately, and crash recovery loses nothing.
-func (r *runner) restart(ctx context.Context, i Instance, a decide.Action) (decide.Result, error) {
+func (r *runner) restart(ctx context.Context, i Instance, a decide.Action) (f decide.Result, err error) {
 	stop, cancel := context.WithTimeout(ctx, r.config.Load().SwitchoverTimeout)
 	defer cancel()
-	if err := r.shutDown(stop, i, a); err != nil {
+	if err = r.shutDown(stop, i, a); err != nil {
 		r.log.Warn("server did not shut down cleanly", "node", a.Node, "error", err)
 	}
-	f, err := r.start(ctx, i, a)
+	if err == nil && a.Kind == decide.Restart {
+		f.TakenBack, err = r.startOrTakeBack(ctx, i, a)
+	} else { // Processes may be left, also of a server that has crashed earlier.
+		f, err = r.start(ctx, i, a)
+	}
 	if err == nil {
 		r.awaitStreamAfterRestart(ctx, a)
 	}
@@ -205,7 +218,7 @@ var errAlreadyRunning = errors.New("the server was started outside pgherd in the
 
 // rejoin starts a stopped old primary as a standby of a.To.
 func (r *runner) rejoin(ctx context.Context, i Instance, a decide.Action, f *decide.Result) error {
-	running, err := i.Running()
+	running, err := i.AwaitExit(ctx)
 	if err != nil {
 		return err
 	}

@@ -9,18 +9,24 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/sql"
 )
 
 // checkpoint is the first step of a switchover or restart. It finds any reason to refuse while the node
 // is still in service, and opens the connection to its host before writes are held.
 func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Result, err error) {
+	shutsDown := a.CheckHost && r.node(a.Node).Access.HasHostAccess()
+	if shutsDown && !a.Restarts && !a.Force {
+		if f, err = r.checkArchiver(ctx, a); err != nil || f.ArchiveBacklog > 0 {
+			return f, err
+		}
+	}
 	if a.CheckHost {
 		if err := r.checkHost(ctx, a); err != nil {
 			return f, err
 		}
 	}
-	shutsDown := a.CheckHost && r.node(a.Node).Access.HasHostAccess()
 	if shutsDown {
 		if err := r.noteRunningValues(ctx, a); err != nil {
 			return f, err
@@ -42,7 +48,46 @@ func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Resu
 	if err == nil && a.Handover && !a.Force {
 		err = r.awaitNearlyCaughtUp(ctx, a)
 	}
+	if err == nil && shutsDown && a.Restarts {
+		r.pauseArchiver(ctx, a.Node)
+	}
 	return f, err
+}
+
+// checkArchiver sets ArchiveBacklog if more files than a.MaxBacklog wait for an archiver that works.
+func (r *runner) checkArchiver(ctx context.Context, a decide.Action) (f decide.Result, err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.config.Load().CatchupTimeout)
+	defer cancel()
+	var backlog int
+	var fails bool
+	err = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
+		if err := c.QueryRow(ctx, sql.ArchiveBacklog).Scan(&backlog); err != nil || backlog == 0 {
+			return err
+		}
+		return c.QueryRow(ctx, sql.ArchiverFailure).Scan(&fails, nil)
+	})
+	switch {
+	case privilege.IsDenied(err):
+		return f, nil
+	case fails:
+		f.Warning = fmt.Sprintf("the archiver of node %d is failing, so the archive may never get %d WAL files; repair it, and take a new backup", a.Node, backlog)
+	case backlog > a.MaxBacklog:
+		f.ArchiveBacklog = backlog
+	}
+	return f, err
+}
+
+// pauseArchiver leaves the archiver's backlog for the time after a restart.
+func (r *runner) pauseArchiver(ctx context.Context, id cluster.NodeID) {
+	ctx, cancel := context.WithTimeout(ctx, r.config.Load().SwitchoverTimeout)
+	defer cancel()
+	i, err := r.instances(id)
+	if err == nil {
+		err = i.PauseArchiver(ctx)
+	}
+	if err != nil {
+		r.log.Warn("could not pause the archiver; the shutdown may wait for it", "node", id, "error", err)
+	}
 }
 
 // awaitNearlyCaughtUp waits until the candidate keeps up with the primary: it must replay the primary's

@@ -110,7 +110,11 @@ func (r *runner) restartWith(ctx context.Context, id cluster.NodeID, settings ma
 	if err := i.Stop(ctx, host.Fast); err != nil {
 		return err
 	}
-	return errors.Join(i.Configure(settings), i.Start(ctx))
+	err = errors.Join(i.Configure(settings), i.Start(ctx))
+	if warning := i.TakeWarning(); warning != "" {
+		r.log.Warn(warning)
+	}
+	return err
 }
 
 // resumeReplay ends a standby's replay pause and delay, which would block its promotion. It is used

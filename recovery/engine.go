@@ -53,6 +53,8 @@ type Instance interface {
 	OwnsBackend(ctx context.Context, conn *pgx.Conn) (bool, error)
 	Stop(ctx context.Context, mode host.StopMode) error
 	Start(ctx context.Context) error
+	TakeWarning() string
+	Reach(ctx context.Context) error
 	// ExitedInRecovery reports whether the server has exited because of its data or WAL.
 	ExitedInRecovery(ctx context.Context) (bool, error)
 	TryReplication(ctx context.Context, info cluster.Conninfo) error

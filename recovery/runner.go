@@ -103,6 +103,11 @@ func (r *jobRunner) runStage(ctx context.Context, s stage) error {
 		return cancelCause(ctx)
 	}
 	err := s.do(ctx)
+	if r.instance != nil { // Recovery scripts need no access to the host.
+		if warning := r.instance.TakeWarning(); warning != "" {
+			r.warn(warning)
+		}
+	}
 	if cancelled() {
 		return cancelCause(ctx) // The cause is more informative than the step's own error.
 	}

@@ -116,6 +116,10 @@ const (
 	ArchiverFailure = `SELECT coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false), coalesce(last_failed_wal, '')
 		FROM pg_stat_get_archiver()`
 
+	// ArchiveBacklog returns the number of files that wait for the archiver, or 0 if it has nothing to run.
+	ArchiveBacklog = `SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND current_setting('archive_mode') <> 'off'
+		AND concat(current_setting('archive_command'), current_setting('archive_library', true)) <> ''`
+
 	// ArchiverActivity returns whether the archiver is working on a file, and the last file that it archived.
 	// PostgreSQL shows the archiver from version 14 on.
 	ArchiverActivity = `SELECT EXISTS (SELECT FROM pg_stat_get_activity(NULL) WHERE backend_type = 'archiver'

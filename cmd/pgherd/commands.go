@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/pgherd/pgherd/cmd/internal/app/logging"
@@ -27,6 +28,11 @@ func checkCommand(ctx context.Context, args []string, out io.Writer) error {
 	connect := flags.Bool("connect", false, "also log in to every node and to its host")
 	if err := parseFlags(flags, args); err != nil {
 		return err
+	}
+	if path, err := filepath.Abs(*file); err == nil && *connect {
+		if s := findService(ctx); s != nil && s.uses(path) {
+			return s.check(ctx, path, out)
+		}
 	}
 	return check.Run(ctx, *file, *connect, out)
 }

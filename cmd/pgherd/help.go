@@ -15,6 +15,7 @@ clients of a running pgherd that has the same state_dir, and the old process exi
 
 	checkHelp = `Reports every error in the configuration file. With --connect it also logs in to every
 node, reports its version, role, LSN and lag, and checks that the nodes form one cluster.
+If root checks the service's configuration, it logs in as the service's user.
 
   pgherd check
   pgherd check --config pgherd.yaml --connect`
@@ -52,6 +53,15 @@ lists the rest.
 
   pgherd role | psql -d postgres
   pgherd role | psql -d postgres -v role=watcher -v failover=off`
+
+	hostHelp = `Run the script as root on every database host. It authorizes pgherd's SSH key for the owner
+of the data directory, and lets that user start and stop PostgreSQL's systemd units, and no
+others. It knows the units of Debian, Ubuntu and Red Hat; name any other with --unit.
+Without --key, it takes your default key, or as root that of the service's user, and creates
+the key if there is none.
+
+  pgherd host | ssh root@10.0.0.10 sh
+  pgherd host --key /etc/pgherd/id_ed25519.pub --unit database.service`
 
 	viewsHelp = `Run the script with psql as a superuser. It creates a schema named pgherd that exposes
 every console view through dblink, so that dashboards can join them with pg_stat_activity

@@ -44,6 +44,7 @@ func commands() []command {
 		{"check", "[--config pgherd.yaml] [--connect]", "validate a configuration", checkHelp, checkCommand},
 		{"demo", "[--dir DIR] [--port 9999] [--nodes 3] [--members 1] [--detach | --stop]", "run a local demo cluster behind pgherd", demoHelp, demoCommand},
 		{"fleet", "recover [--config pgherd.yaml] [--yes]", "recover a fleet that has lost its majority", fleetHelp, fleetCommand},
+		{"host", "[--key FILE] [--user postgres] [--unit NAME]", "print a script that prepares a database host for pgherd", hostHelp, hostCommand},
 		{"import", "[--dry-run] [--offline] [--dir DIR] [--key-file FILE] [--haproxy FILE] [--section NAME] FILE",
 			"convert a PgBouncer, Pgpool-II, Patroni or HAProxy configuration", importHelp, importCommand},
 		{"ready", "[--config pgherd.yaml]", "check whether the running pgherd can serve clients", readyHelp, readyCommand},

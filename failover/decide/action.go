@@ -66,16 +66,17 @@ func (k ActionKind) String() string {
 
 // Action is one instruction from Step. Kind determines which fields apply.
 type Action struct {
-	Kind      ActionKind
-	Op        uint64 // Op is the ID of the operation that the action belongs to, or 0.
-	Node      cluster.NodeID
-	To        cluster.NodeID
-	LSN       cluster.LSN
-	Force     bool   // Force makes Stop fall back to an immediate shutdown.
-	CheckHost bool   // CheckHost makes Checkpoint first verify that Node can be stopped.
-	Handover  bool   // Handover tells Checkpoint that To will be promoted. To must first catch up, unless Force is set.
-	Restarts  bool   // Restarts makes Checkpoint verify that a restart of Node would stop no standby, and Quiesce find the end of its commits.
-	MinLimits Limits // MinLimits has the primary's limits if a standby is to be restarted.
+	Kind       ActionKind
+	Op         uint64 // Op is the ID of the operation that the action belongs to, or 0.
+	Node       cluster.NodeID
+	To         cluster.NodeID
+	LSN        cluster.LSN
+	Force      bool   // Force makes Stop fall back to an immediate shutdown.
+	CheckHost  bool   // CheckHost makes Checkpoint first verify that Node can be stopped.
+	Handover   bool   // Handover tells Checkpoint that To will be promoted. To must first catch up, unless Force is set.
+	Restarts   bool   // Restarts makes Checkpoint verify that a restart of Node would stop no standby, and Quiesce find the end of its commits.
+	MaxBacklog int    // MaxBacklog is how many files may wait for the archiver when Checkpoint runs, unless Restarts or Force is set.
+	MinLimits  Limits // MinLimits has the primary's limits if a standby is to be restarted.
 	// ReplayAll makes AwaitReplay finish when no more WAL can be replayed, and makes Collect replay all
 	// WAL first.
 	ReplayAll  bool

@@ -101,6 +101,10 @@ type Result struct {
 	// TakenBack is why a server that runs again has not started with its new parameters, or nil.
 	TakenBack error
 
+	Warning string // Warning is for the administrator, even if the action has succeeded. It may be "".
+	// ArchiveBacklog is the number of files that wait for the archiver, if that has kept Checkpoint from running.
+	ArchiveBacklog int
+
 	Unlogged []string // Unlogged lists some of the primary's unlogged tables, as found by Checkpoint.
 
 	StartBlocked bool     // StartBlocked is set if Stop has made the data directory unusable for a supervisor.

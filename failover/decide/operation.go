@@ -47,6 +47,7 @@ type operation struct {
 	Request         uint64 // Request is the number of the request to answer, or 0 for an automatic operation.
 	Began           time.Time
 
+	Archiver   archiverWait
 	Unfinished Unfinished
 	Attempts   int // Attempts counts how often the operation has begun to wait for sessions.
 

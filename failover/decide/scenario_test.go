@@ -439,6 +439,8 @@ func (sc *scenario) done(plain []string, args arguments) {
 	d.Result.Stores, d.Result.SyncNames = parseStores(args["stores"]), strings.ReplaceAll(args["names"], "_", " ")
 	d.Result.Differences = strings.FieldsFunc(args["differences"], func(r rune) bool { return r == ',' })
 	d.Result.OldestWAL, _ = cluster.ParseLSN(args["oldest_wal"])
+	d.Result.ArchiveBacklog, _ = strconv.Atoi(args["backlog"])
+	d.Result.Warning = args["warning"]
 	_, d.Result.Paused = args["paused"]
 	d.Result.Delay, _ = time.ParseDuration(args["delay"])
 	sc.step(d)

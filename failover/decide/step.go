@@ -37,6 +37,7 @@ func (s *stepper) manage(e Event) {
 	case Canceled:
 		s.onCanceled(e)
 	case Done:
+		s.reportWarning(e)
 		if !s.onUpgradeDone(e) {
 			s.onDone(e)
 		}

@@ -294,7 +294,7 @@ func (c *promotionCheck) checkPrimary(p *nodeView) {
 		return
 	}
 	c.checkReplication(p)
-	if p.ArchiverOKAt.Before(c.w.Since) && !c.unstoppable(p.ID) {
+	if c.archiverHangs(p, c.w.Since) && !c.unstoppable(p.ID) {
 		c.add(transient, fmt.Sprintf("Check the archive_command of node %d and its destination.", p.ID),
 			"node %d, the primary, cannot shut down: its archiver is stuck (last archived file: %s)", p.ID, cmp.Or(p.Last.Archiver.Last, "none"))
 	}

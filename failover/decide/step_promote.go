@@ -357,3 +357,14 @@ func (s *stepper) wrapFailure(err error) error {
 	}
 	return &FailedError{Kind: s.op.Kind, To: s.op.To, Primary: primary, Err: err}
 }
+
+// reportWarning passes the warning of an action on to the caller of its operation, or else to the log.
+func (s *stepper) reportWarning(e Done) {
+	switch {
+	case e.Result.Warning == "":
+	case s.op != nil && s.op.ID == e.Op:
+		s.progress("warning: %s", e.Result.Warning)
+	default:
+		s.note("%s", e.Result.Warning)
+	}
+}

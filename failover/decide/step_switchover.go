@@ -40,7 +40,7 @@ func (s *stepper) checkpoint(delay time.Duration) {
 	s.op.Phase = phaseCheckpoint
 	access := s.nodes[s.op.From].Access
 	a := Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To, CheckHost: access.HasHostAccess() || (access.CanStop() && s.op.Kind == OpSwitchover),
-		Force: s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart, Delay: delay}
+		Force: s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart, Delay: delay, MaxBacklog: s.toleratedBacklog()}
 	if s.op.Standby && s.primary != cluster.NoNode {
 		a.MinLimits = s.nodes[s.primary].Last.Limits
 	}
@@ -52,6 +52,11 @@ func (s *stepper) onCheckpointDone(e Done) {
 		s.abort(e.Err)
 		return
 	}
+	if e.Result.ArchiveBacklog > 0 {
+		s.awaitArchiver(e.Result.ArchiveBacklog)
+		return
+	}
+	s.op.Archiver = archiverWait{}
 	if errors.Is(e.Err, cluster.ErrLoginRejected) || errors.Is(e.Err, cluster.ErrHostUnreachable) {
 		s.op.LockedOut = true
 		s.progress("warning: could not log in to the host of node %d, so its server will keep running: %v", s.op.From, e.Err)

@@ -43,6 +43,15 @@ func (c Control) NewestTimeline() cluster.Timeline { return max(c.Timeline, c.Mi
 
 // Control reads the control file. The server may be running.
 func (i *Instance) Control(ctx context.Context) (Control, error) {
+	c, err := i.readControlFile(ctx)
+	if err == nil {
+		c.MajorVersion, err = MajorVersion(i.host, i.node.DataDirectory)
+	}
+	return c, err
+}
+
+// readControlFile is Control without MajorVersion.
+func (i *Instance) readControlFile(ctx context.Context) (Control, error) {
 	out, err := i.run(ctx, Command{Path: "pg_controldata", Args: []string{"-D", i.node.DataDirectory}})
 	if err != nil {
 		return Control{}, i.wrapError("could not read the control file", err)
@@ -51,8 +60,7 @@ func (i *Instance) Control(ctx context.Context) (Control, error) {
 	if err != nil {
 		return Control{}, i.wrapError("could not parse the output of pg_controldata", err)
 	}
-	c.MajorVersion, err = MajorVersion(i.host, i.node.DataDirectory)
-	return c, err
+	return c, nil
 }
 
 // parseControl reads pg_controldata's "label: value" lines in the C locale.
@@ -135,7 +143,7 @@ func (f *controlFields) recordError(err error) {
 // the end of its WAL, so a standby that has replayed up to there has everything. pg_waldump supplies
 // the record's length, and the end is rounded up to the 8-byte record alignment.
 func (i *Instance) ShutdownLSN(ctx context.Context) (cluster.LSN, error) {
-	c, err := i.Control(ctx)
+	c, err := i.readControlFile(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -23,9 +22,12 @@ type StopMode int
 const (
 	Fast      StopMode = iota // Fast disconnects clients and writes a shutdown checkpoint.
 	Immediate                 // Immediate aborts, with SIGKILL if needed. The next start runs crash recovery.
+	// Handover is like Fast, but Stop returns as soon as the WAL is complete and has been sent. The archiver may
+	// keep the server running; see AwaitExit.
+	Handover
 )
 
-func (m StopMode) String() string { return [...]string{"fast", "immediate"}[m] }
+func (m StopMode) String() string { return [...]string{"fast", "immediate", "fast"}[m] }
 
 // defaultPgCtlTimeout is the value of pg_ctl's -t if ctx has no deadline.
 const defaultPgCtlTimeout = 10 * time.Minute
@@ -39,7 +41,8 @@ type Instance struct {
 	startBlocked bool   // startBlocked is set between blockStart and unblockStart.
 	logPath      string // logPath overrides LogFile with a path inside the data directory.
 
-	environment atomic.Pointer[environment] // environment is that of the server's last run, or nil if it is unknown.
+	lastRun atomic.Pointer[serverRun] // lastRun is nil until a running server has been inspected.
+	warning atomic.Pointer[string]    // warning is the next result of TakeWarning.
 }
 
 // Open returns an Instance without accessing the host. bin is the directory of the PostgreSQL programs,
@@ -105,19 +108,35 @@ func (i *Instance) Start(ctx context.Context) error {
 	if err := i.removeStalePidFile(); err != nil {
 		return i.wrapError("could not remove a stale postmaster.pid", err)
 	}
-	if wasBlocked, err := i.unblockStart(ctx); err != nil {
+	wasBlocked, err := i.unblockStart(ctx)
+	if err != nil {
 		return i.wrapError("could not restore the permissions of the data directory", err)
-	} else if i.startByService(ctx) || (wasBlocked && i.awaitExternalStart(ctx, supervisorStartTimeout)) {
+	}
+	options := i.startOptions()
+	u, _ := i.lookUpUnit(ctx, 0, configFile(options)) // The server must start even if systemd does not answer.
+	started, byUnit := i.startByService(ctx, u, options)
+	if byUnit || (!started && wasBlocked && i.awaitExternalStart(ctx, supervisorStartTimeout)) {
 		return nil
 	}
+	if !started {
+		err = i.startByPgCtl(ctx, options)
+	}
+	if err == nil && u.name != "" {
+		allowed, _ := i.mayControl(ctx, u) // The result only selects the hint.
+		i.warn("node %d was started outside its systemd unit %s. %s", i.node.ID, u.name, i.returnHint(u, allowed))
+	}
+	return err
+}
+
+func (i *Instance) startByPgCtl(ctx context.Context, options []string) error {
 	if err := i.prepareLog(); err != nil {
 		return i.wrapError("could not create the server log file", err)
 	}
 	args := append(i.pgCtlArgs(ctx, "start"), "-s", "-l", i.LogFile())
-	if options := i.startOptions(); len(options) > 0 {
+	if len(options) > 0 {
 		args = append(args, "-o", quoteWords(options)) // pg_ctl passes the options to a shell.
 	}
-	err := i.runInEnvironment(ctx, "pg_ctl", args)
+	err := i.runInEnvironment(ctx, filepath.Join(i.bin, "pg_ctl"), args)
 	// Since PostgreSQL 18, pg_ctl reports success if a standby that was shut down cleanly exits at once.
 	if running, unknown := i.Running(); err == nil && !running {
 		err = cmp.Or(unknown, errors.New("the server exited while it was starting"))
@@ -171,41 +190,6 @@ func (i *Instance) prepareLog() error {
 		return i.prepareLog()
 	}
 	return err
-}
-
-// Running reports whether postmaster.pid names a live process whose working directory is this data
-// directory. A process that has reused the PID does not count, and neither does a server whose
-// directory was moved away.
-func (i *Instance) Running() (bool, error) {
-	pid, err := i.postmasterPID()
-	if err != nil || pid == 0 {
-		return false, err
-	}
-	dir, err := i.host.ProcessDir(pid)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-		return false, nil // The process has exited, and another user's process may have its PID.
-	}
-	if err != nil {
-		return false, i.wrapError("could not check whether the server is running", err)
-	}
-	return sameDir(i.host, dir, i.node.DataDirectory), nil
-}
-
-// postmasterPID returns the PID in postmaster.pid, or 0 if there is none.
-func (i *Instance) postmasterPID() (int, error) {
-	data, err := i.host.ReadFile(i.file("postmaster.pid"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, i.wrapError("could not read postmaster.pid", err)
-	}
-	line, _, _ := bytes.Cut(data, []byte("\n"))
-	pid, err := strconv.Atoi(strings.TrimSpace(string(line)))
-	if err != nil || pid == 0 {
-		return 0, nil // The file is still being written, so the server is not running yet.
-	}
-	return max(pid, -pid), nil // The PID is negative in single-user mode.
 }
 
 // passwordPattern matches a password in the server log. The server logs the new value of every changed

@@ -15,7 +15,7 @@ import (
 // become invalid since the last start, or names a missing library, or its environment would be lost. It
 // returns nil if it finds no problem.
 func (i *Instance) CheckRestartable(ctx context.Context) error {
-	if err := i.rememberEnvironment(ctx); err != nil {
+	if err := i.prepareShutdown(ctx); err != nil {
 		return err
 	}
 	libraries, err := i.readSetting(ctx, "shared_preload_libraries")

@@ -3,10 +3,6 @@ package host
 import (
 	"context"
 	"fmt"
-	"path/filepath"
-	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,16 +14,35 @@ import (
 // started. Servers that belong to a systemd unit or to Debian's pg_ctlcluster are therefore controlled
 // through those tools. If they refuse, as systemd does without a polkit rule, pg_ctl is the fallback.
 
-// systemdRunDir exists if the host was booted with systemd. See sd_booted(3).
-const systemdRunDir = "/run/systemd/system"
+// stopCommands returns the service manager commands for a fast shutdown, in order of preference.
+func (r *serverRun) stopCommands(wait bool) (commands []Command) {
+	var noBlock, noWait []string
+	if !wait {
+		noBlock, noWait = []string{"--no-block"}, []string{"--", "-W"}
+	}
+	// systemd stops a unit that is still starting with SIGTERM to all processes, including the WAL senders.
+	if r.unit.hasServer && !r.unit.starting() {
+		commands = append(commands, r.unit.command("stop", noBlock...))
+	}
+	if version, name, ok := debianCluster(r.configFile); ok {
+		commands = append(commands, Command{Path: "pg_ctlcluster", Args: append([]string{"-m", Fast.String(), version, name, "stop"}, noWait...)})
+	}
+	return commands
+}
 
 // stopByService tries to stop the server through its service manager. It reports whether the server
-// stopped, and whether systemd refused.
-func (i *Instance) stopByService(ctx context.Context) (stopped, refused bool) {
-	for _, c := range i.serviceCommands(ctx, "stop") {
+// stopped or, for Handover, is stopping, and whether systemd refused.
+func (i *Instance) stopByService(ctx context.Context, run *serverRun, mode StopMode) (stopped, refused bool) {
+	for _, c := range run.stopCommands(mode != Handover) {
 		if _, err := i.host.Run(ctx, c); err != nil {
-			refused = refused || c.Path == "systemctl"
+			if c.Path != "pg_ctlcluster" && ctx.Err() == nil {
+				refused = true
+				i.warn("node %d was stopped without systemd, which did not stop %s (%v). %s", i.node.ID, run.unit.name, err, run.unit.permissionHint())
+			}
 			continue
+		}
+		if mode == Handover {
+			return true, false
 		}
 		if running, err := i.Running(); err == nil && !running {
 			return true, false
@@ -38,16 +53,30 @@ func (i *Instance) stopByService(ctx context.Context) (stopped, refused bool) {
 
 // startByService tries to start the server through its service manager and reports whether that
 // succeeded.
-func (i *Instance) startByService(ctx context.Context) bool {
+func (i *Instance) startByService(ctx context.Context, u unit, options []string) (started, byUnit bool) {
 	if i.wasStartedByHand() {
-		return false
+		return false, false
 	}
-	for _, c := range i.serviceCommands(ctx, "start") {
-		if i.startWithCommand(ctx, c) {
-			return true
+	if u.name != "" {
+		// If the unit is still busy with the server's last start, the first command only waits for the end of that.
+		if i.startWithCommand(ctx, u.command("start")) || (u.starting() && i.startWithCommand(ctx, u.command("start"))) {
+			return true, true
 		}
 	}
-	return false
+	version, name, ok := debianCluster(configFile(options))
+	return ok && i.startWithCommand(ctx, Command{Path: "pg_ctlcluster", Args: []string{"-o", quoteWords(withoutPathOptions(options)), version, name, "start"}}), false
+}
+
+func (i *Instance) warn(format string, args ...any) {
+	i.warning.Store(new(fmt.Sprintf(format, args...)))
+}
+
+// TakeWarning says that Start or Stop has had to bypass systemd since the last call, or returns "".
+func (i *Instance) TakeWarning() string {
+	if text := i.warning.Swap(nil); text != nil {
+		return *text
+	}
+	return ""
 }
 
 // startWithCommand runs c and returns true as soon as the server is ready. It does not wait for c to
@@ -83,30 +112,8 @@ func (i *Instance) startWithCommand(ctx context.Context, c Command) bool {
 // isReady reports the condition that pg_ctl start waits for: the server accepts connections, or is a
 // standby that would if hot_standby were on.
 func (i *Instance) isReady() bool {
-	text, err := i.host.ReadFile(i.file("postmaster.pid"))
-	lines := strings.Split(string(text), "\n")
-	return err == nil && len(lines) > 7 && slices.Contains([]string{"ready", "standby"}, strings.TrimSpace(lines[7]))
-}
-
-// serviceCommands returns the service manager commands for action, in order of preference. It returns
-// none if no service manager controls the server.
-func (i *Instance) serviceCommands(ctx context.Context, action string) (commands []Command) {
-	if unit := i.systemdUnit(ctx); unit != "" {
-		commands = append(commands, systemctl(action, unit))
-	}
-	version, name, ok := debianCluster(i.ConfigFile())
-	if !ok {
-		return commands
-	}
-	args := []string{"-m", Fast.String()}
-	if action == "start" {
-		args = []string{"-o", quoteWords(withoutPathOptions(i.startOptions()))}
-	}
-	return append(commands, Command{Path: "pg_ctlcluster", Args: append(args, version, name, action)})
-}
-
-func systemctl(args ...string) Command {
-	return Command{Path: "systemctl", Args: append([]string{"--no-ask-password"}, args...), Privileged: true}
+	p, err := i.readPidFile()
+	return err == nil && (p.status == "ready" || p.status == "standby")
 }
 
 const debianConfigRoot = "/etc/postgresql"
@@ -134,56 +141,4 @@ func withoutPathOptions(options []string) (rest []string) {
 		rest = append(rest, options[n])
 	}
 	return rest
-}
-
-// systemdUnit returns the systemd unit whose main process is the server, or that would start the
-// server. It returns "" if there is none.
-func (i *Instance) systemdUnit(ctx context.Context) string {
-	if exists, err := i.host.Exists(systemdRunDir); err != nil || !exists {
-		return ""
-	}
-	show := systemctl("--all", "--property=Id,MainPID,Environment,ExecStart", "show", "*.service")
-	out, err := i.host.Run(ctx, show)
-	if err != nil {
-		return ""
-	}
-	pid := 0
-	if running, err := i.Running(); err != nil {
-		return ""
-	} else if running {
-		pid, _ = i.postmasterPID() // Running has just read the file successfully.
-	}
-	return findUnit(string(out), pid, i.node.DataDirectory, i.ConfigFile())
-}
-
-// findUnit searches the output of systemctl show, which has one paragraph for each unit. pid is 0 if
-// the server is not running.
-func findUnit(output string, pid int, dataDirectory, configFile string) string {
-	for paragraph := range strings.SplitSeq(output, "\n\n") {
-		properties := map[string]string{}
-		for line := range strings.Lines(paragraph) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-			properties[name] = value
-		}
-		id := properties["Id"]
-		if (pid != 0 && properties["MainPID"] == strconv.Itoa(pid)) || (pid == 0 && unitWouldStart(id, properties, dataDirectory, configFile)) {
-			return id
-		}
-	}
-	return ""
-}
-
-var pgdata = regexp.MustCompile(`(?:^|[\s"])PGDATA=([^\s"]+)|\s-D\s*([^\s;]+)`)
-
-// unitWouldStart reports whether a unit would start this server. Debian names its units after the
-// cluster, and other units specify the data directory.
-func unitWouldStart(id string, properties map[string]string, dataDirectory, configFile string) bool {
-	if version, name, ok := debianCluster(configFile); ok && id == fmt.Sprintf("postgresql@%s-%s.service", version, name) {
-		return true
-	}
-	matches := pgdata.FindAllStringSubmatch(properties["Environment"]+" "+properties["ExecStart"], -1)
-	return slices.ContainsFunc(matches, func(m []string) bool {
-		dir := filepath.Clean(m[1] + m[2])
-		return dir == dataDirectory || (dir == filepath.Dir(configFile) && filepath.IsAbs(dir))
-	})
 }

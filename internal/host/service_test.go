@@ -41,6 +41,9 @@ func (m *systemdHost) Run(ctx context.Context, c host.Command) ([]byte, error) {
 		other := "Id=other.service\nMainPID=1\nEnvironment=PGDATA=/elsewhere\n\n"
 		return fmt.Appendf(nil, "%sMainPID=%d\n%s\n", other, m.mainPID(), m.unit), nil
 	}
+	if slices.Contains(c.Args, "--job-mode=isolate") {
+		return nil, &host.ExitError{Code: 1, Stderr: map[bool]string{true: "Access denied", false: "Isolate is only valid for start."}[m.denied]}
+	}
 	m.calls = append(m.calls, strings.Join(c.Args[1:], " "))
 	if m.denied {
 		return nil, errors.New("Interactive authentication required.")
@@ -75,12 +78,29 @@ func TestSystemdService(t *testing.T) {
 		}
 		m.calls = nil
 	}
+	expectProblem := func(outside bool, hint string) {
+		t.Helper()
+		if p, err := i.CheckUnit(t.Context()); err != nil || p.Outside != outside || !strings.Contains(p.Hint, hint) || (p.Problem == "") != (hint == "") {
+			t.Errorf("CheckUnit: %+v, %v; want outside %v and the hint %q", p, err, outside, hint)
+		}
+	}
+	m.denied = true
+	expectProblem(false, "pgherd host")
+	m.denied = false
+	expectProblem(false, "")
 	expect("stop", i.Stop(t.Context(), host.Fast), false, "stop postgresql-15.service")
 	expect("start", i.Start(t.Context()), true, "start postgresql-15.service")
 	expect("immediate stop", i.Stop(t.Context(), host.Immediate), false, "stop --no-block postgresql-15.service")
+	if warning := i.TakeWarning(); warning != "" {
+		t.Errorf("unexpected warning: %s", warning)
+	}
 	m.denied = true
 	expect("denied start", i.Start(t.Context()), true, "start postgresql-15.service")
+	if warning := i.TakeWarning(); !strings.Contains(warning, "outside its systemd unit postgresql-15.service") {
+		t.Errorf("the warning is %q", warning)
+	}
 	startedBySystemd = false
+	expectProblem(true, "RESTART NODE 0")
 	expect("stop of a server that pg_ctl started", i.Stop(t.Context(), host.Fast), false)
 }
 

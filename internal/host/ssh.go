@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 //go:embed remote.sh
@@ -271,45 +270,4 @@ func (r *Remote) connectionError(stderr string) error {
 			r, cmp.Or(r.config.IdentityFile, "pgherd's user"), r.config.User, stderr)
 	}
 	return fmt.Errorf("ssh %s: %w: %s", r, cluster.ErrHostUnreachable, stderr)
-}
-
-// sharedAnswerDelay is how long Reach waits for the shared connection before it also tries a new one.
-const sharedAnswerDelay = 200 * time.Millisecond
-
-// Reach returns an error if the host cannot be reached. The shared connection to a host that has lost power
-// stays open until its keepalives have failed, which takes several times as long as ConnectTimeout. If it is
-// silent, a new connection therefore decides.
-func (r *Remote) Reach(ctx context.Context) error {
-	var attempts sync.WaitGroup
-	defer attempts.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	unshared := &Remote{config: r.config, local: r.local}
-	unshared.config.Socket = ""
-	shared, fresh := make(chan error, 1), make(chan error, 1)
-	try := func(via *Remote, after time.Duration, result chan<- error) {
-		err := context.Canceled
-		if sleep.For(ctx, after) {
-			_, err = via.local.Run(ctx, Command{Path: "ssh", Args: via.arguments("--", via.config.Host, "true")})
-		}
-		result <- err
-	}
-	attempts.Go(func() { try(r, 0, shared) })
-	attempts.Go(func() { try(unshared, sharedAnswerDelay, fresh) })
-	var err error
-	select {
-	case err = <-shared:
-		if err == nil {
-			return nil
-		}
-		err = <-fresh
-	case err = <-fresh:
-	}
-	if err == nil {
-		return nil
-	}
-	if err = r.classifyError(ctx, Command{Path: "true"}, err); errors.Is(err, cluster.ErrHostUnreachable) {
-		return err
-	}
-	return nil // The host answers. The next command reports any other problem.
 }

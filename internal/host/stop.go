@@ -33,23 +33,30 @@ func (i *Instance) Stop(ctx context.Context, mode StopMode) error {
 }
 
 func (i *Instance) shutDown(ctx context.Context, mode StopMode) error {
-	if running, err := i.Running(); err != nil || !running {
+	run, err := i.currentRun(ctx)
+	if err != nil || run == nil {
 		return err
 	}
-	refused := false
-	if mode == Fast {
-		_ = i.rememberEnvironment(ctx) // CheckRestartable reports the error before a planned restart.
-		var stopped bool
-		if stopped, refused = i.stopByService(ctx); stopped {
-			return nil
-		}
+	if stopped, refused := i.stopByService(ctx, run, mode); !stopped {
+		err = i.stopByPgCtl(ctx, mode, refused || run.supervised)
 	}
-	if refused || i.isSupervised(ctx) {
+	if err == nil && mode == Handover {
+		err = i.awaitWALSent(ctx, run.postmaster.pid)
+	}
+	return err
+}
+
+// stopByPgCtl stops a running server. block is set if another program might start it again.
+func (i *Instance) stopByPgCtl(ctx context.Context, mode StopMode, block bool) error {
+	if block {
 		if err := i.blockStart(ctx); err != nil {
 			return i.wrapError("could not prevent an automatic restart of the server", err)
 		}
 	}
 	args := append(i.pgCtlArgs(ctx, "stop"), "-s", "-m", mode.String())
+	if mode == Handover {
+		args = append(args, "-W")
+	}
 	_, err := i.run(ctx, Command{Path: "pg_ctl", Args: args})
 	if err == nil {
 		return nil
@@ -67,21 +74,43 @@ func (i *Instance) shutDown(ctx context.Context, mode StopMode) error {
 // forceStop stops the server without relying on its cooperation. It tries an immediate shutdown before
 // SIGKILL, because that leaves no shared memory behind.
 func (i *Instance) forceStop(ctx context.Context) error {
-	if _, err := i.Running(); errors.Is(err, cluster.ErrHostUnreachable) {
-		return err // Every further attempt would wait for the same timeout.
+	p, shutdownErr := i.runningPostmaster()
+	if errors.Is(shutdownErr, cluster.ErrHostUnreachable) {
+		return shutdownErr // Every further attempt would wait for the same timeout.
 	}
-	shutdownCtx, cancel := context.WithTimeout(ctx, immediateStopTimeout)
-	defer cancel()
-	if unit := i.systemdUnit(shutdownCtx); unit != "" {
-		if _, err := i.host.Run(shutdownCtx, systemctl("stop", "--no-block", unit)); err != nil {
-			_ = i.blockStart(shutdownCtx) // systemd might restart the server. Stopping it matters more than an error here.
-		}
+	i.abortUnit(ctx, p.postmaster)
+	if p.pid != 0 {
+		shutdownCtx, cancel := context.WithTimeout(ctx, immediateStopTimeout)
+		defer cancel()
+		shutdownErr = i.stopByPgCtl(shutdownCtx, Immediate, i.isSupervised(shutdownCtx))
 	}
-	shutdownErr := i.shutDown(shutdownCtx, Immediate)
 	if err := i.killAll(ctx); err != nil {
 		return i.wrapError("could not stop the server", errors.Join(err, shutdownErr))
 	}
 	return nil
+}
+
+// abortUnitTimeout is how long systemd may delay an immediate shutdown.
+const abortUnitTimeout = time.Second
+
+// abortUnit keeps systemd from restarting the server. It ignores errors, because stopping the server matters more.
+func (i *Instance) abortUnit(ctx context.Context, p postmaster) {
+	limited, cancel := context.WithTimeout(ctx, abortUnitTimeout)
+	defer cancel()
+	var u unit
+	if last := i.lastRun.Load(); last != nil && last.unit.hasServer && (p.pid == 0 || p == last.postmaster) {
+		u = last.unit
+	} else {
+		u, _ = i.lookUpUnit(limited, p.pid, i.ConfigFile())
+	}
+	if u.name == "" || (p.pid != 0 && !u.hasServer) {
+		return
+	}
+	if _, err := i.host.Run(limited, u.command("stop", "--no-block")); err != nil {
+		limited, cancel := context.WithTimeout(ctx, immediateStopTimeout)
+		defer cancel()
+		_ = i.blockStart(limited)
+	}
 }
 
 // killAll sends SIGKILL until no PostgreSQL process runs in the data directory. It kills the postmaster
@@ -107,16 +136,12 @@ func (i *Instance) killAll(ctx context.Context) error {
 }
 
 func (i *Instance) killPostmaster() error {
-	running, err := i.Running()
-	if err != nil || !running {
+	p, err := i.runningPostmaster()
+	if err != nil || p.pid == 0 {
 		return err
 	}
-	pid, err := i.postmasterPID()
-	if err != nil || pid == 0 {
-		return err
-	}
-	if err := i.host.KillServerProcess(pid, i.node.DataDirectory); err != nil {
-		return fmt.Errorf("could not send SIGKILL to postmaster %d: %w", pid, err)
+	if err := i.host.KillServerProcess(p.pid, i.node.DataDirectory); err != nil {
+		return fmt.Errorf("could not send SIGKILL to postmaster %d: %w", p.pid, err)
 	}
 	return nil
 }

@@ -1,6 +1,9 @@
 package host
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestFindUnit checks that a server's unit is found by its PID while the server runs, and otherwise by
 // the command that the unit would start.
@@ -22,21 +25,44 @@ Id=postgresql@15-main.service
 MainPID=0
 ExecStart={ path=/opt/pg/bin/postgres ; argv[]=/opt/pg/bin/postgres -D /etc/blue ; ignore_errors=no }
 Id=blue.service
+
+MainPID=0
+Environment=PGDATA=/srv/green
+ExecStart={ path=/usr/bin/wal-g ; argv[]=/usr/bin/wal-g backup-push ; ignore_errors=no }
+Id=postgresql-backup.service
+
+MainPID=0
+LoadState=masked
+Id=postgresql@15-next.service
 `
 	for _, c := range []struct {
 		pid                int
 		data, config, want string
 	}{
 		{900, "/var/lib/pgsql/15/data", "", "postgresql-15.service"},
-		{901, "/var/lib/pgsql/15/data", "", ""}, // pg_ctl started this server.
+		{901, "/var/lib/pgsql/15/data", "", "outside postgresql-15.service"}, // pg_ctl started this server.
 		{0, "/var/lib/pgsql/15/data", "", "postgresql-15.service"},
 		{0, "/var/lib/postgresql/15/main", "/etc/postgresql/15/main/postgresql.conf", "postgresql@15-main.service"},
 		{0, "/var/lib/postgresql/15/next", "/etc/postgresql/15/next/postgresql.conf", ""},
 		{0, "/srv/blue", "/etc/blue/postgresql.conf", "blue.service"},
 		{0, "/srv/green", "", ""},
 	} {
-		if got := findUnit(shown, c.pid, c.data, c.config); got != c.want {
+		u := unitQuery{pid: c.pid, group: "ssh.service", dataDirectory: c.data, configFile: c.config}.find(shown)
+		got := u.name
+		if c.pid != 0 && !u.hasServer {
+			got = "outside " + got
+		}
+		if got != c.want {
 			t.Errorf("process %d in %s, %s: unit %q, want %q", c.pid, c.data, c.config, got, c.want)
 		}
 	}
+}
+
+func FuzzFindUnit(f *testing.F) {
+	f.Add("Id=db.service\nMainPID=7\n\nId=postgresql.service\nEnvironment=PGDATA=/d\n")
+	f.Fuzz(func(t *testing.T, shown string) {
+		if u := (unitQuery{dataDirectory: "/d"}).find(shown); u.hasServer || !strings.Contains(shown, u.name) {
+			t.Errorf("a stopped server has the unit %+v", u)
+		}
+	})
 }

@@ -1,0 +1,98 @@
+#!/bin/sh
+# Prepares a database host for pgherd. Run it there as root, after PostgreSQL is installed.
+# It lets pgherd log in as the owner of the data directory, and lets that user start and stop
+# PostgreSQL's systemd units, and no others. It is safe to run it again.
+set -eu
+
+owner=@OWNER@
+key=@KEY@
+units=@UNITS@
+
+rule=/etc/polkit-1/rules.d/50-pgherd.rules
+helper=/usr/local/sbin/pgherd-systemctl
+PATH=$PATH:/usr/sbin:/sbin
+
+say() { echo "pgherd host: $*"; }
+fail() { say "$@" >&2 && exit 1; }
+
+# write FILE MODE replaces a file with the standard input.
+write() { cat >"$1.new" && chmod "$2" "$1.new" && mv -f "$1.new" "$1"; }
+
+authorize_key() {
+	home=$(getent passwd "$owner" | cut -d: -f6)
+	# The owner writes the file, because root must not follow that user's symbolic links.
+	runuser -u "$owner" -- sh -es "$home/.ssh" "$key" <<-'END'
+		umask 077
+		mkdir -p "$1"
+		file=$1/authorized_keys
+		grep -sv '^ *#' "$file" | grep -qF "$2" && exit
+		[ ! -s "$file" ] || [ -z "$(tail -c 1 "$file")" ] || echo >>"$file"
+		echo "restrict $2 pgherd" >>"$file"
+	END
+	if command -v restorecon >/dev/null; then restorecon -R "$home/.ssh"; fi # This is for SELinux.
+	say "pgherd's key may log in as $owner"
+}
+
+# find_units adds the packages' units and those of earlier runs. It allows only units that exist, because under
+# any other name, systemd-run could start a command as root.
+find_units() {
+	known=$(systemctl list-unit-files --type=service --no-legend --full | cut -d' ' -f1)
+	for unit in $units; do exists "$unit" || fail "the unit $unit does not exist"; done
+	earlier=$(cat $rule $helper 2>/dev/null | sed -n 's,^[/#]* Units: ,,p')
+	packaged=$(echo "$known" | grep -xE 'postgresql(-[0-9]+)?@?\.service' || true)
+	units=$(for unit in $units $earlier $packaged; do if exists "$unit"; then echo "$unit"; fi; done | sort -u | paste -sd' ')
+	[ -n "$units" ] || fail "found no unit of PostgreSQL; install its package, or name your unit with pgherd host --unit"
+	pattern="^($(echo "$units" | sed 's/\./[.]/g; s/@\[/@[A-Za-z0-9_.-]+[/g; s/ /|/g'))\$"
+}
+exists() { echo "$known" | grep -qxF -e "$1" -e "${1%%@*}@.service"; }
+
+allow_by_polkit() {
+	write $rule 644 <<-END
+		// Written by the script of "pgherd host".
+		// Units: $units
+		polkit.addRule(function (action, subject) {
+		    if (action.id == "org.freedesktop.systemd1.manage-units" && subject.user == "$owner" &&
+		        /^(start|stop)\$/.test(action.lookup("verb")) && /$pattern/.test(action.lookup("unit")))
+		        return polkit.Result.YES;
+		});
+	END
+	systemctl try-restart polkit.service
+	rm -f $helper /etc/sudoers.d/pgherd
+}
+
+# A wildcard in sudoers would also match further units, so a program checks the arguments.
+allow_by_sudo() {
+	(umask 022 && mkdir -p "${helper%/*}")
+	write $helper 755 <<-END
+		#!/bin/sh
+		# Written by the script of "pgherd host".
+		# Units: $units
+		refuse() { echo "pgherd-systemctl: only PostgreSQL's units may be started and stopped" >&2; exit 1; }
+		case \$1 in start | stop) ;; *) refuse ;; esac
+		case \$#:\$2 in 2:*) unit=\$2 ;; 3:--no-block | 3:--job-mode=isolate) unit=\$3 ;; *) refuse ;; esac
+		PATH=/usr/bin:/bin
+		printf %s "\$unit" | grep -qzE '$pattern' || refuse
+		exec systemctl "\$@"
+	END
+	echo "$owner ALL=(root) NOPASSWD: $helper" | write /etc/sudoers.d/pgherd 440
+}
+
+main() {
+	[ "$(id -u)" = 0 ] || fail "run this script as root"
+	getent passwd "$owner" >/dev/null || fail "the user $owner does not exist; install PostgreSQL first"
+	cd /
+	authorize_key
+	[ -d /run/systemd/system ] || { say "this host does not run systemd, so it needs nothing else" && return; }
+	find_units
+	# polkit 0.105, as in Debian 11 and Ubuntu 22.04, cannot tell units apart.
+	if [ -d "${rule%/*}" ] && pkaction --version 2>/dev/null | grep -qv ' 0\.105'; then
+		allow_by_polkit
+	elif [ -d /etc/sudoers.d ] && command -v sudo >/dev/null; then
+		allow_by_sudo
+	else
+		fail "install polkitd (polkit on Red Hat) or sudo, and run this script again"
+	fi
+	say "$owner may start and stop $units"
+}
+
+main </dev/null
