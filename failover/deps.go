@@ -21,9 +21,10 @@ type Deps struct {
 	Sessions  Sessions                               // Sessions is nil if there are no sessions to wait for.
 	Fleet     Fleet                                  // Fleet is nil if this instance runs alone.
 	// Members returns the size of the fleet, including this member. It is nil without a fleet.
-	Members   func() int
-	WALStores WALStores       // WALStores is nil if pgherd stores no WAL.
-	Events    *cluster.Events // Events receives the engine's events. It may be nil.
+	Members      func() int
+	MemberAccess MemberAccess    // MemberAccess is nil without a fleet.
+	WALStores    WALStores       // WALStores is nil if pgherd stores no WAL.
+	Events       *cluster.Events // Events receives the engine's events. It may be nil.
 }
 
 // Instance controls a node's data directory and server programs. *host.Instance implements it.

@@ -53,6 +53,9 @@ type Engine struct {
 	writable func() error
 	examined atomic.Pointer[examinationResult] // examined is nil until Examine has completed.
 
+	memberAccess MemberAccess
+	unusedLogins sync.Map // unusedLogins maps a Login to the time at which every member was refused.
+
 	settings          settingsCache
 	restartingCluster sync.Mutex // restartingCluster is held during RestartCluster.
 }
@@ -74,7 +77,7 @@ func New(c decide.Config, d Deps) *Engine {
 		requests:     make(chan request),
 		inspections:  make(chan func(*decide.State)),
 		nodesChanged: make(chan struct{}, 1),
-		fleet:        d.Fleet, members: d.Members, stores: d.WALStores, writable: d.Writable,
+		fleet:        d.Fleet, members: d.Members, stores: d.WALStores, writable: d.Writable, memberAccess: d.MemberAccess,
 	}
 	if e.members == nil {
 		e.members = func() int { return 1 }

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config/sections"
@@ -36,7 +37,14 @@ func (e *Engine) Examine(ctx context.Context) []report.Finding {
 	}
 	x := NewExamination(*e.config.Load(), now.ConfiguredNodes(), e.runner.instances)
 	x.MinSessionAge, x.checkHost, x.NoFailover = examineInterval, e.checkHost, x.NoFailover || now.OnlyStandbys
+	var ofMembers []report.Finding
+	var members sync.WaitGroup
+	if e.memberAccess != nil {
+		members.Go(func() { ofMembers = e.examineMembers(ctx, now) })
+	}
 	found := x.Run(ctx)
+	members.Wait()
+	found = append(found, ofMembers...)
 	if e.writable != nil && !x.NoFailover {
 		if err := e.writable(); err != nil {
 			found = append(found, report.Finding{Node: now.Primary, Problem: "failover is impossible because pgherd cannot " +

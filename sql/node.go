@@ -116,6 +116,10 @@ const (
 	ArchiverFailure = `SELECT coalesce(last_failed_time > coalesce(last_archived_time, '-infinity'), false), coalesce(last_failed_wal, '')
 		FROM pg_stat_get_archiver()`
 
+	// DatabaseOwners returns the owner and the name of some databases that belong to ordinary users.
+	DatabaseOwners = `SELECT rolname::text, datname::text FROM pg_database d JOIN pg_roles r ON r.oid = datdba
+		WHERE datallowconn AND NOT datistemplate AND rolcanlogin AND NOT rolsuper ORDER BY d.oid LIMIT 10`
+
 	// ArchiveBacklog returns the number of files that wait for the archiver, or 0 if it has nothing to run.
 	ArchiveBacklog = `SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND current_setting('archive_mode') <> 'off'
 		AND concat(current_setting('archive_command'), current_setting('archive_library', true)) <> ''`

@@ -110,7 +110,8 @@ type Info struct {
 	// Keys are the values of keys that should be the same in all files, although safety does not depend on that.
 	Keys map[string]string `json:"Keys,omitempty"`
 
-	Upgrades bool `json:"Upgrades,omitempty"` // Upgrades is set if the member's version knows major upgrades.
+	Upgrades    bool `json:"Upgrades,omitempty"`    // Upgrades is set if the member's version knows major upgrades.
+	TestsAccess bool `json:"TestsAccess,omitempty"` // TestsAccess is set if the member can test its access to the nodes for the leader.
 
 	// AddressError says why the member could not hold the virtual IP.
 	AddressError string `json:"AddressError,omitempty"`

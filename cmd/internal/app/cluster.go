@@ -104,7 +104,7 @@ func (a *components) buildEngines(store recordStore, stores walstore.Stores) {
 	transactions := func(ctx context.Context, node cluster.NodeID) error { return a.sessions.AwaitTransactions(ctx, node) }
 	d := failover.Deps{Topology: a.topology, Store: store, Writable: store.CheckWritable, Log: a.log, Instances: instanceAs[failover.Instance](a.instances.Get), Sessions: allSessions{transactions, a.fleet}, Events: a.events, WALStores: stores}
 	if a.fleet != nil {
-		d.Store, d.Fleet, d.Members = a.fleet, a.fleet, a.fleet.Size
+		d.Store, d.Fleet, d.Members, d.MemberAccess = a.fleet, a.fleet, a.fleet.Size, a.fleet
 	}
 	a.failover = failover.New(a.fleet.WithSettings(wiring.Failover(cfg, nodes)), d)
 	observer.engine = a.failover

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
+	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
 )
@@ -60,7 +61,8 @@ type remoteCommand struct {
 	Cancel *cancelRequest `json:"Cancel,omitempty"`
 	Guard  *guardRequest  `json:"Guard,omitempty"`
 	// Directories asks the member to reread the nodes' data directories at the end of a major upgrade.
-	Directories bool `json:"Directories,omitempty"`
+	Directories bool                    `json:"Directories,omitempty"`
+	Access      *failover.AccessRequest `json:"Access,omitempty"` // Access asks the member to test its access to the nodes.
 	walstore.Request
 }
 
@@ -76,6 +78,8 @@ func (m *Member) executeMemberCommand(ctx context.Context, data json.RawMessage,
 		return nil, nil
 	case e.Directories:
 		return nil, m.local.Upgrades.RereadDirectories(ctx, progress)
+	case e.Access != nil:
+		return m.local.Failover.TestAccess(ctx, *e.Access), nil
 	case e.Guard != nil:
 		return m.executeGuardRequest(ctx, *e.Guard)
 	case e.Request != walstore.Request{}:

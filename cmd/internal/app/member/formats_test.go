@@ -3,6 +3,8 @@ package member
 import (
 	"testing"
 
+	"github.com/pgherd/pgherd/failover"
+	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -10,7 +12,8 @@ import (
 // versions.
 func TestFleetMessageFormats(t *testing.T) {
 	t.Parallel()
-	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"order": leaderCommand{}, "outcome": leaderResult{}, "command": remoteCommand{}})
+	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"order": leaderCommand{}, "outcome": leaderResult{}, "command": remoteCommand{},
+		"access": failover.AccessReport{}, "info": fleet.Info{}})
 }
 
 // TestReleasedActions checks that the leader knows every command that a member of an earlier version sends.

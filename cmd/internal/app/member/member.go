@@ -109,7 +109,7 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 func (m *Member) Connect(local Local) { m.local = local }
 
 func (m *Member) info() fleet.Info {
-	i := fleet.Info{Host: m.host, PID: os.Getpid(), Version: m.version, Started: m.started, Clients: int(m.clients.Load()),
+	i := fleet.Info{Host: m.host, PID: os.Getpid(), Version: m.version, Started: m.started, Clients: int(m.clients.Load()), TestsAccess: true,
 		Nodes: m.nodes.file.Load().(string), Refused: m.nodes.refusal.Load().(string), Settings: new(*m.fileSettings.Load()), Keys: *m.fileKeys.Load()}
 	for _, address := range m.local.Server.Addresses() {
 		if _, port, err := net.SplitHostPort(address); err == nil {
