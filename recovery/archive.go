@@ -99,6 +99,9 @@ func (t *Target) canRestoreAfterRewind(s *Source) bool {
 // enableArchiveRestore sets restore_command if the node needs WAL from the archive to follow the
 // primary.
 func (r *jobRunner) enableArchiveRestore(ctx context.Context) error {
+	if r.restoreForCopy != "" {
+		return r.instance.ReplaceRestoreCommand(ctx, r.restoreForCopy)
+	}
 	if r.procedure == Rebuild || r.needsWALStore() {
 		return nil
 	}
@@ -138,7 +141,7 @@ func (r *jobRunner) enableArchiveForRewind(ctx context.Context) (restore bool, e
 // the archive may hold WAL of the old timeline that the new primary never received. If the job fails
 // before this, the failover engine does the same later.
 func (r *jobRunner) resetRestoreCommand(ctx context.Context) {
-	if r.engine.cfg.ArchiveDir == "" {
+	if r.engine.cfg.ArchiveDir == "" && r.restoreForCopy == "" {
 		return
 	}
 	current, err := r.instance.RestoreCommand(ctx)
@@ -154,10 +157,11 @@ func (r *jobRunner) resetRestoreCommand(ctx context.Context) {
 }
 
 // archivePendingWAL archives the segments that the node had completed but not archived. A rewind or a
-// rebuild removes them, and there may be no other copy. A failure is only a warning, because the node
+// rebuild removes them, a standby does not archive them, and there may be no other copy. A failure is only a warning, because the node
 // must be recoverable even when the archive is broken.
 func (r *jobRunner) archivePendingWAL(ctx context.Context) {
-	if r.procedure == Follow || r.facts.Target.Directory != DirReadable {
+	staysStandby := r.procedure == Follow && r.facts.Target.WAL.WasStandby
+	if staysStandby || r.facts.Target.Directory != DirReadable {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.engine.cfg.Timeout)

@@ -92,6 +92,10 @@ func (a *autoScheduler) recordOutcome(node cluster.NodeID, limit Procedure, err 
 	switch {
 	case err == nil:
 		return fmt.Sprintf("auto_recover (%s): node %d is back in service", limit, node)
+	case errors.Is(err, errYielded), errors.Is(err, ErrBusy):
+		t.running, t.retryAt = false, now.Add(autoGracePeriod)
+		a.nodes[node] = t
+		return ""
 	case isCancelled(err):
 		return fmt.Sprintf("auto_recover (%s) was canceled for node %d and will not retry: %v", limit, node, err)
 	}

@@ -39,6 +39,9 @@ func (e *Engine) commitPlan(j *job, p jobPlan) error {
 func (e *Engine) claimNodes(j *job, p jobPlan) []report.Finding {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if j.yielded {
+		return oneObstacle(errYielded.Error(), "")
+	}
 	for id, other := range e.running {
 		copied := other.copySource()
 		switch {

@@ -31,6 +31,8 @@ type Config struct {
 	MaxRate   string
 	KeepOld   bool      // KeepOld keeps the former data directory as <data_directory>.old-<n>.
 	AutoLimit Procedure // AutoLimit is the initial value for SetAutoLimit.
+	// CopyCommand is the shell command that replaces the base backup of a rebuild, or "".
+	CopyCommand string
 	// ArchiveDir is the path of the pgherd receivewal directory on every node's host, or "" if there is
 	// none.
 	ArchiveDir string
@@ -54,7 +56,6 @@ type Instance interface {
 	Stop(ctx context.Context, mode host.StopMode) error
 	Start(ctx context.Context) error
 	TakeWarning() string
-	Reach(ctx context.Context) error
 	// ExitedInRecovery reports whether the server has exited because of its data or WAL.
 	ExitedInRecovery(ctx context.Context) (bool, error)
 	TryReplication(ctx context.Context, info cluster.Conninfo) error
@@ -62,6 +63,7 @@ type Instance interface {
 	ReplaceRestoreCommand(ctx context.Context, command string) error
 	Control(ctx context.Context) (host.Control, error)
 	BaseBackup(ctx context.Context, b host.BaseBackup) error // BaseBackup also verifies the copy.
+	CopyByCommand(ctx context.Context, c host.CopyCommand) (host.Copy, error)
 	Swap(newDir string, between func() error) (oldDir string, err error)
 	Configure(set map[string]string, remove ...string) error
 	// AlterSystem changes the settings of a running server.
@@ -152,9 +154,7 @@ func (e *Engine) RecoverWith(ctx context.Context, node cluster.NodeID, opts Opti
 	}
 	defer e.jobs.Done()
 	defer close(j.ended)
-	err := e.run(ctx, j)
-	e.finishJob(j, err)
-	return err
+	return e.finishJob(j, e.run(ctx, j))
 }
 
 // Check runs only the preflight of RecoverWith. It returns every reason for a refusal and changes
@@ -229,6 +229,9 @@ func (e *Engine) registerJob(j *job) error {
 	if e.closed {
 		return ErrClosed
 	}
+	if !j.opts.automatic() {
+		e.yieldLocked(j.row.Node)
+	}
 	if e.running[j.row.Node] != nil {
 		return &NodeError{Node: j.row.Node, Err: ErrBusy}
 	}
@@ -237,9 +240,11 @@ func (e *Engine) registerJob(j *job) error {
 	return nil
 }
 
-func (e *Engine) finishJob(j *job, err error) {
+func (e *Engine) finishJob(j *job, err error) error {
 	row := j.finish(err, time.Now())
-	switch previous := e.recordFinished(row); {
+	switch recorded, previous := e.recordFinished(j, row); {
+	case !recorded:
+		return errYielded
 	case err == nil:
 		e.log.Info("recovery done", "node", row.Node, "procedure", row.Procedure, "took", row.Ended.Sub(row.Since))
 	case j.opts.Limit != Undecided && previous != nil && text.WithoutLocalPorts(previous.Error()) == text.WithoutLocalPorts(err.Error()):
@@ -247,12 +252,16 @@ func (e *Engine) finishJob(j *job, err error) {
 	default:
 		e.log.Error("recovery failed", "node", row.Node, "step", row.Step, "error", err)
 	}
+	return err
 }
 
-// recordFinished moves a job to the finished ones, and returns the error of the node's previous job.
-func (e *Engine) recordFinished(row Job) (previous error) {
+// recordFinished moves a job to the finished ones unless it has yielded, and returns the error of the node's previous job.
+func (e *Engine) recordFinished(ended *job, row Job) (recorded bool, previous error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.running[row.Node] != ended {
+		return false, nil
+	}
 	delete(e.running, row.Node)
 	for _, j := range e.finished {
 		if j.Node == row.Node {
@@ -260,7 +269,7 @@ func (e *Engine) recordFinished(row Job) (previous error) {
 		}
 	}
 	e.finished = trimJobs(append(e.finished, row))
-	return previous
+	return true, previous
 }
 
 // trimJobs drops the oldest job if there are too many. It keeps the last job of each node, however often
@@ -356,7 +365,7 @@ type Options struct {
 	// recovery that an operator started.
 	Limit   Procedure
 	Force   bool           // Force also recovers a node that is in service and streaming.
-	Source  cluster.NodeID // Source is the standby to copy from, or NoNode for the primary.
+	Source  cluster.NodeID // Source is the node to copy, or NoNode for Config.CopyCommand or else the primary.
 	MaxRate string         // MaxRate overrides Config.MaxRate unless it is "".
 	KeepOld bool           // KeepOld keeps the former data directory even without Config.KeepOld.
 

@@ -132,6 +132,9 @@ func (e *StepError) Hint() string {
 	if e.Procedure == Follow && e.Step >= StepStart && !isCancelled(e.Err) {
 		return fmt.Sprintf("check the node's server log, or run RECOVER NODE %d REBUILD to replace its data directory", e.Node)
 	}
+	if failed, ok := errors.AsType[*copyError](e.Err); ok && !isCancelled(e.Err) && !errors.Is(e.Err, ErrPrimaryChanged) {
+		return fmt.Sprintf("fix the problem and try again, or copy the primary instead of the backup: RECOVER NODE %d REBUILD WITH (source = %d)", e.Node, failed.primary)
+	}
 	if errors.Is(e.Err, host.ErrCannotRewind) {
 		return fmt.Sprintf("run RECOVER NODE %d REBUILD to replace its data directory", e.Node)
 	}

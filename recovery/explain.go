@@ -16,7 +16,11 @@ type Explanation struct {
 	Loss      string    // Loss describes the WAL that the node would lose, or is "".
 	Steps     []Step    // Steps may change, because a running node is inspected again once stopped.
 	Obstacles []report.Finding
+	byCommand bool
 }
+
+// Describe says in words what one of the Steps does.
+func (x Explanation) Describe(s Step) string { return describeStep(s, x.byCommand) }
 
 // Explain runs only the preflight of RecoverWith and changes nothing. It returns an error if it could
 // not gather the facts.
@@ -29,7 +33,7 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, opts Options)
 		return e.explainScripts(ctx, j)
 	}
 	p, err := e.preflight(ctx, j)
-	var x Explanation
+	x := Explanation{byCommand: p.facts.ByCommand}
 	if p.facts.Source != nil && p.facts.Target != nil {
 		_, x.Reason = Diagnose(p.facts.Source, p.facts.Target)
 	}

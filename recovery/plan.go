@@ -31,6 +31,7 @@ type Facts struct {
 	Options       Options
 	NodeCount     int  // NodeCount is the number of configured nodes.
 	Paused        bool // Paused is set while failover is paused.
+	ByCommand     bool // ByCommand is set if a rebuild would run Config.CopyCommand instead of copying Origin.
 	Node          cluster.NodeState
 	Primary       cluster.NodeState // Primary.ID is cluster.NoNode while there is no primary.
 	Origin        cluster.NodeState // Origin is the node to copy from, by default the primary.
@@ -277,8 +278,12 @@ func rebuildObstacles(f Facts) (obstacles []report.Finding) {
 			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
 		}
 	}
-	add(s.FreeSenders < 2, fmt.Sprintf("node %d has %d free WAL senders, but a base backup needs 2", p, s.FreeSenders), hintMoreSenders)
-	obstacles = append(obstacles, unreadableFileObstacles(f)...)
+	if f.ByCommand {
+		add(f.Options.MaxRate != "", "max_rate cannot limit recovery.copy_command", fmt.Sprintf("omit max_rate, or add source = %d to copy the primary", p))
+	} else {
+		add(s.FreeSenders < 2, fmt.Sprintf("node %d has %d free WAL senders, but a base backup needs 2", p, s.FreeSenders), hintMoreSenders)
+		obstacles = append(obstacles, unreadableFileObstacles(f)...)
+	}
 	obstacles = append(obstacles, spaceObstacles(f)...)
 	obstacles = append(obstacles, tablespaceObstacles(f, t.TablespaceDirs)...)
 	add(t.ForeignHistory != "", fmt.Sprintf("the restore_command of node %d finds %s of the cluster before the upgrade, so the node would not start", n.ID, t.ForeignHistory),

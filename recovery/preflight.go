@@ -81,7 +81,11 @@ func (p jobPlan) announcement() string {
 	case p.facts.Options.Procedure == Rebuild:
 		reason = "as requested"
 	}
-	return fmt.Sprintf("node %d will be rebuilt from node %d (%s): %s", p.node.ID, p.origin.ID, report.FormatSize(p.facts.OriginSource.Bytes), reason) + p.describeTablespaces()
+	how := "from " + p.origin.ID.Label()
+	if p.facts.ByCommand {
+		how = "with recovery.copy_command"
+	}
+	return fmt.Sprintf("node %d will be rebuilt %s (%s): %s", p.node.ID, how, report.FormatSize(p.facts.OriginSource.Bytes), reason) + p.describeTablespaces()
 }
 
 // describeTablespaces describes where the procedure puts the tablespaces that it copies to the node, and how it
@@ -100,7 +104,7 @@ func (p jobPlan) describeTablespaces() string {
 func (e *Engine) factsFromTopology(requested cluster.NodeID, opts Options) Facts {
 	s := e.topology.Current()
 	f := Facts{RequestedNode: requested, Options: opts, NodeCount: len(s.Nodes), Paused: s.FailoverPaused, Switches: s.Switches}
-	f.Primary.ID = cluster.NoNode
+	f.Primary.ID, f.ByCommand = cluster.NoNode, e.cfg.CopyCommand != "" && opts.Source == cluster.NoNode
 	if requested >= 0 && int(requested) < len(s.Nodes) {
 		f.Node = s.Nodes[requested]
 	}
@@ -115,7 +119,7 @@ func (e *Engine) factsFromTopology(requested cluster.NodeID, opts Options) Facts
 // gatherFacts inspects the node's host first and the primary afterwards. In that order, the primary is
 // certain to report all WAL that the node had received from it.
 func (e *Engine) gatherFacts(ctx context.Context, p *jobPlan) (err error) {
-	if p.instance, err = e.instances(p.node.ID); err != nil {
+	if p.instance, err = e.openInstance(ctx, p.node.ID); err != nil {
 		return fmt.Errorf("node %d: %w", p.node.ID, err)
 	}
 	p.node.DataDirectory = host.ResolveDataDir(ctx, p.instance.Host(), p.node.DataDirectory)

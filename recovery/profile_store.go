@@ -107,7 +107,7 @@ func (e *Engine) refreshDueProfiles(ctx context.Context, lastRead map[cluster.No
 // tryRefreshProfile saves the current profile of a node and logs any error. If nothing can be read, the
 // saved profile stays. So does the node's last primary_conninfo, because a primary has none.
 func (e *Engine) tryRefreshProfile(ctx context.Context, n cluster.Node) {
-	i, err := e.instances(n.ID)
+	i, err := e.openInstance(ctx, n.ID)
 	if err == nil {
 		err = e.refreshProfile(ctx, i, n)
 	}

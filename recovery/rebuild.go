@@ -11,7 +11,7 @@ import (
 	"github.com/pgherd/pgherd/internal/host"
 )
 
-// takeBaseBackup copies the origin and verifies the copy against its manifest.
+// takeBaseBackup makes the copy and verifies it.
 func (r *jobRunner) takeBaseBackup(ctx context.Context) error {
 	if err := r.setUpNewNode(ctx); err != nil {
 		return err
@@ -22,6 +22,9 @@ func (r *jobRunner) takeBaseBackup(ctx context.Context) error {
 		return err
 	}
 	r.undo = append(r.undo, func(context.Context) error { return r.work.remove() })
+	if r.facts.ByCommand {
+		return r.copyByCommand(ctx)
+	}
 	return r.withBackupMonitor(ctx, func(ctx context.Context) error {
 		return r.instance.BaseBackup(ctx, host.BaseBackup{
 			Source: r.origin, Credentials: r.engine.cfg.Monitor, ApplicationName: r.backupAppName(),

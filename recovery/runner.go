@@ -26,6 +26,8 @@ type jobRunner struct {
 	undo   []func(context.Context) error
 	// rewound is set once pg_rewind has changed the directory, which then has no commits of its own.
 	rewound bool
+	// restoreForCopy is the temporary restore_command that the result of Config.CopyCommand needs, or "".
+	restoreForCopy string
 	// ownParameters undoes adoptParameters.
 	ownParameters parameterChanges
 	// createdSlot is set if the job has created the node's slot, and usesSlot once it has configured the node for it.
@@ -96,7 +98,7 @@ func (r *jobRunner) runStages(ctx context.Context, stages ...stage) *StepError {
 }
 
 func (r *jobRunner) runStage(ctx context.Context, s stage) error {
-	r.job.enterStep(s.step, "")
+	r.job.enterStep(s.step, describeStep(s.step, r.facts.ByCommand))
 	r.engine.log.Debug("recovery step", "node", r.node.ID, "step", s.step)
 	cancelled := func() bool { return s.step < StepAttach && ctx.Err() != nil }
 	if cancelled() {
@@ -115,6 +117,9 @@ func (r *jobRunner) runStage(ctx context.Context, s stage) error {
 }
 
 func (r *jobRunner) fail(step Step, err error) *StepError {
+	if r.copiesByCommand() && step >= StepBackup && step < StepAttach {
+		err = &copyError{err, r.primary.ID}
+	}
 	return &StepError{Node: r.node.ID, Procedure: r.procedure, Step: step, Err: err, NodeState: r.describeNodeState()}
 }
 
@@ -349,12 +354,16 @@ func (r *jobRunner) startNode(ctx context.Context) error {
 	if r.phase == phaseStopped {
 		r.phase = phaseFollowing
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.engine.cfg.Timeout)
+	limited, cancel := context.WithTimeout(ctx, r.engine.cfg.Timeout)
 	defer cancel()
-	if err := r.instance.Start(ctx); err != nil {
-		return r.startWithOwnParameters(ctx, err)
+	switch err := r.instance.Start(limited); {
+	case err == nil:
+		return nil
+	case r.copiesByCommand() && limited.Err() != nil:
+		return r.awaitConsistency(ctx, err)
+	default:
+		return r.startWithOwnParameters(limited, err)
 	}
-	return nil
 }
 
 // attach puts the node back into service. It ignores cancellation, because the node is already healthy.

@@ -98,6 +98,8 @@ type Recovery struct {
 	Timeout time.Duration `yaml:"timeout"`
 	MaxRate Size          `yaml:"max_rate"` // MaxRate limits the base backup, in bytes per second; 0 means no limit.
 	KeepOld bool          `yaml:"keep_old"` // KeepOld keeps the data directory that was replaced.
+	// CopyCommand is a shell command that fills $PGHERD_TARGET on a node's host in place of a base backup, or "".
+	CopyCommand string `yaml:"copy_command"`
 	// ArchiveDir is the directory in which every node's host finds the WAL segments written by pgherd
 	// receivewal; "" means there is none.
 	ArchiveDir string `yaml:"archive_dir"`

@@ -58,8 +58,10 @@ func (i *Instance) ReplaceRestoreCommand(ctx context.Context, command string) er
 
 // ArchiveHas reports whether a restore_command can fetch the named file on the node's host.
 func (i *Instance) ArchiveHas(ctx context.Context, restoreCommand, name string) bool {
-	const script = `dir=$(mktemp -d) && cd "$dir" || exit; trap 'rm -rf "$dir"' EXIT; sh -c "$0" >/dev/null && test -s fetched`
-	command := strings.NewReplacer("%%", "%", "%p", "fetched", "%f", name, "%r", strings.Repeat("0", 24)).Replace(restoreCommand)
-	_, err := i.host.Run(ctx, Command{Path: "sh", Args: []string{"-c", script, command}})
-	return err == nil
+	// The path is absolute, because pgBackRest accepts a relative one only in the data directory. Other paths in the
+	// command may be relative to that directory.
+	const script = `dir=$(mktemp -d) || exit; trap 'rm -rf "$dir"' EXIT; cd "$1" || cd "$dir"
+sh -c "$(printf %s "$0" | sed "s|@PGHERD_FILE@|$dir/fetched|g")" >/dev/null && test -s "$dir/fetched"`
+	command := strings.NewReplacer("%%", "%", "%p", "@PGHERD_FILE@", "%f", name, "%r", strings.Repeat("0", 24)).Replace(restoreCommand)
+	return i.runInEnvironment(ctx, "sh", []string{"-c", script, command, i.node.DataDirectory}) == nil
 }

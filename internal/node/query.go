@@ -53,11 +53,20 @@ func History(ctx context.Context, conn *pgconn.PgConn) (h cluster.History, err e
 	if h.End, err = cluster.ParseLSN(row[2]); err != nil || h.Timeline == 1 {
 		return h, err
 	}
-	if row, err = oneRow(ctx, conn, fmt.Sprintf("TIMELINE_HISTORY %d", h.Timeline), 2); err != nil {
-		return h, err
+	text, err := HistoryFile(ctx, conn, h.Timeline)
+	if err == nil {
+		h.Ancestors, err = cluster.ParseHistory(text)
 	}
-	h.Ancestors, err = cluster.ParseHistory(row[1])
 	return h, err
+}
+
+// HistoryFile reads the history file of a timeline on a replication connection.
+func HistoryFile(ctx context.Context, conn *pgconn.PgConn, t cluster.Timeline) (string, error) {
+	row, err := oneRow(ctx, conn, fmt.Sprintf("TIMELINE_HISTORY %d", t), 2)
+	if err != nil {
+		return "", err
+	}
+	return row[1], nil
 }
 
 // oneRow runs a command and returns its single row, which must have at least n columns.

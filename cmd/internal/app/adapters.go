@@ -124,7 +124,7 @@ func (r recoveryCommands) ExplainRecover(ctx context.Context, node cluster.NodeI
 		plan.Diagnosis = x.Procedure.String() + ": " + x.Reason
 	}
 	for _, s := range x.Steps {
-		plan.Steps = append(plan.Steps, s.Description())
+		plan.Steps = append(plan.Steps, x.Describe(s))
 	}
 	return plan, err
 }

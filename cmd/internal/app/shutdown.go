@@ -103,8 +103,9 @@ func (a *App) resources(stopWALStore context.CancelCauseFunc) succession.Resourc
 		}}
 }
 
-// runningRecovery describes a recovery that has not ended, or returns "".
+// runningRecovery describes a recovery that a takeover must not interrupt, or returns "".
 func (a *App) runningRecovery() string {
+	a.recovery.YieldInspections()
 	for _, j := range a.recovery.Jobs() {
 		if j.Ended.IsZero() {
 			return fmt.Sprintf("node %d is being recovered", j.Node)

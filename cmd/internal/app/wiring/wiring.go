@@ -55,7 +55,7 @@ func Server(cfg *config.Config, topology *cluster.Topology) server.Config {
 // Recovery returns the configuration of the recovery engine.
 func Recovery(cfg *config.Config) recovery.Config {
 	r := cfg.Recovery
-	return recovery.Config{Monitor: Monitor(cfg), Timeout: r.Timeout, KeepOld: r.KeepOld, MaxRate: Rate(r.MaxRate),
+	return recovery.Config{Monitor: Monitor(cfg), Timeout: r.Timeout, KeepOld: r.KeepOld, MaxRate: Rate(r.MaxRate), CopyCommand: r.CopyCommand,
 		ArchiveDir: r.ArchiveDir, AutoLimit: AutoRecoverLimit(cfg.Failover.AutoRecover), Scripts: Scripts(cfg), ProfileDir: filepath.Join(cfg.StateDir, "nodes")}
 }
 

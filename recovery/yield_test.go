@@ -1,0 +1,46 @@
+package recovery
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+)
+
+// TestInspectionYields checks that an automatic recovery that waits for a host gives way to a takeover and to a
+// command, and does not count as canceled. One that has begun to change its node does not give way.
+func TestInspectionYields(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, func(*Config) {})
+	r.db.Stop(1)
+	open, hang, hanging := r.engine.instances, new(atomic.Bool), make(chan struct{})
+	r.engine.instances = func(id cluster.NodeID) (Instance, error) {
+		if hang.Swap(false) {
+			hanging <- struct{}{}
+			<-t.Context().Done()
+		}
+		return open(id)
+	}
+	automatic := Options{Source: cluster.NoNode, Limit: Rewind}
+	for _, interrupt := range []func(){r.engine.YieldInspections, func() { r.recoverWith(1, 0, DefaultOptions(Undecided)) }} {
+		hang.Store(true)
+		result := make(chan error, 1)
+		go func() { result <- r.engine.RecoverWith(t.Context(), 1, automatic, nil) }()
+		<-hanging
+		interrupt()
+		if err := <-result; !errors.Is(err, errYielded) || len(r.engine.canceledRecoveries()) > 0 {
+			t.Errorf("the attempt ended with %v, and the jobs are %v", err, r.engine.Jobs())
+		}
+	}
+	r.db.Stop(1)
+	r.setPrimary(0)
+	err := r.engine.RecoverWith(t.Context(), 1, automatic, func(p Progress) {
+		if p.Step > StepPreflight {
+			r.engine.YieldInspections()
+		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
