@@ -7,7 +7,7 @@ import (
 	"github.com/pgherd/pgherd/internal/sleep"
 )
 
-// serverRun describes how a server was started. That takes a dozen commands to find out and cannot change while
+// serverRun describes how a server was started. That takes a dozen commands to find out and hardly changes while
 // the server runs, so CheckRestartable does it before an operation holds writes.
 type serverRun struct {
 	postmaster postmaster
@@ -26,11 +26,22 @@ func (i *Instance) inspectRun(ctx context.Context) (*serverRun, error) {
 	if err != nil || p.pid == 0 {
 		return nil, err
 	}
-	run := &serverRun{postmaster: p.postmaster, configFile: i.ConfigFile(), supervised: i.isSupervised(ctx)}
+	run, last := &serverRun{postmaster: p.postmaster}, i.lastRun.Load()
+	known := last != nil && last.postmaster == p.postmaster && last.variablesErr == nil
+	if known {
+		*run = *last
+	} else {
+		run.supervised = i.isSupervised(ctx)
+		run.variables, run.variablesErr = i.readEnvironment(ctx, p.pid)
+	}
+	if run.configFile == "" { // That is also the result after an error.
+		run.configFile = i.ConfigFile()
+	}
 	run.unit, run.unitErr = i.lookUpUnit(ctx, p.pid, run.configFile)
-	run.variables, run.variablesErr = i.readEnvironment(ctx, p.pid)
-	if now, err := i.runningPostmaster(); err != nil || now.postmaster != p.postmaster {
-		return nil, err // The server has exited meanwhile, so the results are incomplete.
+	if !known || run.unit.hasServer != last.unit.hasServer {
+		if now, err := i.runningPostmaster(); err != nil || now.pid == 0 {
+			return nil, err // The server has exited meanwhile, so the results are incomplete.
+		}
 	}
 	if ctx.Err() != nil {
 		return nil, ctx.Err()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/pgherd/pgherd/cmd/internal/app/nodehost"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
@@ -113,14 +114,18 @@ func checkFailoverReadiness(ctx context.Context, cfg *config.Config, hosts *node
 	}
 	c := wiring.Failover(cfg, wiring.Nodes(cfg))
 	c.Synchronous, c.SyncWALStore = 0, cfg.WAL.Synchronous // checkRights has reported the privileges for failover.synchronous.
-	x := failover.NewExamination(c, states, func(id cluster.NodeID) (failover.Instance, error) {
-		m, err := hosts.Open(id)
-		if err != nil {
-			return nil, err
-		}
-		r, err := host.Check(ctx, m, nodes[id].DataDirectory, nodes[id].major)
-		return host.Open(m, nodes[id].Node, r.BinDir), err
-	})
+	var open []func() (failover.Instance, error)
+	for _, n := range nodes {
+		open = append(open, sync.OnceValues(func() (failover.Instance, error) {
+			m, err := hosts.Open(n.ID)
+			if err != nil {
+				return nil, err
+			}
+			r, err := host.Check(ctx, m, n.DataDirectory, n.major)
+			return host.Open(m, n.Node, r.BinDir), err
+		}))
+	}
+	x := failover.NewExamination(c, states, func(id cluster.NodeID) (failover.Instance, error) { return open[id]() })
 	x.Connections = cfg.MostServerConnections(nil)
 	for _, c := range x.Run(ctx) {
 		nodes[c.Node].print(out, "warning: ", fmt.Sprintf("%s\n%s", c.Problem, c.Hint), nil)
