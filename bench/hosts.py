@@ -1,0 +1,272 @@
+"""Hosts that boot systemd on the private network 10.0.0.0/24, and a client that measures pauses of writes.
+
+Each host is a systemd-nspawn container with a copy-on-write view of this machine's /usr and /etc. Its disk is in memory,
+so a power failure loses no unflushed data. A host is named by the last number of its address. The calling program runs
+at 10.0.0.1, in namespaces that end with it.
+"""
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import textwrap
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Callable, Iterable
+
+import psycopg2  # type: ignore
+
+SOURCE = Path(__file__).resolve().parent.parent
+LAB = Path("/run/lab")
+PASSWORD = "PASSWORD"  # This is the manual's placeholder. Every role gets it.
+NODES = (10, 11, 12)
+MAJOR = max((int(p.parts[4]) for p in Path("/usr/lib/postgresql").glob("*/bin/postgres")), default=0)
+UNIT = f"postgresql@{MAJOR}-main.service"
+DATA = f"/var/lib/postgresql/{MAJOR}/main"
+
+# The hosts have the packages' files already and no mirror, so their apt only configures the packages.
+APT = f"""#!/bin/sh -e
+for package; do
+    case $package in
+    ./pgherd_*.deb)
+        cp -a /root/package/usr /
+        install -D -m 640 /root/package/packaged.yaml /etc/pgherd/pgherd.yaml
+        sh /root/package/postinstall.sh ;;
+    postgresql-{MAJOR}) [ -d {DATA} ] || pg_createcluster {MAJOR} main --start ;;
+    esac
+done
+"""
+
+MAKE_DISK = """
+for tree in usr etc; do
+    mkdir -p root/$tree $tree.changes $tree.work
+    mount -t overlay -o lowerdir=/$tree,upperdir=$PWD/$tree.changes,workdir=$PWD/$tree.work lab root/$tree
+done
+cd root
+cp -P /bin /sbin /lib* .
+rm -rf etc/systemd/system etc/rc?.d etc/postgresql etc/pgherd etc/fstab etc/ssh etc/polkit-1/rules.d/* etc/sudoers.d/*
+mkdir -p etc/ssh var/log var/lib
+install -d -o postgres -g postgres etc/postgresql var/lib/postgresql
+: >etc/machine-id
+echo 'UsePAM yes' >etc/ssh/sshd_config
+ssh-keygen -q -N '' -t ed25519 -f etc/ssh/ssh_host_ed25519_key
+SYSTEMCTL_SKIP_SYSV=1 systemctl -q --root=. enable ssh.service postgresql.service
+systemctl -q --root=. mask getty.target timers.target systemd-binfmt.service ldconfig.service
+"""
+
+
+def sh(script: str, cwd: Path = Path("/")) -> None:
+    subprocess.run(["sh", "-ec", script], check=True, cwd=cwd)
+
+
+def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -> None:
+    deadline, problem = time.monotonic() + seconds, ""
+    while time.monotonic() < deadline:
+        try:
+            if condition():
+                return
+        except (RuntimeError, OSError, psycopg2.Error) as error:
+            problem = f": {error}"
+        time.sleep(0.25)
+    raise TimeoutError(f"gave up waiting for {what}{problem}")
+
+
+def end_cgroup(group: Path) -> None:
+    (group / "cgroup.kill").write_text("1")
+    wait_for("the processes to exit", lambda: "populated 0" in (group / "cgroup.events").read_text())
+    for directory, _, _ in os.walk(group, topdown=False):
+        os.rmdir(directory)
+
+
+def isolate(pgherd: str) -> None:
+    """Runs the program again in new namespaces, and returns only there."""
+    if os.environ.get("PGHERD_LAB") != "1" or os.getpid() != 1:
+        mounts = subprocess.getoutput("findmnt --noheadings --types cgroup2 --output TARGET").split()
+        if os.getuid() != 0 or not mounts or not shutil.which("systemd-nspawn") or not MAJOR:
+            sys.exit("this needs root, cgroup2, and the Debian packages that scripts/setup.sh hosts installs")
+        own = Path("/proc/self/cgroup").read_text().rpartition("0::")[2].strip()
+        group = Path(tempfile.mkdtemp(prefix="pgherd-lab-", dir=mounts[0] + own))
+        enter = 'echo 0 >"$0/cgroup.procs"; PGHERD_LAB=1 exec unshare --net --cgroup --pid --mount-proc --kill-child "$@"'
+        try:
+            sys.exit(subprocess.call(["sh", "-ec", enter, str(group), sys.executable, "-u", *sys.argv]))
+        finally:
+            end_cgroup(group)
+    os.umask(0o022)
+    sh("""mount -t tmpfs -o mode=755 lab /run
+          mount -t tmpfs lab /sys/fs/cgroup
+          mount -t cgroup2 lab /sys/fs/cgroup
+          ip link set lo up
+          ip link add switch address 02:aa:00:00:00:01 up type bridge
+          ip address add 10.0.0.1/24 dev switch""")
+    package = LAB / "home/package"  # All hosts share root's home directory, which stands for copying files between them.
+    subprocess.run([str(SOURCE / "scripts/install.sh"), os.path.abspath(pgherd), str(package), "/usr"], check=True)
+    for name in "packaging/postinstall.sh", "cmd/pgherd/packaged.yaml":
+        shutil.copy(SOURCE / name, package)
+
+
+class Host:
+    def __init__(self, number: int) -> None:
+        self.number, self.name = number, f"host{number}"
+        self.disk, self.group = LAB / self.name, Path("/sys/fs/cgroup", self.name)
+        self.disk.mkdir()
+        sh(MAKE_DISK, self.disk)
+        files = {"usr/bin/apt": APT, "etc/hostname": self.name, "etc/hosts": f"127.0.0.1 localhost {self.name}\n"}
+        for name, text in files.items():
+            (self.disk / "root" / name).write_text(text)
+        self.power_on()
+
+    def power_on(self) -> None:
+        name = self.name
+        self.group.mkdir()
+        sh(f"""flock {LAB} ip netns add {name}
+               ip link add {name} master switch up type veth peer eth0 netns {name} address 02:aa:00:00:00:{self.number:02}
+               ip netns exec {name} sh -ec 'ip link set lo up; ip link set eth0 up; ip address add 10.0.0.{self.number}/24 dev eth0'""")
+        self.container = subprocess.Popen(f"""echo 0 >{self.group}/cgroup.procs
+            export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
+            exec systemd-nspawn --quiet --boot --directory=root --machine={name} --keep-unit --register=no --link-journal=no \
+                --resolv-conf=off --bind={LAB}/home:/root --network-namespace-path=/run/netns/{name} </dev/null >console""",
+                                          shell=True, cwd=self.disk)
+        wait_for(f"{name} to boot", lambda: self.run("systemctl is-active multi-user.target"))
+
+    def power_off(self) -> None:
+        """Ends the host without a packet to its peers."""
+        sh(f"ip link delete {self.name}")
+        end_cgroup(self.group)
+        self.container.wait()
+        sh(f"ip netns delete {self.name}; rm -rf /run/systemd/nspawn/*/{self.name}")
+
+    def reboot(self) -> None:
+        with contextlib.suppress(RuntimeError):  # The shutdown may end the command itself.
+            self.run("systemctl poweroff")
+        self.container.wait(120)
+        self.power_off()
+        self.power_on()
+
+    def run(self, script: str, typed: str = "") -> str:
+        """Runs a script as root, and returns its output."""
+        init = Path(f"/proc/{self.container.pid}/task/{self.container.pid}/children").read_text().strip()
+        enter = f'echo 0 >{self.group}/payload/init.scope/cgroup.procs; exec nsenter --all --target "$0" bash -ec "cd; $1"'
+        env = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8", "PGPASSWORD": PASSWORD}
+        done = subprocess.run(["sh", "-ec", enter, init, script], env=env, input=typed, text=True, timeout=300,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
+        if done.returncode:
+            raise RuntimeError(f"on {self.name}:\n{script}\n{done.stdout}")
+        return done.stdout.strip()
+
+
+def boot(numbers: Iterable[int]) -> dict[int, Host]:
+    with ThreadPoolExecutor() as pool:
+        return {host.number: host for host in pool.map(Host, numbers)}
+
+
+def manual_steps(page: str, heading: str) -> list[tuple[list[int], str]]:
+    """Returns the hosts and the commands of each numbered step in a section of the manual."""
+    section = (SOURCE / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    steps = []
+    for step in re.split(r"^\d+\. ", section, flags=re.M)[1:]:
+        found = re.match(r"On ((?:[\d., ]|and)+), .*?```sh\n(.*?) *```", step, flags=re.S)
+        if not found:
+            raise ValueError(f"a step of {page} must begin with its hosts, and have commands: {step}")
+        steps.append(([int(n) for n in re.findall(r"10\.0\.0\.(\d+)", found[1])], re.sub(r"\b15\b", str(MAJOR), textwrap.dedent(found[2]))))
+    return steps
+
+
+def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
+    for numbers, script in steps:
+        for number in numbers:
+            output = hosts[number].run(script, typed=f"{PASSWORD}\n" * 4)
+            if re.search(r"ERROR: |FATAL: |NOTICE: .*warning: ", output):
+                raise RuntimeError(f"on host {number}:\n{script}\n{output}")
+
+
+def tutorial() -> dict[int, Host]:
+    """Boots the tutorial's hosts, and runs its commands."""
+    hosts = boot((5, *NODES))
+    hosts[10].run(f"apt install postgresql-{MAJOR}; runuser -u postgres -- psql",
+                  typed=f"CREATE USER app PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app")
+    follow(hosts, manual_steps("getting-started.md", "From one server to three nodes"))
+    return hosts
+
+
+def console(command: str, member: int = 5) -> str:
+    """Returns the rows and the notices of a console command."""
+    target = f"host=10.0.0.{member} port=9999 user=postgres password={PASSWORD} dbname=pgpool connect_timeout=5"
+    done = subprocess.run(["psql", "-XAtq", "-c", command, target], text=True, capture_output=True, timeout=300)
+    if done.returncode:
+        raise RuntimeError(f"{command}: {done.stderr}")
+    return (done.stdout + done.stderr).strip()
+
+
+def primary() -> int:
+    return NODES[int(console("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'"))]
+
+
+def await_health() -> None:
+    def healthy() -> bool:
+        if console("SELECT count(*) FROM pool_nodes WHERE status = 'up'") != str(len(NODES)):
+            raise RuntimeError(console("SHOW POOL_HEALTH"))
+        rows = console("CHECK")
+        if any(row.split("|")[1] != "ok" for row in rows.splitlines()):
+            raise RuntimeError(rows)
+        return True
+    wait_for("a healthy cluster", healthy)
+
+
+class Writer:
+    """Inserts a row every 10 ms during a with block, and reconnects at once if it must. It fails if a confirmed row is lost."""
+
+    def __init__(self, addresses: str = "10.0.0.5") -> None:
+        self.target = f"host={addresses} port=9999 user=app password={PASSWORD} connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=1"
+        self.confirmed: dict[int, float] = {}  # It maps each row to the time of its confirmation.
+        self.closed = self.errors = 0
+        self.ending = threading.Event()
+        self.thread = threading.Thread(target=self.write, daemon=True)
+
+    def __enter__(self) -> "Writer":
+        self.query("CREATE TABLE IF NOT EXISTS ledger (n int); DELETE FROM ledger RETURNING n")
+        self.thread.start()
+        self.await_writes()
+        return self
+
+    def __exit__(self, failure: object, *_: object) -> None:
+        if not failure:
+            self.await_writes()
+        self.ending.set()
+        if not failure:
+            self.thread.join()
+            if lost := self.confirmed.keys() - self.query("SELECT n FROM ledger"):
+                raise AssertionError(f"{len(lost)} confirmed rows are lost")
+
+    def query(self, statement: str) -> set[int]:
+        with contextlib.closing(psycopg2.connect(self.target)) as connection, connection, connection.cursor() as cursor:
+            cursor.execute(statement)
+            return {n for n, in cursor}
+
+    def await_writes(self) -> None:
+        goal = len(self.confirmed) + 100
+        wait_for("writes", lambda: len(self.confirmed) >= goal)
+
+    def write(self) -> None:
+        connection, row = None, 0
+        while not self.ending.wait(0.01):
+            row += 1
+            try:
+                connection = connection or psycopg2.connect(self.target)
+                connection.autocommit = True
+                connection.cursor().execute("INSERT INTO ledger VALUES (%s)", (row,))
+                self.confirmed[row] = time.monotonic()
+            except psycopg2.Error as error:
+                self.errors += 1
+                if connection and (connection.closed or error.pgcode == "25006"):  # The second means that it leads to a standby.
+                    connection.close()
+                    connection, self.closed = None, self.closed + 1
+        if connection:
+            connection.close()
+
+    def pause(self) -> float:
+        times = list(self.confirmed.values())
+        return max(later - earlier for earlier, later in zip(times, times[1:]))
