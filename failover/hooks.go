@@ -45,13 +45,13 @@ func (l *loop) startNextHook(ctx context.Context) {
 
 // RunHook runs a hook command for another component and logs the result.
 func (e *Engine) RunHook(ctx context.Context, name, command string) {
-	e.runHook(ctx, decide.Action{Hook: name, Text: command, Node: cluster.NoNode})
+	e.runHook(ctx, decide.Action{Hook: name, Command: command, Node: cluster.NoNode})
 }
 
 // runHook runs one command. Its output and exit status are only logged; no decision depends on them.
 func (e *Engine) runHook(ctx context.Context, a decide.Action) {
 	began := time.Now()
-	output, err := runShell(ctx, a.Text, e.config.Load().CommandTimeout)
+	output, err := runShell(ctx, a.Command, e.config.Load().CommandTimeout)
 	took := time.Since(began).Round(time.Millisecond)
 	text := fmt.Sprintf("%s finished after %s", a.Hook, took)
 	if err != nil {

@@ -83,7 +83,7 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{}, r.repoint(ctx, a)
 	case decide.SetSyncNames:
 		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.Text})
+			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames})
 		})
 	case decide.ResetSyncNames:
 		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {

@@ -125,21 +125,21 @@ func (r *runner) explainPromotionWait(ctx context.Context, c *pgx.Conn, err erro
 	return fmt.Errorf("%w: %v", err, errRestoreHangs)
 }
 
-// presetSyncNames sets synchronous_standby_names to a.Text before the promotion, so that it applies
-// from the first commit. It returns a.Text if the node was still in recovery afterwards, and otherwise
+// presetSyncNames sets synchronous_standby_names to a.SyncNames before the promotion, so that it applies
+// from the first commit. It returns a.SyncNames if the node was still in recovery afterwards, and otherwise
 // "". A failure stops the promotion, unless that is forced or pgherd may not manage the setting at all.
 func (r *runner) presetSyncNames(ctx context.Context, c *pgx.Conn, a decide.Action) (names string, err error) {
-	if a.Text == "" {
+	if a.SyncNames == "" {
 		return "", nil
 	}
-	if err := r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.Text}); err != nil {
+	if err := r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames}); err != nil {
 		if !a.Force && !privilege.IsDenied(err) {
 			return "", fmt.Errorf("could not set synchronous_standby_names before the promotion: %w", err)
 		}
 		r.log.Warn("could not set synchronous_standby_names before promotion; the first commits will not be synchronous", "node", a.Node, "error", err)
 		return "", nil
 	}
-	err = c.QueryRow(ctx, sql.IfInRecovery, a.Text).Scan(&names)
+	err = c.QueryRow(ctx, sql.IfInRecovery, a.SyncNames).Scan(&names)
 	return names, err
 }
 

@@ -78,7 +78,7 @@ func currentConninfo(ctx context.Context, c *pgx.Conn) (string, error) {
 // cannot use it either, so a new value is built.
 func (r *runner) conninfoFor(a decide.Action, to cluster.Node, old string) string {
 	standby := r.node(a.Node)
-	standby.Name = cmp.Or(a.Text, standby.Name)
+	standby.Name = cmp.Or(a.AppName, standby.Name)
 	text, err := to.RepointConninfo(old, standby, r.config.Load().Monitor)
 	if err != nil {
 		r.log.Warn("could not parse primary_conninfo; replacing it", "node", a.Node, "error", err)

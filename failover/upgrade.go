@@ -135,7 +135,7 @@ func (r *runner) stopUpgraded(ctx context.Context, i Instance, a decide.Action) 
 }
 
 // verifyUpgraded checks that pgherd can control the new server, and compares it with the standby a.To. If
-// the server is acceptable, it sets synchronous_standby_names to a.Text, so that the first commit waits.
+// the server is acceptable, it sets synchronous_standby_names to a.SyncNames, so that the first commit waits.
 func (r *runner) verifyUpgraded(ctx context.Context, i Instance, a decide.Action) (f decide.Result, err error) {
 	err = r.withNewConn(ctx, a.Node, func(c *pgx.Conn) error {
 		if owns, err := i.OwnsBackend(ctx, c); owns || err != nil {
@@ -163,9 +163,9 @@ func (r *runner) verifyUpgraded(ctx context.Context, i Instance, a decide.Action
 	if ctx.Err() != nil {
 		return f, fmt.Errorf("could not compare the tables in time: %w", ctx.Err())
 	}
-	if a.Text != "" && (a.Force || len(f.Differences) == 0) {
+	if a.SyncNames != "" && (a.Force || len(f.Differences) == 0) {
 		err = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.Text})
+			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames})
 		})
 	}
 	return f, err

@@ -18,11 +18,11 @@ const (
 	Reply                      // Reply answers Request with Err.
 	Progress                   // Progress logs Text and sends it to the caller of Request.
 	Note                       // Note logs Text as a warning.
-	Hook                       // Hook runs the shell command Text after earlier hooks have finished.
+	Hook                       // Hook runs Command after earlier hooks have finished.
 	Save                       // Save writes Record to the store and yields a Done event.
 	Watch                      // Watch starts Node's monitor and poller.
 	Unwatch                    // Unwatch stops Node's monitor and poller.
-	Yield                      // Yield transfers fleet leadership to the member named Text.
+	Yield                      // Yield transfers fleet leadership to Member.
 
 	Seal           // Seal stops the WAL stores from acknowledging WAL under snapshots older than SealCount.
 	Freeze         // Freeze stops the WAL receiver of standby Node and keeps it stopped.
@@ -35,7 +35,7 @@ const (
 	Quiesce        // Quiesce waits until no session uses Node.
 	Stop           // Stop does a fast shutdown of Node and finds the end of its WAL.
 	Start          // Start starts Node in its previous role.
-	SetSyncNames   // SetSyncNames sets synchronous_standby_names on the primary Node to Text.
+	SetSyncNames   // SetSyncNames sets synchronous_standby_names on the primary Node to SyncNames.
 	ResetSyncNames // ResetSyncNames undoes SetSyncNames on Node.
 	CreateSlots    // CreateSlots creates the physical slots Slots on Node, for receivers that are not nodes.
 	Restart        // Restart stops and starts Node, and gives a standby time to stream again.
@@ -94,16 +94,20 @@ type Action struct {
 	// Settings are the values that Node needs to replay, for AwaitReplay, Collect, Repoint and Rejoin.
 	Settings map[string]string
 	// Conninfo is primary_conninfo from before Freeze, for Unfreeze and Repoint. It is "" if unknown.
-	Conninfo string
-	Standbys []cluster.NodeID // Standbys lists all standbys of the failover for Freeze, and those whose timeline Launch checks.
-	Senders  []int            // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
-	Slots    []string         // Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
-	Request  uint64
-	Text     string // Text depends on Kind. For Rejoin it is the application_name to use if Node has none.
-	Err      error
-	Hook     string // Hook is the name of the setting that a hook's Text comes from.
-	Record   *cluster.Record
-	Snapshot *cluster.Snapshot
+	Conninfo  string
+	Standbys  []cluster.NodeID // Standbys lists all standbys of the failover for Freeze, and those whose timeline Launch checks.
+	Senders   []int            // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
+	Slots     []string         // Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
+	Request   uint64
+	Text      string // Text is the message of Progress and Note.
+	SyncNames string // SyncNames is the synchronous_standby_names that SetSyncNames, PromoteNode and Verify set.
+	AppName   string // AppName is the application_name that Rejoin uses if Node has none.
+	Member    string // Member is the name of the next leader, for Yield.
+	Command   string // Command is the shell command of Hook.
+	Err       error
+	Hook      string // Hook is the name of the setting that Command comes from.
+	Record    *cluster.Record
+	Snapshot  *cluster.Snapshot
 }
 
 // String formats the action for scenario files and debug logs.
@@ -115,14 +119,16 @@ func (a Action) String() string {
 		return "save " + describeRecord(a.Record)
 	case Reply:
 		return fmt.Sprintf("reply %d: %v", a.Request, a.Err)
-	case Progress, Note, Yield:
+	case Progress, Note:
 		return a.Kind.String() + " " + a.Text
+	case Yield:
+		return "yield " + a.Member
 	case Hook:
-		return fmt.Sprintf("hook %s %d: %s", a.Hook, a.Node, a.Text)
+		return fmt.Sprintf("hook %s %d: %s", a.Hook, a.Node, a.Command)
 	case Unfreeze, Repoint, Rejoin:
 		return fmt.Sprintf("%s %d to %d", a.Kind, a.Node, a.To)
 	case SetSyncNames:
-		return fmt.Sprintf("name %d %q", a.Node, a.Text)
+		return fmt.Sprintf("name %d %q", a.Node, a.SyncNames)
 	case ReleaseRewindSlot:
 		if !a.Force {
 			return fmt.Sprintf("%s %d if it is too large", a.Kind, a.Node)
@@ -144,15 +150,15 @@ func (a Action) String() string {
 		}
 		return fmt.Sprintf("%s %d as %s", a.Kind, a.Node, a.Role)
 	case Verify:
-		return fmt.Sprintf("%s %d against %d with names %q", a.Kind, a.Node, a.To, a.Text)
+		return fmt.Sprintf("%s %d against %d with names %q", a.Kind, a.Node, a.To, a.SyncNames)
 	case Seal:
 		return fmt.Sprintf("%s %d", a.Kind, a.SealCount)
 	case PromoteNode:
 		if a.MakeWritable {
 			return fmt.Sprintf("%s %d and open it", a.Kind, a.Node)
 		}
-		if a.Text != "" {
-			return fmt.Sprintf("%s %d with names %q", a.Kind, a.Node, a.Text)
+		if a.SyncNames != "" {
+			return fmt.Sprintf("%s %d with names %q", a.Kind, a.Node, a.SyncNames)
 		}
 	}
 	return fmt.Sprintf("%s %d", a.Kind, a.Node)

@@ -59,7 +59,7 @@ func (s *stepper) lacksFailureQuorum(p *nodeView) bool {
 	if reachedBy != "" && !s.now.Before(s.fleet.nextYieldAt) {
 		s.fleet.nextYieldAt = s.now.Add(yieldInterval)
 		s.note("this fleet member cannot reach node %d (%s), but member %s can: transferring leadership to it", p.ID, p.Last.Detail, reachedBy)
-		s.emit(Action{Kind: Yield, Text: reachedBy})
+		s.emit(Action{Kind: Yield, Member: reachedBy})
 	}
 	return true
 }

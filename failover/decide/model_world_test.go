@@ -352,7 +352,7 @@ func (w *world) perform(a Action) (Result, error) {
 		}
 		n.start()
 	case SetSyncNames:
-		n.names = a.Text
+		n.names = a.SyncNames
 	case Restart:
 		w.stop(a.Node)
 		n.start()
@@ -362,9 +362,9 @@ func (w *world) perform(a Action) (Result, error) {
 	case UndoDemote:
 		n.demoted = false
 	case PromoteNode:
-		if a.Text != "" {
-			if n.names = a.Text; !n.primary {
-				f.SyncNames = a.Text
+		if a.SyncNames != "" {
+			if n.names = a.SyncNames; !n.primary {
+				f.SyncNames = a.SyncNames
 			}
 		}
 		w.promote(a.Node)

@@ -59,7 +59,7 @@ func (s *stepper) changeJustFinished(before *State) bool {
 
 func (s *stepper) emitHook(name, command string, node, old cluster.NodeID) {
 	if command != "" {
-		s.emit(Action{Kind: Hook, Hook: name, Node: node, Text: s.expand(command, node, old)})
+		s.emit(Action{Kind: Hook, Hook: name, Node: node, Command: s.expand(command, node, old)})
 	}
 }
 

@@ -110,7 +110,7 @@ func (s *stepper) promote() {
 	if names != "" {
 		s.recordSyncNames(names)
 	}
-	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, Text: names, Force: s.op.Force, Slots: s.slotsForRewind(),
+	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, SyncNames: names, Force: s.op.Force, Slots: s.slotsForRewind(),
 		MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted})
 }
 
@@ -226,7 +226,7 @@ func (s *stepper) rejoinOldPrimary(n *nodeView) {
 	s.setStatus(n.ID, cluster.Down, "is being started as a standby")
 	n.FormerSlots = s.receiverSlots()
 	s.startAction(Action{Kind: Rejoin, Node: n.ID, To: s.op.To, Settings: s.settingsToRaise(n.ID, s.op.To), Slots: n.FormerSlots,
-		Text: n.futureAppName(s.nodes[s.op.To].Last.SyncNames)})
+		AppName: n.futureAppName(s.nodes[s.op.To].Last.SyncNames)})
 }
 
 // onRejoinDone records whether a node follows the new primary. A failure may mean that the new primary

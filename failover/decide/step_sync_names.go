@@ -47,7 +47,7 @@ func (s *stepper) manageSyncNames(p *nodeView) {
 	if s.syncNames.widened {
 		s.save()
 	}
-	s.emit(Action{Kind: SetSyncNames, Node: p.ID, Text: want.Names})
+	s.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: want.Names})
 }
 
 // fixNewPrimarySyncNames makes sure that commits on a new primary do not wait forever.
@@ -62,7 +62,7 @@ func (s *stepper) fixNewPrimarySyncNames(p *nodeView) {
 	if names, changed := s.satisfiableSyncNames(p); changed {
 		s.note("commits would wait forever on node %d: too few nodes match its synchronous_standby_names %s; setting it to %s",
 			p.ID, sql.Literal(p.Last.SyncNames), sql.Literal(names))
-		s.emit(Action{Kind: SetSyncNames, Node: p.ID, Text: names})
+		s.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: names})
 	}
 }
 

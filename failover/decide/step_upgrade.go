@@ -277,7 +277,7 @@ func (s *stepper) verifyUpgraded() {
 	default:
 		s.progress("upgrade: comparing the tables of node %d, which runs PostgreSQL %d, with those of node %d", p.ID, p.Last.Major, reference)
 	}
-	s.startAction(Action{Kind: Verify, Node: p.ID, To: reference, History: cluster.History{SystemID: u.SystemID}, Force: u.Forced, Text: u.SyncNames})
+	s.startAction(Action{Kind: Verify, Node: p.ID, To: reference, History: cluster.History{SystemID: u.SystemID}, Force: u.Forced, SyncNames: u.SyncNames})
 }
 
 func (s *stepper) checkUpgraded(p *nodeView, reference cluster.NodeID) error {
