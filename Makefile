@@ -22,7 +22,7 @@ PRODUCTS_DIR ?= /usr/local/lib/pgherd-tests/products
 # that. -trimpath keeps paths out of the build cache, so that all checkouts can share it.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 
-.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos timing explore twin fuzz corpus consistency products patroni helm import-check install package clean setup compiler
+.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos timing explore twin fuzz corpus consistency products hosts patroni helm import-check install package clean setup compiler
 .DEFAULT_GOAL := build
 .NOTPARALLEL:
 
@@ -49,6 +49,7 @@ test-full: test race alerts long timing mutants
 	PGHERD_TEST_QUICK=1 scripts/explore.sh $(EXPLORE)
 
 long: setup compiler
+	@scripts/setup.sh long
 	GO="$(GO)" scripts/test.sh long
 
 # Breaks each promise to users on purpose, and expects a test to notice. MUTANT is a regular expression for patch names.
@@ -120,6 +121,11 @@ products: compiler
 	scripts/install-products.sh $(PRODUCTS_DIR)
 	PGHERD_TEST_PRODUCTS=$(abspath $(PRODUCTS_DIR)) $(GO) test -count=1 -timeout 45m -run '^TestProducts$$/($(PRODUCT))' -v \
 		-exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' -" ./cmd/e2e
+
+# Runs the manual's commands on hosts that boot systemd, and reboots and powers off each host. It needs root.
+hosts: build
+	@scripts/setup.sh hosts
+	bench/hosts_test.py
 
 # Switches over and kills a Patroni cluster under load, through two pgherd instances.
 patroni: setup compiler

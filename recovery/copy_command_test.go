@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -80,9 +79,7 @@ func TestCopyCommand(t *testing.T) {
 func TestPgBackRest(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
-	if _, err := exec.LookPath("pgbackrest"); err != nil {
-		pgtest.Unavailable(t, "pgBackRest is not installed; run scripts/setup.sh hosts")
-	}
+	pgtest.Program(t, "pgbackrest")
 	r := newRig(t, func(*Config) {}, pgtest.WithShape(pgtest.Managed()), pgtest.WithSetting("archive_mode", "on"), pgtest.WithSetting("wal_keep_size", "0"))
 	dir := r.db.Dir()
 	tool := "pgbackrest --config=" + dir + "/backrest.conf --stanza=main"

@@ -6,6 +6,8 @@
 #   scripts/setup.sh compiler               the C compiler, which is all that a build needs
 #   scripts/setup.sh lint                   the C compiler and the linters
 #   scripts/setup.sh demo                   the C compiler and PostgreSQL
+#   scripts/setup.sh long                   the C compiler and pgBackRest, for make long
+#   scripts/setup.sh hosts                  the C compiler, PostgreSQL, and what test hosts with systemd need
 #   scripts/setup.sh patroni                the C compiler, PostgreSQL, Patroni, etcd, HAProxy and PgBouncer
 #   scripts/setup.sh aarch64-linux-gnu-gcc  the C compiler and a cross compiler
 set -euo pipefail
@@ -80,6 +82,14 @@ find_missing() {
 		find_server
 		find_linters
 		find_test_tools
+		;;
+	long) has pgbackrest || optional+=(pgbackrest) ;;
+	hosts)
+		find_server
+		for pair in systemd-nspawn:systemd-container dbus-daemon:dbus pkaction:polkitd sudo:sudo sshd:openssh-server ip:iproute2 openssl:openssl; do
+			has "${pair%:*}" || required+=("${pair#*:}")
+		done
+		has_module psycopg2 || required+=(python3-psycopg2)
 		;;
 	patroni)
 		find_server
