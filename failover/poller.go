@@ -117,6 +117,7 @@ type poller struct {
 	blockedAt  time.Time // blockedAt is when checkBlockedReads last asked the node.
 	tail       cluster.WALTail
 	databases  databaseList
+	requests   map[bool][]byte // requests has the polls that kept has prepared, by the argument of sql.PrimaryPosition.
 
 	wal cluster.WALSizes // wal is read together with timeline.
 }
@@ -311,7 +312,7 @@ func (p *poller) ensureConn(ctx context.Context, n *cluster.NodeState, isPrimary
 		return err
 	}
 	if isNew {
-		p.timeline, p.trustedLSN, p.databases = 0, 0, databaseList{}
+		p.timeline, p.trustedLSN, p.databases, p.requests = 0, 0, databaseList{}, map[bool][]byte{}
 	}
 	if !isPrimary || p.timeline != 0 {
 		return nil

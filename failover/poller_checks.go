@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"errors"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -89,7 +90,25 @@ func (p *poller) flushTail(ctx context.Context) {
 type databaseList struct {
 	list        *cluster.Databases // list is nil until the poller's connection has tried to read it.
 	fingerprint string
+
+	snapshot string // snapshot is the primary's at the last poll. The list cannot change while that stays the same.
+	changes  uint16 // changes has a bit for each recent poll, which is set if its snapshot was new.
 }
+
+// confirm reports whether a poll of the primary proves that the list is current. fingerprint is "" if the poll has not asked for
+// it. After false, the caller must call poll, or give up the connection.
+func (l *databaseList) confirm(snapshot, fingerprint string) bool {
+	unchanged := snapshot == l.snapshot
+	l.snapshot, l.changes = snapshot, l.changes<<1
+	if !unchanged {
+		l.changes |= 1
+	}
+	return unchanged || l.matches(fingerprint)
+}
+
+// oftenOutdated reports whether transactions end so often that each poll should ask for the fingerprint. That adds half
+// to its cost, or more with many databases, but a query of its own costs three times as much.
+func (l *databaseList) oftenOutdated() bool { return bits.OnesCount16(l.changes) > 4 }
 
 // read replaces the list.
 func (l *databaseList) read(ctx context.Context, conn *pgx.Conn) error {
@@ -105,7 +124,7 @@ func (l *databaseList) read(ctx context.Context, conn *pgx.Conn) error {
 		next, err = databaseList{list: &cluster.Databases{}}, nil
 	}
 	if err == nil {
-		*l = next
+		l.list, l.fingerprint = next.list, next.fingerprint
 	}
 	return err
 }
@@ -122,7 +141,7 @@ func (l *databaseList) update(ctx context.Context, conn *pgx.Conn, fingerprint s
 	return l.read(ctx, conn)
 }
 
-// poll is update for a standby, whose position query has no fingerprint.
+// poll is update after a position query without a fingerprint.
 func (l *databaseList) poll(ctx context.Context, conn *pgx.Conn) error {
 	fingerprint := ""
 	if l.list.Known() {

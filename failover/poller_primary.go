@@ -47,17 +47,30 @@ func (p *poller) pollPrimary(ctx context.Context, now *cluster.Snapshot) error {
 	return nil
 }
 
+// preparePolls returns a new series. Reads wait for it, so the usual case does no more than that.
 func (p *poller) preparePolls(ctx context.Context, now *cluster.Snapshot) (*primaryPolls, error) {
+	withDatabases := func() bool {
+		return p.databases.list.Known() && (p.databases.oftenOutdated() || p.shared.topology.LastPrimarySample().Distant)
+	}
+	connected := p.kept.Conn != nil && p.timeline != 0 && !p.kept.IsStale(now.At(p.node.ID))
+	if request := p.requests[withDatabases()]; connected && request != nil {
+		return &primaryPolls{conn: p.kept.Conn.PgConn(), request: request}, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, p.config.Load().HealthCheck.Timeout)
 	defer cancel()
 	if err := p.ensureConn(ctx, now.At(p.node.ID), true); err != nil {
 		return nil, err
 	}
-	return newPrimaryPolls(ctx, p.kept.Conn, sql.PrimaryPosition(p.databases.list.Known()))
+	with := withDatabases()
+	polls, err := newPrimaryPolls(ctx, p.kept.Conn, sql.PrimaryPosition(with))
+	if err == nil {
+		p.requests[with] = polls.request
+	}
+	return polls, err
 }
 
-// receiveSample returns the result of the oldest outstanding poll, and the primary's flush position. If the databases have
-// changed, it ends the series, because reading them needs the connection.
+// receiveSample returns the result of the oldest outstanding poll, and the primary's flush position. If the databases may
+// have changed, it ends the series, because reading them needs the connection.
 func (p *poller) receiveSample(ctx context.Context, polls *primaryPolls, now *cluster.Snapshot) (s cluster.Sample, flushed cluster.LSN, err error) {
 	timeout := p.config.Load().HealthCheck.Timeout
 	row, began, err := polls.receive(ctx, timeout)
@@ -65,7 +78,7 @@ func (p *poller) receiveSample(ctx context.Context, polls *primaryPolls, now *cl
 		return s, 0, err
 	}
 	snapshot, insertedText, flushedText, loaded, fingerprint := row[0], row[1], row[2], row[3], row[4]
-	if !p.databases.matches(fingerprint) {
+	if !p.databases.confirm(snapshot, fingerprint) {
 		if err := p.readDatabases(ctx, polls); err != nil {
 			return s, 0, err
 		}
@@ -87,5 +100,5 @@ func (p *poller) readDatabases(ctx context.Context, polls *primaryPolls) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return p.databases.read(ctx, p.kept.Conn)
+	return p.databases.poll(ctx, p.kept.Conn)
 }

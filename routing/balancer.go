@@ -20,9 +20,9 @@ import (
 const BalancePeriod = 500 * time.Millisecond
 
 const (
-	stepInterval  = time.Second     // stepInterval is the time between two changes of a standby's share.
-	roundInterval = 5 * time.Second // roundInterval is how often sessions reconsider while nothing changes.
-	returnStep    = 1.0 / 8         // returnStep is the part of its sessions that a standby regains in a step.
+	stepInterval  = time.Second // stepInterval is the time between two changes of a standby's share.
+	roundInterval = time.Second // roundInterval is how often sessions reconsider their nodes.
+	returnStep    = 1.0 / 8     // returnStep is the part of its sessions that a standby regains in a step.
 
 	// A trial is due after readsPerTrial other reads, so that trials stay out of the 99th percentile, or else after
 	// maxTrialInterval. It is offered every trialRepeat. If no read answers it within trialPatience, the statements that
@@ -78,14 +78,12 @@ func (b *Balancer) Step(p Period) *Standings {
 	}
 	results := b.compare(p)
 	next := &Standings{Nodes: make([]Standing, len(snap.Nodes))}
-	changed := false
 	for i := range snap.Nodes {
 		n, r := &snap.Nodes[i], &b.standbys[i]
 		if !isJudged(snap, n.ID) || n.Started.Differs(r.started) {
 			*r = standbyRecord{}
 			continue
 		}
-		before := r.Standing
 		r.started = n.Started
 		r.weigh(&results[i], b.loadOf(n.ID, snap), p.Now)
 		if r.Avoided() {
@@ -94,9 +92,8 @@ func (b *Balancer) Step(p Period) *Standings {
 			next.offer(snap.Primary, doubted)
 		}
 		next.Nodes[i] = r.Standing
-		changed = changed || r.Shed != before.Shed || r.Handicap != before.Handicap
 	}
-	if changed || p.Now.Sub(b.roundAt) >= roundInterval {
+	if p.Now.Sub(b.roundAt) >= roundInterval {
 		b.round, b.roundAt = b.round+1, p.Now
 	}
 	next.Round = b.round

@@ -66,7 +66,7 @@ func (u *exchange) recordStatement(e *pipeline.Reply, failed bool) {
 		}
 		took, queued := u.meter.RecordStatement(s.group, stats.Answer{Text: e.Facts.Normalized(), ID: e.Facts.ID(), Reason: u.routeReason(),
 			Requested: s.clock.requested, Now: s.now(), Buffered: u.output.PendingBytes(), OnStandby: s.leasedNode.role != cluster.Primary, Failed: failed})
-		s.worker.recentTimes.Record(s.group, e.Facts.Normalized(), took-queued, s.leasedNode.role != cluster.Primary)
+		s.worker.recentTimes.Record(s.group, e.Facts.Normalized(), max(0, took-queued-s.detourTo(s.leasedNode.node)), s.leasedNode.role != cluster.Primary)
 		u.logIfSlow(e, took, queued)
 		u.countRead(e.Facts)
 		if s.server != nil {

@@ -131,6 +131,25 @@ func TestFailedProofIsNotNoticed(t *testing.T) {
 		})
 	}
 
+	attempts := 0
+	await(t, func() (kept bool) { // The read prepares a statement, which must work on the same connection afterwards.
+		attempts++
+		name, before := fmt.Sprint("s", attempts), 0
+		execute := concat(mBind("", name), mDescribe('P', ""), mExecute("", 0), mSync())
+		r.withoutPolls(func(write func()) {
+			before = backend()
+			defer r.pauseReplay()()
+			write()
+			reader.send(mParse(name, readCounter+" as "+name), execute)
+			reader.want(1, "1 2 "+r.answer(false)+" Z:I")
+		})
+		await(t, func() bool {
+			reader.send(execute)
+			return reader.until('Z') == "2 "+r.answer(true)+" Z:I"
+		})
+		return before != 0 && query[bool](t, r.cluster.Conn(1), "select query like '% as ' || $2 from pg_stat_activity where pid = $1 union all select false", before, name)
+	})
+
 	reader.do("set statement_timeout = '15ms'", "C:SET Z:I") // The proof waits longer.
 	await(t, func() (answered bool) {                        // On a busy host, the client's own statements may time out.
 		r.withoutPolls(func(write func()) {

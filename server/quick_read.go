@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 )
 
@@ -12,6 +13,8 @@ import (
 const (
 	// quickReadTime is how much longer than two polls of the primary a quick read may take.
 	quickReadTime = 500 * time.Microsecond
+	// maxDetour limits how much longer it may take if the standby is distant.
+	maxDetour = 2 * time.Millisecond
 	// maxIdleLoad is how many requests a nearly idle primary may have, including the new read.
 	maxIdleLoad = 3
 	// burstDuration is how long the primary counts as busy after it had more. Each change between a
@@ -61,12 +64,24 @@ func (u *exchange) pollsAlone() bool {
 }
 
 // isQuick reports whether the client has sent only one statement, whose recent executions took about as
-// long as a poll of the primary.
+// long as a poll of the primary and the way to the standby.
 func (u *exchange) isQuick() bool {
 	s, f := u.session, u.ahead.routingInfo.soleStatement()
 	if size := u.ahead.batch.size; f == nil || (size > 0 && len(u.input.Pending()) > size) {
 		return false
 	}
 	took, known := s.worker.recentTimes.Mean(s.group, f.Normalized())
-	return known && took < 2*s.cluster.topology.LastPrimarySample().RoundTrip+quickReadTime
+	return known && took < 2*s.cluster.topology.LastPrimarySample().RoundTrip+quickReadTime+min(s.detourTo(s.route.Standby), maxDetour)
+}
+
+// detourTo returns how much longer the round trip to a node is than that to the primary, if the node is distant. That time
+// is not part of a statement's cost.
+func (s *session) detourTo(node cluster.NodeID) time.Duration {
+	if node == cluster.NoNode {
+		return 0
+	}
+	if poll := s.cluster.topology.Position(node).Load(); poll.Distant {
+		return max(0, poll.RoundTrip-s.cluster.topology.LastPrimarySample().RoundTrip)
+	}
+	return 0
 }

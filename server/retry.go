@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/stream"
 )
@@ -28,13 +29,16 @@ func (u *exchange) retryFailedBatch() {
 }
 
 // retryElsewhere gives up the server connection, and arranges for the batch to be encoded again. reusable is the result
-// of rollBack.
-func (u *exchange) retryElsewhere(reusable bool) {
+// of rollBack, and closed has the arguments of closeOnServer.
+func (u *exchange) retryElsewhere(reusable bool, closed ...string) {
 	if !reusable {
 		u.dropServerAndRetry()
 		return
 	}
 	u.pipeline.UndoAll(&u.session.Session, u.session.server)
+	for _, name := range closed {
+		u.session.server.Statements.Remove(name)
+	}
 	u.pipeline.PopAll()
 	u.noteBackendState(u.pipeline.CurrentEffects(), true, wire.TxIdle)
 	u.progress.sequenceDeadline = time.Time{}
@@ -62,6 +66,30 @@ func (u *exchange) rollBack(timeout time.Duration) bool {
 		status, err = u.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil)
 	}
 	return !pgerr.IsConnFatal(err) && status == wire.TxIdle && len(u.output.Unscanned()) == 0
+}
+
+// outstandingServerNames returns the statements that the unanswered requests prepare or close on the server.
+func (u *exchange) outstandingServerNames() (names []string) {
+	for _, e := range u.pipeline.Outstanding() {
+		if e.ServerName != "" {
+			names = append(names, e.ServerName)
+		}
+	}
+	return names
+}
+
+// closeOnServer closes statements that may or may not exist after rollBack has discarded their replies. It reports whether
+// the connection is idle afterwards.
+func (u *exchange) closeOnServer(names []string) bool {
+	if len(names) == 0 {
+		return true
+	}
+	var request []byte
+	for _, name := range names {
+		request = message.AppendForStatement(request, wire.Close, name)
+	}
+	_, err := u.roundTrip(wire.AppendFrame(request, wire.Sync, ""), resetTimeout, nil)
+	return err == nil && len(u.output.Unscanned()) == 0
 }
 
 // retryMode says whether the current batch can be sent again on another server connection.

@@ -86,11 +86,12 @@ func (u *exchange) judgeProof(q positionQuery) error {
 	}
 	u.fallback.wait = earlierWait{deadline: q.sent.Add(s.config().Routing.CatchupWait), firstRead: u.leasing.firstRead}
 	u.read.Reset()
-	reusable := u.pipeline.NameChanges() == 0 && u.leavesNoTrace() && u.rollBack(maxUnprovenTime)
+	names := u.outstandingServerNames()
+	reusable := u.leavesNoTrace() && u.rollBack(maxUnprovenTime) && u.closeOnServer(names)
 	if !reusable {
 		s.cluster.pools.Cancel(s.server)
 	}
 	u.fallback.wait.canceled = u.dropHeldCancels()
-	u.retryElsewhere(reusable)
+	u.retryElsewhere(reusable, names...)
 	return nil
 }

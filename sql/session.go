@@ -189,9 +189,9 @@ const CommitPosition = "SELECT pg_catalog.pg_current_wal_insert_lsn(), pg_catalo
 
 // AwaitReplay waits on a standby until that has replayed the position $1, for at most $2 and at most 20 milliseconds. It returns
 // the replay position (pg_lsn), and then the process ID of the WAL receiver (int4), which every role may see. Either
-// may be NULL, and the row may be missing after a timeout.
+// may be NULL, and the row may be missing after a timeout. The series is in a select list, where it is not stored first.
 const AwaitReplay = `SELECT pg_catalog.pg_last_wal_replay_lsn(), (pg_catalog.pg_stat_get_wal_receiver()).pid
- FROM pg_catalog.generate_series(0, 20)
+ FROM (SELECT pg_catalog.generate_series(0, 20)) AS attempts
  WHERE CASE WHEN pg_catalog.pg_last_wal_replay_lsn() OPERATOR(pg_catalog.>=) $1::pg_catalog.pg_lsn THEN true
  WHEN (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) pg_catalog.statement_timestamp())
  OPERATOR(pg_catalog.>=) ('1 ms'::pg_catalog.interval OPERATOR(pg_catalog.*) $2::pg_catalog.int4) THEN true

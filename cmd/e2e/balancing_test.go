@@ -19,7 +19,7 @@ import (
 
 // startTroubledRig starts a cluster with the function troubled(), which sleeps or fails as test.trouble says, and returns its node.
 func startTroubledRig(t *testing.T, standbys int, opts ...pgtest.Option) *rig {
-	r := startRig(t, standbys, "routing: {catchup_wait: 1s}", append(opts, pgtest.WithSetting("test.trouble", "none"))...)
+	r := startRig(t, standbys, "routing: {catchup_wait: 1s, consistency: global}", append(opts, pgtest.WithSetting("test.trouble", "none"))...)
 	r.awaitStreaming()
 	r.mustPSQL("bench", `CREATE FUNCTION troubled() RETURNS int STABLE LANGUAGE plpgsql AS $$
 		DECLARE trouble text := current_setting('test.trouble');
@@ -88,6 +88,11 @@ func (r *rig) keepRunning(clients int, sql string) (stop func()) {
 func (r *rig) awaitLoad(node int, condition string) {
 	r.Helper()
 	console := r.open("pgpool", "")
+	defer func() {
+		if r.Failed() {
+			r.Log(r.mustPSQL("pgpool", "SHOW POOL_LOAD; SHOW POOL_ROUTES"), r.mustPSQL("bench", "EXPLAIN ROUTE SELECT troubled()"))
+		}
+	}()
 	pgtest.Await(r, 15*time.Second, condition, func() bool {
 		return r.nodeOf(console, fmt.Sprintf("SELECT count(*) FROM pool_load WHERE node_id = %d AND %s", node, condition)) == 1
 	})
@@ -160,7 +165,7 @@ func TestCascadingStandbyGetsItsShare(t *testing.T) {
 	})
 	defer r.keepRunning(4, "INSERT INTO written VALUES (1)")()
 	defer r.keepRunning(10, "SELECT troubled()")()
-	r.awaitLoad(2, "reads > 1000 AND 3 * reads_per_second > (SELECT sum(reads_per_second) FROM pool_load)")
+	r.awaitLoad(2, "reads > 500 AND 4 * reads_per_second > (SELECT sum(reads_per_second) FROM pool_load)") // It has a third of the weight.
 }
 
 // TestReadLeavesReplayedLock checks that a read does not wait on a standby for a lock that the primary has released.

@@ -37,7 +37,7 @@ type Sample struct {
 
 	// RoundTrip is how long the quicker ones of the node's recent polls took.
 	RoundTrip time.Duration
-	// Distant is set if the network to a primary takes far longer than a short query does.
+	// Distant is set if the network to the node takes far longer than a short query does.
 	Distant bool
 	WAL     WALSizes // WAL is set only for a primary.
 	// Receiver is the process ID of a standby's WAL receiver if that streams directly from the primary, and otherwise 0.
