@@ -12,6 +12,7 @@ import contextlib
 import dataclasses
 import queue
 import socket
+import sys
 import tempfile
 import time
 
@@ -25,7 +26,7 @@ DECLARE trouble text := current_setting('bench.trouble', true);
 BEGIN
     IF trouble = 'full' THEN RAISE disk_full; END IF;
     PERFORM pg_sleep(CASE trouble WHEN 'late' THEN 0.81 ELSE 0.01 END);
-    RETURN current_setting('port');
+    RETURN current_setting('bench.node');
 END $$"""
 READ = "SELECT troubled_read()"
 EXPORT = "COPY (SELECT repeat('x', 10000), pg_sleep(0.01) FROM documents LIMIT 500) TO STDOUT"
@@ -51,6 +52,8 @@ def main() -> None:
         base = scratch(stack)
         nodes = start_postgres(stack, base, args.standbys)
         execute(nodes[0], SCHEMA)
+        for number, node in enumerate(nodes):
+            configure(node, "bench.node", str(number))
         _, other = start_other(stack, base, nodes, False, CONNECTIONS, args.against, prepared=False)
         print("\n| Trouble | PgBouncer | pgherd | Reads on that standby |\n|---|---|---|---|")
         for day in args.days:
@@ -72,8 +75,10 @@ def read_day(day: str, base: str, nodes: list[Peer], poolers: list[Peer], args: 
         else:
             configure(nodes[1], "bench.trouble", "full" if day == "full" else "late")
     configure(nodes[1], "bench.trouble", "")
+    if not any(a.value == b"1" for a in loads[-1].result()[:args.rate * WARM_SECONDS]):
+        sys.exit("the standby served no reads before its trouble began, so the result would mean nothing")
     counted = [load.result()[-args.rate * args.seconds:] for load in loads]
-    share = sum(a.value == b"%d" % nodes[1].port for a in counted[-1]) / len(counted[-1])
+    share = sum(a.value == b"1" for a in counted[-1]) / len(counted[-1])
     return [*map(summary, counted), f"{share:.1%}"]
 
 
@@ -140,7 +145,8 @@ def execute(node: Peer, *statements: str) -> None:
 
 
 def configure(node: Peer, name: str, value: str) -> None:
-    execute(node, "SET bench.trouble = ''", f"ALTER SYSTEM SET {name} = '{value}'", "SELECT pg_reload_conf()")
+    declare = "SET bench.trouble = ''; SET bench.node = ''"  # ALTER SYSTEM refuses a parameter that the session does not know.
+    execute(node, declare, f"ALTER SYSTEM SET {name} = '{value}'", "SELECT pg_reload_conf()")
 
 
 def arguments() -> argparse.Namespace:
