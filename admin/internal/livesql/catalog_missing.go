@@ -90,7 +90,7 @@ const asyncpgTypeLookup = "WITH RECURSIVE typeinfo_tree("
 // prepareArrayLookup returns what that query amounts to without domains, ranges and composite types.
 func (c *Catalog) prepareArrayLookup(env Env) *Query {
 	const sql = `SELECT typtype AS kind, typdelim AS elemdelim, oid, 'pg_catalog' AS ns, typname AS name, typelem AS elemtype,
-		format_type(typelem) AS elemtype_name, NULL AS range_subtype FROM pg_type WHERE oid = ANY ($1)`
+		format_type(typelem) AS elemtype_name, NULL AS basetype, NULL AS range_subtype, NULL AS attrtypoids FROM pg_type WHERE oid = ANY ($1)`
 	q := c.prepare(sql, parse(sql).GetSelectStmt(), []uint32{oidArrayOID}, env)
 	q.Columns[0].Type, q.Columns[1].Type = singleByte, singleByte
 	return q
