@@ -135,6 +135,7 @@ type Console struct {
 	deps           Deps
 	table          commandTable
 	pgbouncerTable commandTable // pgbouncerTable is used instead of table in the database pgbouncer.
+	strictTable    commandTable // strictTable replaces it if console.strict_compatibility is set.
 	sessionTable   commandTable // sessionTable has the commands that are answered in all ordinary databases.
 	views          []view       // views have the rows of this cluster only.
 	shownViews     []view       // shownViews are the views as a session sees them.
@@ -170,11 +171,14 @@ func newConsole(own Deps) *Console {
 	d := own
 	d.Gates = clusterGates{own}
 	all := shownViews(d)
-	pgbouncerViews := make([]view, len(all))
+	pgbouncerViews, strictViews := make([]view, len(all)), make([]view, len(all))
 	for i, v := range all {
 		pgbouncerViews[i] = v.asPgBouncer()
+		v.legacyColumns = nil
+		strictViews[i] = v.asPgBouncer()
 	}
 	c := &Console{deps: own, table: commands(d, all), pgbouncerTable: commands(d, pgbouncerViews), sessionTable: sessionCommands(d, all), views: views(own), shownViews: all, catalog: catalog(d), guestLimiter: newGuestLimiter(), version: d.Version, log: d.Log, events: d.Events, sessions: d.sessions}
+	c.strictTable = commands(d, strictViews)
 	c.memory = livesql.NewMemory(maxMemory, nil)
 	c.guestMemory = livesql.NewMemory(maxGuestMemory, c.memory)
 	c.SetUsers(d.Admins, d.StatsUsers)
@@ -188,10 +192,13 @@ func (c *Console) SetUsers(admins, stats []string) {
 
 // tableOf returns the commands that are available in a session.
 func (c *Console) tableOf(s Session) commandTable {
-	if s.Database == "pgbouncer" {
-		return c.pgbouncerTable
+	switch {
+	case s.Database != "pgbouncer":
+		return c.table
+	case c.deps.Config().Console.StrictCompatibility:
+		return c.strictTable
 	}
-	return c.table
+	return c.pgbouncerTable
 }
 
 // privilegeOf returns a user's current privilege.

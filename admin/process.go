@@ -106,9 +106,17 @@ func shutdown(p Process) command {
 	}
 }
 
+// imitatedPgpool is the version of Pgpool-II whose views the console has.
+const imitatedPgpool = "4.7.0"
+
 func poolVersion(d Deps) view {
 	return view{name: "pool_version", help: "the version of pgherd", privilege: privilegeNone, columns: columns("pool_version:s"),
-		rows: func(context.Context) ([][]any, error) { return [][]any{{d.Version}}, nil }}
+		rows: func(context.Context) ([][]any, error) {
+			if d.Config().Console.StrictCompatibility {
+				return [][]any{{imitatedPgpool + " (pgherd " + d.Version + ")"}}, nil
+			}
+			return [][]any{{d.Version}}, nil
+		}}
 }
 
 // version is PgBouncer's SHOW VERSION.

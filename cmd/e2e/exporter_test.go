@@ -30,3 +30,18 @@ func TestOlderColumns(t *testing.T) {
 		return strings.Contains(r.psqlCommands("pgbouncer", "SHOW POOLS"), "\n pgbouncer | pgbouncer |         1 |")
 	})
 }
+
+// TestStrictCompatibility checks the answers that current exporters need.
+func TestStrictCompatibility(t *testing.T) {
+	t.Parallel()
+	r := startRig(t, 0, "")
+	r.mustPSQL("pgpool", "SET console.strict_compatibility = true")
+	for command, last := range map[string]string{"SHOW STATS": "avg_bind_count", "SHOW DATABASES": "disabled"} {
+		if head, _, _ := strings.Cut(r.psqlCommands("pgbouncer", command), "\n"); !strings.HasSuffix(strings.TrimSpace(head), last) {
+			t.Errorf("%s has the columns %s", command, head)
+		}
+	}
+	if got := r.mustPSQL("bench", "SHOW POOL_VERSION"); got != "4.7.0 (pgherd "+version+")\n" {
+		t.Errorf("SHOW POOL_VERSION is %s", got)
+	}
+}

@@ -90,6 +90,8 @@ type Console struct {
 	StatsUsers []string `yaml:"stats_users"` // StatsUsers may only read the views.
 	// AcceptedFindings lists parts of the texts of findings that do not make the cluster degraded.
 	AcceptedFindings []string `yaml:"accepted_findings"`
+	// StrictCompatibility makes the imitated views answer as current versions of PgBouncer and Pgpool-II do.
+	StrictCompatibility bool `yaml:"strict_compatibility"`
 }
 
 // Recovery configures RECOVER NODE.

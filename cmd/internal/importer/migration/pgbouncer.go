@@ -65,6 +65,7 @@ func convertPgBouncer(path string, o Options) (*Result, error) {
 	b.convertDatabases(clusterNames)
 	b.convertUsers()
 	b.convertPeers()
+	b.note("pgbouncer_exporter, of the Prometheus community or of jbub, needs console.strict_compatibility: true; Debian's exporter needs the default")
 	if b.usesMode(func(mode string) bool { return mode != "session" }) {
 		b.noteTransactionMode()
 	}

@@ -59,6 +59,7 @@ func convertPgpool(path string, o Options) (*Result, error) {
 	for _, name := range slices.Sorted(maps.Keys(p.params)) {
 		p.convertParameter(p.params[name])
 	}
+	p.note("pgpool2_exporter needs console.strict_compatibility: true")
 	return p.finish()
 }
 
