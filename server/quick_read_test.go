@@ -41,6 +41,10 @@ func TestQuickReads(t *testing.T) {
 		}
 	}
 
+	r.detour.Store(int64(time.Hour)) // The way to a distant standby explains the time.
+	await(t, isQuick)
+	r.detour.Store(0)
+
 	r.roundTrip.Store(int64(time.Hour))
 	await(t, isQuick)
 	await(t, func() bool {

@@ -44,6 +44,7 @@ type rig struct {
 	log      *logBuffer
 
 	roundTrip atomic.Int64 // roundTrip is the RoundTrip of the samples.
+	detour    atomic.Int64 // detour is added to it for each node after the first.
 	polling   sync.Mutex   // polling is held during each round of polls.
 }
 
@@ -248,7 +249,8 @@ func (r *rig) poll(ctx context.Context, conns []*pgx.Conn) {
 			if err != nil {
 				r.Error(err)
 			}
-			r.topology.RecordSample(cluster.NodeID(i), cluster.Sample{Began: began, Epoch: epoch, LSN: lsn, RoundTrip: time.Duration(r.roundTrip.Load()),
+			detour := int64(min(i, 1)) * r.detour.Load()
+			r.topology.RecordSample(cluster.NodeID(i), cluster.Sample{Began: began, Epoch: epoch, LSN: lsn, RoundTrip: time.Duration(r.roundTrip.Load() + detour), Distant: detour > 0,
 				Receiver: receiver, WAL: sizes[i]})
 			// Replication is asynchronous here.
 			r.topology.SetVisibilityProof(cluster.NodeID(i), cluster.VisibilityProof{Epoch: epoch, Until: began})
