@@ -19,7 +19,7 @@ import (
 
 // startTroubledRig starts a cluster with the function troubled(), which sleeps or fails as test.trouble says, and returns its node.
 func startTroubledRig(t *testing.T, standbys int, opts ...pgtest.Option) *rig {
-	r := startRig(t, standbys, "routing: {catchup_wait: 1s, consistency: global}", append(opts, pgtest.WithSetting("test.trouble", "none"))...)
+	r := startRig(t, standbys, "routing: {catchup_wait: 1s}", append(opts, pgtest.WithSetting("test.trouble", "none"))...)
 	r.awaitStreaming()
 	r.mustPSQL("bench", `CREATE FUNCTION troubled() RETURNS int STABLE LANGUAGE plpgsql AS $$
 		DECLARE trouble text := current_setting('test.trouble');
@@ -73,6 +73,7 @@ func (r *rig) keepRunning(clients int, sql string) (stop func()) {
 	var all sync.WaitGroup
 	for range clients {
 		c := r.client()
+		r.nodeOf(c, "SET pgherd.consistency = global")
 		all.Go(func() {
 			for sleep.For(ctx, 20*time.Millisecond) {
 				if _, err := c.Exec(r.Context(), sql); err != nil {
