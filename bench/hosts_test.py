@@ -125,7 +125,7 @@ def main() -> None:
             expect_healthy(hosts)
             print("ok", name)
     except Exception:
-        print(hosts[5].run("journalctl --unit pgherd --output cat --lines 60"))
+        print(hosts[5].run("journalctl --unit pgherd --output cat | grep -v command=CHECK | tail -60"))
         raise
 
 
