@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Runs the commands of the tutorial and of the fleet's page on hosts with systemd, and reboots and powers off each host."""
 import argparse
+import re
 
 from hosts import (DATA, MAJOR, NODES, SOURCE, UNIT, Host, Writer, await_health, boot, console, follow, isolate, manual_steps, primary,
                    tutorial, wait_for)
@@ -90,6 +91,28 @@ def outages(hosts: Hosts) -> None:
             print(f"  {event} of host {number}: writes paused for {writer.pause():.1f} s")
 
 
+def backups(hosts: Hosts) -> None:
+    """With the manual's pgBackRest commands, the archive survives a restart and a switchover with a backlog, and rebuilds a node."""
+    page = (SOURCE / "docs/backups.md").read_text().replace("/15/", f"/{MAJOR}/").replace("/backup/pgbackrest", "/root/repository")
+    tool, parameters = re.findall(r"```ini\n(.*?)```", page.split("## pgBackRest")[1], flags=re.S)[:2]
+    old = primary()
+    for number in NODES:
+        hosts[number].run("cat >/etc/pgbackrest.conf; install -d -o postgres /root/repository /var/log/pgbackrest", typed=tool)
+        hosts[number].run(f"cat >>/etc/postgresql/{MAJOR}/main/postgresql.conf; systemctl reload {UNIT}",
+                          typed="archive_mode = on\nwal_keep_size = 0\n" + parameters.replace("= 'pgbackrest", "= 'sleep 1; pgbackrest"))
+    hosts[5].run("cat >>/etc/pgherd/pgherd.yaml; systemctl restart pgherd", typed=re.findall(r"```yaml\n(.*?)```", page, flags=re.S)[0])
+    hosts[old].run("runuser -u postgres -- pgbackrest --stanza=main stanza-create")
+    assert "systemd" not in console("RESTART CLUSTER")
+    hosts[old].run("runuser -u postgres -- pgbackrest --stanza=main backup")
+    hosts[old].run("runuser -u postgres -- psql", typed="SELECT txid_current(); SELECT pg_switch_wal();" * 20)
+    for command in f"RESTART NODE {NODES.index(old)}", f"PROMOTE NODE {(NODES.index(old) + 1) % len(NODES)}":
+        with Writer() as writer:
+            assert "warning" not in console(command)
+        assert writer.errors == 0, "a write failed"
+        print(f"  {command} with a backlog: writes paused for {writer.pause():.1f} s")
+    expect(console(f"RECOVER NODE {NODES.index(old)} REBUILD FORCE"), "rebuilt with recovery.copy_command")
+
+
 def fleet(hosts: Hosts) -> None:
     """CHECK names the members that a node does not admit. With all steps done, the new members manage without the first."""
     hosts.update(boot((6, 7)))
@@ -110,7 +133,7 @@ def fleet(hosts: Hosts) -> None:
 
 
 def main() -> None:
-    tests = {test.__name__: test for test in (permissions, other_units, outages, fleet)}
+    tests = {test.__name__: test for test in (permissions, other_units, outages, backups, fleet)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pgherd", default=str(SOURCE / "bin/pgherd"))
     parser.add_argument("--only", nargs="+", choices=list(tests), default=list(tests))
