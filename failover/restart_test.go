@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestRestartDuringSwitchover checks that, if pgherd stops at any stage of a switchover, its next run
@@ -44,4 +45,16 @@ func TestRestartDuringSwitchover(t *testing.T) {
 			t.Fatalf("%d rows, want %d: %v", n, rows, err)
 		}
 	}
+}
+
+// TestRestartWakesStandbys checks that synchronous commits do not wait for wal_retrieve_retry_interval after a restart.
+func TestRestartWakesStandbys(t *testing.T) {
+	t.Parallel()
+	r := newRigOn(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), func(c *decide.Config) { c.Synchronous = 1 })
+	r.pg.Exec(1, "ALTER SYSTEM SET wal_retrieve_retry_interval = '1h'")
+	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	if err := r.engine.Restart(t.Context(), 0, nil); err != nil {
+		t.Fatal(err)
+	}
+	r.pg.AwaitCaughtUp(0, 1)
 }
