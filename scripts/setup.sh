@@ -89,6 +89,7 @@ find_missing() {
 		for pair in systemd-nspawn:systemd-container dbus-daemon:dbus pkaction:polkitd sudo:sudo sshd:openssh-server ip:iproute2 openssl:openssl; do
 			has "${pair%:*}" || required+=("${pair#*:}")
 		done
+		has pgbackrest || required+=(pgbackrest)
 		has_module psycopg2 || required+=(python3-psycopg2)
 		;;
 	patroni)
