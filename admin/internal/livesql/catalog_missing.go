@@ -47,7 +47,7 @@ func missingSystemRelation(name string) *wire.Error {
 		hint = "use " + view
 	}
 	return wire.NewError(sqlstate.UndefinedTable, "relation %q does not exist in the console", name).
-		WithHint(hint + `; to join them with PostgreSQL's relations, install the console's views in a database with "pgherd views"`)
+		WithHint(hint + `; to query both kinds together, install the console's views in a database with "pgherd views"`)
 }
 
 // answersEmpty reports whether a query that could not be compiled gets no rows instead of its error.
