@@ -84,8 +84,11 @@ func (c *visibilityTracker) needed() bool {
 // hasNewDemand reports whether a session waits for a standby for which a poll would make progress. It must not wait for an
 // interval that has grown because of another standby.
 func (c *visibilityTracker) hasNewDemand() bool {
+	if c.interval == pollRetryDelay { // The last query has failed.
+		return false
+	}
 	for i := range c.topology.Current().Nodes {
-		if id := cluster.NodeID(i); c.interval != pollRetryDelay && c.pollHelps(id) && c.topology.VisibilityProofPending(id, c.epoch) {
+		if id := cluster.NodeID(i); c.pollHelps(id) && c.topology.VisibilityProofPending(id, c.epoch) {
 			return true
 		}
 	}

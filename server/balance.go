@@ -131,14 +131,14 @@ func (s *Server) NodeLoad(node cluster.NodeID) report.NodeLoad {
 func (l *leaseSearch) takeTrial(in *routing.Input) {
 	s, f := l.session, l.ahead.batch.firstStatement
 	offers := s.worker.balance.latest.Load()
-	if l.trial.Target == config.TargetNode || f == nil || s.server != nil || l.retried {
+	if l.ahead.routingInfo.trial.Target == config.TargetNode || f == nil || l.retried {
 		return
 	}
 	for i := range offers.taken {
 		t := &offers.standings.Trials[i]
 		suits := !offers.taken[i].Load() && t.Wants(s.statementOf(f)) && routing.AcceptsTrial(*in, &s.route, t.Node)
 		if suits && !offers.taken[i].Swap(true) {
-			l.trial = routing.Preference{Target: config.TargetNode, Node: t.Node, Ratio: 1}
+			l.ahead.routingInfo.trial = routing.Preference{Target: config.TargetNode, Node: t.Node, Ratio: 1}
 			return
 		}
 	}

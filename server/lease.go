@@ -67,8 +67,7 @@ type leaseSearch struct {
 	retried           bool          // retried is set if the batch has waited for a standby before this search.
 
 	change         nodeChange
-	trial          routing.Preference // See routing.Input.Trial.
-	primaryIsShort bool               // See routing.Input.PrimaryIsShort.
+	primaryIsShort bool // See routing.Input.PrimaryIsShort.
 }
 
 func (u *exchange) newLeaseSearch(need routing.Need) leaseSearch {
@@ -161,7 +160,7 @@ func (l *leaseSearch) decideRoute() routing.Route {
 		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.onlySetsParameters()
 		in.MayWait, in.PrimaryIsShort = l.catchupDeadline.IsZero() || time.Now().Before(l.catchupDeadline), l.primaryIsShort
 		l.takeTrial(&in)
-		in.Trial = l.trial
+		in.Trial = l.ahead.routingInfo.trial
 	}
 	l.broadcasts = s.cluster.changed.Broadcasts()
 	route := routing.Decide(in, &s.route)

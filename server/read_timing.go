@@ -43,7 +43,9 @@ func (u *exchange) isTimedRead(f *sqlparse.Facts) bool {
 	if f.ID() == "" || readsNoData(f) {
 		return false
 	}
-	routedAsRead := u.session.leasedNode.role != cluster.Primary || u.leasing.need == routing.Read || u.leasing.route.Reason == routing.Refused
+	why := u.leasing.route.Reason
+	standsIn := why == routing.Refused || why == routing.TrialRead || why == routing.StandbysAvoided
+	routedAsRead := u.session.leasedNode.role != cluster.Primary || u.leasing.need == routing.Read || standsIn
 	return f.ReadOnly() || (f.Traits.Has(sqlparse.CatalogDecides) && routedAsRead)
 }
 

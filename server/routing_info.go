@@ -17,6 +17,7 @@ type routingInfo struct {
 	writes bool
 	reason routing.Reason     // reason is why the first writing statement needs the primary.
 	hint   routing.Preference // hint is the first routing hint in the batch.
+	trial  routing.Preference // See routing.Input.Trial.
 	block  routing.Block
 
 	incomplete bool // incomplete is set if the request continues beyond what has been scanned.

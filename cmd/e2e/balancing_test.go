@@ -67,15 +67,16 @@ func (r *rig) nodeOf(c *pgx.Conn, sql string) (node int) {
 	return node
 }
 
-// keepRunning repeats a statement on long-lived connections until stop is called.
-func (r *rig) keepRunning(clients int, sql string) (stop func()) {
+// keepRunning repeats statements on long-lived connections until stop is called.
+func (r *rig) keepRunning(clients int, statements ...string) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Context())
 	var all sync.WaitGroup
 	for range clients {
 		c := r.client()
 		r.nodeOf(c, "SET pgherd.consistency = global")
 		all.Go(func() {
-			for sleep.For(ctx, 20*time.Millisecond) {
+			for i := 0; i > 0 || sleep.For(ctx, 20*time.Millisecond); i = (i + 1) % len(statements) {
+				sql := statements[i]
 				if _, err := c.Exec(r.Context(), sql); err != nil {
 					r.Errorf("%s: %v", sql, err)
 					return
@@ -152,6 +153,17 @@ func TestBadStandbyIsAvoided(t *testing.T) {
 		r.expect("pgpool", "SELECT verdict, subject FROM pool_health WHERE finding LIKE '%avoids the standby%'", "degraded|node 1\n")
 		r.setOnNode(1, "test.trouble", "none")
 	}
+}
+
+// TestTrialInTransaction checks that a slow standby is found out by reads that follow their transaction's settings.
+func TestTrialInTransaction(t *testing.T) {
+	pgtest.Long(t)
+	t.Parallel()
+	r := startTroubledRig(t, 1)
+	defer r.keepRunning(6, "BEGIN", "SET LOCAL work_mem = '2MB'", "SELECT troubled()", "COMMIT")()
+	r.awaitLoad(1, "reads > 300")
+	r.setOnNode(1, "test.trouble", "slow")
+	r.awaitLoad(1, "balancing = 'avoided'")
 }
 
 // TestCascadingStandbyGetsItsShare checks the share under steady writes, when only the other standby can prove its freshness.
