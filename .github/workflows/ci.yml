@@ -76,3 +76,15 @@ jobs:
           go-version: "1.26" # Releases are built with the newest patch release, not with that of go.mod.
           check-latest: true
       - run: scripts/vulncheck.sh
+
+  hosts:
+    name: Hosts with systemd
+    if: ${{ github.event_name == 'schedule' || github.ref_type == 'tag' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - run: sudo env "PATH=$PATH" make hosts
