@@ -148,3 +148,23 @@ func TestFatalIsLogged(t *testing.T) {
 		t.Errorf("the client got %s, and the log has %s", got, r.log)
 	}
 }
+
+// TestNewerSyntaxReachesItsNames checks what the catalog says of statements that the parser rejects.
+func TestNewerSyntaxReachesItsNames(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 1, priceList+`;
+		create function enter(text) returns text language sql as $$ select set_config('app.tenant', $1, false) $$;
+		create view entrance as select enter('a')`)
+	for from, runsCode := range map[string]bool{
+		"prices": false, "prices, lower('enter(1)')": false,
+		"prices, entrance": true, "enter('a')": true, "prices, not_known_yet()": true, "not_known_yet": true,
+	} {
+		f := sqlparse.New(8).Parse([]byte("select a from " + from + ", json_table('[]', '$' columns (a int path '$'))"))
+		if got := residueOf(f, r.catalog().Reach(f)) == unknownResidue; got != runsCode {
+			t.Errorf("%s: the connection is reset: %t", from, got)
+		}
+		if got := r.catalog().SideEffects(f).State != 0; got != (runsCode && from != "not_known_yet") {
+			t.Errorf("%s: the state is queried: %t", from, got)
+		}
+	}
+}
