@@ -90,7 +90,9 @@ func allQueries(t *testing.T) (all []query) {
 		object := pkg.Scope().Lookup(name)
 		texts, known := composed()[name]
 		if c, ok := object.(*types.Const); ok {
-			texts = []string{constant.StringVal(c.Val())}
+			if c.Val().Kind() == constant.String {
+				texts = []string{constant.StringVal(c.Val())}
+			}
 		} else if !known && embedded[name] != "" {
 			texts = []string{embedded[name]}
 		} else if !known {
