@@ -101,6 +101,9 @@ func (w *twinWorld) run(s *twinSession) {
 	mentions := func(word string) bool {
 		return strings.Contains(s.name, word) || slices.ContainsFunc(script, func(m scriptMessage) bool { return strings.Contains(m.text, word) })
 	}
+	for mentions("deferrable") && mentions("read write") && mentions("commit; ") { // The twin would wait for its pair's transaction.
+		script = w.next(s.letter)
+	}
 	w.keepsSchema = mentions("begin") && mentions("repeatable")
 	for len(script) > 0 {
 		n := 1 + slices.IndexFunc(script, func(m scriptMessage) bool { return m.is(wire.Flush, wire.Sync, wire.Query) })

@@ -209,3 +209,22 @@ func countBatches(b []byte) (n int) {
 	}
 	return n
 }
+
+// TestAnsweredBatchIsNotRepeated checks that a standby's refusal of a batch does not repeat the batch before it.
+func TestAnsweredBatchIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 2, priceList+`;
+		create function on_primary() returns bool stable language plpgsql as 'begin return pg_current_wal_lsn() is not null; end'`)
+	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	for range 20 { // Both replies must arrive in one read.
+		c := r.raw()
+		c.send(mParse("begin", "begin isolation level repeatable read, read only"), mRun("begin"), mSync(), mQuery("select nothing from prices"))
+		c.want(2, "1 2 C:BEGIN Z:T E:42703 Z:E")
+		c.do("rollback", "C:ROLLBACK Z:I")
+	}
+	c := r.raw()
+	c.send(mParse("", "select price from prices"), mSync())
+	c.want(1, "1 Z:I")
+	c.send(mRun(""), mParse("", "select 1"), mSync(), mQuery("select on_primary()")) // Only the second batch can be retried.
+	c.want(2, "2 D:100 C:SELECT_1 1 Z:I T D:t C:SELECT_1 Z:I")
+}

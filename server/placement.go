@@ -82,7 +82,7 @@ func (u *exchange) keepsCurrentServer() bool {
 // which may have to be retried. A standby that was chosen by the first batch's tables is too far behind.
 func (u *exchange) canPipelineOnStandby(need routing.Need) bool {
 	b := &u.ahead.batch
-	mayBeRetried := b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes
+	mayBeRetried := u.retry.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes
 	return need == routing.Read && u.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried && u.standbyIsFresh()
 }
 

@@ -149,15 +149,13 @@ func (u *exchange) markBatchAnswered(end int) {
 	u.pipeline.ForgetCompleted()
 	u.leasing.firstRead = false
 	u.current.earlyReplyIn = max(0, u.current.earlyReplyIn-1)
-	switch {
-	case !u.retry.perBatch():
-	case u.session.Tx.Tied():
+	if !u.retry.perBatch() || u.session.Tx.Tied() {
 		u.disableRetry()
-	default:
-		u.input.DiscardTo(end)
-		u.output.Settle()
-		u.retry = retryEachRead
+		return
 	}
+	u.input.DiscardTo(end)
+	u.output.Settle()
+	u.retry = retryEachRead
 }
 
 // resendBatch rewinds the input, so that the current batch and all later ones are encoded again for
