@@ -5,18 +5,12 @@
 // Engine is the entry point. Its Run method owns every goroutine:
 //
 //   - a monitor for each node, which runs the health checks;
-//   - a poller for each node, which samples its WAL position;
-//   - one visibilityTracker, which finds out when all commits that a standby has shown are also
-//     visible on the primary;
+//   - a poller for each node, and one visibility tracker, both of package positions;
 //   - one loop, which alone holds the decide.State.
 //
 // The loop feeds events to decide.Step and executes the actions that it returns. Slow actions run on
 // their own goroutines (runner*.go), query a node on a long-lived connection (action_conn.go), and
 // report back as Done events.
-//
-// A poller asks once a second, and at once when a read waits for a position. Reads that arrive during a
-// poll share the next one. On a quiet primary, an open transaction can leave the end of the WAL unflushed,
-// so that no standby receives it. The poller then commits an empty logical message (poller_checks.go).
 //
 // Every health check reads the node's history: its system identifier, its timeline with the switch points,
 // the end of its WAL and its start time. The switch points need a replication connection. Without one, a

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/failover/positions"
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -33,7 +34,7 @@ type Engine struct {
 	eventLog  *cluster.Events
 	monitors  [cluster.MaxNodes]atomic.Pointer[monitor] // monitors is indexed by node.
 	lastLSN   [cluster.MaxNodes]atomic.Uint64           // lastLSN is each node's position when its connection broke.
-	positions *positionTracker
+	positions *positions.Tracker
 	unwatch   [cluster.MaxNodes]context.CancelFunc // unwatch is indexed by node. Only the loop's goroutine uses it.
 
 	events       chan decide.Event
@@ -83,7 +84,7 @@ func New(c decide.Config, d Deps) *Engine {
 		e.members = func() int { return 1 }
 	}
 	e.currentRun.Store(&runState{make(chan struct{})})
-	e.positions = &positionTracker{topology: d.Topology, requestProbe: func(id cluster.NodeID) { e.monitor(id).wakeup.signal(false) }, suspect: e.Suspect}
+	e.positions = positions.NewTracker(d.Topology, func(id cluster.NodeID) { e.monitor(id).wakeup.signal(false) }, e.Suspect)
 	return e
 }
 
@@ -126,7 +127,7 @@ func (e *Engine) startWatchers(ctx context.Context, group *sync.WaitGroup, nodes
 			e.watch(ctx, group, n)
 		}
 	}
-	group.Go(func() { newVisibilityTracker(e.config, e.topology, e.log).run(ctx) })
+	group.Go(func() { positions.TrackVisibility(ctx, e.config, e.topology, e.log) })
 }
 
 // beginRun marks the engine as running and returns the function that marks it as stopped.

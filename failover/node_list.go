@@ -44,7 +44,7 @@ func (e *Engine) storeNodes(nodes []cluster.Node) {
 // topology must already contain the node.
 func (e *Engine) watch(ctx context.Context, group *sync.WaitGroup, n cluster.Node) {
 	ctx, e.unwatch[n.ID] = context.WithCancel(ctx)
-	m, p := newMonitor(n, e.config, e.onProbed, e.onConnLost), e.positions.newPoller(n, e.config, e.log)
+	m := newMonitor(n, e.config, e.onProbed, e.onConnLost)
 	m.newestTimeline = func() (newest cluster.Timeline) {
 		for _, n := range e.topology.Current().Nodes {
 			newest = max(newest, n.Timeline)
@@ -55,7 +55,7 @@ func (e *Engine) watch(ctx context.Context, group *sync.WaitGroup, n cluster.Nod
 	group.Go(func() { m.run(ctx) })
 	group.Go(func() { e.watchHost(ctx, m) })
 	group.Go(func() { m.watchHostName(ctx, resolveInterval) })
-	group.Go(func() { p.run(ctx) })
+	group.Go(func() { e.positions.Poll(ctx, n, e.config, e.log) })
 }
 
 // forget stops a node's monitor and poller, and discards what they have found, because the node's

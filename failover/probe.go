@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/failover/positions"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -23,7 +24,7 @@ import (
 )
 
 // applicationName is the application_name of the engine's connections.
-const applicationName = "pgherd"
+const applicationName = positions.ApplicationName
 
 // connect opens an ordinary connection to n.
 func connect(ctx context.Context, n cluster.Node, c cluster.Credentials) (*pgx.Conn, error) {

@@ -151,3 +151,5 @@ func TestWakeup(t *testing.T) {
 		t.Error("takeReconnect must return true exactly once")
 	}
 }
+
+var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -1,4 +1,4 @@
-package failover
+package positions
 
 import (
 	"context"
@@ -46,9 +46,11 @@ type standbyAnswer struct {
 	err      error
 }
 
-func newVisibilityTracker(c *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) *visibilityTracker {
-	return &visibilityTracker{config: c, topology: topology, log: log, pending: make([]pendingXIDs, cluster.MaxNodes),
+// TrackVisibility answers the requests for a cluster.VisibilityProof until ctx ends.
+func TrackVisibility(ctx context.Context, config *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) {
+	t := visibilityTracker{config: config, topology: topology, log: log, pending: make([]pendingXIDs, cluster.MaxNodes),
 		answers: make(chan standbyAnswer, cluster.MaxNodes)}
+	t.run(ctx)
 }
 
 func (c *visibilityTracker) run(ctx context.Context) {
@@ -201,7 +203,7 @@ func (c *visibilityTracker) finishedXIDs(ctx context.Context, id cluster.NodeID,
 	}
 	const loginRoundTrips = 10
 	login := loginRoundTrips * c.topology.Position(id).Load().RoundTrip
-	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout/retryProbeDivisor+login)
+	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout/4+login)
 	defer cancel()
 	err = c.query(ctx, &c.conns[id], id, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.CommittedTransactions, of).Scan(&xids)
@@ -231,7 +233,7 @@ func (c *visibilityTracker) committingXIDs(ctx context.Context, pending pendingX
 func (c *visibilityTracker) query(ctx context.Context, kept *node.KeptConn, id cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout)
 	defer cancel()
-	if _, err = kept.Open(ctx, c.topology.Current().At(id), c.config.Load().Monitor, node.Purpose{Application: applicationName}); err != nil {
+	if _, err = kept.Open(ctx, c.topology.Current().At(id), c.config.Load().Monitor, node.Purpose{Application: ApplicationName}); err != nil {
 		return err
 	}
 	if err = run(ctx, kept.Conn); err != nil {

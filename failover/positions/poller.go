@@ -1,9 +1,8 @@
-package failover
+package positions
 
 import (
 	"context"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,91 +14,11 @@ import (
 	"github.com/pgherd/pgherd/sql"
 )
 
-// positionTracker holds what the pollers share: the primary's current and recent WAL positions.
-type positionTracker struct {
-	topology     *cluster.Topology
-	requestProbe func(cluster.NodeID) // requestProbe asks for a probe that finds a standby's upstream node.
-
-	suspect func(cluster.NodeID, error)
-
-	mu       sync.Mutex    // mu guards the fields below.
-	epoch    cluster.Epoch // epoch is the epoch that timeline and history belong to.
-	timeline cluster.Timeline
-	history  lsnHistory
-}
-
-// newPoller returns a node's poller.
-func (p *positionTracker) newPoller(n cluster.Node, c *atomic.Pointer[decide.Config], log hclog.Logger) *poller {
-	return &poller{node: n, config: c, shared: p, log: log.With("node", n.ID)}
-}
-
-// wakeStandbysBehind wakes the pollers of the standbys that are not known to have replayed up to lsn, if
-// sessions need their positions.
-func (p *positionTracker) wakeStandbysBehind(lsn cluster.LSN) {
-	if time.Since(p.topology.LastStandbyPollRequest()) > demandWindow {
-		return
-	}
-	now := p.topology.Current()
-	for i := range now.Nodes {
-		if id := cluster.NodeID(i); id != now.Primary && isPolled(&now.Nodes[i]) && p.topology.Position(id).Load().LSN < lsn {
-			p.topology.WakePoller(id)
-		}
-	}
-}
-
-// primaryLSN returns the primary's newest position in epoch, or 0.
-func (p *positionTracker) primaryLSN(epoch cluster.Epoch) cluster.LSN {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.epoch != epoch {
-		return 0
-	}
-	return p.history.newest
-}
-
-// flushedLSN returns the primary's newest position in epoch that is known to be flushed, or 0.
-func (p *positionTracker) flushedLSN(epoch cluster.Epoch) cluster.LSN {
-	if s := p.topology.LastPrimarySample(); s.Epoch == epoch {
-		return s.Flushed.LSN
-	}
-	return 0
-}
-
-// recordPrimary stores a sample of the primary.
-func (p *positionTracker) recordPrimary(s cluster.Sample, timeline cluster.Timeline) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if s.Epoch != p.epoch {
-		p.epoch, p.history = s.Epoch, lsnHistory{}
-	}
-	p.timeline = timeline
-	p.history.add(s.Began, s.LSN)
-}
-
-// primaryTimeline returns the primary's timeline in epoch, or 0 if it is not known.
-func (p *positionTracker) primaryTimeline(epoch cluster.Epoch) cluster.Timeline {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.epoch != epoch {
-		return 0
-	}
-	return p.timeline
-}
-
-func (p *positionTracker) lag(s cluster.Sample) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.epoch != s.Epoch {
-		return 0
-	}
-	return p.history.lag(s.Began, s.LSN)
-}
-
 // poller polls the WAL position of one node.
 type poller struct {
 	node   cluster.Node
 	config *atomic.Pointer[decide.Config]
-	shared *positionTracker
+	shared *Tracker
 	log    hclog.Logger
 
 	kept         node.KeptConn
@@ -269,7 +188,7 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 	if err != nil {
 		return err
 	}
-	s.Delay = seconds(delay)
+	s.Delay = time.Duration(delay * float64(time.Second))
 	streams := status == "streaming"
 	if streams && from != now.At(p.node.ID).Stream && from != p.probedStream {
 		p.probedStream = from
@@ -304,7 +223,7 @@ func (p *poller) queryStandby(ctx context.Context, now *cluster.Snapshot, s *clu
 // ensureConn connects if necessary. A connection that reads the primary's position must have shown that
 // the node is not in recovery, because a replay position would be too old for a token.
 func (p *poller) ensureConn(ctx context.Context, n *cluster.NodeState, isPrimary bool) error {
-	isNew, err := p.kept.Open(ctx, n, p.config.Load().Monitor, node.Purpose{Application: applicationName, Unlogged: true})
+	isNew, err := p.kept.Open(ctx, n, p.config.Load().Monitor, node.Purpose{Application: ApplicationName, Unlogged: true})
 	if errors.Is(err, cluster.ErrOtherServer) {
 		p.shared.suspect(n.ID, err)
 	}
