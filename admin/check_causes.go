@@ -46,7 +46,8 @@ func groupByCause(all []finding) []finding {
 			if !repeated {
 				others = append(others, f.subject)
 			}
-			if f.severity = severityNone; f.result == "warning" || (repeated && f.result == notChecked) {
+			f.severity = severityNone
+			if f.result == "warning" || (repeated && f.result == notChecked) {
 				f.result = ""
 			}
 		}

@@ -213,7 +213,8 @@ func TestFurtherClusterInVerdict(t *testing.T) {
 		for _, name := range []string{config.DefaultCluster, "billing"} {
 			b, s := testTopology(), &situation{outlook: &report.FailoverOutlook{}}
 			snap := b.Current().Clone()
-			if snap.Nodes = snap.Nodes[:2]; name == "billing" {
+			snap.Nodes = snap.Nodes[:2]
+			if name == "billing" {
 				snap.Primary = primary
 			}
 			b.Publish(snap)

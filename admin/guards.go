@@ -148,7 +148,8 @@ func (d guardDeps) addRule(ctx context.Context, rule report.Rule, lifetime time.
 	if f := sqlparse.New(1).Parse([]byte(rule.Text)); rule.Text != "" && f.ID() == rule.ID && len(f.RuleIDs()) == 0 {
 		return wire.NewError(sqlstate.FeatureNotSupported, "cannot block or limit %q, because sessions must be able to begin and end transactions", rule.Text)
 	}
-	if rule.Created = time.Now().Round(0); lifetime > 0 {
+	rule.Created = time.Now().Round(0)
+	if lifetime > 0 {
 		rule.Expires = rule.Created.Add(lifetime)
 	}
 	if err := d.guards.ChangeRule(ctx, report.RuleChange{Rule: rule}, progress); err != nil {

@@ -203,7 +203,8 @@ func (c *checker) checkParameters(ctx context.Context, examine bool) {
 			unread = append(unread, n.Node)
 		}
 	}
-	if slices.Sort(names); len(names) > 0 {
+	slices.Sort(names)
+	if len(names) > 0 {
 		warn("pending restart", fmt.Sprintf("parameters await a restart of %s: %s", cluster.Labels(pending), strings.Join(slices.Compact(names), ", ")),
 			"RESTART CLUSTER applies them, and EXPLAIN RESTART CLUSTER shows its steps")
 	}

@@ -232,7 +232,8 @@ func (s *session) execute(ctx context.Context, p *portal, limit int, a describeM
 		if err != nil {
 			return err
 		}
-		if p.rows = rows; p.query != nil {
+		p.rows = rows
+		if p.query != nil {
 			p.rowsSize = livesql.SizeOf(rows)
 		}
 	}

@@ -54,7 +54,8 @@ func newSession(c *Console, s Session, in *inbox, shutdown <-chan struct{}) *ses
 	if s.ForceAdmin {
 		sess.privilege = func() privilege { return privilegeAdmin }
 	}
-	if sess.account = c.memory.NewAccount(); sess.privilege() == privilegeNone {
+	sess.account = c.memory.NewAccount()
+	if sess.privilege() == privilegeNone {
 		sess.account = c.guestMemory.NewAccount()
 	}
 	sess.selectCluster(c)

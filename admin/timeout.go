@@ -61,7 +61,8 @@ func (a *args) timeout() (time.Duration, error) {
 		a.expected = append(a.expected, "a number of milliseconds")
 		return 0, a.fail()
 	}
-	if a.next(); value.is("DEFAULT") {
+	a.next()
+	if value.is("DEFAULT") {
 		return defaultTimeout, nil
 	}
 	text := strings.TrimSpace(value.literal())

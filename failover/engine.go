@@ -209,7 +209,8 @@ func (e *Engine) Restart(ctx context.Context, node cluster.NodeID, progress func
 	}
 	begun := false
 	err := e.request(ctx, decide.Requested{Kind: decide.RequestRestart, Node: node}, func(text string) {
-		if begun = true; progress != nil {
+		begun = true
+		if progress != nil {
 			progress(text)
 		}
 	})

@@ -115,7 +115,8 @@ func (e *Engine) logConcerns(known, found []report.Finding) (next []report.Findi
 		if c.Minor && c.Unchecked {
 			continue
 		}
-		if next = append(next, c); !slices.Contains(known, c) {
+		next = append(next, c)
+		if !slices.Contains(known, c) {
 			e.log.Warn("failover readiness check found a problem", "node", c.Node, "problem", c.Problem, "hint", c.Hint)
 			e.recordEvent(cluster.EventFailover, c.Node, c.Problem+" ("+c.Hint+")")
 		}

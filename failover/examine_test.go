@@ -178,7 +178,8 @@ func TestExamineSynchronizedSlots(t *testing.T) {
 	}{{"pgherd_1", "", 1}, {"pgherd_1", "pgherd_0", 0}, {"", "", 0}, {"", "pgherd_0", 0}} {
 		x := Examination{Nodes: nodes, nodeSlots: map[cluster.NodeID][]cluster.Slot{0: nil, 1: nil},
 			syncSlots: map[cluster.NodeID]string{0: c.primary, 1: c.standby}}
-		if x.checkLogicalSlots(); len(x.found) != c.want {
+		x.checkLogicalSlots()
+		if len(x.found) != c.want {
 			t.Errorf("%+v: found %v", c, x.found)
 		}
 	}

@@ -35,7 +35,8 @@ func (h *healthStats) recordProbe(r decide.Report, now time.Time, maxRetries int
 
 func (h *healthStats) finishCheck(good bool, now time.Time) {
 	s, took := &h.totals, now.Sub(h.began)
-	if s.Total++; good {
+	s.Total++
+	if good {
 		s.Success++
 		s.LastSuccess = now
 	} else {
@@ -45,7 +46,8 @@ func (h *healthStats) finishCheck(good bool, now time.Time) {
 	s.Last = now
 	s.Retries += h.retries
 	s.MaxRetries = max(s.MaxRetries, h.retries)
-	if s.Sum += took; s.Total == 1 || took < s.Shortest {
+	s.Sum += took
+	if s.Total == 1 || took < s.Shortest {
 		s.Shortest = took
 	}
 	s.Longest = max(s.Longest, took)

@@ -35,7 +35,8 @@ func TestHostNameMoves(t *testing.T) {
 		if got := m.wakeup.takeReconnect(); next > 0 && next <= len(lookups) && got != lookups[next-1].moves {
 			t.Errorf("after lookup %d, the monitor reconnects: %v", next-1, got)
 		}
-		if next++; next > len(lookups) {
+		next++
+		if next > len(lookups) {
 			stop()
 			return nil, context.Canceled
 		}

@@ -48,7 +48,8 @@ func (m *monitor) checkNewConn(ctx context.Context) {
 		err = conn.QueryRow(ctx, sql.StartMicroseconds).Scan(&started)
 		node.Close(conn)
 	}
-	if e.otherServerHits++; !started.Differs(m.timelines.started) {
+	e.otherServerHits++
+	if !started.Differs(m.timelines.started) {
 		e.otherServerHits = 0
 	}
 	if e.otherServerHits >= maxOtherServerHits || classifyError(err) == decide.Starting || isStorageError(err) {

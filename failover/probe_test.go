@@ -117,7 +117,8 @@ func TestDetectionTimeOfHungNode(t *testing.T) {
 	for failures := 1; !isDead(); failures++ {
 		s, _ = decide.Step(s, decide.Probed{Report: decide.Report{Began: began, Outcome: decide.TimedOut}}, began.Add(limit))
 		sum += limit
-		if limit = probeTimeout(decide.TimedOut, failures, c); !isDead() {
+		limit = probeTimeout(decide.TimedOut, failures, c)
+		if !isDead() {
 			sum += probeDelay(decide.TimedOut, failures, c)
 		}
 	}

@@ -119,7 +119,8 @@ func (r *runner) readLimits(ctx context.Context, id cluster.NodeID) (running, ne
 		s, err = querySettings(ctx, c)
 		return err
 	})
-	if s.Node = id; err != nil {
+	s.Node = id
+	if err != nil {
 		return running, next, err
 	}
 	if s.FileError != "" {
@@ -153,7 +154,8 @@ func (r *runner) checkStandbysFollow(ctx context.Context, snap *cluster.Snapshot
 			return fmt.Errorf("could not verify that the standbys can follow a higher %s: %w", decide.SettingNames(raised), err)
 		}
 		lacks := own.Shortfall(next)
-		if maps.DeleteFunc(lacks, func(name, _ string) bool { return raised[name] == "" }); len(lacks) > 0 {
+		maps.DeleteFunc(lacks, func(name, _ string) bool { return raised[name] == "" })
+		if len(lacks) > 0 {
 			return decide.Refuse(fmt.Sprintf("The standbys must restart first. In the console, run %s; RESTART CLUSTER.", decide.AlterSystemStatements(lacks)),
 				"cannot restart node %d: its new %s is higher than that of node %d, whose replay would stop", primary, decide.SettingNames(lacks), n.ID)
 		}

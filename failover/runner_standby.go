@@ -178,7 +178,8 @@ func (r *runner) awaitStreaming(ctx context.Context, a decide.Action, to cluster
 func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, to cluster.Node) error {
 	polls, archive := 0, r.watchRestore(a)
 	err := waitUntil(ctx, fmt.Sprintf("waiting for streaming from node %d", a.To), func() (bool, error) {
-		if polls++; polls%pollsPerReload == 0 {
+		polls++
+		if polls%pollsPerReload == 0 {
 			if _, err := c.Exec(ctx, sql.ReloadConfig); err != nil && !privilege.IsDenied(err) {
 				return false, err
 			}

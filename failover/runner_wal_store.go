@@ -28,7 +28,8 @@ func (r *runner) fetchFromStore(ctx context.Context, c *pgx.Conn, id cluster.Nod
 	}
 	polls := 0
 	err = waitUntil(ctx, fmt.Sprintf("waiting for WAL up to %s from WAL store %s", from.End, from.Name), func() (bool, error) {
-		if polls++; polls%pollsPerReload == 0 {
+		polls++
+		if polls%pollsPerReload == 0 {
 			if _, err := c.Exec(ctx, sql.ReloadConfig); err != nil {
 				return false, err
 			}

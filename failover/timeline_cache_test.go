@@ -34,7 +34,8 @@ func TestTimelineCache(t *testing.T) {
 		now = now.Add(time.Second)
 		c.r.Began = now
 		l.fillReport(&c.r, 2, func() (cluster.History, error) {
-			if asked = true; c.refuses {
+			asked = true
+			if c.refuses {
 				return cluster.History{}, errors.New("no replication")
 			}
 			return second, nil

@@ -190,7 +190,8 @@ type databaseTables struct {
 
 func (r *runner) takeInventory(ctx context.Context, id cluster.NodeID) (v inventory) {
 	databases, nextXID, err := r.databasesAndXID(ctx, id)
-	if v.nextXID = nextXID; err != nil {
+	v.nextXID = nextXID
+	if err != nil {
 		v.problems = append(v.problems, err.Error())
 	}
 	creds := r.config.Load().Monitor

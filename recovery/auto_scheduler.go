@@ -110,7 +110,8 @@ func (a *autoScheduler) recordOutcome(node cluster.NodeID, limit Procedure, err 
 	repeated := t.lastErr == message
 	t.running, t.lastErr, t.retryAt = false, message, now.Add(min(autoGracePeriod<<min(t.failures, 10), longest))
 	t.failures++
-	if a.nodes[node] = t; repeated {
+	a.nodes[node] = t
+	if repeated {
 		return ""
 	}
 	return fmt.Sprintf("auto_recover (%s) failed for node %d and will try again: %v", limit, node, err)

@@ -51,7 +51,8 @@ func (e *Engine) preflight(ctx context.Context, j *job) (jobPlan, error) {
 	}
 	procedure, obstacles := Plan(p.facts)
 	var unverified error
-	if p.procedure = procedure; len(obstacles) == 0 {
+	p.procedure = procedure
+	if len(obstacles) == 0 {
 		obstacles, unverified = e.findReachObstacles(ctx, &p)
 	}
 	if len(obstacles) == 0 { // The inspection takes time, and the node may have come back on its own.

@@ -82,7 +82,8 @@ func (r *jobRunner) catchUp(ctx context.Context) error {
 	err = r.engine.withConn(ctx, r.node, func(conn *pgx.Conn) error {
 		return r.pollReplay(ctx, func() (bool, cluster.LSN, error) {
 			s, err := queryStandbyStatus(ctx, conn)
-			if at = s.replayed; first == 0 {
+			at = s.replayed
+			if first == 0 {
 				first = at
 			}
 			r.job.setLag(int64(goal.Sub(s.replayed)))

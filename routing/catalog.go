@@ -143,7 +143,8 @@ func (c *Catalog) countAsWriting(f *CatalogFunction) {
 		return
 	}
 	for _, n := range [...]Name{f.Name, {Name: f.Name.Name}} {
-		if delete(c.readOnlyFunctions, n); f.BuiltIn {
+		delete(c.readOnlyFunctions, n)
+		if f.BuiltIn {
 			c.shadowingFunctions[n] = struct{}{}
 		}
 	}

@@ -68,7 +68,8 @@ func (c *Catalog) CauseOf(f *sqlparse.Facts) string {
 		consider(c.causes[ofType(n.Name)])
 		consider(c.causes[Object{Kind: OperatorObject, Name: n.Name}])
 	}
-	if consider(c.causes[implicit]); worst != nil {
+	consider(c.causes[implicit])
+	if worst != nil {
 		return worst.String()
 	}
 	if name := c.MissingName(f); name != "" {

@@ -193,7 +193,8 @@ func (r *readRouter) decide() Route {
 	if in.ReadsNoData && r.keepsStandby(s.Standby) {
 		return r.stickTo(s.Standby)
 	}
-	if s.updateToken(in, r.snap); s.PendingSince != 0 {
+	s.updateToken(in, r.snap)
+	if s.PendingSince != 0 {
 		return r.fallback(TokenPending)
 	}
 	r.minLSN = r.requiredLSN()

@@ -27,7 +27,8 @@ func (r Route) Balances() bool {
 // session gives up its node, and Decide chooses another when it gets the same set.
 func LeaveFullNode(in Input, s *Session) bool {
 	r := readRouter{Input: &in, session: s, snap: in.Topology.Current()}
-	if r.preference, r.reason = in.preference(s); !r.preferredNodeInUse() {
+	r.preference, r.reason = in.preference(s)
+	if !r.preferredNodeInUse() {
 		r.preference = Preference{}
 	}
 	if !r.hasFreeNode() {

@@ -29,7 +29,8 @@ func HorizonOf(in *Input, s *Session) (h Horizon, ok bool) {
 		return h, true
 	}
 	s.coverQuickReads(in.Topology, snap)
-	if s.confirmPendingWrite(in.Topology, snap); !s.advanceEpoch(snap) {
+	s.confirmPendingWrite(in.Topology, snap)
+	if !s.advanceEpoch(snap) {
 		return h, false
 	}
 	s.updateToken(in, snap)

@@ -159,7 +159,8 @@ func (c *Catalog) reachBesideFunctions(f *sqlparse.Facts) Reach {
 		if !known {
 			read = reachAnything
 		}
-		if r |= read; t.Written {
+		r |= read
+		if t.Written {
 			r |= c.reach.writes[t.Name]
 		}
 	}

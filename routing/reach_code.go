@@ -49,7 +49,8 @@ func (g *reachGraph) addCode(d *Database) {
 			linked[use] = true
 			g.link(calling(f.Name.Name), routine, everyBit)
 		}
-		if g.blame(routine, f.ownReach(), "describes its node"); f.Opaque {
+		g.blame(routine, f.ownReach(), "describes its node")
+		if f.Opaque {
 			g.blame(routine, g.known.dynamic, "is written in a language that pgherd cannot analyze")
 		}
 		switch {
@@ -72,7 +73,8 @@ func (g *reachGraph) linkCode(owner Object, code *Code, linked map[codeUse]bool)
 		return
 	}
 	linked[codeUse{owner: owner, code: code}] = true
-	if g.addEffects(owner, code.SideEffects); code.Harmless != nil {
+	g.addEffects(owner, code.SideEffects)
+	if code.Harmless != nil {
 		g.linkHarmless(owner, code)
 		return
 	}
@@ -109,7 +111,8 @@ func (g *reachGraph) linkHarmless(owner Object, code *Code) {
 		}
 	}
 	for _, t := range f.Tables {
-		if g.useBuiltIn(owner, t.Name, everyBit); !g.linkRelation(owner, Name{t.Schema, t.Name}) {
+		g.useBuiltIn(owner, t.Name, everyBit)
+		if !g.linkRelation(owner, Name{t.Schema, t.Name}) {
 			g.blame(owner, reachAnything&^ReachRule, "uses the unknown relation "+t.Name)
 		}
 		if t.Written {

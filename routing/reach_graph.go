@@ -159,7 +159,8 @@ func (g *reachGraph) propagate() {
 		g.changed = g.changed[:len(g.changed)-1]
 		r, effects, cause := g.reach[used], g.effects[used], g.causes[used]
 		for _, edge := range g.users[used] {
-			if g.mark(edge.user, r&edge.mask, cause); edge.mask.Has(withSideEffects) {
+			g.mark(edge.user, r&edge.mask, cause)
+			if edge.mask.Has(withSideEffects) {
 				g.addEffects(edge.user, effects)
 			}
 		}
@@ -168,7 +169,8 @@ func (g *reachGraph) propagate() {
 			g.mark(placed(Name{Name: used.Name}), r, cause)
 		case used.Kind == ReadObject:
 			g.mark(writing(used.Name), r, cause)
-			if g.addEffects(writing(used.Name), effects); effects.State != 0 {
+			g.addEffects(writing(used.Name), effects)
+			if effects.State != 0 {
 				g.blame(placed(Name{Name: used.Name}), reachPrimary, "runs code that changes the session")
 			}
 		// The remaining cases are guesses. Side effects do not follow them, because they would pin most sessions.
@@ -247,7 +249,8 @@ func (g *reachGraph) addView(v *CatalogView) {
 	}
 	for _, r := range v.Relations {
 		if r.Schema == "pg_catalog" {
-			if g.useBuiltIn(view, r.Name, ^reachPrimary); r.Name == "pg_settings" { // An UPDATE of it acts as SET.
+			g.useBuiltIn(view, r.Name, ^reachPrimary)
+			if r.Name == "pg_settings" { // An UPDATE of it acts as SET.
 				g.blame(writing(v.Name.Name), ReachUnproven|ReachCode, "is a view of pg_settings")
 			}
 		} else {

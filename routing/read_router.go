@@ -234,7 +234,8 @@ func (r *readRouter) fallback(why Reason) Route {
 // to compare positions with, so a session merely stays on its standby. A statement that may write runs
 // there too, because most such statements only read, and the standby refuses the others.
 func (r *readRouter) routeAmongStandbys() Route {
-	if r.preference, r.reason = r.Input.preference(r.session); r.wantsPrimary() || !r.preferredNodeInUse() {
+	r.preference, r.reason = r.Input.preference(r.session)
+	if r.wantsPrimary() || !r.preferredNodeInUse() {
 		r.preference = Preference{}
 	}
 	r.followStandings()

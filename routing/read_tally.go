@@ -24,7 +24,8 @@ type keptRead struct {
 // Add counts a read. It does not count as kept if the configuration or the client has chosen the primary, or if
 // there is no standby.
 func (t *ReadTally) Add(f *sqlparse.Facts, why Reason, onPrimary bool) {
-	if t.reads++; t.reads > maxTallied {
+	t.reads++
+	if t.reads > maxTallied {
 		t.reads, t.kept = t.reads/2, t.kept/2
 		for i := range t.kinds {
 			t.kinds[i].count /= 2

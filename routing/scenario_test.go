@@ -152,7 +152,8 @@ func (s *scenario) proof(line int, f []string) {
 	case "position":
 		s.session.ResolveWrite(token(f[1]))
 	case "written":
-		if s.in.Written = token(f[1]); len(f) > 2 {
+		s.in.Written = token(f[1])
+		if len(f) > 2 {
 			s.in.Written.Epoch = cluster.Epoch(number(f[2]))
 		}
 	case "answer":
@@ -333,7 +334,8 @@ func (s *scenario) full(line int, f []string) {
 		in.Full.Add(cluster.NodeID(number(id)))
 	}
 	moves := LeaveFullNode(in, &s.session)
-	if s.in.Full = (NodeSet{}); moves {
+	s.in.Full = (NodeSet{})
+	if moves {
 		s.in.Full = in.Full
 	}
 	if moves != (f[len(f)-1] == "moves") {

@@ -14,7 +14,8 @@ func Stay(in Input, s *Session, node cluster.NodeID) Reason {
 	if s.Consistency != config.ConsistencyGlobal || snap.OnlyStandbys || node == snap.Primary {
 		return KeptOnStandby
 	}
-	if s.confirmPendingWrite(in.Topology, snap); !s.advanceEpoch(snap) {
+	s.confirmPendingWrite(in.Topology, snap)
+	if !s.advanceEpoch(snap) {
 		return WritesLost
 	}
 	s.updateToken(&in, snap)

@@ -74,7 +74,8 @@ func mallocs(c *rawClient, send []byte, n int) float64 {
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		if size += 5 + len(body); typ == 'Z' {
+		size += 5 + len(body)
+		if typ == 'Z' {
 			want--
 		}
 	}

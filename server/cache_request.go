@@ -64,7 +64,8 @@ func (u *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 		if !bound || !executed || !synced || len(limit) != 4 || !u.describeStatement(r, &read, name) {
 			return read, false
 		}
-		if r.Bind = values; described {
+		r.Bind = values
+		if described {
 			r.Key[0] |= 0x80
 		}
 		r.Key = append(append(r.Key, limit...), values...)

@@ -96,7 +96,8 @@ func (u *exchange) fillOnKeptServer() {
 func (u *exchange) lookUp() (cache.Outcome, error) {
 	s, began := u.session, u.session.worker.loop.Now()
 	outcome := u.lookUpOnce(began)
-	if s.cacheStreak.Note(outcome != cache.Miss); outcome != cache.Unconfirmed {
+	s.cacheStreak.Note(outcome != cache.Miss)
+	if outcome != cache.Unconfirmed {
 		return outcome, nil
 	}
 	patience := u.read.Patience(s.cacheStreak, began)

@@ -105,7 +105,8 @@ func (u *exchange) dropHeldCancels() bool {
 // awaitCancelDelivered waits until no cancel request is on its way to the session's server connection.
 func (u *exchange) awaitCancelDelivered(deadline time.Time) error {
 	for u.session.server.Canceling() {
-		if u.progress.yielded = true; !u.task.Wait(deadline) {
+		u.progress.yielded = true
+		if !u.task.Wait(deadline) {
 			return reactor.ErrTimeout
 		}
 	}

@@ -101,7 +101,8 @@ func (u *exchange) uncommittedDefinitions() (defined sqlparse.SideEffects, found
 		found = true
 	}
 	for e := range u.pipeline.AllBatches {
-		if found = found || e.ChangesCatalog(); e.ChangesCatalog() && e.Definitions() != nil {
+		found = found || e.ChangesCatalog()
+		if e.ChangesCatalog() && e.Definitions() != nil {
 			defined.Merge(*e.Definitions())
 		}
 	}

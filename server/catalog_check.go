@@ -41,7 +41,8 @@ func (u *exchange) noteUnconfirmed(f *sqlparse.Facts, version uint64, dynamic st
 		return
 	}
 	list := s.OnServer.BeginUnconfirmed(version)
-	if list.Add(f, dynamic); due {
+	list.Add(f, dynamic)
+	if due {
 		list.CheckAfter, list.Changed = time.Now(), list.Changed || isNew
 	}
 }
@@ -130,7 +131,8 @@ func (s *session) awaitCatalog(list *state.Unconfirmed) {
 }
 
 func (s *session) onCatalogRead(list *state.Unconfirmed) {
-	switch list.Notified = false; {
+	list.Notified = false
+	switch {
 	case s.closed || s.OnServer.Unconfirmed() != list:
 	case s.catalog().HasUnknownCode():
 		s.awaitCatalog(list)

@@ -52,7 +52,8 @@ func TestResetIsolates(t *testing.T) {
 			other.do(own, want)
 		}
 	}
-	if other.do("reset role", "C:RESET Z:I"); pid() != backend {
+	other.do("reset role", "C:RESET Z:I")
+	if pid() != backend {
 		t.Error("the server connection was replaced")
 	}
 }

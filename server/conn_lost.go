@@ -30,7 +30,8 @@ func (u *exchange) handleConnLost(err error) error {
 	s.cluster.pools.ReportLost(s.server, err)
 	s.dropServer()
 	u.request, u.sent, u.current.delayedTag = u.request[:0], 0, nil
-	if u.recordEarlyCommit(); !u.retry.safeAfterLoss() {
+	u.recordEarlyCommit()
+	if !u.retry.safeAfterLoss() {
 		u.recordLostPrimary()
 	}
 	u.current.commits = commitSigns{}

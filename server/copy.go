@@ -19,7 +19,8 @@ func (u *exchange) blockedByCopy(typ byte) bool {
 // sendRecountProbe sends Sync, Close and Flush, once. The server answers this Sync however many earlier
 // ones it ignored, and CloseComplete marks the end of the ReadyForQuery messages.
 func (u *exchange) sendRecountProbe() (moved bool) {
-	if u.progress.awaitingReplies = true; !u.pipeline.NeedsProbe() {
+	u.progress.awaitingReplies = true
+	if !u.pipeline.NeedsProbe() {
 		return false
 	}
 	u.request = wire.AppendFrame(u.request, wire.Sync, "")

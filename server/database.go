@@ -68,7 +68,8 @@ func (u *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 			if time.Now().After(deadline) {
 				return pgerr.DatabaseInUse(database, clients.inTransaction)
 			}
-			if wait.await(time.Now().Add(departureInterval)); wait.checkInterrupted() != nil || u.dropHeldCancels() {
+			wait.await(time.Now().Add(departureInterval))
+			if wait.checkInterrupted() != nil || u.dropHeldCancels() {
 				return pgerr.Canceled()
 			}
 		}
@@ -85,7 +86,8 @@ func (u *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 // sessions. The statement is answered once the session has had more than the given number of answers.
 func (s *session) followDepartures(t *reactor.Task, database string, answers uint32) {
 	for deadline := time.Now().Add(departureTimeout); time.Now().Before(deadline); {
-		if t.Wait(time.Now().Add(departureInterval)); s.closed || int32(s.activity.answers-answers) > 0 {
+		t.Wait(time.Now().Add(departureInterval))
+		if s.closed || int32(s.activity.answers-answers) > 0 {
 			return
 		}
 		s.closeIdleConnsIfUnused(t, database)

@@ -279,7 +279,8 @@ func (u *exchange) relay() (moved bool, err error) {
 		}
 		moved = true
 		err = u.scanReplies()
-		if u.recordEarlyCommit(); err != nil {
+		u.recordEarlyCommit()
+		if err != nil {
 			return true, err
 		}
 	}

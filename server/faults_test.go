@@ -226,7 +226,8 @@ func checkSlowReader(t *testing.T, r *rig) {
 	total, lastChunk := 0, []byte(nil)
 	for total < 30000000 {
 		n, err := c.conn.Read(buffer)
-		if total += bytes.Count(buffer[:n], []byte("y")); err != nil {
+		total += bytes.Count(buffer[:n], []byte("y"))
+		if err != nil {
 			t.Fatal(err)
 		}
 		lastChunk = append(lastChunk[:0], buffer[:n]...)

@@ -81,7 +81,8 @@ func (s *Server) findDropped(use lifetime.Use) {
 	due := s.accounts.Due(use, maxAccountLookups)
 	var names []pool.Account
 	for _, a := range due {
-		if names = append(names, pool.Account(a.Node)); a.Forced() {
+		names = append(names, pool.Account(a.Node))
+		if a.Forced() {
 			names = append(names, pool.Account{Database: a.Node.Database, User: a.Client.User})
 		}
 	}

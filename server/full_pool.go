@@ -102,7 +102,8 @@ func (l *leaseSearch) changeNode() bool {
 		return false
 	}
 	in := l.routingInput(routing.Read)
-	if in.Full = full; !routing.LeaveFullNode(in, &s.route) {
+	in.Full = full
+	if !routing.LeaveFullNode(in, &s.route) {
 		return false
 	}
 	l.change, l.catchupDeadline = nodeChange{full: full, tried: true}, time.Time{}

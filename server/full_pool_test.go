@@ -30,7 +30,8 @@ func TestReadLeavesFullPool(t *testing.T) {
 	wantRead := func(node cluster.NodeID, read func()) {
 		t.Helper()
 		before := r.server.Selects(node)
-		if read(); r.server.Selects(node) == before {
+		read()
+		if r.server.Selects(node) == before {
 			t.Fatalf("node %d did not serve the read", node)
 		}
 	}

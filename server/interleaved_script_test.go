@@ -79,7 +79,8 @@ func (w *scriptWriter) statements() (list []string) {
 		}
 	}
 	for first := true; first || w.IntN(3) == 0; first = false {
-		if list = append(list, w.choose(interleavedWork)); inBlock && w.IntN(6) == 0 {
+		list = append(list, w.choose(interleavedWork))
+		if inBlock && w.IntN(6) == 0 {
 			list = append(list, w.choose(interleavedSetUp))
 		}
 	}

@@ -89,7 +89,8 @@ func (u *exchange) noteParameterTypes(statement []byte) {
 	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(u.bodyOf(statement)) {
 		return
 	}
-	if s.noteCode(); s.leasedNode.role == cluster.Primary {
+	s.noteCode()
+	if s.leasedNode.role == cluster.Primary {
 		u.pipeline.Open().AddUnproven()
 	}
 }

@@ -29,11 +29,13 @@ func TestLocalSettingsMove(t *testing.T) {
 		for _, reads := range []bool{true, false} {
 			r.awaitCaughtUp()
 			c.do("begin", begun)
-			if c.send(enter); strings.Contains(c.until('Z'), "E:") {
+			c.send(enter)
+			if strings.Contains(c.until('Z'), "E:") {
 				t.Fatalf("%s failed", name)
 			}
 			if reads {
-				if c.do("select owner from todos", "T D:ann C:SELECT_1 Z:T"); r.openOnStandby() != 1 {
+				c.do("select owner from todos", "T D:ann C:SELECT_1 Z:T")
+				if r.openOnStandby() != 1 {
 					t.Errorf("%s: the read did not run on the standby", name)
 				}
 			}

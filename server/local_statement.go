@@ -115,7 +115,8 @@ func (u *exchange) handleLocalParse(name string, rest []byte) pipeline.Reply {
 	if e := u.session.validateLocal(q); e != nil {
 		return u.rejectLocal(name, q, e)
 	}
-	if u.session.Statements.Locals.Store(name, q); name == "" {
+	u.session.Statements.Locals.Store(name, q)
+	if name == "" {
 		u.session.Statements.DropUnnamed()
 	}
 	return pipeline.Reply{Request: pipeline.LocalParse, Local: q}

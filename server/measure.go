@@ -125,7 +125,8 @@ func (s *session) joinGroup(g *stats.Group) {
 	if s.group != nil {
 		s.group.Leave(s.server != nil)
 	}
-	if s.group = g; g.Account != (stats.Account{}) {
+	s.group = g
+	if g.Account != (stats.Account{}) {
 		s.Account = &g.Account // All sessions of the group share one copy of the account.
 	}
 	g.Join(s.server != nil)

@@ -112,7 +112,8 @@ func (s *Server) judgeOutcomes(ctx context.Context, check bool) error {
 		logins.Go(func() { tests[i] = s.testLogin(limited, p, snap.Primary) })
 	}
 	nodes := s.outcomes.nodes.Read(limited, snap, wanted)
-	if logins.Wait(); ctx.Err() != nil {
+	logins.Wait()
+	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 
@@ -179,7 +180,8 @@ func (s *Server) troubledClients(ctx context.Context, tallies []outcome.Tally) (
 	longest, queued := map[stats.Account]outcome.Client{}, map[stats.Account]int{}
 	err := s.eachSession(ctx, func(c *session) {
 		if waited := c.waited(); waited > 0 {
-			if queued[*c.Account]++; waited >= max(outcome.Slow, longest[*c.Account].Waited) {
+			queued[*c.Account]++
+			if waited >= max(outcome.Slow, longest[*c.Account].Waited) {
 				longest[*c.Account] = c.outcomeClient()
 			}
 		} else if c.runningFor() >= outcome.Slow {

@@ -187,7 +187,8 @@ func (l *leaseSearch) handleSettingsError(err error) error {
 	}
 	s.dropServer()
 	l.fallBackToPrimary() // A standby may not have replayed the change yet.
-	if l.losses++; l.losses > maxAttempts {
+	l.losses++
+	if l.losses > maxAttempts {
 		return pgerr.AsClientError(err)
 	}
 	return l.checkInterrupted()

@@ -127,7 +127,8 @@ func (u *exchange) continueLease() error {
 	u.output.Settle()
 	u.sendProof(u.leasing.route)
 	u.countRoute()
-	if u.sendDeferredBegin(); inBatch {
+	u.sendDeferredBegin()
+	if inBatch {
 		u.discardSequencesInBatch()
 	}
 	return nil

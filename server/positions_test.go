@@ -86,7 +86,8 @@ func TestProofDecidesTheNode(t *testing.T) {
 				if !replays {
 					defer r.pauseReplay()()
 				}
-				if write(); strings.HasPrefix(c.before, "set") { // What the session has seen on the primary needs a position too.
+				write()
+				if strings.HasPrefix(c.before, "set") { // What the session has seen on the primary needs a position too.
 					reader.do("update t set a = a", "C:UPDATE_0 Z:I")
 				}
 				if replays {

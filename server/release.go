@@ -116,7 +116,8 @@ func (u *exchange) resetAndRelease(query string) {
 		s.dropServer()
 		return
 	}
-	if s.server.Settings = (pool.Settings{}); query == discardAll {
+	s.server.Settings = (pool.Settings{})
+	if query == discardAll {
 		s.server.RecordReset()
 	}
 	s.server.Statements.Clear()

@@ -302,7 +302,8 @@ func (u *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		u.recordStatement(u.pipeline.First(), true)
 	}
 	if !request.EndsWithReady() {
-		if u.pipeline.UndoSkipped(&u.session.Session, u.session.server); u.pipeline.Skipping() {
+		u.pipeline.UndoSkipped(&u.session.Session, u.session.server)
+		if u.pipeline.Skipping() {
 			u.ahead.clearFacts() // The rest of the batch is dropped.
 		}
 	}
@@ -344,7 +345,8 @@ func (u *exchange) onReady(frame []byte) error {
 	if request == pipeline.Query && visibility == pipeline.Shown && !u.current.failed {
 		u.recordStatement(u.pipeline.First(), false)
 	}
-	if u.pipeline.Pop(); request == pipeline.Position {
+	u.pipeline.Pop()
+	if request == pipeline.Position {
 		u.output.ConsumeFrame(frame, false)
 		return u.onPositionReady()
 	}
@@ -353,7 +355,8 @@ func (u *exchange) onReady(frame []byte) error {
 		u.forwardDelayedTag()
 		u.reportParameters()
 	}
-	if u.output.ConsumeFrame(frame, visible && !u.endsFirstPart() && !u.withholdReady(status)); !visible {
+	u.output.ConsumeFrame(frame, visible && !u.endsFirstPart() && !u.withholdReady(status))
+	if !visible {
 		if request == pipeline.StateQuery {
 			if s := u.session; s.ApplyStateQuery(u.stateQuery, s.server, s.worker.parser) {
 				s.updateRouting()

@@ -144,7 +144,8 @@ func (r *rig) wantNoCacheDifference() {
 		return
 	}
 	got, _ := r.server.CacheReport()
-	if r.Logf("cache: %d hits, %d verified, %d misses", got.Hits, got.Verified, got.Misses); got.Differences > 0 {
+	r.Logf("cache: %d hits, %d verified, %d misses", got.Hits, got.Verified, got.Misses)
+	if got.Differences > 0 {
 		r.Errorf("%d cached answers differed from those of the nodes", got.Differences)
 	}
 }

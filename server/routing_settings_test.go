@@ -22,7 +22,8 @@ func (r *rig) awaitReadOn(c *pgx.Conn, sql string, want int) {
 	r.Helper()
 	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); {
 		before := r.server.Selects(cluster.NodeID(want))
-		if r.exec(c, sql+" 1"); r.server.Selects(cluster.NodeID(want)) > before {
+		r.exec(c, sql+" 1")
+		if r.server.Selects(cluster.NodeID(want)) > before {
 			return
 		}
 	}
@@ -63,7 +64,8 @@ func TestRouteSettingAndHints(t *testing.T) {
 		for _, sql := range strings.Split(step.sql, "; ") {
 			r.exec(c, sql)
 		}
-		if r.awaitReadOn(c, "select", step.node); t.Failed() {
+		r.awaitReadOn(c, "select", step.node)
+		if t.Failed() {
 			t.Fatalf("after %s: %s", step.sql, explainRoute(t, c, "select 1", pgx.QueryExecModeSimpleProtocol))
 		}
 	}
@@ -99,7 +101,8 @@ func TestReadsAreNotCountedAsWrites(t *testing.T) {
 			return sum
 		}
 		before := count()
-		if run(); count() != before+1 {
+		run()
+		if count() != before+1 {
 			t.Errorf("%q was counted %d times, want once: %v", want, count()-before, r.server.Routes())
 		}
 	}

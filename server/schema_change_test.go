@@ -134,7 +134,8 @@ func TestMigrationsWithSQLPrepare(t *testing.T) {
 func (r *rig) migrate(path, change string) {
 	r.Helper()
 	direct := newClientPair(r, "bench", []string{"search_path", path}).direct
-	if direct.send(mQuery(change)); strings.Contains(direct.until('Z'), "E:") {
+	direct.send(mQuery(change))
+	if strings.Contains(direct.until('Z'), "E:") {
 		r.Fatal(change)
 	}
 }

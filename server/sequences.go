@@ -123,7 +123,8 @@ func (u *exchange) awaitsSequenceCall() bool {
 	if s.server != nil && s.MayRelease() && time.Now().Before(u.progress.sequenceDeadline) {
 		return true
 	}
-	if u.progress.sequenceDeadline = (time.Time{}); s.server != nil && s.MayRelease() {
+	u.progress.sequenceDeadline = (time.Time{})
+	if s.server != nil && s.MayRelease() {
 		s.OnServer.RecordMissingCall()
 	}
 	return false

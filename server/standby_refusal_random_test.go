@@ -87,7 +87,8 @@ func (d *refusalGenerator) batch() (all []byte) {
 	}
 	for range d.IntN(5) {
 		frames, last := d.use()
-		if all = append(all, frames...); last {
+		all = append(all, frames...)
+		if last {
 			break
 		}
 	}

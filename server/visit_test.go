@@ -19,7 +19,8 @@ func TestClientsAreVisitedInChunks(t *testing.T) {
 	}
 	seen, between := 0, 0
 	err := r.server.eachSession(t.Context(), func(c *session) {
-		if seen++; seen == 1 {
+		seen++
+		if seen == 1 {
 			c.worker.loop.Post(func() { between = seen })
 		}
 	})

@@ -62,7 +62,8 @@ func (s *Server) newWorker(l *reactor.Loop, counts *stats.Loop) *worker {
 	w := &worker{loop: l, currentConfig: &s.currentConfig, auth: s.auth, parser: s.parser, log: s.log, uptime: s.uptime,
 		admission: s.admission, gates: &s.gates, consoles: &s.consoleClients, stats: counts, balance: s.balance,
 		sessions: map[*session]auth.Proof{}, outdated: map[*session]*wire.Error{}, stopConsole: map[*session]context.CancelFunc{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
-	if w.primaryLoad = new(primaryLoad); l.Index() > 0 {
+	w.primaryLoad = new(primaryLoad)
+	if l.Index() > 0 {
 		w.primaryLoad = s.workers[0].primaryLoad
 	}
 	if first := s.servers[0]; first != s {

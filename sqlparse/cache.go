@@ -67,7 +67,8 @@ func (p *Parser) lookup(r *parseState, sql []byte, mayParse bool) *Facts {
 	}
 	k := p.key(sql)
 	known := p.exact.get(k)
-	if r.throttle.record(known != nil); known != nil {
+	r.throttle.record(known != nil)
+	if known != nil {
 		return known.facts
 	}
 	r.scan(sql)

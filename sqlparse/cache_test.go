@@ -192,7 +192,8 @@ func BenchmarkHit(b *testing.B) {
 // increment adds 1 to a number written in decimal digits.
 func increment(digits []byte) {
 	for i := len(digits) - 1; i >= 0; i-- {
-		if digits[i]++; digits[i] <= '9' {
+		digits[i]++
+		if digits[i] <= '9' {
 			return
 		}
 		digits[i] = '0'

@@ -71,7 +71,8 @@ func (s *scanner) scanEscapeString() {
 	}
 	for end := s.at + size; s.at < end; s.at++ {
 		if s.in[s.at] == '\\' {
-			if s.at++; isNumericEscape(s.in[s.at]) {
+			s.at++
+			if isNumericEscape(s.in[s.at]) {
 				s.markDoubtful()
 			}
 		}

@@ -45,7 +45,8 @@ func (st *statement) readBlock(constants [][]byte) {
 		return
 	}
 	body := scanner{in: stringValue(constants[0])}
-	if body.run(); body.in == nil || body.certainty == scanFailed {
+	body.run()
+	if body.in == nil || body.certainty == scanFailed {
 		return
 	}
 	st.shown, st.code = bytes.Replace(st.shape, []byte{stringMark}, slices.Concat([]byte(" $$"), body.out, []byte(" $$")), 1), nil
@@ -60,7 +61,8 @@ func stringConstants(sql []byte, firstOnly bool) (all [][]byte) {
 	s := scanner{in: sql}
 	for s.at < len(sql) && s.certainty != scanFailed && !(firstOnly && sql[s.at] == ';') {
 		start, written := s.at, len(s.out)
-		if s.scanToken(); s.afterString && len(s.out) > written {
+		s.scanToken()
+		if s.afterString && len(s.out) > written {
 			all = append(all, sql[start:s.at])
 		}
 	}

@@ -25,7 +25,8 @@ func FuzzScanner(f *testing.F) {
 			t.Errorf("%q and %q share the shape %q\n%s\n%s", sql, other, *a, x, y)
 		}
 		p := New(8)
-		if p.Parse([]byte(sql)); p.Parse([]byte(other)).ID() != New(8).Parse([]byte(other)).ID() {
+		p.Parse([]byte(sql))
+		if p.Parse([]byte(other)).ID() != New(8).Parse([]byte(other)).ID() {
 			t.Errorf("the ID of %q depends on whether %q is cached", other, sql)
 		}
 	})
@@ -34,7 +35,8 @@ func FuzzScanner(f *testing.F) {
 // cacheableShape returns the shape under which sql can be cached, or nil if it cannot be cached.
 func cacheableShape(sql string) *string {
 	var s scanner
-	if s.scan([]byte(sql)); s.certainty != scanExact || s.tooDeep() {
+	s.scan([]byte(sql))
+	if s.certainty != scanExact || s.tooDeep() {
 		return nil
 	}
 	text := string(s.out)

@@ -69,7 +69,8 @@ func parseChecked(sql string) (*pg.ParseResult, error) {
 		return nil, errTooLarge
 	}
 	var s scanner
-	if s.scan([]byte(sql)); s.tooDeep() {
+	s.scan([]byte(sql))
+	if s.tooDeep() {
 		return nil, errTooLarge
 	}
 	return parse(sql)

@@ -41,7 +41,8 @@ func TestSideEffects(t *testing.T) {
 
 func kindsOf(s State) (kinds []string) {
 	if s.Has(StateDynamic) {
-		if kinds = []string{"anything"}; s.Has(StateHidden) {
+		kinds = []string{"anything"}
+		if s.Has(StateHidden) {
 			kinds = append(kinds, "hidden")
 		}
 		if s.Has(StateProcess) {

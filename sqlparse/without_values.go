@@ -23,7 +23,8 @@ func AppendWithoutValues(dst, sql []byte) []byte {
 	if len(sql) <= MaxQueryLength && bytes.IndexByte(sql, '\\') < 0 {
 		s := scanners.Get().(*scanner)
 		defer func() { s.in = nil; scanners.Put(s) }()
-		if s.scan(sql); s.certainty == scanExact && !s.valuesMatter() {
+		s.scan(sql)
+		if s.certainty == scanExact && !s.valuesMatter() {
 			return s.withoutConstants(append(dst, 't'))
 		}
 	}

@@ -123,7 +123,8 @@ func (r cacheRig) checkCacheHistory(options string, event func(), others ...*rig
 				} else {
 					err = c.QueryRow(context.Background(), fmt.Sprintf("SELECT n FROM counter_%d", op.Key)).Scan(&op.Version)
 				}
-				if op.Return = time.Since(began); err == nil {
+				op.Return = time.Since(began)
+				if err == nil {
 					ops[id] = append(ops[id], op)
 				}
 				time.Sleep(time.Millisecond) // The clients leave the processors to the other tests.

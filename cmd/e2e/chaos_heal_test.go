@@ -119,7 +119,8 @@ func (c *chaos) wantAcknowledgedRows(primary cluster.NodeID) {
 	c.must(err)
 	for _, x := range c.clients {
 		for _, r := range x.rows {
-			if c.verified[r] = true; !present[r] {
+			c.verified[r] = true
+			if !present[r] {
 				c.Errorf("acknowledged row %v is missing", r)
 			}
 		}
@@ -163,7 +164,8 @@ func (c *chaos) wantFewStateFiles() {
 	c.Helper()
 	const maxFiles = 7 // This allows for the state file, the events, the lock and temporary files.
 	files, err := os.ReadDir(c.state)
-	if c.must(err); len(files) > maxFiles {
+	c.must(err)
+	if len(files) > maxFiles {
 		c.Errorf("too many files in state_dir: %v", files)
 	}
 }

@@ -41,7 +41,8 @@ func TestHistoryFaults(t *testing.T) {
 		c.injectHistoryFault(i)
 		c.heal()
 		c.awaitRounds()
-		if c.verify(); t.Failed() {
+		c.verify()
+		if t.Failed() {
 			return
 		}
 	}

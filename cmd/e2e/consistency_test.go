@@ -79,7 +79,8 @@ func runTrials(t *testing.T, instances []*rig) {
 	r.mustPSQL("bench", createPort)
 	levels, scenarios := []config.Consistency{config.ConsistencySession, config.ConsistencyGlobal}, trials[:]
 	if len(instances) > 1 {
-		if scenarios = append([]trial{fewClients}, scenarios...); os.Getenv("PGHERD_CONSISTENCY") == "" {
+		scenarios = append([]trial{fewClients}, scenarios...)
+		if os.Getenv("PGHERD_CONSISTENCY") == "" {
 			levels, scenarios = levels[1:], scenarios[:3]
 		}
 	}

@@ -71,7 +71,8 @@ func inMode(mode pgx.QueryExecMode) sender {
 				args = append(args, id)
 			}
 			rows, _ := c.Query(t.Context(), s, args...)
-			if rows.Close(); rows.Err() != nil {
+			rows.Close()
+			if rows.Err() != nil {
 				t.Fatalf("%s: %v", s, rows.Err())
 			}
 		}

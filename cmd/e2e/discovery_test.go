@@ -149,7 +149,8 @@ databases: {second: {cluster: other, dbname: bench}}`, source, authority.CAFile(
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/metrics": http.StatusOK, "/cluster": http.StatusOK,
 		"/readyz": http.StatusServiceUnavailable, "/primary": http.StatusNotFound} {
 		response := httptest.NewRecorder()
-		if r.app.HTTPHandler().ServeHTTP(response, httptest.NewRequest("GET", path, nil)); response.Code != want {
+		r.app.HTTPHandler().ServeHTTP(response, httptest.NewRequest("GET", path, nil))
+		if response.Code != want {
 			t.Errorf("%s without nodes: %d %s", path, response.Code, response.Body)
 		}
 	}

@@ -27,7 +27,8 @@ func (f *fleetRig) testCancelForwarding() {
 	asked := 0
 	f.await("the statement to be cancelled", func() bool {
 		key := append([]byte(nil), c.SecretKey()...)
-		if asked++; asked < 3 {
+		asked++
+		if asked < 3 {
 			key[0]++ // Make the key invalid.
 		}
 		f.sendCancelRequest(net.JoinHostPort(other.host, other.port), c.PID(), key)

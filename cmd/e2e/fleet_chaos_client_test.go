@@ -78,7 +78,8 @@ func (x *fleetClient) round() {
 		return
 	}
 	if e, isPgError := errors.AsType[*pgconn.PgError](err); isPgError {
-		if x.count(e.Code); !slices.Contains(allowedSQLStates, e.Code) {
+		x.count(e.Code)
+		if !slices.Contains(allowedSQLStates, e.Code) {
 			x.logEvent("client of %s: %v", x.member, err)
 			x.Errorf("client of %s: %v", x.member, err)
 		}

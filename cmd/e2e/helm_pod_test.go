@@ -155,7 +155,8 @@ func (p *pod) start() *logTail {
 	p.must(cmd.Start())
 	p.Cleanup(func() {
 		_ = cmd.Process.Kill()
-		if _ = cmd.Wait(); p.Failed() {
+		_ = cmd.Wait()
+		if p.Failed() {
 			p.Log(log.String())
 		}
 	})

@@ -101,11 +101,13 @@ func TestLastReleaseTakeover(t *testing.T) {
 	}
 
 	var memory string
-	if p.must(moving.QueryRow(t.Context(), "memory").Scan(&memory)); memory != "7MB" {
+	p.must(moving.QueryRow(t.Context(), "memory").Scan(&memory))
+	if memory != "7MB" {
 		t.Errorf("the prepared statement of the client that moved returned %q", memory)
 	}
 	var rows int
-	if p.must(moving.QueryRow(t.Context(), "SELECT count(*) FROM orders").Scan(&rows)); rows != 3 {
+	p.must(moving.QueryRow(t.Context(), "SELECT count(*) FROM orders").Scan(&rows))
+	if rows != 3 {
 		t.Errorf("the client that moved sees %d of 3 rows", rows)
 	}
 	pgtest.Await(t, time.Minute, "a notification for the client that moved", func() bool {

@@ -83,7 +83,8 @@ func startPatroni(t *testing.T) *patroniCluster {
 }
 
 func (c *patroniCluster) check(err error) {
-	if c.Helper(); err != nil {
+	c.Helper()
+	if err != nil {
 		c.Fatal(err)
 	}
 }
@@ -212,7 +213,8 @@ func (c *patroniCluster) startHAProxy() (write, read int) {
 			err = conn.QueryRow(c.Context(), "SELECT pg_is_in_recovery()").Scan(&recovering)
 			_ = conn.Close(c.Context())
 		}
-		if inRole++; err != nil || recovering {
+		inRole++
+		if err != nil || recovering {
 			inRole = 0
 		}
 		return inRole > 2*len(c.port)

@@ -147,7 +147,8 @@ func (r *patroniTrial) pgbench(ctx context.Context, port int) {
 func (r *patroniTrial) recordFailure(message string, disconnected bool) {
 	r.locked(func() {
 		r.outcome.messages[message]++
-		if r.outcome.failures++; disconnected {
+		r.outcome.failures++
+		if disconnected {
 			r.outcome.disconnects++
 		}
 	})
@@ -170,7 +171,8 @@ func (r *patroniTrial) writeAndRead(ctx context.Context, id int, e portPair) {
 			continue
 		}
 		r.locked(func() {
-			if r.outcome.reads++; seen < written {
+			r.outcome.reads++
+			if seen < written {
 				r.outcome.stale++
 			}
 			if readNode != writeNode {

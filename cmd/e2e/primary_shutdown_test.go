@@ -44,7 +44,8 @@ func TestPrimaryIsStoppedUnderClients(t *testing.T) {
 	pgtest.Await(t, 10*time.Second, "more rows", func() bool { return r.mustPSQL("bench", "SELECT count(*) FROM t") != before })
 	stop()
 	for _, w := range busy {
-		if <-w.ended; len(w.unsure) > 1 {
+		<-w.ended
+		if len(w.unsure) > 1 {
 			t.Errorf("client %d: more than the statement in flight: %v", w.id, w.unsure)
 		}
 	}

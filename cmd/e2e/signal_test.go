@@ -250,7 +250,8 @@ func TestLogWithoutReader(t *testing.T) {
 	p.launchInto(func(stderr io.ReadCloser, log *logTail) {
 		defer stderr.Close()
 		for s := bufio.NewScanner(stderr); s.Scan(); {
-			if _, _ = log.Write(append(s.Bytes(), '\n')); strings.Contains(s.Text(), "listening") {
+			_, _ = log.Write(append(s.Bytes(), '\n'))
+			if strings.Contains(s.Text(), "listening") {
 				return
 			}
 		}

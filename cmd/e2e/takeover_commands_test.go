@@ -76,7 +76,8 @@ func TestCommandsReachOldProcess(t *testing.T) {
 	p.awaitAnswer("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'", "0")
 	p.must(exec("INSERT INTO orders VALUES (4)"))
 	var rows int
-	if p.must(p.queryNode(0, "SELECT count(*) FROM orders", &rows)); rows != 4 {
+	p.must(p.queryNode(0, "SELECT count(*) FROM orders", &rows))
+	if rows != 4 {
 		t.Errorf("node 0 has %d of 4 rows", rows)
 	}
 
@@ -149,7 +150,8 @@ func TestTakeoverChaos(t *testing.T) {
 			rows++
 		}
 		var found int
-		if p.must(p.queryNode(primary, "SELECT count(*) FROM orders", &found)); found != rows {
+		p.must(p.queryNode(primary, "SELECT count(*) FROM orders", &found))
+		if found != rows {
 			t.Fatalf("after a %s, node %d has %d of %d rows", event, primary, found, rows)
 		}
 	}

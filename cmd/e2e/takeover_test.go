@@ -54,7 +54,8 @@ func TestTakeover(t *testing.T) {
 				t.Errorf("process %d exited with status %d", old.cmd.Process.Pid, code)
 			}
 		}
-		if former = nil; t.Failed() {
+		former = nil
+		if t.Failed() {
 			break
 		}
 	}
@@ -101,7 +102,8 @@ func TestTakeoverFails(t *testing.T) {
 		t.Errorf("the new process did not fail on the missing users file: %v\n%s", err, out)
 	}
 	mustExecOn(t.Context(), t, c, "SELECT 1")
-	if p.cmd = old; old.ProcessState != nil {
+	p.cmd = old
+	if old.ProcessState != nil {
 		t.Error("the old process has exited")
 	}
 	pgtest.Await(t, 20*time.Second, "the console to accept a command", func() bool {

@@ -95,7 +95,8 @@ func TestWALStoreLosesFiles(t *testing.T) {
 	release()
 	p.awaitAnswer("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'", "1")
 	var rows int
-	if p.must(p.queryNode(1, "SELECT count(*) FROM orders", &rows)); rows != 1 {
+	p.must(p.queryNode(1, "SELECT count(*) FROM orders", &rows))
+	if rows != 1 {
 		t.Fatal("the acknowledged row is lost")
 	}
 	p.mustPSQL("bench", "INSERT INTO orders VALUES (2)")

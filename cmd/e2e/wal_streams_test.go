@@ -191,7 +191,8 @@ func (s *walClients) compareSegment(name string, primary cluster.NodeID) {
 		if err != nil { // The segment was removed or has not arrived yet.
 			continue
 		}
-		if same++; !bytes.Equal(got, want) {
+		same++
+		if !bytes.Equal(got, want) {
 			s.Errorf("%s differs from the copy that pg_receivewal received", file)
 		}
 	}

@@ -17,7 +17,8 @@ func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
 		return report.Plan{Obstacles: []report.Finding{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
 	}
 	st := &stepper{State: s.clone(), now: now}
-	if x.Obstacles = st.upgradeObstacles(); s.activePrimary() == cluster.NoNode {
+	x.Obstacles = st.upgradeObstacles()
+	if s.activePrimary() == cluster.NoNode {
 		return x
 	}
 	p := &s.nodes[s.primary]

@@ -136,7 +136,8 @@ func (s *stepper) followRequest(e Requested) error {
 func (s *stepper) relistNodes(leave []cluster.NodeID, join []cluster.Node) {
 	s.addresses = slices.Clone(s.addresses)
 	for _, id := range leave {
-		if s.removeNode(&s.nodes[id]); id == s.primary {
+		s.removeNode(&s.nodes[id])
+		if id == s.primary {
 			s.primary = cluster.NoNode
 		}
 	}
@@ -144,7 +145,8 @@ func (s *stepper) relistNodes(leave []cluster.NodeID, join []cluster.Node) {
 		s.startupDone, s.startedAt = false, s.now
 	}
 	for _, n := range join {
-		if s.addNode(n); !s.nodes[n.ID].HasAnswered {
+		s.addNode(n)
+		if !s.nodes[n.ID].HasAnswered {
 			s.setStatus(n.ID, cluster.Quarantine, reasonNoAnswerYet)
 		}
 	}
@@ -167,7 +169,8 @@ func (s *stepper) attachFollowed(n *nodeView) error {
 	if s.activePrimary() == cluster.NoNode && n.claimsPrimary() {
 		s.setDiverged(n, false)
 	}
-	if s.followCluster(); !n.Status.InService() {
+	s.followCluster()
+	if !n.Status.InService() {
 		return Refuse(fmt.Sprintf("Node %d returns to service by itself once it streams from the primary.", n.ID),
 			"cannot attach node %d: %s", n.ID, n.Reason).markTransient(n)
 	}

@@ -22,7 +22,8 @@ func (s *stepper) journalEntry(p phase) *cluster.JournalEntry {
 // nextRecord returns the record that must be saved before the candidate may be promoted.
 func (s *stepper) nextRecord(w cluster.Switch) cluster.Record {
 	next := stepper{State: s.State.clone(), now: s.now}
-	if next.primary, next.journal = s.op.To, nil; s.op.Kind != OpExternal {
+	next.primary, next.journal = s.op.To, nil
+	if s.op.Kind != OpExternal {
 		next.promotionPending, next.journal = true, s.journalEntry(phasePromote)
 	}
 	if s.op.Kind == OpExternal && s.op.From == cluster.NoNode {

@@ -37,7 +37,8 @@ func TestIsLossless(t *testing.T) {
 		"the candidate has forked":                 func(s *stepper) { s.nodes[1].Forked = true },
 	} {
 		s := proven()
-		if change(s); s.isLossless() {
+		change(s)
+		if s.isLossless() {
 			t.Errorf("the failover is lossless although %s", what)
 		}
 	}

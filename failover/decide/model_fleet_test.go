@@ -250,7 +250,8 @@ func (f *fleetModel) lead(m *member) {
 			}
 		}
 	}
-	if m.leaseUntil = max(m.leaseUntil, m.table.Authority(now)); f.majority(m, answered) {
+	m.leaseUntil = max(m.leaseUntil, m.table.Authority(now))
+	if f.majority(m, answered) {
 		m.lastContact = now
 	}
 	if m.deposed || now-m.lastContact > stepDownTime {
@@ -388,7 +389,8 @@ func (f *fleetModel) replicateRecord(m *member, r *cluster.Record) error {
 	have, confirmed := 0, 0
 	for _, o := range f.members {
 		if f.reaches(m, o) && o.term <= m.term {
-			if have++; f.reaches(o, m) {
+			have++
+			if f.reaches(o, m) {
 				confirmed++
 			}
 		}
@@ -510,7 +512,8 @@ func (f *fleetModel) isStable() bool {
 		}
 		// After an external promotion, the administrator must decide which nodes to recover.
 		if m.isLeader && m.hasEngine && !f.forced {
-			if f.state = m.state; !f.isHealthy() {
+			f.state = m.state
+			if !f.isHealthy() {
 				return false
 			}
 		}
@@ -542,7 +545,8 @@ func (f *fleetModel) run(schedule string) {
 				}
 			}
 		}
-		if f.play("wait 100ms"); f.failed || f.isStable() {
+		f.play("wait 100ms")
+		if f.failed || f.isStable() {
 			return
 		}
 	}
@@ -582,7 +586,8 @@ func TestFleetModel(t *testing.T) {
 		c := newScheduleGenerator(first, uint64(i))
 		f := newFleetModel(t, c.name, 3+2*(i/4%2), 2+i%2, i/2%2, []cluster.Access{cluster.AccessNone, cluster.AccessLocal}[i/8%2])
 		schedule := c.schedule(len(f.members), len(f.nodes))
-		if f.run(schedule); f.failed {
+		f.run(schedule)
+		if f.failed {
 			t.Errorf("the schedule, of %d members, %d nodes, acks %d, access %v:\n%s", len(f.members), len(f.nodes), f.acks, f.config.Nodes[0].Access, schedule)
 			return
 		}

@@ -89,7 +89,8 @@ func TestHistoryModel(t *testing.T) {
 				h := &historyModel{rand: rand.New(rand.NewPCG(seed, uint64(i))), copies: map[int]modelNode{}}
 				h.world = newWorld(t, fmt.Sprintf("run %d", i), 3, 1-i%4/3, []cluster.Access{cluster.AccessLocal, cluster.AccessLocal, cluster.AccessNone}[i%3])
 				h.watch = h.beforeWrite
-				if h.run(schedule); h.failed {
+				h.run(schedule)
+				if h.failed {
 					t.Logf("acks %d, access %s, schedule: %s\n%s", h.acks, h.config.Nodes[0].Access, strings.Join(h.played, "; "), describeSnapshot(h.state.Snapshot()))
 				}
 			}
@@ -164,7 +165,8 @@ func (h *historyModel) play(line string) {
 	case "rollback", "restore":
 		old := h.copies[id]
 		n.running, n.wal, n.tl, n.ancestors = false, old.wal, old.tl, old.ancestors
-		if n.start(); words[0] == "restore" {
+		n.start()
+		if words[0] == "restore" {
 			n.startNewTimeline()
 			h.acceptLoss(n)
 		} else if n.primary {

@@ -49,11 +49,13 @@ func TestModel(t *testing.T) {
 				{access: cluster.AccessSQL, planned: true, force: true, stride: 97},
 				{access: cluster.AccessNone, planned: true, force: true, stride: 97},
 			} {
-				if m.t, m.nodes, m.acks = t, nodes, acks; m.managed && acks == 0 {
+				m.t, m.nodes, m.acks = t, nodes, acks
+				if m.managed && acks == 0 {
 					continue
 				}
 				m.share = share
-				if m.enumerate(); t.Failed() {
+				m.enumerate()
+				if t.Failed() {
 					return
 				}
 				runs += m.runs
@@ -131,7 +133,8 @@ func (m *model) enumerate() {
 
 // try calls run for one in every m.share calls.
 func (m *model) try(crash, kill, victim int) {
-	if m.tried++; m.tried%m.share == 0 {
+	m.tried++
+	if m.tried%m.share == 0 {
 		m.run(crash, kill, victim)
 	}
 }
@@ -207,7 +210,8 @@ func (m *model) run(crash, kill, victim int) int {
 	}
 	for range maxSettleRounds {
 		w.attach()
-		if w.round(); w.failed || w.isHealthy() {
+		w.round()
+		if w.failed || w.isHealthy() {
 			return points
 		}
 	}

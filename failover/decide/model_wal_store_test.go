@@ -85,7 +85,8 @@ func (w *world) fetchFromStore(n *modelNode, from *StoredWAL) (Result, error) {
 	if !k.running || len(k.wal) < len(n.wal) || !slices.Equal(n.wal, k.wal[:len(n.wal)]) {
 		return Result{Replayed: lsn(n)}, errNoAnswer
 	}
-	if n.wal = slices.Clone(k.wal); k.tl > n.tl {
+	n.wal = slices.Clone(k.wal)
+	if k.tl > n.tl {
 		n.tl, n.ancestors = k.tl, k.history
 	}
 	return n.result(), nil

@@ -293,7 +293,8 @@ func (w *world) report(id cluster.NodeID) Report {
 	for i, f := range w.nodes {
 		if w.streams(cluster.NodeID(i)) && w.nodes[f.follows] == n {
 			row := senderRow(cluster.NodeID(i), id)
-			if row.Flushed = lsn(f); w.isSyncStandby(n, i) {
+			row.Flushed = lsn(f)
+			if w.isSyncStandby(n, i) {
 				row.SyncState = "quorum"
 			}
 			r.Followers = append(r.Followers, row)
@@ -336,7 +337,8 @@ func (w *world) perform(a Action) (Result, error) {
 		n.standbySignal = w.bySQL(a)
 		w.stop(a.Node)
 	case Fence:
-		if f = (Result{}); n.stoppedCleanly {
+		f = (Result{})
+		if n.stoppedCleanly {
 			f.Received = lsn(n)
 		}
 		n.running = false
@@ -363,7 +365,8 @@ func (w *world) perform(a Action) (Result, error) {
 		n.demoted = false
 	case PromoteNode:
 		if a.SyncNames != "" {
-			if n.names = a.SyncNames; !n.primary {
+			n.names = a.SyncNames
+			if !n.primary {
 				f.SyncNames = a.SyncNames
 			}
 		}

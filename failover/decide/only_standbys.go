@@ -61,7 +61,8 @@ func (s *stepper) hasOutsideUpstream() bool {
 // serveOnlyStandbys puts the standbys into service if pgherd manages a configuration without a primary.
 // It reports whether the configuration is one.
 func (s *stepper) serveOnlyStandbys() bool {
-	if s.updateOnlyStandbys(); !s.onlyStandbys {
+	s.updateOnlyStandbys()
+	if !s.onlyStandbys {
 		return false
 	}
 	system := s.standbysSystemID()

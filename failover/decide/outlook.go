@@ -29,7 +29,8 @@ func (s *stepper) failoverObstacle() report.Finding {
 		return report.Finding{}
 	}
 	if others := s.sync.set.Others; others > 0 {
-		if s.sync.set.Others = 0; others >= s.sync.set.Acks || s.precheckFailover() == nil {
+		s.sync.set.Others = 0
+		if others >= s.sync.set.Acks || s.precheckFailover() == nil {
 			return s.strangerObstacle()
 		}
 	}

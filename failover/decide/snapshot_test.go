@@ -41,7 +41,8 @@ func TestPresumedChangeIsNotLossless(t *testing.T) {
 		if !finishedChange(w).Complete {
 			t.Errorf("%+v is not reported as lossless", w)
 		}
-		if w.Presumed = true; finishedChange(w).Complete {
+		w.Presumed = true
+		if finishedChange(w).Complete {
 			t.Errorf("%+v is reported as lossless", w)
 		}
 	}

@@ -142,7 +142,8 @@ func (s *stepper) evaluate() {
 	if o := s.op; o != nil && o.Kind == OpFailover && o.whenAbortable() != never && s.now.Sub(o.Began) > s.config.Failover.Timeout {
 		s.abort(fmt.Errorf("failover.timeout (%s) exceeded in phase %s", s.config.Failover.Timeout, o.Phase))
 	}
-	if s.advanceUpgrade(); s.op != nil || s.isLaunchingPrimary() {
+	s.advanceUpgrade()
+	if s.op != nil || s.isLaunchingPrimary() {
 		return
 	}
 	switch {

@@ -190,7 +190,8 @@ func (s *stepper) onLossExamined(e LossExamined) {
 		return
 	}
 	w := &s.switches[i]
-	if w.Loss = e.Loss; e.Loss == cluster.LostNothing {
+	w.Loss = e.Loss
+	if e.Loss == cluster.LostNothing {
 		s.note("no commit was lost when node %d was replaced: its WAL has none after %s", w.Cause.From, w.LSN)
 	}
 	s.save()

@@ -24,7 +24,8 @@ func (s *stepper) determinePrimary() {
 		}
 		return
 	}
-	if s.adoptPrimary(p); s.primary == p {
+	s.adoptPrimary(p)
+	if s.primary == p {
 		s.resumeJournal()
 	}
 }

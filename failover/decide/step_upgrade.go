@@ -360,7 +360,8 @@ func (s *stepper) adoptUpgraded() {
 		Cause: s.cause(string(OpUpgrade), s.primary, s.primary)})
 	s.systemID, s.wal, s.primaryRun, s.syncNames.change, s.stores.quorumAt = s.op.Upgrade.SystemID, walMarks{}, primaryRun{}, syncChange{}, s.now
 	awaited := s.sync.set.Acks > 0
-	if s.sync = (syncState{}); awaited {
+	s.sync = (syncState{})
+	if awaited {
 		s.sync.set = cluster.Synchronous{Acks: 1, Members: []cluster.NodeID{s.primary}}
 	}
 	s.sync.set = s.syncAfterPromotion(s.primary, s.op.Upgrade.SyncNames)
@@ -383,7 +384,8 @@ func (s *stepper) onUpgradeEpochSaved(e Done) {
 	s.setStatus(p.ID, cluster.Up, "")
 	s.verifyPrimary()
 	s.progress("node %d is the primary in epoch %d, with PostgreSQL %d", p.ID, s.epoch, p.Last.Major)
-	if s.fixNewPrimarySyncNames(p); (s.config.Synchronous == 0 && p.Last.Acks > 0) || (s.config.SynchronousStrict && !s.config.SyncWALStore) {
+	s.fixNewPrimarySyncNames(p)
+	if (s.config.Synchronous == 0 && p.Last.Acks > 0) || (s.config.SynchronousStrict && !s.config.SyncWALStore) {
 		s.progress("warning: commits wait for a synchronous standby until one has been rebuilt")
 	}
 	for i := range s.nodes {

@@ -21,7 +21,8 @@ func TestStorm(t *testing.T) {
 		seed := first + i
 		s := newStorm(t, seed)
 		for range 300 {
-			if s.step(s.event()); s.state.op != nil {
+			s.step(s.event())
+			if s.state.op != nil {
 				visited[s.state.op.Kind] = true
 			}
 		}

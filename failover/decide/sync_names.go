@@ -54,7 +54,8 @@ func (s *State) satisfiableSyncNames(p *nodeView) (names string, changed bool) {
 				all = append(all, f.Name)
 			}
 		}
-		if all = append(all, n.futureAppName(p.Last.SyncNames)); n.isLiveStandby() && !n.Detached {
+		all = append(all, n.futureAppName(p.Last.SyncNames))
+		if n.isLiveStandby() && !n.Detached {
 			live = append(live, n.futureAppName(p.Last.SyncNames))
 		}
 	}

@@ -185,7 +185,8 @@ func (t *attempt) checkSecret() error {
 	if err != nil {
 		return errLookup(err)
 	}
-	if t.secret = secret; secret == nil {
+	t.secret = secret
+	if secret == nil {
 		secret = directory.MockSecret(t.User)
 	}
 	err = t.client.prove(t.rule.Method, secret)

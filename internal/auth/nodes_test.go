@@ -48,7 +48,8 @@ func startNodes(t *testing.T, method config.AuthType, names ...string) *fakeNode
 		n.roles[name], n.passwords[name] = users.Role{Exists: true}, "right"
 	}
 	directory.SetRoleLookup(n)
-	if n.SetVerifier(n); method != config.AuthPassthrough {
+	n.SetVerifier(n)
+	if method != config.AuthPassthrough {
 		directory.SetLookup(n, 30*time.Second)
 	}
 	go directory.RunRoleLookups(t.Context())
@@ -252,14 +253,17 @@ func TestWrongPasswordsDelayNoRightOne(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			for _, user := range c.right {
 				began := time.Now()
-				if n.want(t, name, toDatabase(user), "right", "ok"); time.Since(began) > 0 {
+				n.want(t, name, toDatabase(user), "right", "ok")
+				if time.Since(began) > 0 {
 					t.Errorf("%s: %s waits %v", name, user, time.Since(began))
 				}
 			}
-			if clients.Wait(); n.mostAtOne > laneSlots[ordinary]+laneSlots[afterFailed]+laneSlots[hopeless] {
+			clients.Wait()
+			if n.mostAtOne > laneSlots[ordinary]+laneSlots[afterFailed]+laneSlots[hopeless] {
 				t.Errorf("%s: %d verifications at once", name, n.mostAtOne)
 			}
-			if n.verifications.forget(time.Now().Add(time.Hour)); len(n.verifications.questions)+len(n.verifications.refusedAt) > 0 {
+			n.verifications.forget(time.Now().Add(time.Hour))
+			if len(n.verifications.questions)+len(n.verifications.refusedAt) > 0 {
 				t.Errorf("%s: verifications are kept", name)
 			}
 		})

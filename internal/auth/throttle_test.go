@@ -58,7 +58,8 @@ func TestRightPasswordNeverWaits(t *testing.T) {
 		t.Errorf("the right password waits %v and gets %v", slept, err)
 	}
 	a.failures.schedule(source{"10.0.0.1", "bob"}, time.Now())
-	if a.failures.forget(time.Now().Add(2 * forgetAfter)); len(a.failures.sources) > 0 {
+	a.failures.forget(time.Now().Add(2 * forgetAfter))
+	if len(a.failures.sources) > 0 {
 		t.Errorf("old failures are kept: %v", a.failures.sources)
 	}
 }

@@ -106,7 +106,8 @@ func forkOfPaths(a, b []Ancestor) (at LSN) {
 		if a[i].Timeline != b[i].Timeline {
 			break
 		}
-		if at = min(a[i].Switch, b[i].Switch); a[i].Switch != b[i].Switch {
+		at = min(a[i].Switch, b[i].Switch)
+		if a[i].Switch != b[i].Switch {
 			break
 		}
 	}

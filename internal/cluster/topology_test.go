@@ -98,7 +98,8 @@ func TestWatcherMayUseTopology(t *testing.T) {
 	b := NewTopology(threeNodes, noon)
 	calls := 0
 	b.Watch(func() {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			b.Watch(func() { calls += 10 })
 			b.RecordSample(0, Sample{LSN: 7})
 		}
@@ -220,7 +221,8 @@ func TestUrgentPollRequest(t *testing.T) {
 			<-b.PollerWakeups(1)
 		}
 	}
-	if b.RequestPoll(noon.Add(9)); !b.LastUrgentPollRequest().Equal(noon.Add(5)) || !b.LastPollRequest().Equal(noon.Add(9)) {
+	b.RequestPoll(noon.Add(9))
+	if !b.LastUrgentPollRequest().Equal(noon.Add(5)) || !b.LastPollRequest().Equal(noon.Add(9)) {
 		t.Errorf("the last requests are %v and %v", b.LastUrgentPollRequest(), b.LastPollRequest())
 	}
 }

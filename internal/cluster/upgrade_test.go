@@ -37,7 +37,8 @@ func TestFinalSampleNeedsLease(t *testing.T) {
 		t.Fatalf("got %+v", first)
 	}
 	b.HidePrimary("no lease")
-	if b.RecordFinalSample(); b.LastPrimarySample() != first {
+	b.RecordFinalSample()
+	if b.LastPrimarySample() != first {
 		t.Error("a sample was recorded without a lease")
 	}
 }

@@ -31,7 +31,8 @@ func (t *WALTail) ShouldFlush(at time.Time, flushed, inserted LSN, needed bool) 
 		t.stuck, t.since, t.unflushed = flushed, at, needed && flushed < inserted
 		return false
 	}
-	if t.unflushed = t.unflushed && at.Sub(t.since) < tailFlushDelay; !needed || at.Sub(t.since) < tailFlushDelay || at.Before(t.next) {
+	t.unflushed = t.unflushed && at.Sub(t.since) < tailFlushDelay
+	if !needed || at.Sub(t.since) < tailFlushDelay || at.Before(t.next) {
 		return false
 	}
 	t.next = at.Add(TailFlushInterval)

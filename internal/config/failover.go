@@ -82,7 +82,8 @@ func (v validator) checkCommand(key, text string) {
 		if text[i] != '%' {
 			continue
 		}
-		if i++; i == len(text) || !strings.Contains(placeholders, text[i:i+1]) {
+		i++
+		if i == len(text) || !strings.Contains(placeholders, text[i:i+1]) {
 			v.failf(key, "%q is not a valid placeholder; valid placeholders are %%d %%h %%p %%D %%m %%H %%M %%P %%r %%R %%N %%S and %%%%", text[i-1:min(i+1, len(text))])
 		}
 	}

@@ -18,7 +18,8 @@ func (d decoder) decodeList(n *yaml.Node, v reflect.Value, key string) {
 	case isNull(n):
 		return
 	case n.Kind == yaml.ScalarNode:
-		if items = splitValue(n, d.expandEnv(n, v, key), key); d.hasError(key) {
+		items = splitValue(n, d.expandEnv(n, v, key), key)
+		if d.hasError(key) {
 			return
 		}
 		d.lookupEnv = nil // The values of variables are not expanded again.

@@ -16,7 +16,8 @@ func (c *Config) MostServerConnections(inUse []PoolName) int {
 	pools := c.expectedPools(inUse)
 	byDatabase, byUser := map[string]int{}, map[string]int{}
 	add := func(sums map[string]int, name string, n, limit int) {
-		if sums[name] += n; limit > 0 {
+		sums[name] += n
+		if limit > 0 {
 			sums[name] = min(sums[name], limit)
 		}
 	}
@@ -37,7 +38,8 @@ func (c *Config) expectedPools(inUse []PoolName) (pools []PoolName) {
 	var first PoolName
 	seen := map[PoolName]bool{}
 	for _, p := range inUse {
-		if first = cmp.Or(first, p); !seen[p] {
+		first = cmp.Or(first, p)
+		if !seen[p] {
 			seen[p], pools = true, append(pools, p)
 		}
 	}

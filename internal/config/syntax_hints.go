@@ -31,7 +31,8 @@ func findINISyntax(data []byte) int {
 // lineText returns the line of data that has the given number, counted from 1.
 func lineText(data []byte, number int) []byte {
 	for text := range bytes.Lines(data) {
-		if number--; number == 0 {
+		number--
+		if number == 0 {
 			return text
 		}
 	}
@@ -69,7 +70,8 @@ func (r *report) blamePastedSpace(data []byte) bool {
 	var errs []*Error
 	number := 0
 	for line := range bytes.Lines(data) {
-		if number++; misplaced.Match(quotedOrComment.ReplaceAll(line, []byte(`""`))) {
+		number++
+		if misplaced.Match(quotedOrComment.ReplaceAll(line, []byte(`""`))) {
 			errs = append(errs, &Error{File: r.file, Line: number, Msg: "not valid YAML: " + pastedSpaceMessage})
 		}
 	}

@@ -53,7 +53,8 @@ func Dial(ctx context.Context, network, address string, dial func(context.Contex
 			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(found)-at))
 		}
 		conn, err = dial(attempt, network, net.JoinHostPort(ip, port))
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			break
 		}
 	}

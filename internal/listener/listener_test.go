@@ -37,7 +37,8 @@ func TestAcceptSurvivesErrors(t *testing.T) {
 		if _, err := l.Accept(); err != nil || !errors.Is(l.Problem(), unix.ECONNABORTED) {
 			t.Errorf("Accept returned %v with the problem %v", err, l.Problem())
 		}
-		if time.Sleep(problemTTL); l.Problem() != nil {
+		time.Sleep(problemTTL)
+		if l.Problem() != nil {
 			t.Errorf("the problem did not expire: %v", l.Problem())
 		}
 		_ = l.Close()
@@ -70,11 +71,13 @@ func TestLimit(t *testing.T) {
 		Protect(third)
 		fourth := make(chan net.Conn)
 		go func() { fourth <- accept() }()
-		if time.Sleep(time.Minute); l.Problem() == nil || !open(member) || !open(third) {
+		time.Sleep(time.Minute)
+		if l.Problem() == nil || !open(member) || !open(third) {
 			t.Fatalf("a port full of protected connections has the problem %v", l.Problem())
 		}
 		release()
-		if <-fourth; open(member) {
+		<-fourth
+		if open(member) {
 			t.Error("a released connection has not made room")
 		}
 	})

@@ -30,7 +30,8 @@ func (f *file) Current(string, int, string) (string, error) {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
 	wasFailing := f.failing
-	if f.failing = err != nil; err == nil {
+	f.failing = err != nil
+	if err == nil {
 		f.last = text
 		return text, nil
 	}

@@ -108,12 +108,14 @@ func TestRetriesBackOff(t *testing.T) {
 	t.Parallel()
 	r, now := &result{}, time.Now()
 	for _, want := range []time.Duration{1, 2, 4, 8, 16, 16} {
-		if r.backOff(now); r.pause != want*time.Second {
+		r.backOff(now)
+		if r.pause != want*time.Second {
 			t.Errorf("got %s, want %d s", r.pause, want)
 		}
 		now = r.resumeAt
 	}
-	if r.backOff(now.Add(time.Minute)); r.pause != firstRetry {
+	r.backOff(now.Add(time.Minute))
+	if r.pause != firstRetry {
 		t.Errorf("got %s after a quiet period", r.pause)
 	}
 }

@@ -78,7 +78,8 @@ func (b *Borrowed) Return() { b.tell(func() { b.returned = true }) }
 // tell runs change on the loop and wakes the task. It returns false if the loop has ended.
 func (b *Borrowed) tell(change func()) bool {
 	return b.loop.Post(func() {
-		if change(); b.task != nil {
+		change()
+		if b.task != nil {
 			b.task.Wake()
 		}
 	})

@@ -83,7 +83,8 @@ func (p *Pools) trySendCancel(node cluster.NodeID, e encryption, pid uint32, can
 func (p *Pool) finishCancel(c *Conn) (again bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.pendingCancels--; c.state == stateLeased && c.pendingCancels > 0 {
+	c.pendingCancels--
+	if c.state == stateLeased && c.pendingCancels > 0 {
 		return true
 	}
 	c.pendingCancels = 0

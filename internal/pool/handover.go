@@ -17,7 +17,8 @@ func (s Settings) MarshalBinary() ([]byte, error) {
 
 // UnmarshalBinary decodes the output of MarshalBinary.
 func (s *Settings) UnmarshalBinary(b []byte) error {
-	if *s = (Settings{}); len(b) > 0 {
+	*s = (Settings{})
+	if len(b) > 0 {
 		s.h = unique.Make(string(b))
 	}
 	return nil

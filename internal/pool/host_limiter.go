@@ -100,7 +100,8 @@ func (h *hostLimiter) advancePeriod() {
 
 func (h *hostLimiter) acquirePermit() permit {
 	h.advancePeriod()
-	if h.permits++; h.permits == 1 {
+	h.permits++
+	if h.permits == 1 {
 		h.limit.Began(h.now())
 	}
 	h.recent[0]++

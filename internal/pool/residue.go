@@ -52,7 +52,8 @@ func (r *Residue) RecordCode(by Owner) {
 // RecordHarmless records a statement that a version of the catalog snapshot proves harmless.
 func (r *Residue) RecordHarmless(by Owner, version uint64) {
 	r.confirmed = false
-	if r.harmless.add(by); r.judgedBy == 0 {
+	r.harmless.add(by)
+	if r.judgedBy == 0 {
 		r.judgedBy = version
 	}
 }

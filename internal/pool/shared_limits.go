@@ -93,7 +93,8 @@ func (g *sharedLimits) release(k Key) []blockedPool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range k.scopes() {
-		if g.open[s]--; g.open[s] == 0 {
+		g.open[s]--
+		if g.open[s] == 0 {
 			delete(g.open, s)
 		}
 	}

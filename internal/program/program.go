@@ -64,7 +64,8 @@ func (o *Output) Write(p []byte) (int, error) {
 	if len(p) <= room {
 		return len(p), nil
 	}
-	if o.Full = true; o.OnFull == nil {
+	o.Full = true
+	if o.OnFull == nil {
 		return len(p), nil
 	}
 	return len(p), o.OnFull()

@@ -60,7 +60,8 @@ func splitWords(line string, env []string) (words []string, err error) {
 		case quote == '\'':
 			word.WriteByte(c)
 		case c == '\\' && i+1 < len(line) && (quote == 0 || strings.IndexByte("$`\"\\\n", line[i+1]) >= 0):
-			if i++; line[i] != '\n' {
+			i++
+			if line[i] != '\n' {
 				word.WriteByte(line[i])
 			}
 		case c == '$' && variable.MatchString(line[i:]):
@@ -79,7 +80,8 @@ func splitWords(line string, env []string) (words []string, err error) {
 			word.WriteByte(c)
 		}
 	}
-	if endWord(); quote != 0 || len(words) == 0 {
+	endWord()
+	if quote != 0 || len(words) == 0 {
 		return nil, errors.New("its incomplete text")
 	}
 	return words, nil

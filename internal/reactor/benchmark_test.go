@@ -32,7 +32,8 @@ func TestAutoMeasures(t *testing.T) {
 			t.Errorf("%+v", c)
 		}
 	}
-	if t.Logf("%+v", g.Costs()); g.Method() != want {
+	t.Logf("%+v", g.Costs())
+	if g.Method() != want {
 		t.Errorf("%s, want %s", g.Method(), want)
 	}
 }

@@ -110,7 +110,8 @@ func (c *Conn) recv(b []byte) (int, error) {
 
 // markDrained records that all input has been read, and arranges for an event when more arrives.
 func (c *Conn) markDrained() {
-	if c.readable = c.hungUp; c.hungUp {
+	c.readable = c.hungUp
+	if c.hungUp {
 		return
 	}
 	if c.watchReadable() != nil {

@@ -16,7 +16,8 @@ func testCloseWithFullSocket(t *testing.T, m Method) {
 			if err != nil {
 				t.Error(err)
 			}
-			if total += n; n < len(chunk) {
+			total += n
+			if n < len(chunk) {
 				c.Close()
 				return total
 			}

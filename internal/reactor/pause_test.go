@@ -88,7 +88,8 @@ func testPauseOfIdleConn(t *testing.T, m Method) {
 		b := make([]byte, 8)
 		n, err := c.TryRead(b)
 		_, _ = c.TryWrite(b[:n])
-		if c.Idle(echo); err != nil {
+		c.Idle(echo)
+		if err != nil {
 			c.Close()
 		}
 	}

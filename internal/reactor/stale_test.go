@@ -29,7 +29,8 @@ func testEventOfAnOldDescriptor(t *testing.T, m Method) {
 				other := old[1-i].conn
 				number := other.fd
 				old[i].conn.Idle(nil)
-				if other.Close(); fresh != nil {
+				other.Close()
+				if fresh != nil {
 					return
 				}
 				if err := unix.Dup3(next, number, unix.O_CLOEXEC); err != nil {

@@ -32,7 +32,8 @@ func (t *Task) run() {
 			t.parked = false
 			t.clearDeadline()
 		}
-		if t.coroutine = nil; !t.parked {
+		t.coroutine = nil
+		if !t.parked {
 			t.job = nil
 			t.loop.releaseTask(t)
 		}

@@ -169,7 +169,8 @@ func testFullSocketUnderTLS(t *testing.T, m Method) {
 			if err != nil {
 				t.Error(err)
 			}
-			if total += n; n < len(chunk) {
+			total += n
+			if n < len(chunk) {
 				break
 			}
 		}

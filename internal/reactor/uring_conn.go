@@ -208,7 +208,8 @@ func (c *Conn) stopRecv() {
 	for u.recvState != recvIdle {
 		c.cancelRecv()
 		c.loop.submit()
-		if c.handleOwnCompletions(); c.loop.ring.failure != nil {
+		c.handleOwnCompletions()
+		if c.loop.ring.failure != nil {
 			c.abandonRecv()
 		}
 	}
@@ -234,7 +235,8 @@ func (c *Conn) handleOwnCompletions() {
 // abandonRecv ends c's receive request on a failed ring, which receives nothing more. If completions
 // overflowed, input may have been lost, so the connection is shut down.
 func (c *Conn) abandonRecv() {
-	if c.uring.recvState = recvIdle; c.loop.ring.overflowed() {
+	c.uring.recvState = recvIdle
+	if c.loop.ring.overflowed() {
 		c.Shutdown()
 	}
 }

@@ -47,7 +47,8 @@ func (c *Conn) writeBlocked() bool {
 func (c *Conn) submitWrite() {
 	u := &c.uring.pendingWrite
 	for u.requested {
-		if c.loop.submit(); u.requested && c.loop.ring.failure != nil {
+		c.loop.submit()
+		if u.requested && c.loop.ring.failure != nil {
 			c.writeWithoutRing()
 		}
 	}
@@ -76,14 +77,16 @@ func (c *Conn) handleSendCompletion(e cqe) {
 func (c *Conn) flushUnsent() {
 	u := &c.uring.pendingWrite
 	n, err := c.writeSocket(u.unsent)
-	if u.unsent = u.unsent[n:]; err != nil {
+	u.unsent = u.unsent[n:]
+	if err != nil {
 		c.hungUp, c.readable = true, true
 	}
 	if len(u.unsent) > 0 && err == nil {
 		return
 	}
 	awaited := u.awaited || err != nil
-	if c.clearPendingWrite(); awaited {
+	c.clearPendingWrite()
+	if awaited {
 		c.wakeLater()
 	}
 }

@@ -222,7 +222,8 @@ func (r *Read) Tables() routing.Tables {
 	}
 	s := r.stream
 	t := routing.Tables{Epoch: s.Epoch(), Decoded: s.Decoded()}
-	if t.LastChange = s.LastChange(r.analysis.Database, r.analysis.Files); !s.describes(r.analysis) || !s.Alive() {
+	t.LastChange = s.LastChange(r.analysis.Database, r.analysis.Files)
+	if !s.describes(r.analysis) || !s.Alive() {
 		return routing.Tables{}
 	}
 	return t

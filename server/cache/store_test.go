@@ -59,7 +59,8 @@ func TestUsage(t *testing.T) {
 	}
 	for range 10_000 {
 		u.spend(staleCost, now)
-		if u.earn(time.Millisecond); u.paused(now) {
+		u.earn(time.Millisecond)
+		if u.paused(now) {
 			t.Fatal("a statement that saves time was paused")
 		}
 	}

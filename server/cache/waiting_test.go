@@ -48,7 +48,8 @@ func TestLossByWaiting(t *testing.T) {
 				outcome = Hit
 			}
 			now = now.Add(min(patience, proof))
-			if r.NoteWait(min(patience, proof), outcome, now); outcome != Hit {
+			r.NoteWait(min(patience, proof), outcome, now)
+			if outcome != Hit {
 				now = now.Add(cost)
 			}
 		}

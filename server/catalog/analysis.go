@@ -69,7 +69,8 @@ func analyze(key codeKey, prove bool) *routing.Code {
 	for name := range strings.FieldsSeq(key.parameters) {
 		code.SideEffects.Merge(sqlparse.SideEffectsOf("SET LOCAL "+name, nil))
 	}
-	if code.Quoted = sqlparse.SideEffectsOf(key.source, nil); prove {
+	code.Quoted = sqlparse.SideEffectsOf(key.source, nil)
+	if prove {
 		code.Harmless = sqlparse.HarmlessBody(key.language, key.source)
 	}
 	if code.Harmless != nil {

@@ -164,7 +164,8 @@ func (e *Entry) Report(c Check) {
 	defer e.mu.Unlock()
 	isNew := e.known.addCheck(c)
 	e.cache.budgets[c.Node].end(min(c.Took, e.known.checkTook))
-	if e.publishLocked(isNew); e.current.Load() != e.known.read.Catalog {
+	e.publishLocked(isNew)
+	if e.current.Load() != e.known.read.Catalog {
 		e.cache.wakeUp()
 	}
 }

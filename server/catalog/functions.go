@@ -107,7 +107,8 @@ func (f *cachedFunction) describe(row *functionRow) {
 		row.Opaque = true
 		return
 	}
-	switch row.Code = f.code; f.language {
+	row.Code = f.code
+	switch f.language {
 	case "sql", "plpgsql", nodeTree:
 	case "aggregate":
 		row.Trusted = row.inExtension

@@ -113,12 +113,14 @@ func TestTrustExpires(t *testing.T) {
 		t.Error("a node that was never checked is trusted")
 	}
 	check.Sent = start.Add(time.Hour)
-	if e.Report(check); !e.Trusted(0, check.Sent) || e.Version() != version {
+	e.Report(check)
+	if !e.Trusted(0, check.Sent) || e.Version() != version {
 		t.Error("a check that agrees must restore the trust, and keep the version")
 	}
 	check.Fingerprint.Relations = "2"
 	check.Sent = check.Sent.Add(time.Second)
-	if e.Report(check); e.Trusted(0, check.Sent) || e.Version() == version {
+	e.Report(check)
+	if e.Trusted(0, check.Sent) || e.Version() == version {
 		t.Error("a check that differs must end the trust, and change the version")
 	}
 }

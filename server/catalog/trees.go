@@ -48,7 +48,8 @@ func translateTrees(ctx context.Context, conn *pgconn.PgConn, trees []*string) e
 	functions, relations := map[string]routing.Name{}, map[string]routing.Name{}
 	for i, text := range trees {
 		tree, err := nodetree.Parse(*text, false)
-		if all[i].malformed = err != nil; err == nil {
+		all[i].malformed = err != nil
+		if err == nil {
 			all[i].add(tree)
 		}
 		for _, call := range all[i].calls {
@@ -61,7 +62,8 @@ func translateTrees(ctx context.Context, conn *pgconn.PgConn, trees []*string) e
 	_, err := queryRows(ctx, conn, sql.CatalogObjectNames, func(row pgx.CollectableRow) (isRelation bool, err error) {
 		var oid string
 		var n routing.Name
-		if err = row.Scan(&isRelation, &oid, &n.Schema, &n.Name); isRelation {
+		err = row.Scan(&isRelation, &oid, &n.Schema, &n.Name)
+		if isRelation {
 			relations[oid] = n
 		} else {
 			functions[oid] = n

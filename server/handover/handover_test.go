@@ -16,7 +16,8 @@ type failingSuccessor struct {
 }
 
 func (s *failingSuccessor) TakeClient(c Client, _ int) error {
-	if s.offered = append(s.offered, c.ID); c.ID == s.failAt {
+	s.offered = append(s.offered, c.ID)
+	if c.ID == s.failAt {
 		return io.ErrClosedPipe
 	}
 	return nil

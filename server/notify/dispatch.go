@@ -26,7 +26,8 @@ func (a *subscribers) add(channel string, h *subscription) {
 
 // remove undoes add, once h no longer has the channel.
 func (a *subscribers) remove(channel string, h *subscription) {
-	if delete(a.byChannel[channel], h); len(a.byChannel[channel]) == 0 {
+	delete(a.byChannel[channel], h)
+	if len(a.byChannel[channel]) == 0 {
 		delete(a.byChannel, channel)
 	}
 	if len(h.channels) == 0 {
@@ -66,7 +67,8 @@ func parseNotification(frame []byte) (n notification, ok bool) {
 // dispatchNotifications passes the received notifications to the loops that have subscribers.
 func (l *Listener) dispatchNotifications() {
 	received := l.received
-	if l.received = nil; len(received) > 0 {
+	l.received = nil
+	if len(received) > 0 {
 		l.incoming.bufferNotifications(received)
 		l.runOnSubscribedLoops(func(a *subscribers) { l.dispatchTo(a, received) })
 	}

@@ -227,7 +227,8 @@ func subtractFrames(all, received [][]byte) (rest [][]byte) {
 		times[string(frame)]++
 	}
 	for _, frame := range all {
-		if times[string(frame)]--; times[string(frame)] < 0 {
+		times[string(frame)]--
+		if times[string(frame)] < 0 {
 			rest = append(rest, frame)
 		}
 	}

@@ -70,7 +70,8 @@ const MaxChannels = 10000
 func (l *Listener) addChannels(login pool.Key, loop int, channels []string, done func(ok bool)) {
 	var added []string
 	for _, name := range channels {
-		if l.channels[name]++; l.channels[name] == 1 {
+		l.channels[name]++
+		if l.channels[name] == 1 {
 			added = append(added, name)
 		}
 	}
@@ -93,7 +94,8 @@ func (l *Listener) addChannels(login pool.Key, loop int, channels []string, done
 func (l *Listener) removeChannels(login pool.Key, loop int, channels []string) {
 	var unused []string
 	for _, name := range channels {
-		if l.channels[name]--; l.channels[name] == 0 {
+		l.channels[name]--
+		if l.channels[name] == 0 {
 			delete(l.channels, name)
 			unused = append(unused, name)
 		}

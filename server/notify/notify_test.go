@@ -53,7 +53,8 @@ func TestDispatch(t *testing.T) {
 	l := newListener()
 	both, other := subscribed(l, "b", "a"), subscribed(l, "c")
 	l.received = []notification{notificationOn("a", "1"), notificationOn("b", "2")}
-	if l.dispatchNotifications(); both.deliveries != 1 || other.inbox.HasQueued() || !slices.Equal(both.inbox.Channels(), []string{"b", "a"}) {
+	l.dispatchNotifications()
+	if both.deliveries != 1 || other.inbox.HasQueued() || !slices.Equal(both.inbox.Channels(), []string{"b", "a"}) {
 		t.Errorf("%d deliveries on %q", both.deliveries, both.inbox.Channels())
 	}
 	both.inbox.SetRestored(true)
@@ -72,7 +73,8 @@ func TestBacklogIsLimited(t *testing.T) {
 	l := newListener()
 	c := subscribed(l, "a")
 	l.received = slices.Repeat([]notification{notificationOn("a", strings.Repeat("x", 1<<20))}, MaxBacklog>>20)
-	if l.dispatchNotifications(); c.terminated == nil {
+	l.dispatchNotifications()
+	if c.terminated == nil {
 		t.Error("the session was not terminated")
 	}
 }

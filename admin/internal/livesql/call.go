@@ -89,7 +89,8 @@ func (t *compiler) applyFunction(fn function, args []expr) expr {
 		}
 		return checkValue(v, typ)
 	})
-	if e.scale = scale; fn.name == "=" {
+	e.scale = scale
+	if fn.name == "=" {
 		e.equalSides = args
 	}
 	return e

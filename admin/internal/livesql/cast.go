@@ -136,7 +136,8 @@ func toInteger(v any, from, to Type) any {
 		if from == Numeric {
 			round = math.Round
 		}
-		if v = round(f); math.Abs(f) < 1<<63 {
+		v = round(f)
+		if math.Abs(f) < 1<<63 {
 			v = int64(round(f))
 		}
 	}

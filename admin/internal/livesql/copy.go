@@ -37,7 +37,8 @@ func (c *Catalog) PrepareCopy(sql string, env Env) (result *Copy, err error) {
 		panic(unsupported("COPY to a file or a program"))
 	}
 	result = copyOptions(sql, s.Options)
-	if result.Query = c.prepare(sql, copySource(s), nil, env); len(result.Params) > 0 {
+	result.Query = c.prepare(sql, copySource(s), nil, env)
+	if len(result.Params) > 0 {
 		panic(wire.NewError(sqlstate.UndefinedParameter, "there is no parameter $1"))
 	}
 	return result, nil
@@ -73,7 +74,8 @@ func copyOptions(sql string, list []*pg.Node) *Copy {
 		option := node.GetDefElem()
 		value, known := rules[option.Defname]
 		text := optionText(option.Arg)
-		switch given[option.Defname] = text; {
+		given[option.Defname] = text
+		switch {
 		case !known:
 			panic(t.withPosition(unsupported("COPY option " + option.Defname)))
 		case !regexp.MustCompile(value.be).MatchString(text):
@@ -116,7 +118,8 @@ func (c *Copy) HeaderLine() []byte {
 func (c *Copy) FormatRow(row []any) []byte {
 	fields := make([]string, len(row))
 	for i, v := range row {
-		if fields[i] = c.Null; v != nil {
+		fields[i] = c.Null
+		if v != nil {
 			fields[i] = c.escapeField(string(AppendText(nil, v, c.Columns[i])))
 		}
 	}

@@ -284,7 +284,8 @@ func (t *compiler) coerceToCommonType(list []expr) Type {
 
 func (t *compiler) compileBoolean(s *scope, node *pg.Node) expr {
 	e := t.compileExpr(s, node)
-	if t.notePosition(node); e.typ != Bool && e.typ != Unknown {
+	t.notePosition(node)
+	if e.typ != Bool && e.typ != Unknown {
 		panic(wire.NewError(sqlstate.DatatypeMismatch, "a condition must be of type boolean, not %s", e.typ))
 	}
 	return t.coerce(e, Bool)

@@ -50,7 +50,8 @@ func join(left, right input, on []expr, keepLeft, keepRight bool) input {
 					}
 				})
 			}
-			if clear(r.cells[right.first:right.end]); keepLeft && !matched {
+			clear(r.cells[right.first:right.end])
+			if keepLeft && !matched {
 				each()
 			}
 		})
@@ -292,7 +293,8 @@ func (t *compiler) compileSetFunction(s *scope, call *pg.FuncCall, numbered bool
 			r.retainRow(items)
 			rows := make([][]any, len(items))
 			for i := range items {
-				if rows[i] = items[i : i+1 : i+1]; numbered {
+				rows[i] = items[i : i+1 : i+1]
+				if numbered {
 					rows[i] = append(rows[i], int64(i+1))
 				}
 			}

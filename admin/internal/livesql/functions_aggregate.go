@@ -181,7 +181,8 @@ func percentileDisc(rows [][]any, fraction float64) any {
 func mostFrequent(rows [][]any) any {
 	best, most, n := any(nil), 0, 0
 	for i, row := range rows {
-		if n++; i > 0 && compare(row[0], rows[i-1][0]) != 0 {
+		n++
+		if i > 0 && compare(row[0], rows[i-1][0]) != 0 {
 			n = 1
 		}
 		if n > most {

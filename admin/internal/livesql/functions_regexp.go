@@ -109,7 +109,8 @@ func replacePattern(r *run, text, pattern, with string, flags ...string) string 
 		}
 		r.step()
 		b = compiled.whole.ExpandString(append(b, text[last:at[0]]...), with, text, at)
-		if last = at[1]; len(b) > maxValue {
+		last = at[1]
+		if len(b) > maxValue {
 			panic(tooLong())
 		}
 	}

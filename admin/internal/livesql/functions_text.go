@@ -79,7 +79,8 @@ func initcap(text string) string {
 	inWord := false
 	return strings.Map(func(r rune) rune {
 		continues := inWord
-		if inWord = unicode.IsLetter(r) || unicode.IsDigit(r); continues {
+		inWord = unicode.IsLetter(r) || unicode.IsDigit(r)
+		if continues {
 			return unicode.ToLower(r)
 		}
 		return unicode.ToUpper(r)

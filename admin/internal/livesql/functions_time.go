@@ -91,7 +91,8 @@ func timeSeries(r *run, from, to time.Time, step interval) []any {
 
 // checkSeries rejects a series that would be endless or too long.
 func (r *run) checkSeries(step, rows int) {
-	switch r.step(); {
+	r.step()
+	switch {
 	case step == 0:
 		panic(wire.NewError(sqlstate.InvalidParameterValue, "step size cannot equal zero"))
 	case rows > maxRows:

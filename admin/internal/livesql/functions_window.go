@@ -83,7 +83,8 @@ func (p *partition) nth(i, n int) any {
 		if p.isExcluded(i, at) {
 			continue
 		}
-		if n--; n == 0 {
+		n--
+		if n == 0 {
 			return p.rows[at].args[0]
 		}
 	}

@@ -54,7 +54,8 @@ func TestShortQueriesStaySmall(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		q, err := testCatalog().Prepare(sql, nil, Env{Account: account})
-		if account.Set(0); err == nil {
+		account.Set(0)
+		if err == nil {
 			_, err = q.Run(t.Context(), account, nil)
 		}
 		runtime.ReadMemStats(&after)

@@ -39,7 +39,8 @@ func TestMemoryIsBounded(t *testing.T) {
 		}
 	}
 	sample := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
-	if metrics.Read(sample); sample[0].Value.Uint64() > 2<<30 {
+	metrics.Read(sample)
+	if sample[0].Value.Uint64() > 2<<30 {
 		t.Errorf("the process has grown to %d MiB", sample[0].Value.Uint64()>>20)
 	}
 }

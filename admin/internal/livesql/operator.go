@@ -151,7 +151,8 @@ func (t *compiler) compareWithRows(s *scope, operator string, isOr bool, e expr,
 		return evalOrAnd(isOr, func(yield func(any) bool) {
 			for _, row := range list {
 				r.step()
-				if copy(r.cells[first:], row); !yield(test.eval(r)) {
+				copy(r.cells[first:], row)
+				if !yield(test.eval(r)) {
 					return
 				}
 			}

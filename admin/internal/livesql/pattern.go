@@ -129,7 +129,8 @@ func (p *pattern) findAll(r *run, text string, maxMatches int) (all [][]int) {
 		if at == nil {
 			break
 		}
-		if from = at[1]; at[0] == at[1] {
+		from = at[1]
+		if at[0] == at[1] {
 			_, width := utf8.DecodeRuneInString(text[from:])
 			from += max(width, 1)
 		}

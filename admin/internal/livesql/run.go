@@ -54,7 +54,8 @@ func (q *Query) Run(ctx context.Context, account *Account, args []any) (rows [][
 // step must be called for each row and each function call. It periodically checks whether the query's
 // context has ended.
 func (r *run) step() {
-	if r.steps++; r.steps%1024 == 0 {
+	r.steps++
+	if r.steps%1024 == 0 {
 		r.checkContext()
 	}
 }
@@ -118,7 +119,8 @@ func (r *run) withRows(p *plan, f func(*rowSet)) {
 		before := r.retainedBytes
 		rows = p.read(r)
 		size := r.retainedBytes - before
-		if r.retainedBytes = before; len(p.outer) > 0 {
+		r.retainedBytes = before
+		if len(p.outer) > 0 {
 			defer r.account.Release(size)
 		} else {
 			r.cache[p] = rows

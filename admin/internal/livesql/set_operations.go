@@ -23,7 +23,8 @@ func (t *compiler) compileSetOperation(s *scope, q *pg.SelectStmt) ([]expr, scan
 		for _, side := range sides {
 			r.withRows(side, func(rows *rowSet) {
 				for row := range rows.each {
-					if r.step(); wanted(row) && isNew(row) {
+					r.step()
+					if wanted(row) && isNew(row) {
 						add(row)
 					}
 				}

@@ -195,7 +195,8 @@ func (p *partition) compute(r *run) {
 			g, first, next = p.newState(), from, from
 		}
 		for ; next < to; next++ {
-			if r.step(); p.rows[next].passesFilter && !p.isExcluded(i, next) {
+			r.step()
+			if p.rows[next].passesFilter && !p.isExcluded(i, next) {
 				g.add(p.rows[next].args)
 			}
 		}

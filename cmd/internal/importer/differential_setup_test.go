@@ -136,7 +136,8 @@ func fillIn(name, value string) string {
 func (s *setup) rewriteDatabase(name, value string) (result string) {
 	options := map[string]string{}
 	for _, m := range assignment.FindAllStringSubmatch(value, -1) {
-		if options[m[1]] = fillIn(m[1], m[2]); !slices.Contains([]string{"host", "port", "password"}, m[1]) {
+		options[m[1]] = fillIn(m[1], m[2])
+		if !slices.Contains([]string{"host", "port", "password"}, m[1]) {
 			result += m[1] + "=" + options[m[1]] + " "
 		}
 	}

@@ -38,7 +38,8 @@ func (o *LDAPOptions) set(name, value string) (known bool, err error) {
 			return true, fmt.Errorf("ldapport=%s is not a valid port", value)
 		}
 	case "ldapscheme":
-		if o.Scheme = value; value != "ldap" && value != "ldaps" {
+		o.Scheme = value
+		if value != "ldap" && value != "ldaps" {
 			return true, fmt.Errorf("invalid option ldapscheme=%s; expected ldap or ldaps", value)
 		}
 	case "ldaptls":

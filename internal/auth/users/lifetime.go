@@ -105,7 +105,8 @@ func (u *Directory) usersWithSecrets() map[string]bool {
 // without deletes entries from m. If there were any, it returns a new map, because a map never shrinks.
 func without[K comparable, V any](m map[K]V, unwanted func(K, V) bool) map[K]V {
 	before := len(m)
-	if maps.DeleteFunc(m, unwanted); len(m) == before {
+	maps.DeleteFunc(m, unwanted)
+	if len(m) == before {
 		return m
 	}
 	return maps.Collect(maps.All(m))

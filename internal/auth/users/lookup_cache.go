@@ -108,7 +108,8 @@ func (l *lookupCache) joinOrStart(key lookupKey) (a, before *cacheEntry) {
 // run performs the lookup and completes a. After an error, the previous secret stays cached as stale.
 func (l *lookupCache) run(ctx context.Context, key lookupKey, a *cacheEntry, before *Secret) {
 	found, err := l.lookup.Secret(ctx, key.scope, key.user)
-	if a.secret, a.err = before, err; err == nil {
+	a.secret, a.err = before, err
+	if err == nil {
 		a.secret = found.toSecret(before)
 	}
 	l.mu.Lock()

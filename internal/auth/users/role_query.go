@@ -67,7 +67,8 @@ func (q *RoleQuery) Roles(ctx context.Context, r RoleRequest) (answer RoleAnswer
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	defer q.closeUnlessPreferred()
-	if q.closeUnlessPreferred(); q.kept.Conn != nil {
+	q.closeUnlessPreferred()
+	if q.kept.Conn != nil {
 		if answer, err = q.ask(ctx, r); err == nil {
 			return answer, nil
 		}
@@ -91,7 +92,8 @@ func (q *RoleQuery) connectToAnyNode(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		if q.kept.Close(); i == 0 {
+		q.kept.Close()
+		if i == 0 {
 			first = fmt.Errorf("could not connect to node %d at %s as user %q: %w", n.ID, n.Address(), q.credentials.User, q.credentials.LoginFailed(n, err))
 		}
 	}

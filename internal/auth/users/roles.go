@@ -260,7 +260,8 @@ func (t *roleTable) enqueue(add func(*roleBatch)) (next *roleBatch, ahead time.D
 		t.next = &roleBatch{users: map[string]bool{}, done: make(chan struct{})}
 		t.wake <- struct{}{} // RunRoleLookups empties the channel before it takes next.
 	}
-	if add(t.next); t.running != nil {
+	add(t.next)
+	if t.running != nil {
 		ahead = time.Since(t.running.began)
 	}
 	return t.next, ahead, nil
@@ -308,7 +309,8 @@ func (t *roleTable) finish(b *roleBatch, users []string) (changed map[string]boo
 	if len(b.request.Accounts) > 0 {
 		t.accountsErr = b.answer.AccountsErr
 	}
-	if t.running, t.failure = nil, b.err; b.err != nil {
+	t.running, t.failure = nil, b.err
+	if b.err != nil {
 		t.failedAt = time.Now()
 		return nil
 	}

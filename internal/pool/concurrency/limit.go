@@ -216,7 +216,8 @@ func (l *Limit) recordPair(diff float64) {
 // for longer each time.
 func (l *Limit) abandonTrial() {
 	l.trial = trial{}
-	if l.failedTrials++; l.failedTrials%2 == 0 {
+	l.failedTrials++
+	if l.failedTrials%2 == 0 {
 		l.nextTrialAt = l.busyTime + max(backoffFactor*(l.busyTime-l.roundStart), min(minBackoff<<min(l.failedTrials/2-1, 10), maxBackoff))
 	}
 	l.trialLogInterval = l.avgLogInterval

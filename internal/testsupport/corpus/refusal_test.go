@@ -95,7 +95,8 @@ func TestReadsDoNotWrite(t *testing.T) {
 	for _, name := range files {
 		k.checkFile(c, name)
 	}
-	if t.Logf("%d reads ran, %d failed", k.reads, k.failed); k.reads < 50 {
+	t.Logf("%d reads ran, %d failed", k.reads, k.failed)
+	if k.reads < 50 {
 		t.Errorf("only %d reads ran", k.reads)
 	}
 }

@@ -279,7 +279,8 @@ func TestInterruptions(t *testing.T) {
 		}
 	}
 	r.Crash(0)
-	if stop(); v.Alive() || v.Epoch() != 2 || tracker.Problem() == "" {
+	stop()
+	if v.Alive() || v.Epoch() != 2 || tracker.Problem() == "" {
 		t.Errorf("after the end: alive is %v in epoch %d, and the problem is %q", v.Alive(), v.Epoch(), tracker.Problem())
 	}
 

@@ -64,7 +64,8 @@ func (r *rig) assertTables(text string, got Result, want []string) {
 	var names, locked []string
 	for _, name := range want {
 		name, unlocked := strings.CutPrefix(name, "+")
-		if names = append(names, "public."+name); !unlocked {
+		names = append(names, "public."+name)
+		if !unlocked {
 			locked = append(locked, name)
 		}
 	}
@@ -211,7 +212,8 @@ func testTrees(r *rig) {
 	} {
 		r.exec("CREATE OR REPLACE FUNCTION add(int2, numeric) RETURNS int LANGUAGE sql AS 'SELECT 1';" + step.change)
 		before := r.Trees.paidAt
-		if r.expect(session, text, step.want); step.parses == r.Trees.paidAt.Equal(before) {
+		r.expect(session, text, step.want)
+		if step.parses == r.Trees.paidAt.Equal(before) {
 			r.Errorf("after %q, the statement should be parsed: %v", step.change, step.parses)
 		}
 	}

@@ -155,7 +155,8 @@ func (c *Cache) Forget(r *Result) {
 	if e == nil || e.result != r {
 		return
 	}
-	if e.result = nil; time.Since(e.storedAt) < shortLife && !c.config.Unlimited {
+	e.result = nil
+	if time.Since(e.storedAt) < shortLife && !c.config.Unlimited {
 		e.backOff()
 	} else {
 		e.delay = 0

@@ -68,10 +68,12 @@ func TestCacheSharesAndForgets(t *testing.T) {
 		time.Sleep(shortLife)
 		c.Forget(first)
 		second := settled(c, "SELECT 4")
-		if c.Forget(first); second == nil || second.Stamp.Visible != 3 || lookup(c, ann, "SELECT 5") != second {
+		c.Forget(first)
+		if second == nil || second.Stamp.Visible != 3 || lookup(c, ann, "SELECT 5") != second {
 			t.Fatalf("got %+v after Forget", second)
 		}
-		if c.Forget(second); settled(c, "SELECT 6") != nil {
+		c.Forget(second)
+		if settled(c, "SELECT 6") != nil {
 			t.Error("a short-lived result was replaced without a delay")
 		}
 		time.Sleep(minRetryDelay)
@@ -101,7 +103,8 @@ func TestCacheBacksOff(t *testing.T) {
 			t.Errorf("%d analyses have failed, want 6", n)
 		}
 		healthy.Store(true)
-		if time.Sleep(maxRetryDelay); settled(c, "SELECT 1") == nil {
+		time.Sleep(maxRetryDelay)
+		if settled(c, "SELECT 1") == nil {
 			t.Error("the analysis was not retried")
 		}
 	})

@@ -100,7 +100,8 @@ func (a *analysis) checkFunction(f *function, immutable bool) error {
 	if err := a.check(defaults, immutable); err != nil || f.oid < firstInitdbOID {
 		return err
 	}
-	if a.bodies++; a.bodies > maxBodies {
+	a.bodies++
+	if a.bodies > maxBodies {
 		return refuse("the statement reaches more than %d functions that are not built in", maxBodies)
 	}
 	body, err := a.readBody(f)

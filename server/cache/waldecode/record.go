@@ -112,7 +112,8 @@ func (v version) parseHeaders(r *walrecord.Record, blocks []block) (_ []block, m
 			if at.file == 0 {
 				return nil, 0, errMalformed
 			}
-			if lastID = id; flags&blockForkMask == 0 {
+			lastID = id
+			if flags&blockForkMask == 0 {
 				blocks = append(blocks, b)
 			}
 		}

@@ -177,7 +177,8 @@ func TestOtherVersions(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAgainstWaldump$", "-test.v")
 		cmd.Env = append(os.Environ(), "PGHERD_TEST_BIN="+bin)
 		out, err := cmd.CombinedOutput()
-		if t.Logf("%s:\n%s", bin, out); err != nil {
+		t.Logf("%s:\n%s", bin, out)
+		if err != nil {
 			t.Errorf("%s: %v", bin, err)
 		}
 	}

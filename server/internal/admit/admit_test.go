@@ -11,7 +11,8 @@ func TestCounts(t *testing.T) {
 	if c.Add("db", "ann", 2, 1) != nil || c.Add("db", "ann", 2, 1) == nil || c.Add("db", "bob", 2, 1) != nil || c.Add("db", "eve", 2, 1) == nil {
 		t.Error("the limits are two clients for the database and one for each user")
 	}
-	if c.Remove("db", "ann"); c.InDatabase("db") != 1 || c.Add("db", "ann", 2, 1) != nil {
+	c.Remove("db", "ann")
+	if c.InDatabase("db") != 1 || c.Add("db", "ann", 2, 1) != nil {
 		t.Error("a client that has left still counts")
 	}
 }

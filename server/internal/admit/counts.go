@@ -51,7 +51,8 @@ func (h *Counts) Remove(database, user string) {
 }
 
 func decrement(counts map[string]int, name string) {
-	if counts[name]--; counts[name] == 0 {
+	counts[name]--
+	if counts[name] == 0 {
 		delete(counts, name)
 	}
 }

@@ -25,13 +25,16 @@ func TestSlotsGoToWaitersInOrder(t *testing.T) {
 	}
 	gone, first, second := b.Enqueue(g, func() {}), c.Enqueue(g, func() {}), d.Enqueue(g, func() {})
 	gone.Leave()
-	if a.BatchAnswered(); first.Granted() {
+	a.BatchAnswered()
+	if first.Granted() {
 		t.Error("the slot was released before the second batch was answered")
 	}
-	if a.BatchAnswered(); !first.Granted() || second.Granted() || a.Take(g, 1) {
+	a.BatchAnswered()
+	if !first.Granted() || second.Granted() || a.Take(g, 1) {
 		t.Error("the slot must go to the oldest waiter")
 	}
-	if set.Replace([]report.Rule{{ID: "a", Limit: 2}}); !second.Granted() {
+	set.Replace([]report.Rule{{ID: "a", Limit: 2}})
+	if !second.Granted() {
 		t.Error("a higher limit must admit a waiter")
 	}
 	first.Leave()
@@ -50,7 +53,8 @@ func TestWaitsEndWithTheLimit(t *testing.T) {
 		a.Take(g, 1)
 		woken := false
 		w := b.Enqueue(g, func() { woken = true })
-		if set.Replace(next); !woken || !w.Granted() || g.Blocks() != (next != nil) {
+		set.Replace(next)
+		if !woken || !w.Granted() || g.Blocks() != (next != nil) {
 			t.Errorf("after the change to %+v: woken %v, blocked %v", next, woken, g.Blocks())
 		}
 	}

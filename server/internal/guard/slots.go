@@ -46,7 +46,8 @@ func (s *Slots) take(g *Guard, batches int, force bool) bool {
 func (s *Slots) BatchAnswered() {
 	kept := s.held[:0]
 	for _, x := range s.held {
-		if x.batches--; x.batches > 0 {
+		x.batches--
+		if x.batches > 0 {
 			kept = append(kept, x)
 		} else {
 			x.guard.release()

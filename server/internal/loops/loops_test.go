@@ -31,7 +31,8 @@ func TestLoops(t *testing.T) {
 		})
 	})
 	<-watching
-	if signal.Broadcast(); !<-woken {
+	signal.Broadcast()
+	if !<-woken {
 		t.Error("the task was not woken")
 	}
 

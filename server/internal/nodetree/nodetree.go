@@ -90,7 +90,8 @@ func Parse(text string, logged bool) (*Node, error) {
 
 // fail records the first error, and ends the input.
 func (p *treeParser) fail(err error) {
-	if p.rest = ""; p.err == nil {
+	p.rest = ""
+	if p.err == nil {
 		p.err = err
 	}
 }
@@ -110,7 +111,8 @@ func (p *treeParser) token() string {
 			break
 		}
 		size, quoted = size+1, !quoted && c == '\\'
-		if p.unbroken++; c == ' ' {
+		p.unbroken++
+		if c == ' ' {
 			p.unbroken = 0
 		} else if p.logged && p.unbroken > maxUnbrokenText {
 			p.fail(ErrLongName)
@@ -171,7 +173,8 @@ func (p *treeParser) datum() string {
 		p.fail(ErrMalformed)
 	}
 	text, rest, closed := strings.Cut(p.rest, "]")
-	if p.rest, p.unbroken = rest, 1; !closed || strings.Trim(text, "-0123456789 \n") != "" {
+	p.rest, p.unbroken = rest, 1
+	if !closed || strings.Trim(text, "-0123456789 \n") != "" {
 		p.fail(ErrMalformed)
 	}
 	return text

@@ -49,7 +49,8 @@ func TestScenarios(t *testing.T) {
 			if alarm := strings.Contains(got, "warning ") || strings.Contains(got, "outage "); alarm && filepath.Base(file) == "healthy.txt" {
 				t.Errorf("a false alarm in\n%s%s", input, got) // Not even -rewrite accepts one.
 			}
-			if blocks = append(blocks, input+"----\n"+got); got != strings.TrimSpace(want) && !*rewrite {
+			blocks = append(blocks, input+"----\n"+got)
+			if got != strings.TrimSpace(want) && !*rewrite {
 				t.Errorf("%s:\n%sgot\n%s\nwant%s", file, input, got, want)
 			}
 		}
@@ -141,7 +142,8 @@ func (s *scenario) parse(input string, elapsed time.Duration) facts {
 			f.nodes[0] = Activity{Err: fields}
 		case "out":
 			fill(&at)
-			if f.snap.Nodes[at.Node].Status = cluster.Down; at.Node == 0 {
+			f.snap.Nodes[at.Node].Status = cluster.Down
+			if at.Node == 0 {
 				f.snap.Primary = cluster.NoNode
 			}
 		case "tally":
@@ -171,7 +173,8 @@ func (s *scenario) parse(input string, elapsed time.Duration) facts {
 			test.Err = &e
 		case "client":
 			var c Client
-			if fill(&c); strings.Contains(fields, "Request=each") {
+			fill(&c)
+			if strings.Contains(fields, "Request=each") {
 				c.Running -= elapsed
 			}
 			f.clients = append(f.clients, c)

@@ -108,7 +108,8 @@ func (j *Judge) DueTests(check bool) (due []Pool) {
 	for p, h := range j.histories {
 		present, _ := h.split(time.Time{})
 		for _, f := range present.Failures {
-			if p.Node = f.Node; f.Fault == NoConnection && !slices.Contains(due, p) {
+			p.Node = f.Node
+			if f.Fault == NoConnection && !slices.Contains(due, p) {
 				due = slices.Insert(due, 0, p)
 			}
 		}
@@ -164,7 +165,8 @@ func (j *Judge) standbyRefusals() (all []report.Finding) {
 // firstOf names the accounts of a standby's pools, and returns what is known about the first.
 func (j *Judge) firstOf(pools []Pool) (who string, l *standbyLogin) {
 	first := slices.MinFunc(pools, Pool.compare)
-	if who = first.account(); len(pools) > 1 {
+	who = first.account()
+	if len(pools) > 1 {
 		who += " and " + count(len(pools)-1, "more account", "more accounts")
 	}
 	return who, j.logins[first]

@@ -126,7 +126,8 @@ func (q *Queue) CountReady(status wire.TxStatus) (before wire.TxStatus) {
 	if before, q.recount.last = q.recount.last, status; before == 0 {
 		return 0
 	}
-	if q.recount.forwarded++; len(q.batches) == 0 {
+	q.recount.forwarded++
+	if len(q.batches) == 0 {
 		q.closeOpenBatch()
 	}
 	return before

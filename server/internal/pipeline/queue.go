@@ -167,7 +167,8 @@ func (q *Queue) resetsAhead() bool {
 func (q *Queue) Pop() {
 	q.adjustCounts(&q.pending[q.head], -1)
 	q.pending[q.head] = Reply{}
-	if q.head++; q.head == len(q.pending) {
+	q.head++
+	if q.head == len(q.pending) {
 		q.pending, q.head = q.pending[:0], 0
 	}
 }
@@ -235,7 +236,8 @@ func (q *Queue) FinishBatch() {
 
 // Bind records a Bind message. logSQL is its statement as it would be logged, or "".
 func (q *Queue) Bind(portal []byte, logSQL string) {
-	if q.bound = (lastBound{}); logSQL != "" {
+	q.bound = (lastBound{})
+	if logSQL != "" {
 		q.bound = lastBound{string(portal), logSQL}
 	}
 }

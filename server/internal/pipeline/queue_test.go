@@ -12,7 +12,8 @@ import (
 
 func expect(q *Queue, requests ...Request) {
 	for _, r := range requests {
-		if q.Expect(Reply{Request: r}); r.EndsWithReady() {
+		q.Expect(Reply{Request: r})
+		if r.EndsWithReady() {
 			q.FinishBatch()
 		}
 	}
@@ -43,7 +44,8 @@ func TestErrorSkipsToSync(t *testing.T) {
 
 	q = New()
 	expect(&q, Bind, Execute)
-	if q.UndoSkipped(&s, nil); !q.Empty() || !q.Skipping() || q.Idle() {
+	q.UndoSkipped(&s, nil)
+	if !q.Empty() || !q.Skipping() || q.Idle() {
 		t.Error("without a Sync, the client's next messages must be skipped")
 	}
 }
@@ -56,10 +58,12 @@ func TestRetryUndoesCompletedRequests(t *testing.T) {
 		q, s := New(), state.New()
 		s.PutStatement("a", state.NewPrepared(pool.NewStatement([]byte("select 1"), ""), &sqlparse.Facts{}, 1))
 		q.Expect(Reply{Request: Parse, ClientName: "a"})
-		if q.Complete(true); seen {
+		q.Complete(true)
+		if seen {
 			q.ForgetCompleted()
 		}
-		if q.UndoBatch(&s, nil); s.Statements.Has("a") != seen {
+		q.UndoBatch(&s, nil)
+		if s.Statements.Has("a") != seen {
 			t.Errorf("seen: %v, kept: %v", seen, !seen)
 		}
 	}
@@ -72,17 +76,20 @@ func TestSyncDuringCopy(t *testing.T) {
 	for _, answered := range []bool{false, true} {
 		q := New()
 		expect(&q, Execute, Sync)
-		if q.BeginCopyIn(); !slices.Equal(requests(&q), []Request{Execute}) || !q.AwaitingCopyData() || q.Unanswered() != 0 {
+		q.BeginCopyIn()
+		if !slices.Equal(requests(&q), []Request{Execute}) || !q.AwaitingCopyData() || q.Unanswered() != 0 {
 			t.Fatalf("%v are outstanding", requests(&q))
 		}
 		q.FailCopyIn()
-		if q.BeginRecount(); !q.Recounting() || !q.NeedsProbe() || q.NeedsProbe() {
+		q.BeginRecount()
+		if !q.Recounting() || !q.NeedsProbe() || q.NeedsProbe() {
 			t.Fatal("a failed COPY needs exactly one probe")
 		}
 		if q.CountReady(wire.TxIdle) != 0 || answered && q.CountReady(wire.TxIdle) != wire.TxIdle {
 			t.Error("all but the last ReadyForQuery are for the client")
 		}
-		if q.EndRecount(); q.Skipping() == answered {
+		q.EndRecount()
+		if q.Skipping() == answered {
 			t.Errorf("answered: %v, skipping: %v", answered, q.Skipping())
 		}
 	}

@@ -18,7 +18,8 @@ func (e *Effects) AddLocalSetting(l LocalSetting) { e.locals = append(e.locals, 
 // had other statements too.
 func (s *Session) KeepLocalSettings(e *Effects, reads bool) {
 	b := &s.Tx.block
-	if b.hasRead = b.movable && (b.hasRead || reads); !b.movable || len(e.locals) == 0 {
+	b.hasRead = b.movable && (b.hasRead || reads)
+	if !b.movable || len(e.locals) == 0 {
 		return
 	}
 	s.OnServer.queryNames().locals, b.hasLocals = append(s.LocalSettings(), e.locals...), true

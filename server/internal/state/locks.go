@@ -36,7 +36,8 @@ func (l *advisoryLocks) held() bool { return l.uncounted || l.counted > 0 }
 // locks or unlocks, its result is counted, and no state query is needed.
 func (e *Effects) AddTrackingLocks(f *sqlparse.Facts, d *sqlparse.Details) {
 	unknown, releases := e.unknown, e.releases
-	if e.AddStatement(f, d); f.Advisory != sqlparse.AdvisoryNone {
+	e.AddStatement(f, d)
+	if f.Advisory != sqlparse.AdvisoryNone {
 		e.unknown, e.releases = unknown, releases
 	}
 }

@@ -59,7 +59,8 @@ func (s *Session) RestoreStatements(r StatementsRecord, factsOf func(st pool.Sta
 		}
 	}
 	for _, q := range r.Questions {
-		if s.Statements.Locals.Restore(q); q.Name == "" && !q.DecidedAtBind {
+		s.Statements.Locals.Restore(q)
+		if q.Name == "" && !q.DecidedAtBind {
 			s.Statements.DropUnnamed()
 		}
 	}

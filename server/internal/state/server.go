@@ -58,7 +58,8 @@ func (k *ServerState) queryNames() *namesToQuery {
 
 // setHeld records whether the server connection holds a kind of state for the session.
 func (k *ServerState) setHeld(kind sqlparse.State, has bool) {
-	if k.held &^= kind; has {
+	k.held &^= kind
+	if has {
 		k.held |= kind
 	}
 }
@@ -83,7 +84,8 @@ func (k *ServerState) discardAll() {
 
 // ClearUnknown records that no state has to be queried.
 func (k *ServerState) ClearUnknown() {
-	if k.unknown = 0; k.toQuery != nil {
+	k.unknown = 0
+	if k.toQuery != nil {
 		k.toQuery.settings, k.toQuery.defaults = nil, nil
 	}
 }
@@ -176,7 +178,8 @@ func (k *ServerState) ExpectsSequenceCall() bool {
 // last write. on is the pool that must keep the values from now on.
 func (k *ServerState) RecordSequenceCall(on *pool.Pool) {
 	on.KeepSequences()
-	if k.skipsSequences = false; k.lastWrite != nil {
+	k.skipsSequences = false
+	if k.lastWrite != nil {
 		k.lastWrite.SetPrecedesCurrval(true)
 	}
 }

@@ -73,7 +73,8 @@ func (s *Session) InSessionMode() bool { return s.Settings.sessionMode }
 func (s *Session) Detach() {
 	s.Statements.Unnamed.server, s.OnServer.listens = nil, false
 	if q := s.OnServer.toQuery; q != nil {
-		if q.unconfirmed, q.temporaryCode = nil, nil; len(q.settings)+len(q.statements)+len(q.mentioned)+len(q.locals) == 0 {
+		q.unconfirmed, q.temporaryCode = nil, nil
+		if len(q.settings)+len(q.statements)+len(q.mentioned)+len(q.locals) == 0 {
 			s.OnServer.toQuery = nil
 		}
 	}

@@ -40,7 +40,8 @@ func TestTies(t *testing.T) {
 		"temporary table": {func(s *Session) { run(s, "create temp table t ()", wire.TxIdle) }, tiedByUnknownState, false},
 	} {
 		s := New()
-		if c.do(&s); s.Tie() != c.want || s.MayRelease() != c.mayRelease {
+		c.do(&s)
+		if s.Tie() != c.want || s.MayRelease() != c.mayRelease {
 			t.Errorf("%s: tie %d, may release: %v", name, s.Tie(), s.MayRelease())
 		}
 	}
@@ -56,12 +57,14 @@ func TestSetIsTrackedOutsideBlocks(t *testing.T) {
 	}
 	run(&s, "begin", wire.TxActive)
 	run(&s, "set application_name = 'two'", wire.TxActive)
-	if run(&s, "rollback", wire.TxIdle); s.Settings.ApplicationName() != "one" || s.Tie() != tiedByUnknownState {
+	run(&s, "rollback", wire.TxIdle)
+	if s.Settings.ApplicationName() != "one" || s.Tie() != tiedByUnknownState {
 		t.Errorf("got %q, tie %d", s.Settings.ApplicationName(), s.Tie())
 	}
 	_, result := s.BeginStateQuery(&pool.Conn{}, "bench")
 	result.Fail()
-	if s.ApplyStateQuery(result, &pool.Conn{}, nil); s.Tie() != TiedByPin {
+	s.ApplyStateQuery(result, &pool.Conn{}, nil)
+	if s.Tie() != TiedByPin {
 		t.Errorf("after a failed state query: tie %d", s.Tie())
 	}
 }

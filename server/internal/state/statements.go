@@ -215,7 +215,8 @@ func (s *Session) PrivatizeIfNeeded(p Prepared, constantsDiffer bool, server *po
 	}
 	if constantsDiffer || !pool.SameConstants(p.settings, s.Settings.current) {
 		name, found := server.Statements.Find(p.statement.Name, p.parseSeq)
-		if p.statement = p.statement.WithContext(s.Statements.PrivateContext(sessionID)); found {
+		p.statement = p.statement.WithContext(s.Statements.PrivateContext(sessionID))
+		if found {
 			server.Statements.Rekey(name, p.statement.Name)
 		}
 	}

@@ -35,10 +35,12 @@ func TestNamedStatements(t *testing.T) {
 		t.Errorf("set aside: %q, left: %q", before.body, s.Unnamed.body)
 	}
 	client.SetStreamedUnnamed(facts, nil)
-	if s.DropUnnamed(); s.Unnamed.streamed || !client.OnServer.streamed {
+	s.DropUnnamed()
+	if s.Unnamed.streamed || !client.OnServer.streamed {
 		t.Error("dropping a streamed unnamed statement must clear its flag and keep the session's")
 	}
-	if s.removeAll(); s.size != 0 || len(s.named) != 0 {
+	s.removeAll()
+	if s.size != 0 || len(s.named) != 0 {
 		t.Errorf("%d statements are left, of %d bytes", len(s.named), s.size)
 	}
 }

@@ -139,7 +139,8 @@ func (x *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 
 // tie updates the block after a batch that leaves it tied to its server connection.
 func (b *block) tie(e *Effects, status wire.TxStatus) {
-	if b.movable = false; e.ends || !b.hasSnapshot {
+	b.movable = false
+	if e.ends || !b.hasSnapshot {
 		if refused := status == wire.TxFailed && !e.begins && e.isolation == sqlparse.RepeatableRead; !refused {
 			b.modes.Isolation = cmp.Or(e.isolation, b.modes.Isolation)
 		}
@@ -175,7 +176,8 @@ func (x *Transaction) LossError() *wire.Error {
 	if x.lost != lostUnreported {
 		return pgerr.Aborted()
 	}
-	if x.MarkLossReported(true); x.lossErr != nil {
+	x.MarkLossReported(true)
+	if x.lossErr != nil {
 		return x.lossErr
 	}
 	return wire.Errorf(sqlstate.SerializationFailure, "the node was lost in the middle of the transaction, which was rolled back").

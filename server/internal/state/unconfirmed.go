@@ -85,7 +85,8 @@ func (u *Unconfirmed) SideEffects(c *routing.Catalog) (l sqlparse.SideEffects) {
 		l.Merge(c.AllSideEffects())
 	}
 	for _, s := range u.statements {
-		if l.Merge(c.SideEffects(s.facts)); s.sql != "" {
+		l.Merge(c.SideEffects(s.facts))
+		if s.sql != "" {
 			l.Merge(c.SideEffectsOfStatements(s.sql))
 		}
 	}
@@ -107,7 +108,8 @@ func (s *Session) Confirm(late sqlparse.SideEffects, server *pool.Conn) {
 		s.updatePin(server)
 	}
 	var e Effects
-	if e.AddSideEffects(late); e.unknown.Has(sqlparse.StateNamedSettings) {
+	e.AddSideEffects(late)
+	if e.unknown.Has(sqlparse.StateNamedSettings) {
 		e.unknown |= unknownSettings // The change may have been rolled back.
 	}
 	s.pinFor(e.pin)

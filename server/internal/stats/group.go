@@ -49,14 +49,16 @@ func (w *Loop) ConsoleGroup() *Group { return &w.console }
 
 // Join adds a session to the group. active says whether it has a server connection.
 func (c *Group) Join(active bool) {
-	if c.clients++; active {
+	c.clients++
+	if active {
 		c.active++
 	}
 }
 
 // Leave undoes Join.
 func (c *Group) Leave(active bool) {
-	if c.clients--; active {
+	c.clients--
+	if active {
 		c.active--
 	}
 	if c.clients == 0 && c.owner.groups[c.Account] == c {

@@ -11,7 +11,8 @@ import (
 
 // CountSuccess counts a transaction that has succeeded. wrote says whether it may have written.
 func (c *Group) CountSuccess(wrote bool) {
-	if c.successes++; wrote {
+	c.successes++
+	if wrote {
 		c.writes++
 	}
 }

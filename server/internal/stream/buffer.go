@@ -78,7 +78,8 @@ func (p *Pool) Lend(o *Output) {
 
 // Reclaim takes the array of the reply buffer of o into the pool, and discards its contents.
 func (p *Pool) Reclaim(o *Output) {
-	if o.reply.Reset(); o.reply.b != nil && len(p.free) < maxPooledBuffers {
+	o.reply.Reset()
+	if o.reply.b != nil && len(p.free) < maxPooledBuffers {
 		p.free = append(p.free, o.reply.b)
 	}
 	o.reply.b = nil

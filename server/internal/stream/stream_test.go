@@ -18,7 +18,8 @@ func TestInputIsKeptForRetry(t *testing.T) {
 	if string(in.Pending()) != "three" || in.Offset() != 6 {
 		t.Errorf("%q is pending at %d", in.Pending(), in.Offset())
 	}
-	if in.Rewind(); string(in.Pending()) != "twothree" || in.Offset() != 3 {
+	in.Rewind()
+	if string(in.Pending()) != "twothree" || in.Offset() != 3 {
 		t.Errorf("after Rewind, %q is pending at %d", in.Pending(), in.Offset())
 	}
 }
@@ -29,7 +30,8 @@ func TestDroppingEndsWithTheFrame(t *testing.T) {
 	in := inputWith("dropkeep")
 	in.DropFrame(4)
 	b, dropped := in.NextChunk()
-	if in.Consume(len(b)); string(b) != "drop" || !dropped {
+	in.Consume(len(b))
+	if string(b) != "drop" || !dropped {
 		t.Errorf("got %q, %v", b, dropped)
 	}
 	in.StreamFrame(10)
@@ -49,10 +51,12 @@ func TestOutputKeepsOrder(t *testing.T) {
 	o.Add([]byte("L"))
 	o.Settle()
 	o.ConsumeFrame([]byte("b"), true)
-	if o.MoveScannedToLocal(); string(o.local) != "aLb" || string(o.Unscanned()) != "c" {
+	o.MoveScannedToLocal()
+	if string(o.local) != "aLb" || string(o.Unscanned()) != "c" {
 		t.Errorf("%q is waiting, %q is unscanned", o.local, o.Unscanned())
 	}
-	if o.DiscardUnsettled(); string(o.local) != "aL" || len(o.Unscanned()) > 0 {
+	o.DiscardUnsettled()
+	if string(o.local) != "aL" || len(o.Unscanned()) > 0 {
 		t.Errorf("before a retry, %q is waiting and %q is unscanned", o.local, o.Unscanned())
 	}
 }

@@ -107,7 +107,8 @@ func (c Certificates) Watch(ctx context.Context, nodes func() []cluster.Node, lo
 		for section, s := range c.stores {
 			s.Refresh(time.Now())
 			if before := versions[section]; before != s.Version() {
-				if versions[section], changed = s.Version(), true; before != 0 {
+				versions[section], changed = s.Version(), true
+				if before != 0 {
 					log.Info("reread the certificate files", "section", section)
 				}
 			}

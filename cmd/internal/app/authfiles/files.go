@@ -60,7 +60,8 @@ func Load(cfg *config.Config) (*Files, error) {
 	} else if a.queryLogin, err = queryCredentials(cfg.Auth.QueryUser, a.users, a.monitor); err != nil {
 		return nil, fmt.Errorf("auth.query_user: %w", err)
 	}
-	if a.queryLogin.Database = cfg.Auth.Database; cfg.Auth.QueryUser == "" || cfg.Auth.Database == config.ClientDatabase {
+	a.queryLogin.Database = cfg.Auth.Database
+	if cfg.Auth.QueryUser == "" || cfg.Auth.Database == config.ClientDatabase {
 		a.queryLogin.Database = cfg.Monitor.Database
 	}
 	return a, nil

@@ -15,7 +15,8 @@ import (
 // closeFully closes the log. If Close has timed out, it waits for the remaining lines to be written.
 func closeFully(logs *File) {
 	began := time.Now()
-	if logs.Close(); time.Since(began) >= logCloseTimeout {
+	logs.Close()
+	if time.Since(began) >= logCloseTimeout {
 		<-logs.done
 	}
 }

@@ -89,7 +89,8 @@ func (g fleetGuards) askAll(ctx context.Context, r guardRequest) (sum int, failu
 	}
 	group.Wait()
 	for i, s := range members {
-		if sum += counts[i]; errs[i] != nil {
+		sum += counts[i]
+		if errs[i] != nil {
 			failures = append(failures, fmt.Errorf("on member %s: %w", s.Name, errs[i]))
 		}
 	}

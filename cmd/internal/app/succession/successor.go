@@ -272,7 +272,8 @@ func (s *Successor) answerCall(ctx context.Context, sessions Sessions, c takeove
 	if self, found := sessions.self.cluster(c.Cluster); found { // This process has no clients of any other cluster.
 		r, err = NewSessions(self, sessions.old).executeCall(ctx, c)
 	}
-	if r.Number = c.Number; err != nil {
+	r.Number = c.Number
+	if err != nil {
 		r.Error = err.Error()
 	}
 	_ = s.link.Send(message{Reply: &r}) // receiveLoop notices a broken link.

@@ -24,7 +24,8 @@ func convertHAProxy(path string, o Options) (*Result, error) {
 		return nil, err
 	}
 	h := &haproxyConverter{draft: newDraft("HAProxy", path, o), sections: sections}
-	if h.chooseFront(o.Section); len(h.refusals) > 0 {
+	h.chooseFront(o.Section)
+	if len(h.refusals) > 0 {
 		return h.finish()
 	}
 	h.servers = sections.clusterOf(h.front)

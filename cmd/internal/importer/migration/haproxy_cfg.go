@@ -54,7 +54,8 @@ func readHAProxy(file string) (all proxies, err error) {
 			return nil, fmt.Errorf("%s: conditional blocks are not supported; keep only the lines that apply", l.location)
 		case slices.Contains(haproxySections, words[0]):
 			p := &proxy{kind: words[0], name: wordAt(words, 1), location: l.location}
-			if all = append(all, p); p.kind == "defaults" {
+			all = append(all, p)
+			if p.kind == "defaults" {
 				defaults = p
 			} else if i := slices.IndexFunc(all, func(d *proxy) bool { return d.kind == "defaults" && d.name == wordAt(words, 3) }); wordAt(words, 2) == "from" && i >= 0 {
 				p.directives = slices.Clone(all[i].directives)

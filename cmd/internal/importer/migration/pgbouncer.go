@@ -51,7 +51,8 @@ func convertPgBouncer(path string, o Options) (*Result, error) {
 	}
 	b.params.addDefaults(b.Program, pgbouncerDefaults())
 	b.readAuthFile()
-	if b.findServers(o.HAProxy); len(b.refusals) > 0 {
+	b.findServers(o.HAProxy)
+	if len(b.refusals) > 0 {
 		return b.finish()
 	}
 	b.setListen("listen", splitList(b.params.get("listen_addr", "")), b.params["listen_port"].value, splitList(b.params["unix_socket_dir"].value))

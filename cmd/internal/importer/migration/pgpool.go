@@ -46,7 +46,8 @@ func convertPgpool(path string, o Options) (*Result, error) {
 	p.loadPasswords()
 	p.chooseMonitor()
 	socketDirectory := p.convertListen()
-	if p.convertNodes(); len(p.refusals) > 0 {
+	p.convertNodes()
+	if len(p.refusals) > 0 {
 		return p.finish()
 	}
 	p.convertMonitor()

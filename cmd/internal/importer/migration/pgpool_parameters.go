@@ -103,7 +103,8 @@ func (p *pgpoolConverter) convertParameter(s setting) {
 			p.Origins["routing.primary_routing_query_pattern_list"] = s.location
 		}
 	case "read_only_function_list", "white_function_list":
-		if p.convertGeneric(s, 0); s.value != "" {
+		p.convertGeneric(s, 0)
+		if s.value != "" {
 			p.warn("%s: Pgpool-II sent all functions that %s does not name to the primary; pgherd also lets a standby run those that are STABLE or IMMUTABLE", s.location, s.name)
 		}
 	case "connect_timeout":
@@ -111,7 +112,8 @@ func (p *pgpoolConverter) convertParameter(s setting) {
 	case "authentication_timeout":
 		p.convertLoginTimeout(s, time.Second)
 	case "delay_threshold_by_time":
-		if p.convertGeneric(s, time.Millisecond); strings.Trim(s.value, "0123456789") == "" && !isZero(s.value) {
+		p.convertGeneric(s, time.Millisecond)
+		if strings.Trim(s.value, "0123456789") == "" && !isZero(s.value) {
 			p.warn("%s: %s was read as milliseconds, but Pgpool-II 4.4 reads it as seconds", s.location, s.name)
 		}
 	case "memory_cache_enabled":

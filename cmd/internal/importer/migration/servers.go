@@ -124,7 +124,8 @@ func groupServers(lists [][]string, servers map[string]Server) []*group {
 		g := &group{}
 		for _, address := range list {
 			address = canonical(address)
-			if g.addresses = appendNew(g.addresses, address); servers[address].isPrimary() {
+			g.addresses = appendNew(g.addresses, address)
+			if servers[address].isPrimary() {
 				g.primary = address
 			}
 		}

@@ -41,7 +41,8 @@ func (s *sessions) add(grant *auth.Grant, rights string) (secret string, ok bool
 		case now.After(other.expires):
 			delete(s.bySecret, key)
 		case other.grant.User() == grant.User():
-			if own++; oldest == "" || other.expires.Before(s.bySecret[oldest].expires) {
+			own++
+			if oldest == "" || other.expires.Before(s.bySecret[oldest].expires) {
 				oldest = key
 			}
 		}
