@@ -100,32 +100,32 @@ type memberError struct {
 	err    error
 }
 
-func (t broadcast) run(ctx context.Context) error {
+func (b broadcast) run(ctx context.Context) error {
 	var names []string
-	for _, m := range t.fleet.Members() {
+	for _, m := range b.fleet.Members() {
 		names = append(names, m.Name)
 	}
-	done, failed := t.send(ctx, names, MemberCommand{Text: t.text})
+	done, failed := b.send(ctx, names, MemberCommand{Text: b.text})
 	if unknown := failed.membersWithCode(sqlstate.InvalidCatalogName); len(unknown) > 0 && len(done) > 0 {
-		more, retryFailed := t.send(ctx, unknown, MemberCommand{Text: t.text, SkipDatabaseCheck: true})
+		more, retryFailed := b.send(ctx, unknown, MemberCommand{Text: b.text, SkipDatabaseCheck: true})
 		done = append(done, more...)
 		failed = append(slices.DeleteFunc(failed, func(s memberError) bool { return slices.Contains(unknown, s.member) }), retryFailed...)
 	}
-	if ctx.Err() != nil && t.undo != "" {
-		_, undoFailed := t.send(context.WithoutCancel(ctx), done, MemberCommand{Text: t.undo, SkipDatabaseCheck: true})
+	if ctx.Err() != nil && b.undo != "" {
+		_, undoFailed := b.send(context.WithoutCancel(ctx), done, MemberCommand{Text: b.undo, SkipDatabaseCheck: true})
 		failed, done = append(failed, undoFailed...), nil
 	}
 	return failed.combine(done)
 }
 
 // send executes a command on the named members concurrently.
-func (t broadcast) send(ctx context.Context, names []string, e MemberCommand) (done []string, failed memberErrors) {
-	e.Cluster = t.cluster
+func (b broadcast) send(ctx context.Context, names []string, e MemberCommand) (done []string, failed memberErrors) {
+	e.Cluster = b.cluster
 	errs := make([]error, len(names))
 	var group sync.WaitGroup
 	for i, name := range names {
 		group.Go(func() {
-			errs[i] = t.fleet.Send(ctx, name, e, func(text string) { t.progress(name + ": " + text) })
+			errs[i] = b.fleet.Send(ctx, name, e, func(text string) { b.progress(name + ": " + text) })
 		})
 	}
 	group.Wait()
@@ -142,8 +142,8 @@ func (t broadcast) send(ctx context.Context, names []string, e MemberCommand) (d
 type memberErrors []memberError
 
 // membersWithCode returns the members whose error has the given SQLSTATE.
-func (s memberErrors) membersWithCode(code string) (names []string) {
-	for _, f := range s {
+func (errs memberErrors) membersWithCode(code string) (names []string) {
+	for _, f := range errs {
 		if asSQLError(f.err).Code == code {
 			names = append(names, f.member)
 		}
@@ -153,13 +153,13 @@ func (s memberErrors) membersWithCode(code string) (names []string) {
 
 // combine merges the errors into one, in which members with the same message are listed together. done
 // lists the members on which the command succeeded. The result is nil if there are no errors.
-func (s memberErrors) combine(done []string) error {
-	if len(s) == 0 {
+func (errs memberErrors) combine(done []string) error {
+	if len(errs) == 0 {
 		return nil
 	}
 	var messages []string
 	membersByMessage := map[string][]string{}
-	for _, f := range s {
+	for _, f := range errs {
 		m := f.err.Error()
 		if membersByMessage[m] == nil {
 			messages = append(messages, m)
@@ -169,7 +169,7 @@ func (s memberErrors) combine(done []string) error {
 	for i, m := range messages {
 		messages[i] = "on " + joinList(membersByMessage[m], "and") + ": " + m
 	}
-	first := asSQLError(s[0].err)
+	first := asSQLError(errs[0].err)
 	e := wire.NewError(first.Code, "%s", strings.Join(messages, "; ")).WithHint(first.Hint)
 	if len(done) > 0 {
 		e.Detail = "The command succeeded on " + joinList(done, "and") + "."

@@ -128,15 +128,15 @@ func newGuestLimiter() guestLimiter { return make(guestLimiter, 1) }
 
 // limit wraps run so that it waits for the limiter. The wait and the query together may take
 // guestQueryTimeout.
-func (n guestLimiter) limit(run runFunc) runFunc {
+func (l guestLimiter) limit(run runFunc) runFunc {
 	return func(ctx context.Context, progress func(string)) ([][]any, error) {
 		timeoutErr := wire.NewError(sqlstate.QueryCanceled, "canceling statement: queries of unprivileged users are limited to %v", guestQueryTimeout).
 			WithHint("users in console.stats_users or console.admin_users do not have this limit")
 		ctx, cancel := context.WithTimeoutCause(ctx, guestQueryTimeout, timeoutErr)
 		defer cancel()
 		select {
-		case n <- struct{}{}:
-			defer func() { <-n }()
+		case l <- struct{}{}:
+			defer func() { <-l }()
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
@@ -163,21 +163,21 @@ func newProgressQueue(began time.Time) *progressQueue {
 }
 
 // add queues a message, with the time since the command started appended.
-func (s *progressQueue) add(text string, now time.Time) {
-	s.mu.Lock()
-	s.texts = append(s.texts, fmt.Sprintf("%s (%.3f s)", text, now.Sub(s.began).Seconds()))
-	s.mu.Unlock()
+func (q *progressQueue) add(text string, now time.Time) {
+	q.mu.Lock()
+	q.texts = append(q.texts, fmt.Sprintf("%s (%.3f s)", text, now.Sub(q.began).Seconds()))
+	q.mu.Unlock()
 	select {
-	case s.wake <- struct{}{}:
+	case q.wake <- struct{}{}:
 	default:
 	}
 }
 
 // drain returns the messages that were queued since the last call.
-func (s *progressQueue) drain() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	texts := s.texts
-	s.texts = nil
+func (q *progressQueue) drain() []string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	texts := q.texts
+	q.texts = nil
 	return texts
 }

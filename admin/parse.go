@@ -50,14 +50,14 @@ type parser struct {
 // parse splits a query string into statements, and returns none for an empty string. If any statement
 // is invalid, it returns only the error. declared has the parameter types that the Parse message
 // specified.
-func (l parser) parse(sql string, declared []uint32) ([]statement, error) {
+func (p parser) parse(sql string, declared []uint32) ([]statement, error) {
 	tokenLists, err := scan(sql)
 	if err != nil {
 		return nil, err
 	}
 	var statements []statement
 	for _, tokens := range tokenLists {
-		s, err := l.statement(tokens, declared)
+		s, err := p.statement(tokens, declared)
 		if err != nil {
 			return nil, err
 		}
@@ -66,18 +66,18 @@ func (l parser) parse(sql string, declared []uint32) ([]statement, error) {
 	return statements, nil
 }
 
-func (l parser) statement(tokens []token, declared []uint32) (statement, error) {
+func (p parser) statement(tokens []token, declared []uint32) (statement, error) {
 	first, last := tokens[0].rest, tokens[len(tokens)-1].rest
 	switch text := first[:len(first)-len(last)]; {
-	case l.parseSelect != nil && isQuery(tokens[0]):
-		s, err := l.parseSelect(text, declared)
+	case p.parseSelect != nil && isQuery(tokens[0]):
+		s, err := p.parseSelect(text, declared)
 		return s, shiftPosition(err, tokens[0].position-1)
-	case l.parseCopy != nil && tokens[0].is("COPY"):
-		s, err := l.parseCopy(text)
+	case p.parseCopy != nil && tokens[0].is("COPY"):
+		s, err := p.parseCopy(text)
 		return s, shiftPosition(err, tokens[0].position-1)
 	}
 	a := &args{tokens: tokens}
-	c, err := l.table.find(a)
+	c, err := p.table.find(a)
 	if err != nil {
 		return statement{}, err
 	}

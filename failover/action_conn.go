@@ -94,10 +94,10 @@ func pingOK(ctx context.Context, conn *pgx.Conn) bool {
 }
 
 // isOpen reports whether the connection exists or is in use.
-func (p actionConn) isOpen() bool {
+func (c actionConn) isOpen() bool {
 	select {
-	case conn := <-p:
-		p <- conn
+	case conn := <-c:
+		c <- conn
 		return conn != nil
 	default:
 		return true
@@ -105,11 +105,11 @@ func (p actionConn) isOpen() bool {
 }
 
 // close waits for the current action and closes the connection.
-func (p actionConn) close() {
-	if conn := <-p; conn != nil {
+func (c actionConn) close() {
+	if conn := <-c; conn != nil {
 		node.Close(conn)
 	}
-	p <- nil
+	c <- nil
 }
 
 // closeConns closes all long-lived connections, which also releases their advisory locks. No action may

@@ -60,34 +60,34 @@ const examineTimeout = 10 * time.Second
 
 // Run executes all checks and returns the problems found, and the checks that could not finish. An
 // unresponsive node delays it, but does not affect the results for the other nodes.
-func (x *Examination) Run(ctx context.Context) []report.Finding {
-	x.conninfos, x.nodeSlots, x.clocks = map[cluster.NodeID]string{}, map[cluster.NodeID][]cluster.Slot{}, map[cluster.NodeID]clockOffset{}
-	x.syncSlots = map[cluster.NodeID]string{}
-	x.forEachNode(ctx, x.checkNode)
+func (e *Examination) Run(ctx context.Context) []report.Finding {
+	e.conninfos, e.nodeSlots, e.clocks = map[cluster.NodeID]string{}, map[cluster.NodeID][]cluster.Slot{}, map[cluster.NodeID]clockOffset{}
+	e.syncSlots = map[cluster.NodeID]string{}
+	e.forEachNode(ctx, e.checkNode)
 	switch {
-	case !x.NoFailover:
-		x.forEachNode(ctx, x.checkUnit, x.checkFiles, x.checkOldDirectories, x.checkReplicationAccess, x.checkHostAccess)
-	case !x.byOthers: // pgherd restarts a single node too.
-		x.forEachNode(ctx, x.checkUnit)
+	case !e.NoFailover:
+		e.forEachNode(ctx, e.checkUnit, e.checkFiles, e.checkOldDirectories, e.checkReplicationAccess, e.checkHostAccess)
+	case !e.byOthers: // pgherd restarts a single node too.
+		e.forEachNode(ctx, e.checkUnit)
 	}
-	x.checkLogicalSlots()
-	x.compareClocks()
-	slices.SortFunc(x.found, func(a, b report.Finding) int {
+	e.checkLogicalSlots()
+	e.compareClocks()
+	slices.SortFunc(e.found, func(a, b report.Finding) int {
 		if a.Node != b.Node {
 			return int(a.Node - b.Node)
 		}
 		return strings.Compare(a.Problem, b.Problem)
 	})
-	return x.found
+	return e.found
 }
 
 // forEachNode runs the checks concurrently for all nodes that are up and have not failed to answer.
-func (x *Examination) forEachNode(ctx context.Context, checks ...func(context.Context, cluster.NodeState)) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(x.timeout, examineTimeout))
+func (e *Examination) forEachNode(ctx context.Context, checks ...func(context.Context, cluster.NodeState)) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.timeout, examineTimeout))
 	defer cancel()
 	var group sync.WaitGroup
-	earlier := slices.Clone(x.found)
-	for _, n := range x.Nodes {
+	earlier := slices.Clone(e.found)
+	for _, n := range e.Nodes {
 		if !n.PGUp || slices.ContainsFunc(earlier, func(c report.Finding) bool { return c.Node == n.ID && c.Unchecked && !c.Minor }) {
 			continue
 		}
@@ -99,31 +99,31 @@ func (x *Examination) forEachNode(ctx context.Context, checks ...func(context.Co
 }
 
 // add records a problem that would make a failover fail, or that may lose data. It changes the verdict.
-func (x *Examination) add(node cluster.NodeID, hint, problem string, args ...any) {
-	x.addConcern(report.Finding{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint})
+func (e *Examination) add(node cluster.NodeID, hint, problem string, args ...any) {
+	e.addConcern(report.Finding{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint})
 }
 
 // advise records any other problem.
-func (x *Examination) advise(node cluster.NodeID, hint, problem string, args ...any) {
-	x.addConcern(report.Finding{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint, Minor: true})
+func (e *Examination) advise(node cluster.NodeID, hint, problem string, args ...any) {
+	e.addConcern(report.Finding{Node: node, Problem: fmt.Sprintf(problem, args...), Hint: hint, Minor: true})
 }
 
-func (x *Examination) addConcern(c report.Finding) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.found = append(x.found, c)
+func (e *Examination) addConcern(c report.Finding) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.found = append(e.found, c)
 }
 
 // addUnchecked records that the check of what has ended with err. That is minor if the server is down, which
 // the health check reports, or if it never answers such a query, as is usual for managed services.
-func (x *Examination) addUnchecked(ctx context.Context, id cluster.NodeID, what string, err error) {
+func (e *Examination) addUnchecked(ctx context.Context, id cluster.NodeID, what string, err error) {
 	c := report.Finding{Node: id, Unchecked: true, Problem: what + ": not checked, because the node did not answer in time",
 		Hint: fmt.Sprintf("See whether node %d is overloaded or hangs, and run CHECK again.", id)}
 	if ctx.Err() == nil {
 		c.Problem, c.Hint = what+": not checked: "+errorDetail(err), fmt.Sprintf("See the server log of node %d, and run CHECK again.", id)
 		c.Minor = IsRefusedFunction(err) || classifyError(err) == decide.Refused
 	}
-	x.addConcern(c)
+	e.addConcern(c)
 }
 
 // sqlCheck is a check that needs a connection to the node.
@@ -132,50 +132,50 @@ type sqlCheck struct {
 	run  func(context.Context, *pgx.Conn, cluster.NodeState) error
 }
 
-func (x *Examination) sqlChecks() []sqlCheck {
-	checks := []sqlCheck{{"replication slots", x.checkSlots}, {"the archiver", x.checkArchiver}, {"hot_standby_feedback", x.checkFeedback},
-		{"max_connections", x.checkConnectionLimit}}
-	if x.NoFailover {
+func (e *Examination) sqlChecks() []sqlCheck {
+	checks := []sqlCheck{{"replication slots", e.checkSlots}, {"the archiver", e.checkArchiver}, {"hot_standby_feedback", e.checkFeedback},
+		{"max_connections", e.checkConnectionLimit}}
+	if e.NoFailover {
 		return checks
 	}
 	return append(checks, []sqlCheck{
-		{"the monitor role's password", x.checkPasswordExpiry},
-		{"the right to set synchronous_standby_names", x.checkSyncNamesRight},
-		{"synchronous_commit", x.checkRemoteApply},
-		{"the configuration files", x.checkSettings},
-		{"wal_keep_size", x.checkRewindWAL},
-		{"the replication settings", x.readReplicationConfig},
-		{"the requirements of pg_rewind", x.checkRewind},
-		{"superuser sessions", x.checkSuperuserSessions},
-		{"other failover tools", x.checkOtherManagers},
-		{"the clock", x.readClock},
+		{"the monitor role's password", e.checkPasswordExpiry},
+		{"the right to set synchronous_standby_names", e.checkSyncNamesRight},
+		{"synchronous_commit", e.checkRemoteApply},
+		{"the configuration files", e.checkSettings},
+		{"wal_keep_size", e.checkRewindWAL},
+		{"the replication settings", e.readReplicationConfig},
+		{"the requirements of pg_rewind", e.checkRewind},
+		{"superuser sessions", e.checkSuperuserSessions},
+		{"other failover tools", e.checkOtherManagers},
+		{"the clock", e.readClock},
 	}...)
 }
 
 // checkNode runs the SQL checks on one node. It opens a new connection, because pgherd's existing
 // connections keep working even if the account can no longer log in.
-func (x *Examination) checkNode(ctx context.Context, n cluster.NodeState) {
-	conn, err := connect(ctx, n.Node, x.Monitor)
+func (e *Examination) checkNode(ctx context.Context, n cluster.NodeState) {
+	conn, err := connect(ctx, n.Node, e.Monitor)
 	if err != nil {
 		if classifyError(err) != decide.Refused && ctx.Err() == nil {
 			consequence := "a failover would fail"
-			if x.NoFailover {
+			if e.NoFailover {
 				consequence = "pgherd could not reconnect to the node"
 			}
-			x.add(n.ID, fmt.Sprintf("Check the monitor section of the configuration, and the role, certificates and pg_hba.conf on node %d.", n.ID),
-				"could not open a new connection as %q, so %s: %s", x.Monitor.User, consequence, errorDetail(err))
+			e.add(n.ID, fmt.Sprintf("Check the monitor section of the configuration, and the role, certificates and pg_hba.conf on node %d.", n.ID),
+				"could not open a new connection as %q, so %s: %s", e.Monitor.User, consequence, errorDetail(err))
 		}
-		x.addUnchecked(ctx, n.ID, "slots and settings", err)
+		e.addUnchecked(ctx, n.ID, "slots and settings", err)
 		return
 	}
 	defer node.Close(conn)
-	for _, check := range x.sqlChecks() {
+	for _, check := range e.sqlChecks() {
 		switch err := check.run(ctx, conn, n); {
 		case err != nil && (conn.IsClosed() || ctx.Err() != nil):
-			x.addUnchecked(ctx, n.ID, check.what+" and later checks", err)
+			e.addUnchecked(ctx, n.ID, check.what+" and later checks", err)
 			return
 		case err != nil:
-			x.addUnchecked(ctx, n.ID, check.what, err)
+			e.addUnchecked(ctx, n.ID, check.what, err)
 		}
 	}
 }
@@ -187,48 +187,48 @@ const minFreeSpace = 32 << 20
 var alteredSettings = []string{"primary_conninfo", "primary_slot_name", "recovery_min_apply_delay", "synchronous_standby_names", readOnlySetting}
 
 // checkSettings finds what would keep ALTER SYSTEM and a reload from taking effect.
-func (x *Examination) checkSettings(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) checkSettings(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	var names, errs []string
 	if err := conn.QueryRow(ctx, sql.CommandLineSettings, alteredSettings).Scan(&names); err != nil {
 		return err
 	}
 	if len(names) > 0 {
-		x.add(n.ID, "Move the setting to postgresql.conf or postgresql.auto.conf, and restart the server.",
+		e.add(n.ID, "Move the setting to postgresql.conf or postgresql.auto.conf, and restart the server.",
 			"the server's command line sets %s, so a failover could not change it", strings.Join(names, " and "))
 	}
 	if err := conn.QueryRow(ctx, sql.ConfigurationErrors).Scan(&errs); err != nil && !privilege.IsDenied(err) {
 		return err
 	}
 	if len(errs) > 0 {
-		x.add(n.ID, "Correct the file. The view pg_file_settings lists all errors.",
+		e.add(n.ID, "Correct the file. The view pg_file_settings lists all errors.",
 			"the server's configuration has an error, so it would ignore the reload that a failover needs: %s", errs[0])
 	}
 	return nil
 }
 
-func (x *Examination) checkPasswordExpiry(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) checkPasswordExpiry(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	var soon bool
 	var until string
 	err := conn.QueryRow(ctx, sql.PasswordExpiry).Scan(&soon, &until)
 	if soon && n.Role == cluster.Primary {
-		x.advise(n.ID, "Run ALTER ROLE ... VALID UNTIL with 'infinity' or a later date.", "the password of %q expires on %s", x.Monitor.User, until)
+		e.advise(n.ID, "Run ALTER ROLE ... VALID UNTIL with 'infinity' or a later date.", "the password of %q expires on %s", e.Monitor.User, until)
 	}
 	return err
 }
 
-func (x *Examination) checkConnectionLimit(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
-	if x.Connections == 0 {
+func (e *Examination) checkConnectionLimit(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+	if e.Connections == 0 {
 		return nil
 	}
 	var limit int
 	err := conn.QueryRow(ctx, sql.OrdinaryConnections).Scan(&limit)
-	if err == nil && x.Connections > limit {
-		x.addConcern(report.ConnectionShortage(n.ID, x.Connections, limit))
+	if err == nil && e.Connections > limit {
+		e.addConcern(report.ConnectionShortage(n.ID, e.Connections, limit))
 	}
 	return err
 }
 
-func (x *Examination) readReplicationConfig(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) readReplicationConfig(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	text, err := currentConninfo(ctx, conn)
 	if err != nil {
 		text = "" // The role may not read the setting. The privilege check reports that.
@@ -238,31 +238,31 @@ func (x *Examination) readReplicationConfig(ctx context.Context, conn *pgx.Conn,
 	if err == nil {
 		err = conn.QueryRow(ctx, sql.SynchronizedStandbySlots).Scan(&awaited)
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.conninfos[n.ID] = text
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.conninfos[n.ID] = text
 	if err == nil {
-		x.nodeSlots[n.ID], x.syncSlots[n.ID] = nodeSlots, awaited
+		e.nodeSlots[n.ID], e.syncSlots[n.ID] = nodeSlots, awaited
 	}
 	return err
 }
 
 // checkLogicalSlots checks that logical slots would survive a change of primary, and that logical
 // replication would still wait for the standbys.
-func (x *Examination) checkLogicalSlots() {
-	for _, p := range x.Nodes {
-		for _, n := range x.Nodes {
-			nodeSlots, asked := x.nodeSlots[n.ID]
+func (e *Examination) checkLogicalSlots() {
+	for _, p := range e.Nodes {
+		for _, n := range e.Nodes {
+			nodeSlots, asked := e.nodeSlots[n.ID]
 			if p.Role != cluster.Primary || n.Role != cluster.Standby || !asked {
 				continue
 			}
-			if x.syncSlots[p.ID] != "" && x.syncSlots[n.ID] == "" {
-				x.advise(n.ID, fmt.Sprintf("Set synchronized_standby_slots on this node as on node %d. After a promotion, pgherd "+
+			if e.syncSlots[p.ID] != "" && e.syncSlots[n.ID] == "" {
+				e.advise(n.ID, fmt.Sprintf("Set synchronized_standby_slots on this node as on node %d. After a promotion, pgherd "+
 					"adjusts it to the existing slots.", p.ID),
 					"logical replication would no longer wait for standbys if this node became the primary")
 			}
-			if names := cluster.MissingLogicalSlots(x.nodeSlots[p.ID], nodeSlots); len(names) > 0 {
-				x.advise(n.ID, "On PostgreSQL 17 or later, create the slots with failover = true, and set sync_replication_slots "+
+			if names := cluster.MissingLogicalSlots(e.nodeSlots[p.ID], nodeSlots); len(names) > 0 {
+				e.advise(n.ID, "On PostgreSQL 17 or later, create the slots with failover = true, and set sync_replication_slots "+
 					"on the standbys, with dbname in primary_conninfo. On older versions, recreate the slots after the "+
 					"promotion and copy the subscribers' tables again.",
 					"logical slots of node %d are missing on this node, and would be lost if it became the primary: %s", p.ID, strings.Join(names, ", "))
@@ -273,25 +273,25 @@ func (x *Examination) checkLogicalSlots() {
 
 // checkSuperuserSessions reports sessions that the monitor's role cannot terminate. They block the
 // demotion of a primary that pgherd cannot stop.
-func (x *Examination) checkSuperuserSessions(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) checkSuperuserSessions(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	if n.Role != cluster.Primary || n.Access.CanStop() {
 		return nil
 	}
-	users, err := protectedSuperusers(ctx, conn, x.MinSessionAge)
+	users, err := protectedSuperusers(ctx, conn, e.MinSessionAge)
 	if len(users) > 0 {
-		x.advise(n.ID, fmt.Sprintf("Have applications log in as ordinary users, or configure access for node %d.", n.ID),
-			"PROMOTE will be refused while superusers have sessions that %q cannot terminate: %s", x.Monitor.User, strings.Join(users, ", "))
+		e.advise(n.ID, fmt.Sprintf("Have applications log in as ordinary users, or configure access for node %d.", n.ID),
+			"PROMOTE will be refused while superusers have sessions that %q cannot terminate: %s", e.Monitor.User, strings.Join(users, ", "))
 	}
 	return err
 }
 
 // checkOtherManagers detects other failover managers by their sessions' names. Patroni's names begin
 // with its own, and repmgr uses its own unless it is configured otherwise.
-func (x *Examination) checkOtherManagers(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) checkOtherManagers(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	var names []string
 	err := conn.QueryRow(ctx, sql.OtherManagers).Scan(&names)
 	if len(names) > 0 {
-		x.add(n.ID, "Stop it on every host before pgherd handles failovers. Patroni leaves the servers running after patronictl pause.",
+		e.add(n.ID, "Stop it on every host before pgherd handles failovers. Patroni leaves the servers running after patronictl pause.",
 			"%s also manages this node, and may promote, stop or restart it in conflict with pgherd", strings.Join(names, " and "))
 	}
 	return err
@@ -301,15 +301,15 @@ func (x *Examination) checkOtherManagers(ctx context.Context, conn *pgx.Conn, n 
 // its clock at an unknown point of the round trip.
 type clockOffset struct{ min, max time.Duration }
 
-func (x *Examination) readClock(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) readClock(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	var nodeTime time.Time
 	asked := time.Now()
 	err := conn.QueryRow(ctx, sql.Clock).Scan(&nodeTime)
 	answered := time.Now()
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if err == nil {
-		x.clocks[n.ID] = clockOffset{nodeTime.Sub(answered), nodeTime.Sub(asked)}
+		e.clocks[n.ID] = clockOffset{nodeTime.Sub(answered), nodeTime.Sub(asked)}
 	}
 	return err
 }
@@ -319,11 +319,11 @@ const maxClockSkew = time.Second
 
 // compareClocks reports standbys whose clock differs from the primary's. A read on a standby may
 // compare the standby's time with timestamps that the primary wrote.
-func (x *Examination) compareClocks() {
-	for _, p := range x.Nodes {
-		for _, n := range x.Nodes {
-			primaryOffset, known := x.clocks[p.ID]
-			nodeOffset, answered := x.clocks[n.ID]
+func (e *Examination) compareClocks() {
+	for _, p := range e.Nodes {
+		for _, n := range e.Nodes {
+			primaryOffset, known := e.clocks[p.ID]
+			nodeOffset, answered := e.clocks[n.ID]
 			if p.Role != cluster.Primary || !known || !answered {
 				continue
 			}
@@ -332,7 +332,7 @@ func (x *Examination) compareClocks() {
 				skew, direction = ahead, "ahead of"
 			}
 			if skew > maxClockSkew {
-				x.advise(n.ID, "Synchronize the hosts' clocks with NTP.", "this node's clock is %v %s that of node %d, the "+
+				e.advise(n.ID, "Synchronize the hosts' clocks with NTP.", "this node's clock is %v %s that of node %d, the "+
 					"primary, so now() differs between them",
 					skew.Round(time.Second), direction, p.ID)
 			}
@@ -343,19 +343,19 @@ func (x *Examination) compareClocks() {
 // checkReplicationAccess tests whether the other nodes could stream from a standby if it were promoted.
 // It uses each node's replication account, and connects from that node's host if pgherd has access to
 // it.
-func (x *Examination) checkReplicationAccess(ctx context.Context, to cluster.NodeState) {
+func (e *Examination) checkReplicationAccess(ctx context.Context, to cluster.NodeState) {
 	if to.Role != cluster.Standby {
 		return
 	}
 	tried := map[string]bool{}
-	for _, n := range x.Nodes {
-		x.mu.Lock()
-		old, known := x.conninfos[n.ID]
-		x.mu.Unlock()
+	for _, n := range e.Nodes {
+		e.mu.Lock()
+		old, known := e.conninfos[n.ID]
+		e.mu.Unlock()
 		if n.ID == to.ID || !known {
 			continue
 		}
-		text, err := host.ForPeers(ctx, to).RepointConninfo(old, n.Node, x.Monitor)
+		text, err := host.ForPeers(ctx, to).RepointConninfo(old, n.Node, e.Monitor)
 		if err != nil || tried[text] {
 			continue
 		}
@@ -363,16 +363,16 @@ func (x *Examination) checkReplicationAccess(ctx context.Context, to cluster.Nod
 		if !n.Access.HasHostAccess() {
 			tried[text] = true
 		}
-		switch err := x.tryReplication(ctx, n, info); {
+		switch err := e.tryReplication(ctx, n, info); {
 		case ctx.Err() != nil:
-			x.addUnchecked(ctx, to.ID, "replication logins from the other nodes", err)
+			e.addUnchecked(ctx, to.ID, "replication logins from the other nodes", err)
 			return
 		case errors.Is(err, errOtherHost):
-			x.addConcern(report.Finding{Node: to.ID, Unchecked: true, Minor: true,
+			e.addConcern(report.Finding{Node: to.ID, Unchecked: true, Minor: true,
 				Problem: fmt.Sprintf("replication logins from the other nodes as %q: not checked, because %s", info.Get("user"), err),
 				Hint:    fmt.Sprintf("Make sure that pg_hba.conf on node %d allows them, or configure access for the nodes.", to.ID)})
 		case err != nil:
-			x.add(to.ID, fmt.Sprintf("Allow replication connections from the other nodes in pg_hba.conf on node %d, as on the "+
+			e.add(to.ID, fmt.Sprintf("Allow replication connections from the other nodes in pg_hba.conf on node %d, as on the "+
 				"primary, and reload it.", to.ID),
 				"node %d could not stream from this node as %q if this node became the primary: %s", n.ID, info.Get("user"), err)
 		}
@@ -383,9 +383,9 @@ func (x *Examination) checkReplicationAccess(ctx context.Context, to cluster.Nod
 const psqlRefused = 2
 
 // tryReplication opens a replication connection as node n would.
-func (x *Examination) tryReplication(ctx context.Context, n cluster.NodeState, info cluster.Conninfo) error {
+func (e *Examination) tryReplication(ctx context.Context, n cluster.NodeState, info cluster.Conninfo) error {
 	if n.Access.HasHostAccess() {
-		if i, err := x.Instances(n.ID); err == nil {
+		if i, err := e.Instances(n.ID); err == nil {
 			err := i.TryReplication(ctx, info)
 			if refused, ok := errors.AsType[*host.ExitError](err); ok && refused.Code == psqlRefused && ctx.Err() == nil {
 				return errors.New(errorDetail(err))
@@ -393,7 +393,7 @@ func (x *Examination) tryReplication(ctx context.Context, n cluster.NodeState, i
 			return nil // The login succeeded or could not be tested.
 		}
 	}
-	return x.tryReplicationLocally(ctx, n, info)
+	return e.tryReplicationLocally(ctx, n, info)
 }
 
 // errOtherHost means that a refusal says nothing about a login from a node's host.
@@ -401,7 +401,7 @@ var errOtherHost = errors.New("pgherd can test them only from its own host, whic
 
 // tryReplicationLocally tests the login of node n from pgherd's host. It is less conclusive, because that
 // host may have another address, and files such as a password file are not available.
-func (x *Examination) tryReplicationLocally(ctx context.Context, n cluster.NodeState, info cluster.Conninfo) error {
+func (e *Examination) tryReplicationLocally(ctx context.Context, n cluster.NodeState, info cluster.Conninfo) error {
 	var own cluster.Conninfo
 	for _, key := range []string{"host", "port", "user", "password", "sslmode"} {
 		own = own.With(key, info.Get(key))

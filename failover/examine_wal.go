@@ -18,30 +18,30 @@ import (
 // checkSlots reports invalidated logical slots, and unused slots, which retain WAL until the disk is
 // full. A standby's synchronized copies of the primary's slots are ignored, because they cannot be used
 // or dropped.
-func (x *Examination) checkSlots(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) checkSlots(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	var names []string
 	err := conn.QueryRow(ctx, sql.UnusedSlots).Scan(&names)
 	if len(names) > 0 {
-		x.advise(n.ID, "Start their consumers, or drop the slots with SELECT pg_drop_replication_slot(name).",
+		e.advise(n.ID, "Start their consumers, or drop the slots with SELECT pg_drop_replication_slot(name).",
 			"unused replication slots are retaining WAL: %s", strings.Join(names, ", "))
 	}
 	if err == nil {
 		err = conn.QueryRow(ctx, sql.LostLogicalSlots).Scan(&names)
 	}
 	if err == nil && len(names) > 0 {
-		x.advise(n.ID, "Drop the slots and resynchronize their consumers. max_slot_wal_keep_size limits the WAL retained for a "+
+		e.advise(n.ID, "Drop the slots and resynchronize their consumers. max_slot_wal_keep_size limits the WAL retained for a "+
 			"disconnected consumer.",
 			"logical replication slots have been invalidated and can no longer be read: %s", strings.Join(names, ", "))
 	}
 	return err
 }
 
-func (x *Examination) checkArchiver(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+func (e *Examination) checkArchiver(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	var fails bool
 	var file string
 	err := conn.QueryRow(ctx, sql.ArchiverFailure).Scan(&fails, &file)
 	if fails && n.Role == cluster.Primary {
-		x.add(n.ID, fmt.Sprintf("Check the server log of node %d, its archive_command and the archive destination. WAL is "+
+		e.add(n.ID, fmt.Sprintf("Check the server log of node %d, its archive_command and the archive destination. WAL is "+
 			"accumulating on its disk.", n.ID),
 			"the archiver is failing, most recently on %s", file)
 	}
@@ -49,18 +49,18 @@ func (x *Examination) checkArchiver(ctx context.Context, conn *pgx.Conn, n clust
 }
 
 // checkFeedback reports a standby that serves reads, and does not ask the primary to keep the rows that they need.
-func (x *Examination) checkFeedback(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
-	if !x.ReadsOnStandbys || n.Role != cluster.Standby || n.Weight == 0 {
+func (e *Examination) checkFeedback(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+	if !e.ReadsOnStandbys || n.Role != cluster.Standby || n.Weight == 0 {
 		return nil
 	}
 	var cancels bool
 	err := conn.QueryRow(ctx, sql.CancelsReads).Scan(&cancels)
 	hint := "Run ALTER SYSTEM SET hot_standby_feedback = on in the pgherd console."
-	if x.NoFailover {
+	if e.NoFailover {
 		hint = "Run ALTER SYSTEM SET hot_standby_feedback = on and reload, or set it with the tool that manages the nodes."
 	}
 	if cancels {
-		x.advise(n.ID, hint+" Long reads then delay VACUUM, as they do on the primary.",
+		e.advise(n.ID, hint+" Long reads then delay VACUUM, as they do on the primary.",
 			"the standby serves reads with hot_standby_feedback off, so REPEATABLE READ transactions, COPY TO and long reads avoid it")
 	}
 	return err
@@ -68,27 +68,27 @@ func (x *Examination) checkFeedback(ctx context.Context, conn *pgx.Conn, n clust
 
 // checkRewind reports what would keep failover.auto_recover from rewinding a former primary. It checks all
 // nodes, because each may become one, or be the source.
-func (x *Examination) checkRewind(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
-	if !x.AutoRewind {
+func (e *Examination) checkRewind(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
+	if !e.AutoRewind {
 		return nil
 	}
 	const cannot = "auto_recover: rewind cannot work "
 	if !n.Access.HasHostAccess() {
-		x.advise(n.ID, "Set access to local or ssh.", cannot+"on this node, because its access is %s", n.Access)
+		e.advise(n.ID, "Set access to local or ssh.", cannot+"on this node, because its access is %s", n.Access)
 	}
 	var hintsLogged, fullPageWrites, socketInside bool
 	if err := conn.QueryRow(ctx, sql.RewindSettings).Scan(&hintsLogged, &fullPageWrites, &socketInside); err != nil {
 		return err
 	}
 	if !hintsLogged && n.Access.HasHostAccess() {
-		x.advise(n.ID, "Set wal_log_hints = on and restart the node, or set failover.auto_recover to rebuild.",
+		e.advise(n.ID, "Set wal_log_hints = on and restart the node, or set failover.auto_recover to rebuild.",
 			cannot+"on this node, because it has neither data checksums nor wal_log_hints")
 	}
 	if !fullPageWrites {
-		x.advise(n.ID, "Set full_page_writes = on and reload.", cannot+"while this node is the primary, because full_page_writes is off")
+		e.advise(n.ID, "Set full_page_writes = on and reload.", cannot+"while this node is the primary, because full_page_writes is off")
 	}
 	if socketInside {
-		x.advise(n.ID, "Change unix_socket_directories and restart the node.",
+		e.advise(n.ID, "Change unix_socket_directories and restart the node.",
 			cannot+"while this node is the primary, because its data directory contains a socket")
 	}
 	if n.Role != cluster.Primary {
@@ -96,7 +96,7 @@ func (x *Examination) checkRewind(ctx context.Context, conn *pgx.Conn, n cluster
 	}
 	lacks, err := node.MissingPrivileges(ctx, conn)
 	if lacks = lacks.For(privilege.Rewind); len(lacks) > 0 {
-		x.advise(n.ID, lacks.Remedy(x.Monitor.User, x.Monitor.Database), cannot+"because %s", lacks.Problem(x.Monitor.User))
+		e.advise(n.ID, lacks.Remedy(e.Monitor.User, e.Monitor.Database), cannot+"because %s", lacks.Problem(e.Monitor.User))
 	}
 	return err
 }

@@ -34,10 +34,10 @@ const (
 	failoverLockTimeout = 500 * time.Millisecond // failoverLockTimeout limits the wait for one standby, which is then skipped.
 )
 
-func (c *failoverLocks) reset() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.op, c.nodes, c.err = 0, nil, nil
+func (l *failoverLocks) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.op, l.nodes, l.err = 0, nil, nil
 }
 
 // lockStandbys takes the locks once per operation. All actions of the operation get the same result.

@@ -195,42 +195,42 @@ type wakeup struct {
 }
 
 // signal ends the wait and never blocks. reconnect requests a new connection.
-func (a *wakeup) signal(reconnect bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.signaled = true
-	a.reconnect = a.reconnect || reconnect
-	if a.stop != nil {
-		a.stop()
+func (w *wakeup) signal(reconnect bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.signaled = true
+	w.reconnect = w.reconnect || reconnect
+	if w.stop != nil {
+		w.stop()
 	}
 }
 
 // takeReconnect returns and clears the reconnect flag.
-func (a *wakeup) takeReconnect() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	was := a.reconnect
-	a.reconnect = false
+func (w *wakeup) takeReconnect() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	was := w.reconnect
+	w.reconnect = false
 	return was
 }
 
 // wait runs idle for up to d, or until signal is called. It takes at least minProbeInterval.
-func (a *wakeup) wait(ctx context.Context, d time.Duration, idle func(context.Context)) {
+func (w *wakeup) wait(ctx context.Context, d time.Duration, idle func(context.Context)) {
 	began := time.Now()
 	sleepCtx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	a.mu.Lock()
-	if a.signaled {
+	w.mu.Lock()
+	if w.signaled {
 		cancel()
 	}
-	a.stop = cancel
-	a.mu.Unlock()
+	w.stop = cancel
+	w.mu.Unlock()
 	if sleepCtx.Err() == nil {
 		idle(sleepCtx)
 	}
-	a.mu.Lock()
-	a.stop, a.signaled = nil, false
-	a.mu.Unlock()
+	w.mu.Lock()
+	w.stop, w.signaled = nil, false
+	w.mu.Unlock()
 	sleep.For(ctx, minProbeInterval-time.Since(began))
 }
 

@@ -44,8 +44,8 @@ func IsRefusedFunction(err error) bool {
 }
 
 // queryBasicsOrRole is like queryBasics, but falls back to the node's role if the node refuses.
-func (f *positionsRefusal) queryBasicsOrRole(ctx context.Context, conn *pgx.Conn, r *decide.Report) error {
-	if !r.Began.Before(f.until) {
+func (p *positionsRefusal) queryBasicsOrRole(ctx context.Context, conn *pgx.Conn, r *decide.Report) error {
+	if !r.Began.Before(p.until) {
 		err := queryBasics(ctx, conn, r)
 		if IsRefusedFunction(err) { // A promotion in the middle of the query causes such an error too.
 			err = queryBasics(ctx, conn, r)
@@ -53,8 +53,8 @@ func (f *positionsRefusal) queryBasicsOrRole(ctx context.Context, conn *pgx.Conn
 		if !IsRefusedFunction(err) {
 			return err
 		}
-		*f = positionsRefusal{until: r.Began.Add(positionsRetryDelay), systemID: unknownSystemID}
-		if err := conn.QueryRow(ctx, sql.SystemIdentifier).Scan(&f.systemID); err != nil && !IsRefusedFunction(err) {
+		*p = positionsRefusal{until: r.Began.Add(positionsRetryDelay), systemID: unknownSystemID}
+		if err := conn.QueryRow(ctx, sql.SystemIdentifier).Scan(&p.systemID); err != nil && !IsRefusedFunction(err) {
 			return err
 		}
 	}
@@ -63,7 +63,7 @@ func (f *positionsRefusal) queryBasicsOrRole(ctx context.Context, conn *pgx.Conn
 	if err := conn.QueryRow(ctx, sql.RoleProbe).Scan(&inRecovery, &version, &r.Started); err != nil {
 		return err
 	}
-	r.NoPositions, r.SystemID, r.Major, r.Role = true, f.systemID, version/10000, cluster.Primary
+	r.NoPositions, r.SystemID, r.Major, r.Role = true, p.systemID, version/10000, cluster.Primary
 	if inRecovery {
 		r.Role = cluster.Standby
 	}

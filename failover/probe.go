@@ -49,11 +49,11 @@ type connectError struct {
 	err  error
 }
 
-func (u *connectError) Error() string {
-	return fmt.Sprintf("node %d: could not connect to %s: %s", u.node.ID, u.node.Address(), errorDetail(u.err))
+func (e *connectError) Error() string {
+	return fmt.Sprintf("node %d: could not connect to %s: %s", e.node.ID, e.node.Address(), errorDetail(e.err))
 }
 
-func (u *connectError) Unwrap() error { return u.err }
+func (e *connectError) Unwrap() error { return e.err }
 
 // classifyError maps a connection or query error to an Outcome.
 func classifyError(err error) decide.Outcome {

@@ -183,13 +183,13 @@ type privilegeCache struct {
 
 // query returns the missing privileges. While any is missing it checks on every call, so that a GRANT
 // shows immediately.
-func (a *privilegeCache) query(ctx context.Context, conn *pgx.Conn, now time.Time) (privilege.Missing, error) {
-	if len(a.missing) == 0 && now.Sub(a.checkedAt) < rightsTTL {
+func (c *privilegeCache) query(ctx context.Context, conn *pgx.Conn, now time.Time) (privilege.Missing, error) {
+	if len(c.missing) == 0 && now.Sub(c.checkedAt) < rightsTTL {
 		return nil, nil
 	}
 	lacks, err := node.MissingPrivileges(ctx, conn)
 	if err == nil {
-		a.missing, a.checkedAt = lacks, now
+		c.missing, c.checkedAt = lacks, now
 	}
 	return lacks, err
 }

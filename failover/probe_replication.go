@@ -85,15 +85,15 @@ type receiverRow struct {
 
 // receiver converts a row that the standby produced at the given time. Durations are measured entirely on
 // the standby's clock.
-func (w receiverRow) receiver(at time.Time) (r decide.Receiver, err error) {
-	r = decide.Receiver{Status: w.Status, PID: w.PID, Slot: w.Slot, Host: w.Host, Port: w.Port, Age: seconds(w.Silence), Started: at.Add(-seconds(w.Age))}
-	if info, err := cluster.ParseConninfo(w.Conninfo); err == nil {
+func (rr receiverRow) receiver(at time.Time) (r decide.Receiver, err error) {
+	r = decide.Receiver{Status: rr.Status, PID: rr.PID, Slot: rr.Slot, Host: rr.Host, Port: rr.Port, Age: seconds(rr.Silence), Started: at.Add(-seconds(rr.Age))}
+	if info, err := cluster.ParseConninfo(rr.Conninfo); err == nil {
 		r.Name, r.User = cmp.Or(info.Get("application_name"), info.Get("fallback_application_name")), info.Get("user")
 		if info.Get("sslmode") != "verify-full" { // With verify-full, the host may be only a name for the certificate.
 			r.Host = info.AddressOf(r.Host, r.Port)
 		}
 	}
-	r.Start, err = cluster.ParseLSN(w.Start)
+	r.Start, err = cluster.ParseLSN(rr.Start)
 	return r, err
 }
 
@@ -107,12 +107,12 @@ type senderRow struct {
 }
 
 // follower converts a row that the node produced at the given time.
-func (w senderRow) follower(at time.Time) (f decide.Follower, err error) {
-	f = decide.Follower{Name: w.Name, State: w.State, SyncState: w.SyncState, PID: w.PID, Slot: w.Slot, User: w.User, Address: w.Address,
-		Started: at.Add(-seconds(w.Age))}
-	if f.Written, err = cluster.ParseLSN(w.Write); err != nil {
+func (r senderRow) follower(at time.Time) (f decide.Follower, err error) {
+	f = decide.Follower{Name: r.Name, State: r.State, SyncState: r.SyncState, PID: r.PID, Slot: r.Slot, User: r.User, Address: r.Address,
+		Started: at.Add(-seconds(r.Age))}
+	if f.Written, err = cluster.ParseLSN(r.Write); err != nil {
 		return f, err
 	}
-	f.Flushed, err = cluster.ParseLSN(w.Flush)
+	f.Flushed, err = cluster.ParseLSN(r.Flush)
 	return f, err
 }

@@ -32,25 +32,25 @@ type timelineCache struct {
 //
 // A standby without a WAL receiver shows only the timeline of its last restartpoint. It may have passed
 // a switch point since, which matters only if the cluster has a later timeline.
-func (l *timelineCache) fillReport(r *decide.Report, newest cluster.Timeline, ask func() (cluster.History, error)) {
-	if l.started != r.Started {
-		*l = timelineCache{started: r.Started}
+func (c *timelineCache) fillReport(r *decide.Report, newest cluster.Timeline, ask func() (cluster.History, error)) {
+	if c.started != r.Started {
+		*c = timelineCache{started: r.Started}
 	}
-	if r.Timeline > l.timeline {
-		l.timeline, l.ancestors = r.Timeline, nil
+	if r.Timeline > c.timeline {
+		c.timeline, c.ancestors = r.Timeline, nil
 	}
 	if !r.TimelineUncertain {
-		l.exact, l.replayed = true, r.Replayed
+		c.exact, c.replayed = true, r.Replayed
 	}
-	uncertain := !l.exact || (l.timeline < newest && r.Replayed != l.replayed)
-	if (uncertain || (l.timeline > 1 && l.ancestors == nil)) && r.Began.Sub(l.failedAt) >= historyRetryDelay {
+	uncertain := !c.exact || (c.timeline < newest && r.Replayed != c.replayed)
+	if (uncertain || (c.timeline > 1 && c.ancestors == nil)) && r.Began.Sub(c.failedAt) >= historyRetryDelay {
 		if h, err := ask(); err != nil {
-			l.failedAt = r.Began
-		} else if h.Timeline >= l.timeline { // A standby may receive a timeline that it does not replay yet.
-			l.timeline, l.ancestors, l.exact, l.replayed, uncertain = h.Timeline, h.Ancestors, true, r.Replayed, false
+			c.failedAt = r.Began
+		} else if h.Timeline >= c.timeline { // A standby may receive a timeline that it does not replay yet.
+			c.timeline, c.ancestors, c.exact, c.replayed, uncertain = h.Timeline, h.Ancestors, true, r.Replayed, false
 		}
 	}
-	r.Timeline, r.Ancestors, r.TimelineUncertain = l.timeline, l.ancestors, uncertain
+	r.Timeline, r.Ancestors, r.TimelineUncertain = c.timeline, c.ancestors, uncertain
 }
 
 // queryHistory reads a node's timeline and its history. The replication connection names a database, so

@@ -63,8 +63,8 @@ func readConfigFiles(h host.Host, dataDirectory string, outside []byte) configFi
 
 // includedPaths returns the files and directories in the data directory that are part of the
 // configuration.
-func (s configFiles) includedPaths(dataDirectory string) (paths []string) {
-	for name, text := range s {
+func (f configFiles) includedPaths(dataDirectory string) (paths []string) {
+	for name, text := range f {
 		if strings.HasSuffix(name, confSuffix) {
 			paths = append(paths, pathsInDataDir(dataDirectory, filepath.Dir(name), includePattern, text)...)
 			paths = append(paths, pathsInDataDir(dataDirectory, "", authFilePattern, text)...)
@@ -75,9 +75,9 @@ func (s configFiles) includedPaths(dataDirectory string) (paths []string) {
 
 // referencedPaths returns the other paths in the data directory that the configuration references, such
 // as keys.
-func (s configFiles) referencedPaths(dataDirectory string, outside []byte) (paths []string) {
+func (f configFiles) referencedPaths(dataDirectory string, outside []byte) (paths []string) {
 	texts := [][]byte{outside}
-	for name, text := range s {
+	for name, text := range f {
 		if strings.HasSuffix(name, confSuffix) {
 			texts = append(texts, text)
 		}
@@ -108,7 +108,7 @@ func pathsInDataDir(dataDirectory, from string, pattern *regexp.Regexp, text []b
 // read adds files from the subdirectory sub: the file named only or, if only is "", all *.conf files.
 // At the top of the data directory it adds all files. It skips unreadable files and scripts, so the
 // node gets the source's versions of those.
-func (s configFiles) read(h host.Host, dataDirectory, sub, only string) {
+func (f configFiles) read(h host.Host, dataDirectory, sub, only string) {
 	entries, err := h.ReadDir(filepath.Join(dataDirectory, sub))
 	if err != nil {
 		return
@@ -122,20 +122,20 @@ func (s configFiles) read(h host.Host, dataDirectory, sub, only string) {
 		}
 		name := filepath.Join(sub, e.Name())
 		if data, err := h.ReadFile(filepath.Join(dataDirectory, name)); err == nil && !bytes.HasPrefix(data, []byte("#!")) {
-			s[name] = data
+			f[name] = data
 		}
 	}
 }
 
 // write writes the files into dir. If the node's postgresql.conf is outside its data directory, write
 // removes the one that was copied into dir, which would otherwise take precedence.
-func (s configFiles) write(h host.Host, dir string) error {
-	if len(s) > 0 && s["postgresql.conf"] == nil {
+func (f configFiles) write(h host.Host, dir string) error {
+	if len(f) > 0 && f["postgresql.conf"] == nil {
 		if err := h.RemoveAll(filepath.Join(dir, "postgresql.conf")); err != nil {
 			return fmt.Errorf("could not restore the node's configuration: %w", err)
 		}
 	}
-	for name, data := range s {
+	for name, data := range f {
 		path := filepath.Join(dir, name)
 		if err := h.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 			return fmt.Errorf("could not restore the node's configuration: %w", err)

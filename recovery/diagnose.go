@@ -22,14 +22,14 @@ type WALState struct {
 	Checksums       bool // Checksums is set if the node has data checksums.
 }
 
-func (l *WALState) history() cluster.History {
-	return cluster.History{Timeline: l.Timeline, Ancestors: l.History, End: l.End}
+func (w *WALState) history() cluster.History {
+	return cluster.History{Timeline: w.Timeline, Ancestors: w.History, End: w.End}
 }
 
-// afterRewind returns l without the WAL that a rewind discards.
-func (l WALState) afterRewind(s *Source) *WALState {
-	l.End = findDivergence(s, &l).lsn
-	return &l
+// afterRewind returns w without the WAL that a rewind discards.
+func (w WALState) afterRewind(s *Source) *WALState {
+	w.End = findDivergence(s, &w).lsn
+	return &w
 }
 
 func (s *Source) history() cluster.History {

@@ -20,7 +20,7 @@ type Explanation struct {
 }
 
 // Describe says in words what one of the Steps does.
-func (x Explanation) Describe(s Step) string { return describeStep(s, x.byCommand) }
+func (e Explanation) Describe(s Step) string { return describeStep(s, e.byCommand) }
 
 // Explain runs only the preflight of RecoverWith and changes nothing. It returns an error if it could
 // not gather the facts.

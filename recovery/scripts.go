@@ -34,9 +34,9 @@ type Scripts struct {
 }
 
 // Names returns the scripts that must exist.
-func (c Scripts) Names() []string {
+func (s Scripts) Names() []string {
 	names := []string{cluster.RemoteStartScript}
-	for _, script := range []string{c.FirstStage, c.SecondStage} {
+	for _, script := range []string{s.FirstStage, s.SecondStage} {
 		if script != "" {
 			names = append(names, script)
 		}

@@ -142,13 +142,13 @@ type stallDetector struct {
 	changedAt time.Time // changedAt is the time at which lsn last changed.
 }
 
-func (p *stallDetector) observe(at cluster.LSN, now time.Time) error {
-	if at != p.lsn {
-		p.lsn, p.changedAt = at, now
+func (d *stallDetector) observe(at cluster.LSN, now time.Time) error {
+	if at != d.lsn {
+		d.lsn, d.changedAt = at, now
 		return nil
 	}
-	if now.Sub(p.changedAt) < p.timeout {
+	if now.Sub(d.changedAt) < d.timeout {
 		return nil
 	}
-	return fmt.Errorf("%w beyond %s for %s: check the node's server log", errReplayStalled, at, p.timeout)
+	return fmt.Errorf("%w beyond %s for %s: check the node's server log", errReplayStalled, at, d.timeout)
 }

@@ -50,14 +50,14 @@ func match(patterns []*regexp.Regexp, text string) bool {
 // ApplyQueryRules applies primary_routing_query_pattern_list and allow_sql_comments to the facts f of a
 // query. Both depend on the exact SQL, including its constants, so it must be called for every query.
 // With patterns configured, that takes a few microseconds.
-func (j *Classifier) ApplyQueryRules(f *sqlparse.Facts, sql []byte) *sqlparse.Facts {
-	if j == nil {
+func (cl *Classifier) ApplyQueryRules(f *sqlparse.Facts, sql []byte) *sqlparse.Facts {
+	if cl == nil {
 		return f
 	}
-	if j.NoComments && (f.Hint.Kind == sqlparse.HintNone || f.Hint.Kind == sqlparse.HintInvalid) && sqlparse.StartsWithComment(sql) {
+	if cl.NoComments && (f.Hint.Kind == sqlparse.HintNone || f.Hint.Kind == sqlparse.HintInvalid) && sqlparse.StartsWithComment(sql) {
 		return f.OnPrimary()
 	}
-	for _, p := range j.Primary {
+	for _, p := range cl.Primary {
 		if p.Match(sql) {
 			return f.OnPrimary()
 		}
@@ -68,7 +68,7 @@ func (j *Classifier) ApplyQueryRules(f *sqlparse.Facts, sql []byte) *sqlparse.Fa
 // Classify applies the function lists and the database's catalog to the facts of a statement. A
 // statement whose result describes its node goes to the primary, unless standby says that the client
 // has asked for a standby. Classify does not allocate for a statement that it has seen before.
-func (j *Classifier) Classify(f *sqlparse.Facts, c *Catalog, standby bool) *sqlparse.Facts {
+func (cl *Classifier) Classify(f *sqlparse.Facts, c *Catalog, standby bool) *sqlparse.Facts {
 	if standby {
 		f = f.OnAnyNode()
 	}
@@ -76,7 +76,7 @@ func (j *Classifier) Classify(f *sqlparse.Facts, c *Catalog, standby bool) *sqlp
 		return f
 	}
 	for i := range f.Functions {
-		if !j.isReadOnlyCall(&f.Functions[i], c) {
+		if !cl.isReadOnlyCall(&f.Functions[i], c) {
 			return f.AsWrite()
 		}
 	}
@@ -85,18 +85,18 @@ func (j *Classifier) Classify(f *sqlparse.Facts, c *Catalog, standby bool) *sqlp
 			return f.OnPrimary()
 		}
 	}
-	if r := j.reach(f, c); r.Has(reachPrimary) || (r.Has(reachNode) && !standby) {
+	if r := cl.reach(f, c); r.Has(reachPrimary) || (r.Has(reachNode) && !standby) {
 		return f.AsRead().OnPrimary()
 	}
 	return f.AsRead()
 }
 
 // reach is Catalog.Reach, except that a function in read_only_function_list may run on a standby.
-func (j *Classifier) reach(f *sqlparse.Facts, c *Catalog) Reach {
+func (cl *Classifier) reach(f *sqlparse.Facts, c *Catalog) Reach {
 	all := c.reachBesideFunctions(f)
 	for i := range f.Functions {
 		r := c.functionReach(&f.Functions[i])
-		if r.Has(reachPrimary) && j.cachedMatch(Name{f.Functions[i].Schema, f.Functions[i].Name}) == listedReading {
+		if r.Has(reachPrimary) && cl.cachedMatch(Name{f.Functions[i].Schema, f.Functions[i].Name}) == listedReading {
 			r &^= reachPrimary
 		}
 		all |= r
@@ -106,9 +106,9 @@ func (j *Classifier) reach(f *sqlparse.Facts, c *Catalog) Reach {
 
 // isReadOnlyCall reports whether a function call only reads. The lists take precedence over the
 // catalog.
-func (j *Classifier) isReadOnlyCall(f *sqlparse.Function, c *Catalog) bool {
+func (cl *Classifier) isReadOnlyCall(f *sqlparse.Function, c *Catalog) bool {
 	n := Name{f.Schema, f.Name}
-	switch j.cachedMatch(n) {
+	switch cl.cachedMatch(n) {
 	case listedReading:
 		return true
 	case listedWriting:
@@ -121,36 +121,36 @@ func (j *Classifier) isReadOnlyCall(f *sqlparse.Function, c *Catalog) bool {
 }
 
 // cachedMatch returns which list matches a function, by its name as written in the statement.
-func (j *Classifier) cachedMatch(n Name) listMatch {
-	if j == nil || len(j.ReadOnly)+len(j.Write) == 0 {
+func (cl *Classifier) cachedMatch(n Name) listMatch {
+	if cl == nil || len(cl.ReadOnly)+len(cl.Write) == 0 {
 		return listedNowhere
 	}
-	j.mu.RLock()
-	l, ok := j.matches[n]
-	j.mu.RUnlock()
+	cl.mu.RLock()
+	l, ok := cl.matches[n]
+	cl.mu.RUnlock()
 	if ok {
 		return l
 	}
-	l = j.matchLists(n)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if len(j.matches) < maxCachedMatches {
-		j.matches[n] = l
+	l = cl.matchLists(n)
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if len(cl.matches) < maxCachedMatches {
+		cl.matches[n] = l
 	}
 	return l
 }
 
 // matchLists matches a function against the lists. write_function_list also matches the name without
 // its schema.
-func (j *Classifier) matchLists(n Name) listMatch {
+func (cl *Classifier) matchLists(n Name) listMatch {
 	name := n.Name
 	if n.Schema != "" {
 		name = n.Schema + "." + n.Name
 	}
 	switch {
-	case match(j.Write, name) || match(j.Write, n.Name):
+	case match(cl.Write, name) || match(cl.Write, n.Name):
 		return listedWriting
-	case match(j.ReadOnly, name):
+	case match(cl.ReadOnly, name):
 		return listedReading
 	}
 	return listedNowhere

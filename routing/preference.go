@@ -51,42 +51,42 @@ func (s *Session) WantsStandby(hint Preference) bool {
 }
 
 // String returns the preference in the syntax of pgherd.route.
-func (w Preference) String() string {
-	switch w.Target {
+func (p Preference) String() string {
+	switch p.Target {
 	case config.TargetPrimary:
 		return "primary"
 	case config.TargetStandby:
 		return "standby"
 	case config.TargetNode:
-		return "node=" + strconv.Itoa(int(w.Node))
+		return "node=" + strconv.Itoa(int(p.Node))
 	case targetOtherNodes:
-		return "not node=" + strconv.Itoa(int(w.Node))
+		return "not node=" + strconv.Itoa(int(p.Node))
 	}
 	return "auto"
 }
 
 // applyRatio returns the effective preference for one session or statement, given its random number.
 // Outside the ratio, the preference is inverted.
-func (w Preference) applyRatio(roll uint32) Preference {
-	if float64(roll) <= float64(w.Ratio)*(1<<32-1) {
-		return w
+func (p Preference) applyRatio(roll uint32) Preference {
+	if float64(roll) <= float64(p.Ratio)*(1<<32-1) {
+		return p
 	}
-	switch w.Target {
+	switch p.Target {
 	case config.TargetStandby:
-		w.Target = config.TargetPrimary
+		p.Target = config.TargetPrimary
 	case config.TargetPrimary:
-		w.Target = config.TargetStandby
+		p.Target = config.TargetStandby
 	case config.TargetNode:
-		w.Target = targetOtherNodes
+		p.Target = targetOtherNodes
 	}
-	return w
+	return p
 }
 
 // admits reports whether the preference allows a node that is in use. A node that the preference names
 // gets reads regardless of its weight.
-func (w Preference) admits(n *cluster.NodeState) bool {
-	if w.Target == config.TargetNode {
-		return n.ID == w.Node
+func (p Preference) admits(n *cluster.NodeState) bool {
+	if p.Target == config.TargetNode {
+		return n.ID == p.Node
 	}
-	return w.Target != targetOtherNodes || n.ID != w.Node
+	return p.Target != targetOtherNodes || n.ID != p.Node
 }

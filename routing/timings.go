@@ -143,37 +143,37 @@ func (s *statementTimes) summarize(now Moment) {
 type timeTable map[Statement]*statementTimes
 
 // record adds a period's reads, and returns the entry of each.
-func (all timeTable) record(reads []Timing, now Moment) []*statementTimes {
+func (t timeTable) record(reads []Timing, now Moment) []*statementTimes {
 	entries := make([]*statementTimes, len(reads))
 	for i := range reads {
-		entries[i] = all.entryOf(reads[i].Statement, now)
+		entries[i] = t.entryOf(reads[i].Statement, now)
 		entries[i].seenAt = now
 		entries[i].add(&reads[i], now)
 	}
-	crowded := len(all) >= maxStatements
-	for key, s := range all {
+	crowded := len(t) >= maxStatements
+	for key, s := range t {
 		switch unused := time.Duration(now - s.seenAt); {
 		case unused == 0:
 			s.summarize(now)
 		case unused > 10*keptFor, crowded && (s.usual == 0 || unused > keptFor):
-			delete(all, key)
+			delete(t, key)
 		}
 	}
 	return entries
 }
 
-func (all timeTable) entryOf(key Statement, now Moment) *statementTimes {
-	if s := all[key]; s != nil {
+func (t timeTable) entryOf(key Statement, now Moment) *statementTimes {
+	if s := t[key]; s != nil {
 		return s
 	}
-	if len(all) < maxStatements {
-		all[key] = &statementTimes{key: key, seenAt: now}
+	if len(t) < maxStatements {
+		t[key] = &statementTimes{key: key, seenAt: now}
 	}
 	key.ID = ""
-	if all[key] == nil {
-		all[key] = &statementTimes{key: key}
+	if t[key] == nil {
+		t[key] = &statementTimes{key: key}
 	}
-	return all[key]
+	return t[key]
 }
 
 // comparison is what the other nodes' times say about one read of a standby.

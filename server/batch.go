@@ -74,34 +74,34 @@ const (
 // statementNeed returns the kind of node that a statement needs. It takes into account the transaction
 // block, which the batch itself may open. f is nil if the statement does not exist or is prepared by
 // the same batch.
-func (u *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
-	if u.session.inbox.Subscribed() && f != nil {
-		u.ahead.batch.usesChannels = u.ahead.batch.usesChannels || u.session.dependsOnChannels(f)
+func (ex *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
+	if ex.session.inbox.Subscribed() && f != nil {
+		ex.ahead.batch.usesChannels = ex.ahead.batch.usesChannels || ex.session.dependsOnChannels(f)
 	}
-	if u.ahead.batch.firstStatement == nil && f != u.ahead.batch.begin && !u.isDeferrableBegin(f) {
-		u.ahead.batch.firstStatement = f
+	if ex.ahead.batch.firstStatement == nil && f != ex.ahead.batch.begin && !ex.isDeferrableBegin(f) {
+		ex.ahead.batch.firstStatement = f
 	}
-	if f != nil && u.reach(f).Has(routing.ReachUnproven) {
-		u.ahead.batch.unproven = true
+	if f != nil && ex.reach(f).Has(routing.ReachUnproven) {
+		ex.ahead.batch.unproven = true
 	}
 	if f != nil && (isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)) {
-		u.ahead.batch.hasQuery = true
+		ex.ahead.batch.hasQuery = true
 	}
 	if f != nil && f.Kind != sqlparse.Begin && !f.OnlySetsLocally {
-		u.ahead.batch.reads = true
+		ex.ahead.batch.reads = true
 	}
 	switch {
-	case f == nil || f == u.ahead.batch.begin:
+	case f == nil || f == ex.ahead.batch.begin:
 		return routing.Read
-	case u.ahead.batch.begin != nil:
-		return u.needInBlock(f, u.ahead.batch.begin.Modes)
-	case u.session.Tx.Movable():
-		return u.needInBlock(f, u.session.Tx.Modes())
-	case u.isDeferrableBegin(f):
-		u.ahead.batch.begin = f
-		return u.session.needOfBlock(f.Modes, &u.ahead.batch)
-	case f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) && !u.mayTieToStandby(f.Modes):
-		u.ahead.routingInfo.needPrimary(routing.OpensBlock)
+	case ex.ahead.batch.begin != nil:
+		return ex.needInBlock(f, ex.ahead.batch.begin.Modes)
+	case ex.session.Tx.Movable():
+		return ex.needInBlock(f, ex.session.Tx.Modes())
+	case ex.isDeferrableBegin(f):
+		ex.ahead.batch.begin = f
+		return ex.session.needOfBlock(f.Modes, &ex.ahead.batch)
+	case f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) && !ex.mayTieToStandby(f.Modes):
+		ex.ahead.routingInfo.needPrimary(routing.OpensBlock)
 		return routing.Write
 	}
 	return needOf(f)
@@ -110,12 +110,12 @@ func (u *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
 // isDeferrableBegin reports whether f is a lone BEGIN whose node pgherd may choose by the statements
 // that follow. It must be the first statement of the batch, because earlier ones belong to the same
 // transaction.
-func (u *exchange) isDeferrableBegin(f *sqlparse.Facts) bool {
-	s := u.session
+func (ex *exchange) isDeferrableBegin(f *sqlparse.Facts) bool {
+	s := ex.session
 	if loneBegin := f != nil && f.Kind == sqlparse.Begin && f.Tag != ""; !loneBegin {
 		return false
 	}
-	startsTransaction := s.Tx.Status() == wire.TxIdle && u.ahead.batch.firstStatement == nil
+	startsTransaction := s.Tx.Status() == wire.TxIdle && ex.ahead.batch.firstStatement == nil
 	return startsTransaction && s.config().Routing.DeferBegin && !s.InSessionMode() && !s.inStatementMode()
 }
 
@@ -135,15 +135,15 @@ func (s *session) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
 // mayTieToStandby reports whether a transaction block with these modes may be tied to a standby. A block
 // with one snapshot may. At READ COMMITTED each later statement would have to wait until that standby has
 // caught up, so the session must have asked for a standby.
-func (u *exchange) mayTieToStandby(m sqlparse.Modes) bool {
-	s := u.session
-	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || s.route.WantsStandby(u.ahead.routingInfo.hint))
+func (ex *exchange) mayTieToStandby(m sqlparse.Modes) bool {
+	s := ex.session
+	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || s.route.WantsStandby(ex.ahead.routingInfo.hint))
 }
 
 // needInBlock returns the kind of node that a statement needs in a transaction block with these modes
 // that is not yet tied to a server connection.
-func (u *exchange) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
-	if u.session.needOfBlock(m, &u.ahead.batch) == routing.Write {
+func (ex *exchange) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
+	if ex.session.needOfBlock(m, &ex.ahead.batch) == routing.Write {
 		return routing.Write
 	}
 	switch {
@@ -151,13 +151,13 @@ func (u *exchange) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need
 		return routing.Read
 	case f.Traits.Has(sqlparse.Begins), f.Traits.Has(sqlparse.Ends):
 		return routing.Write
-	case isMovableRead(f) && !u.ahead.batch.unproven:
+	case isMovableRead(f) && !ex.ahead.batch.unproven:
 		return routing.Read
-	case f.OnlySetsLocally && needOf(f) == routing.Read && !u.ahead.batch.unproven && u.session.MayKeepLocalSetting():
-		u.ahead.batch.setsLocally = true
+	case f.OnlySetsLocally && needOf(f) == routing.Read && !ex.ahead.batch.unproven && ex.session.MayKeepLocalSetting():
+		ex.ahead.batch.setsLocally = true
 		return routing.Read
-	case u.mayTieToStandby(f.Modes.Within(m)) && (needOf(f) == routing.Read || isStandbyCursorCommand(f)):
-		u.ahead.batch.tiesBlock = true
+	case ex.mayTieToStandby(f.Modes.Within(m)) && (needOf(f) == routing.Read || isStandbyCursorCommand(f)):
+		ex.ahead.batch.tiesBlock = true
 		return routing.Read
 	}
 	return routing.Write
@@ -184,16 +184,16 @@ func isStandbyCursorCommand(f *sqlparse.Facts) bool {
 // needIfTying returns the kind of node that a message needs in a movable transaction block. ties is
 // true if the message ties the block to its server connection, because it may leave a portal open or
 // contains a value such as 'now'. Such a message needs the primary unless mayTieToStandby is true.
-func (u *exchange) needIfTying(ties bool) routing.Need {
-	s, m := u.session, u.session.Tx.Modes()
+func (ex *exchange) needIfTying(ties bool) routing.Need {
+	s, m := ex.session, ex.session.Tx.Modes()
 	switch {
-	case u.ahead.batch.begin != nil:
-		m = u.ahead.batch.begin.Modes
+	case ex.ahead.batch.begin != nil:
+		m = ex.ahead.batch.begin.Modes
 	case !s.Tx.Movable():
 		return routing.Read
 	}
-	u.ahead.batch.tiesBlock = u.ahead.batch.tiesBlock || ties
-	if ties && !u.mayTieToStandby(m) {
+	ex.ahead.batch.tiesBlock = ex.ahead.batch.tiesBlock || ties
+	if ties && !ex.mayTieToStandby(m) {
 		return routing.Write
 	}
 	return routing.Read

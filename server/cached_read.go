@@ -23,42 +23,42 @@ const recheckInterval = 2 * time.Millisecond
 
 // answerFromCache answers the scanned batch from the cache if it can. The error is errAnswered if it did,
 // and nil if the batch needs a node.
-func (u *exchange) answerFromCache(need routing.Need) error {
-	s := u.session
-	if u.read == nil {
-		u.read = s.cluster.cache.NewRead()
+func (ex *exchange) answerFromCache(need routing.Need) error {
+	s := ex.session
+	if ex.read == nil {
+		ex.read = s.cluster.cache.NewRead()
 	}
-	u.read.Reset()
+	ex.read.Reset()
 	var read soleRead
-	ok := u.ahead.batch.size > 0 && u.mayUseCache(need, u.ahead.batch.begin)
+	ok := ex.ahead.batch.size > 0 && ex.mayUseCache(need, ex.ahead.batch.begin)
 	if ok {
-		read, ok = u.describeRead(&u.read.Request)
+		read, ok = ex.describeRead(&ex.read.Request)
 	}
 	if !ok {
-		if u.ahead.batch.executes > 0 || u.ahead.batch.isQuery { // A driver may describe each statement in a batch of its own.
+		if ex.ahead.batch.executes > 0 || ex.ahead.batch.isQuery { // A driver may describe each statement in a batch of its own.
 			s.cacheStreak.Note(false)
 		}
 		return nil
 	}
-	u.read.Normalized = read.facts.Normalized()
-	outcome, err := u.lookUp()
+	ex.read.Normalized = read.facts.Normalized()
+	outcome, err := ex.lookUp()
 	if err != nil {
-		u.read.Reset()
-		return u.failBatch(err)
+		ex.read.Reset()
+		return ex.failBatch(err)
 	}
 	if outcome == cache.Hit {
-		if messages, shows, ok := u.read.Take(); ok {
+		if messages, shows, ok := ex.read.Take(); ok {
 			s.route.NoteCachedRead(shows)
-			u.answerWith(messages, read)
+			ex.answerWith(messages, read)
 			return errAnswered
 		}
 	}
-	u.read.BeginFill(s.worker.loop.Now())
-	if u.read.Filling() && s.server != nil {
-		u.fillOnKeptServer()
+	ex.read.BeginFill(s.worker.loop.Now())
+	if ex.read.Filling() && s.server != nil {
+		ex.fillOnKeptServer()
 	}
-	if u.read.ReliesOnAnalysis() && read.named.Name() != "" {
-		s.Statements.RequireParseAfter(read.named, u.read.ParseFloor(s.cluster.parses.next))
+	if ex.read.ReliesOnAnalysis() && read.named.Name() != "" {
+		s.Statements.RequireParseAfter(read.named, ex.read.ParseFloor(s.cluster.parses.next))
 	}
 	return nil
 }
@@ -66,12 +66,12 @@ func (u *exchange) answerFromCache(need routing.Need) error {
 // mayUseCache reports whether a read would run with a new snapshot, and without state that pgherd cannot put
 // into a key. begin is the BEGIN in the read's batch, or nil. In a transaction block, need does not matter,
 // because it also reflects whether a node's answer would leave the block free to move. A cached answer always does.
-func (u *exchange) mayUseCache(need routing.Need, begin *sqlparse.Facts) bool {
-	s, modes := u.session, u.session.Tx.Modes()
+func (ex *exchange) mayUseCache(need routing.Need, begin *sqlparse.Facts) bool {
+	s, modes := ex.session, ex.session.Tx.Modes()
 	switch {
-	case s.Tie() != state.NotTied || s.Settings.RoleUnknown() || u.fallback.toPrimary:
+	case s.Tie() != state.NotTied || s.Settings.RoleUnknown() || ex.fallback.toPrimary:
 		return false
-	case len(s.LocalSettings()) > 0, u.fallback.wait != earlierWait{}:
+	case len(s.LocalSettings()) > 0, ex.fallback.wait != earlierWait{}:
 		return false
 	case begin != nil:
 		modes = begin.Modes
@@ -82,128 +82,128 @@ func (u *exchange) mayUseCache(need routing.Need, begin *sqlparse.Facts) bool {
 }
 
 // fillOnKeptServer prepares a fill on the server connection that has the session's transaction block open.
-func (u *exchange) fillOnKeptServer() {
-	s := u.session
-	if !u.read.CatalogOlderThan(s.worker.started.Add(s.clock.leased), s.cluster.parses.next) {
-		u.read.Abandon()
+func (ex *exchange) fillOnKeptServer() {
+	s := ex.session
+	if !ex.read.CatalogOlderThan(s.worker.started.Add(s.clock.leased), s.cluster.parses.next) {
+		ex.read.Abandon()
 		return
 	}
-	u.read.Sending(routing.Route{Node: s.server.Node(), Role: s.leasedNode.role, Epoch: s.leasedNode.epoch}, s.cacheScope())
+	ex.read.Sending(routing.Route{Node: s.server.Node(), Role: s.leasedNode.role, Epoch: s.leasedNode.epoch}, s.cacheScope())
 }
 
 // lookUp looks for the answer, and waits for the proof of its freshness if that is likely to be faster than a
 // node.
-func (u *exchange) lookUp() (cache.Outcome, error) {
-	s, began := u.session, u.session.worker.loop.Now()
-	outcome := u.lookUpOnce(began)
+func (ex *exchange) lookUp() (cache.Outcome, error) {
+	s, began := ex.session, ex.session.worker.loop.Now()
+	outcome := ex.lookUpOnce(began)
 	s.cacheStreak.Note(outcome != cache.Miss)
 	if outcome != cache.Unconfirmed {
 		return outcome, nil
 	}
-	patience := u.read.Patience(s.cacheStreak, began)
-	if patience == 0 || (u.pollsAlone() && u.read.CostsLessThanProof()) {
+	patience := ex.read.Patience(s.cacheStreak, began)
+	if patience == 0 || (ex.pollsAlone() && ex.read.CostsLessThanProof()) {
 		return outcome, nil
 	}
-	u.countOnPrimary(true)
+	ex.countOnPrimary(true)
 	if s.server != nil { // A cancel request would go to the idle backend, and so be lost.
 		patience = min(patience, 2*recheckInterval)
 	}
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
-	wait, now := batchWait{exchange: u}, began
-	defer u.stopWaiting()
+	wait, now := batchWait{exchange: ex}, began
+	defer ex.stopWaiting()
 	for asked := time.Now(); outcome == cache.Unconfirmed && now.Sub(began) < patience; {
 		if s.cluster.topology.LastPrimarySample().Began.After(asked) { // Only an answered request is renewed.
 			asked = time.Now()
 		}
-		u.read.RequestProof(asked)
+		ex.read.RequestProof(asked)
 		if err := wait.awaitTopology(now.Add(min(recheckInterval, patience-now.Sub(began))), nil); err != nil && s.server == nil {
 			return outcome, err
 		} else if err != nil { // The batch must end on the server that has its transaction.
 			break
 		}
 		now = s.worker.loop.Now()
-		outcome = u.lookUpOnce(now)
+		outcome = ex.lookUpOnce(now)
 	}
-	u.read.NoteWait(now.Sub(began), outcome, now)
+	ex.read.NoteWait(now.Sub(began), outcome, now)
 	return outcome, nil
 }
 
-func (u *exchange) lookUpOnce(now time.Time) cache.Outcome {
-	in := u.routingInput(routing.Read)
-	h, ok := routing.HorizonOf(&in, &u.session.route)
+func (ex *exchange) lookUpOnce(now time.Time) cache.Outcome {
+	in := ex.routingInput(routing.Read)
+	h, ok := routing.HorizonOf(&in, &ex.session.route)
 	if !ok {
-		u.read.Reset()
+		ex.read.Reset()
 		return cache.Miss
 	}
-	u.ahead.routingInfo.sawEarlierWrites = true
-	return u.read.Lookup(h, now)
+	ex.ahead.routingInfo.sawEarlierWrites = true
+	return ex.read.Lookup(h, now)
 }
 
 // answerWith answers the batch with a node's earlier messages.
-func (u *exchange) answerWith(messages []byte, read soleRead) {
-	s := u.session
+func (ex *exchange) answerWith(messages []byte, read soleRead) {
+	s := ex.session
 	counts, now := s.group.Counts(), s.now()
-	u.ahead.batch.soleStatement = u.ahead.batch.begin
-	u.answerFrames(read.begin)
+	ex.ahead.batch.soleStatement = ex.ahead.batch.begin
+	ex.answerFrames(read.begin)
 	switch {
 	case read.simple:
 		s.Statements.DropUnnamed()
 	case read.parseBody != nil:
-		s.Statements.SetUnnamed(read.parseBody, u.ahead.facts[len(u.ahead.facts)-1], nil, s.Settings.Reported())
+		s.Statements.SetUnnamed(read.parseBody, ex.ahead.facts[len(ex.ahead.facts)-1], nil, s.Settings.Reported())
 		counts.ClientParses++
 	case read.named.Name() != "":
 		s.Statements.MarkUsed(read.named)
 	}
-	u.output.Add(messages)
-	u.answerReady()
+	ex.output.Add(messages)
+	ex.answerReady()
 	counts.Queries++
 	if s.Tx.Movable() {
 		s.Tx.NoteSnapshot()
 	} else {
 		counts.Transactions++
 	}
-	u.meter.RecordStatement(s.group, stats.Answer{Text: read.facts.Normalized(), ID: read.facts.ID(), Reason: routing.Cached,
-		Requested: s.clock.requested, Now: now, Buffered: u.output.PendingBytes()})
-	u.beginRequest()
-	u.meter.ResetStatements()
-	u.read.Reset()
-	u.ahead.clearFacts()
-	u.consumeInput(u.ahead.batch.size)
+	ex.meter.RecordStatement(s.group, stats.Answer{Text: read.facts.Normalized(), ID: read.facts.ID(), Reason: routing.Cached,
+		Requested: s.clock.requested, Now: now, Buffered: ex.output.PendingBytes()})
+	ex.beginRequest()
+	ex.meter.ResetStatements()
+	ex.read.Reset()
+	ex.ahead.clearFacts()
+	ex.consumeInput(ex.ahead.batch.size)
 }
 
 // recordForCache passes a message of the server to the fill that is in progress. Only an answer without
 // errors, notices and changes of parameters is stored.
-func (u *exchange) recordForCache(typ byte, frame []byte) {
+func (ex *exchange) recordForCache(typ byte, frame []byte) {
 	switch {
-	case typ == wire.NotificationResponse, u.pipeline.Empty():
+	case typ == wire.NotificationResponse, ex.pipeline.Empty():
 	case typ == wire.ErrorResponse:
-		u.read.Abandon()
-	case u.pipeline.First().Visibility != pipeline.Shown: // pgherd has sent the request.
+		ex.read.Abandon()
+	case ex.pipeline.First().Visibility != pipeline.Shown: // pgherd has sent the request.
 	case typ == wire.NoticeResponse, typ == wire.ParameterStatus:
-		u.read.Abandon()
+		ex.read.Abandon()
 	case typ == wire.ReadyForQuery:
-		u.read.Complete()
+		ex.read.Complete()
 	default:
-		u.read.Add(frame)
+		ex.read.Add(frame)
 	}
 }
 
 // explainCache returns the line of EXPLAIN ROUTE that says whether a statement can be cached.
-func (u *exchange) explainCache(sql string, need routing.Need) string {
-	s, verdict := u.session, ""
+func (ex *exchange) explainCache(sql string, need routing.Need) string {
+	s, verdict := ex.session, ""
 	switch {
 	case need != routing.Read:
 		verdict = "no, because it needs the primary"
-	case !u.mayUseCache(need, nil):
+	case !ex.mayUseCache(need, nil):
 		verdict = "no, because the session's transaction or other state ties it to a server connection"
 	default:
 		scope, text := s.cacheScope(), s.currentEncoding().Encode(sql)
-		u.task.Await(func() {
+		ex.task.Await(func() {
 			ctx, cancel := context.WithTimeout(s.worker.consoles.consoleCtx, consoleQueryTimeout)
 			defer cancel()
 			verdict = s.cluster.cache.Explain(ctx, scope, []byte(text))
 		})
-		u.progress.yielded = true
+		ex.progress.yielded = true
 	}
 	return "Cacheable: " + verdict
 }

@@ -14,16 +14,16 @@ type cancelTarget struct {
 
 // cancelQuery cancels the session's current query. It calls done once the cancellation can no longer
 // affect a later query. cancelQuery and done may run on any goroutine.
-func (e cancelTarget) cancelQuery(done func()) {
-	if e.cancel != nil {
-		e.cancel(done)
+func (t cancelTarget) cancelQuery(done func()) {
+	if t.cancel != nil {
+		t.cancel(done)
 		return
 	}
-	e.session.worker.loop.Post(func() { e.session.cancel(done) })
+	t.session.worker.loop.Post(func() { t.session.cancel(done) })
 }
 
 // terminate ends the session. It may be called on any goroutine.
-func (e cancelTarget) terminate() { e.session.worker.loop.Post(e.session.kill) }
+func (t cancelTarget) terminate() { t.session.worker.loop.Post(t.session.kill) }
 
 // handleCancelRequest serves a CancelRequest. Like PostgreSQL, it closes the connection only after the
 // cancellation has been delivered. Drivers wait for the close before they send the next statement, so
@@ -48,16 +48,16 @@ func (l *login) handleCancelRequest() {
 // cancel applies a cancel request to the session, on its event loop. A running statement is canceled on
 // its node, and a waiting one leaves the queue.
 func (s *session) cancel(done func()) {
-	switch u := s.exchange; {
-	case s.closed || u == nil:
+	switch ex := s.exchange; {
+	case s.closed || ex == nil:
 		done()
-	case s.server == nil || u.meter.Waiting():
+	case s.server == nil || ex.meter.Waiting():
 		s.canceled = true
-		u.task.Wake()
+		ex.task.Wake()
 		done()
-	case u.pipeline.Empty(), u.pipeline.OwnBatchFirst(), u.fallback.wait != earlierWait{}:
-		u.heldCancels = append(u.heldCancels, done)
-		u.task.Wake()
+	case ex.pipeline.Empty(), ex.pipeline.OwnBatchFirst(), ex.fallback.wait != earlierWait{}:
+		ex.heldCancels = append(ex.heldCancels, done)
+		ex.task.Wake()
 	default:
 		s.cancelOnNode(done)
 	}
@@ -79,23 +79,23 @@ func (s *session) cancelOnNode(done func()) {
 
 // forwardHeldCancels applies the cancel requests that were held back, unless the server is still running
 // one of pgherd's own statements.
-func (u *exchange) forwardHeldCancels() {
+func (ex *exchange) forwardHeldCancels() {
 	switch {
-	case u.pipeline.Empty():
-		u.dropHeldCancels()
-	case !u.pipeline.OwnBatchFirst():
-		for _, done := range u.heldCancels {
-			u.session.cancelOnNode(done)
+	case ex.pipeline.Empty():
+		ex.dropHeldCancels()
+	case !ex.pipeline.OwnBatchFirst():
+		for _, done := range ex.heldCancels {
+			ex.session.cancelOnNode(done)
 		}
-		u.heldCancels = nil
+		ex.heldCancels = nil
 	}
 }
 
 // dropHeldCancels finishes the cancel requests that were held back, without sending them. It reports
 // whether there were any.
-func (u *exchange) dropHeldCancels() bool {
-	held := u.heldCancels
-	u.heldCancels = nil
+func (ex *exchange) dropHeldCancels() bool {
+	held := ex.heldCancels
+	ex.heldCancels = nil
 	for _, done := range held {
 		done()
 	}
@@ -103,10 +103,10 @@ func (u *exchange) dropHeldCancels() bool {
 }
 
 // awaitCancelDelivered waits until no cancel request is on its way to the session's server connection.
-func (u *exchange) awaitCancelDelivered(deadline time.Time) error {
-	for u.session.server.Canceling() {
-		u.progress.yielded = true
-		if !u.task.Wait(deadline) {
+func (ex *exchange) awaitCancelDelivered(deadline time.Time) error {
+	for ex.session.server.Canceling() {
+		ex.progress.yielded = true
+		if !ex.task.Wait(deadline) {
 			return reactor.ErrTimeout
 		}
 	}
@@ -115,10 +115,10 @@ func (u *exchange) awaitCancelDelivered(deadline time.Time) error {
 
 // skipOwnBatches reads and discards the replies to the batches of pgherd's own that the server must answer
 // first, for a session that is ending. It reports whether the server has run them all without an error.
-func (u *exchange) skipOwnBatches() bool {
-	for ; u.pipeline.OwnBatchFirst(); u.pipeline.Pop() {
-		u.output.MoveScannedToLocal()
-		if _, err := u.roundTrip(nil, resetTimeout, nil); err != nil {
+func (ex *exchange) skipOwnBatches() bool {
+	for ; ex.pipeline.OwnBatchFirst(); ex.pipeline.Pop() {
+		ex.output.MoveScannedToLocal()
+		if _, err := ex.roundTrip(nil, resetTimeout, nil); err != nil {
 			return false
 		}
 	}

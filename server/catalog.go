@@ -34,21 +34,21 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 
 // awaitCatalogWithoutPrimary waits briefly for a pending catalog while no primary is writable. A read that only
 // the catalog can prove to be one would otherwise wait for a primary, which may be gone for a whole upgrade.
-func (u *exchange) awaitCatalogWithoutPrimary() {
-	s := u.session
+func (ex *exchange) awaitCatalogWithoutPrimary() {
+	s := ex.session
 	if s.cluster.topology.Current().WritableNode() == cluster.NoNode && s.catalog() != nil {
-		u.awaitCatalog()
+		ex.awaitCatalog()
 	}
 }
 
 // awaitCatalog waits briefly for a pending catalog, and reports whether there was one to wait for.
-func (u *exchange) awaitCatalog() bool {
-	entry := u.session.dbCatalog
+func (ex *exchange) awaitCatalog() bool {
+	entry := ex.session.dbCatalog
 	if !entry.WorthAwaiting() {
 		return false
 	}
-	u.progress.yielded = true
-	u.task.Await(entry.Await)
+	ex.progress.yielded = true
+	ex.task.Await(entry.Await)
 	return true
 }
 
@@ -95,12 +95,12 @@ func (s *session) lookUpSideEffects(lookUp func(*routing.Catalog) sqlparse.SideE
 
 // uncommittedDefinitions returns the side effects of functions that the catalog cannot show yet,
 // because the session's open transaction or an unanswered batch defines them.
-func (u *exchange) uncommittedDefinitions() (defined sqlparse.SideEffects, found bool) {
-	if d := u.session.Tx.DefinedEffects(); d != nil {
+func (ex *exchange) uncommittedDefinitions() (defined sqlparse.SideEffects, found bool) {
+	if d := ex.session.Tx.DefinedEffects(); d != nil {
 		defined.Merge(*d)
 		found = true
 	}
-	for e := range u.pipeline.AllBatches {
+	for e := range ex.pipeline.AllBatches {
 		found = found || e.ChangesCatalog()
 		if e.ChangesCatalog() && e.Definitions() != nil {
 			defined.Merge(*e.Definitions())
@@ -141,12 +141,12 @@ func (s *Server) UnreadableCatalogs() []report.UnreadableCatalog {
 }
 
 // countRead counts an answered statement if its author would take it for a read that a standby can serve.
-func (u *exchange) countRead(f *sqlparse.Facts) {
-	s := u.session
+func (ex *exchange) countRead(f *sqlparse.Facts) {
+	s := ex.session
 	switch {
 	case s.dbCatalog == nil, s.cluster.nodeCount() == 1, s.Tx.Wrote():
-	case looksLikeRead(f) && !u.reach(f).Has(routing.ReachWrite):
-		s.dbCatalog.CountRead(f, u.routeReason(), s.leasedNode.role == cluster.Primary)
+	case looksLikeRead(f) && !ex.reach(f).Has(routing.ReachWrite):
+		s.dbCatalog.CountRead(f, ex.routeReason(), s.leasedNode.role == cluster.Primary)
 	}
 }
 

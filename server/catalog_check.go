@@ -24,8 +24,8 @@ func dependsOnCatalog(f *sqlparse.Facts) bool {
 
 // noteUnconfirmed records a statement if the snapshot that judges it has to be confirmed. version is that
 // snapshot's. dynamic holds the SQL that the statement may execute, if its facts do not show that.
-func (u *exchange) noteUnconfirmed(f *sqlparse.Facts, version uint64, dynamic string) {
-	s := u.session
+func (ex *exchange) noteUnconfirmed(f *sqlparse.Facts, version uint64, dynamic string) {
+	s := ex.session
 	if version == 0 || !dependsOnCatalog(f) {
 		return
 	}
@@ -49,8 +49,8 @@ func (u *exchange) noteUnconfirmed(f *sqlparse.Facts, version uint64, dynamic st
 
 // invalidateCatalog is called when a transaction with DDL has ended. A check then shows whether the catalog
 // must be read again, which it need not be if the DDL concerned only temporary objects.
-func (u *exchange) invalidateCatalog(defined sqlparse.SideEffects) {
-	s := u.session
+func (ex *exchange) invalidateCatalog(defined sqlparse.SideEffects) {
+	s := ex.session
 	if version := s.catalogVersion(); s.catalogEntry().Invalidate(defined) && version != 0 {
 		list := s.OnServer.BeginUnconfirmed(version)
 		list.CheckAfter, list.Changed = time.Now(), true
@@ -59,8 +59,8 @@ func (u *exchange) invalidateCatalog(defined sqlparse.SideEffects) {
 
 // confirmStatements takes the next step for the unconfirmed statements of a session that is between
 // transactions. It reports whether it has sent a query.
-func (u *exchange) confirmStatements(list *state.Unconfirmed) bool {
-	s, entry := u.session, u.session.catalogEntry()
+func (ex *exchange) confirmStatements(list *state.Unconfirmed) bool {
+	s, entry := ex.session, ex.session.catalogEntry()
 	if sent, row := list.TakeCheck(); !sent.IsZero() {
 		entry.Report(catalog.Check{Node: s.server.Node(), Primary: s.leasedNode.role == cluster.Primary,
 			Fingerprint: catalog.Fingerprint{Code: row[0], Relations: row[1]}, Sent: sent, Took: time.Since(sent)})
@@ -68,8 +68,8 @@ func (u *exchange) confirmStatements(list *state.Unconfirmed) bool {
 			s.server.Residue.Confirm(version)
 		}
 	}
-	if !list.CheckAfter.IsZero() && u.mustCheckCatalog(list) {
-		u.sendCatalogCheck(list)
+	if !list.CheckAfter.IsZero() && ex.mustCheckCatalog(list) {
+		ex.sendCatalogCheck(list)
 		return true
 	}
 	var late sqlparse.SideEffects
@@ -91,8 +91,8 @@ const checkRetryDelay = time.Millisecond
 
 // mustCheckCatalog reports whether the session runs the check itself. It waits for the check of another session if
 // its own statements may have run code that has changed.
-func (u *exchange) mustCheckCatalog(list *state.Unconfirmed) bool {
-	s, entry := u.session, u.session.catalogEntry()
+func (ex *exchange) mustCheckCatalog(list *state.Unconfirmed) bool {
+	s, entry := ex.session, ex.session.catalogEntry()
 	after, why := list.CheckAfter, catalog.OnlyReads
 	switch {
 	case list.Changed:
@@ -106,17 +106,17 @@ func (u *exchange) mustCheckCatalog(list *state.Unconfirmed) bool {
 		if permit != catalog.AwaitCheck || s.terminateErr != nil {
 			return permit == catalog.RunCheck
 		}
-		u.progress.yielded = true
-		u.task.Wait(time.Now().Add(checkRetryDelay))
-		u.awaitResume()
+		ex.progress.yielded = true
+		ex.task.Wait(time.Now().Add(checkRetryDelay))
+		ex.awaitResume()
 	}
 }
 
-func (u *exchange) sendCatalogCheck(list *state.Unconfirmed) {
-	u.disableRetry()
-	u.request = u.appendTransaction(u.request, sql.CatalogFingerprint)
-	u.stateQuery = list.BeginCheck(time.Now())
-	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.StateQuery, Visibility: pipeline.Silent})
+func (ex *exchange) sendCatalogCheck(list *state.Unconfirmed) {
+	ex.disableRetry()
+	ex.request = ex.appendTransaction(ex.request, sql.CatalogFingerprint)
+	ex.stateQuery = list.BeginCheck(time.Now())
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.StateQuery, Visibility: pipeline.Silent})
 }
 
 // awaitCatalog arranges for confirmStatements to run again when the catalog has been read.

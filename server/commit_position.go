@@ -17,27 +17,27 @@ import (
 // the insert position, which also covers a commit that is not flushed yet.
 
 // askForCommitPosition runs when a batch has been encoded, and sends the query behind it if the batch commits a write.
-func (u *exchange) askForCommitPosition() {
-	s := u.session
-	if s.cluster.nodeCount() == 1 || s.leasedNode.role != cluster.Primary || !u.endsWithOnlyBatch() {
+func (ex *exchange) askForCommitPosition() {
+	s := ex.session
+	if s.cluster.nodeCount() == 1 || s.leasedNode.role != cluster.Primary || !ex.endsWithOnlyBatch() {
 		return
 	}
-	if e := u.pipeline.CurrentEffects(); u.commitsPlainWrite(e) && u.positionSparesPoll() && s.cluster.writes.WantsPosition() {
-		u.request = wire.AppendFrame(u.appendPositionQuery(u.request, commitPositionName, sql.CommitPosition), wire.Sync, "")
-		u.position = positionQuery{on: s.server}
+	if e := ex.pipeline.CurrentEffects(); ex.commitsPlainWrite(e) && ex.positionSparesPoll() && s.cluster.writes.WantsPosition() {
+		ex.request = wire.AppendFrame(ex.appendPositionQuery(ex.request, commitPositionName, sql.CommitPosition), wire.Sync, "")
+		ex.position = positionQuery{on: s.server}
 	}
 }
 
 // endsWithOnlyBatch reports whether the server has one batch to answer, and the client has sent nothing after it.
-func (u *exchange) endsWithOnlyBatch() bool {
-	q := &u.pipeline
-	return q.Unanswered() == 1 && q.AtBoundary() && !q.HasMidBatchQuery() && !q.MayCopyIn() && len(u.input.Pending()) == 0
+func (ex *exchange) endsWithOnlyBatch() bool {
+	q := &ex.pipeline
+	return q.Unanswered() == 1 && q.AtBoundary() && !q.HasMidBatchQuery() && !q.MayCopyIn() && len(ex.input.Pending()) == 0
 }
 
 // commitsPlainWrite reports whether a batch leaves its session between transactions, after one that has only changed rows.
 // A change of the catalog needs a poll, which also lists the databases.
-func (u *exchange) commitsPlainWrite(e *state.Effects) bool {
-	s, last := u.session, e.Facts()
+func (ex *exchange) commitsPlainWrite(e *state.Effects) bool {
+	s, last := ex.session, e.Facts()
 	switch {
 	case last == nil, last.Traits.Has(sqlparse.MultiStatement), !e.MayCommit() && !s.Tx.Wrote():
 		return false
@@ -58,8 +58,8 @@ func (u *exchange) commitsPlainWrite(e *state.Effects) bool {
 }
 
 // positionSparesPoll reports whether reads could use the position of the session's commit instead of a poll.
-func (u *exchange) positionSparesPoll() bool {
-	s := u.session
+func (ex *exchange) positionSparesPoll() bool {
+	s := ex.session
 	poll := s.cluster.topology.LastPrimarySample()
 	switch {
 	case s.InSessionMode(), s.inbox.Subscribed(), !poll.WAL.Known():
@@ -74,11 +74,11 @@ func (u *exchange) positionSparesPoll() bool {
 
 // awaitCommitPosition runs when a batch has been answered, before the client sees that. Reads that arrive from then on wait
 // for the position.
-func (u *exchange) awaitCommitPosition() {
-	if u.position.on == u.session.server && u.position.proves == 0 && u.position.ticket == 0 {
-		u.position.ticket = u.session.cluster.writes.Open()
-		u.disableRetry()
-		u.expectPosition()
+func (ex *exchange) awaitCommitPosition() {
+	if ex.position.on == ex.session.server && ex.position.proves == 0 && ex.position.ticket == 0 {
+		ex.position.ticket = ex.session.cluster.writes.Open()
+		ex.disableRetry()
+		ex.expectPosition()
 	}
 }
 
@@ -87,8 +87,8 @@ func (u *exchange) awaitCommitPosition() {
 const unflushedPollInterval = 10 * time.Millisecond
 
 // settleCommit records the position that followed a commit. The row is empty if the query has failed.
-func (u *exchange) settleCommit(ticket writes.Ticket, row positionRow) {
-	s, c := u.session, u.session.cluster
+func (ex *exchange) settleCommit(ticket writes.Ticket, row positionRow) {
+	s, c := ex.session, ex.session.cluster
 	var position cluster.Token
 	if wal := c.topology.LastPrimarySample().WAL; row.lsn != 0 && wal.Known() && c.topology.Current().Epoch == s.leasedNode.epoch {
 		position = cluster.Token{Epoch: s.leasedNode.epoch, LSN: wal.RecordEnd(row.lsn)}

@@ -19,54 +19,54 @@ import (
 // possible. A batch is sent again on another connection if the server cannot have executed it, or if it
 // only reads and the client has seen none of its results. Otherwise the client is told the outcome. A
 // returned error ends the session.
-func (u *exchange) handleConnLost(err error) error {
-	s := u.session
-	if u.disconnectForwarded() { // The backend has ended because the client disconnected.
-		u.output.DropUnscanned()
+func (ex *exchange) handleConnLost(err error) error {
+	s := ex.session
+	if ex.disconnectForwarded() { // The backend has ended because the client disconnected.
+		ex.output.DropUnscanned()
 		s.dropServer()
 		return pgerr.ErrClientGone
 	}
 	key, node := s.server.Key, int(s.server.Node())
 	s.cluster.pools.ReportLost(s.server, err)
 	s.dropServer()
-	u.request, u.sent, u.current.delayedTag = u.request[:0], 0, nil
-	u.recordEarlyCommit()
-	if !u.retry.safeAfterLoss() {
-		u.recordLostPrimary()
+	ex.request, ex.sent, ex.current.delayedTag = ex.request[:0], 0, nil
+	ex.recordEarlyCommit()
+	if !ex.retry.safeAfterLoss() {
+		ex.recordLostPrimary()
 	}
-	u.current.commits = commitSigns{}
+	ex.current.commits = commitSigns{}
 	if s.InSessionMode() {
-		return u.sessionModeError(err, node)
+		return ex.sessionModeError(err, node)
 	}
 	if s.Tx.Status() != wire.TxIdle { // The transaction's changes to the session were rolled back with it.
 		s.OnServer.ClearUnknown()
 	}
 	serverErr := pgerr.ServerFatalError(err)
-	unread := serverErr != nil && serverErr.Code == sqlstate.IdleSessionTimeout && u.retry.possible() && u.pipeline.ClientWaiting()
-	if (unread || (u.retry.safeAfterLoss() && !pgerr.IsTransactionTimeout(serverErr))) && s.Tie() == state.NotTied {
-		u.resendBatch()
-		u.preferPrimary(err)
+	unread := serverErr != nil && serverErr.Code == sqlstate.IdleSessionTimeout && ex.retry.possible() && ex.pipeline.ClientWaiting()
+	if (unread || (ex.retry.safeAfterLoss() && !pgerr.IsTransactionTimeout(serverErr))) && s.Tie() == state.NotTied {
+		ex.resendBatch()
+		ex.preferPrimary(err)
 		return nil
 	}
-	u.output.DropUnscanned()
-	if u.canResendLaterBatches() && !s.disconnectsOnLoss() {
-		u.failCurrentBatch(node)
-		u.resendBatch()
+	ex.output.DropUnscanned()
+	if ex.canResendLaterBatches() && !s.disconnectsOnLoss() {
+		ex.failCurrentBatch(node)
+		ex.resendBatch()
 		return nil
 	}
-	if serverErr != nil && serverErr.Code == sqlstate.AdminShutdown && u.nodeEnded(key) {
+	if serverErr != nil && serverErr.Code == sqlstate.AdminShutdown && ex.nodeEnded(key) {
 		serverErr = nil
 	}
 	// A batch that has been answered up to a Flush is lost too. Its Sync or its COMMIT must not succeed elsewhere.
-	if ran := u.pipeline.Open().Facts(); !u.pipeline.ClientWaiting() && !u.pipeline.AtBoundary() && (ran != nil || u.current.failed) {
-		u.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Facts: ran})
+	if ran := ex.pipeline.Open().Facts(); !ex.pipeline.ClientWaiting() && !ex.pipeline.AtBoundary() && (ran != nil || ex.current.failed) {
+		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Facts: ran})
 	}
-	if !u.pipeline.ClientWaiting() { // Only pgherd's own requests are pending, on behalf of the client's next batch.
-		u.pipeline.UndoAll(&u.session.Session, u.session.server)
-		u.pipeline.Abandon(u.pipeline.Skipping())
+	if !ex.pipeline.ClientWaiting() { // Only pgherd's own requests are pending, on behalf of the client's next batch.
+		ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
+		ex.pipeline.Abandon(ex.pipeline.Skipping())
 	}
 	switch {
-	case u.output.Streaming(): // An error cannot be sent in the middle of a frame.
+	case ex.output.Streaming(): // An error cannot be sent in the middle of a frame.
 		return pgerr.ReadLost(node)
 	case serverErr != nil && !s.Unpinned():
 		return pgerr.AsFatal(serverErr)
@@ -74,16 +74,16 @@ func (u *exchange) handleConnLost(err error) error {
 		return pgerr.PinLost(node, s.OnServer.Pin().String())
 	case s.OnServer.Unknown() != 0:
 		return pgerr.PinLost(node, sqlparse.PinSessionSet.String())
-	case u.pipeline.Empty() && s.Tx.Movable() && !pgerr.IsTransactionTimeout(serverErr):
+	case ex.pipeline.Empty() && s.Tx.Movable() && !pgerr.IsTransactionTimeout(serverErr):
 		// The transaction block continues on another connection.
 		return nil
-	case s.disconnectsOnLoss() && (!u.pipeline.Empty() || s.Tx.Status() != wire.TxIdle):
-		return pgerr.AsFatal(cmp.Or(serverErr, u.outcomeError(node)))
-	case u.pipeline.Empty() && s.Tx.Status() != wire.TxIdle:
+	case s.disconnectsOnLoss() && (!ex.pipeline.Empty() || s.Tx.Status() != wire.TxIdle):
+		return pgerr.AsFatal(cmp.Or(serverErr, ex.outcomeError(node)))
+	case ex.pipeline.Empty() && s.Tx.Status() != wire.TxIdle:
 		s.Tx.MarkLost(serverErr)
 		return nil
 	}
-	return u.failPendingBatches(cmp.Or(serverErr, u.outcomeError(node)))
+	return ex.failPendingBatches(cmp.Or(serverErr, ex.outcomeError(node)))
 }
 
 // disconnectsOnLoss reports whether the client is one that repeats its work only after a broken connection.
@@ -102,40 +102,40 @@ func (s *session) writesLostError() *wire.Error {
 // nodeEnded reports whether a backend that ended with sqlstate.AdminShutdown did so because its node is
 // shutting down. If the topology does not show that yet, nodeEnded tries to connect: a node refuses new
 // connections before it tells its backends to end.
-func (u *exchange) nodeEnded(at pool.Key) (ended bool) {
-	s := u.session
+func (ex *exchange) nodeEnded(at pool.Key) (ended bool) {
+	s := ex.session
 	now := s.cluster.topology.Current()
 	if now.Epoch != s.leasedNode.epoch || (s.leasedNode.role == cluster.Primary && now.WritableNode() == cluster.NoNode) {
 		return true
 	}
-	u.task.Await(func() { ended = !s.cluster.pools.AcceptsConnections(at) })
+	ex.task.Await(func() { ended = !s.cluster.pools.AcceptsConnections(at) })
 	s.canceled = false // The query that a cancel request was meant for is gone.
 	return ended
 }
 
 // canResendLaterBatches reports whether the batches after the current one can be sent again, although
 // the current one's reply was cut off.
-func (u *exchange) canResendLaterBatches() bool {
-	s := u.session
-	lostNoState := s.Tx.Status() == wire.TxIdle && u.blockChange.Begin == nil && s.Unpinned()
-	return u.retry == retryFollowing && !u.output.Streaming() && u.pipeline.Unanswered() > 0 && lostNoState
+func (ex *exchange) canResendLaterBatches() bool {
+	s := ex.session
+	lostNoState := s.Tx.Status() == wire.TxIdle && ex.blockChange.Begin == nil && s.Unpinned()
+	return ex.retry == retryFollowing && !ex.output.Streaming() && ex.pipeline.Unanswered() > 0 && lostNoState
 }
 
 // failCurrentBatch ends the reply to the current batch with an error, unless it already has one, and
 // ReadyForQuery.
-func (u *exchange) failCurrentBatch(node int) {
-	if !u.current.failed {
-		u.sendError(pgerr.ReadLost(node))
+func (ex *exchange) failCurrentBatch(node int) {
+	if !ex.current.failed {
+		ex.sendError(pgerr.ReadLost(node))
 	}
-	u.output.AddReady(wire.TxIdle)
-	u.markBatchAnswered(u.pipeline.CurrentEffects().End())
+	ex.output.AddReady(wire.TxIdle)
+	ex.markBatchAnswered(ex.pipeline.CurrentEffects().End())
 }
 
 // sessionModeError returns the error that ends a session-mode session whose server connection is lost.
 // It prefers the server's own error.
-func (u *exchange) sessionModeError(err error, node int) error {
-	u.output.DropUnscanned()
-	if u.output.Streaming() {
+func (ex *exchange) sessionModeError(err error, node int) error {
+	ex.output.DropUnscanned()
+	if ex.output.Streaming() {
 		return pgerr.ReadLost(node)
 	}
 	var serverErr *wire.Error
@@ -146,42 +146,42 @@ func (u *exchange) sessionModeError(err error, node int) error {
 }
 
 // failPendingBatches sends the error e to the client for every batch whose reply will not arrive.
-func (u *exchange) failPendingBatches(e *wire.Error) error {
-	s := u.session
+func (ex *exchange) failPendingBatches(e *wire.Error) error {
+	s := ex.session
 	after := s.Tx.MarkLossReported(e.Code != sqlstate.TransactionResolutionUnknown)
-	if u.pipeline.AbandonSplit() == pipeline.SplitInQuery {
-		u.consumeQuery()
+	if ex.pipeline.AbandonSplit() == pipeline.SplitInQuery {
+		ex.consumeQuery()
 	}
-	answered := u.current.failed // The current batch may already have had an error.
-	for _, x := range u.pipeline.Outstanding() {
+	answered := ex.current.failed // The current batch may already have had an error.
+	for _, x := range ex.pipeline.Outstanding() {
 		if x.Visibility != pipeline.Shown {
 			continue
 		}
 		if !answered {
-			u.sendError(e)
-			u.recordStatement(&x, true)
+			ex.sendError(e)
+			ex.recordStatement(&x, true)
 			answered = true
 		}
 		if x.Request.EndsWithReady() {
-			u.output.AddReady(after)
+			ex.output.AddReady(after)
 			answered = false
 		}
 	}
-	u.disableRetry()
-	u.pipeline.UndoAll(&u.session.Session, u.session.server)
-	u.pipeline.Abandon(answered)
-	u.current.failed = false
-	u.beginRequest()
-	u.meter.ResetStatements()
+	ex.disableRetry()
+	ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
+	ex.pipeline.Abandon(answered)
+	ex.current.failed = false
+	ex.beginRequest()
+	ex.meter.ResetStatements()
 	return nil
 }
 
 // outcomeError returns the error that says what is known about the outcome of the pending batches.
-func (u *exchange) outcomeError(node int) *wire.Error {
-	ends := u.pipeline.AnyBatch((*state.Effects).Ends)
-	wrote := u.session.Tx.Wrote() || u.pipeline.AnyBatch((*state.Effects).MayCommit)
+func (ex *exchange) outcomeError(node int) *wire.Error {
+	ends := ex.pipeline.AnyBatch((*state.Effects).Ends)
+	wrote := ex.session.Tx.Wrote() || ex.pipeline.AnyBatch((*state.Effects).MayCommit)
 	switch {
-	case u.session.Tx.Status() != wire.TxIdle && !(ends && wrote): // Nothing can have been committed.
+	case ex.session.Tx.Status() != wire.TxIdle && !(ends && wrote): // Nothing can have been committed.
 		return pgerr.RolledBack(node)
 	case wrote:
 		return pgerr.UnknownOutcome(node)

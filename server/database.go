@@ -31,17 +31,17 @@ func (s *session) reachesOldDatabase() bool {
 
 // configureServer prepares a newly leased server connection for the session. It rejects a connection to an
 // old database, and has the others of its pool closed too.
-func (u *exchange) configureServer() error {
-	s := u.session
+func (ex *exchange) configureServer() error {
+	s := ex.session
 	if s.reachesOldDatabase() {
 		s.server.Pool().Reconnect()
 		s.cluster.topology.RequestPoll(time.Now()) // The database may also be newer than the last poll.
 		return pgerr.OldDatabase(s.nodeDatabase(), s.server.Node())
 	}
-	if err := u.askForIsolation(); err != nil {
+	if err := ex.askForIsolation(); err != nil {
 		return err
 	}
-	return u.syncSettings()
+	return ex.syncSettings()
 }
 
 const (
@@ -54,14 +54,14 @@ const (
 // vacateDatabases runs before a statement that needs databases for itself. It waits for the transactions of
 // their clients on all nodes, and returns the statement's error if they go on. Idle clients are left to the
 // primary, which sees their pooled connections.
-func (u *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
-	s := u.session
-	defer u.stopWaiting()
-	s.canceled, u.progress.yielded = false, true
-	wait, deadline := batchWait{exchange: u}, time.Now().Add(departureTimeout)
+func (ex *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
+	s := ex.session
+	defer ex.stopWaiting()
+	s.canceled, ex.progress.yielded = false, true
+	wait, deadline := batchWait{exchange: ex}, time.Now().Add(departureTimeout)
 	for _, database := range f.ExclusiveDatabases {
 		for !f.TerminatesSessions {
-			clients, err := s.otherClientsIn(u.task, database)
+			clients, err := s.otherClientsIn(ex.task, database)
 			if err == nil && clients.inTransaction == 0 {
 				break
 			}
@@ -69,14 +69,14 @@ func (u *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 				return pgerr.DatabaseInUse(database, clients.inTransaction)
 			}
 			wait.await(time.Now().Add(departureInterval))
-			if wait.checkInterrupted() != nil || u.dropHeldCancels() {
+			if wait.checkInterrupted() != nil || ex.dropHeldCancels() {
 				return pgerr.Canceled()
 			}
 		}
 		// Without FORCE the primary would wait for the idle connections anyway. With it, the user may lack the
 		// right to terminate them.
-		s.closeIdleConnsIfUnused(u.task, database)
-		answers := s.activity.answers + uint32(u.pipeline.Unanswered())
+		s.closeIdleConnsIfUnused(ex.task, database)
+		answers := s.activity.answers + uint32(ex.pipeline.Unanswered())
 		s.worker.loop.Go(func(t *reactor.Task) { s.followDepartures(t, database, answers) })
 	}
 	return nil

@@ -73,15 +73,15 @@ func (s *session) followReload() {
 
 // askForIsolation finds the default level on a newly leased server connection, if the session's transaction has come to
 // the primary because it is unknown.
-func (u *exchange) askForIsolation() error {
-	s := u.session
-	inBlock := s.Tx.Movable() || u.ahead.routingInfo.block != routing.NoBlock
-	if !s.Settings.IsolationUnknown() || !inBlock || !u.onPrimary() || s.server.HasRoleIsolation() {
+func (ex *exchange) askForIsolation() error {
+	s := ex.session
+	inBlock := s.Tx.Movable() || ex.ahead.routingInfo.block != routing.NoBlock
+	if !s.Settings.IsolationUnknown() || !inBlock || !ex.onPrimary() || s.server.HasRoleIsolation() {
 		return nil
 	}
 	asked := time.Now()
-	u.output.MoveScannedToLocal()
-	level, err := u.readColumn(wire.AppendQuery(nil, sql.ConfiguredIsolation), resetTimeout)
+	ex.output.MoveScannedToLocal()
+	level, err := ex.readColumn(wire.AppendQuery(nil, sql.ConfiguredIsolation), resetTimeout)
 	if _, refused := err.(*wire.Error); refused && !pgerr.IsConnFatal(err) {
 		return nil // Another session's timeout may have canceled the query. The next transaction asks again.
 	}
@@ -94,14 +94,14 @@ func (u *exchange) askForIsolation() error {
 
 // enforceIsolation sets the level ahead of a batch that has its own BEGIN, if a standby or the cache may serve the block.
 // BEGIN keeps the level of the transaction in which it runs.
-func (u *exchange) enforceIsolation() {
-	s, begin := u.session, u.ahead.batch.begin
+func (ex *exchange) enforceIsolation() {
+	s, begin := ex.session, ex.ahead.batch.begin
 	level := s.Settings.Isolation()
 	switch {
-	case u.ahead.routingInfo.block == routing.NoBlock, level == sqlparse.IsolationDefault, s.Tx.Status() != wire.TxIdle:
+	case ex.ahead.routingInfo.block == routing.NoBlock, level == sqlparse.IsolationDefault, s.Tx.Status() != wire.TxIdle:
 	case begin != nil && begin.Isolation != sqlparse.IsolationDefault:
-	case u.onStandby(), s.cluster.cache != nil && !u.blockChange.BindsServer:
-		u.sendBlockPrefix(setIsolation[level])
+	case ex.onStandby(), s.cluster.cache != nil && !ex.blockChange.BindsServer:
+		ex.sendBlockPrefix(setIsolation[level])
 	}
 }
 

@@ -37,90 +37,90 @@ type describedRead struct {
 }
 
 // needAtFlush returns the kind of node for a batch that has a Flush, and needs so far the given kind.
-func (u *exchange) needAtFlush(soFar routing.Need) routing.Need {
-	s, b := u.session, &u.ahead.batch
-	runsNothing := soFar == routing.Read && b.binds+b.executes == 0 && u.ahead.routingInfo.block == routing.NoBlock
-	describes := u.described.open || (b.describes && b.takesSnapshot() && s.cluster.nodeCount() > 1)
+func (ex *exchange) needAtFlush(soFar routing.Need) routing.Need {
+	s, b := ex.session, &ex.ahead.batch
+	runsNothing := soFar == routing.Read && b.binds+b.executes == 0 && ex.ahead.routingInfo.block == routing.NoBlock
+	describes := ex.described.open || (b.describes && b.takesSnapshot() && s.cluster.nodeCount() > 1)
 	// A block that can move would leave the locks behind. At a higher level, the Parse takes the snapshot of the read.
 	keepsLocks := b.tiesBlock || (s.Tx.Status() == wire.TxIdle && s.Settings.Isolation() == sqlparse.ReadCommitted)
 	if runsNothing && describes && keepsLocks {
 		b.onlyDescribes = true
 		return routing.Read
 	}
-	u.ahead.routingInfo.incomplete = true
+	ex.ahead.routingInfo.incomplete = true
 	return routing.Write
 }
 
 // noteFlush runs when a Flush has been encoded.
-func (u *exchange) noteFlush() {
-	if !u.ahead.batch.onlyDescribes {
+func (ex *exchange) noteFlush() {
+	if !ex.ahead.batch.onlyDescribes {
 		return
 	}
-	u.ahead.batch.onlyDescribes = false
+	ex.ahead.batch.onlyDescribes = false
 	switch {
-	case u.onPrimary():
-		u.disableRetry() // The rest of the batch may write.
-	case u.session.Tx.Status() == wire.TxIdle:
-		u.described.open, u.described.statement = true, cmp.Or(u.ahead.batch.firstStatement.ID(), u.described.statement)
+	case ex.onPrimary():
+		ex.disableRetry() // The rest of the batch may write.
+	case ex.session.Tx.Status() == wire.TxIdle:
+		ex.described.open, ex.described.statement = true, cmp.Or(ex.ahead.batch.firstStatement.ID(), ex.described.statement)
 	}
-	u.emitLocal()
+	ex.emitLocal()
 }
 
 // examineDescribed is examineBatch for the rest of such a batch.
-func (u *exchange) examineDescribed() (placement, routing.Need, error) {
-	if !u.pipeline.Empty() || !u.output.Flushed() {
+func (ex *exchange) examineDescribed() (placement, routing.Need, error) {
+	if !ex.pipeline.Empty() || !ex.output.Flushed() {
 		return placementWaits, 0, nil
 	}
-	u.disableRetry()
-	u.current.earlyReplyIn = 0
-	if u.pipeline.Skipping() || u.onPrimary() {
-		u.described.open = false
+	ex.disableRetry()
+	ex.current.earlyReplyIn = 0
+	if ex.pipeline.Skipping() || ex.onPrimary() {
+		ex.described.open = false
 		return placementKept, 0, nil
 	}
-	need, ok, err := u.scanBatch()
+	need, ok, err := ex.scanBatch()
 	if !ok || err != nil {
 		return placementWaits, 0, err
 	}
-	u.beginRequest()
+	ex.beginRequest()
 	// Just after DDL, the catalog proves nothing, so even the described read may seem to write.
-	info := &u.ahead.routingInfo
-	mayWrite := info.writes && (u.described.statement == "" || info.soleStatement().ID() != u.described.statement)
-	if mayWrite || info.block != routing.NoBlock || u.ahead.batch.isQuery {
-		u.leaveDescribed()
+	info := &ex.ahead.routingInfo
+	mayWrite := info.writes && (ex.described.statement == "" || info.soleStatement().ID() != ex.described.statement)
+	if mayWrite || info.block != routing.NoBlock || ex.ahead.batch.isQuery {
+		ex.leaveDescribed()
 	}
 	return placementOpen, need, nil
 }
 
 // continueDescribed chooses between steps 1 and 2.
-func (u *exchange) continueDescribed(need routing.Need) error {
-	s := u.session
-	if need == routing.Read && u.standbyMayContinue() {
-		u.described.open = false
-		u.markInputFresh()
-		u.retry = u.retryModeFor(need)
-		u.output.Settle()
+func (ex *exchange) continueDescribed(need routing.Need) error {
+	s := ex.session
+	if need == routing.Read && ex.standbyMayContinue() {
+		ex.described.open = false
+		ex.markInputFresh()
+		ex.retry = ex.retryModeFor(need)
+		ex.output.Settle()
 		return nil
 	}
 	primaryWaits := s.cluster.topology.Current().WritableNode() == cluster.NoNode || s.cluster.pools.Paused(s.Database)
 	if s.server == nil || primaryWaits {
-		u.leaveDescribed()
-		return u.leaseServer(need)
+		ex.leaveDescribed()
+		return ex.leaseServer(need)
 	}
-	u.putInReserve()
+	ex.putInReserve()
 	if need == routing.Read { // Sessions that hold standbys' connections must not queue for more of them.
-		u.ahead.routingInfo.needPrimary(routing.Behind)
+		ex.ahead.routingInfo.needPrimary(routing.Behind)
 	}
-	return u.leaseServer(routing.Write)
+	return ex.leaseServer(routing.Write)
 }
 
 // standbyMayContinue reports whether the standby is fresh enough for the rest of the batch. The proof gets a round trip of
 // its own, because the batch's Sync would release the locks even if the proof had failed.
-func (u *exchange) standbyMayContinue() bool {
-	s := u.session
-	if u.ahead.batch.firstStatement == nil {
+func (ex *exchange) standbyMayContinue() bool {
+	s := ex.session
+	if ex.ahead.batch.firstStatement == nil {
 		return true
 	}
-	route := u.routeFromStandby()
+	route := ex.routeFromStandby()
 	if route.Node != s.server.Node() || s.reachesOldDatabase() {
 		return false
 	}
@@ -128,73 +128,73 @@ func (u *exchange) standbyMayContinue() bool {
 		return true
 	}
 	var answer positionRow
-	u.queryInOpenBatch(u.appendProof(nil, route.MustReplay), func(frame []byte) { answer = parsePositionRow(frame) })
-	return s.server != nil && u.recordProof(route.MustReplay, answer)
+	ex.queryInOpenBatch(ex.appendProof(nil, route.MustReplay), func(frame []byte) { answer = parsePositionRow(frame) })
+	return s.server != nil && ex.recordProof(route.MustReplay, answer)
 }
 
 // maxDescribedWait limits each wait for the standby of a described read.
 const maxDescribedWait = 2 * time.Second
 
 // queryInOpenBatch runs a statement without ending the open batch. It closes the connection if that fails.
-func (u *exchange) queryInOpenBatch(request []byte, row func(frame []byte)) {
-	u.progress.yielded = true
-	if _, err := u.roundTripUntil(wire.CommandComplete, wire.AppendFrame(request, wire.Flush, ""), maxDescribedWait, row); err != nil {
-		u.output.DropUnscanned()
-		u.session.dropServer()
-		u.pipeline.Abandon(false)
+func (ex *exchange) queryInOpenBatch(request []byte, row func(frame []byte)) {
+	ex.progress.yielded = true
+	if _, err := ex.roundTripUntil(wire.CommandComplete, wire.AppendFrame(request, wire.Flush, ""), maxDescribedWait, row); err != nil {
+		ex.output.DropUnscanned()
+		ex.session.dropServer()
+		ex.pipeline.Abandon(false)
 	}
 }
 
-func (u *exchange) putInReserve() {
-	u.described.reserveNode = u.session.leasedNode
-	u.described.reserve = u.session.detachServer()
-	u.pipeline.Abandon(false)
+func (ex *exchange) putInReserve() {
+	ex.described.reserveNode = ex.session.leasedNode
+	ex.described.reserve = ex.session.detachServer()
+	ex.pipeline.Abandon(false)
 }
 
 // leaveDescribed gives up the standby's connection, if the session has one with such a batch.
-func (u *exchange) leaveDescribed() {
-	if u.described.open {
-		u.putInReserve()
-		u.releaseReserve()
+func (ex *exchange) leaveDescribed() {
+	if ex.described.open {
+		ex.putInReserve()
+		ex.releaseReserve()
 	}
 }
 
-func (u *exchange) releaseReserve() {
-	if server := u.described.reserve; server != nil {
-		u.described = describedRead{}
+func (ex *exchange) releaseReserve() {
+	if server := ex.described.reserve; server != nil {
+		ex.described = describedRead{}
 		endAndRelease(server, wire.AppendFrame(nil, wire.Sync, ""))
 	}
 }
 
 // overtakenByMigration reports whether an error in step 2 shows that the statement no longer is what was described.
-func (u *exchange) overtakenByMigration(e *wire.Error) bool {
+func (ex *exchange) overtakenByMigration(e *wire.Error) bool {
 	changed := strings.HasPrefix(e.Code, "42") || e.Code == sqlstate.FeatureNotSupported
-	return u.described.reserve != nil && changed && u.pipeline.First().Request != pipeline.Execute && u.canRetry()
+	return ex.described.reserve != nil && changed && ex.pipeline.First().Request != pipeline.Execute && ex.canRetry()
 }
 
 // returnToReserve is step 3. If the standby does not get that far, the batch is routed anew, and gets the primary's error.
-func (u *exchange) returnToReserve() {
-	s, d := u.session, u.described
-	u.described, u.freshUntil = describedRead{open: true}, 0
+func (ex *exchange) returnToReserve() {
+	s, d := ex.session, ex.described
+	ex.described, ex.freshUntil = describedRead{open: true}, 0
 	s.attachServer(d.reserve, routing.Route{Epoch: d.reserveNode.epoch, Role: d.reserveNode.role})
-	u.pipeline.ResumeBatch()
+	ex.pipeline.ResumeBatch()
 	for deadline := time.Now().Add(maxDescribedWait); s.server != nil && time.Now().Before(deadline); {
-		if u.standbyIsFresh() || u.blocksReplay() {
-			u.described.open = false
-			u.markInputFresh()
+		if ex.standbyIsFresh() || ex.blocksReplay() {
+			ex.described.open = false
+			ex.markInputFresh()
 			return
 		}
-		u.ahead.routingInfo.sawEarlierWrites = true
+		ex.ahead.routingInfo.sawEarlierWrites = true
 		s.cluster.topology.RequestPoll(time.Now())
-		u.task.Wait(time.Now().Add(recheckInterval))
+		ex.task.Wait(time.Now().Add(recheckInterval))
 	}
-	u.leaveDescribed()
+	ex.leaveDescribed()
 }
 
 // blocksReplay reports whether the standby's replay waits for a lock of the open batch.
-func (u *exchange) blocksReplay() (blocks bool) {
+func (ex *exchange) blocksReplay() (blocks bool) {
 	request := message.AppendForStatement(nil, wire.Close, message.HiddenName)
 	request = message.AppendParse(request, message.HiddenName, sql.BlocksReplay+"\x00\x00\x00")
-	u.queryInOpenBatch(message.AppendExecute(request, "", message.HiddenName), func([]byte) { blocks = true })
-	return blocks && u.session.server != nil
+	ex.queryInOpenBatch(message.AppendExecute(request, "", message.HiddenName), func([]byte) { blocks = true })
+	return blocks && ex.session.server != nil
 }

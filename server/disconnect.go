@@ -24,31 +24,31 @@ type disconnect struct {
 
 // waitAfterDisconnect waits for the server after the client has closed its sending side. The client may
 // still read replies.
-func (u *exchange) waitAfterDisconnect() error {
-	s := u.session
+func (ex *exchange) waitAfterDisconnect() error {
+	s := ex.session
 	switch {
-	case u.pipeline.Empty() && u.output.Flushed():
+	case ex.pipeline.Empty() && ex.output.Flushed():
 		return pgerr.ErrClientGone
-	case s.server == nil || u.disconnectForwarded() || len(u.request) > 0 || u.hasUnsentRequest():
-		u.task.Wait(time.Time{})
+	case s.server == nil || ex.disconnectForwarded() || len(ex.request) > 0 || ex.hasUnsentRequest():
+		ex.task.Wait(time.Time{})
 		return nil
-	case u.disconnect.forwardAt.IsZero():
-		u.disconnect.forwardAt = time.Now().Add(disconnectDelay)
+	case ex.disconnect.forwardAt.IsZero():
+		ex.disconnect.forwardAt = time.Now().Add(disconnectDelay)
 	}
-	if u.serverNeedsInput() || !u.task.Wait(u.disconnect.forwardAt) {
+	if ex.serverNeedsInput() || !ex.task.Wait(ex.disconnect.forwardAt) {
 		s.server.Socket.CloseWrite()
-		u.disconnect.forwardedTo = s.server
+		ex.disconnect.forwardedTo = s.server
 	}
 	return nil
 }
 
 // disconnectForwarded reports whether the sending side of the session's server connection is closed.
-func (u *exchange) disconnectForwarded() bool {
-	return u.disconnect.forwardedTo != nil && u.disconnect.forwardedTo == u.session.server
+func (ex *exchange) disconnectForwarded() bool {
+	return ex.disconnect.forwardedTo != nil && ex.disconnect.forwardedTo == ex.session.server
 }
 
 // hasUnsentRequest reports whether a complete request of the client has yet to be sent to the server.
-func (u *exchange) hasUnsentRequest() bool {
-	typ, size := wire.Peek(u.input.Pending())
-	return size > 0 && size <= len(u.input.Pending()) && typ != wire.Terminate && !u.progress.awaitingClient
+func (ex *exchange) hasUnsentRequest() bool {
+	typ, size := wire.Peek(ex.input.Pending())
+	return size > 0 && size <= len(ex.input.Pending()) && typ != wire.Terminate && !ex.progress.awaitingClient
 }

@@ -14,162 +14,162 @@ import (
 
 // encode translates one frame of the client for the server. It returns false if the frame has to wait,
 // for its remaining bytes or for earlier replies.
-func (u *exchange) encode(typ byte, size int) (bool, error) {
-	if size > stream.MaxBufferedFrame && size > len(u.input.Pending()) && message.MayBeLarge(typ) {
-		return u.encodeLarge(typ, size)
+func (ex *exchange) encode(typ byte, size int) (bool, error) {
+	if size > stream.MaxBufferedFrame && size > len(ex.input.Pending()) && message.MayBeLarge(typ) {
+		return ex.encodeLarge(typ, size)
 	}
-	if !u.input.HasWholeFrame(size) {
+	if !ex.input.HasWholeFrame(size) {
 		return false, nil
 	}
-	frame := u.input.Pending()[:size]
-	if u.progress.awaitingReplies = u.mustWaitForNames(typ, frame); u.progress.awaitingReplies {
+	frame := ex.input.Pending()[:size]
+	if ex.progress.awaitingReplies = ex.mustWaitForNames(typ, frame); ex.progress.awaitingReplies {
 		return false, nil
 	}
-	if u.splitBefore(typ) {
+	if ex.splitBefore(typ) {
 		return true, nil
 	}
-	u.pipeline.Open().SetEnd(u.input.Offset() + size)
-	if (u.rules != nil && u.refuseByRule(typ, frame, size)) || u.refuseUnanalyzed(typ == wire.FunctionCall, size) {
+	ex.pipeline.Open().SetEnd(ex.input.Offset() + size)
+	if (ex.rules != nil && ex.refuseByRule(typ, frame, size)) || ex.refuseUnanalyzed(typ == wire.FunctionCall, size) {
 		return true, nil
 	}
 	switch typ {
 	case wire.Query:
-		if u.splitQuery(frame) {
+		if ex.splitQuery(frame) {
 			return true, nil
 		}
-		u.encodeQuery(frame)
+		ex.encodeQuery(frame)
 	case wire.Parse:
-		u.session.group.Counts().ClientParses++
-		if err := u.encodeParse(frame); err != nil {
+		ex.session.group.Counts().ClientParses++
+		if err := ex.encodeParse(frame); err != nil {
 			return false, err
 		}
 	case wire.Bind:
-		if err := u.encodeBind(frame, size); err != nil {
+		if err := ex.encodeBind(frame, size); err != nil {
 			return false, err
 		}
-		u.session.group.Counts().Binds++
+		ex.session.group.Counts().Binds++
 	case wire.Describe, wire.Close:
-		if err := u.encodeDescribeOrClose(typ, frame); err != nil {
+		if err := ex.encodeDescribeOrClose(typ, frame); err != nil {
 			return false, err
 		}
 	case wire.Execute:
-		u.encodeExecute(frame)
+		ex.encodeExecute(frame)
 	case wire.FunctionCall:
-		u.encodeFunctionCall(frame)
+		ex.encodeFunctionCall(frame)
 	case wire.Sync:
-		if u.pipeline.AwaitingCopyData() {
-			u.request = append(u.request, frame...)
-			u.pipeline.IgnoreSync()
+		if ex.pipeline.AwaitingCopyData() {
+			ex.request = append(ex.request, frame...)
+			ex.pipeline.IgnoreSync()
 			break
 		}
-		u.forward(frame, pipeline.Reply{Request: pipeline.Sync})
-		u.pipeline.FinishBatch()
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Sync})
+		ex.pipeline.FinishBatch()
 	case wire.Flush:
-		u.request = append(u.request, frame...)
-		u.noteFlush()
+		ex.request = append(ex.request, frame...)
+		ex.noteFlush()
 	case wire.CopyData:
-		u.request = append(u.request, frame...)
+		ex.request = append(ex.request, frame...)
 	case wire.CopyDone, wire.CopyFail:
-		u.pipeline.EndCopyData()
-		u.forward(frame, pipeline.Reply{Request: pipeline.CopyEnd})
+		ex.pipeline.EndCopyData()
+		ex.forward(frame, pipeline.Reply{Request: pipeline.CopyEnd})
 	}
-	u.consumeInput(size)
+	ex.consumeInput(size)
 	if typ == wire.Query || typ == wire.Sync {
-		u.askForCommitPosition()
+		ex.askForCommitPosition()
 	}
-	u.emitLocalIfSafe()
+	ex.emitLocalIfSafe()
 	return true, nil
 }
 
 // forward sends a frame unchanged and queues the reply that is expected.
-func (u *exchange) forward(frame []byte, e pipeline.Reply) {
-	u.request = append(u.request, frame...)
-	u.pipeline.Expect(e)
+func (ex *exchange) forward(frame []byte, e pipeline.Reply) {
+	ex.request = append(ex.request, frame...)
+	ex.pipeline.Expect(e)
 }
 
 // encodeExecute forwards an Execute message. It assumes that the portal is the one that was bound last.
-func (u *exchange) encodeExecute(frame []byte) {
+func (ex *exchange) encodeExecute(frame []byte) {
 	portal, _, _ := wire.CString(frame[wire.HeaderLen:])
-	u.pipeline.Open().NoteExecute()
-	u.forward(frame, pipeline.Reply{Request: pipeline.Execute, Facts: u.pipeline.Open().Facts(), LogSQL: u.pipeline.LogSQLOf(portal)})
+	ex.pipeline.Open().NoteExecute()
+	ex.forward(frame, pipeline.Reply{Request: pipeline.Execute, Facts: ex.pipeline.Open().Facts(), LogSQL: ex.pipeline.LogSQLOf(portal)})
 }
 
 // encodeLarge streams a frame that is too large to buffer. Its contents are not analyzed, so its
 // effects are unknown.
-func (u *exchange) encodeLarge(typ byte, size int) (bool, error) {
-	if u.refuseUnanalyzed(typ == wire.Query || typ == wire.FunctionCall, size) {
+func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
+	if ex.refuseUnanalyzed(typ == wire.Query || typ == wire.FunctionCall, size) {
 		return true, nil
 	}
-	b := u.input.Pending()
+	b := ex.input.Pending()
 	switch typ {
 	case wire.CopyData:
 	case wire.Query:
-		u.isolate(u.session.worker.parser.OversizedFacts(), true)
-		before := u.saveUnnamed()
-		u.session.Statements.DropUnnamed()
-		u.pipeline.Open().AddStreamedQuery()
-		u.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
-		u.pipeline.FinishBatch()
+		ex.isolate(ex.session.worker.parser.OversizedFacts(), true)
+		before := ex.saveUnnamed()
+		ex.session.Statements.DropUnnamed()
+		ex.pipeline.Open().AddStreamedQuery()
+		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+		ex.pipeline.FinishBatch()
 	case wire.FunctionCall:
-		u.encodeFunctionCall(nil)
+		ex.encodeFunctionCall(nil)
 	default:
 		if len(b) < stream.BufferSize/2 { // Wait for the beginning of the frame, which has the names.
-			u.input.Reserve(stream.BufferSize)
+			ex.input.Reserve(stream.BufferSize)
 			return false, nil
 		}
-		if u.progress.awaitingReplies = u.mustWaitForNames(typ, b); u.progress.awaitingReplies {
+		if ex.progress.awaitingReplies = ex.mustWaitForNames(typ, b); ex.progress.awaitingReplies {
 			return false, nil
 		}
-		if typ == wire.Bind && u.rules != nil && u.refuseByRule(typ, b, size) {
+		if typ == wire.Bind && ex.rules != nil && ex.refuseByRule(typ, b, size) {
 			return true, nil
 		}
 		if typ == wire.Bind {
-			return true, u.encodeBind(b, size)
+			return true, ex.encodeBind(b, size)
 		}
-		if err := u.encodeLargeParse(b); err != nil {
+		if err := ex.encodeLargeParse(b); err != nil {
 			return false, err
 		}
 	}
-	u.disableRetry()
-	u.input.StreamFrame(size)
-	return u.passFrameBytes(), nil
+	ex.disableRetry()
+	ex.input.StreamFrame(size)
+	return ex.passFrameBytes(), nil
 }
 
-func (u *exchange) encodeQuery(frame []byte) {
-	s := u.session
+func (ex *exchange) encodeQuery(frame []byte) {
+	s := ex.session
 	sql, _, _ := wire.CString(frame[wire.HeaderLen:])
-	f := u.nextFacts(sql)
+	f := ex.nextFacts(sql)
 	text := func() []byte { return sql }
 	d := s.details(f, text)
 	refused := s.validateStatement(d)
 	if refused == nil {
-		refused = u.admitStatement(f)
+		refused = ex.admitStatement(f)
 	}
-	refused = cmp.Or(refused, u.isolate(f, true))
-	before := u.saveUnnamed()
+	refused = cmp.Or(refused, ex.isolate(f, true))
+	before := ex.saveUnnamed()
 	s.Statements.Unnamed.ClearSQL()
 	if refused != nil {
-		u.rejectQuery(refused, before)
+		ex.rejectQuery(refused, before)
 		return
 	}
-	u.countStatement(f)
-	u.pipeline.Open().AddTrackingLocks(s.resolveFacts(f), d)
-	u.syncNamesForQuery(f, d, text)
-	if u.keepsLocalSetting(f) {
-		u.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: string(sql)})
+	ex.countStatement(f)
+	ex.pipeline.Open().AddTrackingLocks(s.resolveFacts(f), d)
+	ex.syncNamesForQuery(f, d, text)
+	if ex.keepsLocalSetting(f) {
+		ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: string(sql)})
 	}
-	if !u.encodeTemplate(sql, f, before) {
-		u.forward(frame, pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: u.statementForLog(sql, nil), UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+	if !ex.encodeTemplate(sql, f, before) {
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: ex.statementForLog(sql, nil), UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	}
-	u.pipeline.FinishBatch()
+	ex.pipeline.FinishBatch()
 }
 
 // encodeFunctionCall forwards a FunctionCall message. frame is nil if the caller streams it.
-func (u *exchange) encodeFunctionCall(frame []byte) {
-	u.isolate(fastPathCall, true)
-	u.pipeline.Open().AddFunctionCall()
-	u.forward(frame, pipeline.Reply{Request: pipeline.Call})
-	u.pipeline.FinishBatch()
+func (ex *exchange) encodeFunctionCall(frame []byte) {
+	ex.isolate(fastPathCall, true)
+	ex.pipeline.Open().AddFunctionCall()
+	ex.forward(frame, pipeline.Reply{Request: pipeline.Call})
+	ex.pipeline.FinishBatch()
 }
 
 // fastPathCall holds the facts of a FunctionCall message, which names its function by OID.
@@ -182,8 +182,8 @@ var fastPathCall = &sqlparse.Facts{Kind: sqlparse.Unknown, Traits: sqlparse.Writ
 
 // encodeLargeParse records the statement that a streamed Parse prepares. b is the beginning of the
 // frame. A named statement has the same name on the server as in the client.
-func (u *exchange) encodeLargeParse(b []byte) error {
-	s := u.session
+func (ex *exchange) encodeLargeParse(b []byte) error {
+	s := ex.session
 	text, _, ok := wire.CString(b[wire.HeaderLen:])
 	if !ok {
 		return wire.Violation("malformed Parse message")
@@ -193,19 +193,19 @@ func (u *exchange) encodeLargeParse(b []byte) error {
 	e := pipeline.Reply{Request: pipeline.Parse, Facts: f}
 	switch {
 	case name == "":
-		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, u.saveUnnamed()
+		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, ex.saveUnnamed()
 		s.SetStreamedUnnamed(f, s.server)
 	case s.usesClientNames():
 		e.ClientName, e.Previous = name, s.Statements.Lookup(name)
 		s.PutStatement(name, state.NewPrepared(pool.NewStreamedStatement(), f, 0))
-	case u.serverWillReject(f): // The server reports the error.
+	case ex.serverWillReject(f): // The server reports the error.
 	case s.Statements.Has(name):
-		u.preparePlaceholder(name)
+		ex.preparePlaceholder(name)
 	default:
 		e.ClientName, e.ServerName = name, name
-		u.freeName(name)
+		ex.freeName(name)
 		s.PutStreamed(name, f, s.server)
 	}
-	u.pipeline.Expect(e)
+	ex.pipeline.Expect(e)
 	return nil
 }

@@ -106,85 +106,85 @@ type replyState struct {
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.
-func (u *exchange) clear() {
-	u.ahead.clearFacts()
-	u.slots.Release()
-	u.read.Reset()
-	u.dropHeldCancels()
-	u.releaseReserve()
-	*u = exchange{input: u.input.Emptied(), output: u.output.Emptied(), request: stream.Emptied(u.request),
-		pipeline: u.pipeline.Emptied(), ahead: lookahead{facts: u.ahead.facts}, waiter: u.waiter, read: u.read}
+func (ex *exchange) clear() {
+	ex.ahead.clearFacts()
+	ex.slots.Release()
+	ex.read.Reset()
+	ex.dropHeldCancels()
+	ex.releaseReserve()
+	*ex = exchange{input: ex.input.Emptied(), output: ex.output.Emptied(), request: stream.Emptied(ex.request),
+		pipeline: ex.pipeline.Emptied(), ahead: lookahead{facts: ex.ahead.facts}, waiter: ex.waiter, read: ex.read}
 }
 
 // serve is the life of a request. It repeats the following steps until every request is answered.
 // Any error other than errParked ends the session.
-func (u *exchange) serve() error {
-	s := u.session
-	u.ahead.parsedAtYield = s.worker.parser.Parsed()
-	if u.leasing.inQueue { // The exchange was parked in step 2.
-		if err := u.resumeDispatch(); err != nil {
+func (ex *exchange) serve() error {
+	s := ex.session
+	ex.ahead.parsedAtYield = s.worker.parser.Parsed()
+	if ex.leasing.inQueue { // The exchange was parked in step 2.
+		if err := ex.resumeDispatch(); err != nil {
 			return err
 		}
 	}
 	for steps := 1; ; steps++ {
 		if steps%maxStepsPerYield == 0 {
-			u.task.Yield()
+			ex.task.Yield()
 		}
-		u.progress.yielded = false
-		if u.fallback.stalledOn != nil {
-			u.escapeStall()
+		ex.progress.yielded = false
+		if ex.fallback.stalledOn != nil {
+			ex.escapeStall()
 		}
 		// 1. Read from the client.
-		read, err := u.receive()
+		read, err := ex.receive()
 		if err != nil {
 			return err
 		}
 		// 2. Answer each message locally, or route its batch, lease a server connection, encode the
 		// message for it and queue the expected reply.
-		encoded, err := u.dispatchFrames()
+		encoded, err := ex.dispatchFrames()
 		if err != nil {
 			return err
 		}
 		// 3. Write to the server.
-		wrote, err := u.send()
+		wrote, err := ex.send()
 		if err != nil {
 			return err
 		}
 		// 4. Check the server's replies against the queue, apply the effects of each answered batch to
 		// the session, and write to the client. A batch that has to be retried returns to step 2.
-		relayed, err := u.relay()
+		relayed, err := ex.relay()
 		if err != nil {
 			return err
 		}
-		if !u.slots.Empty() && (s.server == nil || u.pipeline.Idle()) { // Its batch has failed or will be retried.
-			u.slots.Release()
+		if !ex.slots.Empty() && (s.server == nil || ex.pipeline.Idle()) { // Its batch has failed or will be retried.
+			ex.slots.Release()
 		}
-		if !u.retry.possible() && !u.described.returns {
-			u.releaseReserve()
+		if !ex.retry.possible() && !ex.described.returns {
+			ex.releaseReserve()
 		}
-		if u.heldCancels != nil {
-			u.forwardHeldCancels()
+		if ex.heldCancels != nil {
+			ex.forwardHeldCancels()
 		}
 		// 5. After a transaction, ask the server for unknown state, and deliver notifications.
-		asked := u.queryState() || u.sendWithheldReady()
+		asked := ex.queryState() || ex.sendWithheldReady()
 		if s.terminateErr != nil {
 			return s.terminateErr
 		}
 		// 6. Release the server connection, unless the session is tied to it.
-		if u.releaseIfDone() && !s.conn.Readable() {
+		if ex.releaseIfDone() && !s.conn.Readable() {
 			return nil
 		}
 		// 7. Wait if nothing has happened.
 		switch moved := read || encoded || wrote || relayed; {
-		case moved || asked || u.progress.yielded:
+		case moved || asked || ex.progress.yielded:
 		case s.conn.HungUp():
-			if err := u.waitAfterDisconnect(); err != nil {
+			if err := ex.waitAfterDisconnect(); err != nil {
 				return err
 			}
-		case u.canReceive() && s.conn.Readable(): // The input buffer was full earlier and has room now.
+		case ex.canReceive() && s.conn.Readable(): // The input buffer was full earlier and has room now.
 		default:
 			steps = 0
-			u.waitForEvent()
+			ex.waitForEvent()
 		}
 	}
 }
@@ -195,41 +195,41 @@ func (u *exchange) serve() error {
 const midBatchTimeout = 100 * time.Millisecond
 
 // waitForEvent waits until the exchange may be able to make progress.
-func (u *exchange) waitForEvent() {
+func (ex *exchange) waitForEvent() {
 	switch {
-	case !u.progress.sequenceDeadline.IsZero() && time.Now().Before(u.progress.sequenceDeadline) && !u.progress.awaitingClient:
-		u.task.Wait(u.progress.sequenceDeadline)
-	case !u.progress.sequenceDeadline.IsZero() && !u.progress.awaitingClient && u.pipeline.Idle():
-		u.awaitsSequenceCall() // the time is up
-	case !u.progress.awaitingClient:
-		u.task.Wait(time.Time{})
-	case !u.task.Wait(time.Now().Add(midBatchTimeout)):
-		u.progress.clientSilent = true
+	case !ex.progress.sequenceDeadline.IsZero() && time.Now().Before(ex.progress.sequenceDeadline) && !ex.progress.awaitingClient:
+		ex.task.Wait(ex.progress.sequenceDeadline)
+	case !ex.progress.sequenceDeadline.IsZero() && !ex.progress.awaitingClient && ex.pipeline.Idle():
+		ex.awaitsSequenceCall() // the time is up
+	case !ex.progress.awaitingClient:
+		ex.task.Wait(time.Time{})
+	case !ex.task.Wait(time.Now().Add(midBatchTimeout)):
+		ex.progress.clientSilent = true
 	}
 }
 
 // serverNeedsInput reports whether the server cannot continue without more input from the client.
-func (u *exchange) serverNeedsInput() bool {
-	return u.input.FrameRemaining() > 0 || u.pipeline.AwaitingCopyData() || !u.pipeline.AtBoundary()
+func (ex *exchange) serverNeedsInput() bool {
+	return ex.input.FrameRemaining() > 0 || ex.pipeline.AwaitingCopyData() || !ex.pipeline.AtBoundary()
 }
 
 // canReceive reports whether there is room for more input from the client.
-func (u *exchange) canReceive() bool {
-	return u.input.HasRoom() && len(u.request)-u.sent <= maxUnsentBytes
+func (ex *exchange) canReceive() bool {
+	return ex.input.HasRoom() && len(ex.request)-ex.sent <= maxUnsentBytes
 }
 
 // receive reads from the client as much as fits into the input buffer.
-func (u *exchange) receive() (bool, error) {
-	if !u.canReceive() {
+func (ex *exchange) receive() (bool, error) {
+	if !ex.canReceive() {
 		return false, nil
 	}
-	n, err := u.input.Read(u.session.conn)
-	u.progress.clientSilent = u.progress.clientSilent && n == 0
-	u.session.group.Counts().Received += uint64(n)
+	n, err := ex.input.Read(ex.session.conn)
+	ex.progress.clientSilent = ex.progress.clientSilent && n == 0
+	ex.session.group.Counts().Received += uint64(n)
 	if n > 0 {
-		u.session.activity.inputs++
+		ex.session.activity.inputs++
 	}
-	if err == io.EOF || (err != nil && u.session.conn.HungUp()) {
+	if err == io.EOF || (err != nil && ex.session.conn.HungUp()) {
 		return n > 0, nil // waitAfterDisconnect handles the disconnect.
 	}
 	if err != nil {
@@ -239,47 +239,47 @@ func (u *exchange) receive() (bool, error) {
 }
 
 // send writes pending request bytes to the server connection.
-func (u *exchange) send() (bool, error) {
-	if u.sent == len(u.request) || u.session.server == nil || u.session.server.Canceling() {
+func (ex *exchange) send() (bool, error) {
+	if ex.sent == len(ex.request) || ex.session.server == nil || ex.session.server.Canceling() {
 		return false, nil
 	}
-	n, err := u.session.server.Socket.TryWrite(u.request[u.sent:])
-	if u.sent += n; u.sent == len(u.request) {
-		u.request, u.sent = u.request[:0], 0
+	n, err := ex.session.server.Socket.TryWrite(ex.request[ex.sent:])
+	if ex.sent += n; ex.sent == len(ex.request) {
+		ex.request, ex.sent = ex.request[:0], 0
 	}
-	if n > 0 && u.retry == retryUnsent {
-		u.retry = retryIfRejected
+	if n > 0 && ex.retry == retryUnsent {
+		ex.retry = retryIfRejected
 	}
 	if err != nil {
-		return true, u.handleConnLost(err)
+		return true, ex.handleConnLost(err)
 	}
 	return n > 0, nil
 }
 
 // relay reads from the server and writes to the client.
-func (u *exchange) relay() (moved bool, err error) {
+func (ex *exchange) relay() (moved bool, err error) {
 	for range maxStepsPerYield {
-		if !u.holdsBackReply() {
-			hadOutput := !u.output.Flushed()
-			if blocked, err := u.flush(); blocked || err != nil {
+		if !ex.holdsBackReply() {
+			hadOutput := !ex.output.Flushed()
+			if blocked, err := ex.flush(); blocked || err != nil {
 				return moved, err
 			}
 			moved = moved || hadOutput
 		}
-		s := u.session.server
+		s := ex.session.server
 		if s == nil {
 			return moved, nil
 		}
-		n, err := u.output.Fill(s.Socket)
+		n, err := ex.output.Fill(s.Socket)
 		if err != nil {
-			return true, u.handleConnLost(err)
+			return true, ex.handleConnLost(err)
 		}
 		if n == 0 {
 			return moved, nil
 		}
 		moved = true
-		err = u.scanReplies()
-		u.recordEarlyCommit()
+		err = ex.scanReplies()
+		ex.recordEarlyCommit()
 		if err != nil {
 			return true, err
 		}
@@ -289,23 +289,23 @@ func (u *exchange) relay() (moved bool, err error) {
 
 // holdsBackReply reports whether to keep the start of a reply from the client for now. pgherd may have requested
 // that part early, and forwarding it would make the batch impossible to retry.
-func (u *exchange) holdsBackReply() bool {
-	moreFollows := !u.pipeline.Empty() || u.progress.awaitingReplies
-	return u.current.earlyReplyIn > 0 && moreFollows && u.retry.readOnly() && u.output.PendingBytes() < stream.BufferSize/2
+func (ex *exchange) holdsBackReply() bool {
+	moreFollows := !ex.pipeline.Empty() || ex.progress.awaitingReplies
+	return ex.current.earlyReplyIn > 0 && moreFollows && ex.retry.readOnly() && ex.output.PendingBytes() < stream.BufferSize/2
 }
 
 // flush writes the pending output to the client, and reports whether some of it did not fit.
-func (u *exchange) flush() (blocked bool, err error) {
-	if u.output.Flushed() {
+func (ex *exchange) flush() (blocked bool, err error) {
+	if ex.output.Flushed() {
 		return false, nil
 	}
-	n, unsettled, err := u.output.Flush(u.session.conn)
-	u.meter.CountSent(u.session.group, n)
+	n, unsettled, err := ex.output.Flush(ex.session.conn)
+	ex.meter.CountSent(ex.session.group, n)
 	if unsettled {
-		u.markReplyVisible()
+		ex.markReplyVisible()
 	}
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", pgerr.ErrClientGone, err)
 	}
-	return !u.output.Flushed(), nil
+	return !ex.output.Flushed(), nil
 }

@@ -25,34 +25,34 @@ func (s *Server) SetRules(rules []report.Rule) {
 
 // onNewRules counts the running statements toward their limits. It wakes a session in a pool's queue, so that
 // leaveQueueForRules runs.
-func (u *exchange) onNewRules() {
-	if u.leasing.inQueue && u.err == errParked {
-		u.task.Wake()
+func (ex *exchange) onNewRules() {
+	if ex.leasing.inQueue && ex.err == errParked {
+		ex.task.Wake()
 	}
-	rules := u.session.cluster.guards.Current()
-	for _, id := range u.runningIDs() {
+	rules := ex.session.cluster.guards.Current()
+	for _, id := range ex.runningIDs() {
 		if g := rules.Find(id); g != nil {
-			u.slots.Adopt(g, 1)
+			ex.slots.Adopt(g, 1)
 		}
 	}
 }
 
 // runningIDs returns the rule IDs of the statements that the session's node is working on.
-func (u *exchange) runningIDs() (ids []string) {
-	for _, f := range u.session.runningStatements() {
-		ids = append(ids, u.ruleIDs(f, nil)...)
+func (ex *exchange) runningIDs() (ids []string) {
+	for _, f := range ex.session.runningStatements() {
+		ids = append(ids, ex.ruleIDs(f, nil)...)
 	}
 	return ids
 }
 
 // waitingIDs returns the rule IDs of the batch with which the session waits for a slot or a server connection.
-func (u *exchange) waitingIDs() (ids []string) {
-	if u.session.server != nil || !u.meter.Waiting() {
+func (ex *exchange) waitingIDs() (ids []string) {
+	if ex.session.server != nil || !ex.meter.Waiting() {
 		return nil
 	}
-	statements, _ := u.nextStatements(u.scannedFacts())
+	statements, _ := ex.nextStatements(ex.scannedFacts())
 	for _, st := range statements {
-		ids = append(ids, u.ruleIDs(st.facts, st.sql)...)
+		ids = append(ids, ex.ruleIDs(st.facts, st.sql)...)
 	}
 	return ids
 }

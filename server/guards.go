@@ -19,28 +19,28 @@ import (
 
 // admitBatch reports whether the next frame, of type typ, may go on to get a server connection. The error is
 // errAnswered if it has failed the batch.
-func (u *exchange) admitBatch(typ byte) (bool, error) {
-	s := u.session
+func (ex *exchange) admitBatch(typ byte) (bool, error) {
+	s := ex.session
 	switch {
 	case typ == wire.Sync, typ == wire.Flush, typ == wire.CopyData, typ == wire.CopyDone, typ == wire.CopyFail:
 		return true, nil
-	case s.server != nil && (!u.pipeline.AtBoundary() || u.pipeline.AwaitingCopyData()):
+	case s.server != nil && (!ex.pipeline.AtBoundary() || ex.pipeline.AwaitingCopyData()):
 		return true, nil
 	}
-	u.rulesAreNew = false
-	if s.server != nil && (s.InSessionMode() || !u.giveUpServerFor(u.previewBatch(s.parse))) {
+	ex.rulesAreNew = false
+	if s.server != nil && (s.InSessionMode() || !ex.giveUpServerFor(ex.previewBatch(s.parse))) {
 		return true, nil
 	}
 	if s.server != nil {
 		return false, nil // The replies to earlier batches decide whether the session can give it up.
 	}
-	u.output.MoveScannedToLocal()
-	if _, scanned, err := u.scanBatch(); !scanned || err != nil {
+	ex.output.MoveScannedToLocal()
+	if _, scanned, err := ex.scanBatch(); !scanned || err != nil {
 		return false, err
 	}
-	if err := u.awaitAdmission(); err != nil {
-		u.fallback = fallback{}
-		return false, u.failBatch(err)
+	if err := ex.awaitAdmission(); err != nil {
+		ex.fallback = fallback{}
+		return false, ex.failBatch(err)
 	}
 	return true, nil
 }
@@ -48,39 +48,39 @@ func (u *exchange) admitBatch(typ byte) (bool, error) {
 // awaitAdmission returns once the session has all slots for the scanned batch, or the error that fails the
 // batch. The session has no server connection. In session mode it takes no slot yet, because it may have to
 // wait for a connection until another client leaves.
-func (u *exchange) awaitAdmission() error {
-	wait := batchWait{exchange: u}
-	defer u.stopWaiting()
+func (ex *exchange) awaitAdmission() error {
+	wait := batchWait{exchange: ex}
+	defer ex.stopWaiting()
 	for {
-		switch p := u.previewBatch(u.scannedFacts()); {
+		switch p := ex.previewBatch(ex.scannedFacts()); {
 		case p.blocked != nil:
 			return p.blocked.Refuse()
-		case u.session.InSessionMode() || !slices.ContainsFunc(p.limits, u.slots.Lacks):
+		case ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.slots.Lacks):
 			return nil
 		default:
 			if err := wait.awaitSlots(p.limits); err != nil {
 				return err
 			}
 		}
-		u.rules = u.session.cluster.guards.Current() // The rules may have changed during a wait.
+		ex.rules = ex.session.cluster.guards.Current() // The rules may have changed during a wait.
 	}
 }
 
 // giveUpServerFor reports whether a batch may have to wait for a slot, and must therefore not use the
 // session's server connection. It releases the connection if the earlier batches are answered.
-func (u *exchange) giveUpServerFor(p batchPreview) bool {
-	s, batches := u.session, u.pipeline.Unanswered()+1
+func (ex *exchange) giveUpServerFor(p batchPreview) bool {
+	s, batches := ex.session, ex.pipeline.Unanswered()+1
 	// A pipeline that never ends must not keep its slot from the other sessions.
-	unavailable := func(g *guard.Guard) bool { return (s.MayRelease() && g.Contended()) || !u.slots.Take(g, batches) }
+	unavailable := func(g *guard.Guard) bool { return (s.MayRelease() && g.Contended()) || !ex.slots.Take(g, batches) }
 	if (p.complete || !s.MayRelease()) && !slices.ContainsFunc(p.limits, unavailable) {
 		return false
 	}
-	if !u.pipeline.Empty() {
+	if !ex.pipeline.Empty() {
 		return true
 	}
 	if s.MayRelease() {
-		u.progress.sequenceDeadline = time.Time{}
-		u.releaseIfDone()
+		ex.progress.sequenceDeadline = time.Time{}
+		ex.releaseIfDone()
 	}
 	return s.server == nil
 }
@@ -130,65 +130,65 @@ func (w *batchWait) awaitSlot(g *guard.Guard) error {
 
 // leaveQueueForRules is called if the rules have changed while the batch was in a pool's queue. If a rule
 // applies to the batch, it leaves the queue so that admitBatch sees the batch again, and returns true.
-func (u *exchange) leaveQueueForRules(rules *guard.Rules) bool {
-	u.rules = rules
-	if rules == nil || u.session.canceled || u.session.terminateErr != nil || u.task.Expired() {
+func (ex *exchange) leaveQueueForRules(rules *guard.Rules) bool {
+	ex.rules = rules
+	if rules == nil || ex.session.canceled || ex.session.terminateErr != nil || ex.task.Expired() {
 		return false
 	}
-	if p := u.previewBatch(u.scannedFacts()); p.blocked == nil && (u.session.InSessionMode() || !slices.ContainsFunc(p.limits, u.slots.Lacks)) {
+	if p := ex.previewBatch(ex.scannedFacts()); p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.slots.Lacks)) {
 		return false
 	}
-	u.waiter.Cancel()
-	u.waiter, u.leasing.inQueue = nil, false
-	u.stopWaiting()
-	u.awaitResume()
+	ex.waiter.Cancel()
+	ex.waiter, ex.leasing.inQueue = nil, false
+	ex.stopWaiting()
+	ex.awaitResume()
 	return true
 }
 
 // refuseByRule fails a Query or Bind whose statement is blocked or finds no free slot, and reports whether it
 // did. The server gets a failing statement in its place, so that the transaction fails there too. b is the
 // frame, or the beginning of a large one.
-func (u *exchange) refuseByRule(typ byte, b []byte, size int) bool {
+func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 	first, rest, _ := wire.CString(b[wire.HeaderLen:])
 	var f *sqlparse.Facts
 	var sql []byte
 	switch {
-	case typ == wire.Query && len(u.ahead.facts) > 0:
-		f, sql = u.ahead.facts[0], first
+	case typ == wire.Query && len(ex.ahead.facts) > 0:
+		f, sql = ex.ahead.facts[0], first
 	case typ == wire.Query:
-		f, sql = u.session.parse(first), first
+		f, sql = ex.session.parse(first), first
 	case typ == wire.Bind:
 		name, _, _ := wire.CString(rest)
-		f = u.session.Statements.FactsOf(name)
+		f = ex.session.Statements.FactsOf(name)
 	}
-	e := u.enforce(u.guardsOf(f, sql))
+	e := ex.enforce(ex.guardsOf(f, sql))
 	switch {
 	case e == nil:
 		return false
 	case typ == wire.Query:
-		u.nextFacts(sql)
-		u.refuseQuery(f, e)
+		ex.nextFacts(sql)
+		ex.refuseQuery(f, e)
 	default:
-		u.pipeline.Expect(u.rejectParse(message.HiddenName, e))
+		ex.pipeline.Expect(ex.rejectParse(message.HiddenName, e))
 	}
 	if size > len(b) {
-		u.disableRetry()
-		u.input.DropFrame(size)
+		ex.disableRetry()
+		ex.input.DropFrame(size)
 	} else {
-		u.consumeInput(size)
+		ex.consumeInput(size)
 	}
 	return true
 }
 
 // enforce takes the slots that a statement of the open batch needs, or returns the error that it gets.
-func (u *exchange) enforce(guards []*guard.Guard) *wire.Error {
+func (ex *exchange) enforce(guards []*guard.Guard) *wire.Error {
 	if i := slices.IndexFunc(guards, (*guard.Guard).Blocks); i >= 0 {
 		return guards[i].Refuse()
 	}
 	for _, g := range guards {
-		if batches := u.pipeline.Unanswered() + 1; u.rulesAreNew { // The batch has had no chance to wait.
-			u.slots.Adopt(g, batches)
-		} else if !u.slots.Take(g, batches) {
+		if batches := ex.pipeline.Unanswered() + 1; ex.rulesAreNew { // The batch has had no chance to wait.
+			ex.slots.Adopt(g, batches)
+		} else if !ex.slots.Take(g, batches) {
 			return g.Refuse()
 		}
 	}
@@ -201,28 +201,28 @@ const rejectionInBlockSQL = "BEGIN; SELECT '" + rejectionSQL + "'::pg_catalog.in
 
 // refuseQuery fails a Query without running any of its statements. If the Query starts with BEGIN, it leaves
 // a failed transaction block, so that the client's next statements are not committed one by one.
-func (u *exchange) refuseQuery(f *sqlparse.Facts, e *wire.Error) {
-	before := u.saveUnnamed()
-	u.session.Statements.Unnamed.ClearSQL()
-	if !u.opensBlock(f) {
-		u.rejectQuery(e, before)
+func (ex *exchange) refuseQuery(f *sqlparse.Facts, e *wire.Error) {
+	before := ex.saveUnnamed()
+	ex.session.Statements.Unnamed.ClearSQL()
+	if !ex.opensBlock(f) {
+		ex.rejectQuery(e, before)
 		return
 	}
-	u.request = wire.AppendQuery(u.request, rejectionInBlockSQL)
-	u.pipeline.Open().AddStatement(u.session.worker.parser.Parse([]byte("BEGIN")), nil)
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
-	u.pipeline.FinishBatch()
+	ex.request = wire.AppendQuery(ex.request, rejectionInBlockSQL)
+	ex.pipeline.Open().AddStatement(ex.session.worker.parser.Parse([]byte("BEGIN")), nil)
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+	ex.pipeline.FinishBatch()
 }
 
 // opensBlock reports whether a query starts with BEGIN, in a session that may have transaction blocks.
-func (u *exchange) opensBlock(f *sqlparse.Facts) bool {
-	return f.Kind == sqlparse.Begin && !u.session.inStatementMode()
+func (ex *exchange) opensBlock(f *sqlparse.Facts) bool {
+	return f.Kind == sqlparse.Begin && !ex.session.inStatementMode()
 }
 
 // guardsOf returns the guards that apply to a statement. f may be nil. sql is nil for a prepared statement.
-func (u *exchange) guardsOf(f *sqlparse.Facts, sql []byte) (all []*guard.Guard) {
-	for _, id := range u.ruleIDs(f, sql) {
-		if g := u.rules.Find(id); g != nil {
+func (ex *exchange) guardsOf(f *sqlparse.Facts, sql []byte) (all []*guard.Guard) {
+	for _, id := range ex.ruleIDs(f, sql) {
+		if g := ex.rules.Find(id); g != nil {
 			all = append(all, g)
 		}
 	}
@@ -231,21 +231,21 @@ func (u *exchange) guardsOf(f *sqlparse.Facts, sql []byte) (all []*guard.Guard) 
 
 // ruleIDs returns the IDs of a statement and of the prepared statements that it runs with EXECUTE. If sql is
 // not nil, they include those that the query itself prepares.
-func (u *exchange) ruleIDs(f *sqlparse.Facts, sql []byte) []string {
+func (ex *exchange) ruleIDs(f *sqlparse.Facts, sql []byte) []string {
 	ids := slices.Clip(f.RuleIDs())
 	if f == nil || len(f.Executes) == 0 || (f.Kind == sqlparse.Explain && f.Statements == 1) {
 		return ids
 	}
 	for _, name := range f.Executes {
-		ids = append(ids, u.session.Statements.Get(name).Facts().RuleIDs()...)
-		for effects := range u.pipeline.AllBatches {
+		ids = append(ids, ex.session.Statements.Get(name).Facts().RuleIDs()...)
+		for effects := range ex.pipeline.AllBatches {
 			for _, p := range effects.ChangesTo(name) {
 				ids = append(ids, p.Facts().RuleIDs()...)
 			}
 		}
 	}
 	if sql != nil && f.Traits.Has(sqlparse.Prepares) {
-		for _, c := range u.session.details(f, func() []byte { return sql }).PrepareCommands {
+		for _, c := range ex.session.details(f, func() []byte { return sql }).PrepareCommands {
 			if slices.Contains(f.Executes, c.Name) {
 				ids = append(ids, c.Inner.RuleIDs()...)
 			}
@@ -263,14 +263,14 @@ type batchPreview struct {
 }
 
 // previewBatch finds the rules for the next batch. parse returns the facts of each Query and Parse in turn.
-func (u *exchange) previewBatch(parse func(sql []byte) *sqlparse.Facts) (p batchPreview) {
-	statements, complete := u.nextStatements(parse)
+func (ex *exchange) previewBatch(parse func(sql []byte) *sqlparse.Facts) (p batchPreview) {
+	statements, complete := ex.nextStatements(parse)
 	for i, st := range statements {
-		for _, g := range u.guardsOf(st.facts, st.sql) {
+		for _, g := range ex.guardsOf(st.facts, st.sql) {
 			switch {
 			case !g.Blocks():
 				p.limits = append(p.limits, g)
-			case i == 0 && !st.onlyParsed && !u.opensBlock(st.facts):
+			case i == 0 && !st.onlyParsed && !ex.opensBlock(st.facts):
 				p.blocked = g
 			}
 		}
@@ -289,9 +289,9 @@ type nextStatement struct {
 
 // nextStatements returns the statements in the buffered frames of the next batch, and whether these frames
 // include the end of the batch.
-func (u *exchange) nextStatements(parse func(sql []byte) *sqlparse.Facts) (all []nextStatement, complete bool) {
+func (ex *exchange) nextStatements(parse func(sql []byte) *sqlparse.Facts) (all []nextStatement, complete bool) {
 	var parsed map[string]*sqlparse.Facts // parsed holds the statements that the batch itself prepares.
-	for b := u.input.Pending(); ; {
+	for b := ex.input.Pending(); ; {
 		typ, size := wire.Peek(b)
 		if size <= 0 || (size > len(b) && (typ != wire.Bind || size <= stream.MaxBufferedFrame)) {
 			return all, false
@@ -309,7 +309,7 @@ func (u *exchange) nextStatements(parse func(sql []byte) *sqlparse.Facts) (all [
 		case wire.Bind:
 			f, ok := parsed[string(second)]
 			if !ok && named {
-				f = u.session.Statements.FactsOf(second)
+				f = ex.session.Statements.FactsOf(second)
 			}
 			all = append(all, nextStatement{facts: f})
 		case wire.Flush: // asyncpg, for example, sends Bind after it has read the reply to Parse.
@@ -326,8 +326,8 @@ func (u *exchange) nextStatements(parse func(sql []byte) *sqlparse.Facts) (all [
 
 // scannedFacts returns a function for previewBatch that takes the facts from scanBatch. It returns nil for the
 // frames that scanBatch has not seen.
-func (u *exchange) scannedFacts() func([]byte) *sqlparse.Facts {
-	left := u.ahead.facts
+func (ex *exchange) scannedFacts() func([]byte) *sqlparse.Facts {
+	left := ex.ahead.facts
 	return func([]byte) (f *sqlparse.Facts) {
 		if len(left) > 0 {
 			f, left = left[0], left[1:]

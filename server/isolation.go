@@ -20,10 +20,10 @@ const discardPlans = "DISCARD PLANS"
 
 // discardForeignState runs at the start of a lease, and discards the plans and sequence values that
 // other sessions have left in the backend. It reports whether it has left the values to discardSequencesInBatch.
-func (u *exchange) discardForeignState() (inBatch bool) {
-	server := u.session.server
+func (ex *exchange) discardForeignState() (inBatch bool) {
+	server := ex.session.server
 	var discards []string
-	if must := u.mustDiscardSequences(); must && u.acceptsHiddenStatement() {
+	if must := ex.mustDiscardSequences(); must && ex.acceptsHiddenStatement() {
 		inBatch = true
 	} else if must {
 		discards, server.Sequences = append(discards, discardSequences), pool.SequenceValues{}
@@ -33,44 +33,44 @@ func (u *exchange) discardForeignState() (inBatch bool) {
 		server.Plans.RecordDiscard()
 	}
 	if discards != nil {
-		u.sendHidden(discards...)
+		ex.sendHidden(discards...)
 	}
 	return inBatch
 }
 
 // acceptsHiddenStatement reports whether the scanned batch behaves the same if another statement runs first in its
 // transaction.
-func (u *exchange) acceptsHiddenStatement() bool {
-	b := &u.ahead.batch
+func (ex *exchange) acceptsHiddenStatement() bool {
+	b := &ex.ahead.batch
 	return b.takesSnapshot() && b.begin == nil && b.executes == 1 && !b.isQuery
 }
 
 // isolate runs before a statement is sent for execution. It keeps the statement from seeing what
 // other sessions have left in the backend. simple is true for a simple Query. If it returns
 // an error, the statement must be refused; that happens only to a Query with several statements.
-func (u *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
-	s := u.session
+func (ex *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
+	s := ex.session
 	version := s.catalogVersion()
-	reach := u.reachOf(f)
+	reach := ex.reachOf(f)
 	if reach.Has(routing.ReachUnproven) && s.leasedNode.role == cluster.Primary {
-		u.pipeline.Open().AddUnproven()
+		ex.pipeline.Open().AddUnproven()
 	}
 	if s.InSessionMode() {
 		return nil
 	}
-	u.noteResidue(f, reach, version)
-	if !u.guardSequences(f, simple) {
+	ex.noteResidue(f, reach, version)
+	if !ex.guardSequences(f, simple) {
 		return pgerr.NoSequenceValue()
 	}
 	for _, name := range f.Executes {
 		if inner := s.Statements.Get(name).Facts(); inner != nil {
-			u.guardSequences(inner, simple)
+			ex.guardSequences(inner, simple)
 		}
 	}
 	plans := &s.server.Plans
-	changes := u.changesSettings(f, reach)
+	changes := ex.changesSettings(f, reach)
 	if reach.Has(routing.ReachImmutable) {
-		u.guardPlans(f, changes, simple)
+		ex.guardPlans(f, changes, simple)
 		plans.RecordCached(s.server.Settings)
 	}
 	switch {
@@ -84,49 +84,49 @@ func (u *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 
 // noteParameterTypes records the code that a statement can reach because its Parse message, and not its SQL, names
 // a user-defined type.
-func (u *exchange) noteParameterTypes(statement []byte) {
-	s := u.session
-	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(u.bodyOf(statement)) {
+func (ex *exchange) noteParameterTypes(statement []byte) {
+	s := ex.session
+	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(ex.bodyOf(statement)) {
 		return
 	}
 	s.noteCode()
 	if s.leasedNode.role == cluster.Primary {
-		u.pipeline.Open().AddUnproven()
+		ex.pipeline.Open().AddUnproven()
 	}
 }
 
 // isolateEarly discards the plans before a Parse that starts a batch, for commands such as CALL that
 // must be alone in their transaction. At their Bind it would be too late.
-func (u *exchange) isolateEarly(f *sqlparse.Facts) {
-	if message.HasFixedColumns(f) || !u.betweenTransactions() || u.session.InSessionMode() {
+func (ex *exchange) isolateEarly(f *sqlparse.Facts) {
+	if message.HasFixedColumns(f) || !ex.betweenTransactions() || ex.session.InSessionMode() {
 		return
 	}
-	if reach := u.reachOf(f); reach.Has(routing.ReachImmutable) {
-		u.guardPlans(f, u.changesSettings(f, reach), false)
+	if reach := ex.reachOf(f); reach.Has(routing.ReachImmutable) {
+		ex.guardPlans(f, ex.changesSettings(f, reach), false)
 	}
 }
 
 // guardPlans discards the cached plans unless they are valid for the statement. changes is true if
 // the statement itself may change settings.
-func (u *exchange) guardPlans(f *sqlparse.Facts, changes, simple bool) {
-	server := u.session.server
+func (ex *exchange) guardPlans(f *sqlparse.Facts, changes, simple bool) {
+	server := ex.session.server
 	plans := &server.Plans
-	unconfirmed := u.pipeline.AnyUnanswered(func(e *state.Effects) bool { return e.DiscardsPlans() || plans.Changing() })
+	unconfirmed := ex.pipeline.AnyUnanswered(func(e *state.Effects) bool { return e.DiscardsPlans() || plans.Changing() })
 	if !unconfirmed && (plans.Empty() || (!changes && plans.ValidFor(server.Settings))) {
 		return
 	}
-	if u.runHiddenBefore(discardPlans, f, simple) {
-		u.pipeline.Open().AddDiscardPlans()
+	if ex.runHiddenBefore(discardPlans, f, simple) {
+		ex.pipeline.Open().AddDiscardPlans()
 		plans.RecordDiscard()
 	}
 }
 
 // reach returns the Reach of a statement. Parse and Bind need it several times in one exchange, so the
 // last result is cached for as long as the catalog snapshot stays the same.
-func (u *exchange) reach(f *sqlparse.Facts) routing.Reach {
-	last, c := &u.ahead.reach, u.session.catalog()
+func (ex *exchange) reach(f *sqlparse.Facts) routing.Reach {
+	last, c := &ex.ahead.reach, ex.session.catalog()
 	if last.facts != f || last.catalog != c {
-		*last = cachedReach{f, c, u.session.reach(f)}
+		*last = cachedReach{f, c, ex.session.reach(f)}
 	}
 	return last.reach
 }
@@ -138,9 +138,9 @@ type cachedReach struct {
 }
 
 // reachOf returns the Reach of a statement and of the prepared statements that it executes.
-func (u *exchange) reachOf(f *sqlparse.Facts) routing.Reach {
-	s := u.session
-	reach := u.reach(f)
+func (ex *exchange) reachOf(f *sqlparse.Facts) routing.Reach {
+	s := ex.session
+	reach := ex.reach(f)
 	for _, name := range f.Executes {
 		if inner := s.Statements.Get(name).Facts(); inner != nil {
 			reach |= s.reach(inner)
@@ -150,49 +150,49 @@ func (u *exchange) reachOf(f *sqlparse.Facts) routing.Reach {
 }
 
 // changesSettings reports whether a statement may change a setting, if only for its transaction.
-func (u *exchange) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool {
+func (ex *exchange) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool {
 	const settings = sqlparse.StateSettings | sqlparse.StateNamedSettings | sqlparse.StateLocalSettings | sqlparse.StateHidden | sqlparse.StateDynamic
 	switch f.Kind {
 	case sqlparse.Set, sqlparse.Reset, sqlparse.Discard, sqlparse.Unknown:
 		return true
 	}
 	return f.Traits.Has(sqlparse.MultiStatement) || f.State.Has(settings) || reach.Has(routing.ReachSettings) ||
-		(reach.Has(routing.ReachUnproven) && u.session.sideEffects(f).State.Has(settings))
+		(reach.Has(routing.ReachUnproven) && ex.session.sideEffects(f).State.Has(settings))
 }
 
 // runHiddenBefore makes the server run a hidden statement before the client's statement f, and reports
 // whether that is possible here. It is impossible in a failed transaction, before SET TRANSACTION
 // (which must precede any snapshot), and in the batch of a command that must be alone in its
 // transaction.
-func (u *exchange) runHiddenBefore(sql string, f *sqlparse.Facts, simple bool) bool {
-	s, q := u.session, &u.pipeline
+func (ex *exchange) runHiddenBefore(sql string, f *sqlparse.Facts, simple bool) bool {
+	s, q := ex.session, &ex.pipeline
 	switch {
-	case u.betweenTransactions():
-		u.sendHidden(sql)
+	case ex.betweenTransactions():
+		ex.sendHidden(sql)
 	case s.Tx.Status() == wire.TxFailed && q.Unanswered() == 0 && q.Open().Facts() == nil:
 		return false
 	case f.Modes != sqlparse.Modes{} && s.Tx.Status() != wire.TxIdle:
 		return false
 	case simple:
 		from := len(q.Outstanding())
-		u.executeHidden("", sql)
-		u.syncSilently(from)
+		ex.executeHidden("", sql)
+		ex.syncSilently(from)
 	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences), f.Kind == sqlparse.Vacuum, f.Kind == sqlparse.Utility:
 		return false
 	default:
-		u.executeHidden("", sql)
+		ex.executeHidden("", sql)
 	}
 	return true
 }
 
-func (u *exchange) betweenTransactions() bool {
-	return u.pipeline.AtBoundary() && u.pipeline.Unanswered() == 0 && u.session.Tx.Status() == wire.TxIdle
+func (ex *exchange) betweenTransactions() bool {
+	return ex.pipeline.AtBoundary() && ex.pipeline.Unanswered() == 0 && ex.session.Tx.Status() == wire.TxIdle
 }
 
 // noteBackendState records what an answered batch has left in the backend. After an error, a
 // hidden DISCARD in the batch may not have run.
-func (u *exchange) noteBackendState(e *state.Effects, failed bool, after wire.TxStatus) {
-	server := u.session.server
+func (ex *exchange) noteBackendState(e *state.Effects, failed bool, after wire.TxStatus) {
+	server := ex.session.server
 	switch {
 	case failed && e.DiscardsPlans():
 		server.Plans.Invalidate()
@@ -200,7 +200,7 @@ func (u *exchange) noteBackendState(e *state.Effects, failed bool, after wire.Tx
 		server.Sequences.Mixed = false
 	}
 	if failed || after == wire.TxIdle {
-		server.Plans.SettingsReverted(after == wire.TxIdle && u.pipeline.Empty())
+		server.Plans.SettingsReverted(after == wire.TxIdle && ex.pipeline.Empty())
 	}
-	u.recordSequenceEffects(e, after)
+	ex.recordSequenceEffects(e, after)
 }

@@ -18,17 +18,17 @@ import (
 
 // admitStatement returns once a statement may be sent for execution on the session's server connection, or
 // returns the error that the statement gets instead.
-func (u *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
-	s := u.session
+func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
+	s := ex.session
 	switch {
-	case !u.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
-		return u.vacateDatabases(f)
-	case !u.onStandby() || readsNoData(f) || u.cannotRun(f):
+	case !ex.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
+		return ex.vacateDatabases(f)
+	case !ex.onStandby() || readsNoData(f) || ex.cannotRun(f):
 		return nil
-	case u.reachOf(f).Has(routing.ReachAdvisoryLock):
+	case ex.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
 	}
-	e := u.awaitFreshStandby(f)
+	e := ex.awaitFreshStandby(f)
 	if e == nil && s.Tie() != state.NotTied && s.reachesOldDatabase() {
 		return pgerr.OldDatabase(s.nodeDatabase(), s.server.Node())
 	}
@@ -37,39 +37,39 @@ func (u *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 
 // refuseUnanalyzed is admitStatement for a FunctionCall or a streamed Query of the given size, if applies
 // is true. It reports whether it has failed the message.
-func (u *exchange) refuseUnanalyzed(applies bool, size int) bool {
+func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 	if !applies {
 		return false
 	}
-	e := u.awaitFreshStandby(fastPathCall)
+	e := ex.awaitFreshStandby(fastPathCall)
 	if e == nil {
 		return false
 	}
-	u.refuseQuery(fastPathCall, e)
-	u.disableRetry()
-	u.input.DropFrame(size)
+	ex.refuseQuery(fastPathCall, e)
+	ex.disableRetry()
+	ex.input.DropFrame(size)
 	return true
 }
 
 // onStandby reports whether the session's server connection goes to a standby. Unlike !onPrimary, it is
 // false for a connection to a primary that pgherd may not use at the moment.
-func (u *exchange) onStandby() bool {
-	return u.session.leasedNode.role != cluster.Primary && !u.onPrimary()
+func (ex *exchange) onStandby() bool {
+	return ex.session.leasedNode.role != cluster.Primary && !ex.onPrimary()
 }
 
 // markInputFresh records that the session's node is fresh enough for all requests that have arrived.
-func (u *exchange) markInputFresh() { u.freshUntil = u.input.Offset() + len(u.input.Pending()) }
+func (ex *exchange) markInputFresh() { ex.freshUntil = ex.input.Offset() + len(ex.input.Pending()) }
 
 // standbyIsFresh reports whether the session's standby is known to be fresh enough for the next message.
-func (u *exchange) standbyIsFresh() bool {
-	s := u.session
-	if u.input.Offset() < u.freshUntil {
+func (ex *exchange) standbyIsFresh() bool {
+	s := ex.session
+	if ex.input.Offset() < ex.freshUntil {
 		return true
 	}
-	if routing.Stay(u.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby || s.reachesOldDatabase() {
+	if routing.Stay(ex.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby || s.reachesOldDatabase() {
 		return false
 	}
-	u.markInputFresh()
+	ex.markInputFresh()
 	return true
 }
 
@@ -79,24 +79,24 @@ const renewPollInterval = 100 * time.Millisecond
 
 // awaitFreshStandby waits until the session's standby, if it is on one, has replayed what a statement must
 // see. It returns an error for the statement if that takes longer than query_wait_timeout or cannot happen.
-func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
-	s := u.session
-	if u.input.Offset() < u.freshUntil || !u.onStandby() || s.KeepsSnapshot() || readsNoData(f) || u.cannotRun(f) {
+func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
+	s := ex.session
+	if ex.input.Offset() < ex.freshUntil || !ex.onStandby() || s.KeepsSnapshot() || readsNoData(f) || ex.cannotRun(f) {
 		return nil
 	}
-	if u.pipeline.Unanswered() == 0 && s.KeepsSnapshotAfter(u.pipeline.Open()) {
+	if ex.pipeline.Unanswered() == 0 && s.KeepsSnapshotAfter(ex.pipeline.Open()) {
 		return nil
 	}
 	node, topology := s.server.Node(), s.cluster.topology
-	wait := batchWait{exchange: u}
-	defer u.stopWaiting()
-	u.ahead.routingInfo.sawEarlierWrites = false
+	wait := batchWait{exchange: ex}
+	defer ex.stopWaiting()
+	ex.ahead.routingInfo.sawEarlierWrites = false
 	for s.canceled = false; ; {
-		reason := routing.Stay(u.routingInput(routing.Read), &s.route, node)
-		u.ahead.routingInfo.sawEarlierWrites = true
+		reason := routing.Stay(ex.routingInput(routing.Read), &s.route, node)
+		ex.ahead.routingInfo.sawEarlierWrites = true
 		switch stall := topology.Position(node).Load().Stall; {
 		case reason == routing.KeptOnStandby:
-			u.markInputFresh()
+			ex.markInputFresh()
 			return nil
 		case reason == routing.WritesLost:
 			s.route.ResetAfterLoss(topology.Current().Epoch)
@@ -105,7 +105,7 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 			return pgerr.StandbyBehind(node, "it is out of service")
 		case stall != nil && slices.Contains(stall.Holders, s.server.PID):
 			return pgerr.StandbyBehind(node, "its replay waits for a lock of this transaction")
-		case u.dropHeldCancels():
+		case ex.dropHeldCancels():
 			return pgerr.Canceled()
 		}
 		if reason == routing.TokenPending {
@@ -113,7 +113,7 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 		} else if time.Since(topology.LastStandbyPollRequest()) > renewPollInterval {
 			topology.RequestPoll(time.Now())
 		}
-		u.progress.yielded = true
+		ex.progress.yielded = true
 		timeout := pgerr.StandbyBehind(node, "query_wait_timeout has passed")
 		if err := wait.awaitTopology(wait.waitDeadline(), timeout); err == timeout {
 			return timeout
@@ -124,8 +124,8 @@ func (u *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 }
 
 // cannotRun reports whether the server will answer a query only with the error of a failed transaction.
-func (u *exchange) cannotRun(f *sqlparse.Facts) bool {
-	return f.Kind != sqlparse.Unknown && !f.Traits.Has(sqlparse.MultiStatement) && u.serverWillReject(f)
+func (ex *exchange) cannotRun(f *sqlparse.Facts) bool {
+	return f.Kind != sqlparse.Unknown && !f.Traits.Has(sqlparse.MultiStatement) && ex.serverWillReject(f)
 }
 
 // readsNoData reports whether a statement's result is the same however far the standby has replayed. A

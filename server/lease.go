@@ -70,9 +70,9 @@ type leaseSearch struct {
 	primaryIsShort bool // See routing.Input.PrimaryIsShort.
 }
 
-func (u *exchange) newLeaseSearch(need routing.Need) leaseSearch {
-	before := u.fallback.wait
-	return leaseSearch{batchWait: batchWait{exchange: u}, need: need, arrived: u.session.cluster.writes.Newest(),
+func (ex *exchange) newLeaseSearch(need routing.Need) leaseSearch {
+	before := ex.fallback.wait
+	return leaseSearch{batchWait: batchWait{exchange: ex}, need: need, arrived: ex.session.cluster.writes.Newest(),
 		catchupDeadline: before.deadline, retried: !before.deadline.IsZero(), firstRead: before.firstRead}
 }
 

@@ -25,106 +25,106 @@ func isRepeatable(f *sqlparse.Facts, sql []byte) bool {
 }
 
 // precedesFirstRead reports whether the scanned batch only sets parameters for a block that has yet to show which node it needs.
-func (u *exchange) precedesFirstRead() bool {
-	b, s := &u.ahead.batch, u.session
+func (ex *exchange) precedesFirstRead() bool {
+	b, s := &ex.ahead.batch, ex.session
 	return b.setsLocally && !b.reads && !b.tiesBlock && !s.Tx.HasRead() && s.cluster.nodeCount() > 1
 }
 
 // beginsOnPrimary reports whether the scanned batch is such a one, and its block may go on to write.
-func (u *exchange) beginsOnPrimary() bool {
-	if !u.precedesFirstRead() {
+func (ex *exchange) beginsOnPrimary() bool {
+	if !ex.precedesFirstRead() {
 		return false
 	}
-	s, modes := u.session, u.session.Tx.Modes()
-	if begin := u.ahead.batch.begin; begin != nil {
+	s, modes := ex.session, ex.session.Tx.Modes()
+	if begin := ex.ahead.batch.begin; begin != nil {
 		modes = begin.Modes
 	}
-	onlyReads := s.Settings.IsReadOnly(modes) || s.route.WantsStandby(u.ahead.routingInfo.hint)
+	onlyReads := s.Settings.IsReadOnly(modes) || s.route.WantsStandby(ex.ahead.routingInfo.hint)
 	return !onlyReads && s.cluster.topology.Current().WritableNode() != cluster.NoNode
 }
 
 // firstReadLeavesPrimary reports whether the scanned batch is the first read of such a block, and a standby may serve it.
-func (u *exchange) firstReadLeavesPrimary() bool {
-	s := u.session
-	if !s.Tx.HasOnlySet() || !u.ahead.batch.reads || !s.Unpinned() {
+func (ex *exchange) firstReadLeavesPrimary() bool {
+	s := ex.session
+	if !s.Tx.HasOnlySet() || !ex.ahead.batch.reads || !s.Unpinned() {
 		return false
 	}
-	l := u.newLeaseSearch(routing.Read)
+	l := ex.newLeaseSearch(routing.Read)
 	if l.awaitsCommitPositions() {
 		return true
 	}
-	u.leasing.route = l.decideRoute()
-	if u.leasing.route.Node == s.server.Node() && !u.leasing.route.WorthWaiting {
+	ex.leasing.route = l.decideRoute()
+	if ex.leasing.route.Node == s.server.Node() && !ex.leasing.route.WorthWaiting {
 		return false
 	}
-	u.fallback.wait.firstRead = l.firstRead
+	ex.fallback.wait.firstRead = l.firstRead
 	return true
 }
 
 // keepsLocalSetting reports whether a statement that is being encoded must be kept for that.
-func (u *exchange) keepsLocalSetting(f *sqlparse.Facts) bool {
-	return f.OnlySetsLocally && u.ahead.batch.setsLocally && !u.blockChange.BindsServer
+func (ex *exchange) keepsLocalSetting(f *sqlparse.Facts) bool {
+	return f.OnlySetsLocally && ex.ahead.batch.setsLocally && !ex.blockChange.BindsServer
 }
 
 // repeatLocalSettings runs the block's statements of that kind on a newly leased server connection.
-func (u *exchange) repeatLocalSettings() {
-	for _, l := range u.session.LocalSettings() {
-		u.session.server.Plans.SettingsChanged()
+func (ex *exchange) repeatLocalSettings() {
+	for _, l := range ex.session.LocalSettings() {
+		ex.session.server.Plans.SettingsChanged()
 		if l.Values != "" {
-			u.repeatStatement(l.SQL+"\x00"+l.Types, l.Values)
+			ex.repeatStatement(l.SQL+"\x00"+l.Types, l.Values)
 			continue
 		}
 		for _, statement := range sqlparse.SplitStatements(l.SQL) {
-			u.repeatStatement(statement+"\x00\x00\x00", "\x00\x00\x00\x00\x00\x00")
+			ex.repeatStatement(statement+"\x00\x00\x00", "\x00\x00\x00\x00\x00\x00")
 		}
 	}
 }
 
 // repeatStatement is like sendBlockPrefix. It takes the parts of Parse and Bind that follow the names.
-func (u *exchange) repeatStatement(parse, bind string) {
-	u.request = message.AppendParse(u.request, "", parse)
-	u.request = wire.AppendFrame(u.request, wire.Bind, "\x00\x00"+bind)
-	u.request = wire.AppendFrame(u.request, wire.Execute, "\x00\x00\x00\x00\x00")
-	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden, Repeats: true})
+func (ex *exchange) repeatStatement(parse, bind string) {
+	ex.request = message.AppendParse(ex.request, "", parse)
+	ex.request = wire.AppendFrame(ex.request, wire.Bind, "\x00\x00"+bind)
+	ex.request = wire.AppendFrame(ex.request, wire.Execute, "\x00\x00\x00\x00\x00")
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden, Repeats: true})
 }
 
 // onRepeatFailed handles a server that rejects a setting that another one has accepted, and so skips the batch. A
 // standby may lack a new role. If the primary rejects the setting, the transaction fails.
-func (u *exchange) onRepeatFailed(e *wire.Error) error {
-	if u.onStandby() && u.canRetry() {
-		u.dropServerAndRetry()
-		u.fallback.toPrimary = true
+func (ex *exchange) onRepeatFailed(e *wire.Error) error {
+	if ex.onStandby() && ex.canRetry() {
+		ex.dropServerAndRetry()
+		ex.fallback.toPrimary = true
 		return nil
 	}
-	u.output.DropUnscanned()
-	u.session.dropServer()
-	u.request, u.sent = u.request[:0], 0
-	return u.failPendingBatches(e)
+	ex.output.DropUnscanned()
+	ex.session.dropServer()
+	ex.request, ex.sent = ex.request[:0], 0
+	return ex.failPendingBatches(e)
 }
 
 // onlySetsParameters returns routing.Input.ReadsNoData for the scanned batch. A change of the role does not count, because
 // it depends on the latest grants. The block's next batch must be routed again, so it must still be free to move.
-func (u *exchange) onlySetsParameters() bool {
-	b := &u.ahead.batch
+func (ex *exchange) onlySetsParameters() bool {
+	b := &ex.ahead.batch
 	runs := b.isQuery || b.executes > 0
 	return b.setsLocally && runs && !b.reads && !b.maySetRole && !b.tiesBlock
 }
 
 // noteRoleSetting records whether a scanned frame of such a batch may name the role. The facts do not show that, because the
 // name may be a constant or a parameter.
-func (u *exchange) noteRoleSetting(typ byte, body []byte) {
+func (ex *exchange) noteRoleSetting(typ byte, body []byte) {
 	text := string(body)
 	if typ == wire.Bind {
 		_, rest, _ := wire.CString(body)
 		statement, _, _ := wire.CString(rest)
-		parsedInBatch := len(statement) == 0 && u.ahead.batch.unnamed == unnamedReplaced
-		if f := u.session.Statements.FactsOf(statement); !parsedInBatch && (f != nil || len(statement) == 0) {
-			text += u.bodyOf(statement)
+		parsedInBatch := len(statement) == 0 && ex.ahead.batch.unnamed == unnamedReplaced
+		if f := ex.session.Statements.FactsOf(statement); !parsedInBatch && (f != nil || len(statement) == 0) {
+			text += ex.bodyOf(statement)
 		}
 	}
 	text = strings.ToLower(text)
 	mayComputeName := strings.ContainsAny(text, "|\\\n")
 	if mayComputeName || strings.Contains(text, "role") || strings.Contains(text, "authorization") {
-		u.ahead.batch.maySetRole = true
+		ex.ahead.batch.maySetRole = true
 	}
 }

@@ -25,11 +25,11 @@ func (s *session) isForServer(q *local.Statement) bool {
 
 // handleLocalFrame handles a message that concerns a local statement. handled is false for any other
 // message, and done is false until the whole message has arrived.
-func (u *exchange) handleLocalFrame(typ byte, size int) (done, handled bool) {
+func (ex *exchange) handleLocalFrame(typ byte, size int) (done, handled bool) {
 	switch typ {
 	case wire.Query, wire.Parse:
 	case wire.Bind, wire.Describe, wire.Execute, wire.Close:
-		if !u.session.Statements.Locals.InUse() {
+		if !ex.session.Statements.Locals.InUse() {
 			return false, false
 		}
 	default:
@@ -38,21 +38,21 @@ func (u *exchange) handleLocalFrame(typ byte, size int) (done, handled bool) {
 	if size > stream.MaxBufferedFrame {
 		return false, false
 	}
-	if !u.input.HasWholeFrame(size) {
+	if !ex.input.HasWholeFrame(size) {
 		return false, true
 	}
-	e := u.pendingReplyFor(typ, u.input.Pending()[wire.HeaderLen:size])
+	e := ex.pendingReplyFor(typ, ex.input.Pending()[wire.HeaderLen:size])
 	if e.Local == nil {
 		return false, false
 	}
-	e.Local.End = u.input.Offset() + size
+	e.Local.End = ex.input.Offset() + size
 	if e.Request == pipeline.Parse {
-		u.pipeline.Expect(e)
+		ex.pipeline.Expect(e)
 	} else {
-		u.pipeline.ExpectLocal(e)
+		ex.pipeline.ExpectLocal(e)
 	}
-	u.consumeInput(size)
-	u.emitLocal()
+	ex.consumeInput(size)
+	ex.emitLocal()
 	return true, true
 }
 
@@ -67,25 +67,25 @@ func (s *session) bindSignal(q *local.Statement, values []byte) *local.Statement
 
 // pendingReplyFor returns the reply that a message requires. If the result has no local statement, the
 // message is for the server.
-func (u *exchange) pendingReplyFor(typ byte, body []byte) pipeline.Reply {
+func (ex *exchange) pendingReplyFor(typ byte, body []byte) pipeline.Reply {
 	first, rest, _ := wire.CString(body)
-	known := &u.session.Statements.Locals
+	known := &ex.session.Statements.Locals
 	switch typ {
 	case wire.Query:
 		q := local.Parse(first)
-		if u.session.isForServer(q) {
+		if ex.session.isForServer(q) {
 			return pipeline.Reply{}
 		}
-		return pipeline.Reply{Request: pipeline.LocalQuery, Local: u.resolveLocalStatement(q)}
+		return pipeline.Reply{Request: pipeline.LocalQuery, Local: ex.resolveLocalStatement(q)}
 	case wire.Parse:
-		return u.handleLocalParse(string(first), rest)
+		return ex.handleLocalParse(string(first), rest)
 	case wire.Bind:
 		statement, values, _ := wire.CString(rest)
-		return pipeline.Reply{Request: pipeline.LocalBind, Local: known.Bind(first, statement, func(q *local.Statement) *local.Statement { return u.session.bindSignal(q, values) })}
+		return pipeline.Reply{Request: pipeline.LocalBind, Local: known.Bind(first, statement, func(q *local.Statement) *local.Statement { return ex.session.bindSignal(q, values) })}
 	case wire.Execute:
-		q := u.resolveLocalStatement(known.Portal(first))
+		q := ex.resolveLocalStatement(known.Portal(first))
 		if q != nil && q.Err != nil {
-			return u.rejectLocal(message.HiddenName, q, q.Err)
+			return ex.rejectLocal(message.HiddenName, q, q.Err)
 		}
 		return pipeline.Reply{Request: pipeline.LocalExecute, Local: q}
 	case wire.Close:
@@ -99,98 +99,98 @@ func (u *exchange) pendingReplyFor(typ byte, body []byte) pipeline.Reply {
 
 // handleLocalParse registers the statement of a Parse message if it is local. Otherwise it records that
 // the name no longer refers to a local statement.
-func (u *exchange) handleLocalParse(name string, rest []byte) pipeline.Reply {
+func (ex *exchange) handleLocalParse(name string, rest []byte) pipeline.Reply {
 	sql, _, _ := wire.CString(rest)
 	q := local.Parse(sql)
-	if q == nil || u.session.isForServer(q) {
-		u.session.Statements.Locals.StoreDeferred(name, q)
+	if q == nil || ex.session.isForServer(q) {
+		ex.session.Statements.Locals.StoreDeferred(name, q)
 		return pipeline.Reply{}
 	}
-	if len(u.ahead.facts) > 0 {
-		u.nextFacts(sql) // Consume the facts that the lookahead stored for this message.
+	if len(ex.ahead.facts) > 0 {
+		ex.nextFacts(sql) // Consume the facts that the lookahead stored for this message.
 	}
-	if e := u.session.Statements.Locals.CheckLimit(name); e != nil {
+	if e := ex.session.Statements.Locals.CheckLimit(name); e != nil {
 		q.Err = e
 	}
-	if e := u.session.validateLocal(q); e != nil {
-		return u.rejectLocal(name, q, e)
+	if e := ex.session.validateLocal(q); e != nil {
+		return ex.rejectLocal(name, q, e)
 	}
-	u.session.Statements.Locals.Store(name, q)
+	ex.session.Statements.Locals.Store(name, q)
 	if name == "" {
-		u.session.Statements.DropUnnamed()
+		ex.session.Statements.DropUnnamed()
 	}
 	return pipeline.Reply{Request: pipeline.LocalParse, Local: q}
 }
 
 // rejectLocal fails a local statement, so that the following messages are skipped up to Sync. If the
 // session has a server connection, the server does the skipping.
-func (u *exchange) rejectLocal(name string, q *local.Statement, e *wire.Error) pipeline.Reply {
-	if u.session.server == nil {
-		u.pipeline.SkipToSync()
+func (ex *exchange) rejectLocal(name string, q *local.Statement, e *wire.Error) pipeline.Reply {
+	if ex.session.server == nil {
+		ex.pipeline.SkipToSync()
 		return pipeline.Reply{Request: pipeline.LocalError, Local: q}
 	}
-	reply := u.rejectParse(name, e)
+	reply := ex.rejectParse(name, e)
 	reply.Local = q
 	return reply
 }
 
 // writeLocalReply appends the reply to a message about a local statement.
-func (u *exchange) writeLocalReply(e *pipeline.Reply) {
+func (ex *exchange) writeLocalReply(e *pipeline.Reply) {
 	switch e.Request {
 	case pipeline.LocalBind:
-		u.output.AddFrame(wire.BindComplete, "")
+		ex.output.AddFrame(wire.BindComplete, "")
 	case pipeline.LocalDescribeStatement:
-		u.output.AddFrame(wire.ParameterDescription, "\x00\x00")
+		ex.output.AddFrame(wire.ParameterDescription, "\x00\x00")
 		fallthrough
 	case pipeline.LocalDescribe:
-		u.answerColumns(e.Local)
+		ex.answerColumns(e.Local)
 	case pipeline.LocalExecute:
-		u.answerRows(e.Local)
+		ex.answerRows(e.Local)
 	case pipeline.LocalQuery:
-		u.answerQuery(e.Local)
+		ex.answerQuery(e.Local)
 	case pipeline.LocalError:
-		u.sendError(u.session.validateLocal(e.Local))
+		ex.sendError(ex.session.validateLocal(e.Local))
 	}
 }
 
-func (u *exchange) answerQuery(q *local.Statement) {
-	if e := u.session.validateLocal(q); e != nil {
-		u.sendError(e)
+func (ex *exchange) answerQuery(q *local.Statement) {
+	if e := ex.session.validateLocal(q); e != nil {
+		ex.sendError(e)
 	} else {
-		u.answerColumns(q)
-		u.answerRows(q)
+		ex.answerColumns(q)
+		ex.answerRows(q)
 	}
-	u.output.AddReady(u.session.Tx.Status())
+	ex.output.AddReady(ex.session.Tx.Status())
 }
 
-func (u *exchange) answerColumns(q *local.Statement) {
+func (ex *exchange) answerColumns(q *local.Statement) {
 	switch q.Kind {
 	case local.KindExplainRoute:
-		u.output.AddFrame(wire.RowDescription, planColumn)
+		ex.output.AddFrame(wire.RowDescription, planColumn)
 		return
 	case local.KindSignal:
-		u.output.AddFrame(wire.RowDescription, q.Signal.RowDescription())
+		ex.output.AddFrame(wire.RowDescription, q.Signal.RowDescription())
 		return
 	}
-	columns, _ := u.session.describeLocal(q)
-	u.output.Add(columns)
+	columns, _ := ex.session.describeLocal(q)
+	ex.output.Add(columns)
 }
 
 // answerRows appends the result of a local statement: the route, the console's reply or the result of
 // the signal.
-func (u *exchange) answerRows(q *local.Statement) {
+func (ex *exchange) answerRows(q *local.Statement) {
 	switch q.Kind {
 	case local.KindConsole:
-		u.output.Add(q.ConsoleReply)
+		ex.output.Add(q.ConsoleReply)
 		return
 	case local.KindSignal:
-		u.answerSignal(q.Signal)
+		ex.answerSignal(q.Signal)
 		return
 	}
-	for _, line := range u.explain(q.SQL) {
-		u.output.Add(appendPlanRow(nil, u.session.currentEncoding().Encode(line)))
+	for _, line := range ex.explain(q.SQL) {
+		ex.output.Add(appendPlanRow(nil, ex.session.currentEncoding().Encode(line)))
 	}
-	u.output.AddCommandComplete("EXPLAIN")
+	ex.output.AddCommandComplete("EXPLAIN")
 }
 
 // validateLocal returns the error with which the statement fails, or nil if it can be answered.
@@ -221,24 +221,24 @@ func appendPlanRow(b []byte, line string) []byte {
 
 // dryRun returns the input that routing would get for the statement, and a copy of the session's
 // routing state.
-func (u *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
-	batchBefore, before := u.ahead.batch, u.ahead.routingInfo
-	defer func() { u.ahead.batch, u.ahead.routingInfo = batchBefore, before }()
-	u.ahead.batch, u.ahead.routingInfo = batch{}, routingInfo{}
-	u.ahead.routingInfo.add(f, u.session)
-	need := u.statementNeed(f)
-	if u.session.PrimaryOnly() {
+func (ex *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
+	batchBefore, before := ex.ahead.batch, ex.ahead.routingInfo
+	defer func() { ex.ahead.batch, ex.ahead.routingInfo = batchBefore, before }()
+	ex.ahead.batch, ex.ahead.routingInfo = batch{}, routingInfo{}
+	ex.ahead.routingInfo.add(f, ex.session)
+	need := ex.statementNeed(f)
+	if ex.session.PrimaryOnly() {
 		need = routing.Write
 	}
-	in := u.routingInput(need)
-	in.Quick, in.CarriesProof = u.isQuickOnIdlePrimary(), u.mayCarryProof()
-	return in, u.session.route
+	in := ex.routingInput(need)
+	in.Quick, in.CarriesProof = ex.isQuickOnIdlePrimary(), ex.mayCarryProof()
+	return in, ex.session.route
 }
 
 // fixedRoute returns the route if the session is tied to its current server connection, and nil
 // otherwise.
-func (u *exchange) fixedRoute() *routing.Route {
-	s := u.session
+func (ex *exchange) fixedRoute() *routing.Route {
+	s := ex.session
 	reason, fixed := map[state.Tie]routing.Reason{state.TiedByBlock: routing.InBlock, state.TiedByPin: routing.Pinned, state.TiedByMode: routing.SessionBound}[s.Tie()]
 	if s.server == nil || !fixed {
 		return nil
@@ -248,13 +248,13 @@ func (u *exchange) fixedRoute() *routing.Route {
 
 // explain returns the output lines of EXPLAIN ROUTE, which say where a query would be routed now and
 // why. It does not change the session's routing state.
-func (u *exchange) explain(sql string) []string {
-	u.session.followReload()
-	f := u.session.resolveFacts(u.session.parse([]byte(sql)))
-	in, session := u.dryRun(f)
-	lines := explain.Lines(explain.Query{SQL: sql, Facts: f, Need: needOf(f), Cause: u.session.catalog().CauseOf(f)}, in, session, u.fixedRoute())
-	if u.session.cluster.cache != nil {
-		lines = append(lines, u.explainCache(sql, in.Need))
+func (ex *exchange) explain(sql string) []string {
+	ex.session.followReload()
+	f := ex.session.resolveFacts(ex.session.parse([]byte(sql)))
+	in, session := ex.dryRun(f)
+	lines := explain.Lines(explain.Query{SQL: sql, Facts: f, Need: needOf(f), Cause: ex.session.catalog().CauseOf(f)}, in, session, ex.fixedRoute())
+	if ex.session.cluster.cache != nil {
+		lines = append(lines, ex.explainCache(sql, in.Need))
 	}
 	return lines
 }
@@ -265,27 +265,27 @@ const consoleQueryTimeout = 5 * time.Second
 
 // resolveLocalStatement returns a copy of a local statement with the console's reply, or with the error
 // that rejects the statement or signal. It waits off the event loop.
-func (u *exchange) resolveLocalStatement(q *local.Statement) *local.Statement {
-	if q == nil || q.Kind == local.KindExplainRoute || u.pipeline.Skipping() {
+func (ex *exchange) resolveLocalStatement(q *local.Statement) *local.Statement {
+	if q == nil || q.Kind == local.KindExplainRoute || ex.pipeline.Skipping() {
 		return q
 	}
 	resolved := *q
 	if q.Kind == local.KindSignal {
-		resolved.Err = u.authorizeSignal(q.Signal)
+		resolved.Err = ex.authorizeSignal(q.Signal)
 		return &resolved
 	}
-	if _, resolved.Err = u.session.describeLocal(q); resolved.Err != nil {
+	if _, resolved.Err = ex.session.describeLocal(q); resolved.Err != nil {
 		return &resolved
 	}
-	w, user := u.session.worker, u.session.User
+	w, user := ex.session.worker, ex.session.User
 	var answer []byte
 	var err error
-	u.task.Await(func() {
+	ex.task.Await(func() {
 		ctx, cancel := context.WithTimeout(w.consoles.consoleCtx, consoleQueryTimeout)
 		defer cancel()
 		answer, err = w.consoles.console.Answer(ctx, user, resolved.SQL)
 	})
-	u.awaitResume()
+	ex.awaitResume()
 	resolved.ConsoleReply, resolved.Err = answer, pgerr.AsWireError(err)
 	return &resolved
 }

@@ -56,8 +56,8 @@ func (s *session) logDisconnected() {
 }
 
 // logIfSlow logs a statement that took at least Log.MinDuration.
-func (u *exchange) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
-	s := u.session
+func (ex *exchange) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
+	s := ex.session
 	c := &s.config().Log
 	if c.MinDuration == config.Never || took < time.Duration(c.MinDuration) {
 		return
@@ -69,18 +69,18 @@ func (u *exchange) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
 	s.worker.log.Info("statement", append(s.logFields(), "node", int(s.leasedNode.node), "duration", took, "queued", queued, "statement", text)...)
 }
 
-func (u *exchange) noteBound(portal, name, values []byte) {
+func (ex *exchange) noteBound(portal, name, values []byte) {
 	logSQL := ""
-	if c := &u.session.config().Log; c.Parameters && c.MinDuration != config.Never {
-		logSQL = u.statementForLog(u.sqlOf(name), values)
+	if c := &ex.session.config().Log; c.Parameters && c.MinDuration != config.Never {
+		logSQL = ex.statementForLog(ex.sqlOf(name), values)
 	}
-	u.pipeline.Bind(portal, logSQL)
+	ex.pipeline.Bind(portal, logSQL)
 }
 
 // statementForLog formats a statement with its constants and parameters for the log. It returns "" if
 // parameters are not logged, or if the SQL may contain a password.
-func (u *exchange) statementForLog(sql, bound []byte) string {
-	c := &u.session.config().Log
+func (ex *exchange) statementForLog(sql, bound []byte) string {
+	c := &ex.session.config().Log
 	if !c.Parameters || c.MinDuration == config.Never || mentionsPassword(sql) {
 		return ""
 	}
@@ -131,9 +131,9 @@ func (s *session) sendFinalError(e *wire.Error) {
 }
 
 // sendError counts an error that pgherd generated and appends it to the client's output.
-func (u *exchange) sendError(e *wire.Error) {
-	u.session.countError(e)
-	u.output.AddError(e)
+func (ex *exchange) sendError(e *wire.Error) {
+	ex.session.countError(e)
+	ex.output.AddError(e)
 }
 
 // logFields returns the fields that identify the session in a log line.

@@ -312,13 +312,13 @@ func (l *login) needsSettingsCheck() bool {
 // the server then reports. If the server rejects a setting, its own error is returned. It uses the
 // primary. While there is none it uses a standby, except in session pool mode.
 func (l *login) checkSettings() (pool.Settings, error) {
-	u := l.worker.acquireExchange(l.session, l.task)
-	l.exchange = u
+	ex := l.worker.acquireExchange(l.session, l.task)
+	l.exchange = ex
 	defer func() {
 		l.exchange = nil
-		l.worker.releaseExchange(u)
+		l.worker.releaseExchange(ex)
 	}()
-	search := leaseSearch{batchWait: batchWait{exchange: u}, need: routing.Write, loginDeadline: l.deadline}
+	search := leaseSearch{batchWait: batchWait{exchange: ex}, need: routing.Write, loginDeadline: l.deadline}
 	if l.cluster.topology.Current().Primary == cluster.NoNode && !l.InSessionMode() {
 		search.need = routing.Read
 		defer func(before routing.Session) { l.route = before }(l.route) // A login reads no data.
@@ -329,7 +329,7 @@ func (l *login) checkSettings() (pool.Settings, error) {
 	}
 	reported := l.server.Reported
 	if !l.InSessionMode() {
-		u.releaseServer()
+		ex.releaseServer()
 	}
 	return reported, nil
 }

@@ -12,64 +12,64 @@ import (
 // failed transaction, everything except COMMIT and ROLLBACK is rejected.
 
 // answerInLostTx answers one frame of the client. It returns false while the frame is incomplete.
-func (u *exchange) answerInLostTx(typ byte, size int) bool {
+func (ex *exchange) answerInLostTx(typ byte, size int) bool {
 	if size > stream.MaxBufferedFrame {
-		u.rejectInLostTx(typ)
-		return u.dropFrame(size)
+		ex.rejectInLostTx(typ)
+		return ex.dropFrame(size)
 	}
-	if !u.input.HasWholeFrame(size) {
+	if !ex.input.HasWholeFrame(size) {
 		return false
 	}
-	body := u.input.Pending()[wire.HeaderLen:size]
+	body := ex.input.Pending()[wire.HeaderLen:size]
 	switch {
 	case typ == wire.Query:
-		if u.queryInLostTx(body) {
+		if ex.queryInLostTx(body) {
 			return true
 		}
 	case typ == wire.FunctionCall:
-		u.rejectInLostTx(typ)
-	case u.pipeline.Skipping():
+		ex.rejectInLostTx(typ)
+	case ex.pipeline.Skipping():
 	default:
-		u.extendedInLostTx(typ, body)
+		ex.extendedInLostTx(typ, body)
 	}
-	u.consumeInput(size)
+	ex.consumeInput(size)
 	return true
 }
 
 // rejectInLostTx answers a frame that cannot end the transaction with an error.
-func (u *exchange) rejectInLostTx(typ byte) {
-	if u.pipeline.Skipping() {
+func (ex *exchange) rejectInLostTx(typ byte) {
+	if ex.pipeline.Skipping() {
 		return
 	}
-	u.sendError(u.session.Tx.LossError())
+	ex.sendError(ex.session.Tx.LossError())
 	if typ == wire.Query || typ == wire.FunctionCall {
-		u.output.AddReady(u.session.Tx.Status())
+		ex.output.AddReady(ex.session.Tx.Status())
 		return
 	}
-	u.pipeline.SkipToSync()
+	ex.pipeline.SkipToSync()
 }
 
 // queryInLostTx answers a simple Query, including ReadyForQuery. If the query continues after the end
 // of the transaction, it returns true and leaves the rest for a server to execute.
-func (u *exchange) queryInLostTx(body []byte) (rest bool) {
+func (ex *exchange) queryInLostTx(body []byte) (rest bool) {
 	sql, _, _ := wire.CString(body)
-	f := u.session.parse(sql)
+	f := ex.session.parse(sql)
 	n, first := 0, f.Traits.Has(sqlparse.Ends)
 	if f.Traits.Has(sqlparse.MultiStatement) {
-		n, first = u.session.currentEncoding().SplitAfterTransactionEnd(sql)
+		n, first = ex.session.currentEncoding().SplitAfterTransactionEnd(sql)
 	}
 	switch {
 	case !first:
-		u.sendError(u.session.Tx.LossError())
+		ex.sendError(ex.session.Tx.LossError())
 	case n > 0:
-		if u.endLostTx(u.session.worker.parser.Parse(sql[:n])) {
+		if ex.endLostTx(ex.session.worker.parser.Parse(sql[:n])) {
 			commentOut(sql[:n])
 			return true
 		}
 	default:
-		u.endLostTx(f)
+		ex.endLostTx(f)
 	}
-	u.output.AddReady(u.session.Tx.Status())
+	ex.output.AddReady(ex.session.Tx.Status())
 	return false
 }
 
@@ -77,11 +77,11 @@ func (u *exchange) queryInLostTx(body []byte) (rest bool) {
 // answers COMMIT with the tag ROLLBACK, and AND CHAIN opens the next transaction. If the client has
 // written and has not been told of the loss, COMMIT gets an error instead, because few clients check
 // the tag. endLostTx then returns false.
-func (u *exchange) endLostTx(f *sqlparse.Facts) bool {
-	s := u.session
-	u.lostTxEnd = nil
+func (ex *exchange) endLostTx(f *sqlparse.Facts) bool {
+	s := ex.session
+	ex.lostTxEnd = nil
 	if s.Tx.LostWrites() && f.Kind != sqlparse.Rollback {
-		u.sendError(u.session.Tx.LossError())
+		ex.sendError(ex.session.Tx.LossError())
 		s.Tx.End()
 		return false
 	}
@@ -89,21 +89,21 @@ func (u *exchange) endLostTx(f *sqlparse.Facts) bool {
 	if f.Traits.Has(sqlparse.Begins) {
 		s.Tx.Begin(sqlparse.Modes{})
 	}
-	u.output.AddCommandComplete("ROLLBACK")
+	ex.output.AddCommandComplete("ROLLBACK")
 	return true
 }
 
 // parseInLostTx stores the statement of a Parse message if it ends the transaction, and returns false
 // otherwise.
-func (u *exchange) parseInLostTx(body []byte) bool {
-	s := u.session
+func (ex *exchange) parseInLostTx(body []byte) bool {
+	s := ex.session
 	name, rest, _ := wire.CString(body)
 	sql, _, ok := wire.CString(rest)
 	facts := s.worker.parser.Parse(sql)
 	if !ok || !facts.Traits.Has(sqlparse.Ends) {
 		return false
 	}
-	u.lostTxEnd = facts
+	ex.lostTxEnd = facts
 	if len(name) == 0 {
 		s.Statements.SetUnnamed(rest, facts, nil, s.Settings.Reported())
 	} else {
@@ -114,38 +114,38 @@ func (u *exchange) parseInLostTx(body []byte) bool {
 
 // extendedInLostTx answers the extended protocol messages for COMMIT or ROLLBACK in place of the
 // server. Close also succeeds, and all other messages get an error.
-func (u *exchange) extendedInLostTx(typ byte, body []byte) {
+func (ex *exchange) extendedInLostTx(typ byte, body []byte) {
 	switch typ {
 	case wire.Parse:
-		if u.parseInLostTx(body) {
-			u.output.AddFrame(wire.ParseComplete, "")
+		if ex.parseInLostTx(body) {
+			ex.output.AddFrame(wire.ParseComplete, "")
 			return
 		}
 	case wire.Bind:
 		_, rest, _ := wire.CString(body)
 		name, _, _ := wire.CString(rest)
-		u.ahead.unnamed = u.session.Statements.Unnamed.Facts()
-		if f := u.factsOf(name); f != nil && f.Traits.Has(sqlparse.Ends) {
-			u.lostTxEnd = f
-			u.output.AddFrame(wire.BindComplete, "")
+		ex.ahead.unnamed = ex.session.Statements.Unnamed.Facts()
+		if f := ex.factsOf(name); f != nil && f.Traits.Has(sqlparse.Ends) {
+			ex.lostTxEnd = f
+			ex.output.AddFrame(wire.BindComplete, "")
 			return
 		}
 	case wire.Describe:
-		if u.lostTxEnd != nil {
-			u.describeNoData(body)
+		if ex.lostTxEnd != nil {
+			ex.describeNoData(body)
 			return
 		}
 	case wire.Execute:
-		if u.lostTxEnd != nil {
-			if !u.endLostTx(u.lostTxEnd) {
-				u.pipeline.SkipToSync()
+		if ex.lostTxEnd != nil {
+			if !ex.endLostTx(ex.lostTxEnd) {
+				ex.pipeline.SkipToSync()
 			}
 			return
 		}
 	case wire.Close:
-		u.output.AddFrame(wire.CloseComplete, "")
+		ex.output.AddFrame(wire.CloseComplete, "")
 		return
 	}
-	u.sendError(u.session.Tx.LossError())
-	u.pipeline.SkipToSync()
+	ex.sendError(ex.session.Tx.LossError())
+	ex.pipeline.SkipToSync()
 }

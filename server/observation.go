@@ -16,13 +16,13 @@ import (
 // recordObservation records that the session has seen a reply from its node. wrote is true if the reply
 // may show that a write has committed. The node's role and epoch are those at the time of routing, because
 // a reply may arrive after a failover has ended that epoch.
-func (u *exchange) recordObservation(wrote bool) {
-	s := u.session
+func (ex *exchange) recordObservation(wrote bool) {
+	s := ex.session
 	if s.cluster.nodeCount() == 1 && s.cluster.cache == nil { // Nothing can lag behind this node.
 		s.unobserved = true
 		return
 	}
-	if s.Tx.HasOnlySet() && !u.blockChange.BindsServer && !wrote { // The session has seen no data.
+	if s.Tx.HasOnlySet() && !ex.blockChange.BindsServer && !wrote { // The session has seen no data.
 		return
 	}
 	now := time.Now()
@@ -37,7 +37,7 @@ func (u *exchange) recordObservation(wrote bool) {
 		return
 	}
 	s.route.Observe(now, s.leasedNode.epoch, wrote)
-	if wrote && u.position.ticket == 0 {
+	if wrote && ex.position.ticket == 0 {
 		s.cluster.writes.Record(now)
 		if s.cluster.topology.Current().ByOthers { // The primary may be replaced without warning; see routing.Session.confirmPendingWrite.
 			s.cluster.topology.RequestPrimaryPoll(now)
@@ -53,13 +53,13 @@ type commitSigns struct {
 }
 
 // outsideBlock reports whether the statement that is being answered runs outside a transaction block.
-func (u *exchange) outsideBlock() bool {
-	return cmp.Or(u.current.commits.status, u.session.Tx.Status()) == wire.TxIdle
+func (ex *exchange) outsideBlock() bool {
+	return cmp.Or(ex.current.commits.status, ex.session.Tx.Status()) == wire.TxIdle
 }
 
 // noteCommandTag updates the signs of a commit for a completed statement.
-func (u *exchange) noteCommandTag(tag []byte) {
-	switch signs := &u.current.commits; string(tag) {
+func (ex *exchange) noteCommandTag(tag []byte) {
+	switch signs := &ex.current.commits; string(tag) {
 	case "BEGIN", "START TRANSACTION":
 		signs.status = wire.TxActive
 	case "COMMIT":
@@ -67,43 +67,43 @@ func (u *exchange) noteCommandTag(tag []byte) {
 	case "ROLLBACK", "PREPARE TRANSACTION":
 		signs.status = wire.TxIdle
 	default:
-		u.noteOutcome()
+		ex.noteOutcome()
 	}
 }
 
 // noteOutcome updates the signs of a commit for a command tag, a notice or an error. Outside a block, any
 // of them may follow a commit, as in a procedure.
-func (u *exchange) noteOutcome() {
-	u.current.commits.committed = u.current.commits.committed || u.outsideBlock()
+func (ex *exchange) noteOutcome() {
+	ex.current.commits.committed = ex.current.commits.committed || ex.outsideBlock()
 }
 
 // recordEarlyCommit records a write if the replies that have arrived ahead of their ReadyForQuery may show
 // its commit.
-func (u *exchange) recordEarlyCommit() {
-	s := u.session
-	if !u.current.commits.committed {
+func (ex *exchange) recordEarlyCommit() {
+	s := ex.session
+	if !ex.current.commits.committed {
 		return
 	}
-	u.current.commits.committed = false
-	if s.leasedNode.role == cluster.Primary && (s.Tx.Wrote() || u.pipeline.CurrentEffects().MayCommit()) {
-		u.recordObservation(true)
+	ex.current.commits.committed = false
+	if s.leasedNode.role == cluster.Primary && (s.Tx.Wrote() || ex.pipeline.CurrentEffects().MayCommit()) {
+		ex.recordObservation(true)
 	}
 }
 
 // recordLostPrimary records what a session may have seen or committed on a connection to the primary that
 // has been lost. A client that checks whether its commit took effect must not get a stale answer. The write
 // does not count as the session's own, because it was never acknowledged and so a failover may lose it.
-func (u *exchange) recordLostPrimary() {
-	s := u.session
+func (ex *exchange) recordLostPrimary() {
+	s := ex.session
 	if s.leasedNode.role != cluster.Primary {
 		return
 	}
-	mayCommit := (s.Tx.Wrote() || u.pipeline.AnyBatch((*state.Effects).MayCommit)) && (u.outsideBlock() || u.pipeline.AnyBatch((*state.Effects).Ends))
+	mayCommit := (s.Tx.Wrote() || ex.pipeline.AnyBatch((*state.Effects).MayCommit)) && (ex.outsideBlock() || ex.pipeline.AnyBatch((*state.Effects).Ends))
 	if mayCommit {
 		s.cluster.writes.Record(time.Now())
 	}
 	if mayCommit || s.Tx.Tied() {
-		u.recordObservation(false)
+		ex.recordObservation(false)
 	}
 }
 

@@ -284,7 +284,7 @@ func (s *Server) TerminateBackend(ctx context.Context, node cluster.NodeID, pid 
 func (s *session) countError(e *wire.Error) {
 	s.worker.stats.CountError(e.Code)
 	account, node := *s.Account, cluster.NoNode
-	switch u := s.exchange; {
+	switch ex := s.exchange; {
 	case s.profile == nil || (!s.authenticated && e.Code != sqlstate.CannotConnectNow):
 		return // A client that may not log in must not be able to change the verdict.
 	case e.Code == sqlstate.InFailedTransaction:
@@ -293,8 +293,8 @@ func (s *session) countError(e *wire.Error) {
 		account = stats.Account{}
 	case s.server != nil:
 		node = s.server.Node()
-	case u != nil && u.leasing.exchange != nil:
-		node = u.leasing.route.Node
+	case ex != nil && ex.leasing.exchange != nil:
+		node = ex.leasing.route.Node
 	}
 	fault := outcome.Classify(e, e.Code == sqlstate.ReadOnlyTransaction && s.onReadOnlyPrimary())
 	failure := outcome.Failure{Last: e, Fault: fault, Node: node, Count: 1}
@@ -305,11 +305,11 @@ func (s *session) countError(e *wire.Error) {
 }
 
 // mayBeWriting reports whether the current batch may write, or waits for a connection to do so.
-func (u *exchange) mayBeWriting() bool {
-	if u.session.server == nil {
-		return u.ahead.routingInfo.writes
+func (ex *exchange) mayBeWriting() bool {
+	if ex.session.server == nil {
+		return ex.ahead.routingInfo.writes
 	}
-	return u.pipeline.CurrentEffects().MayCommit()
+	return ex.pipeline.CurrentEffects().MayCommit()
 }
 
 // onReadOnlyPrimary reports whether the session's transaction is on the primary, and is read-only although

@@ -18,22 +18,22 @@ import (
 // roundTrip sends a request on an otherwise idle server connection and reads the replies up to
 // ReadyForQuery. If row is not nil, it is called with each DataRow. An error from the server is
 // returned as a *wire.Error; unless that error is fatal, the connection remains usable.
-func (u *exchange) roundTrip(request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
-	return u.roundTripUntil(wire.ReadyForQuery, request, timeout, row)
+func (ex *exchange) roundTrip(request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
+	return ex.roundTripUntil(wire.ReadyForQuery, request, timeout, row)
 }
 
 // roundTripUntil is roundTrip for a reply that ends with ReadyForQuery or CommandComplete.
-func (u *exchange) roundTripUntil(last byte, request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
+func (ex *exchange) roundTripUntil(last byte, request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
 	deadline := time.Now().Add(timeout)
-	if err := u.awaitCancelDelivered(deadline); err != nil {
+	if err := ex.awaitCancelDelivered(deadline); err != nil {
 		return 0, err
 	}
-	if err := u.task.Write(u.session.server.Socket, request, deadline); err != nil {
+	if err := ex.task.Write(ex.session.server.Socket, request, deadline); err != nil {
 		return 0, err
 	}
 	var refused error
 	for {
-		frame, err := u.output.ReadReply(u.task, u.session.server.Socket, deadline)
+		frame, err := ex.output.ReadReply(ex.task, ex.session.server.Socket, deadline)
 		if err != nil {
 			return 0, err
 		}
@@ -44,7 +44,7 @@ func (u *exchange) roundTripUntil(last byte, request []byte, timeout time.Durati
 				return 0, refused
 			}
 		case wire.ParameterStatus:
-			if err := u.session.server.RecordParameter(frame[wire.HeaderLen:]); err != nil {
+			if err := ex.session.server.RecordParameter(frame[wire.HeaderLen:]); err != nil {
 				return 0, err
 			}
 		case wire.DataRow:
@@ -52,8 +52,8 @@ func (u *exchange) roundTripUntil(last byte, request []byte, timeout time.Durati
 				row(frame)
 			}
 		case wire.NotificationResponse: // Notifications are for the client, even during pgherd's own requests.
-			if u.session.inbox.Intercept(frame, u.session.server.PID, u.session.pid) {
-				u.output.Add(frame)
+			if ex.session.inbox.Intercept(frame, ex.session.server.PID, ex.session.pid) {
+				ex.output.Add(frame)
 			}
 		case wire.ReadyForQuery:
 			status, err := wire.ParseReady(frame)
@@ -70,9 +70,9 @@ const maxAttempts = 20
 
 // execSQL runs sql on the session's server connection and waits for the result. It retries a canceled
 // statement.
-func (u *exchange) execSQL(sql string) (err error) {
+func (ex *exchange) execSQL(sql string) (err error) {
 	for range maxAttempts {
-		_, err = u.roundTrip(wire.AppendQuery(nil, sql), u.session.config().Pool.ClientLoginTimeout, nil)
+		_, err = ex.roundTrip(wire.AppendQuery(nil, sql), ex.session.config().Pool.ClientLoginTimeout, nil)
 		var refused *wire.Error
 		if !errors.As(err, &refused) || refused.Code != sqlstate.QueryCanceled {
 			break
@@ -83,29 +83,29 @@ func (u *exchange) execSQL(sql string) (err error) {
 
 // queryColumn runs statements on the session's server connection and returns the values of the single
 // result column. No other request may be in progress.
-func (u *exchange) queryColumn(statements ...string) ([]string, error) {
-	return u.readColumn(u.appendTransaction(nil, statements...), resetTimeout)
+func (ex *exchange) queryColumn(statements ...string) ([]string, error) {
+	return ex.readColumn(ex.appendTransaction(nil, statements...), resetTimeout)
 }
 
 // sendHidden queues statements for the server whose results the client does not see.
-func (u *exchange) sendHidden(statements ...string) {
-	u.request = u.appendTransaction(u.request, statements...)
-	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
+func (ex *exchange) sendHidden(statements ...string) {
+	ex.request = ex.appendTransaction(ex.request, statements...)
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
 }
 
 // appendTransaction is appendInternal outside a transaction block.
-func (u *exchange) appendTransaction(b []byte, statements ...string) []byte {
-	if u.session.MayBeSerializable() {
+func (ex *exchange) appendTransaction(b []byte, statements ...string) []byte {
+	if ex.session.MayBeSerializable() {
 		statements = append([]string{sql.ReadCommitted}, statements...)
 	}
-	return u.appendInternal(b, statements...)
+	return ex.appendInternal(b, statements...)
 }
 
 // appendInternal appends a batch of pgherd's own statements, which ends with one ReadyForQuery. A
 // simple Query would drop the unnamed statement on the server, so the extended protocol is used if that
 // statement was streamed.
-func (u *exchange) appendInternal(b []byte, statements ...string) []byte {
-	s := u.session
+func (ex *exchange) appendInternal(b []byte, statements ...string) []byte {
+	s := ex.session
 	if !s.Statements.Unnamed.StreamedOn(s.server) {
 		s.Statements.Unnamed.MarkUnparsed()
 		return wire.AppendQuery(b, strings.Join(statements, ";"))
@@ -122,20 +122,20 @@ func (u *exchange) appendInternal(b []byte, statements ...string) []byte {
 // executeHidden executes sql within the current batch and hides the result from the client. name is the
 // statement that sql prepares, if any. It first closes the hidden statement, which an earlier failure
 // may have left behind.
-func (u *exchange) executeHidden(name, sql string) {
-	u.closeStatement(message.HiddenName, "")
-	u.request = message.AppendHidden(u.request, sql)
+func (ex *exchange) executeHidden(name, sql string) {
+	ex.closeStatement(message.HiddenName, "")
+	ex.request = message.AppendHidden(ex.request, sql)
 	for _, r := range [...]pipeline.Request{pipeline.Parse, pipeline.Bind} {
-		u.pipeline.Expect(pipeline.Reply{Request: r, Visibility: pipeline.Hidden})
+		ex.pipeline.Expect(pipeline.Reply{Request: r, Visibility: pipeline.Hidden})
 	}
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Visibility: pipeline.Hidden, ServerName: name})
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden})
-	u.closeStatement(message.HiddenName, "")
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Visibility: pipeline.Hidden, ServerName: name})
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden})
+	ex.closeStatement(message.HiddenName, "")
 }
 
 // readColumn is roundTrip for a request that returns one column.
-func (u *exchange) readColumn(request []byte, timeout time.Duration) (values []string, err error) {
-	_, err = u.roundTrip(request, timeout, func(frame []byte) {
+func (ex *exchange) readColumn(request []byte, timeout time.Duration) (values []string, err error) {
+	_, err = ex.roundTrip(request, timeout, func(frame []byte) {
 		values = append(values, strings.Join(wire.ParseTextRow(frame[wire.HeaderLen:]), ""))
 	})
 	return values, err

@@ -17,18 +17,18 @@ import (
 
 // reportParameters sends the client a ParameterStatus for each parameter whose value on the server
 // connection differs from the last value reported to the client.
-func (u *exchange) reportParameters() {
-	s := u.session
-	if s.Tx.RanDDL() || (u.pipeline.Unanswered() > 0 && u.pipeline.CurrentEffects().MayBeDDL()) {
+func (ex *exchange) reportParameters() {
+	s := ex.session
+	if s.Tx.RanDDL() || (ex.pipeline.Unanswered() > 0 && ex.pipeline.CurrentEffects().MayBeDDL()) {
 		s.cluster.lastDDL.Store(int64(s.now()))
 		s.cluster.pools.InvalidateAccounts() // The DDL may have been ALTER ROLE.
 	}
 	if s.Settings.Reported() == s.server.Reported {
 		return
 	}
-	u.output.MoveScannedToLocal()
+	ex.output.MoveScannedToLocal()
 	for _, e := range s.Settings.Report(s.server.Reported) {
-		u.output.AddParameterStatus(e.Name, e.Value)
+		ex.output.AddParameterStatus(e.Name, e.Value)
 	}
 }
 
@@ -36,8 +36,8 @@ func (u *exchange) reportParameters() {
 // pipelined ahead of the batch. For the others the exchange waits for the result, because without them
 // the batch could run as another role or with other privileges. The error may be a
 // *rejectedSettingsError.
-func (u *exchange) syncSettings() error {
-	s := u.session
+func (ex *exchange) syncSettings() error {
+	s := ex.session
 	changed, err := s.Settings.KeepLoginDefaults(s.server, s.defaults())
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (u *exchange) syncSettings() error {
 	}
 	want := s.Settings.Required(s.server, s.defaults())
 	if s.mustReset() {
-		if err := u.resetBackend(want); err != nil {
+		if err := ex.resetBackend(want); err != nil {
 			return err
 		}
 	}
@@ -56,13 +56,13 @@ func (u *exchange) syncSettings() error {
 	}
 	steps := s.server.Settings.Steps(want)
 	switch hasCustom := slices.ContainsFunc(steps, pool.Step.IsCustom); {
-	case !s.server.Settings.CannotFail(steps), hasCustom && !u.maySendGuarded():
-		return u.dropExtensionSettings(u.applySettings(steps))
+	case !s.server.Settings.CannotFail(steps), hasCustom && !ex.maySendGuarded():
+		return ex.dropExtensionSettings(ex.applySettings(steps))
 	case hasCustom:
-		u.sendGuarded(pool.StepsSQL(steps))
+		ex.sendGuarded(pool.StepsSQL(steps))
 	default:
-		u.request = wire.AppendQuery(u.request, s.server.ShortestSQL(steps, want))
-		u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
+		ex.request = wire.AppendQuery(ex.request, s.server.ShortestSQL(steps, want))
+		ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
 	}
 	s.server.Settings = want
 	return nil
@@ -87,14 +87,14 @@ func (r *rejectedSettingsError) Unwrap() error { return r.cause }
 // applySettings runs steps that the server may reject, and waits for the result. It tries all steps at
 // once, and then one at a time. Rejected steps are retried after the others for as long as that makes
 // progress: a text search configuration, for example, may be visible only after SET ROLE.
-func (u *exchange) applySettings(steps []pool.Step) error {
+func (ex *exchange) applySettings(steps []pool.Step) error {
 	if len(steps) == 0 {
 		return nil
 	}
-	u.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
-	err := u.execSQL(pool.StepsSQL(steps))
+	ex.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
+	err := ex.execSQL(pool.StepsSQL(steps))
 	if err == nil {
-		u.session.server.Settings = applySteps(u.session.server.Settings, steps)
+		ex.session.server.Settings = applySteps(ex.session.server.Settings, steps)
 		return nil
 	}
 	for before := len(steps) + 1; len(steps) < before; {
@@ -103,7 +103,7 @@ func (u *exchange) applySettings(steps []pool.Step) error {
 			return err
 		}
 		before = len(steps)
-		if steps, err = u.applyEachSetting(steps); err == nil {
+		if steps, err = ex.applyEachSetting(steps); err == nil {
 			return nil
 		}
 	}
@@ -125,20 +125,20 @@ func applySteps(settings pool.Settings, steps []pool.Step) pool.Settings {
 // loaded the extension that owns them. Another backend accepted them as placeholders before loading the
 // extension, and PostgreSQL would have dropped them there on loading it. Any other error is returned
 // unchanged.
-func (u *exchange) dropExtensionSettings(err error) error {
+func (ex *exchange) dropExtensionSettings(err error) error {
 	var refused *rejectedSettingsError
 	if !errors.As(err, &refused) {
 		return err
 	}
 	for _, t := range refused.steps {
 		var pgErr *wire.Error
-		if t.Reset || !strings.Contains(t.Name, ".") || !errors.As(u.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) || !slices.Contains(extensionSettingErrors[:], pgErr.Code) {
+		if t.Reset || !strings.Contains(t.Name, ".") || !errors.As(ex.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) || !slices.Contains(extensionSettingErrors[:], pgErr.Code) {
 			return err
 		}
 	}
-	u.session.Settings.Remove(refused.steps)
-	u.session.updateRouting()
-	return u.syncSettings() // The connection may still have another session's values.
+	ex.session.Settings.Remove(refused.steps)
+	ex.session.updateRouting()
+	return ex.syncSettings() // The connection may still have another session's values.
 }
 
 // extensionSettingErrors are the SQLSTATEs for a parameter that an extension does not define, an
@@ -146,10 +146,10 @@ func (u *exchange) dropExtensionSettings(err error) error {
 var extensionSettingErrors = [...]string{sqlstate.InvalidName, sqlstate.InvalidParameterValue, sqlstate.InsufficientPrivilege}
 
 // applyEachSetting runs the steps one at a time. It returns the rejected steps and the first error.
-func (u *exchange) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {
-	server := u.session.server
+func (ex *exchange) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {
+	server := ex.session.server
 	for _, t := range steps {
-		err := u.execSQL(pool.StepsSQL([]pool.Step{t}))
+		err := ex.execSQL(pool.StepsSQL([]pool.Step{t}))
 		if err == nil {
 			server.Settings = t.Apply(server.Settings)
 			continue
@@ -196,31 +196,31 @@ func (l *leaseSearch) handleSettingsError(err error) error {
 
 // needsFreshConn reports whether the server rejected the client's SET because of how the connection was
 // used earlier, and the batch can be retried on another connection.
-func (u *exchange) needsFreshConn(e *wire.Error) bool {
-	return e.Code == sqlstate.InvalidParameterValue && u.session.server.Reused() && u.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && u.canRetry()
+func (ex *exchange) needsFreshConn(e *wire.Error) bool {
+	return e.Code == sqlstate.InvalidParameterValue && ex.session.server.Reused() && ex.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && ex.canRetry()
 }
 
 // batchOverridesRejected reports whether the next batch is a single statement that sets or resets every
 // rejected setting. An example is RESET ROLE after the role was dropped.
-func (u *exchange) batchOverridesRejected(err error) bool {
+func (ex *exchange) batchOverridesRejected(err error) bool {
 	var refused *rejectedSettingsError
-	typ, size := wire.Peek(u.input.Pending())
-	if !errors.As(err, &refused) || size <= wire.HeaderLen || size > len(u.input.Pending()) || len(u.ahead.facts) != 1 {
+	typ, size := wire.Peek(ex.input.Pending())
+	if !errors.As(err, &refused) || size <= wire.HeaderLen || size > len(ex.input.Pending()) || len(ex.ahead.facts) != 1 {
 		return false
 	}
-	body := u.input.Pending()[wire.HeaderLen:size]
+	body := ex.input.Pending()[wire.HeaderLen:size]
 	if typ == wire.Parse {
 		_, body, _ = wire.CString(body)
 	}
 	sql, _, _ := wire.CString(body)
-	f := u.ahead.facts[0]
+	f := ex.ahead.facts[0]
 	if f.Kind == sqlparse.Discard && f.Traits.Has(sqlparse.Prepares) { // DISCARD ALL
 		return true
 	}
 	if f.Kind != sqlparse.Set && f.Kind != sqlparse.Reset {
 		return false
 	}
-	d := u.session.details(f, func() []byte { return sql })
+	d := ex.session.details(f, func() []byte { return sql })
 	return d != nil && !slices.ContainsFunc(refused.steps, func(t pool.Step) bool {
 		return !slices.ContainsFunc(d.Settings, func(set sqlparse.Setting) bool {
 			return set.Name == t.Name || (set.ResetAll && t.Name != pool.Role && t.Name != pool.SessionAuthorization)
@@ -231,21 +231,21 @@ func (u *exchange) batchOverridesRejected(err error) bool {
 // applyLoginSettings applies the client's startup settings. It drops those that can be set only at
 // connection start, such as log_disconnections, because the server connection is already open and other
 // sessions will use it.
-func (u *exchange) applyLoginSettings() error {
-	s := u.session
+func (ex *exchange) applyLoginSettings() error {
+	s := ex.session
 	if s.server.Residue.Possible() { // The client must not be told the parameters of another session.
-		if err := u.resetAndWait(); err != nil {
+		if err := ex.resetAndWait(); err != nil {
 			return err
 		}
 	}
 	// This may be the account's first connection, so its login settings may be new.
 	s.Settings.ApplyConnectSettings(s.server.Base)
-	err := u.applySettings(s.server.Settings.Steps(s.Settings.Required(s.server, s.defaults())))
+	err := ex.applySettings(s.server.Settings.Steps(s.Settings.Required(s.server, s.defaults())))
 	var refused *rejectedSettingsError
 	if !errors.As(err, &refused) || refused.cause.Code != sqlstate.CannotChangeParameter {
 		return err
 	}
-	atLogin, failed := u.readColumn(wire.AppendQuery(nil, sql.LoginOnlyParameters), s.config().Pool.ClientLoginTimeout)
+	atLogin, failed := ex.readColumn(wire.AppendQuery(nil, sql.LoginOnlyParameters), s.config().Pool.ClientLoginTimeout)
 	if failed != nil {
 		return failed
 	}

@@ -30,42 +30,42 @@ func keptIf(ready bool) placement {
 
 // examineBatch finds out whether the next batch is bound to the session's server connection. For placementOpen, it
 // also returns the kind of node that the batch needs.
-func (u *exchange) examineBatch() (placement, routing.Need, error) {
-	s := u.session
+func (ex *exchange) examineBatch() (placement, routing.Need, error) {
+	s := ex.session
 	switch {
-	case u.pipeline.AwaitingCopyData(): // The next message is COPY data or ends the COPY.
+	case ex.pipeline.AwaitingCopyData(): // The next message is COPY data or ends the COPY.
 		return placementKept, 0, nil
-	case u.described.open:
-		return u.examineDescribed()
-	case u.pipeline.BlocksNextBatch(), u.mustAwaitBatch(), u.blockChange.Begin != nil && u.pipeline.AtBoundary(), u.standbyBlockEnding():
+	case ex.described.open:
+		return ex.examineDescribed()
+	case ex.pipeline.BlocksNextBatch(), ex.mustAwaitBatch(), ex.blockChange.Begin != nil && ex.pipeline.AtBoundary(), ex.standbyBlockEnding():
 		return placementWaits, 0, nil // The outcome of the outstanding batches decides where the next one may run.
-	case u.ahead.batch.unnamed == unnamedInherited && u.pipeline.AtBoundary() && u.pipeline.DescribePending(""):
+	case ex.ahead.batch.unnamed == unnamedInherited && ex.pipeline.AtBoundary() && ex.pipeline.DescribePending(""):
 		return placementWaits, 0, nil // The batch must stay ready for a retry; see verifyUnnamed.
-	case u.blockMayMove():
-		return u.examineInMovableBlock()
-	case u.keepsCurrentServer():
-		if !u.progress.sequenceDeadline.IsZero() && u.pipeline.Idle() {
-			u.beginRequest() // The exchange has stayed open since the previous request.
-			u.disableRetry()
+	case ex.blockMayMove():
+		return ex.examineInMovableBlock()
+	case ex.keepsCurrentServer():
+		if !ex.progress.sequenceDeadline.IsZero() && ex.pipeline.Idle() {
+			ex.beginRequest() // The exchange has stayed open since the previous request.
+			ex.disableRetry()
 		}
-		if u.pipeline.AtBoundary() && !u.pipeline.Empty() {
-			u.disableRetry() // At most one batch can be retried.
+		if ex.pipeline.AtBoundary() && !ex.pipeline.Empty() {
+			ex.disableRetry() // At most one batch can be retried.
 		}
-		ready, err := u.prepareKeptServer()
+		ready, err := ex.prepareKeptServer()
 		return keptIf(ready), 0, err
-	case s.server != nil && u.ahead.batch.unnamed == unnamedInherited:
+	case s.server != nil && ex.ahead.batch.unnamed == unnamedInherited:
 		return placementWaits, 0, nil // The next batch may replace the unnamed statement that a retry of this batch would need.
 	}
-	need, ok, err := u.scanBatch()
+	need, ok, err := ex.scanBatch()
 	if !ok || err != nil {
 		return placementWaits, 0, err
 	}
 	if s.PrimaryOnly() {
 		need = routing.Write
 	}
-	need = u.applyFallback(need)
+	need = ex.applyFallback(need)
 	if s.server != nil {
-		return keptIf(u.canPipelineOnStandby(need)), 0, nil
+		return keptIf(ex.canPipelineOnStandby(need)), 0, nil
 	}
 	return placementOpen, need, nil
 }
@@ -73,76 +73,76 @@ func (u *exchange) examineBatch() (placement, routing.Need, error) {
 // keepsCurrentServer reports whether the next batch uses the session's current server connection
 // without being scanned. It does if the session cannot switch connections, or is on the primary, which
 // can run anything.
-func (u *exchange) keepsCurrentServer() bool {
-	s := u.session
-	return s.server != nil && (!s.MayRelease() || !u.pipeline.AtBoundary() || u.onPrimary())
+func (ex *exchange) keepsCurrentServer() bool {
+	s := ex.session
+	return s.server != nil && (!s.MayRelease() || !ex.pipeline.AtBoundary() || ex.onPrimary())
 }
 
 // canPipelineOnStandby reports whether a batch may be sent to a standby behind other batches, each of
 // which may have to be retried. A standby that was chosen by the first batch's tables is too far behind.
-func (u *exchange) canPipelineOnStandby(need routing.Need) bool {
-	b := &u.ahead.batch
-	mayBeRetried := u.retry.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && u.input.Consumed() <= maxUnsentBytes
-	return need == routing.Read && u.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried && u.standbyIsFresh()
+func (ex *exchange) canPipelineOnStandby(need routing.Need) bool {
+	b := &ex.ahead.batch
+	mayBeRetried := ex.retry.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && ex.input.Consumed() <= maxUnsentBytes
+	return need == routing.Read && ex.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried && ex.standbyIsFresh()
 }
 
 // leaseServer gets a server connection that suits the batch. It may wait in the pool's queue, for a
 // primary, or for a standby that is about to catch up.
-func (u *exchange) leaseServer(need routing.Need) error {
-	s := u.session
+func (ex *exchange) leaseServer(need routing.Need) error {
+	s := ex.session
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
-	u.leasing = u.newLeaseSearch(need)
-	u.leasing.notifies = true
-	if u.fallback.wait.canceled {
-		u.fallback = fallback{}
-		return u.failBatch(pgerr.Canceled())
+	ex.leasing = ex.newLeaseSearch(need)
+	ex.leasing.notifies = true
+	if ex.fallback.wait.canceled {
+		ex.fallback = fallback{}
+		return ex.failBatch(pgerr.Canceled())
 	}
-	u.fallback.toPrimary, u.fallback.wait = false, earlierWait{}
-	u.markInputFresh()
-	return u.continueLease()
+	ex.fallback.toPrimary, ex.fallback.wait = false, earlierWait{}
+	ex.markInputFresh()
+	return ex.continueLease()
 }
 
 // continueLease continues the search for a server connection. After errParked it is called again.
-func (u *exchange) continueLease() error {
-	s, need := u.session, u.leasing.need
-	err := u.leasing.acquireConfigured((*exchange).configureServer)
+func (ex *exchange) continueLease() error {
+	s, need := ex.session, ex.leasing.need
+	err := ex.leasing.acquireConfigured((*exchange).configureServer)
 	if err == errParked {
 		return err
 	}
 	if err != nil {
-		u.fallback = fallback{}
-		u.read.Reset()
-		return u.failBatch(err)
+		ex.fallback = fallback{}
+		ex.read.Reset()
+		return ex.failBatch(err)
 	}
-	if u.read.Filling() {
-		u.read.Sending(u.leasing.route, s.cacheScope())
+	if ex.read.Filling() {
+		ex.read.Sending(ex.leasing.route, s.cacheScope())
 	}
 	s.group.Counts().Assignments++
-	s.clock.leased, u.timing.waitEnded = s.clock.requested, s.now()
-	u.prepareForBatch(need)
-	u.pipeline.StartLease()
-	inBatch := u.discardForeignState()
-	u.noteBlockTie(need)
-	u.retry = u.retryModeFor(need)
-	u.output.Settle()
-	u.sendProof(u.leasing.route)
-	u.countRoute()
-	u.sendDeferredBegin()
+	s.clock.leased, ex.timing.waitEnded = s.clock.requested, s.now()
+	ex.prepareForBatch(need)
+	ex.pipeline.StartLease()
+	inBatch := ex.discardForeignState()
+	ex.noteBlockTie(need)
+	ex.retry = ex.retryModeFor(need)
+	ex.output.Settle()
+	ex.sendProof(ex.leasing.route)
+	ex.countRoute()
+	ex.sendDeferredBegin()
 	if inBatch {
-		u.discardSequencesInBatch()
+		ex.discardSequencesInBatch()
 	}
 	return nil
 }
 
 // retryModeFor returns whether the batch can be retried if its server connection is lost. It cannot in
 // a transaction that is tied to a connection.
-func (u *exchange) retryModeFor(need routing.Need) retryMode {
+func (ex *exchange) retryModeFor(need routing.Need) retryMode {
 	switch {
-	case u.ahead.batch.unnamed == unnamedBoth, u.session.Tx.Tied():
+	case ex.ahead.batch.unnamed == unnamedBoth, ex.session.Tx.Tied():
 		return retryNever
-	case u.ahead.batch.unproven && u.onPrimary(): // The batch may write, and only a standby would refuse that.
+	case ex.ahead.batch.unproven && ex.onPrimary(): // The batch may write, and only a standby would refuse that.
 		return retryUnsent
-	case need == routing.Read && !u.blockChange.BindsServer:
+	case need == routing.Read && !ex.blockChange.BindsServer:
 		return retryEachRead
 	case need == routing.Read:
 		return retryRead
@@ -152,8 +152,8 @@ func (u *exchange) retryModeFor(need routing.Need) retryMode {
 
 // failBatch answers the batch with an error, without involving a server. It returns errAnswered, or an
 // error that ends the session.
-func (u *exchange) failBatch(err error) error {
-	u.beginRequest()
+func (ex *exchange) failBatch(err error) error {
+	ex.beginRequest()
 	var e *wire.Error
 	if !errors.As(err, &e) {
 		return err
@@ -161,25 +161,25 @@ func (u *exchange) failBatch(err error) error {
 	if e.Severity == wire.SeverityFatal {
 		return e
 	}
-	after := u.session.Tx.Fail()
-	u.sendError(e)
-	typ, size := wire.Peek(u.input.Pending())
+	after := ex.session.Tx.Fail()
+	ex.sendError(e)
+	typ, size := wire.Peek(ex.input.Pending())
 	if typ == wire.Query || typ == wire.FunctionCall {
-		u.output.AddReady(after)
-		u.input.StreamFrame(size) // Without a server connection, the message is discarded.
+		ex.output.AddReady(after)
+		ex.input.StreamFrame(size) // Without a server connection, the message is discarded.
 		return errAnswered
 	}
-	u.pipeline.SkipToSync()
+	ex.pipeline.SkipToSync()
 	return errAnswered
 }
 
 // applyFallback overrides what the batch needs if a standby has refused it: the batch then goes to the
 // primary.
-func (u *exchange) applyFallback(need routing.Need) routing.Need {
-	if !u.fallback.toPrimary {
+func (ex *exchange) applyFallback(need routing.Need) routing.Need {
+	if !ex.fallback.toPrimary {
 		return need
 	}
-	u.ahead.routingInfo.writes, u.ahead.routingInfo.reason = true, routing.Refused
+	ex.ahead.routingInfo.writes, ex.ahead.routingInfo.reason = true, routing.Refused
 	return routing.Write
 }
 

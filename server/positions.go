@@ -43,8 +43,8 @@ const (
 )
 
 // appendPositionQuery encodes the statement with binary parameters and results.
-func (u *exchange) appendPositionQuery(b []byte, name, sql string, parameters ...[]byte) []byte {
-	server := u.session.server
+func (ex *exchange) appendPositionQuery(b []byte, name, sql string, parameters ...[]byte) []byte {
+	server := ex.session.server
 	if _, prepared := server.Statements.Lookup(name); !prepared {
 		server.Statements.Put(name, sql, 0)
 		b = message.AppendForStatement(b, wire.Close, name) // It may have survived an error.
@@ -53,29 +53,29 @@ func (u *exchange) appendPositionQuery(b []byte, name, sql string, parameters ..
 	return message.AppendBinaryExecute(b, name, parameters...)
 }
 
-func (u *exchange) expectPosition() {
-	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Position, Visibility: pipeline.Silent})
+func (ex *exchange) expectPosition() {
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Position, Visibility: pipeline.Silent})
 }
 
 // awaitsPosition reports whether the client's next message must wait for the statement's answer. Only the batch that a
 // proof is for does not.
-func (u *exchange) awaitsPosition() bool {
+func (ex *exchange) awaitsPosition() bool {
 	switch {
-	case u.position.on == nil:
+	case ex.position.on == nil:
 		return false
-	case u.position.on != u.session.server:
-		u.abandonPosition()
+	case ex.position.on != ex.session.server:
+		ex.abandonPosition()
 		return false
 	}
-	return u.position.proves == 0 || u.pipeline.Unanswered() > 0
+	return ex.position.proves == 0 || ex.pipeline.Unanswered() > 0
 }
 
 // abandonPosition ends a statement whose answer will not arrive.
-func (u *exchange) abandonPosition() {
-	if u.position.ticket != 0 {
-		u.settleCommit(u.position.ticket, positionRow{})
+func (ex *exchange) abandonPosition() {
+	if ex.position.ticket != 0 {
+		ex.settleCommit(ex.position.ticket, positionRow{})
 	}
-	u.position = positionQuery{}
+	ex.position = positionQuery{}
 }
 
 func parsePositionRow(frame []byte) positionRow {
@@ -94,8 +94,8 @@ func parsePositionRow(frame []byte) positionRow {
 }
 
 // onPositionError hides an error of the statement, which then has no answer.
-func (u *exchange) onPositionError(frame []byte, e *wire.Error) {
-	server := u.session.server
+func (ex *exchange) onPositionError(frame []byte, e *wire.Error) {
+	server := ex.session.server
 	server.Statements.Remove(commitPositionName)
 	server.Statements.Remove(awaitReplayName)
 	switch e.Code {
@@ -103,17 +103,17 @@ func (u *exchange) onPositionError(frame []byte, e *wire.Error) {
 	default: // The error would recur.
 		server.Pool().RefusePositions(time.Now())
 	}
-	u.position.answer = positionRow{}
-	u.output.ConsumeFrame(frame, false)
+	ex.position.answer = positionRow{}
+	ex.output.ConsumeFrame(frame, false)
 }
 
 // onPositionReady handles the end of the statement's reply.
-func (u *exchange) onPositionReady() error {
-	done := u.position
-	u.position = positionQuery{}
+func (ex *exchange) onPositionReady() error {
+	done := ex.position
+	ex.position = positionQuery{}
 	if done.proves != 0 {
-		return u.judgeProof(done)
+		return ex.judgeProof(done)
 	}
-	u.settleCommit(done.ticket, done.answer)
+	ex.settleCommit(done.ticket, done.answer)
 	return nil
 }

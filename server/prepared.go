@@ -17,57 +17,57 @@ import (
 
 // encodeParse encodes a Parse message. A named statement becomes a statement that sessions share,
 // except in session pool mode, where the server manages the names.
-func (u *exchange) encodeParse(frame []byte) error {
-	s := u.session
+func (ex *exchange) encodeParse(frame []byte) error {
+	s := ex.session
 	name, body, ok := wire.CString(frame[wire.HeaderLen:])
 	sql, _, ok2 := wire.CString(body)
 	if !ok || !ok2 {
 		return wire.Violation("malformed Parse")
 	}
-	f := u.nextFacts(sql)
+	f := ex.nextFacts(sql)
 	if e := s.validateStatement(s.details(f, func() []byte { return sql })); e != nil {
-		u.pipeline.Expect(u.rejectParse(string(name), e))
+		ex.pipeline.Expect(ex.rejectParse(string(name), e))
 		return nil
 	}
 	if e := s.checkPreparedSize(name, len(body)); e != nil {
-		u.pipeline.Expect(u.rejectParse(string(name), e))
+		ex.pipeline.Expect(ex.rejectParse(string(name), e))
 		return nil
 	}
-	if e := u.awaitFreshStandby(f); e != nil { // The statement may name a table that has just been created.
-		u.pipeline.Expect(u.rejectParse(string(name), e))
+	if e := ex.awaitFreshStandby(f); e != nil { // The statement may name a table that has just been created.
+		ex.pipeline.Expect(ex.rejectParse(string(name), e))
 		return nil
 	}
-	u.isolateEarly(f)
+	ex.isolateEarly(f)
 	if len(name) == 0 {
-		u.parseUnnamed(frame, body, f)
+		ex.parseUnnamed(frame, body, f)
 		return nil
 	}
 	if s.usesClientNames() {
-		u.forwardNamedParse(string(name), frame, state.NewPrepared(pool.NewClientNamedStatement(string(name), body), f, 0))
+		ex.forwardNamedParse(string(name), frame, state.NewPrepared(pool.NewClientNamedStatement(string(name), body), f, 0))
 		return nil
 	}
-	if u.serverWillReject(f) {
-		u.forward(frame, pipeline.Reply{Request: pipeline.Parse})
+	if ex.serverWillReject(f) {
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Parse})
 		return nil
 	}
 	if _, ok := s.Statements.Find(name); ok { // Let the server report the duplicate name.
-		u.preparePlaceholder(string(name))
-		u.forward(frame, pipeline.Reply{Request: pipeline.Parse})
+		ex.preparePlaceholder(string(name))
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Parse})
 		return nil
 	}
-	s.PutStatement(string(name), state.NewPrepared(u.statementFor(body, f), f, s.cluster.parses.next()))
+	s.PutStatement(string(name), state.NewPrepared(ex.statementFor(body, f), f, s.cluster.parses.next()))
 	p, _ := s.Statements.Find(name)
-	u.prepare(p, pipeline.Reply{Request: pipeline.Parse, ClientName: string(name), Facts: f})
+	ex.prepare(p, pipeline.Reply{Request: pipeline.Parse, ClientName: string(name), Facts: f})
 	return nil
 }
 
 // statementFor returns the shared or private statement for the body of a Parse message, depending on
 // the session's current state.
-func (u *exchange) statementFor(body []byte, f *sqlparse.Facts) pool.Statement {
-	if u.needsPrivateStatement() {
-		return pool.NewStatement(body, u.session.Statements.PrivateContext(u.session.id))
+func (ex *exchange) statementFor(body []byte, f *sqlparse.Facts) pool.Statement {
+	if ex.needsPrivateStatement() {
+		return pool.NewStatement(body, ex.session.Statements.PrivateContext(ex.session.id))
 	}
-	return u.session.SharedStatement(body, f)
+	return ex.session.SharedStatement(body, f)
 }
 
 // needsPrivateStatement reports whether SQL may mean something different in this session than in
@@ -75,65 +75,65 @@ func (u *exchange) statementFor(body []byte, f *sqlparse.Facts) pool.Statement {
 // transaction-local settings that change how constants are read. A statement that another session
 // prepared refers to that session's tables: PostgreSQL resolves names at Parse, and does not resolve
 // them again when a table of the same name is created.
-func (u *exchange) needsPrivateStatement() bool {
-	return u.session.MayShadowTables() || u.pipeline.AnyBatch((*state.Effects).MayShadowTables) || u.constantsDiffer()
+func (ex *exchange) needsPrivateStatement() bool {
+	return ex.session.MayShadowTables() || ex.pipeline.AnyBatch((*state.Effects).MayShadowTables) || ex.constantsDiffer()
 }
 
 // constantsDiffer reports whether the session's transaction may have changed a setting that affects how
 // constants are read.
-func (u *exchange) constantsDiffer() bool {
-	return u.session.Tx.ConstantsDiffer() || u.pipeline.AnyBatch((*state.Effects).ChangesConstants)
+func (ex *exchange) constantsDiffer() bool {
+	return ex.session.Tx.ConstantsDiffer() || ex.pipeline.AnyBatch((*state.Effects).ChangesConstants)
 }
 
 // forwardNamedParse forwards the Parse of a named statement unchanged. If the server rejects it, the
 // name gets its previous meaning back.
-func (u *exchange) forwardNamedParse(name string, frame []byte, p state.Prepared) {
-	before := u.session.Statements.Lookup(name)
-	u.session.PutStatement(name, p)
-	u.forward(frame, pipeline.Reply{Request: pipeline.Parse, ClientName: name, Previous: before})
+func (ex *exchange) forwardNamedParse(name string, frame []byte, p state.Prepared) {
+	before := ex.session.Statements.Lookup(name)
+	ex.session.PutStatement(name, p)
+	ex.forward(frame, pipeline.Reply{Request: pipeline.Parse, ClientName: name, Previous: before})
 }
 
 // serverWillReject reports whether a single statement is certain to fail, because the transaction has failed
 // and the statement does not end it.
-func (u *exchange) serverWillReject(f *sqlparse.Facts) bool {
-	if u.session.Tx.Status() != wire.TxFailed {
+func (ex *exchange) serverWillReject(f *sqlparse.Facts) bool {
+	if ex.session.Tx.Status() != wire.TxFailed {
 		return false
 	}
 	allowedAfterFailure := f.Traits.Has(sqlparse.Ends) || f.Kind == sqlparse.RollbackTo || f.Kind == sqlparse.Empty
-	mayEndEarlier := u.pipeline.Open().Ends() || u.pipeline.Open().Facts() != nil || u.pipeline.Unanswered() > 0
+	mayEndEarlier := ex.pipeline.Open().Ends() || ex.pipeline.Open().Facts() != nil || ex.pipeline.Unanswered() > 0
 	return !allowedAfterFailure && !mayEndEarlier
 }
 
 // prepare parses a client's statement on the server connection and asks the server to describe it. It
 // returns the server-side name.
-func (u *exchange) prepare(p state.Prepared, e pipeline.Reply) string {
-	s := u.session
+func (ex *exchange) prepare(p state.Prepared, e pipeline.Reply) string {
+	s := ex.session
 	name := s.server.Statements.NewName()
-	statementID, private := p.Statement().Name, u.constantsDiffer() && !p.Statement().Private()
+	statementID, private := p.Statement().Name, ex.constantsDiffer() && !p.Statement().Private()
 	// Keep other sessions from finding the statement, either for good or until its columns are
 	// verified.
 	if private || p.ClientKnowsColumns() {
 		statementID = name
 	}
-	u.registerStatement(name, statementID, s.cluster.parses.current())
-	u.prepareExecuteTargets(e.Facts)
+	ex.registerStatement(name, statementID, s.cluster.parses.current())
+	ex.prepareExecuteTargets(e.Facts)
 	s.group.Counts().ServerParses++
 	// ensurePrepared has checked that the SQL can be encoded.
 	body, _ := charset.Reencode(p.Statement().Body(), p.Reported(), s.Settings.Reported())
-	u.request = message.AppendParse(u.request, name, body)
+	ex.request = message.AppendParse(ex.request, name, body)
 	e.ServerName = name
-	u.pipeline.Expect(e)
-	u.pipeline.Open().NoteParse(p.Facts())
-	u.describeAfterParse(name, p, private)
+	ex.pipeline.Expect(e)
+	ex.pipeline.Open().NoteParse(p.Facts())
+	ex.describeAfterParse(name, p, private)
 	return name
 }
 
 // registerStatement records a statement that the server is about to parse; see pool.Statements.Add. To
 // make room, it closes the least recently used statement or one that is no longer in use.
-func (u *exchange) registerStatement(name, statementID string, parsed uint64) {
-	evicted, evictedID := u.session.server.Statements.Add(name, statementID, parsed, u.session.config().Pool.MaxPreparedStatements)
+func (ex *exchange) registerStatement(name, statementID string, parsed uint64) {
+	evicted, evictedID := ex.session.server.Statements.Add(name, statementID, parsed, ex.session.config().Pool.MaxPreparedStatements)
 	if evicted != "" {
-		u.closeStatement(evicted, evictedID)
+		ex.closeStatement(evicted, evictedID)
 	}
 }
 
@@ -143,212 +143,212 @@ var errAwaitingDescribe = errors.New("waiting for the server to describe the sta
 // ensurePrepared makes sure that a client's statement is prepared on the server connection, and returns
 // its server-side name. A copy that was parsed before the client prepared the statement is not used,
 // because it may mean something else.
-func (u *exchange) ensurePrepared(p state.Prepared) (string, error) {
-	s := u.session
+func (ex *exchange) ensurePrepared(p state.Prepared) (string, error) {
+	s := ex.session
 	if name, ok := s.server.Statements.Find(p.Statement().Name, p.ParseSeq()); ok {
 		return name, nil
 	}
 	// Let the server report that the statement does not exist.
 	if _, encodable := charset.Reencode(p.Statement().Body(), p.Reported(), s.Settings.Reported()); !encodable {
-		u.freeName(p.Name())
+		ex.freeName(p.Name())
 		return p.Name(), nil
 	}
 	if p.ClientKnowsColumns() {
-		return u.verifyColumns(p)
+		return ex.verifyColumns(p)
 	}
-	return u.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()}), nil
+	return ex.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()}), nil
 }
 
 // resolveStatement prepares the client's statement on the server connection if necessary, and returns
 // its server-side name. A name that the client never prepared is returned unchanged, so that the server
 // rejects it.
-func (u *exchange) resolveStatement(name []byte) (string, state.Prepared, error) {
+func (ex *exchange) resolveStatement(name []byte) (string, state.Prepared, error) {
 	if len(name) == 0 {
-		return u.resolveUnnamed()
+		return ex.resolveUnnamed()
 	}
-	p, ok := u.session.Statements.Find(name)
+	p, ok := ex.session.Statements.Find(name)
 	switch {
 	case !ok:
-		u.freeName(string(name))
+		ex.freeName(string(name))
 		return string(name), p, nil
-	case u.session.usesClientNames():
+	case ex.session.usesClientNames():
 		return p.Name(), p, nil
 	case p.Statement().Streamed():
-		if !p.IsOn(u.session.server) {
-			u.freeName(p.Name())
+		if !p.IsOn(ex.session.server) {
+			ex.freeName(p.Name())
 		}
 		return p.Name(), p, nil
 	case p.Statement().SQL:
-		u.prepareUnderClientName(p.Name(), p)
+		ex.prepareUnderClientName(p.Name(), p)
 		return p.Name(), p, nil
 	}
-	p = u.session.PrivatizeIfNeeded(p, u.constantsDiffer(), u.session.server, u.session.id)
-	server, err := u.ensurePrepared(p)
+	p = ex.session.PrivatizeIfNeeded(p, ex.constantsDiffer(), ex.session.server, ex.session.id)
+	server, err := ex.ensurePrepared(p)
 	return server, p, err
 }
 
 // resolveUnnamed makes the client's unnamed statement available on the server connection. If the client
 // has none, it closes any unnamed statement that another session left there.
-func (u *exchange) resolveUnnamed() (server string, p state.Prepared, err error) {
-	s, n := u.session, &u.session.Statements.Unnamed
+func (ex *exchange) resolveUnnamed() (server string, p state.Prepared, err error) {
+	s, n := ex.session, &ex.session.Statements.Unnamed
 	switch {
 	case s.usesClientNames():
 	case n.StreamedOn(s.server):
 		return "", state.NewPrepared(pool.NewStreamedStatement(), n.Facts(), 0), nil
 	case n.Body() == nil:
-		u.closeStatement("", "")
+		ex.closeStatement("", "")
 	case n.TakeChanged():
-		u.pipeline.Expect(u.rejectParse(message.HiddenName, pgerr.ResultTypeChanged()))
+		ex.pipeline.Expect(ex.rejectParse(message.HiddenName, pgerr.ResultTypeChanged()))
 		server = message.HiddenName
-	case len(n.Description()) > 0 && u.pipeline.DescribePending(""):
+	case len(n.Description()) > 0 && ex.pipeline.DescribePending(""):
 		err = errAwaitingDescribe
 	case n.ParsedOn(s.server) && !n.Reused():
 	default:
-		if server = u.reusedName(); server == "" {
-			err = u.reparseUnnamed()
+		if server = ex.reusedName(); server == "" {
+			err = ex.reparseUnnamed()
 		}
 	}
 	return server, state.NewPrepared(pool.Statement{}, n.Facts(), 0), err
 }
 
 // reparseUnnamed parses the client's unnamed statement on the current server connection.
-func (u *exchange) reparseUnnamed() error {
-	s, n := u.session, &u.session.Statements.Unnamed
+func (ex *exchange) reparseUnnamed() error {
+	s, n := ex.session, &ex.session.Statements.Unnamed
 	body, columns := n.AsDescribed()
 	body, encodable := charset.Reencode(body, n.Reported(), s.Settings.Reported())
 	if !encodable {
-		u.closeStatement("", "")
+		ex.closeStatement("", "")
 		return nil
 	}
-	u.prepareExecuteTargets(n.Facts())
-	u.request = message.AppendParse(u.request, "", body)
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: n.Facts(), UnnamedEffect: pipeline.ReparsesUnnamed})
+	ex.prepareExecuteTargets(n.Facts())
+	ex.request = message.AppendParse(ex.request, "", body)
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: n.Facts(), UnnamedEffect: pipeline.ReparsesUnnamed})
 	n.MarkParsed(s.server, false)
-	return u.verifyUnnamed(columns)
+	return ex.verifyUnnamed(columns)
 }
 
 // encodeBind forwards a Bind message with the server-side name of the statement. size is the length of
 // the whole message, of which b may be only the beginning.
-func (u *exchange) encodeBind(b []byte, size int) error {
+func (ex *exchange) encodeBind(b []byte, size int) error {
 	portal, rest, ok := wire.CString(b[wire.HeaderLen:])
 	name, rest, ok2 := wire.CString(rest)
 	if !ok || !ok2 {
 		return wire.Violation("malformed Bind")
 	}
-	if f := u.session.Statements.FactsOf(name); f != nil {
-		if e := u.admitStatement(f); e != nil {
-			u.pipeline.Expect(u.rejectParse(message.HiddenName, e))
+	if f := ex.session.Statements.FactsOf(name); f != nil {
+		if e := ex.admitStatement(f); e != nil {
+			ex.pipeline.Expect(ex.rejectParse(message.HiddenName, e))
 			if size > len(b) {
-				u.disableRetry()
-				u.input.DropFrame(size)
+				ex.disableRetry()
+				ex.input.DropFrame(size)
 			}
 			return nil
 		}
-		u.isolate(f, false)
+		ex.isolate(f, false)
 	}
-	server, p, err := u.resolveStatement(name)
+	server, p, err := ex.resolveStatement(name)
 	if err != nil {
 		return err
 	}
 	if p.Facts() != nil {
-		getSQL := func() []byte { return u.sqlOf(name) }
-		d := u.session.details(p.Facts(), getSQL)
-		u.countStatement(p.Facts())
-		u.pipeline.Open().AddTrackingLocks(u.session.resolveFacts(p.Facts()), d)
-		u.pipeline.Open().NoteBoundPortal(p.Facts())
+		getSQL := func() []byte { return ex.sqlOf(name) }
+		d := ex.session.details(p.Facts(), getSQL)
+		ex.countStatement(p.Facts())
+		ex.pipeline.Open().AddTrackingLocks(ex.session.resolveFacts(p.Facts()), d)
+		ex.pipeline.Open().NoteBoundPortal(p.Facts())
 		if p.Statement().Streamed() {
-			u.pipeline.Open().AddUnknown(true)
+			ex.pipeline.Open().AddUnknown(true)
 		}
-		u.pipeline.Open().RecordSettingNames(d, rest)
-		u.noteCalls(p.Facts(), getSQL)
-		u.syncNames(p.Facts(), d)
-		u.noteParameterTypes(name)
-		if u.keepsLocalSetting(p.Facts()) {
-			text, types, _ := strings.Cut(u.bodyOf(name), "\x00")
-			u.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: text, Types: types, Values: string(rest)})
+		ex.pipeline.Open().RecordSettingNames(d, rest)
+		ex.noteCalls(p.Facts(), getSQL)
+		ex.syncNames(p.Facts(), d)
+		ex.noteParameterTypes(name)
+		if ex.keepsLocalSetting(p.Facts()) {
+			text, types, _ := strings.Cut(ex.bodyOf(name), "\x00")
+			ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: text, Types: types, Values: string(rest)})
 		}
 	}
-	u.noteBound(portal, name, rest)
-	head, at := wire.Begin(u.request, wire.Bind)
+	ex.noteBound(portal, name, rest)
+	head, at := wire.Begin(ex.request, wire.Bind)
 	head = wire.AppendString(wire.AppendString(head, portal), server)
-	u.request = wire.End(append(head, rest...), at)
-	u.pipeline.Expect(u.expectUse(pipeline.Bind, p, name, server))
+	ex.request = wire.End(append(head, rest...), at)
+	ex.pipeline.Expect(ex.expectUse(pipeline.Bind, p, name, server))
 	if missing := size - len(b); missing > 0 {
-		message.SetLength(u.request[at:], len(u.request)-at-1+missing)
-		u.disableRetry()
-		u.consumeInput(len(b))
-		u.input.StreamFrame(missing)
+		message.SetLength(ex.request[at:], len(ex.request)-at-1+missing)
+		ex.disableRetry()
+		ex.consumeInput(len(b))
+		ex.input.StreamFrame(missing)
 	}
 	return nil
 }
 
 // sqlOf returns the SQL of a named or the unnamed statement.
-func (u *exchange) sqlOf(name []byte) []byte {
+func (ex *exchange) sqlOf(name []byte) []byte {
 	if len(name) > 0 {
-		p, _ := u.session.Statements.Find(name)
+		p, _ := ex.session.Statements.Find(name)
 		return statementSQL(p.Statement())
 	}
-	sql, _, _ := wire.CString(u.session.Statements.Unnamed.Body())
+	sql, _, _ := wire.CString(ex.session.Statements.Unnamed.Body())
 	return sql
 }
 
 // bodyOf returns the part of the Parse message of a named or the unnamed statement that follows the name.
-func (u *exchange) bodyOf(name []byte) string {
+func (ex *exchange) bodyOf(name []byte) string {
 	if len(name) > 0 {
-		p, _ := u.session.Statements.Find(name)
+		p, _ := ex.session.Statements.Find(name)
 		return p.Statement().Body()
 	}
-	return string(u.session.Statements.Unnamed.Body())
+	return string(ex.session.Statements.Unnamed.Body())
 }
 
 // encodeDescribeOrClose encodes a Describe or Close message for a statement or a portal.
-func (u *exchange) encodeDescribeOrClose(typ byte, frame []byte) error {
+func (ex *exchange) encodeDescribeOrClose(typ byte, frame []byte) error {
 	kind, name, ok := message.ParseTarget(frame[wire.HeaderLen:])
 	if !ok {
 		return wire.Violation("malformed Describe or Close")
 	}
 	switch {
 	case kind == 'P' && typ == wire.Describe:
-		u.forward(frame, pipeline.Reply{Request: pipeline.Describe})
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Describe})
 	case kind == 'P':
-		u.forward(frame, pipeline.Reply{Request: pipeline.Close})
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Close})
 	case typ == wire.Describe:
-		server, p, err := u.resolveStatement(name)
+		server, p, err := ex.resolveStatement(name)
 		if err != nil {
 			return err
 		}
-		u.prepareExecuteTargets(p.Facts()) // Describe looks up the target of an EXECUTE again.
-		u.request = message.AppendForStatement(u.request, wire.Describe, server)
-		u.pipeline.Expect(u.expectUse(pipeline.DescribeStatement, p, name, server))
+		ex.prepareExecuteTargets(p.Facts()) // Describe looks up the target of an EXECUTE again.
+		ex.request = message.AppendForStatement(ex.request, wire.Describe, server)
+		ex.pipeline.Expect(ex.expectUse(pipeline.DescribeStatement, p, name, server))
 	case len(name) == 0:
-		before := u.saveUnnamed()
-		u.session.Statements.DropUnnamed()
-		u.forward(frame, pipeline.Reply{Request: pipeline.Close, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
-	case u.session.usesClientNames():
-		u.forwardNamedClose(string(name), frame)
+		before := ex.saveUnnamed()
+		ex.session.Statements.DropUnnamed()
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Close, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+	case ex.session.usesClientNames():
+		ex.forwardNamedClose(string(name), frame)
 	default: // Other sessions may use the statement on the server connection.
-		u.encodeClose(string(name))
+		ex.encodeClose(string(name))
 	}
 	return nil
 }
 
-func (u *exchange) encodeClose(name string) {
-	p := u.session.Statements.Lookup(name)
+func (ex *exchange) encodeClose(name string) {
+	p := ex.session.Statements.Lookup(name)
 	if p == nil || p.Statement().SQL || p.Statement().Streamed() {
-		u.freeName(name)
+		ex.freeName(name)
 	}
 	if p == nil {
-		u.pipeline.Expect(pipeline.Reply{Request: pipeline.LocalClose})
+		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.LocalClose})
 		return
 	}
-	u.session.Statements.Remove(name)
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.LocalClose, ClientName: name, Previous: p})
+	ex.session.Statements.Remove(name)
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.LocalClose, ClientName: name, Previous: p})
 }
 
-func (u *exchange) forwardNamedClose(name string, frame []byte) {
-	before := u.session.Statements.Lookup(name)
-	u.session.Statements.Remove(name)
-	u.forward(frame, pipeline.Reply{Request: pipeline.Close, ClientName: name, Previous: before})
+func (ex *exchange) forwardNamedClose(name string, frame []byte) {
+	before := ex.session.Statements.Lookup(name)
+	ex.session.Statements.Remove(name)
+	ex.forward(frame, pipeline.Reply{Request: pipeline.Close, ClientName: name, Previous: before})
 }
 
 // checkPreparedSize returns an error if another named statement of size bytes would exceed
@@ -368,11 +368,11 @@ func (s *session) usesClientNames() bool { return s.InSessionMode() }
 
 // statementVanished reports whether a shared statement is missing from the server connection, because a
 // function ran DEALLOCATE, and the batch can be retried on another connection.
-func (u *exchange) statementVanished(e *wire.Error) bool {
-	name := u.pipeline.SharedNameIn(e)
+func (ex *exchange) statementVanished(e *wire.Error) bool {
+	name := ex.pipeline.SharedNameIn(e)
 	if e.Code != sqlstate.InvalidStatementName || name == "" {
 		return false
 	}
-	u.session.server.Statements.Remove(name)
-	return u.retry.possible() && u.session.MayRelease()
+	ex.session.server.Statements.Remove(name)
+	return ex.retry.possible() && ex.session.MayRelease()
 }

@@ -27,33 +27,33 @@ var pidInWarning = regexp.MustCompile(`\d+`)
 
 // deliverSignal handles a notice that comes from an attempt to signal a pgherd client. It reports
 // whether it delivered the signal.
-func (u *exchange) deliverSignal(notice *wire.Error) bool {
-	if notice.Routine != "pg_signal_backend" || u.pipeline.Empty() {
+func (ex *exchange) deliverSignal(notice *wire.Error) bool {
+	if notice.Routine != "pg_signal_backend" || ex.pipeline.Empty() {
 		return false
 	}
 	pid, _ := strconv.ParseUint(pidInWarning.FindString(notice.Message), 10, 31)
-	reach := u.pipeline.CurrentEffects().Signals()
-	if f := u.pipeline.First().Facts; f != nil {
-		reach |= u.reachOf(f)
+	reach := ex.pipeline.CurrentEffects().Signals()
+	if f := ex.pipeline.First().Facts; f != nil {
+		reach |= ex.reachOf(f)
 	}
 	// The warning does not name the function. Both functions stop the running statement.
 	x := local.Signal{Function: "pg_cancel_backend", PID: uint32(pid)}
 	if reach.Has(routing.ReachTerminate) && !reach.Has(routing.ReachCancel) {
 		x.Function = "pg_terminate_backend"
 	}
-	if !u.session.signalsClient(&x) || !u.maySignal(&x) || !u.session.sendSignal(&x) {
-		u.current.signals.failed = true
+	if !ex.session.signalsClient(&x) || !ex.maySignal(&x) || !ex.session.sendSignal(&x) {
+		ex.current.signals.failed = true
 		return false
 	}
-	u.current.signals.delivered = true
+	ex.current.signals.delivered = true
 	return true
 }
 
 // pidColumns returns the columns to correct in the rows of the statement that is being answered.
-func (u *exchange) pidColumns() []sqlparse.PIDColumn {
-	f := u.pipeline.First().Facts
+func (ex *exchange) pidColumns() []sqlparse.PIDColumn {
+	f := ex.pipeline.First().Facts
 	if f != nil && f.Kind == sqlparse.Execute && !f.Traits.Has(sqlparse.MultiStatement) {
-		f = u.session.Statements.Get(f.Executes[0]).Facts()
+		f = ex.session.Statements.Get(f.Executes[0]).Facts()
 	}
 	if f == nil {
 		return nil
@@ -63,12 +63,12 @@ func (u *exchange) pidColumns() []sqlparse.PIDColumn {
 
 // forwardCorrectedRow forwards a DataRow with the client's process ID and the real results of signal
 // calls.
-func (u *exchange) forwardCorrectedRow(frame []byte, columns []sqlparse.PIDColumn) {
-	s, sent := u.session, u.current.signals.delivered && !u.current.signals.failed
-	u.current.signals = signalOutcome{}
+func (ex *exchange) forwardCorrectedRow(frame []byte, columns []sqlparse.PIDColumn) {
+	s, sent := ex.session, ex.current.signals.delivered && !ex.current.signals.failed
+	ex.current.signals = signalOutcome{}
 	values, ok := wire.ParseDataRow(frame[wire.HeaderLen:])
 	if !ok {
-		u.output.ConsumeFrame(frame, true)
+		ex.output.ConsumeFrame(frame, true)
 		return
 	}
 	for _, c := range columns {
@@ -77,7 +77,7 @@ func (u *exchange) forwardCorrectedRow(frame []byte, columns []sqlparse.PIDColum
 			i += len(values)
 		}
 		switch {
-		case c.Statement != u.pipeline.First().Completed || i < 0 || i >= len(values):
+		case c.Statement != ex.pipeline.First().Completed || i < 0 || i >= len(values):
 		case !c.Signal:
 			values[i] = replaceValue(values[i], encodingsOfPID(s.server.PID), encodingsOfPID(s.pid))
 		case sent:
@@ -85,8 +85,8 @@ func (u *exchange) forwardCorrectedRow(frame []byte, columns []sqlparse.PIDColum
 		}
 	}
 	row := wire.AppendDataRow(nil, values)
-	u.output.ConsumeFrame(frame, false)
-	u.output.Add(row)
+	ex.output.ConsumeFrame(frame, false)
+	ex.output.Add(row)
 }
 
 // encodingsOfPID returns an ID as text, as a binary int4 and as a binary int8.

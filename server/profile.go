@@ -40,11 +40,11 @@ func (c *Config) profileOf(database, user string) Profile {
 // share one immutable copy.
 type profiles map[Profile]*Profile
 
-func (all profiles) intern(p Profile) *Profile {
-	if all[p] == nil {
-		all[p] = &p
+func (ps profiles) intern(p Profile) *Profile {
+	if ps[p] == nil {
+		ps[p] = &p
 	}
-	return all[p]
+	return ps[p]
 }
 
 // shortestTimeout returns the shortest of the timeouts that the sweeper enforces, or 0 if none is set.

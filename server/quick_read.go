@@ -30,34 +30,34 @@ type primaryLoad struct {
 }
 
 // countOnPrimary sets whether the exchange counts toward the primary's load.
-func (u *exchange) countOnPrimary(on bool) {
-	s := u.session
+func (ex *exchange) countOnPrimary(on bool) {
+	s := ex.session
 	switch {
-	case !on && u.countedIn != nil:
-		u.countedIn.requests.Add(-1)
-		u.countedIn = nil
-	case on && u.countedIn == nil && s.config().Shared:
-		if u.countedIn = s.worker.primaryLoad; u.countedIn.requests.Add(1) > maxIdleLoad {
-			u.countedIn.busyUntil.Store(int64(s.now() + burstDuration))
+	case !on && ex.countedIn != nil:
+		ex.countedIn.requests.Add(-1)
+		ex.countedIn = nil
+	case on && ex.countedIn == nil && s.config().Shared:
+		if ex.countedIn = s.worker.primaryLoad; ex.countedIn.requests.Add(1) > maxIdleLoad {
+			ex.countedIn.busyUntil.Store(int64(s.now() + burstDuration))
 		}
 	}
 }
 
 // isQuickOnIdlePrimary returns routing.Input.Quick for the scanned batch.
 // With a distant primary, the time of a read does not show what it costs there.
-func (u *exchange) isQuickOnIdlePrimary() bool {
-	return u.pollsAlone() && !u.session.cluster.topology.LastPrimarySample().Distant && u.isQuick()
+func (ex *exchange) isQuickOnIdlePrimary() bool {
+	return ex.pollsAlone() && !ex.session.cluster.topology.LastPrimarySample().Distant && ex.isQuick()
 }
 
 // pollsAlone reports whether a read needs a poll of its own, while the primary is nearly idle.
-func (u *exchange) pollsAlone() bool {
-	s := u.session
+func (ex *exchange) pollsAlone() bool {
+	s := ex.session
 	if !s.config().Shared || s.route.Consistency != config.ConsistencyGlobal {
 		return false
 	}
 	load := s.worker.primaryLoad
 	others := load.requests.Load()
-	if u.countedIn != nil {
+	if ex.countedIn != nil {
 		others--
 	}
 	return others < maxIdleLoad && int64(s.now()) > load.busyUntil.Load()
@@ -65,9 +65,9 @@ func (u *exchange) pollsAlone() bool {
 
 // isQuick reports whether the client has sent only one statement, whose recent executions took about as
 // long as a poll of the primary and the way to the standby.
-func (u *exchange) isQuick() bool {
-	s, f := u.session, u.ahead.routingInfo.soleStatement()
-	if size := u.ahead.batch.size; f == nil || (size > 0 && len(u.input.Pending()) > size) {
+func (ex *exchange) isQuick() bool {
+	s, f := ex.session, ex.ahead.routingInfo.soleStatement()
+	if size := ex.ahead.batch.size; f == nil || (size > 0 && len(ex.input.Pending()) > size) {
 		return false
 	}
 	took, known := s.worker.recentTimes.Mean(s.group, f.Normalized())

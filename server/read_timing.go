@@ -25,27 +25,27 @@ type readTiming struct {
 	index     int // index is the exchange's position in worker.exchanges.
 }
 
-func (w *worker) addExchange(u *exchange) {
-	u.timing.index, w.exchanges = len(w.exchanges), append(w.exchanges, u)
+func (w *worker) addExchange(ex *exchange) {
+	ex.timing.index, w.exchanges = len(w.exchanges), append(w.exchanges, ex)
 }
 
-func (w *worker) removeExchange(u *exchange) {
+func (w *worker) removeExchange(ex *exchange) {
 	end := len(w.exchanges) - 1
 	last := w.exchanges[end]
-	w.exchanges[u.timing.index], last.timing.index = last, u.timing.index
+	w.exchanges[ex.timing.index], last.timing.index = last, ex.timing.index
 	w.exchanges[end] = nil
 	w.exchanges = w.exchanges[:end]
 }
 
 // isTimedRead reports whether a statement reads data, and could do so on a standby. f lacks what the catalog says about its
 // functions, but the route shows that.
-func (u *exchange) isTimedRead(f *sqlparse.Facts) bool {
+func (ex *exchange) isTimedRead(f *sqlparse.Facts) bool {
 	if f.ID() == "" || readsNoData(f) {
 		return false
 	}
-	why := u.leasing.route.Reason
+	why := ex.leasing.route.Reason
 	standsIn := why == routing.Refused || why == routing.TrialRead || why == routing.StandbysAvoided
-	routedAsRead := u.session.leasedNode.role != cluster.Primary || u.leasing.need == routing.Read || standsIn
+	routedAsRead := ex.session.leasedNode.role != cluster.Primary || ex.leasing.need == routing.Read || standsIn
 	return f.ReadOnly() || (f.Traits.Has(sqlparse.CatalogDecides) && routedAsRead)
 }
 
@@ -54,23 +54,23 @@ func (s *session) statementOf(f *sqlparse.Facts) routing.Statement {
 }
 
 // timingOf describes the statement that the session's node is answering.
-func (u *exchange) timingOf(f *sqlparse.Facts, outcome routing.Outcome) routing.Timing {
-	s := u.session
-	began := max(s.clock.requested, u.timing.waitEnded, u.meter.LastAnswerAt())
+func (ex *exchange) timingOf(f *sqlparse.Facts, outcome routing.Outcome) routing.Timing {
+	s := ex.session
+	began := max(s.clock.requested, ex.timing.waitEnded, ex.meter.LastAnswerAt())
 	return routing.Timing{Statement: s.statementOf(f), Node: s.leasedNode.node, Session: s.id, Took: s.now() - began, Outcome: outcome}
 }
 
-func (u *exchange) isTrial() bool { return u.leasing.route.Reason == routing.TrialRead }
+func (ex *exchange) isTrial() bool { return ex.leasing.route.Reason == routing.TrialRead }
 
 // recordRead records a read that has ended. It must precede Meter.RecordStatement.
-func (u *exchange) recordRead(f *sqlparse.Facts, outcome routing.Outcome) {
-	s, t := u.session, u.timingOf(f, outcome)
-	large := u.meter.StatementBytes(u.output.PendingBytes()) >= heavyBytes
+func (ex *exchange) recordRead(f *sqlparse.Facts, outcome routing.Outcome) {
+	s, t := ex.session, ex.timingOf(f, outcome)
+	large := ex.meter.StatementBytes(ex.output.PendingBytes()) >= heavyBytes
 	hasStandbys, how := s.cluster.nodeCount() > 1, stats.SampleRandomly
 	switch {
 	case large, !hasStandbys: // The time of a large reply depends on the client.
 		how = stats.SampleNever
-	case u.isTrial():
+	case ex.isTrial():
 		how = stats.SampleAlways
 	}
 	s.worker.reads.Record(t, how)
@@ -80,29 +80,29 @@ func (u *exchange) recordRead(f *sqlparse.Facts, outcome routing.Outcome) {
 }
 
 // recordReadError records an error of the current statement, whether or not it will be retried.
-func (u *exchange) recordReadError(e *wire.Error) {
-	if u.pipeline.Empty() || u.pipeline.OwnBatchFirst() {
+func (ex *exchange) recordReadError(e *wire.Error) {
+	if ex.pipeline.Empty() || ex.pipeline.OwnBatchFirst() {
 		return
 	}
-	s, f := u.session, u.pipeline.FailedFacts()
+	s, f := ex.session, ex.pipeline.FailedFacts()
 	switch kind := pgerr.ClassifyRefusal(e); {
-	case !u.isTimedRead(f):
+	case !ex.isTimedRead(f):
 	case kind == pgerr.RefusedNodeFault, e.Code == sqlstate.QueryCanceled: // Many drivers enforce their timeouts with cancel requests.
-		u.recordRead(f, routing.Failed)
-	case kind == pgerr.RefusedConflict && u.onStandby():
+		ex.recordRead(f, routing.Failed)
+	case kind == pgerr.RefusedConflict && ex.onStandby():
 		s.worker.balance.heavy.Record(s.Database, f.ID(), true)
 	}
 }
 
 // appendRunningReads adds the reads for which this event loop awaits a node's answer.
 func (w *worker) appendRunningReads(list []routing.Timing) []routing.Timing {
-	for _, u := range w.exchanges {
-		if u.session.server == nil || u.meter.Waiting() || !u.output.Flushed() || u.serverNeedsInput() || u.session.suspended() {
+	for _, ex := range w.exchanges {
+		if ex.session.server == nil || ex.meter.Waiting() || !ex.output.Flushed() || ex.serverNeedsInput() || ex.session.suspended() {
 			continue
 		}
-		for _, e := range u.pipeline.Outstanding() {
-			if e.Visibility == pipeline.Shown && u.isTimedRead(e.Facts) {
-				list = append(list, u.timingOf(e.Facts, routing.Unfinished))
+		for _, e := range ex.pipeline.Outstanding() {
+			if e.Visibility == pipeline.Shown && ex.isTimedRead(e.Facts) {
+				list = append(list, ex.timingOf(e.Facts, routing.Unfinished))
 				break
 			}
 		}
@@ -111,8 +111,8 @@ func (w *worker) appendRunningReads(list []routing.Timing) []routing.Timing {
 }
 
 // isUnrepeatable returns routing.Input.Unrepeatable for the scanned batch.
-func (u *exchange) isUnrepeatable() bool {
-	return u.ahead.batch.tiesBlock || u.ahead.routingInfo.heavy || (u.ahead.routingInfo.leavesBlockOpen && u.ahead.batch.begin == nil)
+func (ex *exchange) isUnrepeatable() bool {
+	return ex.ahead.batch.tiesBlock || ex.ahead.routingInfo.heavy || (ex.ahead.routingInfo.leavesBlockOpen && ex.ahead.batch.begin == nil)
 }
 
 // isHeavy reports whether a read is expected to be long or large.

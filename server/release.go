@@ -13,45 +13,45 @@ import (
 // releaseIfDone releases the server connection if no request is in progress and the session does not
 // need to keep it. It reports whether the exchange is over: all replies are written, and no new request
 // has started.
-func (u *exchange) releaseIfDone() bool {
-	s := u.session
-	inTransit := u.input.FrameRemaining() > 0 || u.output.Streaming() || len(u.request) > 0
-	unanswered := !u.pipeline.Empty() || u.pipeline.Skipping() || u.current.readyDeferred
-	if inTransit || unanswered || (s.server != nil && !u.pipeline.AtBoundary()) || u.awaitsSequenceCall() {
+func (ex *exchange) releaseIfDone() bool {
+	s := ex.session
+	inTransit := ex.input.FrameRemaining() > 0 || ex.output.Streaming() || len(ex.request) > 0
+	unanswered := !ex.pipeline.Empty() || ex.pipeline.Skipping() || ex.current.readyDeferred
+	if inTransit || unanswered || (s.server != nil && !ex.pipeline.AtBoundary()) || ex.awaitsSequenceCall() {
 		return false
 	}
-	if s.server != nil && s.MayRelease() && !u.disconnectForwarded() {
+	if s.server != nil && s.MayRelease() && !ex.disconnectForwarded() {
 		if c := &s.config().Pool; c.ServerResetQueryAlways {
-			u.resetAndRelease(c.ServerResetQuery)
+			ex.resetAndRelease(c.ServerResetQuery)
 		} else {
-			u.releaseServer()
+			ex.releaseServer()
 		}
 	}
-	return len(u.input.Pending()) == 0 && u.output.Flushed()
+	return len(ex.input.Pending()) == 0 && ex.output.Flushed()
 }
 
 // releaseServer discards the consumed input and returns the server connection to its pool.
-func (u *exchange) releaseServer() {
-	s := u.session
-	u.disableRetry()
-	if len(u.output.Unscanned()) > 0 {
+func (ex *exchange) releaseServer() {
+	s := ex.session
+	ex.disableRetry()
+	if len(ex.output.Unscanned()) > 0 {
 		s.dropServer() // The server has sent data that no request asked for.
 		return
 	}
-	u.returnToPool()
+	ex.returnToPool()
 }
 
 const idleSessionTimeout = "idle_session_timeout"
 
 // returnToPool gives the server connection back to its pool. The session's idle_session_timeout is
 // removed first, or it would end the connection just as another session starts to use it.
-func (u *exchange) returnToPool() {
-	s := u.session
-	reusable := !u.disconnectForwarded()
+func (ex *exchange) returnToPool() {
+	s := ex.session
+	reusable := !ex.disconnectForwarded()
 	if value, set := s.server.Settings.Lookup(idleSessionTimeout); reusable && set && value != "0" {
-		u.output.MoveScannedToLocal()
-		reusable = u.execSQL("SET "+idleSessionTimeout+" = 0") == nil && len(u.output.Unscanned()) == 0
-		u.output.DropUnscanned()
+		ex.output.MoveScannedToLocal()
+		reusable = ex.execSQL("SET "+idleSessionTimeout+" = 0") == nil && len(ex.output.Unscanned()) == 0
+		ex.output.DropUnscanned()
 		s.server.Settings = s.server.Settings.With(idleSessionTimeout, "0")
 	}
 	if !reusable {
@@ -87,29 +87,29 @@ var errNotReusable = errors.New("server connection is not in a reusable state")
 
 // recycleServer resets the server connection of a session that is ending and returns it to the pool, if
 // the connection is idle and can be reset.
-func (u *exchange) recycleServer() {
-	s := u.session
-	idle := s.Tx.Status() == wire.TxIdle && u.pipeline.Idle() && len(u.request) == 0
-	if s.server == nil || !idle || u.disconnectForwarded() || s.OnServer.Pin() == sqlparse.PinProcess {
+func (ex *exchange) recycleServer() {
+	s := ex.session
+	idle := s.Tx.Status() == wire.TxIdle && ex.pipeline.Idle() && len(ex.request) == 0
+	if s.server == nil || !idle || ex.disconnectForwarded() || s.OnServer.Pin() == sqlparse.PinProcess {
 		return
 	}
 	// The session held the connection only for currval; see sequences.go.
 	if s.MayRelease() && !s.config().Pool.ServerResetQueryAlways {
-		u.releaseServer()
+		ex.releaseServer()
 		return
 	}
 	query := discardAll
 	if s.InSessionMode() {
 		query = s.config().Pool.ServerResetQuery
 	}
-	u.resetAndRelease(query)
+	ex.resetAndRelease(query)
 }
 
 // resetAndRelease runs the reset query and returns the server connection to the pool. It closes the
 // connection if the reset fails.
-func (u *exchange) resetAndRelease(query string) {
-	s := u.session
-	if err := u.runResetQuery(query); err != nil {
+func (ex *exchange) resetAndRelease(query string) {
+	s := ex.session
+	if err := ex.runResetQuery(query); err != nil {
 		if err != errNotReusable {
 			s.worker.log.Warn("server_reset_query failed; closing the server connection", "node", int(s.server.Node()), "error", err)
 		}
@@ -121,16 +121,16 @@ func (u *exchange) resetAndRelease(query string) {
 		s.server.RecordReset()
 	}
 	s.server.Statements.Clear()
-	u.releaseServer()
+	ex.releaseServer()
 }
 
 // runResetQuery runs query and waits for the result. It sends each statement separately, because
 // DISCARD ALL cannot be part of a multi-statement query.
-func (u *exchange) runResetQuery(query string) error {
-	u.resetting = true
-	defer func() { u.resetting = false }()
-	u.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
-	if query == "" || len(u.output.Unscanned()) > 0 {
+func (ex *exchange) runResetQuery(query string) error {
+	ex.resetting = true
+	defer func() { ex.resetting = false }()
+	ex.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
+	if query == "" || len(ex.output.Unscanned()) > 0 {
 		return errNotReusable
 	}
 	steps := []string{query}
@@ -140,7 +140,7 @@ func (u *exchange) runResetQuery(query string) error {
 	status := wire.TxIdle
 	for _, sql := range steps {
 		var err error
-		if status, err = u.roundTrip(wire.AppendQuery(nil, sql), resetTimeout, nil); err != nil {
+		if status, err = ex.roundTrip(wire.AppendQuery(nil, sql), resetTimeout, nil); err != nil {
 			return err
 		}
 	}

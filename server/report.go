@@ -148,7 +148,7 @@ func (s *Server) Alive(ctx context.Context) error {
 }
 
 // Accepts reports whether new clients are accepted. It is false during a shutdown.
-func (e *admission) Accepts() bool { return !e.draining.Load() && !e.portsClosed.Load() }
+func (a *admission) Accepts() bool { return !a.draining.Load() && !a.portsClosed.Load() }
 
 // CountedClients returns the number that pool.max_clients limits. It includes the console and all clusters.
-func (e *admission) CountedClients() int { return int(e.authenticatedClients.Load()) }
+func (a *admission) CountedClients() int { return int(a.authenticatedClients.Load()) }

@@ -23,8 +23,8 @@ func (s *session) owner() pool.Owner {
 
 // noteResidue records what a statement may leave in the backend. version is that of the catalog snapshot
 // from which reach comes.
-func (u *exchange) noteResidue(f *sqlparse.Facts, reach routing.Reach, version uint64) {
-	s := u.session
+func (ex *exchange) noteResidue(f *sqlparse.Facts, reach routing.Reach, version uint64) {
+	s := ex.session
 	switch residueOf(f, reach) {
 	case unknownResidue:
 		s.noteCode()
@@ -79,37 +79,37 @@ func (s *session) mustReset() bool {
 
 // resetBackend resets the backend. If it can, it also applies the settings in want, and sends both with
 // the client's batch. Otherwise it waits for the reset, and leaves the settings to the caller.
-func (u *exchange) resetBackend(want pool.Settings) error {
-	s := u.session
+func (ex *exchange) resetBackend(want pool.Settings) error {
+	s := ex.session
 	steps := pool.Settings{}.Steps(want)
-	if !s.server.Settings.AcceptsAgain(steps) || !u.maySendGuarded() {
-		return u.resetAndWait()
+	if !s.server.Settings.AcceptsAgain(steps) || !ex.maySendGuarded() {
+		return ex.resetAndWait()
 	}
-	u.sendGuarded(sql.ResetInBlock + ";" + pool.StepsSQL(steps))
+	ex.sendGuarded(sql.ResetInBlock + ";" + pool.StepsSQL(steps))
 	s.server.RecordReset()
 	s.server.Settings = want
 	return nil
 }
 
-func (u *exchange) maySendGuarded() bool {
-	return !u.session.inbox.Subscribed() && !u.fallback.verbatim && u.ahead.batch.failsInFailedBlock()
+func (ex *exchange) maySendGuarded() bool {
+	return !ex.session.inbox.Subscribed() && !ex.fallback.verbatim && ex.ahead.batch.failsInFailedBlock()
 }
 
 // sendGuarded sends statements ahead of the scanned batch, which runs only if they succeed.
-func (u *exchange) sendGuarded(statements string) {
+func (ex *exchange) sendGuarded(statements string) {
 	// No Sync follows BEGIN, so if that fails, the server skips everything up to the end of the client's batch.
 	// Any later error leaves a failed transaction block, in which the batch fails too. pgherd then closes the connection.
-	u.request = message.AppendExecute(message.AppendParse(u.request, "", sql.BeginReset+"\x00\x00\x00"), "", "")
-	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden})
-	u.request = wire.AppendQuery(u.request, statements+";COMMIT")
-	u.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Reset, Visibility: pipeline.Hidden})
+	ex.request = message.AppendExecute(message.AppendParse(ex.request, "", sql.BeginReset+"\x00\x00\x00"), "", "")
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden})
+	ex.request = wire.AppendQuery(ex.request, statements+";COMMIT")
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Reset, Visibility: pipeline.Hidden})
 }
 
-func (u *exchange) resetAndWait() error {
-	u.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
-	err := u.execSQL(sql.ResetSession)
+func (ex *exchange) resetAndWait() error {
+	ex.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
+	err := ex.execSQL(sql.ResetSession)
 	if err == nil {
-		u.session.server.RecordReset()
+		ex.session.server.RecordReset()
 	}
 	return err
 }

@@ -20,19 +20,19 @@ import (
 
 // describeAfterParse sends a hidden Describe for a statement that was just parsed. private is set if
 // other sessions must not use the statement.
-func (u *exchange) describeAfterParse(server string, p state.Prepared, private bool) {
-	u.request = message.AppendForStatement(u.request, wire.Describe, server)
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden, Facts: p.Facts(),
+func (ex *exchange) describeAfterParse(server string, p state.Prepared, private bool) {
+	ex.request = message.AppendForStatement(ex.request, wire.Describe, server)
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden, Facts: p.Facts(),
 		DescribeCheck: &pipeline.DescribeCheck{ClientName: p.Name(), ServerName: server, Statement: p.Statement(), Private: private}})
 }
 
 // onDescribeReply handles a reply to the Describe of a statement. It may give up the server connection.
-func (u *exchange) onDescribeReply(typ byte, frame []byte) error {
-	e := u.pipeline.First()
+func (ex *exchange) onDescribeReply(typ byte, frame []byte) error {
+	e := ex.pipeline.First()
 	in := e.DescribeCheck
 	switch {
 	case e.DescribesUnnamed:
-		u.recordUnnamedDescription(typ, frame)
+		ex.recordUnnamedDescription(typ, frame)
 		return nil
 	case in == nil:
 		return nil
@@ -40,12 +40,12 @@ func (u *exchange) onDescribeReply(typ byte, frame []byte) error {
 		in.ParamTypes = bytes.Clone(frame[wire.HeaderLen:])
 		return nil
 	case in.ClientName == "" && in.Columns != message.ColumnSignature(typ, frame, e.Facts):
-		return u.onUnnamedChanged(in)
+		return ex.onUnnamedChanged(in)
 	case in.ClientName == "":
 		return nil
 	}
 	found := in.Statement.WithDescription(in.ParamTypes, message.ColumnSignature(typ, frame, e.Facts))
-	s := u.session
+	s := ex.session
 	if !in.Private {
 		s.server.Statements.Rekey(in.ServerName, found.Name)
 	}
@@ -54,16 +54,16 @@ func (u *exchange) onDescribeReply(typ byte, frame []byte) error {
 		return nil
 	}
 	if p.ClientKnowsColumns() && !found.SameColumns(p.Statement()) {
-		u.onResultTypeChanged(p)
+		ex.onResultTypeChanged(p)
 		return nil
 	}
 	s.Statements.Redefine(p, found)
 	return nil
 }
 
-func (u *exchange) recordUnnamedDescription(typ byte, frame []byte) {
-	switch n := &u.session.Statements.Unnamed; {
-	case n.Body() == nil || n.Facts() != u.pipeline.First().Facts || u.pipeline.UnnamedChanges() > 0: // It has been replaced.
+func (ex *exchange) recordUnnamedDescription(typ byte, frame []byte) {
+	switch n := &ex.session.Statements.Unnamed; {
+	case n.Body() == nil || n.Facts() != ex.pipeline.First().Facts || ex.pipeline.UnnamedChanges() > 0: // It has been replaced.
 	case typ == wire.ParameterDescription:
 		n.DescribeParameters(frame[wire.HeaderLen:])
 	default:
@@ -73,14 +73,14 @@ func (u *exchange) recordUnnamedDescription(typ byte, frame []byte) {
 
 // verifyUnnamed is verifyColumns for the unnamed statement, which has just been parsed again. Some drivers cause that for
 // every query, so a read that can be taken back does not wait for the answer.
-func (u *exchange) verifyUnnamed(columns string) error {
+func (ex *exchange) verifyUnnamed(columns string) error {
 	if columns == "" {
 		return nil
 	}
-	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: u.retry.readOnly() && u.canRetry() && !u.pipeline.ClientWaiting()}
-	u.request = message.AppendForStatement(u.request, wire.Describe, "")
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
-		Facts: u.session.Statements.Unnamed.Facts(), DescribeCheck: check})
+	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: ex.retry.readOnly() && ex.canRetry() && !ex.pipeline.ClientWaiting()}
+	ex.request = message.AppendForStatement(ex.request, wire.Describe, "")
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
+		Facts: ex.session.Statements.Unnamed.Facts(), DescribeCheck: check})
 	if check.Overtaken {
 		return nil
 	}
@@ -88,46 +88,46 @@ func (u *exchange) verifyUnnamed(columns string) error {
 }
 
 // onUnnamedChanged is onResultTypeChanged for the unnamed statement.
-func (u *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
+func (ex *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
 	switch {
-	case u.retry.readOnly() && u.canRetry():
-		u.dropServerAndRetry()
-		u.fallback.toPrimary = true // There, the batch waits for the check.
+	case ex.retry.readOnly() && ex.canRetry():
+		ex.dropServerAndRetry()
+		ex.fallback.toPrimary = true // There, the batch waits for the check.
 	case check.Overtaken:
-		return u.handleConnLost(pgerr.ResultTypeChanged())
+		return ex.handleConnLost(pgerr.ResultTypeChanged())
 	default:
-		u.session.Statements.Unnamed.MarkChanged()
+		ex.session.Statements.Unnamed.MarkChanged()
 	}
 	return nil
 }
 
 // verifyColumns checks that a statement has the result columns that the client knows on this server
 // connection too. It returns errAwaitingDescribe until the server has answered.
-func (u *exchange) verifyColumns(p state.Prepared) (string, error) {
-	s := u.session
+func (ex *exchange) verifyColumns(p state.Prepared) (string, error) {
+	s := ex.session
 	if p.ResultTypeChanged() {
 		s.Statements.SetResultTypeChanged(p, false)
-		u.pipeline.Expect(u.rejectParse(p.Name(), pgerr.ResultTypeChanged()))
+		ex.pipeline.Expect(ex.rejectParse(p.Name(), pgerr.ResultTypeChanged()))
 		return message.HiddenName, nil
 	}
-	if u.pipeline.DescribePending(p.Name()) {
+	if ex.pipeline.DescribePending(p.Name()) {
 		return "", errAwaitingDescribe
 	}
 	if now := p.Statement().WithContext(s.PlanContext(p.Facts())); now != p.Statement() {
-		return u.ensurePrepared(s.Statements.Redefine(p, now))
+		return ex.ensurePrepared(s.Statements.Redefine(p, now))
 	}
-	u.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()})
+	ex.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()})
 	return "", errAwaitingDescribe
 }
 
 // onResultTypeChanged handles a statement whose result columns differ from those that the client knows.
 // A read on a standby is retried on the primary, because the standby may not have replayed a change
 // that the client has seen. Otherwise the statement's next use fails.
-func (u *exchange) onResultTypeChanged(p state.Prepared) {
-	s := u.session
-	if u.retry.readOnly() && !u.onPrimary() && s.Unpinned() {
-		u.dropServerAndRetry()
-		u.fallback.toPrimary = true
+func (ex *exchange) onResultTypeChanged(p state.Prepared) {
+	s := ex.session
+	if ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() {
+		ex.dropServerAndRetry()
+		ex.fallback.toPrimary = true
 		return
 	}
 	s.Statements.SetResultTypeChanged(p, true)
@@ -136,13 +136,13 @@ func (u *exchange) onResultTypeChanged(p state.Prepared) {
 // expectUse returns the pending reply for a request that uses the prepared statement p. For a named,
 // shared statement it records that the client now knows the result columns. client and server are the
 // statement's names on each side.
-func (u *exchange) expectUse(r pipeline.Request, p state.Prepared, client []byte, server string) pipeline.Reply {
+func (ex *exchange) expectUse(r pipeline.Request, p state.Prepared, client []byte, server string) pipeline.Reply {
 	if len(client) == 0 {
 		return pipeline.Reply{Request: r, Facts: p.Facts(), ReusedName: server, DescribesUnnamed: r == pipeline.DescribeStatement}
 	}
 	if !p.Statement().Shared() {
 		return pipeline.Reply{Request: r, Facts: p.Facts()}
 	}
-	u.session.Statements.MarkUsed(p)
+	ex.session.Statements.MarkUsed(p)
 	return pipeline.Reply{Request: r, SharedClientName: p.Name(), Facts: p.Facts()}
 }

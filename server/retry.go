@@ -10,67 +10,67 @@ import (
 )
 
 // canRetry reports whether the current batch can be sent again on another server connection.
-func (u *exchange) canRetry() bool {
-	return u.retry.possible() && u.session.Unpinned() && !u.session.InSessionMode()
+func (ex *exchange) canRetry() bool {
+	return ex.retry.possible() && ex.session.Unpinned() && !ex.session.InSessionMode()
 }
 
 // dropServerAndRetry closes the server connection in the middle of a batch, and arranges for the batch
 // to be encoded again.
-func (u *exchange) dropServerAndRetry() {
-	u.session.dropServer()
-	u.request, u.sent = u.request[:0], 0
-	u.resendBatch()
+func (ex *exchange) dropServerAndRetry() {
+	ex.session.dropServer()
+	ex.request, ex.sent = ex.request[:0], 0
+	ex.resendBatch()
 }
 
 // retryFailedBatch is dropServerAndRetry for a batch that has just failed. If the failure left no state
 // on the server connection, the connection returns to its pool instead of being closed.
-func (u *exchange) retryFailedBatch() {
-	u.retryElsewhere(u.leavesNoTrace() && u.rollBack(resetTimeout))
+func (ex *exchange) retryFailedBatch() {
+	ex.retryElsewhere(ex.leavesNoTrace() && ex.rollBack(resetTimeout))
 }
 
 // retryElsewhere gives up the server connection, and arranges for the batch to be encoded again. reusable is the result
 // of rollBack, and closed has the arguments of closeOnServer.
-func (u *exchange) retryElsewhere(reusable bool, closed ...string) {
+func (ex *exchange) retryElsewhere(reusable bool, closed ...string) {
 	if !reusable {
-		u.dropServerAndRetry()
+		ex.dropServerAndRetry()
 		return
 	}
-	u.pipeline.UndoAll(&u.session.Session, u.session.server)
+	ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
 	for _, name := range closed {
-		u.session.server.Statements.Remove(name)
+		ex.session.server.Statements.Remove(name)
 	}
-	u.pipeline.PopAll()
-	u.noteBackendState(u.pipeline.CurrentEffects(), true, wire.TxIdle)
-	u.progress.sequenceDeadline = time.Time{}
-	u.returnToPool()
-	u.resendBatch()
+	ex.pipeline.PopAll()
+	ex.noteBackendState(ex.pipeline.CurrentEffects(), true, wire.TxIdle)
+	ex.progress.sequenceDeadline = time.Time{}
+	ex.returnToPool()
+	ex.resendBatch()
 }
 
 // leavesNoTrace reports whether the server has received all of the batch and nothing else, and the batch changes no
 // session state.
-func (u *exchange) leavesNoTrace() bool {
-	whole := (u.pipeline.HoldsOneBatch() || u.described.open) && len(u.request) == 0 && u.input.FrameRemaining() == 0 && u.position.on == nil
-	return whole && u.pipeline.CurrentEffects().LeavesNoState() && !u.session.OnServer.Listens()
+func (ex *exchange) leavesNoTrace() bool {
+	whole := (ex.pipeline.HoldsOneBatch() || ex.described.open) && len(ex.request) == 0 && ex.input.FrameRemaining() == 0 && ex.position.on == nil
+	return whole && ex.pipeline.CurrentEffects().LeavesNoState() && !ex.session.OnServer.Listens()
 }
 
 // rollBack reads the remaining replies of the batch and ends its transaction. It reports whether
 // the connection is idle afterwards.
-func (u *exchange) rollBack(timeout time.Duration) bool {
-	u.output.MoveScannedToLocal()
+func (ex *exchange) rollBack(timeout time.Duration) bool {
+	ex.output.MoveScannedToLocal()
 	var rest []byte
-	if u.described.open {
+	if ex.described.open {
 		rest = wire.AppendFrame(nil, wire.Sync, "")
 	}
-	status, err := u.roundTrip(rest, timeout, nil)
+	status, err := ex.roundTrip(rest, timeout, nil)
 	if !pgerr.IsConnFatal(err) && status != wire.TxIdle {
-		status, err = u.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil)
+		status, err = ex.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil)
 	}
-	return !pgerr.IsConnFatal(err) && status == wire.TxIdle && len(u.output.Unscanned()) == 0
+	return !pgerr.IsConnFatal(err) && status == wire.TxIdle && len(ex.output.Unscanned()) == 0
 }
 
 // outstandingServerNames returns the statements that the unanswered requests prepare or close on the server.
-func (u *exchange) outstandingServerNames() (names []string) {
-	for _, e := range u.pipeline.Outstanding() {
+func (ex *exchange) outstandingServerNames() (names []string) {
+	for _, e := range ex.pipeline.Outstanding() {
 		if e.ServerName != "" {
 			names = append(names, e.ServerName)
 		}
@@ -80,7 +80,7 @@ func (u *exchange) outstandingServerNames() (names []string) {
 
 // closeOnServer closes statements that may or may not exist after rollBack has discarded their replies. It reports whether
 // the connection is idle afterwards.
-func (u *exchange) closeOnServer(names []string) bool {
+func (ex *exchange) closeOnServer(names []string) bool {
 	if len(names) == 0 {
 		return true
 	}
@@ -88,8 +88,8 @@ func (u *exchange) closeOnServer(names []string) bool {
 	for _, name := range names {
 		request = message.AppendForStatement(request, wire.Close, name)
 	}
-	_, err := u.roundTrip(wire.AppendFrame(request, wire.Sync, ""), resetTimeout, nil)
-	return err == nil && len(u.output.Unscanned()) == 0
+	_, err := ex.roundTrip(wire.AppendFrame(request, wire.Sync, ""), resetTimeout, nil)
+	return err == nil && len(ex.output.Unscanned()) == 0
 }
 
 // retryMode says whether the current batch can be sent again on another server connection.
@@ -119,56 +119,56 @@ func (r retryMode) perBatch() bool { return r == retryEachRead || r == retryFoll
 
 // consumeInput marks n bytes of input as encoded. They stay buffered for as long as a retry may need
 // them.
-func (u *exchange) consumeInput(n int) {
-	u.input.Consume(n)
-	if u.retry == retryNever || (u.retry == retryIfRejected && u.input.Consumed() > stream.BufferSize/2) {
-		u.disableRetry()
+func (ex *exchange) consumeInput(n int) {
+	ex.input.Consume(n)
+	if ex.retry == retryNever || (ex.retry == retryIfRejected && ex.input.Consumed() > stream.BufferSize/2) {
+		ex.disableRetry()
 	}
 }
 
 // disableRetry gives up retrying the batch and discards the consumed input.
-func (u *exchange) disableRetry() {
-	u.retry = retryNever
-	u.input.DiscardTo(u.input.Offset())
+func (ex *exchange) disableRetry() {
+	ex.retry = retryNever
+	ex.input.DiscardTo(ex.input.Offset())
 }
 
 // markReplyVisible records that the client is about to see part of the current batch's reply, so the
 // batch can no longer be retried.
-func (u *exchange) markReplyVisible() {
-	u.pipeline.ForgetCompleted()
-	if u.retry.perBatch() {
-		u.retry = retryFollowing
+func (ex *exchange) markReplyVisible() {
+	ex.pipeline.ForgetCompleted()
+	if ex.retry.perBatch() {
+		ex.retry = retryFollowing
 		return
 	}
-	u.disableRetry()
+	ex.disableRetry()
 }
 
 // markBatchAnswered records that a batch is answered, although its reply may not have reached the
 // client yet. Later batches remain retryable. end is the input offset at which the batch ends.
-func (u *exchange) markBatchAnswered(end int) {
-	u.pipeline.ForgetCompleted()
-	u.leasing.firstRead = false
-	u.current.earlyReplyIn = max(0, u.current.earlyReplyIn-1)
-	if !u.retry.perBatch() || u.session.Tx.Tied() {
-		u.disableRetry()
+func (ex *exchange) markBatchAnswered(end int) {
+	ex.pipeline.ForgetCompleted()
+	ex.leasing.firstRead = false
+	ex.current.earlyReplyIn = max(0, ex.current.earlyReplyIn-1)
+	if !ex.retry.perBatch() || ex.session.Tx.Tied() {
+		ex.disableRetry()
 		return
 	}
-	u.input.DiscardTo(end)
-	u.output.Settle()
-	u.retry = retryEachRead
+	ex.input.DiscardTo(end)
+	ex.output.Settle()
+	ex.retry = retryEachRead
 }
 
 // resendBatch rewinds the input, so that the current batch and all later ones are encoded again for
 // another server connection. The client has seen none of their replies, and the buffered ones are
 // discarded.
-func (u *exchange) resendBatch() {
-	u.output.DiscardUnsettled()
-	u.ahead.clearFacts()
-	u.input.Rewind()
-	u.retry = retryNever
-	u.pipeline.UndoBatch(&u.session.Session, u.session.server)
-	u.pipeline.Abandon(false)
-	u.pipeline.EndSplit(false)
-	u.current.failed, u.current.earlyReplyIn, u.current.commits = false, 0, commitSigns{}
-	u.blockChange.Begin = nil
+func (ex *exchange) resendBatch() {
+	ex.output.DiscardUnsettled()
+	ex.ahead.clearFacts()
+	ex.input.Rewind()
+	ex.retry = retryNever
+	ex.pipeline.UndoBatch(&ex.session.Session, ex.session.server)
+	ex.pipeline.Abandon(false)
+	ex.pipeline.EndSplit(false)
+	ex.current.failed, ex.current.earlyReplyIn, ex.current.commits = false, 0, commitSigns{}
+	ex.blockChange.Begin = nil
 }

@@ -85,46 +85,46 @@ func preferenceFromHint(h sqlparse.Hint, nodes int) routing.Preference {
 }
 
 // primaryReason returns why the batch must run on the primary.
-func (u *exchange) primaryReason() routing.Reason {
-	switch info := &u.ahead.routingInfo; {
+func (ex *exchange) primaryReason() routing.Reason {
+	switch info := &ex.ahead.routingInfo; {
 	case info.writes:
 		return info.reason
-	case u.session.PrimaryOnly():
+	case ex.session.PrimaryOnly():
 		return routing.SessionBound
 	case info.incomplete:
 		return routing.Incomplete
-	case u.ahead.batch.begin != nil || u.session.Tx.Movable():
+	case ex.ahead.batch.begin != nil || ex.session.Tx.Movable():
 		return routing.BlockNeedsPrimary
 	}
 	return routing.Writes
 }
 
 // routingInput returns the input of routing.Decide for the scanned batch.
-func (u *exchange) routingInput(need routing.Need) routing.Input {
-	return u.routingInputAfter(need, u.session.cluster.writes.Newest())
+func (ex *exchange) routingInput(need routing.Need) routing.Input {
+	return ex.routingInputAfter(need, ex.session.cluster.writes.Newest())
 }
 
 // routingInputAfter is like routingInput, for a batch that arrived when the given ticket was the newest.
-func (u *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) routing.Input {
-	s := u.session
+func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) routing.Input {
+	s := ex.session
 	w := s.worker
 	c := w.config()
-	in := routing.Input{Need: need, Hint: u.ahead.routingInfo.hint, Block: u.ahead.routingInfo.block, Policy: c.Policy,
+	in := routing.Input{Need: need, Hint: ex.ahead.routingInfo.hint, Block: ex.ahead.routingInfo.block, Policy: c.Policy,
 		Topology: s.cluster.topology, CatchupWait: c.Routing.CatchupWait}
 	if s.Tx.Movable() {
 		in.Block = routing.BlockReads
 	}
-	if need == routing.Write || u.beginsOnPrimary() {
-		in.Need, in.WriteReason = routing.Write, u.primaryReason()
+	if need == routing.Write || ex.beginsOnPrimary() {
+		in.Need, in.WriteReason = routing.Write, ex.primaryReason()
 		return in
 	}
-	in.Standings, in.BetweenTransactions, in.Unrepeatable = w.balance.latest.Load().standings, s.server == nil, u.isUnrepeatable()
+	in.Standings, in.BetweenTransactions, in.Unrepeatable = w.balance.latest.Load().standings, s.server == nil, ex.isUnrepeatable()
 	in.Roll, in.Rank = routing.Place(s.id)
 	if c.Policy.StatementLevel {
 		in.Roll = rand.Uint32()
 	}
 	switch {
-	case u.ahead.routingInfo.sawEarlierWrites:
+	case ex.ahead.routingInfo.sawEarlierWrites:
 	case (c.Shared || s.cluster.otherProcesses.Load() > 0) && s.route.MustSeeAllWrites(): // Another pgherd may have acknowledged a write just now.
 		in.LastWrite = time.Now()
 	default:

@@ -117,22 +117,22 @@ const rejectionSQL = "refused by pgherd"
 
 // rejectQuery fails a simple Query with an error of pgherd's. before is the unnamed statement that the
 // Query discards.
-func (u *exchange) rejectQuery(e *wire.Error, before *state.Unnamed) {
-	u.request = wire.AppendQuery(u.request, rejectionSQL)
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
-	u.pipeline.FinishBatch()
+func (ex *exchange) rejectQuery(e *wire.Error, before *state.Unnamed) {
+	ex.request = wire.AppendQuery(ex.request, rejectionSQL)
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+	ex.pipeline.FinishBatch()
 }
 
 // rejectParse fails a Parse with an error of pgherd's, and returns the reply to expect. Rejecting a
 // named statement leaves the unnamed statement intact.
-func (u *exchange) rejectParse(name string, e *wire.Error) pipeline.Reply {
+func (ex *exchange) rejectParse(name string, e *wire.Error) pipeline.Reply {
 	reply := pipeline.Reply{Request: pipeline.Parse, ReplacementErr: e}
 	if name != "" {
 		name = message.HiddenName
 	} else {
-		reply.UnnamedEffect, reply.PreviousUnnamed = pipeline.ReplacesUnnamed, u.saveUnnamed()
-		u.session.Statements.DropUnnamed()
+		reply.UnnamedEffect, reply.PreviousUnnamed = pipeline.ReplacesUnnamed, ex.saveUnnamed()
+		ex.session.Statements.DropUnnamed()
 	}
-	u.request = message.AppendParse(u.request, name, rejectionSQL+"\x00\x00\x00")
+	ex.request = message.AppendParse(ex.request, name, rejectionSQL+"\x00\x00\x00")
 	return reply
 }

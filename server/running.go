@@ -51,10 +51,10 @@ func (s *session) runningStatements() (all []*sqlparse.Facts) {
 }
 
 // routeReason returns why the current statement runs on the session's node.
-func (u *exchange) routeReason() routing.Reason {
-	switch s := u.session; {
-	case u.leasing.exchange != nil: // The server connection was leased in this exchange.
-		return u.leasing.route.Reason
+func (ex *exchange) routeReason() routing.Reason {
+	switch s := ex.session; {
+	case ex.leasing.exchange != nil: // The server connection was leased in this exchange.
+		return ex.leasing.route.Reason
 	case s.InSessionMode():
 		return routing.SessionBound
 	case s.Tx.Status() != wire.TxIdle:

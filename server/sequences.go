@@ -46,8 +46,8 @@ func (l *leaseSearch) takeSequenceConn(on *pool.Pool) *pool.Conn {
 // DISCARD SEQUENCES also throws away cached values, which would use up a sequence with CACHE 100 a
 // hundred times as fast. In a database with such a sequence, the discard is deferred until a statement
 // calls currval or lastval, provided that no stored code calls them; see guardSequences.
-func (u *exchange) mustDiscardSequences() bool {
-	s := u.session
+func (ex *exchange) mustDiscardSequences() bool {
+	s := ex.session
 	values := &s.server.Sequences
 	switch {
 	case *values == pool.SequenceValues{}:
@@ -61,17 +61,17 @@ func (u *exchange) mustDiscardSequences() bool {
 }
 
 // discardSequencesInBatch runs the discard at the start of the client's batch, which spares the server a reply of its own.
-func (u *exchange) discardSequencesInBatch() {
-	u.session.server.Sequences = pool.SequenceValues{Mixed: true} // Mixed lasts until the batch has succeeded.
-	u.executeHidden("", discardSequences)
-	u.pipeline.Open().AddDiscardSequences()
+func (ex *exchange) discardSequencesInBatch() {
+	ex.session.server.Sequences = pool.SequenceValues{Mixed: true} // Mixed lasts until the batch has succeeded.
+	ex.executeHidden("", discardSequences)
+	ex.pipeline.Open().AddDiscardSequences()
 }
 
 // guardSequences runs the discard that mustDiscardSequences deferred, if a statement may call currval
 // or lastval. It returns false if the statement does call them and the discard cannot be inserted
 // before it.
-func (u *exchange) guardSequences(f *sqlparse.Facts, simple bool) bool {
-	s, e := u.session, u.pipeline.Open()
+func (ex *exchange) guardSequences(f *sqlparse.Facts, simple bool) bool {
+	s, e := ex.session, ex.pipeline.Open()
 	if f.Traits.Has(sqlparse.Sequences) {
 		e.AddSequenceRead()
 	}
@@ -86,17 +86,17 @@ func (u *exchange) guardSequences(f *sqlparse.Facts, simple bool) bool {
 	case c.CachesSequences(), len(f.Tables)+len(f.Functions) == 0:
 		return true
 	}
-	if u.runHiddenBefore(discardSequences, f, simple) {
+	if ex.runHiddenBefore(discardSequences, f, simple) {
 		e.AddDiscardSequences()
 	}
 	return e.DiscardsSequences() || !f.Traits.Has(sqlparse.Sequences|sqlparse.MultiStatement)
 }
 
 // recordSequenceEffects records how a completed batch used sequence values.
-func (u *exchange) recordSequenceEffects(e *state.Effects, after wire.TxStatus) {
-	s := u.session
-	if e.ReadsSequenceValue() && !u.progress.sequenceDeadline.IsZero() {
-		u.progress.sequenceDeadline = time.Time{}
+func (ex *exchange) recordSequenceEffects(e *state.Effects, after wire.TxStatus) {
+	s := ex.session
+	if e.ReadsSequenceValue() && !ex.progress.sequenceDeadline.IsZero() {
+		ex.progress.sequenceDeadline = time.Time{}
 		s.OnServer.RecordSequenceCall(s.server.Pool())
 	}
 	if e.ReadsSequenceValue() { // the call has come, so later statements expect none for that write
@@ -107,23 +107,23 @@ func (u *exchange) recordSequenceEffects(e *state.Effects, after wire.TxStatus) 
 	}
 	s.server.Sequences.Session = s.id
 	s.OnServer.RecordWrite(s.server, e.LastWrite())
-	if after == wire.TxIdle && u.progress.sequenceDeadline.IsZero() && s.server.Pool().KeepsSequences() && s.OnServer.ExpectsSequenceCall() {
-		u.progress.sequenceDeadline = time.Now().Add(maxSequenceWait)
+	if after == wire.TxIdle && ex.progress.sequenceDeadline.IsZero() && s.server.Pool().KeepsSequences() && s.OnServer.ExpectsSequenceCall() {
+		ex.progress.sequenceDeadline = time.Now().Add(maxSequenceWait)
 	}
 }
 
 // awaitsSequenceCall reports whether the session holds its server connection for an expected currval or
 // lastval call. If the wait times out, neither this session nor the writing statement causes another
 // wait until such a call is seen again.
-func (u *exchange) awaitsSequenceCall() bool {
-	s := u.session
-	if u.progress.sequenceDeadline.IsZero() {
+func (ex *exchange) awaitsSequenceCall() bool {
+	s := ex.session
+	if ex.progress.sequenceDeadline.IsZero() {
 		return false
 	}
-	if s.server != nil && s.MayRelease() && time.Now().Before(u.progress.sequenceDeadline) {
+	if s.server != nil && s.MayRelease() && time.Now().Before(ex.progress.sequenceDeadline) {
 		return true
 	}
-	u.progress.sequenceDeadline = (time.Time{})
+	ex.progress.sequenceDeadline = (time.Time{})
 	if s.server != nil && s.MayRelease() {
 		s.OnServer.RecordMissingCall()
 	}

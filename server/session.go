@@ -109,11 +109,11 @@ func (s *session) run(t *reactor.Task) {
 	} else {
 		s.worker.replyBuffers.Lend(&s.exchange.output)
 	}
-	u := s.exchange
-	defer s.endExchange(u)
-	u.running, u.err = true, nil
-	u.err = u.serve()
-	u.running = false
+	ex := s.exchange
+	defer s.endExchange(ex)
+	ex.running, ex.err = true, nil
+	ex.err = ex.serve()
+	ex.running = false
 }
 
 func (s *session) beginExchange(t *reactor.Task) {
@@ -121,26 +121,26 @@ func (s *session) beginExchange(t *reactor.Task) {
 	if s.server != nil {
 		s.server.Socket.Attach(t)
 	}
-	u := s.worker.acquireExchange(s, t)
-	u.output.Add(s.inbox.TakeUnsent())
-	s.exchange = u
+	ex := s.worker.acquireExchange(s, t)
+	ex.output.Add(s.inbox.TakeUnsent())
+	s.exchange = ex
 	s.activity.inputs++
-	u.beginRequest()
+	ex.beginRequest()
 }
 
 // endExchange cleans up after serve, even if serve panicked.
-func (s *session) endExchange(u *exchange) {
-	if u.err == errParked {
-		u.output.MoveScannedToLocal()
-		s.worker.replyBuffers.Reclaim(&u.output)
+func (s *session) endExchange(ex *exchange) {
+	if ex.err == errParked {
+		ex.output.MoveScannedToLocal()
+		s.worker.replyBuffers.Reclaim(&ex.output)
 		return
 	}
 	s.exchange = nil
-	if s.closed || u.err != nil || u.running {
-		s.closeAfterExchange(u)
+	if s.closed || ex.err != nil || ex.running {
+		s.closeAfterExchange(ex)
 		return
 	}
-	s.worker.releaseExchange(u)
+	s.worker.releaseExchange(ex)
 	s.park()
 }
 
@@ -158,34 +158,34 @@ func (s *session) park() {
 }
 
 // closeAfterExchange closes the session because of the error or panic that ended its exchange.
-func (s *session) closeAfterExchange(u *exchange) {
+func (s *session) closeAfterExchange(ex *exchange) {
 	s.timers = nil
 	s.dropCancelKey() // The next session on this server connection may get the same process ID.
 	if s.server != nil {
 		s.server.Socket.Resume() // If the connection is suspended, nothing else will resume it.
 	}
-	u.stopWaiting() // A panic may have left the session in the wait list.
-	u.cancelAbandonedQuery()
-	if e := pgerr.AsFatal(u.err); e != nil && !s.closed {
-		if !errors.Is(u.err, s.terminateErr) { // terminate has logged its reason.
+	ex.stopWaiting() // A panic may have left the session in the wait list.
+	ex.cancelAbandonedQuery()
+	if e := pgerr.AsFatal(ex.err); e != nil && !s.closed {
+		if !errors.Is(ex.err, s.terminateErr) { // terminate has logged its reason.
 			s.logError("client terminated", e)
 		}
-		if u.flushToFrameBoundary() {
+		if ex.flushToFrameBoundary() {
 			s.sendFinalError(e)
 		}
 	}
-	if !u.running {
-		u.recycleServer()
+	if !ex.running {
+		ex.recycleServer()
 	}
 	s.close()
-	s.worker.releaseExchange(u)
+	s.worker.releaseExchange(ex)
 }
 
 // flushToFrameBoundary writes the pending output and reports whether a final error can follow. In the
 // middle of a message, the client would take the error for part of that message.
-func (u *exchange) flushToFrameBoundary() bool {
-	blocked, err := u.flush()
-	return err == nil && !blocked && !u.output.Streaming()
+func (ex *exchange) flushToFrameBoundary() bool {
+	blocked, err := ex.flush()
+	return err == nil && !blocked && !ex.output.Streaming()
 }
 
 // close ends the session and releases everything that it holds.

@@ -49,22 +49,22 @@ type shortcutRequest struct {
 
 // shortcutFor decides which shortcut, if any, a request takes. For a rewrite it also returns the
 // maximum age of the prepared statement.
-func (u *exchange) shortcutFor(c shortcutRequest) (shortcut, time.Duration) {
+func (ex *exchange) shortcutFor(c shortcutRequest) (shortcut, time.Duration) {
 	switch {
 	case c.stage == onArrival && c.typ == wire.Close && isWellFormedTarget(c.body):
 		return answerClose, 0
-	case c.stage == onBatchScanned && u.isBlockWithoutServer():
+	case c.stage == onBatchScanned && ex.isBlockWithoutServer():
 		return answerBlock, 0
-	case c.stage == onBatchScanned && u.deallocatedName() != "":
+	case c.stage == onBatchScanned && ex.deallocatedName() != "":
 		return answerDeallocate, 0
-	case c.stage == onPoolEmpty && u.isKnownParse():
+	case c.stage == onPoolEmpty && ex.isKnownParse():
 		return answerParse, 0
 	case c.stage == onEncoding && c.typ == wire.Parse:
-		if age := u.maxUnnamedAge(c.body, c.facts); age > 0 {
+		if age := ex.maxUnnamedAge(c.body, c.facts); age > 0 {
 			return rewriteUnnamed, age
 		}
 	case c.stage == onEncoding && c.typ == wire.Query:
-		if age := u.maxTemplateAge(c.body, c.facts); age > 0 {
+		if age := ex.maxTemplateAge(c.body, c.facts); age > 0 {
 			return rewriteQuery, age
 		}
 	}
@@ -78,25 +78,25 @@ func isWellFormedTarget(body []byte) bool {
 
 // isBlockWithoutServer reports whether the batch is only BEGIN, or only the end of a transaction
 // that is open on no server.
-func (u *exchange) isBlockWithoutServer() bool {
-	b, s := &u.ahead.batch, u.session
+func (ex *exchange) isBlockWithoutServer() bool {
+	b, s := &ex.ahead.batch, ex.session
 	return s.server == nil && b.progress == progressExecuted && (b.soleStatement == b.begin || (s.Tx.Movable() && b.onlyEndsBlock()))
 }
 
 // deallocatedName returns the name of the session's statement that the batch deallocates, if the batch
 // is a Query that does nothing else. PDO and DBD::Pg send such a Query after each use of a statement,
 // and it would otherwise have to run on the primary.
-func (u *exchange) deallocatedName() string {
-	s, f := u.session, u.ahead.batch.soleStatement
-	if u.ahead.batch.progress != progressExecuted || f.Kind != sqlparse.Deallocate || f.Traits.Has(sqlparse.MultiStatement) ||
+func (ex *exchange) deallocatedName() string {
+	s, f := ex.session, ex.ahead.batch.soleStatement
+	if ex.ahead.batch.progress != progressExecuted || f.Kind != sqlparse.Deallocate || f.Traits.Has(sqlparse.MultiStatement) ||
 		s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
 		return ""
 	}
-	typ, size := wire.Peek(u.input.Pending())
+	typ, size := wire.Peek(ex.input.Pending())
 	if typ != wire.Query {
 		return ""
 	}
-	sql, _, _ := wire.CString(u.input.Pending()[wire.HeaderLen:size])
+	sql, _, _ := wire.CString(ex.input.Pending()[wire.HeaderLen:size])
 	d := s.details(f, func() []byte { return sql })
 	if d == nil || len(d.PrepareCommands) != 1 { // DEALLOCATE ALL
 		return ""
@@ -110,13 +110,13 @@ func (u *exchange) deallocatedName() string {
 // isKnownParse reports whether the batch only prepares a statement that a server has accepted
 // before. A single-threaded program such as pgbench waits for that answer while its other
 // connections hold all server connections, so queueing would be a deadlock.
-func (u *exchange) isKnownParse() bool {
-	s := u.session
-	name, body, ok := u.standaloneParse()
-	if !ok || len(u.ahead.facts) != 1 || s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
+func (ex *exchange) isKnownParse() bool {
+	s := ex.session
+	name, body, ok := ex.standaloneParse()
+	if !ok || len(ex.ahead.facts) != 1 || s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
 		return false
 	}
-	f := u.ahead.facts[0]
+	f := ex.ahead.facts[0]
 	if s.Statements.Has(name) || len(f.Executes) > 0 || s.checkPreparedSize([]byte(name), len(body)) != nil {
 		return false
 	}
@@ -125,13 +125,13 @@ func (u *exchange) isKnownParse() bool {
 
 // standaloneParse returns the statement name and the remaining body of a named Parse, if the batch
 // consists only of that Parse and a Sync.
-func (u *exchange) standaloneParse() (name string, body []byte, ok bool) {
-	b := u.input.Pending()
-	if u.ahead.batch.size == 0 || u.ahead.batch.size > len(b) {
+func (ex *exchange) standaloneParse() (name string, body []byte, ok bool) {
+	b := ex.input.Pending()
+	if ex.ahead.batch.size == 0 || ex.ahead.batch.size > len(b) {
 		return "", nil, false
 	}
 	typ, size := wire.Peek(b)
-	if typ != wire.Parse || size >= u.ahead.batch.size || u.ahead.batch.size-size != wire.HeaderLen || b[size] != wire.Sync {
+	if typ != wire.Parse || size >= ex.ahead.batch.size || ex.ahead.batch.size-size != wire.HeaderLen || b[size] != wire.Sync {
 		return "", nil, false
 	}
 	rawName, body, ok := wire.CString(b[wire.HeaderLen:size])
@@ -143,12 +143,12 @@ func (u *exchange) standaloneParse() (name string, body []byte, ok bool) {
 
 // maxUnnamedAge returns how old the server's copy of an unnamed statement may be, or 0 if the statement
 // must be parsed now. A statement without parameters is unlikely to recur.
-func (u *exchange) maxUnnamedAge(body []byte, f *sqlparse.Facts) time.Duration {
-	s, c := u.session, u.session.config()
-	if c.Pool.ReuseUnnamedStatements+c.Pool.ReuseKeyLookups == 0 || bytes.IndexByte(body, '$') < 0 || !u.mayRewrite(f) {
+func (ex *exchange) maxUnnamedAge(body []byte, f *sqlparse.Facts) time.Duration {
+	s, c := ex.session, ex.session.config()
+	if c.Pool.ReuseUnnamedStatements+c.Pool.ReuseKeyLookups == 0 || bytes.IndexByte(body, '$') < 0 || !ex.mayRewrite(f) {
 		return 0
 	}
-	if c.Pool.ReuseUnnamedStatements == 0 && f.Kind == sqlparse.Select && s.MayRelease() && message.HasIndexableTypes(body) && u.isKeyLookup(f) {
+	if c.Pool.ReuseUnnamedStatements == 0 && f.Kind == sqlparse.Select && s.MayRelease() && message.HasIndexableTypes(body) && ex.isKeyLookup(f) {
 		return c.Pool.ReuseKeyLookups
 	}
 	return c.Pool.ReuseUnnamedStatements
@@ -156,13 +156,13 @@ func (u *exchange) maxUnnamedAge(body []byte, f *sqlparse.Facts) time.Duration {
 
 // maxTemplateAge is maxUnnamedAge for a simple Query. It stores the query's template in
 // worker.template.
-func (u *exchange) maxTemplateAge(sql []byte, f *sqlparse.Facts) time.Duration {
-	s, w := u.session, u.session.worker
+func (ex *exchange) maxTemplateAge(sql []byte, f *sqlparse.Facts) time.Duration {
+	s, w := ex.session, ex.session.worker
 	c, t := w.config(), &s.worker.template
 	switch {
-	case c.Pool.ReuseSimpleQueries+c.Pool.ReuseKeyLookups == 0, !u.pipeline.AtBoundary(), f.HasDetails(), f.Advisory != sqlparse.AdvisoryNone, !u.mayRewrite(f):
+	case c.Pool.ReuseSimpleQueries+c.Pool.ReuseKeyLookups == 0, !ex.pipeline.AtBoundary(), f.HasDetails(), f.Advisory != sqlparse.AdvisoryNone, !ex.mayRewrite(f):
 		return 0
-	case c.Pool.ReuseSimpleQueries == 0 && (!u.isKeyLookup(f) || s.catalog().MayRecordSQL(f)):
+	case c.Pool.ReuseSimpleQueries == 0 && (!ex.isKeyLookup(f) || s.catalog().MayRecordSQL(f)):
 		return 0
 	case c.Pool.ReuseSimpleQueries == 0 && s.catalogEntry().ReadBefore(s.cluster.reloads.last()): // Statements may be logged now.
 		return 0
@@ -179,25 +179,25 @@ func (u *exchange) maxTemplateAge(sql []byte, f *sqlparse.Facts) time.Duration {
 // mayRewrite reports whether the session may use a server-side statement that other sessions share.
 // Statements that reach a rule are excluded, because a rule can return rows to a simple Query but not
 // to Execute.
-func (u *exchange) mayRewrite(f *sqlparse.Facts) bool {
-	s := u.session
-	mustStayVerbatim := u.fallback.verbatim || u.read.ReliesOnAnalysis() || s.usesClientNames()
-	mayBeRejected := s.Tx.Status() == wire.TxFailed || u.pipeline.Unanswered() > 0
+func (ex *exchange) mayRewrite(f *sqlparse.Facts) bool {
+	s := ex.session
+	mustStayVerbatim := ex.fallback.verbatim || ex.read.ReliesOnAnalysis() || s.usesClientNames()
+	mayBeRejected := s.Tx.Status() == wire.TxFailed || ex.pipeline.Unanswered() > 0
 	if !message.HasFixedColumns(f) || mustStayVerbatim || mayBeRejected {
 		return false
 	}
-	return !u.needsPrivateStatement() && !u.standbyMayLackDDL() && !u.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
+	return !ex.needsPrivateStatement() && !ex.standbyMayLackDDL() && !ex.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
 }
 
 // isKeyLookup reports whether a statement has one sensible plan for all values: it finds a row by a
 // unique key or inserts VALUES. A read must be retryable in case the server rejects the rewrite. A
 // write must be in a transaction block, because otherwise Execute is answered before the commit.
-func (u *exchange) isKeyLookup(f *sqlparse.Facts) bool {
-	s := u.session
+func (ex *exchange) isKeyLookup(f *sqlparse.Facts) bool {
+	s := ex.session
 	switch {
 	case s.config().Pool.MaxPreparedStatements == 0:
 		return false
-	case f.Kind == sqlparse.Select && (f.Traits.Has(sqlparse.Writes) || !u.canRetry()):
+	case f.Kind == sqlparse.Select && (f.Traits.Has(sqlparse.Writes) || !ex.canRetry()):
 		return false
 	case f.Kind != sqlparse.Select && s.Tx.Status() != wire.TxActive:
 		return false
@@ -210,10 +210,10 @@ const replayGrace = time.Minute
 
 // standbyMayLackDDL reports whether the session's server is a standby that may not have replayed
 // the latest DDL.
-func (u *exchange) standbyMayLackDDL() bool {
-	s := u.session
+func (ex *exchange) standbyMayLackDDL() bool {
+	s := ex.session
 	lastDDL := time.Duration(s.cluster.lastDDL.Load())
-	return lastDDL > 0 && s.now() < lastDDL+replayGrace && !u.onPrimary()
+	return lastDDL > 0 && s.now() < lastDDL+replayGrace && !ex.onPrimary()
 }
 
 // relativeTimeLiteral matches constants such as 'today', whose value is fixed when they are parsed.

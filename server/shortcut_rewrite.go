@@ -18,48 +18,48 @@ import (
 
 // parseUnnamed encodes the Parse of an unnamed statement, and keeps the statement for a Bind on
 // another server connection.
-func (u *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
-	s := u.session
-	u.prepareExecuteTargets(f)
-	before := u.saveUnnamed()
+func (ex *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
+	s := ex.session
+	ex.prepareExecuteTargets(f)
+	before := ex.saveUnnamed()
 	s.Statements.SetUnnamed(body, f, s.server, s.Settings.Reported())
 	e := pipeline.Reply{Request: pipeline.Parse, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
-	how, age := u.shortcutFor(shortcutRequest{onEncoding, wire.Parse, body, f})
+	how, age := ex.shortcutFor(shortcutRequest{onEncoding, wire.Parse, body, f})
 	switch {
-	case how == rewriteUnnamed && u.parsedWithin(body, age) != "":
+	case how == rewriteUnnamed && ex.parsedWithin(body, age) != "":
 		e.Request = pipeline.LocalParse
 	case how == rewriteUnnamed && !relativeTimeLiteral.Match(body):
-		e.ServerName = u.nameUnnamed(body)
-		u.request = message.AppendParse(u.request, e.ServerName, body)
+		e.ServerName = ex.nameUnnamed(body)
+		ex.request = message.AppendParse(ex.request, e.ServerName, body)
 	default:
-		u.request = append(u.request, frame...)
-		u.pipeline.Open().NoteParse(f)
+		ex.request = append(ex.request, frame...)
+		ex.pipeline.Open().NoteParse(f)
 	}
 	s.Statements.Unnamed.MarkParsed(s.server, e.Request == pipeline.LocalParse || e.ServerName != "")
-	u.pipeline.Expect(e)
+	ex.pipeline.Expect(e)
 }
 
 // parsedWithin returns the server's name for a statement that it parsed at most age ago and after
 // the latest DDL, or "".
-func (u *exchange) parsedWithin(body []byte, age time.Duration) string {
-	s := u.session
+func (ex *exchange) parsedWithin(body []byte, age time.Duration) string {
+	s := ex.session
 	since := max(s.now()-age, time.Duration(s.cluster.lastDDL.Load())+1)
 	name, _ := s.server.Statements.FindUnnamed(s.Settings.Current(), body, uint64(since))
 	return name
 }
 
 // nameUnnamed returns a new name under which the server is to parse a statement.
-func (u *exchange) nameUnnamed(body []byte) string {
-	s := u.session
+func (ex *exchange) nameUnnamed(body []byte) string {
+	s := ex.session
 	name := s.server.Statements.NewName()
-	u.registerStatement(name, s.server.Statements.UnnamedKey(s.Settings.Current(), body), uint64(s.now()))
+	ex.registerStatement(name, s.server.Statements.UnnamedKey(s.Settings.Current(), body), uint64(s.now()))
 	return name
 }
 
 // reusedName returns the server's name for the client's unnamed statement, or "" if it has none
 // or was evicted.
-func (u *exchange) reusedName() string {
-	s, n := u.session, &u.session.Statements.Unnamed
+func (ex *exchange) reusedName() string {
+	s, n := ex.session, &ex.session.Statements.Unnamed
 	if !n.Reused() || !n.ParsedOn(s.server) {
 		return ""
 	}
@@ -69,58 +69,58 @@ func (u *exchange) reusedName() string {
 
 // encodeTemplate encodes a simple Query as a prepared statement whose parameters are the query's
 // constants. It reports false if the query must be sent as it is.
-func (u *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.Unnamed) bool {
-	how, age := u.shortcutFor(shortcutRequest{onEncoding, wire.Query, sql, f})
+func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.Unnamed) bool {
+	how, age := ex.shortcutFor(shortcutRequest{onEncoding, wire.Query, sql, f})
 	if how != rewriteQuery {
 		return false
 	}
-	t := &u.session.worker.template
+	t := &ex.session.worker.template
 	rewritten := len(t.Values) > 0
 	e := pipeline.Reply{Visibility: pipeline.ErrorsOnly, Rewritten: rewritten, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
-	name := u.parsedWithin(t.Body, age)
+	name := ex.parsedWithin(t.Body, age)
 	if name == "" {
-		if relativeTimeLiteral.Match(t.Body) || !u.session.worker.parser.SeenBefore(t) {
+		if relativeTimeLiteral.Match(t.Body) || !ex.session.worker.parser.SeenBefore(t) {
 			return false
 		}
-		name = u.nameUnnamed(t.Body)
-		u.request = message.AppendParse(u.request, name, t.Body)
+		name = ex.nameUnnamed(t.Body)
+		ex.request = message.AppendParse(ex.request, name, t.Body)
 		e.Request, e.ServerName, e.ReusedName = pipeline.Parse, name, name
-		u.pipeline.Expect(e)
+		ex.pipeline.Expect(e)
 		e = pipeline.Reply{Visibility: pipeline.ErrorsOnly, Rewritten: rewritten, Facts: f}
 	}
-	u.request = message.AppendTemplate(u.request, name, t)
+	ex.request = message.AppendTemplate(ex.request, name, t)
 	e.Request, e.ReusedName = pipeline.Bind, name
-	u.pipeline.Expect(e)
+	ex.pipeline.Expect(e)
 	if t.ReturnsRows {
-		u.pipeline.Expect(pipeline.Reply{Request: pipeline.Describe, Facts: f})
+		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Describe, Facts: f})
 	}
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, AsQuery: true, Facts: f, LogSQL: u.statementForLog(sql, nil)})
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, AsQuery: true, Facts: f, LogSQL: ex.statementForLog(sql, nil)})
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
 	return true
 }
 
 // rejectsRewrite reports whether the server has rejected a rewritten statement before running it,
 // and the batch can be sent again as the client wrote it. The cause can be a value, a type or the
 // result columns. The second attempt succeeds or gets PostgreSQL's own error.
-func (u *exchange) rejectsRewrite(e *wire.Error) bool {
-	first := u.pipeline.First()
+func (ex *exchange) rejectsRewrite(e *wire.Error) bool {
+	first := ex.pipeline.First()
 	if first.ReusedName == "" || (!strings.HasPrefix(e.Code, "22") && !strings.HasPrefix(e.Code, "42") && e.Code != sqlstate.FeatureNotSupported) {
 		return false
 	}
 	if first.Request != pipeline.Parse {
-		on := &u.session.server.Statements
+		on := &ex.session.server.Statements
 		on.Remove(first.ReusedName)
 		on.Restore(first.ReusedName, "") // it is closed with the next Parse
 	}
-	u.fallback.verbatim = u.canRetry()
-	return u.fallback.verbatim
+	ex.fallback.verbatim = ex.canRetry()
+	return ex.fallback.verbatim
 }
 
 // forwardDelayedTag forwards the CommandComplete of a rewritten Query once its commit has succeeded.
-func (u *exchange) forwardDelayedTag() {
-	if u.current.delayedTag != nil && !u.current.failed {
-		u.output.MoveScannedToLocal()
-		u.output.Add(u.current.delayedTag)
+func (ex *exchange) forwardDelayedTag() {
+	if ex.current.delayedTag != nil && !ex.current.failed {
+		ex.output.MoveScannedToLocal()
+		ex.output.Add(ex.current.delayedTag)
 	}
-	u.current.delayedTag = nil
+	ex.current.delayedTag = nil
 }

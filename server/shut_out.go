@@ -183,11 +183,11 @@ func (w *accountWatch) serveOutdated(ctx context.Context, present map[identity]b
 	w.cluster.pools.KeepAll(irreplaceable)
 	_ = w.eachSession(ctx, func(s *session) { // An error means that pgherd is stopping.
 		id, _ := s.identity()
-		u := s.exchange
-		if reasons[id] == nil || u == nil || !u.leasing.inQueue {
+		ex := s.exchange
+		if reasons[id] == nil || ex == nil || !ex.leasing.inQueue {
 			return
 		}
-		if u.meter.Waited(s.now()) >= maxOutdatedWait && s.poolOn(u.leasing.route.Node).CannotGrow() {
+		if ex.meter.Waited(s.now()) >= maxOutdatedWait && s.poolOn(ex.leasing.route.Node).CannotGrow() {
 			s.end(reasons[id])
 		}
 	})
@@ -304,12 +304,12 @@ func (w *accountWatch) endSessions(ctx context.Context, closed, outdated map[ide
 
 // outdatedLogin returns the error that ends a session whose login is no longer valid, if its next batch begins a
 // transaction, or would take one that has only read to the primary.
-func (u *exchange) outdatedLogin(need routing.Need) error {
-	s := u.session
+func (ex *exchange) outdatedLogin(need routing.Need) error {
+	s := ex.session
 	if len(s.worker.outdated) == 0 {
 		return nil
 	}
-	between := s.server == nil || (s.Tx.Status() == wire.TxIdle && u.pipeline.Idle())
+	between := s.server == nil || (s.Tx.Status() == wire.TxIdle && ex.pipeline.Idle())
 	leavesStandby := s.Tx.Movable() && need == routing.Write && s.leasedNode.role != cluster.Primary
 	if reason := s.worker.outdated[s]; reason != nil && (between || leavesStandby) {
 		s.logError("client terminated", reason)

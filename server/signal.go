@@ -30,10 +30,10 @@ func (s *session) signalTarget(x *local.Signal) (target cancelTarget, found bool
 
 // maySignal reports whether the session's current role may signal the target: it must be the
 // target's user or a superuser. The answer is no while the current role is not known.
-func (u *exchange) maySignal(x *local.Signal) bool {
-	s := u.session
+func (ex *exchange) maySignal(x *local.Signal) bool {
+	s := ex.session
 	target, found := s.signalTarget(x)
-	if !found || s.Settings.RoleUnknown() || u.pipeline.AnyBatch((*state.Effects).ChangesRole) {
+	if !found || s.Settings.RoleUnknown() || ex.pipeline.AnyBatch((*state.Effects).ChangesRole) {
 		return false
 	}
 	superuser, _ := s.Settings.Reported().Lookup("is_superuser")
@@ -43,9 +43,9 @@ func (u *exchange) maySignal(x *local.Signal) bool {
 // authorizeSignal returns the error that PostgreSQL would give for the call, or nil. Only the server
 // knows whether EXECUTE was revoked, so pgherd runs the call there as the session's role. The call has
 // no effect on the server, and it uses a connection outside the pool, which may be exhausted.
-func (u *exchange) authorizeSignal(x *local.Signal) *wire.Error {
-	s := u.session
-	if !u.maySignal(x) {
+func (ex *exchange) authorizeSignal(x *local.Signal) *wire.Error {
+	s := ex.session
+	if !ex.maySignal(x) {
 		return wire.Errorf(sqlstate.InsufficientPrivilege, "permission denied to signal process %d", x.PID).
 			WithHint("The current role must be the client's user or a superuser, and must not have changed in this transaction.")
 	}
@@ -61,10 +61,10 @@ func (u *exchange) authorizeSignal(x *local.Signal) *wire.Error {
 	}
 	pools, key := s.cluster.pools, pool.Key{Node: node, Database: s.Database, User: s.serverUser()}
 	var err error
-	u.task.Await(func() {
+	ex.task.Await(func() {
 		err = pools.ExecOnNewConn(key, statements+sql.Signal(x.Function == "pg_terminate_backend", x.PID))
 	})
-	u.awaitResume()
+	ex.awaitResume()
 	if err != nil {
 		return pgerr.AsClientError(err)
 	}
@@ -96,7 +96,7 @@ func (s *session) sendSignal(x *local.Signal) (sent bool) {
 	return true
 }
 
-func (u *exchange) answerSignal(x *local.Signal) {
-	u.output.AddFrame(wire.DataRow, x.DataRow(u.session.sendSignal(x)))
-	u.output.AddCommandComplete("SELECT 1")
+func (ex *exchange) answerSignal(x *local.Signal) {
+	ex.output.AddFrame(wire.DataRow, x.DataRow(ex.session.sendSignal(x)))
+	ex.output.AddCommandComplete("SELECT 1")
 }

@@ -12,65 +12,65 @@ import (
 
 // splitBefore ends the batch before a message that starts a statement, if the batch has already ended
 // its transaction block. It reports whether it split the batch.
-func (u *exchange) splitBefore(typ byte) bool {
+func (ex *exchange) splitBefore(typ byte) bool {
 	switch typ {
 	case wire.Parse, wire.Bind, wire.Query, wire.FunctionCall:
 	default:
 		return false
 	}
-	if !u.pipeline.Open().Ends() || !u.splittable() {
+	if !ex.pipeline.Open().Ends() || !ex.splittable() {
 		return false
 	}
-	u.pipeline.BeginSplit(pipeline.SplitInFrames)
-	u.request = wire.AppendFrame(u.request, wire.Sync, "")
-	u.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
-	u.pipeline.FinishBatch()
+	ex.pipeline.BeginSplit(pipeline.SplitInFrames)
+	ex.request = wire.AppendFrame(ex.request, wire.Sync, "")
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
+	ex.pipeline.FinishBatch()
 	return true
 }
 
 // splitQuery sends a multi-statement Query up to the end of its transaction block, and leaves the
 // remaining SQL in the input buffer. It reports whether it split the Query.
-func (u *exchange) splitQuery(frame []byte) bool {
+func (ex *exchange) splitQuery(frame []byte) bool {
 	sql, _, _ := wire.CString(frame[wire.HeaderLen:])
 	const both = sqlparse.Ends | sqlparse.MultiStatement
-	if !u.splittable() || u.session.parse(sql).Traits&both != both {
+	if !ex.splittable() || ex.session.parse(sql).Traits&both != both {
 		return false
 	}
-	n, _ := u.session.currentEncoding().SplitAfterTransactionEnd(sql)
+	n, _ := ex.session.currentEncoding().SplitAfterTransactionEnd(sql)
 	if n == 0 {
 		return false
 	}
-	u.ahead.clearFacts()
-	u.encodeQuery(wire.AppendQuery(nil, string(sql[:n])))
+	ex.ahead.clearFacts()
+	ex.encodeQuery(wire.AppendQuery(nil, string(sql[:n])))
 	commentOut(sql[:n])
-	u.pipeline.BeginSplit(pipeline.SplitInQuery)
+	ex.pipeline.BeginSplit(pipeline.SplitInQuery)
 	return true
 }
 
 // splittable reports whether the batch is tied to a standby. A batch that can still be retried needs no
 // split, because all of it can move to the primary.
-func (u *exchange) splittable() bool {
-	return u.retry == retryNever && !u.onPrimary()
+func (ex *exchange) splittable() bool {
+	return ex.retry == retryNever && !ex.onPrimary()
 }
 
 // endsFirstPart reports whether a ReadyForQuery ends only the first part of a split batch, and must
 // therefore be hidden from the client. If the first part failed, the remainder is dropped.
-func (u *exchange) endsFirstPart() bool {
-	if !u.pipeline.Empty() { // The ReadyForQuery belongs to an earlier batch.
+func (ex *exchange) endsFirstPart() bool {
+	if !ex.pipeline.Empty() { // The ReadyForQuery belongs to an earlier batch.
 		return false
 	}
-	was := u.pipeline.EndSplit(u.current.failed)
-	if was == pipeline.SplitInQuery && u.current.failed {
-		u.consumeQuery()
+	was := ex.pipeline.EndSplit(ex.current.failed)
+	if was == pipeline.SplitInQuery && ex.current.failed {
+		ex.consumeQuery()
 		return false
 	}
 	return was != pipeline.NotSplit
 }
 
 // consumeQuery removes the remainder of a split Query from the input.
-func (u *exchange) consumeQuery() {
-	_, size := wire.Peek(u.input.Pending())
-	u.consumeInput(size)
+func (ex *exchange) consumeQuery() {
+	_, size := wire.Peek(ex.input.Pending())
+	ex.consumeInput(size)
 }
 
 // commentOut turns SQL that has been executed into a comment of the same length, so that error

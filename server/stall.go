@@ -39,13 +39,13 @@ func (s *session) leaveStalled(stall *cluster.Stall) {
 
 // escapeStall cancels a read that waits behind replay and sends it to the primary, if the client
 // has seen nothing of its answer.
-func (u *exchange) escapeStall() {
-	s, stalled := u.session, u.fallback.stalledOn
-	u.fallback.stalledOn = nil
-	if stalled != s.server || !u.pipeline.ClientWaiting() || !u.retry.readOnly() || s.cluster.topology.Current().WritableNode() == cluster.NoNode {
+func (ex *exchange) escapeStall() {
+	s, stalled := ex.session, ex.fallback.stalledOn
+	ex.fallback.stalledOn = nil
+	if stalled != s.server || !ex.pipeline.ClientWaiting() || !ex.retry.readOnly() || s.cluster.topology.Current().WritableNode() == cluster.NoNode {
 		return
 	}
 	s.cluster.pools.Cancel(s.server)
-	u.dropServerAndRetry()
-	u.fallback.toPrimary = true
+	ex.dropServerAndRetry()
+	ex.fallback.toPrimary = true
 }

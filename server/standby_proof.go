@@ -29,41 +29,41 @@ type earlierWait struct {
 }
 
 // mayCarryProof returns routing.Input.CarriesProof for the scanned batch.
-func (u *exchange) mayCarryProof() bool {
-	s := u.session
-	if !u.running || u.ahead.batch.unnamed == unnamedBoth || s.Tx.Tied() || !s.Unpinned() {
+func (ex *exchange) mayCarryProof() bool {
+	s := ex.session
+	if !ex.running || ex.ahead.batch.unnamed == unnamedBoth || s.Tx.Tied() || !s.Unpinned() {
 		return false // The batch could not be retried.
 	}
-	inOpenBlock := s.server != nil && s.Tx.Movable() && u.onStandby()
-	if inOpenBlock && !s.Tx.HasSnapshot() && !u.ahead.batch.takesSnapshot() {
+	inOpenBlock := s.server != nil && s.Tx.Movable() && ex.onStandby()
+	if inOpenBlock && !s.Tx.HasSnapshot() && !ex.ahead.batch.takesSnapshot() {
 		return false // The proof would take the block's first snapshot, after which SET TRANSACTION fails.
 	}
-	f := u.ahead.routingInfo.soleStatement()
+	f := ex.ahead.routingInfo.soleStatement()
 	return f == nil || s.worker.recentTimes.Estimate(s.group, f.Normalized()) < maxUnprovenTime
 }
 
 // sendProof sends the proof that a route asks for, if any, ahead of the batch and of its deferred BEGIN.
-func (u *exchange) sendProof(route routing.Route) {
+func (ex *exchange) sendProof(route routing.Route) {
 	if route.MustReplay == 0 {
 		return
 	}
-	u.request = wire.AppendFrame(u.appendProof(u.request, route.MustReplay), wire.Sync, "")
-	u.position = positionQuery{on: u.session.server, proves: route.MustReplay, sent: u.task.Loop().Now()}
-	u.expectPosition()
+	ex.request = wire.AppendFrame(ex.appendProof(ex.request, route.MustReplay), wire.Sync, "")
+	ex.position = positionQuery{on: ex.session.server, proves: route.MustReplay, sent: ex.task.Loop().Now()}
+	ex.expectPosition()
 }
 
-func (u *exchange) appendProof(b []byte, mustReplay cluster.LSN) []byte {
-	wait := min(u.session.config().Routing.CatchupWait, maxProofWait).Milliseconds()
+func (ex *exchange) appendProof(b []byte, mustReplay cluster.LSN) []byte {
+	wait := min(ex.session.config().Routing.CatchupWait, maxProofWait).Milliseconds()
 	var lsn [8]byte
 	var milliseconds [4]byte
 	binary.BigEndian.PutUint64(lsn[:], uint64(mustReplay))
 	binary.BigEndian.PutUint32(milliseconds[:], uint32(wait))
-	return u.appendPositionQuery(b, awaitReplayName, sql.AwaitReplay, lsn[:], milliseconds[:])
+	return ex.appendPositionQuery(b, awaitReplayName, sql.AwaitReplay, lsn[:], milliseconds[:])
 }
 
 // recordProof reports whether an answer proves that the session's standby has replayed a position.
-func (u *exchange) recordProof(mustReplay cluster.LSN, answer positionRow) bool {
-	s := u.session
+func (ex *exchange) recordProof(mustReplay cluster.LSN, answer positionRow) bool {
+	s := ex.session
 	token := cluster.Token{Epoch: s.leasedNode.epoch, LSN: mustReplay}
 	proof := cluster.ReplayProof{Replayed: answer.lsn, Receiver: answer.receiver}
 	return !s.onReplacedStandby() && s.cluster.topology.Position(s.server.Node()).RecordProof(token, proof)
@@ -73,25 +73,25 @@ var errUnproven = errors.New("the standby has not replayed what the session must
 
 // judgeProof lets the batch's reply pass if the standby is fresh. Otherwise it discards the reply, and has the batch routed
 // again, for what is left of routing.catchup_wait.
-func (u *exchange) judgeProof(q positionQuery) error {
-	s := u.session
-	if u.recordProof(q.proves, q.answer) {
-		u.countProven(&q)
-		u.emitLocalIfSafe()
+func (ex *exchange) judgeProof(q positionQuery) error {
+	s := ex.session
+	if ex.recordProof(q.proves, q.answer) {
+		ex.countProven(&q)
+		ex.emitLocalIfSafe()
 		return nil
 	}
 	s.cluster.topology.RequestPoll(time.Now())
-	if !u.canRetry() {
-		return u.handleConnLost(errUnproven)
+	if !ex.canRetry() {
+		return ex.handleConnLost(errUnproven)
 	}
-	u.fallback.wait = earlierWait{deadline: q.sent.Add(s.config().Routing.CatchupWait), firstRead: u.leasing.firstRead}
-	u.read.Reset()
-	names := u.outstandingServerNames()
-	reusable := u.leavesNoTrace() && u.rollBack(maxUnprovenTime) && u.closeOnServer(names)
+	ex.fallback.wait = earlierWait{deadline: q.sent.Add(s.config().Routing.CatchupWait), firstRead: ex.leasing.firstRead}
+	ex.read.Reset()
+	names := ex.outstandingServerNames()
+	reusable := ex.leavesNoTrace() && ex.rollBack(maxUnprovenTime) && ex.closeOnServer(names)
 	if !reusable {
 		s.cluster.pools.Cancel(s.server)
 	}
-	u.fallback.wait.canceled = u.dropHeldCancels()
-	u.retryElsewhere(reusable, names...)
+	ex.fallback.wait.canceled = ex.dropHeldCancels()
+	ex.retryElsewhere(reusable, names...)
 	return nil
 }

@@ -29,74 +29,74 @@ type fallback struct {
 
 // refusedByStandby reports whether a standby refused a read that the primary may accept, before the
 // client saw any of its replies.
-func (u *exchange) refusedByStandby(e *wire.Error) bool {
-	s := u.session
-	return u.retry.readOnly() && !u.onPrimary() && s.Unpinned() && u.mayBeStandbysFault(e) && !s.cluster.topology.Current().OnlyStandbys
+func (ex *exchange) refusedByStandby(e *wire.Error) bool {
+	s := ex.session
+	return ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() && ex.mayBeStandbysFault(e) && !s.cluster.topology.Current().OnlyStandbys
 }
 
-func (u *exchange) mayBeStandbysFault(e *wire.Error) bool {
+func (ex *exchange) mayBeStandbysFault(e *wire.Error) bool {
 	switch pgerr.ClassifyRefusal(e) {
 	case pgerr.NotRefused: // A trial's statement is known to be in time elsewhere.
-		return u.isTrial() && pgerr.IsStatementTimeout(e)
+		return ex.isTrial() && pgerr.IsStatementTimeout(e)
 	case pgerr.RefusedNodeFault: // A client that names the node may be looking for such faults, as with amcheck.
-		return cmp.Or(u.ahead.routingInfo.hint.Target, u.session.route.Route.Target) != config.TargetNode
+		return cmp.Or(ex.ahead.routingInfo.hint.Target, ex.session.route.Route.Target) != config.TargetNode
 	}
 	return true
 }
 
 // noteReadOnlyError has the nodes probed if the primary refuses a write, because it may have been
 // replaced.
-func (u *exchange) noteReadOnlyError(e *wire.Error) {
-	if s := u.session; pgerr.ClassifyRefusal(e) == pgerr.RefusedReadOnly && u.onPrimary() {
+func (ex *exchange) noteReadOnlyError(e *wire.Error) {
+	if s := ex.session; pgerr.ClassifyRefusal(e) == pgerr.RefusedReadOnly && ex.onPrimary() {
 		s.cluster.pools.ReportReadOnly(s.server.Node())
 	}
 }
 
 // retryOnPrimary retries on the primary a batch that a standby refused. If the statement itself is the
 // cause, its next executions go to the primary too.
-func (u *exchange) retryOnPrimary(e *wire.Error) {
-	failed := u.pipeline.FailedFacts()
-	u.retryFailedBatch()
-	u.fallback.toPrimary = true
+func (ex *exchange) retryOnPrimary(e *wire.Error) {
+	failed := ex.pipeline.FailedFacts()
+	ex.retryFailedBatch()
+	ex.fallback.toPrimary = true
 	switch pgerr.ClassifyRefusal(e) {
 	case pgerr.RefusedReadOnly:
 		failed.RefuseStandby()
 	case pgerr.RefusedMaybePrimaryOnly:
-		u.fallback.suspect = failed
+		ex.fallback.suspect = failed
 	}
 }
 
 // preferPrimary sends the retry to the primary if a standby terminated the connection because of a
 // recovery conflict. Another conflict may follow soon.
-func (u *exchange) preferPrimary(err error) {
+func (ex *exchange) preferPrimary(err error) {
 	e, isPgErr := err.(*wire.Error)
-	u.fallback.toPrimary = isPgErr && pgerr.ClassifyRefusal(e) == pgerr.RefusedConflict && u.session.cluster.topology.Current().WritableNode() != cluster.NoNode
+	ex.fallback.toPrimary = isPgErr && pgerr.ClassifyRefusal(e) == pgerr.RefusedConflict && ex.session.cluster.topology.Current().WritableNode() != cluster.NoNode
 }
 
 // confirmRefusal marks a statement as primary-only once it has succeeded on the primary after a standby
 // refused it.
-func (u *exchange) confirmRefusal() {
-	if f := u.fallback.suspect; f != nil && !u.current.failed {
+func (ex *exchange) confirmRefusal() {
+	if f := ex.fallback.suspect; f != nil && !ex.current.failed {
 		f.RefuseStandby()
 	}
-	u.fallback.suspect, u.fallback.verbatim = nil, false
+	ex.fallback.suspect, ex.fallback.verbatim = nil, false
 }
 
 // withStandbyHint adds a hint to a standby's refusal inside a transaction block, or returns nil if no
 // hint applies. A write gets no hint, because a READ ONLY transaction cannot write on the primary
 // either, unless the configuration lists only standbys.
-func (u *exchange) withStandbyHint(e *wire.Error) *wire.Error {
-	s, kind := u.session, pgerr.ClassifyRefusal(e)
+func (ex *exchange) withStandbyHint(e *wire.Error) *wire.Error {
+	s, kind := ex.session, pgerr.ClassifyRefusal(e)
 	if s.cluster.topology.Current().OnlyStandbys {
 		if kind != pgerr.RefusedReadOnly {
 			return nil
 		}
 		return e.WithHint(pgerr.OnlyStandbysHint)
 	}
-	if kind == pgerr.NotRefused || kind == pgerr.RefusedMissingObject || s.Tx.Status() == wire.TxIdle || u.onPrimary() {
+	if kind == pgerr.NotRefused || kind == pgerr.RefusedMissingObject || s.Tx.Status() == wire.TxIdle || ex.onPrimary() {
 		return nil
 	}
-	if kind == pgerr.RefusedReadOnly && !u.pipeline.FailedFacts().ReadOnly() {
+	if kind == pgerr.RefusedReadOnly && !ex.pipeline.FailedFacts().ReadOnly() {
 		return nil
 	}
 	return e.WithHint(strings.TrimSpace(e.Hint + " " + pgerr.UsePrimaryHint))
@@ -104,7 +104,7 @@ func (u *exchange) withStandbyHint(e *wire.Error) *wire.Error {
 
 // withDatabaseInUseHint adds a hint to a "database is being accessed by other users" error, because the
 // client cannot know of pgherd's idle connections. It returns nil for other errors.
-func (u *exchange) withDatabaseInUseHint(e *wire.Error) *wire.Error {
+func (ex *exchange) withDatabaseInUseHint(e *wire.Error) *wire.Error {
 	switch e.Routine {
 	case "dropdb", "createdb", "RenameDatabase", "movedb":
 		if e.Code == sqlstate.ObjectInUse {

@@ -22,45 +22,45 @@ import (
 // withholdReady reports whether ReadyForQuery must be delayed, and records the delay. It must wait for
 // notifications, which PostgreSQL sends before ReadyForQuery, and for the listening connection to take
 // over the channels that the transaction has added.
-func (u *exchange) withholdReady(status wire.TxStatus) bool {
-	s := u.session
-	if status != wire.TxIdle || s.InSessionMode() || (!s.inbox.Subscribed() && !u.mayListen()) || !u.pipeline.Empty() {
+func (ex *exchange) withholdReady(status wire.TxStatus) bool {
+	s := ex.session
+	if status != wire.TxIdle || s.InSessionMode() || (!s.inbox.Subscribed() && !ex.mayListen()) || !ex.pipeline.Empty() {
 		return false
 	}
-	u.current.readyDeferred = true
+	ex.current.readyDeferred = true
 	return true
 }
 
 // mayListen reports whether the server connection may have executed LISTEN for the session.
-func (u *exchange) mayListen() bool {
-	return (u.session.OnServer.Unknown() | u.pipeline.CurrentEffects().Unknown()).Has(sqlparse.StateChannels)
+func (ex *exchange) mayListen() bool {
+	return (ex.session.OnServer.Unknown() | ex.pipeline.CurrentEffects().Unknown()).Has(sqlparse.StateChannels)
 }
 
 // mustAwaitBatch reports whether the next batch must wait for the end of the previous one, because the
 // session listens or may have started to.
-func (u *exchange) mustAwaitBatch() bool {
-	s := u.session
-	return (s.inbox.Subscribed() || s.OnServer.Unknown().Has(sqlparse.StateChannels)) && u.pipeline.AtBoundary() && !u.pipeline.Empty()
+func (ex *exchange) mustAwaitBatch() bool {
+	s := ex.session
+	return (s.inbox.Subscribed() || s.OnServer.Unknown().Has(sqlparse.StateChannels)) && ex.pipeline.AtBoundary() && !ex.pipeline.Empty()
 }
 
 // sendWithheldReady delivers pending notifications and then the ReadyForQuery that withholdReady has
 // delayed. It reports whether it did so.
-func (u *exchange) sendWithheldReady() bool {
-	s := u.session
-	if !u.current.readyDeferred || !u.pipeline.Empty() || (s.OnServer.Unknown() != 0 && !s.HasStreamedStatement(s.server)) {
+func (ex *exchange) sendWithheldReady() bool {
+	s := ex.session
+	if !ex.current.readyDeferred || !ex.pipeline.Empty() || (s.OnServer.Unknown() != 0 && !s.HasStreamedStatement(s.server)) {
 		return false
 	}
-	u.disableRetry()
-	u.output.MoveScannedToLocal()
-	s.inbox.Sync(u.task)
+	ex.disableRetry()
+	ex.output.MoveScannedToLocal()
+	s.inbox.Sync(ex.task)
 	if s.server != nil && !s.OnServer.Listens() && (s.OnServer.Held().Has(sqlparse.StateChannels) || s.inbox.Restored()) {
-		u.moveToListener()
+		ex.moveToListener()
 	} else {
-		s.inbox.Flush(&u.output)
+		s.inbox.Flush(&ex.output)
 	}
-	u.followEncoding()
-	u.output.AddReady(wire.TxIdle)
-	u.current.readyDeferred = false
+	ex.followEncoding()
+	ex.output.AddReady(wire.TxIdle)
+	ex.current.readyDeferred = false
 	return true
 }
 
@@ -70,60 +70,60 @@ const maxSessionChannels = 1000
 
 // moveToListener moves the channels of the session's server connection to the shared listening
 // connection. If that is impossible, the session keeps its server connection.
-func (u *exchange) moveToListener() {
-	s := u.session
-	channels, err := u.queryColumn(sql.ListeningChannels)
+func (ex *exchange) moveToListener() {
+	s := ex.session
+	channels, err := ex.queryColumn(sql.ListeningChannels)
 	if err != nil {
 		s.terminate(pgerr.ListenLost())
 		return
 	}
 	complete := s.inbox.Restored()
 	s.inbox.Reconcile(channels)
-	s.inbox.Flush(&u.output)
-	if !u.followEncoding() {
+	s.inbox.Flush(&ex.output)
+	if !ex.followEncoding() {
 		return
 	}
 	before := s.inbox.Channels()
 	added := s.inbox.Missing(slices.Clone(channels))
-	if len(before)+len(added) > maxSessionChannels || (len(added) > 0 && !u.joinListener(added)) {
-		u.listenOnServer(before)
+	if len(before)+len(added) > maxSessionChannels || (len(added) > 0 && !ex.joinListener(added)) {
+		ex.listenOnServer(before)
 		return
 	}
 	if complete {
 		s.inbox.Reorder(channels)
 	}
-	if err := u.unlistenOnServer(added); err != nil {
+	if err := ex.unlistenOnServer(added); err != nil {
 		s.terminate(pgerr.ListenLost())
 		return
 	}
 	s.SetServerListens(false, s.server)
 	// The session may have missed a notification until this point, so its later reads must see the
 	// change that the notification announced.
-	u.recordObservation(false)
+	ex.recordObservation(false)
 }
 
 // unlistenOnServer runs UNLISTEN * on the session's server connection, after the listening connection
 // has taken over the added channels.
-func (u *exchange) unlistenOnServer(added []string) (err error) {
-	if inbox := &u.session.inbox; inbox.Subscribed() && len(added) > 0 {
-		inbox.Overlap(u.task, added, &u.output, func() { _, err = u.queryColumn("UNLISTEN *") })
+func (ex *exchange) unlistenOnServer(added []string) (err error) {
+	if inbox := &ex.session.inbox; inbox.Subscribed() && len(added) > 0 {
+		inbox.Overlap(ex.task, added, &ex.output, func() { _, err = ex.queryColumn("UNLISTEN *") })
 	} else {
-		u.sendHidden("UNLISTEN *")
+		ex.sendHidden("UNLISTEN *")
 	}
 	return err
 }
 
 // listenOnServer makes the session listen on its own server connection, because its channels cannot be
 // shared. The channels in shared move there from the listening connection.
-func (u *exchange) listenOnServer(shared []string) {
-	s := u.session
+func (ex *exchange) listenOnServer(shared []string) {
+	s := ex.session
 	if len(shared) > 0 {
-		if _, err := u.queryColumn(notify.ListenStatements(shared)...); err != nil {
+		if _, err := ex.queryColumn(notify.ListenStatements(shared)...); err != nil {
 			s.terminate(pgerr.ListenLost())
 			return
 		}
-		s.inbox.Sync(u.task)
-		s.inbox.Flush(&u.output)
+		s.inbox.Sync(ex.task)
+		s.inbox.Flush(&ex.output)
 		s.inbox.UnsubscribeAll()
 	}
 	s.SetServerListens(true, s.server)
@@ -131,13 +131,13 @@ func (u *exchange) listenOnServer(shared []string) {
 
 // followEncoding moves the session to another listening connection if its client_encoding has changed. It
 // reports whether the session is still alive.
-func (u *exchange) followEncoding() bool {
-	s := u.session
+func (ex *exchange) followEncoding() bool {
+	s := ex.session
 	if s.server == nil || !s.inbox.Subscribed() || s.inbox.Listener().Encoding() == s.encoding() {
 		return true
 	}
-	names, err := u.queryColumn(sql.Recode(s.inbox.Channels(), s.inbox.Listener().Encoding()))
-	if err != nil || !u.joinListener(names) {
+	names, err := ex.queryColumn(sql.Recode(s.inbox.Channels(), s.inbox.Listener().Encoding()))
+	if err != nil || !ex.joinListener(names) {
 		s.terminate(pgerr.ListenLost())
 		return false
 	}
@@ -146,44 +146,44 @@ func (u *exchange) followEncoding() bool {
 
 // joinListener asks the listening connection to listen on channels for the session. It waits for the
 // result and reports whether that succeeded.
-func (u *exchange) joinListener(channels []string) bool {
-	s := u.session
+func (ex *exchange) joinListener(channels []string) bool {
+	s := ex.session
 	l, login := s.listener(s.encoding())
-	return s.inbox.Join(u.task, subscriber{s}, l, login, channels)
+	return s.inbox.Join(ex.task, subscriber{s}, l, login, channels)
 }
 
 // prepareForBatch prepares a listening session for the batch that scanBatch has examined. The batch may
 // send notifications itself. Notifications that the server connection sent for earlier sessions are
 // therefore received first, so that they are not mistaken for the session's own.
-func (u *exchange) prepareForBatch(need routing.Need) {
-	s := u.session
+func (ex *exchange) prepareForBatch(need routing.Need) {
+	s := ex.session
 	if !s.inbox.Subscribed() {
 		return
 	}
 	s.inbox.SetOwnConn(nil)
 	s.inbox.SetRestored(false)
-	if need == routing.Write || s.Tx.Movable() || u.ahead.batch.begin != nil {
-		s.inbox.Sync(u.task)
+	if need == routing.Write || s.Tx.Movable() || ex.ahead.batch.begin != nil {
+		s.inbox.Sync(ex.task)
 		s.inbox.SetOwnConn(s.server)
 	}
 	if s.Tx.Status() == wire.TxIdle { // UNLISTEN does not discard notifications that arrived before it.
-		u.output.MoveScannedToLocal()
-		s.inbox.Flush(&u.output)
+		ex.output.MoveScannedToLocal()
+		s.inbox.Flush(&ex.output)
 	}
-	if s.leasedNode.role == cluster.Primary && (u.ahead.batch.usesChannels || s.Tx.Movable() || u.ahead.routingInfo.block == routing.BlockReads) {
-		u.restoreChannels()
+	if s.leasedNode.role == cluster.Primary && (ex.ahead.batch.usesChannels || s.Tx.Movable() || ex.ahead.routingInfo.block == routing.BlockReads) {
+		ex.restoreChannels()
 	}
 }
 
 // prepareKeptServer calls prepareForBatch for a server connection that the session has kept since its
 // last transaction.
-func (u *exchange) prepareKeptServer() (ready bool, err error) {
-	s := u.session
-	if !s.inbox.Subscribed() || s.Tx.Status() != wire.TxIdle || !u.pipeline.Idle() {
+func (ex *exchange) prepareKeptServer() (ready bool, err error) {
+	s := ex.session
+	if !s.inbox.Subscribed() || s.Tx.Status() != wire.TxIdle || !ex.pipeline.Idle() {
 		return true, nil
 	}
-	if _, ready, err = u.scanBatch(); ready && err == nil {
-		u.prepareForBatch(routing.Write)
+	if _, ready, err = ex.scanBatch(); ready && err == nil {
+		ex.prepareForBatch(routing.Write)
 	}
 	return ready, err
 }
@@ -191,9 +191,9 @@ func (u *exchange) prepareKeptServer() (ready bool, err error) {
 // restoreChannels runs LISTEN for the session's channels on its server connection, before a batch or
 // transaction block that may depend on them. The channels that the server reports at the end then
 // replace the session's.
-func (u *exchange) restoreChannels() {
-	s := u.session
-	u.sendHidden(notify.ListenStatements(s.inbox.Channels())...)
+func (ex *exchange) restoreChannels() {
+	s := ex.session
+	ex.sendHidden(notify.ListenStatements(s.inbox.Channels())...)
 	s.inbox.SetRestored(true)
 	s.OnServer.MarkUnknown(sqlparse.StateChannels)
 }
@@ -231,25 +231,25 @@ func (s *session) deliverNotifications() {
 // subscriber implements notify.Client.
 type subscriber struct{ s *session }
 
-func (c subscriber) Backend() (*pool.Conn, uint32) { return c.s.server, c.s.pid }
-func (c subscriber) Deliver()                      { c.s.deliverNotifications() }
-func (c subscriber) Terminate(e *wire.Error)       { c.s.terminate(e) }
-func (c subscriber) Terminating() bool             { return c.s.terminateErr != nil }
-func (c subscriber) HungUp() bool                  { return c.s.conn.HungUp() }
-func (c subscriber) Closed() bool                  { return c.s.closed }
+func (s subscriber) Backend() (*pool.Conn, uint32) { return s.s.server, s.s.pid }
+func (s subscriber) Deliver()                      { s.s.deliverNotifications() }
+func (s subscriber) Terminate(e *wire.Error)       { s.s.terminate(e) }
+func (s subscriber) Terminating() bool             { return s.s.terminateErr != nil }
+func (s subscriber) HungUp() bool                  { return s.s.conn.HungUp() }
+func (s subscriber) Closed() bool                  { return s.s.closed }
 
 // Observe makes the client's next read see the commits that it is about to learn of.
-func (c subscriber) Observe(now time.Time, epoch cluster.Epoch) {
-	if c.s.cluster.nodeCount() == 1 {
-		c.s.unobserved = true
+func (s subscriber) Observe(now time.Time, epoch cluster.Epoch) {
+	if s.s.cluster.nodeCount() == 1 {
+		s.s.unobserved = true
 		return
 	}
-	c.s.route.Observe(now, epoch, false)
+	s.s.route.Observe(now, epoch, false)
 }
 
-func (c subscriber) TransferAt(marker string) {
-	if transfers := c.s.worker.admission.transfers.Load(); transfers != nil && c.s.isTransferable() {
-		c.s.transfer(transfers, marker)
+func (s subscriber) TransferAt(marker string) {
+	if transfers := s.s.worker.admission.transfers.Load(); transfers != nil && s.s.isTransferable() {
+		s.s.transfer(transfers, marker)
 	}
 }
 

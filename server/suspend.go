@@ -163,7 +163,9 @@ func (s *session) suspend() bool {
 
 // quiescent reports whether the exchange has no data in transit. It then waits either for a connection,
 // which can be paused, or for an event after which it calls awaitResume.
-func (u *exchange) quiescent() bool { return u.output.Flushed() && len(u.request) == 0 && !u.resetting }
+func (ex *exchange) quiescent() bool {
+	return ex.output.Flushed() && len(ex.request) == 0 && !ex.resetting
+}
 
 func (s *session) resume() {
 	s.conn.Resume()
@@ -191,9 +193,9 @@ func (s *session) forceDisconnect() {
 }
 
 // awaitResume waits while the session is suspended, unless the session is being terminated.
-func (u *exchange) awaitResume() {
-	for u.running && u.session.suspended() && u.session.terminateErr == nil {
-		u.task.Wait(time.Time{})
+func (ex *exchange) awaitResume() {
+	for ex.running && ex.session.suspended() && ex.session.terminateErr == nil {
+		ex.task.Wait(time.Time{})
 	}
 }
 

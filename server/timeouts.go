@@ -49,15 +49,15 @@ type stateTimer struct {
 
 // elapsed updates the timer and returns how long the session has been seen in the state. on says
 // whether the session is in the state now.
-func (x *stateTimer) elapsed(on bool, counter uint32, now time.Time) time.Duration {
+func (t *stateTimer) elapsed(on bool, counter uint32, now time.Time) time.Duration {
 	switch {
 	case !on:
-		x.since = time.Time{}
+		t.since = time.Time{}
 		return 0
-	case x.since.IsZero() || x.counter != counter:
-		x.counter, x.since = counter, now
+	case t.since.IsZero() || t.counter != counter:
+		t.counter, t.since = counter, now
 	}
-	return now.Sub(x.since)
+	return now.Sub(t.since)
 }
 
 // expired reports whether a timeout is set and has passed.
@@ -114,15 +114,15 @@ func (w *worker) sweep(now time.Time) (next time.Duration) {
 // checkTimeouts enforces the session's timeouts.
 func (s *session) checkTimeouts(now time.Time) {
 	w, p := s.timers, s.profile
-	u := s.exchange
-	running := u != nil && s.server != nil && !u.pipeline.Empty()
-	unsynced := u != nil && s.server != nil && !u.pipeline.AtBoundary() // an implicit transaction is open
-	halfSent := u != nil && u.input.FrameRemaining() > 0 && !u.pipeline.AwaitingCopyData() && len(u.request) == 0
-	silent := u == nil || (!u.meter.Waiting() && (!running || halfSent))
+	ex := s.exchange
+	running := ex != nil && s.server != nil && !ex.pipeline.Empty()
+	unsynced := ex != nil && s.server != nil && !ex.pipeline.AtBoundary() // an implicit transaction is open
+	halfSent := ex != nil && ex.input.FrameRemaining() > 0 && !ex.pipeline.AwaitingCopyData() && len(ex.request) == 0
+	silent := ex == nil || (!ex.meter.Waiting() && (!running || halfSent))
 	inTransaction := s.Tx.Status() != wire.TxIdle || unsynced
-	if unsynced && running && u.input.FrameRemaining() == 0 && p.IdleTransactionTimeout > 0 {
-		u.requestFlush() // Only the replies show whether the server is still working.
-		u.task.Wake()
+	if unsynced && running && ex.input.FrameRemaining() == 0 && p.IdleTransactionTimeout > 0 {
+		ex.requestFlush() // Only the replies show whether the server is still working.
+		ex.task.Wake()
 	}
 	query := w.query.elapsed(running, s.activity.answers, now)
 	transaction := w.transaction.elapsed(running || inTransaction, s.activity.idleAnswers, now)
@@ -169,8 +169,8 @@ func (s *session) terminate(e *wire.Error) {
 
 // queryTimeoutError returns the error that replaces the node's cancellation error if pgherd canceled
 // the statement for query_timeout. Otherwise it returns nil.
-func (u *exchange) queryTimeoutError(e *wire.Error) *wire.Error {
-	w := u.session.timers
+func (ex *exchange) queryTimeoutError(e *wire.Error) *wire.Error {
+	w := ex.session.timers
 	if w == nil || w.queryState != canceled || e.Code != sqlstate.QueryCanceled {
 		return nil
 	}
@@ -181,17 +181,17 @@ func (u *exchange) queryTimeoutError(e *wire.Error) *wire.Error {
 // cancelAbandonedQuery cancels the running statement of a session that is ending, because PostgreSQL
 // does not notice that the client is gone. It lets the statement run if the end of its transaction may
 // be on the way, unless pgherd is terminating the session.
-func (u *exchange) cancelAbandonedQuery() {
-	s := u.session
-	endPending := u.pipeline.AnyBatch((*state.Effects).Ends) || len(u.input.Pending()) > 0
-	if s.server == nil || u.pipeline.Empty() || (s.terminateErr == nil && endPending) {
+func (ex *exchange) cancelAbandonedQuery() {
+	s := ex.session
+	endPending := ex.pipeline.AnyBatch((*state.Effects).Ends) || len(ex.input.Pending()) > 0
+	if s.server == nil || ex.pipeline.Empty() || (s.terminateErr == nil && endPending) {
 		return
 	}
-	if !u.pipeline.OwnBatchFirst() {
+	if !ex.pipeline.OwnBatchFirst() {
 		s.cluster.pools.Cancel(s.server)
 		return
 	}
-	if !u.running && u.pipeline.ClientWaiting() && len(u.request) == 0 && u.skipOwnBatches() {
+	if !ex.running && ex.pipeline.ClientWaiting() && len(ex.request) == 0 && ex.skipOwnBatches() {
 		s.cluster.pools.Cancel(s.server)
 	}
 }
@@ -209,11 +209,11 @@ func (s *session) recordReady(status wire.TxStatus) {
 
 // opensForbiddenBlock reports whether the batch opens a transaction block in statement pool mode, which
 // does not allow that.
-func (u *exchange) opensForbiddenBlock() bool {
-	if !u.session.inStatementMode() {
+func (ex *exchange) opensForbiddenBlock() bool {
+	if !ex.session.inStatementMode() {
 		return false
 	}
-	for _, f := range u.ahead.facts {
+	for _, f := range ex.ahead.facts {
 		if f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) {
 			return true
 		}

@@ -97,17 +97,17 @@ func (w *worker) drain() {
 
 // acquireExchange lends an exchange and its buffers to a session.
 func (w *worker) acquireExchange(s *session, t *reactor.Task) *exchange {
-	var u *exchange
+	var ex *exchange
 	if n := len(w.freeExchanges); n > 0 {
-		u, w.freeExchanges = w.freeExchanges[n-1], w.freeExchanges[:n-1]
+		ex, w.freeExchanges = w.freeExchanges[n-1], w.freeExchanges[:n-1]
 	} else {
-		u = &exchange{input: stream.NewInput(), pipeline: pipeline.New()}
+		ex = &exchange{input: stream.NewInput(), pipeline: pipeline.New()}
 	}
-	u.session, u.task = s, t
-	w.addExchange(u)
-	w.replyBuffers.Lend(&u.output)
-	u.countOnPrimary(s.server != nil && u.onPrimary())
-	return u
+	ex.session, ex.task = s, t
+	w.addExchange(ex)
+	w.replyBuffers.Lend(&ex.output)
+	ex.countOnPrimary(s.server != nil && ex.onPrimary())
+	return ex
 }
 
 // Trim frees the buffers and coroutines that are cached for the next burst of load.
@@ -128,14 +128,14 @@ func (s *Server) ClientCount() int { return int(s.clients.Load()) }
 const maxFreeExchanges = 256
 
 // releaseExchange takes back a finished exchange and caches it for reuse.
-func (w *worker) releaseExchange(u *exchange) {
-	w.replyBuffers.Reclaim(&u.output)
-	u.countOnPrimary(false)
-	u.abandonPosition()
-	w.removeExchange(u)
-	u.clear()
+func (w *worker) releaseExchange(ex *exchange) {
+	w.replyBuffers.Reclaim(&ex.output)
+	ex.countOnPrimary(false)
+	ex.abandonPosition()
+	w.removeExchange(ex)
+	ex.clear()
 	if len(w.freeExchanges) < maxFreeExchanges {
-		w.freeExchanges = append(w.freeExchanges, u)
+		w.freeExchanges = append(w.freeExchanges, ex)
 	}
 }
 

@@ -24,12 +24,12 @@ type analyzer struct {
 
 // classifyQuery returns the facts of a statement that executes as a query. base has the traits that it
 // has regardless of its contents.
-func (s *analyzer) classifyQuery(kind Kind, base Traits) stmtFacts {
-	v := stmtFacts{kind: kind, traits: base | s.traits, pin: s.pin, state: s.state}
-	if s.pin != PinNone {
+func (a *analyzer) classifyQuery(kind Kind, base Traits) stmtFacts {
+	v := stmtFacts{kind: kind, traits: base | a.traits, pin: a.pin, state: a.state}
+	if a.pin != PinNone {
 		v.traits |= SessionState
 	}
-	if s.callsUserFunctions && !v.traits.Has(Writes) {
+	if a.callsUserFunctions && !v.traits.Has(Writes) {
 		v.traits |= Writes | CatalogDecides
 	}
 	return v
@@ -66,88 +66,88 @@ func eachChild(m protoreflect.Message, f func(field protoreflect.Name, child pro
 	})
 }
 
-func (s *analyzer) visit(part any) {
+func (a *analyzer) visit(part any) {
 	switch n := part.(type) {
 	case *pg.InsertStmt, *pg.UpdateStmt, *pg.DeleteStmt, *pg.MergeStmt:
-		s.traits |= Writes
+		a.traits |= Writes
 	case *pg.SelectStmt:
-		s.selects++
+		a.selects++
 	case *pg.SQLValueFunction:
 		if isTransactionTime(n.Op) {
-			s.traits |= TransactionBound
+			a.traits |= TransactionBound
 		}
 	case *pg.LockingClause:
-		s.traits |= Writes | Locks
+		a.traits |= Writes | Locks
 	case *pg.IntoClause:
-		s.traits |= Writes
-		s.createsTable = true
+		a.traits |= Writes
+		a.createsTable = true
 		if lastsInSession(n.Rel, n.OnCommit) {
-			s.addPin(PinTempTable)
+			a.addPin(PinTempTable)
 		}
 	case *pg.RangeVar:
-		s.visitRelation(n)
+		a.visitRelation(n)
 	case *pg.FuncCall:
-		s.visitCall(n)
+		a.visitCall(n)
 	case *pg.A_Expr:
-		s.addIndirectCall(n.Name)
+		a.addIndirectCall(n.Name)
 	case *pg.SubLink:
-		s.addIndirectCall(n.OperName)
+		a.addIndirectCall(n.OperName)
 	case *pg.SortBy:
-		s.addIndirectCall(n.UseOp)
+		a.addIndirectCall(n.UseOp)
 	case *pg.CommonTableExpr:
-		s.hasWith = true
+		a.hasWith = true
 	case *pg.TypeName:
-		s.addIndirectCall(n.Names)
+		a.addIndirectCall(n.Names)
 	}
 }
 
-func (s *analyzer) addPin(why Pin) {
-	s.state |= why.State()
-	if s.pin == PinNone || why == PinProcess {
-		s.pin = why
+func (a *analyzer) addPin(why Pin) {
+	a.state |= why.State()
+	if a.pin == PinNone || why == PinProcess {
+		a.pin = why
 	}
 }
 
-func (s *analyzer) visitRelation(n *pg.RangeVar) {
-	s.addRelation(n)
+func (a *analyzer) visitRelation(n *pg.RangeVar) {
+	a.addRelation(n)
 	if isTempSchema(n.Schemaname) {
-		s.traits |= Writes
-		s.sessionOnly = true
+		a.traits |= Writes
+		a.sessionOnly = true
 	}
 	if n.Schemaname == "" || n.Schemaname == "pg_catalog" {
-		s.traits = s.traits.join(traitsOf(n.Relname))
+		a.traits = a.traits.join(traitsOf(n.Relname))
 	}
 }
 
-func (s *analyzer) visitCall(n *pg.FuncCall) {
-	s.addCall(n)
+func (a *analyzer) visitCall(n *pg.FuncCall) {
+	a.addCall(n)
 	name, builtIn := functionName(n)
 	// A transaction takes its own settings along when it moves to another server connection.
 	readsUniformSetting := name == currentSetting && len(n.Args) > 0 && !readsNodeLocalSetting(n.Args[0])
 	if builtIn && boundToTransaction(name, len(n.Args)) && !readsUniformSetting {
-		s.traits |= TransactionBound
+		a.traits |= TransactionBound
 	}
 	switch {
 	case isTempSchema(n.Funcname[0].GetString_().GetSval()):
-		s.traits |= Writes
-		s.sessionOnly = true
+		a.traits |= Writes
+		a.sessionOnly = true
 	case survivesReset(name):
-		s.traits |= Writes
-		s.addPin(PinProcess)
+		a.traits |= Writes
+		a.addPin(PinProcess)
 	case mayBeUserDefined(n):
-		s.callsUserFunctions = true
+		a.callsUserFunctions = true
 	case executesQueries(name):
-		s.traits |= Writes
-		s.state |= StateDynamic
+		a.traits |= Writes
+		a.state |= StateDynamic
 	case readsUniformSetting:
 	case OnlyReads(name):
-		s.traits = s.traits.join(traitsOf(name))
+		a.traits = a.traits.join(traitsOf(name))
 	case name == "set_config" && len(n.Args) == 3 && isTrue(n.Args[2]): // This acts like SET LOCAL.
-		s.traits |= TransactionBound
-		s.state |= StateLocalSettings
+		a.traits |= TransactionBound
+		a.state |= StateLocalSettings
 	default:
-		s.traits |= Writes
-		s.recordSessionEffects(name)
+		a.traits |= Writes
+		a.recordSessionEffects(name)
 	}
 }
 
@@ -173,18 +173,18 @@ func functionName(n *pg.FuncCall) (string, bool) {
 
 // recordSessionEffects records the effects of built-in functions that create, read or release session
 // state.
-func (s *analyzer) recordSessionEffects(name string) {
+func (a *analyzer) recordSessionEffects(name string) {
 	switch {
 	case takesSessionLock(name):
-		s.addPin(PinAdvisoryLock)
+		a.addPin(PinAdvisoryLock)
 	case name == "setseed":
-		s.addPin(PinSessionSet)
+		a.addPin(PinSessionSet)
 	case strings.HasPrefix(name, "pg_advisory_unlock"):
-		s.traits |= Releases
+		a.traits |= Releases
 	case name == "currval", name == "lastval":
-		s.traits |= Sequences
+		a.traits |= Sequences
 	case name == "set_config":
-		s.traits |= SessionState | Configures
+		a.traits |= SessionState | Configures
 	}
 }
 

@@ -112,28 +112,28 @@ func classifyStmt(stmt *pg.Node) stmtFacts {
 }
 
 // classifyStmt classifies a query by its contents, and any other statement by its kind.
-func (s *analyzer) classifyStmt(stmt *pg.Node) stmtFacts {
+func (a *analyzer) classifyStmt(stmt *pg.Node) stmtFacts {
 	switch n := stmt.GetNode().(type) {
 	case *pg.Node_SelectStmt:
-		return s.classifyQuery(Select, 0)
+		return a.classifyQuery(Select, 0)
 	case *pg.Node_InsertStmt:
-		return s.classifyQuery(Insert, Writes)
+		return a.classifyQuery(Insert, Writes)
 	case *pg.Node_UpdateStmt:
-		return s.classifyQuery(Update, Writes)
+		return a.classifyQuery(Update, Writes)
 	case *pg.Node_DeleteStmt:
-		return s.classifyQuery(Delete, Writes)
+		return a.classifyQuery(Delete, Writes)
 	case *pg.Node_MergeStmt:
-		return s.classifyQuery(Merge, Writes)
+		return a.classifyQuery(Merge, Writes)
 	case *pg.Node_CallStmt:
-		return s.classifyQuery(Call, Writes)
+		return a.classifyQuery(Call, Writes)
 	case *pg.Node_CopyStmt:
-		return s.classifyCopy(n.CopyStmt)
+		return a.classifyCopy(n.CopyStmt)
 	case *pg.Node_ExplainStmt:
-		return s.classifyExplain(n.ExplainStmt)
+		return a.classifyExplain(n.ExplainStmt)
 	case *pg.Node_DeclareCursorStmt:
-		return s.classifyDeclare(n.DeclareCursorStmt)
+		return a.classifyDeclare(n.DeclareCursorStmt)
 	case *pg.Node_CreateTableAsStmt:
-		return s.classifyCreateAs(stmt)
+		return a.classifyCreateAs(stmt)
 	case *pg.Node_TransactionStmt:
 		return classifyTransaction(n.TransactionStmt)
 	case *pg.Node_VariableSetStmt:
@@ -198,28 +198,28 @@ func executedName(n *pg.Node) string {
 }
 
 // classifyCopy classifies COPY. Only COPY ... TO STDOUT of a table or of a read-only query is a read.
-func (s *analyzer) classifyCopy(n *pg.CopyStmt) stmtFacts {
+func (a *analyzer) classifyCopy(n *pg.CopyStmt) stmtFacts {
 	switch {
 	case n.IsFrom:
-		return s.classifyQuery(CopyFrom, Writes)
+		return a.classifyQuery(CopyFrom, Writes)
 	case n.Filename != "" || n.IsProgram:
-		return s.classifyQuery(CopyTo, Writes)
+		return a.classifyQuery(CopyTo, Writes)
 	}
-	return s.classifyQuery(CopyTo, 0)
+	return a.classifyQuery(CopyTo, 0)
 }
 
 // classifyExplain classifies EXPLAIN. Without ANALYZE nothing is executed, so it is a read unless it
 // refers to temporary objects or a prepared statement. ANALYZE counts regardless of its argument,
 // because constants are not part of the shape.
-func (s *analyzer) classifyExplain(n *pg.ExplainStmt) stmtFacts {
+func (a *analyzer) classifyExplain(n *pg.ExplainStmt) stmtFacts {
 	for _, option := range n.Options {
 		if option.GetDefElem().GetDefname() == "analyze" {
-			v := s.classifyStmt(n.Query)
+			v := a.classifyStmt(n.Query)
 			v.kind = Explain
 			return v
 		}
 	}
-	if s.sessionOnly || executedName(n.Query) != "" {
+	if a.sessionOnly || executedName(n.Query) != "" {
 		return stmtFacts{kind: Explain, traits: Writes, executes: executedName(n.Query)}
 	}
 	return stmtFacts{kind: Explain}
@@ -228,8 +228,8 @@ func (s *analyzer) classifyExplain(n *pg.ExplainStmt) stmtFacts {
 // cursorHold is CURSOR_OPT_HOLD from nodes/parsenodes.h.
 const cursorHold = 0x20
 
-func (s *analyzer) classifyDeclare(n *pg.DeclareCursorStmt) stmtFacts {
-	v := s.classifyQuery(Declare, Writes|Cursors)
+func (a *analyzer) classifyDeclare(n *pg.DeclareCursorStmt) stmtFacts {
+	v := a.classifyQuery(Declare, Writes|Cursors)
 	if n.Options&cursorHold != 0 && v.pin == PinNone {
 		v.pin = PinHoldCursor
 		v.traits |= SessionState

@@ -117,8 +117,8 @@ func dropsRelations(what pg.ObjectType) bool {
 	return false
 }
 
-func (s *analyzer) classifyCreateAs(stmt *pg.Node) stmtFacts {
-	v := s.classifyQuery(DDL, Writes)
+func (a *analyzer) classifyCreateAs(stmt *pg.Node) stmtFacts {
+	v := a.classifyQuery(DDL, Writes)
 	v.executes = executedName(stmt)
 	if stmt.GetCreateTableAsStmt().Into.GetRel().GetRelpersistence() == "u" {
 		v.traits |= Redefines

@@ -9,21 +9,21 @@ type orderedSet[T comparable] struct {
 // maxLinearSearch is the largest list for which a linear search is faster than a map.
 const maxLinearSearch = 16
 
-func (d *orderedSet[T]) add(more []T) {
-	if len(d.list)+len(more) <= maxLinearSearch {
-		d.list = appendNew(d.list, more)
+func (s *orderedSet[T]) add(more []T) {
+	if len(s.list)+len(more) <= maxLinearSearch {
+		s.list = appendNew(s.list, more)
 		return
 	}
-	if d.seen == nil {
-		d.seen = map[T]struct{}{}
-		for _, one := range d.list {
-			d.seen[one] = struct{}{}
+	if s.seen == nil {
+		s.seen = map[T]struct{}{}
+		for _, one := range s.list {
+			s.seen[one] = struct{}{}
 		}
 	}
 	for _, one := range more {
-		if _, known := d.seen[one]; !known {
-			d.seen[one] = struct{}{}
-			d.list = append(d.list, one)
+		if _, known := s.seen[one]; !known {
+			s.seen[one] = struct{}{}
+			s.list = append(s.list, one)
 		}
 	}
 }

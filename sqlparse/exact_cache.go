@@ -14,9 +14,9 @@ type exactEntry struct {
 	details atomic.Pointer[Details] // details is nil until Parser.Details computes it.
 }
 
-func (t *exactCache) put(k key, f *Facts) {
-	if t.missedTwice(k) && referencedBytes(reflect.ValueOf(f)) <= maxEntryBytes {
-		t.store(k, &exactEntry{facts: f})
+func (c *exactCache) put(k key, f *Facts) {
+	if c.missedTwice(k) && referencedBytes(reflect.ValueOf(f)) <= maxEntryBytes {
+		c.store(k, &exactEntry{facts: f})
 	}
 }
 
@@ -35,19 +35,19 @@ const (
 	minSampleHits      = throttleSampleSize / 8
 )
 
-func (g *lookupThrottle) allow() bool {
-	g.counter++
-	return !g.throttled || g.counter%throttledInterval == 0
+func (t *lookupThrottle) allow() bool {
+	t.counter++
+	return !t.throttled || t.counter%throttledInterval == 0
 }
 
 // record counts the result of a lookup, and updates throttled after each full sample.
-func (g *lookupThrottle) record(found bool) {
-	g.lookups++
+func (t *lookupThrottle) record(found bool) {
+	t.lookups++
 	if found {
-		g.hits++
+		t.hits++
 	}
-	if g.lookups == throttleSampleSize {
-		g.throttled = g.hits < minSampleHits
-		g.lookups, g.hits = 0, 0
+	if t.lookups == throttleSampleSize {
+		t.throttled = t.hits < minSampleHits
+		t.lookups, t.hits = 0, 0
 	}
 }

@@ -74,19 +74,19 @@ func (s *selections) addQualifier(name string, source FieldSource) {
 }
 
 // resolveFields returns the statement's fields after the walk. It adds the built-in functions that they may call.
-func (s *analyzer) resolveFields() []Field {
-	fields := make([]Field, 0, len(s.selected))
-	for _, each := range s.selected {
-		source, known := s.qualifiers[each.qualifier]
-		isFunction := s.callsInSource && (!known || slices.ContainsFunc(s.functions, func(f Function) bool { return f.Name == each.qualifier }))
+func (a *analyzer) resolveFields() []Field {
+	fields := make([]Field, 0, len(a.selected))
+	for _, each := range a.selected {
+		source, known := a.qualifiers[each.qualifier]
+		isFunction := a.callsInSource && (!known || slices.ContainsFunc(a.functions, func(f Function) bool { return f.Name == each.qualifier }))
 		switch {
 		case each.qualifier == "", isFunction:
 			source = FromValue
-		case !known, s.hasWith:
+		case !known, a.hasWith:
 			source = max(source, FromRow)
 		}
 		if source == FromValue {
-			s.visitPossibleCall(each.name)
+			a.visitPossibleCall(each.name)
 		}
 		fields = append(fields, FieldOf(each.name, source))
 	}
@@ -94,8 +94,8 @@ func (s *analyzer) resolveFields() []Field {
 }
 
 // visitPossibleCall treats a name as a call if it is that of a well-known function that does more than compute a value.
-func (s *analyzer) visitPossibleCall(name string) {
+func (a *analyzer) visitPossibleCall(name string) {
 	if RunsOnPrimary(name) || survivesReset(name) || executesQueries(name) || (OnlyReads(name) && traitsOf(name) != 0) {
-		s.visitCall(&pg.FuncCall{Funcname: []*pg.Node{pg.MakeStrNode(name)}, Args: []*pg.Node{{}}})
+		a.visitCall(&pg.FuncCall{Funcname: []*pg.Node{pg.MakeStrNode(name)}, Args: []*pg.Node{{}}})
 	}
 }

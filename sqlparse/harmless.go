@@ -57,10 +57,10 @@ func FieldNames(source string) []string {
 }
 
 // leavesNothing is the allow-list of statements whose effects end with their transaction.
-func (v *stmtFacts) leavesNothing() bool {
-	switch v.kind {
+func (f *stmtFacts) leavesNothing() bool {
+	switch f.kind {
 	case Select, Insert, Update, Delete, Merge, Notify, Lock, Set:
-		return !v.createsTable && v.traits&(SessionState|Releases) == 0
+		return !f.createsTable && f.traits&(SessionState|Releases) == 0
 	}
 	return false
 }

@@ -38,23 +38,23 @@ func isDefinition(stmt *pg.Node) bool {
 }
 
 // walk visits m and all its descendants, and tracks which WITH names are in scope.
-func (s *analyzer) walk(m protoreflect.Message) {
+func (a *analyzer) walk(m protoreflect.Message) {
 	part := m.Interface()
-	s.assignRoles(part)
-	s.visit(part)
-	s.visitSelection(part)
-	depth, inDDL := len(s.scope), s.inDDL
+	a.assignRoles(part)
+	a.visit(part)
+	a.visitSelection(part)
+	depth, inDDL := len(a.scope), a.inDDL
 	if _, isQuery := part.(*pg.SelectStmt); isQuery {
-		s.inDDL = false
+		a.inDDL = false
 	}
 	with := withOf(part)
-	s.walkCTEs(with)
+	a.walkCTEs(with)
 	eachChild(m, func(field protoreflect.Name, child protoreflect.Message) {
 		if with == nil || field != "with_clause" {
-			s.walk(child)
+			a.walk(child)
 		}
 	})
-	s.scope, s.inDDL = s.scope[:depth], inDDL
+	a.scope, a.inDDL = a.scope[:depth], inDDL
 }
 
 func withOf(part any) *pg.WithClause {
@@ -66,79 +66,79 @@ func withOf(part any) *pg.WithClause {
 
 // walkCTEs walks the queries of a WITH clause and brings their names into scope. A name is visible
 // after its query, or throughout the clause for WITH RECURSIVE.
-func (s *analyzer) walkCTEs(with *pg.WithClause) {
+func (a *analyzer) walkCTEs(with *pg.WithClause) {
 	for _, n := range with.GetCtes() {
 		if with.Recursive {
-			s.scope = append(s.scope, n.GetCommonTableExpr().Ctename)
+			a.scope = append(a.scope, n.GetCommonTableExpr().Ctename)
 		}
 	}
 	for _, n := range with.GetCtes() {
-		s.walk(n.ProtoReflect())
+		a.walk(n.ProtoReflect())
 		if !with.Recursive {
-			s.scope = append(s.scope, n.GetCommonTableExpr().Ctename)
+			a.scope = append(a.scope, n.GetCommonTableExpr().Ctename)
 		}
 	}
 }
 
 // assignRoles records the roles of the RangeVars directly below a node.
-func (v *inventory) assignRoles(part any) {
+func (i *inventory) assignRoles(part any) {
 	switch n := part.(type) {
 	case *pg.InsertStmt:
-		v.role[n.Relation] = roleTarget
+		i.role[n.Relation] = roleTarget
 	case *pg.UpdateStmt:
-		v.role[n.Relation] = roleTarget
+		i.role[n.Relation] = roleTarget
 	case *pg.DeleteStmt:
-		v.role[n.Relation] = roleTarget
+		i.role[n.Relation] = roleTarget
 	case *pg.MergeStmt:
-		v.role[n.Relation] = roleTarget
+		i.role[n.Relation] = roleTarget
 	case *pg.IntoClause:
-		v.role[n.Rel] = roleTarget
+		i.role[n.Rel] = roleTarget
 	case *pg.CopyStmt:
 		if n.IsFrom {
-			v.role[n.Relation] = roleTarget
+			i.role[n.Relation] = roleTarget
 		}
 	case *pg.LockingClause:
 		for _, rel := range n.LockedRels {
-			v.role[rel.GetRangeVar()] = roleAlias
+			i.role[rel.GetRangeVar()] = roleAlias
 		}
 	case *pg.DropStmt:
-		v.addDropped(n)
+		i.addDropped(n)
 	}
 }
 
 // addDropped adds the relations of a DROP, which names them as lists of strings rather than RangeVars.
-func (v *inventory) addDropped(n *pg.DropStmt) {
+func (i *inventory) addDropped(n *pg.DropStmt) {
 	if !dropsRelations(n.RemoveType) {
 		return
 	}
 	for _, object := range n.Objects {
 		schema, name := splitQualifiedName(object.GetList().GetItems())
-		v.addTable(Table{schema, name, true})
+		i.addTable(Table{schema, name, true})
 	}
 }
 
 // addRelation adds a relation, unless the name refers to a WITH query or is an alias.
-func (v *inventory) addRelation(n *pg.RangeVar) {
-	role := v.role[n]
-	isTarget := role == roleTarget || v.inDDL
-	if role == roleAlias || (!isTarget && n.Schemaname == "" && slices.Contains(v.scope, n.Relname)) {
+func (i *inventory) addRelation(n *pg.RangeVar) {
+	role := i.role[n]
+	isTarget := role == roleTarget || i.inDDL
+	if role == roleAlias || (!isTarget && n.Schemaname == "" && slices.Contains(i.scope, n.Relname)) {
 		return
 	}
-	v.addTable(Table{n.Schemaname, n.Relname, isTarget})
+	i.addTable(Table{n.Schemaname, n.Relname, isTarget})
 }
 
-func (v *inventory) addTable(t Table) { v.tables = appendNew(v.tables, []Table{t}) }
+func (i *inventory) addTable(t Table) { i.tables = appendNew(i.tables, []Table{t}) }
 
-func (v *inventory) addCall(n *pg.FuncCall) {
+func (i *inventory) addCall(n *pg.FuncCall) {
 	schema, name := splitQualifiedName(n.Funcname)
 	builtIn := schema == "pg_catalog" || (schema == "" && isBuiltIn(name))
-	v.functions = appendNew(v.functions, []Function{{schema, name, len(n.Args), builtIn}})
+	i.functions = appendNew(i.functions, []Function{{schema, name, len(n.Args), builtIn}})
 }
 
 // addIndirectCall adds an operator or a type. Most are unqualified and built in.
-func (v *inventory) addIndirectCall(words []*pg.Node) {
+func (i *inventory) addIndirectCall(words []*pg.Node) {
 	if schema, name := splitQualifiedName(words); name != "" && schema != "pg_catalog" {
-		v.indirectCalls = appendNew(v.indirectCalls, []IndirectCall{{schema, name}})
+		i.indirectCalls = appendNew(i.indirectCalls, []IndirectCall{{schema, name}})
 	}
 }
 

@@ -196,23 +196,23 @@ func (c constantFinder) add(n *pg.Node) {
 
 // lookupColumns returns the columns that the WHERE clause of a single-table SELECT, UPDATE or DELETE
 // compares with one value each, in conditions joined by AND.
-func (s *analyzer) lookupColumns(stmt *pg.Node) []string {
-	if n := stmt.GetSelectStmt(); n != nil && s.selects == 1 && n.WithClause == nil && len(n.FromClause) == 1 && n.FromClause[0].GetRangeVar() != nil {
+func (a *analyzer) lookupColumns(stmt *pg.Node) []string {
+	if n := stmt.GetSelectStmt(); n != nil && a.selects == 1 && n.WithClause == nil && len(n.FromClause) == 1 && n.FromClause[0].GetRangeVar() != nil {
 		return equalityColumns(n.WhereClause, nil)
 	}
-	if n := stmt.GetUpdateStmt(); n != nil && s.selects == 0 && n.WithClause == nil && len(n.FromClause) == 0 {
+	if n := stmt.GetUpdateStmt(); n != nil && a.selects == 0 && n.WithClause == nil && len(n.FromClause) == 0 {
 		return equalityColumns(n.WhereClause, nil)
 	}
-	if n := stmt.GetDeleteStmt(); n != nil && s.selects == 0 && n.WithClause == nil && len(n.UsingClause) == 0 {
+	if n := stmt.GetDeleteStmt(); n != nil && a.selects == 0 && n.WithClause == nil && len(n.UsingClause) == 0 {
 		return equalityColumns(n.WhereClause, nil)
 	}
 	return nil
 }
 
 // insertsValues reports whether a statement is an INSERT that reads nothing but its VALUES.
-func (s *analyzer) insertsValues(stmt *pg.Node) bool {
+func (a *analyzer) insertsValues(stmt *pg.Node) bool {
 	n := stmt.GetInsertStmt()
-	return len(n.GetSelectStmt().GetSelectStmt().GetValuesLists()) > 0 && s.selects == 1 && n.WithClause == nil
+	return len(n.GetSelectStmt().GetSelectStmt().GetValuesLists()) > 0 && a.selects == 1 && n.WithClause == nil
 }
 
 func equalityColumns(n *pg.Node, columns []string) []string {

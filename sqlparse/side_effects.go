@@ -48,15 +48,15 @@ type SideEffects struct {
 	Prepared      []string // Prepared has the names of the prepared statements that are executed, created or deallocated.
 }
 
-// Merge adds other to l, and reports whether l has grown.
-func (l *SideEffects) Merge(other SideEffects) bool {
-	before := l.State
-	l.State |= other.State
-	grew := l.State != before
+// Merge adds other to e, and reports whether e has grown.
+func (e *SideEffects) Merge(other SideEffects) bool {
+	before := e.State
+	e.State |= other.State
+	grew := e.State != before
 	for _, list := range [...]struct {
 		to   *[]string
 		from []string
-	}{{&l.Settings, other.Settings}, {&l.LocalSettings, other.LocalSettings}, {&l.Prepared, other.Prepared}} {
+	}{{&e.Settings, other.Settings}, {&e.LocalSettings, other.LocalSettings}, {&e.Prepared, other.Prepared}} {
 		size := len(*list.to)
 		*list.to = appendNew(*list.to, list.from)
 		grew = grew || len(*list.to) > size

@@ -59,7 +59,7 @@ func startsSelectOrDML(word string) bool {
 }
 
 // addByPosition adds the i-th token as a relation, a WITH query or a function, if its neighbors suggest that.
-func (s *analyzer) addByPosition(code tokens, i int) {
+func (a *analyzer) addByPosition(code tokens, i int) {
 	if class := charClasses[code.word(i)[0]]; class != classLetter && class != classDoubleQuote {
 		return
 	}
@@ -69,14 +69,14 @@ func (s *analyzer) addByPosition(code tokens, i int) {
 	}
 	switch before, after := code.word(first-1), code.word(i+1); {
 	case before == "into", before == "update":
-		s.addTable(Table{schema, name, true})
+		a.addTable(Table{schema, name, true})
 	case after == "as" && (code.word(i+2) == "(" || code.word(i+2) == "materialized"):
-		s.scope = append(s.scope, name)
+		a.scope = append(a.scope, name)
 	case after == "(" && before != "as" && before != ")":
 		builtIn := schema == "pg_catalog" || (schema == "" && isBuiltIn(name))
-		s.functions = appendNew(s.functions, []Function{{Schema: schema, Name: name, BuiltIn: builtIn}})
+		a.functions = appendNew(a.functions, []Function{{Schema: schema, Name: name, BuiltIn: builtIn}})
 	case before == "from", before == "join", before == "using":
-		s.addTable(Table{schema, name, false})
+		a.addTable(Table{schema, name, false})
 	}
 }
 

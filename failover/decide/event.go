@@ -111,8 +111,8 @@ type Result struct {
 	Differences  []string // Differences lists what Verify has found missing, or could not compare.
 }
 
-func (f Result) history() cluster.History {
-	return cluster.History{SystemID: f.SystemID, Timeline: f.Timeline, Ancestors: f.Ancestors, End: f.Received, Open: f.EndUnknown}
+func (r Result) history() cluster.History {
+	return cluster.History{SystemID: r.SystemID, Timeline: r.Timeline, Ancestors: r.Ancestors, End: r.Received, Open: r.EndUnknown}
 }
 
 // WeightsChanged sets the nodes' read-balancing weights, indexed by node ID.

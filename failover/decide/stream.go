@@ -222,9 +222,9 @@ func newStreamMatch(n, from *nodeView, f Follower) streamMatch {
 // isPossible reports whether the two ends can belong to one stream. A clock change distorts a stream's
 // age, so different start times alone rule nothing out. But a sender's report from before the stream
 // was first seen counts only if the start times agree.
-func (p streamMatch) isPossible(n, from *nodeView) bool {
+func (m streamMatch) isPossible(n, from *nodeView) bool {
 	r := n.Last.Receiver
-	return p.row.agreesWith(r) && (p.row.startedBy(r) || !from.FollowersAt.Before(n.Link.FirstSeen))
+	return m.row.agreesWith(r) && (m.row.startedBy(r) || !from.FollowersAt.Before(n.Link.FirstSeen))
 }
 
 // namesMatch compares names that PostgreSQL may have truncated, or in which it may have replaced

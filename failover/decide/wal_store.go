@@ -115,28 +115,28 @@ func syncStoreNames(p *nodeView) (names []string) {
 // commit, so either is enough for a failover.
 func storeQuorum(stores int) int { return stores/2 + 1 }
 
-// withStores returns f with the WAL stores that can continue its WAL without a gap. A store and a
+// withStores returns r with the WAL stores that can continue its WAL without a gap. A store and a
 // standby on the same timeline have received the same stream, so their WAL agrees where it overlaps.
-func (f Result) withStores(stores []StoredWAL) Result {
-	f.Stores = slices.DeleteFunc(slices.Clone(stores), func(k StoredWAL) bool { return k.SystemID != f.SystemID || k.Begin > f.Received })
-	return f
+func (r Result) withStores(stores []StoredWAL) Result {
+	r.Stores = slices.DeleteFunc(slices.Clone(stores), func(k StoredWAL) bool { return k.SystemID != r.SystemID || k.Begin > r.Received })
+	return r
 }
 
 // hasStore reports whether the named WAL store has reported its contents and can supply the node.
-func (f Result) hasStore(name string) bool {
-	return slices.ContainsFunc(f.Stores, func(k StoredWAL) bool { return k.Name == name })
+func (r Result) hasStore(name string) bool {
+	return slices.ContainsFunc(r.Stores, func(k StoredWAL) bool { return k.Name == name })
 }
 
 // bestStore returns the WAL store with the most WAL beyond the node's, or nil if none has any. Two
 // primaries may have started the same timeline, in which case the later epoch wins.
-func (f Result) bestStore() *StoredWAL {
-	if len(f.Stores) == 0 {
+func (r Result) bestStore() *StoredWAL {
+	if len(r.Stores) == 0 {
 		return nil
 	}
-	best := slices.MaxFunc(f.Stores, func(a, b StoredWAL) int {
+	best := slices.MaxFunc(r.Stores, func(a, b StoredWAL) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Timeline, b.Timeline), cmp.Compare(a.End, b.End))
 	})
-	if best.Timeline < f.Timeline || best.End <= f.Received {
+	if best.Timeline < r.Timeline || best.End <= r.Received {
 		return nil
 	}
 	return &best

@@ -44,45 +44,45 @@ func newPrimaryPolls(ctx context.Context, conn *pgx.Conn, query string) (*primar
 }
 
 // send sends a poll unless the series is closed or full, and returns when it began. After a failed write, receive fails too.
-func (q *primaryPolls) send() (began time.Time, err error) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
+func (p *primaryPolls) send() (began time.Time, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	began = time.Now()
-	if q.closed || len(q.sent) == maxOverlapping {
-		q.closed = true
+	if p.closed || len(p.sent) == maxOverlapping {
+		p.closed = true
 		return began, nil
 	}
-	q.sent = append(q.sent, began)
-	_, err = q.conn.Conn().Write(q.request)
+	p.sent = append(p.sent, began)
+	_, err = p.conn.Conn().Write(p.request)
 	return began, err
 }
 
 // close lets the series end with the polls that are outstanding.
-func (q *primaryPolls) close() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.closed = true
+func (p *primaryPolls) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = true
 }
 
 // outstanding reports whether a poll is unanswered. If none is, the series has ended.
-func (q *primaryPolls) outstanding() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.closed = q.closed || len(q.sent) == 0
-	return len(q.sent) > 0
+func (p *primaryPolls) outstanding() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = p.closed || len(p.sent) == 0
+	return len(p.sent) > 0
 }
 
 var errNoRow = errors.New("the query for the WAL position returned no row")
 
 // receive returns the row of the oldest outstanding poll, and when that began.
-func (q *primaryPolls) receive(ctx context.Context, timeout time.Duration) (row []string, began time.Time, err error) {
-	if err := q.conn.Conn().SetDeadline(time.Now().Add(timeout)); err != nil {
+func (p *primaryPolls) receive(ctx context.Context, timeout time.Duration) (row []string, began time.Time, err error) {
+	if err := p.conn.Conn().SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, began, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = q.conn.Conn().SetDeadline(time.Now()) })
+	stop := context.AfterFunc(ctx, func() { _ = p.conn.Conn().SetDeadline(time.Now()) })
 	defer stop()
 	for {
-		reply, err := q.conn.ReceiveMessage(context.Background()) // A context would be watched anew for each message.
+		reply, err := p.conn.ReceiveMessage(context.Background()) // A context would be watched anew for each message.
 		switch reply := reply.(type) {
 		case nil:
 			return nil, began, err
@@ -96,21 +96,21 @@ func (q *primaryPolls) receive(ctx context.Context, timeout time.Duration) (row 
 			if row == nil {
 				return nil, began, errNoRow
 			}
-			return row, q.takeOldest(), q.conn.Conn().SetDeadline(time.Time{})
+			return row, p.takeOldest(), p.conn.Conn().SetDeadline(time.Time{})
 		}
 	}
 }
 
-func (q *primaryPolls) takeOldest() time.Time {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	began := q.sent[0]
-	q.sent = q.sent[1:]
+func (p *primaryPolls) takeOldest() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	began := p.sent[0]
+	p.sent = p.sent[1:]
 	return began
 }
 
 // overlap sends a poll whenever a statement waits for one that begins after the last, until ctx ends.
-func (q *primaryPolls) overlap(ctx context.Context, topology *cluster.Topology, primary cluster.NodeID, first time.Time) {
+func (p *primaryPolls) overlap(ctx context.Context, topology *cluster.Topology, primary cluster.NodeID, first time.Time) {
 	recent := [maxPollsPerWindow]time.Time{first} // recent has the newest poll first.
 	for ctx.Err() == nil {
 		var due <-chan time.Time
@@ -118,7 +118,7 @@ func (q *primaryPolls) overlap(ctx context.Context, topology *cluster.Topology, 
 			wait := overlapWindow - time.Since(recent[len(recent)-1])
 			if wait <= 0 {
 				copy(recent[1:], recent[:])
-				recent[0], _ = q.send()
+				recent[0], _ = p.send()
 				continue
 			}
 			due = time.After(wait)

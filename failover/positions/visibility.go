@@ -53,30 +53,30 @@ func TrackVisibility(ctx context.Context, config *atomic.Pointer[decide.Config],
 	t.run(ctx)
 }
 
-func (c *visibilityTracker) run(ctx context.Context) {
-	defer c.close()
+func (t *visibilityTracker) run(ctx context.Context) {
+	defer t.close()
 	for ctx.Err() == nil {
-		now := c.topology.Current()
-		if now.Epoch != c.epoch {
-			c.primary.Close()
-			c.epoch, c.pending = now.Epoch, make([]pendingXIDs, len(c.pending))
+		now := t.topology.Current()
+		if now.Epoch != t.epoch {
+			t.primary.Close()
+			t.epoch, t.pending = now.Epoch, make([]pendingXIDs, len(t.pending))
 		}
-		c.closeStaleConns(now)
-		if now.Primary == cluster.NoNode || !c.needed() {
-			c.awaitDemand(ctx, idlePollInterval)
+		t.closeStaleConns(now)
+		if now.Primary == cluster.NoNode || !t.needed() {
+			t.awaitDemand(ctx, idlePollInterval)
 			continue
 		}
-		if wait := time.Until(c.lastPoll.Add(c.interval)); len(c.answers) > 0 || (wait > 0 && !c.hasNewDemand()) {
-			c.awaitDemand(ctx, wait)
+		if wait := time.Until(t.lastPoll.Add(t.interval)); len(t.answers) > 0 || (wait > 0 && !t.hasNewDemand()) {
+			t.awaitDemand(ctx, wait)
 			continue
 		}
-		c.poll(ctx, now)
+		t.poll(ctx, now)
 	}
 }
 
-func (c *visibilityTracker) needed() bool {
-	for id := range c.topology.Current().Nodes {
-		if c.topology.VisibilityProofPending(cluster.NodeID(id), c.epoch) {
+func (t *visibilityTracker) needed() bool {
+	for id := range t.topology.Current().Nodes {
+		if t.topology.VisibilityProofPending(cluster.NodeID(id), t.epoch) {
 			return true
 		}
 	}
@@ -85,108 +85,108 @@ func (c *visibilityTracker) needed() bool {
 
 // hasNewDemand reports whether a session waits for a standby for which a poll would make progress. It must not wait for an
 // interval that has grown because of another standby.
-func (c *visibilityTracker) hasNewDemand() bool {
-	if c.interval == pollRetryDelay { // The last query has failed.
+func (t *visibilityTracker) hasNewDemand() bool {
+	if t.interval == pollRetryDelay { // The last query has failed.
 		return false
 	}
-	for i := range c.topology.Current().Nodes {
-		if id := cluster.NodeID(i); c.pollHelps(id) && c.topology.VisibilityProofPending(id, c.epoch) {
+	for i := range t.topology.Current().Nodes {
+		if id := cluster.NodeID(i); t.pollHelps(id) && t.topology.VisibilityProofPending(id, t.epoch) {
 			return true
 		}
 	}
 	return false
 }
 
-func (c *visibilityTracker) pollHelps(id cluster.NodeID) bool {
-	return !c.asking[id] && !c.pending[id].asked && id != c.topology.Current().Primary
+func (t *visibilityTracker) pollHelps(id cluster.NodeID) bool {
+	return !t.asking[id] && !t.pending[id].asked && id != t.topology.Current().Primary
 }
 
 // awaitDemand returns when a session needs the tracker, when it has applied a standby's answer, or after limit.
-func (c *visibilityTracker) awaitDemand(ctx context.Context, limit time.Duration) {
+func (t *visibilityTracker) awaitDemand(ctx context.Context, limit time.Duration) {
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 	case <-timer.C:
-	case <-c.topology.VisibilityProofRequests():
-	case a := <-c.answers:
-		c.applyAnswer(ctx, a)
+	case <-t.topology.VisibilityProofRequests():
+	case a := <-t.answers:
+		t.applyAnswer(ctx, a)
 	}
 }
 
 // poll reads the primary's running transactions and updates every standby's result.
-func (c *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
+func (t *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
 	began := time.Now()
-	c.lastPoll = began
-	running, err := c.runningXIDs(ctx, now.Primary)
+	t.lastPoll = began
+	running, err := t.runningXIDs(ctx, now.Primary)
 	if err != nil {
-		c.interval = pollRetryDelay
+		t.interval = pollRetryDelay
 		if ctx.Err() == nil {
-			c.log.Debug("could not read running transactions", "node", now.Primary, "error", err)
+			t.log.Debug("could not read running transactions", "node", now.Primary, "error", err)
 		}
 		return
 	}
-	c.interval = min(max(2*c.interval, minPollInterval), slowPollInterval)
+	t.interval = min(max(2*t.interval, minPollInterval), slowPollInterval)
 	for i := range now.Nodes {
-		if id := cluster.NodeID(i); id != now.Primary && c.topology.Current().Epoch == c.epoch {
-			c.updateStandby(ctx, id, began, running)
+		if id := cluster.NodeID(i); id != now.Primary && t.topology.Current().Epoch == t.epoch {
+			t.updateStandby(ctx, id, began, running)
 		}
 	}
 }
 
 // updateStandby applies one poll of the primary to one standby.
-func (c *visibilityTracker) updateStandby(ctx context.Context, id cluster.NodeID, began time.Time, running []int64) {
-	needed := c.topology.VisibilityProofPending(id, c.epoch)
-	next, until := c.pending[id].observe(began, running)
-	if needed && next.shouldAskStandby() && !c.asking[id] {
-		c.asking[id] = true
-		c.questions.Go(func() { c.answers <- c.ask(ctx, id, next) })
+func (t *visibilityTracker) updateStandby(ctx context.Context, id cluster.NodeID, began time.Time, running []int64) {
+	needed := t.topology.VisibilityProofPending(id, t.epoch)
+	next, until := t.pending[id].observe(began, running)
+	if needed && next.shouldAskStandby() && !t.asking[id] {
+		t.asking[id] = true
+		t.questions.Go(func() { t.answers <- t.ask(ctx, id, next) })
 	}
 	if needed && !until.IsZero() {
-		c.interval = 0
+		t.interval = 0
 	}
-	c.advance(id, next, until)
+	t.advance(id, next, until)
 }
 
-func (c *visibilityTracker) advance(id cluster.NodeID, next pendingXIDs, until time.Time) {
-	c.pending[id] = next
+func (t *visibilityTracker) advance(id cluster.NodeID, next pendingXIDs, until time.Time) {
+	t.pending[id] = next
 	if !until.IsZero() {
-		c.topology.SetVisibilityProof(id, cluster.VisibilityProof{Epoch: c.epoch, Until: until})
+		t.topology.SetVisibilityProof(id, cluster.VisibilityProof{Epoch: t.epoch, Until: until})
 	}
 }
 
 // ask puts the question to a standby. After a failure, it waits until committingXIDs may stand in.
-func (c *visibilityTracker) ask(ctx context.Context, id cluster.NodeID, pending pendingXIDs) standbyAnswer {
-	finished, err := c.finishedXIDs(ctx, id, pending.xids)
+func (t *visibilityTracker) ask(ctx context.Context, id cluster.NodeID, pending pendingXIDs) standbyAnswer {
+	finished, err := t.finishedXIDs(ctx, id, pending.xids)
 	if err != nil {
-		c.log.Debug("could not read finished transactions", "node", id, "error", err)
+		t.log.Debug("could not read finished transactions", "node", id, "error", err)
 		sleep.For(ctx, time.Until(pending.began.Add(commitGrace)))
 	}
 	return standbyAnswer{id, pending.began, finished, err}
 }
 
-func (c *visibilityTracker) applyAnswer(ctx context.Context, a standbyAnswer) {
-	c.asking[a.node] = false
-	pending := c.pending[a.node]
-	if !pending.began.Equal(a.began) || c.topology.Current().Epoch != c.epoch { // The transactions or the epoch have ended meanwhile.
+func (t *visibilityTracker) applyAnswer(ctx context.Context, a standbyAnswer) {
+	t.asking[a.node] = false
+	pending := t.pending[a.node]
+	if !pending.began.Equal(a.began) || t.topology.Current().Epoch != t.epoch { // The transactions or the epoch have ended meanwhile.
 		return
 	}
 	if a.err != nil {
-		a.finished, a.err = c.committingXIDs(ctx, pending)
+		a.finished, a.err = t.committingXIDs(ctx, pending)
 	}
 	if a.err != nil { // The sessions go on waiting.
-		c.interval = pollRetryDelay
+		t.interval = pollRetryDelay
 		return
 	}
 	next, until := pending.applyStandbyAnswer(a.finished)
-	c.interval = 0
-	c.advance(a.node, next, until)
+	t.interval = 0
+	t.advance(a.node, next, until)
 }
 
 // runningXIDs returns the primary's running transactions.
-func (c *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) (xids []int64, err error) {
+func (t *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) (xids []int64, err error) {
 	var near int64
-	err = c.query(ctx, &c.primary, id, func(ctx context.Context, conn *pgx.Conn) error {
+	err = t.query(ctx, &t.primary, id, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.RunningTransactions).Scan(&near, &xids)
 	})
 	for i := range xids {
@@ -197,15 +197,15 @@ func (c *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) 
 
 // finishedXIDs asks a standby in service which of the given transactions it shows as finished. The
 // primary can stand in, so the timeout is short, but it leaves a distant standby the time for a login.
-func (c *visibilityTracker) finishedXIDs(ctx context.Context, id cluster.NodeID, of []int64) (xids []int64, err error) {
-	if !c.topology.Current().Nodes[id].Status.InService() {
+func (t *visibilityTracker) finishedXIDs(ctx context.Context, id cluster.NodeID, of []int64) (xids []int64, err error) {
+	if !t.topology.Current().Nodes[id].Status.InService() {
 		return nil, errors.New("the node is out of service")
 	}
 	const loginRoundTrips = 10
-	login := loginRoundTrips * c.topology.Position(id).Load().RoundTrip
-	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout/4+login)
+	login := loginRoundTrips * t.topology.Position(id).Load().RoundTrip
+	ctx, cancel := context.WithTimeout(ctx, t.config.Load().HealthCheck.Timeout/4+login)
 	defer cancel()
-	err = c.query(ctx, &c.conns[id], id, func(ctx context.Context, conn *pgx.Conn) error {
+	err = t.query(ctx, &t.conns[id], id, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.CommittedTransactions, of).Scan(&xids)
 	})
 	return xids, err
@@ -218,22 +218,22 @@ const commitGrace = 250 * time.Millisecond
 // committingXIDs stands in for a standby that cannot be asked. It returns the pending transactions that the
 // standby may have shown, which are those whose commit waits on the primary. Waiting for all of them would
 // hold sessions back for as long as any long transaction runs.
-func (c *visibilityTracker) committingXIDs(ctx context.Context, pending pendingXIDs) (xids []int64, err error) {
-	primary := c.topology.Current().Primary
+func (t *visibilityTracker) committingXIDs(ctx context.Context, pending pendingXIDs) (xids []int64, err error) {
+	primary := t.topology.Current().Primary
 	if primary == cluster.NoNode || ctx.Err() != nil {
 		return nil, errors.New("the primary cannot be asked either")
 	}
-	err = c.query(ctx, &c.primary, primary, func(ctx context.Context, conn *pgx.Conn) error {
+	err = t.query(ctx, &t.primary, primary, func(ctx context.Context, conn *pgx.Conn) error {
 		return conn.QueryRow(ctx, sql.CommittingTransactions, pending.xids).Scan(&xids)
 	})
 	return xids, err
 }
 
 // query calls run with a connection to the node. After an error it closes the connection.
-func (c *visibilityTracker) query(ctx context.Context, kept *node.KeptConn, id cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.config.Load().HealthCheck.Timeout)
+func (t *visibilityTracker) query(ctx context.Context, kept *node.KeptConn, id cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, t.config.Load().HealthCheck.Timeout)
 	defer cancel()
-	if _, err = kept.Open(ctx, c.topology.Current().At(id), c.config.Load().Monitor, node.Purpose{Application: ApplicationName}); err != nil {
+	if _, err = kept.Open(ctx, t.topology.Current().At(id), t.config.Load().Monitor, node.Purpose{Application: ApplicationName}); err != nil {
 		return err
 	}
 	if err = run(ctx, kept.Conn); err != nil {
@@ -243,21 +243,21 @@ func (c *visibilityTracker) query(ctx context.Context, kept *node.KeptConn, id c
 }
 
 // closeStaleConns closes the connections to servers that are out of service, have restarted or have moved.
-func (c *visibilityTracker) closeStaleConns(now *cluster.Snapshot) {
-	if now.Primary == cluster.NoNode || c.primary.IsStale(now.At(now.Primary)) {
-		c.primary.Close()
+func (t *visibilityTracker) closeStaleConns(now *cluster.Snapshot) {
+	if now.Primary == cluster.NoNode || t.primary.IsStale(now.At(now.Primary)) {
+		t.primary.Close()
 	}
 	for id := range now.Nodes {
-		if n := &now.Nodes[id]; !c.asking[id] && (!n.Status.InService() || n.ID == now.Primary || c.conns[id].IsStale(n)) {
-			c.conns[id].Close()
+		if n := &now.Nodes[id]; !t.asking[id] && (!n.Status.InService() || n.ID == now.Primary || t.conns[id].IsStale(n)) {
+			t.conns[id].Close()
 		}
 	}
 }
 
-func (c *visibilityTracker) close() {
-	c.questions.Wait()
-	c.primary.Close()
-	for id := range c.conns {
-		c.conns[id].Close()
+func (t *visibilityTracker) close() {
+	t.questions.Wait()
+	t.primary.Close()
+	for id := range t.conns {
+		t.conns[id].Close()
 	}
 }

@@ -55,9 +55,9 @@ type abortOnCancel struct {
 }
 
 // HandleUnwatchAfterCancel implements ctxwatch.Handler. pgx calls it before the interrupted call returns.
-func (h abortOnCancel) HandleUnwatchAfterCancel() {
-	h.DeadlineContextWatcherHandler.HandleUnwatchAfterCancel()
-	socket := h.Conn
+func (a abortOnCancel) HandleUnwatchAfterCancel() {
+	a.DeadlineContextWatcherHandler.HandleUnwatchAfterCancel()
+	socket := a.Conn
 	if secure, ok := socket.(*tls.Conn); ok {
 		socket = secure.NetConn()
 	}

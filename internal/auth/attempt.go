@@ -53,72 +53,72 @@ type attempt struct {
 }
 
 // run returns nil, a *Refusal, or an error of the connection.
-func (t *attempt) run() error {
-	err := t.check()
+func (a *attempt) run() error {
+	err := a.check()
 	refusal, refused := errors.AsType[*Refusal](err)
 	if err == nil || (refused && refusal.revealsPassword) {
-		if throttleErr := t.throttleLogin(t.client.Sleep, t.peer, t.User, refused); throttleErr != nil {
+		if throttleErr := a.throttleLogin(a.client.Sleep, a.peer, a.User, refused); throttleErr != nil {
 			err = throttleErr
 		}
 	}
 	if refusal, refused = errors.AsType[*Refusal](err); refused {
-		t.log.Warn("authentication failed", "user", users.SanitizeName(t.User), "database", users.SanitizeName(t.Database),
-			"client", t.peer.host(), "method", t.rule.Method.String(), "hba", t.rule.Location(), "reason", refusal.reason)
+		a.log.Warn("authentication failed", "user", users.SanitizeName(a.User), "database", users.SanitizeName(a.Database),
+			"client", a.peer.host(), "method", a.rule.Method.String(), "hba", a.rule.Location(), "reason", refusal.reason)
 	}
 	return err
 }
 
-func (t *attempt) check() (err error) {
-	if err := t.checkTransport(); err != nil {
+func (a *attempt) check() (err error) {
+	if err := a.checkTransport(); err != nil {
 		return err
 	}
-	if t.rule, err = t.findRule(); err != nil {
+	if a.rule, err = a.findRule(); err != nil {
 		return err
 	}
-	if err := checkCertificate(t.rule, t.peer.certificate(), t.User, t.policy.Ident); err != nil {
+	if err := checkCertificate(a.rule, a.peer.certificate(), a.User, a.policy.Ident); err != nil {
 		return err
 	}
-	t.proof = Proof{Source: noPassword}
-	switch t.rule.Method {
+	a.proof = Proof{Source: noPassword}
+	switch a.rule.Method {
 	case hba.Trust, hba.Cert:
 	case hba.Reject:
-		err = errRejected(t.rule, t.peer, t.Request)
+		err = errRejected(a.rule, a.peer, a.Request)
 	case hba.Peer:
 		name := ""
-		t.client.Await(func() { name = t.peer.systemUser() })
-		err = checkPeer(t.rule, name, t.User, t.policy.Ident)
+		a.client.Await(func() { name = a.peer.systemUser() })
+		err = checkPeer(a.rule, name, a.User, a.policy.Ident)
 	case hba.LDAP:
-		err = t.checkLDAP()
+		err = a.checkLDAP()
 	case hba.Passthrough:
-		err = t.checkPassthrough()
+		err = a.checkPassthrough()
 	default:
-		err = t.checkSecret()
+		err = a.checkSecret()
 	}
 	if err != nil {
 		return err
 	}
-	return t.checkRole()
+	return a.checkRole()
 }
 
 // lookUp runs f away from the event loop, with a deadline.
-func (t *attempt) lookUp(f func(context.Context)) { t.lookUpWithin(t.timeout, f) }
+func (a *attempt) lookUp(f func(context.Context)) { a.lookUpWithin(a.timeout, f) }
 
 // lookUpOnNodes runs a lookup that the login depends on, and returns its error. While no node is available, it
 // repeats the lookup until the request's deadline, or until the client disconnects.
-func (t *attempt) lookUpOnNodes(f func(context.Context) error) (err error) {
+func (a *attempt) lookUpOnNodes(f func(context.Context) error) (err error) {
 	for waiting := false; ; waiting = true {
-		timeout := t.timeout
-		if !t.Deadline.IsZero() {
-			timeout = min(timeout, time.Until(t.Deadline))
+		timeout := a.timeout
+		if !a.Deadline.IsZero() {
+			timeout = min(timeout, time.Until(a.Deadline))
 		}
-		t.lookUpWithin(timeout, func(ctx context.Context) { err = f(ctx) })
-		if err == nil || !unavailable(err) || time.Until(t.Deadline) < 2*retryDelay {
+		a.lookUpWithin(timeout, func(ctx context.Context) { err = f(ctx) })
+		if err == nil || !unavailable(err) || time.Until(a.Deadline) < 2*retryDelay {
 			return err
 		}
-		if !waiting && t.BeginWait != nil {
-			defer t.BeginWait()()
+		if !waiting && a.BeginWait != nil {
+			defer a.BeginWait()()
 		}
-		if t.client.Sleep(retryDelay) != nil {
+		if a.client.Sleep(retryDelay) != nil {
 			return err
 		}
 	}
@@ -134,8 +134,8 @@ func unavailable(err error) bool {
 	return users.Unavailable(err)
 }
 
-func (t *attempt) lookUpWithin(timeout time.Duration, f func(context.Context)) {
-	t.client.Await(func() {
+func (a *attempt) lookUpWithin(timeout time.Duration, f func(context.Context)) {
+	a.client.Await(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		f(ctx)
@@ -144,65 +144,65 @@ func (t *attempt) lookUpWithin(timeout time.Duration, f func(context.Context)) {
 
 // checkLDAP verifies the password with an LDAP server. pgherd keeps the password to log the user in to
 // the nodes.
-func (t *attempt) checkLDAP() error {
-	password, err := t.client.cleartext()
+func (a *attempt) checkLDAP() error {
+	password, err := a.client.cleartext()
 	if err != nil {
 		return err
 	}
-	t.lookUp(func(ctx context.Context) { err = ldap.Check(ctx, t.rule.LDAP, t.User, password) })
+	a.lookUp(func(ctx context.Context) { err = ldap.Check(ctx, a.rule.LDAP, a.User, password) })
 	if err != nil {
-		return &Refusal{Response: wire.Fatalf(sqlstate.InvalidAuthorization, "LDAP authentication failed for user %q", t.User),
+		return &Refusal{Response: wire.Fatalf(sqlstate.InvalidAuthorization, "LDAP authentication failed for user %q", a.User),
 			reason: err.Error(), revealsPassword: !ldap.Unavailable(err), lookupFailed: ldap.Unavailable(err)}
 	}
-	t.users.RememberPassword(t.User, password)
-	t.directory().ForgetVerified(t.User)
-	t.proof = proofOfPassword(byLDAP, password)
+	a.users.RememberPassword(a.User, password)
+	a.directory().ForgetVerified(a.User)
+	a.proof = proofOfPassword(byLDAP, password)
 	return nil
 }
 
 // directory returns the users that may log in to what the client has asked for.
-func (t *attempt) directory() *users.Directory {
-	if t.ToDatabase {
-		return t.users.In(t.Database)
+func (a *attempt) directory() *users.Directory {
+	if a.ToDatabase {
+		return a.users.In(a.Database)
 	}
-	return t.users
+	return a.users
 }
 
 // checkSecret checks the client's password against the users file or auth.query.
-func (t *attempt) checkSecret() error {
-	directory := t.directory()
-	if secret, _ := directory.FindCached(t.User); secret != nil && t.Pooled && directory.UsesLookup(t.User) {
-		t.refreshRole() // If the role has changed, this discards the cached secret.
+func (a *attempt) checkSecret() error {
+	directory := a.directory()
+	if secret, _ := directory.FindCached(a.User); secret != nil && a.Pooled && directory.UsesLookup(a.User) {
+		a.refreshRole() // If the role has changed, this discards the cached secret.
 	}
-	secret, err := t.findSecret(directory)
+	secret, err := a.findSecret(directory)
 	noDatabase := errors.Is(err, users.ErrNoDatabase)
 	if noDatabase { // As in PostgreSQL, only a client that knows its password is told so.
-		directory = t.users
-		if secret, err = t.findSecret(directory); err != nil { // The user then counts as unknown.
+		directory = a.users
+		if secret, err = a.findSecret(directory); err != nil { // The user then counts as unknown.
 			secret, err = nil, nil
 		}
 	}
 	if err != nil {
 		return errLookup(err)
 	}
-	t.secret = secret
+	a.secret = secret
 	if secret == nil {
-		secret = directory.MockSecret(t.User)
+		secret = directory.MockSecret(a.User)
 	}
-	err = t.client.prove(t.rule.Method, secret)
+	err = a.client.prove(a.rule.Method, secret)
 	if err == nil && secret.NoLogin {
-		err = errNoLogin(t.User)
+		err = errNoLogin(a.User)
 	}
 	if err == nil && noDatabase {
-		return errNoDatabase(t.Database)
+		return errNoDatabase(a.Database)
 	}
 	if err == nil {
-		directory.ForgetVerified(t.User)
-		t.proof = proofOf(bySecret, secret.Digest())
+		directory.ForgetVerified(a.User)
+		a.proof = proofOf(bySecret, secret.Digest())
 	}
 	if refusal, refused := errors.AsType[*Refusal](err); refused {
-		directory.NoteFailedLogin(t.User, time.Now())
-		if t.secret == nil && refusal.revealsPassword {
+		directory.NoteFailedLogin(a.User, time.Now())
+		if a.secret == nil && refusal.revealsPassword {
 			refusal.reason = "the user does not exist, has no password, or has an expired password"
 		}
 		if noDatabase && refusal.revealsPassword {
@@ -213,20 +213,20 @@ func (t *attempt) checkSecret() error {
 }
 
 // findSecret returns nil for a user that cannot log in with any password.
-func (t *attempt) findSecret(directory *users.Directory) (secret *users.Secret, err error) {
-	secret, known := directory.FindCached(t.User)
-	looksUp := directory.UsesLookup(t.User)
+func (a *attempt) findSecret(directory *users.Directory) (secret *users.Secret, err error) {
+	secret, known := directory.FindCached(a.User)
+	looksUp := directory.UsesLookup(a.User)
 	switch {
-	case (secret == nil || looksUp) && !t.Password.IsZero():
-		return users.SecretOf(t.Password), nil
+	case (secret == nil || looksUp) && !a.Password.IsZero():
+		return users.SecretOf(a.Password), nil
 	case !known:
-		err = t.lookUpOnNodes(func(ctx context.Context) (err error) {
-			secret, err = directory.Fetch(ctx, t.User)
+		err = a.lookUpOnNodes(func(ctx context.Context) (err error) {
+			secret, err = directory.Fetch(ctx, a.User)
 			return err
 		})
-	case looksUp && !t.SkipRoleLookup && !t.Pooled:
-		t.lookUpWithin(refreshTimeout, func(ctx context.Context) {
-			if fresh, failure := directory.Refresh(ctx, t.User); failure == nil {
+	case looksUp && !a.SkipRoleLookup && !a.Pooled:
+		a.lookUpWithin(refreshTimeout, func(ctx context.Context) {
+			if fresh, failure := directory.Refresh(ctx, a.User); failure == nil {
 				secret = fresh
 			}
 		})
@@ -235,17 +235,17 @@ func (t *attempt) findSecret(directory *users.Directory) (secret *users.Secret, 
 }
 
 // checkCleartext compares a password with a secret, which may take milliseconds of CPU time.
-func (t *attempt) checkCleartext(secret *users.Secret) error {
-	password, err := t.client.cleartext()
+func (a *attempt) checkCleartext(secret *users.Secret) error {
+	password, err := a.client.cleartext()
 	if err != nil {
 		return err
 	}
 	matches := false
-	t.client.Await(func() {
-		t.users.RunPBKDF2(t.User, func() { matches = password != "" && secret.Check(t.User, password) })
+	a.client.Await(func() {
+		a.users.RunPBKDF2(a.User, func() { matches = password != "" && secret.Check(a.User, password) })
 	})
 	if !matches {
-		return errWrongPassword(t.User, "wrong password")
+		return errWrongPassword(a.User, "wrong password")
 	}
 	return nil
 }

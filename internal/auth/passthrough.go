@@ -29,65 +29,65 @@ func (a *Authenticator) SetVerifier(v Verifier) {
 }
 
 // checkPassthrough lets a node check the client's password, unless pgherd has the user's secret itself.
-func (t *attempt) checkPassthrough() error {
-	if _, listed := t.users.Listed(t.User); listed || !t.Password.IsZero() {
-		return t.checkSecret()
+func (a *attempt) checkPassthrough() error {
+	if _, listed := a.users.Listed(a.User); listed || !a.Password.IsZero() {
+		return a.checkSecret()
 	}
-	password, err := t.client.cleartext()
+	password, err := a.client.cleartext()
 	switch {
 	case err != nil:
 		return err
-	case len(t.User) > users.MaxNameLength || strings.Contains(t.User+password, "\x00"): // A node would check another name or password.
-		return errWrongPassword(t.User, "the user name is too long, or it or the password contains a zero byte")
+	case len(a.User) > users.MaxNameLength || strings.Contains(a.User+password, "\x00"): // A node would check another name or password.
+		return errWrongPassword(a.User, "the user name is too long, or it or the password contains a zero byte")
 	case password == "" || wire.IsMD5Secret(password): // A hash must not stand in for the password.
-		return errWrongPassword(t.User, "the password is empty or an md5 hash")
+		return errWrongPassword(a.User, "the password is empty or an md5 hash")
 	}
-	directory := t.directory()
-	t.proof = proofOfPassword(byNode, password)
-	t.refreshRole() // If the role has changed, this makes a verified password expire.
-	if t.recentlyVerified(directory, password) {
+	directory := a.directory()
+	a.proof = proofOfPassword(byNode, password)
+	a.refreshRole() // If the role has changed, this makes a verified password expire.
+	if a.recentlyVerified(directory, password) {
 		return nil
 	}
-	err = t.lookUpOnNodes(func(ctx context.Context) error { return t.verify(ctx, directory, password) })
+	err = a.lookUpOnNodes(func(ctx context.Context) error { return a.verify(ctx, directory, password) })
 	answer, answered := errors.AsType[*wire.Error](err)
 	switch {
 	case err == nil:
 		return nil
 	case refusedByNode(err):
-		return errWrongPassword(t.User, err.Error())
+		return errWrongPassword(a.User, err.Error())
 	case answered && answer.Code == sqlstate.InvalidCatalogName:
-		return errNoDatabase(t.Database)
+		return errNoDatabase(a.Database)
 	}
 	return errLookup(err)
 }
 
 // recentlyVerified reports whether a node need not be asked again. After VALID UNTIL it must be, because only
 // the node knows whether its method is one to which that applies.
-func (t *attempt) recentlyVerified(directory *users.Directory, password string) bool {
-	role, _ := t.users.KnownRole(t.User)
-	return !role.Expired(time.Now()) && directory.VerifiedSince(t.User, password, time.Now().Add(-t.policy.VerifiedTTL))
+func (a *attempt) recentlyVerified(directory *users.Directory, password string) bool {
+	role, _ := a.users.KnownRole(a.User)
+	return !role.Expired(time.Now()) && directory.VerifiedSince(a.User, password, time.Now().Add(-a.policy.VerifiedTTL))
 }
 
 // verify asks a node, and remembers a password that it accepts. It blocks.
-func (t *attempt) verify(ctx context.Context, directory *users.Directory, password string) error {
-	if t.verifier == nil {
+func (a *attempt) verify(ctx context.Context, directory *users.Directory, password string) error {
+	if a.verifier == nil {
 		return errors.New("this command does not connect to the nodes to check passwords")
 	}
-	v := verification{user: t.User, password: sha256.Sum256([]byte(password))}
-	if t.ToDatabase {
-		v.database = t.Database
+	v := verification{user: a.User, password: sha256.Sum256([]byte(password))}
+	if a.ToDatabase {
+		v.database = a.Database
 	}
-	role, checkedAt := t.users.KnownRole(t.User)
-	last, _ := directory.VerifiedPassword(t.User)
+	role, checkedAt := a.users.KnownRole(a.User)
+	last, _ := directory.VerifiedPassword(a.User)
 	hints := likelihood{noRole: !checkedAt.IsZero() && !role.Exists, acceptedBefore: wire.EqualSecrets(password, last)}
-	return t.verifications.run(ctx, v, t.peer.host(), hints, func() error {
-		if t.recentlyVerified(directory, password) { // Another client of this user was ahead in the queue.
+	return a.verifications.run(ctx, v, a.peer.host(), hints, func() error {
+		if a.recentlyVerified(directory, password) { // Another client of this user was ahead in the queue.
 			return nil
 		}
 		began := time.Now()
-		err := t.verifier.Verify(ctx, v.database, t.User, password)
+		err := a.verifier.Verify(ctx, v.database, a.User, password)
 		if err == nil {
-			directory.RememberVerified(t.User, password, began)
+			directory.RememberVerified(a.User, password, began)
 		}
 		return err
 	})

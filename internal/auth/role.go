@@ -17,41 +17,41 @@ const (
 //
 // If nothing is known, a client of a forced user waits, because nothing else would check its role. Any other
 // client of a database is checked by the node that it logs in to, and the console must stay usable in an outage.
-func (t *attempt) checkRole() error {
-	if t.SkipRoleLookup {
+func (a *attempt) checkRole() error {
+	if a.SkipRoleLookup {
 		return nil
 	}
-	t.refreshRole()
-	role, checkedAt := t.users.KnownRole(t.User)
-	if checkedAt.IsZero() && t.Forced && t.users.LooksUpRoles() {
-		err := t.lookUpOnNodes(func(ctx context.Context) error { return t.users.LookUpRoles(ctx, t.User) })
+	a.refreshRole()
+	role, checkedAt := a.users.KnownRole(a.User)
+	if checkedAt.IsZero() && a.Forced && a.users.LooksUpRoles() {
+		err := a.lookUpOnNodes(func(ctx context.Context) error { return a.users.LookUpRoles(ctx, a.User) })
 		if err != nil {
 			return errLookup(err)
 		}
-		role, _ = t.users.KnownRole(t.User)
+		role, _ = a.users.KnownRole(a.User)
 	}
 	switch {
-	case role.Expired(time.Now()) && t.proof.Source == bySecret:
-		return errWrongPassword(t.User, "the password has expired")
+	case role.Expired(time.Now()) && a.proof.Source == bySecret:
+		return errWrongPassword(a.User, "the password has expired")
 	case role.NoLogin:
-		return errNoLogin(t.User)
+		return errNoLogin(a.User)
 	}
-	t.proof.HadRole = role.Exists
+	a.proof.HadRole = role.Exists
 	return nil
 }
 
 // refreshRole tries to update the known state of the user's role.
-func (t *attempt) refreshRole() {
-	if t.SkipRoleLookup || !t.users.LooksUpRoles() || time.Since(t.roleRefreshedAt) < sameLoginAge {
+func (a *attempt) refreshRole() {
+	if a.SkipRoleLookup || !a.users.LooksUpRoles() || time.Since(a.roleRefreshedAt) < sameLoginAge {
 		return
 	}
-	role, checkedAt := t.users.KnownRole(t.User)
+	role, checkedAt := a.users.KnownRole(a.User)
 	open := !role.NoLogin && !role.Expired(time.Now())
-	if open && time.Since(checkedAt) < unchangedRoleAge && t.Unchanged != nil && t.Unchanged() {
+	if open && time.Since(checkedAt) < unchangedRoleAge && a.Unchanged != nil && a.Unchanged() {
 		return
 	}
-	t.client.Await(func() { _ = t.users.RefreshRole(t.User) }) // WatchRoles logs failures.
-	t.roleRefreshedAt = time.Now()
+	a.client.Await(func() { _ = a.users.RefreshRole(a.User) }) // WatchRoles logs failures.
+	a.roleRefreshedAt = time.Now()
 }
 
 const (

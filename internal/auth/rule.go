@@ -19,26 +19,26 @@ import (
 )
 
 // findRule returns the rule that says how the client must authenticate.
-func (t *attempt) findRule() (hba.Rule, error) {
-	if t.policy.Auth != config.AuthHBA {
-		return ruleOf(t.policy.Auth), nil
+func (a *attempt) findRule() (hba.Rule, error) {
+	if a.policy.Auth != config.AuthHBA {
+		return ruleOf(a.policy.Auth), nil
 	}
-	facts := hba.Client{Transport: t.peer.transport(), Addr: t.peer.Addr.Addr(), User: t.User, Database: t.Database, Replication: t.Replication}
+	facts := hba.Client{Transport: a.peer.transport(), Addr: a.peer.Addr.Addr(), User: a.User, Database: a.Database, Replication: a.Replication}
 	var rule *hba.Rule
-	if t.policy.HBA.MayBeSlow(facts) {
-		_ = t.lookUpOnNodes(func(ctx context.Context) error { // The rule has the error.
-			facts.Resolver = &hbaResolver{ctx: ctx, users: t.users}
-			if rule = t.policy.HBA.Match(facts); rule == nil {
+	if a.policy.HBA.MayBeSlow(facts) {
+		_ = a.lookUpOnNodes(func(ctx context.Context) error { // The rule has the error.
+			facts.Resolver = &hbaResolver{ctx: ctx, users: a.users}
+			if rule = a.policy.HBA.Match(facts); rule == nil {
 				return nil
 			}
 			return rule.LookupErr
 		})
 	} else {
-		rule = t.policy.HBA.Match(facts)
+		rule = a.policy.HBA.Match(facts)
 	}
 	switch {
 	case rule == nil:
-		return hba.Rule{}, errHBAEntry("no pg_hba.conf entry for", t.peer, t.Request, "no line of the HBA file matches")
+		return hba.Rule{}, errHBAEntry("no pg_hba.conf entry for", a.peer, a.Request, "no line of the HBA file matches")
 	case rule.LookupErr != nil:
 		return *rule, errLookup(rule.LookupErr)
 	}
@@ -134,37 +134,37 @@ type hbaResolver struct {
 	host     string
 }
 
-func (l *hbaResolver) IsMember(user, role string) (bool, error) {
-	return l.users.IsMember(l.ctx, user, role)
+func (r *hbaResolver) IsMember(user, role string) (bool, error) {
+	return r.users.IsMember(r.ctx, user, role)
 }
 
 // HostName returns a name only if it resolves back to the address, because the owner of an
 // address controls its reverse lookup.
-func (l *hbaResolver) HostName(addr netip.Addr) string {
-	if l.resolved || !addr.IsValid() {
-		return l.host
+func (r *hbaResolver) HostName(addr netip.Addr) string {
+	if r.resolved || !addr.IsValid() {
+		return r.host
 	}
-	l.resolved = true
-	names, err := net.DefaultResolver.LookupAddr(l.ctx, addr.String())
+	r.resolved = true
+	names, err := net.DefaultResolver.LookupAddr(r.ctx, addr.String())
 	if err != nil || len(names) == 0 {
 		return ""
 	}
-	addresses, err := net.DefaultResolver.LookupNetIP(l.ctx, "ip", names[0])
+	addresses, err := net.DefaultResolver.LookupNetIP(r.ctx, "ip", names[0])
 	if err != nil {
 		return ""
 	}
 	for _, a := range addresses {
 		if a.Unmap().WithZone("") == addr {
-			l.host = strings.TrimSuffix(names[0], ".")
+			r.host = strings.TrimSuffix(names[0], ".")
 		}
 	}
-	return l.host
+	return r.host
 }
 
 // checkTransport applies tls.client.sslmode verify-ca and verify-full. On the PostgreSQL ports the
 // handshake does that, but the HTTP port also serves monitoring systems without certificates.
-func (t *attempt) checkTransport() error {
-	if t.policy.TLS != nil && t.policy.TLS.NeedsCertificate() && !t.peer.Local && t.peer.certificate() == nil {
+func (a *attempt) checkTransport() error {
+	if a.policy.TLS != nil && a.policy.TLS.NeedsCertificate() && !a.peer.Local && a.peer.certificate() == nil {
 		return errNoCertificate()
 	}
 	return nil

@@ -129,14 +129,14 @@ func splitHosts(s string) (hosts, ports string) {
 // unescaper decodes percent-encoding and records whether any input was invalid.
 type unescaper struct{ failed bool }
 
-func (d *unescaper) unescape(s string) string {
+func (u *unescaper) unescape(s string) string {
 	t, err := url.PathUnescape(s)
 	if err != nil || strings.ContainsRune(t, 0) {
-		d.failed = true
+		u.failed = true
 	}
 	return t
 }
 
-func (d *unescaper) set(c Conninfo, key, value string) Conninfo {
-	return c.Set(key, d.unescape(value))
+func (u *unescaper) set(c Conninfo, key, value string) Conninfo {
+	return c.Set(key, u.unescape(value))
 }

@@ -75,43 +75,43 @@ func NewSharedEvents(size int, s Source) *Events {
 }
 
 // Add appends an event. If the buffer is full, the event replaces the oldest one.
-func (j *Events) Add(e Event) {
-	if j == nil {
+func (events *Events) Add(e Event) {
+	if events == nil {
 		return
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	e.Source, e.Sequence = j.source, j.lastSequences[j.source]+1
-	j.append(e)
+	events.mu.Lock()
+	defer events.mu.Unlock()
+	e.Source, e.Sequence = events.source, events.lastSequences[events.source]+1
+	events.append(e)
 }
 
 // Merge appends the events from other members, or from earlier runs, that have not been added before.
-func (j *Events) Merge(others []Event) {
-	if j == nil {
+func (events *Events) Merge(others []Event) {
+	if events == nil {
 		return
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
+	events.mu.Lock()
+	defer events.mu.Unlock()
 	for _, e := range others {
-		if e.Sequence > j.lastSequences[e.Source] {
-			j.append(e)
+		if e.Sequence > events.lastSequences[e.Source] {
+			events.append(e)
 		}
 	}
 }
 
 // LastSequences returns the highest Sequence of each source. Another member passes the result to Since.
-func (j *Events) LastSequences() map[Source]uint64 {
-	if j == nil {
+func (events *Events) LastSequences() map[Source]uint64 {
+	if events == nil {
 		return nil
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return maps.Clone(j.lastSequences)
+	events.mu.Lock()
+	defer events.mu.Unlock()
+	return maps.Clone(events.lastSequences)
 }
 
 // Since returns the oldest events, at most limit of them, that come after the given sequence numbers.
-func (j *Events) Since(lastSequences map[Source]uint64, limit int) (missing []Event) {
-	for _, e := range j.List() {
+func (events *Events) Since(lastSequences map[Source]uint64, limit int) (missing []Event) {
+	for _, e := range events.List() {
 		if e.Sequence > lastSequences[e.Source] && len(missing) < limit {
 			missing = append(missing, e)
 		}
@@ -119,34 +119,34 @@ func (j *Events) Since(lastSequences map[Source]uint64, limit int) (missing []Ev
 	return missing
 }
 
-func (j *Events) append(e Event) {
-	j.lastSequences[e.Source] = e.Sequence
-	j.count++
-	e.Number = j.count
+func (events *Events) append(e Event) {
+	events.lastSequences[e.Source] = e.Sequence
+	events.count++
+	e.Number = events.count
 	select {
-	case j.changed <- struct{}{}:
+	case events.changed <- struct{}{}:
 	default:
 	}
-	if len(j.events) < j.size {
-		j.events = append(j.events, e)
+	if len(events.events) < events.size {
+		events.events = append(events.events, e)
 		return
 	}
-	j.events[int((j.count-1)%uint64(j.size))] = e
+	events.events[int((events.count-1)%uint64(events.size))] = e
 }
 
 // Changed returns a channel that is signalled when events are added. It is meant for one receiver.
-func (j *Events) Changed() <-chan struct{} { return j.changed }
+func (events *Events) Changed() <-chan struct{} { return events.changed }
 
 // List returns the buffered events, oldest first.
-func (j *Events) List() []Event {
-	if j == nil {
+func (events *Events) List() []Event {
+	if events == nil {
 		return nil
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
+	events.mu.Lock()
+	defer events.mu.Unlock()
 	oldest := 0
-	if len(j.events) == j.size {
-		oldest = int(j.count % uint64(j.size))
+	if len(events.events) == events.size {
+		oldest = int(events.count % uint64(events.size))
 	}
-	return slices.Concat(j.events[oldest:], j.events[:oldest])
+	return slices.Concat(events.events[oldest:], events.events[:oldest])
 }

@@ -25,47 +25,47 @@ type primaryHiding struct {
 // HidePrimary removes the primary from the current snapshot and from all later ones until UnhidePrimary
 // is called, which stops all writes. reason becomes the Reason of the primary's node. All watchers have
 // been notified when HidePrimary returns.
-func (b *Topology) HidePrimary(reason string) { b.setHiding(primaryGivenUp, reason) }
+func (t *Topology) HidePrimary(reason string) { t.setHiding(primaryGivenUp, reason) }
 
 // HoldPrimary is like HidePrimary, but the snapshots name the node as their HeldPrimary, so that its server
 // connections are kept. It does nothing after HidePrimary.
-func (b *Topology) HoldPrimary(reason string) { b.setHiding(primaryHeld, reason) }
+func (t *Topology) HoldPrimary(reason string) { t.setHiding(primaryHeld, reason) }
 
 // UnhidePrimary undoes HidePrimary and HoldPrimary.
-func (b *Topology) UnhidePrimary() { b.setHiding(primaryShown, "") }
+func (t *Topology) UnhidePrimary() { t.setHiding(primaryShown, "") }
 
-func (b *Topology) setHiding(state hidingState, reason string) {
+func (t *Topology) setHiding(state hidingState, reason string) {
 	reached := func() bool {
-		now := hidingState(b.hiding.notified.Load())
+		now := hidingState(t.hiding.notified.Load())
 		return now == state || (now == primaryGivenUp && state == primaryHeld)
 	}
 	if reached() {
 		return
 	}
-	b.hiding.mu.Lock()
-	defer b.hiding.mu.Unlock()
+	t.hiding.mu.Lock()
+	defer t.hiding.mu.Unlock()
 	if !reached() {
-		b.republish(state, reason)
-		b.hiding.notified.Store(int32(state))
+		t.republish(state, reason)
+		t.hiding.notified.Store(int32(state))
 	}
 }
 
 // Published returns the newest snapshot as it was published, even if the primary is hidden.
-func (b *Topology) Published() *Snapshot {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.published
+func (t *Topology) Published() *Snapshot {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.published
 }
 
 // republish makes a copy of the published snapshot current, in the given state.
-func (b *Topology) republish(state hidingState, reason string) {
-	b.mu.Lock()
-	b.hiding.state, b.hiding.reason = state, reason
-	s := b.hiding.apply(b.published.Clone()) // Readers may still be using the original.
-	s.Generation = b.current.Load().Generation + 1
-	b.current.Store(s)
-	b.mu.Unlock()
-	b.notify()
+func (t *Topology) republish(state hidingState, reason string) {
+	t.mu.Lock()
+	t.hiding.state, t.hiding.reason = state, reason
+	s := t.hiding.apply(t.published.Clone()) // Readers may still be using the original.
+	s.Generation = t.current.Load().Generation + 1
+	t.current.Store(s)
+	t.mu.Unlock()
+	t.notify()
 }
 
 // apply returns s, or a copy of it in which the primary is hidden.

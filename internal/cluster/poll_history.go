@@ -52,10 +52,10 @@ func thinned(marks []Mark) []Mark {
 
 // LowestCovering returns the lowest remembered position of an epoch's primary that includes every commit
 // acknowledged before at. ok is false if no poll of that primary began later.
-func (b *Topology) LowestCovering(epoch Epoch, at time.Time) (position Token, ok bool) {
-	b.history.mu.Lock()
-	defer b.history.mu.Unlock()
-	for _, m := range b.history.epochs[epoch] {
+func (t *Topology) LowestCovering(epoch Epoch, at time.Time) (position Token, ok bool) {
+	t.history.mu.Lock()
+	defer t.history.mu.Unlock()
+	for _, m := range t.history.epochs[epoch] {
 		if m.Began.After(at) {
 			return Token{Epoch: epoch, LSN: m.LSN}, true
 		}

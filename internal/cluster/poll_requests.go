@@ -21,51 +21,51 @@ func (p *pollRequests) init() {
 
 // RequestPoll asks the pollers for samples whose Began is later than at. The pollers pace these polls, so
 // it suits a caller that does not wait for the result.
-func (b *Topology) RequestPoll(at time.Time) {
-	b.raise(&b.pollRequests.latest, at)
-	b.raise(&b.pollRequests.standbys, at)
-	b.WakePollers()
+func (t *Topology) RequestPoll(at time.Time) {
+	t.raise(&t.pollRequests.latest, at)
+	t.raise(&t.pollRequests.standbys, at)
+	t.WakePollers()
 }
 
 // RequestPrimaryPoll is like RequestPoll, but leaves the standbys alone.
-func (b *Topology) RequestPrimaryPoll(at time.Time) {
-	if b.raise(&b.pollRequests.latest, at) {
-		b.wakePrimaryPoller()
+func (t *Topology) RequestPrimaryPoll(at time.Time) {
+	if t.raise(&t.pollRequests.latest, at) {
+		t.wakePrimaryPoller()
 	}
 }
 
 // RequestPollNow asks for a sample of the primary whose Began is later than at, on behalf of a statement
 // that waits for it. The poll starts at once, unless a nearby primary has yet to answer another. It serves all
 // requests made until then. A caller that repeats the request with the same time causes no further poll.
-func (b *Topology) RequestPollNow(at time.Time) {
-	b.raise(&b.pollRequests.latest, at)
-	if b.raise(&b.pollRequests.urgent, at) {
-		b.wakePrimaryPoller()
+func (t *Topology) RequestPollNow(at time.Time) {
+	t.raise(&t.pollRequests.latest, at)
+	if t.raise(&t.pollRequests.urgent, at) {
+		t.wakePrimaryPoller()
 	}
 }
 
-func (b *Topology) wakePrimaryPoller() {
-	switch now := b.Current(); {
+func (t *Topology) wakePrimaryPoller() {
+	switch now := t.Current(); {
 	case now.Primary != NoNode:
-		b.WakePoller(now.Primary)
+		t.WakePoller(now.Primary)
 	case now.Upgrading, now.FinalWAL.LSN != 0:
-		b.WakePollers()
+		t.WakePollers()
 	}
 }
 
 // LastPollRequest returns the latest time passed to any request, or the zero time.
-func (b *Topology) LastPollRequest() time.Time { return b.timeOf(&b.pollRequests.latest) }
+func (t *Topology) LastPollRequest() time.Time { return t.timeOf(&t.pollRequests.latest) }
 
 // LastStandbyPollRequest returns the latest time passed to RequestPoll, or the zero time.
-func (b *Topology) LastStandbyPollRequest() time.Time { return b.timeOf(&b.pollRequests.standbys) }
+func (t *Topology) LastStandbyPollRequest() time.Time { return t.timeOf(&t.pollRequests.standbys) }
 
 // LastUrgentPollRequest returns the latest time passed to RequestPollNow, or the zero time.
-func (b *Topology) LastUrgentPollRequest() time.Time { return b.timeOf(&b.pollRequests.urgent) }
+func (t *Topology) LastUrgentPollRequest() time.Time { return t.timeOf(&t.pollRequests.urgent) }
 
 // raise stores at in a time that is kept as nanoseconds since createdAt, and reports whether it was later
 // than the stored one.
-func (b *Topology) raise(stored *atomic.Int64, at time.Time) bool {
-	n := int64(at.Sub(b.createdAt))
+func (t *Topology) raise(stored *atomic.Int64, at time.Time) bool {
+	n := int64(at.Sub(t.createdAt))
 	for old := stored.Load(); old < n; old = stored.Load() {
 		if stored.CompareAndSwap(old, n) {
 			return true
@@ -74,27 +74,27 @@ func (b *Topology) raise(stored *atomic.Int64, at time.Time) bool {
 	return false
 }
 
-func (b *Topology) timeOf(stored *atomic.Int64) time.Time {
+func (t *Topology) timeOf(stored *atomic.Int64) time.Time {
 	if n := stored.Load(); n != 0 {
-		return b.createdAt.Add(time.Duration(n))
+		return t.createdAt.Add(time.Duration(n))
 	}
 	return time.Time{}
 }
 
 // WakePoller makes a node's poller recompute when to poll next. It never blocks.
-func (b *Topology) WakePoller(id NodeID) {
+func (t *Topology) WakePoller(id NodeID) {
 	select {
-	case b.pollRequests.wake[id] <- struct{}{}:
+	case t.pollRequests.wake[id] <- struct{}{}:
 	default:
 	}
 }
 
 // WakePollers calls WakePoller for all nodes.
-func (b *Topology) WakePollers() {
-	for id := range b.Current().Nodes {
-		b.WakePoller(NodeID(id))
+func (t *Topology) WakePollers() {
+	for id := range t.Current().Nodes {
+		t.WakePoller(NodeID(id))
 	}
 }
 
 // PollerWakeups returns the channel that WakePoller signals. It is meant for one receiver.
-func (b *Topology) PollerWakeups(id NodeID) <-chan struct{} { return b.pollRequests.wake[id] }
+func (t *Topology) PollerWakeups(id NodeID) <-chan struct{} { return t.pollRequests.wake[id] }

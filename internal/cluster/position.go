@@ -174,33 +174,33 @@ func (p *Position) ForgottenAfter(at time.Time) bool {
 }
 
 // Position returns the Position of a node. The pointer stays valid for the life of the Topology.
-func (b *Topology) Position(id NodeID) *Position { return &b.positions[id] }
+func (t *Topology) Position(id NodeID) *Position { return &t.positions[id] }
 
 // RecordSample stores a node's sample and notifies the watchers.
-func (b *Topology) RecordSample(id NodeID, s Sample) {
-	if before := b.positions[id].sample.Swap(&s); before == nil || before.Epoch != s.Epoch {
-		b.positions[id].missed.Store(0)
+func (t *Topology) RecordSample(id NodeID, s Sample) {
+	if before := t.positions[id].sample.Swap(&s); before == nil || before.Epoch != s.Epoch {
+		t.positions[id].missed.Store(0)
 	}
-	if id == b.Current().Primary {
-		b.storePrimarySample(&s)
+	if id == t.Current().Primary {
+		t.storePrimarySample(&s)
 	}
-	b.notify()
+	t.notify()
 }
 
-func (b *Topology) storePrimarySample(s *Sample) {
-	b.history.add(s)
-	if before := b.lastPrimary.Swap(s); before != nil && before.Epoch != s.Epoch {
-		b.endedPrimary.Store(before)
+func (t *Topology) storePrimarySample(s *Sample) {
+	t.history.add(s)
+	if before := t.lastPrimary.Swap(s); before != nil && before.Epoch != s.Epoch {
+		t.endedPrimary.Store(before)
 	}
 }
 
 // LastPrimarySample returns the newest sample of a primary, even if that primary has failed since.
-func (b *Topology) LastPrimarySample() *Sample { return cmp.Or(b.lastPrimary.Load(), zeroSample) }
+func (t *Topology) LastPrimarySample() *Sample { return cmp.Or(t.lastPrimary.Load(), zeroSample) }
 
 // FinalPrimarySample returns the newest sample of an epoch's primary. It returns a zero Sample unless the
 // epoch is one of the last two that have a sample.
-func (b *Topology) FinalPrimarySample(epoch Epoch) *Sample {
-	for _, s := range [...]*Sample{b.lastPrimary.Load(), b.endedPrimary.Load()} {
+func (t *Topology) FinalPrimarySample(epoch Epoch) *Sample {
+	for _, s := range [...]*Sample{t.lastPrimary.Load(), t.endedPrimary.Load()} {
 		if s != nil && s.Epoch == epoch {
 			return s
 		}
@@ -210,9 +210,9 @@ func (b *Topology) FinalPrimarySample(epoch Epoch) *Sample {
 
 // ForgetPosition discards a node's sample and records the time, so that the node counts as far behind.
 // A node that restarts may come back at a lower LSN than it reported before.
-func (b *Topology) ForgetPosition(id NodeID, at time.Time) {
-	b.positions[id].forgottenAt.Store(&at)
-	b.positions[id].sample.Store(nil)
+func (t *Topology) ForgetPosition(id NodeID, at time.Time) {
+	t.positions[id].forgottenAt.Store(&at)
+	t.positions[id].sample.Store(nil)
 }
 
 // unflushedWAL is how much WAL an idle primary may have inserted without flushing it, for example in an
@@ -222,11 +222,11 @@ const unflushedWAL = 64 << 10
 // Lag returns how far a standby's replay is behind the primary. known is false for the primary
 // itself, and if there is no primary or either position is unknown. lag is 0 if nothing holds up
 // replay and the standby may lack only unflushed WAL.
-func (b *Topology) Lag(primary, standby NodeID) (bytes uint64, lag time.Duration, known bool) {
+func (t *Topology) Lag(primary, standby NodeID) (bytes uint64, lag time.Duration, known bool) {
 	if primary == NoNode || primary == standby {
 		return 0, 0, false
 	}
-	end, at := b.Position(primary).Load(), b.Position(standby).Load()
+	end, at := t.Position(primary).Load(), t.Position(standby).Load()
 	if end.LSN == 0 || at.LSN == 0 {
 		return 0, 0, false
 	}

@@ -28,11 +28,11 @@ type Receivers struct {
 }
 
 // SetReceivers stores the list that Receivers returns. It does not notify the watchers.
-func (b *Topology) SetReceivers(r Receivers) { b.receivers.Store(&r) }
+func (t *Topology) SetReceivers(r Receivers) { t.receivers.Store(&r) }
 
 // Receivers returns the list that the primary reported last.
-func (b *Topology) Receivers() Receivers {
-	if r := b.receivers.Load(); r != nil {
+func (t *Topology) Receivers() Receivers {
+	if r := t.receivers.Load(); r != nil {
 		return *r
 	}
 	return Receivers{Primary: NoNode}

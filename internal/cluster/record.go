@@ -65,16 +65,16 @@ type Synchronous struct {
 }
 
 // Equal reports whether a and b describe the same synchronous standbys and quorum.
-func (a Synchronous) Equal(b Synchronous) bool {
-	return a.Acks == b.Acks && a.Others == b.Others && slices.Equal(a.Members, b.Members) && slices.Equal(a.WALStores, b.WALStores)
+func (s Synchronous) Equal(b Synchronous) bool {
+	return s.Acks == b.Acks && s.Others == b.Others && slices.Equal(s.Members, b.Members) && slices.Equal(s.WALStores, b.WALStores)
 }
 
 // Without returns a with a removed node moved from Members to Others.
-func (a Synchronous) Without(id NodeID) Synchronous {
-	if i := slices.Index(a.Members, id); i >= 0 {
-		a.Members, a.Others = slices.Delete(slices.Clone(a.Members), i, i+1), a.Others+1
+func (s Synchronous) Without(id NodeID) Synchronous {
+	if i := slices.Index(s.Members, id); i >= 0 {
+		s.Members, s.Others = slices.Delete(slices.Clone(s.Members), i, i+1), s.Others+1
 	}
-	return a
+	return s
 }
 
 // JournalEntry records the progress of one operation. It is saved before each step is executed.

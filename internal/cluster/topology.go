@@ -92,8 +92,8 @@ const (
 )
 
 // ProvenLossless reports whether the new primary is proven to have all acknowledged commits.
-func (w Switch) ProvenLossless() bool {
-	return ((w.Complete || w.Lossless) && !w.Presumed) || w.Loss == LostNothing
+func (s Switch) ProvenLossless() bool {
+	return ((s.Complete || s.Lossless) && !s.Presumed) || s.Loss == LostNothing
 }
 
 // FindAbandoningSwitch returns the change of primary by which pgherd itself abandoned the WAL after
@@ -250,36 +250,36 @@ func NewTopology(nodes []Node, now time.Time) *Topology {
 }
 
 // Current returns the newest snapshot. It never returns nil.
-func (b *Topology) Current() *Snapshot { return b.current.Load() }
+func (t *Topology) Current() *Snapshot { return t.current.Load() }
 
 // Publish makes s the current snapshot, sets its Generation and notifies the watchers. The caller must
 // not change s afterwards.
-func (b *Topology) Publish(s *Snapshot) {
-	b.mu.Lock()
-	s.Generation = b.current.Load().Generation + 1
+func (t *Topology) Publish(s *Snapshot) {
+	t.mu.Lock()
+	s.Generation = t.current.Load().Generation + 1
 	for _, n := range s.Nodes {
-		if n.Started.Differs(b.published.At(n.ID).Started) {
-			b.ForgetPosition(n.ID, time.Now())
+		if n.Started.Differs(t.published.At(n.ID).Started) {
+			t.ForgetPosition(n.ID, time.Now())
 		}
 	}
-	b.published = s
-	b.current.Store(b.hiding.apply(s))
-	b.mu.Unlock()
-	b.notify()
+	t.published = s
+	t.current.Store(t.hiding.apply(s))
+	t.mu.Unlock()
+	t.notify()
 }
 
 // Watch registers f to be called whenever the current snapshot, a sample or a VisibilityProof is
 // stored.
-func (b *Topology) Watch(f func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.watchers = append(slices.Clone(b.watchers), f)
+func (t *Topology) Watch(f func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.watchers = append(slices.Clone(t.watchers), f)
 }
 
-func (b *Topology) notify() {
-	b.mu.Lock()
-	watchers := b.watchers
-	b.mu.Unlock()
+func (t *Topology) notify() {
+	t.mu.Lock()
+	watchers := t.watchers
+	t.mu.Unlock()
 	for _, f := range watchers {
 		f()
 	}

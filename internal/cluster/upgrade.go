@@ -52,13 +52,13 @@ func (s *Snapshot) LastUpgrade() Epoch {
 
 // RecordFinalSample stands in for a poll of a primary that is stopped on purpose. It does nothing unless
 // the current snapshot has a FinalWAL.
-func (b *Topology) RecordFinalSample() {
+func (t *Topology) RecordFinalSample() {
 	// The clock is read first. A snapshot that still has a FinalWAL afterward proves that no later commit
 	// existed at that time.
-	s := Sample{Began: time.Now(), Databases: b.LastPrimarySample().Databases}
-	now := b.Current()
+	s := Sample{Began: time.Now(), Databases: t.LastPrimarySample().Databases}
+	now := t.Current()
 	if s.Epoch, s.LSN = now.Epoch, now.FinalWAL.LSN; s.LSN != 0 {
-		b.storePrimarySample(&s)
-		b.notify()
+		t.storePrimarySample(&s)
+		t.notify()
 	}
 }

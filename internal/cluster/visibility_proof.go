@@ -22,28 +22,28 @@ func (p *Position) VisibilityProof() VisibilityProof {
 }
 
 // SetVisibilityProof stores the proof for a standby and notifies the watchers.
-func (b *Topology) SetVisibilityProof(id NodeID, c VisibilityProof) {
-	b.positions[id].proof.Store(&c)
-	b.notify()
+func (t *Topology) SetVisibilityProof(id NodeID, c VisibilityProof) {
+	t.positions[id].proof.Store(&c)
+	t.notify()
 }
 
 // RequestVisibilityProof asks for a proof for a standby whose Until is later than at.
-func (b *Topology) RequestVisibilityProof(id NodeID, at time.Time) {
-	b.raise(&b.positions[id].proofRequestedAt, at)
+func (t *Topology) RequestVisibilityProof(id NodeID, at time.Time) {
+	t.raise(&t.positions[id].proofRequestedAt, at)
 	select {
-	case b.proofRequests <- struct{}{}:
+	case t.proofRequests <- struct{}{}:
 	default:
 	}
 }
 
 // VisibilityProofPending reports whether a proof was requested for a standby and the stored proof does
 // not satisfy that request in the given epoch.
-func (b *Topology) VisibilityProofPending(id NodeID, epoch Epoch) bool {
-	n := b.positions[id].proofRequestedAt.Load()
-	c := b.positions[id].VisibilityProof()
-	return n != 0 && (c.Epoch != epoch || int64(c.Until.Sub(b.createdAt)) <= n)
+func (t *Topology) VisibilityProofPending(id NodeID, epoch Epoch) bool {
+	n := t.positions[id].proofRequestedAt.Load()
+	c := t.positions[id].VisibilityProof()
+	return n != 0 && (c.Epoch != epoch || int64(c.Until.Sub(t.createdAt)) <= n)
 }
 
 // VisibilityProofRequests returns a channel that is signalled by RequestVisibilityProof. The channel
 // has one slot and is meant for one receiver.
-func (b *Topology) VisibilityProofRequests() <-chan struct{} { return b.proofRequests }
+func (t *Topology) VisibilityProofRequests() <-chan struct{} { return t.proofRequests }

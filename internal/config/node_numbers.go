@@ -24,19 +24,19 @@ func NodeNumbersOf(file []Node) NodeNumbers {
 }
 
 // Has reports whether a node has the given address.
-func (a NodeNumbers) Has(address string) bool { return a.find(address) >= 0 }
+func (nn NodeNumbers) Has(address string) bool { return nn.find(address) >= 0 }
 
-func (a NodeNumbers) find(address string) int {
-	return slices.IndexFunc(a, func(known string) bool { return strings.EqualFold(known, address) })
+func (nn NodeNumbers) find(address string) int {
+	return slices.IndexFunc(nn, func(known string) bool { return strings.EqualFold(known, address) })
 }
 
 // WithMovedNodes applies address changes after all members have been restarted. If a node's address is
 // no longer in the file, and the same position has a new address, the node is considered to have moved
 // and keeps its number.
-func (a NodeNumbers) WithMovedNodes(file []Node) NodeNumbers {
-	next, inFile := slices.Clone(a), NodeNumbersOf(file)
-	for i, address := range a {
-		if address != "" && inFile.find(address) < 0 && i < len(inFile) && a.find(inFile[i]) < 0 {
+func (nn NodeNumbers) WithMovedNodes(file []Node) NodeNumbers {
+	next, inFile := slices.Clone(nn), NodeNumbersOf(file)
+	for i, address := range nn {
+		if address != "" && inFile.find(address) < 0 && i < len(inFile) && nn.find(inFile[i]) < 0 {
 			next[i] = inFile[i]
 		}
 	}
@@ -45,8 +45,8 @@ func (a NodeNumbers) WithMovedNodes(file []Node) NodeNumbers {
 
 // Update returns the numbering for a changed list of nodes. A removed node that comes back gets the
 // number that it has in previous. ok is false if there are too many nodes.
-func (a NodeNumbers) Update(previous Roster, file []Node) (next NodeNumbers, ok bool) {
-	next = slices.Clone(a)
+func (nn NodeNumbers) Update(previous Roster, file []Node) (next NodeNumbers, ok bool) {
+	next = slices.Clone(nn)
 	inFile := NodeNumbersOf(file)
 	for i, address := range next {
 		if inFile.find(address) < 0 {
@@ -59,7 +59,7 @@ func (a NodeNumbers) Update(previous Roster, file []Node) (next NodeNumbers, ok 
 		}
 		number := next.chooseNumber(previous, address)
 		if number == MaxNodes {
-			return a, false
+			return nn, false
 		}
 		if number == len(next) {
 			next = append(next, "")
@@ -72,10 +72,10 @@ func (a NodeNumbers) Update(previous Roster, file []Node) (next NodeNumbers, ok 
 // chooseNumber returns the number for a node that is being added. It prefers the node's former number,
 // then a number that was never used, then the lowest vacant number. It returns MaxNodes if no number is
 // available.
-func (a NodeNumbers) chooseNumber(previous Roster, address string) int {
+func (nn NodeNumbers) chooseNumber(previous Roster, address string) int {
 	vacant := MaxNodes
-	for i := len(a) - 1; i >= 0; i-- {
-		if a[i] != "" {
+	for i := len(nn) - 1; i >= 0; i-- {
+		if nn[i] != "" {
 			continue
 		}
 		if i < len(previous.Nodes) && strings.EqualFold(previous.Nodes[i].Address(), address) {
@@ -83,17 +83,17 @@ func (a NodeNumbers) chooseNumber(previous Roster, address string) int {
 		}
 		vacant = i
 	}
-	if len(a) < MaxNodes {
-		return len(a)
+	if len(nn) < MaxNodes {
+		return len(nn)
 	}
 	return vacant
 }
 
 // Roster combines the fleet's numbering with one member's configuration. A node that is missing from c
 // keeps its settings from previous, or gets the defaults.
-func (a NodeNumbers) Roster(previous Roster, c *Config) Roster {
-	r := Roster{Nodes: make([]Node, len(a))}
-	for i, address := range a {
+func (nn NodeNumbers) Roster(previous Roster, c *Config) Roster {
+	r := Roster{Nodes: make([]Node, len(nn))}
+	for i, address := range nn {
 		if address == "" {
 			if i < len(previous.Nodes) {
 				r.Nodes[i] = previous.Nodes[i]
@@ -109,7 +109,7 @@ func (a NodeNumbers) Roster(previous Roster, c *Config) Roster {
 		r.Nodes[i] = Node{Host: host, Port: number, Weight: 1, FailoverPriority: 1, ApplicationName: defaultName(i), SSLMode: c.TLS.Server.SSLMode}
 	}
 	for position, n := range c.Nodes {
-		number := a.find(n.Address())
+		number := nn.find(n.Address())
 		if number < 0 {
 			r.Listed = append(r.Listed, MaxNodes) // The fleet has no number for this node.
 			continue
@@ -124,34 +124,34 @@ func (a NodeNumbers) Roster(previous Roster, c *Config) Roster {
 }
 
 // Equal reports whether a and b have the same nodes under the same numbers.
-func (a NodeNumbers) Equal(b NodeNumbers) bool {
-	return slices.EqualFunc(a.trimmed(), b.trimmed(), strings.EqualFold)
+func (nn NodeNumbers) Equal(b NodeNumbers) bool {
+	return slices.EqualFunc(nn.trimmed(), b.trimmed(), strings.EqualFold)
 }
 
-func (a NodeNumbers) trimmed() NodeNumbers {
-	for len(a) > 0 && a[len(a)-1] == "" {
-		a = a[:len(a)-1]
+func (nn NodeNumbers) trimmed() NodeNumbers {
+	for len(nn) > 0 && nn[len(nn)-1] == "" {
+		nn = nn[:len(nn)-1]
 	}
-	return a
+	return nn
 }
 
 // String returns the sorted addresses, so the result is the same for any numbering of the same nodes.
-func (a NodeNumbers) String() string {
-	all := slices.DeleteFunc(slices.Clone(a), func(address string) bool { return address == "" })
+func (nn NodeNumbers) String() string {
+	all := slices.DeleteFunc(slices.Clone(nn), func(address string) bool { return address == "" })
 	slices.SortFunc(all, func(x, y string) int { return cmp.Compare(strings.ToLower(x), strings.ToLower(y)) })
 	return strings.ToLower(strings.Join(all, ", "))
 }
 
 // Changes returns the numbers of the nodes that next removes and of those that it adds.
-func (a NodeNumbers) Changes(next NodeNumbers) (left, joined []int) {
+func (nn NodeNumbers) Changes(next NodeNumbers) (left, joined []int) {
 	at := func(all NodeNumbers, i int) string {
 		if i < len(all) {
 			return all[i]
 		}
 		return ""
 	}
-	for i := range max(len(a), len(next)) {
-		before, after := at(a, i), at(next, i)
+	for i := range max(len(nn), len(next)) {
+		before, after := at(nn, i), at(next, i)
 		if strings.EqualFold(before, after) {
 			continue
 		}
@@ -166,13 +166,13 @@ func (a NodeNumbers) Changes(next NodeNumbers) (left, joined []int) {
 }
 
 // Describe lists the changes from a to next, for display.
-func (a NodeNumbers) Describe(next NodeNumbers) (notes []string) {
-	left, joined := a.Changes(next)
+func (nn NodeNumbers) Describe(next NodeNumbers) (notes []string) {
+	left, joined := nn.Changes(next)
 	for _, i := range left {
 		if slices.Contains(joined, i) {
-			notes = append(notes, fmt.Sprintf("nodes.%d: %s -> %s", i, a[i], next[i]))
+			notes = append(notes, fmt.Sprintf("nodes.%d: %s -> %s", i, nn[i], next[i]))
 		} else {
-			notes = append(notes, describeRemoved(i, a[i]))
+			notes = append(notes, describeRemoved(i, nn[i]))
 		}
 	}
 	for _, i := range joined {

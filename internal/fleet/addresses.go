@@ -61,35 +61,35 @@ func findMoved(own introduction, atAgreed, atListed map[string]introduction) ros
 }
 
 // hasMoved reports whether a member's file and its fleet have different addresses for it.
-func (c introduction) hasMoved() bool {
-	agreed, isMember := c.Agreed[c.Name]
-	return isMember && agreed != c.Listed[c.Name]
+func (i introduction) hasMoved() bool {
+	agreed, isMember := i.Agreed[i.Name]
+	return isMember && agreed != i.Listed[i.Name]
 }
 
 // commitAddresses makes the new addresses of moved members the agreed ones. The next call completes what
 // fails.
-func (r *leadership) commitAddresses(ctx context.Context, moved roster) {
+func (l *leadership) commitAddresses(ctx context.Context, moved roster) {
 	for _, name := range moved.names() {
-		for other, address := range r.agreedMembers().without(name) {
+		for other, address := range l.agreedMembers().without(name) {
 			// Members may have exchanged addresses, but Raft allows each address only once.
-			if address == moved[name] && (moved[other] == "" || !r.setAddress(ctx, other, other+".invalid:0")) {
+			if address == moved[name] && (moved[other] == "" || !l.setAddress(ctx, other, other+".invalid:0")) {
 				return
 			}
 		}
-		if !r.setAddress(ctx, name, moved[name]) {
+		if !l.setAddress(ctx, name, moved[name]) {
 			return
 		}
-		r.relocated.Store(name, true)
-		r.Log.Info("a fleet member has moved to its address in fleet.members", "name", name, "address", moved[name])
+		l.relocated.Store(name, true)
+		l.Log.Info("a fleet member has moved to its address in fleet.members", "name", name, "address", moved[name])
 	}
 }
 
 // setAddress changes the address of an existing member.
-func (r *leadership) setAddress(ctx context.Context, name, address string) bool {
-	r.changingMembers.Lock()
-	defer r.changingMembers.Unlock()
-	if _, isMember := r.agreedMembers()[name]; !isMember {
+func (l *leadership) setAddress(ctx context.Context, name, address string) bool {
+	l.changingMembers.Lock()
+	defer l.changingMembers.Unlock()
+	if _, isMember := l.agreedMembers()[name]; !isMember {
 		return false
 	}
-	return r.await(r.raft().AddVoter(raft.ServerID(name), raft.ServerAddress(address), 0, membershipChangeTimeout), ctx.Done()) == nil
+	return l.await(l.raft().AddVoter(raft.ServerID(name), raft.ServerAddress(address), 0, membershipChangeTimeout), ctx.Done()) == nil
 }

@@ -72,29 +72,29 @@ const fastHeartbeatInterval = 5 * time.Millisecond
 func (m *Member) heartbeatInterval() time.Duration { return min(m.Lease()/16, 125*time.Millisecond) }
 
 // runHeartbeats sends heartbeats to a member until ctx ends, and reconnects after errors.
-func (r *leadership) runHeartbeats(ctx context.Context, p *peer) {
+func (l *leadership) runHeartbeats(ctx context.Context, p *peer) {
 	defer p.stop()
 	var lastFailure time.Time // lastFailure is when a connection to the member last failed.
 	for ctx.Err() == nil {
-		err := r.exchangeHeartbeats(ctx, p)
+		err := l.exchangeHeartbeats(ctx, p)
 		if ctx.Err() != nil {
 			return
 		}
-		r.mu.Lock()
+		l.mu.Lock()
 		firstFailure := lastFailure.IsZero() || p.lastReplyAt.After(lastFailure)
-		r.mu.Unlock()
+		l.mu.Unlock()
 		lastFailure = time.Now()
 		if firstFailure {
-			r.Log.Warn("cannot reach a fleet member", "name", p.name, "error", err)
+			l.Log.Warn("cannot reach a fleet member", "name", p.name, "error", err)
 		}
-		sleep.For(ctx, r.heartbeatInterval())
+		sleep.For(ctx, l.heartbeatInterval())
 	}
 }
 
 // exchangeHeartbeats connects to a member and exchanges heartbeats until an error occurs or ctx ends.
-func (r *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
-	dialing, cancel := context.WithTimeout(ctx, r.Lease())
-	conn, err := r.raft().port.dial(dialing, p.address, forHeartbeats)
+func (l *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
+	dialing, cancel := context.WithTimeout(ctx, l.Lease())
+	conn, err := l.raft().port.dial(dialing, p.address, forHeartbeats)
 	cancel()
 	if err != nil {
 		return err
@@ -104,9 +104,9 @@ func (r *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
 	in, out := json.NewDecoder(conn), json.NewEncoder(conn)
 	var a heartbeatReply
 	for round := 0; ; round++ {
-		b := r.nextHeartbeat(p, a)
+		b := l.nextHeartbeat(p, a)
 		sent := time.Now()
-		if err := conn.SetDeadline(sent.Add(r.Lease())); err != nil {
+		if err := conn.SetDeadline(sent.Add(l.Lease())); err != nil {
 			return err
 		}
 		if err := out.Encode(b); err != nil {
@@ -119,11 +119,11 @@ func (r *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
 		if a.Term != b.Term {
 			return errOtherTerm
 		}
-		r.Events.Merge(a.NewEvents)
-		r.recordReply(p, a)
-		r.ReportObservations(p.name, sent, a.Observations)
-		pause := r.heartbeatInterval()
-		if round < 3 || r.quiesceWaiters.Load() > 0 || r.now() < time.Duration(r.fastUntil.Load()) {
+		l.Events.Merge(a.NewEvents)
+		l.recordReply(p, a)
+		l.ReportObservations(p.name, sent, a.Observations)
+		pause := l.heartbeatInterval()
+		if round < 3 || l.quiesceWaiters.Load() > 0 || l.now() < time.Duration(l.fastUntil.Load()) {
 			pause = fastHeartbeatInterval
 		}
 		select {
@@ -136,32 +136,32 @@ func (r *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
 }
 
 // nextHeartbeat builds the heartbeat that follows the member's last reply, and grants the lease in it.
-func (r *leadership) nextHeartbeat(p *peer, last heartbeatReply) heartbeat {
-	members := r.statuses()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	now := r.now()
-	b := heartbeat{Leader: r.Name, To: p.name, Term: r.term, Sent: now, Echo: last.At, Members: members, SeenEvents: r.Events.LastSequences()}
+func (l *leadership) nextHeartbeat(p *peer, last heartbeatReply) heartbeat {
+	members := l.statuses()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.now()
+	b := heartbeat{Leader: l.Name, To: p.name, Term: l.term, Sent: now, Echo: last.At, Members: members, SeenEvents: l.Events.LastSequences()}
 	if last.SeenEvents != nil { // The member has replied on this connection.
-		b.NewEvents = r.Events.Since(last.SeenEvents, maxEventsPerHeartbeat)
+		b.NewEvents = l.Events.Since(last.SeenEvents, maxEventsPerHeartbeat)
 	}
-	if r.ready && r.peers[p.name] == p {
-		b.Number, b.LeaseFor = r.number, r.leases.Grant(p.name, now)
-		if last.Number != r.number {
-			b.Snapshot = r.snapshot
+	if l.ready && l.peers[p.name] == p {
+		b.Number, b.LeaseFor = l.number, l.leases.Grant(p.name, now)
+		if last.Number != l.number {
+			b.Snapshot = l.snapshot
 		}
 	}
 	return b
 }
 
-func (r *leadership) recordReply(p *peer, a heartbeatReply) {
-	r.mu.Lock()
-	if r.peers[p.name] == p { // The peer is still a member.
-		r.leases.RecordReply(p.name, a.Sent, a.Settled)
+func (l *leadership) recordReply(p *peer, a heartbeatReply) {
+	l.mu.Lock()
+	if l.peers[p.name] == p { // The peer is still a member.
+		l.leases.RecordReply(p.name, a.Sent, a.Settled)
 	}
 	p.lastReply, p.lastReplyAt = a, time.Now()
-	r.mu.Unlock()
-	r.extendOwnLease()
+	l.mu.Unlock()
+	l.extendOwnLease()
 }
 
 // followerState is what a member has learned from its leader.
@@ -331,19 +331,19 @@ type Status struct {
 }
 
 // statuses returns the leader's view of all members, sorted by name.
-func (r *leadership) statuses() []Status {
-	own := r.info()
-	last, known := r.raft().AppliedIndex(), r.agreedMembers()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	all := []Status{{Info: own, Name: r.Name, Address: known[r.Name], Role: "leader", Reachable: true}}
-	for name, p := range r.peers {
+func (l *leadership) statuses() []Status {
+	own := l.info()
+	last, known := l.raft().AppliedIndex(), l.agreedMembers()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := []Status{{Info: own, Name: l.Name, Address: known[l.Name], Role: "leader", Reachable: true}}
+	for name, p := range l.peers {
 		role := "follower"
 		if p.lastReply.Witness {
 			role = "witness"
 		}
-		all = append(all, Status{Info: p.lastReply.Info, Name: name, Address: p.address, Role: role, Reachable: time.Since(p.lastReplyAt) < r.Lease(),
-			Behind: last - min(last, p.lastReply.Applied), WrongKey: r.raft().port.hasWrongKey(p.address)})
+		all = append(all, Status{Info: p.lastReply.Info, Name: name, Address: p.address, Role: role, Reachable: time.Since(p.lastReplyAt) < l.Lease(),
+			Behind: last - min(last, p.lastReply.Applied), WrongKey: l.raft().port.hasWrongKey(p.address)})
 	}
 	slices.SortFunc(all, func(a, b Status) int { return cmp.Compare(a.Name, b.Name) })
 	return all

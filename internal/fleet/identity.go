@@ -37,7 +37,7 @@ func recoveredTerm(term uint64, now time.Time) uint64 {
 }
 
 // identity returns the identity of the member's fleet. An earlier release does not report its term.
-func (c introduction) identity() identity { return identityOf(max(c.Term, c.Last.Term)) }
+func (i introduction) identity() identity { return identityOf(max(i.Term, i.Last.Term)) }
 
 var errOtherFleet = &Error{"the members belong to different fleets, because one of the fleets was recovered", sqlstate.NotInPrerequisiteState,
 	"The members of the former fleet discard their state. Add them again with ADD MEMBER."}
@@ -71,13 +71,13 @@ func (m *Member) checkIdentity(term uint64) error {
 }
 
 // sameCluster reports whether two members may serve the same PostgreSQL cluster.
-func (c introduction) sameCluster(other introduction) bool {
-	return c.System == "" || other.System == "" || c.System == other.System
+func (i introduction) sameCluster(other introduction) bool {
+	return i.System == "" || other.System == "" || i.System == other.System
 }
 
-// replaces reports whether c's fleet is a recovery of the fleet that former still remembers.
-func (c introduction) replaces(former introduction) bool {
-	return c.identity() > former.identity() && len(former.Agreed) > 0 && c.sameCluster(former)
+// replaces reports whether i's fleet is a recovery of the fleet that former still remembers.
+func (i introduction) replaces(former introduction) bool {
+	return i.identity() > former.identity() && len(former.Agreed) > 0 && i.sameCluster(former)
 }
 
 // findSuccessor returns the latest identity that has replaced own's among the members that own remembers,
@@ -93,9 +93,9 @@ func findSuccessor(own introduction, others map[string]introduction) (latest ide
 
 // fleetIsActive reports whether the member's fleet can make decisions, because it has a leader or
 // consists of that member alone.
-func (c introduction) fleetIsActive() bool {
-	_, isMember := c.Agreed[c.Name]
-	return c.Leader != "" || (isMember && len(c.Agreed) == 1)
+func (i introduction) fleetIsActive() bool {
+	_, isMember := i.Agreed[i.Name]
+	return i.Leader != "" || (isMember && len(i.Agreed) == 1)
 }
 
 // isLeftOut reports whether the fleet that a starting member remembers has continued with a different
@@ -168,15 +168,15 @@ func (m *Member) discardState() error {
 const dismissalInterval = 500 * time.Millisecond
 
 // dismissFormerMembers looks for members of the fleet from before a recovery, until ctx ends.
-func (r *leadership) dismissFormerMembers(ctx context.Context) {
+func (l *leadership) dismissFormerMembers(ctx context.Context) {
 	logged := map[string]bool{}
 	for pause := time.Duration(0); sleep.For(ctx, pause); pause = dismissalInterval {
-		former, current := r.records.loadFormer(), slices.Collect(maps.Values(r.addresses()))
+		former, current := l.records.loadFormer(), slices.Collect(maps.Values(l.addresses()))
 		maps.DeleteFunc(former, func(_, address string) bool { return slices.Contains(current, address) })
-		for name, c := range r.fetchIntroductions(ctx, former) {
-			if r.dismiss(ctx, c, former[name]) && !logged[name] {
+		for name, c := range l.fetchIntroductions(ctx, former) {
+			if l.dismiss(ctx, c, former[name]) && !logged[name] {
 				logged[name] = true
-				r.Log.Warn("stopping the writes of a member from before the fleet's recovery; restart it if it runs an earlier release", "name", name)
+				l.Log.Warn("stopping the writes of a member from before the fleet's recovery; restart it if it runs an earlier release", "name", name)
 			}
 		}
 	}
@@ -185,16 +185,16 @@ func (r *leadership) dismissFormerMembers(ctx context.Context) {
 // dismiss sends a heartbeat without a lease to the member that sent c, if it belongs to the fleet from
 // before a recovery. It reports whether that is the case. A member of an earlier release keeps its state,
 // but no longer answers its former leader, whose term is lower.
-func (r *leadership) dismiss(ctx context.Context, c introduction, address string) bool {
-	if !r.introduction().replaces(c) {
+func (l *leadership) dismiss(ctx context.Context, c introduction, address string) bool {
+	if !l.introduction().replaces(c) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, introductionTimeout)
 	defer cancel()
-	if conn, err := r.raft().port.dial(ctx, address, forHeartbeats); err == nil { // The caller tries again.
+	if conn, err := l.raft().port.dial(ctx, address, forHeartbeats); err == nil { // The caller tries again.
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		if json.NewEncoder(conn).Encode(heartbeat{Leader: r.Name, To: c.Name, Term: r.term}) == nil {
+		if json.NewEncoder(conn).Encode(heartbeat{Leader: l.Name, To: c.Name, Term: l.term}) == nil {
 			_ = json.NewDecoder(conn).Decode(&heartbeatReply{})
 		}
 	}

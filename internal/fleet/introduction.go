@@ -42,21 +42,21 @@ func (m *Member) introduction() introduction {
 		Applied: m.raft().AppliedIndex(), Last: m.position(), Term: m.term(), Stateless: m.stateless.Load()}
 }
 
-// checkJoinable returns the reason why the process that sent c cannot become the member called name of
+// checkJoinable returns the reason why the process that sent i cannot become the member called name of
 // the leader's fleet, or nil if it can.
-func (c introduction) checkJoinable(name string, leader introduction) error {
+func (i introduction) checkJoinable(name string, leader introduction) error {
 	switch {
-	case c.Name != name:
-		return &Error{fmt.Sprintf("the pgherd at that address is named %s, not %s", c.Name, name), sqlstate.NotInPrerequisiteState,
+	case i.Name != name:
+		return &Error{fmt.Sprintf("the pgherd at that address is named %s, not %s", i.Name, name), sqlstate.NotInPrerequisiteState,
 			"A member's name is fleet.name in its configuration."}
-	case !c.sameCluster(leader):
+	case !i.sameCluster(leader):
 		return &Error{name + " has the state of a different PostgreSQL cluster", sqlstate.NotInPrerequisiteState,
 			"If its nodes are configured correctly, stop it, move its pgherd.state file away, and start it again."}
-	case leader.replaces(c):
+	case leader.replaces(i):
 		return &Error{name + " has fleet state that is older than this fleet's recovery", sqlstate.NotInPrerequisiteState,
 			"Stop it, remove the directory fleet in its state_dir, and start it again."}
-	case c.identity() > leader.identity() || (len(c.Agreed) > 0 && !c.Agreed.overlaps(leader.Agreed, name)):
-		return &Error{fmt.Sprintf("%s belongs to another fleet: %s", name, c.Agreed), sqlstate.NotInPrerequisiteState,
+	case i.identity() > leader.identity() || (len(i.Agreed) > 0 && !i.Agreed.overlaps(leader.Agreed, name)):
+		return &Error{fmt.Sprintf("%s belongs to another fleet: %s", name, i.Agreed), sqlstate.NotInPrerequisiteState,
 			"Stop it, remove the directory fleet in its state_dir, and start it again."}
 	}
 	return nil

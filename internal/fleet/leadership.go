@@ -94,32 +94,32 @@ func (m *Member) lead(ctx context.Context, term uint64, followEnded <-chan struc
 }
 
 // syncPeersLoop calls syncPeers periodically until ctx ends.
-func (r *leadership) syncPeersLoop(ctx context.Context, group *sync.WaitGroup) {
-	for sleep.For(ctx, r.heartbeatInterval()) {
-		r.syncPeers(ctx, group)
+func (l *leadership) syncPeersLoop(ctx context.Context, group *sync.WaitGroup) {
+	for sleep.For(ctx, l.heartbeatInterval()) {
+		l.syncPeers(ctx, group)
 	}
 }
 
 // syncPeers starts heartbeats to new members and stops heartbeats to members that have left the fleet.
-func (r *leadership) syncPeers(ctx context.Context, group *sync.WaitGroup) {
-	others := r.addresses().without(r.Name)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for name, p := range r.peers {
+func (l *leadership) syncPeers(ctx context.Context, group *sync.WaitGroup) {
+	others := l.addresses().without(l.Name)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for name, p := range l.peers {
 		if others[name] != p.address { // The member was removed or has a new address.
 			p.stop()
-			delete(r.peers, name)
-			r.leases.Remove(name)
+			delete(l.peers, name)
+			l.leases.Remove(name)
 		}
 	}
 	for name, address := range others {
-		if r.peers[name] == nil {
+		if l.peers[name] == nil {
 			p := &peer{name: name, address: address, wakeup: make(chan struct{}, 1)}
 			var peerCtx context.Context
 			peerCtx, p.stop = context.WithCancel(ctx)
-			r.peers[name] = p
-			r.leases.Join(name, r.now())
-			group.Go(func() { r.runHeartbeats(peerCtx, p) })
+			l.peers[name] = p
+			l.leases.Join(name, l.now())
+			group.Go(func() { l.runHeartbeats(peerCtx, p) })
 		}
 	}
 }
@@ -151,30 +151,30 @@ func (m *Member) Authority() error {
 }
 
 // awaitMembers waits until all members have answered this leader, for at most the given time.
-func (r *leadership) awaitMembers(ctx context.Context, limit time.Duration) {
+func (l *leadership) awaitMembers(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	r.waitWhile(ctx, func() bool { return len(r.unreachableMembers(r.agreedMembers())) > 0 })
+	l.waitWhile(ctx, func() bool { return len(l.unreachableMembers(l.agreedMembers())) > 0 })
 }
 
 // ensureRecord gives a new fleet its first record, which is the newest one among the members' state
 // files. It returns false if ctx ends first.
-func (r *leadership) ensureRecord(ctx context.Context) bool {
+func (l *leadership) ensureRecord(ctx context.Context) bool {
 	lastLogged := ""
 	deadline := time.Now().Add(time.Second) // The other members may still be starting.
 	for {
-		if _, formed := r.records.load(); formed {
+		if _, formed := l.records.load(); formed {
 			return true
 		}
-		best, why := r.newestInitialRecord()
+		best, why := l.newestInitialRecord()
 		if why == "" {
-			if err := r.Save(best); err == nil {
-				r.Log.Info("the fleet is formed", "epoch", best.Epoch, "primary", best.Primary)
+			if err := l.Save(best); err == nil {
+				l.Log.Info("the fleet is formed", "epoch", best.Epoch, "primary", best.Primary)
 				return true
 			}
 		} else if why != lastLogged && time.Now().After(deadline) {
 			lastLogged = why
-			r.Log.Warn("the fleet is not formed yet: " + why)
+			l.Log.Warn("the fleet is not formed yet: " + why)
 		}
 		if !sleep.For(ctx, 50*time.Millisecond) {
 			return false
@@ -184,14 +184,14 @@ func (r *leadership) ensureRecord(ctx context.Context) bool {
 
 // newestInitialRecord returns the record with the highest epoch among the members' state files. why is
 // set if that record cannot be determined yet.
-func (r *leadership) newestInitialRecord() (best cluster.Record, why string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	best = r.Store.Load()
-	from := r.Name
+func (l *leadership) newestInitialRecord() (best cluster.Record, why string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	best = l.Store.Load()
+	from := l.Name
 	var missing []string
-	for _, name := range slices.Sorted(maps.Keys(r.peers)) {
-		a := r.peers[name].lastReply
+	for _, name := range slices.Sorted(maps.Keys(l.peers)) {
+		a := l.peers[name].lastReply
 		if a.FileRecord == nil {
 			missing = append(missing, name)
 			continue
@@ -212,42 +212,42 @@ func (r *leadership) newestInitialRecord() (best cluster.Record, why string) {
 
 // adoptSnapshot makes the previous leader's snapshot this leader's own. If the snapshot may be out of
 // date, its primary is removed, so that no member writes until the failover engine publishes a new one.
-func (r *leadership) adoptSnapshot() {
-	record, _ := r.records.load()
-	if p := r.Topology.Published(); p.Primary != cluster.NoNode &&
+func (l *leadership) adoptSnapshot() {
+	record, _ := l.records.load()
+	if p := l.Topology.Published(); p.Primary != cluster.NoNode &&
 		(record.Epoch != p.Epoch || record.Primary != p.Primary || record.Journal != nil) {
 		next := p.Clone()
 		next.Primary = cluster.NoNode
 		for i := range next.Nodes {
 			next.Nodes[i].Role = cluster.RoleUnknown
 		}
-		r.Topology.Publish(next)
+		l.Topology.Publish(next)
 	}
-	r.refreshSnapshot()
-	r.mu.Lock()
-	r.ready = true
-	r.mu.Unlock()
-	r.wakePeers()
+	l.refreshSnapshot()
+	l.mu.Lock()
+	l.ready = true
+	l.mu.Unlock()
+	l.wakePeers()
 }
 
 // renewLease extends the leader's own lease until ctx ends.
-func (r *leadership) renewLease(ctx context.Context) {
+func (l *leadership) renewLease(ctx context.Context) {
 	for {
-		r.extendOwnLease()
-		if !sleep.For(ctx, r.Lease()/20) {
+		l.extendOwnLease()
+		if !sleep.For(ctx, l.Lease()/20) {
 			return
 		}
 	}
 }
 
-// extendOwnLease extends the leader's lease as far as the replies of a majority allow. r.mu must not be
+// extendOwnLease extends the leader's lease as far as the replies of a majority allow. l.mu must not be
 // held, because the topology calls its watchers.
-func (r *leadership) extendOwnLease() {
-	r.mu.Lock()
-	ready, until := r.ready, r.leases.Authority(r.now())
-	r.mu.Unlock()
+func (l *leadership) extendOwnLease() {
+	l.mu.Lock()
+	ready, until := l.ready, l.leases.Authority(l.now())
+	l.mu.Unlock()
 	if ready {
-		r.extendLease(until)
+		l.extendLease(until)
 	}
 }
 
@@ -268,17 +268,17 @@ func (m *Member) Save(record cluster.Record) error {
 	return r.apply(record, r.records.settings.Load())
 }
 
-func (r *leadership) apply(record cluster.Record, settings *agreedSettings) error {
-	return r.commit(entry{r.term, record, settings, r.records.rules.Load()})
+func (l *leadership) apply(record cluster.Record, settings *agreedSettings) error {
+	return l.commit(entry{l.term, record, settings, l.records.rules.Load()})
 }
 
-func (r *leadership) commit(e entry) error {
+func (l *leadership) commit(e entry) error {
 	data, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("fleet: %w", err)
 	}
-	f := r.raft().Apply(data, time.Second)
-	if err := r.await(f, r.done); err != nil {
+	f := l.raft().Apply(data, time.Second)
+	if err := l.await(f, l.done); err != nil {
 		return fmt.Errorf("could not commit the change to the fleet: %w", err)
 	}
 	err, _ = f.Response().(error)
@@ -309,22 +309,22 @@ func (m *Member) topologyChanged() {
 }
 
 // refreshSnapshot gives the topology's current snapshot the next number, if the snapshot has changed.
-func (r *leadership) refreshSnapshot() (changed bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p := r.Topology.Published()
-	if p == r.snapshot {
+func (l *leadership) refreshSnapshot() (changed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.Topology.Published()
+	if p == l.snapshot {
 		return false
 	}
-	r.snapshot = p
-	r.number = r.lastNumber.Add(1)
+	l.snapshot = p
+	l.number = l.lastNumber.Add(1)
 	return true
 }
 
-func (r *leadership) wakePeers() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range r.peers {
+func (l *leadership) wakePeers() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.peers {
 		select {
 		case p.wakeup <- struct{}{}:
 		default:

@@ -73,20 +73,20 @@ type sentFinding struct {
 	Hint    string `json:"Hint"`
 }
 
-func (all findings) MarshalJSON() ([]byte, error) {
+func (fs findings) MarshalJSON() ([]byte, error) {
 	var sent []sentFinding
-	for _, f := range all {
+	for _, f := range fs {
 		sent = append(sent, sentFinding{f.Problem, f.Hint})
 	}
 	return json.Marshal(sent)
 }
 
-func (all *findings) UnmarshalJSON(data []byte) error {
+func (fs *findings) UnmarshalJSON(data []byte) error {
 	var sent []sentFinding
 	err := json.Unmarshal(data, &sent)
-	*all = nil
+	*fs = nil
 	for _, f := range sent {
-		*all = append(*all, report.Finding{Problem: f.Problem, Hint: f.Hint})
+		*fs = append(*fs, report.Finding{Problem: f.Problem, Hint: f.Hint})
 	}
 	return err
 }

@@ -104,13 +104,13 @@ func (m *Member) Add(ctx context.Context, name, address string, progress func(st
 
 // fetchCandidate returns the introduction of a process that is to be added. If the process belongs to the
 // fleet from before a recovery, it gets some time to discard that state.
-func (r *leadership) fetchCandidate(ctx context.Context, name, address string) (introduction, error) {
-	ctx, cancel := context.WithTimeout(ctx, max(r.Lease(), membershipChangeTimeout))
+func (l *leadership) fetchCandidate(ctx context.Context, name, address string) (introduction, error) {
+	ctx, cancel := context.WithTimeout(ctx, max(l.Lease(), membershipChangeTimeout))
 	defer cancel()
-	c, err := r.raft().port.fetchIntroduction(ctx, address)
-	_, isFormer := r.records.loadFormer()[name]
-	for err == nil && isFormer && c.Name == name && r.dismiss(ctx, c, address) && sleep.For(ctx, 100*time.Millisecond) {
-		if next, err := r.raft().port.fetchIntroduction(ctx, address); err == nil { // Its port is closed for a moment.
+	c, err := l.raft().port.fetchIntroduction(ctx, address)
+	_, isFormer := l.records.loadFormer()[name]
+	for err == nil && isFormer && c.Name == name && l.dismiss(ctx, c, address) && sleep.For(ctx, 100*time.Millisecond) {
+		if next, err := l.raft().port.fetchIntroduction(ctx, address); err == nil { // Its port is closed for a moment.
 			c = next
 		}
 	}
@@ -155,29 +155,29 @@ func (m *Member) transferLeadership() (err error) {
 
 // remove removes another member. It first waits for that member's lease to expire. If the leadership ends
 // before then, it returns errNotLeader, because only the next leader knows who answers and who holds a lease.
-func (r *leadership) remove(ctx context.Context, name string) error {
-	rest := r.agreedMembers().without(name)
+func (l *leadership) remove(ctx context.Context, name string) error {
+	rest := l.agreedMembers().without(name)
 	var unreachable []string
 	lacksMajority := func() bool {
-		unreachable = r.unreachableMembers(rest)
+		unreachable = l.unreachableMembers(rest)
 		return 2*len(unreachable) >= len(rest)
 	}
 	// A new leader may not have heard from all members yet.
-	if err := r.waitAsLeader(ctx, func() bool { return lacksMajority() && time.Since(r.since) < r.Lease() }); err != nil {
+	if err := l.waitAsLeader(ctx, func() bool { return lacksMajority() && time.Since(l.since) < l.Lease() }); err != nil {
 		return err
 	}
 	if lacksMajority() {
 		return &Error{fmt.Sprintf("cannot remove %s: the remaining members would have no majority, with no answer from %s", name, strings.Join(unreachable, ", ")),
 			sqlstate.NotInPrerequisiteState, "Start the unreachable members, or remove them first."}
 	}
-	r.setLeaving(name, true)
-	if err := r.waitAsLeader(ctx, func() bool { return r.mayHoldLease(name) }); err != nil {
-		r.setLeaving(name, false)
+	l.setLeaving(name, true)
+	if err := l.waitAsLeader(ctx, func() bool { return l.mayHoldLease(name) }); err != nil {
+		l.setLeaving(name, false)
 		return err
 	}
-	err := r.raft().RemoveServer(raft.ServerID(name), 0, membershipChangeTimeout).Error()
+	err := l.raft().RemoveServer(raft.ServerID(name), 0, membershipChangeTimeout).Error()
 	if errors.Is(err, raft.ErrEnqueueTimeout) { // After any other error, the removal may still be committed.
-		r.setLeaving(name, false)
+		l.setLeaving(name, false)
 	}
 	return wrapCommitError(err)
 }
@@ -190,8 +190,8 @@ func wrapCommitError(err error) error {
 }
 
 // unreachableMembers returns the members in among that have not answered the leader for one lease.
-func (r *leadership) unreachableMembers(among roster) (names []string) {
-	for _, s := range r.statuses() {
+func (l *leadership) unreachableMembers(among roster) (names []string) {
+	for _, s := range l.statuses() {
 		if _, asked := among[s.Name]; asked && !s.Reachable {
 			names = append(names, s.Name)
 		}
@@ -200,32 +200,32 @@ func (r *leadership) unreachableMembers(among roster) (names []string) {
 }
 
 // setLeaving stops or resumes granting leases to a member.
-func (r *leadership) setLeaving(name string, leaving bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.leases.SetLeaving(name, leaving)
+func (l *leadership) setLeaving(name string, leaving bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.leases.SetLeaving(name, leaving)
 }
 
 // mayHoldLease reports whether a member's lease may still be valid.
-func (r *leadership) mayHoldLease(name string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return !r.leases.Expired(name, r.now())
+func (l *leadership) mayHoldLease(name string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.leases.Expired(name, l.now())
 }
 
 // waitAsLeader blocks until condition returns false. It returns errNotLeader if the leadership has ended by then.
-func (r *leadership) waitAsLeader(ctx context.Context, condition func() bool) error {
+func (l *leadership) waitAsLeader(ctx context.Context, condition func() bool) error {
 	for {
 		waiting := condition()
 		select {
-		case <-r.done:
+		case <-l.done:
 			return errNotLeader
 		default:
 		}
 		if !waiting {
 			return nil
 		}
-		if !sleep.For(ctx, r.Lease()/50) {
+		if !sleep.For(ctx, l.Lease()/50) {
 			return context.Cause(ctx)
 		}
 	}

@@ -136,8 +136,8 @@ func (r *recordFSM) Restore(from io.ReadCloser) error {
 
 type encodedSnapshot []byte
 
-func (i encodedSnapshot) Persist(sink raft.SnapshotSink) error {
-	if _, err := sink.Write(i); err != nil {
+func (s encodedSnapshot) Persist(sink raft.SnapshotSink) error {
+	if _, err := sink.Write(s); err != nil {
 		_ = sink.Cancel() // The write error is the one to report.
 		return err
 	}

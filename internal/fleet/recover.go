@@ -46,40 +46,40 @@ func OpenOfflineState(c Config) (*OfflineState, error) {
 }
 
 // Close closes the Raft log without changing it.
-func (r *OfflineState) Close() error { return r.storage.closeFiles() }
+func (o *OfflineState) Close() error { return o.storage.closeFiles() }
 
-func (r *OfflineState) read() error {
+func (o *OfflineState) read() error {
 	_, transport := raft.NewInmemTransport("")
-	s, settings := r.storage, *r.storage.config
+	s, settings := o.storage, *o.storage.config
 	c, err := raft.GetConfiguration(&settings, &recordFSM{changed: func() {}}, s.store, s.store, s.snapshots, transport)
 	if err != nil {
 		return err
 	}
-	r.agreed = rosterOf(c)
-	r.Members = r.agreed.names()
-	if r.lastIndex, err = s.store.LastIndex(); err != nil {
+	o.agreed = rosterOf(c)
+	o.Members = o.agreed.names()
+	if o.lastIndex, err = s.store.LastIndex(); err != nil {
 		return err
 	}
 	snapshots, err := s.snapshots.List()
 	if len(snapshots) > 0 {
-		r.lastIndex = max(r.lastIndex, snapshots[0].Index)
+		o.lastIndex = max(o.lastIndex, snapshots[0].Index)
 	}
 	return err
 }
 
 // CheckRecoverable queries the other members and returns the reason why this member must not continue
 // alone, or nil if it may.
-func (r *OfflineState) CheckRecoverable(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, max(r.Lease, introductionTimeout))
+func (o *OfflineState) CheckRecoverable(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, max(o.Lease, introductionTimeout))
 	defer cancel()
-	return r.checkRecoverable(r.port.fetchIntroductions(ctx, r.agreed.without(r.Name)))
+	return o.checkRecoverable(o.port.fetchIntroductions(ctx, o.agreed.without(o.Name)))
 }
 
-func (r *OfflineState) checkRecoverable(others map[string]introduction) error {
-	if _, isMember := r.agreed[r.Name]; !isMember {
-		return &Error{r.Name + " is not a member of a fleet", sqlstate.NotInPrerequisiteState, "Start its pgherd and follow the advice in its log."}
+func (o *OfflineState) checkRecoverable(others map[string]introduction) error {
+	if _, isMember := o.agreed[o.Name]; !isMember {
+		return &Error{o.Name + " is not a member of a fleet", sqlstate.NotInPrerequisiteState, "Start its pgherd and follow the advice in its log."}
 	}
-	answering := []string{r.Name}
+	answering := []string{o.Name}
 	for name, c := range others {
 		if !c.Stateless {
 			answering = append(answering, name)
@@ -87,14 +87,14 @@ func (r *OfflineState) checkRecoverable(others map[string]introduction) error {
 		switch {
 		case c.Leader != "":
 			return &Error{fmt.Sprintf("the fleet does not need recovery: %s follows the leader %s", name, c.Leader), sqlstate.NotInPrerequisiteState, "Start pgherd on this member to rejoin the fleet."}
-		case c.Applied > r.lastIndex:
-			return &Error{fmt.Sprintf("%s has newer fleet state than %s", name, r.Name), sqlstate.NotInPrerequisiteState,
+		case c.Applied > o.lastIndex:
+			return &Error{fmt.Sprintf("%s has newer fleet state than %s", name, o.Name), sqlstate.NotInPrerequisiteState,
 				"Start pgherd on this member, stop it on the other one, and recover the fleet on " + name + "."}
 		}
 	}
-	if 2*len(answering) > len(r.agreed) {
+	if 2*len(answering) > len(o.agreed) {
 		slices.Sort(answering)
-		return &Error{fmt.Sprintf("the fleet does not need recovery: a majority is available (%s out of %s)", strings.Join(answering, ", "), r.agreed), sqlstate.NotInPrerequisiteState,
+		return &Error{fmt.Sprintf("the fleet does not need recovery: a majority is available (%s out of %s)", strings.Join(answering, ", "), o.agreed), sqlstate.NotInPrerequisiteState,
 			"Start pgherd on this member, and the fleet will resume."}
 	}
 	return nil
@@ -102,13 +102,13 @@ func (r *OfflineState) checkRecoverable(others map[string]introduction) error {
 
 // Recover makes this member the only one, at the address in its file. Its record becomes the fleet's
 // record, the fleet gets a new identity, and the other members can be added again.
-func (r *OfflineState) Recover() error {
+func (o *OfflineState) Recover() error {
 	_, transport := raft.NewInmemTransport("")
-	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(r.Name), Address: raft.ServerAddress(cmp.Or(r.Config.Members[r.Name], r.agreed[r.Name]))}}}
-	s := r.storage
+	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(o.Name), Address: raft.ServerAddress(cmp.Or(o.Config.Members[o.Name], o.agreed[o.Name]))}}}
+	s := o.storage
 	term, err := s.store.GetUint64([]byte(keyTerm))
 	if err == nil {
-		err = raft.RecoverCluster(s.config, recoveringFSM{&recordFSM{changed: func() {}}, r.agreed}, s.store, s.store, s.snapshots, transport, only)
+		err = raft.RecoverCluster(s.config, recoveringFSM{&recordFSM{changed: func() {}}, o.agreed}, s.store, s.store, s.snapshots, transport, only)
 	}
 	if err == nil {
 		err = s.store.SetUint64([]byte(keyTerm), recoveredTerm(term, time.Now()))

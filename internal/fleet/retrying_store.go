@@ -26,23 +26,23 @@ func newRetryingStore(store raft.StableStore, log hclog.Logger) *retryingStore {
 
 // SetUint64 saves a value. It retries a failed write of the term, and returns an error only for other
 // keys, whose errors Raft can handle.
-func (p *retryingStore) SetUint64(key []byte, value uint64) error {
-	err := p.StableStore.SetUint64(key, value)
+func (s *retryingStore) SetUint64(key []byte, value uint64) error {
+	err := s.StableStore.SetUint64(key, value)
 	if err == nil || string(key) != keyTerm {
 		return err
 	}
-	p.log.Error("cannot take part in votes: could not write the Raft state; retrying", "error", err)
+	s.log.Error("cannot take part in votes: could not write the Raft state; retrying", "error", err)
 	for err != nil {
 		select {
-		case <-p.closed: // Saving a vote would still fail, so this member casts no vote in the unsaved term.
+		case <-s.closed: // Saving a vote would still fail, so this member casts no vote in the unsaved term.
 			return nil
 		case <-time.After(storeRetryDelay):
 		}
-		err = p.StableStore.SetUint64(key, value)
+		err = s.StableStore.SetUint64(key, value)
 	}
-	p.log.Info("Raft state written; taking part in votes again")
+	s.log.Info("Raft state written; taking part in votes again")
 	return nil
 }
 
 // close ends the retries, so that Raft can shut down.
-func (p *retryingStore) close() { p.once.Do(func() { close(p.closed) }) }
+func (s *retryingStore) close() { s.once.Do(func() { close(s.closed) }) }

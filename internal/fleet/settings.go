@@ -97,46 +97,46 @@ func (m *Member) LongestLease() time.Duration {
 }
 
 // establishSettings gives a record its first settings. It returns false if it could not save them.
-func (r *leadership) establishSettings(ctx context.Context) bool {
-	if r.records.settings.Load() != nil {
+func (l *leadership) establishSettings(ctx context.Context) bool {
+	if l.records.settings.Load() != nil {
 		return true
 	}
-	r.awaitMembers(ctx, r.Lease())
-	return r.saveSettings(nextSettings(nil, r.statuses())) == nil
+	l.awaitMembers(ctx, l.Lease())
+	return l.saveSettings(nextSettings(nil, l.statuses())) == nil
 }
 
 // followFiles changes the fleet's settings when the members' files agree on new ones, until ctx ends.
-func (r *leadership) followFiles(ctx context.Context) {
-	changed := r.now()
+func (l *leadership) followFiles(ctx context.Context) {
+	changed := l.now()
 	for sleep.For(ctx, 100*time.Millisecond) {
-		current := r.records.settings.Load()
-		next := nextSettings(current, r.statuses())
-		if next == *current && r.now() > changed+2*current.Longest {
+		current := l.records.settings.Load()
+		next := nextSettings(current, l.statuses())
+		if next == *current && l.now() > changed+2*current.Longest {
 			next.Longest = next.Lease
 		}
 		if next == *current {
 			continue
 		}
-		if err := r.saveSettings(next); err != nil {
-			r.Log.Warn("could not change the fleet's settings", "error", err)
+		if err := l.saveSettings(next); err != nil {
+			l.Log.Warn("could not change the fleet's settings", "error", err)
 			continue
 		}
-		changed = r.now()
+		changed = l.now()
 		if differences := current.Differences(next.Settings); len(differences) > 0 {
-			r.Log.Info("the fleet has adopted the settings in its members' files", "changes", strings.Join(differences, "; "))
+			l.Log.Info("the fleet has adopted the settings in its members' files", "changes", strings.Join(differences, "; "))
 		}
 	}
 }
 
 // saveSettings commits the settings before any lease is granted under them.
-func (r *leadership) saveSettings(s agreedSettings) error {
-	r.saving.Lock()
-	defer r.saving.Unlock()
-	if err := r.apply(r.Load(), &s); err != nil {
+func (l *leadership) saveSettings(s agreedSettings) error {
+	l.saving.Lock()
+	defer l.saving.Unlock()
+	if err := l.apply(l.Load(), &s); err != nil {
 		return err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.leases.SetLease(s.Lease)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.leases.SetLease(s.Lease)
 	return nil
 }

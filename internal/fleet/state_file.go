@@ -59,14 +59,14 @@ func continues(file, fleet cluster.Record) bool {
 
 // laterRecord returns the newest record in the members' state files that continues the fleet's record.
 // It returns nil if there is none, or if the fleet is writing to its primary.
-func (r *leadership) laterRecord() (best *cluster.Record) {
-	if r.Topology.Published().WritableNode() != cluster.NoNode {
+func (l *leadership) laterRecord() (best *cluster.Record) {
+	if l.Topology.Published().WritableNode() != cluster.NoNode {
 		return nil
 	}
-	fleet, files := r.Load(), []*cluster.Record{r.recordAhead()}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range r.peers {
+	fleet, files := l.Load(), []*cluster.Record{l.recordAhead()}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.peers {
 		files = append(files, p.lastReply.FileRecord)
 	}
 	for _, file := range files {
@@ -82,21 +82,21 @@ const stateFileWait = 500 * time.Millisecond
 
 // adoptLaterRecord commits the result of laterRecord. The engines must not be running. It returns false
 // if it could not save the record.
-func (r *leadership) adoptLaterRecord(ctx context.Context) bool {
-	if r.Topology.Published().WritableNode() == cluster.NoNode {
-		r.awaitMembers(ctx, stateFileWait)
+func (l *leadership) adoptLaterRecord(ctx context.Context) bool {
+	if l.Topology.Published().WritableNode() == cluster.NoNode {
+		l.awaitMembers(ctx, stateFileWait)
 	}
-	later := r.laterRecord()
+	later := l.laterRecord()
 	if later == nil {
 		return true
 	}
-	r.Log.Warn("adopting the state of a member that has replaced the primary while it ran without the fleet", "epoch", later.Epoch, "primary", later.Primary)
-	return r.Save(*later) == nil
+	l.Log.Warn("adopting the state of a member that has replaced the primary while it ran without the fleet", "epoch", later.Epoch, "primary", later.Primary)
+	return l.Save(*later) == nil
 }
 
 // awaitLaterRecord returns when a member that has joined late has a record to adopt, or when ctx ends.
-func (r *leadership) awaitLaterRecord(ctx context.Context) {
-	for r.laterRecord() == nil && sleep.For(ctx, 100*time.Millisecond) {
+func (l *leadership) awaitLaterRecord(ctx context.Context) {
+	for l.laterRecord() == nil && sleep.For(ctx, 100*time.Millisecond) {
 	}
 }
 

@@ -114,27 +114,27 @@ func (v VirtualIP) Announce() error {
 
 // holdAddress keeps the virtual IP on this host while this member is the leader and a majority confirms
 // that.
-func (r *leadership) holdAddress(ctx context.Context) {
-	if r.Address == nil || !r.awaitAddressRelease(ctx) {
+func (l *leadership) holdAddress(ctx context.Context) {
+	if l.Address == nil || !l.awaitAddressRelease(ctx) {
 		return
 	}
-	defer r.dropAddress()
+	defer l.dropAddress()
 	lastLogged, announced := "", 0
 	for {
-		err := r.renewAddress()
+		err := l.renewAddress()
 		if err != nil {
-			r.handleAddressFailure(err)
+			l.handleAddressFailure(err)
 		}
 		if err == nil && announced < announcements {
 			announced++
-			err = r.Address.Announce()
+			err = l.Address.Announce()
 		}
 		if err != nil && err.Error() != lastLogged {
 			lastLogged = err.Error()
-			r.Log.Error("cannot hold the virtual IP", "address", r.Address.String(), "error", err)
+			l.Log.Error("cannot hold the virtual IP", "address", l.Address.String(), "error", err)
 		}
 		if err == nil && announced == 1 {
-			r.Log.Info("acquired the virtual IP", "address", r.Address.String())
+			l.Log.Info("acquired the virtual IP", "address", l.Address.String())
 		}
 		if !sleep.For(ctx, addressRenewal) {
 			return
@@ -148,13 +148,13 @@ const addressRetry = 10 * time.Second
 
 // handleAddressFailure records the error and transfers the leadership to a member that can hold the
 // virtual IP, if there is one.
-func (r *leadership) handleAddressFailure(cause error) {
-	r.addressError.Store(new(cause.Error()))
-	r.addressFailed.Store(int64(r.now()))
-	for _, s := range r.statuses() {
+func (l *leadership) handleAddressFailure(cause error) {
+	l.addressError.Store(new(cause.Error()))
+	l.addressFailed.Store(int64(l.now()))
+	for _, s := range l.statuses() {
 		if s.Role == "follower" && s.Reachable && s.AddressError == "" {
-			r.Log.Warn("cannot hold the virtual IP; transferring the fleet leadership", "to", s.Name, "error", cause)
-			r.Yield(s.Name)
+			l.Log.Warn("cannot hold the virtual IP; transferring the fleet leadership", "to", s.Name, "error", cause)
+			l.Yield(s.Name)
 			return
 		}
 	}
@@ -182,9 +182,9 @@ func (m *Member) checkAddress() error {
 
 // awaitAddressRelease waits until no other member has the virtual IP, because each has said so or its
 // kernel has removed the address. It returns false if ctx ends first.
-func (r *leadership) awaitAddressRelease(ctx context.Context) bool {
-	expired := time.After(r.Lease()/4 + addressLifetime + addressSlack) // See renewAddress for the quarter lease.
-	for r.peerMayHoldAddress() {
+func (l *leadership) awaitAddressRelease(ctx context.Context) bool {
+	expired := time.After(l.Lease()/4 + addressLifetime + addressSlack) // See renewAddress for the quarter lease.
+	for l.peerMayHoldAddress() {
 		select {
 		case <-ctx.Done():
 			return false
@@ -197,10 +197,10 @@ func (r *leadership) awaitAddressRelease(ctx context.Context) bool {
 }
 
 // peerMayHoldAddress reports whether another member may still have the virtual IP.
-func (r *leadership) peerMayHoldAddress() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, p := range r.peers {
+func (l *leadership) peerMayHoldAddress() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, p := range l.peers {
 		if p.lastReplyAt.IsZero() || p.lastReply.HasIP {
 			return true
 		}
@@ -210,15 +210,15 @@ func (r *leadership) peerMayHoldAddress() bool {
 
 // renewAddress renews the virtual IP only if a majority has answered within the last quarter of a
 // lease. A later leader relies on that limit in awaitAddressRelease.
-func (r *leadership) renewAddress() error {
-	r.mu.Lock()
-	left := r.leases.Authority(r.now()) - r.now()
-	r.mu.Unlock()
-	if left < r.Lease()*3/4 {
+func (l *leadership) renewAddress() error {
+	l.mu.Lock()
+	left := l.leases.Authority(l.now()) - l.now()
+	l.mu.Unlock()
+	if left < l.Lease()*3/4 {
 		return nil
 	}
-	r.addressUntil.Store(int64(r.now() + addressLifetime + addressSlack))
-	return r.Address.Hold()
+	l.addressUntil.Store(int64(l.now() + addressLifetime + addressSlack))
+	return l.Address.Hold()
 }
 
 func (m *Member) dropAddress() {

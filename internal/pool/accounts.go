@@ -101,20 +101,20 @@ func (p *Pools) AccountUpToDate(a Account) bool {
 	return known != nil && known.latest == known.pooled && p.accounts.freshLocked(known, time.Now())
 }
 
-func (s *accountCache) freshLocked(a *accountEntry, now time.Time) bool {
+func (c *accountCache) freshLocked(a *accountEntry, now time.Time) bool {
 	maxAge := stateMaxAge
-	if s.rateHorizon.Sub(now) > burstThreshold*burstStateMaxAge {
+	if c.rateHorizon.Sub(now) > burstThreshold*burstStateMaxAge {
 		maxAge = burstStateMaxAge
 	}
-	return now.Sub(a.latestAt) < maxAge && a.latestAt.After(s.invalidatedAt)
+	return now.Sub(a.latestAt) < maxAge && a.latestAt.After(c.invalidatedAt)
 }
 
 // countQueryLocked records a query for burst detection.
-func (s *accountCache) countQueryLocked(now time.Time) {
-	if s.rateHorizon.Before(now) {
-		s.rateHorizon = now
+func (c *accountCache) countQueryLocked(now time.Time) {
+	if c.rateHorizon.Before(now) {
+		c.rateHorizon = now
 	}
-	s.rateHorizon, s.countedAt = s.rateHorizon.Add(burstStateMaxAge), now
+	c.rateHorizon, c.countedAt = c.rateHorizon.Add(burstStateMaxAge), now
 }
 
 // AccountChanged reports whether a new connection for the account may be treated differently from the

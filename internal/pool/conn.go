@@ -120,8 +120,8 @@ const (
 )
 
 // baseSettings returns the Conn.Base for this login.
-func (in *loginResult) baseSettings() Settings {
-	return NewSettings(in.params).Reported().addPrefixed(roleDefaultPrefix, in.roleDefaults).addPrefixed(connectSettingPrefix, in.connectSettings)
+func (r *loginResult) baseSettings() Settings {
+	return NewSettings(r.params).Reported().addPrefixed(roleDefaultPrefix, r.roleDefaults).addPrefixed(connectSettingPrefix, r.connectSettings)
 }
 
 // RoleDefaults returns the parameters that ALTER ROLE ... SET and ALTER DATABASE ... SET applied at

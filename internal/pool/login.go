@@ -76,7 +76,7 @@ type loginResult struct {
 	databaseOID uint32 // databaseOID is 0 if the user may not read pg_database.
 }
 
-func (in *loginResult) close() { unix.Close(in.fd) }
+func (r *loginResult) close() { unix.Close(r.fd) }
 
 // backendExitDelay is how long to wait for a backend to exit after its connection is closed.
 const backendExitDelay = 50 * time.Millisecond

@@ -75,23 +75,23 @@ func identitySteps(before, after []Setting) (steps []Step) {
 }
 
 // rank returns the step's sort key.
-func (t Step) rank() int {
+func (s Step) rank() int {
 	switch {
-	case t.Reset && isTimeoutParam(t.Name):
+	case s.Reset && isTimeoutParam(s.Name):
 		return 0
-	case t.Reset && t.Name == SessionAuthorization:
+	case s.Reset && s.Name == SessionAuthorization:
 		return 1
-	case t.Name == Role && (t.Reset || t.Value == "none"): // The login user has the most privileges.
+	case s.Name == Role && (s.Reset || s.Value == "none"): // The login user has the most privileges.
 		return 2
-	case t.Reset:
+	case s.Reset:
 		return 3
-	case t.Name == "search_path":
+	case s.Name == "search_path":
 		return 4
-	case t.Name == SessionAuthorization:
+	case s.Name == SessionAuthorization:
 		return 6
-	case t.Name == Role:
+	case s.Name == Role:
 		return 7
-	case isTimeoutParam(t.Name):
+	case isTimeoutParam(s.Name):
 		return 8
 	}
 	return 5
@@ -110,19 +110,19 @@ func isTimeoutParam(name string) bool {
 func MustPrecedeTempTables(name string) bool { return name == "temp_buffers" }
 
 // Apply returns the settings that result from applying the step to before.
-func (t Step) Apply(before Settings) Settings {
-	if t.Reset {
-		return before.Without(t.Name)
+func (s Step) Apply(before Settings) Settings {
+	if s.Reset {
+		return before.Without(s.Name)
 	}
-	return before.Put(t.Setting)
+	return before.Put(s.Setting)
 }
 
 // SQL returns the step's statement.
-func (t Step) SQL() string {
-	if t.Reset {
-		return sql.Reset(t.Name)
+func (s Step) SQL() string {
+	if s.Reset {
+		return sql.Reset(s.Name)
 	}
-	return t.Setting.SQL()
+	return s.Setting.SQL()
 }
 
 // StepsSQL returns the SQL that executes all steps.

@@ -23,7 +23,7 @@ type Setting struct {
 
 // IsCustom reports whether the parameter belongs to an application or an extension. A backend that has not loaded the
 // extension accepts values that another rejects.
-func (e Setting) IsCustom() bool { return strings.Contains(e.Name, ".") }
+func (s Setting) IsCustom() bool { return strings.Contains(s.Name, ".") }
 
 // placeholderValue stands for Setting.Placeholder in the interned form.
 const placeholderValue = "\xff\x01placeholder"
@@ -151,11 +151,11 @@ func Assignments(list []Setting) (statements []string) {
 }
 
 // SQL returns the statements that apply the setting.
-func (e Setting) SQL() string {
-	if e.Placeholder {
-		return sql.Reset(e.Name)
+func (s Setting) SQL() string {
+	if s.Placeholder {
+		return sql.Reset(s.Name)
 	}
-	return sql.Set(e.Name, e.Value)
+	return sql.Set(s.Name, s.Value)
 }
 
 // Size returns the number of bytes in the names and values of the settings.

@@ -42,90 +42,90 @@ type blockedPool struct {
 
 // reserve counts one more connection for p. If a limit is reached, it records p as blocked instead;
 // first then reports whether p was not already blocked.
-func (g *sharedLimits) reserve(p *Pool, l Limits, oldestWaiter uint64) (ok, first bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	blocked := g.tryCountLocked(p.key, l)
+func (sl *sharedLimits) reserve(p *Pool, l Limits, oldestWaiter uint64) (ok, first bool) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	blocked := sl.tryCountLocked(p.key, l)
 	if len(blocked) > 0 {
-		return false, g.markBlockedLocked(blockedPool{p, oldestWaiter, blocked})
+		return false, sl.markBlockedLocked(blockedPool{p, oldestWaiter, blocked})
 	}
-	g.removeBlockedLocked(func(s blockedPool) bool { return s.pool == p })
+	sl.removeBlockedLocked(func(s blockedPool) bool { return s.pool == p })
 	return true, false
 }
 
 // reserveSpare counts one more connection that no client is waiting for, if the limits allow it.
-func (g *sharedLimits) reserveSpare(k Key, l Limits) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return len(g.tryCountLocked(k, l)) == 0
+func (sl *sharedLimits) reserveSpare(k Key, l Limits) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return len(sl.tryCountLocked(k, l)) == 0
 }
 
 // tryCountLocked counts one more connection, or returns the scopes that have reached their limit.
-func (g *sharedLimits) tryCountLocked(k Key, l Limits) (blocked []limitScope) {
+func (sl *sharedLimits) tryCountLocked(k Key, l Limits) (blocked []limitScope) {
 	scopes := k.scopes()
 	for i, limit := range [2]int{l.MaxDatabase, l.MaxUser} {
-		if limit > 0 && g.open[scopes[i]] >= limit {
+		if limit > 0 && sl.open[scopes[i]] >= limit {
 			blocked = append(blocked, scopes[i])
 		}
 	}
 	if len(blocked) == 0 {
-		g.open[scopes[0]]++
-		g.open[scopes[1]]++
+		sl.open[scopes[0]]++
+		sl.open[scopes[1]]++
 	}
 	return blocked
 }
 
-func (g *sharedLimits) markBlockedLocked(s blockedPool) (first bool) {
-	i := slices.IndexFunc(g.blocked, func(x blockedPool) bool { return x.pool == s.pool })
+func (sl *sharedLimits) markBlockedLocked(s blockedPool) (first bool) {
+	i := slices.IndexFunc(sl.blocked, func(x blockedPool) bool { return x.pool == s.pool })
 	if i >= 0 {
-		g.blocked[i] = s
+		sl.blocked[i] = s
 		return false
 	}
-	g.blocked = append(g.blocked, s)
-	slices.SortFunc(g.blocked, func(a, b blockedPool) int { return cmp.Compare(a.oldestWaiter, b.oldestWaiter) })
-	g.numBlocked.Store(int32(len(g.blocked)))
+	sl.blocked = append(sl.blocked, s)
+	slices.SortFunc(sl.blocked, func(a, b blockedPool) int { return cmp.Compare(a.oldestWaiter, b.oldestWaiter) })
+	sl.numBlocked.Store(int32(len(sl.blocked)))
 	return true
 }
 
 // release counts one connection fewer and returns the pools that may dial as a result, oldest waiter
 // first. Those pools are no longer recorded as blocked.
-func (g *sharedLimits) release(k Key) []blockedPool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (sl *sharedLimits) release(k Key) []blockedPool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
 	for _, s := range k.scopes() {
-		g.open[s]--
-		if g.open[s] == 0 {
-			delete(g.open, s)
+		sl.open[s]--
+		if sl.open[s] == 0 {
+			delete(sl.open, s)
 		}
 	}
-	return g.removeBlockedLocked(func(s blockedPool) bool { return s.blockedBy(k) })
+	return sl.removeBlockedLocked(func(s blockedPool) bool { return s.blockedBy(k) })
 }
 
-func (g *sharedLimits) removeBlockedLocked(match func(blockedPool) bool) (removed []blockedPool) {
-	g.blocked = slices.DeleteFunc(g.blocked, func(s blockedPool) bool {
+func (sl *sharedLimits) removeBlockedLocked(match func(blockedPool) bool) (removed []blockedPool) {
+	sl.blocked = slices.DeleteFunc(sl.blocked, func(s blockedPool) bool {
 		if match(s) {
 			removed = append(removed, s)
 			return true
 		}
 		return false
 	})
-	g.numBlocked.Store(int32(len(g.blocked)))
+	sl.numBlocked.Store(int32(len(sl.blocked)))
 	return removed
 }
 
 // blocksOlderWaiter reports whether a connection of pool k blocks a pool whose oldest waiter is older
 // than the given sequence number.
-func (g *sharedLimits) blocksOlderWaiter(k Key, waiter uint64) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return slices.ContainsFunc(g.blocked, func(s blockedPool) bool { return s.oldestWaiter < waiter && s.blockedBy(k) })
+func (sl *sharedLimits) blocksOlderWaiter(k Key, waiter uint64) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return slices.ContainsFunc(sl.blocked, func(s blockedPool) bool { return s.oldestWaiter < waiter && s.blockedBy(k) })
 }
 
 // blockers returns a predicate that reports whether closing a connection of pool k would help p.
-func (g *sharedLimits) blockers(p *Pool) func(k Key) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, s := range g.blocked {
+func (sl *sharedLimits) blockers(p *Pool) func(k Key) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	for _, s := range sl.blocked {
 		if s.pool == p {
 			return s.blockedBy
 		}
@@ -134,9 +134,9 @@ func (g *sharedLimits) blockers(p *Pool) func(k Key) bool {
 }
 
 // blockedBy reports whether closing a connection of pool k would help the blocked pool.
-func (s blockedPool) blockedBy(k Key) bool {
+func (p blockedPool) blockedBy(k Key) bool {
 	for _, x := range k.scopes() {
-		if slices.Contains(s.fullScopes, x) && s.pool.key != k {
+		if slices.Contains(p.fullScopes, x) && p.pool.key != k {
 			return true
 		}
 	}

@@ -56,8 +56,8 @@ func (p *Pools) limitPoolCountLocked() {
 }
 
 // forget removes p from the blocked pools.
-func (g *sharedLimits) forget(p *Pool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.removeBlockedLocked(func(s blockedPool) bool { return s.pool == p })
+func (sl *sharedLimits) forget(p *Pool) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.removeBlockedLocked(func(s blockedPool) bool { return s.pool == p })
 }

@@ -87,27 +87,27 @@ type waitQueue struct {
 	head  int // head is the index of the first waiter; earlier elements have been popped.
 }
 
-func (l *waitQueue) len() int { return len(l.items) - l.head }
+func (q *waitQueue) len() int { return len(q.items) - q.head }
 
-func (l *waitQueue) push(w *Waiter) {
-	if l.head > len(l.items)/2 {
-		l.items = slices.Delete(l.items, 0, l.head)
-		l.head = 0
+func (q *waitQueue) push(w *Waiter) {
+	if q.head > len(q.items)/2 {
+		q.items = slices.Delete(q.items, 0, q.head)
+		q.head = 0
 	}
-	l.items = append(l.items, w)
+	q.items = append(q.items, w)
 }
 
 // first returns the oldest waiter. The queue must not be empty.
-func (l *waitQueue) first() *Waiter { return l.items[l.head] }
+func (q *waitQueue) first() *Waiter { return q.items[q.head] }
 
 // pop removes and returns the oldest waiter. The queue must not be empty.
-func (l *waitQueue) pop() *Waiter {
-	w := l.first()
-	l.items[l.head] = nil
-	l.head++
+func (q *waitQueue) pop() *Waiter {
+	w := q.first()
+	q.items[q.head] = nil
+	q.head++
 	return w
 }
 
-func (l *waitQueue) remove(w *Waiter) {
-	l.items = slices.DeleteFunc(l.items, func(x *Waiter) bool { return x == w })
+func (q *waitQueue) remove(w *Waiter) {
+	q.items = slices.DeleteFunc(q.items, func(x *Waiter) bool { return x == w })
 }

@@ -20,10 +20,10 @@ type coroutinePool struct {
 }
 
 // acquire returns an unused coroutine, creating one if necessary.
-func (cs *coroutinePool) acquire() *coroutine {
-	if n := len(cs.free); n > 0 {
-		c := cs.free[n-1]
-		cs.free = cs.free[:n-1]
+func (p *coroutinePool) acquire() *coroutine {
+	if n := len(p.free); n > 0 {
+		c := p.free[n-1]
+		p.free = p.free[:n-1]
 		return c
 	}
 	c := &coroutine{}
@@ -32,32 +32,32 @@ func (cs *coroutinePool) acquire() *coroutine {
 		for yield(struct{}{}) {
 			c.task.run()
 			c.task = nil
-			cs.free = append(cs.free, c)
+			p.free = append(p.free, c)
 		}
 	})
 	c.next()
-	if cs.all == nil {
-		cs.all = map[*coroutine]struct{}{}
+	if p.all == nil {
+		p.all = map[*coroutine]struct{}{}
 	}
-	cs.all[c] = struct{}{}
+	p.all[c] = struct{}{}
 	return c
 }
 
 // shrinkTo stops all but n of the unused coroutines.
-func (cs *coroutinePool) shrinkTo(n int) {
-	for len(cs.free) > n {
-		last := len(cs.free) - 1
-		c := cs.free[last]
-		cs.free[last], cs.free = nil, cs.free[:last]
-		delete(cs.all, c)
+func (p *coroutinePool) shrinkTo(n int) {
+	for len(p.free) > n {
+		last := len(p.free) - 1
+		c := p.free[last]
+		p.free[last], p.free = nil, p.free[:last]
+		delete(p.all, c)
 		c.stop()
 	}
 }
 
 // stop ends all coroutines. A waiting task gets a panic that only Task.run recovers, so its deferred
 // calls run.
-func (cs *coroutinePool) stop() {
-	for c := range cs.all {
+func (p *coroutinePool) stop() {
+	for c := range p.all {
 		c.stop()
 	}
 }

@@ -44,25 +44,25 @@ type bufferedConn struct {
 }
 
 // Read implements net.Conn.
-func (r *bufferedConn) Read(b []byte) (int, error) {
-	r.flushOnce.Do(r.flush)
-	if len(r.unread) == 0 {
-		return r.Conn.Read(b)
+func (c *bufferedConn) Read(b []byte) (int, error) {
+	c.flushOnce.Do(c.flush)
+	if len(c.unread) == 0 {
+		return c.Conn.Read(b)
 	}
-	n := copy(b, r.unread)
-	r.unread = r.unread[n:]
+	n := copy(b, c.unread)
+	c.unread = c.unread[n:]
 	return n, nil
 }
 
 // Write implements net.Conn.
-func (r *bufferedConn) Write(b []byte) (int, error) {
-	r.flushOnce.Do(r.flush)
-	return r.Conn.Write(b)
+func (c *bufferedConn) Write(b []byte) (int, error) {
+	c.flushOnce.Do(c.flush)
+	return c.Conn.Write(b)
 }
 
-func (r *bufferedConn) flush() {
-	if len(r.unsent) > 0 {
-		_, _ = r.Conn.Write(r.unsent) // The next Read or Write reports any error.
+func (c *bufferedConn) flush() {
+	if len(c.unsent) > 0 {
+		_, _ = c.Conn.Write(c.unsent) // The next Read or Write reports any error.
 	}
 }
 

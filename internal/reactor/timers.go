@@ -8,45 +8,45 @@ import (
 // timers is a heap of the tasks that wait with a deadline, earliest first.
 type timers []*Task
 
-func (h timers) Len() int           { return len(h) }
-func (h timers) Less(i, j int) bool { return h[i].deadline.Before(h[j].deadline) }
+func (ts timers) Len() int           { return len(ts) }
+func (ts timers) Less(i, j int) bool { return ts[i].deadline.Before(ts[j].deadline) }
 
-func (h timers) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].timerIndex, h[j].timerIndex = i, j
+func (ts timers) Swap(i, j int) {
+	ts[i], ts[j] = ts[j], ts[i]
+	ts[i].timerIndex, ts[j].timerIndex = i, j
 }
 
 // Push implements heap.Interface.
-func (h *timers) Push(x any) {
+func (ts *timers) Push(x any) {
 	t := x.(*Task)
-	t.timerIndex = len(*h)
-	*h = append(*h, t)
+	t.timerIndex = len(*ts)
+	*ts = append(*ts, t)
 }
 
 // Pop implements heap.Interface.
-func (h *timers) Pop() any {
-	old := *h
+func (ts *timers) Pop() any {
+	old := *ts
 	t := old[len(old)-1]
 	old[len(old)-1] = nil
-	*h = old[:len(old)-1]
+	*ts = old[:len(old)-1]
 	t.timerIndex = -1
 	return t
 }
 
-func (h *timers) set(t *Task, deadline time.Time) {
+func (ts *timers) set(t *Task, deadline time.Time) {
 	t.deadline = deadline
-	heap.Push(h, t)
+	heap.Push(ts, t)
 }
 
-func (h *timers) clear(t *Task) { heap.Remove(h, t.timerIndex) }
+func (ts *timers) clear(t *Task) { heap.Remove(ts, t.timerIndex) }
 
 // expire removes the earliest task and marks it as expired, if its deadline is not after now. Otherwise
 // it returns nil.
-func (h *timers) expire(now time.Time) *Task {
-	if len(*h) == 0 || (*h)[0].deadline.After(now) {
+func (ts *timers) expire(now time.Time) *Task {
+	if len(*ts) == 0 || (*ts)[0].deadline.After(now) {
 		return nil
 	}
-	t := heap.Pop(h).(*Task)
+	t := heap.Pop(ts).(*Task)
 	t.expired = true
 	return t
 }

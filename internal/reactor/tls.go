@@ -17,10 +17,10 @@ func ShortRecords(conn *tls.Conn) net.Conn { return shortRecords{conn} }
 type shortRecords struct{ *tls.Conn }
 
 // Write implements net.Conn.
-func (c shortRecords) Write(b []byte) (n int, err error) {
+func (r shortRecords) Write(b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
 		var m int
-		m, err = c.Conn.Write(b[n:min(len(b), n+maxPlaintext)])
+		m, err = r.Conn.Write(b[n:min(len(b), n+maxPlaintext)])
 		n += m
 	}
 	return n, err
@@ -145,9 +145,9 @@ func (c *Conn) sendCloseNotify() {
 }
 
 // detach moves the TLS layer onto the blocking connection conn.
-func (e *tlsLayer) detach(conn net.Conn) net.Conn {
-	e.transport.Conn = conn
-	return ShortRecords(e.conn)
+func (l *tlsLayer) detach(conn net.Conn) net.Conn {
+	l.transport.Conn = conn
+	return ShortRecords(l.conn)
 }
 
 // tlsSocket adapts a Conn to the net.Conn that crypto/tls needs. Read returns a temporary error if no

@@ -125,17 +125,17 @@ type NodeStats struct {
 	Panics, Fatals, Errors                          uint64
 }
 
-// Add adds the counters of o to w.
-func (w *NodeStats) Add(o NodeStats) {
-	w.Selects += o.Selects
-	w.Inserts += o.Inserts
-	w.Updates += o.Updates
-	w.Deletes += o.Deletes
-	w.DDL += o.DDL
-	w.Others += o.Others
-	w.Panics += o.Panics
-	w.Fatals += o.Fatals
-	w.Errors += o.Errors
+// Add adds the counters of o to s.
+func (s *NodeStats) Add(o NodeStats) {
+	s.Selects += o.Selects
+	s.Inserts += o.Inserts
+	s.Updates += o.Updates
+	s.Deletes += o.Deletes
+	s.DDL += o.DDL
+	s.Others += o.Others
+	s.Panics += o.Panics
+	s.Fatals += o.Fatals
+	s.Errors += o.Errors
 }
 
 // Health has the statistics of a node's health checks since pgherd started. A check and its retries

@@ -36,20 +36,20 @@ func EndPoint(cert *x509.Certificate) []byte {
 }
 
 // Bind offers channel binding to the client, unless endPoint is nil.
-func (x *ServerExchange) Bind(endPoint []byte) { x.endPoint = endPoint }
+func (e *ServerExchange) Bind(endPoint []byte) { e.endPoint = endPoint }
 
 // Mechanisms returns the data of the AuthSASL message, with the strongest mechanism first.
-func (x *ServerExchange) Mechanisms() string {
-	if x.endPoint == nil {
+func (e *ServerExchange) Mechanisms() string {
+	if e.endPoint == nil {
 		return ScramSHA256 + "\x00\x00"
 	}
 	return ScramSHA256Plus + "\x00" + ScramSHA256 + "\x00\x00"
 }
 
 // Choose records the mechanism that the client chose. It fails if that mechanism was not offered.
-func (x *ServerExchange) Choose(mechanism string) error {
-	x.bound = mechanism == ScramSHA256Plus
-	if mechanism != ScramSHA256 && (!x.bound || x.endPoint == nil) {
+func (e *ServerExchange) Choose(mechanism string) error {
+	e.bound = mechanism == ScramSHA256Plus
+	if mechanism != ScramSHA256 && (!e.bound || e.endPoint == nil) {
 		return Violation("client chose the SASL mechanism %q, which was not offered", mechanism)
 	}
 	return nil
@@ -57,11 +57,11 @@ func (x *ServerExchange) Choose(mechanism string) error {
 
 // checkFlag checks the client's channel binding flag against the chosen mechanism. The flag "y" after
 // binding was offered means that an attacker removed the offer.
-func (x *ServerExchange) checkFlag(flag string) error {
+func (e *ServerExchange) checkFlag(flag string) error {
 	switch {
-	case x.bound && flag == channelBindingFlag, !x.bound && flag == "n", flag == "y" && x.endPoint == nil:
+	case e.bound && flag == channelBindingFlag, !e.bound && flag == "n", flag == "y" && e.endPoint == nil:
 		return nil
-	case !x.bound && flag == "y":
+	case !e.bound && flag == "y":
 		return Fatalf(sqlstate.InvalidAuthorization, "SCRAM channel binding was offered, but the client did not receive the offer").
 			WithHint("The messages between the client and pgherd may have been tampered with.")
 	}
@@ -69,18 +69,18 @@ func (x *ServerExchange) checkFlag(flag string) error {
 }
 
 // binding returns the data that client-final-message must repeat in its c= attribute.
-func (x *ServerExchange) binding() []byte {
-	if x.bound {
-		return slices.Concat(x.gs2, x.endPoint)
+func (e *ServerExchange) binding() []byte {
+	if e.bound {
+		return slices.Concat(e.gs2, e.endPoint)
 	}
-	return x.gs2
+	return e.gs2
 }
 
 // Bind lets the client bind to the server's certificate, unless endPoint is nil.
-func (x *ClientExchange) Bind(endPoint []byte) { x.endPoint = endPoint }
+func (e *ClientExchange) Bind(endPoint []byte) { e.endPoint = endPoint }
 
 // Choose picks a mechanism from the data of AuthSASL. It returns "" if none is supported.
-func (x *ClientExchange) Choose(offered []byte) string {
+func (e *ClientExchange) Choose(offered []byte) string {
 	var plain, plus bool
 	for {
 		name, rest, ok := CString(offered)
@@ -91,9 +91,9 @@ func (x *ClientExchange) Choose(offered []byte) string {
 		plus = plus || string(name) == ScramSHA256Plus
 		offered = rest
 	}
-	x.bound = plus && x.endPoint != nil
+	e.bound = plus && e.endPoint != nil
 	switch {
-	case x.bound:
+	case e.bound:
 		return ScramSHA256Plus
 	case plain:
 		return ScramSHA256
@@ -103,19 +103,19 @@ func (x *ClientExchange) Choose(offered []byte) string {
 
 // gs2 returns the GS2 header, which says whether the client uses channel binding, only supports it, or
 // does not support it.
-func (x *ClientExchange) gs2() []byte {
+func (e *ClientExchange) gs2() []byte {
 	switch {
-	case x.bound:
+	case e.bound:
 		return []byte(channelBindingFlag + ",,")
-	case x.endPoint != nil:
+	case e.endPoint != nil:
 		return []byte("y,,")
 	}
 	return []byte("n,,")
 }
 
-func (x *ClientExchange) binding() []byte {
-	if x.bound {
-		return slices.Concat(x.gs2(), x.endPoint)
+func (e *ClientExchange) binding() []byte {
+	if e.bound {
+		return slices.Concat(e.gs2(), e.endPoint)
 	}
-	return x.gs2()
+	return e.gs2()
 }

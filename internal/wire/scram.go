@@ -104,28 +104,28 @@ type ServerExchange struct {
 func NewServerExchange(v *Verifier) *ServerExchange { return &ServerExchange{verifier: v} }
 
 // First answers client-first-message.
-func (x *ServerExchange) First(msg []byte) ([]byte, error) {
+func (e *ServerExchange) First(msg []byte) ([]byte, error) {
 	parts := bytes.SplitN(msg, []byte(","), 3)
 	if len(parts) != 3 {
 		return nil, Violation("malformed SCRAM message")
 	}
-	if err := x.checkFlag(string(parts[0])); err != nil {
+	if err := e.checkFlag(string(parts[0])); err != nil {
 		return nil, err
 	}
-	x.gs2 = bytes.Clone(msg[:len(parts[0])+len(parts[1])+2])
-	x.bare = bytes.Clone(parts[2])
-	nonce, ok := attribute(x.bare, 'r')
+	e.gs2 = bytes.Clone(msg[:len(parts[0])+len(parts[1])+2])
+	e.bare = bytes.Clone(parts[2])
+	nonce, ok := attribute(e.bare, 'r')
 	if !ok || len(nonce) == 0 {
 		return nil, Violation("SCRAM message without a nonce")
 	}
-	x.nonce = append(bytes.Clone(nonce), randomNonce()...)
-	x.first = fmt.Appendf(nil, "r=%s,s=%s,i=%d", x.nonce, base64std.EncodeToString(x.verifier.Salt), x.verifier.Iterations)
-	return x.first, nil
+	e.nonce = append(bytes.Clone(nonce), randomNonce()...)
+	e.first = fmt.Appendf(nil, "r=%s,s=%s,i=%d", e.nonce, base64std.EncodeToString(e.verifier.Salt), e.verifier.Iterations)
+	return e.first, nil
 }
 
 // Final checks client-final-message and returns server-final-message together
 // with the client's key, which can log in to a server with the same verifier.
-func (x *ServerExchange) Final(msg []byte) (reply, clientKey []byte, err error) {
+func (e *ServerExchange) Final(msg []byte) (reply, clientKey []byte, err error) {
 	at := bytes.LastIndex(msg, []byte(",p="))
 	if at < 0 {
 		return nil, nil, Violation("SCRAM message without a proof")
@@ -136,16 +136,16 @@ func (x *ServerExchange) Final(msg []byte) (reply, clientKey []byte, err error) 
 	if !ok || !ok2 || err != nil || len(proof) != sha256.Size {
 		return nil, nil, Violation("malformed SCRAM message")
 	}
-	if string(binding) != base64std.EncodeToString(x.binding()) || !bytes.Equal(nonce, x.nonce) {
+	if string(binding) != base64std.EncodeToString(e.binding()) || !bytes.Equal(nonce, e.nonce) {
 		return nil, nil, ErrScram
 	}
-	auth := bytes.Join([][]byte{x.bare, x.first, msg[:at]}, []byte(","))
-	clientKey = xor(proof, mac(x.verifier.StoredKey, auth))
+	auth := bytes.Join([][]byte{e.bare, e.first, msg[:at]}, []byte(","))
+	clientKey = xor(proof, mac(e.verifier.StoredKey, auth))
 	stored := sha256.Sum256(clientKey)
-	if subtle.ConstantTimeCompare(stored[:], x.verifier.StoredKey) != 1 {
+	if subtle.ConstantTimeCompare(stored[:], e.verifier.StoredKey) != 1 {
 		return nil, nil, ErrScram
 	}
-	return []byte("v=" + base64std.EncodeToString(mac(x.verifier.ServerKey, auth))), clientKey, nil
+	return []byte("v=" + base64std.EncodeToString(mac(e.verifier.ServerKey, auth))), clientKey, nil
 }
 
 // ClientExchange is the client's side of one SCRAM authentication. Call Bind (over TLS only), Choose,
@@ -166,14 +166,14 @@ func NewClientExchange(derive func(salt []byte, iterations int) (ClientKeys, err
 }
 
 // First returns client-first-message. It omits the user name, which PostgreSQL ignores.
-func (x *ClientExchange) First() []byte {
-	x.nonce = randomNonce()
-	x.bare = append([]byte("n=,r="), x.nonce...)
-	return append(x.gs2(), x.bare...)
+func (e *ClientExchange) First() []byte {
+	e.nonce = randomNonce()
+	e.bare = append([]byte("n=,r="), e.nonce...)
+	return append(e.gs2(), e.bare...)
 }
 
 // Final answers server-first-message.
-func (x *ClientExchange) Final(msg []byte) ([]byte, error) {
+func (e *ClientExchange) Final(msg []byte) ([]byte, error) {
 	nonce, hasNonce := attribute(msg, 'r')
 	salt64, hasSalt := attribute(msg, 's')
 	count, hasCount := attribute(msg, 'i')
@@ -183,24 +183,24 @@ func (x *ClientExchange) Final(msg []byte) ([]byte, error) {
 	if !hasNonce || !hasSalt || err != nil || !validCount {
 		return nil, Violation("malformed SCRAM message from the server")
 	}
-	if !bytes.HasPrefix(nonce, x.nonce) || len(nonce) == len(x.nonce) {
+	if !bytes.HasPrefix(nonce, e.nonce) || len(nonce) == len(e.nonce) {
 		return nil, Violation("invalid SCRAM nonce from the server")
 	}
-	if x.keys, err = x.derive(salt, iterations); err != nil {
+	if e.keys, err = e.derive(salt, iterations); err != nil {
 		return nil, err
 	}
-	final := fmt.Appendf(nil, "c=%s,r=%s", base64std.EncodeToString(x.binding()), nonce)
-	x.auth = bytes.Join([][]byte{x.bare, msg, final}, []byte(","))
-	stored := sha256.Sum256(x.keys.ClientKey)
-	proof := xor(x.keys.ClientKey, mac(stored[:], x.auth))
+	final := fmt.Appendf(nil, "c=%s,r=%s", base64std.EncodeToString(e.binding()), nonce)
+	e.auth = bytes.Join([][]byte{e.bare, msg, final}, []byte(","))
+	stored := sha256.Sum256(e.keys.ClientKey)
+	proof := xor(e.keys.ClientKey, mac(stored[:], e.auth))
 	return append(final, ",p="+base64std.EncodeToString(proof)...), nil
 }
 
 // Verify checks server-final-message, which proves that the server knows the password too.
-func (x *ClientExchange) Verify(msg []byte) error {
+func (e *ClientExchange) Verify(msg []byte) error {
 	sig64, ok := attribute(msg, 'v')
 	sig, err := base64std.DecodeString(string(sig64))
-	if !ok || err != nil || x.auth == nil || subtle.ConstantTimeCompare(sig, mac(x.keys.ServerKey, x.auth)) != 1 {
+	if !ok || err != nil || e.auth == nil || subtle.ConstantTimeCompare(sig, mac(e.keys.ServerKey, e.auth)) != 1 {
 		return ErrScram
 	}
 	return nil

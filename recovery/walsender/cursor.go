@@ -54,8 +54,8 @@ type clientStatus struct {
 }
 
 // confirmedLSN returns the client's flush LSN, or its write LSN if it reports no flush LSN.
-func (p clientStatus) confirmedLSN() cluster.LSN {
-	return cmp.Or(p.flush, p.write)
+func (s clientStatus) confirmedLSN() cluster.LSN {
+	return cmp.Or(s.flush, s.write)
 }
 
 // cursor is the state of the stream to one client.

@@ -99,19 +99,19 @@ func (s *Service) listWAL(system string) (walListing, error) {
 const listWALTimeout = 2 * time.Second
 
 // Files implements recovery.WALStore.
-func (k *fleetWAL) Files(system string) (map[string]bool, error) {
+func (w *fleetWAL) Files(system string) (map[string]bool, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), listWALTimeout)
 	defer cancel()
 	best, failed := walListing{}, error(nil)
 	var group sync.WaitGroup
 	var mu sync.Mutex
-	for _, s := range k.fleet.Statuses() {
+	for _, s := range w.fleet.Statuses() {
 		if !s.Reachable {
 			continue
 		}
 		group.Go(func() {
 			var listing walListing
-			err := k.fleet.CallStore(ctx, s.Name, Request{List: system}, &listing)
+			err := w.fleet.CallStore(ctx, s.Name, Request{List: system}, &listing)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -125,15 +125,15 @@ func (k *fleetWAL) Files(system string) (map[string]bool, error) {
 	if best.Files == nil {
 		return nil, cmp.Or(failed, errors.New("no member of the fleet has stored WAL"))
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.best = best
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.best = best
 	return best.Files, nil
 }
 
 // Upstream implements recovery.WALStore.
-func (k *fleetWAL) Upstream(context.Context, cluster.Node) (cluster.Conninfo, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return streamConninfo(k.best.Host, k.best.Port, k.monitor), nil
+func (w *fleetWAL) Upstream(context.Context, cluster.Node) (cluster.Conninfo, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return streamConninfo(w.best.Host, w.best.Port, w.monitor), nil
 }

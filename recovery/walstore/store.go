@@ -52,14 +52,14 @@ func openStore(w config.WAL, receiverConfig walreceiver.Config, find func(contex
 
 // listen binds the port, if one is configured. WAL that is already in the directory can be sent
 // immediately.
-func (k *store) listen(w config.WAL, access walsender.Access) error {
+func (s *store) listen(w config.WAL, access walsender.Access) error {
 	if w.Listen == "" {
 		return nil
 	}
-	if err := k.directory.Scan(); err != nil {
+	if err := s.directory.Scan(); err != nil {
 		return err
 	}
-	sender, err := walsender.New(walsender.Config{Keep: uint64(w.KeepSize), KeepForSlots: uint64(w.MaxSlotKeepSize)}, k.directory, access, k.log)
+	sender, err := walsender.New(walsender.Config{Keep: uint64(w.KeepSize), KeepForSlots: uint64(w.MaxSlotKeepSize)}, s.directory, access, s.log)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (k *store) listen(w config.WAL, access walsender.Access) error {
 	if err != nil {
 		return fmt.Errorf("wal.listen: %w", err)
 	}
-	k.sender, k.listener = sender, listener.New(l, listener.Limit(), k.log)
+	s.sender, s.listener = sender, listener.New(l, listener.Limit(), s.log)
 	return nil
 }
 
@@ -82,31 +82,31 @@ var ErrReplaced = errors.New("the WAL store is being reopened")
 
 // run receives WAL until ctx ends, and then lets replication clients fetch the remaining WAL. It skips
 // that step if the context's cause or the result of receive is ErrReplaced.
-func (k *store) run(ctx context.Context, receive func(context.Context, *walreceiver.Archiver) error) error {
+func (s *store) run(ctx context.Context, receive func(context.Context, *walreceiver.Archiver) error) error {
 	var wg sync.WaitGroup
-	if k.sender != nil {
-		k.log.Info("listening for WAL streaming clients", "address", k.listener.Addr().String())
-		wg.Go(func() { k.sender.Serve(k.listener) })
+	if s.sender != nil {
+		s.log.Info("listening for WAL streaming clients", "address", s.listener.Addr().String())
+		wg.Go(func() { s.sender.Serve(s.listener) })
 	}
-	err := receive(ctx, k.archiver)
-	if k.sender != nil {
+	err := receive(ctx, s.archiver)
+	if s.sender != nil {
 		drain, cancel := context.WithTimeout(context.Background(), drainTimeout)
 		if errors.Is(err, ErrReplaced) || errors.Is(context.Cause(ctx), ErrReplaced) {
 			cancel()
 		}
-		k.sender.Stop(drain)
+		s.sender.Stop(drain)
 		cancel()
-		err = errors.Join(err, k.listener.Close())
+		err = errors.Join(err, s.listener.Close())
 	}
 	wg.Wait()
-	return errors.Join(err, k.directory.Close())
+	return errors.Join(err, s.directory.Close())
 }
 
 // close releases a store that was opened but never run.
-func (k *store) close() error {
-	err := k.directory.Close()
-	if k.listener != nil {
-		err = errors.Join(err, k.listener.Close())
+func (s *store) close() error {
+	err := s.directory.Close()
+	if s.listener != nil {
+		err = errors.Join(err, s.listener.Close())
 	}
 	return err
 }
@@ -114,13 +114,13 @@ func (k *store) close() error {
 // ensureSpace checks that the directory can hold the next segment, and removes unneeded WAL if the disk
 // is full. If the disk was not full, it returns cause, which is an unrelated error or nil. A store
 // without space must not request more WAL, so that commits wait for the other stores instead.
-func (k *store) ensureSpace(cause error) error {
-	err := k.directory.PreallocateNext()
-	if !errors.Is(err, unix.ENOSPC) || k.sender == nil {
+func (s *store) ensureSpace(cause error) error {
+	err := s.directory.PreallocateNext()
+	if !errors.Is(err, unix.ENOSPC) || s.sender == nil {
 		return cmp.Or(err, cause)
 	}
-	if freed, freeErr := k.sender.FreeDiskSpace(); !freed || freeErr != nil {
+	if freed, freeErr := s.sender.FreeDiskSpace(); !freed || freeErr != nil {
 		return cmp.Or(freeErr, err)
 	}
-	return k.directory.PreallocateNext()
+	return s.directory.PreallocateNext()
 }

@@ -36,27 +36,27 @@ func NewStores(c Config, local *Service, peers Peers, log hclog.Logger) Stores {
 }
 
 // ForRecovery returns the WAL source for recoveries, or nil if no store can serve a node.
-func (k Stores) ForRecovery() recovery.WALStore {
+func (st Stores) ForRecovery() recovery.WALStore {
 	switch {
-	case k.fleet != nil && k.Used():
-		return &fleetWAL{fleet: k.fleet, monitor: k.monitor}
-	case k.local != nil && k.cfg.Listen != "":
-		return k.local
+	case st.fleet != nil && st.Used():
+		return &fleetWAL{fleet: st.fleet, monitor: st.monitor}
+	case st.local != nil && st.cfg.Listen != "":
+		return st.local
 	}
 	return nil
 }
 
 // Used implements failover.WALStores.
-func (k Stores) Used() bool { return k.cfg.Listen != "" || k.Synchronous() }
+func (st Stores) Used() bool { return st.cfg.Listen != "" || st.Synchronous() }
 
 // Synchronous implements failover.WALStores.
-func (k Stores) Synchronous() bool { return synchronous(k.fleet, k.cfg) }
+func (st Stores) Synchronous() bool { return synchronous(st.fleet, st.cfg) }
 
 // HighestSeal implements failover.WALStores.
-func (k Stores) HighestSeal(timeline cluster.Timeline) (sealed uint64) {
-	stores := []fleet.WALInfo{k.local.info()}
-	if k.fleet != nil {
-		for _, s := range k.fleet.Statuses() {
+func (st Stores) HighestSeal(timeline cluster.Timeline) (sealed uint64) {
+	stores := []fleet.WALInfo{st.local.info()}
+	if st.fleet != nil {
+		for _, s := range st.fleet.Statuses() {
 			stores = append(stores, s.WAL)
 		}
 	}
@@ -70,46 +70,46 @@ func (k Stores) HighestSeal(timeline cluster.Timeline) (sealed uint64) {
 }
 
 // Find implements failover.WALStores. For a new leader, every member counts as reachable.
-func (k Stores) Find(name string) (isStore, reachable bool) {
-	if k.fleet == nil {
-		isStore = name == k.cfg.Name
+func (st Stores) Find(name string) (isStore, reachable bool) {
+	if st.fleet == nil {
+		isStore = name == st.cfg.Name
 		return isStore, isStore
 	}
-	if !strings.HasPrefix(name, k.cfg.Name+"_") {
+	if !strings.HasPrefix(name, st.cfg.Name+"_") {
 		return false, false
 	}
-	newLeader := k.fleet.IsNewLeader()
-	return true, slices.ContainsFunc(k.fleet.Statuses(), func(s fleet.Status) bool {
-		return MemberName(k.cfg.Name, s.Name) == name && (s.Reachable || newLeader)
+	newLeader := st.fleet.IsNewLeader()
+	return true, slices.ContainsFunc(st.fleet.Statuses(), func(s fleet.Status) bool {
+		return MemberName(st.cfg.Name, s.Name) == name && (s.Reachable || newLeader)
 	})
 }
 
 // Seal implements failover.WALStores.
-func (k Stores) Seal(ctx context.Context, number uint64) (all []decide.StoredWAL) {
+func (st Stores) Seal(ctx context.Context, number uint64) (all []decide.StoredWAL) {
 	var group sync.WaitGroup
 	var mu sync.Mutex
 	collect := func(name string, stored decide.StoredWAL, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
-			k.log.Warn("could not seal a WAL store; the failover cannot use its WAL", "name", name, "error", err)
+			st.log.Warn("could not seal a WAL store; the failover cannot use its WAL", "name", name, "error", err)
 			return
 		}
 		all = append(all, stored)
 	}
-	if k.local != nil {
+	if st.local != nil {
 		group.Go(func() {
-			stored, err := k.local.seal(ctx, number)
-			collect(k.local.cfg.Name, stored, err)
+			stored, err := st.local.seal(ctx, number)
+			collect(st.local.cfg.Name, stored, err)
 		})
 	}
-	if k.fleet != nil {
-		for _, s := range k.fleet.Statuses() {
-			if s.Name != k.member {
+	if st.fleet != nil {
+		for _, s := range st.fleet.Statuses() {
+			if s.Name != st.member {
 				group.Go(func() {
 					var stored decide.StoredWAL
-					err := k.fleet.CallStore(ctx, s.Name, Request{Seal: number}, &stored)
-					collect(MemberName(k.cfg.Name, s.Name), stored, err)
+					err := st.fleet.CallStore(ctx, s.Name, Request{Seal: number}, &stored)
+					collect(MemberName(st.cfg.Name, s.Name), stored, err)
 				})
 			}
 		}

@@ -17,14 +17,14 @@ const (
 )
 
 // Subscribed reports whether the session listens on any channel through a Listener.
-func (n *Inbox) Subscribed() bool { return n.subscription != nil }
+func (i *Inbox) Subscribed() bool { return i.subscription != nil }
 
 // Listener returns the Listener of a subscribed session.
-func (n *Inbox) Listener() *Listener { return n.subscription.listener }
+func (i *Inbox) Listener() *Listener { return i.subscription.listener }
 
 // Channels returns the channels in the order in which the session started to listen on them.
-func (n *Inbox) Channels() []string {
-	h := n.subscription
+func (i *Inbox) Channels() []string {
+	h := i.subscription
 	if h == nil {
 		return nil
 	}
@@ -32,19 +32,19 @@ func (n *Inbox) Channels() []string {
 }
 
 // Missing returns those of channels on which the session does not listen. It modifies channels.
-func (n *Inbox) Missing(channels []string) []string {
-	return slices.DeleteFunc(channels, n.subscription.has)
+func (i *Inbox) Missing(channels []string) []string {
+	return slices.DeleteFunc(channels, i.subscription.has)
 }
 
-func (h *subscription) has(channel string) bool { return h != nil && h.channels[channel] > 0 }
+func (s *subscription) has(channel string) bool { return s != nil && s.channels[channel] > 0 }
 
 // Join asks l to listen on channels for the session of task t. It waits for the result and reports
 // whether that succeeded. login is the account with which l may connect.
-func (n *Inbox) Join(t *reactor.Task, c Client, l *Listener, login pool.Key, channels []string) bool {
+func (i *Inbox) Join(t *reactor.Task, c Client, l *Listener, login pool.Key, channels []string) bool {
 	loop := t.Loop()
 	listening := l.await(t, c, joinTimeout, func(done func(bool)) { l.addChannels(login, loop.Index(), channels, done) }, func(abandoned bool) {
 		if !abandoned {
-			n.subscribe(loop, c, l, login, channels)
+			i.subscribe(loop, c, l, login, channels)
 		}
 	})
 	if !listening {
@@ -55,8 +55,8 @@ func (n *Inbox) Join(t *reactor.Task, c Client, l *Listener, login pool.Key, cha
 
 // Sync waits, for at most syncTimeout, until the session has received all notifications that were
 // committed before the call.
-func (n *Inbox) Sync(t *reactor.Task) {
-	h := n.subscription
+func (i *Inbox) Sync(t *reactor.Task) {
+	h := i.subscription
 	if h == nil || h.syncPending {
 		return
 	}
@@ -89,14 +89,14 @@ func (l *Listener) await(t *reactor.Task, c Client, limit time.Duration, request
 }
 
 // subscribe records that l listens on channels for the session.
-func (n *Inbox) subscribe(loop *reactor.Loop, c Client, l *Listener, login pool.Key, channels []string) {
-	if n.subscription != nil && n.subscription.listener != l { // The client_encoding has changed.
-		n.UnsubscribeAll()
+func (i *Inbox) subscribe(loop *reactor.Loop, c Client, l *Listener, login pool.Key, channels []string) {
+	if i.subscription != nil && i.subscription.listener != l { // The client_encoding has changed.
+		i.UnsubscribeAll()
 	}
-	if n.subscription == nil {
-		n.subscription = &subscription{client: c, loop: loop, listener: l, login: login, channels: map[string]int{}}
+	if i.subscription == nil {
+		i.subscription = &subscription{client: c, loop: loop, listener: l, login: login, channels: map[string]int{}}
 	}
-	h := n.subscription
+	h := i.subscription
 	var duplicates []string
 	for _, name := range channels {
 		if h.has(name) {
@@ -111,12 +111,12 @@ func (n *Inbox) subscribe(loop *reactor.Loop, c Client, l *Listener, login pool.
 }
 
 // unsubscribe removes some of the session's channels, and drops their undelivered notifications.
-func (n *Inbox) unsubscribe(channels []string) {
+func (i *Inbox) unsubscribe(channels []string) {
 	if len(channels) == 0 {
 		return
 	}
 	slices.Sort(channels)
-	h := n.subscription
+	h := i.subscription
 	for _, name := range channels {
 		delete(h.channels, name)
 		h.listener.local[h.loop.Index()].remove(name, h)
@@ -124,12 +124,12 @@ func (n *Inbox) unsubscribe(channels []string) {
 	h.dropQueued(channels)
 	h.listener.leave(h.loop, h.login, channels)
 	if len(h.channels) == 0 {
-		n.subscription = nil
+		i.subscription = nil
 	}
 }
 
 // UnsubscribeAll removes all of the session's channels, like UNLISTEN *.
-func (n *Inbox) UnsubscribeAll() { n.unsubscribe(n.Channels()) }
+func (i *Inbox) UnsubscribeAll() { i.unsubscribe(i.Channels()) }
 
 // leave calls removeChannels from a session's loop.
 func (l *Listener) leave(from *reactor.Loop, login pool.Key, channels []string) {
@@ -139,25 +139,25 @@ func (l *Listener) leave(from *reactor.Loop, login pool.Key, channels []string) 
 }
 
 // SetRestored records whether the session's server connection has run LISTEN for all its channels.
-func (n *Inbox) SetRestored(restored bool) { n.subscription.restored = restored }
+func (i *Inbox) SetRestored(restored bool) { i.subscription.restored = restored }
 
 // Restored returns what SetRestored has recorded.
-func (n *Inbox) Restored() bool { return n.subscription != nil && n.subscription.restored }
+func (i *Inbox) Restored() bool { return i.subscription != nil && i.subscription.restored }
 
 // Reconcile is given the channels of the session's server connection. If they were restored there, the
 // session unsubscribes from those that are gone.
-func (n *Inbox) Reconcile(channels []string) {
-	if n.Restored() {
-		n.subscription.restored = false
-		n.unsubscribe(subtractNames(n.Channels(), channels))
+func (i *Inbox) Reconcile(channels []string) {
+	if i.Restored() {
+		i.subscription.restored = false
+		i.unsubscribe(subtractNames(i.Channels(), channels))
 	}
 }
 
 // Reorder gives the session's channels the order in which its server connection lists them all. That differs
 // after UNLISTEN and LISTEN of a channel in one transaction.
-func (n *Inbox) Reorder(channels []string) {
+func (i *Inbox) Reorder(channels []string) {
 	for _, name := range channels {
-		if h := n.subscription; h.has(name) {
+		if h := i.subscription; h.has(name) {
 			h.lastOrder++
 			h.channels[name] = h.lastOrder
 		}

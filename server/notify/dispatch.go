@@ -14,24 +14,24 @@ type subscribers struct {
 	byChannel map[string]map[*subscription]struct{}
 }
 
-func (a *subscribers) add(channel string, h *subscription) {
-	if a.all == nil {
-		a.all, a.byChannel = map[*subscription]struct{}{}, map[string]map[*subscription]struct{}{}
+func (s *subscribers) add(channel string, h *subscription) {
+	if s.all == nil {
+		s.all, s.byChannel = map[*subscription]struct{}{}, map[string]map[*subscription]struct{}{}
 	}
-	if a.byChannel[channel] == nil {
-		a.byChannel[channel] = map[*subscription]struct{}{}
+	if s.byChannel[channel] == nil {
+		s.byChannel[channel] = map[*subscription]struct{}{}
 	}
-	a.all[h], a.byChannel[channel][h] = struct{}{}, struct{}{}
+	s.all[h], s.byChannel[channel][h] = struct{}{}, struct{}{}
 }
 
 // remove undoes add, once h no longer has the channel.
-func (a *subscribers) remove(channel string, h *subscription) {
-	delete(a.byChannel[channel], h)
-	if len(a.byChannel[channel]) == 0 {
-		delete(a.byChannel, channel)
+func (s *subscribers) remove(channel string, h *subscription) {
+	delete(s.byChannel[channel], h)
+	if len(s.byChannel[channel]) == 0 {
+		delete(s.byChannel, channel)
 	}
 	if len(h.channels) == 0 {
-		delete(a.all, h)
+		delete(s.all, h)
 	}
 }
 

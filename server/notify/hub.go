@@ -39,22 +39,22 @@ func NewHub(all []*reactor.Loop, topology *cluster.Topology, changed *loops.Sign
 
 // Listener returns the Listener for a user and client_encoding in a database, as they are named on the
 // nodes. It stays in the Hub after its connection has closed.
-func (x *Hub) Listener(database, user, encoding string) *Listener {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (h *Hub) Listener(database, user, encoding string) *Listener {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	key := listenerKey{database, user, encoding}
-	if x.all[key] == nil {
-		x.all[key] = &Listener{hub: x, loop: x.loops[len(x.all)%len(x.loops)], listenerKey: key,
-			channels: map[string]int{}, logins: map[pool.Key]int{}, loops: make([]int, len(x.loops)), local: make([]subscribers, len(x.loops))}
+	if h.all[key] == nil {
+		h.all[key] = &Listener{hub: h, loop: h.loops[len(h.all)%len(h.loops)], listenerKey: key,
+			channels: map[string]int{}, logins: map[pool.Key]int{}, loops: make([]int, len(h.loops)), local: make([]subscribers, len(h.loops))}
 	}
-	return x.all[key]
+	return h.all[key]
 }
 
 // Report describes the open listening connections of an event loop. It must run on that loop.
-func (x *Hub) Report(loop *reactor.Loop) (list []report.Server) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, l := range x.all {
+func (h *Hub) Report(loop *reactor.Loop) (list []report.Server) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, l := range h.all {
 		if l.loop == loop && l.server != nil {
 			list = append(list, l.server.Report())
 		}
@@ -84,13 +84,13 @@ func (l *Listener) setReconnecting(on bool) {
 }
 
 // Reconnecting reports whether any listening connection is being replaced. It takes no lock.
-func (x *Hub) Reconnecting() bool { return x.reconnecting.Load() != 0 }
+func (h *Hub) Reconnecting() bool { return h.reconnecting.Load() != 0 }
 
 // ReconnectingIn reports whether a LISTEN connection of the database is being replaced.
-func (x *Hub) ReconnectingIn(database string) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, l := range x.all {
+func (h *Hub) ReconnectingIn(database string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, l := range h.all {
 		if l.database == database && l.reconnecting.Load() {
 			return true
 		}
@@ -99,8 +99,8 @@ func (x *Hub) ReconnectingIn(database string) bool {
 }
 
 // Forget drops the Listeners of the accounts that have ended. Those have neither sessions nor connections.
-func (x *Hub) Forget(ended func(database, user string) bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	maps.DeleteFunc(x.all, func(k listenerKey, _ *Listener) bool { return ended(k.database, k.user) })
+func (h *Hub) Forget(ended func(database, user string) bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	maps.DeleteFunc(h.all, func(k listenerKey, _ *Listener) bool { return ended(k.database, k.user) })
 }

@@ -71,54 +71,54 @@ type subscription struct {
 	fromOwnConn [][]byte // fromOwnConn holds the notifications that it received on newChannels.
 }
 
-// ensureHeld returns n.held, allocating it if necessary.
-func (n *Inbox) ensureHeld() *heldNotifications {
-	if n.held == nil {
-		n.held = new(heldNotifications)
+// ensureHeld returns i.held, allocating it if necessary.
+func (i *Inbox) ensureHeld() *heldNotifications {
+	if i.held == nil {
+		i.held = new(heldNotifications)
 	}
-	return n.held
+	return i.held
 }
 
 // TakeUnsent removes and returns the bytes that WriteQueued could not write.
-func (n *Inbox) TakeUnsent() (b []byte) {
-	if n.held != nil {
-		b, n.held.unsent = n.held.unsent, nil
-		n.freeHeldIfEmpty()
+func (i *Inbox) TakeUnsent() (b []byte) {
+	if i.held != nil {
+		b, i.held.unsent = i.held.unsent, nil
+		i.freeHeldIfEmpty()
 	}
 	return b
 }
 
-func (n *Inbox) takeEarly() (b []byte) {
-	if n.held != nil {
-		b, n.held.early = n.held.early, nil
-		n.freeHeldIfEmpty()
+func (i *Inbox) takeEarly() (b []byte) {
+	if i.held != nil {
+		b, i.held.early = i.held.early, nil
+		i.freeHeldIfEmpty()
 	}
 	return b
 }
 
-func (n *Inbox) freeHeldIfEmpty() {
-	if len(n.held.early)+len(n.held.unsent) == 0 {
-		n.held = nil
+func (i *Inbox) freeHeldIfEmpty() {
+	if len(i.held.early)+len(i.held.unsent) == 0 {
+		i.held = nil
 	}
 }
 
 // Holds reports whether there are notifications outside the queue that the client has not received.
-func (n *Inbox) Holds() bool { return n.held != nil }
+func (i *Inbox) Holds() bool { return i.held != nil }
 
 // Intercept handles a notification from the session's own server connection, and reports whether to
 // forward it to the client at once.
-func (n *Inbox) Intercept(frame []byte, backendPID, clientPID uint32) bool {
+func (i *Inbox) Intercept(frame []byte, backendPID, clientPID uint32) bool {
 	parsed, _ := parseNotification(frame)
 	if parsed.pid == backendPID {
 		setSenderPID(frame, clientPID)
 	}
-	h := n.subscription
+	h := i.subscription
 	if h == nil {
 		return true
 	}
 	// The channel is new to the session, and older notifications must be delivered first.
 	if !h.has(parsed.channel) {
-		held := n.ensureHeld()
+		held := i.ensureHeld()
 		held.early = append(held.early, frame...)
 	} else if slices.Contains(h.newChannels, parsed.channel) {
 		h.fromOwnConn = append(h.fromOwnConn, bytes.Clone(frame))
@@ -131,23 +131,23 @@ func (n *Inbox) Intercept(frame []byte, backendPID, clientPID uint32) bool {
 func setSenderPID(frame []byte, pid uint32) { binary.BigEndian.PutUint32(frame[wire.HeaderLen:], pid) }
 
 // SetOwnConn makes the notifications that server sends count as sent by the session itself.
-func (n *Inbox) SetOwnConn(server *pool.Conn) { n.subscription.ownConn = server }
+func (i *Inbox) SetOwnConn(server *pool.Conn) { i.subscription.ownConn = server }
 
-func (h *subscription) enqueue(n notification) {
+func (s *subscription) enqueue(n notification) {
 	frame := n.frame
-	if server, pid := h.client.Backend(); server != nil && h.ownConn == server && n.pid == server.PID {
+	if server, pid := s.client.Backend(); server != nil && s.ownConn == server && n.pid == server.PID {
 		frame = bytes.Clone(frame)
 		setSenderPID(frame, pid)
 	}
-	h.enqueueFrame(frame)
+	s.enqueueFrame(frame)
 }
 
 // enqueueFrame queues a message for delivery when the client is between transactions. It terminates the
 // session if the backlog exceeds MaxBacklog.
-func (h *subscription) enqueueFrame(frame []byte) {
-	h.queue = append(h.queue, frame)
-	if h.size += frameOverhead + len(frame); h.size > MaxBacklog && !h.client.Terminating() {
-		h.client.Terminate(errNotificationBacklog())
+func (s *subscription) enqueueFrame(frame []byte) {
+	s.queue = append(s.queue, frame)
+	if s.size += frameOverhead + len(frame); s.size > MaxBacklog && !s.client.Terminating() {
+		s.client.Terminate(errNotificationBacklog())
 	}
 }
 
@@ -156,51 +156,51 @@ func (h *subscription) enqueueFrame(frame []byte) {
 const frameOverhead = int(unsafe.Sizeof([]byte(nil)))
 
 // HasQueued reports whether notifications are queued for the client.
-func (n *Inbox) HasQueued() bool { return n.subscription != nil && len(n.subscription.queue) > 0 }
+func (i *Inbox) HasQueued() bool { return i.subscription != nil && len(i.subscription.queue) > 0 }
 
 // WriteQueued writes the queued notifications to the client, without blocking. If blocked is true, the
 // caller must send the result of TakeUnsent when the socket is writable.
-func (n *Inbox) WriteQueued(client *reactor.Conn) (written int, blocked bool) {
-	h := n.subscription
+func (i *Inbox) WriteQueued(client *reactor.Conn) (written int, blocked bool) {
+	h := i.subscription
 	scratch := &h.listener.hub.scratch[h.loop.Index()]
 	b := (*scratch)[:0]
 	h.drainQueue(func(frame []byte) { b = append(b, frame...) })
 	*scratch = b
 	written, err := client.TryWrite(b)
 	if blocked = err == nil && written < len(b); blocked {
-		n.ensureHeld().unsent = bytes.Clone(b[written:])
+		i.ensureHeld().unsent = bytes.Clone(b[written:])
 	}
 	return written, blocked
 }
 
 // Flush moves all of the session's waiting notifications to the client's output.
-func (n *Inbox) Flush(out *stream.Output) {
-	if n.subscription != nil {
-		n.subscription.drainQueue(out.Add)
+func (i *Inbox) Flush(out *stream.Output) {
+	if i.subscription != nil {
+		i.subscription.drainQueue(out.Add)
 	}
-	out.Add(n.takeEarly())
+	out.Add(i.takeEarly())
 }
 
 // drainQueue passes the queued messages to add and empties the queue.
-func (h *subscription) drainQueue(add func(frame []byte)) {
-	for _, frame := range h.queue {
+func (s *subscription) drainQueue(add func(frame []byte)) {
+	for _, frame := range s.queue {
 		add(frame)
 	}
-	clear(h.queue)
-	h.queue, h.size = h.queue[:0], 0
+	clear(s.queue)
+	s.queue, s.size = s.queue[:0], 0
 }
 
 // dropQueued discards the queued notifications of the given channels, as PostgreSQL does at the end of
 // a transaction that ran UNLISTEN for them.
-func (h *subscription) dropQueued(channels []string) {
-	if len(h.queue) == 0 {
+func (s *subscription) dropQueued(channels []string) {
+	if len(s.queue) == 0 {
 		return
 	}
-	h.queue = slices.DeleteFunc(h.queue, func(frame []byte) bool {
+	s.queue = slices.DeleteFunc(s.queue, func(frame []byte) bool {
 		n, ok := parseNotification(frame)
 		drop := ok && frame[0] == wire.NotificationResponse && slices.Contains(channels, n.channel)
 		if drop {
-			h.size -= frameOverhead + len(frame)
+			s.size -= frameOverhead + len(frame)
 		}
 		return drop
 	})
@@ -209,14 +209,14 @@ func (h *subscription) dropQueued(channels []string) {
 // Overlap runs unlisten, which makes the session's server connection stop listening on channels that
 // the Listener has just added. The client still gets the notifications that only the server connection
 // received, because a driver may trigger a NOTIFY without waiting for the reply to its LISTEN.
-func (n *Inbox) Overlap(t *reactor.Task, added []string, out *stream.Output, unlisten func()) {
-	h := n.subscription
+func (i *Inbox) Overlap(t *reactor.Task, added []string, out *stream.Output, unlisten func()) {
+	h := i.subscription
 	h.newChannels = added
 	unlisten()
-	n.Sync(t)
+	i.Sync(t)
 	out.Add(bytes.Join(subtractFrames(h.fromOwnConn, h.queue), nil))
 	h.newChannels, h.fromOwnConn = nil, nil
-	n.Flush(out)
+	i.Flush(out)
 }
 
 // subtractFrames returns the frames of all that are not in received. Each frame in received cancels one

@@ -57,11 +57,11 @@ type incomingSubscribers struct {
 // ExpectSubscribers starts listening on behalf of clients that are about to be transferred to this
 // process. It calls ready, on any goroutine, once LISTEN is in effect. Older releases send the logins
 // of several users in one Subscribers value.
-func (x *Hub) ExpectSubscribers(a Subscribers, ready func()) {
+func (h *Hub) ExpectSubscribers(a Subscribers, ready func()) {
 	var waiting atomic.Int32
 	waiting.Store(int32(len(a.Logins)))
 	for _, login := range a.Logins {
-		l := x.Listener(a.Database, login.User, a.Encoding)
+		l := h.Listener(a.Database, login.User, a.Encoding)
 		l.loop.Post(func() {
 			l.expectSubscribers(login, a.Channels, func() {
 				if waiting.Add(-1) == 0 {
@@ -92,34 +92,34 @@ func (l *Listener) expectSubscribers(login pool.Key, channels []string, ready fu
 
 // bufferNotifications stores notifications for the incoming sessions. If the buffer exceeds
 // MaxBacklog, it is discarded.
-func (a *incomingSubscribers) bufferNotifications(notifications []notification) {
-	if a == nil {
+func (s *incomingSubscribers) bufferNotifications(notifications []notification) {
+	if s == nil {
 		return
 	}
 	for _, n := range notifications {
-		a.buffered = append(a.buffered, n)
-		a.size += frameOverhead + len(n.frame)
+		s.buffered = append(s.buffered, n)
+		s.size += frameOverhead + len(n.frame)
 	}
-	if a.size > MaxBacklog {
-		a.markMissed()
+	if s.size > MaxBacklog {
+		s.markMissed()
 	}
 }
 
 // markMissed discards the buffer and records that notifications are missing.
-func (a *incomingSubscribers) markMissed() {
-	if a != nil {
-		a.buffered, a.size, a.missed = nil, 0, true
+func (s *incomingSubscribers) markMissed() {
+	if s != nil {
+		s.buffered, s.size, s.missed = nil, 0, true
 	}
 }
 
 // notificationsAfter returns the buffered notifications on the given channels that follow a marker.
 // complete is false if the marker was not found, in which case notifications may be missing.
-func (a *incomingSubscribers) notificationsAfter(marker string, channels []string) (notifications []notification, complete bool) {
-	if a == nil {
+func (s *incomingSubscribers) notificationsAfter(marker string, channels []string) (notifications []notification, complete bool) {
+	if s == nil {
 		return nil, false
 	}
-	at := slices.IndexFunc(a.buffered, func(n notification) bool { return n.channel == markerChannel && n.payload() == marker })
-	for _, n := range a.buffered[at+1:] {
+	at := slices.IndexFunc(s.buffered, func(n notification) bool { return n.channel == markerChannel && n.payload() == marker })
+	for _, n := range s.buffered[at+1:] {
 		if slices.Contains(channels, n.channel) {
 			notifications = append(notifications, n)
 		}
@@ -134,10 +134,10 @@ func (n notification) payload() string {
 }
 
 // StopExpecting ends the buffering that ExpectSubscribers has started.
-func (x *Hub) StopExpecting() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, l := range x.all {
+func (h *Hub) StopExpecting() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, l := range h.all {
 		// The sync orders the release after the sessions that are still waiting for their marker.
 		l.loop.Post(func() { l.sync(l.releaseIncoming) })
 	}
@@ -151,17 +151,17 @@ func (l *Listener) releaseIncoming() {
 }
 
 // Record returns the session's channels, for a transfer at a marker.
-func (n *Inbox) Record(marker string) ChannelsRecord {
-	if n.subscription == nil {
+func (i *Inbox) Record(marker string) ChannelsRecord {
+	if i.subscription == nil {
 		return ChannelsRecord{Mark: marker}
 	}
-	return ChannelsRecord{Encoding: n.Listener().encoding, Names: n.Channels(), Mark: marker}
+	return ChannelsRecord{Encoding: i.Listener().encoding, Names: i.Channels(), Mark: marker}
 }
 
 // Resume restores the subscriptions of a transferred session, and then calls done on its loop, unless
 // the session has been closed. It first waits until l has caught up, because the old process may have
 // received the marker earlier than this one.
-func (n *Inbox) Resume(loop *reactor.Loop, c Client, l *Listener, login pool.Key, r ChannelsRecord, done func()) {
+func (i *Inbox) Resume(loop *reactor.Loop, c Client, l *Listener, login pool.Key, r ChannelsRecord, done func()) {
 	resume := func() {
 		notifications, complete := l.incoming.notificationsAfter(r.Mark, r.Names)
 		l.addChannels(login, loop.Index(), r.Names, func(bool) {})
@@ -170,12 +170,12 @@ func (n *Inbox) Resume(loop *reactor.Loop, c Client, l *Listener, login pool.Key
 				l.leave(loop, login, r.Names)
 				return
 			}
-			n.subscribe(loop, c, l, login, r.Names)
+			i.subscribe(loop, c, l, login, r.Names)
 			if !complete {
-				n.subscription.enqueueFrame(wire.AppendNotice(nil, noticeMissedNotifications(l.database)))
+				i.subscription.enqueueFrame(wire.AppendNotice(nil, noticeMissedNotifications(l.database)))
 			}
 			for _, missed := range notifications {
-				n.subscription.enqueue(missed)
+				i.subscription.enqueue(missed)
 			}
 			c.Observe(time.Now(), l.epoch)
 			done()
@@ -200,30 +200,30 @@ type sentMarker struct {
 }
 
 // newMarker returns a unique payload for a marker that covers the given channels.
-func (d *markers) newMarker(listener *Listener, channels []string) string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	payload := d.prefix + strconv.Itoa(len(d.sent))
-	d.sent[sentMarker{listener, payload}] = channels
+func (m *markers) newMarker(listener *Listener, channels []string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	payload := m.prefix + strconv.Itoa(len(m.sent))
+	m.sent[sentMarker{listener, payload}] = channels
 	return payload
 }
 
 // lookUpMarker returns the channels that a marker covers. ours is false if listener did not send the
 // marker in this takeover.
-func (d *markers) lookUpMarker(listener *Listener, payload string) (channels []string, ours bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	channels, ours = d.sent[sentMarker{listener, payload}]
+func (m *markers) lookUpMarker(listener *Listener, payload string) (channels []string, ours bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	channels, ours = m.sent[sentMarker{listener, payload}]
 	return channels, ours
 }
 
 // BeginTransfer makes the Listeners send and recognize markers, until EndTransfer.
-func (x *Hub) BeginTransfer() {
-	x.markers.Store(&markers{prefix: rand.Text() + " ", sent: map[sentMarker][]string{}})
+func (h *Hub) BeginTransfer() {
+	h.markers.Store(&markers{prefix: rand.Text() + " ", sent: map[sentMarker][]string{}})
 }
 
 // EndTransfer undoes BeginTransfer.
-func (x *Hub) EndTransfer() { x.markers.Store(nil) }
+func (h *Hub) EndTransfer() { h.markers.Store(nil) }
 
 // Transfer calls listen, which asks the new process to listen on the channels of l, and sends a marker
 // once it does.

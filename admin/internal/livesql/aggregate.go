@@ -29,21 +29,21 @@ type aggregate struct {
 	resultIndex    int // resultIndex is the index of the result in a saved row of the scope.
 }
 
-func (t *compiler) isAggregate(name string) bool {
-	_, is := first(t.catalog.functions[name]).impl.(func() accumulator)
+func (comp *compiler) isAggregate(name string) bool {
+	_, is := first(comp.catalog.functions[name]).impl.(func() accumulator)
 	return is
 }
 
 // compileAggregateCall compiles a call of an aggregate without OVER.
-func (t *compiler) compileAggregateCall(s *scope, name string, c *pg.FuncCall) expr {
+func (comp *compiler) compileAggregateCall(s *scope, name string, c *pg.FuncCall) expr {
 	if s.clause != inTargets && s.clause != inHaving {
 		panic(wire.NewError(sqlstate.GroupingError, "aggregate functions are not allowed in %s", s.clause))
 	}
 	defer s.enterClause(inAggregate)()
 	s.grouped = true
-	a, e := t.buildAggregate(s, name, c)
+	a, e := comp.buildAggregate(s, name, c)
 	if a.newAccumulator == nil {
-		panic(t.undefinedFunction(name, a.args))
+		panic(comp.undefinedFunction(name, a.args))
 	}
 	s.aggregates = append(s.aggregates, a)
 	return e
@@ -51,26 +51,26 @@ func (t *compiler) compileAggregateCall(s *scope, name string, c *pg.FuncCall) e
 
 // buildAggregate compiles the parts that aggregate calls and window function calls share. It also
 // returns the expression that reads the result.
-func (t *compiler) buildAggregate(s *scope, name string, c *pg.FuncCall) (aggregate, expr) {
+func (comp *compiler) buildAggregate(s *scope, name string, c *pg.FuncCall) (aggregate, expr) {
 	var sorted []expr
-	a := aggregate{distinct: c.AggDistinct, filter: t.compileConditions(s, s.clause, c.AggFilter), order: t.compileSortKeys(s, c.AggOrder, &sorted, 0)}
-	args := t.compileExprs(s, c.Args)
+	a := aggregate{distinct: c.AggDistinct, filter: comp.compileConditions(s, s.clause, c.AggFilter), order: comp.compileSortKeys(s, c.AggOrder, &sorted, 0)}
+	args := comp.compileExprs(s, c.Args)
 	if c.AggWithinGroup { // With WITHIN GROUP, the sort expression becomes the first argument.
 		args, sorted = slices.Concat(sorted, args), nil
 	}
-	f, ok := t.resolveFunction(name, args)
+	f, ok := comp.resolveFunction(name, args)
 	a.function = f
 	a.newAccumulator, _ = f.impl.(func() accumulator)
 	if _, window := f.impl.(windowFunction); !ok || (a.newAccumulator == nil && !window) {
-		panic(t.undefinedFunction(name, args))
+		panic(comp.undefinedFunction(name, args))
 	}
-	args, typ, scale := t.coerceArguments(f, args)
+	args, typ, scale := comp.coerceArguments(f, args)
 	a.args, a.firstArg = slices.Concat(sorted, args), len(sorted)
 	if a.distinct && len(a.order) == 0 && len(args) > 0 { // Like PostgreSQL, implement DISTINCT by sorting.
 		a.order = []sortKey{{}}
 	}
 	a.resultIndex = len(s.cells)
-	cell := t.newCell(s)
+	cell := comp.newCell(s)
 	return a, expr{name: name, typ: typ, scale: scale, key: nodeKey(c), eval: func(r *run) any { return checkValue(r.cells[cell], typ) }}
 }
 
@@ -85,38 +85,38 @@ func (a aggregate) newState() *aggregateState {
 	return &aggregateState{aggregate: a, accumulator: a.newAccumulator()}
 }
 
-func (g *aggregateState) addRow(r *run) {
+func (s *aggregateState) addRow(r *run) {
 	switch {
-	case !allTrue(g.filter, r):
-	case len(g.order) == 0:
-		args := evalAll(r, g.args)
-		if g.collects || sizeOf(args) >= largeValue { // min and max hold a value for each group.
+	case !allTrue(s.filter, r):
+	case len(s.order) == 0:
+		args := evalAll(r, s.args)
+		if s.collects || sizeOf(args) >= largeValue { // min and max hold a value for each group.
 			r.retainRow(args)
 		}
-		g.add(args)
+		s.add(args)
 	default:
-		g.unsorted = append(g.unsorted, r.retainRow(evalAll(r, g.args)))
+		s.unsorted = append(s.unsorted, r.retainRow(evalAll(r, s.args)))
 	}
 }
 
-func (g *aggregateState) result(r *run) any {
-	r.sortRows(g.unsorted, g.order)
-	isNew := r.newDistinctFilter(!g.distinct)
-	for _, row := range g.unsorted {
-		if args := row[g.firstArg:]; isNew(args) {
-			g.add(args)
+func (s *aggregateState) result(r *run) any {
+	r.sortRows(s.unsorted, s.order)
+	isNew := r.newDistinctFilter(!s.distinct)
+	for _, row := range s.unsorted {
+		if args := row[s.firstArg:]; isNew(args) {
+			s.add(args)
 		}
 	}
-	return g.value()
+	return s.value()
 }
 
 // compileGroupBy compiles GROUP BY. A number refers to an output column, and so does a name that no
 // input relation has.
-func (t *compiler) compileGroupBy(s *scope, q *pg.SelectStmt, targets []expr) (groups []expr) {
+func (comp *compiler) compileGroupBy(s *scope, q *pg.SelectStmt, targets []expr) (groups []expr) {
 	s.grouped = s.grouped || len(q.GroupClause) > 0 || q.HavingClause != nil
 	defer s.enterClause(inGroup)()
 	for _, node := range q.GroupClause {
-		t.notePosition(node)
+		comp.notePosition(node)
 		if set := node.GetGroupingSet(); set != nil {
 			panic(unsupported("GROUPING SETS, ROLLUP or CUBE"))
 		}
@@ -127,7 +127,7 @@ func (t *compiler) compileGroupBy(s *scope, q *pg.SelectStmt, targets []expr) (g
 		if i >= 0 {
 			groups = append(groups, targets[i])
 		} else {
-			groups = append(groups, t.compileExpr(s, node))
+			groups = append(groups, comp.compileExpr(s, node))
 		}
 	}
 	return groups

@@ -12,17 +12,17 @@ import (
 )
 
 // compileCall compiles a function call.
-func (t *compiler) compileCall(s *scope, c *pg.FuncCall) expr {
+func (comp *compiler) compileCall(s *scope, c *pg.FuncCall) expr {
 	name := nameOf(c.Funcname)
 	switch {
 	case c.FuncVariadic:
 		panic(unsupported("VARIADIC"))
 	case c.Over != nil:
-		return t.compileWindowCall(s, name, c)
-	case c.AggWithinGroup || t.isAggregate(name):
-		return t.compileAggregateCall(s, name, c)
+		return comp.compileWindowCall(s, name, c)
+	case c.AggWithinGroup || comp.isAggregate(name):
+		return comp.compileAggregateCall(s, name, c)
 	}
-	return t.callFunction(name, t.compileExprs(s, orderNamedArgs(name, c.Args)))
+	return comp.callFunction(name, comp.compileExprs(s, orderNamedArgs(name, c.Args)))
 }
 
 // orderNamedArgs converts named arguments to positional ones. Only make_interval supports named
@@ -49,21 +49,21 @@ func orderNamedArgs(name string, nodes []*pg.Node) []*pg.Node {
 }
 
 // callFunction builds a call of the overload of name that best matches args.
-func (t *compiler) callFunction(name string, args []expr) expr {
-	f, ok := t.resolveFunction(name, args)
+func (comp *compiler) callFunction(name string, args []expr) expr {
+	f, ok := comp.resolveFunction(name, args)
 	if _, window := f.impl.(windowFunction); !ok || window {
-		panic(t.undefinedFunction(name, args))
+		panic(comp.undefinedFunction(name, args))
 	}
-	e := t.applyFunction(f, args)
+	e := comp.applyFunction(f, args)
 	e.name = name
 	return e
 }
 
-func (t *compiler) undefinedFunction(name string, args []expr) *wire.Error {
+func (comp *compiler) undefinedFunction(name string, args []expr) *wire.Error {
 	types := mapSlice(args, func(e expr) string { return e.typ.String() })
 	e := wire.NewError(sqlstate.UndefinedFunction, "function %s(%s) does not exist in the console", name, strings.Join(types, ", "))
-	if t.catalog.functions[name] == nil {
-		e.Hint = didYouMean(name, slices.Sorted(maps.Keys(t.catalog.functions)))
+	if comp.catalog.functions[name] == nil {
+		e.Hint = didYouMean(name, slices.Sorted(maps.Keys(comp.catalog.functions)))
 	}
 	return e
 }
@@ -73,8 +73,8 @@ func (t *compiler) undefinedFunction(name string, args []expr) *wire.Error {
 const workspaceFactor = 4
 
 // applyFunction builds a call of fn, which must accept args.
-func (t *compiler) applyFunction(fn function, args []expr) expr {
-	args, typ, scale := t.coerceArguments(fn, args)
+func (comp *compiler) applyFunction(fn function, args []expr) expr {
+	args, typ, scale := comp.coerceArguments(fn, args)
 	call := fn.callable()
 	e := derivedExpr(fn.name, typ, args, func(r *run) any {
 		r.step()
@@ -98,19 +98,19 @@ func (t *compiler) applyFunction(fn function, args []expr) expr {
 
 // coerceArguments converts each argument to its parameter's type, and determines the result type. All
 // polymorphic arguments get the same type.
-func (t *compiler) coerceArguments(fn function, args []expr) (coerced []expr, result Type, scale int) {
+func (comp *compiler) coerceArguments(fn function, args []expr) (coerced []expr, result Type, scale int) {
 	shared, _ := sharedType(fn.polymorphicArgs(args))
 	for i, e := range args {
 		switch want := fn.paramType(i); want {
 		case pseudoAny:
-			e = t.coerce(e, unknownToText(shared))
+			e = comp.coerce(e, unknownToText(shared))
 		case pseudoScale:
-			e = t.coerce(e, Int4)
+			e = comp.coerce(e, Int4)
 			if n, ok := e.constant.(int64); ok && n >= 0 && n <= 9 {
 				scale = int(n)
 			}
 		default:
-			e = t.coerce(e, want)
+			e = comp.coerce(e, want)
 		}
 		coerced = append(coerced, e)
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// compileTypeCast compiles CAST(x AS t), x::t and t 'literal'.
-func (t *compiler) compileTypeCast(s *scope, c *pg.TypeCast) expr {
-	e, name := t.compileExpr(s, c.Arg), nameOf(c.TypeName.Names)
-	result := t.castToNamedType(e, name, c.TypeName)
+// compileTypeCast compiles CAST(x AS t), x::t and comp 'literal'.
+func (comp *compiler) compileTypeCast(s *scope, c *pg.TypeCast) expr {
+	e, name := comp.compileExpr(s, c.Arg), nameOf(c.TypeName.Names)
+	result := comp.castToNamedType(e, name, c.TypeName)
 	result.name, result.weakName = e.name, e.weakName
 	if e.name == "" || e.weakName {
 		result.name, result.weakName = name, true
@@ -26,20 +26,20 @@ func (t *compiler) compileTypeCast(s *scope, c *pg.TypeCast) expr {
 	return result
 }
 
-func (t *compiler) castToNamedType(e expr, name string, to *pg.TypeName) expr {
+func (comp *compiler) castToNamedType(e expr, name string, to *pg.TypeName) expr {
 	if strings.HasPrefix(name, "reg") {
-		return t.castToRegType(e, name)
+		return comp.castToRegType(e, name)
 	}
 	typ := typeOf(name, 0)
 	if typ == Unknown {
-		t.notePosition(to)
+		comp.notePosition(to)
 		panic(wire.NewError(sqlstate.UndefinedObject, "type %q is not supported in the console", name))
 	}
 	if len(to.ArrayBounds) > 0 {
 		typ = arrayOf(typ)
 	}
-	e = t.cast(e, typ)
-	t.notePosition(to)
+	e = comp.cast(e, typ)
+	comp.notePosition(to)
 	return applyTypmod(e, to)
 }
 
@@ -90,11 +90,11 @@ func canCast(from, to Type) bool {
 }
 
 // cast builds an explicit cast.
-func (t *compiler) cast(e expr, to Type) expr {
+func (comp *compiler) cast(e expr, to Type) expr {
 	from := e.column()
 	switch {
 	case e.null || from.Type == Unknown:
-		return t.coerce(e, to)
+		return comp.coerce(e, to)
 	case from.Type == to:
 		return e
 	case !canCast(from.Type, to):
@@ -166,15 +166,15 @@ func checkValue(v any, typ Type) any {
 
 // castToRegType builds a cast to regclass, regtype or a similar type. A name literal becomes an OID,
 // and an OID becomes a name, so the result has type oid or text.
-func (t *compiler) castToRegType(e expr, name string) expr {
+func (comp *compiler) castToRegType(e expr, name string) expr {
 	text, _ := e.constant.(string)
 	text = strings.Trim(text[strings.LastIndexByte(text, '.')+1:], `"`)
 	typ := typeOf(text, 0)
 	switch {
 	case e.typ != Unknown:
-		return t.callFunction(name, []expr{e})
+		return comp.callFunction(name, []expr{e})
 	case name == "regclass":
-		return constant(int64(t.catalog.oid(t.catalog.findTable(&pg.RangeVar{Relname: text}))), OID)
+		return constant(int64(comp.catalog.oid(comp.catalog.findTable(&pg.RangeVar{Relname: text}))), OID)
 	case typ == Unknown:
 		panic(wire.NewError(sqlstate.UndefinedObject, "type %q is not supported in the console", text))
 	}
@@ -182,26 +182,26 @@ func (t *compiler) castToRegType(e expr, name string) expr {
 }
 
 // compileArray compiles ARRAY[...].
-func (t *compiler) compileArray(s *scope, a *pg.A_ArrayExpr) expr {
-	items := t.compileExprs(s, a.Elements)
+func (comp *compiler) compileArray(s *scope, a *pg.A_ArrayExpr) expr {
+	items := comp.compileExprs(s, a.Elements)
 	if len(items) == 0 {
 		e := constant("{}", Unknown) // A surrounding cast supplies the type.
 		e.name = "array"
 		return e
 	}
-	return t.callFunction("array", items)
+	return comp.callFunction("array", items)
 }
 
 // compileSubscript compiles array[n].
-func (t *compiler) compileSubscript(s *scope, i *pg.A_Indirection) expr {
-	e := t.compileExpr(s, i.Arg)
+func (comp *compiler) compileSubscript(s *scope, i *pg.A_Indirection) expr {
+	e := comp.compileExpr(s, i.Arg)
 	if len(i.Indirection) != 1 || i.Indirection[0].GetAIndices() == nil || i.Indirection[0].GetAIndices().IsSlice {
 		panic(unsupported("a field selection, an array slice or more than one subscript"))
 	}
 	if !e.typ.isArray() {
 		panic(wire.NewError(sqlstate.DatatypeMismatch, "cannot subscript type %s because it is not an array", e.typ))
 	}
-	item := t.applyOperator("[]", e, t.compileExpr(s, i.Indirection[0].GetAIndices().Uidx))
+	item := comp.applyOperator("[]", e, comp.compileExpr(s, i.Indirection[0].GetAIndices().Uidx))
 	item.name = e.name
 	return item
 }

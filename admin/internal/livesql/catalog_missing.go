@@ -51,32 +51,32 @@ func missingSystemRelation(name string) *wire.Error {
 }
 
 // answersEmpty reports whether a query that could not be compiled gets no rows instead of its error.
-func (t *compiler) answersEmpty(s *pg.SelectStmt) bool {
+func (comp *compiler) answersEmpty(s *pg.SelectStmt) bool {
 	// When they connect, drivers join pg_type with other catalogs to learn of user-defined types, of which there are none.
-	loadsTypes := len(t.tables) > 1 && t.tables[0].Name == "pg_type"
-	return t.readsOnlySystemTables() && (loadsTypes || t.hasNoRows(s))
+	loadsTypes := len(comp.tables) > 1 && comp.tables[0].Name == "pg_type"
+	return comp.readsOnlySystemTables() && (loadsTypes || comp.hasNoRows(s))
 }
 
 // hasNoRows reports whether each row of a query would have to come from one of the emptyCatalogs.
-func (t *compiler) hasNoRows(s *pg.SelectStmt) bool {
+func (comp *compiler) hasNoRows(s *pg.SelectStmt) bool {
 	if s.Op != pg.SetOperation_SETOP_NONE {
-		return t.hasNoRows(s.Larg) && t.hasNoRows(s.Rarg)
+		return comp.hasNoRows(s.Larg) && comp.hasNoRows(s.Rarg)
 	}
 	hasTotal := len(s.GroupClause) == 0 && slices.ContainsFunc(s.TargetList, func(n *pg.Node) bool {
-		return t.isAggregate(nameOf(n.GetResTarget().GetVal().GetFuncCall().GetFuncname()))
+		return comp.isAggregate(nameOf(n.GetResTarget().GetVal().GetFuncCall().GetFuncname()))
 	})
-	return !hasTotal && slices.ContainsFunc(s.FromClause, t.isEmptyItem)
+	return !hasTotal && slices.ContainsFunc(s.FromClause, comp.isEmptyItem)
 }
 
-func (t *compiler) isEmptyItem(item *pg.Node) bool {
+func (comp *compiler) isEmptyItem(item *pg.Node) bool {
 	if sub := item.GetRangeSubselect(); sub != nil {
-		return t.hasNoRows(sub.Subquery.GetSelectStmt())
+		return comp.hasNoRows(sub.Subquery.GetSelectStmt())
 	}
 	switch j := item.GetJoinExpr(); j.GetJointype() {
 	case pg.JoinType_JOIN_INNER:
-		return t.isEmptyItem(j.Larg) || t.isEmptyItem(j.Rarg)
+		return comp.isEmptyItem(j.Larg) || comp.isEmptyItem(j.Rarg)
 	case pg.JoinType_JOIN_LEFT:
-		return t.isEmptyItem(j.Larg)
+		return comp.isEmptyItem(j.Larg)
 	}
 	return emptyCatalogs[item.GetRangeVar().GetRelname()] != ""
 }

@@ -28,24 +28,24 @@ func didYouMean(word string, choices []string) string {
 }
 
 // withPosition sets the position of a *wire.Error to that of the node being compiled.
-func (t *compiler) withPosition(err error) error {
-	if e, ok := errors.AsType[*wire.Error](err); ok && t.position >= 0 && int(t.position) <= len(t.sql) {
-		e.Position = utf8.RuneCountInString(t.sql[:t.position]) + 1
+func (comp *compiler) withPosition(err error) error {
+	if e, ok := errors.AsType[*wire.Error](err); ok && comp.position >= 0 && int(comp.position) <= len(comp.sql) {
+		e.Position = utf8.RuneCountInString(comp.sql[:comp.position]) + 1
 	}
 	return err
 }
 
 // notePosition records the position of a parse tree node, if the node has one.
-func (t *compiler) notePosition(part protoreflect.ProtoMessage) {
+func (comp *compiler) notePosition(part protoreflect.ProtoMessage) {
 	m := part.ProtoReflect()
 	if field := m.Descriptor().Fields().ByName("location"); field != nil && m.Get(field).Int() >= 0 {
-		t.position = int32(m.Get(field).Int())
+		comp.position = int32(m.Get(field).Int())
 		return
 	}
 	m.Range(func(field protoreflect.FieldDescriptor, inner protoreflect.Value) bool {
 		// Descend into a Node wrapper, or into the operand of a cast such as date '2024-05-06'.
 		if field.ContainingOneof() != nil || field.Name() == "arg" {
-			t.notePosition(inner.Message().Interface())
+			comp.notePosition(inner.Message().Interface())
 		}
 		return true
 	})

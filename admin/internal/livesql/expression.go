@@ -98,65 +98,65 @@ func evalAllCharged(r *run, list []expr) (all []any, size int) {
 }
 
 // compileExpr compiles an expression, and records the columns to which it refers.
-func (t *compiler) compileExpr(s *scope, node *pg.Node) expr {
-	firstUse, firstCell, outerPosition := len(s.columnUses), len(t.usedCells), t.position
-	t.notePosition(node)
-	e := t.compileExprNode(s, node)
-	t.position = outerPosition
+func (comp *compiler) compileExpr(s *scope, node *pg.Node) expr {
+	firstUse, firstCell, outerPosition := len(s.columnUses), len(comp.usedCells), comp.position
+	comp.notePosition(node)
+	e := comp.compileExprNode(s, node)
+	comp.position = outerPosition
 	for i := range s.columnUses[firstUse:] {
 		s.columnUses[firstUse+i].keys = append(s.columnUses[firstUse+i].keys, e.key)
 	}
-	e.cells = slices.Clone(t.usedCells[firstCell:])
-	t.chargeParts(1 + (len(e.cells)+len(s.columnUses)-firstUse)/16)
+	e.cells = slices.Clone(comp.usedCells[firstCell:])
+	comp.chargeParts(1 + (len(e.cells)+len(s.columnUses)-firstUse)/16)
 	return e
 }
 
-func (t *compiler) compileExprNode(s *scope, node *pg.Node) expr {
+func (comp *compiler) compileExprNode(s *scope, node *pg.Node) expr {
 	switch n := node.GetNode().(type) {
 	case *pg.Node_ColumnRef:
-		return t.compileColumnRef(s, n.ColumnRef)
+		return comp.compileColumnRef(s, n.ColumnRef)
 	case *pg.Node_AConst:
 		return compileLiteral(n.AConst)
 	case *pg.Node_ParamRef:
-		return t.compileParam(n.ParamRef)
+		return comp.compileParam(n.ParamRef)
 	case *pg.Node_TypeCast:
-		return t.compileTypeCast(s, n.TypeCast)
+		return comp.compileTypeCast(s, n.TypeCast)
 	case *pg.Node_AExpr:
-		return t.compileAExpr(s, n.AExpr)
+		return comp.compileAExpr(s, n.AExpr)
 	case *pg.Node_BoolExpr:
-		return t.compileBoolExpr(s, n.BoolExpr)
+		return comp.compileBoolExpr(s, n.BoolExpr)
 	case *pg.Node_NullTest:
-		return t.applyOperator(n.NullTest.Nulltesttype.String(), t.compileExpr(s, n.NullTest.Arg))
+		return comp.applyOperator(n.NullTest.Nulltesttype.String(), comp.compileExpr(s, n.NullTest.Arg))
 	case *pg.Node_BooleanTest:
-		return t.applyOperator(n.BooleanTest.Booltesttype.String(), t.compileBoolean(s, n.BooleanTest.Arg))
+		return comp.applyOperator(n.BooleanTest.Booltesttype.String(), comp.compileBoolean(s, n.BooleanTest.Arg))
 	case *pg.Node_CaseExpr:
-		return t.compileCase(s, n.CaseExpr)
+		return comp.compileCase(s, n.CaseExpr)
 	case *pg.Node_CoalesceExpr:
-		return t.compileCoalesce(t.compileExprs(s, n.CoalesceExpr.Args))
+		return comp.compileCoalesce(comp.compileExprs(s, n.CoalesceExpr.Args))
 	case *pg.Node_MinMaxExpr:
 		name := strings.ToLower(strings.TrimPrefix(n.MinMaxExpr.Op.String(), "IS_"))
-		return t.callFunction(name, t.compileExprs(s, n.MinMaxExpr.Args))
+		return comp.callFunction(name, comp.compileExprs(s, n.MinMaxExpr.Args))
 	case *pg.Node_SubLink:
-		return t.compileSubLink(s, n.SubLink)
+		return comp.compileSubLink(s, n.SubLink)
 	case *pg.Node_FuncCall:
-		return t.compileCall(s, n.FuncCall)
+		return comp.compileCall(s, n.FuncCall)
 	case *pg.Node_SqlvalueFunction:
 		name := strings.ToLower(strings.TrimPrefix(n.SqlvalueFunction.Op.String(), "SVFOP_"))
-		return t.callFunction(strings.TrimSuffix(name, "_n"), nil)
+		return comp.callFunction(strings.TrimSuffix(name, "_n"), nil)
 	case *pg.Node_CollateClause:
-		return t.compileExpr(s, n.CollateClause.Arg)
+		return comp.compileExpr(s, n.CollateClause.Arg)
 	case *pg.Node_AArrayExpr:
-		return t.compileArray(s, n.AArrayExpr)
+		return comp.compileArray(s, n.AArrayExpr)
 	case *pg.Node_AIndirection:
-		return t.compileSubscript(s, n.AIndirection)
+		return comp.compileSubscript(s, n.AIndirection)
 	case *pg.Node_RowExpr:
-		return rowExpr(t.compileExprs(s, n.RowExpr.Args))
+		return rowExpr(comp.compileExprs(s, n.RowExpr.Args))
 	}
 	panic(unsupported("this kind of expression"))
 }
 
-func (t *compiler) compileExprs(s *scope, nodes []*pg.Node) []expr {
-	return mapSlice(nodes, func(node *pg.Node) expr { return t.compileExpr(s, node) })
+func (comp *compiler) compileExprs(s *scope, nodes []*pg.Node) []expr {
+	return mapSlice(nodes, func(node *pg.Node) expr { return comp.compileExpr(s, node) })
 }
 
 func rowExpr(fields []expr) expr {
@@ -167,7 +167,7 @@ func rowExpr(fields []expr) expr {
 
 // compileColumnRef compiles a column reference. The name of a relation by itself refers to the whole
 // row.
-func (t *compiler) compileColumnRef(s *scope, c *pg.ColumnRef) expr {
+func (comp *compiler) compileColumnRef(s *scope, c *pg.ColumnRef) expr {
 	var parts []string
 	for _, f := range c.Fields {
 		if f.GetString_() == nil {
@@ -177,11 +177,11 @@ func (t *compiler) compileColumnRef(s *scope, c *pg.ColumnRef) expr {
 	}
 	if columns := s.relations[parts[0]]; len(parts) == 1 && columns != nil && len(columnsNamed(s.visible, parts[0])) == 0 {
 		for _, e := range columns {
-			t.recordColumnUse(s, e, e.name)
+			comp.recordColumnUse(s, e, e.name)
 		}
 		return rowExpr(columns)
 	}
-	return t.resolveColumn(s, parts)
+	return comp.resolveColumn(s, parts)
 }
 
 func compileLiteral(c *pg.A_Const) expr {
@@ -209,15 +209,15 @@ func compileLiteral(c *pg.A_Const) expr {
 // maxParams is the protocol's limit on the number of parameters.
 const maxParams = 65535
 
-func (t *compiler) compileParam(p *pg.ParamRef) expr {
+func (comp *compiler) compileParam(p *pg.ParamRef) expr {
 	n := int(p.Number)
 	if n < 1 || n > maxParams {
 		panic(wire.NewError(sqlstate.UndefinedParameter, "there is no parameter $%d", n))
 	}
-	for len(t.params) < n {
-		t.params = append(t.params, Unknown)
+	for len(comp.params) < n {
+		comp.params = append(comp.params, Unknown)
 	}
-	e := derivedExpr("$"+strconv.Itoa(n), t.params[n-1], nil, func(r *run) any { return r.args[n-1] })
+	e := derivedExpr("$"+strconv.Itoa(n), comp.params[n-1], nil, func(r *run) any { return r.args[n-1] })
 	if e.typ == Unknown {
 		e.param = n
 	}
@@ -225,17 +225,17 @@ func (t *compiler) compileParam(p *pg.ParamRef) expr {
 }
 
 // coerce converts an expression to typ, if PostgreSQL would do so implicitly.
-func (t *compiler) coerce(e expr, typ Type) expr {
+func (comp *compiler) coerce(e expr, typ Type) expr {
 	switch {
 	case typ < 0:
-		return t.coerceToPseudoType(e, typ)
+		return comp.coerceToPseudoType(e, typ)
 	case e.typ == typ:
 		return e
 	case e.null:
 		e.typ = typ
 		return e
 	case e.param > 0:
-		t.params[e.param-1] = typ
+		comp.params[e.param-1] = typ
 		e.typ, e.param = typ, 0
 		return e
 	case e.typ == Unknown:
@@ -250,9 +250,9 @@ func (t *compiler) coerce(e expr, typ Type) expr {
 
 // coerceToPseudoType converts an argument for a parameter that accepts any type. Depending on the
 // pseudo-type, the function receives the argument's type name, its text or its JSON.
-func (t *compiler) coerceToPseudoType(e expr, as Type) expr {
+func (comp *compiler) coerceToPseudoType(e expr, as Type) expr {
 	if e.typ == Unknown {
-		e = t.coerce(e, Text)
+		e = comp.coerce(e, Text)
 	}
 	column := e.column()
 	switch as {
@@ -268,7 +268,7 @@ func (t *compiler) coerceToPseudoType(e expr, as Type) expr {
 
 // coerceToCommonType converts all expressions in list to their common type, in place, and returns that
 // type.
-func (t *compiler) coerceToCommonType(list []expr) Type {
+func (comp *compiler) coerceToCommonType(list []expr) Type {
 	typ, ok := sharedType(list)
 	if !ok {
 		panic(wire.NewError(sqlstate.DatatypeMismatch, "types %s and %s cannot be matched", list[0].typ, typ))
@@ -277,22 +277,22 @@ func (t *compiler) coerceToCommonType(list []expr) Type {
 		typ = Text
 	}
 	for i := range list {
-		list[i] = t.coerce(list[i], typ)
+		list[i] = comp.coerce(list[i], typ)
 	}
 	return typ
 }
 
-func (t *compiler) compileBoolean(s *scope, node *pg.Node) expr {
-	e := t.compileExpr(s, node)
-	t.notePosition(node)
+func (comp *compiler) compileBoolean(s *scope, node *pg.Node) expr {
+	e := comp.compileExpr(s, node)
+	comp.notePosition(node)
 	if e.typ != Bool && e.typ != Unknown {
 		panic(wire.NewError(sqlstate.DatatypeMismatch, "a condition must be of type boolean, not %s", e.typ))
 	}
-	return t.coerce(e, Bool)
+	return comp.coerce(e, Bool)
 }
 
 // compileConditions compiles a WHERE, HAVING or ON clause to the list of its top-level AND operands.
-func (t *compiler) compileConditions(s *scope, in clause, node *pg.Node) []expr {
+func (comp *compiler) compileConditions(s *scope, in clause, node *pg.Node) []expr {
 	defer s.enterClause(in)()
 	if node == nil {
 		return nil
@@ -300,11 +300,11 @@ func (t *compiler) compileConditions(s *scope, in clause, node *pg.Node) []expr 
 	if and := node.GetBoolExpr(); and != nil && and.Boolop == pg.BoolExprType_AND_EXPR {
 		var all []expr
 		for _, arg := range and.Args {
-			all = append(all, t.compileConditions(s, in, arg)...)
+			all = append(all, comp.compileConditions(s, in, arg)...)
 		}
 		return all
 	}
-	return []expr{t.compileBoolean(s, node)}
+	return []expr{comp.compileBoolean(s, node)}
 }
 
 func allTrue(conditions []expr, r *run) bool {
@@ -316,10 +316,10 @@ func allTrue(conditions []expr, r *run) bool {
 	return true
 }
 
-func (t *compiler) compileBoolExpr(s *scope, b *pg.BoolExpr) expr {
-	tests := mapSlice(b.Args, func(node *pg.Node) expr { return t.compileBoolean(s, node) })
+func (comp *compiler) compileBoolExpr(s *scope, b *pg.BoolExpr) expr {
+	tests := mapSlice(b.Args, func(node *pg.Node) expr { return comp.compileBoolean(s, node) })
 	if b.Boolop == pg.BoolExprType_NOT_EXPR {
-		return t.applyOperator("not", tests...)
+		return comp.applyOperator("not", tests...)
 	}
 	return orAnd(b.Boolop == pg.BoolExprType_OR_EXPR, tests...)
 }
@@ -353,8 +353,8 @@ func evalOrAnd(isOr bool, tests iter.Seq[any]) any {
 }
 
 // compileCoalesce builds COALESCE, which stops evaluating at the first non-NULL argument.
-func (t *compiler) compileCoalesce(list []expr) expr {
-	e := derivedExpr("coalesce", t.coerceToCommonType(list), list, func(r *run) any {
+func (comp *compiler) compileCoalesce(list []expr) expr {
+	e := derivedExpr("coalesce", comp.coerceToCommonType(list), list, func(r *run) any {
 		for _, arg := range list {
 			if v := arg.eval(r); v != nil {
 				return v
@@ -366,23 +366,23 @@ func (t *compiler) compileCoalesce(list []expr) expr {
 	return e
 }
 
-func (t *compiler) compileCase(s *scope, c *pg.CaseExpr) expr {
+func (comp *compiler) compileCase(s *scope, c *pg.CaseExpr) expr {
 	var tests, results []expr
 	for _, node := range c.Args {
 		when := node.GetCaseWhen()
 		if c.Arg != nil {
-			tests = append(tests, t.applyOperator("=", t.compileExpr(s, c.Arg), t.compileExpr(s, when.Expr)))
+			tests = append(tests, comp.applyOperator("=", comp.compileExpr(s, c.Arg), comp.compileExpr(s, when.Expr)))
 		} else {
-			tests = append(tests, t.compileBoolean(s, when.Expr))
+			tests = append(tests, comp.compileBoolean(s, when.Expr))
 		}
-		results = append(results, t.compileExpr(s, when.Result))
+		results = append(results, comp.compileExpr(s, when.Result))
 	}
 	otherwise := constant(nil, Unknown)
 	if c.Defresult != nil {
-		otherwise = t.compileExpr(s, c.Defresult)
+		otherwise = comp.compileExpr(s, c.Defresult)
 	}
 	results = append(results, otherwise)
-	e := derivedExpr("case", t.coerceToCommonType(results), slices.Concat(tests, results), func(r *run) any {
+	e := derivedExpr("case", comp.coerceToCommonType(results), slices.Concat(tests, results), func(r *run) any {
 		return results[firstTrue(tests, r)].eval(r)
 	})
 	if e.name, e.weakName = otherwise.name, otherwise.weakName; e.name == "" || e.weakName {

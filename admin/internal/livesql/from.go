@@ -117,55 +117,55 @@ func joinAll(items []input, where []expr) input {
 }
 
 // compileFromItem compiles an item of a FROM clause and adds its relations to the scope.
-func (t *compiler) compileFromItem(s *scope, node *pg.Node) input {
+func (comp *compiler) compileFromItem(s *scope, node *pg.Node) input {
 	defer s.enterClause(inFrom)()
-	t.notePosition(node)
+	comp.notePosition(node)
 	switch n := node.GetNode().(type) {
 	case *pg.Node_RangeVar:
-		p := t.resolveRelation(s, n.RangeVar)
-		return t.addRelation(s, n.RangeVar.Relname, p, p.columns, n.RangeVar.Alias)
+		p := comp.resolveRelation(s, n.RangeVar)
+		return comp.addRelation(s, n.RangeVar.Relname, p, p.columns, n.RangeVar.Alias)
 	case *pg.Node_JoinExpr:
-		return t.compileJoin(s, n.JoinExpr)
+		return comp.compileJoin(s, n.JoinExpr)
 	case *pg.Node_RangeSubselect:
 		outer := s
 		if !n.RangeSubselect.Lateral {
 			outer = s.withoutFrom()
 		}
-		p := t.compileQuery(outer, n.RangeSubselect.Subquery.GetSelectStmt())
-		return t.addRelation(s, "", p, p.columns, n.RangeSubselect.Alias)
+		p := comp.compileQuery(outer, n.RangeSubselect.Subquery.GetSelectStmt())
+		return comp.addRelation(s, "", p, p.columns, n.RangeSubselect.Alias)
 	case *pg.Node_RangeFunction:
-		return t.compileRangeFunction(s, n.RangeFunction)
+		return comp.compileRangeFunction(s, n.RangeFunction)
 	}
 	panic(unsupported("this kind of FROM clause"))
 }
 
 // resolveRelation returns the plan of the named WITH query or table.
-func (t *compiler) resolveRelation(s *scope, v *pg.RangeVar) *plan {
+func (comp *compiler) resolveRelation(s *scope, v *pg.RangeVar) *plan {
 	for ; s != nil && v.Schemaname == ""; s = s.parent {
 		if p := s.queries[v.Relname]; p != nil {
 			return p
 		}
 	}
-	table := t.catalog.findTable(v)
-	if table.Name == "pg_class" && listsViews(t.sql) {
-		table = t.catalog.pgClass("v")
+	table := comp.catalog.findTable(v)
+	if table.Name == "pg_class" && listsViews(comp.sql) {
+		table = comp.catalog.pgClass("v")
 	}
-	if t.plans[table] == nil {
-		t.tables, t.plans[table] = append(t.tables, table), table.plan()
+	if comp.plans[table] == nil {
+		comp.tables, comp.plans[table] = append(comp.tables, table), table.plan()
 	}
-	return t.plans[table]
+	return comp.plans[table]
 }
 
 // addRelation adds a relation to the scope, under its alias if it has one.
-func (t *compiler) addRelation(s *scope, name string, p *plan, columns []Column, alias *pg.Alias) input {
+func (comp *compiler) addRelation(s *scope, name string, p *plan, columns []Column, alias *pg.Alias) input {
 	if alias != nil {
 		name, columns = alias.Aliasname, applyAliases(columns, alias.Colnames)
 	}
 	if name != "" && s.relations[name] != nil {
 		panic(wire.NewError(sqlstate.DuplicateAlias, "table name %q specified more than once", name))
 	}
-	t.usedCells = append(t.usedCells, p.outer...)
-	in := t.newInput(s, columns, func(r *run, add func([]any)) {
+	comp.usedCells = append(comp.usedCells, p.outer...)
+	in := comp.newInput(s, columns, func(r *run, add func([]any)) {
 		r.withRows(p, func(rows *rowSet) {
 			for row := range rows.each {
 				add(row)
@@ -177,11 +177,11 @@ func (t *compiler) addRelation(s *scope, name string, p *plan, columns []Column,
 }
 
 // newInput allocates cells for a relation's rows, and makes its columns visible in the scope.
-func (t *compiler) newInput(s *scope, columns []Column, rows func(r *run, add func([]any))) input {
-	t.chargeParts(len(columns))
-	in := input{first: t.cells, end: t.cells + len(columns)}
+func (comp *compiler) newInput(s *scope, columns []Column, rows func(r *run, add func([]any))) input {
+	comp.chargeParts(len(columns))
+	in := input{first: comp.cells, end: comp.cells + len(columns)}
 	in.scan = in.scanRows(rows)
-	s.visible = append(s.visible, t.newColumns(s, columns)...)
+	s.visible = append(s.visible, comp.newColumns(s, columns)...)
 	return in
 }
 
@@ -194,15 +194,15 @@ func applyAliases(columns []Column, aliases []*pg.Node) []Column {
 	return out
 }
 
-func (t *compiler) compileJoin(s *scope, j *pg.JoinExpr) input {
+func (comp *compiler) compileJoin(s *scope, j *pg.JoinExpr) input {
 	if j.Alias != nil || j.JoinUsingAlias != nil {
 		panic(unsupported("an alias for a join"))
 	}
 	start := len(s.visible)
-	left := t.compileFromItem(s, j.Larg)
+	left := comp.compileFromItem(s, j.Larg)
 	middle := len(s.visible)
-	right := t.compileFromItem(s, j.Rarg)
-	on := append(t.compileConditions(s, inFrom, j.Quals), t.compileUsing(s, j, start, middle)...)
+	right := comp.compileFromItem(s, j.Rarg)
+	on := append(comp.compileConditions(s, inFrom, j.Quals), comp.compileUsing(s, j, start, middle)...)
 	full := j.Jointype == pg.JoinType_JOIN_FULL
 	if j.Jointype == pg.JoinType_JOIN_RIGHT {
 		left, right = right, left
@@ -213,7 +213,7 @@ func (t *compiler) compileJoin(s *scope, j *pg.JoinExpr) input {
 // compileUsing returns the join conditions of USING or NATURAL, and merges each pair of join columns
 // into one. The left side's columns start at s.visible[first], and the right side's at
 // s.visible[middle].
-func (t *compiler) compileUsing(s *scope, j *pg.JoinExpr, first, middle int) (on []expr) {
+func (comp *compiler) compileUsing(s *scope, j *pg.JoinExpr, first, middle int) (on []expr) {
 	sides, left, right := s.visible[first:], s.visible[first:middle], s.visible[middle:]
 	names := mapSlice(j.UsingClause, func(node *pg.Node) string { return node.GetString_().Sval })
 	for _, e := range left {
@@ -227,10 +227,10 @@ func (t *compiler) compileUsing(s *scope, j *pg.JoinExpr, first, middle int) (on
 		if len(l) != 1 || len(r) != 1 {
 			panic(wire.NewError(sqlstate.UndefinedColumn, "column %q specified in USING clause must appear exactly once in each table", name))
 		}
-		equal := t.applyOperator("=", l[0], r[0])
+		equal := comp.applyOperator("=", l[0], r[0])
 		equal.cells = slices.Concat(l[0].cells, r[0].cells)
 		on = append(on, equal)
-		s.visible = append(s.visible, t.mergeUsingColumn(l[0], r[0], j.Jointype))
+		s.visible = append(s.visible, comp.mergeUsingColumn(l[0], r[0], j.Jointype))
 	}
 	for _, e := range sides {
 		if !slices.Contains(names, e.name) {
@@ -241,12 +241,12 @@ func (t *compiler) compileUsing(s *scope, j *pg.JoinExpr, first, middle int) (on
 }
 
 // mergeUsingColumn returns the single output column for two columns that USING compares.
-func (t *compiler) mergeUsingColumn(l, r expr, kind pg.JoinType) expr {
+func (comp *compiler) mergeUsingColumn(l, r expr, kind pg.JoinType) expr {
 	switch kind {
 	case pg.JoinType_JOIN_RIGHT:
 		return r
 	case pg.JoinType_JOIN_FULL:
-		either := t.compileCoalesce([]expr{l, r})
+		either := comp.compileCoalesce([]expr{l, r})
 		either.name, either.cells = l.name, slices.Concat(l.cells, r.cells)
 		return either
 	}
@@ -255,32 +255,32 @@ func (t *compiler) mergeUsingColumn(l, r expr, kind pg.JoinType) expr {
 
 // compileRangeFunction compiles a function in FROM. The alias of the relation also names the function's
 // result column.
-func (t *compiler) compileRangeFunction(s *scope, f *pg.RangeFunction) input {
+func (comp *compiler) compileRangeFunction(s *scope, f *pg.RangeFunction) input {
 	call := f.Functions[0].GetList().GetItems()[0].GetFuncCall()
 	name := nameOf(call.GetFuncname())
-	if f.IsRowsfrom || len(f.Coldeflist) > 0 || len(f.Functions) != 1 || call == nil || t.isAggregate(name) {
+	if f.IsRowsfrom || len(f.Coldeflist) > 0 || len(f.Functions) != 1 || call == nil || comp.isAggregate(name) {
 		panic(unsupported("this function in FROM"))
 	}
-	p := t.compileSetFunction(s, call, f.Ordinality)
+	p := comp.compileSetFunction(s, call, f.Ordinality)
 	columns := slices.Clone(p.columns)
 	if f.Alias != nil {
 		columns[0].Name = f.Alias.Aliasname
 	}
-	return t.addRelation(s, name, p, columns, f.Alias)
+	return comp.addRelation(s, name, p, columns, f.Alias)
 }
 
-func (t *compiler) isSetReturning(name string) bool {
-	return first(t.catalog.functions[name]).returnsSet
+func (comp *compiler) isSetReturning(name string) bool {
+	return first(comp.catalog.functions[name]).returnsSet
 }
 
 // compileSetFunction compiles a call of a function to a relation. numbered adds the
 // column of WITH ORDINALITY. The arguments may refer to earlier FROM items.
-func (t *compiler) compileSetFunction(s *scope, call *pg.FuncCall, numbered bool) *plan {
-	return t.trackOuterReferences(func() *plan {
+func (comp *compiler) compileSetFunction(s *scope, call *pg.FuncCall, numbered bool) *plan {
+	return comp.trackOuterReferences(func() *plan {
 		defer s.enterClause(inSetFunction)()
-		t.notePosition(call)
-		e := t.callFunction(nameOf(call.Funcname), t.compileExprs(s, call.Args))
-		p, isSet := &plan{columns: []Column{e.column()}}, t.isSetReturning(nameOf(call.Funcname))
+		comp.notePosition(call)
+		e := comp.callFunction(nameOf(call.Funcname), comp.compileExprs(s, call.Args))
+		p, isSet := &plan{columns: []Column{e.column()}}, comp.isSetReturning(nameOf(call.Funcname))
 		if numbered {
 			p.columns = append(p.columns, Column{Name: "ordinality", Type: Int8})
 		}

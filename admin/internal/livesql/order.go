@@ -19,21 +19,21 @@ type sortKey struct {
 
 // compileSortKeys compiles ORDER BY. A name or a number may refer to one of the first outputs columns.
 // An expression that is not in columns yet is appended to it.
-func (t *compiler) compileSortKeys(s *scope, list []*pg.Node, columns *[]expr, outputs int) (keys []sortKey) {
+func (comp *compiler) compileSortKeys(s *scope, list []*pg.Node, columns *[]expr, outputs int) (keys []sortKey) {
 	for _, node := range list {
 		by := node.GetSortBy()
 		if len(by.UseOp) > 0 {
 			panic(unsupported("ORDER BY ... USING"))
 		}
 		descending := by.SortbyDir == pg.SortByDir_SORTBY_DESC
-		keys = append(keys, sortKey{t.resolveSortColumn(s, by.Node, columns, outputs), descending, by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST ||
+		keys = append(keys, sortKey{comp.resolveSortColumn(s, by.Node, columns, outputs), descending, by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST ||
 			(by.SortbyNulls != pg.SortByNulls_SORTBY_NULLS_LAST && descending)})
 	}
 	return keys
 }
 
-func (t *compiler) resolveSortColumn(s *scope, node *pg.Node, columns *[]expr, outputs int) int {
-	t.notePosition(node)
+func (comp *compiler) resolveSortColumn(s *scope, node *pg.Node, columns *[]expr, outputs int) int {
+	comp.notePosition(node)
 	i := outputPosition(node, outputs, "ORDER BY")
 	if name := bareName(node); i < 0 && name != "" {
 		i = slices.IndexFunc((*columns)[:outputs], func(e expr) bool { return outputName(e.name) == name })
@@ -41,7 +41,7 @@ func (t *compiler) resolveSortColumn(s *scope, node *pg.Node, columns *[]expr, o
 	if i >= 0 {
 		return i
 	}
-	e := t.compileExpr(s, node)
+	e := comp.compileExpr(s, node)
 	if i = slices.IndexFunc(*columns, func(other expr) bool { return other.key == e.key }); i < 0 {
 		*columns = append(*columns, e)
 		return len(*columns) - 1
@@ -115,13 +115,13 @@ type resultClauses struct {
 	count, offset expr
 }
 
-func (t *compiler) compileResultClauses(s *scope, q *pg.SelectStmt, targets []expr) resultClauses {
+func (comp *compiler) compileResultClauses(s *scope, q *pg.SelectStmt, targets []expr) resultClauses {
 	columns := slices.Clone(targets)
-	a := resultClauses{topLevel: s.parent == nil, keys: t.compileSortKeys(s, q.SortClause, &columns, len(targets)),
-		count: t.compileRowCount(s, q.LimitCount), offset: t.compileRowCount(s, q.LimitOffset)}
+	a := resultClauses{topLevel: s.parent == nil, keys: comp.compileSortKeys(s, q.SortClause, &columns, len(targets)),
+		count: comp.compileRowCount(s, q.LimitCount), offset: comp.compileRowCount(s, q.LimitOffset)}
 	if a.distinct = len(q.DistinctClause) > 0 && q.DistinctClause[0].GetNode() == nil; !a.distinct {
 		for _, node := range q.DistinctClause {
-			a.distinctOn = append(a.distinctOn, t.resolveSortColumn(s, node, &columns, len(targets)))
+			a.distinctOn = append(a.distinctOn, comp.resolveSortColumn(s, node, &columns, len(targets)))
 		}
 		a.addDistinctOnKeys()
 	}
@@ -129,56 +129,56 @@ func (t *compiler) compileResultClauses(s *scope, q *pg.SelectStmt, targets []ex
 	return a
 }
 
-func (t *compiler) compileRowCount(s *scope, node *pg.Node) expr {
+func (comp *compiler) compileRowCount(s *scope, node *pg.Node) expr {
 	if node == nil {
 		return constant(nil, Int8)
 	}
-	e := t.compileExpr(s.withoutFrom(), node)
-	t.notePosition(node)
-	return t.coerce(e, Int8)
+	e := comp.compileExpr(s.withoutFrom(), node)
+	comp.notePosition(node)
+	return comp.coerce(e, Int8)
 }
 
 // addDistinctOnKeys checks that ORDER BY starts with the DISTINCT ON columns, and adds those that are
 // missing. Sorting then puts the row to keep first in each group.
-func (a *resultClauses) addDistinctOnKeys() {
-	for _, k := range a.keys[:min(len(a.distinctOn), len(a.keys))] {
-		if !slices.Contains(a.distinctOn, k.column) {
+func (c *resultClauses) addDistinctOnKeys() {
+	for _, k := range c.keys[:min(len(c.distinctOn), len(c.keys))] {
+		if !slices.Contains(c.distinctOn, k.column) {
 			panic(wire.NewError(sqlstate.InvalidColumnReference, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"))
 		}
 	}
-	for _, column := range a.distinctOn {
-		if !slices.ContainsFunc(a.keys, func(k sortKey) bool { return k.column == column }) {
-			a.keys = append(a.keys, sortKey{column: column})
+	for _, column := range c.distinctOn {
+		if !slices.ContainsFunc(c.keys, func(k sortKey) bool { return k.column == column }) {
+			c.keys = append(c.keys, sortKey{column: column})
 		}
 	}
 }
 
 // apply evaluates targets for each input row, and applies the clauses to the result.
-func (a resultClauses) apply(r *run, rows scan, targets []expr) *rowSet {
-	count, offset := evalRowCount(r, a.count, math.MaxInt32), evalRowCount(r, a.offset, 0)
+func (c resultClauses) apply(r *run, rows scan, targets []expr) *rowSet {
+	count, offset := evalRowCount(r, c.count, math.MaxInt32), evalRowCount(r, c.offset, 0)
 	var all [][]any
-	size, isNew := 0, r.newDistinctFilter(!a.distinct)
+	size, isNew := 0, r.newDistinctFilter(!c.distinct)
 	withEarlyExit(func(stop func()) {
 		rows(r, func() {
 			row := evalAll(r, targets)
 			if !isNew(row) {
 				return
 			}
-			all = append(all, r.retainRow(slices.Concat(row, evalAll(r, a.sortOnly))))
-			if size += sizeOf(row); a.topLevel && (len(all) > maxRows || size > maxSize) {
+			all = append(all, r.retainRow(slices.Concat(row, evalAll(r, c.sortOnly))))
+			if size += sizeOf(row); c.topLevel && (len(all) > maxRows || size > maxSize) {
 				panic(wire.NewError(sqlstate.ProgramLimitExceeded, "the result is too large"))
 			}
-			if len(a.keys) == 0 && len(all) >= offset+count {
+			if len(c.keys) == 0 && len(all) >= offset+count {
 				stop()
 			}
 		})
 	})
-	r.sortRows(all, a.keys)
-	if isNew := r.newDistinctFilter(false); len(a.distinctOn) > 0 {
-		all = slices.DeleteFunc(all, func(row []any) bool { return !isNew(pickColumns(row, a.distinctOn)) })
+	r.sortRows(all, c.keys)
+	if isNew := r.newDistinctFilter(false); len(c.distinctOn) > 0 {
+		all = slices.DeleteFunc(all, func(row []any) bool { return !isNew(pickColumns(row, c.distinctOn)) })
 	}
 	all = all[min(offset, len(all)):min(offset+count, len(all))]
-	return &rowSet{all: mapSlice(all, func(row []any) []any { return row[:len(row)-len(a.sortOnly)] })}
+	return &rowSet{all: mapSlice(all, func(row []any) []any { return row[:len(row)-len(c.sortOnly)] })}
 }
 
 func pickColumns(row []any, columns []int) []any {

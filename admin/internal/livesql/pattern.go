@@ -150,7 +150,7 @@ type interruptibleReader struct {
 	*strings.Reader
 }
 
-func (w *interruptibleReader) ReadRune() (rune, int, error) {
-	w.run.step()
-	return w.Reader.ReadRune()
+func (r *interruptibleReader) ReadRune() (rune, int, error) {
+	r.run.step()
+	return r.Reader.ReadRune()
 }

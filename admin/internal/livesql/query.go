@@ -96,9 +96,9 @@ func (c *Catalog) prepare(sql string, statement *pg.SelectStmt, declared []uint3
 	return q
 }
 
-func (t *compiler) compileStatement(statement *pg.SelectStmt) (p *plan, err error) {
+func (comp *compiler) compileStatement(statement *pg.SelectStmt) (p *plan, err error) {
 	defer recoverError(&err)
-	if p = t.compileQuery(nil, statement); len(p.columns) == 0 {
+	if p = comp.compileQuery(nil, statement); len(p.columns) == 0 {
 		panic(unsupported("SELECT without a column"))
 	}
 	return p, nil
@@ -106,11 +106,11 @@ func (t *compiler) compileStatement(statement *pg.SelectStmt) (p *plan, err erro
 
 // chargeParts adds to the size of the plan, and panics if the plan becomes too complex or exceeds the
 // memory budget.
-func (t *compiler) chargeParts(parts int) {
-	if t.parts += parts; t.parts > maxParts {
+func (comp *compiler) chargeParts(parts int) {
+	if comp.parts += parts; comp.parts > maxParts {
 		panic(tooComplex())
 	}
-	t.account.mustReserve(parts * partSize)
+	comp.account.mustReserve(parts * partSize)
 }
 
 func tooComplex() *wire.Error {
@@ -125,14 +125,14 @@ func isResourceError(err error) bool {
 }
 
 // readsOnlySystemTables reports whether all tables seen so far are in pg_catalog.
-func (t *compiler) readsOnlySystemTables() bool {
-	isConsoleTable := func(table *Table) bool { return slices.Contains(t.catalog.tables, table) }
-	return len(t.tables) > 0 && !slices.ContainsFunc(t.tables, isConsoleTable)
+func (comp *compiler) readsOnlySystemTables() bool {
+	isConsoleTable := func(table *Table) bool { return slices.Contains(comp.catalog.tables, table) }
+	return len(comp.tables) > 0 && !slices.ContainsFunc(comp.tables, isConsoleTable)
 }
 
-func (t *compiler) paramOIDs(declared []uint32) []uint32 {
-	list := make([]uint32, len(t.params))
-	for i, typ := range t.params {
+func (comp *compiler) paramOIDs(declared []uint32) []uint32 {
+	list := make([]uint32, len(comp.params))
+	for i, typ := range comp.params {
 		list[i] = typ.OID()
 		if i < len(declared) && declared[i] != 0 {
 			list[i] = declared[i]

@@ -64,7 +64,7 @@ func (s *scope) enterClause(c clause) (leave func()) {
 }
 
 // resolveColumn resolves a column name, which may be qualified with its relation.
-func (t *compiler) resolveColumn(s *scope, parts []string) expr {
+func (comp *compiler) resolveColumn(s *scope, parts []string) expr {
 	qualifier, name := strings.Join(parts[max(len(parts)-2, 0):len(parts)-1], ""), parts[len(parts)-1]
 	relationKnown := qualifier == ""
 	var others []string
@@ -74,7 +74,7 @@ func (t *compiler) resolveColumn(s *scope, parts []string) expr {
 			panic(wire.NewError(sqlstate.AmbiguousColumn, "column reference %q is ambiguous", name))
 		}
 		if len(found) == 1 {
-			t.recordColumnUse(s, found[0], strings.Join(parts, "."))
+			comp.recordColumnUse(s, found[0], strings.Join(parts, "."))
 			return found[0]
 		}
 		relationKnown = relationKnown || s.columns(qualifier) != nil
@@ -107,16 +107,16 @@ func columnsNamed(columns []expr, name string) (found []expr) {
 }
 
 // newCell allocates a cell for a value that every row of the scope has.
-func (t *compiler) newCell(s *scope) int {
-	t.cells++
-	s.cells = append(s.cells, t.cells-1)
-	return t.cells - 1
+func (comp *compiler) newCell(s *scope) int {
+	comp.cells++
+	s.cells = append(s.cells, comp.cells-1)
+	return comp.cells - 1
 }
 
 // newColumns allocates cells for a relation's columns, and returns the expressions that read them.
-func (t *compiler) newColumns(s *scope, columns []Column) []expr {
+func (comp *compiler) newColumns(s *scope, columns []Column) []expr {
 	return mapSlice(columns, func(c Column) expr {
-		cell := t.newCell(s)
+		cell := comp.newCell(s)
 		return expr{name: c.Name, typ: unknownToText(c.Type), scale: c.Scale, key: fmt.Sprint("$", cell), cells: []int{cell}, isColumn: true,
 			eval: func(r *run) any { return r.cells[cell] }}
 	})
@@ -141,20 +141,20 @@ type columnUse struct {
 	keys     []string // keys holds the keys of the column and of the expressions that contain it.
 }
 
-func (t *compiler) recordColumnUse(s *scope, c expr, name string) {
-	t.usedCells = append(t.usedCells, c.cells...)
+func (comp *compiler) recordColumnUse(s *scope, c expr, name string) {
+	comp.usedCells = append(comp.usedCells, c.cells...)
 	if s.clause == inTargets || s.clause == inHaving {
-		s.columnUses = append(s.columnUses, columnUse{name, t.position, []string{c.key}})
+		s.columnUses = append(s.columnUses, columnUse{name, comp.position, []string{c.key}})
 	}
 }
 
-func (t *compiler) checkGrouping(s *scope) {
+func (comp *compiler) checkGrouping(s *scope) {
 	grouped := func(key string) bool {
 		return slices.ContainsFunc(s.groups, func(e expr) bool { return e.key == key })
 	}
 	for _, c := range s.columnUses {
 		if s.grouped && !slices.ContainsFunc(c.keys, grouped) {
-			t.position = c.position
+			comp.position = c.position
 			panic(wire.NewError(sqlstate.GroupingError, "column %q must appear in the GROUP BY clause or be used in an aggregate function", c.name))
 		}
 	}

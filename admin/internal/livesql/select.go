@@ -11,35 +11,35 @@ import (
 
 // trackOuterReferences compiles a nested query by calling compile, and records the cells of enclosing
 // queries on which it depends.
-func (t *compiler) trackOuterReferences(compile func() *plan) *plan {
-	first, before := t.cells, len(t.usedCells)
+func (comp *compiler) trackOuterReferences(compile func() *plan) *plan {
+	first, before := comp.cells, len(comp.usedCells)
 	p := compile()
-	for _, cell := range t.usedCells[before:] {
+	for _, cell := range comp.usedCells[before:] {
 		if cell < first {
 			p.outer = append(p.outer, cell)
 		}
 	}
-	t.usedCells = append(t.usedCells[:before], p.outer...)
+	comp.usedCells = append(comp.usedCells[:before], p.outer...)
 	return p
 }
 
 // compileQuery compiles a SELECT, VALUES or set operation, with its WITH, DISTINCT, ORDER BY, LIMIT and
 // OFFSET clauses.
-func (t *compiler) compileQuery(outer *scope, q *pg.SelectStmt) *plan {
+func (comp *compiler) compileQuery(outer *scope, q *pg.SelectStmt) *plan {
 	rejectUnsupportedClauses(q)
-	return t.trackOuterReferences(func() *plan {
-		s, compileBody := outer.newChild(), t.compileSimpleSelect
-		t.compileWith(s, q.WithClause)
+	return comp.trackOuterReferences(func() *plan {
+		s, compileBody := outer.newChild(), comp.compileSimpleSelect
+		comp.compileWith(s, q.WithClause)
 		switch {
 		case q.Op != pg.SetOperation_SETOP_NONE:
-			compileBody = t.compileSetOperation
+			compileBody = comp.compileSetOperation
 		case len(q.ValuesLists) > 0:
-			compileBody = t.compileValues
+			compileBody = comp.compileValues
 		}
 		targets, rows := compileBody(s, q)
-		result := t.compileResultClauses(s, q, targets)
-		if !t.readsOnlySystemTables() {
-			t.checkGrouping(s)
+		result := comp.compileResultClauses(s, q, targets)
+		if !comp.readsOnlySystemTables() {
+			comp.checkGrouping(s)
 		}
 		p := &plan{read: func(r *run) *rowSet { return result.apply(r, rows, targets) }}
 		for _, e := range targets {
@@ -63,22 +63,22 @@ func rejectUnsupportedClauses(q *pg.SelectStmt) {
 
 // compileSimpleSelect compiles SELECT ... FROM ... WHERE ... GROUP BY ... HAVING. It returns the select
 // list and the scan of the rows from which that list is computed.
-func (t *compiler) compileSimpleSelect(s *scope, q *pg.SelectStmt) (targets []expr, rows scan) {
+func (comp *compiler) compileSimpleSelect(s *scope, q *pg.SelectStmt) (targets []expr, rows scan) {
 	var items []input
 	for _, node := range q.FromClause {
-		items = append(items, t.compileFromItem(s, node))
+		items = append(items, comp.compileFromItem(s, node))
 	}
 	s.defineWindows(q.WindowClause)
 	for _, node := range q.TargetList {
-		list, more := t.compileTarget(s, q, node.GetResTarget())
+		list, more := comp.compileTarget(s, q, node.GetResTarget())
 		if targets, items = append(targets, list...), append(items, more...); len(targets) > maxColumns {
 			panic(wire.NewError(sqlstate.TooManyColumns, "target lists can have at most %d entries", maxColumns))
 		}
-		t.chargeParts(len(list))
+		comp.chargeParts(len(list))
 	}
-	s.groups = t.compileGroupBy(s, q, targets)
-	from := joinAll(items, t.compileConditions(s, inWhere, q.WhereClause))
-	having := t.compileConditions(s, inHaving, q.HavingClause)
+	s.groups = comp.compileGroupBy(s, q, targets)
+	from := joinAll(items, comp.compileConditions(s, inWhere, q.WhereClause))
+	having := comp.compileConditions(s, inHaving, q.HavingClause)
 	return targets, func(r *run, each func()) {
 		s.scanWithWindows(r, func(r *run, each func()) {
 			s.scanGroups(r, from.scan, func() {
@@ -92,22 +92,22 @@ func (t *compiler) compileSimpleSelect(s *scope, q *pg.SelectStmt) (targets []ex
 
 // compileTarget compiles one item of the select list, which may expand to several columns. For a
 // set-returning function, it also returns an input to join with the FROM items.
-func (t *compiler) compileTarget(s *scope, q *pg.SelectStmt, target *pg.ResTarget) (list []expr, more []input) {
-	t.notePosition(target)
+func (comp *compiler) compileTarget(s *scope, q *pg.SelectStmt, target *pg.ResTarget) (list []expr, more []input) {
+	comp.notePosition(target)
 	fields, call := target.Val.GetColumnRef().GetFields(), target.Val.GetFuncCall()
 	if len(fields) > 0 && fields[len(fields)-1].GetAStar() != nil {
-		return t.expandStar(s, fields[:len(fields)-1]), nil
+		return comp.expandStar(s, fields[:len(fields)-1]), nil
 	}
 	var e expr
-	if call != nil && call.Over == nil && t.isSetReturning(nameOf(call.Funcname)) {
+	if call != nil && call.Over == nil && comp.isSetReturning(nameOf(call.Funcname)) {
 		if s.hasSetFunction || len(q.GroupClause) > 0 || q.HavingClause != nil {
 			panic(unsupported("a set-returning function in a select list that has another one, GROUP BY or HAVING"))
 		}
 		s.hasSetFunction = true
-		p := t.compileSetFunction(s, call, false)
-		more = []input{t.addRelation(s, "", p, p.columns, nil)}
+		p := comp.compileSetFunction(s, call, false)
+		more = []input{comp.addRelation(s, "", p, p.columns, nil)}
 		s.visible, e = s.visible[:len(s.visible)-1], s.visible[len(s.visible)-1]
-	} else if e = t.compileExpr(s, target.Val); e.typ == Record {
+	} else if e = comp.compileExpr(s, target.Val); e.typ == Record {
 		panic(unsupported("a row value in the select list"))
 	}
 	if target.Name != "" {
@@ -117,20 +117,20 @@ func (t *compiler) compileTarget(s *scope, q *pg.SelectStmt, target *pg.ResTarge
 }
 
 // expandStar expands * or relation.*.
-func (t *compiler) expandStar(s *scope, relation []*pg.Node) []expr {
+func (comp *compiler) expandStar(s *scope, relation []*pg.Node) []expr {
 	columns := s.columns(nameOf(relation))
 	if len(columns) == 0 {
 		panic(wire.NewError(sqlstate.UndefinedTable, "missing FROM-clause entry for *"))
 	}
 	for _, e := range columns {
-		t.recordColumnUse(s, e, e.name)
+		comp.recordColumnUse(s, e, e.name)
 	}
 	return columns
 }
 
-func (t *compiler) compileWith(s *scope, w *pg.WithClause) {
+func (comp *compiler) compileWith(s *scope, w *pg.WithClause) {
 	for _, node := range w.GetCtes() {
-		t.notePosition(node)
+		comp.notePosition(node)
 		c := node.GetCommonTableExpr()
 		q := c.Ctequery.GetSelectStmt()
 		switch {
@@ -142,9 +142,9 @@ func (t *compiler) compileWith(s *scope, w *pg.WithClause) {
 		p := new(plan)
 		hasOwnClauses := len(q.SortClause) > 0 || q.LimitCount != nil || q.LimitOffset != nil || q.WithClause != nil
 		if w.Recursive && q.Op == pg.SetOperation_SETOP_UNION && !hasOwnClauses {
-			*p = *t.trackOuterReferences(func() *plan { return t.compileRecursiveCTE(s.newChild(), c, q) })
+			*p = *comp.trackOuterReferences(func() *plan { return comp.compileRecursiveCTE(s.newChild(), c, q) })
 		} else {
-			*p = *t.compileQuery(s, q)
+			*p = *comp.compileQuery(s, q)
 		}
 		p.columns = applyAliases(p.columns, c.Aliascolnames)
 		s.queries[c.Ctename] = p
@@ -153,11 +153,11 @@ func (t *compiler) compileWith(s *scope, w *pg.WithClause) {
 
 // compileRecursiveCTE compiles a recursive WITH query of the form initial UNION [ALL] step. Each
 // iteration of step reads the rows that the previous iteration added.
-func (t *compiler) compileRecursiveCTE(s *scope, c *pg.CommonTableExpr, q *pg.SelectStmt) *plan {
-	initial, latest := t.compileQuery(s, q.Larg), t.newCell(s)
+func (comp *compiler) compileRecursiveCTE(s *scope, c *pg.CommonTableExpr, q *pg.SelectStmt) *plan {
+	initial, latest := comp.compileQuery(s, q.Larg), comp.newCell(s)
 	s.queries[c.Ctename] = &plan{columns: applyAliases(initial.columns, c.Aliascolnames), outer: []int{latest},
 		read: func(r *run) *rowSet { return r.cells[latest].(*rowSet) }}
-	step := t.compileQuery(s, q.Rarg)
+	step := comp.compileQuery(s, q.Rarg)
 	p := unifyColumns(initial, step, "UNION")
 	p.read = func(r *run) *rowSet {
 		isNew, latestRows, next := r.newDistinctFilter(q.All), new(rowSet), initial

@@ -11,11 +11,11 @@ import (
 )
 
 // compileSetOperation compiles UNION, INTERSECT and EXCEPT.
-func (t *compiler) compileSetOperation(s *scope, q *pg.SelectStmt) ([]expr, scan) {
-	left, right := t.compileQuery(s, q.Larg), t.compileQuery(s, q.Rarg)
+func (comp *compiler) compileSetOperation(s *scope, q *pg.SelectStmt) ([]expr, scan) {
+	left, right := comp.compileQuery(s, q.Larg), comp.compileQuery(s, q.Rarg)
 	word := strings.TrimPrefix(q.Op.String(), "SETOP_")
 	p := unifyColumns(left, right, word)
-	in := t.newInput(s, p.columns, func(r *run, add func([]any)) {
+	in := comp.newInput(s, p.columns, func(r *run, add func([]any)) {
 		sides, wanted, isNew := []*plan{left, right}, func([]any) bool { return true }, r.newDistinctFilter(q.All)
 		if word != "UNION" {
 			sides, wanted = sides[:1], r.newMembershipFilter(right, word == "INTERSECT", q.All)
@@ -78,10 +78,10 @@ func unifyColumns(left, right *plan, word string) *plan {
 }
 
 // compileValues compiles VALUES lists. All values in a column are converted to one type.
-func (t *compiler) compileValues(s *scope, q *pg.SelectStmt) ([]expr, scan) {
+func (comp *compiler) compileValues(s *scope, q *pg.SelectStmt) ([]expr, scan) {
 	var rows [][]expr
 	for _, node := range q.ValuesLists {
-		rows = append(rows, t.compileExprs(s, node.GetList().Items))
+		rows = append(rows, comp.compileExprs(s, node.GetList().Items))
 		if len(rows[len(rows)-1]) != len(rows[0]) {
 			panic(wire.NewError(sqlstate.SyntaxError, "VALUES lists must all be the same length"))
 		}
@@ -89,12 +89,12 @@ func (t *compiler) compileValues(s *scope, q *pg.SelectStmt) ([]expr, scan) {
 	var columns []Column
 	for i := range rows[0] {
 		column := mapSlice(rows, func(row []expr) expr { return row[i] })
-		columns = append(columns, Column{Name: fmt.Sprintf("column%d", i+1), Type: t.coerceToCommonType(column)})
+		columns = append(columns, Column{Name: fmt.Sprintf("column%d", i+1), Type: comp.coerceToCommonType(column)})
 		for j := range rows {
 			rows[j][i] = column[j]
 		}
 	}
-	in := t.newInput(s, columns, func(r *run, add func([]any)) {
+	in := comp.newInput(s, columns, func(r *run, add func([]any)) {
 		for _, row := range rows {
 			add(evalAll(r, row))
 		}

@@ -143,9 +143,9 @@ func (e expr) matchScore(want Type, all []expr) int {
 }
 
 // resolveFunction chooses the overload of name that best matches args.
-func (t *compiler) resolveFunction(name string, args []expr) (best function, ok bool) {
+func (comp *compiler) resolveFunction(name string, args []expr) (best function, ok bool) {
 	bestScore := 0
-	for _, f := range t.catalog.functions[name] {
+	for _, f := range comp.catalog.functions[name] {
 		if n := f.matchScore(args); n > bestScore {
 			best, bestScore = f, n
 		}

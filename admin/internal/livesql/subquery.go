@@ -12,8 +12,8 @@ import (
 )
 
 // compileSubLink compiles a subquery in an expression.
-func (t *compiler) compileSubLink(s *scope, l *pg.SubLink) expr {
-	if l.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK && t.readsOnlySystemTables() {
+func (comp *compiler) compileSubLink(s *scope, l *pg.SubLink) expr {
+	if l.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK && comp.readsOnlySystemTables() {
 		// psql uses such arrays for options and privileges, which console relations do not have.
 		e := constant(nil, Text)
 		e.name = "array"
@@ -23,12 +23,12 @@ func (t *compiler) compileSubLink(s *scope, l *pg.SubLink) expr {
 	if exists := l.SubLinkType == pg.SubLinkType_EXISTS_SUBLINK; exists && q.LimitCount == nil && q.LimitOffset == nil {
 		q.LimitCount = pg.MakeAConstIntNode(1, -1) // EXISTS needs only one row.
 	}
-	p := t.compileQuery(s, q)
+	p := comp.compileQuery(s, q)
 	switch l.SubLinkType {
 	case pg.SubLinkType_EXISTS_SUBLINK:
 		return subqueryExpr(l, "exists", Bool, func(r *run) any { return len(r.readRows(p).all) > 0 })
 	case pg.SubLinkType_ANY_SUBLINK, pg.SubLinkType_ALL_SUBLINK:
-		return t.compileAnyAllSubquery(s, l, p)
+		return comp.compileAnyAllSubquery(s, l, p)
 	}
 	if len(p.columns) != 1 {
 		panic(wire.NewError(sqlstate.SyntaxError, "subquery must return only one column"))
@@ -60,8 +60,8 @@ func nodeKey(node fmt.Stringer) string {
 }
 
 // compileAnyAllSubquery compiles x IN (SELECT ...), x op ANY (SELECT ...) and x op ALL (SELECT ...).
-func (t *compiler) compileAnyAllSubquery(s *scope, l *pg.SubLink, p *plan) expr {
-	e, operator := t.compileExpr(s, l.Testexpr), "="
+func (comp *compiler) compileAnyAllSubquery(s *scope, l *pg.SubLink, p *plan) expr {
+	e, operator := comp.compileExpr(s, l.Testexpr), "="
 	if len(l.OperName) > 0 {
 		operator = nameOf(l.OperName)
 	}
@@ -70,10 +70,10 @@ func (t *compiler) compileAnyAllSubquery(s *scope, l *pg.SubLink, p *plan) expr 
 	}
 	isAny := l.SubLinkType == pg.SubLinkType_ANY_SUBLINK
 	if isAny && operator == "=" && e.fields == nil && len(p.outer) == 0 {
-		e = t.applyOperator("=", e, expr{typ: unknownToText(p.columns[0].Type)}).equalSides[0]
+		e = comp.applyOperator("=", e, expr{typ: unknownToText(p.columns[0].Type)}).equalSides[0]
 		return subqueryExpr(l, "", Bool, func(r *run) any { return r.readRows(p).contains(r, e.eval(r)) })
 	}
-	test := t.compareWithRows(s, operator, isAny, e, p.columns, func(r *run) [][]any { return r.readRows(p).all })
+	test := comp.compareWithRows(s, operator, isAny, e, p.columns, func(r *run) [][]any { return r.readRows(p).all })
 	return subqueryExpr(l, "", Bool, test.eval)
 }
 

@@ -24,24 +24,24 @@ type window struct {
 }
 
 // compileWindowCall compiles a call with OVER.
-func (t *compiler) compileWindowCall(s *scope, name string, c *pg.FuncCall) expr {
+func (comp *compiler) compileWindowCall(s *scope, name string, c *pg.FuncCall) expr {
 	switch {
 	case s.clause != inTargets:
 		panic(wire.NewError(sqlstate.WindowingError, "window functions are not allowed in %s", s.clause))
-	case c.AggDistinct || len(c.AggOrder) > 0 || (c.AggFilter != nil && !t.isAggregate(name)):
+	case c.AggDistinct || len(c.AggOrder) > 0 || (c.AggFilter != nil && !comp.isAggregate(name)):
 		panic(unsupported("DISTINCT, ORDER BY or this use of FILTER in a window function call"))
 	}
-	t.notePosition(c.Over)
+	comp.notePosition(c.Over)
 	def := s.resolveWindow(c.Over)
-	t.notePosition(c)
-	a, e := t.buildAggregate(s, name, c)
-	w := window{aggregate: a, keyExprs: t.compileExprs(s, def.PartitionClause), partitionKeys: len(def.PartitionClause), options: def.FrameOptions}
+	comp.notePosition(c)
+	a, e := comp.buildAggregate(s, name, c)
+	w := window{aggregate: a, keyExprs: comp.compileExprs(s, def.PartitionClause), partitionKeys: len(def.PartitionClause), options: def.FrameOptions}
 	for i := range w.keyExprs {
 		w.order = append(w.order, sortKey{column: i})
 	}
-	w.order = append(w.order, t.compileSortKeys(s, def.OrderClause, &w.keyExprs, 0)...)
-	w.from = t.compileFrameBound(s, def, def.StartOffset, fromFirst, fromPreceding)
-	w.to = t.compileFrameBound(s, def, def.EndOffset, toLast, toPreceding)
+	w.order = append(w.order, comp.compileSortKeys(s, def.OrderClause, &w.keyExprs, 0)...)
+	w.from = comp.compileFrameBound(s, def, def.StartOffset, fromFirst, fromPreceding)
+	w.to = comp.compileFrameBound(s, def, def.EndOffset, toLast, toPreceding)
 	s.windows = append(s.windows, w)
 	return e
 }
@@ -96,7 +96,7 @@ const (
 
 // compileFrameBound compiles one bound of a frame to a function that returns its distance from the
 // current row. The distance is negative for a preceding row.
-func (t *compiler) compileFrameBound(s *scope, w *pg.WindowDef, offset *pg.Node, unbounded, preceding int32) func(*run) float64 {
+func (comp *compiler) compileFrameBound(s *scope, w *pg.WindowDef, offset *pg.Node, unbounded, preceding int32) func(*run) float64 {
 	sign := map[bool]float64{true: -1, false: 1}[w.FrameOptions&preceding != 0 || (unbounded == fromFirst && w.FrameOptions&unbounded != 0)]
 	switch {
 	case w.FrameOptions&unbounded != 0:
@@ -109,11 +109,11 @@ func (t *compiler) compileFrameBound(s *scope, w *pg.WindowDef, offset *pg.Node,
 		if len(w.OrderClause) != 1 {
 			panic(wire.NewError(sqlstate.WindowingError, "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column"))
 		}
-		if typ = t.compileExpr(s, w.OrderClause[0].GetSortBy().Node).typ; typ.isTemporal() {
+		if typ = comp.compileExpr(s, w.OrderClause[0].GetSortBy().Node).typ; typ.isTemporal() {
 			typ = Interval
 		}
 	}
-	e := t.coerce(t.compileExpr(s, offset), typ)
+	e := comp.coerce(comp.compileExpr(s, offset), typ)
 	return func(r *run) float64 { return sign * asFloat(asNumber(e.eval(r))) }
 }
 

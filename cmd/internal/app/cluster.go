@@ -85,8 +85,8 @@ func newComponents(name string, cfg *config.Config, record cluster.Record, log h
 }
 
 // numberedConfig returns the configuration at startup with the nodes by node number.
-func (a *components) numberedConfig() *config.Config {
-	return a.withNodes(a.reloads.started, a.reloads.roster)
+func (comp *components) numberedConfig() *config.Config {
+	return comp.withNodes(comp.reloads.started, comp.reloads.roster)
 }
 
 // recordStore is where the failover engine keeps its decisions.
@@ -96,67 +96,69 @@ type recordStore interface {
 }
 
 // buildEngines creates the pools, the failover engine and the recovery engine.
-func (a *components) buildEngines(store recordStore, stores walstore.Stores) {
-	cfg := a.numberedConfig()
-	nodes, observer := wiring.Nodes(cfg), &poolObserver{topology: a.topology}
-	a.pools = pool.New(wiring.Pool(cfg, nodes, wiring.Loops(cfg), a.certs.Nodes), a.users, observer, a.log.Named("pool"))
-	a.auth.SetVerifier(pool.Verifier{Pools: a.pools, Topology: a.topology, Database: cfg.Monitor.Database})
-	transactions := func(ctx context.Context, node cluster.NodeID) error { return a.sessions.AwaitTransactions(ctx, node) }
-	d := failover.Deps{Topology: a.topology, Store: store, Writable: store.CheckWritable, Log: a.log, Instances: instanceAs[failover.Instance](a.instances.Get), Sessions: allSessions{transactions, a.fleet}, Events: a.events, WALStores: stores}
-	if a.fleet != nil {
-		d.Store, d.Fleet, d.Members, d.MemberAccess = a.fleet, a.fleet, a.fleet.Size, a.fleet
+func (comp *components) buildEngines(store recordStore, stores walstore.Stores) {
+	cfg := comp.numberedConfig()
+	nodes, observer := wiring.Nodes(cfg), &poolObserver{topology: comp.topology}
+	comp.pools = pool.New(wiring.Pool(cfg, nodes, wiring.Loops(cfg), comp.certs.Nodes), comp.users, observer, comp.log.Named("pool"))
+	comp.auth.SetVerifier(pool.Verifier{Pools: comp.pools, Topology: comp.topology, Database: cfg.Monitor.Database})
+	transactions := func(ctx context.Context, node cluster.NodeID) error {
+		return comp.sessions.AwaitTransactions(ctx, node)
 	}
-	a.failover = failover.New(a.fleet.WithSettings(wiring.Failover(cfg, nodes)), d)
-	observer.engine = a.failover
+	d := failover.Deps{Topology: comp.topology, Store: store, Writable: store.CheckWritable, Log: comp.log, Instances: instanceAs[failover.Instance](comp.instances.Get), Sessions: allSessions{transactions, comp.fleet}, Events: comp.events, WALStores: stores}
+	if comp.fleet != nil {
+		d.Store, d.Fleet, d.Members, d.MemberAccess = comp.fleet, comp.fleet, comp.fleet.Size, comp.fleet
+	}
+	comp.failover = failover.New(comp.fleet.WithSettings(wiring.Failover(cfg, nodes)), d)
+	observer.engine = comp.failover
 	c := wiring.Recovery(cfg)
-	c.TablespaceMapping = a.hosts.Tablespaces
-	c.Scripts.Clients, c.WALStore = &a.clientsOfRecovery, stores.ForRecovery()
-	a.recovery = recovery.New(c, a.topology, instanceAs[recovery.Instance](a.instances.Reopen), a.failover, a.log.Named("recovery"))
+	c.TablespaceMapping = comp.hosts.Tablespaces
+	c.Scripts.Clients, c.WALStore = &comp.clientsOfRecovery, stores.ForRecovery()
+	comp.recovery = recovery.New(c, comp.topology, instanceAs[recovery.Instance](comp.instances.Reopen), comp.failover, comp.log.Named("recovery"))
 }
 
 // serverDeps returns what the cluster's server is built from.
-func (a *components) serverDeps() server.Deps {
-	return server.Deps{Auth: a.auth, Topology: a.topology, Pools: a.pools, Console: &a.consoleOfServer, Log: a.log.Named("server"),
-		Monitor: func() cluster.Credentials { return wiring.Monitor(a.Config()) }}
+func (comp *components) serverDeps() server.Deps {
+	return server.Deps{Auth: comp.auth, Topology: comp.topology, Pools: comp.pools, Console: &comp.consoleOfServer, Log: comp.log.Named("server"),
+		Monitor: func() cluster.Credentials { return wiring.Monitor(comp.Config()) }}
 }
 
 // consoleDeps returns the dependencies of the console that belong to the cluster.
-func (a *components) consoleDeps() admin.Deps {
-	return admin.Deps{Name: a.name, Topology: a.topology, Cluster: a.clusterCommands(), Recovery: recoveryCommands{a.recovery, a.events},
-		Counters: a.server, Cache: a.server, Outcomes: a.server, Traffic: a.sessions, Gates: a.sessions, Parameters: nodeParameters{a.failover, a.pools, a.Config, a.recovery}, Guards: a.rules, Config: a.Config, Events: a.events, Certificates: a.certificateWarnings, Log: a.log.Named("console")}
+func (comp *components) consoleDeps() admin.Deps {
+	return admin.Deps{Name: comp.name, Topology: comp.topology, Cluster: comp.clusterCommands(), Recovery: recoveryCommands{comp.recovery, comp.events},
+		Counters: comp.server, Cache: comp.server, Outcomes: comp.server, Traffic: comp.sessions, Gates: comp.sessions, Parameters: nodeParameters{comp.failover, comp.pools, comp.Config, comp.recovery}, Guards: comp.rules, Config: comp.Config, Events: comp.events, Certificates: comp.certificateWarnings, Log: comp.log.Named("console")}
 }
 
-func (a *components) certificateWarnings() []report.CertificateWarning {
-	return a.certs.Warnings(time.Now(), a.nodesInUse())
+func (comp *components) certificateWarnings() []report.CertificateWarning {
+	return comp.certs.Warnings(time.Now(), comp.nodesInUse())
 }
 
 // nodesInUse returns the nodes that have not been removed.
-func (a *components) nodesInUse() (nodes []cluster.Node) {
-	for _, n := range a.topology.Current().ConfiguredNodes() {
+func (comp *components) nodesInUse() (nodes []cluster.Node) {
+	for _, n := range comp.topology.Current().ConfiguredNodes() {
 		nodes = append(nodes, n.Node)
 	}
 	return nodes
 }
 
-func (a *components) clusterCommands() clusterCommands {
-	return clusterCommands{a.failover, allSessions{a.sessions.AwaitConnections, a.fleet}}
+func (comp *components) clusterCommands() clusterCommands {
+	return clusterCommands{comp.failover, allSessions{comp.sessions.AwaitConnections, comp.fleet}}
 }
 
 // process returns the components that take part in a takeover.
-func (a *components) process(version string) succession.Process {
-	return succession.Process{Version: version, Cluster: a.name, Followed: a.followed, Topology: a.topology, Server: a.server, Pools: a.pools,
-		Users: a.users, Nodes: a.failover.Nodes, RenumberNodes: a.renumberNodes, Log: a.log}
+func (comp *components) process(version string) succession.Process {
+	return succession.Process{Version: version, Cluster: comp.name, Followed: comp.followed, Topology: comp.topology, Server: comp.server, Pools: comp.pools,
+		Users: comp.users, Nodes: comp.failover.Nodes, RenumberNodes: comp.renumberNodes, Log: comp.log}
 }
 
 // keepEvents loads the events of earlier runs, and saves new ones until stop is called.
-func (a *components) keepEvents() (stop func()) {
-	return statedir.KeepEvents(a.stateDir, a.events, func(err error) { a.log.Warn("could not load or save the events", "error", err) })
+func (comp *components) keepEvents() (stop func()) {
+	return statedir.KeepEvents(comp.stateDir, comp.events, func(err error) { comp.log.Warn("could not load or save the events", "error", err) })
 }
 
 // close releases the connections to the nodes and their hosts. The engines must have stopped.
-func (a *components) close() {
-	a.hosts.Close()
-	a.pools.Close()
-	a.authQuery.Close()
-	a.roleQuery.Close()
+func (comp *components) close() {
+	comp.hosts.Close()
+	comp.pools.Close()
+	comp.authQuery.Close()
+	comp.roleQuery.Close()
 }

@@ -52,10 +52,10 @@ func (r *reloadState) setStartedNodes(nodes []config.Node) {
 }
 
 // Config returns the configuration that is in effect for the cluster.
-func (a *components) Config() *config.Config {
-	a.reloads.mu.Lock()
-	defer a.reloads.mu.Unlock()
-	return a.reloads.effective
+func (comp *components) Config() *config.Config {
+	comp.reloads.mu.Lock()
+	defer comp.reloads.mu.Unlock()
+	return comp.reloads.effective
 }
 
 // PendingRestart returns the keys whose values in the file take effect only after a restart.
@@ -82,11 +82,11 @@ func (a *App) lockReloads() (unlock func()) {
 
 // fileKeys converts keys of the cluster's configuration to those in the file. For a further cluster, it
 // omits the keys that all clusters share.
-func (a *components) fileKeys(keys []string) []string {
-	if a.name == config.DefaultCluster {
+func (comp *components) fileKeys(keys []string) []string {
+	if comp.name == config.DefaultCluster {
 		return keys
 	}
-	return config.ClusterKeys(a.name, keys)
+	return config.ClusterKeys(comp.name, keys)
 }
 
 // Reload reads the configuration file and the files that it names again. An invalid configuration
@@ -257,20 +257,20 @@ func (a *App) applyAll(loaded []loadedConfig) {
 
 // applyConfig passes a loaded configuration to the cluster's components. Every component that supports
 // reloading is updated here, and the update must not fail.
-func (a *components) applyConfig(r loadedConfig) {
-	a.reloads.applied = r
-	r.authFiles.ReplaceUsers(a.users)
-	a.auth.Reload(r.authFiles.Policy(r.cfg, a.certs))
-	a.pools.Configure(wiring.Pool(r.cfg, nil, 0, a.certs.Nodes))
-	a.server.Configure(a.serverConfig(r.cfg))
-	effective := r.cfg.WithStartupValues(a.reloads.started)
-	effective.Nodes = a.reloads.roster.Nodes
-	if a.fleet != nil {
-		a.fleet.SetFileSettings(effective)
+func (comp *components) applyConfig(r loadedConfig) {
+	comp.reloads.applied = r
+	r.authFiles.ReplaceUsers(comp.users)
+	comp.auth.Reload(r.authFiles.Policy(r.cfg, comp.certs))
+	comp.pools.Configure(wiring.Pool(r.cfg, nil, 0, comp.certs.Nodes))
+	comp.server.Configure(comp.serverConfig(r.cfg))
+	effective := r.cfg.WithStartupValues(comp.reloads.started)
+	effective.Nodes = comp.reloads.roster.Nodes
+	if comp.fleet != nil {
+		comp.fleet.SetFileSettings(effective)
 	}
-	a.failover.Configure(context.Background(), a.fleet.WithSettings(wiring.Failover(effective, nil)))
-	a.failover.SetWeights(context.Background(), wiring.Weights(effective))
-	a.recovery.SetAutoLimit(wiring.AutoRecoverLimit(r.cfg.Failover.AutoRecover))
+	comp.failover.Configure(context.Background(), comp.fleet.WithSettings(wiring.Failover(effective, nil)))
+	comp.failover.SetWeights(context.Background(), wiring.Weights(effective))
+	comp.recovery.SetAutoLimit(wiring.AutoRecoverLimit(r.cfg.Failover.AutoRecover))
 }
 
 // RotateLog reopens the log file and returns its name, or "" if the log goes to stderr.

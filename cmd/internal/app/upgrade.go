@@ -97,11 +97,11 @@ func (u upgradeCommands) RereadDirectories(ctx context.Context, progress func(st
 
 // changeDirectories applies new values of data_directory to the nodes that may have one without a restart, and
 // describes the changes. The reload state must be locked.
-func (a *components) changeDirectories(ctx context.Context, file []config.Node) (notes []string) {
-	r, now := &a.reloads, a.topology.Published()
+func (comp *components) changeDirectories(ctx context.Context, file []config.Node) (notes []string) {
+	r, now := &comp.reloads, comp.topology.Published()
 	for _, n := range file {
 		id := now.NodeAt(n.Address())
-		if a.followed || id == cluster.NoNode || !mayChangeDirectory(now, id) || n.DataDirectory == "" || r.roster.Nodes[id].DataDirectory == n.DataDirectory {
+		if comp.followed || id == cluster.NoNode || !mayChangeDirectory(now, id) || n.DataDirectory == "" || r.roster.Nodes[id].DataDirectory == n.DataDirectory {
 			continue
 		}
 		notes = append(notes, fmt.Sprintf("nodes.%d.data_directory: %s -> %s", id, r.roster.Nodes[id].DataDirectory, n.DataDirectory))
@@ -112,12 +112,12 @@ func (a *components) changeDirectories(ctx context.Context, file []config.Node) 
 			*cfg = &next
 		}
 		r.applied.cfg = r.current
-		a.hosts.SetNodes(r.roster.Nodes)
-		a.instances.Forget([]cluster.NodeID{id})
-		a.failover.SetDataDirectory(ctx, id, n.DataDirectory)
+		comp.hosts.SetNodes(r.roster.Nodes)
+		comp.instances.Forget([]cluster.NodeID{id})
+		comp.failover.SetDataDirectory(ctx, id, n.DataDirectory)
 	}
-	if len(notes) > 0 && a.fleet != nil {
-		a.fleet.Republish()
+	if len(notes) > 0 && comp.fleet != nil {
+		comp.fleet.Republish()
 	}
 	return notes
 }

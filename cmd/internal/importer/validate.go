@@ -23,7 +23,7 @@ type invalidResult struct {
 	incomplete bool
 }
 
-func (e *invalidResult) Error() string { return e.text }
+func (r *invalidResult) Error() string { return r.text }
 
 func isIncomplete(err error) bool {
 	invalid, ok := errors.AsType[*invalidResult](err)

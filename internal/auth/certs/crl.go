@@ -35,19 +35,19 @@ func loadCRLs(path string) (lists []*x509.RevocationList, err error) {
 // checkRevocation returns an error unless at least one of the chains has no revoked certificate. As
 // with PostgreSQL's ssl_crl_file, each CA in the chain must have a revocation list that has not
 // expired.
-func (m *loadedFiles) checkRevocation(chains [][]*x509.Certificate, now time.Time) error {
+func (l *loadedFiles) checkRevocation(chains [][]*x509.Certificate, now time.Time) error {
 	var err error
 	for _, chain := range chains {
-		if err = m.checkChainRevocation(chain, now); err == nil {
+		if err = l.checkChainRevocation(chain, now); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-func (m *loadedFiles) checkChainRevocation(chain []*x509.Certificate, now time.Time) error {
+func (l *loadedFiles) checkChainRevocation(chain []*x509.Certificate, now time.Time) error {
 	for i, c := range chain[:len(chain)-1] {
-		list := m.newestCRL(chain[i+1])
+		list := l.newestCRL(chain[i+1])
 		switch {
 		case list == nil:
 			return fmt.Errorf("crl_file has no revocation list from %s", chain[i+1].Subject)
@@ -64,8 +64,8 @@ func (m *loadedFiles) checkChainRevocation(chain []*x509.Certificate, now time.T
 }
 
 // newestCRL returns the newest revocation list that issuer has signed, or nil if there is none.
-func (m *loadedFiles) newestCRL(issuer *x509.Certificate) (newest *x509.RevocationList) {
-	for _, list := range m.crls {
+func (l *loadedFiles) newestCRL(issuer *x509.Certificate) (newest *x509.RevocationList) {
+	for _, list := range l.crls {
 		if bytes.Equal(list.RawIssuer, issuer.RawSubject) && list.CheckSignatureFrom(issuer) == nil &&
 			(newest == nil || list.ThisUpdate.After(newest.ThisUpdate)) {
 			newest = list

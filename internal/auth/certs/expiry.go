@@ -116,11 +116,11 @@ func (n *NodeTLS) Warnings(now time.Time, nodes []cluster.Node) []Warning {
 
 // longestChain returns the verified chain of a node that stays valid for the longest time. If no chain
 // is valid, it returns the certificates as the node has presented them.
-func (m *loadedFiles) longestChain(presented []*x509.Certificate, now time.Time) []*x509.Certificate {
+func (l *loadedFiles) longestChain(presented []*x509.Certificate, now time.Time) []*x509.Certificate {
 	if len(presented) == 0 {
 		return nil
 	}
-	chains, err := m.verify(presented, now)
+	chains, err := l.verify(presented, now)
 	if err != nil {
 		return presented
 	}

@@ -55,7 +55,7 @@ func (f Files) load(old loadedFiles, now time.Time) (*loadedFiles, error) {
 }
 
 // loadKeyPair reads the certificate and its private key.
-func (m *loadedFiles) loadKeyPair(f Files, now time.Time) error {
+func (l *loadedFiles) loadKeyPair(f Files, now time.Time) error {
 	cert, err := readPEM(f.Cert)
 	if err != nil {
 		return fmt.Errorf("cert_file: %w", err)
@@ -69,17 +69,17 @@ func (m *loadedFiles) loadKeyPair(f Files, now time.Time) error {
 		return fmt.Errorf("could not load certificate %s with key %s: %w", f.Cert, f.Key, err)
 	}
 	chain := parseCertificates(cert)
-	if len(m.chain) > 0 {
-		if err := checkReplacement(m.chain[:1], []*x509.Certificate{keyPair.Leaf}, cert, m.certPEM, now); err != nil {
+	if len(l.chain) > 0 {
+		if err := checkReplacement(l.chain[:1], []*x509.Certificate{keyPair.Leaf}, cert, l.certPEM, now); err != nil {
 			return fmt.Errorf("cert_file: %s: %w", f.Cert, err)
 		}
 	}
-	m.certPEM, m.keyPEM, m.certificates, m.chain = cert, key, []tls.Certificate{keyPair}, chain
+	l.certPEM, l.keyPEM, l.certificates, l.chain = cert, key, []tls.Certificate{keyPair}, chain
 	return nil
 }
 
 // loadAuthorities reads the CA file.
-func (m *loadedFiles) loadAuthorities(path string, now time.Time) error {
+func (l *loadedFiles) loadAuthorities(path string, now time.Time) error {
 	text, err := readPEM(path)
 	if err != nil {
 		return fmt.Errorf("ca_file: %w", err)
@@ -88,12 +88,12 @@ func (m *loadedFiles) loadAuthorities(path string, now time.Time) error {
 	if len(authorities) == 0 {
 		return fmt.Errorf("ca_file: no certificate found in %s", path)
 	}
-	if err := checkReplacement(m.authorities, authorities, text, m.caPEM, now); err != nil {
+	if err := checkReplacement(l.authorities, authorities, text, l.caPEM, now); err != nil {
 		return fmt.Errorf("ca_file: %s: %w", path, err)
 	}
-	m.caPEM, m.cas, m.authorities = text, x509.NewCertPool(), authorities
+	l.caPEM, l.cas, l.authorities = text, x509.NewCertPool(), authorities
 	for _, c := range authorities {
-		m.cas.AddCert(c)
+		l.cas.AddCert(c)
 	}
 	return nil
 }
@@ -125,10 +125,10 @@ func checkReplacement(old, next []*x509.Certificate, text, oldText []byte, now t
 	return fmt.Errorf("the certificate expired at %s", formatTime(next[0].NotAfter))
 }
 
-// equal reports whether m and other were loaded from the same contents.
-func (m *loadedFiles) equal(other *loadedFiles) bool {
-	return bytes.Equal(m.certPEM, other.certPEM) && bytes.Equal(m.keyPEM, other.keyPEM) && bytes.Equal(m.caPEM, other.caPEM) &&
-		slices.EqualFunc(m.crls, other.crls, func(a, b *x509.RevocationList) bool { return bytes.Equal(a.Raw, b.Raw) })
+// equal reports whether l and other were loaded from the same contents.
+func (l *loadedFiles) equal(other *loadedFiles) bool {
+	return bytes.Equal(l.certPEM, other.certPEM) && bytes.Equal(l.keyPEM, other.keyPEM) && bytes.Equal(l.caPEM, other.caPEM) &&
+		slices.EqualFunc(l.crls, other.crls, func(a, b *x509.RevocationList) bool { return bytes.Equal(a.Raw, b.Raw) })
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }

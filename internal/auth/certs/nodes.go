@@ -46,32 +46,32 @@ func (n *NodeTLS) Config(mode Mode, host string) *tls.Config {
 
 // verifyCA checks that the node's certificate is signed by a trusted CA, valid and not revoked. It does
 // not check the host name.
-func (m *loadedFiles) verifyCA(s tls.ConnectionState) error {
+func (l *loadedFiles) verifyCA(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) == 0 {
 		return errors.New("the node did not present a certificate")
 	}
-	chains, err := m.verify(s.PeerCertificates, time.Now())
+	chains, err := l.verify(s.PeerCertificates, time.Now())
 	if err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 	}
-	return m.checkNodeRevocation(s, chains)
+	return l.checkNodeRevocation(s, chains)
 }
 
 // verify returns the chains that lead from the certificates that a node has presented to a trusted CA.
-func (m *loadedFiles) verify(presented []*x509.Certificate, now time.Time) ([][]*x509.Certificate, error) {
+func (l *loadedFiles) verify(presented []*x509.Certificate, now time.Time) ([][]*x509.Certificate, error) {
 	intermediates := x509.NewCertPool()
 	for _, c := range presented[1:] {
 		intermediates.AddCert(c)
 	}
-	return presented[0].Verify(x509.VerifyOptions{Roots: m.cas, Intermediates: intermediates, CurrentTime: now})
+	return presented[0].Verify(x509.VerifyOptions{Roots: l.cas, Intermediates: intermediates, CurrentTime: now})
 }
 
 // checkNodeRevocation checks a node's certificate against the revocation lists, if there are any.
-func (m *loadedFiles) checkNodeRevocation(s tls.ConnectionState, chains [][]*x509.Certificate) error {
-	if len(m.crls) == 0 {
+func (l *loadedFiles) checkNodeRevocation(s tls.ConnectionState, chains [][]*x509.Certificate) error {
+	if len(l.crls) == 0 {
 		return nil
 	}
-	if err := m.checkRevocation(chains, time.Now()); err != nil {
+	if err := l.checkRevocation(chains, time.Now()); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 	}
 	return nil

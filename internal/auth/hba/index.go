@@ -55,14 +55,14 @@ func (r *Rule) indexKeys() (all []indexKey) {
 }
 
 // forEachCandidate calls visit with each list of lines that may apply to the client.
-func (x *index) forEachCandidate(f Client, visit func(lines []int32)) {
+func (i *index) forEachCandidate(f Client, visit func(lines []int32)) {
 	addr := f.address()
 	for _, d := range [...]string{f.Database, ""} {
 		for _, u := range [...]string{f.User, ""} {
-			visit(x.lines[indexKey{d, u, netip.Prefix{}}])
-			for _, bits := range x.prefixLengths {
+			visit(i.lines[indexKey{d, u, netip.Prefix{}}])
+			for _, bits := range i.prefixLengths {
 				if network, err := addr.Prefix(bits); err == nil && network.IsValid() {
-					visit(x.lines[indexKey{d, u, network}])
+					visit(i.lines[indexKey{d, u, network}])
 				}
 			}
 		}

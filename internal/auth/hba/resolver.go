@@ -21,32 +21,32 @@ var errNoResolver = errors.New("role memberships and host names cannot be looked
 
 // isMemberOf reports whether the client's user is a member of a role. Outside Match, where lookupErr is
 // nil, it returns true; see Rule.MayMatchUser.
-func (f Client) isMemberOf(role string) bool {
+func (c Client) isMemberOf(role string) bool {
 	switch {
-	case f.lookupErr == nil:
+	case c.lookupErr == nil:
 		return true
-	case f.Resolver == nil:
-		*f.lookupErr = errNoResolver
+	case c.Resolver == nil:
+		*c.lookupErr = errNoResolver
 		return false
 	}
-	is, err := f.Resolver.IsMember(f.User, role)
+	is, err := c.Resolver.IsMember(c.User, role)
 	if err != nil {
-		*f.lookupErr = err
+		*c.lookupErr = err
 	}
 	return is
 }
 
 // matchesHost compares the client's host name with host. If host begins with a dot, it matches as a
 // suffix.
-func (f Client) matchesHost(host string) bool {
+func (c Client) matchesHost(host string) bool {
 	switch {
-	case f.lookupErr == nil:
+	case c.lookupErr == nil:
 		return true
-	case f.Resolver == nil:
-		*f.lookupErr = errNoResolver
+	case c.Resolver == nil:
+		*c.lookupErr = errNoResolver
 		return false
 	}
-	name := f.Resolver.HostName(f.address())
+	name := c.Resolver.HostName(c.address())
 	if strings.HasPrefix(host, ".") && len(name) > len(host) {
 		name = name[len(name)-len(host):]
 	}

@@ -20,7 +20,7 @@ type Client struct {
 }
 
 // address returns Addr in the form that HBA files use, without an IPv4 mapping or a zone.
-func (f Client) address() netip.Addr { return f.Addr.Unmap().WithZone("") }
+func (c Client) address() netip.Addr { return c.Addr.Unmap().WithZone("") }
 
 // Transport is how a client is connected.
 type Transport int

@@ -86,7 +86,7 @@ func (q *AuthQuery) Close() {
 	}
 }
 
-func (a *lookupConn) close() { node.Close(a.conn) }
+func (c *lookupConn) close() { node.Close(c.conn) }
 
 // Secret implements Lookup.
 func (q *AuthQuery) Secret(ctx context.Context, scope Scope, user string) (found LookupResult, err error) {
@@ -203,21 +203,21 @@ func (q *AuthQuery) connect(ctx context.Context, n cluster.Node, login cluster.C
 
 // findSecret runs the query. If the query finds no secret, it looks for a NOLOGIN role of that name. As
 // in PostgreSQL, such a user is told that it may not log in only after it has proved its password.
-func (a *lookupConn) findSecret(ctx context.Context, query, user string) (LookupResult, error) {
-	secret, found, err := a.querySecret(ctx, query, user)
-	if err != nil || found || !a.canReadAuthid {
+func (c *lookupConn) findSecret(ctx context.Context, query, user string) (LookupResult, error) {
+	secret, found, err := c.querySecret(ctx, query, user)
+	if err != nil || found || !c.canReadAuthid {
 		return LookupResult{Secret: secret}, err
 	}
-	secret, found, err = a.querySecret(ctx, sql.NoLoginSecret, user)
+	secret, found, err = c.querySecret(ctx, sql.NoLoginSecret, user)
 	return LookupResult{Secret: secret, NoLogin: found}, err
 }
 
 // querySecret runs the query and validates the result. There must be at most one row, with two columns,
 // of which the first is the requested user name.
-func (a *lookupConn) querySecret(ctx context.Context, query, user string) (string, bool, error) {
-	rows, err := a.conn.Query(ctx, query, user)
+func (c *lookupConn) querySecret(ctx context.Context, query, user string) (string, bool, error) {
+	rows, err := c.conn.Query(ctx, query, user)
 	if err != nil {
-		return "", false, fmt.Errorf("node %d: auth.query: %w", a.node, err)
+		return "", false, fmt.Errorf("node %d: auth.query: %w", c.node, err)
 	}
 	defer rows.Close()
 	count, text := 0, (*string)(nil)
@@ -235,7 +235,7 @@ func (a *lookupConn) querySecret(ctx context.Context, query, user string) (strin
 	}
 	switch err := rows.Err(); {
 	case err != nil:
-		return "", false, fmt.Errorf("node %d: auth.query: %w", a.node, err)
+		return "", false, fmt.Errorf("node %d: auth.query: %w", c.node, err)
 	case count > 1:
 		return "", false, fmt.Errorf("auth.query returned %d rows for one user", count)
 	case text == nil:

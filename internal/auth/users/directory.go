@@ -53,8 +53,8 @@ func New(secrets map[string]config.Secret, iterations int) *Directory {
 
 // Replace replaces all secrets from users_file. A secret that has not changed keeps its derived
 // verifier and its remembered key.
-func (u *Directory) Replace(secrets map[string]config.Secret) {
-	before := u.file.Load().secrets
+func (d *Directory) Replace(secrets map[string]config.Secret) {
+	before := d.file.Load().secrets
 	list := &userList{secrets: make(map[string]*Secret, len(secrets))}
 	var count [Plain + 1]int
 	for name, given := range secrets {
@@ -72,132 +72,132 @@ func (u *Directory) Replace(secrets map[string]config.Secret) {
 			list.commonKind = Kind(kind)
 		}
 	}
-	u.file.Store(list)
+	d.file.Store(list)
 }
 
 // ListedCount returns the number of users in users_file.
-func (u *Directory) ListedCount() int { return len(u.file.Load().secrets) }
+func (d *Directory) ListedCount() int { return len(d.file.Load().secrets) }
 
 // Listed returns the secret of a user in users_file. ok is false if the file does not list the user.
-func (u *Directory) Listed(user string) (s *Secret, ok bool) {
-	s, ok = u.file.Load().secrets[user]
+func (d *Directory) Listed(user string) (s *Secret, ok bool) {
+	s, ok = d.file.Load().secrets[user]
 	return s, ok
 }
 
 // UsesLookup reports whether a user's secret comes from the Lookup.
-func (u *Directory) UsesLookup(user string) bool {
-	_, ok := u.lookupKey(user)
+func (d *Directory) UsesLookup(user string) bool {
+	_, ok := d.lookupKey(user)
 	return ok
 }
 
 // Caches reports whether a login of the user may be decided by a cached answer of the nodes, which
 // Invalidate discards.
-func (u *Directory) Caches(user string) bool { return u.UsesLookup(user) || u.hasVerified(user) }
+func (d *Directory) Caches(user string) bool { return d.UsesLookup(user) || d.hasVerified(user) }
 
 // FindCached returns a user's secret without running a lookup. A nil secret accepts no password. If
 // known is false, the caller must use Fetch.
-func (u *Directory) FindCached(user string) (s *Secret, known bool) {
-	if key, ok := u.lookupKey(user); ok {
-		return u.lookups.cached(key, time.Now())
+func (d *Directory) FindCached(user string) (s *Secret, known bool) {
+	if key, ok := d.lookupKey(user); ok {
+		return d.lookups.cached(key, time.Now())
 	}
-	s, _ = u.Listed(user)
+	s, _ = d.Listed(user)
 	return s, true
 }
 
 // Fetch is like FindCached, but runs a lookup if necessary and waits until ctx ends. An error comes
 // from the Lookup and says nothing about whether the user exists. The last known secret may come with it.
-func (u *Directory) Fetch(ctx context.Context, user string) (*Secret, error) {
-	if key, ok := u.lookupKey(user); ok {
-		return u.lookups.fetch(ctx, key)
+func (d *Directory) Fetch(ctx context.Context, user string) (*Secret, error) {
+	if key, ok := d.lookupKey(user); ok {
+		return d.lookups.fetch(ctx, key)
 	}
-	s, _ := u.Listed(user)
+	s, _ := d.Listed(user)
 	return s, nil
 }
 
 // Refresh is like Fetch, but looks the user up again although a result is cached. If that fails, the
 // cached result stays valid.
-func (u *Directory) Refresh(ctx context.Context, user string) (*Secret, error) {
-	if key, ok := u.lookupKey(user); ok {
-		return u.lookups.refresh(ctx, key)
+func (d *Directory) Refresh(ctx context.Context, user string) (*Secret, error) {
+	if key, ok := d.lookupKey(user); ok {
+		return d.lookups.refresh(ctx, key)
 	}
-	return u.Fetch(ctx, user)
+	return d.Fetch(ctx, user)
 }
 
 // NoteFailedLogin records a failed login. The password may have been changed, so the next login looks
 // the user up again, unless the cached result is very recent.
-func (u *Directory) NoteFailedLogin(user string, now time.Time) {
-	if key, ok := u.lookupKey(user); ok {
-		u.lookups.invalidateUnlessRecent(key, now)
+func (d *Directory) NoteFailedLogin(user string, now time.Time) {
+	if key, ok := d.lookupKey(user); ok {
+		d.lookups.invalidateUnlessRecent(key, now)
 	}
 }
 
 // Invalidate records that the user's password may have changed, so that the next login asks the nodes
 // again.
-func (u *Directory) Invalidate(user string) {
-	u.expireVerified(user)
-	if key, ok := u.lookupKey(user); ok {
-		u.lookups.invalidate(key)
+func (d *Directory) Invalidate(user string) {
+	d.expireVerified(user)
+	if key, ok := d.lookupKey(user); ok {
+		d.lookups.invalidate(key)
 	}
 }
 
 // MockSecret returns the secret against which an unknown user is checked. No password matches it. It
 // has the kind that most users have, and is the same for every login with that name.
-func (u *Directory) MockSecret(user string) *Secret {
-	return mockSecret(u.file.Load().commonKind, user, u.seed, u.iterations)
+func (d *Directory) MockSecret(user string) *Secret {
+	return mockSecret(d.file.Load().commonKind, user, d.seed, d.iterations)
 }
 
 // DeriveVerifier computes the SCRAM verifier of a user's secret if that is a cleartext password. It blocks.
 // The error says what is wrong with the password.
-func (u *Directory) DeriveVerifier(user string, s *Secret) (err error) {
-	u.RunPBKDF2(user, func() { err = s.derive(u.iterations) })
+func (d *Directory) DeriveVerifier(user string, s *Secret) (err error) {
+	d.RunPBKDF2(user, func() { err = s.derive(d.iterations) })
 	return err
 }
 
 // RunPBKDF2 runs f, which computes PBKDF2 for a user, once a slot is free. This limits such work to half of
 // the CPUs, and the users take turns. It blocks.
-func (u *Directory) RunPBKDF2(user string, f func()) {
-	release, _ := u.pbkdf2Slots.Acquire(context.Background(), user) // The context never ends.
+func (d *Directory) RunPBKDF2(user string, f func()) {
+	release, _ := d.pbkdf2Slots.Acquire(context.Background(), user) // The context never ends.
 	defer release()
 	f()
 }
 
 // secretForNode fetches a user's secret for a connection to a node, which checks it anyway. If the lookup
 // fails, it therefore returns the last known secret. It returns nil if there is none.
-func (u *Directory) secretForNode(user string) *Secret {
+func (d *Directory) secretForNode(user string) *Secret {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	s, _ := u.Fetch(ctx, user)
+	s, _ := d.Fetch(ctx, user)
 	return s
 }
 
 // ServerSecret returns the cleartext password or md5 hash with which user can log in to the nodes.
-func (u *Directory) ServerSecret(user string) (string, bool) {
-	if password, ok := u.VerifiedPassword(user); ok {
+func (d *Directory) ServerSecret(user string) (string, bool) {
+	if password, ok := d.VerifiedPassword(user); ok {
 		return password, true
 	}
-	s := u.secretForNode(user)
+	s := d.secretForNode(user)
 	if s == nil || s.kind == SCRAM {
-		return u.RememberedPassword(user)
+		return d.RememberedPassword(user)
 	}
 	return s.text, true
 }
 
 // ServerKeys returns the SCRAM keys from the user's own login to pgherd, if they match the node's salt
 // and iteration count.
-func (u *Directory) ServerKeys(user string, salt []byte, iterations int) (k wire.ClientKeys, ok bool) {
-	if s := u.secretForNode(user); s != nil {
-		u.applyInheritedKey(user, s)
+func (d *Directory) ServerKeys(user string, salt []byte, iterations int) (k wire.ClientKeys, ok bool) {
+	if s := d.secretForNode(user); s != nil {
+		d.applyInheritedKey(user, s)
 		return s.keys(salt, iterations)
 	}
 	return k, false
 }
 
 // SecretFor is ServerSecret for a database. It implements pool.Secrets.
-func (u *Directory) SecretFor(database, user string) (string, bool) {
-	return u.In(database).ServerSecret(user)
+func (d *Directory) SecretFor(database, user string) (string, bool) {
+	return d.In(database).ServerSecret(user)
 }
 
 // KeysFor is ServerKeys for a database. It implements pool.Secrets.
-func (u *Directory) KeysFor(database, user string, salt []byte, iterations int) (wire.ClientKeys, bool) {
-	return u.In(database).ServerKeys(user, salt, iterations)
+func (d *Directory) KeysFor(database, user string, salt []byte, iterations int) (wire.ClientKeys, bool) {
+	return d.In(database).ServerKeys(user, salt, iterations)
 }

@@ -45,67 +45,67 @@ func (k lookupKey) learnedName() string {
 }
 
 // RememberPassword stores a password that an external service, such as LDAP, has verified for the user.
-func (u *Directory) RememberPassword(user, password string) {
-	u.roles.use(userOf(user), time.Now())
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
-	if u.learned.Passwords == nil {
-		u.learned.Passwords = map[string]string{}
+func (d *Directory) RememberPassword(user, password string) {
+	d.roles.use(userOf(user), time.Now())
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
+	if d.learned.Passwords == nil {
+		d.learned.Passwords = map[string]string{}
 	}
-	u.learned.Passwords[user] = password
+	d.learned.Passwords[user] = password
 }
 
 // RememberedPassword returns the password that RememberPassword has last stored.
-func (u *Directory) RememberedPassword(user string) (password string, ok bool) {
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
-	password, ok = u.learned.Passwords[user]
+func (d *Directory) RememberedPassword(user string) (password string, ok bool) {
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
+	password, ok = d.learned.Passwords[user]
 	return password, ok
 }
 
 // Learned returns a copy of all learned credentials.
-func (u *Directory) Learned() Learned {
-	u.learned.mu.Lock()
-	all := Learned{Keys: map[string][]byte{}, Passwords: maps.Clone(u.learned.Passwords)}
-	maps.Copy(all.Keys, u.learned.Keys)
-	u.learned.mu.Unlock()
+func (d *Directory) Learned() Learned {
+	d.learned.mu.Lock()
+	all := Learned{Keys: map[string][]byte{}, Passwords: maps.Clone(d.learned.Passwords)}
+	maps.Copy(all.Keys, d.learned.Keys)
+	d.learned.mu.Unlock()
 	add := func(user string, s *Secret) {
 		if s != nil && s.key.Load() != nil {
 			all.Keys[user] = *s.key.Load()
 		}
 	}
-	for user, s := range u.file.Load().secrets {
+	for user, s := range d.file.Load().secrets {
 		add(user, s)
 	}
-	if u.lookups != nil {
-		u.lookups.each(func(key lookupKey, s *Secret) { add(key.learnedName(), s) })
+	if d.lookups != nil {
+		d.lookups.each(func(key lookupKey, s *Secret) { add(key.learnedName(), s) })
 	}
 	return all
 }
 
 // Inherit installs the credentials that the old process had learned. It must be called before the first
 // client connects.
-func (u *Directory) Inherit(all Learned) {
-	u.learned.Learned = all
+func (d *Directory) Inherit(all Learned) {
+	d.learned.Learned = all
 	for name := range all.Keys {
-		u.roles.use(userOf(name), time.Now())
+		d.roles.use(userOf(name), time.Now())
 	}
 	for name := range all.Passwords {
-		u.roles.use(userOf(name), time.Now())
+		d.roles.use(userOf(name), time.Now())
 	}
 }
 
 // applyInheritedKey gives s the key that was inherited for its user, if the key matches the verifier of
 // s.
-func (u *Directory) applyInheritedKey(user string, s *Secret) {
+func (d *Directory) applyInheritedKey(user string, s *Secret) {
 	if s.kind != SCRAM || s.key.Load() != nil {
 		return
 	}
-	scoped, _ := u.lookupKey(user)
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
+	scoped, _ := d.lookupKey(user)
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
 	for _, name := range []string{scoped.learnedName(), user} {
-		if key, ok := u.learned.Keys[name]; ok && keyMatchesVerifier(key, s.verifier.Load()) {
+		if key, ok := d.learned.Keys[name]; ok && keyMatchesVerifier(key, s.verifier.Load()) {
 			s.RememberKey(key)
 		}
 	}

@@ -31,14 +31,14 @@ func (t *roleTable) useLocked(user string, now time.Time) *account {
 }
 
 // Accounts returns the users whose roles are worth watching: those in users_file, and those that Forget has kept.
-func (u *Directory) Accounts() (users []string) {
-	listed := u.file.Load().secrets
+func (d *Directory) Accounts() (users []string) {
+	listed := d.file.Load().secrets
 	for user := range listed {
 		users = append(users, user)
 	}
-	u.roles.mu.Lock()
-	defer u.roles.mu.Unlock()
-	for user := range u.roles.accounts {
+	d.roles.mu.Lock()
+	defer d.roles.mu.Unlock()
+	for user := range d.roles.accounts {
 		if _, ok := listed[user]; !ok {
 			users = append(users, user)
 		}
@@ -49,14 +49,14 @@ func (u *Directory) Accounts() (users []string) {
 // Forget discards the secrets, passwords and keys of the users whose roles were dropped, or who have not been seen
 // for a long time. The users in inUse have sessions or server connections, and lose nothing. The state of a role
 // is kept longer only if it is closed or its user is in users_file, because it applies while no node answers.
-func (u *Directory) Forget(inUse map[string]bool, now time.Time) {
-	lifetime, listed := keepUnused, u.file.Load().secrets
-	if u.lookups != nil {
-		lifetime = max(lifetime, u.lookups.ttl)
+func (d *Directory) Forget(inUse map[string]bool, now time.Time) {
+	lifetime, listed := keepUnused, d.file.Load().secrets
+	if d.lookups != nil {
+		lifetime = max(lifetime, d.lookups.ttl)
 	}
-	hasSecret := u.usersWithSecrets()
+	hasSecret := d.usersWithSecrets()
 	ended, kept := map[string]bool{}, map[string]bool{}
-	t := &u.roles
+	t := &d.roles
 	t.mu.Lock() // A login that renews an account now waits, and stores its password afterward.
 	defer t.mu.Unlock()
 	for user := range inUse {
@@ -73,13 +73,13 @@ func (u *Directory) Forget(inUse map[string]bool, now time.Time) {
 		_, isListed := listed[user]
 		return !isListed && !a.state().NoLogin && !a.state().Expired(now)
 	})
-	if u.lookups != nil { // A name that has not logged in has a lookup but no account.
-		u.lookups.forget(func(user string, fetchedAt time.Time) bool {
+	if d.lookups != nil { // A name that has not logged in has a lookup but no account.
+		d.lookups.forget(func(user string, fetchedAt time.Time) bool {
 			age := now.Sub(fetchedAt)
 			return (ended[user] && age > keepWithoutRole) || (!kept[user] && age > lifetime)
 		})
 	}
-	l := &u.learned
+	l := &d.learned
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Passwords = without(l.Passwords, func(name, _ string) bool { return ended[userOf(name)] })
@@ -88,16 +88,16 @@ func (u *Directory) Forget(inUse map[string]bool, now time.Time) {
 }
 
 // usersWithSecrets returns the users for whom a secret was looked up or learned.
-func (u *Directory) usersWithSecrets() map[string]bool {
-	users, learned := map[string]bool{}, u.Learned()
+func (d *Directory) usersWithSecrets() map[string]bool {
+	users, learned := map[string]bool{}, d.Learned()
 	for name := range learned.Keys {
 		users[userOf(name)] = true
 	}
 	for name := range learned.Passwords {
 		users[userOf(name)] = true
 	}
-	if u.lookups != nil {
-		u.lookups.each(func(key lookupKey, s *Secret) { users[key.user] = users[key.user] || s != nil })
+	if d.lookups != nil {
+		d.lookups.each(func(key lookupKey, s *Secret) { users[key.user] = users[key.user] || s != nil })
 	}
 	return users
 }

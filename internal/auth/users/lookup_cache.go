@@ -70,7 +70,7 @@ func (l *lookupCache) isFresh(a *cacheEntry, now time.Time) bool {
 	return !a.pending() && a.err == nil && !a.stale && now.Sub(a.fetchedAt) < l.ttl
 }
 
-func (a *cacheEntry) pending() bool { return a.fetchedAt.IsZero() }
+func (e *cacheEntry) pending() bool { return e.fetchedAt.IsZero() }
 
 // fetch looks up a user, or waits for a lookup of the same user that is in progress. If the lookup fails, it
 // returns the last known secret together with the error.
@@ -125,13 +125,13 @@ func (l *lookupCache) run(ctx context.Context, key lookupKey, a *cacheEntry, bef
 
 // toSecret converts the result to a Secret. It returns before if the secret has not changed, because
 // before may hold a remembered key.
-func (f LookupResult) toSecret(before *Secret) *Secret {
-	if before != nil && before.text == f.Secret && before.NoLogin == f.NoLogin {
+func (r LookupResult) toSecret(before *Secret) *Secret {
+	if before != nil && before.text == r.Secret && before.NoLogin == r.NoLogin {
 		return before
 	}
-	s := newSecret(f.Secret)
+	s := newSecret(r.Secret)
 	if s != nil {
-		s.NoLogin = f.NoLogin
+		s.NoLogin = r.NoLogin
 	}
 	return s
 }

@@ -128,23 +128,23 @@ type roleBatch struct {
 }
 
 // SetRoleLookup sets the source of roles. It is asked only while RunRoleLookups runs.
-func (u *Directory) SetRoleLookup(l RoleLookup) {
-	u.roles.mu.Lock()
-	defer u.roles.mu.Unlock()
-	u.roles.lookup = l
+func (d *Directory) SetRoleLookup(l RoleLookup) {
+	d.roles.mu.Lock()
+	defer d.roles.mu.Unlock()
+	d.roles.lookup = l
 }
 
 // LooksUpRoles reports whether the Directory has a RoleLookup.
-func (u *Directory) LooksUpRoles() bool {
-	u.roles.mu.Lock()
-	defer u.roles.mu.Unlock()
-	return u.roles.lookup != nil
+func (d *Directory) LooksUpRoles() bool {
+	d.roles.mu.Lock()
+	defer d.roles.mu.Unlock()
+	return d.roles.lookup != nil
 }
 
 // KnownRole returns the last known state of a user's role, and when it was looked up. That time is zero if
 // nothing is known. The call counts as a use of the account. It does not block.
-func (u *Directory) KnownRole(user string) (role Role, checkedAt time.Time) {
-	t := &u.roles
+func (d *Directory) KnownRole(user string) (role Role, checkedAt time.Time) {
+	t := &d.roles
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.useLocked(user, time.Now())
@@ -153,8 +153,8 @@ func (u *Directory) KnownRole(user string) (role Role, checkedAt time.Time) {
 
 // ConfirmedRole is like KnownRole, but ignores what a standby has said if the primary's state is known, and does
 // not count as a use.
-func (u *Directory) ConfirmedRole(user string) (role Role, known bool) {
-	t := &u.roles
+func (d *Directory) ConfirmedRole(user string) (role Role, known bool) {
+	t := &d.roles
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if a := t.accounts[user]; a != nil && !a.checkedAt.IsZero() {
@@ -164,16 +164,16 @@ func (u *Directory) ConfirmedRole(user string) (role Role, known bool) {
 }
 
 // IsMember reports whether a user was a member of a role at most a second ago. It blocks.
-func (u *Directory) IsMember(ctx context.Context, user, group string) (bool, error) {
-	u.roles.mu.Lock()
-	u.roles.memberships = true
-	u.roles.mu.Unlock()
-	role, checkedAt := u.KnownRole(user)
+func (d *Directory) IsMember(ctx context.Context, user, group string) (bool, error) {
+	d.roles.mu.Lock()
+	d.roles.memberships = true
+	d.roles.mu.Unlock()
+	role, checkedAt := d.KnownRole(user)
 	if time.Since(checkedAt) > time.Second || (role.Exists && role.MemberOf == nil) {
-		if err := u.LookUpRoles(ctx, user); err != nil {
+		if err := d.LookUpRoles(ctx, user); err != nil {
 			return false, err
 		}
-		if role, _ = u.KnownRole(user); role.Exists && role.MemberOf == nil {
+		if role, _ = d.KnownRole(user); role.Exists && role.MemberOf == nil {
 			return false, errNoNode // The primary is gone, and the standby lacks the role.
 		}
 	}
@@ -181,15 +181,15 @@ func (u *Directory) IsMember(ctx context.Context, user, group string) (bool, err
 }
 
 // RefreshRole looks a user's role up, but waits only briefly. It blocks.
-func (u *Directory) RefreshRole(user string) error {
+func (d *Directory) RefreshRole(user string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), rolePatience)
 	defer cancel()
-	return u.LookUpRoles(ctx, user)
+	return d.LookUpRoles(ctx, user)
 }
 
 // LookUpRoles updates the known roles of users by a lookup that begins after the call. It blocks.
-func (u *Directory) LookUpRoles(ctx context.Context, users ...string) error {
-	_, err := u.roles.ask(ctx, func(b *roleBatch) {
+func (d *Directory) LookUpRoles(ctx context.Context, users ...string) error {
+	_, err := d.roles.ask(ctx, func(b *roleBatch) {
 		for _, user := range users {
 			b.users[user] = true
 		}
@@ -198,9 +198,9 @@ func (u *Directory) LookUpRoles(ctx context.Context, users ...string) error {
 }
 
 // Describe returns the states of accounts on the primary. It implements pool.AccountSource, and blocks.
-func (u *Directory) Describe(ctx context.Context, accounts []cluster.Account) ([]cluster.AccountState, error) {
+func (d *Directory) Describe(ctx context.Context, accounts []cluster.Account) ([]cluster.AccountState, error) {
 	first := 0
-	answer, err := u.roles.askPrimary(ctx, func(b *roleBatch) {
+	answer, err := d.roles.askPrimary(ctx, func(b *roleBatch) {
 		first, b.request.Accounts = len(b.request.Accounts), append(b.request.Accounts, accounts...)
 	})
 	if err != nil {
@@ -211,8 +211,8 @@ func (u *Directory) Describe(ctx context.Context, accounts []cluster.Account) ([
 
 // Values returns the values that parameters have for an account without its own settings. It implements
 // pool.AccountSource, and blocks.
-func (u *Directory) Values(ctx context.Context, names []string) (map[string]string, error) {
-	answer, err := u.roles.askPrimary(ctx, func(b *roleBatch) { b.request.Parameters = append(b.request.Parameters, names...) })
+func (d *Directory) Values(ctx context.Context, names []string) (map[string]string, error) {
+	answer, err := d.roles.askPrimary(ctx, func(b *roleBatch) { b.request.Parameters = append(b.request.Parameters, names...) })
 	return answer.Values, err
 }
 
@@ -268,19 +268,19 @@ func (t *roleTable) enqueue(add func(*roleBatch)) (next *roleBatch, ahead time.D
 }
 
 // RunRoleLookups runs the lookups that other methods ask for, until ctx ends.
-func (u *Directory) RunRoleLookups(ctx context.Context) {
+func (d *Directory) RunRoleLookups(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-u.roles.wake:
-			u.runRoleLookup(ctx)
+		case <-d.roles.wake:
+			d.runRoleLookup(ctx)
 		}
 	}
 }
 
-func (u *Directory) runRoleLookup(ctx context.Context) {
-	t := &u.roles
+func (d *Directory) runRoleLookup(ctx context.Context) {
+	t := &d.roles
 	t.mu.Lock()
 	b, lookup, memberships := t.next, t.lookup, t.memberships
 	b.began, t.running, t.next = time.Now(), b, nil
@@ -292,9 +292,9 @@ func (u *Directory) runRoleLookup(ctx context.Context) {
 	b.request.Users, b.request.Memberships = users, memberships
 	b.answer, b.err = lookup.Roles(ctx, b.request)
 	if changed := t.finish(b, users); len(changed) > 0 { // The old password must no longer admit clients.
-		u.expireVerifiedOf(changed)
-		if u.lookups != nil {
-			u.lookups.invalidateUsers(changed)
+		d.expireVerifiedOf(changed)
+		if d.lookups != nil {
+			d.lookups.invalidateUsers(changed)
 		}
 	}
 }
@@ -328,8 +328,8 @@ func (t *roleTable) finish(b *roleBatch, users []string) (changed map[string]boo
 }
 
 // RoleLookupFailure returns the error of the last lookup of roles, or nil, and since when the lookups fail.
-func (u *Directory) RoleLookupFailure() (since time.Time, err error) {
-	u.roles.mu.Lock()
-	defer u.roles.mu.Unlock()
-	return u.roles.failingSince, cmp.Or(u.roles.failure, u.roles.accountsErr)
+func (d *Directory) RoleLookupFailure() (since time.Time, err error) {
+	d.roles.mu.Lock()
+	defer d.roles.mu.Unlock()
+	return d.roles.failingSince, cmp.Or(d.roles.failure, d.roles.accountsErr)
 }

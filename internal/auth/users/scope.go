@@ -27,35 +27,35 @@ type scopeRules struct {
 
 // SetLookup makes l the source for all users that are not in users_file. Its results are cached for ttl.
 // SetLookup must be called before the first client connects.
-func (u *Directory) SetLookup(l Lookup, ttl time.Duration) {
-	u.lookups, u.scopes.forAll = newLookupCache(l, ttl), true
+func (d *Directory) SetLookup(l Lookup, ttl time.Duration) {
+	d.lookups, d.scopes.forAll = newLookupCache(l, ttl), true
 }
 
 // ConfigureLookup is like SetLookup, but uses l only as c and the databases' settings say.
-func (u *Directory) ConfigureLookup(l Lookup, c config.Auth) {
-	u.SetLookup(l, c.QueryTTL)
-	u.scopes.forAll, u.scopes.inRequested = c.QueryUser != "", c.Database == config.ClientDatabase
-	if !u.scopes.forAll && !u.scopes.inRequested {
-		u.scopes.database = c.Database // Without auth.query_user, l connects to monitor.database.
+func (d *Directory) ConfigureLookup(l Lookup, c config.Auth) {
+	d.SetLookup(l, c.QueryTTL)
+	d.scopes.forAll, d.scopes.inRequested = c.QueryUser != "", c.Database == config.ClientDatabase
+	if !d.scopes.forAll && !d.scopes.inRequested {
+		d.scopes.database = c.Database // Without auth.query_user, l connects to monitor.database.
 	}
 }
 
 // SetDatabases replaces the settings of the databases.
-func (u *Directory) SetDatabases(all map[string]config.Database) {
-	u.scopes.databases.Store(&config.Config{Databases: all})
+func (d *Directory) SetDatabases(all map[string]config.Database) {
+	d.scopes.databases.Store(&config.Config{Databases: all})
 }
 
 // In returns the Directory for the clients that ask for a database.
-func (u *Directory) In(database string) *Directory {
-	return &Directory{store: u.store, database: database}
+func (d *Directory) In(database string) *Directory {
+	return &Directory{store: d.store, database: database}
 }
 
 // lookupKey returns the key of a user's lookup. ok is false if the user is not looked up.
-func (u *Directory) lookupKey(user string) (key lookupKey, ok bool) {
-	if _, listed := u.Listed(user); listed || u.lookups == nil {
+func (d *Directory) lookupKey(user string) (key lookupKey, ok bool) {
+	if _, listed := d.Listed(user); listed || d.lookups == nil {
 		return lookupKey{user: user}, false
 	}
-	scope, ok := u.scopes.scopeOf(u.database)
+	scope, ok := d.scopes.scopeOf(d.database)
 	return lookupKey{scope, user}, ok
 }
 

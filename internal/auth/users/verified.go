@@ -12,58 +12,58 @@ import (
 // opens server connections until it is replaced, because its clients stay connected.
 
 // RememberVerified stores a password that a node has accepted at the given time.
-func (u *Directory) RememberVerified(user, password string, at time.Time) {
-	name := nameIn(u.database, user)
-	u.RememberPassword(name, password)
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
-	if u.learned.verifiedAt == nil {
-		u.learned.verifiedAt = map[string]time.Time{}
+func (d *Directory) RememberVerified(user, password string, at time.Time) {
+	name := nameIn(d.database, user)
+	d.RememberPassword(name, password)
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
+	if d.learned.verifiedAt == nil {
+		d.learned.verifiedAt = map[string]time.Time{}
 	}
-	u.learned.verifiedAt[name] = at
+	d.learned.verifiedAt[name] = at
 }
 
 // VerifiedSince reports whether a node has accepted the password after the given time.
-func (u *Directory) VerifiedSince(user, password string, since time.Time) bool {
-	name := nameIn(u.database, user)
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
-	at, ok := u.learned.verifiedAt[name]
-	return ok && at.After(since) && wire.EqualSecrets(password, u.learned.Passwords[name])
+func (d *Directory) VerifiedSince(user, password string, since time.Time) bool {
+	name := nameIn(d.database, user)
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
+	at, ok := d.learned.verifiedAt[name]
+	return ok && at.After(since) && wire.EqualSecrets(password, d.learned.Passwords[name])
 }
 
 // ForgetVerified discards the verified password of a user who has authenticated in another way.
-func (u *Directory) ForgetVerified(user string) {
-	name := nameIn(u.database, user)
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
-	delete(u.learned.verifiedAt, name)
-	delete(u.learned.Passwords, name)
+func (d *Directory) ForgetVerified(user string) {
+	name := nameIn(d.database, user)
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
+	delete(d.learned.verifiedAt, name)
+	delete(d.learned.Passwords, name)
 }
 
 // expireVerified makes the next login of the user ask a node again.
-func (u *Directory) expireVerified(user string) {
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
-	delete(u.learned.verifiedAt, nameIn(u.database, user))
+func (d *Directory) expireVerified(user string) {
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
+	delete(d.learned.verifiedAt, nameIn(d.database, user))
 }
 
 // expireVerifiedOf is expireVerified for several users, in all databases.
-func (u *Directory) expireVerifiedOf(users map[string]bool) {
-	u.learned.mu.Lock()
-	defer u.learned.mu.Unlock()
-	maps.DeleteFunc(u.learned.verifiedAt, func(name string, _ time.Time) bool { return users[userOf(name)] })
+func (d *Directory) expireVerifiedOf(users map[string]bool) {
+	d.learned.mu.Lock()
+	defer d.learned.mu.Unlock()
+	maps.DeleteFunc(d.learned.verifiedAt, func(name string, _ time.Time) bool { return users[userOf(name)] })
 }
 
 // VerifiedPassword returns the password that a node last accepted, unless users_file now lists the user.
-func (u *Directory) VerifiedPassword(user string) (password string, ok bool) {
-	if _, listed := u.Listed(user); listed {
+func (d *Directory) VerifiedPassword(user string) (password string, ok bool) {
+	if _, listed := d.Listed(user); listed {
 		return "", false
 	}
-	return u.RememberedPassword(nameIn(u.database, user))
+	return d.RememberedPassword(nameIn(d.database, user))
 }
 
-func (u *Directory) hasVerified(user string) bool {
-	_, ok := u.VerifiedPassword(user)
+func (d *Directory) hasVerified(user string) bool {
+	_, ok := d.VerifiedPassword(user)
 	return ok
 }

@@ -82,7 +82,7 @@ func (s *sample) stats(now time.Duration) sampleStats {
 
 // logLatency returns the logarithm of the mean transaction latency, including queue time, by Little's
 // law.
-func (o sampleStats) logLatency() float64 { return o.logInterval + math.Log(o.inSystem) }
+func (s sampleStats) logLatency() float64 { return s.logInterval + math.Log(s.inSystem) }
 
 // trial compares the current limit with a candidate.
 type trial struct {

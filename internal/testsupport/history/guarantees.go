@@ -83,42 +83,42 @@ func Guarantees(ops []Op) []Violation {
 	return j.violations
 }
 
-func (j *checker) client(id int) *minVersions {
-	c := j.clients[id]
+func (check *checker) client(id int) *minVersions {
+	c := check.clients[id]
 	if c == nil {
 		c = &minVersions{}
 		for g := range c {
-			c[g] = make(versions, j.keys)
+			c[g] = make(versions, check.keys)
 		}
-		j.clients[id] = c
+		check.clients[id] = c
 	}
 	return c
 }
 
 // write records the dependencies of a write: the client's own writes for MonotonicWrites, and
 // everything else that the client has observed for WritesFollowReads.
-func (j *checker) write(o Op) {
-	c := j.client(o.Client)
+func (check *checker) write(o Op) {
+	c := check.client(o.Client)
 	var b minVersions
 	b[MonotonicWrites] = append(versions(nil), c[ReadYourWrites]...)
 	b[WritesFollowReads] = append(versions(nil), c[MonotonicReads]...)
 	b[WritesFollowReads].merge(c[MonotonicWrites])
 	b[WritesFollowReads].merge(c[WritesFollowReads])
-	j.dependencies[keyVersion{o.Key, o.Version}] = b
+	check.dependencies[keyVersion{o.Key, o.Version}] = b
 	c[ReadYourWrites].raise(o.Key, o.Version)
 }
 
 // read checks a read against the client's minimum versions, and then raises them by what it observed.
-func (j *checker) read(o Op) {
-	c := j.client(o.Client)
+func (check *checker) read(o Op) {
+	c := check.client(o.Client)
 	for g := range c {
 		if least := c[g][o.Key]; o.Version < least {
-			j.violations = append(j.violations, Violation{Guarantee(g), o, least})
+			check.violations = append(check.violations, Violation{Guarantee(g), o, least})
 			break
 		}
 	}
 	c[MonotonicReads].raise(o.Key, o.Version)
-	for g, v := range j.dependencies[keyVersion{o.Key, o.Version}] {
+	for g, v := range check.dependencies[keyVersion{o.Key, o.Version}] {
 		c[g].merge(v)
 	}
 }

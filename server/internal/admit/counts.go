@@ -18,36 +18,36 @@ type Counts struct {
 
 // Add counts a client, or returns an error if the limit for its database or user is reached. A limit
 // of 0 means none.
-func (h *Counts) Add(database, user string, databaseLimit, userLimit int) *wire.Error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (c *Counts) Add(database, user string, databaseLimit, userLimit int) *wire.Error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
-	case databaseLimit > 0 && h.databases[database] >= databaseLimit:
+	case databaseLimit > 0 && c.databases[database] >= databaseLimit:
 		return pgerr.TooManyClientsFor("database", database, databaseLimit, "max_db_client_connections")
-	case userLimit > 0 && h.users[user] >= userLimit:
+	case userLimit > 0 && c.users[user] >= userLimit:
 		return pgerr.TooManyClientsFor("user", user, userLimit, "max_user_client_connections")
 	}
-	if h.databases == nil {
-		h.databases, h.users = map[string]int{}, map[string]int{}
+	if c.databases == nil {
+		c.databases, c.users = map[string]int{}, map[string]int{}
 	}
-	h.databases[database]++
-	h.users[user]++
+	c.databases[database]++
+	c.users[user]++
 	return nil
 }
 
 // InDatabase returns the number of clients that are connected to a database.
-func (h *Counts) InDatabase(database string) int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.databases[database]
+func (c *Counts) InDatabase(database string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.databases[database]
 }
 
 // Remove undoes add.
-func (h *Counts) Remove(database, user string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	decrement(h.databases, database)
-	decrement(h.users, user)
+func (c *Counts) Remove(database, user string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	decrement(c.databases, database)
+	decrement(c.users, user)
 }
 
 func decrement(counts map[string]int, name string) {

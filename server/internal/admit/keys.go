@@ -24,10 +24,10 @@ const SyntheticPIDBit = 1 << 30
 
 // Add registers a target and returns its process ID and a random secret of n bytes. It uses pid, the
 // ID of a real backend, unless pid is 0 or already in use. Otherwise it generates an ID.
-func (c *Keys[T]) Add(pid uint32, n int, target T) (_ uint32, secret []byte) {
+func (keys *Keys[T]) Add(pid uint32, n int, target T) (_ uint32, secret []byte) {
 	secret = make([]byte, n)
 	_, _ = rand.Read(secret) // rand.Read never fails.
-	for !c.claim(pid, secret, target) {
+	for !keys.claim(pid, secret, target) {
 		var b [4]byte
 		_, _ = rand.Read(b[:])
 		pid = binary.BigEndian.Uint32(b[:])&0x7fffffff | SyntheticPIDBit // Process IDs are positive.
@@ -37,55 +37,55 @@ func (c *Keys[T]) Add(pid uint32, n int, target T) (_ uint32, secret []byte) {
 
 // AddExisting registers a transferred session under the process ID and secret that its client already
 // has. If the ID is in use, the session gets a new one, which its client does not know.
-func (c *Keys[T]) AddExisting(pid uint32, secret []byte, target T) uint32 {
-	if !c.claim(pid, secret, target) {
-		pid, _ = c.Add(0, max(len(secret), 4), target)
+func (keys *Keys[T]) AddExisting(pid uint32, secret []byte, target T) uint32 {
+	if !keys.claim(pid, secret, target) {
+		pid, _ = keys.Add(0, max(len(secret), 4), target)
 	}
 	return pid
 }
 
 // claim registers a target, unless pid is 0 or in use.
-func (c *Keys[T]) claim(pid uint32, secret []byte, target T) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if _, taken := c.byPID[pid]; taken || pid == 0 {
+func (keys *Keys[T]) claim(pid uint32, secret []byte, target T) bool {
+	keys.mu.Lock()
+	defer keys.mu.Unlock()
+	if _, taken := keys.byPID[pid]; taken || pid == 0 {
 		return false
 	}
-	if c.byPID == nil {
-		c.byPID = map[uint32]keyEntry[T]{}
+	if keys.byPID == nil {
+		keys.byPID = map[uint32]keyEntry[T]{}
 	}
-	c.byPID[pid] = keyEntry[T]{target, string(secret)}
+	keys.byPID[pid] = keyEntry[T]{target, string(secret)}
 	return true
 }
 
-func (c *Keys[T]) get(pid uint32) (keyEntry[T], bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	k, ok := c.byPID[pid]
+func (keys *Keys[T]) get(pid uint32) (keyEntry[T], bool) {
+	keys.mu.Lock()
+	defer keys.mu.Unlock()
+	k, ok := keys.byPID[pid]
 	return k, ok
 }
 
 // Find returns the target for a process ID, and false if no client has that ID.
-func (c *Keys[T]) Find(pid uint32) (T, bool) {
-	k, ok := c.get(pid)
+func (keys *Keys[T]) Find(pid uint32) (T, bool) {
+	k, ok := keys.get(pid)
 	return k.target, ok
 }
 
 // Check is like Find, and also reports whether secret is the client's.
-func (c *Keys[T]) Check(pid uint32, secret []byte) (target T, known, correct bool) {
-	k, known := c.get(pid)
+func (keys *Keys[T]) Check(pid uint32, secret []byte) (target T, known, correct bool) {
+	k, known := keys.get(pid)
 	return k.target, known, known && subtle.ConstantTimeCompare([]byte(k.secret), secret) == 1
 }
 
 // Secret returns the secret that a cancel request for this process ID must present.
-func (c *Keys[T]) Secret(pid uint32) []byte {
-	k, _ := c.get(pid)
+func (keys *Keys[T]) Secret(pid uint32) []byte {
+	k, _ := keys.get(pid)
 	return []byte(k.secret)
 }
 
 // Remove unregisters a process ID.
-func (c *Keys[T]) Remove(pid uint32) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.byPID, pid)
+func (keys *Keys[T]) Remove(pid uint32) {
+	keys.mu.Lock()
+	defer keys.mu.Unlock()
+	delete(keys.byPID, pid)
 }

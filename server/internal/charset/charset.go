@@ -41,11 +41,11 @@ func New(reported pool.Settings) *Encoding {
 }
 
 // Encode converts a line that pgherd generated to the client encoding.
-func (w *Encoding) Encode(line string) string {
-	if w.encoding == nil {
+func (e *Encoding) Encode(line string) string {
+	if e.encoding == nil {
 		return line
 	}
-	written, err := encoding.ReplaceUnsupported(w.encoding.NewEncoder()).String(line)
+	written, err := encoding.ReplaceUnsupported(e.encoding.NewEncoder()).String(line)
 	if err != nil {
 		return line
 	}
@@ -69,17 +69,17 @@ var encodings = map[string]encoding.Encoding{
 
 // Decode converts SQL to UTF-8 for the parser. It returns false if the parser would read the SQL
 // differently than the server does.
-func (w *Encoding) Decode(sql []byte) ([]byte, bool) {
-	if w.backslashEscapes && bytes.IndexByte(sql, '\\') >= 0 {
+func (e *Encoding) Decode(sql []byte) ([]byte, bool) {
+	if e.backslashEscapes && bytes.IndexByte(sql, '\\') >= 0 {
 		return nil, false
 	}
-	if (w.encoding == nil && !w.unknown) || IsASCII(sql) {
+	if (e.encoding == nil && !e.unknown) || IsASCII(sql) {
 		return sql, true
 	}
-	if w.unknown {
+	if e.unknown {
 		return nil, false
 	}
-	text, err := w.encoding.NewDecoder().Bytes(sql)
+	text, err := e.encoding.NewDecoder().Bytes(sql)
 	return text, err == nil && !bytes.ContainsRune(text, utf8.RuneError)
 }
 
@@ -92,28 +92,28 @@ func IsASCII[T string | []byte](text T) bool {
 	return true
 }
 
-// Describes reports whether w was derived from these reported parameters. w may be nil.
-func (w *Encoding) Describes(reported pool.Settings) bool {
-	return w != nil && w.reported == reported
+// Describes reports whether e was derived from these reported parameters. e may be nil.
+func (e *Encoding) Describes(reported pool.Settings) bool {
+	return e != nil && e.reported == reported
 }
 
 // Details returns what the facts of a query leave open, with names and values in this
 // encoding.
-func (w *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byte) *sqlparse.Details {
+func (e *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byte) *sqlparse.Details {
 	if f.Kind == sqlparse.Unknown {
-		sql = w.WithoutEscapes(sql)
+		sql = e.WithoutEscapes(sql)
 	}
 	d := parser.Details(f, sql)
-	if w.encoding == nil || IsASCII(sql) {
+	if e.encoding == nil || IsASCII(sql) {
 		return d
 	}
 	converted := *d
-	if read, readable := w.Decode(sql); readable {
+	if read, readable := e.Decode(sql); readable {
 		converted.PrepareCommands = slices.Clone(parser.Details(f, read).PrepareCommands)
 	}
 	for i := range converted.PrepareCommands {
 		// Encoding cannot fail, because the SQL was decoded from the same encoding.
-		converted.PrepareCommands[i].Text, _ = w.encoding.NewEncoder().String(converted.PrepareCommands[i].Text)
+		converted.PrepareCommands[i].Text, _ = e.encoding.NewEncoder().String(converted.PrepareCommands[i].Text)
 	}
 	return &converted
 }
@@ -151,28 +151,28 @@ func Reencode(body string, before, now pool.Settings) (string, bool) {
 
 // ValuesAreExact reports whether the setting values parsed from the session's SQL are the same as on
 // the server. A non-ASCII value may differ unless the client encoding is UTF-8.
-func (w *Encoding) ValuesAreExact(settings []sqlparse.Setting) bool {
-	if w.encoding == nil && !w.unknown {
+func (e *Encoding) ValuesAreExact(settings []sqlparse.Setting) bool {
+	if e.encoding == nil && !e.unknown {
 		return true
 	}
 	return !slices.ContainsFunc(settings, func(set sqlparse.Setting) bool { return !IsASCII(set.Value) })
 }
 
 // SplitAfterTransactionEnd is sqlparse.SplitAfterTransactionEnd for SQL in this encoding.
-func (w *Encoding) SplitAfterTransactionEnd(sql []byte) (n int, first bool) {
-	decoded, readable := w.Decode(sql)
+func (e *Encoding) SplitAfterTransactionEnd(sql []byte) (n int, first bool) {
+	decoded, readable := e.Decode(sql)
 	if !readable {
 		return 0, false
 	}
 	n, first = sqlparse.SplitAfterTransactionEnd(string(decoded))
-	return len(w.Encode(string(decoded[:n]))), first
+	return len(e.Encode(string(decoded[:n]))), first
 }
 
 var escapedQuotes = strings.NewReplacer(`\\`, "__", `\'`, "''")
 
 // WithoutEscapes returns SQL whose string constants end in the same places if standard_conforming_strings is on.
-func (w *Encoding) WithoutEscapes(sql []byte) []byte {
-	if !w.backslashEscapes || bytes.IndexByte(sql, '\\') < 0 {
+func (e *Encoding) WithoutEscapes(sql []byte) []byte {
+	if !e.backslashEscapes || bytes.IndexByte(sql, '\\') < 0 {
 		return sql
 	}
 	return []byte(escapedQuotes.Replace(string(sql)))

@@ -27,11 +27,11 @@ func parseSignal(text []byte) *Signal {
 // Bind returns the signal with its process ID taken from a Bind message, or nil if that is
 // too short. values is the part of the message after the names. The call has one parameter and one
 // result column, so their format codes, if present, are at the start and the end of values.
-func (x *Signal) Bind(values []byte) *Signal {
+func (s *Signal) Bind(values []byte) *Signal {
 	if len(values) < 6 {
 		return nil
 	}
-	call := *x
+	call := *s
 	call.binary = values[len(values)-1] == 1
 	inBinary := binary.BigEndian.Uint16(values) > 0 && values[3] == 1
 	for _, value := range message.BindValues(values) {
@@ -45,21 +45,21 @@ func (x *Signal) Bind(values []byte) *Signal {
 }
 
 // RowDescription returns the RowDescription body for the result: one boolean column.
-func (x *Signal) RowDescription() string {
-	return "\x00\x01" + x.Function + "\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x00\x10" + "\x00\x01" + "\xff\xff\xff\xff" + x.format()
+func (s *Signal) RowDescription() string {
+	return "\x00\x01" + s.Function + "\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x00\x10" + "\x00\x01" + "\xff\xff\xff\xff" + s.format()
 }
 
-func (x *Signal) format() string {
-	if x.binary {
+func (s *Signal) format() string {
+	if s.binary {
 		return "\x00\x01"
 	}
 	return "\x00\x00"
 }
 
 // DataRow returns the DataRow body for the result.
-func (x *Signal) DataRow(sent bool) string {
+func (s *Signal) DataRow(sent bool) string {
 	value := strconv.FormatBool(sent)[:1]
-	if x.binary {
+	if s.binary {
 		value = map[bool]string{false: "\x00", true: "\x01"}[sent]
 	}
 	return "\x00\x01\x00\x00\x00\x01" + value

@@ -24,8 +24,8 @@ type syncRecount struct {
 }
 
 // isCopyIn reports whether the request may start a COPY FROM.
-func (e *Reply) isCopyIn() bool {
-	return e.Facts != nil && e.Facts.Kind == sqlparse.CopyFrom && (e.Request == Execute || e.Request == Query)
+func (r *Reply) isCopyIn() bool {
+	return r.Facts != nil && r.Facts.Kind == sqlparse.CopyFrom && (r.Request == Execute || r.Request == Query)
 }
 
 // BlockedByCopy reports whether a client message must wait until an earlier COPY has finished. A client

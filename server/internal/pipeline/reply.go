@@ -166,4 +166,4 @@ type DescribeCheck struct {
 
 // changesNames reports whether the request changes what a statement name refers to, in the session or
 // on the server connection.
-func (e *Reply) changesNames() bool { return e.ClientName != "" || e.ServerName != "" }
+func (r *Reply) changesNames() bool { return r.ClientName != "" || r.ServerName != "" }

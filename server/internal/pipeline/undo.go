@@ -73,22 +73,22 @@ func (q *Queue) deferRestoreToLaterClose(i int) {
 
 // undoNames reverts a request's changes to statement names, in the session and on the server
 // connection.
-func (e *Reply) undoNames(s *state.Session, server *pool.Conn) {
+func (r *Reply) undoNames(s *state.Session, server *pool.Conn) {
 	switch {
-	case e.Previous != nil:
-		s.PutStatement(e.ClientName, *e.Previous)
-	case e.ClientName != "":
-		s.Statements.Remove(e.ClientName)
+	case r.Previous != nil:
+		s.PutStatement(r.ClientName, *r.Previous)
+	case r.ClientName != "":
+		s.Statements.Remove(r.ClientName)
 	}
-	if e.ServerName == "" || server == nil {
+	if r.ServerName == "" || server == nil {
 		return
 	}
-	switch e.Request {
+	switch r.Request {
 	case Parse, Execute:
-		server.Statements.Remove(e.ServerName)
+		server.Statements.Remove(r.ServerName)
 	case Close:
-		if e.ClosedID != "" {
-			server.Statements.Restore(e.ServerName, e.ClosedID)
+		if r.ClosedID != "" {
+			server.Statements.Restore(r.ServerName, r.ClosedID)
 		}
 	}
 }

@@ -34,45 +34,45 @@ type hold struct {
 
 // HoldNode stops the relays to a node in both directions, including those that start later. ReleaseNode must
 // be called before the next HoldNode.
-func (all *Set) HoldNode(node cluster.NodeID) { all.held.Store(&hold{node, make(chan struct{})}) }
+func (s *Set) HoldNode(node cluster.NodeID) { s.held.Store(&hold{node, make(chan struct{})}) }
 
 // ReleaseNode undoes HoldNode.
-func (all *Set) ReleaseNode() { close(all.held.Swap(nil).released) }
+func (s *Set) ReleaseNode() { close(s.held.Swap(nil).released) }
 
 // Start relays bytes on a new goroutine until either side closes, and then calls done. guard is called
 // before bytes are passed on, and reports whether it has made the relay wait.
-func (all *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, done func()) {
-	r := &relay{owner: all, guard: guard, sessionID: sessionID, client: client, server: server, interrupted: make(chan struct{})}
-	all.mu.Lock()
-	if all.open == nil {
-		all.open = map[*relay]struct{}{}
+func (s *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, done func()) {
+	r := &relay{owner: s, guard: guard, sessionID: sessionID, client: client, server: server, interrupted: make(chan struct{})}
+	s.mu.Lock()
+	if s.open == nil {
+		s.open = map[*relay]struct{}{}
 	}
-	all.open[r] = struct{}{}
-	all.mu.Unlock()
-	all.wg.Go(func() {
+	s.open[r] = struct{}{}
+	s.mu.Unlock()
+	s.wg.Go(func() {
 		defer done()
 		r.run()
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		delete(all.open, r)
-		all.finishDrainLocked()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.open, r)
+		s.finishDrainLocked()
 	})
 }
 
 // DisconnectNode ends the relays to a node.
-func (all *Set) DisconnectNode(node cluster.NodeID) {
-	all.disconnect(func(r *relay) bool { return r.server.Node() == node })
+func (s *Set) DisconnectNode(node cluster.NodeID) {
+	s.disconnect(func(r *relay) bool { return r.server.Node() == node })
 }
 
 // DisconnectSession ends the relay of a session.
-func (all *Set) DisconnectSession(id uint64) {
-	all.disconnect(func(r *relay) bool { return r.sessionID == id })
+func (s *Set) DisconnectSession(id uint64) {
+	s.disconnect(func(r *relay) bool { return r.sessionID == id })
 }
 
-func (all *Set) disconnect(match func(*relay) bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for r := range all.open {
+func (s *Set) disconnect(match func(*relay) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for r := range s.open {
 		if match(r) {
 			r.interrupt()
 		}
@@ -81,41 +81,41 @@ func (all *Set) disconnect(match func(*relay) bool) {
 
 // Drain lets base backups finish, and then ends the streaming relays, which would otherwise run
 // forever.
-func (all *Set) Drain() {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.draining = true
-	all.finishDrainLocked()
+func (s *Set) Drain() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.draining = true
+	s.finishDrainLocked()
 }
 
 // finishDrainLocked ends the streaming relays during a drain, once no other relays are left. It waits
 // that long because a base backup needs both of its connections, and one of them streams.
-func (all *Set) finishDrainLocked() {
-	if !all.draining {
+func (s *Set) finishDrainLocked() {
+	if !s.draining {
 		return
 	}
-	for r := range all.open {
+	for r := range s.open {
 		if r.phase != phaseStreaming {
 			return
 		}
 	}
-	for r := range all.open {
+	for r := range s.open {
 		r.interrupt()
 	}
 }
 
-// Close ends all relays and waits for their goroutines.
-func (all *Set) Close() {
-	all.disconnect(func(*relay) bool { return true })
-	all.wg.Wait()
+// Close ends s relays and waits for their goroutines.
+func (s *Set) Close() {
+	s.disconnect(func(*relay) bool { return true })
+	s.wg.Wait()
 }
 
-func (all *Set) setPhase(r *relay, p phase) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+func (s *Set) setPhase(r *relay, p phase) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if r.phase != p {
 		r.phase = p
-		all.finishDrainLocked()
+		s.finishDrainLocked()
 	}
 }
 

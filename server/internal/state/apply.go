@@ -76,18 +76,18 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 
 // noteCatalogChanges records the catalog changes of a batch. Once the transaction has ended, it
 // returns those of the whole transaction, or nil if there were none.
-func (x *Transaction) noteCatalogChanges(e *Effects, txEnded bool) (defined *sqlparse.SideEffects) {
-	if !e.changesCatalog && x.definedEffects == nil {
+func (t *Transaction) noteCatalogChanges(e *Effects, txEnded bool) (defined *sqlparse.SideEffects) {
+	if !e.changesCatalog && t.definedEffects == nil {
 		return nil
 	}
-	if x.definedEffects == nil {
-		x.definedEffects = new(sqlparse.SideEffects)
+	if t.definedEffects == nil {
+		t.definedEffects = new(sqlparse.SideEffects)
 	}
 	if e.definitions != nil {
-		x.definedEffects.Merge(*e.definitions)
+		t.definedEffects.Merge(*e.definitions)
 	}
 	if txEnded {
-		defined, x.definedEffects = x.definedEffects, nil
+		defined, t.definedEffects = t.definedEffects, nil
 	}
 	return defined
 }

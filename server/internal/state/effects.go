@@ -263,23 +263,23 @@ func (e *Effects) recordUnparsed(d *sqlparse.Details) {
 }
 
 // onCommandComplete records the command tag of a completed statement.
-func (r *unparsedEffects) onCommandComplete(tag string) {
-	if r == nil {
+func (u *unparsedEffects) onCommandComplete(tag string) {
+	if u == nil {
 		return
 	}
-	r.ran = true
+	u.ran = true
 	verb, _, _ := strings.Cut(tag, " ")
 	switch verb {
 	case "CREATE", "ALTER", "DROP", "IMPORT":
-		r.redefines = true
+		u.redefines = true
 	}
 }
 
 // onError clears the effects if the server reported a syntax error too, because then none of the query
 // ran.
-func (r *unparsedEffects) onError(e *wire.Error) {
-	if r != nil && !r.ran && isSyntaxError(e) {
-		*r = unparsedEffects{}
+func (u *unparsedEffects) onError(e *wire.Error) {
+	if u != nil && !u.ran && isSyntaxError(e) {
+		*u = unparsedEffects{}
 	}
 }
 

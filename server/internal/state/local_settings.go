@@ -38,9 +38,9 @@ func (s *Session) MayKeepLocalSetting() bool { return len(s.LocalSettings()) < m
 
 // HasOnlySet reports whether a movable block has run such statements and nothing else, so that it has seen no data
 // and holds no lock.
-func (x *Transaction) HasOnlySet() bool {
-	return x.block.movable && x.block.hasLocals && !x.block.hasRead
+func (t *Transaction) HasOnlySet() bool {
+	return t.block.movable && t.block.hasLocals && !t.block.hasRead
 }
 
 // HasRead reports whether a movable block has run any other statement.
-func (x *Transaction) HasRead() bool { return x.block.hasRead }
+func (t *Transaction) HasRead() bool { return t.block.hasRead }

@@ -27,15 +27,15 @@ type ServerState struct {
 	lastWrite     *sqlparse.Facts // lastWrite is the session's last statement that changed rows.
 }
 
-func (k *ServerState) Pin() sqlparse.Pin       { return k.pin }
-func (k *ServerState) Unknown() sqlparse.State { return k.unknown }
-func (k *ServerState) Held() sqlparse.State    { return k.held }
-func (k *ServerState) Listens() bool           { return k.listens }
-func (k *ServerState) LastWriteConn() uint32   { return k.lastWriteConn }
-func (k *ServerState) Changes() uint32         { return k.changes }
+func (s *ServerState) Pin() sqlparse.Pin       { return s.pin }
+func (s *ServerState) Unknown() sqlparse.State { return s.unknown }
+func (s *ServerState) Held() sqlparse.State    { return s.held }
+func (s *ServerState) Listens() bool           { return s.listens }
+func (s *ServerState) LastWriteConn() uint32   { return s.lastWriteConn }
+func (s *ServerState) Changes() uint32         { return s.changes }
 
 // CountChange records a statement that may change the session's state.
-func (k *ServerState) CountChange() { k.changes++ }
+func (s *ServerState) CountChange() { s.changes++ }
 
 // namesToQuery holds the names that the next state query must check individually.
 type namesToQuery struct {
@@ -49,44 +49,44 @@ type namesToQuery struct {
 	temporaryCode *sqlparse.SideEffects
 }
 
-func (k *ServerState) queryNames() *namesToQuery {
-	if k.toQuery == nil {
-		k.toQuery = &namesToQuery{}
+func (s *ServerState) queryNames() *namesToQuery {
+	if s.toQuery == nil {
+		s.toQuery = &namesToQuery{}
 	}
-	return k.toQuery
+	return s.toQuery
 }
 
 // setHeld records whether the server connection holds a kind of state for the session.
-func (k *ServerState) setHeld(kind sqlparse.State, has bool) {
-	k.held &^= kind
+func (s *ServerState) setHeld(kind sqlparse.State, has bool) {
+	s.held &^= kind
 	if has {
-		k.held |= kind
+		s.held |= kind
 	}
 }
 
 // MarkUnknown adds kinds of state, and names of settings, to the next state query.
-func (k *ServerState) MarkUnknown(kinds sqlparse.State, names ...string) {
-	k.unknown |= kinds
+func (s *ServerState) MarkUnknown(kinds sqlparse.State, names ...string) {
+	s.unknown |= kinds
 	for _, name := range names {
-		k.queryNames().settings = append(k.queryNames().settings, strings.ToLower(name))
+		s.queryNames().settings = append(s.queryNames().settings, strings.ToLower(name))
 	}
 }
 
 // discardAll resets the state after DISCARD ALL.
-func (k *ServerState) discardAll() {
-	pin := k.pin
+func (s *ServerState) discardAll() {
+	pin := s.pin
 	// The LISTEN and streaming code clear these flags themselves.
-	*k = ServerState{listens: k.listens, streamed: k.streamed, changes: k.changes}
+	*s = ServerState{listens: s.listens, streamed: s.streamed, changes: s.changes}
 	if pin == sqlparse.PinProcess {
-		k.pin = pin
+		s.pin = pin
 	}
 }
 
 // ClearUnknown records that no state has to be queried.
-func (k *ServerState) ClearUnknown() {
-	k.unknown = 0
-	if k.toQuery != nil {
-		k.toQuery.settings, k.toQuery.defaults = nil, nil
+func (s *ServerState) ClearUnknown() {
+	s.unknown = 0
+	if s.toQuery != nil {
+		s.toQuery.settings, s.toQuery.defaults = nil, nil
 	}
 }
 
@@ -162,32 +162,32 @@ func (s *Session) PinForStreamed(server *pool.Conn, idleOnStandby bool) {
 }
 
 // RecordWrite records a write on a server connection. f is the statement that changed rows, or nil.
-func (k *ServerState) RecordWrite(server *pool.Conn, f *sqlparse.Facts) {
-	k.lastWriteConn, k.lastWrite = uint32(server.ID), cmp.Or(f, k.lastWrite)
+func (s *ServerState) RecordWrite(server *pool.Conn, f *sqlparse.Facts) {
+	s.lastWriteConn, s.lastWrite = uint32(server.ID), cmp.Or(f, s.lastWrite)
 }
 
 // ForgetLastWrite records that the currval or lastval call for the last write has come.
-func (k *ServerState) ForgetLastWrite() { k.lastWrite = nil }
+func (s *ServerState) ForgetLastWrite() { s.lastWrite = nil }
 
 // ExpectsSequenceCall reports whether the last write is known to be followed by currval or lastval.
-func (k *ServerState) ExpectsSequenceCall() bool {
-	return !k.skipsSequences && k.lastWrite != nil && k.lastWrite.PrecedesCurrval()
+func (s *ServerState) ExpectsSequenceCall() bool {
+	return !s.skipsSequences && s.lastWrite != nil && s.lastWrite.PrecedesCurrval()
 }
 
 // RecordSequenceCall records that the session calls currval or lastval in a later transaction than its
 // last write. on is the pool that must keep the values from now on.
-func (k *ServerState) RecordSequenceCall(on *pool.Pool) {
+func (s *ServerState) RecordSequenceCall(on *pool.Pool) {
 	on.KeepSequences()
-	k.skipsSequences = false
-	if k.lastWrite != nil {
-		k.lastWrite.SetPrecedesCurrval(true)
+	s.skipsSequences = false
+	if s.lastWrite != nil {
+		s.lastWrite.SetPrecedesCurrval(true)
 	}
 }
 
 // RecordMissingCall records that an expected currval or lastval call did not come.
-func (k *ServerState) RecordMissingCall() {
-	if k.lastWrite != nil {
-		k.skipsSequences = true
-		k.lastWrite.SetPrecedesCurrval(false)
+func (s *ServerState) RecordMissingCall() {
+	if s.lastWrite != nil {
+		s.skipsSequences = true
+		s.lastWrite.SetPrecedesCurrval(false)
 	}
 }

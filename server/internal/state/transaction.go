@@ -26,11 +26,11 @@ type Transaction struct {
 	definedEffects *sqlparse.SideEffects
 }
 
-func (x *Transaction) Status() wire.TxStatus                 { return x.status }
-func (x *Transaction) Wrote() bool                           { return x.wrote }
-func (x *Transaction) RanDDL() bool                          { return x.ranDDL }
-func (x *Transaction) ConstantsDiffer() bool                 { return x.constantsDiffer }
-func (x *Transaction) DefinedEffects() *sqlparse.SideEffects { return x.definedEffects }
+func (t *Transaction) Status() wire.TxStatus                 { return t.status }
+func (t *Transaction) Wrote() bool                           { return t.wrote }
+func (t *Transaction) RanDDL() bool                          { return t.ranDDL }
+func (t *Transaction) ConstantsDiffer() bool                 { return t.constantsDiffer }
+func (t *Transaction) DefinedEffects() *sqlparse.SideEffects { return t.definedEffects }
 
 // block describes the client's transaction block. It is movable if pgherd answered BEGIN itself, and any
 // statements since then have only read. Such a block can be restarted on another connection at any time,
@@ -55,84 +55,84 @@ const (
 )
 
 // Movable reports whether a transaction block is open that can continue on another server connection.
-func (x *Transaction) Movable() bool { return x.block.movable }
+func (t *Transaction) Movable() bool { return t.block.movable }
 
 // Tied reports whether a transaction block is open that cannot.
-func (x *Transaction) Tied() bool { return x.status != wire.TxIdle && !x.block.movable }
+func (t *Transaction) Tied() bool { return t.status != wire.TxIdle && !t.block.movable }
 
 // Modes returns the modes of a movable block.
-func (x *Transaction) Modes() sqlparse.Modes { return x.block.modes }
+func (t *Transaction) Modes() sqlparse.Modes { return t.block.modes }
 
 // HasSnapshot reports whether a movable block has read.
-func (x *Transaction) HasSnapshot() bool { return x.block.hasSnapshot }
+func (t *Transaction) HasSnapshot() bool { return t.block.hasSnapshot }
 
 // NoteSnapshot records a read of a movable block that no server has run.
-func (x *Transaction) NoteSnapshot() { x.block.hasSnapshot = true }
+func (t *Transaction) NoteSnapshot() { t.block.hasSnapshot = true }
 
 // IsLost reports whether the transaction was lost with its server connection.
-func (x *Transaction) IsLost() bool { return x.lost != notLost }
+func (t *Transaction) IsLost() bool { return t.lost != notLost }
 
 // LostWrites reports whether the transaction has written and was lost, and the client does not know.
-func (x *Transaction) LostWrites() bool { return x.lost == lostUnreported && x.wrote }
+func (t *Transaction) LostWrites() bool { return t.lost == lostUnreported && t.wrote }
 
 // ForgetWrites is called once routing has recorded the writes of a transaction that has ended.
-func (x *Transaction) ForgetWrites() { x.wrote = false }
+func (t *Transaction) ForgetWrites() { t.wrote = false }
 
 // Begin records a BEGIN that has not been sent to any server.
-func (x *Transaction) Begin(m sqlparse.Modes) {
-	x.status, x.block = wire.TxActive, block{movable: true, modes: m}
+func (t *Transaction) Begin(m sqlparse.Modes) {
+	t.status, t.block = wire.TxActive, block{movable: true, modes: m}
 }
 
 // End records a COMMIT or ROLLBACK that pgherd answered itself.
-func (x *Transaction) End() { x.status, x.block, x.lost = wire.TxIdle, block{}, notLost }
+func (t *Transaction) End() { t.status, t.block, t.lost = wire.TxIdle, block{}, notLost }
 
 // Fail marks an open block that has no server connection as failed, and returns the status to report to
 // the client.
-func (x *Transaction) Fail() wire.TxStatus {
-	if x.status != wire.TxIdle {
-		x.lost, x.status, x.block = lostReported, wire.TxFailed, block{}
+func (t *Transaction) Fail() wire.TxStatus {
+	if t.status != wire.TxIdle {
+		t.lost, t.status, t.block = lostReported, wire.TxFailed, block{}
 	}
-	return x.status
+	return t.status
 }
 
 // MarkLost records that the transaction's server connection was lost. lastErr is the server's final
 // error, or nil.
-func (x *Transaction) MarkLost(lastErr *wire.Error) {
-	x.lost, x.status, x.block, x.lossErr = lostUnreported, wire.TxFailed, block{}, lastErr
+func (t *Transaction) MarkLost(lastErr *wire.Error) {
+	t.lost, t.status, t.block, t.lossErr = lostUnreported, wire.TxFailed, block{}, lastErr
 }
 
 // MarkLossReported records that the client has been told of the loss, and returns the status to report.
 // If the outcome is known, an open transaction has failed, and the client must still end it.
-func (x *Transaction) MarkLossReported(known bool) wire.TxStatus {
+func (t *Transaction) MarkLossReported(known bool) wire.TxStatus {
 	after := wire.TxIdle
-	if x.status != wire.TxIdle && known {
-		x.lost, after = lostReported, wire.TxFailed
+	if t.status != wire.TxIdle && known {
+		t.lost, after = lostReported, wire.TxFailed
 	}
-	x.status, x.wrote, x.block = after, false, block{}
+	t.status, t.wrote, t.block = after, false, block{}
 	return after
 }
 
 // Advance records a completed batch.
-func (x *Transaction) Advance(status wire.TxStatus, wrote bool) {
-	x.status, x.wrote = status, x.wrote || wrote
+func (t *Transaction) Advance(status wire.TxStatus, wrote bool) {
+	t.status, t.wrote = status, t.wrote || wrote
 }
 
 // UpdateBlock updates the block after a batch, and reports whether the block is tied to its server
 // connection. When a failed transaction is chained, PostgreSQL drops its modes, including READ ONLY,
 // except those that a later BEGIN sets. The new block therefore cannot stay tied to a standby.
-func (x *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChange, onStandby bool) (tied bool) {
+func (t *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChange, onStandby bool) (tied bool) {
 	switch {
-	case e.ends && x.status == wire.TxFailed && status == wire.TxActive && onStandby:
-		x.block = block{movable: true, modes: e.modes}
+	case e.ends && t.status == wire.TxFailed && status == wire.TxActive && onStandby:
+		t.block = block{movable: true, modes: e.modes}
 		return false
 	case status == wire.TxIdle:
-		x.block = block{}
-	case status == wire.TxFailed || j.BindsServer || (j.Begin == nil && !x.block.movable):
-		x.block.tie(e, status)
+		t.block = block{}
+	case status == wire.TxFailed || j.BindsServer || (j.Begin == nil && !t.block.movable):
+		t.block.tie(e, status)
 	case j.Begin != nil:
-		x.block = block{movable: true, hasSnapshot: j.TakesSnapshot, modes: j.Begin.Modes}
+		t.block = block{movable: true, hasSnapshot: j.TakesSnapshot, modes: j.Begin.Modes}
 	default:
-		x.block.hasSnapshot = x.block.hasSnapshot || j.TakesSnapshot
+		t.block.hasSnapshot = t.block.hasSnapshot || j.TakesSnapshot
 	}
 	return j.BindsServer
 }
@@ -172,13 +172,13 @@ type BlockChange struct {
 
 // LossError returns the error that reports the loss on the first call, and PostgreSQL's error for a
 // failed transaction on later calls.
-func (x *Transaction) LossError() *wire.Error {
-	if x.lost != lostUnreported {
+func (t *Transaction) LossError() *wire.Error {
+	if t.lost != lostUnreported {
 		return pgerr.Aborted()
 	}
-	x.MarkLossReported(true)
-	if x.lossErr != nil {
-		return x.lossErr
+	t.MarkLossReported(true)
+	if t.lossErr != nil {
+		return t.lossErr
 	}
 	return wire.Errorf(sqlstate.SerializationFailure, "the node was lost in the middle of the transaction, which was rolled back").
 		WithHint("Retry the transaction.")

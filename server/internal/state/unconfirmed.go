@@ -34,16 +34,16 @@ type unconfirmedStatement struct {
 }
 
 // Unconfirmed returns the session's unconfirmed statements, or nil if there is nothing to confirm.
-func (k *ServerState) Unconfirmed() *Unconfirmed {
-	if k.toQuery == nil {
+func (s *ServerState) Unconfirmed() *Unconfirmed {
+	if s.toQuery == nil {
 		return nil
 	}
-	return k.toQuery.unconfirmed
+	return s.toQuery.unconfirmed
 }
 
 // BeginUnconfirmed is like Unconfirmed, but starts a list if there is none.
-func (k *ServerState) BeginUnconfirmed(version uint64) *Unconfirmed {
-	q := k.queryNames()
+func (s *ServerState) BeginUnconfirmed(version uint64) *Unconfirmed {
+	q := s.queryNames()
 	if q.unconfirmed == nil {
 		q.unconfirmed = &Unconfirmed{Version: version}
 	}
@@ -117,8 +117,8 @@ func (s *Session) Confirm(late sqlparse.SideEffects, server *pool.Conn) {
 }
 
 // AddTemporaryCode records the side effects of a temporary function, which no catalog snapshot has.
-func (k *ServerState) AddTemporaryCode(l sqlparse.SideEffects) {
-	q := k.queryNames()
+func (s *ServerState) AddTemporaryCode(l sqlparse.SideEffects) {
+	q := s.queryNames()
 	if q.temporaryCode == nil {
 		q.temporaryCode = new(sqlparse.SideEffects)
 	}
@@ -126,9 +126,9 @@ func (k *ServerState) AddTemporaryCode(l sqlparse.SideEffects) {
 }
 
 // TemporaryCode returns the side effects of the session's temporary functions, or nil if it has none.
-func (k *ServerState) TemporaryCode() *sqlparse.SideEffects {
-	if k.toQuery == nil {
+func (s *ServerState) TemporaryCode() *sqlparse.SideEffects {
+	if s.toQuery == nil {
 		return nil
 	}
-	return k.toQuery.temporaryCode
+	return s.toQuery.temporaryCode
 }

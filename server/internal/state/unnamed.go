@@ -23,10 +23,10 @@ type Unnamed struct {
 	described uint32 // described is the length of the Description.
 }
 
-func (n *Unnamed) Body() []byte            { return n.body[:len(n.body)-int(n.described)] }
-func (n *Unnamed) Facts() *sqlparse.Facts  { return n.facts }
-func (n *Unnamed) Reported() pool.Settings { return n.reported }
-func (n *Unnamed) Reused() bool            { return n.reused }
+func (u *Unnamed) Body() []byte            { return u.body[:len(u.body)-int(u.described)] }
+func (u *Unnamed) Facts() *sqlparse.Facts  { return u.facts }
+func (u *Unnamed) Reported() pool.Settings { return u.reported }
+func (u *Unnamed) Reused() bool            { return u.reused }
 
 // DropUnnamed discards the unnamed statement.
 func (s *Statements) DropUnnamed() { s.Unnamed = Unnamed{} }
@@ -52,51 +52,51 @@ func (s *Statements) TakeUnnamed() *Unnamed {
 func (s *Statements) PutUnnamed(before *Unnamed) { s.Unnamed = *before }
 
 // ParsedOn reports whether a server connection has the statement.
-func (n *Unnamed) ParsedOn(server *pool.Conn) bool { return n.server == server }
+func (u *Unnamed) ParsedOn(server *pool.Conn) bool { return u.server == server }
 
 // StreamedOn reports whether only this server connection has the statement.
-func (n *Unnamed) StreamedOn(server *pool.Conn) bool { return n.streamed && n.server == server }
+func (u *Unnamed) StreamedOn(server *pool.Conn) bool { return u.streamed && u.server == server }
 
 // MarkParsed records that a server connection has the statement. reused is set if it has a name there.
-func (n *Unnamed) MarkParsed(server *pool.Conn, reused bool) { n.server, n.reused = server, reused }
+func (u *Unnamed) MarkParsed(server *pool.Conn, reused bool) { u.server, u.reused = server, reused }
 
 // MarkUnparsed records that no server connection has the statement.
-func (n *Unnamed) MarkUnparsed() { n.server = nil }
+func (u *Unnamed) MarkUnparsed() { u.server = nil }
 
 // ClearSQL forgets the statement, which a simple Query drops.
-func (n *Unnamed) ClearSQL() { n.body, n.facts, n.described, n.changed = nil, nil, 0, false }
+func (u *Unnamed) ClearSQL() { u.body, u.facts, u.described, u.changed = nil, nil, 0, false }
 
 // Description returns what a server has told the client of the statement: the body of the ParameterDescription, followed by
 // the signature of the columns. It is empty if the client has not asked.
-func (n *Unnamed) Description() []byte { return n.body[len(n.body)-int(n.described):] }
+func (u *Unnamed) Description() []byte { return u.body[len(u.body)-int(u.described):] }
 
 // DescribeParameters begins the Description.
-func (n *Unnamed) DescribeParameters(types []byte) {
-	n.body, n.described = append(n.Body(), types...), uint32(len(types))
+func (u *Unnamed) DescribeParameters(types []byte) {
+	u.body, u.described = append(u.Body(), types...), uint32(len(types))
 }
 
 // DescribeColumns completes the Description.
-func (n *Unnamed) DescribeColumns(signature string) {
-	n.body, n.described = append(n.body, signature...), n.described+uint32(len(signature))
+func (u *Unnamed) DescribeColumns(signature string) {
+	u.body, u.described = append(u.body, signature...), u.described+uint32(len(signature))
 }
 
 // AsDescribed returns the body with the parameter types that the client knows, and the signature of the columns that it
 // knows, or "".
-func (n *Unnamed) AsDescribed() (body, columns string) {
-	d := n.Description()
+func (u *Unnamed) AsDescribed() (body, columns string) {
+	d := u.Description()
 	if len(d) < 2 {
-		return string(n.Body()), ""
+		return string(u.Body()), ""
 	}
-	sql, _, _ := wire.CString(n.body)
+	sql, _, _ := wire.CString(u.body)
 	end := min(len(d), 2+4*int(binary.BigEndian.Uint16(d)))
 	return string(sql) + "\x00" + string(d[:end]), string(d[end:])
 }
 
 // MarkChanged records that a server has found other columns than the client knows.
-func (n *Unnamed) MarkChanged() { n.server, n.changed = nil, true }
+func (u *Unnamed) MarkChanged() { u.server, u.changed = nil, true }
 
 // TakeChanged reports once whether MarkChanged was called.
-func (n *Unnamed) TakeChanged() (changed bool) {
-	changed, n.changed = n.changed, false
+func (u *Unnamed) TakeChanged() (changed bool) {
+	changed, u.changed = u.changed, false
 	return changed
 }

@@ -16,17 +16,17 @@ const maxTrackedCodes = 500
 // access it.
 type errorCounts map[string]uint64
 
-func (f errorCounts) add(code string) {
-	if _, known := f[code]; !known && len(f) >= maxTrackedCodes {
+func (c errorCounts) add(code string) {
+	if _, known := c[code]; !known && len(c) >= maxTrackedCodes {
 		code = code[:min(2, len(code))] + "000" // Count the error under its SQLSTATE class.
 	}
-	f[code]++
+	c[code]++
 }
 
 // ErrorCounts returns the number of errors sent to clients since startup, by SQLSTATE.
-func (s *Collector) ErrorCounts(ctx context.Context) ([]report.ErrorCount, error) {
+func (coll *Collector) ErrorCounts(ctx context.Context) ([]report.ErrorCount, error) {
 	total := map[string]uint64{}
-	err := s.eachLoop(ctx, func(w *Loop) {
+	err := coll.eachLoop(ctx, func(w *Loop) {
 		for code, n := range w.errorCounts {
 			total[code] += n
 		}
@@ -42,4 +42,4 @@ func (s *Collector) ErrorCounts(ctx context.Context) ([]report.ErrorCount, error
 }
 
 // CountError counts an error that is sent to a client.
-func (w *Loop) CountError(code string) { w.errorCounts.add(code) }
+func (l *Loop) CountError(code string) { l.errorCounts.add(code) }

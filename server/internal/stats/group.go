@@ -29,76 +29,76 @@ type Group struct {
 
 // GroupOf returns the group of an account, and creates it if necessary. A client of the account must
 // have logged in, which shows that the database exists.
-func (w *Loop) GroupOf(a Account) *Group {
-	c := w.groups[a]
+func (l *Loop) GroupOf(a Account) *Group {
+	c := l.groups[a]
 	if c == nil {
-		c = &Group{Account: a, owner: w, counters: w.countersOf(a.Database)}
+		c = &Group{Account: a, owner: l, counters: l.countersOf(a.Database)}
 		if a != (Account{}) {
-			if w.accounts[a] == nil {
-				w.accounts[a] = new(a)
+			if l.accounts[a] == nil {
+				l.accounts[a] = new(a)
 			}
-			c.interned, c.usage = w.accounts[a], w.latenciesOf(a, w.collector.slots.claim(a, time.Now()))
+			c.interned, c.usage = l.accounts[a], l.latenciesOf(a, l.collector.slots.claim(a, time.Now()))
 		}
-		w.groups[a] = c
+		l.groups[a] = c
 	}
 	return c
 }
 
 // ConsoleGroup returns the group of the console's clients, which reports omit.
-func (w *Loop) ConsoleGroup() *Group { return &w.console }
+func (l *Loop) ConsoleGroup() *Group { return &l.console }
 
 // Join adds a session to the group. active says whether it has a server connection.
-func (c *Group) Join(active bool) {
-	c.clients++
+func (g *Group) Join(active bool) {
+	g.clients++
 	if active {
-		c.active++
+		g.active++
 	}
 }
 
 // Leave undoes Join.
-func (c *Group) Leave(active bool) {
-	c.clients--
+func (g *Group) Leave(active bool) {
+	g.clients--
 	if active {
-		c.active--
+		g.active--
 	}
-	if c.clients == 0 && c.owner.groups[c.Account] == c {
-		c.moveToTally()
-		delete(c.owner.groups, c.Account)
+	if g.clients == 0 && g.owner.groups[g.Account] == g {
+		g.moveToTally()
+		delete(g.owner.groups, g.Account)
 	}
 }
 
 // AddActive adds n to the number of sessions that have a server connection.
-func (c *Group) AddActive(n int) { c.active += n }
+func (g *Group) AddActive(n int) { g.active += n }
 
 // Counts returns the counters of the group's database, for the caller to increment.
-func (c *Group) Counts() *report.Counts { return c.counters }
+func (g *Group) Counts() *report.Counts { return g.counters }
 
 // report returns the number of the group's clients in each state.
-func (c *Group) report(now time.Duration) []report.ClientGroup {
-	if c.Account == (Account{}) {
-		return []report.ClientGroup{{State: report.ClientLogin, Clients: c.clients}}
+func (g *Group) report(now time.Duration) []report.ClientGroup {
+	if g.Account == (Account{}) {
+		return []report.ClientGroup{{State: report.ClientLogin, Clients: g.clients}}
 	}
 	row := func(state report.ClientState, clients int) report.ClientGroup {
-		return report.ClientGroup{Database: c.Database, User: c.User, State: state, Clients: clients}
+		return report.ClientGroup{Database: g.Database, User: g.User, State: state, Clients: clients}
 	}
-	waiting := row(report.ClientWaiting, c.waiting.len)
-	if first := c.waiting.first; first != nil {
+	waiting := row(report.ClientWaiting, g.waiting.len)
+	if first := g.waiting.first; first != nil {
 		waiting.Longest = now - first.since
 	}
-	return []report.ClientGroup{waiting, row(report.ClientActive, c.active), row(report.ClientIdle, c.clients-c.active-waiting.Clients)}
+	return []report.ClientGroup{waiting, row(report.ClientActive, g.active), row(report.ClientIdle, g.clients-g.active-waiting.Clients)}
 }
 
 // ClientGroups counts the clients by database, user and state, excluding console clients. Its cost does
 // not depend on the number of clients.
-func (s *Collector) ClientGroups(ctx context.Context) ([]report.ClientGroup, error) {
+func (coll *Collector) ClientGroups(ctx context.Context) ([]report.ClientGroup, error) {
 	type key struct {
 		Account
 		state report.ClientState
 	}
 	groups := map[key]report.ClientGroup{}
-	err := s.eachLoop(ctx, func(w *Loop) {
+	err := coll.eachLoop(ctx, func(w *Loop) {
 		for _, c := range w.groups {
-			for _, r := range c.report(time.Since(s.started)) {
+			for _, r := range c.report(time.Since(coll.started)) {
 				sum := groups[key{c.Account, r.State}]
 				r.Clients, r.Longest = r.Clients+sum.Clients, max(r.Longest, sum.Longest)
 				groups[key{c.Account, r.State}] = r
@@ -133,27 +133,27 @@ type waitList struct {
 	len         int
 }
 
-func (all *waitList) add(w *waitEntry, now time.Duration) {
-	*w = waitEntry{since: now, prev: all.last}
-	if all.last == nil {
-		all.first = w
+func (l *waitList) add(w *waitEntry, now time.Duration) {
+	*w = waitEntry{since: now, prev: l.last}
+	if l.last == nil {
+		l.first = w
 	} else {
-		all.last.next = w
+		l.last.next = w
 	}
-	all.last = w
-	all.len++
+	l.last = w
+	l.len++
 }
 
-func (all *waitList) remove(w *waitEntry) {
+func (l *waitList) remove(w *waitEntry) {
 	if w.prev == nil {
-		all.first = w.next
+		l.first = w.next
 	} else {
 		w.prev.next = w.next
 	}
 	if w.next == nil {
-		all.last = w.prev
+		l.last = w.prev
 	} else {
 		w.next.prev = w.prev
 	}
-	all.len--
+	l.len--
 }

@@ -32,10 +32,10 @@ func (h *history) add(m report.Interval) {
 }
 
 // History returns the samples of the last hour, oldest first.
-func (s *Collector) History() []report.Interval {
-	s.history.mu.Lock()
-	defer s.history.mu.Unlock()
-	return slices.Clone(s.history.samples)
+func (coll *Collector) History() []report.Interval {
+	coll.history.mu.Lock()
+	defer coll.history.mu.Unlock()
+	return slices.Clone(coll.history.samples)
 }
 
 // totals holds the cumulative counters at one time. A sample is the difference between two totals.
@@ -50,10 +50,10 @@ type totals struct {
 
 // RecordHistory records a sample every historyInterval, until ctx ends. It contacts no node, so it
 // continues during an outage.
-func (s *Collector) RecordHistory(ctx context.Context, topology *cluster.Topology, pools func() []report.Pool) {
+func (coll *Collector) RecordHistory(ctx context.Context, topology *cluster.Topology, pools func() []report.Pool) {
 	ticker := time.NewTicker(historyInterval)
 	defer ticker.Stop()
-	before, err := s.collectTotals(ctx)
+	before, err := coll.collectTotals(ctx)
 	wasPrimary := topology.Current().Primary
 	for err == nil {
 		select {
@@ -62,22 +62,22 @@ func (s *Collector) RecordHistory(ctx context.Context, topology *cluster.Topolog
 		case <-ticker.C:
 		}
 		var now *totals
-		if now, err = s.collectTotals(ctx); err == nil {
+		if now, err = coll.collectTotals(ctx); err == nil {
 			primary := topology.Current().Primary
 			m := sampleBetween(before, now, wasPrimary, primary)
 			addGauges(&m, topology, pools())
-			s.history.add(m)
+			coll.history.add(m)
 			before, wasPrimary = now, primary
 		}
 	}
 }
 
-func (s *Collector) collectTotals(ctx context.Context) (*totals, error) {
+func (coll *Collector) collectTotals(ctx context.Context) (*totals, error) {
 	x := &totals{at: time.Now()}
 	for node := range x.reads {
-		x.reads[node] = s.selects[node].Load()
+		x.reads[node] = coll.selects[node].Load()
 	}
-	err := s.eachLoop(ctx, func(w *Loop) {
+	err := coll.eachLoop(ctx, func(w *Loop) {
 		for _, c := range w.groups {
 			x.clients += c.clients
 			x.active += c.active
@@ -101,11 +101,11 @@ func (s *Collector) collectTotals(ctx context.Context) (*totals, error) {
 	return x, nil
 }
 
-func (x *totals) addLatencies(u *userLatencies) {
+func (t *totals) addLatencies(u *userLatencies) {
 	for node, l := range u {
 		if l != nil {
-			x.nodes[node] += l.total.Count
-			x.all.Add(&l.total)
+			t.nodes[node] += l.total.Count
+			t.all.Add(&l.total)
 		}
 	}
 }

@@ -89,29 +89,29 @@ func (s *latencySlots) reassign(inUse, ended map[Account]bool, now time.Time) (c
 }
 
 // latenciesOf returns the histograms in which an account is measured, and creates them if necessary.
-func (w *Loop) latenciesOf(a Account, hasSlot bool) *userLatencies {
+func (l *Loop) latenciesOf(a Account, hasSlot bool) *userLatencies {
 	if !hasSlot {
 		a = otherAccounts
 	}
-	if w.latencies[a] == nil {
-		w.latencies[a] = &userLatencies{}
+	if l.latencies[a] == nil {
+		l.latencies[a] = &userLatencies{}
 	}
-	return w.latencies[a]
+	return l.latencies[a]
 }
 
 // applySlots retires the histograms of the accounts that have lost their slot, and lets the groups that
 // have gained one use it.
-func (w *Loop) applySlots() {
-	held := w.collector.slots.holders()
-	for a, u := range w.latencies {
+func (l *Loop) applySlots() {
+	held := l.collector.slots.holders()
+	for a, u := range l.latencies {
 		if _, has := held[a]; !has && a != otherAccounts {
-			w.retired.add(u)
-			delete(w.latencies, a)
+			l.retired.add(u)
+			delete(l.latencies, a)
 		}
 	}
-	for a, g := range w.groups {
+	for a, g := range l.groups {
 		if _, has := held[a]; g.usage != nil {
-			g.usage = w.latenciesOf(a, has)
+			g.usage = l.latenciesOf(a, has)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func (u *userLatencies) observe(node cluster.NodeID, queued, total time.Duration
 }
 
 // Latencies returns the request latencies by database, user and node.
-func (s *Collector) Latencies(ctx context.Context) ([]*report.Latency, error) {
+func (coll *Collector) Latencies(ctx context.Context) ([]*report.Latency, error) {
 	type key struct {
 		database, user string
 		node           int
@@ -155,7 +155,7 @@ func (s *Collector) Latencies(ctx context.Context) ([]*report.Latency, error) {
 		sum[k].Server.Add(&l.server)
 		sum[k].Total.Add(&l.total)
 	}
-	err := s.eachLoop(ctx, func(w *Loop) {
+	err := coll.eachLoop(ctx, func(w *Loop) {
 		for a, u := range w.latencies {
 			for node, l := range u {
 				if l != nil {

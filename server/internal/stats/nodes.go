@@ -12,8 +12,8 @@ import (
 
 // CountStatement counts a statement that is sent to a node. A multi-statement query counts as its first
 // statement.
-func (w *Loop) CountStatement(node cluster.NodeID, f *sqlparse.Facts) {
-	n := &w.nodeStats[node]
+func (l *Loop) CountStatement(node cluster.NodeID, f *sqlparse.Facts) {
+	n := &l.nodeStats[node]
 	switch f.Kind {
 	case sqlparse.Select:
 		n.Selects++
@@ -32,8 +32,8 @@ func (w *Loop) CountStatement(node cluster.NodeID, f *sqlparse.Facts) {
 }
 
 // CountNodeError counts an error that a node has reported.
-func (w *Loop) CountNodeError(node cluster.NodeID, e *wire.Error) {
-	switch n := &w.nodeStats[node]; e.Severity {
+func (l *Loop) CountNodeError(node cluster.NodeID, e *wire.Error) {
+	switch n := &l.nodeStats[node]; e.Severity {
 	case "PANIC":
 		n.Panics++
 	case wire.SeverityFatal:
@@ -44,20 +44,20 @@ func (w *Loop) CountNodeError(node cluster.NodeID, e *wire.Error) {
 }
 
 // CountRoute counts a lease on a node that routing chose for this need and reason.
-func (w *Loop) CountRoute(node cluster.NodeID, need routing.Need, reason routing.Reason) {
+func (l *Loop) CountRoute(node cluster.NodeID, need routing.Need, reason routing.Reason) {
 	if need == routing.Read {
-		w.collector.selects[node].Add(1)
+		l.collector.selects[node].Add(1)
 	}
-	w.routeCounts[node][reason].Add(1)
+	l.routeCounts[node][reason].Add(1)
 }
 
 // Selects returns the number of reads sent to a node since startup.
-func (s *Collector) Selects(node cluster.NodeID) uint64 { return s.selects[node].Load() }
+func (coll *Collector) Selects(node cluster.NodeID) uint64 { return coll.selects[node].Load() }
 
 // NodeStats returns the statement and error counts since startup, indexed by node ID.
-func (s *Collector) NodeStats(ctx context.Context) ([]report.NodeStats, error) {
+func (coll *Collector) NodeStats(ctx context.Context) ([]report.NodeStats, error) {
 	sum := make([]report.NodeStats, cluster.MaxNodes)
-	err := s.eachLoop(ctx, func(w *Loop) {
+	err := coll.eachLoop(ctx, func(w *Loop) {
 		for i, done := range w.nodeStats {
 			sum[i].Add(done)
 		}
@@ -76,11 +76,11 @@ type RouteCount struct {
 }
 
 // Routes returns the routing decisions by node and reason, omitting zero counts.
-func (s *Collector) Routes() (list []RouteCount) {
+func (coll *Collector) Routes() (list []RouteCount) {
 	for node := range cluster.MaxNodes {
 		for reason := range routing.NumReasons {
 			total := uint64(0)
-			for _, w := range s.loops {
+			for _, w := range coll.loops {
 				total += w.routeCounts[node][reason].Load()
 			}
 			if total > 0 {
@@ -92,8 +92,8 @@ func (s *Collector) Routes() (list []RouteCount) {
 }
 
 // RouteCounts returns the counts of Routes with the reasons as strings.
-func (s *Collector) RouteCounts() (list []report.Route) {
-	for _, r := range s.Routes() {
+func (coll *Collector) RouteCounts() (list []report.Route) {
+	for _, r := range coll.Routes() {
 		list = append(list, report.Route{Node: int(r.Node), Reason: r.Reason.String(), Count: r.Count})
 	}
 	return list

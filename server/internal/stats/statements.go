@@ -61,32 +61,32 @@ const maxTrackedStatements = 1000
 
 // getOrCreate returns the statistics of a statement. If the map is full, it first evicts the least used
 // tenth of the entries.
-func (c statementStatsMap) getOrCreate(owner *Account, text string) *statementStats {
+func (m statementStatsMap) getOrCreate(owner *Account, text string) *statementStats {
 	id := statementKey{account: owner}
 	if text != "" {
 		id.text = unsafe.StringData(text)
 	}
-	stats := c[id]
+	stats := m[id]
 	if stats != nil {
 		return stats
 	}
-	if len(c) >= maxTrackedStatements {
-		c.evict(maxTrackedStatements / 10)
+	if len(m) >= maxTrackedStatements {
+		m.evict(maxTrackedStatements / 10)
 	}
 	stats = &statementStats{text: text}
-	c[id] = stats
+	m[id] = stats
 	return stats
 }
 
-func (c statementStatsMap) evict(n int) {
-	counts := make([]uint64, 0, len(c))
-	for _, s := range c {
+func (m statementStatsMap) evict(n int) {
+	counts := make([]uint64, 0, len(m))
+	for _, s := range m {
 		counts = append(counts, s.times.Count)
 	}
 	slices.Sort(counts)
 	limit := counts[n-1]
 	ties := n - slices.Index(counts, limit)
-	maps.DeleteFunc(c, func(_ statementKey, s *statementStats) bool {
+	maps.DeleteFunc(m, func(_ statementKey, s *statementStats) bool {
 		if s.times.Count == limit {
 			ties--
 			return ties >= 0
@@ -97,9 +97,9 @@ func (c statementStatsMap) evict(n int) {
 
 // StatementsWith returns the statistics of all statements, including those that are running for the first
 // time. They are ordered by descending total time, to which the running executions count.
-func (s *Collector) StatementsWith(ctx context.Context, running []Execution) ([]report.Statement, error) {
+func (coll *Collector) StatementsWith(ctx context.Context, running []Execution) ([]report.Statement, error) {
 	totals := statementTotals{}
-	if err := s.eachLoop(ctx, totals.addLoop); err != nil {
+	if err := coll.eachLoop(ctx, totals.addLoop); err != nil {
 		return nil, err // An event loop may still be writing to totals.
 	}
 	for _, e := range running {
@@ -131,17 +131,17 @@ type statementTotalKey struct {
 
 type statementTotals map[statementTotalKey]*statementTotal
 
-func (all statementTotals) of(a Account, text, id string) *statementTotal {
+func (s statementTotals) of(a Account, text, id string) *statementTotal {
 	k := statementTotalKey{a, text, id}
-	if all[k] == nil {
-		all[k] = &statementTotal{Statement: report.Statement{Database: a.Database, User: a.User, Text: text, ID: id}}
+	if s[k] == nil {
+		s[k] = &statementTotal{Statement: report.Statement{Database: a.Database, User: a.User, Text: text, ID: id}}
 	}
-	return all[k]
+	return s[k]
 }
 
-func (all statementTotals) addLoop(w *Loop) {
+func (s statementTotals) addLoop(w *Loop) {
 	for key, c := range w.statementStats {
-		t := all.of(*key.account, c.text, c.id)
+		t := s.of(*key.account, c.text, c.id)
 		t.Errors, t.Rows, t.Sent, t.Standby = t.Errors+c.errors, t.Rows+c.rows, t.Sent+c.sent, t.Standby+c.standby
 		t.Longest, t.Queued = max(t.Longest, c.longest), t.Queued+c.queued
 		t.Times.Add(&c.times)
@@ -150,6 +150,6 @@ func (all statementTotals) addLoop(w *Loop) {
 }
 
 // ResetStatements discards the statistics of all statements.
-func (s *Collector) ResetStatements(ctx context.Context) error {
-	return s.eachLoop(ctx, func(w *Loop) { clear(w.statementStats) })
+func (coll *Collector) ResetStatements(ctx context.Context) error {
+	return coll.eachLoop(ctx, func(w *Loop) { clear(w.statementStats) })
 }

@@ -63,8 +63,8 @@ func New(all []*reactor.Loop, started time.Time) (*Collector, []*Loop) {
 }
 
 // eachLoop runs f on each event loop, one loop at a time, and waits for it.
-func (s *Collector) eachLoop(ctx context.Context, f func(*Loop)) error {
-	for _, w := range s.loops {
+func (coll *Collector) eachLoop(ctx context.Context, f func(*Loop)) error {
+	for _, w := range coll.loops {
 		if err := loops.Call(ctx, w.loop, func() { f(w) }); err != nil {
 			return err
 		}

@@ -10,41 +10,41 @@ import (
 // This file counts the transactions and errors of each account for package outcome.
 
 // CountSuccess counts a transaction that has succeeded. wrote says whether it may have written.
-func (c *Group) CountSuccess(wrote bool) {
-	c.successes++
+func (g *Group) CountSuccess(wrote bool) {
+	g.successes++
 	if wrote {
-		c.writes++
+		g.writes++
 	}
 }
 
 // TallyOf returns the tally of an account, for the caller to add to. A tally beyond outcome.MaxPools is
 // not kept.
-func (w *Loop) TallyOf(a Account) *outcome.Tally {
-	t := w.tallies[a]
+func (l *Loop) TallyOf(a Account) *outcome.Tally {
+	t := l.tallies[a]
 	if t == nil {
 		t = &outcome.Tally{Database: a.Database, User: a.User}
-		if len(w.tallies) < outcome.MaxPools {
-			w.tallies[a] = t
+		if len(l.tallies) < outcome.MaxPools {
+			l.tallies[a] = t
 		}
 	}
 	return t
 }
 
 // moveToTally moves the group's counts to the tally of its account, which outlives the group.
-func (c *Group) moveToTally() {
-	if c.successes > 0 {
-		t := c.owner.TallyOf(c.Account)
-		t.Successes, t.Writes, t.Time = t.Successes+c.successes, t.Writes+c.writes, t.Time+c.spent
-		c.successes, c.writes, c.spent = 0, 0, 0
+func (g *Group) moveToTally() {
+	if g.successes > 0 {
+		t := g.owner.TallyOf(g.Account)
+		t.Successes, t.Writes, t.Time = t.Successes+g.successes, t.Writes+g.writes, t.Time+g.spent
+		g.successes, g.writes, g.spent = 0, 0, 0
 	}
 }
 
 // TakeTallies returns and resets the tallies of all event loops, so an account may have several. It also
 // returns the number of clients that hold or wait for server connections.
-func (s *Collector) TakeTallies(ctx context.Context) ([]outcome.Tally, int, error) {
+func (coll *Collector) TakeTallies(ctx context.Context) ([]outcome.Tally, int, error) {
 	var all []outcome.Tally
 	active := 0
-	err := s.eachLoop(ctx, func(w *Loop) {
+	err := coll.eachLoop(ctx, func(w *Loop) {
 		for _, c := range w.groups {
 			c.moveToTally()
 			active += c.active + c.waiting.len
@@ -62,8 +62,8 @@ func (s *Collector) TakeTallies(ctx context.Context) ([]outcome.Tally, int, erro
 
 // PastOf describes the executions of a statement by the group's account on this event loop. text must be the
 // result of Facts.Normalized.
-func (c *Group) PastOf(text string) outcome.Past {
-	if stats := c.owner.statementStats[statementKey{c.interned, unsafe.StringData(text)}]; stats != nil && text != "" {
+func (g *Group) PastOf(text string) outcome.Past {
+	if stats := g.owner.statementStats[statementKey{g.interned, unsafe.StringData(text)}]; stats != nil && text != "" {
 		return stats.past()
 	}
 	return outcome.Past{}

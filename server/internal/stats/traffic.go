@@ -11,21 +11,21 @@ import (
 )
 
 // countersOf returns this loop's counters for a database, and creates them if necessary.
-func (w *Loop) countersOf(database string) *report.Counts {
-	t := w.counters[database]
+func (l *Loop) countersOf(database string) *report.Counts {
+	t := l.counters[database]
 	if t == nil {
 		t = &report.Counts{}
-		w.counters[database] = t
+		l.counters[database] = t
 	}
 	return t
 }
 
 // sumCounts adds up the counters of all event loops, by database. The name "" stands for the databases
 // that were forgotten.
-func (s *Collector) sumCounts(ctx context.Context) (map[string]report.Counts, error) {
+func (coll *Collector) sumCounts(ctx context.Context) (map[string]report.Counts, error) {
 	sum := map[string]report.Counts{}
 	var forgotten report.Counts
-	err := s.eachLoop(ctx, func(w *Loop) {
+	err := coll.eachLoop(ctx, func(w *Loop) {
 		forgotten.Add(w.forgotten)
 		for database, t := range w.counters {
 			c := sum[database]
@@ -45,15 +45,15 @@ func (s *Collector) sumCounts(ctx context.Context) (map[string]report.Counts, er
 
 // Traffic returns the counters of each database that has had clients. An entry without a name adds up
 // those that were forgotten.
-func (s *Collector) Traffic(ctx context.Context) ([]report.Traffic, error) {
-	sum, err := s.sumCounts(ctx)
+func (coll *Collector) Traffic(ctx context.Context) ([]report.Traffic, error) {
+	sum, err := coll.sumCounts(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var all []report.Traffic
 	for database, total := range sum {
 		t := report.Traffic{Database: database, Total: total}
-		t.Period, t.Length = s.periods.lastPeriod(database)
+		t.Period, t.Length = coll.periods.lastPeriod(database)
 		all = append(all, t)
 	}
 	slices.SortFunc(all, func(a, b report.Traffic) int { return strings.Compare(a.Database, b.Database) })
@@ -71,7 +71,7 @@ type periodCounts struct {
 }
 
 // RunPeriods records the counters once per statsPeriod, until ctx ends.
-func (s *Collector) RunPeriods(ctx context.Context) {
+func (coll *Collector) RunPeriods(ctx context.Context) {
 	ticker := time.NewTicker(statsPeriod)
 	defer ticker.Stop()
 	for {
@@ -79,20 +79,20 @@ func (s *Collector) RunPeriods(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			s.endPeriod(ctx)
+			coll.endPeriod(ctx)
 		}
 	}
 }
 
-func (s *Collector) endPeriod(ctx context.Context) {
-	s.forgetMu.Lock()
-	defer s.forgetMu.Unlock()
-	counts, err := s.sumCounts(ctx)
+func (coll *Collector) endPeriod(ctx context.Context) {
+	coll.forgetMu.Lock()
+	defer coll.forgetMu.Unlock()
+	counts, err := coll.sumCounts(ctx)
 	if err != nil {
 		return // The server is stopping.
 	}
 	delete(counts, "") // These counts belong to earlier periods.
-	p := &s.periods
+	p := &coll.periods
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.previous, p.last, p.length = p.last, counts, statsPeriod

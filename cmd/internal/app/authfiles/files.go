@@ -69,9 +69,9 @@ func Load(cfg *config.Config) (*Files, error) {
 
 // checkHasUsers rejects an empty users file if password logins depend on that file alone. The file may
 // be empty only because another process is rewriting it.
-func (a *Files) checkHasUsers(cfg *config.Config) error {
-	needsPassword := slices.ContainsFunc([]hba.Method{hba.SCRAM, hba.MD5, hba.Password}, func(m hba.Method) bool { return a.findMethod(cfg, m, "") != "" })
-	if path := cfg.Auth.UsersFile; path != "" && len(a.secrets) == 0 && !cfg.LooksUpUsers() && needsPassword {
+func (f *Files) checkHasUsers(cfg *config.Config) error {
+	needsPassword := slices.ContainsFunc([]hba.Method{hba.SCRAM, hba.MD5, hba.Password}, func(m hba.Method) bool { return f.findMethod(cfg, m, "") != "" })
+	if path := cfg.Auth.UsersFile; path != "" && len(f.secrets) == 0 && !cfg.LooksUpUsers() && needsPassword {
 		return fmt.Errorf("auth.users_file: %s:1: the file contains no users, so no client could log in with a password", path)
 	}
 	return nil
@@ -89,13 +89,13 @@ func Reload(cfg *config.Config, current *users.Directory) (*Files, error) {
 }
 
 // Users returns the directory of the users in auth.users_file.
-func (a *Files) Users() *users.Directory { return a.users }
+func (f *Files) Users() *users.Directory { return f.users }
 
 // ReplaceUsers replaces the listed users of an earlier directory with those in auth.users_file, and
 // updates how each database looks up the other users.
-func (a *Files) ReplaceUsers(d *users.Directory) {
-	d.Replace(a.secrets)
-	d.SetDatabases(a.databases)
+func (f *Files) ReplaceUsers(d *users.Directory) {
+	d.Replace(f.secrets)
+	d.SetDatabases(f.databases)
 }
 
 // queryCredentials returns the account of a user that runs auth.query.
@@ -114,23 +114,23 @@ func queryCredentials(user string, directory *users.Directory, monitor cluster.C
 
 // NewAuthQuery makes the user directory query the nodes for the users that auth.query_user or a
 // database's auth_user looks up.
-func (a *Files) NewAuthQuery(c config.Auth, topology *cluster.Topology, log hclog.Logger) *users.AuthQuery {
-	q := users.NewAuthQuery(c.Query, a.queryLogin, topology, log)
-	q.SetOtherLogins(func(user string) (cluster.Credentials, error) { return queryCredentials(user, a.users, a.monitor) })
-	a.users.ConfigureLookup(q, c)
+func (f *Files) NewAuthQuery(c config.Auth, topology *cluster.Topology, log hclog.Logger) *users.AuthQuery {
+	q := users.NewAuthQuery(c.Query, f.queryLogin, topology, log)
+	q.SetOtherLogins(func(user string) (cluster.Credentials, error) { return queryCredentials(user, f.users, f.monitor) })
+	f.users.ConfigureLookup(q, c)
 	return q
 }
 
 // NewRoleQuery makes the user directory query the nodes for the state of roles.
-func (a *Files) NewRoleQuery(topology *cluster.Topology) *users.RoleQuery {
-	q := users.NewRoleQuery(a.monitor, topology)
-	a.users.SetRoleLookup(q)
+func (f *Files) NewRoleQuery(topology *cluster.Topology) *users.RoleQuery {
+	q := users.NewRoleQuery(f.monitor, topology)
+	f.users.SetRoleLookup(q)
 	return q
 }
 
 // Policy returns the rules that all ports authenticate by.
-func (a *Files) Policy(cfg *config.Config, tlsCerts Certificates) auth.Policy {
-	return auth.Policy{Auth: cfg.Auth.Type, HBA: a.hba, Ident: a.ident, TLS: tlsCerts.Clients, AllowPlainPassword: cfg.Auth.AllowPlainPassword,
+func (f *Files) Policy(cfg *config.Config, tlsCerts Certificates) auth.Policy {
+	return auth.Policy{Auth: cfg.Auth.Type, HBA: f.hba, Ident: f.ident, TLS: tlsCerts.Clients, AllowPlainPassword: cfg.Auth.AllowPlainPassword,
 		VerifiedTTL: cfg.Auth.QueryTTL}
 }
 

@@ -14,16 +14,16 @@ import (
 
 // Warnings describes authentication settings that are valid but probably unintended, because they let
 // clients in without a password or lock users out.
-func (a *Files) Warnings(cfg *config.Config) []string {
-	return slices.Concat(a.trustWarnings(cfg), a.md5HashWarnings(cfg), a.authUserWarnings(cfg))
+func (f *Files) Warnings(cfg *config.Config) []string {
+	return slices.Concat(f.trustWarnings(cfg), f.md5HashWarnings(cfg), f.authUserWarnings(cfg))
 }
 
 // authUserWarnings reports databases whose auth_user cannot log in, or whose other keys for the lookup
 // have no effect.
-func (a *Files) authUserWarnings(cfg *config.Config) (warnings []string) {
+func (f *Files) authUserWarnings(cfg *config.Config) (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(cfg.Databases)) {
 		d := cfg.Databases[name]
-		if _, err := queryCredentials(d.AuthUser, a.users, a.monitor); err != nil {
+		if _, err := queryCredentials(d.AuthUser, f.users, f.monitor); err != nil {
 			warnings = append(warnings, fmt.Sprintf("databases.%s.auth_user: %v", name, err))
 		}
 		if d.Cluster == "" && d.AuthUser == "" && cfg.Auth.QueryUser == "" && d.AuthQuery+d.AuthDBName != "" {
@@ -35,12 +35,12 @@ func (a *Files) authUserWarnings(cfg *config.Config) (warnings []string) {
 
 // trustWarnings reports trust authentication if a user name alone would give access to the nodes or to
 // admin commands.
-func (a *Files) trustWarnings(cfg *config.Config) []string {
-	where := a.findMethod(cfg, hba.Trust, "")
+func (f *Files) trustWarnings(cfg *config.Config) []string {
+	where := f.findMethod(cfg, hba.Trust, "")
 	var exposed []string
 	if cfg.LooksUpUsers() {
 		exposed = append(exposed, "any user of the nodes, because pgherd gets that user's secret through auth.query")
-	} else if len(a.secrets) > 0 {
+	} else if len(f.secrets) > 0 {
 		exposed = append(exposed, "any user in auth.users_file, because that file has the secrets for the nodes")
 	}
 	if admins := cfg.Console.AdminUsers; len(admins) > 0 {
@@ -54,14 +54,14 @@ func (a *Files) trustWarnings(cfg *config.Config) []string {
 }
 
 // md5HashWarnings reports users who must authenticate with SCRAM but have only an MD5 hash.
-func (a *Files) md5HashWarnings(cfg *config.Config) []string {
+func (f *Files) md5HashWarnings(cfg *config.Config) []string {
 	var names []string
 	where := ""
-	for _, name := range slices.Sorted(maps.Keys(a.secrets)) {
-		if !wire.IsMD5Secret(a.secrets[name].Reveal()) {
+	for _, name := range slices.Sorted(maps.Keys(f.secrets)) {
+		if !wire.IsMD5Secret(f.secrets[name].Reveal()) {
 			continue
 		}
-		if at := a.findMethod(cfg, hba.SCRAM, name); at != "" {
+		if at := f.findMethod(cfg, hba.SCRAM, name); at != "" {
 			names, where = append(names, name), cmp.Or(where, at)
 		}
 	}
@@ -78,11 +78,11 @@ func (a *Files) md5HashWarnings(cfg *config.Config) []string {
 
 // findMethod returns the first place in the configuration that applies an authentication method to
 // user, or "" if there is none. An empty user matches every rule.
-func (a *Files) findMethod(cfg *config.Config, method hba.Method, user string) string {
+func (f *Files) findMethod(cfg *config.Config, method hba.Method, user string) string {
 	if cfg.Auth.Type.String() == method.String() {
 		return "auth.type"
 	}
-	for _, rule := range a.hba.All() {
+	for _, rule := range f.hba.All() {
 		if rule.Method == method && (user == "" || rule.MayMatchUser(user)) {
 			return rule.Location()
 		}

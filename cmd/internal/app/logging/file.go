@@ -46,33 +46,33 @@ func Open(path string) (*File, error) {
 }
 
 // Write buffers one line. It never blocks and never fails.
-func (l *File) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	if len(l.lines)+len(line) > maxUnwritten {
-		l.dropped++
+func (f *File) Write(line []byte) (int, error) {
+	f.mu.Lock()
+	if len(f.lines)+len(line) > maxUnwritten {
+		f.dropped++
 	} else {
-		l.lines = append(l.lines, line...)
+		f.lines = append(f.lines, line...)
 	}
-	l.mu.Unlock()
-	l.wake()
+	f.mu.Unlock()
+	f.wake()
 	return len(line), nil
 }
 
-func (l *File) wake() {
+func (f *File) wake() {
 	select {
-	case l.pending <- struct{}{}:
+	case f.pending <- struct{}{}:
 	default: // A wake-up is already pending.
 	}
 }
 
-func (l *File) run() {
-	defer close(l.done)
-	for range l.pending {
-		l.writing.Lock()
-		dropped, closed := l.flush()
-		l.writing.Unlock()
+func (f *File) run() {
+	defer close(f.done)
+	for range f.pending {
+		f.writing.Lock()
+		dropped, closed := f.flush()
+		f.writing.Unlock()
 		if dropped > 0 {
-			l.onDropped(dropped)
+			f.onDropped(dropped)
 		}
 		if closed {
 			return
@@ -81,62 +81,62 @@ func (l *File) run() {
 }
 
 // flush writes the buffered lines. It replaces invalid UTF-8, which messages from the nodes may
-// contain, because journald shows such lines only as "blob data". l.writing must be held.
-func (l *File) flush() (dropped int, closed bool) {
-	l.mu.Lock()
-	lines := l.lines
-	dropped, closed = l.dropped, l.closed
-	l.lines, l.dropped = nil, 0
-	l.mu.Unlock()
-	_, _ = l.file.Write(bytes.ToValidUTF8(lines, []byte("\uFFFD"))) // There is nowhere to report an error.
+// contain, because journald shows such lines only as "blob data". f.writing must be held.
+func (f *File) flush() (dropped int, closed bool) {
+	f.mu.Lock()
+	lines := f.lines
+	dropped, closed = f.dropped, f.closed
+	f.lines, f.dropped = nil, 0
+	f.mu.Unlock()
+	_, _ = f.file.Write(bytes.ToValidUTF8(lines, []byte("\uFFFD"))) // There is nowhere to report an error.
 	return dropped, closed
 }
 
 // Reopen switches to the file that currently has the configured name, and creates it if necessary.
 // After an error, logging continues in the old file.
-func (l *File) Reopen() error {
-	if l.path == "" {
+func (f *File) Reopen() error {
+	if f.path == "" {
 		return nil
 	}
-	next, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
+	next, err := os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
 	if err != nil {
 		return fmt.Errorf("log.file: %w", err)
 	}
-	l.writing.Lock()
-	defer l.writing.Unlock()
-	if dropped, _ := l.flush(); dropped > 0 {
-		defer l.onDropped(dropped)
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if dropped, _ := f.flush(); dropped > 0 {
+		defer f.onDropped(dropped)
 	}
-	if l.file != os.Stderr {
-		_ = l.file.Close() // The file has no buffered data to lose.
+	if f.file != os.Stderr {
+		_ = f.file.Close() // The file has no buffered data to lose.
 	}
-	l.file = next
+	f.file = next
 	return nil
 }
 
 // Close writes the remaining lines. It waits at most logCloseTimeout.
-func (l *File) Close() {
-	l.mu.Lock()
-	l.closed = true
-	l.mu.Unlock()
-	l.wake()
+func (f *File) Close() {
+	f.mu.Lock()
+	f.closed = true
+	f.mu.Unlock()
+	f.wake()
 	select {
-	case <-l.done:
+	case <-f.done:
 	case <-time.After(logCloseTimeout):
 	}
 }
 
 // Path returns the file's name, or "" for stderr.
-func (l *File) Path() string { return l.path }
+func (f *File) Path() string { return f.path }
 
 // ReopenOnHangup makes SIGHUP reopen the log file, and do nothing else, until stop is called.
-func (l *File) ReopenOnHangup() (stop func()) {
+func (f *File) ReopenOnHangup() (stop func()) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	var group sync.WaitGroup
 	group.Go(func() {
 		for range hangups {
-			_ = l.Reopen() // After an error, logging continues in the old file.
+			_ = f.Reopen() // After an error, logging continues in the old file.
 		}
 	})
 	return func() {
@@ -147,8 +147,8 @@ func (l *File) ReopenOnHangup() (stop func()) {
 }
 
 // ReportDrops makes the file report to log how many lines it has dropped. Call it before the first Write.
-func (l *File) ReportDrops(log hclog.Logger) {
-	l.onDropped = func(lines int) {
+func (f *File) ReportDrops(log hclog.Logger) {
+	f.onDropped = func(lines int) {
 		log.Warn("log lines dropped because the log destination was not keeping up", "lines", lines)
 	}
 }

@@ -159,98 +159,98 @@ func (m *Member) executeLeaderCommand(ctx context.Context, data json.RawMessage,
 type leaderProxy struct{ m *Member }
 
 // Health returns this member's own health check results for node.
-func (c leaderProxy) Health(node cluster.NodeID) report.Health { return c.m.local.Cluster.Health(node) }
+func (p leaderProxy) Health(node cluster.NodeID) report.Health { return p.m.local.Cluster.Health(node) }
 
-func (c leaderProxy) call(ctx context.Context, o leaderCommand, progress func(string)) (x leaderResult, err error) {
-	data, err := c.m.CallLeader(ctx, o, progress)
+func (p leaderProxy) call(ctx context.Context, o leaderCommand, progress func(string)) (x leaderResult, err error) {
+	data, err := p.m.CallLeader(ctx, o, progress)
 	if err == nil {
 		err = json.Unmarshal(data, &x)
 	}
 	return x, err
 }
 
-func (c leaderProxy) execute(ctx context.Context, o leaderCommand, progress func(string)) error {
-	_, err := c.call(ctx, o, progress)
+func (p leaderProxy) execute(ctx context.Context, o leaderCommand, progress func(string)) error {
+	_, err := p.call(ctx, o, progress)
 	return err
 }
 
-func (c leaderProxy) Promote(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: promote, Node: node, Mode: mode}, progress)
+func (p leaderProxy) Promote(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, progress func(string)) error {
+	return p.execute(ctx, leaderCommand{Action: promote, Node: node, Mode: mode}, progress)
 }
 
-func (c leaderProxy) Attach(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: attach, Node: node}, nil)
+func (p leaderProxy) Attach(ctx context.Context, node cluster.NodeID) error {
+	return p.execute(ctx, leaderCommand{Action: attach, Node: node}, nil)
 }
 
-func (c leaderProxy) Detach(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: detach, Node: node}, nil)
+func (p leaderProxy) Detach(ctx context.Context, node cluster.NodeID) error {
+	return p.execute(ctx, leaderCommand{Action: detach, Node: node}, nil)
 }
 
-func (c leaderProxy) DetachGracefully(ctx context.Context, node cluster.NodeID, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: detachGracefully, Node: node}, progress)
+func (p leaderProxy) DetachGracefully(ctx context.Context, node cluster.NodeID, progress func(string)) error {
+	return p.execute(ctx, leaderCommand{Action: detachGracefully, Node: node}, progress)
 }
 
-func (c leaderProxy) Restart(ctx context.Context, node cluster.NodeID, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: restart, Node: node}, progress)
+func (p leaderProxy) Restart(ctx context.Context, node cluster.NodeID, progress func(string)) error {
+	return p.execute(ctx, leaderCommand{Action: restart, Node: node}, progress)
 }
 
-func (c leaderProxy) RestartCluster(ctx context.Context, o report.RestartOptions, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: restartCluster, Restart: o}, progress)
+func (p leaderProxy) RestartCluster(ctx context.Context, o report.RestartOptions, progress func(string)) error {
+	return p.execute(ctx, leaderCommand{Action: restartCluster, Restart: o}, progress)
 }
 
-func (c leaderProxy) ExplainRestart(ctx context.Context, o report.RestartOptions) (report.Plan, error) {
-	x, err := c.call(ctx, leaderCommand{Action: explainRestart, Restart: o}, nil)
+func (p leaderProxy) ExplainRestart(ctx context.Context, o report.RestartOptions) (report.Plan, error) {
+	x, err := p.call(ctx, leaderCommand{Action: explainRestart, Restart: o}, nil)
 	return x.Plan, err
 }
 
-func (c leaderProxy) PauseFailover(ctx context.Context) error {
-	return c.execute(ctx, leaderCommand{Action: pauseFailover}, nil)
+func (p leaderProxy) PauseFailover(ctx context.Context) error {
+	return p.execute(ctx, leaderCommand{Action: pauseFailover}, nil)
 }
 
-func (c leaderProxy) ResumeFailover(ctx context.Context) error {
-	return c.execute(ctx, leaderCommand{Action: resumeFailover}, nil)
+func (p leaderProxy) ResumeFailover(ctx context.Context) error {
+	return p.execute(ctx, leaderCommand{Action: resumeFailover}, nil)
 }
 
-func (c leaderProxy) Examine(ctx context.Context) []report.Finding {
-	x, err := c.call(ctx, leaderCommand{Action: examine}, nil)
+func (p leaderProxy) Examine(ctx context.Context) []report.Finding {
+	x, err := p.call(ctx, leaderCommand{Action: examine}, nil)
 	if err != nil {
 		return report.NotExamined("could not ask the fleet's leader: "+err.Error(), false)
 	}
 	return x.Concerns
 }
 
-func (c leaderProxy) Explain(ctx context.Context, node cluster.NodeID, mode report.PromoteMode) (report.Plan, error) {
-	x, err := c.call(ctx, leaderCommand{Action: explainPromote, Node: node, Mode: mode}, nil)
+func (p leaderProxy) Explain(ctx context.Context, node cluster.NodeID, mode report.PromoteMode) (report.Plan, error) {
+	x, err := p.call(ctx, leaderCommand{Action: explainPromote, Node: node, Mode: mode}, nil)
 	return x.Plan, err
 }
 
-func (c leaderProxy) Changes(ctx context.Context) ([]report.Change, error) {
-	x, err := c.call(ctx, leaderCommand{Action: listChanges}, nil)
+func (p leaderProxy) Changes(ctx context.Context) ([]report.Change, error) {
+	x, err := p.call(ctx, leaderCommand{Action: listChanges}, nil)
 	return x.Changes, err
 }
 
-func (c leaderProxy) Recover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: recoverNode, Node: node, Options: options}, progress)
+func (p leaderProxy) Recover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions, progress func(string)) error {
+	return p.execute(ctx, leaderCommand{Action: recoverNode, Node: node, Options: options}, progress)
 }
 
-func (c leaderProxy) KillRecovery(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: killRecovery, Node: node}, nil)
+func (p leaderProxy) KillRecovery(ctx context.Context, node cluster.NodeID) error {
+	return p.execute(ctx, leaderCommand{Action: killRecovery, Node: node}, nil)
 }
 
-func (c leaderProxy) ExplainRecover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions) (report.Plan, error) {
-	x, err := c.call(ctx, leaderCommand{Action: explainRecover, Node: node, Options: options}, nil)
+func (p leaderProxy) ExplainRecover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions) (report.Plan, error) {
+	x, err := p.call(ctx, leaderCommand{Action: explainRecover, Node: node, Options: options}, nil)
 	return x.Plan, err
 }
 
-func (c leaderProxy) Check(ctx context.Context, node cluster.NodeID) error {
-	return c.execute(ctx, leaderCommand{Action: checkRecovery, Node: node}, nil)
+func (p leaderProxy) Check(ctx context.Context, node cluster.NodeID) error {
+	return p.execute(ctx, leaderCommand{Action: checkRecovery, Node: node}, nil)
 }
 
 // RecoveryJobs returns the leader's recovery jobs, or none while the fleet has no leader.
-func (c leaderProxy) RecoveryJobs() []admin.RecoveryJob {
+func (p leaderProxy) RecoveryJobs() []admin.RecoveryJob {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	x, _ := c.call(ctx, leaderCommand{Action: listJobs}, nil)
+	x, _ := p.call(ctx, leaderCommand{Action: listJobs}, nil)
 	return x.Jobs
 }
 

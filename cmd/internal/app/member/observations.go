@@ -60,22 +60,22 @@ type peerReport struct {
 // down, a member reports several times within this period.
 const peerReportMaxAge = 500 * time.Millisecond
 
-func (e *peerObservations) record(member string, at time.Time, observations []decide.Observation) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.byMember == nil {
-		e.byMember = map[string]peerReport{}
+func (o *peerObservations) record(member string, at time.Time, observations []decide.Observation) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.byMember == nil {
+		o.byMember = map[string]peerReport{}
 	}
-	e.byMember[member] = peerReport{at, observations}
+	o.byMember[member] = peerReport{at, observations}
 }
 
 // merge returns the observations to attribute to a witness. They are this member's own, except for
 // nodes that another member has recently reached.
-func (e *peerObservations) merge(own []decide.Observation, now time.Time) []decide.Observation {
-	e.mu.Lock()
-	defer e.mu.Unlock()
+func (o *peerObservations) merge(own []decide.Observation, now time.Time) []decide.Observation {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	all := slices.Clone(own)
-	for _, l := range e.byMember {
+	for _, l := range o.byMember {
 		for i := range min(len(all), len(l.observations)) {
 			if l.observations[i].Reached && now.Sub(l.at) < peerReportMaxAge {
 				all[i] = l.observations[i]

@@ -18,12 +18,12 @@ type Upgrades interface {
 	RereadDirectories(ctx context.Context, progress func(string)) error
 }
 
-func (c leaderProxy) Upgrade(ctx context.Context, step report.UpgradeStep, mode report.PromoteMode, progress func(string)) error {
-	return c.execute(ctx, leaderCommand{Action: upgrade, Step: step, Mode: mode}, progress)
+func (p leaderProxy) Upgrade(ctx context.Context, step report.UpgradeStep, mode report.PromoteMode, progress func(string)) error {
+	return p.execute(ctx, leaderCommand{Action: upgrade, Step: step, Mode: mode}, progress)
 }
 
-func (c leaderProxy) ExplainUpgrade(ctx context.Context) (report.Plan, error) {
-	x, err := c.call(ctx, leaderCommand{Action: explainUpgrade}, nil)
+func (p leaderProxy) ExplainUpgrade(ctx context.Context) (report.Plan, error) {
+	x, err := p.call(ctx, leaderCommand{Action: explainUpgrade}, nil)
 	return x.Plan, err
 }
 

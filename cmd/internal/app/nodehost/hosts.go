@@ -28,78 +28,78 @@ func New(nodes []config.Node) *Hosts {
 }
 
 // Open returns the host of node id. It does not connect to the host yet.
-func (m *Hosts) Open(id cluster.NodeID) (host.Host, error) {
-	n := m.node(id)
+func (h *Hosts) Open(id cluster.NodeID) (host.Host, error) {
+	n := h.node(id)
 	switch {
 	case n.Access == config.AccessLocal && n.DataDirectory != "":
 		return host.Local(n.DataDirectory)
 	case n.Access == config.AccessSSH && n.DataDirectory != "":
-		return m.remote(id, n.SSH)
+		return h.remote(id, n.SSH)
 	case n.Access == config.AccessSQL:
 		return nil, errors.New("the node has access: sql, so pgherd can manage it only through functions and scripts on the servers")
 	}
 	return nil, errors.New("no access to the node's host is configured; set access and data_directory in its entry under nodes")
 }
 
-func (m *Hosts) node(id cluster.NodeID) config.Node {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.nodes[id]
+func (h *Hosts) node(id cluster.NodeID) config.Node {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.nodes[id]
 }
 
 // Tablespaces returns a node's tablespace mapping.
-func (m *Hosts) Tablespaces(id cluster.NodeID) map[string]string {
-	return m.node(id).Tablespaces()
+func (h *Hosts) Tablespaces(id cluster.NodeID) map[string]string {
+	return h.node(id).Tablespaces()
 }
 
 // forget closes the SSH connection to a node's host.
-func (m *Hosts) forget(id cluster.NodeID) {
-	m.mu.Lock()
-	r := m.remotes[id]
-	delete(m.remotes, id)
-	m.mu.Unlock()
+func (h *Hosts) forget(id cluster.NodeID) {
+	h.mu.Lock()
+	r := h.remotes[id]
+	delete(h.remotes, id)
+	h.mu.Unlock()
 	if r != nil {
 		r.Close()
 	}
 }
 
 // SetNodes replaces the list of nodes.
-func (m *Hosts) SetNodes(nodes []config.Node) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.nodes = nodes
+func (h *Hosts) SetNodes(nodes []config.Node) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.nodes = nodes
 }
 
-func (m *Hosts) remote(id cluster.NodeID, s config.SSH) (host.Host, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if r := m.remotes[id]; r != nil {
+func (h *Hosts) remote(id cluster.NodeID, s config.SSH) (host.Host, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if r := h.remotes[id]; r != nil {
 		return r, nil
 	}
-	if m.socketDir == "" {
+	if h.socketDir == "" {
 		dir, err := os.MkdirTemp("", "pgherd-ssh-")
 		if err != nil {
 			return nil, fmt.Errorf("could not create a directory for SSH control sockets: %w", err)
 		}
-		m.socketDir = dir
+		h.socketDir = dir
 	}
 	r, err := host.NewRemote(host.SSH{User: s.User, Host: s.Host, Port: s.Port, IdentityFile: s.IdentityFile, KnownHostsFile: s.KnownHostsFile,
-		Options: s.Options, ConnectTimeout: s.ConnectTimeout, Socket: filepath.Join(m.socketDir, strconv.Itoa(int(id)))})
+		Options: s.Options, ConnectTimeout: s.ConnectTimeout, Socket: filepath.Join(h.socketDir, strconv.Itoa(int(id)))})
 	if err != nil {
 		return nil, err
 	}
-	m.remotes[id] = r
+	h.remotes[id] = r
 	return r, nil
 }
 
 // Close closes all SSH connections. No host may be used afterward.
-func (m *Hosts) Close() {
+func (h *Hosts) Close() {
 	var wait sync.WaitGroup
-	for _, r := range m.remotes {
+	for _, r := range h.remotes {
 		wait.Go(r.Close)
 	}
 	wait.Wait()
-	if m.socketDir != "" {
-		_ = os.RemoveAll(m.socketDir) // A leftover in the temporary directory is harmless.
+	if h.socketDir != "" {
+		_ = os.RemoveAll(h.socketDir) // A leftover in the temporary directory is harmless.
 	}
 }

@@ -82,22 +82,22 @@ type socketReader struct {
 
 var errTruncated = errors.New("could not receive a socket from the other process; raise the limit on open files (ulimit -n, LimitNOFILE)")
 
-func (i *socketReader) fill() error {
-	if len(i.rest) > 0 {
+func (r *socketReader) fill() error {
+	if len(r.rest) > 0 {
 		return nil
 	}
-	n, controls, flags, _, err := i.conn.ReadMsgUnix(i.buffer, i.control)
+	n, controls, flags, _, err := r.conn.ReadMsgUnix(r.buffer, r.control)
 	switch {
 	case errors.Is(err, io.EOF):
 		return io.EOF // gob compares with ==, so the error must not be wrapped.
 	case err != nil:
 		return err
 	}
-	i.rest = i.buffer[:n]
-	messages, err := unix.ParseSocketControlMessage(i.control[:controls])
+	r.rest = r.buffer[:n]
+	messages, err := unix.ParseSocketControlMessage(r.control[:controls])
 	for _, m := range messages {
 		sockets, parseErr := unix.ParseUnixRights(&m)
-		i.sockets, err = append(i.sockets, sockets...), errors.Join(err, parseErr)
+		r.sockets, err = append(r.sockets, sockets...), errors.Join(err, parseErr)
 	}
 	if flags&unix.MSG_CTRUNC != 0 {
 		return errTruncated
@@ -106,21 +106,21 @@ func (i *socketReader) fill() error {
 }
 
 // Read implements io.Reader.
-func (i *socketReader) Read(b []byte) (int, error) {
-	if err := i.fill(); err != nil {
+func (r *socketReader) Read(b []byte) (int, error) {
+	if err := r.fill(); err != nil {
 		return 0, err
 	}
-	n := copy(b, i.rest)
-	i.rest = i.rest[n:]
+	n := copy(b, r.rest)
+	r.rest = r.rest[n:]
 	return n, nil
 }
 
 // ReadByte implements io.ByteReader, which keeps gob from reading past the end of a message.
-func (i *socketReader) ReadByte() (byte, error) {
-	if err := i.fill(); err != nil {
+func (r *socketReader) ReadByte() (byte, error) {
+	if err := r.fill(); err != nil {
 		return 0, err
 	}
-	b := i.rest[0]
-	i.rest = i.rest[1:]
+	b := r.rest[0]
+	r.rest = r.rest[1:]
 	return b, nil
 }

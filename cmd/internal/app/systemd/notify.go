@@ -26,35 +26,35 @@ func FromEnv() (Notifier, error) {
 }
 
 // Ready reports that pgherd is serving clients. It is called at startup and after a reload.
-func (m Notifier) Ready(status string) error {
-	return m.send("READY=1", "STATUS="+oneLine(status))
+func (n Notifier) Ready(status string) error {
+	return n.send("READY=1", "STATUS="+oneLine(status))
 }
 
 // Reloading reports that a reload has begun. A call to Ready must follow.
-func (m Notifier) Reloading() error {
+func (n Notifier) Reloading() error {
 	var now unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &now); err != nil {
 		return err
 	}
-	return m.send("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
+	return n.send("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
 }
 
 // Detach suppresses further notifications, because a successor has become the service's process.
-func (m Notifier) Detach() {
-	if m.detached != nil {
-		m.detached.Store(true)
+func (n Notifier) Detach() {
+	if n.detached != nil {
+		n.detached.Store(true)
 	}
 }
 
 // SetStatus changes only the displayed status. A shutdown uses it instead of STOPPING=1, which would
 // start TimeoutStopSec although SHUTDOWN may wait for clients indefinitely.
-func (m Notifier) SetStatus(status string) error { return m.send("STATUS=" + oneLine(status)) }
+func (n Notifier) SetStatus(status string) error { return n.send("STATUS=" + oneLine(status)) }
 
-func (m Notifier) send(lines ...string) error {
-	if m.socket == "" || m.detached.Load() {
+func (n Notifier) send(lines ...string) error {
+	if n.socket == "" || n.detached.Load() {
 		return nil
 	}
-	conn, err := net.Dial("unixgram", m.socket)
+	conn, err := net.Dial("unixgram", n.socket)
 	if err != nil {
 		return err
 	}

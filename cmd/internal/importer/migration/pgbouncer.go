@@ -74,20 +74,20 @@ func convertPgBouncer(path string, o Options) (*Result, error) {
 }
 
 // addSetting stores a line of the file. A later line replaces an earlier one of the same name.
-func (b *pgbouncerConverter) addSetting(s setting) {
-	list, known := &b.databases, databaseOptions
+func (c *pgbouncerConverter) addSetting(s setting) {
+	list, known := &c.databases, databaseOptions
 	switch s.section {
 	case "pgbouncer":
-		b.params[s.name] = s
+		c.params[s.name] = s
 		return
 	case "users":
-		list, known = &b.users, userOptions
+		list, known = &c.users, userOptions
 	case "peers":
-		list, known = &b.peers, "host port pool_size"
+		list, known = &c.peers, "host port pool_size"
 	}
 	options, err := parseConnString(s, strings.Fields(known))
 	if err != nil {
-		b.refusals = append(b.refusals, err)
+		c.refusals = append(c.refusals, err)
 		return
 	}
 	*list = slices.DeleteFunc(*list, func(e *entry) bool { return e.name == s.name })
@@ -95,86 +95,86 @@ func (b *pgbouncerConverter) addSetting(s setting) {
 }
 
 // convertParameter converts a parameter of [pgbouncer].
-func (b *pgbouncerConverter) convertParameter(s setting) {
+func (c *pgbouncerConverter) convertParameter(s setting) {
 	if side, name, ok := strings.Cut(s.name, "_tls_"); ok && (side == "client" || side == "server") {
-		b.convertTLS(side, name, s)
+		c.convertTLS(side, name, s)
 		return
 	}
 	switch s.name {
 	case "listen_addr", "listen_port", "unix_socket_dir", "peer_id", "auth_type", "auth_file", "auth_hba_file", "auth_ident_file",
 		"auth_ldap_options", "auth_user", "auth_query", "auth_dbname": // These are converted together with others.
 	case "user":
-		b.noEquivalent("user (set the operating system user in the service manager)")
+		c.noEquivalent("user (set the operating system user in the service manager)")
 	case "logfile":
 		if s.value != "" {
-			b.note("%s: logfile was not imported; pgherd logs to stderr (see journalctl -u pgherd) unless log.file names a file that it can write", s.location)
+			c.note("%s: logfile was not imported; pgherd logs to stderr (see journalctl -u pgherd) unless log.file names a file that it can write", s.location)
 		}
 	case "verbose":
 		if s.value != "0" {
-			b.set("log.level", "debug", "")
+			c.set("log.level", "debug", "")
 		}
 	case "tcp_user_timeout":
-		b.convertGeneric(s, time.Millisecond)
+		c.convertGeneric(s, time.Millisecond)
 	case "client_login_timeout", "server_connect_timeout":
-		b.convertLoginTimeout(s, time.Second)
+		c.convertLoginTimeout(s, time.Second)
 	case "default_pool_size":
-		b.convertGeneric(b.limitPoolSize(s), 0)
+		c.convertGeneric(c.limitPoolSize(s), 0)
 	case "reserve_pool_size", "reserve_pool_timeout":
-		if b.usesReserve() {
-			b.convertGeneric(s, time.Second)
+		if c.usesReserve() {
+			c.convertGeneric(s, time.Second)
 		}
 	case "server_lifetime":
 		if isZero(s.value) { // PgBouncer then uses each connection once, but 0 would keep it forever in pgherd.
 			s.value = "1ms"
 		}
-		b.convertGeneric(s, time.Second)
+		c.convertGeneric(s, time.Second)
 	default:
-		b.reportDifference(s)
-		b.convertGeneric(s, time.Second)
+		c.reportDifference(s)
+		c.convertGeneric(s, time.Second)
 	}
 }
 
 // reportDifference reports a parameter whose effect pgherd does not reproduce.
-func (b *pgbouncerConverter) reportDifference(s setting) {
+func (c *pgbouncerConverter) reportDifference(s setting) {
 	on := s.value != "" && s.value != "0"
 	switch {
 	case s.name == "ignore_startup_parameters":
 		if names := slices.DeleteFunc(splitList(s.value), func(name string) bool { return name == "extra_float_digits" }); len(names) > 0 {
-			b.warn("%s: PgBouncer ignored these startup parameters of clients, but pgherd applies them: %s", s.location, strings.Join(names, ", "))
+			c.warn("%s: PgBouncer ignored these startup parameters of clients, but pgherd applies them: %s", s.location, strings.Join(names, ", "))
 		}
 	case s.name == "disable_pqexec" && on:
-		b.warn("%s: disable_pqexec was not imported; pgherd accepts simple queries", s.location)
+		c.warn("%s: disable_pqexec was not imported; pgherd accepts simple queries", s.location)
 	case s.name == "unix_socket_group" && on:
-		b.warn("%s: unix_socket_group was not imported; the socket belongs to the group of pgherd's process", s.location)
+		c.warn("%s: unix_socket_group was not imported; the socket belongs to the group of pgherd's process", s.location)
 	case s.name == "so_reuseport" && on:
-		b.warn("%s: one pgherd replaces all PgBouncer processes on this port; multiply pool.size and pool.max_clients by their number", s.location)
+		c.warn("%s: one pgherd replaces all PgBouncer processes on this port; multiply pool.size and pool.max_clients by their number", s.location)
 	case s.name == "max_packet_size" && s.value != "2147483647":
-		b.warn("%s: max_packet_size was not imported; pgherd passes larger messages", s.location)
+		c.warn("%s: max_packet_size was not imported; pgherd passes larger messages", s.location)
 	case s.name == "resolv_conf" && on:
-		b.warn("%s: resolv_conf was not imported; pgherd uses the system's resolver", s.location)
-	case s.name == "server_reset_query" && s.value == "" && b.usesMode(func(mode string) bool { return mode == "session" }):
-		b.warn("%s: without server_reset_query, pgherd closes a server connection when its session ends, whereas PgBouncer reused it", s.location)
+		c.warn("%s: resolv_conf was not imported; pgherd uses the system's resolver", s.location)
+	case s.name == "server_reset_query" && s.value == "" && c.usesMode(func(mode string) bool { return mode == "session" }):
+		c.warn("%s: without server_reset_query, pgherd closes a server connection when its session ends, whereas PgBouncer reused it", s.location)
 	}
 }
 
 // limitPoolSize replaces a pool size of 0, which means no limit in PgBouncer.
-func (b *pgbouncerConverter) limitPoolSize(s setting) setting {
+func (c *pgbouncerConverter) limitPoolSize(s setting) setting {
 	if s.value == "0" {
-		s.value = b.params.get("max_client_conn", "100")
-		b.note("%s: %s = 0 became the value of max_client_conn, because a pool in pgherd always has a limit", s.location, s.name)
+		s.value = c.params.get("max_client_conn", "100")
+		c.note("%s: %s = 0 became the value of max_client_conn, because a pool in pgherd always has a limit", s.location, s.name)
 	}
 	return s
 }
 
 // usesReserve reports whether reserve pools are enabled. A reserve_pool_timeout of 0 disables them.
-func (b *pgbouncerConverter) usesReserve() bool {
-	return !isZero(b.params.get("reserve_pool_timeout", "5"))
+func (c *pgbouncerConverter) usesReserve() bool {
+	return !isZero(c.params.get("reserve_pool_timeout", "5"))
 }
 
 // usesMode reports whether the file uses a pool mode that matches.
-func (b *pgbouncerConverter) usesMode(matches func(mode string) bool) bool {
-	general := b.params["pool_mode"].value
-	return slices.ContainsFunc(slices.Concat(b.databases, b.users), func(e *entry) bool {
+func (c *pgbouncerConverter) usesMode(matches func(mode string) bool) bool {
+	general := c.params["pool_mode"].value
+	return slices.ContainsFunc(slices.Concat(c.databases, c.users), func(e *entry) bool {
 		return matches(strings.ToLower(expandVariables(e.options.get("pool_mode", general))))
 	})
 }
@@ -187,31 +187,31 @@ func (d *draft) noteTransactionMode() {
 }
 
 // convertTLS converts client_tls_NAME or server_tls_NAME. It omits what the side's sslmode does not use.
-func (b *pgbouncerConverter) convertTLS(side, name string, s setting) {
-	mode := strings.ToLower(b.params.get(side+"_tls_sslmode", map[string]string{"client": "disable", "server": "prefer"}[side]))
+func (c *pgbouncerConverter) convertTLS(side, name string, s setting) {
+	mode := strings.ToLower(c.params.get(side+"_tls_sslmode", map[string]string{"client": "disable", "server": "prefer"}[side]))
 	verifies := strings.HasPrefix(mode, "verify-") || hasVariable(mode)
 	value := strings.ToLower(s.value)
 	switch {
 	case name == "sslmode":
-		b.convertGeneric(s, 0)
-		if side == "server" && verifies && b.params.get("server_tls_ca_file", "") == "" {
-			b.set("tls.server.ca_file", systemAuthorities(), "PgBouncer trusted the system's certificate authorities")
+		c.convertGeneric(s, 0)
+		if side == "server" && verifies && c.params.get("server_tls_ca_file", "") == "" {
+			c.set("tls.server.ca_file", systemAuthorities(), "PgBouncer trusted the system's certificate authorities")
 		}
 	case mode == "disable", s.value == "", name == "ca_file" && side == "server" && !verifies:
 	case name == "protocols" && value == "tlsv1.3":
-		b.set("tls."+side+".min_version", "TLSv1.3", "")
+		c.set("tls."+side+".min_version", "TLSv1.3", "")
 	case name == "protocols":
 		if value == "all" || value == "legacy" || strings.Contains(value, "tlsv1.0") || strings.Contains(value, "tlsv1.1") {
-			b.warn("%s: %s allowed TLS versions before 1.2, which pgherd does not support", s.location, s.name)
+			c.warn("%s: %s allowed TLS versions before 1.2, which pgherd does not support", s.location, s.name)
 		}
 	case name == "ciphers":
 		if !slices.Contains([]string{"secure", "default", "compat", "fast", "normal", "all", "legacy"}, value) {
-			b.convertCiphers("tls."+side+".ciphers", s)
+			c.convertCiphers("tls."+side+".ciphers", s)
 		}
 	default:
-		b.convertGeneric(s, 0)
+		c.convertGeneric(s, 0)
 		if name == "key_file" {
-			b.note("%s: the operating system user of pgherd must be able to read %s", s.location, s.value)
+			c.note("%s: the operating system user of pgherd must be able to read %s", s.location, s.value)
 		}
 	}
 }
@@ -226,18 +226,18 @@ func systemAuthorities() string {
 }
 
 // convertPeers converts the other PgBouncer instances to which cancel requests are forwarded.
-func (b *pgbouncerConverter) convertPeers() {
+func (c *pgbouncerConverter) convertPeers() {
 	var peers []string
-	for _, e := range b.peers {
+	for _, e := range c.peers {
 		switch host := e.options.get("host", "/"); {
-		case e.name == b.params.get("peer_id", ""):
+		case e.name == c.params.get("peer_id", ""):
 		case strings.HasPrefix(host, "/"), strings.HasPrefix(host, "@"):
-			b.noEquivalent("peers on the same host")
+			c.noEquivalent("peers on the same host")
 		default:
 			peers = appendNew(peers, net.JoinHostPort(host, e.options.get("port", "6432")))
 		}
 	}
 	if len(peers) > 0 {
-		b.set("peers", peers, "")
+		c.set("peers", peers, "")
 	}
 }

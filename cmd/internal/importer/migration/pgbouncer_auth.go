@@ -18,88 +18,88 @@ var authFileLine = regexp.MustCompile(`^"((?:[^"]|"")+)"\s*"((?:[^"]|"")*)"`)
 
 // readAuthFile reads auth_file as PgBouncer does: the last line for a user applies, and a malformed line
 // ends the file.
-func (b *pgbouncerConverter) readAuthFile() {
-	b.secrets = map[string]string{}
-	file := b.params.get("auth_file", "")
+func (c *pgbouncerConverter) readAuthFile() {
+	c.secrets = map[string]string{}
+	file := c.params.get("auth_file", "")
 	if file == "" {
 		return
 	}
-	path := b.resolve(expandVariables(file))
+	path := c.resolve(expandVariables(file))
 	data, err := readText(path)
-	b.authFileFault = err != nil
+	c.authFileFault = err != nil
 	for i, line := range strings.Split(string(data), "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == ';' {
 			continue
 		}
 		m := authFileLine.FindStringSubmatch(line)
 		if m == nil {
-			b.warn(`%s:%d: PgBouncer stops reading at this line, because it is not of the form "user" "secret"; the users from `+
+			c.warn(`%s:%d: PgBouncer stops reading at this line, because it is not of the form "user" "secret"; the users from `+
 				"here on were not imported", path, i+1)
 			return
 		}
-		b.secrets[strings.ReplaceAll(m[1], `""`, `"`)] = strings.ReplaceAll(m[2], `""`, `"`)
+		c.secrets[strings.ReplaceAll(m[1], `""`, `"`)] = strings.ReplaceAll(m[2], `""`, `"`)
 	}
 }
 
-func (b *pgbouncerConverter) convertAuth() {
-	s := b.params["auth_type"]
-	b.Origins["auth.type"] = s.location
+func (c *pgbouncerConverter) convertAuth() {
+	s := c.params["auth_type"]
+	c.Origins["auth.type"] = s.location
 	if hasVariable(s.value) {
-		b.note("%s: auth_type was taken from the environment of this import", s.location)
+		c.note("%s: auth_type was taken from the environment of this import", s.location)
 	}
 	switch kind := strings.ToLower(expandVariables(s.value)); kind {
 	case "md5", "scram-sha-256":
-		b.setPasswordMethod(kind)
+		c.setPasswordMethod(kind)
 	case "plain":
-		b.setPasswordMethod("password")
-		b.allowPlainPassword()
+		c.setPasswordMethod("password")
+		c.allowPlainPassword()
 	case "pam":
-		b.set("auth.type", "passthrough", "")
-		b.allowPlainPassword()
-		b.warn("%s: pgherd does not use PAM; it checks a client's password by logging in to a node with it", s.location)
+		c.set("auth.type", "passthrough", "")
+		c.allowPlainPassword()
+		c.warn("%s: pgherd does not use PAM; it checks a client's password by logging in to a node with it", s.location)
 	case "ldap":
-		b.setHBA(b.everyClient("all", "all", "ldap "+b.params.get("auth_ldap_options", "")))
-		b.allowPlainPassword()
+		c.setHBA(c.everyClient("all", "all", "ldap "+c.params.get("auth_ldap_options", "")))
+		c.allowPlainPassword()
 	case "trust":
-		b.setHBA(b.restrictToListedUsers(b.everyClient("all,replication", "all", "trust")))
+		c.setHBA(c.restrictToListedUsers(c.everyClient("all,replication", "all", "trust")))
 	case "cert":
-		b.setHBA(b.restrictToListedUsers([]hbaLine{{kind: "hostssl", databases: "all,replication", users: "all", address: "all", method: "cert"}}))
+		c.setHBA(c.restrictToListedUsers([]hbaLine{{kind: "hostssl", databases: "all,replication", users: "all", address: "all", method: "cert"}}))
 	case "any":
-		b.convertAny()
+		c.convertAny()
 	case "hba":
-		b.convertHBA()
+		c.convertHBA()
 	default:
-		b.refuse("%s: %q is not a valid value of auth_type", s.location, s.value)
+		c.refuse("%s: %q is not a valid value of auth_type", s.location, s.value)
 	}
 	switch {
-	case b.authFileFault:
-		b.set("auth.users_file", b.params["auth_file"].value, "") // The validation of the result reports the file.
-	case len(b.secrets) > 0:
-		b.setFile("auth.users_file", "users.txt", formatUsersFile(b.secrets))
-		b.note("users.txt is a copy of auth_file; if a program maintains that file, point auth.users_file at the original")
-	case b.looksUsersUp() && b.params.get("auth_user", "") == "":
+	case c.authFileFault:
+		c.set("auth.users_file", c.params["auth_file"].value, "") // The validation of the result reports the file.
+	case len(c.secrets) > 0:
+		c.setFile("auth.users_file", "users.txt", formatUsersFile(c.secrets))
+		c.note("users.txt is a copy of auth_file; if a program maintains that file, point auth.users_file at the original")
+	case c.looksUsersUp() && c.params.get("auth_user", "") == "":
 		// Without a general query user, pgherd requires a users file. An empty secret admits nobody.
-		for _, e := range b.databases {
-			if user := b.authUserOf(e); user != "" {
-				b.secrets[expandVariables(user)] = ""
+		for _, e := range c.databases {
+			if user := c.authUserOf(e); user != "" {
+				c.secrets[expandVariables(user)] = ""
 			}
 		}
-		b.setFile("auth.users_file", "users.txt", formatUsersFile(b.secrets))
+		c.setFile("auth.users_file", "users.txt", formatUsersFile(c.secrets))
 	}
-	b.convertAuthQuery()
+	c.convertAuthQuery()
 }
 
-func (b *pgbouncerConverter) setPasswordMethod(method string) {
-	if len(b.secrets) == 0 && !b.authFileFault && !b.looksUsersUp() {
-		b.set("auth.type", "reject", "add auth.users_file or auth.query_user, and write "+method+" here")
-		b.warnNoUsers()
+func (c *pgbouncerConverter) setPasswordMethod(method string) {
+	if len(c.secrets) == 0 && !c.authFileFault && !c.looksUsersUp() {
+		c.set("auth.type", "reject", "add auth.users_file or auth.query_user, and write "+method+" here")
+		c.warnNoUsers()
 		return
 	}
-	b.set("auth.type", method, "")
+	c.set("auth.type", method, "")
 }
 
-func (b *pgbouncerConverter) warnNoUsers() {
-	b.warn("auth_file lists no user and auth_user is not set, so PgBouncer refused the clients that needed either, and so does pgherd")
+func (c *pgbouncerConverter) warnNoUsers() {
+	c.warn("auth_file lists no user and auth_user is not set, so PgBouncer refused the clients that needed either, and so does pgherd")
 }
 
 func (d *draft) allowPlainPassword() {
@@ -107,95 +107,95 @@ func (d *draft) allowPlainPassword() {
 }
 
 // authUserOf returns the user that looks up the clients of a database, or "".
-func (b *pgbouncerConverter) authUserOf(e *entry) string {
-	return e.options.get("auth_user", b.params.get("auth_user", ""))
+func (c *pgbouncerConverter) authUserOf(e *entry) string {
+	return e.options.get("auth_user", c.params.get("auth_user", ""))
 }
 
-func (b *pgbouncerConverter) looksUsersUp() bool {
-	return slices.ContainsFunc(b.databases, func(e *entry) bool { return b.authUserOf(e) != "" })
+func (c *pgbouncerConverter) looksUsersUp() bool {
+	return slices.ContainsFunc(c.databases, func(e *entry) bool { return c.authUserOf(e) != "" })
 }
 
 // everyClient returns the HBA lines that apply a method to Unix-domain sockets and to TCP.
-func (b *pgbouncerConverter) everyClient(databases, users, method string) []hbaLine {
+func (c *pgbouncerConverter) everyClient(databases, users, method string) []hbaLine {
 	return []hbaLine{{kind: "local", databases: databases, users: users, method: method},
 		{kind: "host", databases: databases, users: users, address: "all", method: method}}
 }
 
 // convertAny converts auth_type = any, with which PgBouncer serves only databases that have a user of
 // their own.
-func (b *pgbouncerConverter) convertAny() {
-	b.note("as with auth_type = any, clients need no password; the console admits only console.admin_users and console.stats_users")
-	if !slices.ContainsFunc(b.databases, func(e *entry) bool { return e.options.get("user", "") == "" }) {
-		b.set("auth.type", "trust", "every database has a user of its own")
+func (c *pgbouncerConverter) convertAny() {
+	c.note("as with auth_type = any, clients need no password; the console admits only console.admin_users and console.stats_users")
+	if !slices.ContainsFunc(c.databases, func(e *entry) bool { return e.options.get("user", "") == "" }) {
+		c.set("auth.type", "trust", "every database has a user of its own")
 		return
 	}
 	var lines, rest []hbaLine
-	for _, e := range b.databases {
+	for _, e := range c.databases {
 		method := "trust"
 		if e.options.get("user", "") == "" {
 			method = "reject"
-			b.warn("%s: with auth_type = any, PgBouncer refused all clients of database %s because it sets no user, and so does pgherd; "+
+			c.warn("%s: with auth_type = any, PgBouncer refused all clients of database %s because it sets no user, and so does pgherd; "+
 				"see hba.conf", e.location, e.name)
 		}
 		if e.name == "*" {
-			rest = b.everyClient("all", "all", method)
+			rest = c.everyClient("all", "all", method)
 		} else {
-			lines = append(lines, b.everyClient(quoteHBANames(e.name), "all", method)...)
+			lines = append(lines, c.everyClient(quoteHBANames(e.name), "all", method)...)
 		}
 	}
-	b.setHBA(slices.Concat(lines, b.everyClient("pgbouncer,pgpool", "all", "trust"), rest))
+	c.setHBA(slices.Concat(lines, c.everyClient("pgbouncer,pgpool", "all", "trust"), rest))
 }
 
 // convertHBA converts auth_hba_file. It leaves out the lines that PgBouncer ignores, because pgherd would
 // apply them.
-func (b *pgbouncerConverter) convertHBA() {
-	b.set("auth.type", "hba", "")
-	if file := b.params.get("auth_ident_file", ""); file != "" {
-		if contents, ok := b.readNamedFile("auth.ident_file", file); ok {
-			b.setFile("auth.ident_file", "ident.conf", contents)
+func (c *pgbouncerConverter) convertHBA() {
+	c.set("auth.type", "hba", "")
+	if file := c.params.get("auth_ident_file", ""); file != "" {
+		if contents, ok := c.readNamedFile("auth.ident_file", file); ok {
+			c.setFile("auth.ident_file", "ident.conf", contents)
 		}
 	}
-	file := b.params.get("auth_hba_file", "")
+	file := c.params.get("auth_hba_file", "")
 	if file == "" {
-		b.refuse("%s: auth_type = hba requires auth_hba_file", b.params["auth_type"].location)
+		c.refuse("%s: auth_type = hba requires auth_hba_file", c.params["auth_type"].location)
 		return
 	}
-	contents, ok := b.readNamedFile("auth.hba_file", file)
+	contents, ok := c.readNamedFile("auth.hba_file", file)
 	if !ok {
 		return
 	}
-	lines := slices.DeleteFunc(b.parseHBA(b.resolve(expandVariables(file)), contents), func(l hbaLine) bool {
+	lines := slices.DeleteFunc(c.parseHBA(c.resolve(expandVariables(file)), contents), func(l hbaLine) bool {
 		if !l.worksInPgBouncer() {
-			b.warn("%s: PgBouncer does not support this line and ignores it, so it was not imported", l.location)
+			c.warn("%s: PgBouncer does not support this line and ignores it, so it was not imported", l.location)
 		}
 		return !l.worksInPgBouncer()
 	})
-	b.setHBA(b.restrictToListedUsers(lines))
+	c.setHBA(c.restrictToListedUsers(lines))
 }
 
 // restrictToListedUsers rewrites the lines whose method needs no secret. PgBouncer admits a user by such
 // a line only if it knows the user, whereas pgherd would admit any.
-func (b *pgbouncerConverter) restrictToListedUsers(lines []hbaLine) (all []hbaLine) {
+func (c *pgbouncerConverter) restrictToListedUsers(lines []hbaLine) (all []hbaLine) {
 	for _, l := range lines {
-		if !slices.Contains([]string{"trust", "cert", "peer"}, l.method) || b.authFileFault {
+		if !slices.Contains([]string{"trust", "cert", "peer"}, l.method) || c.authFileFault {
 			all = append(all, l)
 			continue
 		}
 		if l.method == "cert" {
-			b.warn("pgherd takes the user name only from the common name of a client certificate; PgBouncer also accepted its alternative names")
+			c.warn("pgherd takes the user name only from the common name of a client certificate; PgBouncer also accepted its alternative names")
 		}
-		if b.looksUsersUp() {
-			b.warn("with %s authentication, PgBouncer admitted only the users in auth_file and those that auth_query found; "+
+		if c.looksUsersUp() {
+			c.warn("with %s authentication, PgBouncer admitted only the users in auth_file and those that auth_query found; "+
 				"pgherd does not require either, so restrict the users in hba.conf", l.method)
 			all = append(all, l)
 			continue
 		}
-		if len(b.secrets) == 0 {
-			b.warnNoUsers()
+		if len(c.secrets) == 0 {
+			c.warnNoUsers()
 		}
-		b.note("hba.conf names the users of auth_file, because PgBouncer requires them to be listed even for %s; add new users there too", l.method)
+		c.note("hba.conf names the users of auth_file, because PgBouncer requires them to be listed even for %s; add new users there too", l.method)
 		admitted, rejected := l, l
-		admitted.users = quoteHBANames(slices.DeleteFunc(slices.Sorted(maps.Keys(b.secrets)), func(user string) bool { return !l.matchesUser(user) })...)
+		admitted.users = quoteHBANames(slices.DeleteFunc(slices.Sorted(maps.Keys(c.secrets)), func(user string) bool { return !l.matchesUser(user) })...)
 		rejected.method, rejected.options = "reject", ""
 		if admitted.users != "" {
 			all = append(all, admitted)
@@ -206,62 +206,62 @@ func (b *pgbouncerConverter) restrictToListedUsers(lines []hbaLine) (all []hbaLi
 }
 
 // convertAuthQuery converts the general auth_user, auth_query and auth_dbname.
-func (b *pgbouncerConverter) convertAuthQuery() {
-	if !b.looksUsersUp() {
+func (c *pgbouncerConverter) convertAuthQuery() {
+	if !c.looksUsersUp() {
 		return
 	}
-	if s := b.params["auth_user"]; s.value != "" {
-		b.set("auth.query_user", b.queryUser(s), "")
+	if s := c.params["auth_user"]; s.value != "" {
+		c.set("auth.query_user", c.queryUser(s), "")
 	}
-	if s := b.params["auth_query"]; s.value != "" {
-		b.set("auth.query", b.qualifyQuery(s), "")
-		b.Origins["auth.query"] = s.location
+	if s := c.params["auth_query"]; s.value != "" {
+		c.set("auth.query", c.qualifyQuery(s), "")
+		c.Origins["auth.query"] = s.location
 	}
-	if s := b.params["auth_dbname"]; s.value != "" {
-		b.set("auth.database", b.authDatabase(s, b.databases), "")
+	if s := c.params["auth_dbname"]; s.value != "" {
+		c.set("auth.database", c.authDatabase(s, c.databases), "")
 	} else {
-		b.set("auth.database", config.ClientDatabase, "as in PgBouncer, auth.query runs in the database that the client asks for")
+		c.set("auth.database", config.ClientDatabase, "as in PgBouncer, auth.query runs in the database that the client asks for")
 	}
 }
 
 // convertDatabaseAuth converts the auth_user, auth_query and auth_dbname of a database.
-func (b *pgbouncerConverter) convertDatabaseAuth(m *yaml.Node, e *entry) {
-	if b.authUserOf(e) == "" {
+func (c *pgbouncerConverter) convertDatabaseAuth(m *yaml.Node, e *entry) {
+	if c.authUserOf(e) == "" {
 		return
 	}
 	if s, ok := e.options["auth_user"]; ok {
-		b.put(m, "auth_user", b.queryUser(s), "")
+		c.put(m, "auth_user", c.queryUser(s), "")
 	}
 	if s, ok := e.options["auth_query"]; ok {
-		b.put(m, "auth_query", b.qualifyQuery(s), "")
+		c.put(m, "auth_query", c.qualifyQuery(s), "")
 	}
 	if s, ok := e.options["auth_dbname"]; ok {
-		b.put(m, "auth_dbname", b.authDatabase(s, []*entry{e}), "")
+		c.put(m, "auth_dbname", c.authDatabase(s, []*entry{e}), "")
 	}
 }
 
 // queryUser returns the role that takes the place of an auth_user.
-func (b *pgbouncerConverter) queryUser(s setting) string {
-	if !isHash(b.secrets[expandVariables(s.value)]) {
+func (c *pgbouncerConverter) queryUser(s setting) string {
+	if !isHash(c.secrets[expandVariables(s.value)]) {
 		return s.value
 	}
-	b.warn("%s: pgherd cannot log in with the hash that auth_file has for the auth_user %s, so the role %s runs auth.query; grant it the "+
+	c.warn("%s: pgherd cannot log in with the hash that auth_file has for the auth_user %s, so the role %s runs auth.query; grant it the "+
 		"same privileges, or put the password of %[2]s into users.txt and name that user again", s.location, s.value, monitorUser)
 	return monitorUser
 }
 
 // authDatabase returns the name on the nodes of an auth_dbname, which is a name in [databases]. clients
 // are the databases to which the setting may apply.
-func (b *pgbouncerConverter) authDatabase(s setting, clients []*entry) string {
-	source := cmp.Or(b.database(s.value), b.database("*"))
+func (c *pgbouncerConverter) authDatabase(s setting, clients []*entry) string {
+	source := cmp.Or(c.database(s.value), c.database("*"))
 	if source == nil {
-		b.refuse("%s: auth_dbname is %s, but [databases] has no such database", s.location, s.value)
+		c.refuse("%s: auth_dbname is %s, but [databases] has no such database", s.location, s.value)
 		return s.value
 	}
 	for _, e := range clients {
-		sameData := e.group == source.group || (b.Servers[e.addresses[0]].SystemID != "" && b.Servers[e.addresses[0]].SystemID == b.Servers[source.addresses[0]].SystemID)
-		if !sameData && b.authUserOf(e) != "" && e.options.get("auth_dbname", s.value) == s.value {
-			b.warn("%s: PgBouncer looked up the users of database %s on %s, but pgherd looks them up on %s", s.location, e.name,
+		sameData := e.group == source.group || (c.Servers[e.addresses[0]].SystemID != "" && c.Servers[e.addresses[0]].SystemID == c.Servers[source.addresses[0]].SystemID)
+		if !sameData && c.authUserOf(e) != "" && e.options.get("auth_dbname", s.value) == s.value {
+			c.warn("%s: PgBouncer looked up the users of database %s on %s, but pgherd looks them up on %s", s.location, e.name,
 				source.addresses[0], e.addresses[0])
 		}
 	}
@@ -273,14 +273,14 @@ var querySource = regexp.MustCompile(`(?i)\b((?:from|join)\s+)([a-z_]\w*|"[^"]+"
 
 // qualifyQuery adds the schema public to the tables and functions of an auth_query that have none,
 // because pgherd runs the query with only pg_catalog in its search path.
-func (b *pgbouncerConverter) qualifyQuery(s setting) string {
+func (c *pgbouncerConverter) qualifyQuery(s setting) string {
 	return querySource.ReplaceAllStringFunc(s.value, func(match string) string {
 		m := querySource.FindStringSubmatch(match)
 		isCommonTable := regexp.MustCompile(`(?i)(^|\W)` + regexp.QuoteMeta(m[2]) + `\s+as\s*\(`).MatchString(s.value)
 		if name := strings.ToLower(strings.Trim(m[2], `"`)); strings.HasPrefix(name, "pg_") || name == "lateral" || isCommonTable {
 			return match
 		}
-		b.warn("%s: auth_query names %s without a schema, and pgherd uses no search path for it; the import wrote public.%[2]s, so "+
+		c.warn("%s: auth_query names %s without a schema, and pgherd uses no search path for it; the import wrote public.%[2]s, so "+
 			"correct that if the schema is another", s.location, m[2])
 		return fmt.Sprintf("%spublic.%s%s", m[1], m[2], m[3])
 	})

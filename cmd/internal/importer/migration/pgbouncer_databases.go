@@ -21,41 +21,41 @@ const (
 
 // convertDatabases writes an entry for every database, even one without settings: the entry opens the
 // database, and keeps the settings of "*" from applying to it.
-func (b *pgbouncerConverter) convertDatabases(clusterNames map[*group]string) {
-	if b.database("*") == nil {
-		b.set("only_listed_databases", true, "as in PgBouncer, clients can use no other database")
+func (c *pgbouncerConverter) convertDatabases(clusterNames map[*group]string) {
+	if c.database("*") == nil {
+		c.set("only_listed_databases", true, "as in PgBouncer, clients can use no other database")
 	}
-	for _, e := range b.databases {
+	for _, e := range c.databases {
 		switch e.name {
 		case "pgbouncer":
-			b.refuse("%s: the name pgbouncer is reserved for the console", e.location)
+			c.refuse("%s: the name pgbouncer is reserved for the console", e.location)
 		case "pgpool":
-			b.set("console.database", "pgbouncer", "pgpool is one of the databases")
+			c.set("console.database", "pgbouncer", "pgpool is one of the databases")
 		}
-		m := b.section("databases", e.name)
-		b.Origins["databases."+e.name] = e.location
+		m := c.section("databases", e.name)
+		c.Origins["databases."+e.name] = e.location
 		if name := clusterNames[e.group]; name != config.DefaultCluster {
-			b.put(m, "cluster", name, "")
+			c.put(m, "cluster", name, "")
 		}
 		if name := e.options.get("dbname", e.name); name != e.name {
-			b.put(m, "dbname", name, "")
+			c.put(m, "dbname", name, "")
 		}
-		b.convertConnection(m, e)
-		b.convertDatabaseAuth(m, e)
-		b.convertLimits(m, e)
+		c.convertConnection(m, e)
+		c.convertDatabaseAuth(m, e)
+		c.convertLimits(m, e)
 	}
 }
 
 // database returns the line of [databases] with the given name, or nil.
-func (b *pgbouncerConverter) database(name string) *entry {
-	if i := slices.IndexFunc(b.databases, func(e *entry) bool { return e.name == name }); i >= 0 {
-		return b.databases[i]
+func (c *pgbouncerConverter) database(name string) *entry {
+	if i := slices.IndexFunc(c.databases, func(e *entry) bool { return e.name == name }); i >= 0 {
+		return c.databases[i]
 	}
 	return nil
 }
 
 // convertConnection converts the settings with which the server connections of a database start.
-func (b *pgbouncerConverter) convertConnection(m *yaml.Node, e *entry) {
+func (c *pgbouncerConverter) convertConnection(m *yaml.Node, e *entry) {
 	for _, name := range []string{"user", "password", "connect_query", "client_encoding", "datestyle", "timezone", "application_name"} {
 		value := e.options.get(name, "")
 		switch {
@@ -65,24 +65,24 @@ func (b *pgbouncerConverter) convertConnection(m *yaml.Node, e *entry) {
 			value = strings.TrimSuffix("SET default_transaction_read_only = on; "+value, "; ")
 		}
 		if value != "" {
-			b.put(m, name, value, "")
+			c.put(m, name, value, "")
 		}
 	}
 }
 
-func (b *pgbouncerConverter) convertUsers() {
-	for _, e := range b.users {
+func (c *pgbouncerConverter) convertUsers() {
+	for _, e := range c.users {
 		if e.name == "*" {
-			b.note("%s: the line for user * was not imported, because in PgBouncer it does not apply to other users", e.location)
+			c.note("%s: the line for user * was not imported, because in PgBouncer it does not apply to other users", e.location)
 			continue
 		}
-		b.Origins["users."+e.name] = e.location
-		b.convertLimits(b.section("users", e.name), e)
+		c.Origins["users."+e.name] = e.location
+		c.convertLimits(c.section("users", e.name), e)
 	}
 }
 
 // convertLimits converts the pool mode, the limits and the timeouts of a database or a user.
-func (b *pgbouncerConverter) convertLimits(m *yaml.Node, e *entry) {
+func (c *pgbouncerConverter) convertLimits(m *yaml.Node, e *entry) {
 	for _, p := range []struct {
 		theirs, ours string
 		kind         any
@@ -97,17 +97,17 @@ func (b *pgbouncerConverter) convertLimits(m *yaml.Node, e *entry) {
 	} {
 		s, ok := e.options[p.theirs]
 		switch {
-		case !ok, p.ours == "reserve_size" && !b.usesReserve():
+		case !ok, p.ours == "reserve_size" && !c.usesReserve():
 			continue
 		case p.kind == 0 && s.value == "-1", p.kind == time.Second && p.ours != "query_wait_timeout" && isZero(s.value):
 			continue // These values select the general setting.
 		case p.ours == "size":
-			s = b.limitPoolSize(s)
+			s = c.limitPoolSize(s)
 		}
 		if value, ok := convertValue(p.kind, s.value, time.Second); ok {
-			b.put(m, p.ours, value, "")
+			c.put(m, p.ours, value, "")
 		} else {
-			b.refuse("%s: %q is not a valid value of %s", s.location, s.value, s.name)
+			c.refuse("%s: %q is not a valid value of %s", s.location, s.value, s.name)
 		}
 	}
 }

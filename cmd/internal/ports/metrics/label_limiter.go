@@ -22,7 +22,7 @@ type labelLimiter struct {
 
 // nameIn returns the name in a row's label values and the set that it belongs in, which is nil if the row
 // has no database.
-func (n *labelLimiter) nameIn(labels []label, values []string) (known nameSet, name [2]string) {
+func (ll *labelLimiter) nameIn(labels []label, values []string) (known nameSet, name [2]string) {
 	for i, l := range labels {
 		if at := slices.Index([]string{"database", "user"}, l.name); at >= 0 {
 			name[at] = values[i]
@@ -35,23 +35,23 @@ func (n *labelLimiter) nameIn(labels []label, values []string) (known nameSet, n
 	case !has("database"):
 		return nil, name
 	case has("user"):
-		return n.pairs, name
+		return ll.pairs, name
 	}
-	return n.databases, name
+	return ll.databases, name
 }
 
 // retain releases the names that are not in shown.
-func (n *labelLimiter) retain(shown *labelLimiter) {
-	maps.DeleteFunc(n.databases, func(name [2]string, _ bool) bool { return !shown.databases[name] })
-	maps.DeleteFunc(n.pairs, func(name [2]string, _ bool) bool { return !shown.pairs[name] })
+func (ll *labelLimiter) retain(shown *labelLimiter) {
+	maps.DeleteFunc(ll.databases, func(name [2]string, _ bool) bool { return !shown.databases[name] })
+	maps.DeleteFunc(ll.pairs, func(name [2]string, _ bool) bool { return !shown.pairs[name] })
 }
 
 func newLabelLimiter() *labelLimiter { return &labelLimiter{nameSet{}, nameSet{}} }
 
 // limit replaces the database and user in values with "other" if they do not have their own series, and
 // reports whether it did. It admits a new name if there is room.
-func (n *labelLimiter) limit(labels []label, values []string) (replaced bool) {
-	known, name := n.nameIn(labels, values)
+func (ll *labelLimiter) limit(labels []label, values []string) (replaced bool) {
+	known, name := ll.nameIn(labels, values)
 	if known == nil {
 		return false
 	}

@@ -45,26 +45,26 @@ func latencySeries() []series {
 }
 
 // Describe implements prometheus.Collector.
-func (t *latencyCollector) Describe(out chan<- *prometheus.Desc) {
-	out <- t.queue
-	out <- t.server
-	out <- t.total
+func (c *latencyCollector) Describe(out chan<- *prometheus.Desc) {
+	out <- c.queue
+	out <- c.server
+	out <- c.total
 }
 
 // Collect implements prometheus.Collector.
-func (t *latencyCollector) Collect(out chan<- prometheus.Metric) {
+func (c *latencyCollector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
-	all, err := t.source.Latencies(ctx)
+	all, err := c.source.Latencies(ctx)
 	if err != nil {
-		out <- prometheus.NewInvalidMetric(t.total, err)
+		out <- prometheus.NewInvalidMetric(c.total, err)
 		return
 	}
 	for _, l := range all {
 		labels := []string{labelValue(l.Database), labelValue(l.User), strconv.Itoa(l.Node)}
-		out <- newDualHistogram(t.queue, &l.Queue, labels)
-		out <- newDualHistogram(t.server, &l.Server, labels)
-		out <- newDualHistogram(t.total, &l.Total, labels)
+		out <- newDualHistogram(c.queue, &l.Queue, labels)
+		out <- newDualHistogram(c.server, &l.Server, labels)
+		out <- newDualHistogram(c.total, &l.Total, labels)
 	}
 }
 
@@ -88,10 +88,10 @@ func newDualHistogram(desc *prometheus.Desc, h *histogram.Histogram, labels []st
 }
 
 // Write implements prometheus.Metric.
-func (m dualHistogram) Write(out *dto.Metric) error {
-	if err := m.Metric.Write(out); err != nil {
+func (h dualHistogram) Write(out *dto.Metric) error {
+	if err := h.Metric.Write(out); err != nil {
 		return err
 	}
-	out.Histogram.Bucket, out.Histogram.CreatedTimestamp = m.classic, nil
+	out.Histogram.Bucket, out.Histogram.CreatedTimestamp = h.classic, nil
 	return nil
 }
