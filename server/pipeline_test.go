@@ -214,7 +214,15 @@ func countBatches(b []byte) (n int) {
 func TestAnsweredBatchIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, 1, 2, priceList+`;
-		create function on_primary() returns bool stable language plpgsql as 'begin return pg_current_wal_lsn() is not null; end'`)
+		create function on_primary() returns bool stable language plpgsql as $$
+		begin
+			if current_setting('test.disk', true) = 'full' then raise disk_full; end if;
+			return true;
+		end $$`)
+	standby := r.cluster.Conn(1)
+	for _, sql := range []string{"set test.disk = ''", "alter system set test.disk = 'full'", "select pg_reload_conf()"} {
+		mustExec(t, standby, sql)
+	}
 	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
 	for range 20 { // Both replies must arrive in one read.
 		c := r.raw()
@@ -222,6 +230,8 @@ func TestAnsweredBatchIsNotRepeated(t *testing.T) {
 		c.want(2, "1 2 C:BEGIN Z:T E:42703 Z:E")
 		c.do("rollback", "C:ROLLBACK Z:I")
 	}
+	await(t, func() bool { return !r.catalog().Pending() })
+	r.awaitCaughtUp()
 	c := r.raw()
 	c.send(mParse("", "select price from prices"), mSync())
 	c.want(1, "1 Z:I")
