@@ -19,7 +19,7 @@ const (
 	maxIdleLoad = 3
 	// burstDuration is how long the primary counts as busy after it had more. Each change between a
 	// standby and the primary costs a proof, so the gaps in a burst must not cause one.
-	burstDuration = 20 * time.Millisecond
+	burstDuration = 100 * time.Millisecond
 )
 
 // primaryLoad counts this instance's requests that run on the primary or wait for its position. It counts

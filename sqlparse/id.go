@@ -61,10 +61,13 @@ func (f *Facts) identify(statements []statement, mayHaveBody bool) {
 // idsOf returns the ID of a sequence of statements, followed by the ID that earlier releases computed from
 // the unchanged shapes. The two are equal for most statements.
 func idsOf(statements ...statement) []string {
-	return []string{
-		idOf(joinStatements(statements, func(st statement) []byte { return append(canonical(st.shown), st.code...) })),
-		idOf(joinStatements(statements, func(st statement) []byte { return st.shape })),
+	current := joinStatements(statements, func(st statement) []byte { return append(canonical(st.shown), st.code...) })
+	earlier := joinStatements(statements, func(st statement) []byte { return st.shape })
+	id := idOf(current)
+	if bytes.Equal(current, earlier) {
+		return []string{id, id}
 	}
+	return []string{id, idOf(earlier)}
 }
 
 func idOf(shape []byte) string {

@@ -34,9 +34,14 @@ type RoleQuery struct {
 // NewRoleQuery returns a RoleQuery that logs in with the monitor user's credentials. Close closes its connection.
 func NewRoleQuery(credentials cluster.Credentials, topology *cluster.Topology) *RoleQuery {
 	q := &RoleQuery{credentials: credentials, topology: topology}
+	var checked *cluster.Snapshot // Most calls report a new WAL position, which does not matter here.
 	topology.Watch(func() {
-		if q.mu.TryLock() { // Otherwise the running lookup does this when it ends.
-			defer q.mu.Unlock()
+		if !q.mu.TryLock() { // The running lookup does this when it ends.
+			return
+		}
+		defer q.mu.Unlock()
+		if now := topology.Current(); now != checked {
+			checked = now
 			q.closeUnlessPreferred()
 		}
 	})
