@@ -1,4 +1,4 @@
-# Publishes a release when a tag such as v0.3.0 is pushed: the image in GitHub's container registry,
+# Publishes a release when a tag such as v0.4.0 is pushed: the image in GitHub's container registry,
 # and the packages, the Helm chart and their checksums on the release's page. The packages and the
 # image get a signed bill of materials, and everything gets signed provenance.
 name: Release

@@ -17,7 +17,7 @@ import (
 )
 
 // lastRelease is the commit of the newest release, from which users upgrade to this code.
-const lastRelease = "dd42f45f1a2cdc63cc99ab71e74efbf80cea4ec0"
+const lastRelease = "7e66a1d893884b532c6f87dd72c925dcc30950ef"
 
 // buildLastRelease builds that release from the Git history for the first test that needs it.
 var buildLastRelease = sync.OnceValues(func() (string, error) {
