@@ -1,8 +1,11 @@
 package host
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // TestFindUnit checks that a server's unit is found by its PID while the server runs, and otherwise by
@@ -65,4 +68,17 @@ func FuzzFindUnit(f *testing.F) {
 			t.Errorf("a stopped server has the unit %+v", u)
 		}
 	})
+}
+
+// TestReleasedUnitNote checks that a note written by release 0.4.0 names the unit of a stopped server.
+func TestReleasedUnitNote(t *testing.T) {
+	i := Instance{node: cluster.Node{DataDirectory: "testdata/main"}}
+	clues, err := exec.Command("sh", "-c", unitCluesScript, "pgherd", "0", i.unitNote(), "").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	q := unitQuery{noted: ParseProperties(string(clues))["noted"], dataDirectory: i.node.DataDirectory}
+	if u := q.find("Id=other.service\n\nId=database.service\n"); u.name != "database.service" {
+		t.Errorf("the unit is %q", u.name)
+	}
 }
