@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Measures long statements that hardly ever repeat, as frameworks send them.
 
     bench/unseen.py [--against PATH] [--seconds 1] [--rounds 5]
