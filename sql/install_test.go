@@ -24,7 +24,7 @@ func TestInstall(t *testing.T) {
 	dest := filepath.Join(c.Dir(), "dest")
 	postgres := serverUnder(t, c, dest)
 	install := exec.Command("../scripts/install-extension.sh")
-	install.Env = append(os.Environ(), "DESTDIR="+dest)
+	install.Env = append(os.Environ(), "DESTDIR="+dest, "PATH="+c.BinDir()+":"+os.Getenv("PATH"))
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -52,7 +52,7 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-var missingControlFile = regexp.MustCompile(`could not open extension control file "([^"]+)"`)
+var missingControlFile = regexp.MustCompile(`(?i)could not open extension control file "([^"]+)"`)
 
 // serverUnder returns a single-user server that looks for extensions under dest. PostgreSQL 18 has a
 // parameter for that. Older versions look relative to the program, which is therefore copied under dest,
