@@ -83,7 +83,7 @@ func TestDebianConfigFile(t *testing.T) {
 	}
 	m := relocatedHost{own, t.TempDir()}
 	for name, text := range map[string]string{
-		"15/main": "data_directory = '/var/lib/postgresql/15/main'\t\t# use data in another directory\n",
+		"15/main": "data_directory = '/srv/never-started'\t\t# use data in another directory\n",
 		"15/two":  "#data_directory = '/srv/two'\nport = 5433\n data_directory '/srv/my data/'\n",
 	} {
 		path := filepath.Join(m.dir, name, "postgresql.conf")
@@ -92,9 +92,9 @@ func TestDebianConfigFile(t *testing.T) {
 		}
 	}
 	for data, want := range map[string]string{
-		"/var/lib/postgresql/15/main": "/etc/postgresql/15/main/postgresql.conf",
-		"/srv/my data":                "/etc/postgresql/15/two/postgresql.conf",
-		"/srv/two":                    "",
+		"/srv/never-started": "/etc/postgresql/15/main/postgresql.conf",
+		"/srv/my data":       "/etc/postgresql/15/two/postgresql.conf",
+		"/srv/two":           "",
 	} {
 		if got := Open(m, cluster.Node{DataDirectory: data}, "").ConfigFile(); got != want {
 			t.Errorf("%s: the configuration is in %q, want %q", data, got, want)

@@ -264,6 +264,7 @@ func TestSSHErrors(t *testing.T) {
 // TestSSHHangs checks that a host that accepts connections but never responds causes a timeout.
 func TestSSHHangs(t *testing.T) {
 	t.Parallel()
+	pgtest.Program(t, "ssh")
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer l.Close()

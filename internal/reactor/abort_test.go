@@ -13,9 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgherd/pgherd/internal/abortive"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-// partitioned is a TCP connection whose server side can be cut off from the network without privileges.
+// partitioned is a TCP connection whose server side can be cut off from the network.
 type partitioned struct {
 	t              *testing.T
 	client, server net.Conn
@@ -37,23 +38,30 @@ func newPartitioned(t *testing.T) partitioned {
 	}
 	t.Cleanup(func() { p.client.Close(); p.server.Close() })
 	_ = p.server.SetDeadline(time.Now().Add(time.Minute))
+	if err := p.filter(false); errors.Is(err, syscall.EPERM) {
+		pgtest.Unavailable(t, "this kernel lets only root filter a TCP socket")
+	}
 	return p
 }
 
 // cut sets whether the server's socket drops every packet.
 func (p partitioned) cut(on bool) {
+	if err := p.filter(on); err != nil {
+		p.t.Error(err)
+	}
+}
+
+func (p partitioned) filter(on bool) (err error) {
 	raw, _ := p.server.(*net.TCPConn).SyscallConn()
 	_ = raw.Control(func(socket uintptr) {
 		fd := int(socket)
-		err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
+		err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 			&unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}})
 		if !on {
 			err = errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0))
 		}
-		if err != nil {
-			p.t.Error(err)
-		}
 	})
+	return err
 }
 
 // expectNothing ends the partition and checks that the server gets a reset and no data. If the client's

@@ -40,7 +40,7 @@ func dashboardCatalog() *Catalog {
 // TestAsPostgreSQL checks the expected results in postgresql.txt against PostgreSQL, using tables with
 // the same rows.
 func TestAsPostgreSQL(t *testing.T) {
-	pgtest.Requires(t, 14, "an EXTRACT that returns numeric")
+	pgtest.Requires(t, 15, "regexp_substr")
 	cluster := pgtest.Cluster(t, 0)
 	c, conn := dashboardCatalog(), cluster.Conn(0)
 	load(t, c, conn)
