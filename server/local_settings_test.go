@@ -115,7 +115,17 @@ func TestLeadingSettingChangesNothing(t *testing.T) {
 	c.do("show app.a", "T D:caf\xe9 C:SHOW Z:T")
 	c.do("commit", committed)
 
+	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	await(t, func() bool { // Only the commit below may keep the other client from the standby.
+		before := r.server.Selects(1)
+		other.do("select n from visits", "T D:0 C:SELECT_1 Z:I")
+		return r.server.Selects(1) > before
+	})
+	c = r.raw()
 	begin("")
+	r.polling.Lock() // A poll would find the commit too.
+	defer r.polling.Unlock()
+	r.topology.SetVisibilityProof(1, cluster.VisibilityProof{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
 	r.cluster.PauseReplay(1)
 	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = time.Millisecond })
 	c.send(mUnnamed("update visits set n = 1"), mUnnamed("commit"), mFlush())
