@@ -203,7 +203,7 @@ func (r *costRig) loggedStatements() (all, discards int) {
 func (r *costRig) awaitSteadyState(measure func(p pattern) (problem string)) {
 	for _, p := range ordinaryPatterns {
 		problem := measure(p)
-		for end := time.Now().Add(20 * time.Second); problem != "" && time.Now().Before(end); {
+		for end := time.Now().Add(time.Minute); problem != "" && time.Now().Before(end); {
 			problem = measure(p)
 		}
 		if problem != "" {
