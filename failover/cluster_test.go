@@ -198,7 +198,7 @@ func (r *rig) startLoad(node cluster.NodeID, clients int) func() {
 func (r *rig) stopReceiver(standby cluster.NodeID) {
 	r.t.Helper()
 	r.pg.Exec(standby, "ALTER SYSTEM SET primary_conninfo = ''")
-	r.pg.Exec(standby, "SELECT pg_reload_conf()")
+	r.pg.Reload(standby)
 	conn := r.pg.Conn(standby)
 	pgtest.Await(r.t, 10*time.Second, fmt.Sprintf("the WAL receiver of node %d to stop", standby), func() bool {
 		var n int

@@ -28,7 +28,7 @@ func TestMemberAccess(t *testing.T) {
 	if err = cmp.Or(err, os.WriteFile(path, append([]byte("host all app all reject\n"), rules...), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	r.pg.Exec(0, "SELECT pg_reload_conf()")
+	r.pg.Reload(0)
 	var bad AccessReport
 	pgtest.Await(t, 30*time.Second, "the refusal", func() bool {
 		bad = r.engine.TestAccess(t.Context(), request)

@@ -60,7 +60,7 @@ func TestExamine(t *testing.T) {
 		if err := nodeHost.WriteFile(hba, []byte(text), os.FileMode(0o600)); err != nil {
 			t.Fatal(err)
 		}
-		r.pg.Exec(1, "SELECT pg_reload_conf()")
+		r.pg.Reload(1)
 	}
 	write("host replication all all reject\n" + string(before))
 	finds("node 0 could not stream from this node")
@@ -246,7 +246,7 @@ func TestExamineRewindAndFeedback(t *testing.T) {
 		t.Errorf("without reads on standbys and auto_recover: %s", got)
 	}
 	pg.Exec(1, "ALTER SYSTEM SET hot_standby_feedback = on")
-	pg.Exec(1, "SELECT pg_reload_conf()")
+	pg.Reload(1)
 	pgtest.Await(t, time.Minute, "the end of the warning", func() bool {
 		return !strings.Contains(examine(decide.Config{ReadsOnStandbys: true}), "hot_standby_feedback")
 	})

@@ -23,7 +23,7 @@ func TestExternalPromotion(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.pg.Exec(2, "ALTER SYSTEM SET primary_slot_name = ''")
-	r.pg.Exec(2, "SELECT pg_reload_conf()")
+	r.pg.Reload(2)
 	conn := r.pg.Conn(1)
 	pgtest.Await(t, 30*time.Second, "node 2 to follow node 1", func() bool {
 		var streaming bool

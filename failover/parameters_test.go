@@ -70,7 +70,7 @@ func TestPendingAndDifferingParameters(t *testing.T) {
 		t.Errorf("a restart of the primary with a higher limit: %v", err)
 	}
 
-	r.pg.Exec(0, "SELECT pg_reload_conf()")
+	r.pg.Reload(0)
 	r.pg.Exec(0, "ALTER SYSTEM RESET max_prepared_transactions")
 	r.pg.Exec(1, "ALTER SYSTEM SET statement_timeout = 3600000")
 	want(nil)

@@ -43,7 +43,7 @@ func TestPromoteTellsAllObstacles(t *testing.T) {
 	r := newRig(t, 1)
 	r.write(0, 1)
 	r.pg.Exec(1, "ALTER SYSTEM SET recovery_min_apply_delay = '2min'")
-	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	r.pg.Reload(1)
 	conn := r.pg.Conn(1)
 	pgtest.Await(t, 10*time.Second, "the delay", func() bool {
 		var delay string
@@ -76,7 +76,7 @@ func TestPromoteTellsAllObstacles(t *testing.T) {
 	// Following the hints must remove the obstacles.
 	r.pg.ResumeReplay(1)
 	r.pg.Exec(1, "ALTER SYSTEM SET recovery_min_apply_delay = 0")
-	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	r.pg.Reload(1)
 	pgtest.Await(t, 10*time.Second, "the promotion", func() bool {
 		err = r.engine.Promote(t.Context(), 1, decide.Switchover, nil)
 		return err == nil

@@ -52,7 +52,7 @@ func TestRestartWakesStandbys(t *testing.T) {
 	t.Parallel()
 	r := newRigOn(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), func(c *decide.Config) { c.Synchronous = 1 })
 	r.pg.Exec(1, "ALTER SYSTEM SET wal_retrieve_retry_interval = '1h'")
-	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	r.pg.Reload(1)
 	if err := r.engine.Restart(t.Context(), 0, nil); err != nil {
 		t.Fatal(err)
 	}

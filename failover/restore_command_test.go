@@ -23,7 +23,7 @@ func TestPromotionWithoutTheArchive(t *testing.T) {
 	r := newRig(t, 2, func(c *decide.Config) { c.SwitchoverTimeout, c.CatchupTimeout = 30*time.Second, 30*time.Second })
 	for id := range cluster.NodeID(3) {
 		r.pg.Exec(id, "ALTER SYSTEM SET restore_command = '"+hanging+"'")
-		r.pg.Exec(id, "SELECT pg_reload_conf()")
+		r.pg.Reload(id)
 	}
 	r.write(0, 1, 2)
 	r.pg.Kill(0)
@@ -54,7 +54,7 @@ func TestPromotionWaitsForTheArchive(t *testing.T) {
 		}
 	})
 	r.pg.Exec(1, "ALTER SYSTEM SET restore_command = 'sleep 15; false'")
-	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	r.pg.Reload(1)
 	r.pg.Kill(0)
 	r.await("a reason", func(*cluster.Snapshot) bool { return r.hasEvent("waiting for a restore_command that has not finished") })
 }

@@ -83,7 +83,7 @@ func TestDroppedSlotIsRecreated(t *testing.T) {
 	r := newRig(t, 1)
 	r.pg.Exec(0, "SELECT pg_create_physical_replication_slot('mine', true)")
 	r.pg.Exec(1, "ALTER SYSTEM SET primary_slot_name = 'mine'")
-	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	r.pg.Reload(1)
 	pgtest.Await(t, 10*time.Second, "the slot to be used", func() bool { return r.slotActive(0, "mine") })
 	r.await("node 1 to stream through the slot", func(s *cluster.Snapshot) bool { return r.streaming(s, 1) })
 	r.pg.Stop(1)
@@ -107,7 +107,7 @@ func TestUpstreamStandbyDropsUnusedSlot(t *testing.T) {
 	r.pg.Exec(1, "SELECT pg_create_physical_replication_slot('external', true)")
 	r.pg.Cascade(2, 1)
 	r.pg.Exec(2, "ALTER SYSTEM SET primary_slot_name = 'pgherd_2'")
-	r.pg.Exec(2, "SELECT pg_reload_conf()")
+	r.pg.Reload(2)
 	pgtest.Await(t, 10*time.Second, "the slot to be used", func() bool { return r.slotActive(1, "pgherd_2") })
 	r.start()
 	r.await("node 2 to follow node 1", func(s *cluster.Snapshot) bool { return s.Nodes[2].Upstream == 1 })
@@ -222,7 +222,7 @@ func TestRewindSlotIsLimited(t *testing.T) {
 		return exists
 	}
 	r.pg.Exec(0, "ALTER SYSTEM SET max_wal_size = '32MB'")
-	r.pg.Exec(0, "SELECT pg_reload_conf()")
+	r.pg.Reload(0)
 	r.pg.Exec(0, "SELECT pg_create_physical_replication_slot($1, true)", cluster.RewindSlot)
 	r.write(0)
 	if !survivesCheck() {

@@ -16,7 +16,7 @@ func TestMonitoringIsNotLogged(t *testing.T) {
 	r := newRig(t, 0)
 	r.stop()
 	r.pg.Exec(0, "ALTER SYSTEM SET log_statement = 'all'")
-	r.pg.Exec(0, "SELECT pg_reload_conf()")
+	r.pg.Reload(0)
 	pgtest.Await(t, 10*time.Second, "the setting", func() (all bool) {
 		err := r.pg.Conn(0).QueryRow(t.Context(), "SELECT current_setting('log_statement') = 'all'").Scan(&all)
 		return err == nil && all

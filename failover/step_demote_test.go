@@ -34,7 +34,7 @@ func TestSwitchoverWithoutAccess(t *testing.T) {
 	r.write(0, 1, 2)
 
 	r.pg.Exec(1, "ALTER SYSTEM SET default_transaction_read_only = on") // This mimics an earlier demotion.
-	r.pg.Exec(1, "SELECT pg_reload_conf()")
+	r.pg.Reload(1)
 	stopLoad := r.startLoad(0, 4)
 	var progress []string
 	began := time.Now()

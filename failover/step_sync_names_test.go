@@ -61,7 +61,7 @@ func TestSynchronousIsManaged(t *testing.T) {
 	}
 
 	r.pg.Exec(3-p, "ALTER SYSTEM SET synchronous_standby_names = 'mine'")
-	r.pg.Exec(3-p, "SELECT pg_reload_conf()")
+	r.pg.Reload(3 - p)
 	r.awaitReportedSyncNames(3-p, "mine") // The engine decides by the node's last report.
 	r.configure(func(c *decide.Config) { c.Synchronous = 0 })
 	for id, want := range map[cluster.NodeID]string{p: "", 3 - p: "mine"} {

@@ -91,7 +91,7 @@ func TestPgBackRest(t *testing.T) {
 	}
 	for id := range cluster.NodeID(2) {
 		r.db.Exec(id, "ALTER SYSTEM SET archive_command = '"+tool+" --pg1-path=$PWD archive-push %p'")
-		r.db.Exec(id, "SELECT pg_reload_conf()")
+		r.db.Reload(id)
 	}
 	r.db.Stop(1)
 	r.db.Exec(0, "CREATE TABLESPACE fast LOCATION '"+dir+"/space0'")

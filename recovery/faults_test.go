@@ -70,7 +70,7 @@ func (r *rig) replaceHBA(path, text string) {
 	if err := r.db.Instance(0).Host().WriteFile(path, []byte(text), 0o600); err != nil {
 		r.t.Fatal(err)
 	}
-	r.db.Exec(0, "SELECT pg_reload_conf()")
+	r.db.Reload(0)
 }
 
 // TestSourceDiesHalfWay checks that the node's old directory is unchanged if the primary is killed

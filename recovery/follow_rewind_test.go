@@ -150,7 +150,7 @@ func TestFollowRunningStandby(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(1, "ALTER SYSTEM SET primary_conninfo = ''")
-	r.db.Exec(1, "SELECT pg_reload_conf()")
+	r.db.Reload(1)
 	r.db.Exec(0, "CREATE TABLE missed AS SELECT 1")
 	r.wantRecovery(1, 0, Follow)
 }
@@ -367,7 +367,7 @@ func TestRewoundNodeReadsTheArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.db.Exec(1, "ALTER SYSTEM SET wal_keep_size = 0")
-	r.db.Exec(1, "SELECT pg_reload_conf()")
+	r.db.Reload(1)
 	pgtest.Await(t, time.Minute, "the removal of the WAL", func() bool {
 		r.db.Exec(1, "CHECKPOINT")
 		return r.queryText(1, "SELECT min(name) FROM pg_ls_waldir() WHERE length(name) = 24") >= current

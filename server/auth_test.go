@@ -51,7 +51,7 @@ func (r *rig) setNodeHBA(line string) {
 	if err := os.WriteFile(path, []byte("host all bench all scram-sha-256\n"+line+"\n"), 0o600); err != nil {
 		r.Fatal(err)
 	}
-	r.cluster.Exec(0, "SELECT pg_reload_conf()")
+	r.cluster.Reload(0)
 }
 
 // createRole creates a user on the node and returns its stored secret.

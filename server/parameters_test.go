@@ -192,7 +192,7 @@ func TestSessionsFollowConfigFiles(t *testing.T) {
 	follower.do("show intervalstyle", "T D:postgres C:SHOW Z:I")
 	for id := range 2 {
 		r.cluster.Exec(cluster.NodeID(id), "alter system set timezone to 'Europe/Paris'")
-		r.cluster.Exec(cluster.NodeID(id), "select pg_reload_conf()")
+		r.cluster.Reload(cluster.NodeID(id))
 	}
 	r.cluster.Exec(0, "alter role bench set intervalstyle to 'iso_8601'")
 	r.cluster.AwaitCaughtUp(0, 1)

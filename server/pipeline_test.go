@@ -219,10 +219,7 @@ func TestAnsweredBatchIsNotRepeated(t *testing.T) {
 			if current_setting('test.disk', true) = 'full' then raise disk_full; end if;
 			return true;
 		end $$`)
-	standby := r.cluster.Conn(1)
-	for _, sql := range []string{"set test.disk = ''", "alter system set test.disk = 'full'", "select pg_reload_conf()"} {
-		mustExec(t, standby, sql)
-	}
+	r.cluster.Set(1, "test.disk", "full")
 	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
 	for range 20 { // Both replies must arrive in one read.
 		c := r.raw()

@@ -171,7 +171,7 @@ func TestAsynchronousCommit(t *testing.T) {
 	t.Parallel()
 	r := newPositionRig(t)
 	r.cluster.Exec(0, "alter system set wal_writer_delay = '10s'")
-	r.cluster.Exec(0, "select pg_reload_conf()")
+	r.cluster.Reload(0)
 	r.withoutPolls(func(func()) {
 		for range 3 {
 			r.value++

@@ -252,7 +252,7 @@ func TestLibraryMissingOnStandby(t *testing.T) {
 	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)
 	r.cluster.Exec(1, "alter system set dynamic_library_path = '/nowhere'")
-	r.cluster.Exec(1, "select pg_reload_conf()")
+	r.cluster.Reload(1)
 	c := r.connect()
 	r.execAll(c, "create function here()"+standbyProbeBody,
 		"create function sound(text) returns text language c immutable strict as 'fuzzystrmatch', 'soundex'")

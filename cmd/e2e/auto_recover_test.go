@@ -21,7 +21,7 @@ func TestAutoRecoverRewindsAnOldPrimary(t *testing.T) {
 	r.cluster.Exec(0, "CREATE TABLE sent AS SELECT 1")
 	r.cluster.AwaitCaughtUp(0, 1)
 	r.cluster.Exec(1, "ALTER SYSTEM SET primary_conninfo = ''")
-	r.cluster.Exec(1, "SELECT pg_reload_conf()")
+	r.cluster.Reload(1)
 	old := r.cluster.Conn(0)
 	pgtest.Await(t, 10*time.Second, "the standby to disconnect", func() bool {
 		var n int

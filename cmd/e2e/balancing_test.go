@@ -11,7 +11,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -32,24 +31,11 @@ func startTroubledRig(t *testing.T, standbys int, opts ...pgtest.Option) *rig {
 			RETURN current_setting('test.node');
 		END $$`)
 	for _, n := range r.cluster.Nodes() {
-		r.setOnNode(n.ID, "test.node", fmt.Sprint(int(n.ID)))
+		r.cluster.Set(n.ID, "test.node", fmt.Sprint(int(n.ID)))
 	}
 	c := r.client()
 	pgtest.Await(t, 15*time.Second, "a read on a standby", func() bool { return r.nodeOf(c, "SELECT troubled()") != 0 })
 	return r
-}
-
-func (r *rig) setOnNode(id cluster.NodeID, name, value string) {
-	setter, watcher := r.cluster.Conn(id), r.cluster.Conn(id)
-	for _, sql := range []string{"SELECT set_config('" + name + "', '', false) WHERE strpos('" + name + "', '.') > 0",
-		"ALTER SYSTEM SET " + name + " = '" + value + "'", "SELECT pg_reload_conf()"} {
-		if _, err := setter.Exec(r.Context(), sql); err != nil {
-			r.Fatal(err)
-		}
-	}
-	pgtest.Await(r, 15*time.Second, name, func() (set bool) {
-		return watcher.QueryRow(r.Context(), "SELECT current_setting($1) = $2", name, value).Scan(&set) == nil && set
-	})
 }
 
 // nodeOf returns the last value of a query's last row.
@@ -121,14 +107,14 @@ func TestStandbyTroubles(t *testing.T) {
 	}
 	const export = "COPY (SELECT troubled()) TO STDOUT"
 	r.expect("bench", export, "0\n")
-	r.setOnNode(1, "hot_standby_feedback", "on")
+	r.cluster.Set(1, "hot_standby_feedback", "on")
 	pgtest.Await(t, 15*time.Second, "an export on the standby", func() bool { return r.mustPSQL("bench", export) == "1\n" })
 
 	for i, step := range []struct{ code, hint, want string }{
 		{sqlstate.ConfigurationLimitExceeded, "", sqlstate.ConfigurationLimitExceeded}, {sqlstate.QueryCanceled, "", sqlstate.QueryCanceled},
 		{sqlstate.DiskFull, "", ""}, {sqlstate.DataCorrupted, "", ""}, {sqlstate.IndexCorrupted, "/*pgherd: node=1*/", sqlstate.IndexCorrupted},
 	} {
-		r.setOnNode(1, "test.trouble", step.code)
+		r.cluster.Set(1, "test.trouble", step.code)
 		if _, err := c.Exec(t.Context(), fmt.Sprintf("%s SELECT troubled() AS n%d", step.hint, i)); sqlstate.Of(err) != step.want {
 			t.Errorf("after %s on the standby, the client got %v", step.code, err)
 		}
@@ -145,13 +131,13 @@ func TestBadStandbyIsAvoided(t *testing.T) {
 	defer r.keepRunning(6, "SELECT troubled()")()
 	for _, trouble := range []string{"slow", sqlstate.DiskFull} {
 		r.awaitLoad(1, "balancing = 'normal' AND reads > 100")
-		r.setOnNode(1, "test.trouble", trouble)
+		r.cluster.Set(1, "test.trouble", trouble)
 		r.awaitLoad(1, "balancing = 'avoided'")
 		if got := r.mustPSQL("bench", "EXPLAIN ROUTE SELECT 1"); !strings.Contains(got, "Route: node 0") || !strings.Contains(got, "avoided, because a read") {
 			t.Errorf("EXPLAIN ROUTE: %s", got)
 		}
 		r.expect("pgpool", "SELECT verdict, subject FROM pool_health WHERE finding LIKE '%avoids the standby%'", "degraded|node 1\n")
-		r.setOnNode(1, "test.trouble", "none")
+		r.cluster.Set(1, "test.trouble", "none")
 	}
 }
 
@@ -162,7 +148,7 @@ func TestTrialInTransaction(t *testing.T) {
 	r := startTroubledRig(t, 1)
 	defer r.keepRunning(6, "BEGIN", "SET LOCAL work_mem = '2MB'", "SELECT troubled()", "COMMIT")()
 	r.awaitLoad(1, "reads > 300")
-	r.setOnNode(1, "test.trouble", "slow")
+	r.cluster.Set(1, "test.trouble", "slow")
 	r.awaitLoad(1, "balancing = 'avoided'")
 }
 

@@ -296,7 +296,7 @@ func TestCacheWithStalledCommit(t *testing.T) {
 	ctx, writer, reader := t.Context(), r.open("bench", ""), r.open("bench", "")
 	mustExecOn(ctx, t, writer, "CREATE TABLE item AS SELECT 1 AS n")
 	r.cluster.Exec(0, "ALTER SYSTEM SET synchronous_standby_names = '*'")
-	r.cluster.Exec(0, "SELECT pg_reload_conf()")
+	r.cluster.Reload(0)
 	r.cluster.Exec(0, "CHECKPOINT") // Commits wait for standbys only after the checkpointer has reloaded.
 	direct := r.cluster.Conn(0)
 	pgtest.Await(t, 30*time.Second, "a synchronous standby", func() bool {
@@ -391,7 +391,7 @@ func TestCacheVerify(t *testing.T) {
 	// outputOnStandby changes how the standby prints a value. pgherd notices only a reload of the primary.
 	outputOnStandby := func(format string) {
 		r.cluster.Exec(1, "ALTER SYSTEM SET bytea_output = "+format)
-		r.cluster.Exec(1, "SELECT pg_reload_conf()")
+		r.cluster.Reload(1)
 	}
 	const query = "SELECT 'a'::bytea"
 	pgtest.Await(t, 30*time.Second, "a comparison", func() bool {

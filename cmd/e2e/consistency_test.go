@@ -185,7 +185,7 @@ func (r *rig) setReplayDelays(delays ...string) {
 	for i, d := range delays {
 		id := cluster.NodeID(i + 1)
 		r.cluster.Exec(id, "ALTER SYSTEM SET recovery_min_apply_delay = '"+d+"'")
-		r.cluster.Exec(id, "SELECT pg_reload_conf()")
+		r.cluster.Reload(id)
 		conn := r.cluster.Conn(id)
 		pgtest.Await(r, 10*time.Second, "the delay to take effect", func() bool {
 			var known bool

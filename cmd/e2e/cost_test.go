@@ -284,7 +284,7 @@ func TestIsolationLevelFollowsPrimary(t *testing.T) {
 	r := startCostRig(t, 1)
 	setDefault := func(node cluster.NodeID, level string) {
 		r.cluster.Exec(node, "ALTER SYSTEM SET default_transaction_isolation = '"+level+"'")
-		r.cluster.Exec(node, "SELECT pg_reload_conf()")
+		r.cluster.Reload(node)
 	}
 	c, read := r.clients[0], "SELECT n AS answer FROM totals WHERE 0 = $1"
 	// seesCommit reports whether a transaction sees a commit that follows its first read.

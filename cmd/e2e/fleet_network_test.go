@@ -115,7 +115,7 @@ func (f *fleetRig) testGlobalConsistency() {
 	f.Helper()
 	f.cluster.Exec(0, "CREATE TABLE noted AS SELECT 0 AS n")
 	f.cluster.Exec(1, "ALTER SYSTEM SET recovery_min_apply_delay = '5ms'")
-	f.cluster.Exec(1, "SELECT pg_reload_conf()")
+	f.cluster.Reload(1)
 	var all []*pgx.Conn
 	for _, name := range f.names {
 		conn, err := f.members[name].connect(f.Context(), "bench", "options='-c pgherd.consistency=global'")
@@ -137,7 +137,7 @@ func (f *fleetRig) testGlobalConsistency() {
 		}
 	}
 	f.cluster.Exec(1, "ALTER SYSTEM RESET recovery_min_apply_delay")
-	f.cluster.Exec(1, "SELECT pg_reload_conf()")
+	f.cluster.Reload(1)
 	f.await("a read on the standby", func() bool {
 		var got int
 		if err := all[0].QueryRow(f.Context(), "SELECT n FROM noted").Scan(&got); err != nil || got != 60 {

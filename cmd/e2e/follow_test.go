@@ -21,12 +21,7 @@ func newFollowedCluster(t *testing.T, setup string) *pgtest.TestCluster {
 	pg := pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed()))
 	pg.Exec(0, "CREATE ROLE watcher LOGIN PASSWORD 'watcher' IN ROLE pg_monitor; CREATE TABLE t (n int);"+setup)
 	pg.AwaitCaughtUp(0, 1)
-	standby := pg.Conn(1) // A custom parameter shows which node has answered, and does not affect routing.
-	for _, statement := range []string{"SET test.standby = on", "ALTER SYSTEM SET test.standby = on", "SELECT pg_reload_conf()"} {
-		if _, err := standby.Exec(t.Context(), statement); err != nil {
-			t.Fatal(err)
-		}
-	}
+	pg.Set(1, "test.standby", "on") // A custom parameter shows which node has answered, and does not affect routing.
 	return pg
 }
 
@@ -113,7 +108,7 @@ func TestFollowLossyFailover(t *testing.T) {
 
 	// The standby is cut off, misses a write, and is promoted.
 	pg.Exec(1, "ALTER SYSTEM SET primary_conninfo = ''")
-	pg.Exec(1, "SELECT pg_reload_conf()")
+	pg.Reload(1)
 	standby := pg.Conn(1)
 	pgtest.Await(t, 15*time.Second, "the WAL receiver to stop", func() (stopped bool) {
 		return standby.QueryRow(t.Context(), "SELECT count(*) = 0 FROM pg_stat_wal_receiver").Scan(&stopped) == nil && stopped

@@ -93,7 +93,7 @@ func (b browser) refuseShop(node cluster.NodeID) (undo func()) {
 	b.must(err)
 	install := func(text string) {
 		b.write(path, text)
-		b.cluster.Exec(node, "SELECT pg_reload_conf()")
+		b.cluster.Reload(node)
 	}
 	install("host all shop all reject\n" + string(rules))
 	return func() { install(string(rules)) }

@@ -104,19 +104,7 @@ fleet: {name: a, secret_file: fleet.key, members: {a: "127.0.0.1:%[10]d"}}
 
 func (r *portsRig) nodeHBA(lines string) {
 	r.write(r.cluster.ConfigFile(0, "pg_hba.conf"), lines+"\n")
-	r.reloadNode()
-}
-
-// reloadNode returns when new connections are checked by the new files.
-func (r *portsRig) reloadNode() {
-	conn := r.cluster.Conn(0)
-	var before time.Time
-	if err := conn.QueryRow(r.Context(), "SELECT pg_conf_load_time() FROM pg_reload_conf()").Scan(&before); err != nil {
-		r.Fatal(err)
-	}
-	pgtest.Await(r, 20*time.Second, "the node to reload", func() (done bool) {
-		return conn.QueryRow(r.Context(), "SELECT pg_conf_load_time() > $1", before).Scan(&done) == nil && done
-	})
+	r.cluster.Reload(0)
 }
 
 // reload replaces a file and reloads the configuration.

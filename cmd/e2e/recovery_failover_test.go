@@ -57,7 +57,7 @@ func (r *rig) awaitFailoverEnd() {
 func (r *rig) cutOff(id cluster.NodeID) {
 	r.Helper()
 	r.cluster.Exec(id, "ALTER SYSTEM SET primary_conninfo = ''")
-	r.cluster.Exec(id, "SELECT pg_reload_conf()")
+	r.cluster.Reload(id)
 	conn := r.cluster.Conn(id)
 	pgtest.Await(r, 20*time.Second, "the WAL receiver to stop", func() bool {
 		var gone bool

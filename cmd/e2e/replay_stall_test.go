@@ -18,7 +18,7 @@ func TestReadersPassStalledReplay(t *testing.T) {
 	r := startRig(t, 1, "")
 	r.awaitStreaming()
 	r.cluster.Exec(1, "ALTER SYSTEM SET max_standby_streaming_delay = -1")
-	r.cluster.Exec(1, "SELECT pg_reload_conf()")
+	r.cluster.Reload(1)
 	r.cluster.Exec(0, "CREATE TABLE accounts AS SELECT 1 AS n")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

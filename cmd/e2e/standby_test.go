@@ -162,7 +162,7 @@ func (r *rig) testCutOff() {
 	}
 	repoint := func(to string) {
 		r.cluster.Exec(1, "ALTER SYSTEM SET primary_conninfo = '"+strings.ReplaceAll(to, "'", "''")+"'")
-		r.cluster.Exec(1, "SELECT pg_reload_conf()")
+		r.cluster.Reload(1)
 	}
 	old := r.primaryCounter()
 	repoint("host=127.0.0.1 port=1")

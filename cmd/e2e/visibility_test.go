@@ -88,7 +88,7 @@ func (r *rig) replicateAsynchronously() {
 // reloadPrimary returns when query counts both standbys.
 func (r *rig) reloadPrimary(what, query string) {
 	r.Helper()
-	r.cluster.Exec(0, "SELECT pg_reload_conf()")
+	r.cluster.Reload(0)
 	pgtest.Await(r, 10*time.Second, what, func() bool { return r.queryInt(0, query) == 2 })
 }
 

@@ -116,7 +116,7 @@ func TestTimeoutDuringSynchronousCommit(t *testing.T) {
 	p.change("size: 20", "size: 20, query_timeout: 1s")
 	p.cluster.Exec(0, "CREATE TABLE orders (n int)")
 	p.cluster.Exec(0, "ALTER SYSTEM SET synchronous_standby_names = absent")
-	p.cluster.Exec(0, "SELECT pg_reload_conf()")
+	p.cluster.Reload(0)
 	p.launch()
 	for protocol, args := range map[string][]any{"INSERT INTO orders VALUES (1)": nil, "INSERT INTO orders VALUES ($1)": {2}} {
 		var err error

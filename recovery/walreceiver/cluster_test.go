@@ -182,7 +182,7 @@ func TestSynchronousThroughAFailover(t *testing.T) {
 	a := startArchive(t, c, dir, walreceiver.Config{Slot: "witness", FlushMode: walreceiver.FlushEverything})
 	synchronous := func(node cluster.NodeID) {
 		c.Exec(node, "ALTER SYSTEM SET synchronous_standby_names = 'witness'")
-		c.Exec(node, "SELECT pg_reload_conf()")
+		c.Reload(node)
 		pgtest.Await(t, 20*time.Second, "the archive to be a synchronous standby", func() bool {
 			return queryText(t, c, node, "SELECT count(*)::text FROM pg_stat_replication WHERE application_name = 'witness' AND sync_state = 'sync' AND state = 'streaming'") == "1"
 		})

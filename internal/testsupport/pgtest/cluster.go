@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -92,6 +93,34 @@ func (c *TestCluster) Exec(id cluster.NodeID, statement string, args ...any) {
 	if err != nil {
 		c.t.Fatalf("node %d: %s: %v", id, statement, err)
 	}
+}
+
+// Reload reloads a node's configuration files. When it returns, they apply to new connections and to the next
+// statement of every session. Seeing a new value in one session would not prove that, because the postmaster
+// signals its children one by one. It answers a new connection only after the last of them.
+func (c *TestCluster) Reload(id cluster.NodeID) {
+	c.t.Helper()
+	c.Exec(id, sql.ReloadConfig)
+	var refusal *pgconn.PgError // The new pg_hba.conf may refuse the superuser.
+	if conn, err := c.Connect(c.t.Context(), id, superuser.Database); err == nil {
+		c.must(conn.Close(c.t.Context()))
+	} else if !errors.As(err, &refusal) {
+		c.t.Fatalf("node %d: %v", id, err)
+	}
+}
+
+// Set changes a parameter of a node with ALTER SYSTEM, and reloads. The parameter may be a custom one.
+func (c *TestCluster) Set(id cluster.NodeID, name, value string) {
+	c.t.Helper()
+	conn := c.dial(id)
+	defer conn.Close(c.t.Context())
+	if strings.Contains(name, ".") { // Before PostgreSQL 17, ALTER SYSTEM accepts only names that its session knows.
+		_, err := conn.Exec(c.t.Context(), "SELECT set_config($1, $2, false)", name, value)
+		c.must(err)
+	}
+	_, err := conn.Exec(c.t.Context(), "ALTER SYSTEM SET "+name+" = $$"+value+"$$")
+	c.must(err)
+	c.Reload(id)
 }
 
 // Start starts a stopped node.
@@ -206,7 +235,7 @@ func (c *TestCluster) RemoveWAL(primary cluster.NodeID, at cluster.LSN) {
 func (c *TestCluster) alterSystem(id cluster.NodeID, change string) {
 	c.t.Helper()
 	c.Exec(id, "ALTER SYSTEM "+change)
-	c.Exec(id, "SELECT pg_reload_conf()")
+	c.Reload(id)
 }
 
 // Cascade repoints a running standby to another standby, as an administrator would, and waits until it
@@ -215,7 +244,7 @@ func (c *TestCluster) Cascade(standby, from cluster.NodeID) {
 	c.t.Helper()
 	c.Exec(standby, "ALTER SYSTEM SET primary_slot_name = ''")
 	c.Exec(standby, "ALTER SYSTEM SET primary_conninfo = $$"+c.Shape.conninfo(c.nodes[from], c.nodes[standby])+"$$")
-	c.Exec(standby, "SELECT pg_reload_conf()")
+	c.Reload(standby)
 	c.awaitStreamingFrom(from, standby)
 }
 

@@ -96,3 +96,21 @@ func TestRunDetectsGoroutineLeak(t *testing.T) {
 }
 
 var _ querier = (*pgx.Conn)(nil)
+
+// TestReloadReachesEverySession checks the first and the last session that the postmaster signals.
+func TestReloadReachesEverySession(t *testing.T) {
+	c := Cluster(t, 0)
+	var sessions []*pgx.Conn
+	for range 10 {
+		sessions = append(sessions, c.Conn(0))
+	}
+	for want := range 10 {
+		c.Set(0, "test.round", strconv.Itoa(want))
+		for _, conn := range []*pgx.Conn{sessions[0], sessions[len(sessions)-1]} {
+			var got int
+			if err := conn.QueryRow(t.Context(), "SELECT current_setting('test.round')::int").Scan(&got); err != nil || got != want {
+				t.Fatalf("a session has the value %d, want %d; error: %v", got, want, err)
+			}
+		}
+	}
+}

@@ -251,7 +251,7 @@ func TestInterruptions(t *testing.T) {
 	v, b := r.nextView(tracker, nil), r.files("b")
 
 	for _, interrupt := range []func(){
-		func() { r.Exec(0, "SELECT pg_reload_conf()") },
+		func() { r.Reload(0) },
 		func() {
 			r.Exec(0, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1", applicationName)
 		},
