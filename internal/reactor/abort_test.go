@@ -38,20 +38,12 @@ func newPartitioned(t *testing.T) partitioned {
 	}
 	t.Cleanup(func() { p.client.Close(); p.server.Close() })
 	_ = p.server.SetDeadline(time.Now().Add(time.Minute))
-	if err := p.filter(false); errors.Is(err, syscall.EPERM) {
-		pgtest.Unavailable(t, "this kernel lets only root filter a TCP socket")
-	}
 	return p
 }
 
 // cut sets whether the server's socket drops every packet.
 func (p partitioned) cut(on bool) {
-	if err := p.filter(on); err != nil {
-		p.t.Error(err)
-	}
-}
-
-func (p partitioned) filter(on bool) (err error) {
+	var err error
 	raw, _ := p.server.(*net.TCPConn).SyscallConn()
 	_ = raw.Control(func(socket uintptr) {
 		fd := int(socket)
@@ -61,7 +53,11 @@ func (p partitioned) filter(on bool) (err error) {
 			err = errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0))
 		}
 	})
-	return err
+	if errors.Is(err, syscall.EPERM) {
+		pgtest.Unavailable(p.t, "this kernel lets only root filter a TCP socket")
+	} else if err != nil {
+		p.t.Error(err)
+	}
 }
 
 // expectNothing ends the partition and checks that the server gets a reset and no data. If the client's

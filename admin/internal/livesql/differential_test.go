@@ -40,11 +40,14 @@ func dashboardCatalog() *Catalog {
 // TestAsPostgreSQL checks the expected results in postgresql.txt against PostgreSQL, using tables with
 // the same rows.
 func TestAsPostgreSQL(t *testing.T) {
-	pgtest.Requires(t, 15, "regexp_substr")
+	pgtest.Requires(t, 14, "an EXTRACT that returns numeric")
 	cluster := pgtest.Cluster(t, 0)
 	c, conn := dashboardCatalog(), cluster.Conn(0)
 	load(t, c, conn)
 	for _, one := range readQueryCases(t, "postgresql.txt") {
+		if pgtest.Major(t) < 15 && strings.Contains(one.sql, "regexp_substr") {
+			continue
+		}
 		if got, want := normalizeResult(one.want), normalizeResult(postgresResult(t.Context(), conn, one.sql)); got != want {
 			t.Errorf("%s\nin the file:\n%s\nPostgreSQL:\n%s", one.sql, got, want)
 		}
