@@ -123,9 +123,7 @@ func TestLeadingSettingChangesNothing(t *testing.T) {
 	})
 	c = r.raw()
 	begin("")
-	r.polling.Lock() // A poll would find the commit too.
-	defer r.polling.Unlock()
-	r.topology.SetVisibilityProof(1, cluster.VisibilityProof{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
+	defer r.pausePolls()() // A poll would find the commit too.
 	r.cluster.PauseReplay(1)
 	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = time.Millisecond })
 	c.send(mUnnamed("update visits set n = 1"), mUnnamed("commit"), mFlush())
@@ -141,9 +139,7 @@ func TestWriteIgnoresFrozenStandby(t *testing.T) {
 	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
 	c := r.raw()
 	c.do("select n from visits", "T D:0 C:SELECT_1 Z:I")
-	r.polling.Lock()
-	defer r.polling.Unlock()
-	r.topology.SetVisibilityProof(1, cluster.VisibilityProof{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
+	defer r.pausePolls()()
 	c.do("begin", begun)
 	c.do("set local app.author = 'ann'", "C:SET Z:T")
 	if r.openOnStandby() != 0 {
@@ -153,4 +149,11 @@ func TestWriteIgnoresFrozenStandby(t *testing.T) {
 	defer r.cluster.Thaw(1)
 	c.do("update visits set n = 1", "C:UPDATE_1 Z:T")
 	c.do("commit", committed)
+}
+
+// pausePolls stops the polls of the nodes' positions. Node 1 keeps its proof of visibility meanwhile.
+func (r *rig) pausePolls() (resume func()) {
+	r.polling.Lock()
+	r.topology.SetVisibilityProof(1, cluster.VisibilityProof{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
+	return r.polling.Unlock
 }
