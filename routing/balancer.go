@@ -25,11 +25,11 @@ const (
 	returnStep    = 1.0 / 8     // returnStep is the part of its sessions that a standby regains in a step.
 
 	// A trial is due after readsPerTrial other reads, so that trials stay out of the 99th percentile, or else after
-	// maxTrialInterval. It is offered every trialRepeat. If no read answers it within trialPatience, the statements that
+	// maxTrialInterval. It is offered every trialRepeat. If no read answers it within trialTimeout, the statements that
 	// suffered no longer run, and the standby returns.
-	readsPerTrial                                = 500
-	maxTrialInterval, trialRepeat, trialPatience = 12 * time.Second, 3 * time.Second, 8 * time.Second
-	maxTrialStatements                           = 16
+	readsPerTrial                               = 500
+	maxTrialInterval, trialRepeat, trialTimeout = 12 * time.Second, 3 * time.Second, 8 * time.Second
+	maxTrialStatements                          = 16
 
 	// A standby's handicap grows while it costs twice as much as another, and shrinks below 1.3 times as much. The gap keeps
 	// the shares steady. Both limits are logarithms.
@@ -203,7 +203,7 @@ func (r *standbyRecord) awaitTrial(result *periodResult, p Period) []Statement {
 	switch {
 	case result.failed > 0 && result.failed*goodPerBad > result.passed:
 		r.avoid(p.Now)
-	case offered && (result.passed > 0 || p.Now.Sub(r.trialDueAt) >= trialPatience):
+	case offered && (result.passed > 0 || p.Now.Sub(r.trialDueAt) >= trialTimeout):
 		r.Shed, r.changedAt, r.doubtful = 1-returnStep, p.Now, evidence{}
 		r.worse.putOnProbation(p.Now)
 	case due && p.Now.Sub(r.offeredAt) >= trialRepeat:

@@ -86,7 +86,7 @@ func (r *readRouter) reconsider() {
 	}
 }
 
-// leaveNode frees the session to choose a node anew. Its token covers what the primary has shown, but not what a standby has.
+// leaveNode frees the session to choose a node again. Its token covers what the primary has shown, but not what a standby has.
 func (r *readRouter) leaveNode() {
 	s := r.session
 	if onlyPrimary := s.Standby == r.snap.Primary && s.LastStandbyReply == 0; s.Standby != cluster.NoNode && !onlyPrimary && !r.eventual() {

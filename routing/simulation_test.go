@@ -18,7 +18,7 @@ import (
 
 // loadSimulation runs a Balancer and Decide against modeled nodes. Each line of a file in testdata/load is one step:
 //
-//	nodes WEIGHT...                    start anew; node 0 is the primary
+//	nodes WEIGHT...                    start again; node 0 is the primary
 //	clients N RATE STATEMENT MS [WORD...]   add a pool of N sessions that sends RATE reads a second. The words are
 //	                                   heavy=P (that part of the reads takes 300 times as long), kinds=N (there
 //	                                   are so many such statements) and route=TARGET

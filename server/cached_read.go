@@ -100,23 +100,23 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 	if outcome != cache.Unconfirmed {
 		return outcome, nil
 	}
-	patience := ex.read.Patience(s.cacheStreak, began)
-	if patience == 0 || (ex.pollsAlone() && ex.read.CostsLessThanProof()) {
+	waitLimit := ex.read.WaitLimit(s.cacheStreak, began)
+	if waitLimit == 0 || (ex.pollsAlone() && ex.read.CostsLessThanProof()) {
 		return outcome, nil
 	}
 	ex.countOnPrimary(true)
 	if s.server != nil { // A cancel request would go to the idle backend, and so be lost.
-		patience = min(patience, 2*recheckInterval)
+		waitLimit = min(waitLimit, 2*recheckInterval)
 	}
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
 	wait, now := batchWait{exchange: ex}, began
 	defer ex.stopWaiting()
-	for asked := time.Now(); outcome == cache.Unconfirmed && now.Sub(began) < patience; {
+	for asked := time.Now(); outcome == cache.Unconfirmed && now.Sub(began) < waitLimit; {
 		if s.cluster.topology.LastPrimarySample().Began.After(asked) { // Only an answered request is renewed.
 			asked = time.Now()
 		}
 		ex.read.RequestProof(asked)
-		if err := wait.awaitTopology(now.Add(min(recheckInterval, patience-now.Sub(began))), nil); err != nil && s.server == nil {
+		if err := wait.awaitTopology(now.Add(min(recheckInterval, waitLimit-now.Sub(began))), nil); err != nil && s.server == nil {
 			return outcome, err
 		} else if err != nil { // The batch must end on the server that has its transaction.
 			break

@@ -172,7 +172,7 @@ func (ex *exchange) overtakenByMigration(e *wire.Error) bool {
 	return ex.described.reserve != nil && changed && ex.pipeline.First().Request != pipeline.Execute && ex.canRetry()
 }
 
-// returnToReserve is step 3. If the standby does not get that far, the batch is routed anew, and gets the primary's error.
+// returnToReserve is step 3. If the standby does not get that far, the batch is routed again, and gets the primary's error.
 func (ex *exchange) returnToReserve() {
 	s, d := ex.session, ex.described
 	ex.described, ex.freshUntil = describedRead{open: true}, 0

@@ -82,7 +82,7 @@ func (p *primaryPolls) receive(ctx context.Context, timeout time.Duration) (row 
 	stop := context.AfterFunc(ctx, func() { _ = p.conn.Conn().SetDeadline(time.Now()) })
 	defer stop()
 	for {
-		reply, err := p.conn.ReceiveMessage(context.Background()) // A context would be watched anew for each message.
+		reply, err := p.conn.ReceiveMessage(context.Background()) // A context would be watched again for each message.
 		switch reply := reply.(type) {
 		case nil:
 			return nil, began, err

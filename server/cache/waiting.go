@@ -11,8 +11,8 @@ import (
 const (
 	// slowRead is the duration from which a read is likely to cost more than a proof.
 	slowRead = time.Millisecond
-	// usualPatience is how long a read waits for a proof that is expected to be quick.
-	usualPatience = 5 * time.Millisecond
+	// usualWaitLimit is how long a read waits for a proof that is expected to be quick.
+	usualWaitLimit = 5 * time.Millisecond
 	// patienceDivisor gives the share of its own duration that a read may always spend on waiting.
 	patienceDivisor = 8
 	// establishedWaits is how often a statement waits for a poll before it may pass up its answer. For a
@@ -36,15 +36,15 @@ func (s *Streak) Note(found bool) {
 	}
 }
 
-// Patience returns how long the request may wait after Lookup has returned Unconfirmed.
-func (r *Read) Patience(s Streak, now time.Time) time.Duration {
+// WaitLimit returns how long the request may wait after Lookup has returned Unconfirmed.
+func (r *Read) WaitLimit(s Streak, now time.Time) time.Duration {
 	if r.cache.config.AdmitAll {
-		return 6 * usualPatience
+		return 6 * usualWaitLimit
 	}
 	cost := r.found.leastCost()
 	switch share := cost / patienceDivisor; {
 	case (cost >= slowRead || s >= steadyStreak) && r.cache.waits.allowed(now):
-		return max(usualPatience, share)
+		return max(usualWaitLimit, share)
 	case share >= slowRead:
 		return share
 	}
@@ -72,7 +72,7 @@ const (
 	// lossFactor limits the time that is lost by waiting to its reciprocal, 2%.
 	lossFactor = 50
 	// maxWaitCredit and maxWaitBan limit how far into the past and the future waitAccount.allowedAt lies.
-	maxWaitCredit, maxWaitBan = 2 * time.Second, lossFactor * usualPatience
+	maxWaitCredit, maxWaitBan = 2 * time.Second, lossFactor * usualWaitLimit
 )
 
 // waitAccount stops reads from waiting while that takes longer than the nodes would, for example because the

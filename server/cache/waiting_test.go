@@ -11,18 +11,18 @@ func readThatFound(cost time.Duration) *Read {
 	return r
 }
 
-// TestPatience checks which requests wait. In a pattern, "+" finds an answer and "-" does not.
-func TestPatience(t *testing.T) {
+// TestWaitLimit checks which requests wait. In a pattern, "+" finds an answer and "-" does not.
+func TestWaitLimit(t *testing.T) {
 	const quick = 100 * time.Microsecond
 	for _, c := range []struct {
 		pattern    string
 		cost, want time.Duration
 	}{
-		{"+", quick, usualPatience},
-		{"++-+", quick, usualPatience},
+		{"+", quick, usualWaitLimit},
+		{"++-+", quick, usualWaitLimit},
 		{"-+", quick, 0},
 		{"-++", quick, 0},
-		{"-+", slowRead, usualPatience},
+		{"-+", slowRead, usualWaitLimit},
 		{"-+", 8 * time.Second, time.Second},
 	} {
 		var s Streak
@@ -31,7 +31,7 @@ func TestPatience(t *testing.T) {
 				s.Note(request == '+')
 			}
 		}
-		if got := readThatFound(c.cost).Patience(s, time.Unix(1000, 0)); got != c.want {
+		if got := readThatFound(c.cost).WaitLimit(s, time.Unix(1000, 0)); got != c.want {
 			t.Errorf("%s with reads of %v: waits for %v, want %v", c.pattern, c.cost, got, c.want)
 		}
 	}
@@ -43,12 +43,12 @@ func TestLossByWaiting(t *testing.T) {
 	for proof, wantSpeed := range map[time.Duration]float64{cost / 2: 2, 3 * cost: 0.97, time.Second: 0.97} {
 		r, start, reads := readThatFound(cost), time.Unix(1000, 0), 0
 		for now := start; now.Sub(start) < time.Minute; reads++ {
-			patience, outcome := r.Patience(maxStreak, now), Unconfirmed
-			if patience >= proof {
+			waitLimit, outcome := r.WaitLimit(maxStreak, now), Unconfirmed
+			if waitLimit >= proof {
 				outcome = Hit
 			}
-			now = now.Add(min(patience, proof))
-			r.NoteWait(min(patience, proof), outcome, now)
+			now = now.Add(min(waitLimit, proof))
+			r.NoteWait(min(waitLimit, proof), outcome, now)
 			if outcome != Hit {
 				now = now.Add(cost)
 			}
