@@ -115,14 +115,15 @@ func sharedMemory(dir string) int {
 // processesIn lists the live processes whose working directory is dir or below it. Every process of a
 // server runs in its data directory.
 func processesIn(dir string) []int {
-	links, _ := filepath.Glob("/proc/[0-9]*/cwd") // The pattern is valid.
+	// The pattern is valid. With /cwd in it, Glob would list the directory of every process, which is slow.
+	processes, _ := filepath.Glob("/proc/[0-9]*")
 	var pids []int
-	for _, link := range links {
-		cwd, err := os.Readlink(link)
+	for _, process := range processes {
+		cwd, err := os.Readlink(process + "/cwd")
 		if err != nil || (cwd != dir && !strings.HasPrefix(cwd, dir+"/")) {
 			continue
 		}
-		if pid, err := strconv.Atoi(filepath.Base(filepath.Dir(link))); err == nil {
+		if pid, err := strconv.Atoi(filepath.Base(process)); err == nil {
 			pids = append(pids, pid)
 		}
 	}
