@@ -25,6 +25,12 @@ func TestCatalogAnswers(t *testing.T) {
 		{query: "SELECT count(tgname) FROM pg_trigger", want: "42703"},
 		{query: "SELECT current_setting('max_connections')", want: "42704"},
 		{query: "SELECT tgname FROM pg_class JOIN pg_trigger ON true", want: "no rows"},
+		{query: "SELECT typalign FROM pg_type JOIN pg_namespace n ON n.oid = typnamespace", want: "42703"},
+		{query: "SELECT typname FROM pg_type LEFT JOIN pg_proc p ON p.oid = typreceive", want: "no rows"},
+		{query: "SELECT typinput FROM pg_type LEFT JOIN pg_range ON rngtypid = oid WHERE oid = 23", want: "[int4in]"},
+		{query: "SELECT typinput FROM pg_type WHERE typname = 'date'", want: "[date_in]"},
+		{query: "SELECT min(typname) FROM pg_type WHERE typinput = 'pg_catalog.array_in'::regproc", want: "[_int4]"},
+		{query: "SELECT min(typname) FROM pg_type WHERE typinput = 'array_in(cstring,oid,integer)'::regprocedure", want: "[_int4]"},
 		{query: "SELECT count(*) FROM pg_extension", want: "[0]"},
 		{query: "SELECT oid FROM pg_type WHERE oid = to_regtype('hstore')", want: "no rows"},
 		{query: "SELECT pg_advisory_unlock_all()", want: "[]"},
@@ -50,5 +56,15 @@ func TestCatalogAnswers(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.query, got, c.want)
 		}
+	}
+}
+
+// TestEmptyAnswerKeepsParameterTypes checks a binary smallint, which is how psycopg sends a small number.
+func TestEmptyAnswerKeepsParameterTypes(t *testing.T) {
+	conn := serve(t, testConsole(&fakeEngines{})).connect(t, "stats", nil).PgConn()
+	result := conn.ExecParams(t.Context(), "SELECT tgname FROM pg_trigger WHERE tgnargs = $1",
+		[][]byte{{0, 1}}, []uint32{pgtype.Int2OID}, []int16{pgtype.BinaryFormatCode}, nil).Read()
+	if result.Err != nil || len(result.Rows) > 0 {
+		t.Errorf("got %q and %v, want no rows", result.Rows, result.Err)
 	}
 }

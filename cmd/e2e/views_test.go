@@ -86,5 +86,5 @@ func TestMetaCommands(t *testing.T) {
 	if out := r.psqlCommands("pgpool", `\l`); !strings.Contains(out, " pgpool ") {
 		t.Errorf("\\l:\n%s", out)
 	}
-	r.psqlCommands("pgpool", `\dn`, `\dv`, `\d+ pools`, `\di`, `\df`, `\du`)
+	r.psqlCommands("pgpool", `\dn`, `\dv`, `\d+ pools`, `\di`, `\df`, `\du`, `\db`, `\dD+`, `\dT+`)
 }

@@ -175,6 +175,8 @@ func (comp *compiler) castToRegType(e expr, name string) expr {
 		return comp.callFunction(name, []expr{e})
 	case name == "regclass":
 		return constant(int64(comp.catalog.oid(comp.catalog.findTable(&pg.RangeVar{Relname: text}))), OID)
+	case strings.HasPrefix(name, "regproc") && strings.Split(text, "(")[0] == arrayInput:
+		return constant(arrayInput, Text) // pg_type.typinput has type text in the console.
 	case typ == Unknown:
 		panic(wire.NewError(sqlstate.UndefinedObject, "type %q is not supported in the console", text))
 	}

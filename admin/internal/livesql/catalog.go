@@ -87,11 +87,12 @@ func (c *Catalog) systemTables() []*Table {
 			"attisdropped:bool attidentity:text attgenerated:text attcollation:oid attstorage:text attcompression:text "+
 			"attstattarget:int4 attlen:int4", c.pgAttribute),
 		systemTable("pg_type", "oid:oid typname:text typnamespace:oid typowner:oid typlen:int4 typtype:text typcategory:text typdelim:text "+
-			"typrelid:oid typelem:oid typarray:oid typbasetype:oid typcollation:oid typtypmod:int4 typisdefined:bool typnotnull:bool", pgType),
+			"typrelid:oid typelem:oid typarray:oid typbasetype:oid typcollation:oid typtypmod:int4 typisdefined:bool typnotnull:bool "+
+			"typinput:text typdefault:text typacl:text tableoid:oid", pgType),
 		systemTable("pg_roles", "oid:oid rolname:text rolsuper:bool rolinherit:bool rolcreaterole:bool rolcreatedb:bool rolcanlogin:bool "+
 			"rolreplication:bool rolbypassrls:bool rolconnlimit:int4 rolvaliduntil:timestamptz",
 			fixed([]any{ownerOID, catalogOwner, false, true, false, false, true, false, false, -1, nil})),
-		systemTable("pg_tablespace", "oid:oid spcname:text", fixed([]any{tablespaceOID, "pg_default"})),
+		systemTable("pg_tablespace", "oid:oid spcname:text spcowner:oid", fixed([]any{tablespaceOID, "pg_default", ownerOID})),
 	}
 }
 
@@ -140,13 +141,21 @@ func (c *Catalog) pgAttribute() (rows [][]any) {
 	return rows
 }
 
+// arrayInput is the pg_type.typinput by which drivers recognize an array type.
+const arrayInput = "array_in"
+
 func pgType() (rows [][]any) {
+	const pgTypeOID = 1247
 	for _, f := range types[Text:Record] {
-		var element uint32
-		if f.element != Unknown {
-			element = f.element.OID()
+		element, input := uint32(0), f.name+"_in"
+		switch {
+		case f.element != Unknown:
+			element, input = f.element.OID(), arrayInput
+		case slices.Contains([]Type{Text, OID, Int4, Int8, Float8, Bool}, TypeOf(f.oid)):
+			input = f.name + "in"
 		}
-		rows = append(rows, []any{f.oid, f.name, catalogOID, ownerOID, int(f.size), "b", "U", ",", 0, element, 0, 0, 0, -1, true, false})
+		rows = append(rows, []any{f.oid, f.name, catalogOID, ownerOID, int(f.size), "b", "U", ",", 0, element, 0, 0, 0, -1, true, false,
+			input, nil, nil, pgTypeOID})
 	}
 	return rows
 }

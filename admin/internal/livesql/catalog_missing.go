@@ -52,8 +52,9 @@ func missingSystemRelation(name string) *wire.Error {
 
 // answersEmpty reports whether a query that could not be compiled gets no rows instead of its error.
 func (comp *compiler) answersEmpty(s *pg.SelectStmt) bool {
-	// When they connect, drivers join pg_type with other catalogs to learn of user-defined types, of which there are none.
-	loadsTypes := len(comp.tables) > 1 && comp.tables[0].Name == "pg_type"
+	// Drivers that use the binary format, such as Npgsql, cannot connect unless they can load the types with their
+	// receive functions. The console has no such functions, and no user-defined types.
+	loadsTypes := len(comp.tables) > 1 && comp.tables[0].Name == "pg_type" && strings.Contains(comp.sql, "typreceive")
 	return comp.readsOnlySystemTables() && (loadsTypes || comp.hasNoRows(s))
 }
 

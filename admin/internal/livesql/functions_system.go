@@ -47,6 +47,7 @@ func systemFunctions() map[string]any {
 			return nil
 		},
 		"shobj_description(oid, text) text": nil, "col_description(oid, int4) text": nil,
+		"pg_get_constraintdef(oid, bool?) text": nil, "pg_tablespace_location(oid) text": "",
 		"pg_get_expr(text, oid, bool?) text": func(text string, _ int64, _ ...bool) string { return text },
 		"pg_get_userbyid(oid) text":          catalogOwner,
 		// Privilege arrays have type text in the console.

@@ -82,7 +82,7 @@ func (c *Catalog) prepare(sql string, statement *pg.SelectStmt, declared []uint3
 	t := &compiler{catalog: c, sql: sql, params: mapSlice(declared, TypeOf), plans: map[*Table]*plan{}, position: -1, account: env.Account}
 	p, err := t.compileStatement(statement)
 	if err != nil && !isResourceError(err) && t.answersEmpty(statement) {
-		return &Query{Columns: emptyColumns(statement), Params: t.paramOIDs(nil)}
+		return &Query{Columns: emptyColumns(statement), Params: t.paramOIDs(declared)}
 	}
 	if err != nil {
 		panic(t.withPosition(err))
