@@ -116,10 +116,11 @@ func (m *Member) awaitSupport(ctx context.Context, all roster) bool {
 	defer group.Wait()
 	ctx, cancel := context.WithTimeout(ctx, m.timers().survey)
 	defer cancel()
+	maxPause := m.timers().stagger / 2 // A candidate that learned of its support later would start together with the next one.
 	own, support := m.position(), make(chan struct{}, len(all))
 	for name, address := range all.without(m.Name) {
 		group.Go(func() {
-			for pause := time.Duration(0); sleep.For(ctx, pause); pause += m.timers().poll {
+			for pause := time.Duration(0); sleep.For(ctx, pause); pause = min(pause+m.timers().poll, maxPause) {
 				if c, err := m.raft().port.fetchIntroduction(ctx, address); err == nil && c.Name == name && c.Leader == "" && !own.before(c.Last) {
 					support <- struct{}{}
 					return

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 )
@@ -36,5 +37,22 @@ func TestElectionsWithLongLease(t *testing.T) {
 		r.must(lead.raft().Shutdown().Error()) // The leader does not hand over.
 		r.stop(lead.Name)
 		r.waitUntil("another member leads", func() bool { return r.leaderOrNil() != nil })
+	})
+}
+
+// TestCandidatesKeepTheirOrder checks that the first candidate starts before the second, also if it has had to wait
+// long for the second one's support. Candidates that start together split the votes.
+func TestCandidatesKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	withSeeds(t, 2, func(r *testFleet, _ *rand.Rand) {
+		lost := r.leader().Name
+		candidates := roster(r.members).without(lost).names()
+		r.network.setCut(lost, candidates[0], true)
+		time.Sleep(810 * time.Millisecond)
+		r.isolate(lost, true, true)
+		r.waitUntil("another member leads", func() bool { return r.up[candidates[0]].elected() || r.up[candidates[1]].elected() })
+		if !r.up[candidates[0]].elected() {
+			r.t.Errorf("%s has overtaken %s", candidates[1], candidates[0])
+		}
 	})
 }
