@@ -158,3 +158,34 @@ func TestTemporaryFunctions(t *testing.T) {
 		t.Errorf("the catalog was read %d times", n)
 	}
 }
+
+// TestQueuedReadFollowsCatalog checks that a read which has waited for a standby's connection runs there only if the
+// catalog still proves it harmless, or a hint asks for it. Its session would otherwise end with the loss of that standby.
+func TestQueuedReadFollowsCatalog(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 1, priceList)
+	catalogs := r.countReads()
+	r.cluster.Set(1, "test.node", "standby")
+	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	const read = "select coalesce(current_setting('test.node', true), 'primary') from prices"
+	plain, hinted, onStandby, onPrimary := r.raw(), r.raw(), r.raw(), r.raw()
+	for _, want := range []string{"standby", "primary"} {
+		r.awaitFirstCatalog()
+		r.awaitCaughtUp()
+		onStandby.do("begin isolation level repeatable read, read only", begun)
+		onStandby.do(read, "T D:standby C:SELECT_1 Z:T")
+		onPrimary.do("begin; lock visits in share mode", "C:BEGIN C:LOCK_TABLE Z:T")
+		plain.send(mQuery(read))
+		await(t, func() bool { return r.queued() == 1 })
+		hinted.send(mQuery("/*pgherd: standby*/ " + read))
+		await(t, func() bool { return r.queued() == 2 })
+		if want == "primary" {
+			catalogs.fails.Store(true)
+			r.server.cluster.catalogs.ForDatabase("bench").Invalidate(sqlparse.SideEffects{})
+		}
+		onStandby.do("commit", committed)
+		hinted.want(1, "T D:standby C:SELECT_1 Z:I")
+		onPrimary.do("commit", committed)
+		plain.want(1, "T D:"+want+" C:SELECT_1 Z:I")
+	}
+}

@@ -68,6 +68,7 @@ type leaseSearch struct {
 
 	change         nodeChange
 	primaryIsShort bool // See routing.Input.PrimaryIsShort.
+	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see lostCatalogProof.
 }
 
 func (ex *exchange) newLeaseSearch(need routing.Need) leaseSearch {
@@ -85,11 +86,26 @@ func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 		} else {
 			server, err = l.routeAndAcquire()
 		}
+		if server != nil && l.lostCatalogProof() {
+			server.Pool().Release(server)
+			server, l.need, l.catalogChanged = nil, routing.Write, true
+			l.ahead.routingInfo.needPrimary(routing.NodeBound)
+		}
 	}
 	if err != errParked {
 		l.stopWaiting()
 	}
 	return server, err
+}
+
+// lostCatalogProof reports whether the catalog has changed while a read waited for a standby. The read may now run code
+// that leaves state, and the loss of the standby would then end the session. It needs the primary, as a new read would.
+func (l *leaseSearch) lostCatalogProof() bool {
+	s, info := l.session, &l.ahead.routingInfo
+	if l.route.Role != cluster.Standby || !info.provenByCatalog || !s.catalog().Pending() {
+		return false
+	}
+	return !s.route.WantsStandby(info.hint) && s.cluster.topology.Current().WritableNode() != cluster.NoNode
 }
 
 // routeAndAcquire chooses a node and takes a connection from its pool, or waits once. After a wait it

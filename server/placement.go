@@ -114,6 +114,9 @@ func (ex *exchange) continueLease() error {
 		ex.read.Reset()
 		return ex.failBatch(err)
 	}
+	if ex.leasing.catalogChanged {
+		need = routing.Write
+	}
 	if ex.read.Filling() {
 		ex.read.Sending(ex.leasing.route, s.cacheScope())
 	}

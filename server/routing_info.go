@@ -27,6 +27,7 @@ type routingInfo struct {
 	readsSequenceValue bool // readsSequenceValue is set if a statement calls currval or lastval.
 	leavesBlockOpen    bool // leavesBlockOpen is set if a query begins a transaction block and does not end it.
 	heavy              bool // heavy is set if a statement is expected to be long or large.
+	provenByCatalog    bool // provenByCatalog is set if a statement counts as a read because a current catalog says so.
 
 	first   *sqlparse.Facts // first is the batch's first statement.
 	several bool            // several is set if the batch has another statement, or runs one repeatedly.
@@ -57,6 +58,7 @@ func (r *routingInfo) add(f *sqlparse.Facts, s *session) {
 	if f.Traits.Has(sqlparse.Begins) {
 		r.block, r.leavesBlockOpen = routing.BlockReads, !f.Traits.Has(sqlparse.Ends)
 	}
+	r.provenByCatalog = r.provenByCatalog || (!r.writes && s.cluster.nodeCount() > 1 && dependsOnCatalog(f) && !s.catalog().Pending())
 	r.heavy = r.heavy || (!r.writes && s.isHeavy(f))
 	if r.hint.Target == config.TargetAny {
 		r.hint = preferenceFromHint(f.Hint, s.cluster.nodeCount())
