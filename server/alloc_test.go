@@ -14,9 +14,13 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
+// These tests count the allocations of the whole process. Those of its timers grow with the time that a test
+// takes, so the tests need an idle host.
+
 // Ensure that the steady relay path allocates nothing per statement.
 func TestRelayAllocates(t *testing.T) {
 	pgtest.Long(t)
+	pgtest.Timed(t)
 	prepared := concat(mParse("statement", "select 1"), mSync())
 	executed := concat(mBind("", "statement"), mDescribe('P', ""), mExecute("", 0), mSync())
 	for _, c := range []struct {
@@ -53,6 +57,7 @@ func TestRelayAllocates(t *testing.T) {
 // statement.
 func TestTimeoutsAllocate(t *testing.T) {
 	pgtest.Long(t)
+	pgtest.Timed(t)
 	minute := time.Minute
 	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) {
 		s.Auth = config.AuthTrust
@@ -120,6 +125,7 @@ func countQueries(b []byte) (n int) {
 // Ensure that a Query whose constants become parameters costs no allocation.
 func TestTemplatesAllocate(t *testing.T) {
 	pgtest.Long(t)
+	pgtest.Timed(t)
 	r := reusingRig(t)
 	if n := mallocs(r.raw(), mQuery("select 1 from pg_class where oid = 1259 and relname = 'pg_class'"), 5000); n > 0.1 {
 		t.Errorf("%.2f allocations per round", n)
@@ -129,6 +135,7 @@ func TestTemplatesAllocate(t *testing.T) {
 // TestWaitingAllocates checks that queueing for a server connection does not allocate.
 func TestWaitingAllocates(t *testing.T) {
 	pgtest.Long(t)
+	pgtest.Timed(t)
 	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, loops *int) { s.Auth, p.Size, *loops = config.AuthTrust, 1, 1 })
 	clients := []*rawClient{r.raw(), r.raw(), r.raw(), r.raw()}
 	question, answer := mQuery("select 1"), make([]byte, 66)
@@ -153,6 +160,7 @@ func TestWaitingAllocates(t *testing.T) {
 // allocate.
 func TestFrequentQueriesAllocate(t *testing.T) {
 	pgtest.Long(t)
+	pgtest.Timed(t)
 	pgtest.Requires(t, 14, "plan counts in pg_prepared_statements")
 	_, c := keyLookupRig(t)
 	if n := mallocs(c, mQuery("select * from one where id = 1"), 5000); n > 0.1 {
