@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/sql"
 )
 
 const tenantRows = `
@@ -40,6 +41,7 @@ func TestLocalSettingsMove(t *testing.T) {
 				}
 			}
 			c.do("update todos set task = current_user returning owner || task", "T D:annvisitor C:UPDATE_1 Z:T")
+			r.cluster.Exec(0, sql.FlushWAL) // The rig's poller does not flush, so the next read could wait 15 s for the update's WAL.
 			other.do("select current_user || coalesce(who(), '')", "T D:bench C:SELECT_1 Z:I")
 			c.do("commit", committed)
 			c.do("select current_user || who()", "T D:bench C:SELECT_1 Z:I")
