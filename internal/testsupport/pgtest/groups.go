@@ -23,8 +23,8 @@ func Long(t *testing.T) {
 // if their package starts goroutines.
 func Race(*testing.T) {}
 
-// Timed declares that the test calls Measured. make timing runs it alone and enforces the limits. That is
-// the only run of a Long test.
+// Timed declares that the test needs an idle host, because it calls Measured or counts the process's allocations.
+// make timing runs it alone and enforces the limits. That is the only run of a Long test.
 func Timed(*testing.T) {}
 
 // Unavailable ends a test that the host cannot run. It skips the test on a developer's host, and fails it if
