@@ -34,6 +34,7 @@ type Instance interface {
 	Stop(ctx context.Context, mode host.StopMode) error
 	Running() (bool, error)
 	AwaitExit(ctx context.Context) (running bool, err error)
+	DiskWork(ctx context.Context) string
 	PauseArchiver(ctx context.Context) error
 	CheckUnit(ctx context.Context) (host.UnitProblem, error)
 	TakeWarning() string

@@ -58,6 +58,7 @@ func (l *loop) step(ctx context.Context, v decide.Event) {
 		op := l.state.OperationID()
 		l.state.SetMembers(l.engine.members())
 		l.state, actions = decide.Step(l.state, v, time.Now())
+		l.engine.runner.operation.Store(l.state.OperationID())
 		if op != 0 && l.state.OperationID() == 0 {
 			l.group.Go(func() { l.engine.runner.releaseLocks(ctx, op) })
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -143,9 +144,9 @@ func (c *clusterRestart) restartNode(ctx context.Context, id cluster.NodeID) err
 // to restart.
 func (c *clusterRestart) awaitStandbys(parent context.Context, remaining []cluster.NodeID) error {
 	limit := c.config.Load().CatchupTimeout
-	ctx, cancel := context.WithTimeout(parent, limit)
-	defer cancel()
 	w := standbyWait{clusterRestart: c, remaining: remaining, askedAt: map[cluster.NodeID]time.Time{}}
+	ctx, cancel := sleep.WhileAdvancing(parent, limit, func(context.Context) string { return fmt.Sprint(w.gains.Load()) })
+	defer cancel()
 	for began, reported := time.Now(), false; ; {
 		snap := c.topology.Current()
 		if err := c.checkPrimary(snap); err != nil {
@@ -179,6 +180,8 @@ type standbyWait struct {
 	goal        cluster.LSN                  // goal is the position to replay, or 0 until it is known.
 	askedAt     map[cluster.NodeID]time.Time // askedAt is when each standby was last asked to reconnect.
 	lastMissing error
+	replayed    [cluster.MaxNodes]cluster.LSN
+	gains       atomic.Uint64 // gains counts how often a standby has come closer to the goal.
 }
 
 // check returns what is still missing, or nil.
@@ -237,6 +240,14 @@ func (w *standbyWait) checkReplay(ctx context.Context, c *pgx.Conn, id cluster.N
 	if err != nil {
 		return nil, err
 	}
+	at, _, err := replayProgress(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if at > w.replayed[id] && at < w.goal { // A restarted standby replays its own WAL before it streams.
+		w.replayed[id] = at
+		w.gains.Add(1)
+	}
 	if receiver.Status != "streaming" {
 		// A standby retries only after wal_retrieve_retry_interval, while synchronous commits wait for it.
 		// A reload ends that wait. If the role may not reload, the standby merely takes longer.
@@ -246,8 +257,7 @@ func (w *standbyWait) checkReplay(ctx context.Context, c *pgx.Conn, id cluster.N
 		}
 		return fmt.Errorf("node %d does not stream", id), nil
 	}
-	at, _, err := replayProgress(ctx, c)
-	if err == nil && at < w.goal {
+	if at < w.goal {
 		problem = fmt.Errorf("the replay of node %d is %d bytes behind", id, w.goal.Sub(at))
 	}
 	return problem, err

@@ -60,7 +60,7 @@ func (r *runner) startOrTakeBack(ctx context.Context, i Instance, a decide.Actio
 	}
 	names := strings.Join(slices.Sorted(maps.Keys(before.values)), ", ")
 	r.log.Warn("server did not start; starting it with its previous values", "node", a.Node, "parameters", names, "error", failed)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.config.Load().SwitchoverTimeout)
+	ctx, cancel := r.whileServerWorks(context.WithoutCancel(ctx), i)
 	defer cancel()
 	if err = i.RestoreSettings(ctx, before.values); err == nil {
 		err = i.Start(ctx)

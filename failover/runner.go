@@ -35,17 +35,14 @@ type runner struct {
 	ranWith   [cluster.MaxNodes]atomic.Pointer[runningValues]
 	// upgradeInventory describes the data of a single node before its upgrade, or is nil.
 	upgradeInventory atomic.Pointer[inventory]
-	syncSlotsMu      sync.Mutex // syncSlotsMu serializes changes of synchronized_standby_slots.
+	databasesRead    atomic.Uint64 // databasesRead counts the lists of tables that upgrades have read.
+	operation        atomic.Uint64 // operation is the ID of the operation in progress, or 0.
+	syncSlotsMu      sync.Mutex    // syncSlotsMu serializes changes of synchronized_standby_slots.
 }
 
 const (
 	minWaitInterval = 3 * time.Millisecond // minWaitInterval is the initial time between checks in waitUntil.
 	maxWaitInterval = 50 * time.Millisecond
-)
-
-const (
-	freezeTimeout = 2 * time.Second  // freezeTimeout is how long one standby may delay a failover.
-	fenceTimeout  = 10 * time.Second // fenceTimeout is how long fencing may delay a failover.
 )
 
 func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error) {
@@ -57,7 +54,7 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 			return decide.Result{}, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.actionTimeout(a))
+	ctx, cancel := r.limit(ctx, a)
 	defer cancel()
 	switch a.Kind {
 	case decide.Seal:
@@ -110,36 +107,6 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{}, r.undoDemote(ctx, a)
 	}
 	return r.runOnHost(ctx, a)
-}
-
-// actionTimeout returns how long an action may take.
-func (r *runner) actionTimeout(a decide.Action) time.Duration {
-	c := r.config.Load()
-	switch a.Kind {
-	case decide.Seal, decide.Freeze, decide.Collect:
-		if a.ReplayAll {
-			return c.CatchupTimeout
-		}
-		return min(decide.ConnectTimeout, freezeTimeout)
-	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush, decide.FindOldestWAL, decide.ResetRestoreCommand:
-		return decide.ConnectTimeout
-	case decide.Fence:
-		return min(c.SwitchoverTimeout, fenceTimeout)
-	case decide.Quiesce:
-		return c.QuiesceTimeout()
-	case decide.AwaitReplay:
-		if a.Store != nil { // The standby may have to fetch a lot of WAL.
-			return c.Failover.Timeout
-		}
-		return c.CatchupTimeout
-	case decide.Checkpoint:
-		return 10 * c.SwitchoverTimeout // A checkpoint writes all dirty buffers.
-	case decide.Verify:
-		return 10 * c.SwitchoverTimeout // There may be many databases and tables.
-	case decide.Restart, decide.Launch, decide.Revert:
-		return 2 * c.SwitchoverTimeout
-	}
-	return c.SwitchoverTimeout
 }
 
 func (r *runner) node(id cluster.NodeID) cluster.Node { return r.topology.Current().Nodes[id].Node }

@@ -181,7 +181,7 @@ func (r *runner) start(ctx context.Context, i Instance, a decide.Action) (f deci
 // restart stops a server cleanly and starts it. If the shutdown does not finish, for example because
 // archive_command hangs, the server is stopped immediately, and crash recovery loses nothing.
 func (r *runner) restart(ctx context.Context, i Instance, a decide.Action) (f decide.Result, err error) {
-	stop, cancel := context.WithTimeout(ctx, r.config.Load().SwitchoverTimeout)
+	stop, cancel := r.whileServerWorks(ctx, i)
 	defer cancel()
 	if err = r.shutDown(stop, i, a); err != nil {
 		r.log.Warn("server did not shut down cleanly", "node", a.Node, "error", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/privilege"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -91,10 +92,10 @@ func (r *runner) pauseArchiver(ctx context.Context, id cluster.NodeID) {
 }
 
 // awaitNearlyCaughtUp waits until the candidate keeps up with the primary: it must replay the primary's
-// current position within a second.
+// current position within a second. The wait continues for as long as its lag shrinks.
 func (r *runner) awaitNearlyCaughtUp(parent context.Context, a decide.Action) error {
 	limit := r.config.Load().CatchupTimeout
-	ctx, cancel := context.WithTimeout(parent, limit)
+	ctx, cancel := sleep.WhileAdvancing(parent, limit, r.lowestLag(a))
 	defer cancel()
 	for {
 		var goal, at cluster.LSN
@@ -118,10 +119,28 @@ func (r *runner) awaitNearlyCaughtUp(parent context.Context, a decide.Action) er
 		switch {
 		case err != nil && ctx.Err() != nil && parent.Err() == nil:
 			return decide.Refuse(fmt.Sprintf("Try again when it has caught up. Node %d is still the primary.", a.Node),
-				"cannot promote node %d: its replay is %d bytes behind and did not catch up within %v (failover.catchup_timeout)", a.To, goal.Sub(at), limit)
+				"cannot promote node %d: its replay is %d bytes behind and has not gained for %v (failover.catchup_timeout)", a.To, goal.Sub(at), limit)
 		case err != nil || time.Since(began) < time.Second:
 			return err
 		}
+	}
+}
+
+// lowestLag returns a function that measures the replay lag of a.To, and returns the lowest so far.
+func (r *runner) lowestLag(a decide.Action) func(context.Context) string {
+	lowest := uint64(cluster.MaxLSN)
+	return func(ctx context.Context) string {
+		var end cluster.LSN
+		err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
+			end, err = queryLSN(ctx, c, sql.FlushLSN)
+			return err
+		})
+		at, unknown := cluster.ParseLSN(r.replayed(ctx, a.To))
+		if err != nil || unknown != nil || a.Op != r.operation.Load() {
+			return ""
+		}
+		lowest = min(lowest, end.Sub(at))
+		return fmt.Sprint(lowest)
 	}
 }
 

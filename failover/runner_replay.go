@@ -80,6 +80,9 @@ func (r *runner) watchReplay(ctx context.Context, a decide.Action) (decide.Resul
 			// Add only the text, or retryWithoutArchive would restart the node.
 			return fmt.Errorf("%w: %v", err, errRestoreHangs)
 		}
+		if errors.Is(err, context.DeadlineExceeded) && f.Replayed != 0 {
+			return fmt.Errorf("%w: replay has stalled at %s", err, f.Replayed)
+		}
 		return err
 	})
 	return f, err
@@ -105,7 +108,7 @@ func (r *runner) restartWith(ctx context.Context, id cluster.NodeID, settings ma
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.config.Load().SwitchoverTimeout)
+	ctx, cancel := r.whileServerWorks(context.WithoutCancel(ctx), i)
 	defer cancel()
 	if err := i.Stop(ctx, host.Fast); err != nil {
 		return err

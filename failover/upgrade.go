@@ -202,6 +202,7 @@ func (r *runner) takeInventory(ctx context.Context, id cluster.NodeID) (v invent
 			v.problems = append(v.problems, fmt.Sprintf("database %s could not be compared (%v)", t.database, err))
 		} else {
 			v.tables = append(v.tables, t)
+			r.databasesRead.Add(1)
 		}
 	}
 	return v
@@ -243,6 +244,7 @@ func (r *runner) compareTables(ctx context.Context, old databaseTables, upgraded
 	if err != nil {
 		return []string{fmt.Sprintf("database %s could not be compared (%v)", database, err)}
 	}
+	r.databasesRead.Add(1)
 	for _, name := range names {
 		differences = append(differences, fmt.Sprintf("table %s in database %s is missing or empty", name, database))
 	}

@@ -44,11 +44,11 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 		if s.canStop(s.primary) && !s.primaryBecameStandby() {
 			add("fence the old primary (node %d): make sure that its server has stopped", s.primary)
 		}
-		add("wait until node %d has replayed the WAL that it has, for at most %v", node, c.CatchupTimeout)
+		add("wait until node %d has replayed the WAL that it has, unless that stalls for %v", node, c.CatchupTimeout)
 	} else {
 		add("run a checkpoint on node %d, so that it shuts down quickly", s.primary)
 		if mode != Force {
-			add("wait until node %d has nearly caught up, for at most %v, while node %d stays in service", node, c.CatchupTimeout, s.primary)
+			add("wait until node %d has nearly caught up, unless that stalls for %v, while node %d stays in service", node, c.CatchupTimeout, s.primary)
 		}
 		add("hold writes, and wait until sessions have left node %d, for at most %v", s.primary, c.QuiesceTimeout())
 		if s.unstoppable(s.primary) {
@@ -60,7 +60,7 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 		} else {
 			add("shut down node %d cleanly%s", s.primary, s.sqlAccessSuffix("by calling pgpool_pgctl on it"))
 		}
-		add("wait until node %d has replayed all of the old primary's WAL, for at most %v", node, c.CatchupTimeout)
+		add("wait until node %d has replayed all of the old primary's WAL, unless that stalls for %v", node, c.CatchupTimeout)
 	}
 	add("raise the epoch to %d (the point of no return)", s.epoch+1)
 	add("promote node %d and resume writes; unlogged tables will be empty there, because they are not replicated", node)

@@ -171,6 +171,6 @@ func (s *stepper) resumeRejoin() {
 // beginOperation makes o the current operation. It starts in phaseIntent unless o has a phase.
 func (s *stepper) beginOperation(o operation) {
 	s.lastOp++
-	o.ID, o.Began, o.Phase = s.lastOp, s.now, cmp.Or(o.Phase, phaseIntent)
+	o.ID, o.Began, o.AdvancedAt, o.Phase = s.lastOp, s.now, s.now, cmp.Or(o.Phase, phaseIntent)
 	s.op = &o
 }

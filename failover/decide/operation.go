@@ -46,6 +46,7 @@ type operation struct {
 	Drains          bool   // Drains is set if no new statement may start on From during the operation.
 	Request         uint64 // Request is the number of the request to answer, or 0 for an automatic operation.
 	Began           time.Time
+	AdvancedAt      time.Time // AdvancedAt is Began, or when a replay that the operation waits for last advanced.
 
 	Archiver   archiverWait
 	Unfinished Unfinished
@@ -85,6 +86,8 @@ type candidate struct {
 	// ProofOnly is set if the standby cannot be promoted. Its position only helps to prove that another
 	// standby has every acknowledged commit.
 	ProofOnly bool
+	// ReplayFailed is set if an earlier attempt to replace this primary has waited in vain for the standby's replay.
+	ReplayFailed bool
 }
 
 func (o *operation) clone() *operation {
@@ -108,6 +111,11 @@ func (o *operation) controlsNode(node cluster.NodeID) bool {
 		return true
 	}
 	return slices.ContainsFunc(o.Pending, func(t task) bool { return t.Node == node && t.Kind != Save })
+}
+
+// awaitsReplayOf reports whether o waits for a standby to replay WAL.
+func (o *operation) awaitsReplayOf(id cluster.NodeID) bool {
+	return slices.Contains(o.Pending, task{AwaitReplay, id}) || slices.Contains(o.Pending, task{Collect, id})
 }
 
 // finishTask removes t from Pending and reports whether it was there.

@@ -186,7 +186,7 @@ func (p *restartPlanner) describe() {
 			step("hold writes and restart node %d, the primary%s", id, p.reason(id))
 		}
 		if len(p.facts) > 1 {
-			step("wait until the standbys stream and have caught up, for at most %v", p.config.CatchupTimeout)
+			step("wait until the standbys stream and have caught up, unless that stalls for %v", p.config.CatchupTimeout)
 		}
 	}
 	if len(p.plan.Nodes) > 0 {

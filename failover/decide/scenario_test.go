@@ -43,7 +43,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	    delivers a health check (see Report); stores lists the WAL stores and the end of their WAL;
 //	    unlisted lists the senders of standbys that are not nodes, and via says that the node streams from one
 //	done ACTION NODE [lsn=X/Y] [tli=N] [paused=yes] [delay=DURATION] [stores=NAME@X/Y,...] [names=SETTING]
-//	        [end_unknown=yes] [unlogged=TABLE,...] [oldest_wal=X/Y] [differences=TEXT,...] [error=WORD]
+//	        [end_unknown=yes] [unlogged=TABLE,...] [oldest_wal=X/Y] [differences=TEXT,...] [replayed=X/Y] [error=WORD]
 //	    finishes an action (see Result)
 //	move|moved NODE same|other|gone [lsn=X/Y] [tli=N] [sys=ID] [error=WORD]
 //	    changes a node's address; the word says which server answers at the old address, and the
@@ -440,6 +440,9 @@ func (sc *scenario) done(plain []string, args arguments) {
 	d.Result.Differences = strings.FieldsFunc(args["differences"], func(r rune) bool { return r == ',' })
 	d.Result.OldestWAL, _ = cluster.ParseLSN(args["oldest_wal"])
 	d.Result.ArchiveBacklog, _ = strconv.Atoi(args["backlog"])
+	if at, err := cluster.ParseLSN(args["replayed"]); err == nil {
+		d.Result.Replayed = at
+	}
 	d.Result.Warning = args["warning"]
 	_, d.Result.Paused = args["paused"]
 	d.Result.Delay, _ = time.ParseDuration(args["delay"])

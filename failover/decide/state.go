@@ -138,13 +138,14 @@ type nodeView struct {
 	Forked        bool // Forked is explained at cluster.NodeState.
 	// SeenNotAhead is set if the node was seen not to be ahead of the primary since the primary last
 	// returned.
-	SeenNotAhead  bool
-	Fault         fault         // Fault is why the primary cannot be used although it answers.
-	AnsweredAt    time.Time     // AnsweredAt is when the last report with the outcome Alive arrived.
-	TimelineSince time.Time     // TimelineSince is when the node was first seen on its current timeline.
-	MaxReplayed   cluster.LSN   // MaxReplayed is the highest replay position seen on the current timeline.
-	StuckSince    time.Time     // StuckSince is when the primary became unable to write, or zero.
-	Flush         flushProgress // Flush is a standby's progress as the primary reports it.
+	SeenNotAhead   bool
+	Fault          fault         // Fault is why the primary cannot be used although it answers.
+	AnsweredAt     time.Time     // AnsweredAt is when the last report with the outcome Alive arrived.
+	TimelineSince  time.Time     // TimelineSince is when the node was first seen on its current timeline.
+	MaxReplayed    cluster.LSN   // MaxReplayed is the highest replay position seen on the current timeline.
+	ReplayFailedIn cluster.Epoch // ReplayFailedIn is the last epoch in which a promotion waited in vain for its replay.
+	StuckSince     time.Time     // StuckSince is when the primary became unable to write, or zero.
+	Flush          flushProgress // Flush is a standby's progress as the primary reports it.
 	// NextActionAt is the earliest time for another test commit on a primary, or another attempt to
 	// fence a former primary.
 	NextActionAt time.Time

@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,8 +9,8 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
-// chooseCandidate picks the standby with the most WAL, comparing timeline, then LSN, then priority. A
-// standby requested with PROMOTE must have as much WAL as the best one, unless it is forced.
+// chooseCandidate returns the best standby that may be promoted. A standby requested with PROMOTE must have
+// as much WAL as that one, unless it is forced.
 func (s *stepper) chooseCandidate() (candidate, error) {
 	known := slices.DeleteFunc(slices.Clone(s.op.Candidates), func(c candidate) bool { return c.EndUnknown && !s.op.Force })
 	eligible := slices.DeleteFunc(slices.Clone(known), func(c candidate) bool { return c.ProofOnly })
@@ -28,9 +27,7 @@ func (s *stepper) chooseCandidate() (candidate, error) {
 			return candidate{}, err
 		}
 	}
-	best := slices.MaxFunc(preferUndelayed(eligible), func(a, b candidate) int {
-		return cmp.Or(compareWAL(a, b), cmp.Compare(s.config.priority(a.Node), s.config.priority(b.Node)))
-	})
+	best := newRanking(s.config, s.op.From).best(eligible)
 	if err := s.checkLag(known, best.Received); err != nil && !s.op.Force {
 		return candidate{}, err
 	}
@@ -46,10 +43,6 @@ func (s *stepper) chooseCandidate() (candidate, error) {
 	}
 	return candidate{}, Refuse(fmt.Sprintf("Run PROMOTE NODE %d instead, or add FORCE and lose the missing WAL.", best.Node),
 		"node %d has WAL only up to %s, but node %d has WAL up to %s", s.op.To, known[i].Received, best.Node, best.Received)
-}
-
-func compareWAL(a, b candidate) int {
-	return cmp.Or(cmp.Compare(a.Timeline, b.Timeline), cmp.Compare(a.Received, b.Received))
 }
 
 // eligibleCandidates returns the standbys that may be promoted, or an error that says why none may.
@@ -113,17 +106,6 @@ func (s *stepper) needingReplay() []candidate {
 		return nil
 	}
 	return slices.DeleteFunc(open, func(c candidate) bool { return c.replayHeld() || c.ProofOnly })
-}
-
-// replayHeld reports whether a standby's replay is paused or delayed on purpose.
-func (c candidate) replayHeld() bool { return c.Paused || c.Delay > 0 }
-
-// preferUndelayed returns the standbys that are neither paused nor delayed, or all if there are none.
-func preferUndelayed(found []candidate) []candidate {
-	if undelayed := slices.DeleteFunc(slices.Clone(found), candidate.replayHeld); len(undelayed) > 0 {
-		return undelayed
-	}
-	return found
 }
 
 // isLossless reports whether commits were synchronous and every acknowledged commit is proven to be in

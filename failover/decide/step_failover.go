@@ -192,6 +192,7 @@ func (s *stepper) addCandidate(e Done) {
 		e.Result.Timeline, e.Result.Ancestors = n.Last.Timeline, n.Last.Ancestors
 	}
 	c := candidate{Node: e.Node, Result: e.Result.withStores(s.op.Stores), ProofOnly: !n.Status.InService()}
+	c.ReplayFailed = n.ReplayFailedIn == s.epoch
 	fork, exact := cluster.Fork(e.Result.history(), s.wal.highWater)
 	switch {
 	case s.systemID != "" && e.Result.SystemID != s.systemID:
@@ -250,6 +251,7 @@ func (s *stepper) onCollectDone(e Done) {
 func (s *stepper) onCatchupDone(e Done) {
 	end := e.Result.Replayed
 	if e.Err != nil && (!s.op.Force || end == 0) {
+		s.nodes[s.op.To].ReplayFailedIn = s.epoch
 		s.abort(e.Err)
 		return
 	}

@@ -18,6 +18,9 @@ func (s *stepper) onProbed(e Probed) {
 	}
 	wasIsolated, before, last := s.isIsolated(), s.streamStatuses(), n.Last
 	n.applyReport(e.Report, s.now)
+	if s.op != nil && s.op.awaitsReplayOf(n.ID) && n.Last.Replayed > last.Replayed {
+		s.op.AdvancedAt = s.now
+	}
 	s.resolveLinks()
 	if n.ID == s.primary {
 		s.notePrimaryRestart(n, last)

@@ -274,6 +274,9 @@ func (s *stepper) rejoinFailureReason(n *nodeView) string {
 	if n.Last.Delay > 0 {
 		return fmt.Sprintf("will follow node %d once its replay delay has passed (recovery_min_apply_delay = %gs)", s.op.To, n.Last.Delay.Seconds())
 	}
+	if left := n.Last.Received.Sub(n.Last.Replayed); n.isLiveStandby() && left > readyMargin {
+		return fmt.Sprintf("can follow node %d only after it has replayed %d MB more", s.op.To, left>>20)
+	}
 	if n.Access == cluster.AccessSQL {
 		return fmt.Sprintf("could not be started or could not follow node %d; start its server, which comes up as a standby, "+
 			"or run RECOVER NODE %d", s.op.To, n.ID)

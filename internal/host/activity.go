@@ -24,6 +24,25 @@ func (i *Instance) WrittenFile(ctx context.Context) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
+// DiskWork returns a text that changes while the server replays WAL, or writes or flushes a checkpoint, and ""
+// if that is unknown. Writes count in whole megabytes, so that log messages are not progress. A process that
+// waits for the disk advances if it has been woken since the last call.
+func (i *Instance) DiskWork(ctx context.Context) string {
+	const script = childrenScript + `read -r postmaster <"$1" && children "$postmaster" || exit
+for pid in $list; do
+	titled "$pid" '(checkpointer|startup)( .*)?' || continue
+	grep -aoE '[0-9A-F]{24}' "/proc/$pid/cmdline"
+	written=$(sed -n 's/^wchar: //p' "/proc/$pid/io")
+	echo $((${written:-0} >> 20))
+	if grep -q '^State:.D' "/proc/$pid/status"; then grep ^voluntary "/proc/$pid/status"; fi
+done`
+	out, err := i.host.Run(ctx, Command{Path: "sh", Args: []string{"-c", script, "pgherd", i.file("postmaster.pid")}})
+	if err != nil {
+		return ""
+	}
+	return string(out)
+}
+
 // UnmountedVolume returns a mount point of /etc/fstab that would hold dir but has nothing mounted, or "".
 func UnmountedVolume(ctx context.Context, h Host, dir string) string {
 	fstab, _ := h.ReadFile("/etc/fstab") // A host without the file mounts nothing at boot.

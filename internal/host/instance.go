@@ -29,11 +29,11 @@ const (
 
 func (m StopMode) String() string { return [...]string{"fast", "immediate", "fast"}[m] }
 
-// defaultPgCtlTimeout is the value of pg_ctl's -t if ctx has no deadline.
-const defaultPgCtlTimeout = 10 * time.Minute
+// defaultPgCtlTimeout is the value of pg_ctl's -t if ctx has no deadline. The caller then decides when to give up.
+const defaultPgCtlTimeout = 24 * time.Hour
 
 // Instance is one PostgreSQL data directory and the programs that operate on it. Its methods must not
-// be called concurrently, except for Running, Control, LogTail and EndSession.
+// be called concurrently, except for Running, Control, DiskWork, LogTail and EndSession.
 type Instance struct {
 	host         Host
 	node         cluster.Node

@@ -1,0 +1,108 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
+)
+
+// Replay, checkpoints, shutdowns, crash recovery and the comparison of tables take longer in a larger database,
+// so they time out only when they stall. The other actions run a few small queries or commands. Repoint and Rejoin
+// have a fixed limit too, because a standby that needs longer returns to service by itself.
+
+const (
+	freezeTimeout = 2 * time.Second  // freezeTimeout is how long one standby may delay a failover.
+	fenceTimeout  = 10 * time.Second // fenceTimeout is how long fencing may delay a failover.
+)
+
+// actionTimeout returns how long an action may take without progress.
+func (r *runner) actionTimeout(a decide.Action) time.Duration {
+	c := r.config.Load()
+	switch a.Kind {
+	case decide.Seal, decide.Freeze, decide.Collect:
+		if a.ReplayAll {
+			return c.CatchupTimeout
+		}
+		return min(decide.ConnectTimeout, freezeTimeout)
+	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush, decide.FindOldestWAL, decide.ResetRestoreCommand:
+		return decide.ConnectTimeout
+	case decide.Fence:
+		return min(c.SwitchoverTimeout, fenceTimeout)
+	case decide.Quiesce:
+		return c.QuiesceTimeout()
+	case decide.AwaitReplay:
+		if a.Store != nil { // The standby may have to fetch a lot of WAL.
+			return c.Failover.Timeout
+		}
+		return c.CatchupTimeout
+	case decide.Checkpoint:
+		return 10 * c.SwitchoverTimeout // A checkpoint writes all dirty buffers.
+	case decide.Verify:
+		return 10 * c.SwitchoverTimeout // There may be many databases and tables.
+	case decide.Restart, decide.Launch, decide.Revert:
+		return 2 * c.SwitchoverTimeout
+	}
+	return c.SwitchoverTimeout
+}
+
+// limit returns the context in which a runs.
+func (r *runner) limit(ctx context.Context, a decide.Action) (context.Context, func()) {
+	var sample func(context.Context) string
+	switch a.Kind {
+	case decide.AwaitReplay, decide.Collect:
+		sample = func(ctx context.Context) string { return r.replayed(ctx, a.Node) }
+	case decide.Checkpoint, decide.PromoteNode, decide.Stop, decide.Start, decide.Restart, decide.Launch,
+		decide.Revert, decide.Verify:
+		sample = func(ctx context.Context) string {
+			work := fmt.Sprint(r.diskWork(ctx, a.Node), r.databasesRead.Load())
+			if a.Handover {
+				work += r.replayed(ctx, a.To)
+			}
+			return work
+		}
+	default:
+		return context.WithTimeout(ctx, r.actionTimeout(a))
+	}
+	return sleep.WhileAdvancing(ctx, r.actionTimeout(a), func(ctx context.Context) string {
+		if a.Op == 0 || a.Op != r.operation.Load() { // Nothing waits for the result.
+			return ""
+		}
+		return sample(ctx)
+	})
+}
+
+// whileServerWorks returns the context for one start or stop of a server.
+func (r *runner) whileServerWorks(ctx context.Context, i Instance) (context.Context, func()) {
+	return sleep.WhileAdvancing(ctx, r.config.Load().SwitchoverTimeout, i.DiskWork)
+}
+
+// replayed returns a standby's replay position, or "".
+func (r *runner) replayed(ctx context.Context, id cluster.NodeID) string {
+	var at cluster.LSN
+	err := r.withNewConn(ctx, id, func(c *pgx.Conn) (err error) {
+		at, _, err = replayProgress(ctx, c)
+		return err
+	})
+	if err != nil {
+		return ""
+	}
+	return at.String()
+}
+
+// diskWork is Instance.DiskWork for a node whose host may not be accessible.
+func (r *runner) diskWork(ctx context.Context, id cluster.NodeID) string {
+	if !r.node(id).Access.HasHostAccess() {
+		return ""
+	}
+	i, err := r.instances(id)
+	if err != nil {
+		return ""
+	}
+	return i.DiskWork(ctx)
+}

@@ -1,0 +1,30 @@
+package failover
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// TestProgressSamples checks that a checkpoint and replay count as progress, and that an idle server makes none.
+func TestProgressSamples(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1)
+	run, ctx := r.engine.runner, t.Context()
+	work, replayed := run.diskWork(ctx, 0), run.replayed(ctx, 1)
+	if work == "" || replayed == "" {
+		t.Fatalf("samples %q and %q", work, replayed)
+	}
+	r.pg.Exec(0, "CREATE TABLE bulk (n int); INSERT INTO bulk SELECT generate_series(1, 100000)")
+	r.pg.Exec(0, "CHECKPOINT")
+	if run.diskWork(ctx, 0) == work {
+		t.Errorf("the checkpoint has not changed the sample %q", work)
+	}
+	pgtest.Await(t, time.Minute, "replay to show", func() bool { return run.replayed(ctx, 1) != replayed })
+	pgtest.Await(t, time.Minute, "an idle server's sample to stay", func() bool {
+		before := work
+		work = run.diskWork(ctx, 0)
+		return work == before
+	})
+}
