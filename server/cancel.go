@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/reactor"
@@ -147,6 +148,13 @@ func (s *Server) ForwardCancels(to CancelScope, f CancelForwarder) { s.cancelFor
 
 // Cancel executes a cancel request that another process has forwarded.
 func (s *Server) Cancel(pid uint32, secret []byte) { s.cancelOrForward(pid, secret, true, func() {}) }
+
+// AwaitCancel is like Cancel, and waits until the request can no longer affect a later statement, or ctx ends.
+func (s *Server) AwaitCancel(ctx context.Context, pid uint32, secret []byte) {
+	ctx, done := context.WithCancel(ctx)
+	s.cancelOrForward(pid, secret, true, done)
+	<-ctx.Done()
+}
 
 // cancelOrForward executes a cancel request if it has the key of a session, and otherwise forwards it.
 // It calls done in either case, and the sender is not told the outcome. A known process ID is not

@@ -62,11 +62,11 @@ func (ex *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 	for _, database := range f.ExclusiveDatabases {
 		for !f.TerminatesSessions {
 			clients, err := s.otherClientsIn(ex.task, database)
-			if err == nil && clients.inTransaction == 0 {
+			if err == nil && clients.InTransaction == 0 {
 				break
 			}
 			if time.Now().After(deadline) {
-				return pgerr.DatabaseInUse(database, clients.inTransaction)
+				return pgerr.DatabaseInUse(database, clients.InTransaction)
 			}
 			wait.await(time.Now().Add(departureInterval))
 			if wait.checkInterrupted() != nil || ex.dropHeldCancels() {
@@ -96,33 +96,37 @@ func (s *session) followDepartures(t *reactor.Task, database string, answers uin
 
 // closeIdleConnsIfUnused closes the pooled connections to a database that has no other clients.
 func (s *session) closeIdleConnsIfUnused(t *reactor.Task, database string) {
-	if clients, err := s.otherClientsIn(t, database); err == nil && clients.connected == 0 {
+	if clients, err := s.otherClientsIn(t, database); err == nil && clients.Count == 0 {
 		s.cluster.pools.ReconnectOnNodes(database)
+		s.askSiblings(t, SiblingRequest{CloseIdle: database})
 	}
 }
 
-// databaseClients counts the clients of a database.
-type databaseClients struct{ connected, inTransaction int }
-
-// otherClientsIn counts the other clients of a database, as the nodes name it, on all event loops.
-func (s *session) otherClientsIn(t *reactor.Task, database string) (clients databaseClients, err error) {
+// otherClientsIn counts the other clients of a database, as the nodes name it, here and in the siblings.
+func (s *session) otherClientsIn(t *reactor.Task, database string) (clients SiblingReply, err error) {
 	server := s.worker.admission.Cluster(s.cluster.name)
 	t.Await(func() {
 		ctx, cancel := context.WithTimeout(server.consoleCtx, departureTimeout)
 		defer cancel()
-		var counted databaseClients // After an error, an event loop may still change it.
-		err = server.eachSession(ctx, func(c *session) {
-			if c == s || !c.counted || c.profile == nil || c.nodeDatabase() != database {
-				return
-			}
-			counted.connected++
-			if (c.Tx.Status() != wire.TxIdle && !c.Tx.IsLost()) || (c.server != nil && !c.isIdleOnServer()) {
-				counted.inTransaction++
-			}
-		})
-		if err == nil {
-			clients = counted
+		clients, err = server.countClientsIn(ctx, database, s)
+	})
+	return clients.Plus(s.askSiblings(t, SiblingRequest{CountClients: database})), err
+}
+
+// countClientsIn counts the clients of a database on all event loops. except may be nil.
+func (s *Server) countClientsIn(ctx context.Context, database string, except *session) (SiblingReply, error) {
+	var counted SiblingReply // After an error, an event loop may still change it.
+	err := s.eachSession(ctx, func(c *session) {
+		if c == except || !c.counted || c.profile == nil || c.nodeDatabase() != database {
+			return
+		}
+		counted.Count++
+		if (c.Tx.Status() != wire.TxIdle && !c.Tx.IsLost()) || (c.server != nil && !c.isIdleOnServer()) {
+			counted.InTransaction++
 		}
 	})
-	return clients, err
+	if err != nil {
+		return SiblingReply{}, err
+	}
+	return counted, nil
 }

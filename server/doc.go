@@ -107,6 +107,7 @@
 //   - reset.go: resetting a backend after code that may have left state in it
 //   - catalog_check.go: noticing changes of the catalog that this process has not seen
 //   - isolation.go, sequences.go: keeping cached plans and sequence values apart between sessions
+//   - siblings.go, sibling_ddl.go: what concerns the clients of other fleet members, or of a takeover's other process
 //   - database.go: databases that are renamed, dropped or copied
 //   - cancel.go, timeouts.go: cancel requests and timeouts
 //

@@ -87,6 +87,9 @@ func (ex *exchange) applyEffects(e *state.Effects, after wire.TxStatus) {
 	if c.Defined != nil {
 		ex.invalidateCatalog(*c.Defined)
 	}
+	if c.EndedDDL || c.Defined != nil {
+		ex.unannounced = ex.unannounced.with(c.Defined)
+	}
 	if c.SettingsChanged {
 		s.updateRouting()
 	}

@@ -49,6 +49,7 @@ type exchange struct {
 	position    positionQuery
 	described   describedRead
 	blockChange state.BlockChange
+	unannounced *DDL            // unannounced is DDL of which the siblings do not know yet, or nil.
 	lostTxEnd   *sqlparse.Facts // lostTxEnd is the COMMIT or ROLLBACK in the current batch of a lost transaction, or nil.
 
 	leasing leaseSearch  // leasing is the search for the batch's server connection.
@@ -280,6 +281,7 @@ func (ex *exchange) relay() (moved bool, err error) {
 		moved = true
 		err = ex.scanReplies()
 		ex.recordEarlyCommit()
+		ex.announceDDL()
 		if err != nil {
 			return true, err
 		}

@@ -67,6 +67,9 @@ func (ex *exchange) noteCommandTag(tag []byte) {
 	case "ROLLBACK", "PREPARE TRANSACTION":
 		signs.status = wire.TxIdle
 	default:
+		if isDDLTag(tag) {
+			ex.session.Tx.NoteDDLTag()
+		}
 		ex.noteOutcome()
 	}
 }

@@ -20,8 +20,7 @@ import (
 func (ex *exchange) reportParameters() {
 	s := ex.session
 	if s.Tx.RanDDL() || (ex.pipeline.Unanswered() > 0 && ex.pipeline.CurrentEffects().MayBeDDL()) {
-		s.cluster.lastDDL.Store(int64(s.now()))
-		s.cluster.pools.InvalidateAccounts() // The DDL may have been ALTER ROLE.
+		s.cluster.noteDDL(s.now())
 	}
 	if s.Settings.Reported() == s.server.Reported {
 		return

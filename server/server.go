@@ -58,6 +58,7 @@ type gates struct {
 type admission struct {
 	servers     []*Server // servers begins with the default cluster's Server.
 	sockets     *socket.Set
+	siblings    Siblings // siblings may be nil.
 	draining    atomic.Bool
 	portsClosed atomic.Bool // portsClosed is set once StopAccepting was called.
 	// lastAcceptErrorLog is when an accept failure was last logged. Only the first event loop uses it.

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"cmp"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -16,28 +18,44 @@ import (
 // its clients, so that the call works while the pool is exhausted. process_id.go handles every other
 // form of the call.
 
-// signalsClient reports whether the signal is for a client of this process in the session's cluster.
+// signalsClient reports whether the signal is for a client of pgherd in the session's cluster.
 func (s *session) signalsClient(x *local.Signal) bool {
-	_, found := s.signalTarget(x)
-	return x.PID >= admit.SyntheticPIDBit && found
+	return x.PID >= admit.SyntheticPIDBit && s.reachClient(SiblingRequest{FindClient: x.PID}).Count > 0
 }
 
-// signalTarget finds the client that a signal is for. The roles of one cluster have no rights in another.
-func (s *session) signalTarget(x *local.Signal) (target cancelTarget, found bool) {
-	target, found = s.worker.admission.cancels.Find(x.PID)
-	return target, found && target.session.cluster == s.cluster
+// reachClient executes a request about a process ID in the process that has the client.
+func (s *session) reachClient(r SiblingRequest) SiblingReply {
+	if reply := s.worker.admission.signalClient(s.cluster, r); reply.Count > 0 {
+		return reply
+	}
+	return s.askSiblings(s.exchange.task, r)
+}
+
+// signalClient finds, cancels or terminates a client of this process. The roles of one cluster have no rights in
+// another.
+func (a *admission) signalClient(in *pgCluster, r SiblingRequest) SiblingReply {
+	target, found := a.cancels.Find(cmp.Or(r.FindClient, r.Cancel, r.Terminate))
+	switch {
+	case !found || target.session.cluster != in:
+		return SiblingReply{}
+	case r.Cancel != 0:
+		target.cancelQuery(func() {})
+	case r.Terminate != 0:
+		target.terminate()
+	}
+	return SiblingReply{Count: 1, User: target.session.User}
 }
 
 // maySignal reports whether the session's current role may signal the target: it must be the
 // target's user or a superuser. The answer is no while the current role is not known.
 func (ex *exchange) maySignal(x *local.Signal) bool {
 	s := ex.session
-	target, found := s.signalTarget(x)
-	if !found || s.Settings.RoleUnknown() || ex.pipeline.AnyBatch((*state.Effects).ChangesRole) {
+	target := s.reachClient(SiblingRequest{FindClient: x.PID})
+	if target.Count != 1 || s.Settings.RoleUnknown() || ex.pipeline.AnyBatch((*state.Effects).ChangesRole) {
 		return false
 	}
 	superuser, _ := s.Settings.Reported().Lookup("is_superuser")
-	return superuser == "on" || s.Settings.CurrentRole(s.User) == target.session.User
+	return superuser == "on" || s.Settings.CurrentRole(s.User) == target.User
 }
 
 // authorizeSignal returns the error that PostgreSQL would give for the call, or nil. Only the server
@@ -84,16 +102,10 @@ func anyNode(now *cluster.Snapshot) cluster.NodeID {
 // sendSignal cancels the target client's statement or terminates its session. It reports whether the
 // client still existed.
 func (s *session) sendSignal(x *local.Signal) (sent bool) {
-	e, ok := s.signalTarget(x)
-	switch {
-	case !ok: // The client has disconnected in the meantime.
-		return false
-	case x.Function == "pg_cancel_backend":
-		e.cancelQuery(func() {})
-	default:
-		e.terminate()
+	if x.Function == "pg_cancel_backend" {
+		return s.reachClient(SiblingRequest{Cancel: x.PID}).Count > 0
 	}
-	return true
+	return s.reachClient(SiblingRequest{Terminate: x.PID}).Count > 0
 }
 
 func (ex *exchange) answerSignal(x *local.Signal) {

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/stats"
@@ -127,6 +128,8 @@ func (s *Server) InheritSockets(sockets []socket.Socket) { s.sockets.Inherit(soc
 // BeginAdoption makes session IDs continue after the predecessor's lastID, and closes the unclaimed inherited
 // sockets. It must be called before Run.
 func (s *Server) BeginAdoption(lastID uint64) {
-	s.lastSessionID.Store(lastID)
+	if lastID >= report.ClientIDRange || s.lastSessionID.Load() == 0 { // See SeparateIDs.
+		s.lastSessionID.Store(lastID)
+	}
 	s.sockets.CloseInherited()
 }

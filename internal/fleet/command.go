@@ -20,6 +20,8 @@ type request struct {
 	// To is the recipient's name, and Term has the identity of the sender's fleet. Earlier releases send neither.
 	To   string `json:"To,omitempty"`
 	Term uint64 `json:"Term,omitempty"`
+	// Missed tells the leader, in place of a command, which members have not confirmed an announcement.
+	Missed []string `json:"Missed,omitempty"`
 }
 
 // reply is a progress message or the result of a command. The last reply has Done or NotLeader set.
@@ -186,12 +188,8 @@ func (m *Member) serveCommand(ctx context.Context, conn net.Conn, serve func(con
 	if in.Decode(&first) != nil {
 		return
 	}
-	if first.To != "" && first.To != m.Name {
-		send(reply{Done: true, Error: errMemberUnreachable})
-		return
-	}
-	if first.Term != 0 && m.checkIdentity(first.Term) != nil {
-		send(reply{Done: true, Error: errOtherFleet})
+	if err := m.checkRecipient(first); err != nil {
+		send(finalReply(nil, err))
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -209,11 +207,24 @@ func (m *Member) serveCommand(ctx context.Context, conn net.Conn, serve func(con
 		send(reply{NotLeader: true})
 		return
 	}
-	last := reply{Done: true, Error: toFleetError(err)}
-	if err == nil {
-		if last.Result, err = json.Marshal(result); err != nil {
-			last.Error = toFleetError(err)
-		}
+	send(finalReply(result, err))
+}
+
+// checkRecipient returns an error if a request is meant for another member or another fleet.
+func (m *Member) checkRecipient(r request) error {
+	if r.To != "" && r.To != m.Name {
+		return errMemberUnreachable
 	}
-	send(last)
+	if r.Term != 0 {
+		return m.checkIdentity(r.Term)
+	}
+	return nil
+}
+
+func finalReply(result any, err error) reply {
+	var data json.RawMessage
+	if err == nil {
+		data, err = json.Marshal(result)
+	}
+	return reply{Done: true, Result: data, Error: toFleetError(err)}
 }

@@ -33,6 +33,9 @@ func (m *Member) extendLease(until time.Duration) {
 	m.leaseMu.Lock()
 	defer m.leaseMu.Unlock()
 	if !m.revoked && until > m.now() {
+		if !m.hasLease() {
+			m.noteMissedNews()
+		}
 		m.leaseUntil.Store(max(m.leaseUntil.Load(), int64(until)))
 		m.Topology.UnhidePrimary()
 	}

@@ -28,6 +28,8 @@ type heartbeat struct {
 	Number   uint64            `json:"Number"`            // Number identifies the leader's current cluster snapshot within this term.
 	Snapshot *cluster.Snapshot `json:"Picture,omitempty"` // Snapshot is set only if the member has a different one.
 	Members  []Status          `json:"Members"`
+	// Missed is not 0 if the member has missed an announcement; see announce.go.
+	Missed uint64 `json:"Missed,omitempty"`
 
 	SeenEvents map[cluster.Source]uint64 `json:"Seen"` // SeenEvents says which events the leader has.
 	NewEvents  []cluster.Event           `json:"News"` // NewEvents are events that the member lacks.
@@ -120,7 +122,7 @@ func (l *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
 			return errOtherTerm
 		}
 		l.Events.Merge(a.NewEvents)
-		l.recordReply(p, a)
+		l.recordReply(p, a, b.Missed)
 		l.ReportObservations(p.name, sent, a.Observations)
 		pause := l.heartbeatInterval()
 		if round < 3 || l.quiesceWaiters.Load() > 0 || l.now() < time.Duration(l.fastUntil.Load()) {
@@ -145,6 +147,9 @@ func (l *leadership) nextHeartbeat(p *peer, last heartbeatReply) heartbeat {
 	if last.SeenEvents != nil { // The member has replied on this connection.
 		b.NewEvents = l.Events.Since(last.SeenEvents, maxEventsPerHeartbeat)
 	}
+	if p.missed > p.informed {
+		b.Missed = p.missed
+	}
 	if l.ready && l.peers[p.name] == p {
 		b.Number, b.LeaseFor = l.number, l.leases.Grant(p.name, now)
 		if last.Number != l.number {
@@ -154,8 +159,9 @@ func (l *leadership) nextHeartbeat(p *peer, last heartbeatReply) heartbeat {
 	return b
 }
 
-func (l *leadership) recordReply(p *peer, a heartbeatReply) {
+func (l *leadership) recordReply(p *peer, a heartbeatReply, informed uint64) {
 	l.mu.Lock()
+	p.informed = max(p.informed, informed)
 	if l.peers[p.name] == p { // The peer is still a member.
 		l.leases.RecordReply(p.name, a.Sent, a.Settled)
 	}
@@ -230,6 +236,9 @@ func (m *Member) handleHeartbeat(b heartbeat) heartbeatReply {
 	f.lastHeartbeat, f.members = m.now(), b.Members
 	if b.Snapshot != nil && b.Number > f.number { // A heartbeat from an earlier connection may arrive late.
 		m.publishSnapshot(b.Snapshot, b.Number)
+	}
+	if b.Missed != 0 {
+		m.noteMissedNews()
 	}
 	// Only a member that can vote may accept writes.
 	if b.LeaseFor > 0 && b.Echo > 0 && b.Number == f.number && !m.stateless.Load() {

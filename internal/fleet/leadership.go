@@ -49,6 +49,8 @@ type peer struct {
 
 	lastReply   heartbeatReply
 	lastReplyAt time.Time
+	// missed counts the announcements that the member has not confirmed, and informed those of which it knows.
+	missed, informed uint64
 }
 
 // lead acts as the leader for one term, until ctx ends. Heartbeats start immediately, but the engines

@@ -47,6 +47,8 @@ type Deps struct {
 	Info       func() Info
 	// SettingsChanged is called after Member.Settings has changed. It must not block, and may be nil.
 	SettingsChanged func()
+	// MissedNews is called if the member may have missed an announcement. It must not block, and may be nil.
+	MissedNews func()
 	// QuiesceNode waits until no session of this member holds a server connection to a node.
 	QuiesceNode func(context.Context, cluster.NodeID) error
 	Lead        func(context.Context) // Lead makes decisions about the cluster and publishes snapshots in the topology.
@@ -111,6 +113,7 @@ type Info struct {
 	Keys map[string]string `json:"Keys,omitempty"`
 
 	Upgrades    bool `json:"Upgrades,omitempty"`    // Upgrades is set if the member's version knows major upgrades.
+	Answers     bool `json:"Answers,omitempty"`     // Answers is set if its version takes questions; see Member.Ask.
 	TestsAccess bool `json:"TestsAccess,omitempty"` // TestsAccess is set if the member can test its access to the nodes for the leader.
 
 	// AddressError says why the member could not hold the virtual IP.
@@ -131,6 +134,8 @@ type Member struct {
 	node    atomic.Pointer[raftNode] // node is replaced when the member discards its state.
 	records *recordFSM
 	saved   chan struct{} // saved has one slot and signals that the record has changed.
+
+	questions questionConns
 
 	stateless atomic.Bool              // stateless is explained in voting.go.
 	bestKnown atomic.Pointer[position] // bestKnown is nil unless all other members answer.
@@ -162,7 +167,7 @@ type Member struct {
 // info returns what this member reports about itself.
 func (m *Member) info() Info {
 	i := m.Info()
-	i.Upgrades = true
+	i.Upgrades, i.Answers = true, true
 	if i.Settings == nil {
 		i.Settings = &Settings{}
 	}
@@ -206,6 +211,7 @@ func (m *Member) Close() error { return m.raft().close() }
 // Run takes part in the fleet until ctx ends. A leader transfers the leadership before Run returns.
 func (m *Member) Run(ctx context.Context) error {
 	defer m.stopped.Store(true)
+	defer m.questions.closeIdle()
 	for {
 		err := m.runRaft(ctx)
 		if err != nil || ctx.Err() != nil {
@@ -360,6 +366,8 @@ func (m *Member) serveConn(ctx context.Context, kind connKind, conn net.Conn) {
 		m.serveCommand(ctx, conn, m.executeIfLeader)
 	case forMemberCommands:
 		m.serveCommand(ctx, conn, m.MemberCommand)
+	case forQuestions:
+		m.serveQuestions(ctx, conn)
 	case forIntroductions:
 		m.serveIntroduction(conn)
 	}

@@ -52,7 +52,8 @@ type testMember struct {
 	done     chan struct{}
 	quiesced chan struct{} // quiesced is closed when no session uses the old primary.
 
-	publishing sync.Mutex // publishing keeps an older record from being published after a newer one.
+	missedNews atomic.Int32 // missedNews counts the calls of Deps.MissedNews.
+	publishing sync.Mutex   // publishing keeps an older record from being published after a newer one.
 }
 
 // newPair returns a fleet of two members that both accept writes for node 0.
@@ -112,6 +113,8 @@ func (r *testFleet) start(name string) *testMember {
 			Lead:          func(ctx context.Context) { r.runEngine(ctx, u) },
 			Follow:        func(ctx context.Context) { <-ctx.Done() },
 			LeaderCommand: u.handleCommand,
+			MemberCommand: u.handleCommand,
+			MissedNews:    func() { u.missedNews.Add(1) },
 			Observations:  func() []Observation { return nil }, ReportObservations: func(string, time.Time, []Observation) {},
 		})
 	if err != nil {

@@ -26,6 +26,7 @@ const (
 	forLeaderCommands connKind = 'o'
 	forMemberCommands connKind = 'e'
 	forIntroductions  connKind = 'c'
+	forQuestions      connKind = 'q'
 )
 
 const handshakeTimeout = 3 * time.Second

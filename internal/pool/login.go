@@ -89,7 +89,7 @@ func (p *Pools) login(ctx context.Context, k Key) (_ *loginResult, err error) {
 	h, err := p.dialAndLogin(ctx, k, options)
 	for blocks := slotCompetitors(k, err); blocks != nil; blocks = slotCompetitors(k, err) {
 		p.nodeFullAt[k.Node].Store(max(p.ticks.Load(), 1))
-		if !p.evictIdle(blocks) {
+		if !p.evictIdle(blocks) && !p.evictElsewhere(ctx, k, err) {
 			break
 		}
 		time.Sleep(backendExitDelay)

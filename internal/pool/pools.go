@@ -64,6 +64,7 @@ type Pools struct {
 	hosts         hostRegistry
 	dials         dialResults
 	opened        openedConns
+	freeElsewhere atomic.Pointer[func(context.Context, SlotLimit) bool]
 	// nodeFullAt is the tick at which each node last rejected a login with too_many_connections.
 	nodeFullAt [cluster.MaxNodes]atomic.Uint32
 	holdGroups [cluster.MaxNodes]reactor.HoldGroup

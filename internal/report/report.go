@@ -271,3 +271,6 @@ type Sender struct {
 	WriteLag, FlushLag, ReplayLag    time.Duration
 	Replied                          time.Time // Replied is the time of the last reply, by the client's clock.
 }
+
+// ClientIDRange is the distance between the numbers at which the members of a fleet may begin their client IDs.
+const ClientIDRange = 1_000_000_000

@@ -74,7 +74,7 @@ func (a *App) Run(ctx context.Context) error {
 		})
 	}
 	wg.Go(acceptTakeovers)
-	wg.Go(func() { a.predecessor.Serve(engineCtx, a.process()) })
+	wg.Go(func() { a.predecessor.Serve(engineCtx, a.successors) })
 	wg.Go(func() { a.peers.Run(engineCtx) })
 	for _, c := range a.clusters() {
 		wg.Go(func() { c.discoverNodes(engineCtx, a.resolver) })
@@ -117,12 +117,6 @@ func (a *App) Run(ctx context.Context) error {
 	err := errors.Join(serverErr, engineErr, a.lock.Close())
 	a.successors.Close()
 	return err
-}
-
-// forwardCancel passes a client's cancel request to the other instances.
-func (a *App) forwardCancel(pid uint32, secret []byte, done func()) {
-	a.fleet.QueueCancel(pid, secret)
-	a.peers.Forward(pid, secret, done)
 }
 
 // logLoops logs the I/O method of the event loops and the measurements that it was chosen by.

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime/debug"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -83,10 +85,15 @@ func (a *App) build(cfg *config.Config, log hclog.Logger) (err error) {
 		c.server = a.server.AddCluster(c.name, c.serverConfig(c.numberedConfig()), c.serverDeps())
 		c.sessions = succession.NewSessions(c.process(a.version), a.predecessor)
 	}
-	a.server.ForwardCancels(server.ToInstances, a.forwardCancel)
+	a.server.ForwardCancels(server.ToInstances, a.peers.Forward)
+	if a.fleet != nil {
+		a.peers.SetFleet(a.fleet.ForwardCancel)
+		a.server.SeparateIDs(slices.Index(slices.Sorted(maps.Keys(cfg.Fleet.Members)), cfg.Fleet.Name))
+	}
 	if err = a.openRules(); err == nil {
 		a.buildConsoles(cfg)
 		a.successors = succession.NewSuccessors(a.process(), a.predecessor)
+		a.server.SetSiblings(a.successors)
 		a.predecessor.ApplyState(a.process())
 		err = a.listen(cfg)
 	}
@@ -177,7 +184,7 @@ func (a *App) buildConsoles(cfg *config.Config) {
 		c.consoleOfServer.Console = c.console
 	}
 	if a.fleet != nil {
-		a.fleet.Connect(member.Local{Config: a.Config, Failover: a.failover, Cluster: a.clusterCommands(), Recovery: recoveryCommands{a.recovery, a.events}, Server: a.server,
+		a.fleet.Connect(member.Local{Config: a.Config, Failover: a.failover, Cluster: a.clusterCommands(), Recovery: recoveryCommands{a.recovery, a.events}, Server: a.sessions,
 			Upgrades: upgradeCommands{a.components, a.file}, Console: a.console, WAL: a.walService, RunAutoRecovery: a.runAutoRecovery, ReconfigureFailover: a.reconfigureFailover,
 			RenumberNodes: a.renumberNodes, ChangeNodes: a.changeFleetNodes, SetLeader: a.reloads.setLeader})
 	}

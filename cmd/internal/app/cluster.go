@@ -146,8 +146,12 @@ func (comp *components) clusterCommands() clusterCommands {
 
 // process returns the components that take part in a takeover.
 func (comp *components) process(version string) succession.Process {
-	return succession.Process{Version: version, Cluster: comp.name, Followed: comp.followed, Topology: comp.topology, Server: comp.server, Pools: comp.pools,
+	p := succession.Process{Version: version, Cluster: comp.name, Followed: comp.followed, Topology: comp.topology, Server: comp.server, Pools: comp.pools,
 		Users: comp.users, Nodes: comp.failover.Nodes, RenumberNodes: comp.renumberNodes, Log: comp.log}
+	if comp.fleet != nil {
+		p.Member = comp.fleet
+	}
+	return p
 }
 
 // keepEvents loads the events of earlier runs, and saves new ones until stop is called.

@@ -1,5 +1,5 @@
-// Package peers forwards cancel requests between pgherd instances that share a load balancer but are
-// not a fleet.
+// Package peers forwards cancel requests between pgherd instances that share a load balancer: the
+// configured peers, and the members of a fleet.
 //
 // A cancel key does not say which instance has the session, so a request goes to all peers. It is sent
 // to their client port with a request code that forbids forwarding it again. The list of peers may
@@ -39,13 +39,15 @@ type Forwarder struct {
 	resolver  discovery.Resolver
 	log       hclog.Logger
 	queue     chan request
-	dropped   atomic.Int64             // dropped counts the requests that were dropped since the last warning.
-	peers     atomic.Pointer[[]string] // peers is the configured list.
-	addresses atomic.Pointer[[]string] // addresses is peers with each name replaced by its addresses.
+	toMembers func(ctx context.Context, pid uint32, secret []byte) // toMembers is nil outside a fleet.
+	dropped   atomic.Int64                                         // dropped counts the requests that were dropped since the last warning.
+	peers     atomic.Pointer[[]string]                             // peers is the configured list.
+	addresses atomic.Pointer[[]string]                             // addresses is peers with each name replaced by its addresses.
 }
 
 type request struct {
-	packet   []byte
+	pid      uint32
+	secret   []byte
 	deadline time.Time
 	done     func()
 }
@@ -61,15 +63,22 @@ func New(peers []string, resolver discovery.Resolver, log hclog.Logger) *Forward
 // SetPeers replaces the list of peers. It takes effect with the next lookup.
 func (f *Forwarder) SetPeers(peers []string) { f.peers.Store(&peers) }
 
+// SetFleet sets the function that executes a request on the other members. It must be called before Run.
+func (f *Forwarder) SetFleet(cancel func(ctx context.Context, pid uint32, secret []byte)) {
+	f.toMembers = cancel
+}
+
+func (f *Forwarder) hasRecipients() bool { return f.toMembers != nil || len(*f.peers.Load()) > 0 }
+
 // Forward queues a cancel request for all peers, and never blocks. While Run is active, it calls done,
 // on any goroutine, once all peers have executed the request or it has been given up.
 func (f *Forwarder) Forward(pid uint32, secret []byte, done func()) {
-	if len(*f.peers.Load()) == 0 {
+	if !f.hasRecipients() {
 		done()
 		return
 	}
 	select {
-	case f.queue <- request{wire.AppendForwardedCancel(nil, pid, secret), time.Now().Add(timeout), done}:
+	case f.queue <- request{pid, slices.Clone(secret), time.Now().Add(timeout), done}:
 	default:
 		f.dropped.Add(1)
 		done()
@@ -83,7 +92,7 @@ func (f *Forwarder) Run(ctx context.Context) {
 	var senders sync.Once
 	names := map[string]*discovery.Name{}
 	discovery.Repeat(ctx, func() {
-		if len(*f.peers.Load())+len(f.queue) == 0 {
+		if !f.hasRecipients() && len(f.queue) == 0 {
 			return
 		}
 		names = f.lookUp(ctx, names)
@@ -151,9 +160,13 @@ func (f *Forwarder) broadcast(ctx context.Context, r request) {
 	defer cancel()
 	var group sync.WaitGroup
 	defer group.Wait()
+	if f.toMembers != nil {
+		group.Go(func() { f.toMembers(ctx, r.pid, r.secret) })
+	}
+	packet := wire.AppendForwardedCancel(nil, r.pid, r.secret)
 	for _, address := range *f.addresses.Load() {
 		group.Go(func() {
-			if err := send(ctx, address, r.packet); err != nil { // Peers come and go, so this is no reason for a warning.
+			if err := send(ctx, address, packet); err != nil { // Peers come and go, so this is no reason for a warning.
 				f.log.Debug("could not forward a cancel request", "peer", address, "error", err)
 			}
 		})

@@ -11,6 +11,8 @@ import (
 type Keys[T any] struct {
 	mu    sync.Mutex // mu guards byPID.
 	byPID map[uint32]keyEntry[T]
+
+	fixedMask, fixedBits uint32 // These are the bits that UseRange has fixed in all generated IDs.
 }
 
 type keyEntry[T any] struct {
@@ -22,6 +24,12 @@ type keyEntry[T any] struct {
 // unrelated process by mistake. Linux process IDs go up to 2^22.
 const SyntheticPIDBit = 1 << 30
 
+// UseRange confines the generated process IDs to the nth of 16 ranges. It must be called before Add.
+func (keys *Keys[T]) UseRange(n int) {
+	const ranges, size = 16, SyntheticPIDBit / 16
+	keys.fixedMask, keys.fixedBits = (ranges-1)*size, uint32(n)%ranges*size
+}
+
 // Add registers a target and returns its process ID and a random secret of n bytes. It uses pid, the
 // ID of a real backend, unless pid is 0 or already in use. Otherwise it generates an ID.
 func (keys *Keys[T]) Add(pid uint32, n int, target T) (_ uint32, secret []byte) {
@@ -31,6 +39,7 @@ func (keys *Keys[T]) Add(pid uint32, n int, target T) (_ uint32, secret []byte) 
 		var b [4]byte
 		_, _ = rand.Read(b[:])
 		pid = binary.BigEndian.Uint32(b[:])&0x7fffffff | SyntheticPIDBit // Process IDs are positive.
+		pid = pid&^keys.fixedMask | keys.fixedBits
 	}
 	return pid, secret
 }

@@ -21,6 +21,7 @@ type Outcome struct {
 // Consequences holds what Apply leaves to its caller.
 type Consequences struct {
 	SettingsChanged bool
+	EndedDDL        bool // EndedDDL is set if a transaction has ended after NoteDDLTag.
 	SetsCommitMode  bool // SetsCommitMode is set if the batch may have set synchronous_commit.
 	// Defined is not nil if the catalog snapshot must be invalidated, because a transaction that changed
 	// the catalog has ended. It holds the side effects of the functions that the transaction defined.
@@ -48,6 +49,9 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	}
 	c.Defined = s.Tx.noteCatalogChanges(e, after == wire.TxIdle)
 	s.Tx.ranDDL = (s.Tx.ranDDL || e.mayBeDDL) && after != wire.TxIdle
+	if after == wire.TxIdle {
+		c.EndedDDL, s.Tx.ddlTag = s.Tx.ddlTag, false
+	}
 	if len(e.settings) > 0 && (e.ends || s.Tx.status != wire.TxIdle || after != wire.TxIdle || !o.Encoding.ValuesAreExact(e.settings)) {
 		e.unknown |= unknownSettings
 		e.uncertain = append(e.uncertain, e.settings...)

@@ -14,6 +14,7 @@ type Transaction struct {
 	status wire.TxStatus
 	wrote  bool
 	ranDDL bool // ranDDL is set if the transaction may have created or altered tables.
+	ddlTag bool // ddlTag is set if the server has reported DDL in a command tag.
 	// constantsDiffer is set if the transaction changed how constants are read; see
 	// effects.ChangesConstants.
 	constantsDiffer bool
@@ -31,6 +32,9 @@ func (t *Transaction) Wrote() bool                           { return t.wrote }
 func (t *Transaction) RanDDL() bool                          { return t.ranDDL }
 func (t *Transaction) ConstantsDiffer() bool                 { return t.constantsDiffer }
 func (t *Transaction) DefinedEffects() *sqlparse.SideEffects { return t.definedEffects }
+
+// NoteDDLTag records that the server has completed DDL in the transaction.
+func (t *Transaction) NoteDDLTag() { t.ddlTag = true }
 
 // block describes the client's transaction block. It is movable if pgherd answered BEGIN itself, and any
 // statements since then have only read. Such a block can be restarted on another connection at any time,

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
+	"github.com/pgherd/pgherd/server"
 )
 
 // ExtendConsole makes a console that is built from d show the fleet and send its cluster and recovery
@@ -63,6 +64,7 @@ type remoteCommand struct {
 	// Directories asks the member to reread the nodes' data directories at the end of a major upgrade.
 	Directories bool                    `json:"Directories,omitempty"`
 	Access      *failover.AccessRequest `json:"Access,omitempty"` // Access asks the member to test its access to the nodes.
+	Sibling     *server.SiblingRequest  `json:"Sibling,omitempty"`
 	walstore.Request
 }
 
@@ -74,8 +76,10 @@ func (m *Member) executeMemberCommand(ctx context.Context, data json.RawMessage,
 	}
 	switch c := e.Cancel; {
 	case c != nil:
-		m.local.Server.Cancel(c.PID, c.Secret)
+		m.local.Server.AwaitCancel(ctx, c.PID, c.Secret)
 		return nil, nil
+	case e.Sibling != nil:
+		return m.local.Server.AnswerSibling(ctx, *e.Sibling)
 	case e.Directories:
 		return nil, m.local.Upgrades.RereadDirectories(ctx, progress)
 	case e.Access != nil:

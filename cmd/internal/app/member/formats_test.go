@@ -6,6 +6,7 @@ import (
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+	"github.com/pgherd/pgherd/server"
 )
 
 // TestFleetMessageFormats checks that the messages between members are compatible with earlier
@@ -13,7 +14,7 @@ import (
 func TestFleetMessageFormats(t *testing.T) {
 	t.Parallel()
 	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"order": leaderCommand{}, "outcome": leaderResult{}, "command": remoteCommand{},
-		"access": failover.AccessReport{}, "info": fleet.Info{}})
+		"access": failover.AccessReport{}, "info": fleet.Info{}, "sibling": server.SiblingReply{}})
 }
 
 // TestReleasedActions checks that the leader knows every command that a member of an earlier version sends.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/app/rules"
+	"github.com/pgherd/pgherd/cmd/internal/app/succession"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -20,7 +21,6 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/recovery/walstore"
-	"github.com/pgherd/pgherd/server"
 )
 
 // Member connects this process to its fleet.
@@ -34,7 +34,6 @@ type Member struct {
 	peerObservations peerObservations
 	roleHooks        roleHooks
 	started          time.Time
-	cancels          chan cancelRequest // cancels queues cancel requests for sessions of other members.
 	nodes            fleetNodes
 	fileSettings     atomic.Pointer[fleet.Settings]    // fileSettings has the settings in this member's file.
 	fileKeys         atomic.Pointer[map[string]string] // fileKeys is the value of fleet.Info.Keys.
@@ -58,7 +57,7 @@ type Local struct {
 	Cluster  admin.Cluster  // Cluster executes commands while the member is the leader.
 	Recovery admin.Recovery // Recovery does the same for recovery commands.
 	Upgrades Upgrades
-	Server   *server.Server
+	Server   succession.Sessions
 	Console  *admin.Console
 	WAL      *walstore.Service // WAL is nil without wal.dir.
 
@@ -78,7 +77,7 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 		return nil, err
 	}
 	m := &Member{version: version, log: log, host: wiring.MemberHost(cfg.Fleet), started: time.Now(),
-		rules: map[string]*rules.Store{}, cancels: make(chan cancelRequest, cancelQueueSize), settingsUpdates: make(chan struct{}, 1)}
+		rules: map[string]*rules.Store{}, settingsUpdates: make(chan struct{}, 1)}
 	m.SetFileSettings(cfg)
 	m.SetFileNodes(fileNodes)
 	m.nodes.leaderNodes = make(chan config.NodeNumbers, 1)
@@ -94,6 +93,7 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 	m.Member, err = fleet.Open(c,
 		fleet.Deps{Topology: topology, Store: store, Nodes: func() []cluster.Node { return m.local.Failover.Nodes() }, Info: m.info, SettingsChanged: m.settingsChanged,
 			OnSnapshot:  m.onLeaderSnapshot,
+			MissedNews:  func() { m.local.Server.AssumeDDL() },
 			QuiesceNode: func(ctx context.Context, node cluster.NodeID) error { return m.local.Server.Quiesce(ctx, node) },
 			Lead:        m.lead, Follow: func(ctx context.Context) { m.local.Failover.Follow(ctx) },
 			LeaderCommand: m.executeLeaderCommand, Events: events, Address: wiring.VirtualIP(cfg.Fleet),
@@ -129,7 +129,6 @@ func (m *Member) Run(ctx context.Context) error {
 	defer stop()
 	group.Go(func() { m.countClients(ctx) })
 	group.Go(func() { m.roleHooks.loop(ctx) })
-	group.Go(func() { m.forwardCancels(ctx) })
 	group.Go(func() { m.followNodes(ctx) })
 	group.Go(func() { m.followSettings(ctx) })
 	group.Go(func() { m.followRules(ctx) })

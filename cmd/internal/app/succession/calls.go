@@ -9,6 +9,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/server"
 )
 
 // Some clients stay with the old process after a takeover. The new process sends every command that
@@ -116,6 +117,13 @@ func declare(name string, flags commandFlags, run func(context.Context, Process,
 
 // executeCall runs a call from the new process.
 func (s Sessions) executeCall(ctx context.Context, c takeoverCall) (takeoverReply, error) {
+	switch c.Do {
+	case callSibling:
+		return answerSibling(ctx, c, s.AnswerSibling)
+	case callCancelRequest:
+		s.AwaitCancel(ctx, c.Key.PID, c.Key.Secret)
+		return takeoverReply{}, nil
+	}
 	if _, known := commands[c.Do]; !known {
 		return takeoverReply{}, fmt.Errorf("pgherd %s does not support the takeover call %q", s.self.Version, c.Do)
 	}
@@ -175,6 +183,8 @@ type takeoverCall struct {
 
 	Statement string // Statement is an ID of pool_statements.
 	Rules     []report.Rule
+	Sibling   []byte // Sibling is a server.SiblingRequest in JSON.
+	Key       cancelRequest
 
 	node cluster.NodeID // node is this process's number for Node, or NoNode. It is not sent.
 }
@@ -191,6 +201,7 @@ type takeoverReply struct {
 	Servers []report.Server
 
 	Statements []report.Statement
+	Sibling    server.SiblingReply
 
 	changed bool // changed says that the command has changed the state of this process. It is not sent.
 }
@@ -199,27 +210,52 @@ type takeoverReply struct {
 type pendingCalls struct {
 	mu      sync.Mutex // mu guards the following fields.
 	last    uint64
-	waiting map[uint64]chan takeoverReply
+	waiting map[uint64]func(takeoverReply)
 }
 
 func (c *pendingCalls) add() (uint64, <-chan takeoverReply) {
+	replied := make(chan takeoverReply, 1)
+	return c.addFunc(func(r takeoverReply) { replied <- r }), replied
+}
+
+// addFunc returns the number of a new call. onReply must not block.
+func (c *pendingCalls) addFunc(onReply func(takeoverReply)) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.waiting == nil {
-		c.waiting = map[uint64]chan takeoverReply{}
+		c.waiting = map[uint64]func(takeoverReply){}
 	}
 	c.last++
-	c.waiting[c.last] = make(chan takeoverReply, 1)
-	return c.last, c.waiting[c.last]
+	c.waiting[c.last] = onReply
+	return c.last
 }
 
 func (c *pendingCalls) finish(r takeoverReply) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if waiting := c.waiting[r.Number]; waiting != nil {
-		waiting <- r
+	if onReply := c.waiting[r.Number]; onReply != nil {
+		onReply(r)
 		delete(c.waiting, r.Number)
 	}
+}
+
+// finishAll gives every call an empty reply, because the other process has exited.
+func (c *pendingCalls) finishAll() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, onReply := range c.waiting {
+		onReply(takeoverReply{})
+	}
+	clear(c.waiting)
+}
+
+// sendReply sends the outcome of a call. The link's receiver notices if it is broken.
+func sendReply(link *processLink, to takeoverCall, r takeoverReply, err error) {
+	r.Number = to.Number
+	if err != nil {
+		r.Error = err.Error()
+	}
+	_ = link.Send(message{Reply: &r})
 }
 
 // running reports whether the old process may still have clients.

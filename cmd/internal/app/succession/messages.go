@@ -43,17 +43,19 @@ type greeting struct {
 	Version  string
 	PID      int
 	Files    uint64 // Files is the new process's limit on open files.
+	Siblings bool   // Siblings is set if it accepts callSibling.
 }
 
 // takeoverState is the state that the old process hands over. The message carries the descriptor of the
 // state_dir lock, followed by one descriptor for each entry of Sockets.
 type takeoverState struct {
-	Refused string // Refused says why the takeover is refused. Sockets and the later fields are then unset.
-	Ends    bool   // Ends says that the old process shuts down instead of handing over.
-	Obeys   bool   // Obeys is set if the old process accepts calls.
-	PID     int
-	Version string
-	Sockets []boundSocket
+	Refused  string // Refused says why the takeover is refused. Sockets and the later fields are then unset.
+	Ends     bool   // Ends says that the old process shuts down instead of handing over.
+	Obeys    bool   // Obeys is set if the old process accepts calls.
+	Siblings bool   // Siblings is set if those include callSibling and callCancelRequest.
+	PID      int
+	Version  string
+	Sockets  []boundSocket
 	// Picture is a cluster.Snapshot in JSON.
 	Picture []byte
 	// Learned has the credentials that the old process has learned from logins.

@@ -54,7 +54,8 @@ func FindPredecessor(ctx context.Context, dir, version string, log hclog.Logger)
 	defer context.AfterFunc(ctx, func() { _ = link.Close() })()
 	var files unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // After an error the limit is 0, and the old process refuses.
-	m := message{Greeting: &greeting{Protocol: takeoverProtocol, Version: version, PID: os.Getpid(), Files: files.Cur}}
+	m := message{Greeting: &greeting{Protocol: takeoverProtocol, Version: version, PID: os.Getpid(), Files: files.Cur,
+		Siblings: true}}
 	if err := link.Send(m); err != nil {
 		return nil, errors.Join(err, link.Close())
 	}
@@ -152,25 +153,24 @@ func (p *Predecessor) TakeControl(self Process) error {
 		return fmt.Errorf("takeover failed: process %d did not release control: %w", p.state.PID, cmp.Or(err, errUnexpectedMessage))
 	}
 	self.Server.BeginAdoption(m.Yours.LastID)
+	self.Server.ForwardCancels(server.ToPredecessor, p.forwardCancel)
 	p.stopSharing = self.Server.ShareWrites()
 	return nil
 }
 
 // Serve adopts the old process's clients and sends that process each new cluster snapshot, until the
 // process exits or ctx ends. Cancel requests for unknown sessions go to that process.
-func (p *Predecessor) Serve(ctx context.Context, self Process) {
+func (p *Predecessor) Serve(ctx context.Context, newer *Successors) {
 	if p == nil {
 		return
 	}
+	self := newer.self
+	defer p.calls.finishAll()
 	defer close(p.exited)
 	defer context.AfterFunc(ctx, func() { _ = p.link.Close() })()
-	self.Server.ForwardCancels(server.ToPredecessor, func(pid uint32, secret []byte, done func()) {
-		p.enqueue(message{Cancel: &cancelRequest{pid, secret}})
-		done()
-	})
 	var sending sync.WaitGroup
 	sending.Go(func() { p.sendLoop(self.Topology) })
-	clients, err := p.receive(self)
+	clients, err := p.receive(ctx, self, newer.askNewer)
 	if errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) { // After any other error, the old process may still serve.
 		p.stopSharing()
 	}
@@ -183,7 +183,11 @@ func (p *Predecessor) Serve(ctx context.Context, self Process) {
 	self.Log.Info("the old process has exited", "process", p.state.PID, "clients taken over", clients)
 }
 
-func (p *Predecessor) receive(self Process) (clients int, err error) {
+func (p *Predecessor) receive(ctx context.Context, self Process, askNewer AskFunc) (clients int, err error) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
 	for {
 		var m message
 		if err := p.link.Receive(&m); err != nil {
@@ -193,6 +197,11 @@ func (p *Predecessor) receive(self Process) (clients int, err error) {
 		case m.Client != nil:
 			clients++
 			self.Server.Adopt(*m.Client, p.link.Socket())
+		case m.Call != nil:
+			calls.Go(func() {
+				r, err := answerSibling(ctx, *m.Call, self.Server.AnswerSibling, askNewer)
+				sendReply(p.link, *m.Call, r, err)
+			})
 		case m.Reply != nil:
 			p.calls.finish(*m.Reply)
 		case m.Audience != nil:
@@ -206,10 +215,12 @@ func (p *Predecessor) receive(self Process) (clients int, err error) {
 
 // enqueue queues a message for sendLoop. It never blocks. If the queue is full, the message is dropped,
 // and the old process or the client repeats its request.
-func (p *Predecessor) enqueue(m message) {
+func (p *Predecessor) enqueue(m message) (queued bool) {
 	select {
 	case p.outbox <- m:
+		return true
 	default:
+		return false
 	}
 }
 

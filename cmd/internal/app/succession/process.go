@@ -28,6 +28,12 @@ type Process struct {
 	RenumberNodes func(context.Context, config.NodeNumbers) error
 	Log           hclog.Logger
 	Further       []Process // Further has the components of the further clusters.
+	Member        Member    // Member is nil outside a fleet.
+}
+
+// Member is the part of a process that belongs to a fleet.
+type Member interface {
+	AskSiblings(context.Context, server.SiblingRequest) (server.SiblingReply, error)
 }
 
 // cluster returns the components of the cluster with this name, where "" means the default cluster.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pgherd/pgherd/cmd/internal/ports"
@@ -21,6 +22,10 @@ type Successors struct {
 	accepted  chan *Successor // accepted has one slot.
 	links     []*processLink  // links has the connections of successors that wait for this process to exit.
 	receivers sync.WaitGroup
+
+	releasing atomic.Bool // releasing is set once a new process may serve clients.
+	control   sync.Mutex  // control guards next, and is held while control passes to it.
+	next      *Successor
 }
 
 // Resources are what only one process can own at a time.
@@ -83,7 +88,7 @@ const greetingTimeout = 10 * time.Second
 // handleTakeover answers one takeover request. It returns true if the new process has taken control, or
 // if this process shuts down to make way for it.
 func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *greeting, own Resources) bool {
-	e := takeoverState{Obeys: true, PID: os.Getpid(), Version: s.self.Version}
+	e := takeoverState{Obeys: true, Siblings: true, PID: os.Getpid(), Version: s.self.Version}
 	if e.Refused = s.refusal(to, own); e.Refused != "" {
 		_ = link.Send(message{Estate: &e})
 		_ = link.Close()
@@ -98,7 +103,11 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 	}
 	s.self.Log.Info("handing over to a new process", "process", to.PID, "version", to.Version)
 	own.SwitchEngineMode(ctx)
-	err := s.handOverState(ctx, link, e, own)
+	next := &Successor{link: link, answers: to.Siblings, exited: make(chan struct{}), ready: map[uint64]func(){}}
+	err := s.handOverState(link, e, own)
+	if err == nil {
+		err = s.releaseControl(ctx, next, own)
+	}
 	if err != nil {
 		_ = link.Close()
 		s.self.Log.Warn("the new process failed to start; this process continues to serve", "process", to.PID, "error", err)
@@ -106,7 +115,7 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 		return false
 	}
 	own.Release()
-	s.accepted <- &Successor{link: link, ready: map[uint64]func(){}}
+	s.accepted <- next
 	return true
 }
 
@@ -123,8 +132,8 @@ func (s *Successors) refusal(to *greeting, own Resources) string {
 }
 
 // handOverState gives the new process everything that only one process can own, such as the lock on
-// state_dir and the listening sockets. If it returns nil, the new process owns them.
-func (s *Successors) handOverState(ctx context.Context, link *processLink, e takeoverState, own Resources) error {
+// state_dir and the listening sockets. It returns nil when the new process is ready.
+func (s *Successors) handOverState(link *processLink, e takeoverState, own Resources) error {
 	descriptors := []int{own.Lock.Descriptor()}
 	add := func(use, address string, fd int) {
 		e.Sockets, descriptors = append(e.Sockets, boundSocket{use, address}), append(descriptors, fd)
@@ -149,16 +158,25 @@ func (s *Successors) handOverState(ctx context.Context, link *processLink, e tak
 	if err := link.Receive(&m); err != nil || !m.Reigns {
 		return errors.Join(errors.New("the new process has exited"), err)
 	}
+	return nil
+}
+
+// releaseControl lets the new process serve. If it returns nil, that process owns what handOverState has sent.
+func (s *Successors) releaseControl(ctx context.Context, next *Successor, own Resources) error {
+	s.control.Lock()
+	defer s.control.Unlock()
+	s.releasing.Store(true)
 	stopSharing := s.self.Server.ShareWrites() // The new process serves clients as soon as it gets the answer.
 	lastID, err := s.self.Server.PauseAccepting(ctx)
 	if err == nil {
-		err = link.Send(message{Yours: &takeoverRelease{lastID}})
+		err = next.link.Send(message{Yours: &takeoverRelease{lastID}})
 	}
 	if err != nil {
 		stopSharing()
 		s.self.Server.ResumeAccepting()
 		return err
 	}
+	s.next = next
 	s.self.Server.CloseListeners()
 	own.Ports.Close()
 	return own.Lock.Close()
@@ -202,7 +220,10 @@ func (s *Successors) Close() {
 
 // Successor is the new process after it has taken control. It implements handover.Successor.
 type Successor struct {
-	link *processLink
+	link    *processLink
+	answers bool          // answers is set if the process accepts callSibling.
+	exited  chan struct{} // exited is closed when the link has ended.
+	calls   pendingCalls
 
 	mu         sync.Mutex // mu guards the following fields.
 	lastNumber uint64     // lastNumber is the number of the last expectedSubscribers message.
@@ -227,6 +248,7 @@ func (s *Successor) Listen(cluster string, to notify.Subscribers, ready func()) 
 // receiveLoop handles the new process's snapshots, calls, cancel requests and LISTEN confirmations
 // until either process closes the link.
 func (s *Successor) receiveLoop(self Process, sessions Sessions) {
+	defer close(s.exited)
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, stop := context.WithCancel(context.Background())
@@ -254,6 +276,8 @@ func (s *Successor) receiveLoop(self Process, sessions Sessions) {
 				defer cancel()
 				s.answerCall(ctx, sessions, *m.Call)
 			})
+		case m.Reply != nil:
+			s.calls.finish(*m.Reply)
 		case m.Cancel != nil:
 			self.Server.Cancel(m.Cancel.PID, m.Cancel.Secret)
 		case m.Listens != 0:
@@ -272,9 +296,5 @@ func (s *Successor) answerCall(ctx context.Context, sessions Sessions, c takeove
 	if self, found := sessions.self.cluster(c.Cluster); found { // This process has no clients of any other cluster.
 		r, err = NewSessions(self, sessions.old).executeCall(ctx, c)
 	}
-	r.Number = c.Number
-	if err != nil {
-		r.Error = err.Error()
-	}
-	_ = s.link.Send(message{Reply: &r}) // receiveLoop notices a broken link.
+	sendReply(s.link, c, r, err)
 }

@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 const commandComplete = "CommandComplete"
@@ -98,7 +101,7 @@ var infoRequests = map[byte]infoRequest{
 	}},
 	requestProcessCount: {"SHOW POOL_PROCESSES", func(_ *Server, rows [][]string, _ int) []byte {
 		pids := []string{commandComplete, strconv.Itoa(len(rows))}
-		for _, row := range rows {
+		for _, row := range withShortIDs(rows) {
 			pids = append(pids, row[0])
 		}
 		return appendReply(nil, replyProcessCount, pids...)
@@ -186,7 +189,7 @@ func nodeInfoReply(s *Server, rows [][]string, number int) []byte {
 
 // processInfoReply describes the process with the given ID, or all processes if pid is 0.
 func processInfoReply(_ *Server, rows [][]string, pid int) []byte {
-	if pid != 0 {
+	if rows = withShortIDs(rows); pid != 0 {
 		rows = filterByID(rows, pid)
 	}
 	b := appendReply(nil, replyProcessInfo, "ArraySize", strconv.Itoa(len(rows)))
@@ -194,4 +197,15 @@ func processInfoReply(_ *Server, rows [][]string, pid int) []byte {
 		b = appendReply(b, replyProcessInfo, append([]string{"ProcessInfo"}, row...)...)
 	}
 	return appendReply(b, replyProcessInfo, commandComplete)
+}
+
+// withShortIDs removes a fleet member's range from the client IDs in the first column, because the pcp programs keep
+// a process ID in 32 bits.
+func withShortIDs(rows [][]string) [][]string {
+	for _, row := range rows {
+		if id, err := strconv.ParseUint(row[0], 10, 64); err == nil && id > math.MaxInt32 {
+			row[0] = strconv.FormatUint(id%report.ClientIDRange, 10)
+		}
+	}
+	return rows
 }
