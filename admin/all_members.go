@@ -13,7 +13,8 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// MemberCommand is a command that each member of a fleet executes locally, because of ON ALL MEMBERS.
+// MemberCommand is a command that each member of a fleet executes locally, because of ON ALL MEMBERS or
+// ON MEMBER.
 type MemberCommand struct {
 	Text              string `json:"Text"`
 	SkipDatabaseCheck bool   `json:"Sure"`              // SkipDatabaseCheck is set if another member already knows the command's database.
@@ -29,7 +30,7 @@ func (c *Console) ExecuteMemberCommand(ctx context.Context, e MemberCommand, pro
 	if err != nil || len(statements) != 1 {
 		return errors.Join(err, wire.NewError(sqlstate.SyntaxError, "expected exactly one command: %s", e.Text))
 	}
-	a := &args{tokens: statements[0], skipDatabaseCheck: e.SkipDatabaseCheck}
+	a := &args{tokens: statements[0], skipDatabaseCheck: e.SkipDatabaseCheck, fromMember: true}
 	command, err := c.table.find(a)
 	if err != nil {
 		return err
@@ -38,52 +39,83 @@ func (c *Console) ExecuteMemberCommand(ctx context.Context, e MemberCommand, pro
 	if err != nil {
 		return err
 	}
-	c.log.Info("executing command received from a fleet member", "command", e.Text)
+	c.log.Info("executing command received from a fleet member", "command", cmp.Or(a.logText, e.Text))
 	_, err = run(ctx, progress)
 	return err
 }
 
-// withAllMembers makes c accept the suffix ON ALL MEMBERS. undo is the command that reverts c if it is
-// canceled, or "" if there is none.
+// withAllMembers makes c, which affects one process, accept the suffixes ON ALL MEMBERS and ON MEMBER name. undo is
+// the command that reverts c if it is canceled, or "" if there is none.
 func withAllMembers(d Deps, undo string, c command) command {
 	parseLocal := c.parse
 	c.usage = strings.TrimSpace(c.usage + " [ON ALL MEMBERS]")
 	c.parse = func(a *args) (runFunc, error) {
-		all := a.cutSuffix("ON", "ALL", "MEMBERS")
-		rest := " " + joinWords(a.tokens)
+		rest, member, addressed := a.cutMembers()
 		run, err := parseLocal(a)
-		fleet := d.clusters.consoles[0].deps.Fleet
-		if err != nil || !all || fleet == nil {
+		fleet := d.fleet()
+		switch {
+		case err != nil, a.fromMember, a.override != nil, fleet == nil && member == "":
 			return run, err
+		case !addressed:
+			return func(ctx context.Context, progress func(string)) ([][]any, error) {
+				progress(c.name() + " affects only member " + fleet.Name() + "; add ON ALL MEMBERS to reach the whole fleet")
+				return run(ctx, progress)
+			}, nil
 		}
 		return func(ctx context.Context, progress func(string)) ([][]any, error) {
-			t := broadcast{fleet: fleet, text: strings.TrimSpace(c.name() + rest), progress: progress}
+			names, err := recipients(fleet, member)
+			if err != nil {
+				return nil, err
+			}
+			t := broadcast{fleet: fleet, text: strings.TrimSpace(c.name() + " " + rest), progress: progress}
 			if d.Name != config.DefaultCluster {
 				t.cluster = d.Name
 			}
 			if undo != "" {
-				t.undo = strings.TrimSpace(undo + rest)
+				t.undo = strings.TrimSpace(undo + " " + rest)
 			}
-			return nil, t.run(ctx)
+			return nil, t.run(ctx, names)
 		}, nil
 	}
 	return c
 }
 
-// cutSuffix removes these keywords from the end of the statement, and reports whether they were there.
-func (a *args) cutSuffix(words ...string) bool {
+// cutMembers removes ON ALL MEMBERS or ON MEMBER name from the end of the statement. If it has found either, rest is
+// the text of the remaining arguments.
+func (a *args) cutMembers() (rest, member string, found bool) {
 	end := len(a.tokens) - 1
-	start := end - len(words)
-	if start < 0 {
-		return false
+	if end < 3 || !a.tokens[end-3].is("ON") {
+		return "", "", false
 	}
-	for i, w := range words {
-		if !a.tokens[start+i].is(w) {
-			return false
+	if suffix := (&args{tokens: a.tokens[end-2:]}); suffix.try("MEMBER") {
+		if name, given := suffix.name(); given {
+			member = name.identifier()
+		}
+		found = member != ""
+	} else {
+		found = suffix.try("ALL") && suffix.try("MEMBERS")
+	}
+	if found {
+		rest = strings.TrimSuffix(a.tokens[0].rest, a.tokens[end-3].rest)
+		a.tokens = append(slices.Clone(a.tokens[:end-3]), a.tokens[end])
+	}
+	return rest, member, found
+}
+
+// recipients returns the named member, or all members if the name is "". fleet may be nil.
+func recipients(fleet Fleet, name string) (names []string, _ error) {
+	if fleet != nil {
+		for _, m := range fleet.Members() {
+			if name == "" || (m.Name == name && m.Role != "witness") {
+				names = append(names, m.Name)
+			}
 		}
 	}
-	a.tokens = append(slices.Clone(a.tokens[:start]), a.tokens[end])
-	return true
+	if names == nil {
+		return nil, wire.NewError(sqlstate.UndefinedObject, "there is no member %q that serves clients", name).
+			WithHint("SHOW POOL_FLEET lists the members")
+	}
+	return names, nil
 }
 
 // broadcast runs one command on all members of the fleet.
@@ -100,11 +132,7 @@ type memberError struct {
 	err    error
 }
 
-func (b broadcast) run(ctx context.Context) error {
-	var names []string
-	for _, m := range b.fleet.Members() {
-		names = append(names, m.Name)
-	}
+func (b broadcast) run(ctx context.Context, names []string) error {
 	done, failed := b.send(ctx, names, MemberCommand{Text: b.text})
 	if unknown := failed.membersWithCode(sqlstate.InvalidCatalogName); len(unknown) > 0 && len(done) > 0 {
 		more, retryFailed := b.send(ctx, unknown, MemberCommand{Text: b.text, SkipDatabaseCheck: true})

@@ -75,6 +75,7 @@ type checker struct {
 	Deps
 	snap     *cluster.Snapshot
 	findings []finding
+	onlyHere bool // onlyHere omits the findings of the other members.
 }
 
 func newChecker(d Deps) *checker { return &checker{Deps: d, snap: d.Topology.Current()} }
@@ -120,6 +121,9 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 	}
 	c.checkParameters(ctx, examine)
 	c.checkCertificates() // The examination has just seen the nodes' certificates.
+	if !c.onlyHere {
+		c.checkOtherMembers(ctx)
+	}
 	err = c.checkFurtherClusters(ctx)
 	c.findings = groupByCause(accept(c.findings, c.Config().Console.AcceptedFindings))
 	return err
@@ -145,6 +149,7 @@ func (c *checker) checkFurtherClusters(ctx context.Context) error {
 	}
 	for _, console := range c.clusters.consoles[1:] {
 		other := newChecker(console.deps)
+		other.onlyHere = true
 		if err := other.checkAll(ctx, false); err != nil {
 			return err
 		}

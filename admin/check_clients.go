@@ -77,6 +77,7 @@ func (c *checker) checkGates() {
 			if database != "" {
 				command += " " + livesql.QuoteIdent(database)
 			}
+			command += c.onThisMember()
 			f.problem, f.hint, f.command = problem, command, command
 			c.addFinding(f)
 		}

@@ -237,11 +237,15 @@ func commands(d Deps, views []view) commandTable {
 		explainPromote(d), explainRoute(), check(d),
 		withAllMembers(d, "RESUME", pause(d)), withAllMembers(d, "", resume(d)), pauseFailover(d.Cluster), resumeFailover(d.Cluster),
 		withAllMembers(d, "", disable(d)), withAllMembers(d, "", enable(d)),
-		kill(d), killClient(d, "KILL", "CLIENT"), killClient(d, "KILL_CLIENT"), killRecovery(d), terminateBackend(d),
-		withAllMembers(d, "", reconnect(d)), waitClose(d), withAllMembers(d, "RESUME", suspend(d)), resetStatements(d), withAllMembers(d, "", resetCache(d)),
-		set(d), withAllMembers(d, "", logRotate(d.Process)), withAllMembers(d, "", reload(d.Process)),
+		withAllMembers(d, "", kill(d)),
+		killClient(d, "KILL", "CLIENT"), killClient(d, "KILL_CLIENT"), killRecovery(d), terminateBackend(d),
+		withAllMembers(d, "", reconnect(d)), withAllMembers(d, "", waitClose(d)),
+		withAllMembers(d, "RESUME", suspend(d)), withAllMembers(d, "", resetStatements(d)),
+		withAllMembers(d, "", resetCache(d)),
+		withAllMembers(d, "", set(d)),
+		withAllMembers(d, "", logRotate(d.Process)), withAllMembers(d, "", reload(d.Process)),
 		addMember(d), removeMember(d),
-		shutdown(d.Process),
+		withAllMembers(d, "", shutdown(d.Process)),
 	)
 	t = append(t, upgradeCommands(d.Upgrades)...)
 	t = append(t, guardCommands(d.Guards, d.Traffic)...)

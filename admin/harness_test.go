@@ -68,6 +68,12 @@ func testConsole(e *fakeEngines) *Console {
 // fakeFleet is a fleet whose member b does not answer.
 type fakeFleet struct{ console *Console }
 
+func (*fakeFleet) Name() string { return "a" }
+
+func (*fakeFleet) Ask(context.Context, MemberQuestion) []MemberAnswer {
+	return []MemberAnswer{{Member: "b", Err: wire.NewError("08006", "the member does not answer")}}
+}
+
 func (*fakeFleet) Members() []Member {
 	at := time.Date(2024, 5, 6, 7, 8, 9, 0, time.UTC)
 	return []Member{{Name: "a", Role: "leader", Host: "10.0.0.5", Port: 9999, PID: 7, Since: at, Reachable: true, Version: "1", Clients: 3, Address: "10.0.0.5:9998"}, {Name: "b", Role: "follower", Address: "10.0.0.6:9998"}}

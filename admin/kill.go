@@ -60,7 +60,14 @@ func (d Deps) killClient(ctx context.Context, number token) error {
 	if found || err != nil {
 		return err
 	}
+	found, failed := d.doElsewhere(ctx, MemberQuestion{KillClient: id})
+	if found {
+		return nil
+	}
 	e := wire.NewError(sqlstate.UndefinedObject, "client %s does not exist", number.text).WithHint("SHOW CLIENTS lists the ids")
+	if failed != nil {
+		e.Detail = "The search failed " + failed.combine(nil).Error() + "."
+	}
 	e.Position = number.position
 	return e
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -67,8 +68,25 @@ func terminateBackend(d Deps) command {
 				return nil, a.fail()
 			}
 			return withNodeArg(d.Topology, func(ctx context.Context, node cluster.NodeID, _ func(string)) error {
-				return d.Outcomes.TerminateBackend(ctx, node, uint32(pid))
+				return d.terminateHolder(ctx, lockHolder{node, uint32(pid)})
 			})(a)
 		},
 	}
+}
+
+// terminateHolder ends a backend through a member whose clients wait for it.
+func (d Deps) terminateHolder(ctx context.Context, h lockHolder) error {
+	err := d.Outcomes.TerminateBackend(ctx, h.Node, h.PID)
+	if err == nil || sqlstate.Of(err) != sqlstate.NotInPrerequisiteState {
+		return err
+	}
+	done, failed := d.doElsewhere(ctx, MemberQuestion{Terminate: &h})
+	denied := func(e memberError) bool { return sqlstate.Of(e.err) == sqlstate.InsufficientPrivilege }
+	if i := slices.IndexFunc(failed, denied); i >= 0 {
+		return failed[i].err
+	}
+	if done {
+		return nil
+	}
+	return err
 }

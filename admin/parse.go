@@ -156,6 +156,7 @@ type args struct {
 	override          *command // override replaces the matched command if the privilege or columns depend on the arguments.
 	logText           string   // logText is logged instead of the statement, unless it is "".
 	skipDatabaseCheck bool     // skipDatabaseCheck accepts any database name without looking it up.
+	fromMember        bool     // fromMember is set for a MemberCommand.
 }
 
 func (a *args) peek() token { return a.tokens[0] }

@@ -28,7 +28,10 @@ type Member struct {
 
 // Fleet is the console's interface to the fleet.
 type Fleet interface {
+	Name() string // Name returns the name of this member.
 	Members() []Member
+	// Ask makes all other members that serve clients call AnswerMember.
+	Ask(context.Context, MemberQuestion) []MemberAnswer
 	AddMember(ctx context.Context, name, address string, progress func(string)) error
 	RemoveMember(ctx context.Context, name string, progress func(string)) error
 	// Send makes a member, possibly this one, call ExecuteMemberCommand.

@@ -167,6 +167,8 @@ func views(d Deps) []view {
 		poolHealth(d), poolNodeStates(d), poolNodeSettings(d), poolSaturation(d),
 		poolReplication(d), poolSenders(d), poolSettings(d), poolEvents(d), poolFailover(d), poolRoutes(d), poolLoad(d), poolSessions(d), poolRecovery(d), poolFleet(d), poolClusters(d),
 		poolClients(d), poolErrors(d), poolLoops(d), poolStatements(d), poolCacheStats(d), poolRules(d.Guards), poolHistory(d),
+		fleetView(d, "pool_fleet_clients", clients(d)), fleetView(d, "pool_fleet_sessions", poolSessions(d)),
+		fleetView(d, "pool_fleet_pools", pools(d)),
 		databases(d), pools(d), clients(d), servers(d), sockets(d), activeSockets(d), usersView(d), lists(d),
 		stats(d), statsTotals(d), statsAverages(d), totals(d), configView(d), mem(), state(d), version(d),
 	}, emptyViews()...)

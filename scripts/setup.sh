@@ -60,6 +60,7 @@ find_test_tools() {
 	has ip || optional+=(iproute2) # The tests simulate hosts with network namespaces.
 	has chromium || optional+=(chromium)
 	has pcp_node_info || optional+=(pgpool2)
+	has haproxy || optional+=(haproxy)
 	has slapd || optional+=(slapd) # an LDAP server
 	has_module psycopg2 || optional+=(python3-psycopg2)
 	has_module psycopg || optional+=(python3-psycopg)

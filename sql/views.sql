@@ -325,6 +325,33 @@ $$;
 CREATE VIEW pgherd.pool_history AS SELECT * FROM pgherd.read_pool_history();
 COMMENT ON VIEW pgherd.pool_history IS 'requests and errors per second, latencies and clients over the last hour';
 
+CREATE FUNCTION pgherd.read_pool_fleet_clients() RETURNS TABLE ("member" text, "type" text, "user" text, "database" text, "replication" text, "state" text, "addr" text, "port" integer, "local_addr" text, "local_port" integer, "connect_time" timestamp with time zone, "request_time" timestamp with time zone, "wait" integer, "wait_us" integer, "close_needed" integer, "ptr" text, "link" text, "remote_pid" integer, "tls" text, "application_name" text, "prepared_statements" integer, "id" bigint, "error" text)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "member", "type", "user", "database", "replication", "state", "addr", "port", "local_addr", "local_port", "connect_time", "request_time", "wait", "wait_us", "close_needed", "ptr", "link", "remote_pid", "tls", "application_name", "prepared_statements", "id", "error" FROM pool_fleet_clients'::text)
+        AS t ("member" text, "type" text, "user" text, "database" text, "replication" text, "state" text, "addr" text, "port" integer, "local_addr" text, "local_port" integer, "connect_time" timestamp with time zone, "request_time" timestamp with time zone, "wait" integer, "wait_us" integer, "close_needed" integer, "ptr" text, "link" text, "remote_pid" integer, "tls" text, "application_name" text, "prepared_statements" integer, "id" bigint, "error" text)
+$$;
+CREATE VIEW pgherd.pool_fleet_clients AS SELECT * FROM pgherd.read_pool_fleet_clients();
+COMMENT ON VIEW pgherd.pool_fleet_clients IS 'the rows of CLIENTS on all members of the fleet';
+
+CREATE FUNCTION pgherd.read_pool_fleet_sessions() RETURNS TABLE ("member" text, "id" bigint, "database" text, "username" text, "application_name" text, "client_addr" text, "state" text, "node_id" integer, "pin" text, "request_time" timestamp with time zone, "waiting" interval, "consistency" text, "token" text, "token_pending" boolean, "activity" text, "backend_pid" bigint, "wait_event_type" text, "wait_event" text, "blocked_by" text, "query" text, "error" text)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "member", "id", "database", "username", "application_name", "client_addr", "state", "node_id", "pin", "request_time", "waiting", "consistency", "token", "token_pending", "activity", "backend_pid", "wait_event_type", "wait_event", "blocked_by", "query", "error" FROM pool_fleet_sessions'::text)
+        AS t ("member" text, "id" bigint, "database" text, "username" text, "application_name" text, "client_addr" text, "state" text, "node_id" integer, "pin" text, "request_time" timestamp with time zone, "waiting" interval, "consistency" text, "token" text, "token_pending" boolean, "activity" text, "backend_pid" bigint, "wait_event_type" text, "wait_event" text, "blocked_by" text, "query" text, "error" text)
+$$;
+CREATE VIEW pgherd.pool_fleet_sessions AS SELECT * FROM pgherd.read_pool_fleet_sessions();
+COMMENT ON VIEW pgherd.pool_fleet_sessions IS 'the rows of POOL_SESSIONS on all members of the fleet';
+
+CREATE FUNCTION pgherd.read_pool_fleet_pools() RETURNS TABLE ("member" text, "database" text, "user" text, "cl_active" integer, "cl_waiting" integer, "cl_active_cancel_req" integer, "cl_waiting_cancel_req" integer, "sv_active" integer, "sv_active_cancel" integer, "sv_being_canceled" integer, "sv_idle" integer, "sv_used" integer, "sv_tested" integer, "sv_login" integer, "maxwait" integer, "maxwait_us" integer, "pool_mode" text, "load_balance_hosts" text, "error" text)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "member", "database", "user", "cl_active", "cl_waiting", "cl_active_cancel_req", "cl_waiting_cancel_req", "sv_active", "sv_active_cancel", "sv_being_canceled", "sv_idle", "sv_used", "sv_tested", "sv_login", "maxwait", "maxwait_us", "pool_mode", "load_balance_hosts", "error" FROM pool_fleet_pools'::text)
+        AS t ("member" text, "database" text, "user" text, "cl_active" integer, "cl_waiting" integer, "cl_active_cancel_req" integer, "cl_waiting_cancel_req" integer, "sv_active" integer, "sv_active_cancel" integer, "sv_being_canceled" integer, "sv_idle" integer, "sv_used" integer, "sv_tested" integer, "sv_login" integer, "maxwait" integer, "maxwait_us" integer, "pool_mode" text, "load_balance_hosts" text, "error" text)
+$$;
+CREATE VIEW pgherd.pool_fleet_pools AS SELECT * FROM pgherd.read_pool_fleet_pools();
+COMMENT ON VIEW pgherd.pool_fleet_pools IS 'the rows of POOLS on all members of the fleet';
+
 CREATE FUNCTION pgherd.read_databases() RETURNS TABLE ("name" text, "host" text, "port" integer, "database" text, "force_user" text, "pool_size" integer, "min_pool_size" integer, "reserve_pool_size" integer, "server_lifetime" integer, "pool_mode" text, "load_balance_hosts" text, "max_connections" integer, "current_connections" integer, "max_client_connections" integer, "current_client_connections" integer, "paused" integer, "disabled" integer)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$

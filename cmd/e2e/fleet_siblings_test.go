@@ -36,6 +36,8 @@ func TestFleetActsAsOne(t *testing.T) {
 	f.testSignals(a.client(), b.client())
 	f.testDatabaseCommands(a, b)
 	f.testConnectionLimit(a, b)
+	f.testDrivers()
+	f.testConsole(a, b)
 }
 
 func (f *fleetRig) isTrue(c *pgx.Conn, query string, args ...any) (is bool) {

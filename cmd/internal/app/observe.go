@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/pgherd/pgherd/cmd/internal/ports"
+	"github.com/pgherd/pgherd/cmd/internal/ports/page"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
@@ -25,7 +26,12 @@ func (a *App) HTTPHandler() http.Handler {
 	for _, c := range a.clusters() {
 		clusters = append(clusters, ports.Cluster{Name: c.name, Console: c.console, Server: c.server, Topology: c.topology})
 	}
-	return ports.HTTPHandler(clusters, a.auth, func() string { return a.Config().Console.Database }, a.log.Named("http"))
+	var fleet page.Fleet
+	if a.fleet != nil {
+		fleet = a.fleet
+	}
+	database := func() string { return a.Config().Console.Database }
+	return ports.HTTPHandler(clusters, a.auth, database, fleet, a.log.Named("http"))
 }
 
 // The following methods serve the end-to-end tests, which observe what the console does not show or

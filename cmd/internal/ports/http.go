@@ -80,8 +80,9 @@ type Cluster struct {
 }
 
 // HTTPHandler serves the metrics, the health checks and the web page. clusters begins with the default
-// cluster. database returns the current name of the console's database.
-func HTTPHandler(clusters []Cluster, authenticator *auth.Authenticator, database func() string, log hclog.Logger) http.Handler {
+// cluster. database returns the current name of the console's database. fleet may be nil.
+func HTTPHandler(clusters []Cluster, authenticator *auth.Authenticator, database func() string, fleet page.Fleet,
+	log hclog.Logger) http.Handler {
 	errorLog := log.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Warn})
 	mux := http.NewServeMux()
 	var measured []metrics.Cluster
@@ -95,6 +96,9 @@ func HTTPHandler(clusters []Cluster, authenticator *auth.Authenticator, database
 	mux.Handle("GET /metrics/pgbouncer", metrics.PgBouncerHandler(admin.AllClusters{Console: console}, errorLog))
 	health.Handle(mux, checked, clusters[0].Server)
 	browsers := page.New(pageConsole{console, database}, authenticator, log)
+	if fleet != nil {
+		browsers.JoinFleet(fleet)
+	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if page.IsPageRequest(r) {
 			browsers.ServeHTTP(w, r)
@@ -113,8 +117,8 @@ type pageConsole struct {
 // RunSQL keeps an administrator's connection open when the port is full, because closing it would
 // cancel the command.
 func (c pageConsole) RunSQL(ctx context.Context, user, text string, say func(pgproto3.BackendMessage) error) error {
-	if c.console.IsAdmin(user) {
-		defer listener.Protect(ctx.Value(connKey{}).(net.Conn))()
+	if conn, direct := ctx.Value(connKey{}).(net.Conn); direct && c.console.IsAdmin(user) {
+		defer listener.Protect(conn)()
 	}
 	return c.console.RunSQL(ctx, user, false, text, say)
 }

@@ -3,11 +3,14 @@ package member
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
+	"github.com/pgherd/pgherd/cmd/internal/ports/page"
 	"github.com/pgherd/pgherd/failover"
+	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
 	"github.com/pgherd/pgherd/server"
@@ -21,6 +24,17 @@ func (m *Member) ExtendConsole(d *admin.Deps) {
 
 // fleetConsole adapts the fleet for the admin console.
 type fleetConsole struct{ m *Member }
+
+func (c fleetConsole) Name() string { return c.m.Name }
+
+func (c fleetConsole) Ask(ctx context.Context, q admin.MemberQuestion) (all []admin.MemberAnswer) {
+	for _, a := range c.m.Ask(ctx, remoteCommand{Console: &q}) {
+		answer := admin.MemberAnswer{Member: a.Member}
+		answer.Err = a.Decode(&answer)
+		all = append(all, answer)
+	}
+	return all
+}
 
 // Members returns the rows of SHOW POOL_FLEET.
 func (c fleetConsole) Members() (all []admin.Member) {
@@ -65,6 +79,8 @@ type remoteCommand struct {
 	Directories bool                    `json:"Directories,omitempty"`
 	Access      *failover.AccessRequest `json:"Access,omitempty"` // Access asks the member to test its access to the nodes.
 	Sibling     *server.SiblingRequest  `json:"Sibling,omitempty"`
+	Console     *admin.MemberQuestion   `json:"Console,omitempty"`
+	Page        *page.Request           `json:"Page,omitempty"`
 	walstore.Request
 }
 
@@ -80,6 +96,10 @@ func (m *Member) executeMemberCommand(ctx context.Context, data json.RawMessage,
 		return nil, nil
 	case e.Sibling != nil:
 		return m.local.Server.AnswerSibling(ctx, *e.Sibling)
+	case e.Console != nil:
+		return m.local.Console.AnswerMember(ctx, *e.Console)
+	case e.Page != nil:
+		return nil, m.page.Load().ServeRelayed(ctx, *e.Page, progress)
 	case e.Directories:
 		return nil, m.local.Upgrades.RereadDirectories(ctx, progress)
 	case e.Access != nil:
@@ -99,4 +119,18 @@ func (m *Member) CallStore(ctx context.Context, member string, r walstore.Reques
 		return err
 	}
 	return json.Unmarshal(data, result)
+}
+
+// ServePage implements page.Fleet.
+func (m *Member) ServePage(h *page.Handler) (name string) {
+	m.page.Store(h)
+	return m.Name
+}
+
+// RelayPage implements page.Fleet.
+func (m *Member) RelayPage(ctx context.Context, member string, r page.Request, part func(string)) error {
+	if !slices.ContainsFunc(m.Statuses(), func(s fleet.Status) bool { return s.Name == member }) {
+		return errors.New("the fleet has no such member")
+	}
+	return m.RunOnMember(ctx, member, remoteCommand{Page: &r}, part)
 }

@@ -3,6 +3,7 @@ package member
 import (
 	"testing"
 
+	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -14,7 +15,8 @@ import (
 func TestFleetMessageFormats(t *testing.T) {
 	t.Parallel()
 	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"order": leaderCommand{}, "outcome": leaderResult{}, "command": remoteCommand{},
-		"access": failover.AccessReport{}, "info": fleet.Info{}, "sibling": server.SiblingReply{}})
+		"access": failover.AccessReport{}, "info": fleet.Info{}, "sibling": server.SiblingReply{},
+		"console": admin.MemberAnswer{}})
 }
 
 // TestReleasedActions checks that the leader knows every command that a member of an earlier version sends.

@@ -15,6 +15,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/rules"
 	"github.com/pgherd/pgherd/cmd/internal/app/succession"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
+	"github.com/pgherd/pgherd/cmd/internal/ports/page"
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
@@ -34,6 +35,7 @@ type Member struct {
 	peerObservations peerObservations
 	roleHooks        roleHooks
 	started          time.Time
+	page             atomic.Pointer[page.Handler] // page is nil without http.listen.
 	nodes            fleetNodes
 	fileSettings     atomic.Pointer[fleet.Settings]    // fileSettings has the settings in this member's file.
 	fileKeys         atomic.Pointer[map[string]string] // fileKeys is the value of fleet.Info.Keys.

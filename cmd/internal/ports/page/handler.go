@@ -29,14 +29,19 @@ type Console interface {
 
 // Handler serves the page.
 type Handler struct {
+	http.Handler
 	console  Console
 	auth     *auth.Authenticator
 	log      hclog.Logger
 	sessions sessions
+
+	fleet  Fleet         // fleet is nil outside a fleet.
+	member string        // member is this member's name.
+	relays chan struct{} // relays has an element for each request that is being relayed.
 }
 
 // New returns a handler for / and everything under /page/.
-func New(console Console, authenticator *auth.Authenticator, log hclog.Logger) http.Handler {
+func New(console Console, authenticator *auth.Authenticator, log hclog.Logger) *Handler {
 	root, err := fs.Sub(static, "static")
 	if err != nil {
 		panic(err) // The directory is embedded, so this cannot happen.
@@ -45,11 +50,12 @@ func New(console Console, authenticator *auth.Authenticator, log hclog.Logger) h
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", h.index)
 	mux.Handle("GET /page/", http.StripPrefix("/page/", http.FileServerFS(root)))
-	mux.HandleFunc("GET /page/session", h.whoami)
+	mux.HandleFunc("GET /page/session", h.atOwner(h.whoami))
 	mux.HandleFunc("POST /page/login", h.login)
-	mux.HandleFunc("POST /page/logout", h.logout)
-	mux.HandleFunc("POST /page/query", h.query)
-	return http.NewCrossOriginProtection().Handler(withSecurityHeaders(mux))
+	mux.HandleFunc("POST /page/logout", h.atOwner(h.logout))
+	mux.HandleFunc("POST /page/query", h.atOwner(h.query))
+	h.Handler = http.NewCrossOriginProtection().Handler(withSecurityHeaders(mux))
+	return h
 }
 
 // IsPageRequest reports whether a request is for the page. A request for / counts only if it accepts

@@ -36,7 +36,8 @@ func peerOf(r *http.Request) auth.Peer {
 // whoami tells the page who is logged in. The page uses the rights only to hide what the console would refuse.
 func (h *Handler) whoami(w http.ResponseWriter, r *http.Request) {
 	user := h.userOf(r)
-	writeJSON(w, http.StatusOK, map[string]any{"user": user, "rights": h.console.Rights(user), "trusted": h.auth.Policy().Auth == config.AuthTrust})
+	writeJSON(w, http.StatusOK, map[string]any{"user": user, "rights": h.console.Rights(user), "member": h.member,
+		"trusted": h.auth.Policy().Auth == config.AuthTrust})
 }
 
 func (h *Handler) login(w http.ResponseWriter, r *http.Request) {

@@ -26,6 +26,7 @@ type session struct {
 
 // sessions finds a login by the secret in the browser's cookie.
 type sessions struct {
+	prefix   string // prefix begins each secret; see relay.go.
 	mu       sync.Mutex
 	bySecret map[string]session
 }
@@ -56,7 +57,7 @@ func (s *sessions) add(grant *auth.Grant, rights string) (secret string, ok bool
 	if s.bySecret == nil {
 		s.bySecret = map[string]session{}
 	}
-	secret = rand.Text()
+	secret = s.prefix + rand.Text()
 	s.bySecret[secret] = session{grant, rights, now.Add(sessionLifetime)}
 	return secret, true
 }

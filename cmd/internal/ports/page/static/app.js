@@ -33,7 +33,8 @@ const Brand = () => html`<h1><img src="/page/icon.svg" alt="" width="22" height=
 
 // Account shows who is logged in.
 const Account = ({account, logOut, children}) => html`<div class="account">${children}
-  <span class="faint">${account.user}</span><button onClick=${logOut}>Log out</button></div>`;
+  <span class="faint">${account.user}${account.member && ` on member ${account.member}`}</span>
+  <button onClick=${logOut}>Log out</button></div>`;
 
 // ClusterView is the page of one cluster, for a user who may read the views.
 function ClusterView({view, account, logOut, onLoggedOut, clusters, selected}) {

@@ -1,0 +1,50 @@
+package pgtest
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// HAProxy balances in round-robin order between the addresses until the test ends, and returns its own. In the mode
+// "tcp" it balances connections, and in the mode "http" requests. It does not hide a refused connection.
+func HAProxy(t testing.TB, mode string, addresses ...string) string {
+	t.Helper()
+	own, path := fmt.Sprintf("127.0.0.1:%d", FreePort(t)), filepath.Join(t.TempDir(), "haproxy.cfg")
+	text := fmt.Sprintf(`global
+  maxconn 400
+  nbthread 1
+listen fleet
+  mode %s
+  bind %s
+  balance roundrobin
+  retries 0
+  timeout connect 30s
+  timeout client 1h
+  timeout server 1h
+`, mode, own)
+	for i, address := range addresses {
+		text += fmt.Sprintf("  server member%d %s\n", i, address)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(Program(t, "haproxy"), "-db", "-f", path)
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // It has been killed.
+	})
+	Await(t, 10*time.Second, "HAProxy to listen", func() bool {
+		conn, err := net.Dial("tcp", own)
+		return err == nil && conn.Close() == nil
+	})
+	return own
+}
