@@ -158,7 +158,7 @@ func (r *jobRunner) chooseRestoreCommand(ctx context.Context, c host.Copy, prima
 	}
 	missing := missingWAL(c, primary) // Even if there is none, the primary may remove WAL from before the node's slot.
 	for _, command := range commands {
-		lacks := func(name string) bool { return !r.instance.ArchiveHas(ctx, command, name) }
+		lacks := func(name string) bool { return !r.instance.ArchiveHasForCopy(ctx, r.work.path, command, name) }
 		switch {
 		case command == "" || slices.ContainsFunc(missing, lacks):
 		case command == own:

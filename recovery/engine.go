@@ -75,6 +75,7 @@ type Instance interface {
 	ConfigFile() string
 	IsUnused(ctx context.Context) (bool, error)
 	CreateDebianCluster(ctx context.Context, major int) error
+	ArchiveHasForCopy(ctx context.Context, dir, restoreCommand, name string) bool
 	ArchiveHas(ctx context.Context, restoreCommand, name string) bool
 	ReadSetting(ctx context.Context, name string) (string, error)
 	ReadOutsideSetting(ctx context.Context, config string, lastStart []byte, name string) (string, error)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"regexp"
 	"strings"
 )
 
@@ -58,10 +59,23 @@ func (i *Instance) ReplaceRestoreCommand(ctx context.Context, command string) er
 
 // ArchiveHas reports whether a restore_command can fetch the named file on the node's host.
 func (i *Instance) ArchiveHas(ctx context.Context, restoreCommand, name string) bool {
+	return i.archiveHasIn(ctx, i.node.DataDirectory, restoreCommand, name)
+}
+
+// ArchiveHasForCopy is like ArchiveHas for the time when the copy in dir has replaced the data directory, which
+// may be missing or damaged now. pgBackRest reads the control file there, wherever it runs.
+func (i *Instance) ArchiveHasForCopy(ctx context.Context, dir, restoreCommand, name string) bool {
+	dataDirectory := regexp.MustCompile(regexp.QuoteMeta(i.node.DataDirectory) + `([\s/'"]|$)`)
+	forCopy := dataDirectory.ReplaceAllString(restoreCommand, strings.ReplaceAll(dir, "$", "$$")+"$1")
+	return i.archiveHasIn(ctx, dir, `export PGDATA="$PWD" PGBACKREST_PG1_PATH="$PWD"; `+forCopy, name) ||
+		i.ArchiveHas(ctx, restoreCommand, name) // A relative path may lead elsewhere from the copy.
+}
+
+func (i *Instance) archiveHasIn(ctx context.Context, dir, restoreCommand, name string) bool {
 	// The path is absolute, because pgBackRest accepts a relative one only in the data directory. Other paths in the
 	// command may be relative to that directory.
 	const script = `dir=$(mktemp -d) || exit; trap 'rm -rf "$dir"' EXIT; cd "$1" || cd "$dir"
 sh -c "$(printf %s "$0" | sed "s|@PGHERD_FILE@|$dir/fetched|g")" >/dev/null && test -s "$dir/fetched"`
 	command := strings.NewReplacer("%%", "%", "%p", "@PGHERD_FILE@", "%f", name, "%r", strings.Repeat("0", 24)).Replace(restoreCommand)
-	return i.runInEnvironment(ctx, "sh", []string{"-c", script, command, i.node.DataDirectory}) == nil
+	return i.runInEnvironment(ctx, "sh", []string{"-c", script, command, dir}) == nil
 }

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -153,7 +154,7 @@ func (r *Remote) arguments(rest ...string) []string {
 	if r.config.IdentityFile != "" {
 		options = append(options, "IdentitiesOnly=yes", "IdentityFile="+quoteOption(r.config.IdentityFile))
 	}
-	if r.config.Socket != "" {
+	if r.config.Socket != "" && ensureOwnDirectory(filepath.Dir(r.config.Socket)) {
 		options = append(options, "ControlMaster=auto", "ControlPersist=60", "ControlPath="+quoteOption(r.config.Socket))
 	}
 	args := []string{"-T", "-l", r.config.User, "-p", strconv.Itoa(r.config.Port)}
@@ -164,6 +165,14 @@ func (r *Remote) arguments(rest ...string) []string {
 		rest = append(rest, "--", r.config.Host)
 	}
 	return append(args, rest...)
+}
+
+// ensureOwnDirectory creates dir again if a cleaner of temporary files has removed it, and reports whether it
+// belongs to this user. Another user could have taken the name meanwhile, and would receive the commands.
+func ensureOwnDirectory(dir string) bool {
+	_ = os.Mkdir(dir, 0o700) // The directory usually exists.
+	var info syscall.Stat_t
+	return syscall.Lstat(dir, &info) == nil && info.Mode&syscall.S_IFMT == syscall.S_IFDIR && int(info.Uid) == os.Geteuid()
 }
 
 // quoteOption quotes a path for an ssh option. ssh splits values at spaces and expands % sequences.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -20,15 +21,14 @@ import (
 type Instances struct {
 	hosts     *Hosts
 	topology  *cluster.Topology // topology provides the list of nodes.
-	entries   [cluster.MaxNodes]instanceEntry
+	entries   [cluster.MaxNodes]atomic.Pointer[instanceEntry]
 	binDirs   sync.Map          // binDirs maps a major version to the directory in which some host has its programs.
 	unchecked chan cluster.Node // unchecked queues the nodes whose SSH login has not been tested yet.
 }
 
-// instanceEntry caches one node's host and instance. Each entry has its own lock, so that an
-// unresponsive host does not block work on other nodes.
+// instanceEntry is an opened instance. Entries are replaced atomically, and no lock is held while a host is asked,
+// so that a failover never waits for another caller's command to a dead host.
 type instanceEntry struct {
-	mu       sync.Mutex // mu guards the following fields.
 	host     host.Host
 	instance *host.Instance
 	major    int // major is the version of the instance's programs, or 0 if it is not known.
@@ -57,11 +57,8 @@ func (i *Instances) Add(nodes []cluster.Node) {
 // Forget drops the cached hosts and instances of nodes, so that they are reopened if the nodes return.
 func (i *Instances) Forget(nodes []cluster.NodeID) {
 	for _, id := range nodes {
-		o := &i.entries[id]
-		o.mu.Lock()
-		o.host, o.instance = nil, nil
-		o.mu.Unlock()
 		i.hosts.forget(id)
+		i.entries[id].Store(new(instanceEntry)) // A Reopen that is under way must not store its result.
 	}
 }
 
@@ -70,13 +67,10 @@ func (i *Instances) node(id cluster.NodeID) cluster.Node { return i.topology.Cur
 // Get returns a node's instance and opens it if necessary. For an empty data directory it uses binaries
 // of the primary's major version, because the directory will become a copy of the primary.
 func (i *Instances) Get(id cluster.NodeID) (*host.Instance, error) {
-	o := &i.entries[id]
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.instance != nil && !i.mayHaveChanged(id, o) {
+	if o := i.entries[id].Load(); o != nil && o.instance != nil && !i.mayHaveChanged(id, o) {
 		return o.instance, nil
 	}
-	return i.reopen(id, o)
+	return i.Reopen(id)
 }
 
 // mayHaveChanged reports whether a major upgrade may have given a node other programs or another directory.
@@ -152,19 +146,21 @@ func (i *Instances) binaries(ctx context.Context, m host.Host, id cluster.NodeID
 // Reopen is like Get, but searches for the node's binaries again. The data directory may have been
 // emptied or upgraded since the last search.
 func (i *Instances) Reopen(id cluster.NodeID) (*host.Instance, error) {
-	o := &i.entries[id]
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return i.reopen(id, o)
-}
-
-func (i *Instances) reopen(id cluster.NodeID, o *instanceEntry) (*host.Instance, error) {
-	before := o.instance
-	if err := i.openNode(id, o); err != nil {
-		return nil, fmt.Errorf("node %d: %w", id, err)
+	for {
+		var next instanceEntry
+		before := i.entries[id].Load()
+		if before != nil {
+			next = *before
+		}
+		old := next.instance
+		if err := i.openNode(id, &next); err != nil {
+			return nil, fmt.Errorf("node %d: %w", id, err)
+		}
+		if old != nil && old.Binaries() == next.instance.Binaries() && old.DataDirectory() == next.instance.DataDirectory() {
+			next.instance = old // The old instance remembers whether it is keeping the server stopped.
+		}
+		if (before != nil && next == *before) || i.entries[id].CompareAndSwap(before, &next) {
+			return next.instance, nil
+		}
 	}
-	if before != nil && before.Binaries() == o.instance.Binaries() && before.DataDirectory() == o.instance.DataDirectory() {
-		o.instance = before // The old instance remembers whether it is keeping the server stopped.
-	}
-	return o.instance, nil
 }
