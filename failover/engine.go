@@ -35,7 +35,7 @@ type Engine struct {
 	monitors  [cluster.MaxNodes]atomic.Pointer[monitor] // monitors is indexed by node.
 	lastLSN   [cluster.MaxNodes]atomic.Uint64           // lastLSN is each node's position when its connection broke.
 	positions *positions.Tracker
-	unwatch   [cluster.MaxNodes]context.CancelFunc // unwatch is indexed by node. Only the loop's goroutine uses it.
+	watchers  watchers
 
 	events       chan decide.Event
 	requests     chan request
@@ -101,12 +101,17 @@ func newSharedConfig(c decide.Config) *atomic.Pointer[decide.Config] {
 func (e *Engine) Run(ctx context.Context) error {
 	defer e.beginRun()()
 	defer e.runner.closeConns()
+	defer e.KeepWatching()()
 	var group sync.WaitGroup
 	defer group.Wait()
-	e.startWatchers(ctx, &group, e.Nodes())
 	group.Go(func() { e.examinePeriodically(ctx) })
 	l := loop{engine: e, group: &group, waiting: map[uint64]*waiter{}, hooks: hookQueue{ended: make(chan struct{}, 1)}}
 	config := *e.config.Load()
+	l.began = time.Now()
+	for id := range e.watchers.nodes {
+		e.monitor(id).probeForNewLeader()
+	}
+	e.updateWatchers(config.Nodes)
 	l.state = decide.NewState(config, decide.WithNamedStore(e.store.Load(), e.stores), time.Now())
 	for id := range cluster.NodeID(len(config.Nodes)) {
 		if e.hasAnswered[id].Load() {
@@ -120,16 +125,6 @@ func (e *Engine) Run(ctx context.Context) error {
 // Nodes returns the current and removed nodes, indexed by ID, with their current weights.
 func (e *Engine) Nodes() []cluster.Node { return e.config.Load().Nodes }
 
-// startWatchers starts the monitors, the pollers and the visibility tracker. They run until ctx ends.
-func (e *Engine) startWatchers(ctx context.Context, group *sync.WaitGroup, nodes []cluster.Node) {
-	for _, n := range nodes {
-		if !n.Removed {
-			e.watch(ctx, group, n)
-		}
-	}
-	group.Go(func() { positions.TrackVisibility(ctx, e.config, e.topology, e.log) })
-}
-
 // beginRun marks the engine as running and returns the function that marks it as stopped.
 func (e *Engine) beginRun() (end func()) {
 	r := e.currentRun.Load()
@@ -141,7 +136,7 @@ func (e *Engine) beginRun() (end func()) {
 	}
 	return func() {
 		close(r.done)
-		for len(e.events) > 0 { // Only reloads can still post events, and the next run reads the configuration again.
+		for len(e.events) > 0 { // The next run reads the configuration and probes the nodes again.
 			<-e.events
 		}
 	}

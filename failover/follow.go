@@ -2,7 +2,6 @@ package failover
 
 import (
 	"context"
-	"sync"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -13,19 +12,15 @@ import (
 func (e *Engine) Follow(ctx context.Context) {
 	e.beginRun()() // Mark the engine as stopped, so that requests get ErrStopped.
 	defer e.currentRun.Store(&runState{make(chan struct{})})
-	var group sync.WaitGroup
-	defer group.Wait()
-	watched := e.Nodes()
-	e.startWatchers(ctx, &group, watched)
+	defer e.KeepWatching()()
+	e.updateWatchers(e.Nodes())
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-e.events: // Only the leader processes events.
 		case <-e.nodesChanged:
-			now := e.Nodes()
-			e.updateWatchers(ctx, &group, watched, now)
-			watched = now
+			e.updateWatchers(e.Nodes())
 		}
 	}
 }
@@ -37,21 +32,5 @@ func (e *Engine) Relist(nodes []cluster.Node) {
 	select {
 	case e.nodesChanged <- struct{}{}:
 	default:
-	}
-}
-
-// updateWatchers stops monitoring removed or moved nodes, and starts monitoring new or moved ones.
-func (e *Engine) updateWatchers(ctx context.Context, group *sync.WaitGroup, before, now []cluster.Node) {
-	for i, n := range now {
-		wasListed := i < len(before) && !before[i].Removed
-		if wasListed && !n.Removed && n.Address() == before[i].Address() {
-			continue
-		}
-		if wasListed {
-			e.forget(n.ID)
-		}
-		if !n.Removed {
-			e.watch(ctx, group, n)
-		}
 	}
 }

@@ -21,6 +21,7 @@ type loop struct {
 	waiting map[uint64]*waiter // waiting is keyed by request number.
 	queued  []decide.Event     // queued holds the results of synchronous actions until Step processes them.
 	hooks   hookQueue
+	began   time.Time
 }
 
 func (l *loop) run(ctx context.Context) {
@@ -33,6 +34,11 @@ func (l *loop) run(ctx context.Context) {
 		case v := <-l.engine.events:
 			if ctx.Err() != nil {
 				return // Failures caused by the cancellation say nothing about the nodes.
+			}
+			if p, ok := v.(decide.Probed); ok && p.Report.Began.Before(l.began) {
+				// The previous leader may have changed the node since.
+				l.engine.monitor(p.Node).wakeup.signal(false)
+				continue
 			}
 			l.step(ctx, v)
 		case r := <-l.engine.requests:
@@ -104,7 +110,7 @@ func (l *loop) perform(ctx context.Context, actions []decide.Action) {
 		case decide.Hook:
 			l.queueHook(ctx, a)
 		case decide.Watch:
-			l.engine.watch(ctx, l.group, l.state.Snapshot().Nodes[a.Node].Node)
+			l.engine.watch(l.state.Snapshot().Nodes[a.Node].Node)
 		case decide.Unwatch:
 			l.engine.forget(a.Node)
 			l.group.Go(l.engine.runner.conns[a.Node].close)

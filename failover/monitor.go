@@ -33,6 +33,8 @@ type monitor struct {
 	newestTimeline func() cluster.Timeline // newestTimeline returns the latest timeline of any node.
 	wakeup         wakeup
 	overdue        chan struct{} // overdue signals to a waiting receiver that a probe takes unusually long.
+	newLeader      chan struct{} // newLeader has one slot, and signals a call of probeForNewLeader.
+	outage         decide.Outage
 	dns            *dns.Name
 	conn           *pgx.Conn
 	late           *attempt      // late is an attempt that timed out but may still be answered, or nil.
@@ -51,7 +53,8 @@ type monitor struct {
 
 func newMonitor(n cluster.Node, c *atomic.Pointer[decide.Config], report func(context.Context, cluster.NodeID, decide.Report), onConnLost func(cluster.NodeID)) *monitor {
 	return &monitor{node: n, config: c, report: report, onConnLost: onConnLost, timeout: probeTimeout(decide.Alive, 0, c.Load().HealthCheck),
-		newestTimeline: func() cluster.Timeline { return 0 }, dns: dns.Watch(n.Host), overdue: make(chan struct{})}
+		newestTimeline: func() cluster.Timeline { return 0 }, dns: dns.Watch(n.Host), overdue: make(chan struct{}),
+		newLeader: make(chan struct{}, 1)}
 }
 
 func (m *monitor) run(ctx context.Context) {
@@ -59,7 +62,7 @@ func (m *monitor) run(ctx context.Context) {
 	defer m.abandonLate()
 	// A slow password_command must not count as a timeout. If it fails, the probe reports the cause.
 	_ = m.config.Load().Monitor.AwaitPassword(ctx, m.node)
-	for failures := 0; ctx.Err() == nil; {
+	for ctx.Err() == nil {
 		r := m.probe(ctx)
 		if ctx.Err() != nil {
 			return
@@ -69,17 +72,35 @@ func (m *monitor) run(ctx context.Context) {
 			continue
 		}
 		m.health.recordProbe(r, time.Now(), m.config.Load().HealthCheck.MaxRetries)
+		r.Earlier = m.outage
 		m.report(ctx, m.node.ID, r)
-		failures++
-		if r.Outcome == decide.Alive || r.Outcome == decide.Rejected {
-			failures = 0
-		}
+		m.outage = m.outage.After(r, time.Now())
+		failures := m.outage.Failures
 		if (failures == 0 && !r.Partial) || failures > m.config.Load().HealthCheck.MaxRetries {
 			m.abandonLate()
 		}
 		m.timeout = probeTimeout(r.Outcome, failures, m.config.Load().HealthCheck)
 		m.wakeup.wait(ctx, probeDelay(r.Outcome, failures, m.config.Load().HealthCheck), m.waitOnConn)
 	}
+}
+
+// probeForNewLeader requests a report that is newer than this member's leadership, even if a probe is hanging.
+func (m *monitor) probeForNewLeader() {
+	select {
+	case m.newLeader <- struct{}{}:
+	default:
+	}
+	m.wakeup.signal(false)
+}
+
+// resumeOutage prepares the first probe for a new leader. One retry confirms an outage that has begun with the loss
+// of the previous leader. After a longer one the network has just returned, and the node gets a whole health check.
+func (m *monitor) resumeOutage() {
+	c := m.config.Load()
+	if time.Since(m.outage.Began) > c.Lease+c.HealthCheck.Tolerance() {
+		m.outage = decide.Outage{}
+	}
+	m.timeout = probeTimeout(decide.TimedOut, min(m.outage.Failures, c.HealthCheck.MaxRetries), c.HealthCheck)
 }
 
 // checkResources reports whether the probe failed because pgherd lacked a resource, such as file

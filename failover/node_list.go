@@ -3,8 +3,6 @@ package failover
 import (
 	"context"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -38,34 +36,6 @@ func (e *Engine) storeNodes(nodes []cluster.Node) {
 	c := *e.config.Load()
 	c.Nodes = nodes
 	e.config.Store(&c)
-}
-
-// watch starts a node's monitor and poller, which run until ctx ends or the node is unwatched. The
-// topology must already contain the node.
-func (e *Engine) watch(ctx context.Context, group *sync.WaitGroup, n cluster.Node) {
-	ctx, e.unwatch[n.ID] = context.WithCancel(ctx)
-	m := newMonitor(n, e.config, e.onProbed, e.onConnLost)
-	m.newestTimeline = func() (newest cluster.Timeline) {
-		for _, n := range e.topology.Current().Nodes {
-			newest = max(newest, n.Timeline)
-		}
-		return newest
-	}
-	e.monitors[n.ID].Store(m)
-	group.Go(func() { m.run(ctx) })
-	group.Go(func() { e.watchHost(ctx, m) })
-	group.Go(func() { m.watchHostName(ctx, resolveInterval) })
-	group.Go(func() { e.positions.Poll(ctx, n, e.config, e.log) })
-}
-
-// forget stops a node's monitor and poller, and discards what they have found, because the node's
-// number may be given to another address.
-func (e *Engine) forget(id cluster.NodeID) {
-	e.unwatch[id]()
-	e.hasAnswered[id].Store(false)
-	e.observations[id].Store(nil)
-	e.lastLSN[id].Store(0)
-	e.topology.ForgetPosition(id, time.Now())
 }
 
 // monitor returns a node's monitor, or nil if the node is not monitored yet.

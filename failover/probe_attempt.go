@@ -112,6 +112,12 @@ func (m *monitor) probeOnce(ctx context.Context) (decide.Report, error) {
 			case m.overdue <- struct{}{}:
 			default:
 			}
+		case <-m.newLeader:
+			if m.outage.Failures > 0 {
+				_, _ = m.deferAttempt(a)
+				m.resumeOutage()
+				return m.probeOnce(ctx)
+			}
 		case <-a.done:
 			return m.acceptAttempt(a)
 		case <-m.lateDone():

@@ -32,6 +32,13 @@ func (s *stepper) onHealthReported(e HealthReported) {
 		s.fleet.reports = map[string]HealthReport{}
 	}
 	s.fleet.reports[e.Member] = e.HealthReport
+	if s.primary < 0 || int(s.primary) >= len(e.Observations) {
+		return
+	}
+	failedAt, seen := s.nodes[s.primary].FirstFailureEnded, e.Observations[s.primary]
+	if seen.Reached && seen.Began.After(failedAt) && !s.fleet.reachedAt.After(failedAt) {
+		s.fleet.reachedAt = s.now
+	}
 }
 
 // yieldInterval is the minimum time between two attempts to transfer leadership.
@@ -56,7 +63,9 @@ func (s *stepper) lacksFailureQuorum(p *nodeView) bool {
 	if s.config.Members <= 1 || 2*failedVotes > s.config.Members {
 		return false
 	}
-	if reachedBy != "" && !s.now.Before(s.fleet.nextYieldAt) {
+	// After a restart of the primary, another member may merely have been the first to reach it.
+	stillMisses := p.Last.Began.After(s.fleet.reachedAt)
+	if reachedBy != "" && stillMisses && !s.now.Before(s.fleet.nextYieldAt) {
 		s.fleet.nextYieldAt = s.now.Add(yieldInterval)
 		s.note("this fleet member cannot reach node %d (%s), but member %s can: transferring leadership to it", p.ID, p.Last.Detail, reachedBy)
 		s.emit(Action{Kind: Yield, Member: reachedBy})

@@ -33,18 +33,21 @@ type fleetModel struct {
 
 // member is one pgherd instance. Durations are readings of its clock.
 type member struct {
-	id          int
-	running     bool
-	frozen      bool // frozen is set while the process is suspended, which it does not notice.
-	term        int  // term is the latest term that the member has voted in or learned of.
-	identity    int  // identity is that of the member's fleet, or dismissed.
-	lastContact time.Duration
-	leaseUntil  time.Duration // leaseUntil is when the member's lease expires.
-	lastReply   time.Duration // lastReply is when the member last answered a heartbeat.
-	snapshot    *cluster.Snapshot
-	number      uint64 // number is the sequence number of snapshot.
-	settled     uint64
-	inFlight    *write
+	id           int
+	running      bool
+	frozen       bool // frozen is set while the process is suspended, which it does not notice.
+	term         int  // term is the latest term that the member has voted in or learned of.
+	identity     int  // identity is that of the member's fleet, or dismissed.
+	lastContact  time.Duration
+	supportedAt  time.Duration // supportedAt is when the member last followed a leader, led, or was not running.
+	quietSince   time.Duration // quietSince is supportedAt from before the term followedTerm.
+	followedTerm int
+	leaseUntil   time.Duration // leaseUntil is when the member's lease expires.
+	lastReply    time.Duration // lastReply is when the member last answered a heartbeat.
+	snapshot     *cluster.Snapshot
+	number       uint64 // number is the sequence number of snapshot.
+	settled      uint64
+	inFlight     *write
 
 	isLeader        bool // isLeader is set while the member believes that it is the leader.
 	deposed         bool // deposed is set if the member is about to learn of a newer term.
@@ -149,6 +152,9 @@ func (f *fleetModel) tick() {
 	f.replicate(false)
 	f.dismissFormerMembers()
 	for _, m := range f.members {
+		if !m.running || m.isLeader || m.supportedAt == 0 {
+			m.supportedAt = f.clock()
+		}
 		if f.isActive(m) {
 			f.serve(m)
 		}
@@ -222,6 +228,7 @@ func (f *fleetModel) campaign(m *member) {
 	}
 	m.isLeader, m.deposed, m.hasEngine, m.pending, m.lastContact = true, false, false, nil, f.clock()
 	m.table, m.quiesceDeadline = lease.New(leaseTime, f.clock(), others), map[uint64]time.Duration{}
+	m.table.SetQuietSince(m.supportedAt)
 	if p, r := m.snapshot, f.record(m); p.Primary != cluster.NoNode && (p.Epoch != r.Epoch || p.Primary != r.Primary || r.Journal != nil) {
 		f.publish(m, f.emptySnapshot()) // The snapshot may be out of date.
 	}
@@ -245,6 +252,7 @@ func (f *fleetModel) lead(m *member) {
 		if f.reaches(o, m) {
 			answered++
 			m.table.RecordReply(strconv.Itoa(o.id), now, o.settled)
+			m.table.RecordQuiet(strconv.Itoa(o.id), now-o.quietSince, now)
 			if m.hasEngine {
 				f.step(m, HealthReported{strconv.Itoa(o.id), f.healthReport(o)})
 			}
@@ -277,7 +285,10 @@ func (f *fleetModel) follow(o, leader *member) {
 	if leader.term > o.term {
 		o.term, o.lastReply, o.number, o.settled = leader.term, 0, 0, 0
 	}
-	o.lastContact = now
+	if o.followedTerm != leader.term {
+		o.followedTerm, o.quietSince = leader.term, o.supportedAt
+	}
+	o.lastContact, o.supportedAt = now, now
 	grant := leader.table.Grant(strconv.Itoa(o.id), now)
 	if o.number != leader.number {
 		o.snapshot, o.number = leader.snapshot, leader.number

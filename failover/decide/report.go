@@ -27,7 +27,28 @@ func (o Outcome) String() string {
 	return [...]string{"unknown", "alive", "refused", "broken", "silent", "starting", "rejected"}[o]
 }
 
-// Report is the result of one probe. Unless the outcome is Alive, only the first five fields, Received
+// isSilence reports whether the outcome leaves open that the server runs.
+func (o Outcome) isSilence() bool { return o == TimedOut || o == Broken }
+
+// Outage describes consecutive failed probes.
+type Outage struct {
+	Failures     int
+	Began, Ended time.Time // Began and Ended are the times of the first one.
+}
+
+// After returns the outage after a probe that has ended now.
+func (o Outage) After(r Report, now time.Time) Outage {
+	switch {
+	case r.Outcome == Alive || r.Outcome == Rejected:
+		return Outage{}
+	case o.Failures == 0:
+		return Outage{1, r.Began, now}
+	}
+	o.Failures++
+	return o
+}
+
+// Report is the result of one probe. Unless the outcome is Alive, only the first six fields, Received
 // and Damaged are set.
 type Report struct {
 	Began        time.Time
@@ -35,6 +56,7 @@ type Report struct {
 	Detail       string // Detail is the error text, if the probe failed.
 	ShuttingDown bool   // ShuttingDown is set if the server has told a connection that it is shutting down.
 	Immediate    bool   // Immediate is set, with ShuttingDown, if the shutdown is an immediate one.
+	Earlier      Outage // Earlier has the failures just before this probe, which a new leader has not seen.
 	SystemID     string
 	Role         cluster.Role
 	Timeline     cluster.Timeline // Timeline is a primary's own timeline, or that of a standby's WAL receiver.

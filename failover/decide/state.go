@@ -99,8 +99,10 @@ type autoState struct {
 
 // fleetState is what the leader knows about the other fleet members.
 type fleetState struct {
-	reports     map[string]HealthReport // reports holds each member's last report, by name. It is never modified in place.
-	nextYieldAt time.Time               // nextYieldAt is the earliest time to offer leadership to another member again.
+	reports map[string]HealthReport // reports holds each member's last report, by name. It is never modified in place.
+	// reachedAt is when a member was first known to reach the primary that this one misses.
+	reachedAt   time.Time
+	nextYieldAt time.Time // nextYieldAt is the earliest time to offer leadership to another member again.
 }
 
 // lastNotes holds the last warnings, to suppress repeats.
@@ -411,6 +413,9 @@ func (n *nodeView) isLiveStandby() bool {
 // applyReport updates n with the result of a probe.
 func (n *nodeView) applyReport(r Report, now time.Time) {
 	good := r.Outcome == Alive || r.Outcome == Rejected
+	if n.Last.Outcome == Unknown && r.Outcome.isSilence() {
+		n.Failures, n.FirstFailureBegan, n.FirstFailureEnded = r.Earlier.Failures, r.Earlier.Began, r.Earlier.Ended
+	}
 	if !good && n.Failures == 0 {
 		n.FirstFailureBegan, n.FirstFailureEnded = r.Began, now
 	}

@@ -45,6 +45,8 @@ type heartbeatReply struct {
 	// primary or a standby that is being drained.
 	Settled uint64 `json:"Settled"`
 	Applied uint64 `json:"Applied"` // Applied is the index of the last Raft entry that the member has applied.
+	// Quiet is for how long the member has supported no leader of an earlier term. Earlier releases do not send it.
+	Quiet time.Duration `json:"Quiet,omitempty"`
 	// FileRecord is the record in the member's state file. It is sent only if the fleet has no record or
 	// an earlier one.
 	FileRecord   *cluster.Record `json:"Found,omitempty"`
@@ -164,6 +166,7 @@ func (l *leadership) recordReply(p *peer, a heartbeatReply, informed uint64) {
 	p.informed = max(p.informed, informed)
 	if l.peers[p.name] == p { // The peer is still a member.
 		l.leases.RecordReply(p.name, a.Sent, a.Settled)
+		l.leases.RecordQuiet(p.name, a.Quiet, l.now())
 	}
 	p.lastReply, p.lastReplyAt = a, time.Now()
 	l.mu.Unlock()
@@ -174,6 +177,7 @@ func (l *leadership) recordReply(p *peer, a heartbeatReply, informed uint64) {
 type followerState struct {
 	term          uint64 // term is the term of the last accepted heartbeat.
 	lastHeartbeat time.Duration
+	quietSince    time.Duration // quietSince is Member.supportedAt from before this term.
 	number        uint64
 	snapshot      *cluster.Snapshot // snapshot is the cluster snapshot as the leader sent it.
 	settled       uint64
@@ -231,6 +235,7 @@ func (m *Member) handleHeartbeat(b heartbeat) heartbeatReply {
 	}
 	if b.Term > f.term {
 		*f = followerState{term: b.Term, formerPrimaries: f.formerPrimaries, cancelSettle: f.cancelSettle}
+		f.quietSince = m.supportedAt
 		m.Log.Info("following the fleet leader", "name", b.Leader, "term", b.Term)
 	}
 	f.lastHeartbeat, f.members = m.now(), b.Members
@@ -248,6 +253,7 @@ func (m *Member) handleHeartbeat(b heartbeat) heartbeatReply {
 	m.Events.Merge(b.NewEvents)
 	a.SeenEvents, a.NewEvents = m.Events.LastSequences(), m.Events.Since(b.SeenEvents, maxEventsPerHeartbeat)
 	a.FileRecord, a.At = m.recordAhead(), m.now()
+	m.supportedAt, a.Quiet = a.At, a.At-f.quietSince
 	return a
 }
 

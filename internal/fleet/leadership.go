@@ -64,7 +64,10 @@ func (m *Member) lead(ctx context.Context, term uint64, followEnded <-chan struc
 	}
 	r := &leadership{Member: m, term: term, since: time.Now(), done: ctx.Done(), followEnded: followEnded,
 		saving: newSlowLock(), changingMembers: newSlowLock(),
-		leases: lease.New(m.LongestLease(), m.now(), nil), peers: map[string]*peer{}}
+		leases: lease.New(m.LongestLease(), m.now(), m.addresses().without(m.Name).names()), peers: map[string]*peer{}}
+	m.mu.Lock()
+	r.leases.SetQuietSince(m.supportedAt)
+	m.mu.Unlock()
 	m.Log.Info("became the fleet leader", "name", m.Name, "term", term)
 	defer m.Log.Info("no longer the fleet leader", "name", m.Name, "term", term)
 	var group sync.WaitGroup

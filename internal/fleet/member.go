@@ -162,6 +162,9 @@ type Member struct {
 	mu       sync.Mutex // mu guards the following fields.
 	leading  bool       // leading is set while this member is the leader or its engines are still stopping.
 	follower followerState
+	// supportedAt is when this member last answered a leader or led. An earlier process may have done so until
+	// this one started.
+	supportedAt time.Duration
 }
 
 // info returns what this member reports about itself.
@@ -232,6 +235,9 @@ func (m *Member) runRaft(ctx context.Context) error {
 	if m.rejoinFormerFleet(ctx) {
 		return n.close()
 	}
+	m.mu.Lock()
+	m.supportedAt = m.now()
+	m.mu.Unlock()
 	var group sync.WaitGroup
 	// Keep serving the other members until the handover is done.
 	serving, stop := context.WithCancel(context.Background())
@@ -349,7 +355,9 @@ func startTask(ctx context.Context, f func(context.Context)) task {
 func (m *Member) setLeading(b bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.leading = b
+	if m.leading = b; !b {
+		m.supportedAt = m.now()
+	}
 	if last, _ := m.records.load(); !b && last.Primary != cluster.NoNode {
 		m.follower.addFormerPrimary(last.Primary)
 	}

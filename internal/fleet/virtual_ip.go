@@ -183,15 +183,7 @@ func (m *Member) checkAddress() error {
 // awaitAddressRelease waits until no other member has the virtual IP, because each has said so or its
 // kernel has removed the address. It returns false if ctx ends first.
 func (l *leadership) awaitAddressRelease(ctx context.Context) bool {
-	expired := time.After(l.Lease()/4 + addressLifetime + addressSlack) // See renewAddress for the quarter lease.
-	for l.peerMayHoldAddress() {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-expired:
-			return true
-		case <-time.After(10 * time.Millisecond):
-		}
+	for l.peerMayHoldAddress() && sleep.For(ctx, 10*time.Millisecond) {
 	}
 	return ctx.Err() == nil
 }
@@ -200,6 +192,10 @@ func (l *leadership) awaitAddressRelease(ctx context.Context) bool {
 func (l *leadership) peerMayHoldAddress() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// See renewAddress for the quarter lease.
+	if l.now() >= l.leases.EarlierEnd()+l.Lease()/4+addressLifetime+addressSlack {
+		return false
+	}
 	for _, p := range l.peers {
 		if p.lastReplyAt.IsZero() || p.lastReply.HasIP {
 			return true

@@ -38,6 +38,13 @@ func (h HealthCheck) RetryWait() time.Duration {
 	return cmp.Or(h.RetryDelay, DefaultHealthCheck().RetryDelay)
 }
 
+// Tolerance returns how long after its first unanswered probe a primary may return and remain the primary. It is
+// the time for that probe and its retries, and a little more, during which the failover is already being prepared.
+func (h HealthCheck) Tolerance() time.Duration {
+	probes := h.Timeout/2 + time.Duration(h.MaxRetries)*(h.RetryWait()+h.Timeout/4)
+	return probes + min(h.Period, 400*time.Millisecond)
+}
+
 // FailoverBy says who performs failovers and switchovers.
 type FailoverBy int
 

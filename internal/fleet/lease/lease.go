@@ -4,7 +4,8 @@
 // It relies on one fact: a member that answers a heartbeat has not yet voted for a later leader. So if
 // a majority has answered heartbeats that were sent at time T or later, no later leader existed before
 // T. Every lease expires at most one lease duration after such a T. A new leader therefore waits one
-// lease duration from the start of its term, which outlasts whatever earlier leaders have granted.
+// lease duration from the start of its term, which outlasts whatever earlier leaders have granted. It
+// counts from an earlier time if a majority has supported no earlier leader since then.
 package lease
 
 import (
@@ -15,26 +16,28 @@ import (
 // Table is a leader's record of the leases. Times are durations on the leader's clock, measured from an
 // arbitrary origin.
 type Table struct {
-	lease   time.Duration
-	longest time.Duration // longest is the longest lease that the table has had.
-	began   time.Duration // began is the start of the leadership. It is no earlier than the votes for this leader.
-	others  map[string]*holder
+	lease      time.Duration
+	longest    time.Duration // longest is the longest lease that the table has had.
+	quietSince time.Duration // quietSince is that of the leader itself; see holder.
+	earlierEnd time.Duration
+	others     map[string]*holder
 }
 
 // holder is the lease state of another member.
 type holder struct {
-	lastAcked time.Duration // lastAcked is the send time of the newest heartbeat that the member has answered, or 0.
-	until     time.Duration // until is the latest time at which the member may hold a lease.
-	settled   uint64        // settled is the newest snapshot that the member uses with no work left under an older one.
-	leaving   bool          // leaving is set if the member gets no more leases.
+	lastAcked  time.Duration // lastAcked is the send time of the newest heartbeat that the member has answered, or 0.
+	until      time.Duration // until is the latest time at which the member may hold a lease.
+	settled    uint64        // settled is the newest snapshot that the member uses with no work left under an older one.
+	quietSince time.Duration // quietSince is a time after which the member has supported no earlier leader.
+	leaving    bool          // leaving is set if the member gets no more leases.
 }
 
 // New returns the table for a leader whose term starts at now. others has the names of the other
 // members.
 func New(lease, now time.Duration, others []string) *Table {
-	t := &Table{lease: lease, longest: lease, began: now, others: map[string]*holder{}}
+	t := &Table{lease: lease, longest: lease, quietSince: now, earlierEnd: now, others: map[string]*holder{}}
 	for _, name := range others {
-		t.Join(name, now)
+		t.others[name] = &holder{quietSince: now}
 	}
 	return t
 }
@@ -43,15 +46,33 @@ func New(lease, now time.Duration, others []string) *Table {
 // The table assumes that an earlier leader may also have granted leases of the new duration.
 func (t *Table) SetLease(lease time.Duration) {
 	t.lease, t.longest = lease, max(t.longest, lease)
-	for _, h := range t.others {
-		h.until = max(h.until, t.began+lease)
+}
+
+// Join adds a member unless the table has it. The table assumes that the member may hold a lease from another leader.
+func (t *Table) Join(name string, now time.Duration) {
+	if t.others[name] == nil {
+		t.others[name] = &holder{until: now + t.longest, quietSince: now}
 	}
 }
 
-// Join adds a member. The table assumes that the member may hold a lease from another leader.
-func (t *Table) Join(name string, now time.Duration) {
-	t.others[name] = &holder{until: now + t.longest}
+// SetQuietSince records when this leader last answered another leader's heartbeat, or led itself.
+func (t *Table) SetQuietSince(since time.Duration) { t.quietSince = since }
+
+// RecordQuiet records a reply, received at now, that a member has supported no earlier leader for the given time.
+// The member rejects those leaders from then on, and each of them needs a member of every majority.
+func (t *Table) RecordQuiet(name string, quiet, now time.Duration) {
+	h := t.others[name]
+	h.quietSince = min(h.quietSince, now-quiet+quiet/100)
+	var since []time.Duration
+	for _, h := range t.others {
+		since = append(since, h.quietSince)
+	}
+	slices.Sort(since)
+	t.earlierEnd = min(t.earlierEnd, max(t.quietSince, since[(len(since)-1)/2]))
 }
+
+// EarlierEnd returns a time after which no earlier leader has sent a heartbeat that a majority answered.
+func (t *Table) EarlierEnd() time.Duration { return t.earlierEnd }
 
 // Remove drops a member from the table. Its lease must have expired; see Expired.
 func (t *Table) Remove(name string) { delete(t.others, name) }
@@ -68,7 +89,7 @@ func (t *Table) SetLeaving(name string, leaving bool) {
 // by 1%.
 func (t *Table) Expired(name string, now time.Duration) bool {
 	h := t.others[name]
-	return h == nil || now >= h.until+t.longest/100
+	return h == nil || now >= max(h.until, t.earlierEnd+t.longest)+t.longest/100
 }
 
 // RecordReply records a member's reply to the heartbeat that was sent at the given time.

@@ -18,6 +18,7 @@ var rewrite = flag.Bool("rewrite", false, "write the actual output to testdata")
 //	lead LEASE MEMBER...     start a new leader with the given followers
 //	wait DURATION            advance the clock
 //	answer MEMBER [sent=-DURATION] [settled=GENERATION]   record a reply to a heartbeat sent at that time
+//	quiet MEMBER|leader DURATION   record for how long it has supported no earlier leader
 //	grant MEMBER             print how long the member may write
 //	authority                print how long the leader may write
 //	join MEMBER              add a member
@@ -88,6 +89,12 @@ func (s *script) run(words []string) string {
 			}
 		}
 		s.leases.RecordReply(words[1], sent, settled)
+	case "quiet":
+		if words[1] == "leader" {
+			s.leases.SetQuietSince(s.now - duration(words[2]))
+		} else {
+			s.leases.RecordQuiet(words[1], duration(words[2]), s.now)
+		}
 	case "join":
 		s.leases.Join(words[1], s.now)
 	case "remove":

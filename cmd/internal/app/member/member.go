@@ -124,6 +124,7 @@ func (m *Member) info() fleet.Info {
 
 // Run takes part in the fleet until ctx ends.
 func (m *Member) Run(ctx context.Context) error {
+	defer m.local.Failover.KeepWatching()()
 	var group sync.WaitGroup
 	defer group.Wait()
 	defer m.recoveries.Wait()
