@@ -99,6 +99,10 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{}, r.reconcileSlots(ctx, a.Node, slots.Want{Present: a.Slots})
 	case decide.ReleaseRewindSlot:
 		return decide.Result{}, r.releaseRewindSlot(ctx, a)
+	case decide.Fence:
+		return r.fence(ctx, a)
+	case decide.FenceByCommand:
+		return decide.Result{}, r.fenceByCommand(ctx, a)
 	case decide.Quiesce:
 		return r.quiesce(ctx, a)
 	case decide.Demote:

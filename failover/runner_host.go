@@ -33,8 +33,6 @@ func (r *runner) runOnHost(ctx context.Context, a decide.Action) (decide.Result,
 
 func (r *runner) runOnInstance(ctx context.Context, i Instance, a decide.Action) (decide.Result, error) {
 	switch a.Kind {
-	case decide.Fence:
-		return r.fence(ctx, i, a)
 	case decide.Verify:
 		return r.verifyUpgraded(ctx, i, a)
 	case decide.Revert:
@@ -74,33 +72,6 @@ func (r *runner) checkHost(ctx context.Context, a decide.Action) error {
 		return err
 	}
 	return r.checkStartFiles(ctx, i, a.Node)
-}
-
-// fence makes sure that an old primary has stopped. If it had been shut down cleanly, the result gives
-// the end of its WAL.
-func (r *runner) fence(ctx context.Context, i Instance, a decide.Action) (decide.Result, error) {
-	if err := r.silence[a.Node].reach(ctx, i.Reach); err != nil {
-		return decide.Result{}, fmt.Errorf("node %d: %w", a.Node, err)
-	}
-	if err := r.checkNoOtherNode(ctx, i, a.Node); err != nil {
-		return decide.Result{}, err
-	}
-	stop, cancel := context.WithTimeout(ctx, r.actionTimeout(a)/2)
-	defer cancel()
-	if err := i.Stop(stop, host.Immediate); errors.Is(err, host.ErrUnkillable) {
-		r.log.Warn("old primary was killed and can no longer commit, but its processes have not exited", "node", a.Node, "error", err)
-		return decide.Result{}, r.checkStopped(ctx, a.Node)
-	} else if err != nil {
-		return decide.Result{}, err
-	}
-	if err := r.checkStopped(ctx, a.Node); err != nil {
-		return decide.Result{}, err
-	}
-	end, err := i.ShutdownLSN(ctx)
-	if err != nil {
-		r.log.Debug("could not determine the end of the old primary's WAL", "node", a.Node, "error", err)
-	}
-	return decide.Result{Received: end}, nil
 }
 
 // stop shuts a primary down cleanly and finds the end of its WAL. With Force it falls back to an

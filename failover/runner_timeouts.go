@@ -33,7 +33,9 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush, decide.FindOldestWAL, decide.ResetRestoreCommand:
 		return decide.ConnectTimeout
 	case decide.Fence:
-		return min(c.SwitchoverTimeout, fenceTimeout)
+		return min(c.SwitchoverTimeout, fenceTimeout) + a.Spare
+	case decide.FenceByCommand:
+		return c.CommandTimeout + hookGrace
 	case decide.Quiesce:
 		return c.QuiesceTimeout()
 	case decide.AwaitReplay:

@@ -30,6 +30,7 @@ const (
 	Collect        // Collect reads the WAL position of a frozen standby, or checks that a new primary is alive.
 	AwaitReplay    // AwaitReplay waits until Node has replayed up to LSN, or all of its WAL.
 	Fence          // Fence makes sure that no server runs in Node's data directory.
+	FenceByCommand // FenceByCommand runs Command, which must keep Node from accepting writes.
 	Checkpoint     // Checkpoint runs CHECKPOINT on Node.
 	Flush          // Flush runs a test commit on the primary Node.
 	Quiesce        // Quiesce waits until no session uses Node.
@@ -59,7 +60,8 @@ const (
 
 func (k ActionKind) String() string {
 	return [...]string{"publish", "probe", "reply", "progress", "note", "hook", "save", "watch", "unwatch", "yield",
-		"seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "checkpoint", "flush", "quiesce", "stop",
+		"seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "fence-command",
+		"checkpoint", "flush", "quiesce", "stop",
 		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal", "reset-restore-command", "release-rewind-slot",
 		"demote", "reopen", "promote", "repoint", "rejoin"}[k]
 }
@@ -83,9 +85,12 @@ type Action struct {
 	ForUpgrade bool          // ForUpgrade tells Quiesce and Stop that Node will stay down for a major upgrade.
 	Major      int           // Major is the version of the old cluster, for Revert.
 	Delay      time.Duration // Delay is the time to wait before the action starts.
-	SealCount  uint64
-	Role       cluster.Role    // Role is the role in which Launch must start Node.
-	History    cluster.History // History is the high-water mark, for Launch.
+	// Spare is how long Fence waits for a silent Node to answer, and then leaves it running. Without access to the
+	// host, Fence does nothing else.
+	Spare     time.Duration
+	SealCount uint64
+	Role      cluster.Role    // Role is the role in which Launch must start Node.
+	History   cluster.History // History is the high-water mark, for Launch.
 	// MakeWritable tells PromoteNode that Node is read-only by default although the old primary was
 	// not.
 	MakeWritable bool
@@ -103,7 +108,7 @@ type Action struct {
 	SyncNames string // SyncNames is the synchronous_standby_names that SetSyncNames, PromoteNode and Verify set.
 	AppName   string // AppName is the application_name that Rejoin uses if Node has none.
 	Member    string // Member is the name of the next leader, for Yield.
-	Command   string // Command is the shell command of Hook.
+	Command   string // Command is the shell command of Hook and FenceByCommand.
 	Err       error
 	Hook      string // Hook is the name of the setting that Command comes from.
 	Record    *cluster.Record
@@ -121,6 +126,8 @@ func (a Action) String() string {
 		return fmt.Sprintf("reply %d: %v", a.Request, a.Err)
 	case Progress, Note:
 		return a.Kind.String() + " " + a.Text
+	case FenceByCommand:
+		return fmt.Sprintf("%s %d: %s", a.Kind, a.Node, a.Command)
 	case Yield:
 		return "yield " + a.Member
 	case Hook:

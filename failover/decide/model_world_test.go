@@ -310,6 +310,12 @@ func (w *world) perform(a Action) (Result, error) {
 		return w.seal(a.SealCount), nil
 	}
 	n := w.nodes[a.Node]
+	if a.Kind == Fence && a.Spare > 0 && n.running && n.primary {
+		return Result{}, ErrPrimaryReturned
+	}
+	if a.Kind == Fence && !w.config.Nodes[a.Node].Access.HasHostAccess() {
+		return Result{}, nil
+	}
 	if n.running && (a.Kind == AwaitReplay || a.Kind == PromoteNode || a.Kind == Collect && a.ReplayAll) {
 		n.backlog = 0
 	}

@@ -17,7 +17,7 @@ func (s *stepper) graceReason(p *nodeView) string {
 	switch {
 	case !p.HasAnswered && s.now.Sub(s.startedAt) < grace:
 		return "pgherd has just started, and the node may be starting too"
-	case p.Last.Outcome == TimedOut || p.Last.Outcome == Broken:
+	case p.Last.Outcome.isSilence():
 		return ""
 	case p.ShuttingDown && s.now.Sub(p.FirstFailureBegan) < grace:
 		return "it was shut down and may be restarting"
@@ -77,6 +77,6 @@ func (s *stepper) abortIfPrimaryReturned(n *nodeView) bool {
 	if !replacesAutomatically || !o.abortsIfPrimaryReturns() || !back || n.Last.Began.Before(o.Began) {
 		return false
 	}
-	s.abort(Refuse("No action is needed.", "node %d has come back", n.ID))
+	s.abort(cameBack(n.ID))
 	return true
 }

@@ -28,7 +28,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //
 //	cluster nodes=3 [by=others] [auto=false] [access=none|sql] [flag0=FLAG] [grace=DURATION] [synchronous=N] [wal_store=yes]
 //	        [priorities=N,...] [auto_failback=false] [detach_false_primary=false] [hooks=yes] [members=N] [auto_recover=yes]
-//	        [strict=yes] [only_standbys=yes]
+//	        [strict=yes] [only_standbys=yes] [fence_command=WORD]
 //	        [epoch=4 primary=0] [journal=promote/0/1/epoch] [detached=2] [needs_repoint=1] [demoted=0]
 //	        [commits=ACKS/NODE] [lag_mark=X/Y] [high_water=X/Y] [upgrade=MAJOR]
 //	    starts a new engine; the arguments from epoch on describe the stored record
@@ -369,6 +369,7 @@ func (sc *scenario) cluster(args arguments) {
 		}
 		c.Nodes = append(c.Nodes, n)
 	}
+	c.FenceCommand = args["fence_command"]
 	c.AutoFailback = args["auto_failback"] != "false"
 	c.DetachFalsePrimary = args["detach_false_primary"] != "false"
 	if args["hooks"] != "" {
@@ -422,6 +423,8 @@ func (sc *scenario) done(plain []string, args arguments) {
 		d.Err = cluster.ErrHostUnreachable
 	case "login-rejected":
 		d.Err = cluster.ErrLoginRejected
+	case "returned":
+		d.Err = ErrPrimaryReturned
 	case "deadline":
 		d.Err = context.DeadlineExceeded
 	case "concurrent":

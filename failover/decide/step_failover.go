@@ -263,10 +263,9 @@ func (s *stepper) onCatchupDone(e Done) {
 	switch cleanSwitchover := s.op.Kind == OpSwitchover && s.op.Err == nil; {
 	case cleanSwitchover && !s.usesDemotion():
 		s.raiseEpoch()
-	case !cleanSwitchover && s.canStop(s.op.From) && s.nodes[s.op.From].Fault.Kind != faultReplaced:
+	case !cleanSwitchover && s.op.From != cluster.NoNode && s.nodes[s.op.From].Fault.Kind != faultReplaced:
 		// The condition excludes a server of another cluster, which pgherd must not stop.
-		s.op.Phase = phaseFence
-		s.startAction(Action{Kind: Fence, Node: s.op.From})
+		s.fence()
 	default:
 		s.leaveOldPrimary()
 	}
@@ -309,39 +308,4 @@ func (s *stepper) onRelieveDone(e Done) {
 
 func (s *stepper) canStop(id cluster.NodeID) bool {
 	return id != cluster.NoNode && s.nodes[id].Access.HasHostAccess()
-}
-
-// mayPromoteUnfenced reports whether the operation continues although fencing has failed with err. In a
-// failover, an unreachable host is treated like one without access: it is most likely off, and pgherd does
-// not use an old primary that returns. A host that answers is running, so the proof of a lossless failover
-// must show that the old primary can acknowledge no commit. FORCE replaces that proof if the login fails.
-func (s *stepper) mayPromoteUnfenced(err error) bool {
-	switch {
-	case errors.Is(err, cluster.ErrHostUnreachable):
-		return s.op.Kind == OpFailover || s.op.Force
-	case errors.Is(err, cluster.ErrLoginRejected):
-		return s.op.Force || s.isLossless()
-	}
-	return err != nil && !errors.As(err, new(*RefusedError)) && s.isLossless() // A refusal shows a wrong configuration.
-}
-
-// onFenceDone continues after fencing. If the old primary had been shut down cleanly, the result gives
-// the end of its WAL.
-func (s *stepper) onFenceDone(e Done) {
-	if s.mayPromoteUnfenced(e.Err) {
-		s.progress("could not fence old primary (node %d), continuing without fencing: %v", s.op.From, e.Err)
-		e.Err = nil
-	}
-	if e.Err != nil {
-		s.abort(fmt.Errorf("the old primary may still be running: %w", e.Err))
-		return
-	}
-	if s.abortIfCanceled() {
-		return
-	}
-	// After an upgrade has begun, the data directory may belong to the new cluster.
-	if end := e.Result.Received; s.upgrade == nil && end > 0 && end >= max(s.nodes[s.op.From].Last.Received, s.wal.highWater.End) && !s.nodes[s.op.From].Fault.failed() {
-		s.op.OldEnd = end
-	}
-	s.leaveOldPrimary()
 }

@@ -59,13 +59,13 @@ func (s *stepper) changeJustFinished(before *State) bool {
 
 func (s *stepper) emitHook(name, command string, node, old cluster.NodeID) {
 	if command != "" {
-		s.emit(Action{Kind: Hook, Hook: name, Node: node, Command: s.expand(command, node, old)})
+		s.emit(Action{Kind: Hook, Hook: name, Node: node, Command: s.expand(command, node, old, s.activePrimary())})
 	}
 }
 
 // expand replaces Pgpool-II's placeholders. The primary stands in for Pgpool-II's main node.
-func (s *stepper) expand(command string, node, old cluster.NodeID) string {
-	of, now, then := s.placeholdersFor(node), s.placeholdersFor(s.activePrimary()), s.placeholdersFor(old)
+func (s *stepper) expand(command string, node, old, primary cluster.NodeID) string {
+	of, now, then := s.placeholdersFor(node), s.placeholdersFor(primary), s.placeholdersFor(old)
 	return strings.NewReplacer("%%", "%",
 		"%d", of.id, "%h", of.host, "%p", of.port, "%D", of.directory,
 		"%m", now.id, "%H", now.host, "%r", now.port, "%R", now.directory,

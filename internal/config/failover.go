@@ -44,6 +44,7 @@ func (v validator) checkFailover(f Failover) {
 	}
 	checkMin(v, "failover.auto_failback_interval", f.AutoFailbackInterval, 0)
 	checkMin(v, "failover.command_timeout", f.CommandTimeout, time.Millisecond)
+	v.checkCommand("failover.fence_command", f.FenceCommand)
 	v.checkCommand("failover.failover_command", f.FailoverCommand)
 	v.checkCommand("failover.failback_command", f.FailbackCommand)
 	v.checkCommand("failover.follow_primary_command", f.FollowPrimaryCommand)
@@ -64,6 +65,7 @@ func (v validator) checkFailoverBy(c *Config) {
 		{"failover.synchronous", f.Synchronous != 0, "the other tool chooses the synchronous standbys"},
 		{"failover.auto_recover", f.AutoRecover != AutoRecoverOff, "the other tool recovers nodes"},
 		{"failover.follow_primary_command", f.FollowPrimaryCommand != "", "the other tool repoints standbys"},
+		{"failover.fence_command", f.FenceCommand != "", "the other tool fences the old primary"},
 		{"wal.synchronous", c.WAL.Synchronous, "the other tool does not take the WAL store's commits into a failover"},
 		{"fleet.name", c.Fleet.Name != "", "instances that only follow a cluster need no fleet"},
 	}

@@ -103,6 +103,8 @@ type Failover struct {
 	FailoverCommand      string `yaml:"failover_command"`
 	FailbackCommand      string `yaml:"failback_command"`
 	FollowPrimaryCommand string `yaml:"follow_primary_command"`
+	// FenceCommand is like them, but runs before the promotion of a failover, which its failure can prevent.
+	FenceCommand string `yaml:"fence_command"`
 	// CommandTimeout limits each of these commands. It is positive.
 	CommandTimeout time.Duration `yaml:"command_timeout"`
 }
