@@ -172,5 +172,6 @@ func (s *stepper) resumeRejoin() {
 func (s *stepper) beginOperation(o operation) {
 	s.lastOp++
 	o.ID, o.Began, o.AdvancedAt, o.Phase = s.lastOp, s.now, s.now, cmp.Or(o.Phase, phaseIntent)
+	o.Relays = s.currentRelays()
 	s.op = &o
 }

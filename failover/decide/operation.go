@@ -58,6 +58,7 @@ type operation struct {
 	Candidates      []candidate      // Candidates holds the frozen standbys' WAL positions in a failover.
 	ReplayRequested []cluster.NodeID // ReplayRequested lists the standbys that must not be asked again to replay all their WAL.
 	Stores          []StoredWAL      // Stores is what the sealed WAL stores hold in a failover.
+	Relays          relays           // Relays describes the cascades when the operation began.
 	Next            cluster.Record   // Next is the record that phaseEpoch saves.
 	MovedNode       cluster.Node     // MovedNode is the node at its new address, for OpMove.
 	Final           cluster.FinalWAL // Final follows every commit before the restart of a primary, or is zero if that is unknown.

@@ -156,6 +156,8 @@ func (p *restartPlanner) chooseSuccessor() {
 		list := p.obstacles(&preflight{Node: n.ID, Mode: Switchover})
 		if i := slices.IndexFunc(list, func(o obstacle) bool { return o.kind == permanent }); i >= 0 {
 			reason = list[i].problem
+		} else if p.config.priority(n.ID) == 0 {
+			reason = fmt.Sprintf("node %d is excluded from promotion: its failover_priority is 0", n.ID)
 		} else if p.plan.Successor == cluster.NoNode || p.config.priority(n.ID) > p.config.priority(p.plan.Successor) {
 			p.plan.Successor = n.ID
 		}

@@ -242,7 +242,7 @@ func (c *promotionCheck) checkCandidate() {
 	c.checkRights()
 	if c.w.Mode != Force {
 		c.checkInService()
-		if c.config.priority(n.ID) == 0 {
+		if c.config.priority(n.ID) == 0 && c.lacksPrimary() { // A switchover loses nothing.
 			c.add(permanent, fmt.Sprintf("Raise its failover_priority and RELOAD, or run PROMOTE NODE %d FORCE.", n.ID), "node %d is excluded from "+
 				"promotion: its failover_priority is 0", n.ID)
 		}

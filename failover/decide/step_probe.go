@@ -208,6 +208,7 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 	case s.streamsFrom(n, p.ID):
 		n.NeedsRepoint = false
 		s.save()
+	case n.Link.From != cluster.NoNode && s.nodes[n.Link.From].canRelay(): // Its relay has yet to reconnect.
 	case p.claimsPrimary() && p.Fault.Kind == faultNone && p.Status.InService() && !s.now.Before(n.NextRepointAt):
 		n.NextRepointAt = s.now.Add(s.config.SwitchoverTimeout + operationRetryDelay)
 		if lostSlot {

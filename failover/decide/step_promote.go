@@ -198,6 +198,7 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 	op := s.op
 	n.NeedsRepoint = n.ID != op.To // The flag is cleared when the node streams.
 	n.Diverged = n.Diverged && n.ID != op.To
+	relay, cascades := s.survivingRelay(n, op.receivedByCandidate())
 	switch {
 	case n.ID == op.To || n.Status == cluster.Recovering:
 	case n.Detached && slices.Contains(op.FreezeTargets, n.ID):
@@ -208,10 +209,21 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 		s.markDemotedDown(n)
 	case n.ID == op.From && !n.isLiveStandby():
 		s.rejoinOldPrimary(n)
+	case cascades && n.canRelay() && len(s.settingsToFollow(n.ID, op.To)) == 0:
+		s.progress("node %d continues to stream from node %d", n.ID, relay)
+		s.keepCascade(n, relay)
 	case n.isLiveStandby() && !s.isForeign(n):
 		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, op.To)})
 	case n.Status.InService():
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("did not answer when node %d became the primary", op.To))
+	}
+}
+
+// keepCascade leaves n with its relay. repointIfNeeded takes over if the primary's WAL does not arrive that way.
+func (s *stepper) keepCascade(n *nodeView, relay cluster.NodeID) {
+	n.NextRepointAt = s.now.Add(standbyReturnTimeout)
+	if slices.Contains(s.op.FreezeTargets, n.ID) {
+		s.emit(Action{Kind: Unfreeze, Node: n.ID, To: relay, Conninfo: n.SavedConninfo})
 	}
 }
 
@@ -321,10 +333,12 @@ func (s *stepper) abort(cause error) {
 }
 
 // unfreezeStandbys lets the standbys whose WAL receivers were stopped stream from the old primary
-// again.
+// or their relays again.
 func (s *stepper) unfreezeStandbys() {
 	for _, id := range s.op.FreezeTargets {
-		if s.op.From != cluster.NoNode {
+		if relay, cascades := s.survivingRelay(&s.nodes[id], cluster.MaxLSN); cascades {
+			s.keepCascade(&s.nodes[id], relay)
+		} else if s.op.From != cluster.NoNode {
 			s.emit(Action{Kind: Unfreeze, Node: id, To: s.op.From, Conninfo: s.nodes[id].SavedConninfo})
 		}
 	}
