@@ -70,11 +70,18 @@ func (o *outliner) outline(shape []byte) []byte {
 		} else {
 			o.write(previous, token)
 		}
-		previous, shape = token, shape[len(token):]
+		shape = shape[len(token):]
+		if isLabel(previous, token) {
+			token = nil // A column that is named "as" or "select" says nothing about the next token.
+		}
+		previous = token
 	}
 	o.endList()
 	return o.out
 }
+
+// isLabel reports whether a word stands where even a reserved keyword is a name.
+func isLabel(previous, token []byte) bool { return token[0] == ' ' && isOneOf(previous, ".", " as") }
 
 func firstToken(shape []byte) []byte {
 	if len(shape) == 0 {
@@ -129,12 +136,11 @@ func (o *outliner) top() *nesting { return &o.open[len(o.open)-1] }
 func (o *outliner) write(previous, token []byte) {
 	n := o.top()
 	inCase := n.list == caseArms || n.list == caseEdge
-	isLabel := token[0] == ' ' && isOneOf(previous, ".", " as")
 	switch {
-	case isLabel:
+	case isLabel(previous, token):
 	case token[0] == '(', token[0] == '[':
 		o.open = append(o.open, nesting{inResult: n.inResult, firstItem: len(o.items)})
-		if string(previous) == " in" && !bytes.HasSuffix(o.out, []byte(". in")) {
+		if string(previous) == " in" {
 			o.beginList(valueItems)
 		}
 	case token[0] == ')', token[0] == ']':
