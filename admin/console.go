@@ -53,6 +53,7 @@ type Counters interface {
 	Selects(node cluster.NodeID) uint64
 	NodeLoad(node cluster.NodeID) report.NodeLoad
 	RouteCounts() []report.Route
+	RetryCounts() []report.Retries
 	NodeStats(ctx context.Context) ([]report.NodeStats, error) // NodeStats returns a slice indexed by node ID.
 }
 

@@ -162,6 +162,10 @@ func (e *fakeEngines) RouteCounts() []report.Route {
 	return []report.Route{{Node: 0, Reason: "writes", Count: 7}, {Node: 1, Reason: "balanced", Count: 11}}
 }
 
+func (e *fakeEngines) RetryCounts() []report.Retries {
+	return []report.Retries{{Node: 1, Reason: "backend crashed", Retried: 2, GivenUp: 1}}
+}
+
 func (e *fakeEngines) Selects(node cluster.NodeID) uint64 { return 100 * uint64(node) }
 
 func (e *fakeEngines) PendingRestart() []string { return []string{"loops"} }

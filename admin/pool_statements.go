@@ -57,3 +57,15 @@ func poolRoutes(d Deps) view {
 			return rows, nil
 		}}
 }
+
+// poolRetries counts failed attempts by node and reason.
+func poolRetries(d Deps) view {
+	return view{name: "pool_retries", help: "number of statements retried or given up, by node and reason",
+		privilege: privilegeStats, columns: columns("node_id:i reason:s retried:q given_up:q"),
+		rows: func(context.Context) (rows [][]any, err error) {
+			for _, r := range d.Counters.RetryCounts() {
+				rows = append(rows, []any{r.Node, r.Reason, r.Retried, r.GivenUp})
+			}
+			return rows, nil
+		}}
+}

@@ -27,6 +27,8 @@
 // A standby can show a commit before the primary does. Session.AheadOfPrimary reports whether the
 // session must wait for that before it uses the primary.
 //
+// A RetryBudget decides whether and where a failed statement runs again.
+//
 // A Classifier refines the facts of a statement with the configured lists and with the database's
 // Catalog of functions and relations. Catalog.Reach says what a statement can reach through those
 // objects; the shortcuts of package server depend on it.

@@ -11,6 +11,17 @@ func (s *NodeSet) Add(id cluster.NodeID) { s[id/64] |= 1 << (id % 64) }
 // Has reports whether a node is in the set.
 func (s *NodeSet) Has(id cluster.NodeID) bool { return s[id/64]&(1<<(id%64)) != 0 }
 
+// Union returns the nodes that are in either set.
+func (s *NodeSet) Union(other NodeSet) NodeSet {
+	for i := range s {
+		other[i] |= s[i]
+	}
+	return other
+}
+
+// Covers reports whether the set has all nodes of another.
+func (s *NodeSet) Covers(other NodeSet) bool { return s.Union(other) == *s }
+
 // Empty reports whether the set has no nodes.
 func (s *NodeSet) Empty() bool { return *s == NodeSet{} }
 

@@ -69,7 +69,7 @@ func (ex *exchange) answerFromCache(need routing.Need) error {
 func (ex *exchange) mayUseCache(need routing.Need, begin *sqlparse.Facts) bool {
 	s, modes := ex.session, ex.session.Tx.Modes()
 	switch {
-	case s.Tie() != state.NotTied || s.Settings.RoleUnknown() || ex.fallback.toPrimary:
+	case s.Tie() != state.NotTied || s.Settings.RoleUnknown() || ex.fallback.retries.last != nil:
 		return false
 	case len(s.LocalSettings()) > 0, ex.fallback.wait != earlierWait{}:
 		return false

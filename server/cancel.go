@@ -68,6 +68,7 @@ func (s *session) cancel(done func()) {
 // delivered, it calls done and lets the exchange send again.
 func (s *session) cancelOnNode(done func()) {
 	loop := s.worker.loop
+	s.exchange.fallback.retries.canceled = true
 	s.cluster.pools.Cancel(s.server, func() {
 		done()
 		loop.Post(func() {

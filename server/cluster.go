@@ -194,7 +194,7 @@ func (c *pgCluster) finishOnReplacedStandby(workers []*worker, node cluster.Node
 	c.pools.Retire(node)
 	c.postToSessionsOn(workers, node, func(s *session) {
 		if s.route.Consistency == config.ConsistencyGlobal && !s.KeepsSnapshot() && !c.topology.Current().OnlyStandbys {
-			s.server.Socket.Shutdown()
+			s.server.Socket.Abandon()
 		}
 	})
 }

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
@@ -16,9 +15,9 @@ import (
 )
 
 // handleConnLost handles the loss of the session's server connection, and keeps the client connected if
-// possible. A batch is sent again on another connection if the server cannot have executed it, or if it
-// only reads and the client has seen none of its results. Otherwise the client is told the outcome. A
-// returned error ends the session.
+// possible. A batch can be sent again on another connection if the server cannot have executed it, or if it
+// only reads and the client has seen none of its results. routing.RetryBudget decides whether it is. Otherwise the
+// client is told the outcome. A returned error ends the session.
 func (ex *exchange) handleConnLost(err error) error {
 	s := ex.session
 	if ex.disconnectForwarded() { // The backend has ended because the client disconnected.
@@ -26,7 +25,11 @@ func (ex *exchange) handleConnLost(err error) error {
 		s.dropServer()
 		return pgerr.ErrClientGone
 	}
-	key, node := s.server.Key, int(s.server.Node())
+	node, serverErr := int(s.server.Node()), pgerr.ServerFatalError(err)
+	loss := connectionLoss{err: err, key: s.server.Key, leased: s.leasedNode, abandoned: s.server.Socket.Abandoned()}
+	f := ex.failureOf(routing.ConnectionUnusable, serverErr)
+	f.Leftover = ex.fallback.retries.noteLoss(s.server)
+	f.Begun = f.Begun || (serverErr != nil && serverErr.Position > 0) // It was waiting for a table's lock.
 	s.cluster.pools.ReportLost(s.server, err)
 	s.dropServer()
 	ex.request, ex.sent, ex.current.delayedTag = ex.request[:0], 0, nil
@@ -41,21 +44,16 @@ func (ex *exchange) handleConnLost(err error) error {
 	if s.Tx.Status() != wire.TxIdle { // The transaction's changes to the session were rolled back with it.
 		s.OnServer.ClearUnknown()
 	}
-	serverErr := pgerr.ServerFatalError(err)
-	unread := serverErr != nil && serverErr.Code == sqlstate.IdleSessionTimeout && ex.retry.possible() && ex.pipeline.ClientWaiting()
-	if (unread || (ex.retry.safeAfterLoss() && !pgerr.IsTransactionTimeout(serverErr))) && s.Tie() == state.NotTied {
-		ex.resendBatch()
-		ex.preferPrimary(err)
+	retried, serverErr := ex.retryAfterLoss(loss, f)
+	if retried {
 		return nil
 	}
+	ex.fallback = fallback{}
 	ex.output.DropUnscanned()
 	if ex.canResendLaterBatches() && !s.disconnectsOnLoss() {
-		ex.failCurrentBatch(node)
+		ex.failCurrentBatch(cmp.Or(serverErr, pgerr.ReadLost(node)))
 		ex.resendBatch()
 		return nil
-	}
-	if serverErr != nil && serverErr.Code == sqlstate.AdminShutdown && ex.nodeEnded(key) {
-		serverErr = nil
 	}
 	// A batch that has been answered up to a Flush is lost too. Its Sync or its COMMIT must not succeed elsewhere.
 	if ran := ex.pipeline.Open().Facts(); !ex.pipeline.ClientWaiting() && !ex.pipeline.AtBoundary() && (ran != nil || ex.current.failed) {
@@ -99,18 +97,35 @@ func (s *session) writesLostError() *wire.Error {
 	return pgerr.WritesLost()
 }
 
-// nodeEnded reports whether a backend that ended with sqlstate.AdminShutdown did so because its node is
-// shutting down. If the topology does not show that yet, nodeEnded tries to connect: a node refuses new
-// connections before it tells its backends to end.
-func (ex *exchange) nodeEnded(at pool.Key) (ended bool) {
-	s := ex.session
-	now := s.cluster.topology.Current()
-	if now.Epoch != s.leasedNode.epoch || (s.leasedNode.role == cluster.Primary && now.WritableNode() == cluster.NoNode) {
-		return true
+// retryAfterLoss has the batch encoded again if that is correct and the rule allows it. Otherwise it returns the
+// error that says more than the outcome of the batch does, if there is one.
+func (ex *exchange) retryAfterLoss(loss connectionLoss, f failure) (retried bool, cause *wire.Error) {
+	s, serverErr, waiting := ex.session, f.err, ex.pipeline.ClientWaiting()
+	unread := serverErr != nil && serverErr.Code == sqlstate.IdleSessionTimeout && ex.retry.possible() && waiting
+	harmless := unread || (ex.retry.safeAfterLoss() && !pgerr.IsTransactionTimeout(serverErr))
+	correct := harmless && s.Tie() == state.NotTied
+	mayHaveRun := waiting && ex.retry != retryUnsent && !ex.pipeline.OwnBatchFirst()
+	ambiguous := serverErr != nil && serverErr.Code == sqlstate.AdminShutdown
+	if (correct && mayHaveRun) || (!correct && ambiguous) {
+		c := s.cluster
+		s.canceled = false
+		ex.task.Await(func() { f.Fault = loss.fault(c) })
+		f.Canceled, s.canceled, ex.progress.yielded = f.Canceled || s.canceled, false, true
 	}
-	ex.task.Await(func() { ended = !s.cluster.pools.AcceptsConnections(at) })
-	s.canceled = false // The query that a cancel request was meant for is gone.
-	return ended
+	if ambiguous && f.Fault == routing.NodeStopped {
+		serverErr = nil
+	}
+	if !correct {
+		return false, serverErr
+	}
+	f.err = cmp.Or(serverErr, pgerr.NotRetried(int(f.Node), f.Fault.String()))
+	allowed := ex.pipeline.Empty() || ex.fallback.retries.allow(s, f)
+	if allowed || !waiting { // If the client's messages are not encoded yet, leaseServer refuses them.
+		ex.resendBatch()
+		return true, nil
+	}
+	ex.markReplyVisible()
+	return false, ex.fallback.retries.refusal()
 }
 
 // canResendLaterBatches reports whether the batches after the current one can be sent again, although
@@ -123,9 +138,9 @@ func (ex *exchange) canResendLaterBatches() bool {
 
 // failCurrentBatch ends the reply to the current batch with an error, unless it already has one, and
 // ReadyForQuery.
-func (ex *exchange) failCurrentBatch(node int) {
+func (ex *exchange) failCurrentBatch(e *wire.Error) {
 	if !ex.current.failed {
-		ex.sendError(pgerr.ReadLost(node))
+		ex.sendError(e)
 	}
 	ex.output.AddReady(wire.TxIdle)
 	ex.markBatchAnswered(ex.pipeline.CurrentEffects().End())
@@ -170,7 +185,7 @@ func (ex *exchange) failPendingBatches(e *wire.Error) error {
 	ex.disableRetry()
 	ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
 	ex.pipeline.Abandon(answered)
-	ex.current.failed = false
+	ex.current.failed, ex.current.begun, ex.fallback = false, false, fallback{}
 	ex.beginRequest()
 	ex.meter.ResetStatements()
 	return nil

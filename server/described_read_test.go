@@ -23,18 +23,19 @@ func (r *rig) describeOnStandby(c *rawClient, name, sql string) {
 	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = 10 * time.Millisecond })
 }
 
-// TestMigrationAfterFlush checks that a read gets the rows that were described, and sees the commits before the migration.
+// TestMigrationAfterFlush checks that a read gets current rows of the described types, or an error.
 func TestMigrationAfterFlush(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, 1, 2, priceList)
 	c, other := r.raw(), r.raw()
-	for _, migration := range []string{"alter price type numeric(5, 1)", "rename price to cost"} {
+	for migration, want := range map[string]string{"alter price type numeric(5, 1)": "E:0A000 Z:I",
+		"rename price to cost": "E:42703 Z:I", "add note text": "2 D:100,1 C:SELECT_1 Z:I"} {
 		for _, name := range []string{"", migration} {
 			r.describeOnStandby(c, name, "select price, n from prices, visits")
-			other.do("update visits set n = 1", "C:UPDATE_1 Z:I")
 			other.do("alter table prices "+migration, "C:ALTER_TABLE Z:I")
+			other.do("update visits set n = 1", "C:UPDATE_1 Z:I")
 			c.send(mBind("", name), mExecute("", 0), mSync())
-			c.want(1, "2 D:100,1 C:SELECT_1 Z:I")
+			c.want(1, want)
 			other.do("drop table prices, visits;"+priceList, "C:DROP_TABLE C:SELECT_1 C:SELECT_1 Z:I")
 		}
 	}

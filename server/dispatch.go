@@ -76,9 +76,6 @@ func (ex *exchange) dispatchFrame() (bool, error) {
 // errAnswered if a step has answered or failed the whole batch.
 func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 	s := ex.session
-	if ex.described.returns {
-		ex.returnToReserve()
-	}
 	// 1. What is left of a failed batch or a lost transaction, and a Sync that ends local answers.
 	if s.server == nil {
 		ex.output.MoveScannedToLocal() // Local replies must follow what the server has already sent.

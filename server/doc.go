@@ -58,6 +58,7 @@
 //   - config.go, profile.go: configuration and reload; the limits and timeouts of a user in a database
 //   - accept.go, login.go, auth.go: from accept to the first ReadyForQuery
 //   - login_proxy.go, login_options.go, login_account.go, login_greeting.go: the steps around authentication
+//   - login_settings.go: applying the settings of the startup packet
 //   - console.go, replication.go: clients that run on their own goroutines
 //   - shut_out.go: ending the sessions of a closed role or an old password
 //
@@ -102,7 +103,7 @@
 //   - conn_lost.go, lost_transaction.go: the server connection is lost
 //   - held_primary.go: a fleet member has no lease, and holds the traffic to and from the primary
 //   - standby_refusal.go, stall.go: a standby refuses a statement, or its WAL replay waits for a lock
-//   - retry.go: sending a failed batch again
+//   - failure.go, retry.go: the facts that decide whether a failed batch is sent again; sending it again
 //   - disconnect.go: the client disconnects while its statement runs
 //   - reset.go: resetting a backend after code that may have left state in it
 //   - catalog_check.go: noticing changes of the catalog that this process has not seen

@@ -90,7 +90,7 @@ func (ex *exchange) forward(frame []byte, e pipeline.Reply) {
 // encodeExecute forwards an Execute message. It assumes that the portal is the one that was bound last.
 func (ex *exchange) encodeExecute(frame []byte) {
 	portal, _, _ := wire.CString(frame[wire.HeaderLen:])
-	ex.pipeline.Open().NoteExecute()
+	ex.pipeline.NoteExecute(portal)
 	ex.forward(frame, pipeline.Reply{Request: pipeline.Execute, Facts: ex.pipeline.Open().Facts(), LogSQL: ex.pipeline.LogSQLOf(portal)})
 }
 

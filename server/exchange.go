@@ -95,6 +95,7 @@ type waitState struct {
 // replyState is the state of the batch that is being answered.
 type replyState struct {
 	failed  bool // failed is set if the batch has had an error.
+	begun   bool // begun is set once the server has sent a reply to one of the client's messages.
 	commits commitSigns
 	// readyDeferred is set if only the batch's ReadyForQuery remains to be sent; see withholdReady.
 	readyDeferred bool
@@ -112,7 +113,6 @@ func (ex *exchange) clear() {
 	ex.slots.Release()
 	ex.read.Reset()
 	ex.dropHeldCancels()
-	ex.releaseReserve()
 	*ex = exchange{input: ex.input.Emptied(), output: ex.output.Emptied(), request: stream.Emptied(ex.request),
 		pipeline: ex.pipeline.Emptied(), ahead: lookahead{facts: ex.ahead.facts}, waiter: ex.waiter, read: ex.read}
 }
@@ -159,9 +159,6 @@ func (ex *exchange) serve() error {
 		}
 		if !ex.slots.Empty() && (s.server == nil || ex.pipeline.Idle()) { // Its batch has failed or will be retried.
 			ex.slots.Release()
-		}
-		if !ex.retry.possible() && !ex.described.returns {
-			ex.releaseReserve()
 		}
 		if ex.heldCancels != nil {
 			ex.forwardHeldCancels()

@@ -80,11 +80,34 @@ func (w *twinWorld) play(t *testing.T, seed uint64) {
 	var sessions []*twinSession
 	encoding := interleavedEncodings[w.IntN(len(interleavedEncodings))]
 	for _, name := range []string{"a", "b", "c"} {
-		sessions = append(sessions, w.connect(name, w.pick(interleavedDefaults), encoding))
+		sessions = append(sessions, w.connect(name, w.pick(interleavedDefaults)+w.pick(interleavedDateStyles), encoding))
 	}
 	for range scriptsPerRound {
 		await(t, func() bool { return !w.rig.catalog().Pending() })
 		w.run(sessions[w.IntN(len(sessions))])
+	}
+	w.terminateRead(sessions[w.IntN(len(sessions))])
+}
+
+// terminateRead has an administrator end a running read, wherever it runs. That closes the twin's connection.
+func (w *twinWorld) terminateRead(s *twinSession) {
+	read := w.pick([]string{"", "/*pgherd: primary*/ "}) + "select pg_sleep(5) as runaway"
+	request := [][]byte{mQuery(read), concat(mUnnamed(read), mSync())}[w.IntN(2)]
+	const terminate = `select count(pg_terminate_backend(pid)) from pg_stat_activity
+		where wait_event = 'PgSleep' and query like '%runaway' and (datname = 'twin') = $1`
+	replies := func(c *rawClient) (all []string) {
+		c.send(request)
+		inTwin := c == s.direct
+		await(w.T, func() bool {
+			return query[int](w.T, w.standby, terminate, inTwin)+query[int](w.T, w.serializable, terminate, inTwin) > 0
+		})
+		for len(all) == 0 || len(all[len(all)-1]) == 1 { // The first reply with contents is the error or a row.
+			all = append(all, c.next())
+		}
+		return all
+	}
+	if want, got := replies(s.direct), replies(s.pooled); !slices.Equal(got, want) {
+		w.Errorf("%s was terminated: got %s, want %s", read, got, want)
 	}
 }
 
@@ -110,10 +133,12 @@ func (w *twinWorld) run(s *twinSession) {
 		if script[n-1].is(wire.Sync, wire.Query) && w.IntN(6) == 0 { // The next part is pipelined.
 			n += 1 + slices.IndexFunc(script[n:], func(m scriptMessage) bool { return m.is(wire.Flush, wire.Sync, wire.Query) })
 		}
-		w.compare(s, script[:n])
+		if overtaken := w.compare(s, script[:n]); overtaken {
+			break
+		}
 		script = script[n:]
 		lastStatement := !slices.ContainsFunc(script, func(m scriptMessage) bool { return m.is(wire.Parse, wire.Query) })
-		for w.owed == "" && w.IntN(2) == 0 {
+		for w.IntN(2) == 0 {
 			w.interfere(s.status == 'I' && lastStatement)
 		}
 	}
@@ -153,12 +178,13 @@ func (w *twinWorld) migrate(mayOvertake bool) {
 		return !strings.Contains(c.until('Z'), "E:")
 	}
 	switch {
-	case w.keepsSchema:
+	case w.keepsSchema, w.owed != "":
 	case try(w.other.direct):
 		w.log = append(w.log, migration)
 		w.other.pooled.do(migration, "C:ALTER_TABLE Z:I")
 	case mayOvertake && try(w.other.pooled):
 		w.log, w.owed = append(w.log, migration+" (waits in the twin)"), migration
+		w.query(w.other, "update counter set n = n + 1")
 	}
 }
 
@@ -185,7 +211,8 @@ func (w *twinWorld) query(s *twinSession, sql string) {
 }
 
 // compare sends messages on both connections. pgherd may wait for the standby, but for nothing else that the twin did not wait for.
-func (w *twinWorld) compare(s *twinSession, messages []scriptMessage) {
+// compare reports whether the batch has failed because a migration did not wait for it; see docs/differences.md.
+func (w *twinWorld) compare(s *twinSession, messages []scriptMessage) (overtaken bool) {
 	var texts []string
 	for _, m := range messages {
 		texts = append(texts, m.text)
@@ -193,6 +220,13 @@ func (w *twinWorld) compare(s *twinSession, messages []scriptMessage) {
 	want, skipping := s.direct.exchangeWith(messages, s.skipping, w.endSerializable)
 	got, _ := s.pooled.exchangeWith(messages, s.skipping, w.resumeReplay)
 	w.log = append(w.log, fmt.Sprintf("%s: %s -> %+q", s.name, strings.Join(texts, ", "), want))
+	if w.owed != "" && got != want && strings.HasPrefix(got, "E:0A000") {
+		for _, c := range []*rawClient{s.direct, s.pooled} {
+			c.send(mSync())
+			c.until('Z')
+		}
+		return true
+	}
 	// In a failed transaction, pgherd may report that before it finds that a statement does not exist.
 	eitherError := strings.NewReplacer("Z:E E:26000", "Z:E E:25P02")
 	if eitherError.Replace(got) != eitherError.Replace(want) {
@@ -202,6 +236,7 @@ func (w *twinWorld) compare(s *twinSession, messages []scriptMessage) {
 	if at := strings.LastIndex(want, "Z:"); at >= 0 {
 		s.status = want[at+2]
 	}
+	return false
 }
 
 // exchangeWith sends messages and describes the replies, with their types and warnings. If they take long, it calls unblock.

@@ -26,6 +26,8 @@ select setting('tenant'), setting('author') | select coalesce(current_setting('a
 update notes set n = n + 1, author = setting('author') returning * | update notes set n = n + $1 | update prices set id = id where id = $1 returning price
 set app.tenant = 's?' | reset app.tenant | set app.tenant = '' | set pg_trgm.similarity_threshold = 0.? | reset pg_trgm.similarity_threshold | set search_path = public, s?
 select enter('f?') | select ('x?'::text).enter | select t.enter from unnest(array['u?']) t | select c.enter_row from counter c | select forget('tenant')
+select ('01/02/200?'::text::date)::text | select current_setting('datestyle') | set datestyle = sql | set datestyle = ymd
+insert into events default values | call in_steps('select ?') | do $$ begin execute 'select ' || ?; commit; end $$
 savepoint a | rollback to a | release a | select 1/0 | select nothing from prices | commit; update notes set author = '@?'`
 )
 
@@ -33,6 +35,9 @@ savepoint a | rollback to a | release a | select 1/0 | select nothing from price
 var interleavedDefaults = []string{"", "", "", "", "-c work_mem=7MB -c search_path=public", "-c default_transaction_read_only=on",
 	`-c default_transaction_isolation=repeatable\ read`,
 	"-c default_transaction_isolation=serializable -c default_transaction_read_only=on -c default_transaction_deferrable=on"}
+
+// interleavedDateStyles are further options. Most give only a part of the value.
+var interleavedDateStyles = []string{"", " -c datestyle=ISO", " -c datestyle=SQL,DMY", " -c datestyle=YMD"}
 
 // interleavedEncodings pairs each client encoding with a letter. The second byte of the one in SJIS is a backslash.
 var interleavedEncodings = [][2]string{{"UTF8", "\u00e9"}, {"UTF8", "\u00e9"}, {"LATIN1", "\xe9"}, {"SJIS", "\x83\\"}}
@@ -95,7 +100,7 @@ func (w *scriptWriter) next(letter string) []scriptMessage {
 	w.script = nil
 	for _, sql := range w.statements() {
 		sql = strings.ReplaceAll(sql, "@", letter)
-		if strings.Contains(sql, ";") || w.IntN(3) == 0 {
+		if (strings.Contains(sql, ";") && !strings.HasPrefix(sql, "do ")) || w.IntN(3) == 0 {
 			w.endBatch()
 			sql = strings.ReplaceAll(sql, "$1", "1")
 			w.add(fmt.Sprintf("Query %+q", sql), mQuery(sql))

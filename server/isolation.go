@@ -95,11 +95,35 @@ func (ex *exchange) noteParameterTypes(statement []byte) {
 	}
 }
 
-// isolateEarly discards the plans before a Parse that starts a batch, for commands such as CALL that
-// must be alone in their transaction. At their Bind it would be too late.
+// needsOwnTransaction reports whether a statement may behave differently after a hidden one in its implicit
+// transaction; see pipeline.Queue.OnlyHiddenInTransaction.
+func needsOwnTransaction(f *sqlparse.Facts) bool {
+	switch f.Kind {
+	case sqlparse.Execute, sqlparse.Explain, sqlparse.CopyFrom, sqlparse.CopyTo, sqlparse.Begin:
+		return false
+	}
+	return !message.HasFixedColumns(f)
+}
+
+// mustKnowTransaction reports whether the Bind of such a statement waits for the earlier batches. They decide whether
+// pgherd may commit the hidden statements that it may need.
+func (ex *exchange) mustKnowTransaction(f *sqlparse.Facts) bool {
+	s := ex.session
+	if ex.pipeline.Unanswered() == 0 || !needsOwnTransaction(f) || f.Tag != "" || s.InSessionMode() {
+		return false
+	}
+	discardsPlans := ex.reachOf(f).Has(routing.ReachImmutable)
+	return s.server.Sequences.Mixed || discardsPlans || len(s.sideEffects(f).Prepared) > 0
+}
+
+// isolateEarly runs the discards for such a statement before a Parse that starts a batch. They then need no COMMIT,
+// for which the server would log a warning.
 func (ex *exchange) isolateEarly(f *sqlparse.Facts) {
 	if message.HasFixedColumns(f) || !ex.betweenTransactions() || ex.session.InSessionMode() {
 		return
+	}
+	if f.Kind == sqlparse.Call || f.Kind == sqlparse.Do {
+		ex.guardSequences(f, false)
 	}
 	if reach := ex.reachOf(f); reach.Has(routing.ReachImmutable) {
 		ex.guardPlans(f, ex.changesSettings(f, reach), false)

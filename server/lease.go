@@ -73,8 +73,9 @@ type leaseSearch struct {
 
 func (ex *exchange) newLeaseSearch(need routing.Need) leaseSearch {
 	before := ex.fallback.wait
+	retried := !before.deadline.IsZero() || ex.fallback.retries.needStandby()
 	return leaseSearch{batchWait: batchWait{exchange: ex}, need: need, arrived: ex.session.cluster.writes.Newest(),
-		catchupDeadline: before.deadline, retried: !before.deadline.IsZero(), firstRead: before.firstRead}
+		catchupDeadline: before.deadline, retried: retried, firstRead: before.firstRead}
 }
 
 // findServer returns a server connection, and waits for one if necessary. The statistics count the
@@ -123,6 +124,8 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 			return nil, nil
 		}
 		return nil, l.session.writesLostError()
+	case l.fallback.retries.needStandby() && (route.Role == cluster.Primary || route.Node == cluster.NoNode):
+		return nil, l.awaitStandby()
 	case route.Reason == routing.NoPrimary:
 		return nil, l.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
 	case route.WorthWaiting && l.mayAwaitCatchup():
@@ -135,6 +138,17 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 		return nil, l.awaitTopology(l.listenerDeadline, nil)
 	}
 	return l.acquire(l.route.Node)
+}
+
+// awaitStandby waits once for a standby, for a retry that must not use the primary.
+func (l *leaseSearch) awaitStandby() error {
+	now, limit := time.Now(), l.waitDeadline()
+	timedOut := now.After(l.fallback.retries.deadline) || (!limit.IsZero() && now.After(limit))
+	if timedOut || l.need != routing.Read {
+		return l.fallback.retries.giveUp(l.session)
+	}
+	l.change.full = routing.NodeSet{}
+	return l.awaitTopology(now.Add(dialRetryDelay), nil)
 }
 
 // maxPositionWait is how long a read waits for the position of another session's commit before it polls instead.
@@ -171,6 +185,9 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	l.firstRead = l.firstRead || s.route.HasSeenNothing()
 	in := l.routingInputAfter(l.need, l.arrived)
 	in.Tables, in.Full = l.read.Tables(), l.change.full
+	if r := &l.fallback.retries; r.last != nil {
+		in.Full = in.Full.Union(r.excluded(in.Topology.Current().Primary))
+	}
 	in.Quick = l.need == routing.Read && l.catchupDeadline.IsZero() && l.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
 		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.onlySetsParameters()
@@ -289,6 +306,9 @@ func (l *leaseSearch) handleAcquireError(err error) error {
 			return nil
 		}
 		return pgerr.AsClientError(err)
+	}
+	if l.fallback.retries.needStandby() {
+		return l.awaitStandby()
 	}
 	if l.session.cluster.topology.Current().WritableNode() != cluster.NoNode && l.fallBackToPrimary() {
 		return nil

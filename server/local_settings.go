@@ -91,9 +91,8 @@ func (ex *exchange) repeatStatement(parse, bind string) {
 // onRepeatFailed handles a server that rejects a setting that another one has accepted, and so skips the batch. A
 // standby may lack a new role. If the primary rejects the setting, the transaction fails.
 func (ex *exchange) onRepeatFailed(e *wire.Error) error {
-	if ex.onStandby() && ex.canRetry() {
+	if ex.onStandby() && ex.canRetry() && ex.mayRetry(routing.StandbyRefused, e) {
 		ex.dropServerAndRetry()
-		ex.fallback.toPrimary = true
 		return nil
 	}
 	ex.output.DropUnscanned()

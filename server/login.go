@@ -324,7 +324,7 @@ func (l *login) checkSettings() (pool.Settings, error) {
 		defer func(before routing.Session) { l.route = before }(l.route) // A login reads no data.
 		l.route.Consistency = config.ConsistencyEventual
 	}
-	if err := search.acquireConfigured((*exchange).applyLoginSettings); err != nil {
+	if err := search.acquireConfigured(l.applyLoginSettings); err != nil {
 		return pool.Settings{}, err
 	}
 	reported := l.server.Reported

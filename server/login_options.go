@@ -16,15 +16,17 @@ func startupSettings(params map[string]string) (pool.Settings, error) {
 	if err != nil {
 		return s, err
 	}
-	for _, o := range options {
-		s = s.With(strings.ToLower(o.Name), o.Value)
-	}
 	for name, value := range params {
 		switch name {
 		case "user", "database", "options", "replication":
 		default:
-			s = s.With(strings.ToLower(name), value)
+			options = append(options, pool.Setting{Name: name, Value: value})
 		}
+	}
+	for _, o := range options {
+		o.Name = strings.ToLower(o.Name)
+		previous, _ := s.Lookup(o.Name)
+		s = s.Put(o.After(previous))
 	}
 	return s, nil
 }

@@ -125,6 +125,7 @@ func (ex *exchange) appendInternal(b []byte, statements ...string) []byte {
 func (ex *exchange) executeHidden(name, sql string) {
 	ex.closeStatement(message.HiddenName, "")
 	ex.request = message.AppendHidden(ex.request, sql)
+	ex.pipeline.NoteHiddenExecute()
 	for _, r := range [...]pipeline.Request{pipeline.Parse, pipeline.Bind} {
 		ex.pipeline.Expect(pipeline.Reply{Request: r, Visibility: pipeline.Hidden})
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
-	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -225,34 +224,6 @@ func (ex *exchange) batchOverridesRejected(err error) bool {
 			return set.Name == t.Name || (set.ResetAll && t.Name != pool.Role && t.Name != pool.SessionAuthorization)
 		})
 	})
-}
-
-// applyLoginSettings applies the client's startup settings. It drops those that can be set only at
-// connection start, such as log_disconnections, because the server connection is already open and other
-// sessions will use it.
-func (ex *exchange) applyLoginSettings() error {
-	s := ex.session
-	if s.server.Residue.Possible() { // The client must not be told the parameters of another session.
-		if err := ex.resetAndWait(); err != nil {
-			return err
-		}
-	}
-	// This may be the account's first connection, so its login settings may be new.
-	s.Settings.ApplyConnectSettings(s.server.Base)
-	err := ex.applySettings(s.server.Settings.Steps(s.Settings.Required(s.server, s.defaults())))
-	var refused *rejectedSettingsError
-	if !errors.As(err, &refused) || refused.cause.Code != sqlstate.CannotChangeParameter {
-		return err
-	}
-	atLogin, failed := ex.readColumn(wire.AppendQuery(nil, sql.LoginOnlyParameters), s.config().Pool.ClientLoginTimeout)
-	if failed != nil {
-		return failed
-	}
-	if slices.ContainsFunc(refused.steps, func(t pool.Step) bool { return !slices.Contains(atLogin, t.Name) }) {
-		return err
-	}
-	s.Settings.Remove(refused.steps)
-	return nil
 }
 
 // defaults identifies the role and database whose defaults apply to the session.

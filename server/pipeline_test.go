@@ -216,7 +216,7 @@ func TestAnsweredBatchIsNotRepeated(t *testing.T) {
 	r := schemaRig(t, 1, 2, priceList+`;
 		create function on_primary() returns bool stable language plpgsql as $$
 		begin
-			if current_setting('test.disk', true) = 'full' then raise disk_full; end if;
+			if current_setting('test.disk', true) = 'full' then raise io_error; end if;
 			return true;
 		end $$`)
 	r.cluster.Set(1, "test.disk", "full")

@@ -93,11 +93,15 @@ func (ex *exchange) leaseServer(need routing.Need) error {
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
 	ex.leasing = ex.newLeaseSearch(need)
 	ex.leasing.notifies = true
-	if ex.fallback.wait.canceled {
-		ex.fallback = fallback{}
-		return ex.failBatch(pgerr.Canceled())
+	refusal := ex.fallback.retries.refusal()
+	if ex.fallback.wait.canceled || (ex.fallback.retries.canceled && ex.fallback.retries.last != nil) {
+		refusal = pgerr.Canceled()
 	}
-	ex.fallback.toPrimary, ex.fallback.wait = false, earlierWait{}
+	if refusal != nil {
+		ex.fallback = fallback{}
+		return ex.failBatch(refusal)
+	}
+	ex.fallback.wait, ex.fallback.retries.canceled = earlierWait{}, false
 	ex.markInputFresh()
 	return ex.continueLease()
 }
@@ -179,7 +183,7 @@ func (ex *exchange) failBatch(err error) error {
 // applyFallback overrides what the batch needs if a standby has refused it: the batch then goes to the
 // primary.
 func (ex *exchange) applyFallback(need routing.Need) routing.Need {
-	if !ex.fallback.toPrimary {
+	if !ex.fallback.retries.needPrimary() {
 		return need
 	}
 	ex.ahead.routingInfo.writes, ex.ahead.routingInfo.reason = true, routing.Refused

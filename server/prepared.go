@@ -137,7 +137,8 @@ func (ex *exchange) registerStatement(name, statementID string, parsed uint64) {
 	}
 }
 
-// errAwaitingDescribe means that a message must wait until the server has described its statement.
+// errAwaitingDescribe means that a message must wait until the server has described its statement, or has
+// answered the earlier batches.
 var errAwaitingDescribe = errors.New("waiting for the server to describe the statement")
 
 // ensurePrepared makes sure that a client's statement is prepared on the server connection, and returns
@@ -236,6 +237,9 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		return wire.Violation("malformed Bind")
 	}
 	if f := ex.session.Statements.FactsOf(name); f != nil {
+		if ex.mustKnowTransaction(f) {
+			return errAwaitingDescribe
+		}
 		if e := ex.admitStatement(f); e != nil {
 			ex.pipeline.Expect(ex.rejectParse(message.HiddenName, e))
 			if size > len(b) {
@@ -263,11 +267,15 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		ex.noteCalls(p.Facts(), getSQL)
 		ex.syncNames(p.Facts(), d)
 		ex.noteParameterTypes(name)
+		if needsOwnTransaction(p.Facts()) && ex.pipeline.OnlyHiddenInTransaction(ex.session.Tx.Status() == wire.TxIdle) {
+			ex.executeHidden("", "COMMIT") // Unlike a Sync, this does not end the skipping after an error.
+		}
 		if ex.keepsLocalSetting(p.Facts()) {
 			text, types, _ := strings.Cut(ex.bodyOf(name), "\x00")
 			ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: text, Types: types, Values: string(rest)})
 		}
 	}
+	ex.pipeline.NoteBind(portal, p.Facts())
 	ex.noteBound(portal, name, rest)
 	head, at := wire.Begin(ex.request, wire.Bind)
 	head = wire.AppendString(wire.AppendString(head, portal), server)

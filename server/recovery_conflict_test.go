@@ -144,8 +144,8 @@ func testConflictInBlock(t *testing.T, r *rig) {
 	c.do("rollback", rolledBack)
 }
 
-// testReadTerminated checks that a read is retried when its backend is terminated by an administrator
-// (57P01) or by the crash of another backend (57P02). After a crash, the standby refuses connections
+// testReadTerminated checks that a read stays ended when an administrator terminates its backend (57P01), and
+// is retried after the crash of another backend (57P02). After a crash, the standby refuses connections
 // for a while (57P03).
 func testReadTerminated(t *testing.T, r *rig) {
 	// The view nap sleeps only if a file exists, so that the first attempt waits and the retry does not.
@@ -166,12 +166,12 @@ func testReadTerminated(t *testing.T, r *rig) {
 	const pids = "select pid from pg_stat_activity where usename = 'bench' and backend_type = 'client backend' and query like $1 and wait_event = 'PgSleep' and pid <> pg_backend_pid()"
 	startNap("%terminated%", mQuery("select *, 'terminated' from nap"))
 	query[bool](t, r.cluster.Conn(1), "select pg_terminate_backend(("+pids+"))", "%terminated%")
-	c.want(1, "T D:,terminated C:SELECT_1 Z:I")
+	c.want(1, "T E:57P01 Z:I")
 
 	startNap("%terminated%", mQuery("select 'first'"), mQuery("select *, 'terminated' from nap"), concat(mUnnamed("select 'last'"), mSync()))
 	c.want(1, "T D:first C:SELECT_1 Z:I")
 	query[bool](t, r.cluster.Conn(1), "select pg_terminate_backend(("+pids+"))", "%terminated%")
-	c.want(2, "T D:,terminated C:SELECT_1 Z:I 1 2 D:last C:SELECT_1 Z:I")
+	c.want(2, "T E:57P01 Z:I 1 2 D:last C:SELECT_1 Z:I")
 
 	c.send(mQuery("select repeat('x', 1000) from generate_series(1, 100) i where i < 90 or pg_sleep(60) is null -- terminated"), mQuery("select 'behind'"))
 	r.awaitOnStandby(t, "%terminated%")
@@ -179,7 +179,7 @@ func testReadTerminated(t *testing.T, r *rig) {
 		t.Fatalf("got %q, %v", typ, err)
 	}
 	query[bool](t, r.cluster.Conn(1), "select pg_terminate_backend(("+pids+"))", "%terminated%")
-	if got := c.replies(2); !strings.HasSuffix(got, "E:08006 Z:I T D:behind C:SELECT_1 Z:I") {
+	if got := c.replies(2); !strings.HasSuffix(got, "E:57P01 Z:I T D:behind C:SELECT_1 Z:I") {
 		t.Errorf("the answer ends with %s", got[max(0, len(got)-60):])
 	}
 

@@ -7,6 +7,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -115,6 +116,7 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 	if !ok && !(visibility != pipeline.Shown && request.EndsWithReady() && message.IsProgressReply(typ)) {
 		return pgerr.Desync("message " + string(rune(typ)) + " out of order")
 	}
+	ex.current.begun = ex.current.begun || visibility == pipeline.Shown
 	switch {
 	case typ == wire.CopyInResponse:
 		ex.pipeline.BeginCopyIn()
@@ -255,15 +257,10 @@ func (ex *exchange) onError(frame []byte) error {
 		// with the wrong settings, so it is stopped, and its result is not used.
 		ex.session.cluster.pools.Cancel(ex.session.server)
 		return ex.handleConnLost(e)
-	case ex.overtakenByMigration(e):
+	case (ex.statementVanished(e) || ex.needsFreshConn(e)) && ex.retryOnOtherConn(e):
+	case ex.rejectsRewrite(e) && ex.mayRetry(routing.ConnectionUnusable, e):
 		ex.retryFailedBatch()
-		ex.described.returns = true
-	case ex.statementVanished(e), ex.needsFreshConn(e):
-		ex.dropServerAndRetry()
-	case ex.rejectsRewrite(e):
-		ex.retryFailedBatch()
-	case ex.refusedByStandby(e):
-		ex.retryOnPrimary(e)
+	case ex.refusedByStandby(e) && ex.retryRefused(e):
 	default:
 		return ex.onRequestFailed(frame, e)
 	}
@@ -383,7 +380,7 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 	ex.applyEffects(&done, status)
 	ex.confirmRefusal()
 	ex.noteBackendState(&done, ex.current.failed, status)
-	ex.current.failed, ex.current.replacementErr = false, nil
+	ex.current.failed, ex.current.begun, ex.current.replacementErr = false, false, nil
 	ex.updateBlock(status, &done)
 	s.Tx.Advance(status, done.MayCommit())
 	ex.markBatchAnswered(done.End())

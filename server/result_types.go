@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -91,8 +92,8 @@ func (ex *exchange) verifyUnnamed(columns string) error {
 func (ex *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
 	switch {
 	case ex.retry.readOnly() && ex.canRetry():
+		ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) // On the primary, the batch waits for the check.
 		ex.dropServerAndRetry()
-		ex.fallback.toPrimary = true // There, the batch waits for the check.
 	case check.Overtaken:
 		return ex.handleConnLost(pgerr.ResultTypeChanged())
 	default:
@@ -125,9 +126,8 @@ func (ex *exchange) verifyColumns(p state.Prepared) (string, error) {
 // that the client has seen. Otherwise the statement's next use fails.
 func (ex *exchange) onResultTypeChanged(p state.Prepared) {
 	s := ex.session
-	if ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() {
+	if ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() && ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
 		ex.dropServerAndRetry()
-		ex.fallback.toPrimary = true
 		return
 	}
 	s.Statements.SetResultTypeChanged(p, true)

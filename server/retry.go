@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/stream"
@@ -12,6 +13,23 @@ import (
 // canRetry reports whether the current batch can be sent again on another server connection.
 func (ex *exchange) canRetry() bool {
 	return ex.retry.possible() && ex.session.Unpinned() && !ex.session.InSessionMode()
+}
+
+// mayRetry asks routing.RetryBudget whether a batch that could be sent again gets another attempt. If the caller takes
+// the batch back regardless, leaseServer answers it with err.
+func (ex *exchange) mayRetry(fault routing.Fault, err *wire.Error) bool {
+	return ex.fallback.retries.allow(ex.session, ex.failureOf(fault, err))
+}
+
+// retryOnOtherConn closes a server connection whose state has made the batch fail, if the batch may run again.
+func (ex *exchange) retryOnOtherConn(err *wire.Error) bool {
+	f := ex.failureOf(routing.ConnectionUnusable, err)
+	f.Leftover = ex.fallback.retries.noteLoss(ex.session.server) // The whole pool may have that state.
+	if !ex.fallback.retries.allow(ex.session, f) {
+		return false
+	}
+	ex.dropServerAndRetry()
+	return true
 }
 
 // dropServerAndRetry closes the server connection in the middle of a batch, and arranges for the batch
@@ -170,5 +188,5 @@ func (ex *exchange) resendBatch() {
 	ex.pipeline.Abandon(false)
 	ex.pipeline.EndSplit(false)
 	ex.current.failed, ex.current.earlyReplyIn, ex.current.commits = false, 0, commitSigns{}
-	ex.blockChange.Begin = nil
+	ex.current.begun, ex.blockChange.Begin = false, nil
 }

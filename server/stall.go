@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // WAL replay on a standby can wait for a lock that a transaction holds there, for as long as
@@ -25,7 +27,7 @@ func (c *pgCluster) dispatchStalls(workers []*worker, now *cluster.Snapshot) {
 
 // leaveStalled moves the session off a stalled standby. It closes the server connection of an idle
 // transaction that can continue elsewhere, which releases its locks. It wakes a read that waits for a
-// lock, so that it retries on the primary.
+// lock, so that it is retried.
 func (s *session) leaveStalled(stall *cluster.Stall) {
 	switch {
 	case !s.Unpinned():
@@ -37,7 +39,7 @@ func (s *session) leaveStalled(stall *cluster.Stall) {
 	}
 }
 
-// escapeStall cancels a read that waits behind replay and sends it to the primary, if the client
+// escapeStall cancels a read that waits behind replay and has it routed again, if the client
 // has seen nothing of its answer.
 func (ex *exchange) escapeStall() {
 	s, stalled := ex.session, ex.fallback.stalledOn
@@ -45,7 +47,8 @@ func (ex *exchange) escapeStall() {
 	if stalled != s.server || !ex.pipeline.ClientWaiting() || !ex.retry.readOnly() || s.cluster.topology.Current().WritableNode() == cluster.NoNode {
 		return
 	}
-	s.cluster.pools.Cancel(s.server)
-	ex.dropServerAndRetry()
-	ex.fallback.toPrimary = true
+	if ex.mayRetry(routing.ReplayBlocks, pgerr.NotRetried(int(s.server.Node()), routing.ReplayBlocks.String())) {
+		s.cluster.pools.Cancel(s.server)
+		ex.dropServerAndRetry()
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -84,6 +85,7 @@ func (ex *exchange) judgeProof(q positionQuery) error {
 	if !ex.canRetry() {
 		return ex.handleConnLost(errUnproven)
 	}
+	ex.mayRetry(routing.NotFresh, pgerr.NotRetried(int(s.server.Node()), routing.NotFresh.String()))
 	ex.fallback.wait = earlierWait{deadline: q.sent.Add(s.config().Routing.CatchupWait), firstRead: ex.leasing.firstRead}
 	ex.read.Reset()
 	names := ex.outstandingServerNames()

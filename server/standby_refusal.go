@@ -1,11 +1,9 @@
 package server
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -14,10 +12,9 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// fallback is the state of a batch that is retried in another way: on the primary after a standby
-// refused it, or without rewrites.
+// fallback is the state of a batch that is retried.
 type fallback struct {
-	toPrimary bool // toPrimary is set until a connection to the primary is leased for the retry.
+	retries retries
 	// suspect is the refused statement. If it succeeds on the primary, it stays there for a while.
 	suspect *sqlparse.Facts
 
@@ -31,17 +28,10 @@ type fallback struct {
 // client saw any of its replies.
 func (ex *exchange) refusedByStandby(e *wire.Error) bool {
 	s := ex.session
-	return ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() && ex.mayBeStandbysFault(e) && !s.cluster.topology.Current().OnlyStandbys
-}
-
-func (ex *exchange) mayBeStandbysFault(e *wire.Error) bool {
-	switch pgerr.ClassifyRefusal(e) {
-	case pgerr.NotRefused: // A trial's statement is known to be in time elsewhere.
-		return ex.isTrial() && pgerr.IsStatementTimeout(e)
-	case pgerr.RefusedNodeFault: // A client that names the node may be looking for such faults, as with amcheck.
-		return cmp.Or(ex.ahead.routingInfo.hint.Target, ex.session.route.Route.Target) != config.TargetNode
-	}
-	return true
+	failedTrial := ex.isTrial() && pgerr.IsStatementTimeout(e) // A trial's statement is known to be in time elsewhere.
+	mayBeItsFault := failedTrial || pgerr.ClassifyRefusal(e) != pgerr.NotRefused
+	hasPrimary := !s.cluster.topology.Current().OnlyStandbys
+	return mayBeItsFault && ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() && hasPrimary
 }
 
 // noteReadOnlyError has the nodes probed if the primary refuses a write, because it may have been
@@ -52,25 +42,54 @@ func (ex *exchange) noteReadOnlyError(e *wire.Error) {
 	}
 }
 
-// retryOnPrimary retries on the primary a batch that a standby refused. If the statement itself is the
-// cause, its next executions go to the primary too.
-func (ex *exchange) retryOnPrimary(e *wire.Error) {
-	failed := ex.pipeline.FailedFacts()
-	ex.retryFailedBatch()
-	ex.fallback.toPrimary = true
-	switch pgerr.ClassifyRefusal(e) {
-	case pgerr.RefusedReadOnly:
-		failed.RefuseStandby()
-	case pgerr.RefusedMaybePrimaryOnly:
-		ex.fallback.suspect = failed
+// retryRefused takes back a batch that a standby has refused, unless the rule forbids a retry. It reports whether it
+// did. If the statement itself needs the primary, its next executions go there too.
+func (ex *exchange) retryRefused(e *wire.Error) bool {
+	s, statement, kind := ex.session, ex.pipeline.FailedFacts(), pgerr.ClassifyRefusal(e)
+	f := ex.failureOf(faultOfError(e, routing.StandbyRefused), e)
+	if kind == pgerr.NotRefused {
+		f.Fault = routing.NodeFaulty
 	}
+	if f.Fault == routing.Exhausted {
+		ex.retryAfterShortage(f)
+		return true
+	}
+	if !ex.fallback.retries.allow(s, f) {
+		return false
+	}
+	ex.retryFailedBatch()
+	switch kind {
+	case pgerr.RefusedReadOnly:
+		statement.RefuseStandby()
+	case pgerr.RefusedMaybePrimaryOnly:
+		ex.fallback.suspect = statement
+	}
+	return true
 }
 
-// preferPrimary sends the retry to the primary if a standby terminated the connection because of a
-// recovery conflict. Another conflict may follow soon.
-func (ex *exchange) preferPrimary(err error) {
-	e, isPgErr := err.(*wire.Error)
-	ex.fallback.toPrimary = isPgErr && pgerr.ClassifyRefusal(e) == pgerr.RefusedConflict && ex.session.cluster.topology.Current().WritableNode() != cluster.NoNode
+// retryAfterShortage takes back a batch that has run out of memory or disk space. The node is at fault if the shortage
+// outlasts the statement, which releases its files only after it has sent the error.
+func (ex *exchange) retryAfterShortage(f failure) {
+	s := ex.session
+	pools, key, settings := s.cluster.pools, s.server.Key, s.server.Settings
+	var ended bool
+	if ex.leavesNoTrace() {
+		ended = ex.rollBack(resetTimeout)
+		ex.retryElsewhere(ended)
+	} else {
+		ex.output.MoveScannedToLocal()
+		_, err := ex.roundTrip(nil, resetTimeout, nil)
+		ended = !pgerr.IsConnFatal(err)
+		ex.dropServerAndRetry()
+	}
+	s.canceled = false
+	ex.task.Await(func() {
+		if ended && staysShort(pools, key, settings) {
+			f.Fault = routing.NodeFaulty
+		}
+	})
+	f.Canceled, ex.progress.yielded = f.Canceled || s.canceled, true
+	ex.fallback.retries.allow(s, f)
 }
 
 // confirmRefusal marks a statement as primary-only once it has succeeded on the primary after a standby
@@ -79,7 +98,7 @@ func (ex *exchange) confirmRefusal() {
 	if f := ex.fallback.suspect; f != nil && !ex.current.failed {
 		f.RefuseStandby()
 	}
-	ex.fallback.suspect, ex.fallback.verbatim = nil, false
+	ex.fallback.suspect, ex.fallback.verbatim, ex.fallback.retries = nil, false, retries{}
 }
 
 // withStandbyHint adds a hint to a standby's refusal inside a transaction block, or returns nil if no
@@ -118,7 +137,7 @@ func (ex *exchange) withDatabaseInUseHint(e *wire.Error) *wire.Error {
 // fallBackToPrimary reroutes a read to the primary after a standby refused the login or could not be
 // reached, and reports whether it did. The standby may not have replayed the creation of the database or user yet.
 func (l *leaseSearch) fallBackToPrimary() bool {
-	if l.need != routing.Read || l.route.Role != cluster.Standby {
+	if l.need != routing.Read || l.route.Role != cluster.Standby || l.fallback.retries.needStandby() {
 		return false
 	}
 	l.need = routing.Write

@@ -114,10 +114,14 @@ func TestRandomRefusals(t *testing.T) {
 		for range 1 + gen.IntN(6) {
 			send = append(send, gen.batch()...)
 		}
+		if round%20 == 0 { // The backends may end before or after the batches reach them.
+			mustExec(t, standby, `select count(pg_terminate_backend(pid)) from pg_stat_activity
+				where usename = 'bench' and datname = 'bench' and application_name = '' and pid <> pg_backend_pid()`)
+		}
 		through.send(send)
 		direct.send(send)
 		if round%20 == 10 {
-			mustExec(t, standby, "select count(pg_terminate_backend(pid)) from pg_stat_activity where usename = 'bench' and datname = 'bench' and application_name = '' and pid <> pg_backend_pid()")
+			r.server.DisconnectNode(1)
 		}
 		if got, want := through.replies(gen.batches), direct.replies(gen.batches); got != want {
 			t.Fatalf("got  %s\nwant %s\nof\n%s", got, want, strings.Join(gen.history, "\n"))

@@ -197,7 +197,5 @@ const AwaitReplay = `SELECT pg_catalog.pg_last_wal_replay_lsn(), (pg_catalog.pg_
  OPERATOR(pg_catalog.>=) ('1 ms'::pg_catalog.interval OPERATOR(pg_catalog.*) $2::pg_catalog.int4) THEN true
  ELSE pg_catalog.pg_sleep(0.001) IS NULL END LIMIT 1`
 
-// BlocksReplay returns rows on a standby whose replay waits for a lock of this backend. Nothing else asks for such locks there.
-const BlocksReplay = `SELECT FROM pg_catalog.pg_locks wanted, pg_catalog.pg_locks held
- WHERE NOT wanted.granted AND wanted.mode` + equals + `'AccessExclusiveLock' AND held.pid` + equals + `pg_catalog.pg_backend_pid()
- AND held.database` + equals + `wanted.database AND held.relation` + equals + `wanted.relation`
+// WriteTemporaryFile fails if a node has no room for a temporary file of about 1 MB.
+const WriteTemporaryFile = "SET work_mem = '64kB'; SELECT FROM pg_catalog.generate_series(1, 75000) LIMIT 1"

@@ -217,6 +217,15 @@ $$;
 CREATE VIEW pgherd.pool_routes AS SELECT * FROM pgherd.read_pool_routes();
 COMMENT ON VIEW pgherd.pool_routes IS 'number of statements sent to each node, by routing reason';
 
+CREATE FUNCTION pgherd.read_pool_retries() RETURNS TABLE ("node_id" integer, "reason" text, "retried" bigint, "given_up" bigint)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "node_id", "reason", "retried", "given_up" FROM pool_retries'::text)
+        AS t ("node_id" integer, "reason" text, "retried" bigint, "given_up" bigint)
+$$;
+CREATE VIEW pgherd.pool_retries AS SELECT * FROM pgherd.read_pool_retries();
+COMMENT ON VIEW pgherd.pool_retries IS 'number of statements retried or given up, by node and reason';
+
 CREATE FUNCTION pgherd.read_pool_load() RETURNS TABLE ("node_id" integer, "role" text, "balancing" text, "effective_weight" numeric, "reads" bigint, "errors" bigint, "read_time" interval, "running" integer, "reads_per_second" numeric, "p50" interval, "p99" interval, "reason" text)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$

@@ -112,7 +112,7 @@ func TestStandbyTroubles(t *testing.T) {
 
 	for i, step := range []struct{ code, hint, want string }{
 		{sqlstate.ConfigurationLimitExceeded, "", sqlstate.ConfigurationLimitExceeded}, {sqlstate.QueryCanceled, "", sqlstate.QueryCanceled},
-		{sqlstate.DiskFull, "", ""}, {sqlstate.DataCorrupted, "", ""}, {sqlstate.IndexCorrupted, "/*pgherd: node=1*/", sqlstate.IndexCorrupted},
+		{sqlstate.IOError, "", ""}, {sqlstate.DataCorrupted, "", ""}, {sqlstate.IndexCorrupted, "/*pgherd: node=1*/", sqlstate.IndexCorrupted},
 	} {
 		r.cluster.Set(1, "test.trouble", step.code)
 		if _, err := c.Exec(t.Context(), fmt.Sprintf("%s SELECT troubled() AS n%d", step.hint, i)); sqlstate.Of(err) != step.want {

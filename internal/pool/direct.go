@@ -2,7 +2,6 @@ package pool
 
 import (
 	"context"
-	"errors"
 	"net"
 	"sync/atomic"
 	"time"
@@ -44,16 +43,10 @@ func (p *Pools) DialDirect(k Key, params ...string) (*Direct, error) {
 		encryption: p.cancelEncryption(h.conn.tls), pid: h.result.pid, cancelKey: h.result.cancelKey}, nil
 }
 
-// AcceptsConnections reports whether a node accepts connections, by opening one. A rejection of this
-// particular user or database still counts as true. It blocks.
-func (p *Pools) AcceptsConnections(k Key) bool {
-	d, err := p.DialDirect(k)
-	if err == nil {
-		_ = d.Conn.Close()
-		return true
-	}
-	var failed *DialError
-	return errors.As(err, &failed) && !failed.Unreachable()
+// logOut closes the connection.
+func (d *Direct) logOut() {
+	_, _ = d.Conn.Write(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.
+	_ = d.Conn.Close()
 }
 
 // Node returns the node that d is connected to.

@@ -48,6 +48,8 @@ type Observer interface {
 
 // Pools holds all connection pools.
 type Pools struct {
+	dateStyle configuredDateStyle
+
 	currentConfig atomic.Pointer[Config]
 	secrets       Secrets
 	observer      Observer

@@ -38,11 +38,12 @@ func (s Settings) Steps(want Settings) []Step {
 }
 
 // diffSteps returns the steps for the parameters that match include. A timeout that changes is reset
-// before it is set again.
+// before it is set again, and so is a parameter whose new value would keep a part of the old one.
 func diffSteps(before, after []Setting, include func(name string) bool) (steps []Step) {
 	for _, e := range before {
 		at, kept := find(after, e.Name)
-		if include(e.Name) && (!kept || (isTimeoutParam(e.Name) && after[at].Value != e.Value)) {
+		startsOver := kept && after[at].Value != e.Value && (isTimeoutParam(e.Name) || after[at].IsPartial())
+		if include(e.Name) && (!kept || startsOver) {
 			steps = append(steps, Step{Setting{Name: e.Name}, true})
 			// A timer that expires just as the RESET ends cancels the next statement. That must be
 			// pgherd's own, which can be repeated, and not the next client's.

@@ -66,7 +66,6 @@ func (p *Pools) TryLogin(k Key) error {
 	if err != nil {
 		return err
 	}
-	_, _ = d.Conn.Write(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.
-	_ = d.Conn.Close()
+	d.logOut()
 	return nil
 }

@@ -184,6 +184,9 @@ func (c *Conn) Abandon() {
 	c.abandoned = true
 }
 
+// Abandoned reports whether this process has given up the connection.
+func (c *Conn) Abandoned() bool { return c.abandoned }
+
 // CloseWrite ends the sending direction. The peer reads the end of the stream and can still answer.
 func (c *Conn) CloseWrite() { c.shutdown(unix.SHUT_WR) }
 

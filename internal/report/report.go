@@ -118,6 +118,13 @@ type Route struct {
 	Count  uint64
 }
 
+// Retries counts the statements that have failed on one node for one reason, and that pgherd could have sent again.
+type Retries struct {
+	Node             int
+	Reason           string
+	Retried, GivenUp uint64
+}
+
 // NodeStats counts the statements sent to a node and the errors that it returned. The classes are those
 // of Pgpool-II's SHOW POOL_BACKEND_STATS.
 type NodeStats struct {

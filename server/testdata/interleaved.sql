@@ -15,3 +15,7 @@ create function enter_row(anyelement) returns text language sql
 	as $$ select set_config('app.tenant', $1::text, false) $$;
 create function forget(name text) returns void language plpgsql
 	as $$ begin execute format('reset app.%I', name); end $$;
+
+create table events (id int generated always as identity (cache 20));
+create procedure in_steps(statement text) language plpgsql
+	as $$ begin execute statement; commit; end $$;

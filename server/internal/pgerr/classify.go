@@ -66,6 +66,9 @@ func ClassifyRefusal(e *wire.Error) RefusalKind {
 		}
 		return RefusedMaybePrimaryOnly
 	case sqlstate.NotInPrerequisiteState, sqlstate.InternalError:
+		if e.Routine == "OpenTemporaryFileInTablespace" { // The disk has no room even for an empty file.
+			return RefusedNodeFault
+		}
 		return RefusedMaybePrimaryOnly
 	case sqlstate.UnableToEstablishConnection, sqlstate.UndefinedFile, sqlstate.ConfigFileError:
 		// The standby's host cannot reach a foreign server, or lacks an extension library or a
@@ -85,6 +88,13 @@ func ClassifyRefusal(e *wire.Error) RefusalKind {
 		}
 	}
 	return NotRefused
+}
+
+// IsShortage reports whether a statement has asked for more memory or disk space than it could get. A request of more
+// than 1 GB is an internal error, whose text is never translated.
+func IsShortage(e *wire.Error) bool {
+	tooLarge := e.Code == sqlstate.InternalError && strings.Contains(e.Message, "memory alloc request size")
+	return tooLarge || e.Code == sqlstate.DiskFull || e.Code == sqlstate.OutOfMemory
 }
 
 // IsStatementTimeout reports whether statement_timeout has caused an error. Only the text tells that from a cancel request,

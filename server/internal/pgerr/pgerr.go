@@ -156,6 +156,12 @@ func ReadLost(node int) *wire.Error {
 		WithHint("Retry the statement.")
 }
 
+// NotRetried is the error for a read that has lost its server connection, and gets no further attempt.
+func NotRetried(node int, reason string) *wire.Error {
+	return wire.Errorf(sqlstate.ConnectionFailure, "could not finish the statement on node %d: %s", node, reason).
+		WithHint("The statement itself may be the cause. Check the server log of that node before you run it again.")
+}
+
 func WritesLost() *wire.Error {
 	return wire.Errorf(sqlstate.SerializationFailure, "the failover may have lost what this session wrote or read last").
 		WithHint("The new primary was promoted before it had received that part of the WAL. Read the data again before you " +

@@ -25,6 +25,7 @@ type Queue struct {
 
 	openBatch        state.Effects // openBatch holds the effects of the batch that is being encoded.
 	bound            lastBound
+	implicit         implicitTransaction
 	awaitingCopyData bool        // awaitingCopyData is set while the server waits for the client's COPY data.
 	inCopyIn         bool        // inCopyIn is set from CopyInResponse until the COPY completes or fails.
 	recount          syncRecount // recount tracks the Syncs sent during a COPY, in case it fails.
@@ -124,9 +125,6 @@ func (q *Queue) SilenceAfter(n int) bool {
 // StartLease records that the next request is the first on a newly leased server connection.
 func (q *Queue) StartLease() { q.atBoundary = true }
 
-// ResumeBatch records that the server connection already has the beginning of a batch.
-func (q *Queue) ResumeBatch() { q.atBoundary = false }
-
 // NeedsFlush reports whether the server has part of a batch whose replies it may be buffering. The
 // caller must then send Flush.
 func (q *Queue) NeedsFlush() bool {
@@ -147,7 +145,7 @@ func (q *Queue) closeOpenBatch() {
 	if q.batches = append(q.batches, q.openBatch); cap(q.batches) > before {
 		q.batchStorage = q.batches[:0]
 	}
-	q.openBatch, q.atBoundary = state.Effects{}, true
+	q.openBatch, q.implicit, q.atBoundary = state.Effects{}, implicitTransaction{}, true
 }
 
 // BlocksNextBatch reports whether the next batch must wait for the outstanding replies. It must while a

@@ -40,6 +40,11 @@ func (s *Settings) SetInitial(initial pool.Settings) {
 	s.deriveTransactionDefaults()
 }
 
+// CompleteInitial replaces a value of the startup packet with one that means the same on every server connection.
+func (s *Settings) CompleteInitial(e pool.Setting) {
+	s.initial, s.current = s.initial.Put(e), s.current.Put(e)
+}
+
 // ApplyConnectSettings starts the session with the parameters that connect_query and login event
 // triggers have set. The client's own settings take precedence.
 func (s *Settings) ApplyConnectSettings(base pool.Settings) {

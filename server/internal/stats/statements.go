@@ -78,6 +78,15 @@ func (m statementStatsMap) getOrCreate(owner *Account, text string) *statementSt
 	return stats
 }
 
+// UsualTime returns the median time of a normalized statement of the group, or 0 unless it has often succeeded.
+func (g *Group) UsualTime(text string) time.Duration {
+	c := g.owner.statementStats[statementKey{g.interned, unsafe.StringData(text)}]
+	if text == "" || c == nil || c.times.Count < 2*c.errors+3 {
+		return 0
+	}
+	return max(c.times.Quantile(0.5), time.Microsecond)
+}
+
 func (m statementStatsMap) evict(n int) {
 	counts := make([]uint64, 0, len(m))
 	for _, s := range m {

@@ -21,6 +21,7 @@ type Collector struct {
 	loops   []*Loop
 	started time.Time                       // started is the origin of the times that the loops record.
 	selects [cluster.MaxNodes]atomic.Uint64 // selects counts the reads sent to each node.
+	retries retryCounts
 	periods periodCounts
 	history history
 	slots   latencySlots

@@ -53,6 +53,10 @@ func nodeSeries() []series {
 		{name: "pgherd_node_read_errors_total", kind: counter, view: "pool_load", labels: node, value: "errors",
 			help: "number of reads that were canceled or met a fault of the node, even if they were retried"},
 		{name: "pgherd_node_avoided", kind: gauge, view: "pool_load", labels: node, value: "balancing=avoided", help: "1 while the standby gets only trial reads"},
+		{name: "pgherd_retries_total", kind: counter, view: "pool_retries", labels: node + " reason", value: "retried",
+			help: "number of statements that were sent again after failing on the node"},
+		{name: "pgherd_retries_given_up_total", kind: counter, view: "pool_retries", labels: node + " reason",
+			value: "given_up", help: "number of statements that were refused a further attempt"},
 		{name: "pgherd_routed_statements_total", kind: counter, view: "pool_routes", labels: node + " reason", value: "count",
 			help: "number of times that a session was assigned a server connection to the node, by routing reason; a transaction counts once per assignment, not per statement"},
 	}

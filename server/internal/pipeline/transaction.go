@@ -1,0 +1,37 @@
+package pipeline
+
+import "github.com/pgherd/pgherd/sqlparse"
+
+// PostgreSQL treats a statement differently if another has been executed before it in its implicit transaction.
+// VACUUM and the like fail. From version 18 on, the transaction even counts as a block: a procedure cannot commit,
+// and LOCK, DECLARE and SET LOCAL lose their errors and warnings. A statement that pgherd inserts must not cause that.
+
+// implicitTransaction follows the statements of the batch that is being encoded.
+type implicitTransaction struct {
+	used   bool // used is set once the client has sent a Bind or an Execute.
+	ending bool // ending is set if its last such message has bound COMMIT or ROLLBACK to the unnamed portal.
+	ended  bool // ended is set if its last such message has executed that portal.
+	hidden bool // hidden is set if pgherd has executed a statement since.
+}
+
+// NoteBind records a Bind of the client. f is nil if the statement does not exist.
+func (q *Queue) NoteBind(portal []byte, f *sqlparse.Facts) {
+	ends := f != nil && f.Tag != "" && f.Traits.Has(sqlparse.Ends)
+	q.implicit = implicitTransaction{used: true, ending: ends && len(portal) == 0}
+}
+
+// NoteExecute records an Execute of the client.
+func (q *Queue) NoteExecute(portal []byte) {
+	q.openBatch.NoteExecute()
+	q.implicit = implicitTransaction{used: true, ended: q.implicit.ending && len(portal) == 0}
+}
+
+// NoteHiddenExecute records a statement that pgherd executes within the client's batch.
+func (q *Queue) NoteHiddenExecute() { q.implicit.hidden = true }
+
+// OnlyHiddenInTransaction reports whether the server's transaction is certain to consist of such statements. idle says
+// whether the last answered batch has left the session outside a transaction block.
+func (q *Queue) OnlyHiddenInTransaction(idle bool) bool {
+	first := idle && q.Unanswered() == 0 && !q.implicit.used && !q.openBatch.Begins()
+	return q.implicit.hidden && (first || q.implicit.ended)
+}
