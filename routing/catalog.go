@@ -25,6 +25,8 @@ type Catalog struct {
 	reach              reachTable
 	causes             map[Object]*Cause
 	fields             map[sqlparse.Field]possibleCall // fields has those that may run code.
+	dependents         *dependents
+	affected           *affected // affected is nil unless the catalog is pending only for some statements.
 
 	unaudited       bool // See Database.Unaudited.
 	cachesSequences bool // See Database.CachesSequences.
@@ -56,6 +58,7 @@ type Database struct {
 
 	AllRelations []Relation
 	Dependencies []Dependency
+	Children     map[string][]string // Children holds the names of the partitions and children of each table name.
 	// CachesSequences is set when a sequence has CACHE above 1 and no function, default, view or
 	// other stored code calls currval or lastval.
 	CachesSequences bool
@@ -129,7 +132,7 @@ func (c *Catalog) addFunctions(all []CatalogFunction, g *reachGraph) {
 	}
 	for i := range all {
 		switch f := &all[i]; {
-		case f.Volatile && g.reach[f.routine()].Has(ReachUnproven):
+		case f.Volatile && g.reach[f.Routine()].Has(ReachUnproven):
 			c.countAsWriting(f)
 		case f.BuiltIn && !f.NotCallable:
 			delete(c.readOnlyFunctions, Name{Name: f.Name.Name})
@@ -190,7 +193,7 @@ func (c *Catalog) onPrimary(schema, name string) bool {
 
 // FindsRow reports whether a statement looks up one row of a table by a unique key.
 func (c *Catalog) FindsRow(f *sqlparse.Facts) bool {
-	if c == nil || len(f.LookupColumns) == 0 || len(f.Tables) != 1 {
+	if c = c.For(f); c == nil || len(f.LookupColumns) == 0 || len(f.Tables) != 1 {
 		return false
 	}
 	unconstrained := func(column string) bool { return !slices.Contains(f.LookupColumns, column) }
@@ -200,6 +203,7 @@ func (c *Catalog) FindsRow(f *sqlparse.Facts) bool {
 // MayRecordSQL reports whether the database may record or return a statement's SQL, so that its
 // constants must stay in place.
 func (c *Catalog) MayRecordSQL(f *sqlparse.Facts) bool {
+	c = c.For(f)
 	return c == nil || !c.unaudited || slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return called.Name == "current_query" })
 }
 

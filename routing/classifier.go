@@ -75,6 +75,7 @@ func (cl *Classifier) Classify(f *sqlparse.Facts, c *Catalog, standby bool) *sql
 	if f.Traits.Has(sqlparse.PrimaryOnly) || (f.Traits.Has(sqlparse.Writes) && !f.Traits.Has(sqlparse.CatalogDecides)) {
 		return f
 	}
+	c = c.For(f)
 	for i := range f.Functions {
 		if !cl.isReadOnlyCall(&f.Functions[i], c) {
 			return f.AsWrite()

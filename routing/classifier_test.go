@@ -128,7 +128,7 @@ func (tr *classifierScenario) define(word string, f []string) bool {
 			case "calls":
 				v.Calls = append(v.Calls, nameOf(f[i+1]))
 				called := CatalogFunction{Name: nameOf(f[i+1])}
-				tr.dependencies = append(tr.dependencies, Dependency{reading(v.Name.Name), called.routine(), PassesAll})
+				tr.dependencies = append(tr.dependencies, Dependency{reading(v.Name.Name), called.Routine(), PassesAll})
 			case "of":
 				v.Relations = append(v.Relations, nameOf(f[i+1]))
 			}

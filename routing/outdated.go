@@ -67,16 +67,18 @@ func (c *Catalog) WithUnknownRelations() *Catalog {
 // reads of relations that ran no code before are exempt.
 func (c *Catalog) MayRunCode(f *sqlparse.Facts) bool {
 	switch {
-	case f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic): // The text does not show what runs.
-		return true
-	case mayCallAnyFunction(f), c.possibleCalls(f).reach != 0:
-		return true
-	case slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return !called.BuiltIn }):
+	case CallsCode(f), c.possibleCalls(f).reach != 0:
 		return true
 	case slices.ContainsFunc(f.IndirectCalls, func(n sqlparse.IndirectCall) bool { return c.reach.implied[n.Name].Has(ReachCode | reachRoutine) }):
 		return true
 	}
 	return f.Kind != sqlparse.DDL && slices.ContainsFunc(f.Tables, func(t sqlparse.Table) bool { return c.mayRunCode(&t) })
+}
+
+// CallsCode reports whether the text of a statement calls user-defined code, or does not show what it runs.
+func CallsCode(f *sqlparse.Facts) bool {
+	return f.Kind == sqlparse.Unknown || f.State.Has(sqlparse.StateDynamic) || mayCallAnyFunction(f) ||
+		slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return !called.BuiltIn })
 }
 
 func (c *Catalog) mayRunCode(t *sqlparse.Table) bool {

@@ -34,6 +34,7 @@ const (
 	reachPrimary // a function uses an object whose state differs on a standby
 	reachNode    // the result describes the node, not the data
 	reachRoutine // a function that its owner can replace
+	reachChanged // DDL has changed the object or one that it uses; see findAffected
 	// withSideEffects occurs only in the mask of a reachEdge, and lets session side effects pass.
 	withSideEffects
 
@@ -59,6 +60,9 @@ const (
 	// ImplicitObject has no name. It stands for the same things if they apply to built-in types, such as
 	// the operators behind IN, BETWEEN and LIKE.
 	ImplicitObject ObjectKind = "implicit"
+	// OperatorID and OperatorClassID are one operator and one operator class, whose names are their OIDs.
+	OperatorID      ObjectKind = "operator id"
+	OperatorClassID ObjectKind = "operator class id"
 	// placedObject is a relation in one schema, or in any if the schema is empty. Its Reach says only whether
 	// it must be read on the primary, which often differs between schemas.
 	placedObject ObjectKind = "placed"
@@ -97,6 +101,7 @@ type Relation struct {
 // Reach returns what a statement can get to. A catalog that is nil or pending
 // proves nothing about the objects that the statement names.
 func (c *Catalog) Reach(f *sqlparse.Facts) Reach {
+	c = c.For(f)
 	r := ReachOfText(f)
 	if f.Kind == sqlparse.Unknown {
 		r |= ReachUnproven

@@ -12,7 +12,8 @@ import (
 // This file adds the code of functions and stored expressions to the reachGraph. Harmless code is linked to
 // the objects that it names. All other code is linked to every object that one of its words could name.
 
-func (f *CatalogFunction) routine() Object {
+// Routine returns the object that stands for the function.
+func (f *CatalogFunction) Routine() Object {
 	return Object{Kind: RoutineObject, Name: f.Name.Name + "(" + f.Arguments + ")"}
 }
 
@@ -44,13 +45,15 @@ func (g *reachGraph) addCode(d *Database) {
 	linked := map[codeUse]bool{}
 	for i := range d.Functions {
 		f := &d.Functions[i]
-		routine := f.routine()
+		routine := f.Routine()
 		if use := (codeUse{owner: routine}); !linked[use] {
 			linked[use] = true
 			g.link(calling(f.Name.Name), routine, everyBit)
+			g.dependents.routines[f.Name.Name] = append(g.dependents.routines[f.Name.Name], routine)
 		}
 		g.blame(routine, f.ownReach(), "describes its node")
 		if f.Opaque {
+			g.dependents.addMentions(routine, dynamicSQL)
 			g.blame(routine, g.known.dynamic, "is written in a language that pgherd cannot analyze")
 		}
 		switch {
@@ -97,7 +100,10 @@ func (g *reachGraph) linkHarmless(owner Object, code *Code) {
 		g.blame(owner, ReachUnproven, "depends on its transaction, as now() does")
 	}
 	g.link(owner, implicit, everyBit)
+	g.dependents.addMentions(owner, code.Mentions...)
+	g.dependents.addMentions(owner, code.Fields...)
 	for _, called := range f.Functions {
+		g.dependents.addMentions(owner, called.Name)
 		// The keyword scan mentions current_setting only if the value may differ between nodes.
 		if called.BuiltIn && (called.Name != "current_setting" || slices.Contains(code.Mentions, called.Name)) {
 			g.useBuiltIn(owner, called.Name, everyBit)
@@ -111,6 +117,7 @@ func (g *reachGraph) linkHarmless(owner Object, code *Code) {
 		}
 	}
 	for _, t := range f.Tables {
+		g.dependents.addMentions(owner, t.Name)
 		g.useBuiltIn(owner, t.Name, everyBit)
 		if !g.linkRelation(owner, Name{t.Schema, t.Name}) {
 			g.blame(owner, reachAnything&^ReachRule, "uses the unknown relation "+t.Name)
@@ -137,9 +144,9 @@ func (g *reachGraph) linkUnnamedCalls(owner Object, code *Code) {
 	for _, field := range code.Fields {
 		for _, f := range g.asFields[field] {
 			if f.takesBuiltInType() {
-				g.link(owner, f.routine(), everyBit)
+				g.link(owner, f.Routine(), everyBit)
 			} else { // The field is almost always a column, as geometry is, so this may cost only a reset.
-				g.link(owner, f.routine(), ReachCode)
+				g.link(owner, f.Routine(), ReachCode)
 			}
 		}
 	}
@@ -149,8 +156,8 @@ func functionsAsFields(all []CatalogFunction) map[string][]*CatalogFunction {
 	byName := map[string][]*CatalogFunction{}
 	seen := map[Object]bool{}
 	for i := range all {
-		if f := &all[i]; f.Arguments != "" && !f.NotCallable && !seen[f.routine()] {
-			seen[f.routine()] = true
+		if f := &all[i]; f.Arguments != "" && !f.NotCallable && !seen[f.Routine()] {
+			seen[f.Routine()] = true
 			name := strings.ToLower(f.Name.Name)
 			byName[name] = append(byName[name], f)
 		}
@@ -175,9 +182,13 @@ func (g *reachGraph) linkRelation(owner Object, n Name) bool {
 	return known
 }
 
+// dynamicSQL is the word with which code runs dynamic SQL.
+const dynamicSQL = "execute"
+
 func (g *reachGraph) linkWord(owner Object, word string) {
+	g.dependents.addMentions(owner, word)
 	g.useBuiltIn(owner, word, everyBit)
-	if word == "execute" { // Dynamic SQL can name any sequence or function.
+	if word == dynamicSQL { // Dynamic SQL can name any sequence or function.
 		g.blame(owner, g.known.dynamic, "runs dynamic SQL")
 	}
 	if _, found := g.known.functions[word]; found {
@@ -194,8 +205,8 @@ func (g *reachGraph) linkWord(owner Object, word string) {
 // addQuotedEffects adds the effects of string constants to the functions that may pass them to one that executes strings.
 func (g *reachGraph) addQuotedEffects(functions []CatalogFunction) {
 	for i := range functions {
-		if f := &functions[i]; f.Code != nil && g.effects[f.routine()].State.Has(sqlparse.StateDynamic) {
-			g.addEffects(f.routine(), f.Code.Quoted)
+		if f := &functions[i]; f.Code != nil && g.effects[f.Routine()].State.Has(sqlparse.StateDynamic) {
+			g.addEffects(f.Routine(), f.Code.Quoted)
 		}
 	}
 }

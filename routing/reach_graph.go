@@ -16,13 +16,13 @@ type reachTable struct {
 // reachGraph passes what is known about each object on to the objects that use it. One walk yields the Reach of
 // every name, the session side effects of using it, and the relations that only the primary may read.
 type reachGraph struct {
-	users   map[Object][]reachEdge
-	reach   map[Object]Reach
-	effects map[Object]sqlparse.SideEffects // effects has only the objects that have any.
-	causes  map[Object]*Cause               // causes explains why an object keeps reads from the standbys.
-	changed []Object
-	known   *reachTable     // known has the names that exist.
-	types   map[string]bool // types holds the names of the types that use other objects.
+	dependents *dependents
+	reach      map[Object]Reach
+	effects    map[Object]sqlparse.SideEffects // effects has only the objects that have any.
+	causes     map[Object]*Cause               // causes explains why an object keeps reads from the standbys.
+	changed    []Object
+	known      *reachTable     // known has the names that exist.
+	types      map[string]bool // types holds the names of the types that use other objects.
 	// asFields holds the functions that have arguments, so that x.f can call them, by their names in lower case.
 	asFields map[string][]*CatalogFunction
 }
@@ -64,7 +64,9 @@ func (c *Catalog) walkDependencies(d *Database) *reachGraph {
 		t.functions[f.Name.Name] = 0
 		t.dynamic |= f.ownReach() & ReachImmutable
 	}
-	g := &reachGraph{users: map[Object][]reachEdge{}, reach: map[Object]Reach{}, effects: map[Object]sqlparse.SideEffects{},
+	c.dependents = &dependents{users: map[Object][]reachEdge{}, children: d.Children, routines: map[string][]Object{},
+		mentions: map[string][]int32{}}
+	g := &reachGraph{dependents: c.dependents, reach: map[Object]Reach{}, effects: map[Object]sqlparse.SideEffects{},
 		causes: map[Object]*Cause{}, known: t, types: map[string]bool{}, asFields: functionsAsFields(d.Functions)}
 	for _, r := range d.AllRelations {
 		t.reads[r.Name] = 0
@@ -120,7 +122,7 @@ func (c *Catalog) setReach(o Object, r Reach) {
 }
 
 func (g *reachGraph) link(user, used Object, mask Reach) {
-	g.users[used] = append(g.users[used], reachEdge{user, mask})
+	g.dependents.users[used] = append(g.dependents.users[used], reachEdge{user, mask | reachChanged})
 }
 
 // mark adds to the Reach of an object. cause may be nil unless r has one of causeBits.
@@ -155,36 +157,41 @@ func (g *reachGraph) addEffects(o Object, more sqlparse.SideEffects) {
 
 func (g *reachGraph) propagate() {
 	for len(g.changed) > 0 {
-		used := g.changed[len(g.changed)-1]
-		g.changed = g.changed[:len(g.changed)-1]
-		r, effects, cause := g.reach[used], g.effects[used], g.causes[used]
-		for _, edge := range g.users[used] {
-			g.mark(edge.user, r&edge.mask, cause)
-			if edge.mask.Has(withSideEffects) {
-				g.addEffects(edge.user, effects)
-			}
+		g.propagateNext()
+	}
+}
+
+// propagateNext passes on what is known about the last object in g.changed.
+func (g *reachGraph) propagateNext() {
+	used := g.changed[len(g.changed)-1]
+	g.changed = g.changed[:len(g.changed)-1]
+	r, effects, cause := g.reach[used], g.effects[used], g.causes[used]
+	for _, edge := range g.dependents.users[used] {
+		g.mark(edge.user, r&edge.mask, cause)
+		if edge.mask.Has(withSideEffects) {
+			g.addEffects(edge.user, effects)
 		}
-		switch {
-		case used.Kind == placedObject:
-			g.mark(placed(Name{Name: used.Name}), r, cause)
-		case used.Kind == ReadObject:
-			g.mark(writing(used.Name), r, cause)
-			g.addEffects(writing(used.Name), effects)
-			if effects.State != 0 {
-				g.blame(placed(Name{Name: used.Name}), reachPrimary, "runs code that changes the session")
-			}
-		// The remaining cases are guesses. Side effects do not follow them, because they would pin most sessions.
-		case used.Kind == ValueObject:
-			g.mark(ofType(used.Name), r, cause)
-			if _, isRowType := g.known.reads[used.Name]; isRowType {
-				g.mark(reading(used.Name), r, cause)
-			}
-		case used.Kind == OperatorObject && isImplicitOperator(used.Name):
-			g.mark(implicit, r, cause)
-			fallthrough
-		case used.Kind == OperatorObject, used.Kind == ImplicitObject:
-			g.mark(anyOperator, r, cause)
+	}
+	switch {
+	case used.Kind == placedObject:
+		g.mark(placed(Name{Name: used.Name}), r, cause)
+	case used.Kind == ReadObject:
+		g.mark(writing(used.Name), r, cause)
+		g.addEffects(writing(used.Name), effects)
+		if effects.State != 0 {
+			g.blame(placed(Name{Name: used.Name}), reachPrimary, "runs code that changes the session")
 		}
+	// The remaining cases are guesses. Side effects do not follow them, because they would pin most sessions.
+	case used.Kind == ValueObject:
+		g.mark(ofType(used.Name), r, cause)
+		if _, isRowType := g.known.reads[used.Name]; isRowType {
+			g.mark(reading(used.Name), r, cause)
+		}
+	case used.Kind == OperatorObject && isImplicitOperator(used.Name):
+		g.mark(implicit, r, cause)
+		fallthrough
+	case used.Kind == OperatorObject, used.Kind == ImplicitObject:
+		g.mark(anyOperator, r, cause)
 	}
 }
 

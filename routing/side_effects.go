@@ -13,7 +13,7 @@ type Expression struct {
 // functions: those that it calls, and those of the relations that it names. An object that the catalog
 // does not know may have any side effect.
 func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
-	if c == nil {
+	if c = c.For(f); c == nil {
 		c = &noCatalog
 	}
 	for i := range f.Functions {
@@ -141,13 +141,14 @@ func (c *Catalog) setSideEffects(functions []CatalogFunction, found map[Object]s
 		}
 		if f.Event {
 			c.events.Merge(l)
+			c.dependents.eventsRunDDL = c.dependents.eventsRunDDL || f.mayRunDDL(&c.reach)
 		}
 	}
 	for object, l := range found {
 		switch object.Kind {
 		case FunctionObject:
 			c.unknown.Merge(sqlparse.SideEffects{Settings: l.Settings, LocalSettings: l.LocalSettings, Prepared: l.Prepared})
-		case RoutineObject, ValueObject: // No statement names these.
+		case RoutineObject, ValueObject, OperatorID, OperatorClassID: // No statement names these.
 		case ReadObject:
 			c.onRead[object.Name] = l
 		default:

@@ -24,7 +24,7 @@ func (c *Catalog) setFields(g *reachGraph) {
 	c.fields = map[sqlparse.Field]possibleCall{}
 	for _, functions := range g.asFields {
 		for _, f := range functions {
-			call := possibleCall{g.reach[f.routine()], g.effects[f.routine()]}
+			call := possibleCall{g.reach[f.Routine()], g.effects[f.Routine()]}
 			first, _, _ := strings.Cut(f.Arguments, " ")
 			switch {
 			case f.takesBuiltInType() && len(first) < 5 && !slices.Contains(rowTypes, first):

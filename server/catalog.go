@@ -37,18 +37,19 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 func (ex *exchange) awaitCatalogWithoutPrimary() {
 	s := ex.session
 	if s.cluster.topology.Current().WritableNode() == cluster.NoNode && s.catalog() != nil {
-		ex.awaitCatalog()
+		ex.awaitCatalog(false)
 	}
 }
 
-// awaitCatalog waits briefly for a pending catalog, and reports whether there was one to wait for.
-func (ex *exchange) awaitCatalog() bool {
+// awaitCatalog waits briefly for a pending catalog, and reports whether there was one to wait for. See
+// catalog.Entry.Await for onlyBriefly.
+func (ex *exchange) awaitCatalog(onlyBriefly bool) bool {
 	entry := ex.session.dbCatalog
-	if !entry.WorthAwaiting() {
+	if !entry.WorthAwaiting() || (onlyBriefly && entry.ReadIsFarOff()) {
 		return false
 	}
 	ex.progress.yielded = true
-	ex.task.Await(entry.Await)
+	ex.task.Await(func() { entry.Await(onlyBriefly) })
 	return true
 }
 
@@ -56,7 +57,8 @@ func (ex *exchange) awaitCatalog() bool {
 // functions. On the first use of a database it waits briefly for the catalog, so that a session is not
 // pinned to its server connection only because a function is still unknown.
 func (s *session) sideEffects(f *sqlparse.Facts) sqlparse.SideEffects {
-	return s.withTemporaryCode(s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffects(f) }), f)
+	l := s.lookUpSideEffects(f, func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffects(f) })
+	return s.withTemporaryCode(l, f)
 }
 
 // withTemporaryCode adds the side effects of the session's temporary objects to those of a statement that
@@ -71,21 +73,25 @@ func (s *session) withTemporaryCode(l sqlparse.SideEffects, f *sqlparse.Facts) s
 // sideEffectsOfSQL returns the possible session side effects of SQL that the parser does not
 // understand.
 func (s *session) sideEffectsOfSQL(text string) sqlparse.SideEffects {
-	return s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfSQL(text) })
+	return s.lookUpSideEffects(nil, func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfSQL(text) })
 }
 
 // lookUpSideEffects applies lookUp to the catalog snapshot. If the snapshot is pending and a fresh one
 // may give a better answer, it waits for the refresh and looks again. It also includes functions whose
-// definition is not yet committed.
-func (s *session) lookUpSideEffects(lookUp func(*routing.Catalog) sqlparse.SideEffects) sqlparse.SideEffects {
+// definition is not yet committed. f is nil if lookUp does not judge a statement by its facts.
+func (s *session) lookUpSideEffects(f *sqlparse.Facts, lookUp func(*routing.Catalog) sqlparse.SideEffects) sqlparse.SideEffects {
 	if s.InSessionMode() || s.config().Catalogs == nil {
 		return sqlparse.SideEffects{}
 	}
 	c := s.catalog()
 	l := lookUp(c)
-	if c.Pending() && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) && s.exchange.awaitCatalog() {
-		c = s.catalog()
-		l = lookUp(c)
+	if c.Pending() && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) {
+		// Such a statement can as well be judged after it has run; see state.Unconfirmed.Unjudged.
+		onlyBriefly := c.IsPlaceholder() && f != nil && !routing.CallsCode(f) && s.leasedNode.role == cluster.Primary
+		if s.exchange.awaitCatalog(onlyBriefly) {
+			c = s.catalog()
+			l = lookUp(c)
+		}
 	}
 	if defined, found := s.exchange.uncommittedDefinitions(); found {
 		l.Merge(lookUp(c.WithUncommitted(defined)))
@@ -103,7 +109,7 @@ func (ex *exchange) uncommittedDefinitions() (defined sqlparse.SideEffects, foun
 	for e := range ex.pipeline.AllBatches {
 		found = found || e.ChangesCatalog()
 		if e.ChangesCatalog() && e.Definitions() != nil {
-			defined.Merge(*e.Definitions())
+			defined.Merge(e.Definitions().Effects)
 		}
 	}
 	return defined, found

@@ -18,7 +18,7 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 	l := s.sideEffects(f)
 	if f.Opaque() {
 		statements := string(s.currentEncoding().WithoutEscapes(text()))
-		l.Merge(s.lookUpSideEffects(func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfStatements(statements) }))
+		l.Merge(s.lookUpSideEffects(nil, func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfStatements(statements) }))
 		dynamic = statements
 	}
 	if (f.State | l.State).Has(sqlparse.StateDynamic) {
@@ -28,7 +28,7 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 			l.Merge(s.sideEffectsOfSQL(string(ex.input.Pending()[:min(size, len(ex.input.Pending()))])))
 		}
 	}
-	ex.noteUnconfirmed(f, version, dynamic)
+	s.noteUnconfirmed(f, version, dynamic)
 	if f.Traits.Has(sqlparse.SessionState) && f.State.Has(sqlparse.StateTemporary) && version != 0 {
 		ex.noteTemporaryCode(string(text()))
 		l = s.withTemporaryCode(l, f)
@@ -85,7 +85,7 @@ func (ex *exchange) applyEffects(e *state.Effects, after wire.TxStatus) {
 	c := s.Apply(e, state.Outcome{Server: s.server, Encoding: s.currentEncoding(), Failed: ex.current.failed, After: after})
 	s.route.OwnCommits = s.route.OwnCommits || c.SetsCommitMode
 	if c.Defined != nil {
-		ex.invalidateCatalog(*c.Defined)
+		s.invalidateCatalog(*c.Defined)
 	}
 	if c.EndedDDL || c.Defined != nil {
 		ex.unannounced = ex.unannounced.with(c.Defined)

@@ -103,7 +103,7 @@ func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 // that leaves state, and the loss of the standby would then end the session. It needs the primary, as a new read would.
 func (l *leaseSearch) lostCatalogProof() bool {
 	s, info := l.session, &l.ahead.routingInfo
-	if l.route.Role != cluster.Standby || !info.provenByCatalog || !s.catalog().Pending() {
+	if l.route.Role != cluster.Standby || !info.lostProof(s.catalog()) {
 		return false
 	}
 	return !s.route.WantsStandby(info.hint) && s.cluster.topology.Current().WritableNode() != cluster.NoNode

@@ -24,10 +24,10 @@ type routingInfo struct {
 	// sawEarlierWrites is set once the session's token, known or pending, covers the writes that all sessions
 	// made before the batch. The batch need not see later ones, and would never catch up with them.
 	sawEarlierWrites   bool
-	readsSequenceValue bool // readsSequenceValue is set if a statement calls currval or lastval.
-	leavesBlockOpen    bool // leavesBlockOpen is set if a query begins a transaction block and does not end it.
-	heavy              bool // heavy is set if a statement is expected to be long or large.
-	provenByCatalog    bool // provenByCatalog is set if a statement counts as a read because a current catalog says so.
+	readsSequenceValue bool             // readsSequenceValue is set if a statement calls currval or lastval.
+	leavesBlockOpen    bool             // leavesBlockOpen is set if a query begins a transaction block and does not end it.
+	heavy              bool             // heavy is set if a statement is expected to be long or large.
+	provenBy           *routing.Catalog // provenBy is the snapshot that has proven a statement to be a read, or nil.
 
 	first   *sqlparse.Facts // first is the batch's first statement.
 	several bool            // several is set if the batch has another statement, or runs one repeatedly.
@@ -40,6 +40,14 @@ func (r *routingInfo) soleStatement() *sqlparse.Facts {
 		return nil
 	}
 	return r.first
+}
+
+// lostProof reports whether DDL may have affected the batch since it was proven to only read. c is the current snapshot.
+func (r *routingInfo) lostProof(c *routing.Catalog) bool {
+	if r.provenBy == nil || r.provenBy == c {
+		return false
+	}
+	return c.Pending() && (r.several || c.For(r.first).Pending())
 }
 
 func (r *routingInfo) add(f *sqlparse.Facts, s *session) {
@@ -58,7 +66,11 @@ func (r *routingInfo) add(f *sqlparse.Facts, s *session) {
 	if f.Traits.Has(sqlparse.Begins) {
 		r.block, r.leavesBlockOpen = routing.BlockReads, !f.Traits.Has(sqlparse.Ends)
 	}
-	r.provenByCatalog = r.provenByCatalog || (!r.writes && s.cluster.nodeCount() > 1 && dependsOnCatalog(f) && !s.catalog().Pending())
+	if r.provenBy == nil && !r.writes && s.cluster.nodeCount() > 1 && dependsOnCatalog(f) {
+		if c := s.catalog(); !c.For(f).Pending() {
+			r.provenBy = c
+		}
+	}
 	r.heavy = r.heavy || (!r.writes && s.isHeavy(f))
 	if r.hint.Target == config.TargetAny {
 		r.hint = preferenceFromHint(f.Hint, s.cluster.nodeCount())

@@ -16,11 +16,11 @@ const announceTimeout = 30 * time.Second
 type DDL struct {
 	Database string `json:"Database"` // Database is the name on the nodes.
 	// Defined is nil if the catalog snapshot remains valid, as after ALTER ROLE.
-	Defined *sqlparse.SideEffects `json:"Defined,omitempty"`
+	Defined *sqlparse.Redefinition `json:"Defined,omitempty"`
 }
 
 // with returns d, which may be nil, extended by another transaction of the same session.
-func (d *DDL) with(defined *sqlparse.SideEffects) *DDL {
+func (d *DDL) with(defined *sqlparse.Redefinition) *DDL {
 	switch {
 	case d == nil || d.Defined == nil:
 		return &DDL{Defined: defined}

@@ -1,5 +1,4 @@
--- Whether the SQL of statements, including the values in it, may be recorded: by the server log, by
--- pgaudit, or by a function or column default that calls current_query().
+-- Whether the server log or pgaudit may record the SQL of statements, including the values in it.
 SELECT EXISTS (SELECT FROM (SELECT name || '=' || pg_catalog.current_setting(name)
                               FROM pg_catalog.unnest('{log_statement,log_min_duration_statement}'::text[]) AS name
                              UNION ALL
@@ -9,9 +8,3 @@ SELECT EXISTS (SELECT FROM (SELECT name || '=' || pg_catalog.current_setting(nam
                            ) AS settings (setting)
                 WHERE setting ~* '^(log_statement=(mod|all)|log_min_duration_statement=0[a-z ]*|pgaudit\.log=.*)$')
     OR pg_catalog.current_setting('pgaudit.log', true) IS NOT NULL
-    OR EXISTS (SELECT FROM pg_catalog.pg_proc WHERE oid >= 16384 AND prosrc ~* '\mcurrent_query\M')
-    OR EXISTS (SELECT FROM (SELECT adbin::text FROM pg_catalog.pg_attrdef
-                             UNION ALL -- BEGIN ATOMIC bodies, read with to_jsonb because PostgreSQL 13 lacks the column
-                            SELECT pg_catalog.to_jsonb(p) ->> 'prosqlbody' FROM pg_catalog.pg_proc p WHERE oid >= 16384 AND prosrc = ''
-                           ) AS parsed (tree)
-                WHERE pg_catalog.strpos(tree, ':funcid ' || 'pg_catalog.current_query'::pg_catalog.regproc::oid || ' ') > 0)

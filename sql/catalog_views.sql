@@ -1,9 +1,5 @@
--- Views, each with the OID of its rule and a version that changes when the view is replaced.
-SELECT r.oid::int8,
-       r.xmin::text || r.ctid::text,
-       n.nspname::text,
-       c.relname::text
-  FROM pg_catalog.pg_class c
-  JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-  JOIN pg_catalog.pg_rewrite r ON r.ev_class = c.oid AND r.rulename = '_RETURN'
- WHERE c.relkind = 'v' AND c.relpersistence <> 't' AND c.oid >= 16384
+-- The views and materialized views in a range of OIDs, each with the OID of its rule and a version that changes when
+-- the view is replaced.
+SELECT ev_class, oid::int8, xmin::text || ctid::text
+  FROM pg_catalog.pg_rewrite
+ WHERE ev_class BETWEEN greatest(low, 16384) AND high AND ev_type = '1'

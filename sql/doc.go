@@ -147,35 +147,6 @@ var Receiver string
 //go:embed replication.sql
 var Replication string
 
-// CatalogFunctions lists a database's user-defined functions and procedures:
-//
-//	oid           int8
-//	version       text: changes whenever the function is replaced
-//	schema, name  text
-//	volatile      bool
-//	builtin       bool: pg_catalog has a function of the same name
-//	event         bool: an event trigger calls the function
-//	apart         bool: it is a procedure or trigger function, which no query can call
-//	immutable     bool
-//	member        bool: the function belongs to an extension
-//
-//go:embed catalog_functions.sql
-var CatalogFunctions string
-
-// CatalogRelations lists the relations that a standby cannot read, or for which it returns different
-// data than the primary. The columns are schema and name (text) and always (bool). always is true for
-// sequences and foreign tables, and false for unlogged tables. The parents of these relations are
-// listed too.
-//
-//go:embed catalog_relations.sql
-var CatalogRelations string
-
-// CatalogViews lists a database's views. The columns are the OID of the view's rule (int8), a version
-// that changes whenever the view is replaced (text), and schema and name (text).
-//
-//go:embed catalog_views.sql
-var CatalogViews string
-
 // ReplayStall returns no row unless a standby's WAL replay waits for a lock. Its columns are
 // holders and waiters, both int8[] of process IDs. The role needs pg_read_all_stats.
 //

@@ -20,6 +20,8 @@ type Details struct {
 	Defines             bool        // Defines is set for dynamic SQL, such as DO, that may create or alter an object.
 	Cancels, Terminates bool        // These are set if the keyword scan found pg_cancel_backend or pg_terminate_backend.
 	Unparsed            bool        // Unparsed is set if parsing failed, so that only the keyword scan was done.
+
+	Redefinition *Redefinition // Redefinition is nil unless Defines is set or the query has the trait Redefines.
 }
 
 // SetConfigCalls lists the parameters that a query's calls of set_config name in their first argument.
@@ -78,6 +80,10 @@ func (f *Facts) details(sql string) *Details {
 			d.SideEffects.State &^= StateLasting &^ SideEffectsWithoutData(sql, nil).State
 		}
 		d.SideEffects.State |= stateOfBlocks(sql)
+	}
+	if d.Defines || f.Traits.Has(Redefines) {
+		d.Redefinition = &Redefinition{Effects: d.SideEffects}
+		d.Redefinition.Merge(redefinitionOf(sql))
 	}
 	return d
 }

@@ -30,6 +30,7 @@ const (
 	SkipCheck  Permit = iota
 	RunCheck          // The session runs the check now.
 	AwaitCheck        // The node runs another check, and the session asks again shortly.
+	AwaitRead         // A read of the catalog takes the place of the check, and the session asks again after it.
 )
 
 // budget lets one check at a time run on a node, for a limited share of the time.
@@ -44,9 +45,7 @@ type budget struct {
 func (b *budget) begin(now time.Time) Permit {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if now.After(b.at) {
-		b.spent, b.at = max(0, b.spent-now.Sub(b.at)/checkShare), now
-	}
+	b.refillLocked(now)
 	switch {
 	case now.Sub(b.running) < abandonedAfter:
 		return AwaitCheck
@@ -55,6 +54,28 @@ func (b *budget) begin(now time.Time) Permit {
 	}
 	b.running = now
 	return RunCheck
+}
+
+func (b *budget) refillLocked(now time.Time) {
+	if now.After(b.at) {
+		b.spent, b.at = max(0, b.spent-now.Sub(b.at)/checkShare), now
+	}
+}
+
+// spend reports whether a check may run in the background, where it holds up no other check. If extra is set, it may
+// exceed the budget as with beginExtra.
+func (b *budget) spend(now time.Time, cost, interval time.Duration, extra bool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch b.refillLocked(now); {
+	case extra && now.Sub(b.extra) >= interval:
+		b.extra = now
+	case b.spent < maxSavedTime:
+		b.spent += cost
+	default:
+		return false
+	}
+	return true
 }
 
 // beginExtra permits one check in each interval beyond the budget, for all databases together. A single site with

@@ -1,12 +1,18 @@
 // Package catalog reads what routing needs to know about the functions and relations of each database,
 // and keeps a snapshot of it up to date.
 //
-// DDL that passes through this process invalidates the snapshot at once. To notice all other changes,
+// The copy of a catalog consists of buckets, each of which has the objects in a small range of OIDs. A read gets a
+// hash of each bucket from the server, and fetches those that differ. Hashes do not depend on the order of commits.
+// Only the query for them costs the server time in proportion to the whole catalog.
+//
+// DDL that passes through this process at once invalidates what the snapshot says about the objects that it names
+// and those that use them (routing.Catalog.After). To notice all other changes,
 // sessions run a query for the catalog's Fingerprint on their own server connections, at most once a
 // second for each node, after a transaction has ended. That needs no further connection, works in an
 // exhausted pool, and costs nothing while a database is not in use. It also describes the very catalog
 // that the session's statements have used, even on a standby that lags. An Entry collects these reports,
-// decides what the snapshot still proves (see knowledge), and has the catalog read again.
+// decides what the snapshot still proves (see knowledge), and has the catalog read again. Large catalogs are checked in
+// the background instead; see large.go.
 //
 // The checks of all databases share one budget on each node. A snapshot that has not been checked proves
 // nothing about session state, so server connections are then reset when they pass to another session.
@@ -48,13 +54,21 @@ type Target struct {
 	// Account is the account of a client of the database, and Pools can log in with it. Pools may be nil.
 	Account pool.Key
 	Pools   *pool.Pools
+	Expire  time.Duration // Expire is the age at which unchanged objects are read again, or 0.
+
+	large *atomic.Bool // large, unless it is nil, is set as soon as the catalog seems to be large.
 }
 
 // Reading is the result of reading a catalog.
 type Reading struct {
-	Catalog *routing.Catalog
-	Check   Check // Check is the fingerprint from the beginning of the read.
-	Partial bool  // Partial is set if views or functions remain to be read.
+	Catalog  *routing.Catalog
+	Check    Check         // Check is the fingerprint from the beginning of the read.
+	Partial  bool          // Partial is set if views or functions remain to be read.
+	Expired  bool          // Expired is set if objects remain that are older than Target.Expire.
+	Large    bool          // Large is set if a check takes too long for a client's server connection.
+	Position cluster.Token // Position covers all changes that the read has seen. It is zero if the node has no positions.
+
+	conn *keptConn
 }
 
 // Cache holds an Entry for each database, and reads the catalogs when they are due.
@@ -64,6 +78,7 @@ type Cache struct {
 	wake        chan struct{} // wake wakes Run. Its capacity is 1.
 	readerSlots chan struct{} // readerSlots holds one element for each database that is being read.
 	helperSlots chan struct{} // helperSlots is shared by all ReadState values.
+	idleSlots   chan struct{} // idleSlots is the argument of idleConn.offer.
 	lastVersion atomic.Uint64 // lastVersion is the highest Entry.Version so far.
 
 	budgets [cluster.MaxNodes]budget
@@ -75,7 +90,8 @@ type Cache struct {
 // NewCache returns an empty cache. settings returns the current reader and relcache_expire.
 func NewCache(settings func() (Reader, time.Duration), log hclog.Logger) *Cache {
 	return &Cache{settings: settings, log: log, wake: make(chan struct{}, 1), byDatabase: map[string]*Entry{},
-		readerSlots: make(chan struct{}, maxCatalogReaders), helperSlots: make(chan struct{}, maxCatalogHelpers)}
+		readerSlots: make(chan struct{}, maxCatalogReaders), helperSlots: make(chan struct{}, maxCatalogHelpers),
+		idleSlots: make(chan struct{}, maxKeptConns)}
 }
 
 // ForDatabase returns the entry for a database, and creates it if necessary. The catalog is read when
@@ -160,9 +176,12 @@ func (c *Cache) startDueReads(ctx context.Context, readers *sync.WaitGroup) time
 		c.readerSlots <- struct{}{}
 		target := e.beginRead()
 		readers.Go(func() {
-			e.read(ctx, target)
+			conn := e.read(ctx, target)
 			<-c.readerSlots
 			c.wakeUp()
+			if conn != nil {
+				e.idle.offer(ctx, conn, c.idleSlots)
+			}
 		})
 	}
 	return wait

@@ -86,7 +86,14 @@ func TestDependencies(t *testing.T) {
 	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	catalog := catalogAfter(t, c, dependentObjects)
-	parser := sqlparse.New(100)
+	parser, conn := sqlparse.New(100), c.Conn(0)
+	execSQL(t, conn, "create table orders (id serial primary key, at date default now() check (id > 0), other int references orders)")
+	for text, want := range map[string]bool{"update orders set at = now() where id = 1::int": true, "table b.t": true,
+		"select p.of_row from plain p": false} {
+		if passesInspection(t, conn, parser.Parse([]byte(text))) != want {
+			t.Errorf("%s: the inspection must return %t", text, want)
+		}
+	}
 	for want, statements := range map[string][]string{
 		"app.f": {"insert into triggered values (1)", "insert into public.defaulted default values", "insert into checked values (1)",
 			"insert into indexed values (1)", "table guarded", "table public.guarded", "insert into ruled values (1)", "insert into parent values (1)",
@@ -100,6 +107,9 @@ func TestDependencies(t *testing.T) {
 		for _, text := range statements {
 			if got := catalog.SideEffects(parser.Parse([]byte(text))).Settings; strings.Join(got, " ") != want {
 				t.Errorf("%s may set %q, want %q", text, got, want)
+			}
+			if want != "" && passesInspection(t, conn, parser.Parse([]byte(text))) {
+				t.Errorf("%s passes the inspection", text)
 			}
 		}
 	}

@@ -27,6 +27,7 @@ type Entry struct {
 	version   atomic.Uint64
 	used      atomic.Bool // used is set if a session has used the snapshot since the last read began.
 	forgotten atomic.Bool
+	large     atomic.Bool  // large is set while the first read of a large catalog is under way.
 	readAt    atomic.Int64 // readAt is when the last read began, in nanoseconds since created.
 	nodes     [cluster.MaxNodes]nodeTimes
 
@@ -37,10 +38,12 @@ type Entry struct {
 	reading      bool
 	waiters      []func()
 	missing      map[string]bool // missing has the names that have caused a check since the last read.
+	inspections  map[string]inspection
 
 	readsMu sync.Mutex // readsMu guards reads.
 	reads   routing.ReadTally
 
+	idle      idleConn
 	readState ReadState // readState belongs to the goroutine that reads the catalog.
 }
 
@@ -54,8 +57,10 @@ type nodeTimes struct {
 }
 
 func newEntry(c *Cache, database string) *Entry {
-	e := &Entry{database: database, cache: c, created: time.Now(), readState: ReadState{helperSlots: c.helperSlots},
-		missing: map[string]bool{}, target: Target{Database: database}, known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}}}
+	idle := make(idleConn)
+	e := &Entry{database: database, cache: c, created: time.Now(), idle: idle,
+		readState: ReadState{helperSlots: c.helperSlots, idle: idle},
+		missing:   map[string]bool{}, target: Target{Database: database}, known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}}}
 	e.publishLocked(true)
 	return e
 }
@@ -90,6 +95,9 @@ func (e *Entry) CheckDue(node cluster.NodeID, polled *cluster.Sample, now time.T
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if followed, isNew := e.known.followPrimary(node, polled); followed {
+		e.publishLocked(isNew)
+	}
 	if e.known.addQuiet(node, polled.QuietSince, polled.Began) {
 		e.publishTimesLocked()
 	}
@@ -135,6 +143,8 @@ func (e *Entry) BeginCheck(node cluster.NodeID, after, now time.Time, why Urgenc
 		return SkipCheck
 	case why == OnlyReads && !shared && !e.known.worthChecking(node, now):
 		return SkipCheck
+	case e.known.checksByReading(node):
+		return e.requestReadLocked(after, now, why, shared)
 	}
 	permit := e.cache.budgets[node].begin(now)
 	if permit == SkipCheck && shared {
@@ -170,16 +180,14 @@ func (e *Entry) Report(c Check) {
 	}
 }
 
-// Invalidate is called at the end of a transaction whose DDL may make the snapshot wrong. defined holds
-// the possible session side effects of the functions that it defines. Invalidate reports whether a check
+// Invalidate is called at the end of a transaction whose DDL may make the snapshot wrong. It reports whether a check
 // on the primary could still show that the catalog need not be read.
-func (e *Entry) Invalidate(defined sqlparse.SideEffects) (worthChecking bool) {
+func (e *Entry) Invalidate(ddl sqlparse.Redefinition) (worthChecking bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.known.addDDL(time.Now(), defined)
-	e.publishLocked(false)
+	e.publishLocked(e.known.ddl.add(time.Now(), ddl)) // A statement that is under way may already run the new code.
 	e.cache.wakeUp()
-	return e.known.change() == unchanged
+	return !e.known.read.Large && e.known.change() == unchanged
 }
 
 // SetAccount names an account with which the catalog can be read if the monitor role is refused.
@@ -189,15 +197,27 @@ func (e *Entry) SetAccount(pools *pool.Pools, k pool.Key) {
 	e.target.Pools, e.target.Account = pools, k
 }
 
-// Notify calls wake once, when the snapshot may have stopped having unknown code. wake must not block.
+// Notify calls wake once, when the read that a session waits for may have ended. wake must not block.
 func (e *Entry) Notify(wake func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.Forgotten() || !e.Snapshot().HasUnknownCode() {
+	unknownCode, requested := e.Snapshot().HasUnknownCode(), e.known.requested.After(e.known.read.Check.Sent)
+	if e.Forgotten() || (!unknownCode && !requested && !e.reading) {
 		wake()
 		return
 	}
+	if unknownCode {
+		e.hurryLocked()
+	}
 	e.waiters = append(e.waiters, wake)
+}
+
+// hurryLocked starts the read that a migration has put off, because a session waits for it.
+func (e *Entry) hurryLocked() {
+	if e.current.Load().PartlyValid() && !e.reading {
+		e.known.requested = time.Now()
+		e.cache.wakeUp()
+	}
 }
 
 func (e *Entry) wakeWaitersLocked() {
@@ -214,9 +234,12 @@ func (e *Entry) WorthAwaiting() bool {
 	return e.current.Load().Pending() && e.known.err == nil && !e.Forgotten() && time.Since(e.pendingSince) < catalogWaitTimeout
 }
 
-// Await blocks for as long as WorthAwaiting is true.
-func (e *Entry) Await() {
-	for e.WorthAwaiting() {
+// Await blocks for as long as WorthAwaiting is true. If onlyBriefly is set, it also ends when ReadIsFarOff is true.
+func (e *Entry) Await(onlyBriefly bool) {
+	for e.WorthAwaiting() && (!onlyBriefly || !e.ReadIsFarOff()) {
+		e.mu.Lock()
+		e.hurryLocked()
+		e.mu.Unlock()
 		time.Sleep(time.Millisecond)
 	}
 }
@@ -232,11 +255,12 @@ func (e *Entry) publishLocked(newVersion bool) {
 	if newVersion {
 		e.version.Store(e.cache.lastVersion.Add(1))
 	}
+	valid := next == k.read.Catalog || next.PartlyValid()
 	for id, n := range k.nodes {
-		e.nodes[id].trusted.Store(next == k.read.Catalog && n.last.Fingerprint == k.read.Check.Fingerprint)
+		e.nodes[id].trusted.Store(valid && n.last.Fingerprint == k.read.Check.Fingerprint)
 	}
 	e.publishTimesLocked()
-	if !next.HasUnknownCode() {
+	if before.HasUnknownCode() && !next.HasUnknownCode() {
 		e.wakeWaitersLocked()
 	}
 }
@@ -275,8 +299,14 @@ func (e *Entry) beginRead() Target {
 	return e.target
 }
 
-func (e *Entry) read(ctx context.Context, target Target) {
-	reader, _ := e.cache.settings()
+// read reads the catalog. It returns the connection if that is worth keeping.
+func (e *Entry) read(ctx context.Context, target Target) *keptConn {
+	reader, expire := e.cache.settings()
+	target.Expire = expire
+	if e.current.Load().IsPlaceholder() {
+		target.large = &e.large
+		defer e.large.Store(false)
+	}
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, catalogReadTimeout)
 	defer cancel()
@@ -290,14 +320,18 @@ func (e *Entry) read(ctx context.Context, target Target) {
 	case err == nil && failedBefore:
 		e.cache.log.Info("database catalog is readable again", "database", e.database)
 	}
-	e.reading = false
+	e.reading, e.inspections = false, nil
+	same := r.Catalog == e.current.Load() && r.Check.Fingerprint == e.known.read.Check.Fingerprint
 	e.known.addRead(r, err, began, time.Now())
 	if err == nil {
 		e.readAt.Store(int64(began.Sub(e.created)))
+	}
+	if err == nil && !same {
 		clear(e.missing)
 	}
-	e.publishLocked(err == nil)
+	e.publishLocked(err == nil && !same)
 	e.wakeWaitersLocked() // Those that still have to wait mark the entry as used, which causes the next attempt.
+	return r.conn
 }
 
 // recentError returns the error of the last read, unless the database has since gone out of use.

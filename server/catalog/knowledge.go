@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/sqlparse"
 )
 
 const (
@@ -20,6 +19,9 @@ const (
 	maxUncheckedTime = time.Minute
 	// readRest is the pause after a read, in multiples of its duration, if only relations have changed.
 	readRest = 9
+	// readBurst is how far reads after DDL may run ahead of their share of the time. A longer migration then gets about
+	// one read in each check interval.
+	readBurst = 5 * time.Second
 	// ddlGrace is how long a read after DDL waits for the check that shows whether it is needed.
 	ddlGrace = 250 * time.Millisecond
 	// The delay after a failed read doubles from minRetryDelay to maxRetryDelay.
@@ -59,10 +61,11 @@ type knowledge struct {
 	nodes     map[cluster.NodeID]nodeChecks
 	checkTook time.Duration // checkTook is the duration of the fastest check since the last read.
 
-	// firstDDL and lastDDL are the times of the DDL that this process has seen and the snapshot may lack.
-	// They are zero if there is none.
-	firstDDL, lastDDL time.Time
-	defined           sqlparse.SideEffects // defined holds the side effects of the functions that it defined.
+	ddl unreadDDL
+	// busyUntil is when the recent reads will have taken no more than one part in checkRest of the time.
+	busyUntil time.Time
+	// requested is when a session last asked for a read, and refused is when the budget last prevented that.
+	requested, refused time.Time
 }
 
 // change says how far the catalog is known to differ from the snapshot.
@@ -112,11 +115,11 @@ func (f Fingerprint) codeChangeFrom(before Fingerprint) change {
 func (k *knowledge) snapshot() *routing.Catalog {
 	switch c, change := k.read.Catalog, k.change(); {
 	case c == nil:
-		return routing.PendingCatalog().Outdated(k.defined)
-	case !k.lastDDL.IsZero() && k.err == nil: // The DDL explains the change, and its text is known.
-		return c.Outdated(k.defined)
-	case change == codeChanged, !k.lastDDL.IsZero():
-		return c.WithUnknownCode().Outdated(k.defined)
+		return routing.PendingCatalog().Outdated(k.ddl.all.Effects)
+	case k.ddl.exists() && k.err == nil: // The DDL explains the change, and its text is known.
+		return k.ddl.appliedTo(c)
+	case change == codeChanged, k.ddl.exists():
+		return c.WithUnknownCode().Outdated(k.ddl.all.Effects)
 	case change == functionsChanged:
 		return c.WithUnknownFunctions()
 	case change == relationsChanged:
@@ -146,23 +149,9 @@ func (k *knowledge) addCheck(c Check) (isNew bool) {
 		k.checkTook = c.Took
 	}
 	if c.Primary && c.Fingerprint == k.read.Check.Fingerprint && k.read.Catalog != nil {
-		k.clearDDLBefore(c.Sent) // The DDL was rolled back, or concerned only temporary objects.
+		k.ddl.clearBefore(c.Sent) // The DDL was rolled back, or concerned only temporary objects.
 	}
 	return isNew
-}
-
-func (k *knowledge) addDDL(now time.Time, defined sqlparse.SideEffects) {
-	if k.firstDDL.IsZero() {
-		k.firstDDL = now
-	}
-	k.lastDDL = now
-	k.defined.Merge(defined)
-}
-
-func (k *knowledge) clearDDLBefore(t time.Time) {
-	if k.lastDDL.Before(t) {
-		k.firstDDL, k.lastDDL, k.defined = time.Time{}, time.Time{}, sqlparse.SideEffects{}
-	}
 }
 
 // addRead records an attempt to read the catalog.
@@ -172,9 +161,20 @@ func (k *knowledge) addRead(r Reading, err error, began, ended time.Time) {
 		k.retry = min(max(2*k.retry, minRetryDelay), maxRetryDelay)
 		return
 	}
-	k.read, k.retry, k.checkTook, k.expired = r, 0, r.Check.Took, false
+	took := r.Check.Took
+	if k.read.Catalog != nil {
+		backlog := max(0, k.busyUntil.Sub(began)) + checkRest*k.readTook
+		k.busyUntil = began.Add(min(backlog, readBurst+k.checkInterval()+k.readTook))
+	}
+	if k.read.Large { // One slow check must not put off the next.
+		took = min(took, k.checkTook*5/4)
+	}
+	if r.Check.Fingerprint == k.read.Check.Fingerprint && r.Position.Epoch == k.read.Position.Epoch {
+		r.Position = k.read.Position
+	}
+	k.read, k.retry, k.checkTook, k.expired = r, 0, took, false
 	k.addCheck(r.Check)
-	k.clearDDLBefore(r.Check.Sent)
+	k.ddl.clearBefore(r.Check.Sent)
 }
 
 // addQuiet records that a node has had no commit between two times, and reports whether that extends its last check.
@@ -220,18 +220,38 @@ func (k *knowledge) nextRead(expire time.Duration) time.Time {
 	switch change := k.change(); {
 	case k.err != nil:
 		return k.readEnded.Add(k.retry)
-	case k.expired, change >= functionsChanged, change == relationsChanged && !k.lastDDL.IsZero():
+	case k.expired, k.read.Catalog == nil, k.requested.After(k.read.Check.Sent):
 		return k.readEnded
-	case !k.lastDDL.IsZero():
-		return k.firstDDL.Add(ddlGrace)
+	case k.ddl.exists():
+		return k.nextReadAfterDDL(change)
+	case change >= functionsChanged:
+		return k.readEnded
 	case k.read.Partial: // The pause limits the load on the primary.
 		return k.readEnded.Add(k.readTook)
 	case change == relationsChanged:
 		return k.readEnded.Add(readRest * k.readTook)
+	case k.read.Expired:
+		return k.readEnded.Add(checkRest * k.readTook)
 	case expire == 0:
 		return k.readEnded.Add(neverExpires)
 	}
 	return k.readEnded.Add(expire)
+}
+
+// nextReadAfterDDL is nextRead while there is unread DDL.
+func (k *knowledge) nextReadAfterDDL(found change) time.Time {
+	earliest, paced := k.readEnded, k.busyUntil.Add(-readBurst)
+	if found == unchanged && !k.read.Large {
+		earliest = k.ddl.list[0].at.Add(ddlGrace)
+	}
+	switch c := k.snapshot(); {
+	case paced.Before(earliest):
+	case c.PartlyValid():
+		return paced
+	case k.read.Large && !c.HasUnknownCode(): // All reads of tables run on the primary meanwhile, so the pause is short.
+		return earliest.Add(k.checkTook)
+	}
+	return earliest
 }
 
 // neverExpires is the duration used when relcache_expire is 0.

@@ -62,7 +62,7 @@ func TestKnowledge(t *testing.T) {
 			case verb == "primary":
 				k.addCheck(check)
 			case verb == "ddl":
-				k.addDDL(now, sqlparse.SideEffects{})
+				k.ddl.add(now, sqlparse.Redefinition{Anything: true})
 			case verb == "read-begins":
 				began = now
 			case verb == "read" && found == "-":

@@ -14,12 +14,11 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/sqlstate"
-	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sql"
 )
 
 // Query is the Reader that queries the primary, or a standby while there is none. It opens a connection
-// for each read, and additional ones if there are many views to read.
+// for a read, and additional ones if there are many views to read.
 type Query struct {
 	Credentials cluster.Credentials // The Database field of Credentials is not used.
 	Topology    *cluster.Topology
@@ -33,7 +32,13 @@ func (q Query) ReadCatalog(ctx context.Context, target Target, state *ReadState)
 	if !found {
 		return Reading{}, errors.New("no node is in service")
 	}
-	r, err := q.readAs(ctx, snap, node, state, func(ctx context.Context) (*pgconn.PgConn, error) {
+	from := source{snap, node, target}
+	if kept := state.idle.take(from.identity()); kept != nil {
+		if r, err := q.readOn(ctx, from, state, kept); err == nil { // The server may have closed the connection.
+			return r, nil
+		}
+	}
+	r, err := q.readAs(ctx, from, state, func(ctx context.Context) (*pgconn.PgConn, error) {
 		conn, err := q.Connect(ctx, node, target.Database)
 		if err != nil {
 			return nil, err
@@ -48,11 +53,23 @@ func (q Query) ReadCatalog(ctx context.Context, target Target, state *ReadState)
 		return Reading{}, err
 	}
 	target.Account.Node = node.ID
-	r, second := q.readAs(ctx, snap, node, state, func(context.Context) (*pgconn.PgConn, error) { return connectAsAccount(node, target) })
+	r, second := q.readAs(ctx, from, state, func(context.Context) (*pgconn.PgConn, error) { return connectAsAccount(node, target) })
 	if second != nil {
 		return Reading{}, fmt.Errorf("%w; nor as user %q: %w", err, target.Account.User, second)
 	}
 	return r, nil
+}
+
+// source says where a catalog is read.
+type source struct {
+	snap   *cluster.Snapshot
+	node   cluster.Node
+	target Target
+}
+
+// identity changes when an open connection may no longer lead to the source.
+func (s source) identity() string {
+	return fmt.Sprintln(s.snap.SystemID, s.snap.Epoch, s.node.ID, s.node.Host, s.node.Port)
 }
 
 // sourceNode returns the node from which to read the catalog. If that is a standby that lags, the first
@@ -117,123 +134,69 @@ func (connect connector) open(ctx context.Context) (*pgconn.PgConn, error) {
 	}
 	// JIT compilation takes longer than the queries themselves.
 	settings := sql.Set("client_encoding", encoding) + sql.Set("jit", "off") + sql.Set("statement_timeout", fmt.Sprint(catalogQueryTimeout.Milliseconds()))
-	if err := conn.Exec(ctx, settings).Close(); err != nil {
+	if err := conn.Exec(ctx, settings+sql.CatalogPlanLookups).Close(); err != nil {
 		closeCatalogConn(conn)
 		return nil, err
 	}
 	return conn, nil
 }
 
-func (q Query) readAs(ctx context.Context, snap *cluster.Snapshot, node cluster.Node, state *ReadState, connect connector) (r Reading, err error) {
+// readAs reads the catalog on a new connection.
+func (q Query) readAs(ctx context.Context, from source, state *ReadState, connect connector) (Reading, error) {
 	conn, err := connect.open(ctx)
 	if err != nil {
-		return r, err
+		return Reading{}, err
 	}
-	defer closeCatalogConn(conn)
-	r.Check = Check{Node: node.ID, Primary: node.ID == snap.Primary, Sent: time.Now()}
-	if r.Check.Fingerprint, err = readFingerprint(ctx, conn); err != nil {
-		return r, err
+	if from.target.large != nil {
+		large, _ := queryValue[bool](ctx, conn, sql.CatalogIsLarge) // The read reports a lost connection.
+		from.target.large.Store(large)
 	}
-	r.Check.Took = time.Since(r.Check.Sent)
-	state.beginRead(snap, r.Check.Fingerprint)
-	if r.Catalog, err = q.read(ctx, conn, state, connect); err == nil && !snap.At(node.ID).NoPositions {
-		err = state.recordPosition(ctx, conn)
+	return q.readOn(ctx, from, state, &keptConn{conn, connect, from.identity()})
+}
+
+// readOn reads the catalog, and then closes the connection unless it is worth keeping.
+func (q Query) readOn(ctx context.Context, from source, state *ReadState, c *keptConn) (Reading, error) {
+	r, err := q.read(ctx, from, state, c)
+	if err == nil && r.Large && state.idle != nil {
+		r.conn = c
+	} else {
+		closeCatalogConn(c.conn)
 	}
-	r.Partial = state.unreadViews > 0 || state.analysis.deferred
 	return r, err
 }
 
-func readFingerprint(ctx context.Context, conn *pgconn.PgConn) (Fingerprint, error) {
-	results, err := conn.Exec(ctx, sql.CatalogFingerprint).ReadAll()
+// read brings state up to date, in one transaction.
+func (q Query) read(ctx context.Context, from source, state *ReadState, c *keptConn) (r Reading, err error) {
+	r.Check = Check{Node: from.node.ID, Primary: from.node.ID == from.snap.Primary, Sent: time.Now()}
+	found, err := readSummary(ctx, c.conn)
 	if err != nil {
-		return Fingerprint{}, err
+		return r, err
 	}
-	if len(results) == 0 || len(results[len(results)-1].Rows) != 1 || len(results[len(results)-1].Rows[0]) != 2 {
-		return Fingerprint{}, errors.New("the query for the fingerprint returned an unexpected result")
+	r.Check.Fingerprint, r.Check.Took, r.Large = found.fingerprint(), time.Since(r.Check.Sent), found.rows > largeCatalog
+	state.beginRead(from.snap, found.database)
+	defer state.analysis.end()
+	r.Expired = state.buckets.expire(r.Check.Sent, from.target.Expire)
+	if err = state.update(ctx, c, found); err != nil {
+		return r, err
 	}
-	row := results[len(results)-1].Rows[0]
-	return Fingerprint{Code: string(row[0]), Relations: string(row[1])}, nil
-}
-
-func (q Query) read(ctx context.Context, conn *pgconn.PgConn, state *ReadState, connect connector) (*routing.Catalog, error) {
-	var d routing.Database
-	var err error
-	if d.Views, err = state.readViews(ctx, conn, connect); err != nil {
-		return nil, err
+	if err = c.conn.Exec(ctx, "COMMIT").Close(); err != nil {
+		return r, err
 	}
-	if err = state.readFunctions(ctx, conn, &d); err != nil {
-		return nil, err
+	settings := buildSettings{unlogged: q.Unlogged}
+	if settings.unaudited, err = readUnaudited(ctx, c.conn); err != nil {
+		return r, err
 	}
-	relations, err := queryRows(ctx, conn, sql.CatalogRelations, scanRelation)
-	if err != nil {
-		return nil, err
-	}
-	d.PrimaryOnly = q.pinned(relations)
-	if d.Keys, err = readKeys(ctx, conn); err != nil {
-		return nil, err
-	}
-	if d.Unaudited, err = readUnaudited(ctx, conn); err != nil {
-		return nil, err
-	}
-	if err = readDependencies(ctx, conn, &d); err != nil {
-		return nil, err
-	}
-	return routing.NewCatalog(&d), nil
-}
-
-// readDependencies reads what routing.NewCatalog needs in addition to functions and views.
-func readDependencies(ctx context.Context, conn *pgconn.PgConn, d *routing.Database) (err error) {
-	if d.AllRelations, err = queryRows(ctx, conn, sql.CatalogNames, pgx.RowToStructByPos[routing.Relation]); err != nil {
-		return err
-	}
-	d.Dependencies, err = queryRows(ctx, conn, sql.CatalogDependencies, func(row pgx.CollectableRow) (dep routing.Dependency, err error) {
-		err = row.Scan(&dep.User.Kind, &dep.User.Name, &dep.Used.Kind, &dep.Used.Name, &dep.Passes)
-		return dep, err
-	})
-	if err != nil {
-		return err
-	}
-	d.CachesSequences, err = queryValue[bool](ctx, conn, sql.CatalogSequences)
-	return err
-}
-
-// pinnedRelation is a row of sql.CatalogRelations.
-type pinnedRelation struct {
-	name   routing.Name
-	always bool // always is false if the relation is listed only because it is unlogged.
-}
-
-func scanRelation(row pgx.CollectableRow) (r pinnedRelation, err error) {
-	err = row.Scan(&r.name.Schema, &r.name.Name, &r.always)
-	return r, err
-}
-
-func (q Query) pinned(relations []pinnedRelation) (names []routing.Name) {
-	for _, r := range relations {
-		if r.always || q.Unlogged {
-			names = append(names, r.name)
+	if !from.snap.At(from.node.ID).NoPositions {
+		if err = state.recordPosition(ctx, c.conn); err != nil {
+			return r, err
 		}
+		r.Position = state.position
 	}
-	return names
+	r.Catalog, r.Partial = state.catalog(settings), state.partial()
+	return r, nil
 }
 
-// readKeys returns the key columns of each table. It ignores an error from the server, because only
-// performance depends on the keys.
-func readKeys(ctx context.Context, conn *pgconn.PgConn) (map[string][][]string, error) {
-	type key struct {
-		Table   string
-		Columns []string
-	}
-	list, err := queryRows(ctx, conn, sql.CatalogKeys, pgx.RowToStructByPos[key])
-	keys := make(map[string][][]string, len(list))
-	for _, k := range list {
-		keys[k.Table] = append(keys[k.Table], k.Columns)
-	}
-	return keys, ignoreServerError(err)
-}
-
-// readUnaudited returns the value for routing.Database.Unaudited. It returns false if the server
-// rejects the query.
+// readUnaudited reports whether the server's settings record no SQL. It returns false if the server rejects the query.
 func readUnaudited(ctx context.Context, conn *pgconn.PgConn) (bool, error) {
 	audited, err := queryValue[bool](ctx, conn, sql.CatalogAudited)
 	return err == nil && !audited, ignoreServerError(err)
@@ -248,17 +211,23 @@ func ignoreServerError(err error) error {
 	return err
 }
 
-// queryRows runs a query. One without arguments reads whole catalogs, and one with arguments looks up
-// the objects that they name.
-func queryRows[T any](ctx context.Context, conn *pgconn.PgConn, query string, scan func(pgx.CollectableRow) (T, error), args ...string) ([]T, error) {
-	plan, values := sql.CatalogPlanScans, make([][]byte, len(args))
+func startQuery(ctx context.Context, conn *pgconn.PgConn, query string, args []string) pgx.Rows {
+	values := make([][]byte, len(args))
 	for i, a := range args {
-		plan, values[i] = sql.CatalogPlanLookups, []byte(a)
+		values[i] = []byte(a)
 	}
-	if err := conn.Exec(ctx, plan).Close(); err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(pgx.RowsFromResultReader(pgtype.NewMap(), conn.ExecParams(ctx, query, values, nil, nil, nil)), scan)
+	return pgx.RowsFromResultReader(pgtype.NewMap(), conn.ExecParams(ctx, query, values, nil, nil, []int16{pgx.BinaryFormatCode}))
+}
+
+// queryRows runs a query, and returns its rows.
+func queryRows[T any](ctx context.Context, conn *pgconn.PgConn, query string, scan func(pgx.CollectableRow) (T, error), args ...string) ([]T, error) {
+	return pgx.CollectRows(startQuery(ctx, conn, query, args), scan)
+}
+
+// eachRow runs a query, and calls use each time that it has scanned a row into columns.
+func eachRow(ctx context.Context, conn *pgconn.PgConn, query string, args []string, columns []any, use func()) error {
+	_, err := pgx.ForEachRow(startQuery(ctx, conn, query, args), columns, func() error { use(); return nil })
+	return err
 }
 
 // queryValue runs a query that returns one value.

@@ -117,7 +117,10 @@ func TestViewsAreReadInParallel(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close(t.Context())
-	rows, err := queryRows(t.Context(), conn, sql.CatalogViews, scanView)
+	rows, err := queryRows(t.Context(), conn, sql.CatalogViews, func(row pgx.CollectableRow) (v viewRow, err error) {
+		err = row.Scan(&v.oid, &v.rule, &v.version)
+		return v, err
+	}, "{1}", "{4294967295}")
 	if err != nil {
 		t.Fatal(err)
 	}

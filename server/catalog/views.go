@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,21 +33,11 @@ const (
 type viewRow struct {
 	rule    int64
 	version string
-	name    routing.Name
+	oid     uint32 // oid is that of the view.
 }
 
-func scanView(row pgx.CollectableRow) (v viewRow, err error) {
-	err = row.Scan(&v.rule, &v.version, &v.name.Schema, &v.name.Name)
-	return v, err
-}
-
-// readViews reads new and changed views until the time budget is spent, and returns all views. It sets
-// s.unreadViews to the number that remain.
-func (s *ReadState) readViews(ctx context.Context, conn *pgconn.PgConn, connect connector) ([]routing.CatalogView, error) {
-	rows, err := queryRows(ctx, conn, sql.CatalogViews, scanView)
-	if err != nil {
-		return nil, err
-	}
+// readViews reads new and changed views until the time budget is spent. It sets s.unreadViews to the number that remain.
+func (s *ReadState) readViews(ctx context.Context, conn *pgconn.PgConn, connect connector, rows []viewRow) (err error) {
 	r := viewReader{state: s, missing: s.pruneViews(rows)}
 	began := time.Now()
 	if err = r.read(ctx, conn, began.Add(viewQueryTarget)); err == nil && len(r.missing) > 0 {
@@ -56,10 +47,42 @@ func (s *ReadState) readViews(ctx context.Context, conn *pgconn.PgConn, connect 
 		r.helpers.Wait()
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	s.unreadViews = len(r.missing)
-	return s.allViews(rows), nil
+	return s.readViewCode(ctx, conn)
+}
+
+// readViewCode analyzes the rules of the views that call a built-in function that is not harmless.
+func (s *ReadState) readViewCode(ctx context.Context, conn *pgconn.PgConn) error {
+	matters := func(f routing.Name) bool {
+		return f.Schema == "pg_catalog" && s.analysis.ofExpression(callOf(f.Name, "unknown")).Harmless == nil
+	}
+	var rules []string
+	for rule, v := range s.views {
+		if v.code == nil && slices.ContainsFunc(v.view.Calls, matters) {
+			rules = append(rules, strconv.FormatInt(rule, 10))
+		}
+	}
+	if len(rules) == 0 {
+		return nil
+	}
+	var trees []*string
+	found, err := queryRows(ctx, conn, sql.CatalogRules, func(row pgx.CollectableRow) (rule int64, err error) {
+		trees = append(trees, new(string))
+		err = row.Scan(&rule, trees[len(trees)-1])
+		return rule, err
+	}, arrayLiteral(rules))
+	if err == nil {
+		err = translateTrees(ctx, conn, trees)
+	}
+	if err != nil {
+		return err
+	}
+	for i, rule := range found {
+		s.views[rule].code = s.analysis.ofExpression(*trees[i])
+	}
+	return nil
 }
 
 // pruneViews drops deleted and changed views from the cache, and returns the views that have to be
@@ -199,22 +222,9 @@ func decodeRuleConstant(constant string) string {
 	return string(text)
 }
 
-// allViews returns the views under their current names. A view that has not been read yet is assumed to
-// lock rows, which sends its queries to the primary.
-func (s *ReadState) allViews(rows []viewRow) []routing.CatalogView {
-	views := make([]routing.CatalogView, len(rows))
-	for i, v := range rows {
-		views[i].Locks = true
-		if known := s.views[v.rule]; known != nil {
-			views[i] = known.view
-		}
-		views[i].Name = v.name
-	}
-	return views
-}
-
 // cachedView holds the functions and relations that one version of a view uses.
 type cachedView struct {
 	version string
 	view    routing.CatalogView
+	code    *routing.Code // code is nil unless the view may change the session through a built-in function.
 }

@@ -111,6 +111,9 @@ func (e *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byt
 	if read, readable := e.Decode(sql); readable {
 		converted.PrepareCommands = slices.Clone(parser.Details(f, read).PrepareCommands)
 	}
+	if d.Redefinition != nil { // Its names are in the client's encoding.
+		converted.Redefinition = &sqlparse.Redefinition{Effects: d.SideEffects, Anything: true}
+	}
 	for i := range converted.PrepareCommands {
 		// Encoding cannot fail, because the SQL was decoded from the same encoding.
 		converted.PrepareCommands[i].Text, _ = e.encoding.NewEncoder().String(converted.PrepareCommands[i].Text)

@@ -24,8 +24,8 @@ type Consequences struct {
 	EndedDDL        bool // EndedDDL is set if a transaction has ended after NoteDDLTag.
 	SetsCommitMode  bool // SetsCommitMode is set if the batch may have set synchronous_commit.
 	// Defined is not nil if the catalog snapshot must be invalidated, because a transaction that changed
-	// the catalog has ended. It holds the side effects of the functions that the transaction defined.
-	Defined *sqlparse.SideEffects
+	// the catalog has ended.
+	Defined *sqlparse.Redefinition
 }
 
 // Apply applies the effects of an answered batch to the session. Settings are tracked directly
@@ -44,8 +44,7 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	s.Tx.constantsDiffer = (s.Tx.constantsDiffer || e.ChangesConstants()) && after != wire.TxIdle
 	e.settings = slices.DeleteFunc(e.settings, func(set sqlparse.Setting) bool { return set.Local })
 	if e.unparsed != nil && e.unparsed.redefines {
-		e.changesCatalog = true
-		e.addDefinitions(e.unparsed.sideEffects)
+		e.redefine(sqlparse.Redefinition{Effects: e.unparsed.sideEffects, Anything: true})
 	}
 	c.Defined = s.Tx.noteCatalogChanges(e, after == wire.TxIdle)
 	s.Tx.ranDDL = (s.Tx.ranDDL || e.mayBeDDL) && after != wire.TxIdle
@@ -80,18 +79,19 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 
 // noteCatalogChanges records the catalog changes of a batch. Once the transaction has ended, it
 // returns those of the whole transaction, or nil if there were none.
-func (t *Transaction) noteCatalogChanges(e *Effects, txEnded bool) (defined *sqlparse.SideEffects) {
-	if !e.changesCatalog && t.definedEffects == nil {
-		return nil
-	}
-	if t.definedEffects == nil {
-		t.definedEffects = new(sqlparse.SideEffects)
-	}
+func (t *Transaction) noteCatalogChanges(e *Effects, txEnded bool) (defined *sqlparse.Redefinition) {
 	if e.definitions != nil {
-		t.definedEffects.Merge(*e.definitions)
+		if t.definitions == nil {
+			t.definitions = new(definitions)
+		}
+		t.definitions.ddl.Merge(*e.definitions)
+		t.definitions.invalidate = t.definitions.invalidate || e.changesCatalog
 	}
 	if txEnded {
-		defined, t.definedEffects = t.definedEffects, nil
+		if t.DefinedEffects() != nil {
+			defined = &t.definitions.ddl
+		}
+		t.definitions = nil
 	}
 	return defined
 }

@@ -14,10 +14,10 @@ import (
 // answered.
 type Effects struct {
 	wrote          bool
-	mayWrite       bool                  // mayWrite is set if a statement on the primary is not proven to be a plain read.
-	changesCatalog bool                  // changesCatalog is set if the batch may invalidate the catalog snapshot.
-	definitions    *sqlparse.SideEffects // definitions holds the side effects of functions that the batch defines, or nil.
-	mayBeDDL       bool                  // mayBeDDL is set if the batch may contain DDL.
+	mayWrite       bool                   // mayWrite is set if a statement on the primary is not proven to be a plain read.
+	changesCatalog bool                   // changesCatalog is set if the batch may invalidate the catalog snapshot.
+	definitions    *sqlparse.Redefinition // definitions describes the batch's DDL, or is nil.
+	mayBeDDL       bool                   // mayBeDDL is set if the batch may contain DDL.
 	blockEffects
 	checkTags bool // checkTags is set if the command tag of a DISCARD, PREPARE or DEALLOCATE must be checked.
 	// checkAllTags is set if a query was too long to analyze, so that all its tags must be checked.
@@ -48,20 +48,20 @@ type Effects struct {
 	end         int             // end is the offset of the batch's end in the exchange's input.
 }
 
-func (e *Effects) Wrote() bool                        { return e.wrote }
-func (e *Effects) ChangesCatalog() bool               { return e.changesCatalog }
-func (e *Effects) Definitions() *sqlparse.SideEffects { return e.definitions }
-func (e *Effects) MayBeDDL() bool                     { return e.mayBeDDL }
-func (e *Effects) DeallocatesAll() bool               { return e.deallocatesAll }
-func (e *Effects) Resets() bool                       { return e.resets }
-func (e *Effects) Unknown() sqlparse.State            { return e.unknown }
-func (e *Effects) DiscardsPlans() bool                { return e.discardsPlans }
-func (e *Effects) DiscardsSequences() bool            { return e.discardsSequences }
-func (e *Effects) ReadsSequenceValue() bool           { return e.readsSequenceValue }
-func (e *Effects) LastWrite() *sqlparse.Facts         { return e.lastWrite }
-func (e *Effects) Signals() routing.Reach             { return e.signals }
-func (e *Effects) Facts() *sqlparse.Facts             { return e.facts }
-func (e *Effects) End() int                           { return e.end }
+func (e *Effects) Wrote() bool                         { return e.wrote }
+func (e *Effects) ChangesCatalog() bool                { return e.changesCatalog }
+func (e *Effects) Definitions() *sqlparse.Redefinition { return e.definitions }
+func (e *Effects) MayBeDDL() bool                      { return e.mayBeDDL }
+func (e *Effects) DeallocatesAll() bool                { return e.deallocatesAll }
+func (e *Effects) Resets() bool                        { return e.resets }
+func (e *Effects) Unknown() sqlparse.State             { return e.unknown }
+func (e *Effects) DiscardsPlans() bool                 { return e.discardsPlans }
+func (e *Effects) DiscardsSequences() bool             { return e.discardsSequences }
+func (e *Effects) ReadsSequenceValue() bool            { return e.readsSequenceValue }
+func (e *Effects) LastWrite() *sqlparse.Facts          { return e.lastWrite }
+func (e *Effects) Signals() routing.Reach              { return e.signals }
+func (e *Effects) Facts() *sqlparse.Facts              { return e.facts }
+func (e *Effects) End() int                            { return e.end }
 
 // blockEffects describes what a batch does to the transaction block.
 type blockEffects struct {
@@ -125,7 +125,15 @@ func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 	}
 	e.noteSnapshot(f)
 	e.unknown |= f.State
-	e.changesCatalog = e.changesCatalog || len(f.ExclusiveDatabases) > 0
+	switch {
+	case len(f.ExclusiveDatabases) > 0:
+		e.redefine(sqlparse.Redefinition{Anything: true})
+	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Redefines):
+		// A new column or index invalidates nothing by itself, but may use what its transaction redefines.
+		for _, t := range f.Tables {
+			e.addDefinitions(sqlparse.Redefinition{Relations: []sqlparse.Table{{Schema: t.Schema, Name: t.Name}}})
+		}
+	}
 	if f.Pin != sqlparse.PinNone {
 		e.pin = f.Pin
 	}
@@ -137,9 +145,8 @@ func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 func (e *Effects) addDetails(f *sqlparse.Facts, d *sqlparse.Details) {
 	e.checkTags = e.checkTags || f.Traits.Has(sqlparse.Prepares)
 	e.releases |= releasedBy(f, d)
-	if f.Traits.Has(sqlparse.Redefines) || d.Defines {
-		e.changesCatalog = true
-		e.addDefinitions(d.SideEffects)
+	if d.Redefinition != nil {
+		e.redefine(*d.Redefinition)
 	}
 	if d.Cancels {
 		e.signals |= routing.ReachCancel
@@ -166,11 +173,17 @@ func (e *Effects) addDetails(f *sqlparse.Facts, d *sqlparse.Details) {
 }
 
 // addDefinitions records the side effects of functions that the batch defines.
-func (e *Effects) addDefinitions(l sqlparse.SideEffects) {
+// redefine records DDL that invalidates the catalog snapshot.
+func (e *Effects) redefine(ddl sqlparse.Redefinition) {
+	e.changesCatalog = true
+	e.addDefinitions(ddl)
+}
+
+func (e *Effects) addDefinitions(ddl sqlparse.Redefinition) {
 	if e.definitions == nil {
-		e.definitions = new(sqlparse.SideEffects)
+		e.definitions = new(sqlparse.Redefinition)
 	}
-	e.definitions.Merge(l)
+	e.definitions.Merge(ddl)
 }
 
 // releasedBy returns the kinds of session state that a statement may release. It excludes advisory

@@ -22,16 +22,28 @@ type Transaction struct {
 	lost            lossState   // lost says whether the transaction was lost with its server connection.
 	lossErr         *wire.Error // lossErr is the last error from the lost connection, or nil.
 
-	// definedEffects holds the possible side effects of the functions that the transaction defined. It
-	// is nil unless the transaction has invalidated the catalog snapshot.
-	definedEffects *sqlparse.SideEffects
+	definitions *definitions // definitions is nil unless the transaction has run DDL.
 }
 
-func (t *Transaction) Status() wire.TxStatus                 { return t.status }
-func (t *Transaction) Wrote() bool                           { return t.wrote }
-func (t *Transaction) RanDDL() bool                          { return t.ranDDL }
-func (t *Transaction) ConstantsDiffer() bool                 { return t.constantsDiffer }
-func (t *Transaction) DefinedEffects() *sqlparse.SideEffects { return t.definedEffects }
+func (t *Transaction) Status() wire.TxStatus { return t.status }
+func (t *Transaction) Wrote() bool           { return t.wrote }
+func (t *Transaction) RanDDL() bool          { return t.ranDDL }
+func (t *Transaction) ConstantsDiffer() bool { return t.constantsDiffer }
+
+// definitions describes the DDL of a transaction.
+type definitions struct {
+	ddl        sqlparse.Redefinition
+	invalidate bool // invalidate is set if the DDL invalidates the catalog snapshot.
+}
+
+// DefinedEffects returns the possible side effects of the functions that the transaction has defined. It returns nil
+// unless the transaction invalidates the catalog snapshot.
+func (t *Transaction) DefinedEffects() *sqlparse.SideEffects {
+	if t.definitions == nil || !t.definitions.invalidate {
+		return nil
+	}
+	return &t.definitions.ddl.Effects
+}
 
 // NoteDDLTag records that the server has completed DDL in the transaction.
 func (t *Transaction) NoteDDLTag() { t.ddlTag = true }

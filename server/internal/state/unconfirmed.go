@@ -20,6 +20,9 @@ type Unconfirmed struct {
 	CheckAfter time.Time
 	Changed    bool // Changed is set if the statements suggest that the catalog has changed.
 	Notified   bool // Notified is set while a wake-up by the catalog is outstanding.
+	// Unjudged is set if a statement has not waited for the first read of the catalog. Even a read may then have run code.
+	Unjudged   bool
+	Inspection string // Inspection identifies the check that is under way, unless that is the fingerprint.
 
 	checkSent  time.Time // checkSent is when the check was sent whose result has not been taken yet.
 	checkRow   [2]string
@@ -74,9 +77,29 @@ func (u *Unconfirmed) TakeCheck() (sent time.Time, row [2]string) {
 	return sent, row
 }
 
+// Statements returns the statements, or nil if their facts do not show all that they have run.
+func (u *Unconfirmed) Statements() (all []*sqlparse.Facts) {
+	for _, s := range u.statements {
+		if s.sql != "" || u.size > maxUnconfirmedSize {
+			return nil
+		}
+		all = append(all, s.facts)
+	}
+	return all
+}
+
 // MayHaveRunCode reports whether one of the statements may have run code that c does not describe.
 func (u *Unconfirmed) MayHaveRunCode(c *routing.Catalog) bool {
 	return u.size > maxUnconfirmedSize || slices.ContainsFunc(u.statements, func(s unconfirmedStatement) bool { return c.MayRunCode(s.facts) })
+}
+
+// MayHaveRunUnknownCode is MayHaveRunCode for the statements for which c has unknown code.
+func (u *Unconfirmed) MayHaveRunUnknownCode(c *routing.Catalog) bool {
+	unknown := func(s unconfirmedStatement) bool { return c.For(s.facts).HasUnknownCode() && c.MayRunCode(s.facts) }
+	if u.Unjudged && c.IsPlaceholder() {
+		return true
+	}
+	return c.HasUnknownCode() && (u.size > maxUnconfirmedSize || slices.ContainsFunc(u.statements, unknown))
 }
 
 // SideEffects returns the side effects that the statements have according to c.

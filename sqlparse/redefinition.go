@@ -1,0 +1,179 @@
+package sqlparse
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	pg "github.com/pganalyze/pg_query_go/v5"
+)
+
+// maxRedefinedNames limits the names in a Redefinition. One with more may have changed anything.
+const maxRedefinedNames = 500
+
+// Redefinition says what the text of DDL shows about its changes to the catalog. It leaves out the objects that depend
+// on those that it names, their partitions, and dropped objects that no statement can use any more. The zero value
+// stands for no change. The members of a fleet send it to each other as JSON.
+type Redefinition struct {
+	// Effects holds the possible session side effects of the code that the DDL defines.
+	Effects SideEffects `json:"Effects"`
+	// Anything is set if the text does not show which objects change. The lists are then empty.
+	Anything bool `json:"Anything,omitempty"`
+	// Relations lists the relations and types that change. Written is set if that cannot affect reads.
+	Relations []Table `json:"Relations,omitempty"`
+	// Functions lists the names of the functions that change, without their schemas.
+	Functions []string `json:"Functions,omitempty"`
+}
+
+// Merge adds other to r, and reports whether r has grown.
+func (r *Redefinition) Merge(other Redefinition) bool {
+	grew, before := r.Effects.Merge(other.Effects), len(r.Relations)+len(r.Functions)
+	if r.Anything {
+		return grew
+	}
+	r.Relations, r.Functions = appendNew(r.Relations, other.Relations), appendNew(r.Functions, other.Functions)
+	names := len(r.Relations) + len(r.Functions)
+	if other.Anything || names > maxRedefinedNames {
+		*r = Redefinition{Effects: r.Effects, Anything: true}
+	}
+	return grew || r.Anything || names > before
+}
+
+// maxRedefinitionLength is the length in bytes of the longest query that is parsed for its Redefinition.
+const maxRedefinitionLength = 64 << 10
+
+// redefinitionOf returns the objects that a query changes.
+func redefinitionOf(sql string) (all Redefinition) {
+	if len(sql) > maxRedefinitionLength || !utf8.ValidString(sql) {
+		return Redefinition{Anything: true}
+	}
+	tree, err := parseChecked(sql)
+	if err != nil {
+		return Redefinition{Anything: true}
+	}
+	for _, s := range tree.Stmts {
+		var one Redefinition
+		one.addStatement(s.Stmt)
+		all.Merge(one)
+	}
+	return all
+}
+
+// addStatement has the allow-list of the statements whose changes are known.
+func (r *Redefinition) addStatement(stmt *pg.Node) {
+	switch n := stmt.GetNode().(type) {
+	case *pg.Node_TransactionStmt, *pg.Node_VariableSetStmt, *pg.Node_LockStmt, *pg.Node_GrantStmt, *pg.Node_CommentStmt:
+	case *pg.Node_CreateEnumStmt, *pg.Node_AlterEnumStmt:
+	case *pg.Node_SelectStmt, *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt:
+		f := classifyStmt(stmt)
+		r.Anything = f.createsTable || callsUserFunction(stmt) ||
+			slices.ContainsFunc(f.functions, func(called Function) bool { return executesQueries(called.Name) })
+	case *pg.Node_DoStmt:
+		r.addBlock(n.DoStmt.Args)
+	case *pg.Node_CreateDomainStmt:
+		r.addType(n.CreateDomainStmt.Domainname)
+	case *pg.Node_AlterDomainStmt:
+		r.addType(n.AlterDomainStmt.TypeName)
+	case *pg.Node_CreateSchemaStmt:
+		r.Anything = len(n.CreateSchemaStmt.SchemaElts) > 0
+	case *pg.Node_CreateFunctionStmt:
+		r.addFunction(n.CreateFunctionStmt.Funcname)
+	case *pg.Node_AlterFunctionStmt:
+		r.addFunction(n.AlterFunctionStmt.Func.GetObjname())
+	case *pg.Node_ViewStmt:
+		r.addRelation(n.ViewStmt.View, false)
+	case *pg.Node_RuleStmt:
+		r.addRelation(n.RuleStmt.Relation, false)
+	case *pg.Node_CreatePolicyStmt:
+		r.addRelation(n.CreatePolicyStmt.Table, false)
+	case *pg.Node_AlterPolicyStmt:
+		r.addRelation(n.AlterPolicyStmt.Table, false)
+	case *pg.Node_CreateTrigStmt:
+		r.addRelation(n.CreateTrigStmt.Relation, true)
+	case *pg.Node_CreateStmt, *pg.Node_CreateForeignTableStmt, *pg.Node_CreateSeqStmt, *pg.Node_IndexStmt:
+		r.addNamedRelations(stmt, false)
+	case *pg.Node_AlterTableStmt:
+		r.addNamedRelations(stmt, !slices.ContainsFunc(n.AlterTableStmt.Cmds, mayAffectReads))
+	case *pg.Node_RenameStmt:
+		r.addMoved(n.RenameStmt.Relation, n.RenameStmt.Newname)
+	case *pg.Node_AlterObjectSchemaStmt:
+		r.addMoved(n.AlterObjectSchemaStmt.Relation, n.AlterObjectSchemaStmt.Relation.GetRelname())
+	case *pg.Node_DropStmt:
+		r.addDropped(n.DropStmt)
+	default:
+		r.Anything = true
+	}
+}
+
+// addBlock adds the statements of DO.
+func (r *Redefinition) addBlock(options []*pg.Node) {
+	b := splitBlock(tokenize(sourceOf(options)))
+	nested := slices.ContainsFunc(b.statements, func(s string) bool { return tokenize(s).word(0) == "do" })
+	if cmp.Or(optionOf(options, "language"), "plpgsql") != "plpgsql" || b.malformed || nested || len(b.executed) > 0 {
+		r.Anything = true
+		return
+	}
+	*r = redefinitionOf(strings.Join(b.statements, "\n;"))
+}
+
+// addType adds a type and its array type.
+func (r *Redefinition) addType(qualified []*pg.Node) {
+	name := qualified[len(qualified)-1].GetString_().GetSval()
+	r.Relations = append(r.Relations, Table{Name: name}, Table{Name: "_" + name})
+}
+
+func (r *Redefinition) addRelation(rel *pg.RangeVar, onlyWrites bool) {
+	r.Relations = append(r.Relations, Table{rel.GetSchemaname(), rel.GetRelname(), onlyWrites})
+}
+
+func (r *Redefinition) addFunction(qualified []*pg.Node) {
+	r.Functions = append(r.Functions, qualified[len(qualified)-1].GetString_().GetSval())
+}
+
+// addNamedRelations adds all relations of a statement. A foreign key affects only writes to the table that it references.
+func (r *Redefinition) addNamedRelations(stmt *pg.Node, onlyWrites bool) {
+	var referenced *pg.RangeVar
+	eachMessage(stmt.ProtoReflect(), func(part any) {
+		switch n := part.(type) {
+		case *pg.Constraint:
+			referenced = n.Pktable
+		case *pg.RangeVar:
+			r.addRelation(n, onlyWrites || n == referenced)
+		}
+	})
+}
+
+// mayAffectReads reports whether a subcommand of ALTER TABLE may change what a read of the table can run, or where.
+func mayAffectReads(command *pg.Node) bool {
+	switch c := command.GetAlterTableCmd(); c.GetSubtype() {
+	case pg.AlterTableType_AT_AddConstraint: // An exclusion constraint has an index with any operator class.
+		return c.Def.GetConstraint().GetContype() == pg.ConstrType_CONSTR_EXCLUSION
+	case pg.AlterTableType_AT_ColumnDefault, pg.AlterTableType_AT_DropConstraint, pg.AlterTableType_AT_ValidateConstraint,
+		pg.AlterTableType_AT_SetNotNull, pg.AlterTableType_AT_DropNotNull:
+		return false
+	}
+	return true
+}
+
+// addMoved adds a relation that gets another name or schema. rel is nil for other kinds of objects.
+func (r *Redefinition) addMoved(rel *pg.RangeVar, newName string) {
+	r.Anything = rel == nil
+	r.addRelation(rel, false)
+	r.Relations = append(r.Relations, Table{Name: newName})
+}
+
+func (r *Redefinition) addDropped(n *pg.DropStmt) {
+	for _, object := range n.Objects {
+		switch kind := n.RemoveType; kind {
+		case pg.ObjectType_OBJECT_FUNCTION, pg.ObjectType_OBJECT_PROCEDURE, pg.ObjectType_OBJECT_ROUTINE:
+			r.addFunction(object.GetObjectWithArgs().GetObjname())
+		case pg.ObjectType_OBJECT_TRIGGER, pg.ObjectType_OBJECT_POLICY, pg.ObjectType_OBJECT_RULE:
+			parts := object.GetList().GetItems() // The object's own name follows that of its table.
+			table := parts[len(parts)-2].GetString_().GetSval()
+			r.Relations = append(r.Relations, Table{Name: table, Written: kind != pg.ObjectType_OBJECT_POLICY})
+		default:
+			r.Anything = !dropsRelations(kind) && kind != pg.ObjectType_OBJECT_SCHEMA
+		}
+	}
+}
