@@ -58,7 +58,7 @@ func (e *Engine) Examine(ctx context.Context) []report.Finding {
 	case ctx.Err() == nil: // Otherwise the caller has given up, which says nothing about the nodes.
 		e.examined.Store(&examinationResult{now, found})
 	}
-	return found
+	return e.withLogicalWaits(ctx, found)
 }
 
 // examinationResult is what Examine has found in a snapshot.

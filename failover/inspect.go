@@ -37,7 +37,7 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.M
 		x.Outlook = new(report.FailoverOutlook) // pgherd makes no failovers, but it does examine the nodes.
 	}
 	if x.Outlook != nil {
-		x.Outlook.Concerns = e.lastConcerns()
+		x.Outlook.Concerns = e.withLogicalWaits(ctx, e.lastConcerns())
 	}
 	return x, err
 }

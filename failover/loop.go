@@ -116,7 +116,7 @@ func (l *loop) perform(ctx context.Context, actions []decide.Action) {
 			l.group.Go(l.engine.runner.conns[a.Node].close)
 		case decide.Yield:
 			l.group.Go(func() { l.engine.fleet.Yield(a.Member) })
-		case decide.SetSyncNames:
+		case decide.SetSyncNames, decide.SetStandbySlots:
 			if unsaved != nil { // Without the record, a failover would not know which standbys have the commits.
 				l.queued = append(l.queued, decide.Done{Op: a.Op, Kind: a.Kind, Node: a.Node, Err: unsaved})
 				continue

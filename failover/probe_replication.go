@@ -17,7 +17,7 @@ import (
 func queryReplication(ctx context.Context, conn *pgx.Conn, r *decide.Report) (err error) {
 	var delay float64
 	var limits []int
-	var restoreCommand string
+	var restoreCommand, standbySlots string
 	var senders []senderRow
 	var receivers []receiverRow
 	standby := r.Role == cluster.Standby
@@ -26,7 +26,8 @@ func queryReplication(ctx context.Context, conn *pgx.Conn, r *decide.Report) (er
 	if standby {
 		columns = append(columns, &receivers)
 	} else {
-		columns = append(columns, &r.Archiver.Busy, &r.Archiver.Last, &r.Disk.WritesWAL, &r.Disk.Writes)
+		columns = append(columns, &r.Archiver.Busy, &r.Archiver.Last, &r.Disk.WritesWAL, &r.Disk.Writes,
+			&standbySlots, &r.FailoverSlots)
 	}
 	asked := time.Now()
 	if err := conn.QueryRow(ctx, sql.ReplicationState(standby, decide.LimitSettings[:])).Scan(columns...); err != nil {
@@ -38,7 +39,7 @@ func queryReplication(ctx context.Context, conn *pgx.Conn, r *decide.Report) (er
 	if standby {
 		r.Delay = seconds(delay)
 	} else {
-		r.Acks = cluster.RequiredAcks(r.SyncNames)
+		r.Acks, r.StandbySlots = cluster.RequiredAcks(r.SyncNames), decide.SlotList(standbySlots)
 	}
 	r.Followers = make([]decide.Follower, len(senders))
 	for i, row := range senders {

@@ -97,6 +97,8 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{OldestWAL: cluster.LSN(oldest)}, err
 	case decide.CreateSlots:
 		return decide.Result{}, r.reconcileSlots(ctx, a.Node, slots.Want{Present: a.Slots})
+	case decide.SetStandbySlots:
+		return decide.Result{}, r.setStandbySlots(ctx, a)
 	case decide.ReleaseRewindSlot:
 		return decide.Result{}, r.releaseRewindSlot(ctx, a)
 	case decide.Fence:

@@ -56,15 +56,9 @@ func (r *runner) promoteOnce(ctx context.Context, a decide.Action) (decide.Resul
 			}
 			demoted = true
 		}
-		var file, awaited string
-		if err := c.QueryRow(ctx, sql.PromotedState).
-			Scan(&file, &awaited); err != nil {
+		var file string
+		if err := c.QueryRow(ctx, sql.PromotedState).Scan(&file); err != nil {
 			return err
-		}
-		if awaited != "" {
-			if err := r.updateSyncSlots(ctx, c, a.Node); err != nil {
-				r.log.Warn("could not update synchronized_standby_slots; logical replication may wait for slots that do not exist", "node", a.Node, "error", err)
-			}
 		}
 		f.Timeline, err = cluster.TimelineOf(file)
 		return err

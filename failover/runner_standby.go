@@ -198,6 +198,5 @@ func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, 
 	if _, err := slots.Reconcile(ctx, c, r.formerSlots(a.Slots)); err != nil {
 		r.log.Warn("could not drop former replication slots", "node", a.Node, "error", err)
 	}
-	r.refreshSyncSlots(ctx, a.To)
 	return nil
 }

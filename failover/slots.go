@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/slots"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -62,70 +63,15 @@ func (r *runner) dropFormerSlots(ctx context.Context, id cluster.NodeID, former 
 	if err != nil && ctx.Err() == nil {
 		r.log.Warn("could not drop former replication slots", "node", id, "error", err)
 	}
-	if primary := r.topology.Current().Primary; primary != cluster.NoNode {
-		r.refreshSyncSlots(ctx, primary)
-	}
 }
 
-// refreshSyncSlots runs updateSyncSlots on the primary's long-lived connection.
-func (r *runner) refreshSyncSlots(ctx context.Context, primary cluster.NodeID) {
-	err := r.withActionConn(ctx, primary, func(c *pgx.Conn) error { return r.updateSyncSlots(ctx, c, primary) })
-	if err != nil {
-		r.log.Debug("could not read synchronized_standby_slots", "node", primary, "error", err)
-	}
-}
-
-// updateSyncSlots corrects synchronized_standby_slots (PostgreSQL 17), which makes logical replication
-// wait for standbys. The setting may still name the slots of the former primary's standbys, and logical
-// replication would wait forever for a slot that does not exist.
-func (r *runner) updateSyncSlots(ctx context.Context, c *pgx.Conn, primary cluster.NodeID) error {
-	var now *string
-	err := c.QueryRow(ctx, sql.SynchronizedStandbySlotsOrNull).Scan(&now)
-	if err != nil || now == nil { // The setting does not exist before PostgreSQL 17.
-		return err
-	}
+func (r *runner) setStandbySlots(ctx context.Context, a decide.Action) error {
 	r.syncSlotsMu.Lock()
 	defer r.syncSlotsMu.Unlock()
-	var configured, existing, own []string
-	err = c.QueryRow(ctx, sql.SynchronizedStandbySlotSources).Scan(&now, &configured, &existing)
-	if err != nil {
-		return err
-	}
-	for _, n := range r.topology.Current().ConfiguredNodes() {
-		own = append(own, n.SlotName())
-	}
-	next := standbySlots(slotNames(*now), slotNames(strings.Join(configured, ",")), existing, own)
-	if slices.Equal(next, slotNames(*now)) {
-		return nil
-	}
-	r.log.Info("updating synchronized_standby_slots", "node", primary, "slots", next, "was", *now)
-	err = r.alterSystem(ctx, c, primary, map[string]string{"synchronized_standby_slots": strings.Join(next, ", ")})
-	if err != nil {
-		r.log.Warn("could not update synchronized_standby_slots; logical replication waits for missing slots until you set it", "node", primary, "to", next, "error", err)
-	}
-	return nil
-}
-
-// standbySlots returns the new value of synchronized_standby_slots. now is the value in effect, and
-// configured also includes overridden values from the configuration files. If any of those slots does
-// not exist, the setting was meant for another primary, and the nodes' own slots replace the missing
-// ones.
-func standbySlots(now, configured, existing, own []string) (next []string) {
-	absent := func(name string) bool { return !slices.Contains(existing, name) }
-	wanted := slices.Concat(now, configured)
-	switch {
-	case slices.ContainsFunc(wanted, absent):
-		wanted = append(wanted, own...)
-	case len(now) > 0:
-		return now
-	}
-	wanted = slices.DeleteFunc(wanted, absent)
-	slices.Sort(wanted)
-	return slices.Compact(wanted)
-}
-
-func slotNames(setting string) []string {
-	return strings.FieldsFunc(setting, func(r rune) bool { return strings.ContainsRune(`, "`, r) })
+	r.log.Info("updating synchronized_standby_slots", "node", a.Node, "slots", a.Slots)
+	return r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
+		return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronized_standby_slots": strings.Join(a.Slots, ", ")})
+	})
 }
 
 // DropSlot drops a replication slot if the node has it. While the slot is in use, it waits until ctx ends.
@@ -190,4 +136,11 @@ func (r *runner) releaseRewindSlot(ctx context.Context, a decide.Action) error {
 		_, err := slots.Reconcile(ctx, c, slots.Want{Absent: []string{cluster.RewindSlot}})
 		return err
 	})
+}
+
+// withLogicalWaits adds to the results of an examination why logical replication waits right now.
+func (e *Engine) withLogicalWaits(ctx context.Context, found []report.Finding) []report.Finding {
+	// After an error, the caller has given up or the engine has stopped.
+	_ = e.inspect(ctx, func(s *decide.State) { found = slices.Concat(found, s.LogicalReplicationWaits()) })
+	return found
 }

@@ -184,26 +184,6 @@ func (r *rig) startReceivewal(id cluster.NodeID, slot string) {
 	pgtest.Await(r.t, 10*time.Second, "pg_receivewal", func() bool { return r.slotActive(id, slot) })
 }
 
-// TestStandbySlots checks that synchronized_standby_slots is adjusted to the slots that exist,
-// whichever slots it named before.
-func TestStandbySlots(t *testing.T) {
-	t.Parallel()
-	own := []string{"pgherd_0", "pgherd_1", "pgherd_2"}
-	for _, c := range []struct{ now, configured, existing, want string }{
-		{"", "", "pgherd_0", ""},
-		{"cc, cb", "cc, cb", "archive cb cc pgherd_0", "cc cb"},
-		{"cc", "cb, cc", "cb cc", "cc"}, // The administrator has overridden the configured value.
-		{`"cb",cc`, "cb, cc", "archive cc pgherd_0", "cc pgherd_0"},
-		{"cb", "cb", "archive", ""},
-		{"", "cb", "archive pgherd_0", "pgherd_0"},                       // The old primary has returned as a standby.
-		{"pgherd_2", "cb, cc", "pgherd_0 pgherd_2", "pgherd_0 pgherd_2"}, // The same, with one slot already set.
-	} {
-		if got := strings.Join(standbySlots(slotNames(c.now), slotNames(c.configured), strings.Fields(c.existing), own), " "); got != c.want {
-			t.Errorf("%q, configured %q, of %s: got %q, want %q", c.now, c.configured, c.existing, got, c.want)
-		}
-	}
-}
-
 // TestRewindSlotIsLimited checks that the slot for the rewind of an old primary stays while it retains little WAL,
 // and that it is dropped when it exceeds max_wal_size.
 func TestRewindSlotIsLimited(t *testing.T) {

@@ -225,7 +225,8 @@ func ReplicationState(standby bool, integerSettings []string) string {
 	if standby {
 		return common + ", " + rowsOf(Receiver) + from
 	}
-	return common + ", archiver.*, disk.*" + from + ", (" + ArchiverActivity + ") AS archiver, (" + DiskWaits + ") AS disk"
+	return common + ", archiver.*, disk.*, (" + SynchronizedStandbySlots + "), (" + HasFailoverSlots + ")" +
+		from + ", (" + ArchiverActivity + ") AS archiver, (" + DiskWaits + ") AS disk"
 }
 
 // ServerIdentity returns the system identifier, the start time in seconds as text, and whether the

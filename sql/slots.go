@@ -39,14 +39,9 @@ const (
 	// SynchronizedStandbySlots returns synchronized_standby_slots, or an empty string before PostgreSQL 17.
 	SynchronizedStandbySlots = "SELECT coalesce(current_setting('synchronized_standby_slots', true), '')"
 
-	// SynchronizedStandbySlotsOrNull returns synchronized_standby_slots, or NULL before PostgreSQL 17.
-	SynchronizedStandbySlotsOrNull = "SELECT current_setting('synchronized_standby_slots', true)"
-
-	// SynchronizedStandbySlotSources returns synchronized_standby_slots, its values in the configuration files, and the
-	// physical slots.
-	SynchronizedStandbySlotSources = `SELECT current_setting('synchronized_standby_slots'),
-		array(SELECT setting FROM pg_file_settings WHERE name = 'synchronized_standby_slots'),
-		array(SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'physical')`
+	// HasFailoverSlots returns whether a logical slot waits for synchronized_standby_slots.
+	HasFailoverSlots = `SELECT EXISTS (SELECT FROM pg_get_replication_slots() AS s
+		WHERE slot_type = 'logical' AND to_jsonb(s)->>'failover' = 'true')`
 
 	// TerminateSlotUser ends the WAL sender that uses slot $1.
 	TerminateSlotUser = "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1 AND active"

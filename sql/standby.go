@@ -5,8 +5,8 @@ const (
 	// Promote asks a standby to leave recovery, and does not wait.
 	Promote = "SELECT pg_promote(false)"
 
-	// PromotedState returns a primary's current WAL file name and its synchronized_standby_slots.
-	PromotedState = "SELECT pg_walfile_name(pg_current_wal_insert_lsn()), coalesce(current_setting('synchronized_standby_slots', true), '')"
+	// PromotedState returns a primary's current WAL file name.
+	PromotedState = "SELECT pg_walfile_name(pg_current_wal_insert_lsn())"
 
 	// BlockedByReplay returns the process IDs of a standby's backends that wait for a table. Only replay can lock them out.
 	BlockedByReplay = "SELECT ARRAY(SELECT pid::int8 FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend' AND wait_event = 'relation')"

@@ -49,6 +49,7 @@ const (
 	ResetRestoreCommand // ResetRestoreCommand replaces a temporary restore_command with the node's own.
 	// ReleaseRewindSlot drops cluster.RewindSlot on Node if it retains too much WAL, or with Force in any case.
 	ReleaseRewindSlot
+	SetStandbySlots // SetStandbySlots sets synchronized_standby_slots on the primary Node to Slots.
 	// Demote makes the primary Node read-only by default, terminates its sessions and finds the end of
 	// its WAL.
 	Demote
@@ -63,7 +64,7 @@ func (k ActionKind) String() string {
 		"seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "fence-command",
 		"checkpoint", "flush", "quiesce", "stop",
 		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal", "reset-restore-command", "release-rewind-slot",
-		"demote", "reopen", "promote", "repoint", "rejoin"}[k]
+		"standby-slots", "demote", "reopen", "promote", "repoint", "rejoin"}[k]
 }
 
 // Action is one instruction from Step. Kind determines which fields apply.
@@ -136,6 +137,8 @@ func (a Action) String() string {
 		return fmt.Sprintf("%s %d to %d", a.Kind, a.Node, a.To)
 	case SetSyncNames:
 		return fmt.Sprintf("name %d %q", a.Node, a.SyncNames)
+	case SetStandbySlots:
+		return fmt.Sprintf("%s %d %s", a.Kind, a.Node, a.Slots)
 	case ReleaseRewindSlot:
 		if !a.Force {
 			return fmt.Sprintf("%s %d if it is too large", a.Kind, a.Node)
@@ -227,6 +230,9 @@ func describeRecord(r *cluster.Record) string {
 		if len(w.WALStores) > 0 {
 			fmt.Fprintf(&b, " and WAL stores %v", w.WALStores)
 		}
+	}
+	if len(r.AwaitedByDecoding) > 0 {
+		fmt.Fprintf(&b, " | awaited %v", r.AwaitedByDecoding)
 	}
 	if r.KnownPrimaryLSN > 0 {
 		fmt.Fprintf(&b, " | lag mark %s", r.KnownPrimaryLSN)

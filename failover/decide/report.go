@@ -99,6 +99,9 @@ type Report struct {
 	SyncStores     []string // SyncStores lists the WAL stores in a primary's SyncNames, connected or not.
 	HighestSeal    uint64   // HighestSeal is the highest seal of the WAL stores for a primary's timeline.
 
+	StandbySlots  []string // StandbySlots is the SlotList of a primary's synchronized_standby_slots.
+	FailoverSlots bool     // FailoverSlots is set if a primary has logical slots that wait for those.
+
 	RestoreReplaced bool // RestoreReplaced is set if the node has a temporary restore_command from pgherd.
 
 	// Presumed is set if an action has found the node alive. The positions are then those of an earlier report.
@@ -184,5 +187,6 @@ func (r *Report) fillFrom(was Report) {
 		r.Ancestors, r.TimelineUncertain = was.Ancestors, was.TimelineUncertain
 	}
 	r.Slots, r.SlotName, r.TargetTimeline, r.ReadOnly, r.RestoreReplaced = was.Slots, was.SlotName, was.TargetTimeline, was.ReadOnly, was.RestoreReplaced
+	r.StandbySlots, r.FailoverSlots = was.StandbySlots, was.FailoverSlots
 	r.Archiver, r.Acks, r.SyncStores, r.MissingRights, r.Asynchronous = was.Archiver, was.Acks, was.SyncStores, was.MissingRights, was.Asynchronous
 }

@@ -52,6 +52,9 @@ func (sc *scenario) probe(plain []string, args arguments) {
 				r.Followers = append(r.Followers, senderRow(standby, from))
 			}
 		}
+		if setting := args["awaits"]; setting != "" {
+			r.addStandbySlots(setting, args)
+		}
 	case "standby":
 		r.Role = cluster.Standby
 		_, r.Paused = args["paused"]
@@ -189,4 +192,14 @@ func (fakeStores) Synchronous() bool { return true }
 
 func (unreachable fakeStores) Find(name string) (isStore, reachable bool) {
 	return strings.HasPrefix(name, "store."), name != "store."+string(unreachable)
+}
+
+// addStandbySlots gives node 0 a failover slot, unless consumer is no, and the slots archive, pgherd_1 and pgherd_2.
+func (r *Report) addStandbySlots(setting string, args arguments) {
+	r.StandbySlots, r.FailoverSlots = SlotList(setting), args["consumer"] != "no"
+	r.Slots = append(r.Slots, cluster.Slot{Name: "archive"}, cluster.Slot{Name: "pgherd_1"}, cluster.Slot{Name: "pgherd_2"})
+	for i := range r.Followers {
+		r.Followers[i].Slot = strings.Replace(r.Followers[i].Name, "node", "pgherd_", 1)
+		r.Followers[i].Flushed, _ = cluster.ParseLSN(args["flush"])
+	}
 }

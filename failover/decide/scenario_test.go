@@ -39,7 +39,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	        [unlisted=PID/NAME,...] [via=unlisted]
 //	        [lacks=all|failover|failover14|demote] [slots=LOGICAL,...] [slot=SLOT] [invalidated=SLOT] [rewind_slot=yes]
 //	        [sync=NODE,...] [potential=NODE,...] [acks=N] [flush=X/Y] [names=SETTING] [asynchronous=yes]
-//	        [stores=NAME@X/Y,...] [unreachable_store=NAME]
+//	        [stores=NAME@X/Y,...] [unreachable_store=NAME] [awaits=SLOT,...] [consumer=no]
 //	    delivers a health check (see Report); stores lists the WAL stores and the end of their WAL;
 //	    unlisted lists the senders of standbys that are not nodes, and via says that the node streams from one
 //	done ACTION NODE [lsn=X/Y] [tli=N] [paused=yes] [delay=DURATION] [stores=NAME@X/Y,...] [names=SETTING]

@@ -30,6 +30,8 @@ type State struct {
 	preflight *preflight       // preflight is a PROMOTE request that waits for fresh reports, or nil.
 	upgrade   *cluster.Upgrade // upgrade is set while the primary is stopped for a major upgrade. It is never modified in place.
 
+	standbySlots standbySlots
+
 	primaryRun primaryRun
 	wal        walMarks
 	sync       syncState
@@ -204,6 +206,7 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 	if s.primary == cluster.NoNode {
 		s.wal.highWater, s.wal.acknowledged, s.upgrade = cluster.History{}, 0, nil
 	}
+	s.standbySlots = standbySlots{epoch: r.Epoch, awaited: r.AwaitedByDecoding}
 	s.followed = followState{id: s.primary, servedAt: now}
 	for _, n := range c.Nodes {
 		if n.Removed {
@@ -250,7 +253,7 @@ func (s *State) record() cluster.Record {
 		Switches: slices.Clone(s.switches), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set, PromotionPending: s.promotionPending, FailoverPaused: s.auto.paused, KnownPrimaryLSN: s.wal.lagMark,
 		WrittenSyncNames: s.syncNames.written, FailoverNumber: s.stores.sealCount, HighWaterMark: s.wal.highWater, Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
 	}
-	r.SlotNumbers = s.slotNumbers()
+	r.SlotNumbers, r.AwaitedByDecoding = s.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)
 	if s.upgrade != nil {
 		r.Upgrade, r.FailoverPaused = new(*s.upgrade), true
 		r.Upgrade.WasPaused = s.auto.paused

@@ -57,7 +57,7 @@ func (s *stepper) eligibleCandidates(found []candidate) ([]candidate, error) {
 	}
 	eligible = slices.DeleteFunc(eligible, func(c candidate) bool { return !s.hasAcknowledged(c, found) })
 	if len(eligible) > 0 {
-		return eligible, nil
+		return s.keepingDecodedChanges(eligible, found)
 	}
 	if most := slices.MaxFunc(found, compareWAL); s.hasAcknowledged(most, found) {
 		return nil, Refuse(hint, "only node %d may have all acknowledged commits, but it is out of service or has failover_priority 0", most.Node)

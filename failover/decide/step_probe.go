@@ -51,6 +51,7 @@ func (s *stepper) onProbed(e Probed) {
 		s.updateSync(n.Last)
 		s.recordLagMark(n)
 		s.manageSyncNames(n)
+		s.manageStandbySlots(n)
 		s.warnMissingRights(n)
 	}
 }

@@ -50,6 +50,9 @@ type Record struct {
 	Asynchronous bool     `json:"Asynchronous,omitempty"`
 	Forked       []NodeID `json:"Forked,omitempty"` // Forked lists the nodes for which NodeState.Forked is set.
 
+	// AwaitedByDecoding lists the standbys that have all WAL that logical replication has sent from failover slots.
+	AwaitedByDecoding []NodeID `json:"AwaitedByDecoding,omitempty"`
+
 	Upgrade *Upgrade `json:"Upgrade,omitempty"` // Upgrade is set while Primary is stopped for a major upgrade.
 }
 
