@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/pool"
@@ -31,6 +32,7 @@ type SiblingRequest struct {
 	CountClients string          `json:"CountClients,omitempty"` // CountClients and CloseIdle are databases on the nodes.
 	CloseIdle    string          `json:"CloseIdle,omitempty"`
 	FreeSlot     *pool.SlotLimit `json:"FreeSlot,omitempty"`
+	Backends     bool            `json:"Backends,omitempty"` // Backends asks for the process IDs in use on the primary.
 }
 
 // SiblingReply is the result of a SiblingRequest.
@@ -38,11 +40,14 @@ type SiblingReply struct {
 	Count         int    `json:"Count,omitempty"`         // Count is the number of clients or connections concerned.
 	InTransaction int    `json:"InTransaction,omitempty"` // InTransaction is the part of CountClients that is busy.
 	User          string `json:"User,omitempty"`          // User is the result of FindClient.
+
+	Backends []uint32 `json:"Backends,omitempty"`
 }
 
 // Plus combines the replies of two processes.
 func (r SiblingReply) Plus(other SiblingReply) SiblingReply {
-	return SiblingReply{r.Count + other.Count, r.InTransaction + other.InTransaction, cmp.Or(r.User, other.User)}
+	return SiblingReply{r.Count + other.Count, r.InTransaction + other.InTransaction, cmp.Or(r.User, other.User),
+		slices.Concat(r.Backends, other.Backends)}
 }
 
 // siblingTimeout limits every request but DDL.
@@ -79,6 +84,8 @@ func (s *Server) AnswerSibling(ctx context.Context, r SiblingRequest) (reply Sib
 		return s.countClientsIn(ctx, r.CountClients, nil)
 	case r.CloseIdle != "":
 		s.cluster.pools.ReconnectOnNodes(r.CloseIdle)
+	case r.Backends:
+		reply.Backends = s.cluster.pools.Backends(s.cluster.topology.Published().Primary)
 	case r.FreeSlot != nil:
 		if s.cluster.pools.FreeSlot(*r.FreeSlot) {
 			reply.Count = 1

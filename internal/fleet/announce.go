@@ -28,7 +28,7 @@ func (m *Member) Announce(ctx context.Context, command any) error {
 		if err == nil || errors.Is(err, ErrEarlierRelease) {
 			break
 		}
-		if m.stopped.Load() || !sleep.For(ctx, m.timers().poll) {
+		if m.stopped.Load() || m.Vacated() || !sleep.For(ctx, m.timers().poll) {
 			return err
 		}
 	}
@@ -100,6 +100,7 @@ func (l *leadership) areInformed(counts map[*peer]uint64) bool {
 }
 
 func (m *Member) noteMissedNews() {
+	m.missedCount.Add(1)
 	if m.MissedNews != nil {
 		m.MissedNews()
 	}

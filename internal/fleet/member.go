@@ -3,8 +3,10 @@ package fleet
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -29,6 +31,9 @@ type Config struct {
 	Dir     string        // Dir holds the Raft log. It must not be shared with another member.
 	Lease   time.Duration // Lease is fleet.lease in this member's file. See Member.Lease.
 	Witness bool          // Witness is set if the member votes but never acts as the leader.
+
+	// Socket is the result of Bind, which the member then owns. If it is nil, the member cannot be taken over.
+	Socket *os.File
 
 	network network // network is nil for TCP.
 }
@@ -116,6 +121,9 @@ type Info struct {
 	Answers     bool `json:"Answers,omitempty"`     // Answers is set if its version takes questions; see Member.Ask.
 	TestsAccess bool `json:"TestsAccess,omitempty"` // TestsAccess is set if the member can test its access to the nodes for the leader.
 
+	// Backends has the process IDs of the member's connections to the primary, in four big-endian bytes each.
+	Backends []byte `json:"Backends,omitempty"`
+
 	// AddressError says why the member could not hold the virtual IP.
 	AddressError string `json:"AddressError,omitempty"`
 }
@@ -135,7 +143,11 @@ type Member struct {
 	records *recordFSM
 	saved   chan struct{} // saved has one slot and signals that the record has changed.
 
+	tls       *tls.Config
 	questions questionConns
+
+	vacated, resumesLead      atomic.Bool   // See takeover.go.
+	missedCount, lenderMissed atomic.Uint64 // These are the values of Loan.Missed that are sent and received.
 
 	stateless atomic.Bool              // stateless is explained in voting.go.
 	bestKnown atomic.Pointer[position] // bestKnown is nil unless all other members answer.
@@ -187,8 +199,10 @@ func (m *Member) info() Info {
 // Open binds the fleet port and loads the member's Raft state. The caller must then call Run or Close.
 // The topology has no primary until the member hears from a leader.
 func Open(c Config, d Deps) (*Member, error) {
-	m := &Member{Config: c.withDefaults(), Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1)}
-	m.records = &recordFSM{changed: m.noteSaved, settingsChanged: d.SettingsChanged, record: cluster.Record{Primary: cluster.NoNode}}
+	m, err := Prepare(c, d)
+	if err != nil {
+		return nil, err
+	}
 	if err := m.startRaft(false); err != nil {
 		return nil, err
 	}
@@ -197,23 +211,41 @@ func Open(c Config, d Deps) (*Member, error) {
 			m.dropAddress() // An earlier run of this member may have left the address on the interface.
 		}
 	}
+	return m, nil
+}
+
+// Prepare is like Open for a member whose old process still runs. The caller must then call Occupy or Close.
+func Prepare(c Config, d Deps) (_ *Member, err error) {
+	m := &Member{Config: c.withDefaults(), Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1)}
+	m.records = &recordFSM{changed: m.noteSaved, settingsChanged: d.SettingsChanged, record: cluster.Record{Primary: cluster.NoNode}}
+	m.tls, err = newTLSConfig(c.Secret)
 	m.Topology.HidePrimary(leaseExpiredReason)
 	m.Topology.Watch(m.topologyChanged)
-	return m, nil
+	return m, err
 }
 
 func (c Config) withDefaults() Config {
 	c.Listen = cmp.Or(c.Listen, c.Members[c.Name])
-	c.network = cmp.Or[network](c.network, tcpNetwork{})
+	c.network = cmp.Or[network](c.network, tcpNetwork{c.Socket})
 	return c
 }
 
 // Close releases what Open has acquired. Run calls it before returning.
-func (m *Member) Close() error { return m.raft().close() }
+func (m *Member) Close() error {
+	if m.CloseSocket(); m.raft() == nil {
+		return nil
+	}
+	return m.raft().close()
+}
 
 // Run takes part in the fleet until ctx ends. A leader transfers the leadership before Run returns.
 func (m *Member) Run(ctx context.Context) error {
-	defer m.stopped.Store(true)
+	defer func() {
+		if !m.Vacated() {
+			m.stopped.Store(true)
+			m.CloseSocket()
+		}
+	}()
 	defer m.questions.closeIdle()
 	for {
 		err := m.runRaft(ctx)
@@ -242,6 +274,7 @@ func (m *Member) runRaft(ctx context.Context) error {
 	// Keep serving the other members until the handover is done.
 	serving, stop := context.WithCancel(context.Background())
 	surveyed := make(chan struct{})
+	m.resumeLead(ctx)
 	group.Go(func() { n.port.run(serving, m.serveConn) })
 	group.Go(func() { n.transport.run(serving) })
 	group.Go(func() { m.watchAddress(serving) })
@@ -250,7 +283,7 @@ func (m *Member) runRaft(ctx context.Context) error {
 	group.Go(func() { m.findFleet(serving, sync.OnceFunc(func() { close(surveyed) })) })
 	group.Go(func() { m.watchLeader(ctx, surveyed) })
 	m.leadOrFollow(ctx)
-	if n.obsolete.Err() == nil {
+	if n.obsolete.Err() == nil && !m.Vacated() {
 		m.HandOver()
 	}
 	stop()

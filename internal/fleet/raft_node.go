@@ -27,14 +27,10 @@ type raftNode struct {
 func (m *Member) raft() *raftNode { return m.node.Load() }
 
 // startRaft binds the fleet port and starts Raft from the member's files, or without them if discard is set.
-func (m *Member) startRaft(discard bool) error {
-	tlsConfig, err := newTLSConfig(m.Secret)
-	if err != nil {
-		return err
-	}
+func (m *Member) startRaft(discard bool) (err error) {
 	n := &raftNode{storage: newStorage(m.Config, m.Log)}
 	n.obsolete, n.markObsolete = context.WithCancel(context.Background())
-	if n.port, err = openPort(m.network, m.Listen, m.Members[m.Name], tlsConfig, m.Log); err != nil {
+	if n.port, err = openPort(m.network, m.Listen, m.Members[m.Name], m.tls, m.Log); err != nil {
 		return err
 	}
 	if err = n.openState(discard, m.Store.Missing()); err == nil {

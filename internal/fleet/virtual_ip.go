@@ -218,6 +218,9 @@ func (l *leadership) renewAddress() error {
 }
 
 func (m *Member) dropAddress() {
+	if m.Vacated() {
+		return
+	}
 	if err := m.Address.Drop(); err != nil {
 		m.Log.Error("could not remove the virtual IP; it will expire shortly", "address", m.Address.String(), "error", err)
 		return

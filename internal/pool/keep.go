@@ -102,3 +102,13 @@ func (p *Pool) CannotGrow() bool {
 	defer p.mu.Unlock()
 	return p.rejection.err != nil && !p.paused && p.open-p.pinnedAllowanceLocked() < p.limits.Size
 }
+
+// Backends returns the process IDs of the pooled connections to a node.
+func (p *Pools) Backends(node cluster.NodeID) (pids []uint32) {
+	for _, c := range p.opened.prune() {
+		if c.Key.Node == node {
+			pids = append(pids, c.PID)
+		}
+	}
+	return pids
+}

@@ -97,7 +97,7 @@ func (a *App) Run(ctx context.Context) error {
 		if a.fleet != nil && !a.fleet.HasAddress() { // Sessions at the virtual IP need it until they have ended.
 			a.fleet.HandOver()
 		}
-		a.server.Shutdown(drain)
+		a.predecessor.StopWith(drain, a.server.Shutdown)
 		cancel()
 	}
 	<-served
@@ -131,12 +131,13 @@ func (a *App) logLoops() {
 // superviseEngines runs the engines until ctx ends. While a successor is in control or is taking over,
 // the failover engine only monitors the nodes.
 func (a *App) superviseEngines(ctx, autoRecoverCtx context.Context) error {
+	defer a.failover.KeepWatching()()
 	for active := true; ; active = !active {
 		modeCtx, end := context.WithCancel(ctx)
 		ended := make(chan error, 1)
 		go func() {
 			if !active {
-				a.failover.Follow(modeCtx)
+				a.monitorOnly(modeCtx)
 				ended <- nil
 				return
 			}
@@ -155,6 +156,16 @@ func (a *App) superviseEngines(ctx, autoRecoverCtx context.Context) error {
 			close(done)
 		}
 	}
+}
+
+// monitorOnly watches the nodes, and the lease that a member's new process lends, until ctx ends.
+func (a *App) monitorOnly(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	if a.fleet != nil {
+		group.Go(func() { a.fleet.WatchLoan(ctx) })
+	}
+	a.failover.Follow(ctx)
 }
 
 // switchEngineMode toggles the engines between making decisions and only monitoring. It waits until the

@@ -126,7 +126,8 @@ func (a *App) buildDefaultCluster(cfg *config.Config, log hclog.Logger) (err err
 	}
 	cfg = a.numberedConfig()
 	if cfg.Fleet.Name != "" {
-		if a.fleet, err = member.Open(cfg, a.reloads.started.Nodes, a.version, a.topology, file, a.events, log); err != nil {
+		a.fleet, err = member.Open(cfg, a.reloads.started.Nodes, a.version, a.topology, file, a.events, a.predecessor, log)
+		if err != nil {
 			return err
 		}
 		a.group.Guard(a.fleet.Guard)

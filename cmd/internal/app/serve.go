@@ -27,7 +27,7 @@ func Serve(ctx context.Context, cfg *config.Config, o Options, takeover bool, ha
 		}
 	}
 	if takeover {
-		if o.predecessor, err = succession.FindPredecessor(ctx, cfg.StateDir, o.Version, o.Log); err != nil {
+		if o.predecessor, err = succession.FindPredecessor(ctx, cfg.StateDir, o.Version, cfg.Fleet.Name, o.Log); err != nil {
 			return err
 		}
 	}

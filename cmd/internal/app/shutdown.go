@@ -95,7 +95,7 @@ func (a *App) drainUntilInterrupted(ctx context.Context) (context.Context, conte
 
 // resources returns what the app gives up in a takeover.
 func (a *App) resources(stopWALStore context.CancelCauseFunc) succession.Resources {
-	return succession.Resources{StateDir: a.Config().StateDir, Lock: a.lock, Ports: a.ports, InFleet: a.fleet != nil,
+	return succession.Resources{StateDir: a.Config().StateDir, Lock: a.lock, Ports: a.ports,
 		Busy: a.runningRecovery, SwitchEngineMode: a.switchEngineMode, Shutdown: func() { a.Shutdown(admin.ShutdownFast) },
 		Release: func() {
 			stopWALStore(walstore.ErrReplaced)

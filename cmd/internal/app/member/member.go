@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"strconv"
@@ -32,6 +33,7 @@ type Member struct {
 	log              hclog.Logger
 	host             string // host is the host name for clients, taken from this member's address in fleet.members.
 	clients          atomic.Int32
+	backends         atomic.Value // backends is the value of fleet.Info.Backends.
 	peerObservations peerObservations
 	roleHooks        roleHooks
 	started          time.Time
@@ -72,9 +74,13 @@ type Local struct {
 }
 
 // Open opens the member that cfg describes. fileNodes is the node list as written in its file. The
-// caller must then call Close, or Connect and Run.
-func Open(cfg *config.Config, fileNodes []config.Node, version string, topology *cluster.Topology, store *statedir.Store, events *cluster.Events, log hclog.Logger) (*Member, error) {
+// caller must then call Close, or Connect and Run. If old is a member, Occupy must precede Run.
+func Open(cfg *config.Config, fileNodes []config.Node, version string, topology *cluster.Topology, store *statedir.Store,
+	events *cluster.Events, old *succession.Predecessor, log hclog.Logger) (*Member, error) {
 	c, err := wiring.Fleet(cfg)
+	if err == nil {
+		c.Socket, err = fleet.Bind(c, old.ListenForFleet)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -91,19 +97,36 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 			return "on_leader", f.OnLeader
 		}
 		return "on_follower", f.OnFollower
-	}, run: func(ctx context.Context, name, command string) { m.local.Failover.RunHook(ctx, name, command) }}
-	m.Member, err = fleet.Open(c,
+	}, run: func(ctx context.Context, name, command string) {
+		if !m.Vacated() { // The new process keeps the role.
+			m.local.Failover.RunHook(ctx, name, command)
+		}
+	}}
+	open := fleet.Open
+	if old.IsMember() {
+		open = fleet.Prepare
+	}
+	m.Member, err = open(c,
 		fleet.Deps{Topology: topology, Store: store, Nodes: func() []cluster.Node { return m.local.Failover.Nodes() }, Info: m.info, SettingsChanged: m.settingsChanged,
-			OnSnapshot:  m.onLeaderSnapshot,
-			MissedNews:  func() { m.local.Server.AssumeDDL() },
-			QuiesceNode: func(ctx context.Context, node cluster.NodeID) error { return m.local.Server.Quiesce(ctx, node) },
-			Lead:        m.lead, Follow: func(ctx context.Context) { m.local.Failover.Follow(ctx) },
+			OnSnapshot: m.onLeaderSnapshot,
+			MissedNews: func() { m.local.Server.AssumeDDL() },
+			QuiesceNode: func(ctx context.Context, node cluster.NodeID) error {
+				return m.local.Server.AwaitTransactions(ctx, node)
+			},
+			Lead: m.lead, Follow: func(ctx context.Context) { m.local.Failover.Follow(ctx) },
 			LeaderCommand: m.executeLeaderCommand, Events: events, Address: wiring.VirtualIP(cfg.Fleet),
 			MemberCommand: m.executeMemberCommand, Observations: m.observations, ReportObservations: m.reportObservations, Log: log.Named("fleet")})
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, c.Socket.Close())
 	}
 	return m, nil
+}
+
+// Occupy implements succession.Member. The member has never stopped, as far as its nodes and hooks are concerned.
+func (m *Member) Occupy(s fleet.Standing) error {
+	m.nodes.hasFollowed.Store(true)
+	m.roleHooks.inherit(s.Leads, 2*m.Lease())
+	return m.Member.Occupy(s)
 }
 
 // Connect gives the member the components of its process, which depend on the member and are therefore
@@ -119,6 +142,7 @@ func (m *Member) info() fleet.Info {
 			break
 		}
 	}
+	i.Backends, _ = m.backends.Load().([]byte)
 	return m.local.WAL.AddToInfo(i)
 }
 
@@ -135,6 +159,8 @@ func (m *Member) Run(ctx context.Context) error {
 	group.Go(func() { m.followNodes(ctx) })
 	group.Go(func() { m.followSettings(ctx) })
 	group.Go(func() { m.followRules(ctx) })
+	group.Go(func() { m.reportBackends(ctx) })
+	group.Go(func() { m.endOrphans(ctx) })
 	return m.Member.Run(ctx)
 }
 

@@ -1,6 +1,9 @@
 package member
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // roleHooks runs fleet.on_leader when this member becomes the leader, and fleet.on_follower at startup
 // and when it stops being the leader. Hooks run one at a time. If the role changes several times while
@@ -9,6 +12,15 @@ type roleHooks struct {
 	changes chan bool // changes has one slot for the latest role, which is true for leader.
 	command func(leads bool) (name, command string)
 	run     func(ctx context.Context, name, command string)
+	// reelection is not nil if the last process was the leader. It fires when this one should be.
+	reelection <-chan time.Time
+}
+
+// inherit spares a leader's new process the follower hook, if it leads again within the given time.
+func (r *roleHooks) inherit(leads bool, within time.Duration) {
+	if r.reelection = nil; leads {
+		r.reelection = time.After(within)
+	}
 }
 
 // setLeader records a role change and replaces one that is still pending. It never blocks.
@@ -30,7 +42,14 @@ func (r *roleHooks) setLeader(leads bool) {
 // returns.
 func (r *roleHooks) loop(ctx context.Context) {
 	last := false
-	r.runHook(ctx, false)
+	if r.reelection != nil {
+		select {
+		case last = <-r.changes:
+		case <-r.reelection:
+		case <-ctx.Done():
+		}
+	}
+	r.runHook(ctx, last)
 	for {
 		select {
 		case leads := <-r.changes:

@@ -118,6 +118,8 @@ func declare(name string, flags commandFlags, run func(context.Context, Process,
 // executeCall runs a call from the new process.
 func (s Sessions) executeCall(ctx context.Context, c takeoverCall) (takeoverReply, error) {
 	switch c.Do {
+	case callPing:
+		return takeoverReply{}, nil
 	case callSibling:
 		return answerSibling(ctx, c, s.AnswerSibling)
 	case callCancelRequest:
@@ -133,6 +135,9 @@ func (s Sessions) executeCall(ctx context.Context, c takeoverCall) (takeoverRepl
 
 // everywhere runs a command in this process and in the old one, and adds up the results.
 func (s Sessions) everywhere(ctx context.Context, c takeoverCall) (takeoverReply, error) {
+	if c.Do == callAwaitTransactions && s.oldProcessHangs(ctx) {
+		return commands[c.Do].run(ctx, s.self, c)
+	}
 	var own, old takeoverReply
 	var ownErr, oldErr error
 	if command := commands[c.Do]; command.flags&hereFirst != 0 {

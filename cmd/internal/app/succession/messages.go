@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/pgherd/pgherd/internal/auth/users"
+	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/notify"
 )
@@ -35,6 +36,8 @@ type message struct {
 	Cancel   *cancelRequest
 	Call     *takeoverCall
 	Reply    *takeoverReply
+	Loan     *fleet.Loan // Loan is the lease of a fleet member's new process.
+	Stops    bool        // Stops says that this process is shutting down.
 }
 
 // greeting is the first message of the new process.
@@ -44,6 +47,7 @@ type greeting struct {
 	PID      int
 	Files    uint64 // Files is the new process's limit on open files.
 	Siblings bool   // Siblings is set if it accepts callSibling.
+	Member   string // Member is its fleet.name.
 }
 
 // takeoverState is the state that the old process hands over. The message carries the descriptor of the
@@ -53,6 +57,7 @@ type takeoverState struct {
 	Ends     bool   // Ends says that the old process shuts down instead of handing over.
 	Obeys    bool   // Obeys is set if the old process accepts calls.
 	Siblings bool   // Siblings is set if those include callSibling and callCancelRequest.
+	Member   bool   // Member is set if the old process passes on its place in a fleet.
 	PID      int
 	Version  string
 	Sockets  []boundSocket
@@ -78,7 +83,12 @@ type boundSocket struct {
 }
 
 // takeoverRelease is the message with which the old process gives up control.
-type takeoverRelease struct{ LastID uint64 } // LastID is the last session ID that the old process assigned.
+type takeoverRelease struct {
+	LastID uint64 // LastID is the last session ID that the old process assigned.
+	// Standing and Picture are the state in which a fleet member has stopped.
+	Standing fleet.Standing
+	Picture  []byte
+}
 
 // expectedSubscribers announces LISTEN subscribers that will move to the new process. The confirmation
 // repeats Number.

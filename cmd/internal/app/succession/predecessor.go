@@ -42,8 +42,9 @@ const (
 )
 
 // FindPredecessor asks the pgherd that uses the state directory dir to hand over to this process. It
-// returns nil if there is no such process, or if that process shuts down instead of handing over.
-func FindPredecessor(ctx context.Context, dir, version string, log hclog.Logger) (*Predecessor, error) {
+// returns nil if there is no such process, or if that process shuts down instead of handing over. member is
+// fleet.name.
+func FindPredecessor(ctx context.Context, dir, version, member string, log hclog.Logger) (*Predecessor, error) {
 	if dir == "" {
 		return nil, errors.New("a takeover needs state_dir, where the two processes find each other; set it, and restart pgherd once")
 	}
@@ -55,7 +56,7 @@ func FindPredecessor(ctx context.Context, dir, version string, log hclog.Logger)
 	var files unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // After an error the limit is 0, and the old process refuses.
 	m := message{Greeting: &greeting{Protocol: takeoverProtocol, Version: version, PID: os.Getpid(), Files: files.Cur,
-		Siblings: true}}
+		Siblings: true, Member: member}}
 	if err := link.Send(m); err != nil {
 		return nil, errors.Join(err, link.Close())
 	}
@@ -155,7 +156,13 @@ func (p *Predecessor) TakeControl(self Process) error {
 	self.Server.BeginAdoption(m.Yours.LastID)
 	self.Server.ForwardCancels(server.ToPredecessor, p.forwardCancel)
 	p.stopSharing = self.Server.ShareWrites()
-	return nil
+	if !p.IsMember() {
+		return nil
+	}
+	if err := self.publishSnapshot(m.Yours.Picture, false); err != nil {
+		return err
+	}
+	return self.Member.Occupy(m.Yours.Standing)
 }
 
 // Serve adopts the old process's clients and sends that process each new cluster snapshot, until the
@@ -169,7 +176,7 @@ func (p *Predecessor) Serve(ctx context.Context, newer *Successors) {
 	defer close(p.exited)
 	defer context.AfterFunc(ctx, func() { _ = p.link.Close() })()
 	var sending sync.WaitGroup
-	sending.Go(func() { p.sendLoop(self.Topology) })
+	sending.Go(func() { p.sendLoop(self.Topology, self.Member) })
 	clients, err := p.receive(ctx, self, newer.askNewer)
 	if errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) { // After any other error, the old process may still serve.
 		p.stopSharing()
@@ -227,19 +234,22 @@ func (p *Predecessor) enqueue(m message) (queued bool) {
 // snapshotPollInterval is how often sendLoop checks for a new cluster snapshot.
 const snapshotPollInterval = 20 * time.Millisecond
 
-// sendLoop sends the queued messages and each new cluster snapshot until a send fails.
-func (p *Predecessor) sendLoop(b *cluster.Topology) {
+// sendLoop sends the queued messages, each new cluster snapshot and a member's lease until a send fails.
+func (p *Predecessor) sendLoop(b *cluster.Topology, member Member) {
 	tick := time.NewTicker(snapshotPollInterval)
 	defer tick.Stop()
-	last, err := b.Published(), error(nil)
-	for err == nil {
+	var last *cluster.Snapshot
+	for err := error(nil); err == nil; {
 		var queued *message
 		select {
 		case m := <-p.outbox:
 			queued = &m
 		case <-tick.C:
+			if p.IsMember() {
+				queued = &message{Loan: new(member.Lend())}
+			}
 		}
-		if now := b.Published(); now != last { // A call relies on the snapshot that was published before it.
+		if now := b.Published(); now != last { // A call or a loan relies on the snapshot that was published before it.
 			last, err = now, p.link.Send(message{Picture: encodeSnapshot(b)})
 		}
 		if queued != nil && err == nil {

@@ -31,11 +31,6 @@ type Process struct {
 	Member        Member    // Member is nil outside a fleet.
 }
 
-// Member is the part of a process that belongs to a fleet.
-type Member interface {
-	AskSiblings(context.Context, server.SiblingRequest) (server.SiblingReply, error)
-}
-
 // cluster returns the components of the cluster with this name, where "" means the default cluster.
 func (p Process) cluster(name string) (_ Process, found bool) {
 	for _, each := range p.Further {

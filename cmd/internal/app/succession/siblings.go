@@ -12,10 +12,11 @@ import (
 // server.SiblingRequest travels from its origin to both ends of that chain, and from the newest process to the other
 // members, which pass it down their own chains.
 
-// These calls are not in the table of commands, because each process passes them on by itself.
+// These calls are not in the table of commands, because each has its own way through the chain.
 const (
 	callSibling       = "sibling"
 	callCancelRequest = "cancel request"
+	callPing          = "ping"
 )
 
 // AskFunc executes a request in some of the siblings.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgherd/pgherd/cmd/internal/ports"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
+	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/notify"
 )
@@ -33,7 +34,6 @@ type Resources struct {
 	StateDir string
 	Lock     *statedir.Lock // Lock is the lock on StateDir.
 	Ports    ports.Set
-	InFleet  bool // InFleet is set for a fleet member, which shuts down instead of handing over.
 
 	Busy func() string // Busy says which work prevents a takeover at the moment, or returns "".
 	// SwitchEngineMode toggles the engines between making decisions and only monitoring.
@@ -94,7 +94,7 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 		_ = link.Close()
 		return false
 	}
-	if own.InFleet || to.Protocol != takeoverProtocol {
+	if e.Member = s.self.Member != nil; (e.Member && to.Member != s.self.memberName()) || to.Protocol != takeoverProtocol {
 		e.Ends = true
 		s.links = append(s.links, link)
 		_ = link.Send(message{Estate: &e})
@@ -102,7 +102,9 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 		return true
 	}
 	s.self.Log.Info("handing over to a new process", "process", to.PID, "version", to.Version)
-	own.SwitchEngineMode(ctx)
+	if !e.Member {
+		own.SwitchEngineMode(ctx)
+	}
 	next := &Successor{link: link, answers: to.Siblings, exited: make(chan struct{}), ready: map[uint64]func(){}}
 	err := s.handOverState(link, e, own)
 	if err == nil {
@@ -111,7 +113,9 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 	if err != nil {
 		_ = link.Close()
 		s.self.Log.Warn("the new process failed to start; this process continues to serve", "process", to.PID, "error", err)
-		own.SwitchEngineMode(ctx)
+		if !e.Member {
+			own.SwitchEngineMode(ctx)
+		}
 		return false
 	}
 	own.Release()
@@ -145,6 +149,10 @@ func (s *Successors) handOverState(link *processLink, e takeoverState, own Resou
 		defer socket.File.Close()
 		add(socket.Use, socket.Address, int(socket.File.Fd()))
 	}
+	if e.Member {
+		_, address, fd := s.self.Member.Seat()
+		add(forFleet, address, fd)
+	}
 	first := s.self.clusterState()
 	e.Picture, e.Learned, e.Paused, e.Disabled = encodeSnapshot(s.self.Topology), first.Learned, first.Paused, first.Disabled
 	e.Further = map[string]clusterState{}
@@ -169,7 +177,7 @@ func (s *Successors) releaseControl(ctx context.Context, next *Successor, own Re
 	stopSharing := s.self.Server.ShareWrites() // The new process serves clients as soon as it gets the answer.
 	lastID, err := s.self.Server.PauseAccepting(ctx)
 	if err == nil {
-		err = next.link.Send(message{Yours: &takeoverRelease{lastID}})
+		err = s.sendRelease(ctx, next.link, takeoverRelease{LastID: lastID}, own)
 	}
 	if err != nil {
 		stopSharing()
@@ -182,6 +190,27 @@ func (s *Successors) releaseControl(ctx context.Context, next *Successor, own Re
 	return own.Lock.Close()
 }
 
+// sendRelease sends the message Yours. A member first leaves its place in the fleet, and returns to it after an error.
+func (s *Successors) sendRelease(ctx context.Context, link *processLink, r takeoverRelease, own Resources) error {
+	member := s.self.Member
+	if member == nil {
+		return link.Send(message{Yours: &r})
+	}
+	r.Standing = member.Vacate(func() { own.SwitchEngineMode(ctx) })
+	r.Picture = encodeSnapshot(s.self.Topology)
+	err := link.Send(message{Yours: &r})
+	if err == nil {
+		member.CloseSocket()
+		return nil
+	}
+	if failed := member.Occupy(r.Standing); failed != nil {
+		own.Shutdown()
+		return errors.Join(err, failed)
+	}
+	own.SwitchEngineMode(ctx)
+	return err
+}
+
 // clientHandoverTimeout is how long clients that cannot be handed over may stay with the old process.
 const clientHandoverTimeout = time.Hour
 
@@ -192,7 +221,10 @@ func (s *Successors) HandOverClients(ctx context.Context, to *Successor) {
 	defer cancel()
 	s.links = append(s.links, to.link)
 	s.receivers.Go(func() {
-		to.receiveLoop(s.self, s.sessions)
+		to.receiveLoop(s.self, s.sessions, cancel)
+		if s.self.Member != nil { // A process that starts afresh would not answer for this one.
+			s.self.Member.Borrow(fleet.Loan{Revoked: true})
+		}
 		cancel()
 	})
 	var oldExited <-chan struct{} // A predecessor can send more clients until it has exited.
@@ -247,7 +279,7 @@ func (s *Successor) Listen(cluster string, to notify.Subscribers, ready func()) 
 
 // receiveLoop handles the new process's snapshots, calls, cancel requests and LISTEN confirmations
 // until either process closes the link.
-func (s *Successor) receiveLoop(self Process, sessions Sessions) {
+func (s *Successor) receiveLoop(self Process, sessions Sessions, shutDown func()) {
 	defer close(s.exited)
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -276,6 +308,10 @@ func (s *Successor) receiveLoop(self Process, sessions Sessions) {
 				defer cancel()
 				s.answerCall(ctx, sessions, *m.Call)
 			})
+		case m.Loan != nil:
+			self.Member.Borrow(*m.Loan)
+		case m.Stops:
+			shutDown()
 		case m.Reply != nil:
 			s.calls.finish(*m.Reply)
 		case m.Cancel != nil:

@@ -34,5 +34,11 @@ func limitsOf(cfg *config.Config, k pool.Key) pool.Limits {
 			l.Login.Params = append(l.Login.Params, param[0], param[1])
 		}
 	}
+	if cfg.Fleet.Name != "" {
+		// A node ends the idle backends of a failed host after 45 s, so that the other members' clients get their locks.
+		// tcp_user_timeout would also end the backend of a client that reads a large result slowly.
+		l.Login.Params = append(l.Login.Params,
+			"tcp_keepalives_idle", "5", "tcp_keepalives_interval", "5", "tcp_keepalives_count", "8")
+	}
 	return l
 }

@@ -1,0 +1,141 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// takeOver replaces a member's process, and returns the old one.
+func (f *fleetRig) takeOver(name string) *processRig {
+	f.Helper()
+	p := f.members[name]
+	old := *p
+	old.rig = new(*p.rig)
+	p.flags = []string{"--takeover"}
+	p.launch()
+	p.awaitAnswer("SELECT pid FROM pool_fleet WHERE reachable AND role IS NOT NULL AND name = '"+name+"'",
+		fmt.Sprint(p.cmd.Process.Pid))
+	return &old
+}
+
+// TestFleetTakeover restarts every member under load, and one of them twice. Clients with TLS stay with the old
+// processes, and remain part of the fleet.
+func TestFleetTakeover(t *testing.T) {
+	pgtest.Race(t)
+	t.Parallel()
+	f := startTLSFleet(t)
+	a, b := f.members["a"], f.members["b"]
+	onA, onB, doomed, moving := a.client(), b.client(), b.client(), b.open("bench", "sslmode=disable")
+	var open []*pgx.Conn
+	for _, p := range f.members {
+		open = append(open, p.client())
+		p.exec(open[len(open)-1], "BEGIN; INSERT INTO written VALUES ('open')")
+	}
+	_, errs := f.writeDuring("while all members are restarted", f.names, func() {
+		for _, name := range []string{"a", "b", "c", "b"} {
+			f.takeOver(name)
+		}
+	})
+	if len(errs) > 0 {
+		t.Errorf("clients got the errors %q", errs)
+	}
+	for _, c := range open {
+		a.exec(c, "COMMIT")
+	}
+	f.awaitHealthy()
+	f.testMigration(onA, onB)
+	f.testMigration(onB, moving)
+	f.testLateCancel(a, onB)
+	f.testSignals(onA, doomed)
+
+	b.exec(onB, "BEGIN; INSERT INTO written VALUES ('before')")
+	promoted := inBackground(func() error { _, err := a.psql("pgpool", "PROMOTE NODE 1"); return err })
+	a.awaitAnswer("SELECT count(*) FROM pool_failover WHERE phase = 'quiesce'", "1")
+	b.exec(onB, "COMMIT")
+	a.must(<-promoted)
+
+	b.exec(onB, "BEGIN; INSERT INTO written VALUES ('last')")
+	b.signal(syscall.SIGTERM)
+	b.awaitLog("shutting down")
+	b.exec(onB, "SELECT pg_sleep(0.3); COMMIT")
+	if code := b.awaitExit(); code != 0 {
+		t.Errorf("the member exited with status %d", code)
+	}
+}
+
+// TestOldProcessObeysLease checks that a member's old process neither delays a switchover nor writes to the old primary
+// if it or the new process is frozen meanwhile.
+func TestOldProcessObeysLease(t *testing.T) {
+	pgtest.Long(t)
+	t.Parallel()
+	for _, which := range []string{"old", "new"} {
+		t.Run(which, func(t *testing.T) {
+			tls := clientTLS(t)
+			f := serveFleet(t, pgtest.Cluster(t, 1), "none", func(string) string { return tls }, "a", "b", "c")
+			f.cluster.Exec(0, "CREATE TABLE written (member text)")
+			f.awaitHealthy()
+			name := f.follower()
+			client := f.members[name].client()
+			frozen := map[string]*processRig{"old": f.takeOver(name), "new": f.members[name]}[which]
+			frozen.signal(syscall.SIGSTOP)
+			delete(f.members, name)
+			f.await("a switchover", func() bool {
+				f.query("PROMOTE NODE 1")
+				return f.query("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'") == "1"
+			})
+			written := inBackground(func() error {
+				_, err := client.Exec(context.Background(), "BEGIN READ WRITE; INSERT INTO written VALUES ('x'); COMMIT")
+				return err
+			})
+			time.Sleep(time.Second) // A process that ignored the lease would write now.
+			frozen.signal(syscall.SIGCONT)
+			if err := <-written; err != nil || len(f.writtenRows(0)) != 0 || len(f.writtenRows(1)) != 1 {
+				t.Errorf("%v; the old primary has %q, and the new one %q", err, f.writtenRows(0), f.writtenRows(1))
+			}
+		})
+	}
+}
+
+// TestLeaderRestartsWithSlowLogins checks that transactions survive both kinds of restart while logins take 2 s.
+func TestLeaderRestartsWithSlowLogins(t *testing.T) {
+	pgtest.Long(t)
+	t.Parallel()
+	f := startTLSFleet(t)
+	p := f.members[f.follower()]
+	client := p.client()
+	p.exec(client, "BEGIN; INSERT INTO written VALUES ('open')")
+	for _, node := range []*pgx.Conn{f.cluster.Conn(0), f.cluster.Conn(1)} {
+		p.exec(node, "ALTER SYSTEM SET pre_auth_delay = 2")
+		p.exec(node, "SELECT pg_reload_conf()")
+	}
+	leader := f.leader()
+	f.takeOver(leader)
+	p.exec(client, "SELECT pg_sleep(10)")
+	f.members[leader].signal(syscall.SIGTERM)
+	p.exec(client, "SELECT pg_sleep(10); COMMIT")
+}
+
+// TestLostMemberReleasesLocks checks that the next leader ends the backends of a leader that hangs.
+func TestLostMemberReleasesLocks(t *testing.T) {
+	pgtest.Long(t)
+	t.Parallel()
+	f := startTLSFleet(t)
+	lost, other := f.members[f.leader()], f.members[f.follower()]
+	holder, innocent := lost.client(), other.client()
+	other.exec(innocent, "BEGIN; SELECT txid_current(); SET LOCAL lock_timeout = '2min'")
+	lost.exec(holder, "BEGIN; LOCK written; SELECT pg_sleep(2)")
+	if !f.isTrue(holder, "SELECT current_setting('tcp_keepalives_idle') = '5'") {
+		t.Error("the backend would not notice a failed host")
+	}
+	lost.signal(syscall.SIGSTOP)
+	began := time.Now()
+	other.exec(innocent, "LOCK written; COMMIT")
+	t.Logf("the lock was released after %v", time.Since(began))
+}
