@@ -3,7 +3,6 @@ package decide
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -149,10 +148,9 @@ func (s *stepper) manageStandbySlots(p *nodeView) {
 // usedSlot returns the slot from which a node streams, or would stream.
 func (n *nodeView) usedSlot() string { return cmp.Or(n.Last.SlotName, n.ReceiverSlot, n.SlotName()) }
 
-var defaultSlotName = regexp.MustCompile(`^pgherd_\d+$`)
-
+// isNodeSlot reports whether a slot belongs to a node, which may have been removed.
 func (s *State) isNodeSlot(name string) bool {
-	return defaultSlotName.MatchString(name) ||
+	return strings.TrimRight(name, "0123456789") == "pgherd_" ||
 		slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.usedSlot() == name })
 }
 

@@ -43,9 +43,13 @@ func (m *Member) reportMissed(ctx context.Context, names []string) error {
 	case m.Name:
 		return m.awaitInformed(ctx, names)
 	default:
-		ctx, cancel := context.WithTimeout(ctx, m.Lease()/4) // The leader may be the member that is silent.
-		defer cancel()
-		_, err := m.ask(ctx, leader, request{Missed: names})
+		leading := startTask(ctx, func(ctx context.Context) { // The leader may be the member that is silent.
+			for m.knownLeader() == leader && sleep.For(ctx, m.timers().poll) {
+			}
+		})
+		_, err := m.ask(leading.ctx, leader, request{Missed: names})
+		leading.cancel()
+		<-leading.ended
 		return err
 	}
 }

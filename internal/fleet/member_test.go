@@ -90,7 +90,9 @@ var lastPort atomic.Int32
 // freeAddress returns an address that no test has used.
 func freeAddress() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(int(lastPort.Add(1)))) }
 
-func (r *testFleet) start(name string) *testMember {
+func (r *testFleet) start(name string) *testMember { return r.startWith(name, Open) }
+
+func (r *testFleet) startWith(name string, open func(Config, Deps) (*Member, error)) *testMember {
 	r.t.Helper()
 	store, err := statedir.OpenStore(filepath.Join(r.dir, name))
 	if err != nil {
@@ -105,7 +107,8 @@ func (r *testFleet) start(name string) *testMember {
 		log = hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Info, TimeFormat: "05.000"})
 	}
 	u := &testMember{topology: cluster.NewTopology(r.nodes, time.Now()), done: make(chan struct{}), quiesced: make(chan struct{})}
-	u.Member, err = Open(Config{network: memoryHost{r.network, name}, Name: name, Members: r.members, Secret: "the secret of a test", Dir: filepath.Join(r.dir, name, "fleet"), Lease: cmp.Or(r.lease, time.Second), Witness: name == r.witness},
+	u.Member, err = open(Config{network: memoryHost{r.network, name}, Name: name, Members: r.members,
+		Secret: "the secret of a test", Dir: filepath.Join(r.dir, name, "fleet"), Lease: cmp.Or(r.lease, time.Second), Witness: name == r.witness},
 		Deps{Topology: u.topology, Store: store, Log: log, Address: address, Events: cluster.NewSharedEvents(10, cluster.Source{Member: name, StartedAt: time.Now().UnixNano()}),
 			Nodes:         func() []cluster.Node { return r.nodes },
 			Info:          func() Info { return Info{PID: 1, Version: "test"} },

@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"testing"
+	"time"
 )
 
 // TestRoleHooks checks that a hook runs once for each change of role, and that the follower hook runs
@@ -38,5 +39,25 @@ func TestRoleHooks(t *testing.T) {
 	want("follows")
 	if len(ran) > 0 {
 		t.Errorf("ran an extra hook %q", <-ran)
+	}
+}
+
+// TestRoleHooksAfterTakeover checks that a leader's new process runs the follower hook only if it is not elected.
+func TestRoleHooksAfterTakeover(t *testing.T) {
+	t.Parallel()
+	for elected, patience := range map[bool]time.Duration{true: time.Hour, false: time.Millisecond} {
+		ctx, stop := context.WithCancel(t.Context())
+		var roles []bool
+		r := roleHooks{changes: make(chan bool, 1), command: func(leads bool) (name, command string) {
+			roles = append(roles, leads)
+			stop()
+			return "", ""
+		}}
+		if r.inherit(true, patience); elected {
+			r.setLeader(true)
+		}
+		if r.loop(ctx); roles[0] != elected {
+			t.Errorf("elected: %v; the hooks ran for %v", elected, roles)
+		}
 	}
 }

@@ -7,7 +7,10 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/auth"
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/server"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/notify"
 )
@@ -16,13 +19,32 @@ import (
 // because gob silently drops a renamed field. That version encoded takeoverSample into the file.
 func TestTakeoverMessageFormats(t *testing.T) {
 	t.Parallel()
-	file, err := os.Open("testdata/takeover.gob")
+	expectMessages(t, "testdata/takeover.gob", takeoverSample())
+}
+
+// TestMemberMessageFormats does the same for the messages with which a fleet member was first taken over.
+func TestMemberMessageFormats(t *testing.T) {
+	t.Parallel()
+	loan := fleet.Loan{Until: 5, Revoked: true, Missed: 2}
+	standing := fleet.Standing{Loan: loan, Leads: true, AddressUntil: 6, FormerPrimaries: []cluster.NodeID{1}}
+	expectMessages(t, "testdata/takeover_member.gob", []message{
+		{Greeting: &greeting{Siblings: true, Member: "a"}},
+		{Estate: &takeoverState{Siblings: true, Member: true, Sockets: []boundSocket{{forFleet, ":9998"}}}},
+		{Yours: &takeoverRelease{Standing: standing, Picture: []byte("{}")}}, {Loan: &loan}, {Stops: true},
+		{Call: &takeoverCall{Do: callSibling, Sibling: []byte("{}")}}, {Call: &takeoverCall{Do: callPing}},
+		{Call: &takeoverCall{Do: callCancelRequest, Key: cancelRequest{12, []byte("key")}}},
+		{Reply: &takeoverReply{Sibling: server.SiblingReply{Count: 2, InTransaction: 1, User: "ann", Backends: []uint32{7}}}},
+	})
+}
+
+func expectMessages(t *testing.T, path string, all []message) {
+	file, err := os.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
 	in := gob.NewDecoder(file)
-	for i, want := range takeoverSample() {
+	for i, want := range all {
 		var got message
 		if err := in.Decode(&got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("message %d: got %+v, %v; want %+v", i, got, err, want)

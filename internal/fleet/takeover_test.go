@@ -1,0 +1,44 @@
+package fleet
+
+import (
+	"testing"
+	"time"
+)
+
+// TestTakeoverOfLeader checks that the leadership and the virtual IP stay with a member whose process is replaced,
+// and that the old process can write only on a loan.
+func TestTakeoverOfLeader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newTestFleet(t, "a", "b", "c")
+		r.vip, r.lease = &fakeVIP{expiresAt: map[string]time.Time{}}, 10*time.Second // A loan ages in real time.
+		for name := range r.members {
+			r.start(name)
+		}
+		r.waitUntil("a member has the address", func() bool { return r.vip.currentHolders() != "" })
+		old := r.leader()
+		next := r.startWith(old.Name, func(c Config, d Deps) (*Member, error) {
+			m, err := Prepare(c, d)
+			if err != nil {
+				return nil, err
+			}
+			standing := old.Vacate(old.shutdown)
+			d.Topology.Publish(old.topology.Published().Clone())
+			return m, m.Occupy(standing)
+		})
+		for end := time.Now().Add(2 * r.lease); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+			if holders := r.vip.currentHolders(); holders != old.Name || !next.hasLease() {
+				t.Fatalf("%q has the address instead of %s; lease: %v", holders, old.Name, next.hasLease())
+			}
+		}
+		if old.hasLease() || old.elected() || !next.elected() {
+			t.Error("the old process has not left its place to the new one")
+		}
+		if old.Borrow(next.Lend()); !old.hasLease() || old.leaseUntil.Load()-int64(old.now()) > int64(r.lease) {
+			t.Error("the old process does not have the new one's lease")
+		}
+		old.Borrow(Loan{Revoked: true})
+		if old.Borrow(next.Lend()); old.hasLease() {
+			t.Error("a revoked loan was renewed")
+		}
+	})
+}
