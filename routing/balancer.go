@@ -50,6 +50,7 @@ type Period struct {
 // Balancer computes the Standings from what it is told of the reads. The zero value is ready to use.
 type Balancer struct {
 	times    timeTable
+	friction frictionMeter
 	standbys []standbyRecord // standbys is indexed by node.
 	round    uint8
 	roundAt  time.Time
@@ -77,7 +78,7 @@ func (b *Balancer) Step(p Period) *Standings {
 		b.standbys = append(b.standbys, standbyRecord{})
 	}
 	results := b.compare(p)
-	next := &Standings{Nodes: make([]Standing, len(snap.Nodes))}
+	next := &Standings{Nodes: make([]Standing, len(snap.Nodes)), Costs: b.times.costs()}
 	for i := range snap.Nodes {
 		n, r := &snap.Nodes[i], &b.standbys[i]
 		if !isJudged(snap, n.ID) || n.Started.Differs(r.started) {
@@ -93,6 +94,7 @@ func (b *Balancer) Step(p Period) *Standings {
 		}
 		next.Nodes[i] = r.Standing
 	}
+	b.friction.step(results, p, next)
 	if p.Now.Sub(b.roundAt) >= roundInterval {
 		b.round, b.roundAt = b.round+1, p.Now
 	}
@@ -112,6 +114,7 @@ type periodResult struct {
 	passed, failed int
 	paces          []float64
 	running        int
+	delays         delays
 }
 
 // compare returns the results by node.
@@ -130,6 +133,7 @@ func (b *Balancer) compare(p Period) []periodResult {
 		b.times = timeTable{}
 	}
 	for i, s := range b.times.record(reads, now) {
+		results[reads[i].Node].delays.add(&reads[i], s)
 		if t := &reads[i]; isJudged(p.Snapshot, t.Node) {
 			c := s.compare(t, p.Snapshot, now)
 			results[t.Node].add(t, s.key, c)

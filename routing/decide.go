@@ -36,7 +36,7 @@ const (
 // Session is the part of a session's history and preferences that affects routing.
 type Session struct {
 	Consistency config.Consistency
-	QuickReads  bool  // QuickReads is set if the pending observation includes a QuickRead.
+	QuickReads  bool  // QuickReads is set if the pending observation includes a read that chose the primary.
 	Round       uint8 // Round is Standings.Round as of when the session last reconsidered its node.
 	// Standby is the node that the session's reads stick to, or NoNode if none is chosen yet.
 	Standby    cluster.NodeID
@@ -119,7 +119,7 @@ type Input struct {
 	// position back, and the time of the latest other one.
 	Written     cluster.Token
 	LastWrite   time.Time
-	Now         time.Time     // Now is the current time. It is needed only if the session may leave its standby.
+	Now         time.Time     // Now is the current time.
 	CatchupWait time.Duration // CatchupWait is the longest worthwhile wait for a standby to catch up; 0 means no wait.
 	Roll        uint32        // Roll selects a node by weight. It is random for statement-level balancing; otherwise see Place.
 	Rank        uint32        // Rank orders the sessions that a standby sheds, lowest first.
@@ -136,8 +136,10 @@ type Input struct {
 	Trial     Preference // Trial names the node of the Trial that the read has taken on, if any.
 	// BetweenTransactions is set if the session has no server connection, so that a change of its node costs little.
 	BetweenTransactions bool
-	MayWait             bool // MayWait is set while the read has some of CatchupWait left.
-	PrimaryIsShort      bool // PrimaryIsShort is set if the read has queued in vain for a connection to the primary.
+	Load                *Load         // Load does not include the read itself.
+	Cost                time.Duration // Cost is the statement's entry in Standings.Costs, or 0.
+	// Waited is how long the read has waited for replay, and Queued how long for a server connection.
+	Waited, Queued time.Duration
 	// Unrepeatable is set if the read could probably not be repeated after a conflict with recovery, or only at great cost.
 	Unrepeatable bool
 }
@@ -186,14 +188,20 @@ func (r *readRouter) decide() Route {
 	if r.choosesPrimaryByWeight() {
 		return Route{Node: r.snap.Primary, Reason: PrimaryShare}
 	}
+	if in.ReadsNoData && r.keepsStandby(s.Standby) {
+		return r.stickTo(s.Standby)
+	}
+	if !r.eventual() {
+		s.updateToken(in, r.snap)
+	}
+	// It also takes what saturated standbys cannot serve in time.
+	if r.overflows() {
+		return r.preferPrimary(StandbysBusy)
+	}
 	// A standby serves the read if it has replayed enough WAL.
 	if r.eventual() {
 		return r.routeToStandby()
 	}
-	if in.ReadsNoData && r.keepsStandby(s.Standby) {
-		return r.stickTo(s.Standby)
-	}
-	s.updateToken(in, r.snap)
 	if s.PendingSince != 0 {
 		return r.fallback(TokenPending)
 	}

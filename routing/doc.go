@@ -11,7 +11,8 @@
 // session whose data a failover may have lost gets no node. A read goes to the primary if an earlier write
 // of its transaction, a hint, pgherd.route, the Policy or a preference list says so, in that order. The
 // primary may take its share by weight. A standby serves the read if it has replayed the token and is
-// within the delay thresholds. Otherwise the primary does, possibly after a short wait for a standby.
+// within the delay thresholds. Otherwise the primary does, possibly after a wait for a standby. soonest.go weighs
+// that wait and the load on the standbys against the load on the primary.
 //
 // A Balancer compares the nodes' times for the same statements, and computes the Standings: how much of its
 // weight each standby keeps, and how many sessions avoid it. Sessions follow them between transactions.

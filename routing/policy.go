@@ -63,22 +63,41 @@ type DelayLimit struct {
 	PreferLowest bool          // prefer_lower_delay_standby
 }
 
-// maxSampleGap is how far apart the latest polls of the primary and of a standby may be. Each node is polled
-// at least once a second, so a longer gap means that the polls of one of them fail or hang.
-const maxSampleGap = 3 * time.Second
+// maxSampleAge is how old the latest polls of the primary and of a standby may be. Each node is polled at least once
+// a second, so an older one means that its polls fail or hang.
+const maxSampleAge = 3 * time.Second
+
+// minProvenAge is the lowest limit on the age of a standby's data that the polls can prove.
+const minProvenAge = 100 * time.Millisecond
+
+// PollInterval returns how often the nodes must be polled to prove that a standby is within the limit, or 0.
+func (d DelayLimit) PollInterval() time.Duration {
+	if d.Time == 0 {
+		return 0
+	}
+	return max(d.Time, minProvenAge) / 5
+}
 
 // exceeded reports whether a standby lags too far behind, or its lag is not known. While there is no
 // primary, no standby does, because no fresher data is available.
-func (d DelayLimit) exceeded(b *cluster.Topology, snap *cluster.Snapshot, standby *cluster.Sample) bool {
+func (d DelayLimit) exceeded(b *cluster.Topology, snap *cluster.Snapshot, standby *cluster.Sample, now time.Time) bool {
 	if (d.Time == 0 && d.Bytes == 0) || snap.Primary == cluster.NoNode {
 		return false
 	}
 	primary := b.Position(snap.Primary).Load()
 	switch {
-	case standby.Epoch != snap.Epoch || primary.Epoch != snap.Epoch || primary.Began.Sub(standby.Began).Abs() > maxSampleGap:
+	case standby.Epoch != snap.Epoch, primary.Epoch != snap.Epoch:
 		return true
-	case d.Time > 0:
-		return standby.Lag > d.Time
+	case max(now.Sub(primary.Began), now.Sub(standby.Began)) > maxSampleAge:
+		return true
+	case d.Time == 0:
+		return primary.LSN > standby.LSN+d.Bytes
 	}
-	return primary.LSN > standby.LSN+d.Bytes
+	age := now.Sub(standby.CompleteAt)
+	for _, mark := range [...]cluster.Mark{primary.Flushed, {Began: primary.Began, LSN: primary.LSN}} {
+		if standby.LSN >= mark.LSN {
+			age = min(age, now.Sub(mark.Began))
+		}
+	}
+	return age > max(d.Time, minProvenAge) || (standby.Lag > d.Time && !standby.AwaitsFlush)
 }

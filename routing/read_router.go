@@ -127,7 +127,7 @@ func (r *readRouter) verdict(id cluster.NodeID) Verdict {
 		return NotCaughtUp
 	case !r.hasReplayed(id, r.minLSN) && !r.mayProve(id, r.minLSN):
 		return NotCaughtUp
-	case r.Policy.Delay.exceeded(r.Topology, r.snap, sample):
+	case r.Policy.Delay.exceeded(r.Topology, r.snap, sample, r.Now):
 		return OverDelay
 	}
 	return Eligible
@@ -199,8 +199,9 @@ func (r *readRouter) canSwitchStandby(current, to cluster.NodeID) bool {
 
 // fallback routes a read to the primary because no standby can serve it.
 func (r *readRouter) fallback(why Reason) Route {
-	candidates, delayed, worthWaiting := 0, 0, false
-	flushed, whyNone := r.mayBeFlushed(r.minLSN), NoStandby
+	candidates, delayed, primaryIsSooner, whyNone := 0, 0, false, NoStandby
+	var waitLimit time.Duration
+	var first *cluster.Sample // first is the standby that will probably catch up first.
 	for i := range r.snap.Nodes {
 		switch id := r.snap.Nodes[i].ID; r.verdict(id) {
 		case Avoided:
@@ -211,8 +212,11 @@ func (r *readRouter) fallback(why Reason) Route {
 			candidates, delayed = candidates+1, delayed+1
 		case Eligible, NotCaughtUp:
 			candidates++
-			sample := r.Topology.Position(id).Load()
-			worthWaiting = worthWaiting || (sample.Epoch == r.snap.Epoch && (sample.NearlyCaughtUp(r.CatchupWait, flushed) || r.hasTables(sample)))
+			limit, sooner := r.waitLimit(id)
+			waitLimit, primaryIsSooner = max(waitLimit, limit), primaryIsSooner || sooner
+			if sample := r.Topology.Position(id).Load(); limit > 0 && (first == nil || UsualLag(sample) < UsualLag(first)) {
+				first = sample
+			}
 		}
 	}
 	switch {
@@ -222,10 +226,15 @@ func (r *readRouter) fallback(why Reason) Route {
 		why = Delayed
 	}
 	to := r.routeToPrimary(why)
-	to.WorthWaiting = worthWaiting && to.Reason == why
-	if to.WorthWaiting && why == TokenPending && r.runsQuicklyOnPrimary() {
-		r.session.QuickReads = true
-		return Route{Node: to.Node, Reason: QuickRead}
+	switch worthWaiting := first != nil && waitLimit > r.Waited; {
+	case to.Reason != why:
+	case worthWaiting && why == TokenPending && r.runsQuicklyOnPrimary():
+		return r.preferPrimary(QuickRead)
+	case worthWaiting:
+		to.WorthWaiting, to.WaitLimit = true, waitLimit
+		to.Lag, to.ReadyIn = UsualLag(first), max(0, r.replayWait(first)-r.Waited)
+	case primaryIsSooner:
+		return r.preferPrimary(SoonerThanReplay)
 	}
 	return to
 }

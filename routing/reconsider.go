@@ -34,7 +34,7 @@ func (r *readRouter) acceptsTrial(node cluster.NodeID) bool {
 	case r.wantsPrimary(), r.preference.Target == config.TargetNode:
 		return false
 	case node == r.snap.Primary:
-		return r.primaryMayStandIn() && !r.PrimaryIsShort
+		return r.primaryMayStandIn()
 	}
 	return r.verdict(node) == Avoided && !r.Unrepeatable
 }
@@ -47,7 +47,7 @@ func (r *readRouter) primaryMayStandIn() bool {
 
 // setTolerance lets the read use an avoided standby if it has no other node to go to.
 func (r *readRouter) setTolerance() {
-	if r.primaryMayStandIn() && !r.PrimaryIsShort {
+	if r.primaryMayStandIn() {
 		return
 	}
 	for i := range r.snap.Nodes {
@@ -58,14 +58,19 @@ func (r *readRouter) setTolerance() {
 	r.tolerant = true
 }
 
+// avoids reports whether the read stays away from a standby that does badly. A slow answer is better than a longer
+// wait in another node's queue.
 func (r *readRouter) avoids(id cluster.NodeID) bool {
-	return !r.tolerant && float64(r.Rank) < r.Standings.Of(id).Shed*(1<<32)
+	standing := r.Standings.Of(id)
+	beatsQueue := !standing.Trouble.Fails && 2*r.Queued > standing.Trouble.Took
+	return !r.tolerant && float64(r.Rank) < standing.Shed*(1<<32) && !beatsQueue
 }
 
 // keepsUp reports whether a standby may serve the session, and would soon have replayed a new token.
 func (r *readRouter) keepsUp(id cluster.NodeID) bool {
 	sample := r.Topology.Position(id).Load()
-	current := sample.NearlyCaughtUp(max(r.CatchupWait, 1), true) // Without a wait, it must have no lag at all.
+	limit, _ := r.waitLimit(id)
+	current := limit > 0 || sample.NearlyCaughtUp(1, true) // Without a wait, it must have no lag at all.
 	return r.verdict(id) == Eligible && (r.eventual() || (sample.Epoch == r.snap.Epoch && current))
 }
 
@@ -98,13 +103,12 @@ func (r *readRouter) leaveNode() {
 // awaitsCascade reports whether the read should wait for a poll of a standby that streams from another one. Such a standby
 // cannot give a proof, so under steady writes it would lose all its sessions to those that can.
 func (r *readRouter) awaitsCascade(id cluster.NodeID) bool {
-	if !r.MayWait || id == cluster.NoNode {
+	if id == cluster.NoNode {
 		return false
 	}
 	if upstream := r.snap.Nodes[id].Upstream; upstream == r.snap.Primary || upstream == cluster.NoNode || r.snap.WritableNode() == cluster.NoNode {
 		return false
 	}
-	sample := r.Topology.Position(id).Load()
-	answersInTime := sample.Epoch == r.snap.Epoch && sample.RoundTrip < r.CatchupWait
-	return answersInTime && r.verdict(id) == NotCaughtUp && sample.NearlyCaughtUp(r.CatchupWait, r.mayBeFlushed(r.minLSN))
+	limit, _ := r.waitLimit(id)
+	return max(r.Waited, r.Topology.Position(id).Load().RoundTrip) < limit && r.verdict(id) == NotCaughtUp
 }

@@ -1,6 +1,8 @@
 package routing
 
 import (
+	"time"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -37,6 +39,8 @@ const (
 	KeptOnStandby     // the session stays on its node
 	KeptUntilCaughtUp // no other standby is known to have replayed what the session's standby has shown
 	QuickRead         // the read costs the idle primary no more than the proof that a standby is fresh
+	SoonerThanReplay  // the primary has room, and the read would have to wait for a standby
+	StandbysBusy      // the standbys are saturated, and the primary is less so
 	TokenPending      // the position of the session's last write is not known yet
 	Behind            // no standby has replayed what the session has seen
 	Delayed           // every standby is over delay_threshold
@@ -85,6 +89,8 @@ var reasonNames = [NumReasons]string{
 	KeptOnStandby:     "kept on its standby",
 	KeptUntilCaughtUp: "kept until another standby is known to be as far",
 	QuickRead:         "quicker than checking a standby",
+	SoonerThanReplay:  "quicker than waiting for a standby",
+	StandbysBusy:      "the standbys are busier than the primary",
 	TokenPending:      "position of the last write not known yet",
 	Behind:            "no standby has caught up",
 	Delayed:           "every standby is over the delay threshold",
@@ -113,6 +119,9 @@ type Route struct {
 	// WorthWaiting is set if a standby has nearly caught up, so a short wait may spare the primary a
 	// read.
 	WorthWaiting bool
+	// WaitLimit is how long in all the read may wait for replay, in pgherd or within its proof. Lag is the UsualLag of
+	// the standby that is worth waiting for, and ReadyIn is what is left of the expected wait.
+	WaitLimit, Lag, ReadyIn time.Duration
 	// MustReplay is a position that the standby must prove to have replayed before the client sees its answer, or 0.
 	MustReplay cluster.LSN
 	Epoch      cluster.Epoch // Epoch is the epoch in which the decision was made.

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -23,7 +24,7 @@ var start = time.Unix(1_000_000, 0)
 //	session session|global|eventual         start a new session with this consistency
 //	epoch N primary ID [hold] [switch ENDED LSN|complete] [lossless]   publish a snapshot
 //	forget ID MS                            the node's position becomes unknown
-//	sample ID MS LSN [epoch N] [lag MS] [snapshot TEXT] [flushed LSN] [receiver PID] [feedback off]   record a position poll that began at MS
+//	sample ID MS LSN [epoch N] [lag MS] [usual MS] [complete MS] [snapshot TEXT] [flushed LSN] [receiver PID] [feedback off]   record a position poll that began at MS
 //	wrote MS | read MS                      the primary answered the session's write or read at MS
 //	wrote MS block                          like wrote, inside a transaction block
 //	seen MS                                 the session's standby answered a read at MS
@@ -43,7 +44,9 @@ var start = time.Unix(1_000_000, 0)
 //	roll X                                  set the roll of the following statements, from 0 to 1
 //	quick yes|no                            set Input.Quick for the following statements
 //	round [ID...]                           start a new round of the standings, in which these nodes are avoided
-//	primary-short, unrepeatable, may-wait yes|no   set these fields of Input
+//	unrepeatable yes|no, queued MS, waited MS   set these fields of Input
+//	busy ID REQUESTS FRICTION_MS            set the load on a node in the current round
+//	committed MS                            any session has committed at MS
 //	full MS [ID...] -> moves|stays          check LeaveFullNode; after "moves", the following statements avoid the nodes
 //	write [MS] | select [MS] -> NODE REASON [hopeful] [ahead] [proves LSN]   check the route of a statement
 //	stay ID -> REASON                       check whether a read may run on the standby that it is tied to
@@ -115,14 +118,21 @@ func (s *scenario) step(line int, f []string) {
 	case "round":
 		s.in.Standings, s.in.BetweenTransactions = &Standings{Round: s.session.Round + 1, Nodes: make([]Standing, len(s.nodes))}, true
 		for _, id := range f[1:] {
-			s.in.Standings.Nodes[number(id)].Shed = 1
+			s.in.Standings.Nodes[number(id)] = Standing{Shed: 1, Trouble: Trouble{Took: 100 * time.Millisecond}}
 		}
-	case "primary-short":
-		s.in.PrimaryIsShort = f[1] == "yes"
+	case "queued":
+		s.in.Queued = at(f[1]).Sub(start)
+	case "busy":
+		s.in.Load = cmp.Or(s.in.Load, new(Load))
+		s.in.Load[number(f[1])].Store(int32(number(f[2])))
+		s.in.Standings.Nodes[number(f[1])].Friction = at(f[3]).Sub(start)
+		s.in.Standings.Congested, s.in.Standings.Tolerance = true, negligibleDelay
+	case "committed":
+		s.topology.NoteCommit(at(f[1]))
 	case "unrepeatable":
 		s.in.Unrepeatable = f[1] == "yes"
-	case "may-wait":
-		s.in.MayWait = f[1] == "yes"
+	case "waited":
+		s.in.Waited = at(f[1]).Sub(start)
 	case "full":
 		s.full(line, f)
 	case "own-commits":
@@ -285,6 +295,11 @@ func (s *scenario) sample(f []string) {
 			sample.Epoch = cluster.Epoch(number(f[i+1]))
 		case "lag":
 			sample.Lag = time.Duration(number(f[i+1])) * time.Millisecond
+			sample.CompleteAt = sample.Began.Add(-sample.Lag)
+		case "complete":
+			sample.CompleteAt = at(f[i+1])
+		case "usual":
+			sample.UsualLag = at(f[i+1]).Sub(start)
 		case "receiver":
 			sample.Receiver = number(f[i+1])
 		case "feedback":

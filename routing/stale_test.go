@@ -94,7 +94,12 @@ func (w *simulation) read(snap *cluster.Snapshot) {
 	}
 	if w.IntN(4) == 0 {
 		in.Standings = &Standings{Round: uint8(w.IntN(2)), Nodes: []Standing{{Shed: w.Float64()}, {Shed: w.Float64()}, {Shed: w.Float64()}}}
-		in.Rank, in.BetweenTransactions, in.PrimaryIsShort = w.Uint32(), true, w.IntN(4) == 0
+		in.Rank, in.BetweenTransactions, in.Queued = w.Uint32(), true, time.Duration(w.IntN(4)/3)
+		in.Load, in.Standings.Congested = new(Load), true
+		for i := range in.Standings.Nodes {
+			in.Load[i].Store(w.Int32N(4))
+			in.Standings.Nodes[i].Friction = time.Millisecond
+		}
 		in.Trial, _ = ParsePreference([...]string{"", "", "node=0", "node=1", "node=2"}[w.IntN(5)], 3)
 	}
 	r := Decide(in, &w.session)

@@ -10,7 +10,7 @@ func (r *readRouter) mayProve(id cluster.NodeID, lsn cluster.LSN) bool {
 	position := r.Topology.Position(id)
 	sample := position.Load()
 	return r.CarriesProof && sample.IsFrom(r.snap.At(id), r.snap.Epoch) && position.MayProve(sample) &&
-		sample.NearlyCaughtUp(r.CatchupWait, r.mayBeFlushed(lsn))
+		r.replayWait(sample) <= r.Waited && sample.NearlyCaughtUp(r.patience(sample), r.mayBeFlushed(lsn))
 }
 
 // mayBeFlushed reports whether the primary may have sent its WAL up to lsn. A position beyond the last poll comes
@@ -33,7 +33,7 @@ func (r *readRouter) withProof(to Route) Route {
 		to.Reason = TablesUnchanged
 	}
 	if r.CarriesProof && !r.hasReplayed(to.Node, required) {
-		to.MustReplay = required
+		to.MustReplay, to.WaitLimit = required, max(0, min(r.pause(), r.CatchupWait-r.Waited))
 	}
 	return to
 }

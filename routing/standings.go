@@ -14,6 +14,12 @@ type Standings struct {
 	Nodes  []Standing // Nodes is indexed by node, and may lack the newest ones.
 	Round  uint8      // Round changes when the sessions should reconsider their nodes.
 	Trials []Trial
+
+	Congested bool          // Congested is set if a standby has any Friction.
+	Tolerance time.Duration // Tolerance is the delay by other requests up to which a node counts as prompt.
+	// Costs has the time of each statement on a node without load, by its ID, and TypicalCost that of the recent reads.
+	Costs       map[string]time.Duration
+	TypicalCost time.Duration
 }
 
 // Standing says how well one standby is doing. The zero value gives it the full share of its weight.
@@ -21,6 +27,10 @@ type Standing struct {
 	Handicap int     // Handicap divides the weight by the square root of 2 so many times.
 	Shed     float64 // Shed is the part of all sessions that avoid the standby, from 0 to 1.
 	Trouble  Trouble // Trouble is the reason for Shed.
+
+	// Friction is how much each other request on the node has lately delayed a read, and Delay all of them together.
+	// The primary has them too.
+	Friction, Delay time.Duration
 }
 
 // Avoided reports whether the standby gets only trial reads.

@@ -30,6 +30,8 @@ type Timing struct {
 	Session   uint64
 	Took      time.Duration
 	Outcome   Outcome
+	Queued    time.Duration // Queued is how long the read has waited for a connection to the node before that.
+	Others    int           // Others is how many requests were on the node when the read was routed there.
 }
 
 const (
@@ -91,6 +93,8 @@ type statementTimes struct {
 	nodes  []nodeTimes
 	seenAt Moment
 	usual  time.Duration // usual slowly follows the lowest ceiling. It is 0 until there is one.
+	// shortest is about the time on a node without load, or 0. It rises slowly, as the data grows.
+	shortest time.Duration
 	// compared is set once two nodes have run the statement.
 	compared bool
 }
@@ -110,6 +114,9 @@ func (s *statementTimes) suffices(n *nodeTimes) bool {
 }
 
 func (s *statementTimes) add(t *Timing, now Moment) {
+	if t.Outcome == Answered && (s.shortest == 0 || t.Took < s.shortest) {
+		s.shortest = max(t.Took, 10*time.Microsecond)
+	}
 	switch n := s.on(t.Node); {
 	case t.Outcome == Unfinished && (n == nil || t.Took <= n.ceiling): // Its time so far would flatter the node.
 	case n == nil:
@@ -129,6 +136,7 @@ func (s *statementTimes) summarize(now Moment) {
 			lowest, known = min(lowest, n.ceiling), known+1
 		}
 	}
+	s.shortest += s.shortest / 128
 	s.compared = s.compared || known > 1
 	switch {
 	case known == 0:
@@ -160,6 +168,17 @@ func (t timeTable) record(reads []Timing, now Moment) []*statementTimes {
 		}
 	}
 	return entries
+}
+
+// costs returns Standings.Costs.
+func (t timeTable) costs() map[string]time.Duration {
+	costs := map[string]time.Duration{}
+	for key, s := range t {
+		if key.ID != "" && s.shortest > 0 {
+			costs[key.ID] = max(costs[key.ID], s.shortest)
+		}
+	}
+	return costs
 }
 
 func (t timeTable) entryOf(key Statement, now Moment) *statementTimes {

@@ -20,6 +20,7 @@ import (
 type balance struct {
 	latest atomic.Pointer[balanceResult] // latest is never nil.
 	heavy  stats.HeavyReads
+	load   nodeLoad
 }
 
 // balanceResult is the result of one period.
@@ -51,6 +52,7 @@ func (s *Server) runBalancer(ctx context.Context) {
 	var balancer routing.Balancer
 	var totals []nodeTotals
 	for sleep.For(ctx, routing.BalancePeriod) {
+		s.cluster.topology.LimitPollInterval(s.config().Policy.Delay.PollInterval())
 		var finished []stats.Reads
 		var p routing.Period
 		err := s.eachWorker(ctx, func(w *worker) {
@@ -100,7 +102,11 @@ func (s *Server) publishStandings(standings *routing.Standings, totals []nodeTot
 		case was.Avoided() && !is.Avoided():
 			s.log.Info("reads no longer avoid a standby", "node", i)
 		}
-		next.loads = append(next.loads, totals[i].report(is))
+		load := totals[i].report(is)
+		if load.Reason == "" {
+			load.Reason = standings.Explain(cluster.NodeID(i), s.cluster.topology, s.config().Routing.CatchupWait, time.Now())
+		}
+		next.loads = append(next.loads, load)
 	}
 	s.balance.latest.Store(next)
 }

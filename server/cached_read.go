@@ -104,7 +104,7 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 	if waitLimit == 0 || (ex.pollsAlone() && ex.read.CostsLessThanProof()) {
 		return outcome, nil
 	}
-	ex.countOnPrimary(true)
+	ex.presence.enter(&s.worker.balance.load.waiting, s.now())
 	if s.server != nil { // A cancel request would go to the idle backend, and so be lost.
 		waitLimit = min(waitLimit, 2*recheckInterval)
 	}

@@ -84,8 +84,8 @@ func (ex *exchange) continueDescribed(need routing.Need) error {
 		return nil
 	}
 	ex.leaveDescribed()
-	if need == routing.Read && ex.fallback.wait.deadline.IsZero() { // A failed proof has used up the wait.
-		ex.fallback.wait.deadline = time.Now()
+	if need == routing.Read && ex.fallback.wait.began.IsZero() { // A failed proof has been a wait.
+		ex.fallback.wait.began = time.Now().Add(-maxProofWait)
 	}
 	return ex.leaseServer(need)
 }
@@ -105,7 +105,7 @@ func (ex *exchange) standbyMayContinue() bool {
 		return true
 	}
 	var answer positionRow
-	ex.queryInOpenBatch(ex.appendProof(nil, route.MustReplay), func(frame []byte) { answer = parsePositionRow(frame) })
+	ex.queryInOpenBatch(ex.appendProof(nil, route), func(frame []byte) { answer = parsePositionRow(frame) })
 	return s.server != nil && ex.recordProof(route.MustReplay, answer)
 }
 

@@ -71,6 +71,7 @@
 //   - placement.go, lease.go: leasing a server connection; a queued exchange has no coroutine
 //   - wait.go: waiting for a connection, a standby, a slot or a proof, with timeouts and cancel requests
 //   - quick_read.go, full_pool.go: sparing a read the wait for a WAL position or for a connection
+//   - node_load.go: counting the requests on each node
 //   - read_timing.go, balance.go: measuring the nodes' reads; the standbys' shares and trials
 //   - parameters.go: settings sent to the server, and parameters reported by it
 //   - encode.go, own_queries.go: the client's frames, and pgherd's own statements, to the server

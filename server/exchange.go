@@ -66,8 +66,7 @@ type exchange struct {
 
 	read *cache.Read // read is nil until the exchange first consults the result cache. It is kept for reuse.
 
-	countedIn *primaryLoad // countedIn is nil unless the exchange counts toward the load of the primary.
-
+	presence   presence
 	meter      stats.Meter
 	timing     readTiming
 	retry      retryMode // retry says whether the current batch can be sent again.

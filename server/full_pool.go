@@ -24,18 +24,19 @@ type nodeChange struct {
 	full routing.NodeSet
 	// tried is set if the read must join a queue before it may change its node again.
 	tried     bool
-	recheckAt time.Time // recheckAt is when a queued read looks at the other nodes again, or zero for never.
+	recheckAt time.Time     // recheckAt is when a queued read looks at the other nodes again, or zero for never.
+	queued    time.Duration // See routing.Input.Queued.
 }
 
 // mayChangeNode reports whether other nodes could serve the read as well as the chosen one.
 func (l *leaseSearch) mayChangeNode() bool {
-	return l.running && l.need == routing.Read && l.route.Balances() && l.session.cluster.nodeCount() > 1
+	return l.running && l.need == routing.Read && (l.route.Balances() || l.route.StandsIn()) && l.session.cluster.nodeCount() > 1
 }
 
 // avoidsQueue reports whether the read changes its node instead of joining the queue of p. A quick read
 // accepts the first place in the queue, because a change would take longer.
 func (l *leaseSearch) avoidsQueue(p *pool.Pool) bool {
-	if l.change.tried || !l.mayChangeNode() {
+	if l.change.tried || !l.route.Balances() || !l.mayChangeNode() {
 		return false
 	}
 	own := p.Occupancy(l.task.Loop())
@@ -48,32 +49,48 @@ func (l *leaseSearch) leavesQueue() bool {
 		return false
 	}
 	l.scheduleRecheck()
-	switch {
-	case l.session.poolOn(l.route.Node).Occupancy(l.task.Loop()) == pool.Free:
-		return false
-	case l.standsIn():
-		l.primaryIsShort, l.catchupDeadline = l.meter.Waited(l.session.now()) >= maxStandInWait, time.Time{}
-		return l.primaryIsShort
-	}
-	return l.changeNode()
-}
-
-// maxStandInWait is how long a read that a standby could serve queues for the primary. The primary is then short of
-// connections, and its writes need them more.
-const maxStandInWait = 50 * time.Millisecond
-
-// standsIn reports whether the read goes to the primary only because a standby does badly.
-func (l *leaseSearch) standsIn() bool {
-	byStandings := l.route.Reason == routing.StandbysAvoided || l.route.Reason == routing.TrialRead
-	return l.running && byStandings && l.route.Role == cluster.Primary && !l.primaryIsShort
+	return l.session.poolOn(l.route.Node).Occupancy(l.task.Loop()) != pool.Free && l.changeNode()
 }
 
 // scheduleRecheck sets when the read, which is queued, looks at the other nodes again.
 func (l *leaseSearch) scheduleRecheck() {
 	l.change = nodeChange{}
-	if l.mayChangeNode() || l.standsIn() {
-		l.change.recheckAt = l.task.Loop().Now().Add(min(max(l.meter.Waited(l.session.now()), minQueueRecheck), maxQueueRecheck))
+	if l.mayChangeNode() {
+		l.change.queued = l.meter.Waited(l.session.now())
+		l.change.recheckAt = l.task.Loop().Now().Add(min(max(l.change.queued, minQueueRecheck), maxQueueRecheck))
 	}
+}
+
+// hasTurn reports whether the batch may ask for a connection. A read for which the primary stands in must leave some
+// to the writes; see pool.Turn.
+func (l *leaseSearch) hasTurn() bool {
+	s, b := l.session, &l.ahead.batch
+	runs := l.running && (b.isQuery || b.executes > 0)
+	if !runs || !l.route.StandsIn() || !expectsStandbyReads(s.cluster.topology.Current()) {
+		l.presence.turn.End()
+		return true
+	}
+	return l.presence.turn.Take(s.poolOn(l.route.Node), l.task)
+}
+
+func expectsStandbyReads(now *cluster.Snapshot) bool {
+	for i := range now.Nodes {
+		if n := &now.Nodes[i]; n.ID != now.Primary && n.Weight > 0 && n.Status != cluster.Unused {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitTurn waits once. The read keeps its place while it is routed again, because a standby may catch up meanwhile.
+func (l *leaseSearch) awaitTurn() error {
+	l.scheduleRecheck()
+	wakeAt := l.queueDeadline()
+	inTime := l.await(wakeAt) || !wakeAt.Equal(l.deadline)
+	if err := l.checkInterrupted(); err != nil || inTime {
+		return err
+	}
+	return l.waitTimeoutError()
 }
 
 // queueDeadline returns when a queued exchange must wake up, or the zero time for never.
@@ -102,11 +119,11 @@ func (l *leaseSearch) changeNode() bool {
 		return false
 	}
 	in := l.routingInput(routing.Read)
-	in.Full = full
+	in.Full, in.Queued = full, l.change.queued
 	if !routing.LeaveFullNode(in, &s.route) {
 		return false
 	}
-	l.change, l.catchupDeadline = nodeChange{full: full, tried: true}, time.Time{}
+	l.change, l.catchupBegan = nodeChange{full: full, tried: true, queued: in.Queued}, time.Time{}
 	return true
 }
 

@@ -86,6 +86,10 @@ func (w *twinWorld) play(t *testing.T, seed uint64) {
 		await(t, func() bool { return !w.rig.catalog().Pending() })
 		w.run(sessions[w.IntN(len(sessions))])
 	}
+	for _, s := range sessions {
+		w.query(s, "select '01/02/03'::text::date")
+	}
+	w.migrateAfterDescribe(sessions[w.IntN(len(sessions))])
 	w.terminateRead(sessions[w.IntN(len(sessions))])
 }
 
@@ -145,11 +149,26 @@ func (w *twinWorld) run(s *twinSession) {
 	if s.status != 'I' {
 		w.query(s, "rollback")
 	}
+	w.finishMigration()
+	w.unblock()
+}
+
+func (w *twinWorld) finishMigration() {
 	if w.owed != "" {
 		w.other.direct.do(w.owed, "C:ALTER_TABLE Z:I")
 		w.owed = ""
 	}
-	w.unblock()
+}
+
+// migrateAfterDescribe plays an order of events that random scripts reach too seldom.
+func (w *twinWorld) migrateAfterDescribe(s *twinSession) {
+	const read = "select n, price from counter, prices where id = 1"
+	await(w.T, func() bool { return !w.rig.catalog().Pending() })
+	w.keepsSchema = strings.Contains(s.name, "isolation")
+	w.compare(s, []scriptMessage{{"Parse " + read, mParse("", read)}, {"Describe", mDescribe('S', "")}, {"Flush", mFlush()}})
+	w.migrate(true)
+	w.compare(s, []scriptMessage{{"Bind", mBind("", "")}, {"Execute", mExecute("", 0)}, {"Sync", mSync()}})
+	w.finishMigration()
 }
 
 // interfere does something beside the session that runs a script. If mayOvertake is set, a migration is tried through

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -56,7 +57,7 @@ type leaseSearch struct {
 	need             routing.Need
 	route            routing.Route // route is the latest routing decision.
 	loginDeadline    time.Time     // loginDeadline is when client_login_timeout expires. It is zero after the login.
-	catchupDeadline  time.Time     // catchupDeadline ends the wait for a standby to catch up.
+	catchupBegan     time.Time     // catchupBegan is when the read began to wait for a standby, or zero.
 	listenerDeadline time.Time     // listenerDeadline ends the wait for listening connections to reconnect.
 	losses           int           // losses counts the server connections that closed before they were used.
 	inQueue          bool          // inQueue is set while the exchange's waiter is in a pool's queue.
@@ -67,15 +68,14 @@ type leaseSearch struct {
 	retried           bool          // retried is set if the batch has waited for a standby before this search.
 
 	change         nodeChange
-	primaryIsShort bool // See routing.Input.PrimaryIsShort.
 	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see lostCatalogProof.
 }
 
 func (ex *exchange) newLeaseSearch(need routing.Need) leaseSearch {
 	before := ex.fallback.wait
-	retried := !before.deadline.IsZero() || ex.fallback.retries.needStandby()
+	retried := !before.began.IsZero() || ex.fallback.retries.needStandby()
 	return leaseSearch{batchWait: batchWait{exchange: ex}, need: need, arrived: ex.session.cluster.writes.Newest(),
-		catchupDeadline: before.deadline, retried: retried, firstRead: before.firstRead}
+		catchupBegan: before.began, retried: retried, firstRead: before.firstRead}
 }
 
 // findServer returns a server connection, and waits for one if necessary. The statistics count the
@@ -128,14 +128,16 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 		return nil, l.awaitStandby()
 	case route.Reason == routing.NoPrimary:
 		return nil, l.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
-	case route.WorthWaiting && l.mayAwaitCatchup():
-		return nil, l.awaitTopology(l.catchupDeadline, nil)
+	case route.WorthWaiting:
+		return nil, l.awaitTopology(l.catchupDeadline(*route), nil)
 	case l.abandonsChange():
 		return nil, nil
 	case route.Role == cluster.Primary && l.session.route.AheadOfPrimary(l.session.cluster.topology):
 		return nil, l.awaitPrimaryVisibility()
 	case l.mustWaitForListeners():
 		return nil, l.awaitTopology(l.listenerDeadline, nil)
+	case !l.hasTurn():
+		return nil, l.awaitTurn()
 	}
 	return l.acquire(l.route.Node)
 }
@@ -162,12 +164,14 @@ func (l *leaseSearch) awaitsCommitPositions() bool {
 		return false
 	}
 	l.broadcasts = s.cluster.changed.Broadcasts()
-	if s.cluster.writes.Settled(l.arrived) || !l.mayAwaitCatchup() {
+	limit := min(maxPositionWait, s.config().Routing.CatchupWait/2)
+	if s.cluster.writes.Settled(l.arrived) || limit == 0 {
 		return false
 	}
 	now := time.Now()
 	if l.positionsDeadline.IsZero() {
-		l.positionsDeadline = now.Add(min(maxPositionWait, l.catchupDeadline.Sub(now)/2))
+		l.positionsDeadline = now.Add(limit)
+		l.catchupBegan = cmp.Or(l.catchupBegan, now)
 	}
 	if now.Before(l.positionsDeadline) {
 		return true
@@ -183,15 +187,16 @@ func (l *leaseSearch) decideRoute() routing.Route {
 		s.route.Observe(time.Now(), s.leasedNode.epoch, s.route.Writes != routing.NeverWrote)
 	}
 	l.firstRead = l.firstRead || s.route.HasSeenNothing()
+	l.presence.leave()
 	in := l.routingInputAfter(l.need, l.arrived)
 	in.Tables, in.Full = l.read.Tables(), l.change.full
 	if r := &l.fallback.retries; r.last != nil {
 		in.Full = in.Full.Union(r.excluded(in.Topology.Current().Primary))
 	}
-	in.Quick = l.need == routing.Read && l.catchupDeadline.IsZero() && l.isQuickOnIdlePrimary()
+	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
 		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.onlySetsParameters()
-		in.MayWait, in.PrimaryIsShort = l.catchupDeadline.IsZero() || time.Now().Before(l.catchupDeadline), l.primaryIsShort
+		in.Waited, in.Queued = in.Now.Sub(cmp.Or(l.catchupBegan, in.Now)), l.change.queued
 		l.takeTrial(&in)
 		in.Trial = l.ahead.routingInfo.trial
 	}
@@ -204,7 +209,9 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	if (route.Role == cluster.Standby || route.WorthWaiting) && s.route.Consistency != config.ConsistencyEventual {
 		s.cluster.writes.NoteRead()
 	}
-	l.countOnPrimary(route.Role == cluster.Primary)
+	if s.cluster.hasChoice() {
+		l.presence.follow(route, &s.worker.balance.load, s.now())
+	}
 	l.requestPositions(route, in.Tables)
 	return route
 }
@@ -225,14 +232,15 @@ func (l *leaseSearch) nodeDeadline() time.Time {
 	return l.waitDeadline()
 }
 
-// mayAwaitCatchup reports whether a read may still wait for a standby to catch up. The first call
-// starts the timeout.
-func (l *leaseSearch) mayAwaitCatchup() bool {
+// catchupDeadline returns when a read that waits for a standby must be routed again. The first call starts the wait.
+func (l *leaseSearch) catchupDeadline(route routing.Route) time.Time {
 	now := time.Now()
-	if l.catchupDeadline.IsZero() {
-		l.catchupDeadline = now.Add(l.session.config().Routing.CatchupWait)
+	l.catchupBegan = cmp.Or(l.catchupBegan, now)
+	left := route.WaitLimit - now.Sub(l.catchupBegan)
+	if route.Lag > 0 {
+		left = min(left, cmp.Or(route.ReadyIn, route.RefreshInterval(1)))
 	}
-	return now.Before(l.catchupDeadline)
+	return now.Add(left)
 }
 
 // acquire takes a connection from a node's pool, or joins the pool's queue. After a wait it may return
@@ -282,9 +290,7 @@ func (l *leaseSearch) resumeAfterQueueWait() (*pool.Conn, error) {
 	inTime := l.endWait(wakeAt) || !wakeAt.Equal(l.deadline)
 	err := l.checkInterrupted()
 	if err == nil && !inTime && !l.waiter.Done() {
-		e := pgerr.QueryWait(l.pinHolders())
-		l.session.logError("query timed out waiting for a server connection", e)
-		err = e
+		err = l.waitTimeoutError()
 	}
 	if err == nil && !l.leavesQueue() {
 		return l.waitInQueue()
@@ -292,6 +298,12 @@ func (l *leaseSearch) resumeAfterQueueWait() (*pool.Conn, error) {
 	l.waiter.Cancel()
 	l.waiter, l.inQueue = nil, false
 	return nil, err
+}
+
+func (l *leaseSearch) waitTimeoutError() error {
+	e := pgerr.QueryWait(l.pinHolders())
+	l.session.logError("query timed out waiting for a server connection", e)
+	return e
 }
 
 // handleAcquireError returns nil if the search should try again after err, and otherwise the error for

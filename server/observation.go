@@ -37,6 +37,9 @@ func (ex *exchange) recordObservation(wrote bool) {
 		return
 	}
 	s.route.Observe(now, s.leasedNode.epoch, wrote)
+	if wrote {
+		s.cluster.topology.NoteCommit(now)
+	}
 	if wrote && ex.position.ticket == 0 {
 		s.cluster.writes.Record(now)
 		if s.cluster.topology.Current().ByOthers { // The primary may be replaced without warning; see routing.Session.confirmPendingWrite.

@@ -91,6 +91,7 @@ func (ex *exchange) canPipelineOnStandby(need routing.Need) bool {
 func (ex *exchange) leaseServer(need routing.Need) error {
 	s := ex.session
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
+	ex.presence.end()
 	ex.leasing = ex.newLeaseSearch(need)
 	ex.leasing.notifies = true
 	refusal := ex.fallback.retries.refusal()
@@ -115,6 +116,7 @@ func (ex *exchange) continueLease() error {
 	}
 	if err != nil {
 		ex.fallback = fallback{}
+		ex.presence.end()
 		ex.read.Reset()
 		return ex.failBatch(err)
 	}
@@ -206,16 +208,19 @@ func (l *leaseSearch) requestPositions(route routing.Route, tables routing.Table
 				topology.RequestPoll(time.Now())
 			}
 		}
-	case routing.QuickRead:
+	case routing.QuickRead, routing.StandbysBusy:
 		if now := l.task.Loop().Now(); now.Sub(topology.LastPollRequest()) >= quickReadPollInterval {
 			topology.RequestPrimaryPoll(now)
 		}
-	case routing.TokenPending, routing.Behind, routing.KeptUntilCaughtUp:
+	case routing.TokenPending, routing.Behind, routing.KeptUntilCaughtUp, routing.SoonerThanReplay:
 		l.ahead.routingInfo.sawEarlierWrites = true
-		if route.Reason == routing.TokenPending && route.WorthWaiting && l.mayAwaitCatchup() {
+		switch {
+		case route.WorthWaiting && route.Reason == routing.TokenPending:
 			topology.RequestPollNow(s.route.PendingSince.Time())
-		} else {
+		case route.WorthWaiting && route.Lag == 0, route.Reason == routing.KeptUntilCaughtUp:
 			topology.RequestPoll(time.Now())
+		default:
+			topology.RequestRefresh(time.Now(), route.RefreshInterval(int(s.worker.balance.load.waiting.Load())))
 		}
 		l.read.AwaitDecoded(tables, s.route.Token.LSN)
 	}

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -15,33 +14,7 @@ const (
 	quickReadTime = 500 * time.Microsecond
 	// maxDetour limits how much longer it may take if the standby is distant.
 	maxDetour = 2 * time.Millisecond
-	// maxIdleLoad is how many requests a nearly idle primary may have, including the new read.
-	maxIdleLoad = 3
-	// burstDuration is how long the primary counts as busy after it had more. Each change between a
-	// standby and the primary costs a proof, so the gaps in a burst must not cause one.
-	burstDuration = 100 * time.Millisecond
 )
-
-// primaryLoad counts this instance's requests that run on the primary or wait for its position. It counts
-// only if other instances use the cluster too.
-type primaryLoad struct {
-	requests  atomic.Int32
-	busyUntil atomic.Int64 // busyUntil is in nanoseconds since the Server was created.
-}
-
-// countOnPrimary sets whether the exchange counts toward the primary's load.
-func (ex *exchange) countOnPrimary(on bool) {
-	s := ex.session
-	switch {
-	case !on && ex.countedIn != nil:
-		ex.countedIn.requests.Add(-1)
-		ex.countedIn = nil
-	case on && ex.countedIn == nil && s.config().Shared:
-		if ex.countedIn = s.worker.primaryLoad; ex.countedIn.requests.Add(1) > maxIdleLoad {
-			ex.countedIn.busyUntil.Store(int64(s.now() + burstDuration))
-		}
-	}
-}
 
 // isQuickOnIdlePrimary returns routing.Input.Quick for the scanned batch.
 // With a distant primary, the time of a read does not show what it costs there.
@@ -55,12 +28,7 @@ func (ex *exchange) pollsAlone() bool {
 	if !s.config().Shared || s.route.Consistency != config.ConsistencyGlobal {
 		return false
 	}
-	load := s.worker.primaryLoad
-	others := load.requests.Load()
-	if ex.countedIn != nil {
-		others--
-	}
-	return others < maxIdleLoad && int64(s.now()) > load.busyUntil.Load()
+	return s.worker.balance.load.primaryIsIdle(s.cluster.topology.Current().Primary, s.now())
 }
 
 // isQuick reports whether the client has sent only one statement, whose recent executions took about as

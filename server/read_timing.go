@@ -57,7 +57,12 @@ func (s *session) statementOf(f *sqlparse.Facts) routing.Statement {
 func (ex *exchange) timingOf(f *sqlparse.Facts, outcome routing.Outcome) routing.Timing {
 	s := ex.session
 	began := max(s.clock.requested, ex.timing.waitEnded, ex.meter.LastAnswerAt())
-	return routing.Timing{Statement: s.statementOf(f), Node: s.leasedNode.node, Session: s.id, Took: s.now() - began, Outcome: outcome}
+	t := routing.Timing{Statement: s.statementOf(f), Node: s.leasedNode.node, Session: s.id, Took: s.now() - began,
+		Outcome: outcome, Others: ex.presence.others}
+	if began == ex.timing.waitEnded {
+		t.Queued = max(0, began-max(ex.presence.since, s.clock.requested))
+	}
+	return t
 }
 
 func (ex *exchange) isTrial() bool { return ex.leasing.route.Reason == routing.TrialRead }

@@ -144,8 +144,11 @@ func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 	default:
 		in.Written, in.LastWrite = s.cluster.writes.Before(arrived)
 	}
-	if s.route.Standby != cluster.NoNode {
-		in.Now = time.Now()
+	if s.cluster.nodeCount() > 1 || s.route.Standby != cluster.NoNode {
+		in.Now, in.Load = time.Now(), &w.balance.load.onNodes
+		if f := ex.ahead.batch.firstStatement; f != nil {
+			in.Cost = in.Standings.Costs[f.ID()]
+		}
 	}
 	return in
 }

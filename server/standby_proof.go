@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"time"
@@ -24,7 +25,7 @@ const maxUnprovenTime = 50 * time.Millisecond
 
 // earlierWait is what the next search for a server connection must know of a batch that has already waited for a standby.
 type earlierWait struct {
-	deadline  time.Time // deadline is when routing.catchup_wait ends. The batch carries no further proof.
+	began     time.Time // began is when the wait began. The batch carries no further proof.
 	canceled  bool      // canceled is set if the client has sent a cancel request meanwhile.
 	firstRead bool      // See leaseSearch.
 }
@@ -48,16 +49,16 @@ func (ex *exchange) sendProof(route routing.Route) {
 	if route.MustReplay == 0 {
 		return
 	}
-	ex.request = wire.AppendFrame(ex.appendProof(ex.request, route.MustReplay), wire.Sync, "")
+	ex.request = wire.AppendFrame(ex.appendProof(ex.request, route), wire.Sync, "")
 	ex.position = positionQuery{on: ex.session.server, proves: route.MustReplay, sent: ex.task.Loop().Now()}
 	ex.expectPosition()
 }
 
-func (ex *exchange) appendProof(b []byte, mustReplay cluster.LSN) []byte {
-	wait := min(ex.session.config().Routing.CatchupWait, maxProofWait).Milliseconds()
+func (ex *exchange) appendProof(b []byte, route routing.Route) []byte {
+	wait := min(route.WaitLimit, maxProofWait).Milliseconds()
 	var lsn [8]byte
 	var milliseconds [4]byte
-	binary.BigEndian.PutUint64(lsn[:], uint64(mustReplay))
+	binary.BigEndian.PutUint64(lsn[:], uint64(route.MustReplay))
 	binary.BigEndian.PutUint32(milliseconds[:], uint32(wait))
 	return ex.appendPositionQuery(b, awaitReplayName, sql.AwaitReplay, lsn[:], milliseconds[:])
 }
@@ -86,7 +87,7 @@ func (ex *exchange) judgeProof(q positionQuery) error {
 		return ex.handleConnLost(errUnproven)
 	}
 	ex.mayRetry(routing.NotFresh, pgerr.NotRetried(int(s.server.Node()), routing.NotFresh.String()))
-	ex.fallback.wait = earlierWait{deadline: q.sent.Add(s.config().Routing.CatchupWait), firstRead: ex.leasing.firstRead}
+	ex.fallback.wait = earlierWait{began: cmp.Or(ex.leasing.catchupBegan, q.sent), firstRead: ex.leasing.firstRead}
 	ex.read.Reset()
 	names := ex.outstandingServerNames()
 	reusable := ex.leavesNoTrace() && ex.rollBack(maxUnprovenTime) && ex.closeOnServer(names)

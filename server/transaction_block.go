@@ -170,20 +170,21 @@ func (ex *exchange) routeFromStandby() routing.Route {
 	l := ex.newLeaseSearch(routing.Read)
 	defer ex.stopWaiting()
 	for s.canceled = false; ; {
-		deadline := &l.positionsDeadline
-		if !l.awaitsCommitPositions() {
+		awaitsPositions := l.awaitsCommitPositions()
+		deadline := l.positionsDeadline
+		if !awaitsPositions {
 			route := l.decideRoute()
 			if route.Node == node {
 				return route
 			}
-			if !route.WorthWaiting || !l.mayAwaitCatchup() {
-				ex.fallback.wait = earlierWait{deadline: l.catchupDeadline, firstRead: l.firstRead}
+			if !route.WorthWaiting {
+				ex.fallback.wait = earlierWait{began: l.catchupBegan, firstRead: l.firstRead}
 				return route
 			}
-			deadline = &l.catchupDeadline
+			deadline = l.catchupDeadline(route)
 		}
 		ex.progress.yielded = true
-		if l.awaitTopology(*deadline, nil) != nil { // The statement was canceled, or the session is ending.
+		if l.awaitTopology(deadline, nil) != nil { // The statement was canceled, or the session is ending.
 			ex.fallback.wait.canceled = true
 			return routing.Route{Node: cluster.NoNode}
 		}

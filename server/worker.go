@@ -32,7 +32,6 @@ type worker struct {
 	admission     *admission
 	gates         *gates
 	consoles      *consoleClients
-	primaryLoad   *primaryLoad
 	balance       *balance
 	uptime
 
@@ -62,10 +61,6 @@ func (s *Server) newWorker(l *reactor.Loop, counts *stats.Loop) *worker {
 	w := &worker{loop: l, currentConfig: &s.currentConfig, auth: s.auth, parser: s.parser, log: s.log, uptime: s.uptime,
 		admission: s.admission, gates: &s.gates, consoles: &s.consoleClients, stats: counts, balance: s.balance,
 		sessions: map[*session]auth.Proof{}, outdated: map[*session]*wire.Error{}, stopConsole: map[*session]context.CancelFunc{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
-	w.primaryLoad = new(primaryLoad)
-	if l.Index() > 0 {
-		w.primaryLoad = s.workers[0].primaryLoad
-	}
 	if first := s.servers[0]; first != s {
 		w.logins = first.workers[l.Index()].logins
 		return w
@@ -106,7 +101,9 @@ func (w *worker) acquireExchange(s *session, t *reactor.Task) *exchange {
 	ex.session, ex.task = s, t
 	w.addExchange(ex)
 	w.replyBuffers.Lend(&ex.output)
-	ex.countOnPrimary(s.server != nil && ex.onPrimary())
+	if s.server != nil && s.cluster.hasChoice() {
+		ex.presence.enter(&w.balance.load.onNodes[s.server.Node()], s.now())
+	}
 	return ex
 }
 
@@ -130,7 +127,7 @@ const maxFreeExchanges = 256
 // releaseExchange takes back a finished exchange and caches it for reuse.
 func (w *worker) releaseExchange(ex *exchange) {
 	w.replyBuffers.Reclaim(&ex.output)
-	ex.countOnPrimary(false)
+	ex.presence.end()
 	ex.abandonPosition()
 	w.removeExchange(ex)
 	ex.clear()

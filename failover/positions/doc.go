@@ -7,4 +7,6 @@
 // A poller asks once a second, and at once when a read waits for a position. Reads that arrive during a
 // poll share the next one. On a quiet primary, an open transaction can leave the end of the WAL unflushed,
 // so that no standby receives it. The poller then commits an empty logical message (poller_checks.go).
+//
+// About once a second, the pollers follow a commit to the standbys, to learn how long a read would wait (lag.go).
 package positions

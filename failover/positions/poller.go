@@ -32,6 +32,7 @@ type poller struct {
 	trustedLSN cluster.LSN
 	schedule   pollSchedule
 	roundTrips roundTrips
+	lag        lagMeter
 	stall      stallCheck
 	blockedAt  time.Time // blockedAt is when checkBlockedReads last asked the node.
 	tail       cluster.WALTail
@@ -99,7 +100,9 @@ func (p *poller) nextPollAt() time.Time {
 		p.final, p.schedule = now.FinalWAL, pollSchedule{}
 	}
 	topology := p.shared.topology
-	demand := pollDemand{latest: topology.LastPollRequest(), urgent: topology.LastUrgentPollRequest(), standbys: topology.LastStandbyPollRequest()}
+	demand := pollDemand{latest: topology.LastPollRequest(), urgent: topology.LastUrgentPollRequest(),
+		standbys: topology.LastStandbyPollRequest(), refresh: topology.LastRefreshRequest(),
+		maxInterval: topology.MaxPollInterval(), usualLag: p.lag.usual()}
 	switch {
 	case isUpgraded(now, p.node.ID):
 		return p.schedule.primaryDue(demand)
@@ -112,7 +115,12 @@ func (p *poller) nextPollAt() time.Time {
 		}
 		return due
 	}
-	return p.schedule.standbyDue(max(p.shared.primaryLSN(now.Epoch), now.FinalWAL.LSN), demand)
+	due := p.schedule.standbyDue(max(p.shared.primaryLSN(now.Epoch), now.FinalWAL.LSN), demand)
+	p.lag.follow(p.shared.lagMark())
+	if at, needed := p.lag.due(); needed && at.Before(due) && !p.schedule.failed {
+		return at
+	}
+	return due
 }
 
 // poll takes one sample of a standby, or a series of them of the primary.
@@ -158,7 +166,9 @@ func (p *poller) pollStandby(ctx context.Context, now *cluster.Snapshot) error {
 		return err
 	}
 	flushed := p.shared.flushedLSN(s.Epoch)
-	s.Lag, s.AwaitsFlush = p.shared.lag(s), flushed != 0 && s.LSN >= flushed
+	p.lag.observe(s.Began, s.LSN)
+	s.Lag, s.CompleteAt = p.shared.lag(s)
+	s.UsualLag, s.AwaitsFlush = p.lag.usual(), flushed != 0 && s.LSN >= flushed
 	p.checkBlockedReads(ctx, &s)
 	p.shared.topology.RecordSample(p.node.ID, s)
 	return nil

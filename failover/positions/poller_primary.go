@@ -33,7 +33,7 @@ func (p *poller) pollPrimary(ctx context.Context, now *cluster.Snapshot) error {
 			return err
 		}
 		if p.complete(&s, 0) {
-			p.shared.recordPrimary(s, p.timeline)
+			p.shared.recordPrimary(s, flushed, p.timeline)
 			p.shared.topology.RecordSample(p.node.ID, s)
 			p.shared.wakeStandbysBehind(s.LSN)
 		}

@@ -25,6 +25,7 @@ type Tracker struct {
 	epoch    cluster.Epoch // epoch is the epoch that timeline and history belong to.
 	timeline cluster.Timeline
 	history  lsnHistory
+	mark     cluster.Mark // mark is the flushed position by which the standbys' usual lag is being measured.
 }
 
 // NewTracker returns a tracker that publishes its samples in topology. It calls requestProbe when a standby has a new
@@ -42,7 +43,7 @@ func (t *Tracker) Poll(ctx context.Context, n cluster.Node, config *atomic.Point
 // wakeStandbysBehind wakes the pollers of the standbys that are not known to have replayed up to lsn, if
 // sessions need their positions.
 func (t *Tracker) wakeStandbysBehind(lsn cluster.LSN) {
-	if time.Since(t.topology.LastStandbyPollRequest()) > demandWindow {
+	if min(time.Since(t.topology.LastStandbyPollRequest()), time.Since(t.topology.LastRefreshRequest())) > demandWindow {
 		return
 	}
 	now := t.topology.Current()
@@ -72,14 +73,28 @@ func (t *Tracker) flushedLSN(epoch cluster.Epoch) cluster.LSN {
 }
 
 // recordPrimary stores a sample of the primary.
-func (t *Tracker) recordPrimary(s cluster.Sample, timeline cluster.Timeline) {
+func (t *Tracker) recordPrimary(s cluster.Sample, flushed cluster.LSN, timeline cluster.Timeline) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if s.Epoch != t.epoch {
-		t.epoch, t.history = s.Epoch, lsnHistory{}
+		t.epoch, t.history, t.mark = s.Epoch, lsnHistory{}, cluster.Mark{}
 	}
 	t.timeline = timeline
 	t.history.add(s.Began, s.LSN)
+	// A poll just after a commit shows the whole lag. If only other processes write, any poll must do.
+	commit, lsn := t.topology.LastMeasuredCommit(), min(flushed, s.LSN)
+	followsCommit := commit.After(t.mark.Began) && s.Began.After(commit)
+	othersWrite := s.Began.Sub(commit) > 5*cluster.LagInterval && s.Began.Sub(t.mark.Began) >= cluster.LagInterval
+	if lsn > t.mark.LSN && (followsCommit || othersWrite) {
+		t.mark = cluster.Mark{Began: s.Began, LSN: lsn}
+		t.topology.WakePollers()
+	}
+}
+
+func (t *Tracker) lagMark() cluster.Mark {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mark
 }
 
 // primaryTimeline returns the primary's timeline in epoch, or 0 if it is not known.
@@ -92,11 +107,11 @@ func (t *Tracker) primaryTimeline(epoch cluster.Epoch) cluster.Timeline {
 	return t.timeline
 }
 
-func (t *Tracker) lag(s cluster.Sample) time.Duration {
+func (t *Tracker) lag(s cluster.Sample) (atLeast time.Duration, completeAt time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.epoch != s.Epoch {
-		return 0
+		return 0, time.Time{}
 	}
 	return t.history.lag(s.Began, s.LSN)
 }

@@ -10,7 +10,11 @@ type pollRequests struct {
 	// These are the highest times passed to any request, to RequestPollNow and to RequestPoll, in nanoseconds
 	// since Topology.createdAt. They are 0 before the first request.
 	latest, urgent, standbys atomic.Int64
-	wake                     [MaxNodes]chan struct{} // wake has a channel with one slot for each node's poller.
+	// refresh and commit are the highest times that RequestRefresh has acted on and that NoteCommit has got.
+	// measuredCommit is the last commit after which the standbys' lag was measured.
+	refresh, commit, measuredCommit atomic.Int64
+	maxInterval                     atomic.Int64            // maxInterval is the argument of LimitPollInterval.
+	wake                            [MaxNodes]chan struct{} // wake has a channel with one slot for each node's poller.
 }
 
 func (p *pollRequests) init() {
@@ -25,6 +29,55 @@ func (t *Topology) RequestPoll(at time.Time) {
 	t.raise(&t.pollRequests.latest, at)
 	t.raise(&t.pollRequests.standbys, at)
 	t.WakePollers()
+}
+
+// RequestRefresh asks for one poll of the primary and of each standby that is behind, unless it has done so within
+// the interval.
+func (t *Topology) RequestRefresh(now time.Time, interval time.Duration) {
+	if now.Sub(t.LastRefreshRequest()) >= interval {
+		t.raise(&t.pollRequests.refresh, now)
+		t.raise(&t.pollRequests.latest, now)
+		t.WakePollers()
+	}
+}
+
+// LagInterval is how often the standbys' UsualLag is measured. The polls for that replace those of an idle second.
+const LagInterval = 800 * time.Millisecond
+
+// NoteCommit records that a write has just been acknowledged. Now and then the pollers follow one to the standbys.
+func (t *Topology) NoteCommit(now time.Time) {
+	t.raise(&t.pollRequests.commit, now)
+	if now.Sub(t.LastMeasuredCommit()) >= LagInterval {
+		t.raise(&t.pollRequests.measuredCommit, now)
+		t.RequestPrimaryPoll(now)
+	}
+}
+
+// LastRefreshRequest returns when RequestRefresh last asked for polls, or the zero time.
+func (t *Topology) LastRefreshRequest() time.Time { return t.timeOf(&t.pollRequests.refresh) }
+
+// LastMeasuredCommit returns when NoteCommit last asked for a measurement, or the zero time.
+func (t *Topology) LastMeasuredCommit() time.Time { return t.timeOf(&t.pollRequests.measuredCommit) }
+
+// LastCommit returns about when the primary last committed, as far as this process knows.
+func (t *Topology) LastCommit() time.Time {
+	own, polled := t.timeOf(&t.pollRequests.commit), t.LastPrimarySample().QuietSince
+	if own.After(polled) {
+		return own
+	}
+	return polled
+}
+
+// LimitPollInterval has each node polled at least so often. 0 removes the limit.
+func (t *Topology) LimitPollInterval(limit time.Duration) {
+	if t.pollRequests.maxInterval.Swap(int64(limit)) != int64(limit) {
+		t.WakePollers()
+	}
+}
+
+// MaxPollInterval returns that limit.
+func (t *Topology) MaxPollInterval() time.Duration {
+	return time.Duration(t.pollRequests.maxInterval.Load())
 }
 
 // RequestPrimaryPoll is like RequestPoll, but leaves the standbys alone.

@@ -18,6 +18,11 @@ type Sample struct {
 	State ReplayState   // State is set only for a standby.
 	Delay time.Duration // Delay is a standby's recovery_min_apply_delay.
 	Stall *Stall        // Stall is nil unless the node is a standby whose replay waits for a lock.
+	// UsualLag is how long the standby has lately needed to replay a new commit.
+	UsualLag time.Duration
+	// CompleteAt is a time before which the standby is known to have every commit, or zero. Unlike Lag, it never
+	// makes a standby look fresher than it is.
+	CompleteAt time.Time
 	// Blocked is nil unless the node is a lagging standby whose backends wait for a lock that replay holds. It has no Holders.
 	Blocked *Stall
 	// CancelsReads is set for a standby whose replay cancels reads that need rows which VACUUM has removed.

@@ -163,7 +163,7 @@ func (c *Config) setDefaults() {
 			MaxPreparedSize:       64 << 20,
 		},
 		TCP: TCP{KeepAlive: true},
-		Routing: Routing{CatchupWait: 10 * time.Millisecond, DeferBegin: true, LoadBalanceMode: true, AllowSQLComments: true, CheckUnloggedTable: true,
+		Routing: Routing{CatchupWait: DefaultCatchupWait, DeferBegin: true, LoadBalanceMode: true, AllowSQLComments: true, CheckUnloggedTable: true,
 			ReadOnlyFunctions: []string{}, WriteFunctions: []string{}, PrimaryQueries: []string{}, RelcacheExpire: 5 * time.Minute},
 		Peers:       []string{},
 		StateDir:    "/var/lib/pgherd",

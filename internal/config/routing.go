@@ -9,7 +9,7 @@ import (
 // Routing configures how the node for a read is chosen. A key has the name of the equivalent Pgpool-II
 // parameter, if there is one.
 type Routing struct {
-	// CatchupWait is how long a read waits for a standby to catch up before it goes to the primary.
+	// CatchupWait is the longest that a read waits for a standby to catch up before it goes to the primary.
 	CatchupWait time.Duration `yaml:"catchup_wait"`
 	// DeferBegin delays BEGIN until the first statement of the transaction, which determines the node.
 	DeferBegin bool `yaml:"defer_begin"`
@@ -150,3 +150,6 @@ func (v validator) checkCache(c Cache) {
 	}
 	checkRange(v, "cache.verify", c.Verify, 0, 1)
 }
+
+// DefaultCatchupWait is the default of Routing.CatchupWait. Up to this value, reads wait only if that pays.
+const DefaultCatchupWait = 250 * time.Millisecond

@@ -49,6 +49,7 @@ type Pool struct {
 	idle              [][]*Conn // idle has the idle connections of each loop, most recently used last.
 	waiters           waitQueue // waiters wait for a connection, oldest first.
 	open              int       // open counts the open connections plus those being dialed.
+	turns             turns
 	dialing           int
 	releasedSinceDial bool // releasedSinceDial is set if a connection has been released since the last dial began.
 	stalled           bool // stalled is set if connections are leased, but none was released during or after the last dial.

@@ -4,6 +4,7 @@ package explain
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
@@ -31,7 +32,7 @@ func Lines(q Query, in routing.Input, session routing.Session, fixed *routing.Ro
 	}
 	lines := []string{"Route: " + nodeName(topology, route.Node), "  Reason: " + route.Reason.String()}
 	if route.WorthWaiting {
-		lines = append(lines, "  Waits up to "+in.CatchupWait.String()+" for a standby that is close behind")
+		lines = append(lines, "  Waits up to "+route.WaitLimit.Round(time.Millisecond).String()+" for a standby that is close behind")
 	}
 	lines = append(lines, statementLine(q, in.Need))
 	if q.Cause != "" && in.Need == routing.Write && f.Kind == sqlparse.Select {
@@ -47,6 +48,12 @@ func Lines(q Query, in routing.Input, session routing.Session, fixed *routing.Ro
 	lines = append(lines, sessionLines(&session)...)
 	for _, c := range candidates {
 		lines = append(lines, candidateLine(topology, c, in.Standings.Of(c.Node)))
+		if in.Standings == nil {
+			continue
+		}
+		if why := in.Standings.Explain(c.Node, topology, in.CatchupWait, in.Now); why != "" {
+			lines = append(lines, "  Load: "+why)
+		}
 	}
 	return lines
 }

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"testing"
+	"time"
+)
+
+// TestWritesKeepTheirShare checks that reads which fall back to the primary leave a connection to the writes, and that
+// those which wait return to a standby that has caught up.
+func TestWritesKeepTheirShare(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 4, "create table t (a int); create table slow as select 1 as a")
+	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = time.Millisecond })
+	r.cluster.PauseReplay(1)
+	writer, admin := r.raw(), r.cluster.Conn(0)
+	writer.do("insert into t values (1)", "C:INSERT_0_1 Z:I")
+
+	// Open transactions that have only read do not count, so an application can still use the whole pool.
+	var blocks []*rawClient
+	for range 4 {
+		c := r.raw()
+		c.do("begin", begun)
+		c.do("table t", "T D:1 C:SELECT_1 Z:T")
+		blocks = append(blocks, c)
+	}
+	for _, c := range blocks {
+		c.do("commit", committed)
+	}
+
+	const sleepers = "from pg_stat_activity where wait_event = 'PgSleep' and query like '%as report'"
+	for range 3 {
+		r.raw().send(mQuery("select pg_sleep(600) as report"))
+	}
+	await(t, func() bool { return query[int](t, admin, "select count(*) "+sleepers) == 3 })
+	defer mustExec(t, admin, "select pg_cancel_backend(pid) "+sleepers)
+	for _, c := range blocks {
+		c.send(mQuery("table slow"))
+	}
+	await(t, func() bool { return r.server.balance.load.onNodes.On(0) == 3+len(blocks) })
+	writer.do("insert into t values (2)", "C:INSERT_0_1 Z:I")
+
+	before := r.server.Selects(1)
+	r.cluster.ResumeReplay(1)
+	for _, c := range blocks {
+		c.want(1, "T D:1 C:SELECT_1 Z:I")
+	}
+	if n := r.server.Selects(1) - before; n != uint64(len(blocks)) {
+		t.Errorf("the standby has served %d of the waiting reads", n)
+	}
+}
