@@ -49,9 +49,9 @@ done
 cd root
 cp -P /bin /sbin /lib* .
 rm -rf etc/systemd/system etc/rc?.d etc/postgresql etc/pgherd etc/fstab etc/ssh etc/polkit-1/rules.d/* etc/sudoers.d/*
-mkdir -p etc/ssh var/log var/lib
+mkdir -p etc/ssh var/log/journal var/lib
 install -d -o postgres -g postgres etc/postgresql var/lib/postgresql
-: >etc/machine-id
+systemd-id128 new >etc/machine-id
 echo 'UsePAM yes' >etc/ssh/sshd_config
 ssh-keygen -q -N '' -t ed25519 -f etc/ssh/ssh_host_ed25519_key
 SYSTEMCTL_SKIP_SYSV=1 systemctl -q --root=. enable ssh.service postgresql.service
@@ -146,6 +146,17 @@ class Host:
         self.power_off()
         self.power_on()
 
+    def plug(self, connected: bool) -> None:
+        """Connects the host to the switch, or cuts it off without its noticing."""
+        sh(f"ip link set {self.name} " + ("master switch" if connected else "nomaster"))
+
+    def override_unit(self, heading: str) -> None:
+        """Applies the drop-in from a section of the fleet's page, and starts pgherd with it."""
+        section = (SOURCE / "docs/fleet.md").read_text().split(f"\n## {heading}\n")[1]
+        self.run("""install -D -m 644 /dev/stdin /etc/systemd/system/pgherd.service.d/override.conf
+                    systemctl daemon-reload; systemctl stop pgherd; systemctl start pgherd""",
+                 typed=re.findall(r"```ini\n(.*?)```", section, flags=re.S)[0])
+
     def run(self, script: str, typed: str = "") -> str:
         """Runs a script as root, and returns its output."""
         init = Path(f"/proc/{self.container.pid}/task/{self.container.pid}/children").read_text().strip()
@@ -185,14 +196,14 @@ def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
 
 def tutorial() -> dict[int, Host]:
     """Boots the tutorial's hosts, and runs its commands."""
-    hosts = boot((5, *NODES))
+    hosts = boot(NODES)
     hosts[10].run(f"apt install postgresql-{MAJOR}; runuser -u postgres -- psql",
                   typed=f"CREATE USER app PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app")
     follow(hosts, manual_steps("getting-started.md", "From one server to three nodes"))
     return hosts
 
 
-def console(command: str, member: int = 5) -> str:
+def console(command: str, member: int = 10) -> str:
     """Returns the rows and the notices of a console command."""
     target = f"host=10.0.0.{member} port=9999 user=postgres password={PASSWORD} dbname=pgpool connect_timeout=5"
     done = subprocess.run(["psql", "-XAtq", "-c", command, target], text=True, capture_output=True, timeout=300)
@@ -201,13 +212,33 @@ def console(command: str, member: int = 5) -> str:
     return (done.stdout + done.stderr).strip()
 
 
-def primary() -> int:
-    return NODES[int(console("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'"))]
+def primary(member: int = 10) -> int:
+    return NODES[int(console("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'", member))]
 
 
-def await_health() -> None:
+def leader() -> int:
+    return NODES["abc".index(console("SELECT name FROM pool_fleet WHERE role = 'leader'"))]
+
+
+def others(number: int) -> list[int]:
+    return [n for n in NODES if n != number]
+
+
+def make_primary(number: int) -> None:
+    if primary() != number:
+        assert "warning" not in console(f"PROMOTE NODE {NODES.index(number)}")
+        await_health()
+
+
+def print_logs(hosts: dict[int, Host]) -> None:
+    for host in hosts.values():
+        with contextlib.suppress(RuntimeError, OSError):  # The host may be off.
+            print(host.name, host.run("journalctl --unit pgherd --output cat | grep -v command= | tail -60"), sep="\n")
+
+
+def await_health(nodes: int = len(NODES)) -> None:
     def healthy() -> bool:
-        if console("SELECT count(*) FROM pool_nodes WHERE status = 'up'") != str(len(NODES)):
+        if console("SELECT count(*) FROM pool_nodes WHERE status = 'up'") != str(nodes):
             raise RuntimeError(console("SHOW POOL_HEALTH"))
         rows = console("CHECK")
         if any(row.split("|")[1] != "ok" for row in rows.splitlines()):
@@ -219,15 +250,16 @@ def await_health() -> None:
 class Writer:
     """Inserts a row every 10 ms during a with block, and reconnects at once if it must. It fails if a confirmed row is lost."""
 
-    def __init__(self, addresses: str = "10.0.0.5") -> None:
+    def __init__(self, *members: int) -> None:
+        addresses = ",".join(f"10.0.0.{n}" for n in members or NODES)
         self.target = f"host={addresses} port=9999 user=app password={PASSWORD} connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=1"
         self.confirmed: dict[int, float] = {}  # It maps each row to the time of its confirmation.
-        self.closed = self.errors = 0
+        self.closed = self.errors = self.last = 0
         self.ending = threading.Event()
         self.thread = threading.Thread(target=self.write, daemon=True)
 
     def __enter__(self) -> "Writer":
-        self.query("CREATE TABLE IF NOT EXISTS ledger (n int); DELETE FROM ledger RETURNING n")
+        self.query("CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY); DELETE FROM ledger RETURNING n")
         self.thread.start()
         self.await_writes()
         return self
@@ -258,7 +290,7 @@ class Writer:
                 connection = connection or psycopg2.connect(self.target)
                 connection.autocommit = True
                 connection.cursor().execute("INSERT INTO ledger VALUES (%s)", (row,))
-                self.confirmed[row] = time.monotonic()
+                self.confirmed[row], self.last = time.monotonic(), row
             except psycopg2.Error as error:
                 self.errors += 1
                 if connection and (connection.closed or error.pgcode == "25006"):  # The second means that it leads to a standby.

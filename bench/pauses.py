@@ -16,13 +16,14 @@ EVENTS = ("Switchover", "Crash", "Power-off")
 
 class Pgherd:
     """The tutorial's cluster."""
-    name, front = "pgherd", 5
+    name, front = "pgherd", 10
 
     def __init__(self) -> None:
         self.hosts = hosts.tutorial()
 
     def await_primary(self) -> int:
         hosts.await_health()
+        self.front = hosts.others(hosts.primary())[0]  # The client uses a member whose host stays up.
         return hosts.primary()
 
     def switch_over(self) -> None:
@@ -83,7 +84,7 @@ class Patroni:
 
 def measure(system: Union[Pgherd, Patroni], event: str, phase: float) -> Writer:
     host = system.hosts[system.await_primary()]
-    writer = Writer(f"10.0.0.{system.front}")
+    writer = Writer(system.front)
     wait_for("the primary", lambda: writer.query("SELECT 1 FROM txid_current()"))
     with writer:
         time.sleep(phase)  # The event must not be in step with the health checks.

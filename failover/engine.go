@@ -215,6 +215,11 @@ func (e *Engine) Restart(ctx context.Context, node cluster.NodeID, progress func
 	return err
 }
 
+// Vacate announces that a node's host is shutting down, and switches over if the node is the primary.
+func (e *Engine) Vacate(ctx context.Context, node cluster.NodeID) error {
+	return e.request(ctx, decide.Requested{Kind: decide.RequestVacate, Node: node}, nil)
+}
+
 // PauseFailover disables automatic failover until ResumeFailover, even across a restart of pgherd.
 // Promote still works.
 func (e *Engine) PauseFailover(ctx context.Context) error {

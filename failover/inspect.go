@@ -85,7 +85,7 @@ func (e *Engine) Observations() []decide.Observation {
 // members' reports.
 func (e *Engine) recordObservation(node cluster.NodeID, r decide.Report) {
 	reached := r.Outcome == decide.Alive || r.Outcome == decide.Rejected
-	e.observations[node].Store(&decide.Observation{Began: r.Began, Reached: reached})
+	e.observations[node].Store(&decide.Observation{Began: r.Began, Reached: reached, Held: r.Held})
 	if !reached && e.fleet != nil && e.topology.Published().Primary == node {
 		e.fleet.Hurry()
 	}

@@ -43,6 +43,9 @@ type monitor struct {
 	privileges     privilegeCache // privileges is the result of the last privilege check.
 	timelines      timelineCache
 	refusal        positionsRefusal
+	latest         atomic.Pointer[decide.Report] // latest is nil before the first report.
+	localPID       atomic.Int64                  // localPID is the last backend if that ran on pgherd's own host, and otherwise 0.
+	held           atomic.Bool                   // held is decide.OwnPrimary.Held.
 	newConn        newConnCheck
 
 	outOfResources bool        // outOfResources is set while pgherd lacks a resource that it needs to probe.
@@ -72,7 +75,8 @@ func (m *monitor) run(ctx context.Context) {
 			continue
 		}
 		m.health.recordProbe(r, time.Now(), m.config.Load().HealthCheck.MaxRetries)
-		r.Earlier = m.outage
+		r.Earlier, r.Held = m.outage, m.held.Load()
+		m.latest.Store(&r)
 		m.report(ctx, m.node.ID, r)
 		m.outage = m.outage.After(r, time.Now())
 		failures := m.outage.Failures

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -47,6 +48,7 @@ func (a *attempt) run(ctx context.Context, m *monitor) (err error) {
 		if a.conn, err = m.connect(ctx); err != nil {
 			return err
 		}
+		m.localPID.Store(int64(host.LocalBackend(a.conn.PgConn())))
 	}
 	c := m.config.Load()
 	if worksWithoutPositions(c) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -233,6 +234,14 @@ func (r *runner) rejoin(ctx context.Context, i Instance, a decide.Action, f *dec
 		return err
 	}
 	if err := i.Configure(a.Settings); err != nil {
+		return err
+	}
+	if a.StayDown { // Another leader may see the node return, and would not know its former slots.
+		for _, name := range a.Slots {
+			if name == filepath.Base(name) && name[0] != '.' {
+				err = errors.Join(err, i.Host().RemoveAll(filepath.Join(r.node(a.Node).DataDirectory, "pg_replslot", name)))
+			}
+		}
 		return err
 	}
 	if f.TakenBack, err = r.startOrTakeBack(ctx, i, a); err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -195,7 +196,11 @@ func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, 
 	}
 	r.awaitTimeline(ctx, c, a)
 	r.reenableRestoreCommand(ctx, c, a.Node)
-	if _, err := slots.Reconcile(ctx, c, r.formerSlots(a.Slots)); err != nil {
+	former := r.formerSlots(a.Slots)
+	for _, id := range a.Standbys { // A cascading standby may not have reconnected yet.
+		former.Absent = slices.DeleteFunc(former.Absent, func(name string) bool { return name == r.node(id).SlotName() })
+	}
+	if _, err := slots.Reconcile(ctx, c, former); err != nil {
 		r.log.Warn("could not drop former replication slots", "node", a.Node, "error", err)
 	}
 	return nil

@@ -84,6 +84,7 @@ type Action struct {
 	// WAL first.
 	ReplayAll  bool
 	ForUpgrade bool          // ForUpgrade tells Quiesce and Stop that Node will stay down for a major upgrade.
+	StayDown   bool          // StayDown makes Rejoin leave the start of Node to the next boot of its host.
 	Major      int           // Major is the version of the old cluster, for Revert.
 	Delay      time.Duration // Delay is the time to wait before the action starts.
 	// Spare is how long Fence waits for a silent Node to answer, and then leaves it running. Without access to the
@@ -100,10 +101,12 @@ type Action struct {
 	// Settings are the values that Node needs to replay, for AwaitReplay, Collect, Repoint and Rejoin.
 	Settings map[string]string
 	// Conninfo is primary_conninfo from before Freeze, for Unfreeze and Repoint. It is "" if unknown.
-	Conninfo  string
-	Standbys  []cluster.NodeID // Standbys lists all standbys of the failover for Freeze, and those whose timeline Launch checks.
-	Senders   []int            // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
-	Slots     []string         // Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
+	Conninfo string
+	// Standbys lists all standbys of the failover for Freeze, those whose timeline Launch checks, and those whose
+	// slots Repoint leaves on Node.
+	Standbys  []cluster.NodeID
+	Senders   []int    // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
+	Slots     []string // Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
 	Request   uint64
 	Text      string // Text is the message of Progress and Note.
 	SyncNames string // SyncNames is the synchronous_standby_names that SetSyncNames, PromoteNode and Verify set.

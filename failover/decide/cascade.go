@@ -32,6 +32,16 @@ func (s *State) survivingRelay(n *nodeView, end cluster.LSN) (cluster.NodeID, bo
 	return id, relay.canRelay() && received <= end
 }
 
+// stayingWith returns the standbys that go on streaming from relay after the promotion.
+func (s *State) stayingWith(relay cluster.NodeID) (ids []cluster.NodeID) {
+	for _, n := range s.nodes {
+		if from, stays := s.survivingRelay(&n, s.op.receivedByCandidate()); stays && from == relay && n.canRelay() {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
 // canRelay reports whether n follows the primary, or is expected to.
 func (n *nodeView) canRelay() bool {
 	return n.Status.InService() && n.isLiveStandby() && !n.Diverged && !n.Forked

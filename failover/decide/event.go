@@ -63,12 +63,14 @@ const (
 	RequestMove
 	RequestMoved   // RequestMoved finishes the move once the new address has been announced.
 	RequestUpgrade // RequestUpgrade starts, finishes or cancels a major upgrade.
+	RequestVacate  // RequestVacate announces that the node's host is shutting down.
 	RequestPause   // RequestPause disables automatic failover.
 	RequestResume  // RequestResume ends RequestPause.
 )
 
 func (k RequestKind) String() string {
-	return [...]string{"promote", "attach", "detach", "recover", "recovered", "drain", "drained", "change", "restart", "move", "moved", "upgrade", "pause", "resume"}[k]
+	return [...]string{"promote", "attach", "detach", "recover", "recovered", "drain", "drained", "change", "restart", "move", "moved", "upgrade",
+		"vacate", "pause", "resume"}[k]
 }
 
 // Done is the result of an action.

@@ -10,6 +10,7 @@ import (
 type Observation struct {
 	Began   time.Time // Began is when the probe began, or zero if there was none.
 	Reached bool
+	Held    bool // Held is explained at OwnPrimary.
 }
 
 // HealthReport holds another member's observations, indexed by node ID.

@@ -49,6 +49,9 @@ type member struct {
 	settled      uint64
 	inFlight     *write
 
+	own    *OwnPrimary    // own is nil unless the member guards the node with its own number.
+	record cluster.Record // record is the last one that the member has received.
+
 	isLeader        bool // isLeader is set while the member believes that it is the leader.
 	deposed         bool // deposed is set if the member is about to learn of a newer term.
 	table           *lease.Table
@@ -157,6 +160,7 @@ func (f *fleetModel) tick() {
 		}
 		if f.isActive(m) {
 			f.serve(m)
+			f.guard(m)
 		}
 	}
 	for _, m := range f.members {
@@ -302,7 +306,7 @@ func (f *fleetModel) follow(o, leader *member) {
 func (f *fleetModel) healthReport(o *member) HealthReport {
 	t := HealthReport{Asked: f.now}
 	for i := range f.nodes {
-		t.Observations = append(t.Observations, Observation{Began: f.now, Reached: f.reachesNode(o, i)})
+		t.Observations = append(t.Observations, Observation{Began: f.now, Reached: f.reachesNode(o, i), Held: o.holds(i)})
 	}
 	return t
 }
@@ -320,6 +324,7 @@ func (f *fleetModel) runEngine(m *member) {
 		if f.unreachable[[2]int{m.id, i}] {
 			r = Report{Began: f.now, Outcome: TimedOut, Detail: "timeout"}
 		}
+		r.Held = m.holds(i)
 		f.step(m, Probed{id, r})
 	}
 	f.step(m, Tick{})
@@ -596,6 +601,7 @@ func TestFleetModel(t *testing.T) {
 	for i := range count {
 		c := newScheduleGenerator(first, uint64(i))
 		f := newFleetModel(t, c.name, 3+2*(i/4%2), 2+i%2, i/2%2, []cluster.Access{cluster.AccessNone, cluster.AccessLocal}[i/8%2])
+		f.config.SelfFence = i/16%2 == 1
 		schedule := c.schedule(len(f.members), len(f.nodes))
 		f.run(schedule)
 		if f.failed {

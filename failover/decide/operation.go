@@ -69,9 +69,10 @@ type operation struct {
 
 	// Unproven is set if the candidate has not replayed all its WAL, or if a node was promoted outside
 	// pgherd.
-	Unproven     bool
-	RejoinFailed bool // RejoinFailed is set if a node could not follow To.
-	Canceled     bool // Canceled is set if the caller has canceled. The rollback starts when the phase ends.
+	Unproven      bool
+	FromStaysDown bool // FromStaysDown is set if From is made a standby without being started.
+	RejoinFailed  bool // RejoinFailed is set if a node could not follow To.
+	Canceled      bool // Canceled is set if the caller has canceled. The rollback starts when the phase ends.
 }
 
 // task identifies an action whose Done event is pending.

@@ -19,6 +19,10 @@ func (s *stepper) graceReason(p *nodeView) string {
 		return "pgherd has just started, and the node may be starting too"
 	case p.Last.Outcome.isSilence():
 		return ""
+	case p.isLeaving(s.now):
+		return ""
+	case s.config.SelfFence && s.now.Sub(s.startedAt) < min(grace, heldReportAge):
+		return "the member on its host may have stopped it"
 	case p.ShuttingDown && s.now.Sub(p.FirstFailureBegan) < grace:
 		return "it was shut down and may be restarting"
 	case s.hasJustBegunToStart(p):

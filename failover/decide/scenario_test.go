@@ -36,7 +36,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	        [from=NODE] [lsn=X/Y] [sys=ID] [age=DURATION] [tli=N] [paused=yes] [delay=DURATION] [switch=X/Y,...]
 //	        [started=N] [resumed=X/Y] [end_unknown=yes] [timeline_uncertain=yes] [writes=wal|data] [partial=yes]
 //	        [major=N] [no_positions=yes] [outside=yes] [immediate=yes] [restore_replaced=yes] [read_only=yes]
-//	        [unlisted=PID/NAME,...] [via=unlisted]
+//	        [unlisted=PID/NAME,...] [via=unlisted] [earlier=FAILURES]
 //	        [lacks=all|failover|failover14|demote] [slots=LOGICAL,...] [slot=SLOT] [invalidated=SLOT] [rewind_slot=yes]
 //	        [sync=NODE,...] [potential=NODE,...] [acks=N] [flush=X/Y] [names=SETTING] [asynchronous=yes]
 //	        [stores=NAME@X/Y,...] [unreachable_store=NAME] [awaits=SLOT,...] [consumer=no]
@@ -49,12 +49,12 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	    changes a node's address; the word says which server answers at the old address, and the
 //	    arguments describe the server at the new one
 //	promote NODE [force|keep] / attach NODE / detach NODE / restart NODE [keep] / pause / resume
-//	recover NODE / recovered NODE [error] / drain NODE / drained NODE
+//	recover NODE / recovered NODE [error] / drain NODE / drained NODE / vacate NODE
 //	upgrade start|finish|cancel [force] / explain upgrade
 //	reboot
 //	    starts a new engine from the last saved record
 //	add COUNT / remove NODE,... / re-add NODE,...
-//	member NAME reaches|misses NODE
+//	member NAME reaches|misses|holds NODE
 //	configure synchronous=N [strict=yes]
 //	cancel REQUEST
 //	wait DURATION
@@ -245,7 +245,7 @@ func (sc *scenario) command(line string) {
 	case "member":
 		id := parseIDs(plain[2])[0]
 		t := HealthReport{Asked: sc.now, Observations: make([]Observation, len(sc.state.nodes))}
-		t.Observations[id] = Observation{Began: sc.now, Reached: plain[1] == "reaches"}
+		t.Observations[id] = Observation{Began: sc.now, Reached: plain[1] == "reaches", Held: plain[1] == "holds"}
 		sc.step(HealthReported{plain[0], t})
 	case "move", "moved":
 		sc.move(words[0], plain, args)

@@ -169,6 +169,7 @@ type nodeView struct {
 	ShuttingDown bool // ShuttingDown is set if the node does not answer and has reported a shutdown or a startup.
 	// StartingSince is when the node was first seen starting or shutting down since it last answered.
 	StartingSince time.Time
+	LeavingUntil  time.Time // LeavingUntil is when the announcement of a shutdown of its host expires.
 	Launch        launchState
 	Stall         stall
 	// RestoreReplacedSince is when pgherd first saw a temporary restore_command, or last tried to reset it.
@@ -437,7 +438,7 @@ func (n *nodeView) applyReport(r Report, now time.Time) {
 	if r.Outcome != Alive {
 		was := n.Last
 		was.Began, was.Outcome, was.Detail, was.Receiver = r.Began, r.Outcome, r.Detail, Receiver{}
-		was.Received, was.Damaged = max(was.Received, r.Received), r.Damaged
+		was.Received, was.Damaged, was.Held = max(was.Received, r.Received), r.Damaged, r.Held
 		r = was
 	}
 	if r.Timeline != n.Last.Timeline {
@@ -454,6 +455,9 @@ func (n *nodeView) applyReport(r Report, now time.Time) {
 	}
 	if !r.Archiver.Busy || r.Archiver.Last != n.Last.Archiver.Last {
 		n.ArchiverOKAt = r.Began
+	}
+	if r.Started.Differs(n.Last.Started) {
+		n.LeavingUntil = time.Time{}
 	}
 	n.Last = r
 	if r.Receiver.Status == "streaming" && r.Receiver.Name != "" {

@@ -45,6 +45,8 @@ func (s *stepper) handleDeadPrimary(p *nodeView) {
 	case later != nil:
 		s.setStatus(p.ID, cluster.Quarantine, fmt.Sprintf("%s; node %d is on a later timeline, so a node was promoted outside "+
 			"pgherd: run PROMOTE NODE n FORCE on the node whose history you want to keep", reason, later.ID))
+	case s.isHeld(p, s.now) && s.isLaunchable(p) && p.Launch.Failure == "" && p.Launch.Attempts <= 1:
+		s.setStatus(p.ID, cluster.Quarantine, "is stopped because of failover.self_fence, and is being started again")
 	case !s.config.Auto:
 		s.setStatus(p.ID, cluster.Down, reason+"; automatic failover is off: run PROMOTE NODE n")
 	case len(s.candidates()) == 0:

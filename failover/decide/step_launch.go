@@ -14,7 +14,8 @@ import (
 
 // This file starts stopped servers while the cluster has no primary, if failover.auto_recover is on.
 // Starting the primary loses nothing. If it cannot be started, the standbys are, so that one of them can
-// replace it. Once there is a primary, the recovery engine takes care of the other nodes.
+// replace it. Once there is a primary, the recovery engine takes care of the other nodes. A primary that
+// failover.self_fence holds is started in any case.
 
 const (
 	// launchDelay gives a service manager time to start a server that has crashed. It is also the wait
@@ -41,14 +42,15 @@ func (l launchState) reasonSuffix() string {
 
 // launchStoppedServers runs whenever the primary p is dead and no failover has started.
 func (s *stepper) launchStoppedServers(p *nodeView) {
+	automatic := s.config.AutoRecover != sections.AutoRecoverOff && !s.auto.paused
 	switch {
-	case s.config.AutoRecover == sections.AutoRecoverOff || s.auto.paused || s.op != nil || s.preflight != nil:
+	case s.op != nil || s.preflight != nil || (!automatic && !s.isHeld(p, s.now)):
 	case p.Status.InService() || (!p.Fault.failed() && s.standbysStillReceive(p)): // The primary may be running.
 	case p.Fault.ambiguous() || s.mayBeSuperseded():
 	case p.Last.Outcome == Starting:
 	default:
 		s.launch(p, cluster.Primary)
-		if s.isLaunchable(p) && p.Launch.Failure == "" && p.Launch.Attempts <= 1 {
+		if !automatic || (s.isLaunchable(p) && p.Launch.Failure == "" && p.Launch.Attempts <= 1) {
 			return
 		}
 		for i := range s.nodes {
@@ -74,15 +76,18 @@ func (s *stepper) isLaunchable(n *nodeView) bool {
 // launch starts n's server in the given role if an attempt is due. A server that was shut down on
 // purpose has RestartGrace to come back.
 func (s *stepper) launch(n *nodeView, role cluster.Role) {
-	wait := min(launchDelay, s.config.RestartGrace)
-	if n.ShuttingDown {
+	wait, setting := min(launchDelay, s.config.RestartGrace), "auto_recover"
+	if s.isHeld(n, s.now) {
+		wait, setting = 0, "self_fence"
+	} else if n.ShuttingDown {
 		wait = s.config.RestartGrace
 	}
 	if !s.isLaunchable(n) || n.Launch.Running || s.now.Before(n.Launch.NextAt) || s.now.Sub(n.FirstFailureBegan) < wait {
 		return
 	}
 	if n.Launch.Attempts == 0 {
-		s.note("auto_recover: starting node %d as a %s, because its server is stopped and the cluster has no primary", n.ID, role)
+		s.note("%s: starting node %d as a %s, because its server is stopped and the cluster has no primary",
+			setting, n.ID, role)
 	}
 	n.Launch.Running = true
 	n.Launch.Attempts++

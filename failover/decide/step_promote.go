@@ -213,7 +213,8 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 		s.progress("node %d continues to stream from node %d", n.ID, relay)
 		s.keepCascade(n, relay)
 	case n.isLiveStandby() && !s.isForeign(n):
-		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, op.To)})
+		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, op.To),
+			Standbys: s.stayingWith(n.ID)})
 	case n.Status.InService():
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("did not answer when node %d became the primary", op.To))
 	}
@@ -237,8 +238,17 @@ func (s *stepper) rejoinOldPrimary(n *nodeView) {
 	}
 	s.setStatus(n.ID, cluster.Down, "is being started as a standby")
 	n.FormerSlots = s.receiverSlots()
-	s.startAction(Action{Kind: Rejoin, Node: n.ID, To: s.op.To, Settings: s.settingsToRaise(n.ID, s.op.To), Slots: n.FormerSlots,
-		AppName: n.futureAppName(s.nodes[s.op.To].Last.SyncNames)})
+	drop := slices.Clone(n.FormerSlots)
+	if s.op.FromStaysDown = n.isLeaving(s.now); s.op.FromStaysDown {
+		s.setStatus(n.ID, cluster.Down, "its host was shut down")
+		for _, slot := range n.Last.Slots {
+			if slot.Logical {
+				drop = append(drop, slot.Name)
+			}
+		}
+	}
+	s.startAction(Action{Kind: Rejoin, Node: n.ID, To: s.op.To, Settings: s.settingsToRaise(n.ID, s.op.To), Slots: drop,
+		AppName: n.futureAppName(s.nodes[s.op.To].Last.SyncNames), StayDown: s.op.FromStaysDown})
 }
 
 // onRejoinDone records whether a node follows the new primary. A failure may mean that the new primary
@@ -259,6 +269,8 @@ func (s *stepper) onRejoinDone(e Done) {
 		why := s.rejoinFailureReason(&s.nodes[e.Node])
 		s.setStatus(e.Node, cluster.Down, why)
 		s.progress("warning: node %d does not follow node %d: %v; it %s", e.Node, s.op.To, e.Err, why)
+	} else if e.Kind == Rejoin && s.op.FromStaysDown {
+		s.progress("node %d will follow node %d when its host has booted", e.Node, s.op.To)
 	} else {
 		s.markAlive(e.Node, cluster.Standby)
 		s.nodes[e.Node].NeedsRepoint = false

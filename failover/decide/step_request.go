@@ -31,6 +31,10 @@ func (s *stepper) onRequested(e Requested) {
 		s.reply(e.Number, nil)
 		return
 	}
+	if e.Kind == RequestVacate {
+		s.requestVacate(e, n)
+		return
+	}
 	if s.op != nil && e.Kind != RequestRecovered && (e.Kind != RequestDetach || s.op.controlsNode(n.ID)) {
 		s.reply(e.Number, s.busyError())
 		return

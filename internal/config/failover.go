@@ -54,6 +54,9 @@ func (v validator) checkFailover(f Failover) {
 func (v validator) checkFailoverBy(c *Config) {
 	f := c.Failover
 	if f.By != FailoverByOthers {
+		if f.SelfFence && len(c.Fleet.Members) == 0 { // A member must be able to run without its fleet.
+			v.warn("failover.self_fence", "has no effect without a fleet that has a member on each database host")
+		}
 		return
 	}
 	conflicts := []struct {
@@ -66,6 +69,7 @@ func (v validator) checkFailoverBy(c *Config) {
 		{"failover.auto_recover", f.AutoRecover != AutoRecoverOff, "the other tool recovers nodes"},
 		{"failover.follow_primary_command", f.FollowPrimaryCommand != "", "the other tool repoints standbys"},
 		{"failover.fence_command", f.FenceCommand != "", "the other tool fences the old primary"},
+		{"failover.self_fence", f.SelfFence, "the other tool fences the old primary"},
 		{"wal.synchronous", c.WAL.Synchronous, "the other tool does not take the WAL store's commits into a failover"},
 		{"fleet.name", c.Fleet.Name != "", "instances that only follow a cluster need no fleet"},
 	}

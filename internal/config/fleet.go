@@ -32,6 +32,20 @@ type Fleet struct {
 	OnFollower string `yaml:"on_follower"`
 }
 
+// memberAt returns the name of the only member whose host is the wanted one, or "".
+func (f Fleet) memberAt(wanted func(host string) bool) (found string) {
+	for name, address := range f.Members {
+		if host, _, err := net.SplitHostPort(address); err != nil || !wanted(host) {
+			continue
+		}
+		if found != "" {
+			return ""
+		}
+		found = name
+	}
+	return found
+}
+
 // minFaultTolerantMembers is the size of the smallest fleet that can tolerate a member failure.
 const minFaultTolerantMembers = 3
 
@@ -45,7 +59,8 @@ func (v validator) checkFleet(f Fleet) {
 		v.failf("fleet.members", "list all members of the fleet and their addresses, such as {a: 10.0.0.5:9998, b: "+
 			"10.0.0.6:9998, c: 10.0.0.7:9998}")
 	case f.Name == "":
-		v.failf("fleet.name", "missing; specify the name of this member, one of: %s", strings.Join(names, ", "))
+		v.failf("fleet.name", "missing, and the addresses of this host do not identify one member; "+
+			"specify the name of this member, one of: %s", strings.Join(names, ", "))
 	case !listed:
 		v.failf("fleet.name", "%q is not listed in fleet.members: %s", f.Name, strings.Join(names, ", "))
 	case len(names) < minFaultTolerantMembers:

@@ -8,6 +8,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgherd/pgherd/internal/dns"
 	"github.com/pgherd/pgherd/internal/text"
 )
 
@@ -42,7 +43,7 @@ func loadFile(path string, parse func(*report, []byte, environment) (*Config, er
 		return nil, nil, fmt.Errorf("could not determine the directory of %s: %w", path, err)
 	}
 	r := &report{file: path}
-	c, err = parse(r, data, environment{dir, os.LookupEnv, os.ReadFile})
+	c, err = parse(r, data, environment{dir, os.LookupEnv, os.ReadFile, dns.IsOwnHost})
 	return c, r.warnings, err
 }
 
@@ -51,6 +52,7 @@ type environment struct {
 	dir       string // dir is the absolute directory against which relative paths are resolved.
 	lookupEnv func(name string) (string, bool)
 	readFile  func(path string) ([]byte, error)
+	isOwnHost func(host string) bool
 }
 
 // parse decodes, resolves and validates the contents of a configuration file.
@@ -83,7 +85,9 @@ func (r *report) parseMember(data []byte, env environment) (*Config, error) {
 	resolver{r, env}.resolveMember(c)
 	v := validator{r}
 	v.checkNotEmpty("state_dir", c.StateDir)
-	v.checkRequired("fleet.name", c.Fleet.Name, "the name of this fleet member")
+	if len(c.Fleet.Members) == 0 {
+		v.checkRequired("fleet.name", c.Fleet.Name, "the name of this fleet member")
+	}
 	v.checkFleet(c.Fleet)
 	if c.WAL.Dir != "" {
 		resolver{r, env}.resolveWALStore(c)

@@ -19,6 +19,7 @@ func testEnvironment() environment {
 		"/etc/pgherd/two.lines":        "one\ntwo\n",
 	}
 	return environment{
+		isOwnHost: func(string) bool { return false },
 		dir:       "/etc/pgherd",
 		lookupEnv: func(name string) (string, bool) { v, ok := env[name]; return v, ok },
 		readFile: func(path string) ([]byte, error) {

@@ -42,6 +42,9 @@ func (r resolver) resolveConfig(c *Config) {
 // resolveMember resolves the keys that every fleet member needs, including a witness.
 func (r resolver) resolveMember(c *Config) {
 	c.StateDir = r.absPath(c.StateDir)
+	if c.Fleet.Name == "" {
+		c.Fleet.Name = c.Fleet.memberAt(r.isOwnHost)
+	}
 	c.Fleet.SecretFile = r.absPath(c.Fleet.SecretFile)
 	c.Log.File = r.absPath(c.Log.File)
 	c.Monitor.PasswordFile = r.absPath(c.Monitor.PasswordFile)

@@ -28,6 +28,9 @@ func (m *Member) now() time.Duration { return m.clock.at(time.Now()) }
 
 func (m *Member) hasLease() bool { return int64(m.now()) < m.leaseUntil.Load() }
 
+// Leased reports whether this member holds a lease now.
+func (m *Member) Leased() bool { return m.hasLease() }
+
 // extendLease allows this member to write until the given time. It never shortens the lease.
 func (m *Member) extendLease(until time.Duration) {
 	m.leaseMu.Lock()

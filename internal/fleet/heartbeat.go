@@ -66,6 +66,7 @@ const maxEventsPerHeartbeat = 50
 type Observation struct {
 	Ago     time.Duration `json:"Ago"` // Ago is the age of the check when it is reported, or 0 if there was no check yet.
 	Reached bool          `json:"Reached"`
+	Held    bool          `json:"Held,omitempty"` // Held is set if the member keeps the node stopped (failover.self_fence).
 }
 
 // fastHeartbeatInterval is the pause between heartbeats while the leader is waiting for replies.

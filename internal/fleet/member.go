@@ -122,7 +122,8 @@ type Info struct {
 	TestsAccess bool `json:"TestsAccess,omitempty"` // TestsAccess is set if the member can test its access to the nodes for the leader.
 
 	// Backends has the process IDs of the member's connections to the primary, in four big-endian bytes each.
-	Backends []byte `json:"Backends,omitempty"`
+	Backends []byte           `json:"Backends,omitempty"`
+	OwnNodes []cluster.NodeID `json:"OwnNodes,omitempty"` // OwnNodes lists the nodes that run on its host.
 
 	// AddressError says why the member could not hold the virtual IP.
 	AddressError string `json:"AddressError,omitempty"`
@@ -156,8 +157,9 @@ type Member struct {
 	moved       atomic.Pointer[roster]    // moved has the members that answer at another address than the agreed one.
 	lostContact atomic.Pointer[time.Time] // lostContact is Raft's last contact with a leader that this member has given up.
 
-	addressError  atomic.Pointer[string] // addressError is Info.AddressError.
-	addressFailed atomic.Int64           // addressFailed is when it last failed to hold the virtual IP, by its clock.
+	addressError   atomic.Pointer[string] // addressError is Info.AddressError.
+	refusesClients atomic.Bool            // refusesClients is set by RefuseAddress.
+	addressFailed  atomic.Int64           // addressFailed is when it last failed to hold the virtual IP, by its clock.
 
 	clock      *clock
 	leaseUntil atomic.Int64 // leaseUntil is when this member's lease expires, by clock.

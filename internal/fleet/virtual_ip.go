@@ -170,6 +170,10 @@ func (m *Member) watchAddress(ctx context.Context) {
 }
 
 func (m *Member) checkAddress() error {
+	if m.refusesClients.Load() {
+		m.addressError.Store(new(errRefusesClients.Error()))
+		return errRefusesClients
+	}
 	err, text := m.Address.Check(), ""
 	if err != nil {
 		text = err.Error()
@@ -207,6 +211,9 @@ func (l *leadership) peerMayHoldAddress() bool {
 // renewAddress renews the virtual IP only if a majority has answered within the last quarter of a
 // lease. A later leader relies on that limit in awaitAddressRelease.
 func (l *leadership) renewAddress() error {
+	if l.refusesClients.Load() {
+		return errRefusesClients
+	}
 	l.mu.Lock()
 	left := l.leases.Authority(l.now()) - l.now()
 	l.mu.Unlock()
@@ -230,3 +237,8 @@ func (m *Member) dropAddress() {
 
 // HasAddress reports whether this host may currently have the virtual IP.
 func (m *Member) HasAddress() bool { return int64(m.now()) < m.addressUntil.Load() }
+
+var errRefusesClients = errors.New("the member is shutting down")
+
+// RefuseAddress keeps a member that accepts no more clients from taking the virtual IP, even if it is elected.
+func (m *Member) RefuseAddress() { m.refusesClients.Store(true) }

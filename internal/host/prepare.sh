@@ -9,6 +9,7 @@ key=@KEY@
 units=@UNITS@
 
 rule=/etc/polkit-1/rules.d/50-pgherd.rules
+checker=/usr/local/sbin/pgherd-unit-allowed
 helper=/usr/local/sbin/pgherd-systemctl
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -33,8 +34,7 @@ authorize_key() {
 	say "pgherd's key may log in as $owner"
 }
 
-# find_units adds the packages' units and those of earlier runs. It allows only units that exist, because under
-# any other name, systemd-run could start a command as root.
+# find_units adds the packages' units and those of earlier runs.
 find_units() {
 	known=$(systemctl list-unit-files --type=service --no-legend --full | cut -d' ' -f1)
 	for unit in $units; do exists "$unit" || fail "the unit $unit does not exist"; done
@@ -46,14 +46,60 @@ find_units() {
 }
 exists() { echo "$known" | grep -qxF -e "$1" -e "${1%%@*}@.service"; }
 
+# The test runs at each request, because a unit may be removed later. Under a name without a unit file, systemd-run
+# could start a command as root. Debian's units may also lead to the clusters of other users.
+write_checker() {
+	(umask 022 && mkdir -p "${checker%/*}")
+	write $checker 755 <<-END
+		#!/bin/sh
+		# Written by the script of "pgherd host". It succeeds if $owner may start and stop the given unit.
+		PATH=/usr/bin:/bin
+		printf %s "\$1" | grep -qzE '$pattern' || exit 1
+		case \$1 in
+		postgresql.service) clusters='*/*' ;;
+		postgresql@*) clusters=\$(echo "\$1" | sed 's/.*@//; s/[.]service\$//; s,-,/,') ;;
+		*) clusters=none ;;
+		esac
+		for cluster in /etc/postgresql/\$clusters/; do
+		    [ ! -e "\$cluster" ] || [ "\$(stat -c %U "\$cluster")" = $owner ] || exit 1
+		done
+		for dir in /etc /run /usr/local/lib /usr/lib /lib; do
+		    if [ -f "\$dir/systemd/system/\$1" ] || [ -f "\$dir/systemd/system/\${1%%@*}@.service" ]; then exit 0; fi
+		done
+		exit 1
+	END
+}
+
+# These settings matter only if a member of the fleet runs on this host.
+order_units() {
+	for unit in $units; do
+		(umask 022 && mkdir -p "/etc/systemd/system/$unit.d")
+		write "/etc/systemd/system/$unit.d/pgherd.conf" 644 <<-END
+			# Written by the script of "pgherd host".
+			[Unit]
+			# In a shutdown of the host, the server runs until pgherd has switched over.
+			Before=pgherd.service
+			# With failover.self_fence, a primary does not start at boot, because it may have been replaced.
+			# pgherd starts it. To start it without pgherd, remove the first file.
+			ConditionPathExists=|!/var/lib/pgherd/%n.hold
+			ConditionPathExists=|/run/pgherd
+		END
+	done
+	systemctl daemon-reload
+}
+
 allow_by_polkit() {
 	write $rule 644 <<-END
 		// Written by the script of "pgherd host".
 		// Units: $units
 		polkit.addRule(function (action, subject) {
 		    if (action.id == "org.freedesktop.systemd1.manage-units" && subject.user == "$owner" &&
-		        /^(start|stop)\$/.test(action.lookup("verb")) && /$pattern/.test(action.lookup("unit")))
-		        return polkit.Result.YES;
+		        /^(start|stop)\$/.test(action.lookup("verb")) && /$pattern/.test(action.lookup("unit"))) {
+		        try {
+		            polkit.spawn(["$checker", action.lookup("unit")]);
+		            return polkit.Result.YES;
+		        } catch (refused) {}
+		    }
 		});
 	END
 	systemctl try-restart polkit.service
@@ -62,7 +108,6 @@ allow_by_polkit() {
 
 # A wildcard in sudoers would also match further units, so a program checks the arguments.
 allow_by_sudo() {
-	(umask 022 && mkdir -p "${helper%/*}")
 	write $helper 755 <<-END
 		#!/bin/sh
 		# Written by the script of "pgherd host".
@@ -71,7 +116,7 @@ allow_by_sudo() {
 		case \$1 in start | stop) ;; *) refuse ;; esac
 		case \$#:\$2 in 2:*) unit=\$2 ;; 3:--no-block | 3:--job-mode=isolate) unit=\$3 ;; *) refuse ;; esac
 		PATH=/usr/bin:/bin
-		printf %s "\$unit" | grep -qzE '$pattern' || refuse
+		$checker "\$unit" || refuse
 		exec systemctl "\$@"
 	END
 	echo "$owner ALL=(root) NOPASSWD: $helper" | write /etc/sudoers.d/pgherd 440
@@ -84,6 +129,8 @@ main() {
 	authorize_key
 	[ -d /run/systemd/system ] || { say "this host does not run systemd, so it needs nothing else" && return; }
 	find_units
+	write_checker
+	order_units
 	# polkit 0.105, as in Debian 11 and Ubuntu 22.04, cannot tell units apart.
 	if [ -d "${rule%/*}" ] && pkaction --version 2>/dev/null | grep -qv ' 0\.105'; then
 		allow_by_polkit

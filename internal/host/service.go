@@ -16,6 +16,9 @@ import (
 
 // stopCommands returns the service manager commands for a fast shutdown, in order of preference.
 func (r *serverRun) stopCommands(wait bool) (commands []Command) {
+	if r.unit.hasQueuedStop() {
+		return nil
+	}
 	var noBlock, noWait []string
 	if !wait {
 		noBlock, noWait = []string{"--no-block"}, []string{"--", "-W"}

@@ -31,6 +31,13 @@ type unit struct {
 
 func (u unit) starting() bool { return u.properties["ActiveState"] == "activating" }
 
+// hasQueuedStop reports whether systemd waits with the unit's stop. In a shutdown of the host it waits for pgherd,
+// which must therefore not wait for the unit.
+func (u unit) hasQueuedStop() bool {
+	job := u.properties["Job"]
+	return u.properties["ActiveState"] == "active" && job != "" && job != "0"
+}
+
 // command returns the command that starts or stops the unit.
 func (u unit) command(verb string, options ...string) Command {
 	args := slices.Concat([]string{verb}, options, []string{u.name})
@@ -81,7 +88,7 @@ func (i *Instance) lookUpUnit(ctx context.Context, pid int, configFile string) (
 	}
 	slices.Sort(names)
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return !serviceName.MatchString(name) })
-	show := []string{"--all", "--property=Id,LoadState,ActiveState,AllowIsolate,MainPID,Environment,ExecStart", "show", "postgres*.service"}
+	show := []string{"--all", "--property=Id,LoadState,ActiveState,Job,AllowIsolate,MainPID,Environment,ExecStart", "show", "postgres*.service"}
 	if out, err = i.host.Run(ctx, systemctl(append(show, names...)...)); err != nil {
 		return unit{}, err
 	}

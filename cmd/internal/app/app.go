@@ -94,10 +94,7 @@ func (a *App) Run(ctx context.Context) error {
 	if stopping {
 		a.log.Info("shutting down: waiting for sessions to finish")
 		a.logNotifyError(a.manager.SetStatus("shutting down: waiting for sessions to finish"))
-		if a.fleet != nil && !a.fleet.HasAddress() { // Sessions at the virtual IP need it until they have ended.
-			a.fleet.HandOver()
-		}
-		a.predecessor.StopWith(drain, a.server.Shutdown)
+		a.stopServing(drain)
 		cancel()
 	}
 	<-served

@@ -9,6 +9,8 @@ import (
 
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/app/succession"
+	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/recovery/walstore"
 )
 
@@ -37,6 +39,9 @@ func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain cont
 			a.log.Info("shutdown requested", "command", mode.String())
 			switch mode {
 			case admin.WaitForClients:
+				if a.fleet != nil && !a.fleet.HasAddress() {
+					a.fleet.RefuseAddress()
+				}
 				a.server.StopAccepting()
 				ticker := time.NewTicker(clientPollInterval)
 				defer ticker.Stop()
@@ -58,6 +63,53 @@ func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain cont
 		}
 		drain, cancel = context.WithTimeout(context.Background(), drainTimeout)
 		return drain, cancel, true
+	}
+}
+
+// addressDrainTimeout is how long the holder of the virtual IP refuses clients before it gives the address up.
+const addressDrainTimeout = time.Second
+
+// stopServing lets the sessions finish until drain ends. Sessions at the virtual IP need that address, and no other
+// member can accept clients there meanwhile. Its holder therefore serves as usual until the long transactions end.
+func (a *App) stopServing(drain context.Context) {
+	switch {
+	case a.fleet == nil:
+	case !a.fleet.HasAddress():
+		a.fleet.RefuseAddress()
+		a.fleet.HandOver()
+		a.fleet.VacateHost()
+	default:
+		a.fleet.VacateHost()
+		a.awaitLongTransactions(drain)
+		var cancel context.CancelFunc
+		drain, cancel = context.WithTimeout(context.Background(), addressDrainTimeout)
+		defer cancel()
+	}
+	a.predecessor.StopWith(drain, a.server.Shutdown)
+}
+
+// awaitLongTransactions waits until ctx ends, or no client has been busy since the call or for addressDrainTimeout.
+func (a *App) awaitLongTransactions(ctx context.Context) {
+	var busySince map[uint64]time.Time // busySince is keyed by client ID.
+	for {
+		now, next, long := time.Now(), map[uint64]time.Time{}, false
+		for _, c := range a.clusters() {
+			clients, _ := c.sessions.Clients(ctx) // An error means that ctx has ended or the server has stopped.
+			for _, client := range clients {
+				since, wasBusy := busySince[client.ID]
+				switch {
+				case !client.Transaction && client.Activity != report.Executing:
+					continue
+				case busySince == nil:
+				case !wasBusy, !client.Transaction && now.Sub(client.Request) < clientPollInterval:
+					since = now
+				}
+				next[client.ID], long = since, long || now.Sub(since) > addressDrainTimeout
+			}
+		}
+		if busySince = next; !long || !sleep.For(ctx, clientPollInterval) {
+			return
+		}
 	}
 }
 

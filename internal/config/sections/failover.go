@@ -94,6 +94,9 @@ type Failover struct {
 	// AutoRecover is the most invasive method that pgherd may use to recover a node automatically.
 	AutoRecover AutoRecover `yaml:"auto_recover"`
 
+	// SelfFence makes the fleet member on the primary's host stop that server when it may have been replaced.
+	SelfFence bool `yaml:"self_fence"`
+
 	// DetachFalsePrimary marks a second node that is out of recovery as down, instead of only
 	// quarantining it.
 	DetachFalsePrimary bool `yaml:"detach_false_primary"`

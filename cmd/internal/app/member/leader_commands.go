@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/admin"
@@ -45,6 +46,9 @@ var (
 	promote = declare("promote", func(ctx context.Context, e *execution) error {
 		return e.cluster.Promote(ctx, e.Node, e.Mode, e.progress)
 	})
+	vacate = declare("vacate", func(ctx context.Context, e *execution) error {
+		return e.leader.local.Failover.Vacate(ctx, e.Node)
+	})
 	attach = declare("attach", func(ctx context.Context, e *execution) error {
 		return e.cluster.Attach(ctx, e.Node)
 	})
@@ -71,7 +75,7 @@ var (
 		return e.cluster.ResumeFailover(ctx)
 	})
 	examine = declare("examine", func(ctx context.Context, e *execution) error {
-		e.result.Concerns = e.cluster.Examine(ctx)
+		e.result.Concerns = slices.Concat(e.cluster.Examine(ctx), e.leader.unguardedNodes())
 		return nil
 	})
 	explainPromote = declare("explain promote", func(ctx context.Context, e *execution) (err error) {

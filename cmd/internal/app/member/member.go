@@ -52,6 +52,7 @@ type Member struct {
 	// leaderSince is when this member last became the leader, in nanoseconds since started. It is 0 if
 	// the member has never led.
 	leaderSince atomic.Int64
+	hostStops   atomic.Bool // hostStops is set once the host is known to be shutting down.
 }
 
 // Local has the components and operations of the process that a member belongs to.
@@ -143,6 +144,7 @@ func (m *Member) info() fleet.Info {
 		}
 	}
 	i.Backends, _ = m.backends.Load().([]byte)
+	i.OwnNodes = m.local.Failover.OwnNodes()
 	return m.local.WAL.AddToInfo(i)
 }
 
@@ -161,6 +163,7 @@ func (m *Member) Run(ctx context.Context) error {
 	group.Go(func() { m.followRules(ctx) })
 	group.Go(func() { m.reportBackends(ctx) })
 	group.Go(func() { m.endOrphans(ctx) })
+	group.Go(func() { m.guardOwnPrimary(ctx) })
 	return m.Member.Run(ctx)
 }
 

@@ -20,7 +20,7 @@ func (m *Member) observations() []fleet.Observation {
 	all := make([]fleet.Observation, len(seen))
 	for i, s := range seen {
 		if !s.Began.IsZero() {
-			all[i] = fleet.Observation{Ago: max(now.Sub(s.Began), 1), Reached: s.Reached}
+			all[i] = fleet.Observation{Ago: max(now.Sub(s.Began), 1), Reached: s.Reached, Held: s.Held}
 		}
 	}
 	return all
@@ -36,7 +36,7 @@ func (m *Member) reportObservations(member string, askedAt time.Time, observatio
 	t := decide.HealthReport{Asked: askedAt, Observations: make([]decide.Observation, len(observations))}
 	for i, s := range observations {
 		if s.Ago > 0 {
-			t.Observations[i] = decide.Observation{Began: askedAt.Add(-s.Ago), Reached: s.Reached}
+			t.Observations[i] = decide.Observation{Began: askedAt.Add(-s.Ago), Reached: s.Reached, Held: s.Held}
 		}
 	}
 	m.peerObservations.record(member, time.Now(), t.Observations)

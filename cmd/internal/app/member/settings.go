@@ -24,7 +24,8 @@ func settingsOf(cfg *config.Config) *fleet.Settings {
 
 // comparedKeys returns the keys that take effect on whichever member leads, and that CHECK therefore compares.
 func comparedKeys(cfg *config.Config) *map[string]string {
-	return &map[string]string{"fleet.virtual_ip": cfg.Fleet.VirtualIP, "wal.name": cfg.WAL.Name, "failover.auto": strconv.FormatBool(cfg.Failover.Auto)}
+	return &map[string]string{"fleet.virtual_ip": cfg.Fleet.VirtualIP, "wal.name": cfg.WAL.Name, "failover.auto": strconv.FormatBool(cfg.Failover.Auto),
+		"failover.self_fence": strconv.FormatBool(cfg.Failover.SelfFence)}
 }
 
 // differencesFromLeader returns a problem for each compared key in which a member's file differs from

@@ -1,0 +1,97 @@
+package decide
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+)
+
+func (m *member) holds(node int) bool { return m.id == node && m.own != nil && m.own.Held }
+
+// guard applies failover.self_fence on a member, which shares its host with the node of the same number.
+func (f *fleetModel) guard(m *member) {
+	if !f.config.SelfFence || m.id >= len(f.nodes) {
+		return
+	}
+	v := MemberView{Config: &f.config, Leased: f.clock() < m.leaseUntil}
+	if v.Leased {
+		m.record = *f.record(m)
+	}
+	v.Record = m.record
+	for i, n := range f.nodes {
+		r := Report{Began: f.now, Outcome: Alive, Role: cluster.Standby, Timeline: n.tl}
+		switch {
+		case f.unreachable[[2]int{m.id, i}]:
+			r = Report{Began: f.now, Outcome: TimedOut}
+		case !n.running:
+			r = Report{Began: f.now, Outcome: Refused}
+		case n.primary:
+			r.Role = cluster.Primary
+		}
+		v.Reports = append(v.Reports, r)
+	}
+	if m.own == nil && v.Reports[m.id].Role != cluster.Primary {
+		return
+	} else if m.own == nil {
+		m.own = &OwnPrimary{Node: cluster.NodeID(m.id)}
+	}
+	var order Order
+	switch *m.own, order = m.own.Step(v, f.now); order {
+	case ReleaseOwn:
+		m.own = nil
+	case StopOwn:
+		f.nodes[m.id].running = false
+	case StartOwn:
+		if int(f.store.Primary) != m.id {
+			f.fail("node %d starts itself, but node %d has replaced it", m.id, f.store.Primary)
+		}
+		f.nodes[m.id].start()
+	}
+}
+
+// TestSelfFence plays schedules in which member a shares its host with node 0, the primary.
+func TestSelfFence(t *testing.T) {
+	t.Parallel()
+	const (
+		fleetPort = "cut a b; cut a c; "
+		inbound   = "cut-node b 0; cut-node c 0; stop-streaming 1; stop-streaming 2; "
+		cutOff    = fleetPort + inbound + "cut-node a 1; cut-node a 2; "
+		alone     = "kill b; kill c; "
+	)
+	for name, schedule := range map[string]string{
+		"cut off":                    cutOff + "wait 25s; replaced; stopped; reconnect; wait 30s; stopped",
+		"only its member is reached": "freeze a; wait 3s; " + inbound + "wait 3s; replaced; thaw a; wait 22s; stopped",
+		"it sees the promotion":      fleetPort + inbound + "wait 25s; replaced; stopped; wait 30s; stopped",
+		"the other members are down": alone + "wait 40s; untouched",
+		"the fleet's port is closed": fleetPort + "wait 40s; untouched",
+		"a short outage":             cutOff + "cut b c; wait 15s; reconnect; wait 20s; untouched",
+		"its member is suspended":    alone + cutOff + "freeze a; wait 40s; thaw a; wait 1s; reconnect; wait 5s; untouched",
+		"failover is paused":         "pause; wait 1s; " + cutOff + "wait 40s; untouched",
+		"the leader starts it":       cutOff + "cut b c; wait 25s; stopped; reconnect; wait 5s; restarted",
+		"its member starts it":       alone + cutOff + "wait 25s; stopped; reconnect; wait 12s; restarted",
+	} {
+		f := newFleetModel(t, name, 3, 3, 0, cluster.AccessSSH)
+		f.config.SelfFence = true
+		for line := range strings.SplitSeq("wait 2s; "+schedule, "; ") {
+			n, kept := f.nodes[0], f.store.Primary == 0
+			holds, isCheck := map[string]bool{"replaced": !kept, "stopped": !n.running,
+				"untouched": kept && n.running && n.run == 1, "restarted": kept && n.running && n.run == 2}[line]
+			switch {
+			case isCheck && !holds:
+				f.fail("node 0 is not %s: running %v, run %d, primary %d", line, n.running, n.run, f.store.Primary)
+			case isCheck:
+			case line == "pause":
+				for _, m := range f.members {
+					f.step(m, Requested{Kind: RequestPause})
+				}
+			case line == "reconnect":
+				clear(f.blocked)
+				clear(f.unreachable)
+				f.nodes[1].cut, f.nodes[2].cut = false, false
+			default:
+				f.play(line)
+			}
+		}
+	}
+}

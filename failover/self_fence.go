@@ -1,0 +1,164 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
+)
+
+const selfFenceInterval = 250 * time.Millisecond
+
+// OwnNodes returns the nodes that were last seen to run on pgherd's own host.
+func (e *Engine) OwnNodes() (own []cluster.NodeID) {
+	for _, n := range e.Nodes() {
+		if m := e.monitor(n.ID); m != nil && !n.Removed && m.localPID.Load() != 0 {
+			own = append(own, n.ID)
+		}
+	}
+	return own
+}
+
+// SelfFence executes the orders of decide.OwnPrimary on a fleet member, whether or not that is the leader.
+type SelfFence struct {
+	Engine    *Engine
+	StateDir  string
+	Leased    func() bool
+	Record    func() cluster.Record
+	HostStops func() bool // HostStops reports whether pgherd stops because its host does.
+
+	own       decide.OwnPrimary
+	hold      hold  // hold is zero while no primary is guarded.
+	saved     *hold // saved is nil until the first save.
+	lastError string
+}
+
+// Run guards the primary on this host until ctx ends.
+func (f *SelfFence) Run(ctx context.Context) {
+	f.load()
+	for sleep.For(ctx, selfFenceInterval) {
+		f.step(ctx, time.Now())
+	}
+	// A server that no pgherd watches starts as usual, and so does one that a switchover has made a standby.
+	unwatched := !f.hold.Held && !f.HostStops()
+	if f.hold != (hold{}) && (unwatched || f.isStandbyOnDisk()) {
+		f.hold = hold{}
+		f.save()
+	}
+}
+
+func (f *SelfFence) load() {
+	f.hold = readHold(f.StateDir)
+	f.own = decide.OwnPrimary{Timeline: f.hold.Timeline, Held: f.hold.Held || f.hold.BootID != host.BootID()}
+}
+
+func (f *SelfFence) step(ctx context.Context, now time.Time) {
+	v := f.view()
+	m := f.findPrimary(v)
+	if m == nil {
+		f.save()
+		return
+	}
+	var order decide.Order
+	f.own, order = f.own.Step(v, now)
+	f.hold.Timeline, f.hold.Held, f.hold.BootID = f.own.Timeline, f.own.Held, host.BootID()
+	if pid := m.localPID.Load(); pid != 0 && v.Reports[f.own.Node].Outcome == decide.Alive {
+		f.hold.Unit = cmp.Or(host.LocalUnit(int(pid)), f.hold.Unit)
+	}
+	// A node that rejects the health check may have been made a standby.
+	if order == decide.ReleaseOwn || (order == decide.StopOwn && f.isStandbyOnDisk()) {
+		f.hold, order = hold{}, decide.ReleaseOwn
+	}
+	m.held.Store(f.hold.Held)
+	f.save()
+	switch a := (decide.Action{Node: f.own.Node, To: cluster.NoNode}); order {
+	case decide.StopOwn:
+		a.Kind = decide.Fence
+		f.execute(ctx, a, "stopped the primary on this host, because it may have been replaced")
+	case decide.StartOwn:
+		a.Kind, a.Role, a.History = decide.Launch, cluster.Primary, v.Record.HighWaterMark
+		f.execute(ctx, a, "started the primary on this host, because no standby has been promoted")
+	}
+}
+
+func (f *SelfFence) view() decide.MemberView {
+	c := f.Engine.config.Load()
+	v := decide.MemberView{Config: c, Leased: f.Leased(), Record: f.Record().Renumbered(c.Nodes)}
+	v.Reports = make([]decide.Report, len(c.Nodes))
+	for _, n := range c.Nodes {
+		if m := f.Engine.monitor(n.ID); m != nil && m.latest.Load() != nil {
+			v.Reports[n.ID] = *m.latest.Load()
+		}
+	}
+	return v
+}
+
+// findPrimary sets own.Node to the node to guard, and returns its monitor, or nil.
+func (f *SelfFence) findPrimary(v decide.MemberView) *monitor {
+	nodes := v.Config.Nodes
+	if i := slices.IndexFunc(nodes, func(n cluster.Node) bool { return !n.Removed && n.Address() == f.hold.Address }); i >= 0 {
+		f.own.Node = nodes[i].ID
+		return f.Engine.monitor(f.own.Node)
+	}
+	f.hold = hold{}
+	for _, id := range f.Engine.OwnNodes() {
+		if int(id) < len(nodes) && v.Reports[id].Role == cluster.Primary && v.Guards(id) {
+			f.own, f.hold.Address = decide.OwnPrimary{Node: id}, nodes[id].Address()
+			return f.Engine.monitor(id)
+		}
+	}
+	return nil
+}
+
+// execute runs an action, for which the member needs no authority from the fleet.
+func (f *SelfFence) execute(ctx context.Context, a decide.Action, done string) {
+	r := f.Engine.runner
+	ctx, cancel := context.WithTimeout(ctx, r.actionTimeout(a))
+	defer cancel()
+	i, err := r.instances(a.Node)
+	switch {
+	case err != nil:
+	case a.Kind == decide.Launch:
+		err = r.launch(ctx, i, a)
+	default:
+		if err = i.Stop(ctx, host.Immediate); err == nil {
+			err = r.checkStopped(ctx, a.Node)
+		}
+	}
+	if !f.failed("self_fence could not stop or start the primary on this host", err) {
+		f.Engine.log.Warn("self_fence "+done, "node", a.Node)
+		f.Engine.recordEvent(cluster.EventFailover, a.Node, "self_fence "+done)
+	}
+}
+
+func (f *SelfFence) isStandbyOnDisk() bool {
+	i, err := f.Engine.runner.instances(f.own.Node)
+	if err != nil {
+		return false
+	}
+	mode, err := i.StartMode()
+	return err == nil && mode.Standby
+}
+
+func (f *SelfFence) save() {
+	changed := f.saved == nil || *f.saved != f.hold
+	if changed && !f.failed("self_fence could not write to state_dir", f.hold.save(f.StateDir)) {
+		f.saved = new(f.hold)
+	}
+}
+
+// failed reports whether there is an error, and logs it unless it repeats the last one.
+func (f *SelfFence) failed(message string, err error) bool {
+	if err == nil {
+		f.lastError = ""
+	} else if err.Error() != f.lastError {
+		f.lastError = err.Error()
+		f.Engine.log.Error(message, "node", f.own.Node, "error", err)
+	}
+	return err != nil
+}
