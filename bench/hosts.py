@@ -71,6 +71,7 @@ def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -
                 return
         except (RuntimeError, OSError, psycopg2.Error) as error:
             problem = f": {error}"
+            time.sleep(0.5)
         time.sleep(0.25)
     raise TimeoutError(f"gave up waiting for {what}{problem}")
 

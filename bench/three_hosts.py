@@ -11,11 +11,21 @@ from typing import Callable
 
 import psycopg2  # type: ignore
 
-from hosts import (NODES, SOURCE, UNIT, Host, Writer, await_health, isolate, leader, make_primary, others, primary,
-                   print_logs, tutorial)
+from hosts import (NODES, SOURCE, UNIT, Host, Writer, await_health, console, isolate, leader, others, primary,
+                   print_logs, tutorial, wait_for)
 
 Hosts = dict[int, Host]
 VIRTUAL_IP = 100
+
+
+def await_protection() -> None:
+    """Waits until all members and nodes serve, and both standbys confirm commits. CHECK would load the hosts."""
+    def protected() -> bool:
+        nodes = console("SELECT status, replication_sync_state FROM pool_nodes")
+        if sorted(nodes.split()) != ["up|", "up|quorum", "up|quorum"]:
+            raise RuntimeError(console("SHOW POOL_HEALTH"))
+        return console("SELECT count(*) FROM pool_fleet WHERE reachable") == str(len(NODES))
+    wait_for("the cluster to heal", protected, 240)
 
 
 def out_of_step() -> None:
@@ -31,7 +41,9 @@ def reboot(hosts: Hosts) -> Writer:
 
 
 def power_cut(host: Host) -> Writer:
-    make_primary(host.number)
+    if primary() != host.number:
+        console(f"PROMOTE NODE {NODES.index(host.number)}")
+        await_protection()
     with Writer(*others(host.number)) as writer:
         out_of_step()
         host.power_off()
@@ -91,7 +103,7 @@ def measure(hosts: Hosts, events: list[Callable[[Hosts], Writer]], rounds: int) 
     for event in events:
         writers = []
         for _ in range(rounds):
-            await_health()
+            await_protection()
             writers.append(event(hosts))
         pauses, closed = [w.pause() for w in writers], sum(w.closed > 0 for w in writers)
         print(f"| {event.__doc__} | {statistics.median(pauses):.2f} s | {max(pauses):.2f} s | {closed} of {rounds} times |")
@@ -136,7 +148,7 @@ def soak(hosts: Hosts, minutes: float) -> None:
                 print(time.strftime("%T"), f"primary {primary()}, leader {leader()}:", *faults)
                 list(pool.map(lambda fault: inject(hosts[fault[0]], *fault[1:]), faults))
                 writer.await_writes()
-                await_health()
+                await_protection()
                 rounds += 1
         finally:
             ending.set()
@@ -158,11 +170,12 @@ def main() -> None:
     random.seed(options.seed)
     hosts = tutorial()
     try:
-        await_health()
+        await_protection()
         if options.soak:
             soak(hosts, options.soak)
         else:
             measure(hosts, [events[name] for name in options.only], options.rounds)
+        await_health()
     except Exception:
         print_logs(hosts)
         raise
