@@ -189,6 +189,8 @@ def manual_steps(page: str, heading: str) -> list[tuple[list[int], str]]:
 
 def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
     for numbers, script in steps:
+        if "pgpool" in script:
+            wait_for("the fleet to form", primary)
         for number in numbers:
             output = hosts[number].run(script, typed=f"{PASSWORD}\n" * 4)
             if re.search(r"ERROR: |FATAL: |NOTICE: .*warning: ", output):
