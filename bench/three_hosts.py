@@ -65,8 +65,11 @@ def holder_stops(hosts: Hosts) -> Writer:
     """The holder of the virtual IP is stopped during a long transaction"""
     host = hosts[leader()]
     with Writer(VIRTUAL_IP) as writer, ThreadPoolExecutor() as pool:
-        report = pool.submit(writer.query, "SELECT 1 FROM pg_sleep(8)")
+        report = pool.submit(writer.query, "SELECT 1 FROM pg_sleep(15)")
         writer.await_writes()
+        host.run("systemctl stop --no-block pgherd")
+        writer.await_writes()
+        assert not writer.errors, "the member has refused a client while it held the address"
         host.run("systemctl stop pgherd")
         assert report.result() == {1}
     host.run("systemctl start pgherd")

@@ -28,7 +28,9 @@ func TestSelfFenceStopsAndIsUndone(t *testing.T) {
 	r := newRigOn(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), func(c *decide.Config) { c.SelfFence = true })
 	leased, now := false, time.Now()
 	f := SelfFence{Engine: r.engine, StateDir: t.TempDir(), Leased: func() bool { return leased },
-		Record: func() cluster.Record { return cluster.Record{Epoch: 1} }}
+		Record: func() cluster.Record {
+			return cluster.Record{Epoch: 1, SystemIdentifier: r.topology.Current().SystemID}
+		}}
 	step := func() hold {
 		now = now.Add(time.Second)
 		f.step(t.Context(), now)

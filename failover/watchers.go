@@ -82,7 +82,9 @@ func (e *Engine) watch(n cluster.Node) {
 // forget stops a node's monitor and poller, and discards what they have found, because the node's
 // number may be given to another address.
 func (e *Engine) forget(id cluster.NodeID) {
-	e.watchers.nodes[id].stop()
+	if watched, ok := e.watchers.nodes[id]; ok {
+		watched.stop()
+	}
 	delete(e.watchers.nodes, id)
 	e.hasAnswered[id].Store(false)
 	e.observations[id].Store(nil)

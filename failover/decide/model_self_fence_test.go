@@ -20,7 +20,7 @@ func (f *fleetModel) guard(m *member) {
 	}
 	v.Record = m.record
 	for i, n := range f.nodes {
-		r := Report{Began: f.now, Outcome: Alive, Role: cluster.Standby, Timeline: n.tl}
+		r := Report{Began: f.now, Outcome: Alive, Role: cluster.Standby, Timeline: n.tl, SystemID: n.systemID()}
 		switch {
 		case f.unreachable[[2]int{m.id, i}]:
 			r = Report{Began: f.now, Outcome: TimedOut}
@@ -92,6 +92,20 @@ func TestSelfFence(t *testing.T) {
 			default:
 				f.play(line)
 			}
+		}
+	}
+}
+
+// TestSelfFenceSparesOtherClusters checks that the empty cluster of a new host is not taken for a former primary.
+func TestSelfFenceSparesOtherClusters(t *testing.T) {
+	t.Parallel()
+	c := DefaultConfig(cluster.Node{Access: cluster.AccessSSH})
+	c.SelfFence = true
+	for system, want := range map[string]Order{"7": KeepOwn, "8": ReleaseOwn} {
+		v := MemberView{Config: &c, Record: cluster.Record{SystemIdentifier: "7"},
+			Reports: []Report{{Outcome: Alive, Role: cluster.Primary, SystemID: system}}}
+		if _, got := (OwnPrimary{}).Step(v, epochStart); got != want {
+			t.Errorf("system %s: order %d, want %d", system, got, want)
 		}
 	}
 }

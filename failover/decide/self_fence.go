@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -53,10 +54,10 @@ const (
 // Step applies the rule. It is pure, and should be called several times a second.
 func (o OwnPrimary) Step(v MemberView, now time.Time) (OwnPrimary, Order) {
 	r := v.Reports[o.Node]
-	if r.Outcome == Alive && r.Role == cluster.Standby {
+	if r.Outcome == Alive && (r.Role == cluster.Standby || v.isForeign(r)) {
 		return o, ReleaseOwn
 	}
-	o.Timeline = max(o.Timeline, r.Timeline)
+	o.Timeline = cmp.Or(r.Timeline, o.Timeline)
 	if o.steppedAt.IsZero() {
 		o.provenAt, o.unprovenAt = now, now
 	} else if now.Sub(o.steppedAt) > resumeGrace {
@@ -93,6 +94,11 @@ func (v MemberView) Guards(id cluster.NodeID) bool {
 	return v.Config.SelfFence && automatic && n.Access.HasHostAccess() && !slices.Contains(v.Record.Detached, id)
 }
 
+// isForeign reports whether a server of another cluster has answered, such as the empty one of a new host.
+func (v MemberView) isForeign(r Report) bool {
+	return r.Outcome == Alive && r.SystemID != v.Record.SystemIdentifier
+}
+
 // proof returns a time at which the node had not been replaced, if v shows one.
 func (o OwnPrimary) proof(v MemberView, now time.Time) (at time.Time, ok bool) {
 	if v.Record.Primary != o.Node && v.Record.HighWaterMark.Timeline > o.Timeline {
@@ -105,7 +111,7 @@ func (o OwnPrimary) proof(v MemberView, now time.Time) (at time.Time, ok bool) {
 	for _, n := range v.Config.Nodes {
 		r := v.Reports[n.ID]
 		switch {
-		case n.ID == o.Node || n.Removed || slices.Contains(setAside, n.ID):
+		case n.ID == o.Node || n.Removed || slices.Contains(setAside, n.ID) || v.isForeign(r):
 		case r.Timeline > o.Timeline:
 			return time.Time{}, false
 		case v.Config.priority(n.ID) == 0:
