@@ -190,7 +190,7 @@ def manual_steps(page: str, heading: str) -> list[tuple[list[int], str]]:
 def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
     for numbers, script in steps:
         if "pgpool" in script:
-            wait_for("the fleet to form", primary)
+            wait_for("the fleet to form", primary, 45)
         for number in numbers:
             output = hosts[number].run(script, typed=f"{PASSWORD}\n" * 4)
             if re.search(r"ERROR: |FATAL: |NOTICE: .*warning: ", output):
@@ -202,7 +202,11 @@ def tutorial() -> dict[int, Host]:
     hosts = boot(NODES)
     hosts[10].run(f"apt install postgresql-{MAJOR}; runuser -u postgres -- psql",
                   typed=f"CREATE USER app PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app")
-    follow(hosts, manual_steps("getting-started.md", "From one server to three nodes"))
+    try:
+        follow(hosts, manual_steps("getting-started.md", "From one server to three nodes"))
+    except Exception:
+        print_logs(hosts)
+        raise
     return hosts
 
 
