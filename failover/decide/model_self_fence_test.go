@@ -96,13 +96,17 @@ func TestSelfFence(t *testing.T) {
 	}
 }
 
-// TestSelfFenceSparesOtherClusters checks that the empty cluster of a new host is not taken for a former primary.
+// TestSelfFenceSparesOtherClusters checks that the empty cluster of a new host is not taken for a former primary,
+// and that a fleet which has never had a primary stops none.
 func TestSelfFenceSparesOtherClusters(t *testing.T) {
 	t.Parallel()
 	c := DefaultConfig(cluster.Node{Access: cluster.AccessSSH})
 	c.SelfFence = true
+	if (MemberView{Config: &c}).Guards(0) {
+		t.Error("the rule applies before the fleet has formed")
+	}
 	for system, want := range map[string]Order{"7": KeepOwn, "8": ReleaseOwn} {
-		v := MemberView{Config: &c, Record: cluster.Record{SystemIdentifier: "7"},
+		v := MemberView{Config: &c, Record: cluster.Record{SystemIdentifier: "7", Epoch: 1},
 			Reports: []Report{{Outcome: Alive, Role: cluster.Primary, SystemID: system}}}
 		if _, got := (OwnPrimary{}).Step(v, epochStart); got != want {
 			t.Errorf("system %s: order %d, want %d", system, got, want)

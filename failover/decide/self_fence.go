@@ -87,10 +87,10 @@ func (o OwnPrimary) Step(v MemberView, now time.Time) (OwnPrimary, Order) {
 	return o, KeepOwn
 }
 
-// Guards reports whether the rule applies to a node.
+// Guards reports whether the rule applies to a node. It does not while the fleet is being set up.
 func (v MemberView) Guards(id cluster.NodeID) bool {
 	n := v.Config.Nodes[id]
-	automatic := v.Config.Auto && !v.Record.FailoverPaused && n.Flag == cluster.AllowToFailover
+	automatic := v.Record.Epoch > 0 && v.Config.Auto && !v.Record.FailoverPaused && n.Flag == cluster.AllowToFailover
 	return v.Config.SelfFence && automatic && n.Access.HasHostAccess() && !slices.Contains(v.Record.Detached, id)
 }
 
