@@ -198,6 +198,9 @@ func (r *readRouter) decide() Route {
 	if r.overflows() {
 		return r.preferPrimary(StandbysBusy)
 	}
+	if r.staysOnPrimary() {
+		return r.preferPrimary(SoonerThanReplay)
+	}
 	// A standby serves the read if it has replayed enough WAL.
 	if r.eventual() {
 		return r.routeToStandby()

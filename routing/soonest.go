@@ -103,8 +103,7 @@ func (r *readRouter) waitLimit(id cluster.NodeID) (limit time.Duration, primaryI
 // overflows reports whether the standbys are so busy that the primary would answer clearly sooner. A change of node
 // costs the session a poll, so it takes more to leave a standby than to stay on the primary.
 func (r *readRouter) overflows() bool {
-	freeChoice := r.BetweenTransactions && r.reason == Balanced && r.Full.Empty()
-	if r.Standings == nil || !r.Standings.Congested || !freeChoice || !r.primaryMayStandIn() {
+	if r.Standings == nil || !r.Standings.Congested || !r.hasFreeChoice() {
 		return false
 	}
 	bar := r.queueDelay(r.snap.Primary)
@@ -122,6 +121,29 @@ func (r *readRouter) overflows() bool {
 		}
 	}
 	return found
+}
+
+// staysOnPrimary reports whether a session that must see all writes remains on a primary that has room, because the
+// standbys lag under steady writes. One may have caught up just now, but the next commit would send the session back,
+// and each change of node costs a poll.
+func (r *readRouter) staysOnPrimary() (stays bool) {
+	if s := r.session; s.LastStandbyRead.At != 0 || s.Consistency != config.ConsistencyGlobal || !r.hasFreeChoice() {
+		return false
+	}
+	for i := range r.snap.Nodes {
+		if id := r.snap.Nodes[i].ID; r.verdict(id) == Eligible {
+			limit, primaryIsSooner := r.waitLimit(id)
+			if stays = stays || primaryIsSooner; limit > 0 {
+				return false
+			}
+		}
+	}
+	return stays && r.primaryCost() == 0
+}
+
+// hasFreeChoice reports whether nothing but the expected time speaks for a standby.
+func (r *readRouter) hasFreeChoice() bool {
+	return r.BetweenTransactions && r.reason == Balanced && r.Full.Empty() && r.primaryMayStandIn()
 }
 
 // preferPrimary routes a read to the primary although a standby could serve it.
