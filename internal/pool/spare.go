@@ -7,8 +7,8 @@ import (
 )
 
 // Reads that a standby should have served can be many times what the primary can do, and writes have nowhere else to
-// go. Such a read therefore waits for its Turn before it asks the pool for a connection. Together they get three
-// quarters of the pool, or one quarter while any request waits for a connection.
+// go. Such a read therefore waits for its Turn before it asks the pool for a connection. Together they get seven
+// eighths of the pool, or one quarter while any request waits for a connection.
 
 // Turn is a read's claim to the spare connections of a pool. The zero value claims nothing. It belongs to one task,
 // and must not be copied before End.
@@ -63,11 +63,11 @@ func (p *Pool) endTurn(t *Turn) {
 }
 
 func (p *Pool) hasSpareLocked() bool {
-	quarter := max(1, p.limits.Size/4)
+	size := p.limits.Size
 	if p.waiters.len() > 0 && p.open >= p.capacityLocked() {
-		return p.turns.granted < quarter
+		return p.turns.granted < max(1, size/4)
 	}
-	return p.turns.granted < max(1, p.limits.Size-quarter)
+	return p.turns.granted < max(1, size-max(1, size/8))
 }
 
 func (p *Pool) grantTurnsLocked() {
