@@ -56,7 +56,7 @@ func applyTypmod(e expr, typ *pg.TypeName) expr {
 	case len(n) == 0:
 		return e
 	case e.typ == Text && len(n) == 1:
-		return e.mapValue(Text, func(v any) any { return left(v.(string), int(n[0])) })
+		return e.mapValue(Text, func(v any) any { return left(plain(v).(string), int(n[0])) })
 	case e.typ == Numeric && len(n) == 2 && n[1] >= 0 && n[1] <= 9:
 		scale = int(n[1])
 	case e.typ.isTemporal() && len(n) == 1 && n[0] >= 0 && n[0] <= 6:
@@ -111,7 +111,7 @@ func convert(v any, from Column, to Type) any {
 	case to == Text:
 		return textOf(v, from)
 	case from.Type == Text || to.isJSON():
-		return parseValue(to, v.(string))
+		return parseValue(to, plain(v).(string))
 	case to.isArray():
 		return parseValue(to, textOf(v, from))
 	case to == Date:
@@ -149,7 +149,7 @@ func toInteger(v any, from, to Type) any {
 func checkValue(v any, typ Type) any {
 	n, isInteger := v.(int64)
 	f, _ := v.(float64)
-	switch text, _ := v.(string); {
+	switch text, _ := plain(v).(string); {
 	case math.IsNaN(f) || math.IsInf(f, 0):
 		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "the value is out of range"))
 	case typ.isInteger() && v != nil && !isInteger:

@@ -17,7 +17,7 @@ import (
 // AppendText appends a value of column c in PostgreSQL's text format. The value must come from
 // NormalizeRow or Run, and must not be nil. Times are shown in UTC.
 func AppendText(b []byte, v any, c Column) []byte {
-	switch v := v.(type) {
+	switch v := plain(v).(type) {
 	case bool:
 		return append(b, map[bool]byte{true: 't', false: 'f'}[v])
 	case string:

@@ -91,7 +91,7 @@ func collecting(strict bool, finish func(rows [][]any) any) func() accumulator {
 			}
 			rows = append(rows, args)
 			for _, v := range args {
-				text, _ := v.(string)
+				text, _ := plain(v).(string)
 				size += len(text)
 			}
 			if size > maxValue || len(rows) > maxRows {

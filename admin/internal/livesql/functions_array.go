@@ -67,7 +67,7 @@ func checkParts(count int) {
 
 // stringToArray implements string_to_array. A NULL separator splits the string into characters.
 func stringToArray(text string, separator any, null ...string) []any {
-	between, _ := separator.(string)
+	between, _ := plain(separator).(string)
 	checkParts(strings.Count(text, between))
 	parts := strings.Split(text, between)
 	switch {

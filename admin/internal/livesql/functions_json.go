@@ -63,7 +63,7 @@ func jsonList(items []any, fields []expr) string {
 	parts := make([]string, len(items))
 	for i, item := range items {
 		if fields == nil {
-			_, text := item.(string)
+			_, text := plain(item).(string)
 			parts[i] = jsonOf(item, Column{Type: map[bool]Type{true: Text, false: Int8}[text]}, nil)
 			continue
 		}
@@ -103,14 +103,14 @@ func jsonObject(values ...any) string {
 // jsonMember formats one member of an object. key and value are JSON texts; a key that is not a string
 // is quoted.
 func jsonMember(key, value any) string {
-	name := key.(string)
+	name := plain(key).(string)
 	if name == "null" {
 		panic(wire.NewError(sqlstate.NullValueNotAllowed, "the key of a JSON object must not be null"))
 	}
 	if !strings.HasPrefix(name, `"`) {
 		name = quoteJSON(name)
 	}
-	return name + " : " + value.(string)
+	return name + " : " + plain(value).(string)
 }
 
 func decodeJSON(text string) (v any) {
@@ -126,7 +126,7 @@ func decodeJSON(text string) (v any) {
 // first.
 func jsonbText(v any) string {
 	var parts []string
-	switch v := v.(type) {
+	switch v := plain(v).(type) {
 	case []any:
 		for _, item := range v {
 			parts = append(parts, jsonbText(item))

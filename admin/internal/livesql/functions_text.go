@@ -234,7 +234,7 @@ func quoteNullable(v any) string {
 	if v == nil {
 		return "NULL"
 	}
-	return quoteText(v.(string))
+	return quoteText(plain(v).(string))
 }
 
 // joinNonNull joins the parts with separator, and skips NULLs.
@@ -292,5 +292,5 @@ func formatArgument(kind rune, v any) string {
 	case v == nil:
 		panic(wire.NewError(sqlstate.InvalidParameterValue, "null values cannot be formatted as an SQL identifier"))
 	}
-	return QuoteIdent(v.(string))
+	return QuoteIdent(plain(v).(string))
 }

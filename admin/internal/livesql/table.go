@@ -33,6 +33,6 @@ func (t *Table) plan() *plan {
 		if t.namesDatabase {
 			rows = mapSlice(rows, func(row []any) []any { return append([]any{r.env.Database}, row...) })
 		}
-		return &rowSet{all: mapSlice(rows, NormalizeRow)}
+		return &rowSet{all: markPositions(t.Columns, mapSlice(rows, NormalizeRow))}
 	}}
 }

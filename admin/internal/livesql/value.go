@@ -7,13 +7,12 @@ import (
 	"math"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// A value is nil for NULL, or a bool, int64, float64, string, interval or []any. An []any is an array
+// A value is nil for NULL, or a bool, int64, float64, string, position, interval or []any. An []any is an array
 // or a row. A timestamp is stored as microseconds since 1970, so that comparisons need no conversion.
 
 // day is the number of microseconds in a day.
@@ -42,7 +41,7 @@ func mapSlice[T, U any](list []T, f func(T) U) []U {
 // NormalizeValue is like NormalizeRow, for a single value.
 func NormalizeValue(v any) any {
 	switch v := v.(type) {
-	case nil, bool, string, int64, float64, interval, []any:
+	case nil, bool, string, position, int64, float64, interval, []any:
 		return v
 	case pgtype.Interval:
 		return interval{int64(v.Months), int64(v.Days)*day + v.Microseconds}
@@ -97,8 +96,8 @@ func asNumber(v any) any {
 func compare(a, b any) int {
 	a, b = asNumber(a), asNumber(b)
 	switch x := a.(type) {
-	case string:
-		return strings.Compare(x, b.(string))
+	case string, position:
+		return compareText(a, b)
 	case []any:
 		return slices.CompareFunc(x, b.([]any), func(a, b any) int { return compareNulls(a, b, false) })
 	case int64:
@@ -127,7 +126,7 @@ func compareNulls(a, b any, nullsFirst bool) int {
 func keyOf(values []any) string {
 	var b []byte
 	for _, v := range values {
-		v = asNumber(v)
+		v = asNumber(plain(v))
 		if f, ok := v.(float64); ok && f == math.Trunc(f) && math.Abs(f) < 1<<62 {
 			v = int64(f)
 		}
