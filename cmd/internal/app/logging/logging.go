@@ -16,5 +16,8 @@ func New(c config.Log, out io.Writer) hclog.Logger {
 	r.log = hclog.New(&hclog.LoggerOptions{
 		Name: "pgherd", Level: hclog.LevelFromString(c.Level.String()), Output: out, JSONFormat: c.Format == config.LogJSON, Exclude: r.exclude,
 	})
+	if c.Format == config.LogJSON {
+		return wordLogger{r.log}
+	}
 	return r.log
 }
