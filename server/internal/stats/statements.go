@@ -135,16 +135,17 @@ type statementTotal struct {
 
 type statementTotalKey struct {
 	Account
-	text, id string
+	id string
 }
 
 type statementTotals map[statementTotalKey]*statementTotal
 
 func (s statementTotals) of(a Account, text, id string) *statementTotal {
-	k := statementTotalKey{a, text, id}
+	k := statementTotalKey{a, cmp.Or(id, text)} // Texts with one ID differ only in their constants, such as by a sign.
 	if s[k] == nil {
 		s[k] = &statementTotal{Statement: report.Statement{Database: a.Database, User: a.User, Text: text, ID: id}}
 	}
+	s[k].Text = min(s[k].Text, text)
 	return s[k]
 }
 
