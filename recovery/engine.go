@@ -246,6 +246,7 @@ func (e *Engine) finishJob(j *job, err error) error {
 	switch recorded, previous := e.recordFinished(j, row); {
 	case !recorded:
 		return errYielded
+	case j.needless:
 	case err == nil:
 		e.log.Info("recovery done", "node", row.Node, "procedure", row.Procedure, "took", row.Ended.Sub(row.Since))
 	case j.opts.Limit != Undecided && previous != nil && text.WithoutLocalPorts(previous.Error()) == text.WithoutLocalPorts(err.Error()):
@@ -269,7 +270,9 @@ func (e *Engine) recordFinished(ended *job, row Job) (recorded bool, previous er
 			previous = j.Err
 		}
 	}
-	e.finished = trimJobs(append(e.finished, row))
+	if !ended.needless {
+		e.finished = trimJobs(append(e.finished, row))
+	}
 	return true, previous
 }
 

@@ -20,11 +20,12 @@ type Job struct {
 
 // job is a running Job.
 type job struct {
-	cancel  context.CancelCauseFunc
-	notify  func(Progress) // notify must not be called with mu held.
-	opts    Options
-	ended   chan struct{} // ended is closed when the job has finished and cleaned up.
-	yielded bool          // yielded is set if the job must not go beyond its preflight. Engine.mu guards it.
+	cancel   context.CancelCauseFunc
+	notify   func(Progress) // notify must not be called with mu held.
+	opts     Options
+	ended    chan struct{} // ended is closed when the job has finished and cleaned up.
+	yielded  bool          // yielded is set if the job must not go beyond its preflight. Engine.mu guards it.
+	needless bool          // needless is set if the job was refused because its node works. That is no failure.
 
 	mu      sync.Mutex     // mu guards the fields below.
 	row     Job            // row.Node never changes.

@@ -37,6 +37,7 @@ func (e *Engine) preflight(ctx context.Context, j *job) (jobPlan, error) {
 	j.enterStep(StepPreflight, "")
 	facts := e.factsFromTopology(j.row.Node, j.opts)
 	if _, obstacles := Plan(facts); len(obstacles) > 0 {
+		j.needless = (isHealthy(facts.Node) && !j.opts.Force) || facts.Node.Role == cluster.Primary
 		return jobPlan{}, &RefusedError{j.row.Node, obstacles}
 	}
 	facts.Node.DataDirectory = filepath.Clean(facts.Node.DataDirectory)
