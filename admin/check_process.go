@@ -10,6 +10,10 @@ import (
 // checkFiles runs the checks of this process that read files or resolve host names.
 func (c *checker) checkFiles(ctx context.Context) {
 	c.addResult("RELOAD", c.Process.CheckConfig())
+	for _, key := range c.Process.Overridden() {
+		c.advise(key, "SET has changed the key, so it differs from the configuration file",
+			"run RESET "+key+", or put the value into the file before the next reload")
+	}
 	if c.Problems == nil {
 		return
 	}

@@ -243,7 +243,7 @@ func commands(d Deps, views []view) commandTable {
 		withAllMembers(d, "", reconnect(d)), withAllMembers(d, "", waitClose(d)),
 		withAllMembers(d, "RESUME", suspend(d)), withAllMembers(d, "", resetStatements(d)),
 		withAllMembers(d, "", resetCache(d)),
-		withAllMembers(d, "", set(d)),
+		withAllMembers(d, "", set(d)), withAllMembers(d, "", reset(d)),
 		withAllMembers(d, "", logRotate(d.Process)), withAllMembers(d, "", reload(d.Process)),
 		addMember(d), removeMember(d),
 		withAllMembers(d, "", shutdown(d.Process)),

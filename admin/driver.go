@@ -65,12 +65,11 @@ func (s *session) driverCommands() commandTable {
 		ignoringArgs("START TRANSACTION", "START TRANSACTION", s.setTx('T')),
 		ignoringArgs("COMMIT", "COMMIT", s.setTx('I')),
 		ignoringArgs("END", "COMMIT", s.setTx('I')),
-		ignoringArgs("ROLLBACK TO", "ROLLBACK", nil), // Savepoints have no effect in the console.
-		ignoringArgs("ROLLBACK", "ROLLBACK", s.setTx('I')),
+		ignoringArgs("ROLLBACK TO", "ROLLBACK", s.warnOfRollback), // Savepoints have no effect in the console.
+		ignoringArgs("ROLLBACK", "ROLLBACK", s.rollBack),
 		ignoringArgs("SAVEPOINT", "SAVEPOINT", nil),
 		ignoringArgs("RELEASE", "RELEASE", nil),
-		ignoringArgs("ABORT", "ROLLBACK", s.setTx('I')),
-		ignoringArgs("RESET", "RESET", nil),
+		ignoringArgs("ABORT", "ROLLBACK", s.rollBack),
 		ignoringArgs("CLOSE ALL", "CLOSE CURSOR ALL", nil),
 		ignoringArgs("UNLISTEN", "UNLISTEN", nil),
 		ignoringArgs("DEALLOCATE ALL", "DEALLOCATE ALL", s.deallocateAll),
@@ -95,8 +94,6 @@ func ignoringArgs(words, tag string, effect func()) command {
 		},
 	}
 }
-
-func (s *session) setTx(status byte) func() { return func() { s.tx = status } }
 
 func (s *session) deallocateAll() { clear(s.statements) }
 

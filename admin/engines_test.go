@@ -249,6 +249,9 @@ func (e *fakeEngines) Set(key, value string) ([]string, error) {
 	return []string{key + ": " + value}, nil
 }
 
+func (e *fakeEngines) Reset(key string) ([]string, error) { return e.Set(key, "the file's value") }
+func (e *fakeEngines) Overridden() []string               { return nil }
+
 func (e *fakeEngines) Pause(database string) bool { return !e.recordGateCall("pause", database).Paused }
 func (e *fakeEngines) Resume(database string) bool {
 	return e.recordGateCall("resume", database).Paused

@@ -37,6 +37,9 @@ func (s *session) run(ctx context.Context, stmt *statement, args []any) ([][]any
 	}
 	s.log.Info("console command started", "user", s.user, "command", stmt.text)
 	s.recordEvent(stmt, "")
+	if stmt.columns == nil {
+		s.warnOfImmediateEffect(stmt.name())
+	}
 	began := time.Now()
 	rows, err := s.supervise(ctx, stmt.bound(s.account, args))
 	if err != nil {

@@ -74,6 +74,7 @@ func helpEntries() map[string]helpEntry {
 		"WAIT_CLOSE":        {topicClients, "WAIT_CLOSE app"},
 
 		"SHOW":       {topicProcess, "SHOW pool.size"},
+		"RESET":      {topicProcess, "RESET pool.size"},
 		"SET":        {topicProcess, "SET pool.size = 30"},
 		"RELOAD":     {topicProcess, ""},
 		"LOG ROTATE": {topicProcess, ""},

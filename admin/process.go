@@ -21,6 +21,9 @@ type Process interface {
 	// Set changes one key until the next Reload. value has the syntax of the configuration file. The
 	// results are as for Reload.
 	Set(key, value string) (notes []string, err error)
+	// Reset undoes Set for one key or section, and Overridden returns the keys for which that would change something.
+	Reset(key string) (notes []string, err error)
+	Overridden() []string
 	// RotateLog reopens the log file and returns its name, or "" if pgherd logs to stderr. After an
 	// error, logging continues in the file that was already open.
 	RotateLog() (file string, err error)

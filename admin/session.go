@@ -40,7 +40,8 @@ type session struct {
 
 	timeout    time.Duration // timeout is statement_timeout, which limits queries. 0 means no limit.
 	phase      phase
-	tx         byte // tx is the transaction status for ReadyForQuery: 'I' or 'T'.
+	tx         byte     // tx is the transaction status for ReadyForQuery: 'I' or 'T'.
+	ranInBlock []string // ranInBlock names the commands with an effect that have run in the open transaction.
 	statements map[string]*prepared
 	portals    map[string]*portal
 }

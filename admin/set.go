@@ -28,31 +28,62 @@ func set(d Deps) command {
 			if !isSetting(d, key) {
 				a.rest()
 				a.override = &command{words: []string{"SET"}, privilege: privilegeNone, tag: "SET"}
-				return ignoreSet(d, key), nil
+				return ignoreSetting(d, "SET", key), nil
 			}
 			value, err := a.assignedValue(key)
 			if err != nil {
 				return nil, err
 			}
 			a.logText = "SET " + key // The value is not logged, because it might be a secret.
-			return func(_ context.Context, progress func(string)) ([][]any, error) {
-				notes, err := d.Process.Set(translateSetting(d, key, value))
-				for _, note := range notes {
-					progress(note)
-				}
-				if err != nil {
-					return nil, wire.NewError(sqlstate.InvalidParameterValue, "%s", err.Error()).WithHint("SHOW POOL_SETTINGS lists the " +
-						"keys, their values, and which of them can be set")
-				}
-				return nil, nil
-			}, nil
+			return changeSetting(func() ([]string, error) { return d.Process.Set(translateSetting(d, key, value)) }), nil
 		},
 	}
 }
 
-// ignoreSet returns the runFunc for SET of an unknown name. If the name resembles a configuration key,
+// reset returns the RESET command, which undoes SET. Like that, it accepts and ignores a driver's parameters.
+func reset(d Deps) command {
+	return command{
+		words: []string{"RESET"},
+		usage: "key",
+		help:  "undo SET: give a configuration key its value from the file again",
+		tag:   "RESET",
+		parse: func(a *args) (runFunc, error) {
+			key := settingName(a.tokens)
+			if !isSetting(d, key) {
+				a.rest()
+				a.override = &command{words: []string{"RESET"}, privilege: privilegeNone, tag: "RESET"}
+				return ignoreSetting(d, "RESET", key), nil
+			}
+			a.skipKey(key)
+			key, _ = translateSetting(d, key, "")
+			return changeSetting(func() ([]string, error) { return d.Process.Reset(key) }), a.end()
+		},
+	}
+}
+
+func changeSetting(change func() (notes []string, err error)) runFunc {
+	return func(_ context.Context, progress func(string)) ([][]any, error) {
+		notes, err := change()
+		for _, note := range notes {
+			progress(note)
+		}
+		if err != nil {
+			return nil, wire.NewError(sqlstate.InvalidParameterValue, "%s", err.Error()).
+				WithHint("SHOW POOL_SETTINGS lists the keys, their values, and which of them can be set")
+		}
+		return nil, nil
+	}
+}
+
+func (a *args) skipKey(key string) {
+	for range 2*strings.Count(key, ".") + 1 {
+		a.next()
+	}
+}
+
+// ignoreSetting returns the runFunc for SET or RESET of an unknown name. If the name resembles a configuration key,
 // it sends a notice that nothing has changed.
-func ignoreSet(d Deps, key string) runFunc {
+func ignoreSetting(d Deps, verb, key string) runFunc {
 	return func(_ context.Context, progress func(string)) ([][]any, error) {
 		candidates := map[string]string{}
 		for _, s := range d.Config().Settings() {
@@ -63,7 +94,7 @@ func ignoreSet(d Deps, key string) runFunc {
 		}
 		near := text.Nearest(key, slices.Sorted(maps.Keys(candidates)))
 		if near != "" && !slices.Contains(driverSettings(), key) {
-			progress("SET " + key + " had no effect: did you mean " + candidates[near] + "?")
+			progress(verb + " " + key + " had no effect: did you mean " + candidates[near] + "?")
 		}
 		return nil, nil
 	}
@@ -104,9 +135,7 @@ func isSetting(d Deps, name string) bool {
 // assignedValue consumes "key = value" or "key TO value" and returns the value. Unless the value is a
 // single quoted string, it is returned as written.
 func (a *args) assignedValue(key string) (string, error) {
-	for range 2*strings.Count(key, ".") + 1 {
-		a.next()
-	}
+	a.skipKey(key)
 	if !a.try("TO") && a.peek().text != "=" {
 		a.expected = append(a.expected, "=")
 		return "", a.fail()

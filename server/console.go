@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Console serves the clients of the admin console's virtual database.
@@ -19,6 +21,8 @@ type Console interface {
 	// Answer executes, as user, one of the statements that Pgpool-II answers in any session. It returns
 	// the frames for notices, rows and CommandComplete.
 	Answer(ctx context.Context, user, sql string) ([]byte, error)
+	// CheckUserName returns the FATAL error for a name that is really a command, or nil. It does not block.
+	CheckUserName(user string) *wire.Error
 }
 
 // ConsoleClient is a client of the console.

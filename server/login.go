@@ -155,7 +155,11 @@ func (l *login) identify() error {
 		return err
 	}
 	l.console = !l.isReplication() && slices.Contains(l.config().ConsoleDatabases, l.Database)
-	if !l.console {
+	if l.console {
+		if e := l.worker.consoles.console.CheckUserName(l.User); e != nil {
+			return e
+		}
+	} else {
 		if err := l.findCluster(); err != nil {
 			return err
 		}

@@ -59,6 +59,8 @@ type fakeConsole struct{}
 
 func (fakeConsole) Serve(context.Context, ConsoleClient) error { return nil }
 
+func (fakeConsole) CheckUserName(string) *wire.Error { return nil }
+
 // Describe fails for SQL that contains "nothing", which TestConsoleQueries relies on.
 func (fakeConsole) Describe(user, sql string) ([]byte, error) {
 	if strings.Contains(sql, "nothing") {

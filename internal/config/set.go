@@ -42,6 +42,21 @@ func (c *Config) With(key, value string) (*Config, error) {
 	return &next, nil
 }
 
+// WithValueOf returns a copy of c in which a key or a section has the value that it has in other.
+func (c *Config) WithValueOf(other *Config, key string) (*Config, error) {
+	next, source := *c, *other
+	v, err := next.fieldByKey(key)
+	if err != nil {
+		return nil, err
+	}
+	original, _ := source.fieldByKey(key)
+	v.Set(original)
+	if errs := introducedErrors(c, &next); len(errs) > 0 {
+		return nil, errors.New(errs[0].Msg)
+	}
+	return &next, nil
+}
+
 // introducedErrors returns the validation errors that next has and c does not have. Checks that depend
 // on which keys are present in the file fail for both, because that information is not available here.
 func introducedErrors(c, next *Config) []*Error {

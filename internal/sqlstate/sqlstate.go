@@ -28,6 +28,7 @@ const (
 	InvalidParameterValue        = "22023"
 	InvalidTextRepresentation    = "22P02"
 	InvalidBinaryRepresentation  = "22P03"
+	ActiveTransaction            = "25001"
 	ReadOnlyTransaction          = "25006"
 	InFailedTransaction          = "25P02"
 	IdleInTransactionTimeout     = "25P03"

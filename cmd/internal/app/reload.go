@@ -22,6 +22,7 @@ type reloadState struct {
 	started    *config.Config // started is the configuration at startup, with the nodes that are in effect.
 	roster     config.Roster  // roster has the same nodes by node number.
 	current    *config.Config // current is the configuration as last read or set.
+	read       *config.Config // read is current without the changes by Set, or nil if there are none.
 	effective  *config.Config // effective is current without the changes that need a restart.
 	applied    loadedConfig   // applied is the last argument of applyConfig.
 	leadsFleet bool           // leadsFleet is set while this process decides the node list of its fleet.
@@ -132,6 +133,7 @@ func (a *App) reload() (notes []string, err error) {
 		notes = append(notes, config.NodesRestartHint)
 	}
 	a.applyAll(next)
+	a.reloads.read = nil
 	a.log.Info("reloaded the configuration", "changed", strings.Join(changed, ", "))
 	if len(waiting) > 0 {
 		a.log.Warn("some changes need a restart", "keys", strings.Join(waiting, ", "))
@@ -175,9 +177,29 @@ func describeChanges(before, after *config.Config) (keys, notes []string) {
 
 // Set changes one key until the next Reload.
 func (a *App) Set(key, value string) (notes []string, err error) {
+	return a.change(func(current *config.Config) (*config.Config, error) { return current.With(key, value) })
+}
+
+// Reset gives a key the value that it had when the file was last read.
+func (a *App) Reset(key string) (notes []string, err error) {
+	return a.change(func(current *config.Config) (*config.Config, error) {
+		return current.WithValueOf(cmp.Or(a.reloads.read, current), key)
+	})
+}
+
+// Overridden returns the keys to which Set has given another value than the file has.
+func (a *App) Overridden() []string {
+	defer a.lockReloads()()
+	if a.reloads.read == nil {
+		return nil
+	}
+	return slices.DeleteFunc(config.Diff(a.reloads.read, a.reloads.current), func(key string) bool { return key == "nodes" })
+}
+
+func (a *App) change(edit func(current *config.Config) (*config.Config, error)) (notes []string, err error) {
 	defer a.lockReloads()()
 	before := a.reloads.current
-	next, err := before.With(key, value)
+	next, err := edit(before)
 	if err != nil {
 		return nil, err
 	}
@@ -187,6 +209,7 @@ func (a *App) Set(key, value string) (notes []string, err error) {
 	}
 	changed, notes := describeChanges(before, next)
 	a.applyAll(loaded)
+	a.reloads.read = cmp.Or(a.reloads.read, before)
 	if a.fleet != nil {
 		notes = append(notes, member.SettingsNotes(before, next)...)
 	}
