@@ -240,7 +240,8 @@ def make_primary(number: int) -> None:
 def print_logs(hosts: dict[int, Host]) -> None:
     for host in hosts.values():
         with contextlib.suppress(RuntimeError, OSError):  # The host may be off.
-            print(host.name, host.run("journalctl --unit pgherd --output cat | grep ^2 | grep -v command= | tail -60"), sep="\n")
+            print(host.name)
+            print(host.run("journalctl --unit pgherd --output cat | grep ^2 | grep -v command= | tail -60"))
 
 
 def await_health(nodes: int = len(NODES)) -> None:

@@ -74,7 +74,7 @@ def other_units(hosts: Hosts) -> None:
 
 
 def outages(hosts: Hosts) -> None:
-    """The primary's host reboots and loses its power, with and without the leader. No row is lost, and the cluster heals."""
+    """The primary's host reboots and loses its power, with and without the leader. No row is lost."""
     for event in "reboot", "power-off":
         for with_leader in True, False:
             number = leader() if with_leader else others(leader())[0]

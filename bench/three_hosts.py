@@ -109,14 +109,15 @@ def measure(hosts: Hosts, events: list[Callable[[Hosts], Writer]], rounds: int) 
             await_protection()
             writers.append(event(hosts))
         pauses, closed = [w.pause() for w in writers], sum(w.closed > 0 for w in writers)
-        print(f"| {event.__doc__} | {statistics.median(pauses):.2f} s | {max(pauses):.2f} s | {closed} of {rounds} times |")
+        print(f"| {event.__doc__} | {statistics.median(pauses):.2f} s | {max(pauses):.2f} s |",
+              f"{closed} of {rounds} times |")
 
 
 def read_back(writer: Writer, member: int, ending: threading.Event) -> int:
     """Checks through one member that the last confirmed row is visible, and returns the number of reads."""
-    reads = 0
+    reads, target = 0, Writer(member).target
     while not ending.wait(0.2):
-        with contextlib.suppress(psycopg2.Error), contextlib.closing(psycopg2.connect(Writer(member).target)) as connection:
+        with contextlib.suppress(psycopg2.Error), contextlib.closing(psycopg2.connect(target)) as connection:
             connection.autocommit, cursor = True, connection.cursor()
             while not ending.wait(0.05):
                 row = writer.last
@@ -147,7 +148,8 @@ def soak(hosts: Hosts, minutes: float) -> None:
         try:
             while time.monotonic() < end and not any(reader.done() for reader in readers):
                 victims = random.choice([[primary()], [primary()], [leader()], random.sample(NODES, 2), list(NODES)])
-                faults = [(n, random.choice(["reboot", "power cut", "partition"]), random.choice([1, 3, 8, 28])) for n in victims]
+                faults = [(n, random.choice(["reboot", "power cut", "partition"]), random.choice([1, 3, 8, 28]))
+                          for n in victims]
                 print(time.strftime("%T"), f"primary {primary()}, leader {leader()}:", *faults)
                 list(pool.map(lambda fault: inject(hosts[fault[0]], *fault[1:]), faults))
                 writer.await_writes()

@@ -44,7 +44,7 @@ type monitor struct {
 	timelines      timelineCache
 	refusal        positionsRefusal
 	latest         atomic.Pointer[decide.Report] // latest is nil before the first report.
-	localPID       atomic.Int64                  // localPID is the last backend if that ran on pgherd's own host, and otherwise 0.
+	localPID       atomic.Int64                  // localPID is the last backend if that ran on this host, or 0.
 	held           atomic.Bool                   // held is decide.OwnPrimary.Held.
 	newConn        newConnCheck
 

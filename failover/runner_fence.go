@@ -102,7 +102,8 @@ func (r *runner) stopAtOnce(ctx context.Context, i Instance, a decide.Action) (d
 	stop, cancel := context.WithTimeout(ctx, r.actionTimeout(a)/2)
 	defer cancel()
 	if err := i.Stop(stop, host.Immediate); errors.Is(err, host.ErrUnkillable) {
-		r.log.Warn("old primary was killed and can no longer commit, but its processes have not exited", "node", a.Node, "error", err)
+		r.log.Warn("old primary was killed and can no longer commit, but its processes have not exited",
+			"node", a.Node, "error", err)
 		return decide.Result{}, r.checkStopped(ctx, a.Node)
 	} else if err != nil {
 		return decide.Result{}, err

@@ -119,7 +119,8 @@ func (r *runner) awaitNearlyCaughtUp(parent context.Context, a decide.Action) er
 		switch {
 		case err != nil && ctx.Err() != nil && parent.Err() == nil:
 			return decide.Refuse(fmt.Sprintf("Try again when it has caught up. Node %d is still the primary.", a.Node),
-				"cannot promote node %d: its replay is %d bytes behind and has not gained for %v (failover.catchup_timeout)", a.To, goal.Sub(at), limit)
+				"cannot promote node %d: its replay is %d bytes behind and has not gained for %v (failover.catchup_timeout)",
+				a.To, goal.Sub(at), limit)
 		case err != nil || time.Since(began) < time.Second:
 			return err
 		}

@@ -30,7 +30,8 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 			return c.CatchupTimeout
 		}
 		return min(decide.ConnectTimeout, freezeTimeout)
-	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush, decide.FindOldestWAL, decide.ResetRestoreCommand:
+	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush,
+		decide.FindOldestWAL, decide.ResetRestoreCommand:
 		return decide.ConnectTimeout
 	case decide.Fence:
 		return min(c.SwitchoverTimeout, fenceTimeout) + a.Spare

@@ -101,7 +101,8 @@ func (f *SelfFence) view() decide.MemberView {
 // findPrimary sets own.Node to the node to guard, and returns its monitor, or nil.
 func (f *SelfFence) findPrimary(v decide.MemberView) *monitor {
 	nodes := v.Config.Nodes
-	if i := slices.IndexFunc(nodes, func(n cluster.Node) bool { return !n.Removed && n.Address() == f.hold.Address }); i >= 0 {
+	i := slices.IndexFunc(nodes, func(n cluster.Node) bool { return !n.Removed && n.Address() == f.hold.Address })
+	if i >= 0 {
 		f.own.Node = nodes[i].ID
 		return f.Engine.monitor(f.own.Node)
 	}

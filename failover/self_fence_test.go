@@ -16,7 +16,8 @@ func TestHoldFromEarlierBoot(t *testing.T) {
 	t.Parallel()
 	f := SelfFence{StateDir: "testdata"}
 	f.load()
-	if want := (hold{"10.0.0.10:5432", "postgresql@15-main.service", "an earlier boot", 3, false}); f.hold != want || !f.own.Held {
+	want := hold{"10.0.0.10:5432", "postgresql@15-main.service", "an earlier boot", 3, false}
+	if f.hold != want || !f.own.Held {
 		t.Errorf("read %+v, held %v", f.hold, f.own.Held)
 	}
 }
@@ -25,7 +26,8 @@ func TestHoldFromEarlierBoot(t *testing.T) {
 // starts it again although auto_recover is off.
 func TestSelfFenceStopsAndIsUndone(t *testing.T) {
 	t.Parallel()
-	r := newRigOn(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), func(c *decide.Config) { c.SelfFence = true })
+	r := newRigOn(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())),
+		func(c *decide.Config) { c.SelfFence = true })
 	leased, now := false, time.Now()
 	f := SelfFence{Engine: r.engine, StateDir: t.TempDir(), Leased: func() bool { return leased },
 		Record: func() cluster.Record {
@@ -39,7 +41,9 @@ func TestSelfFenceStopsAndIsUndone(t *testing.T) {
 	started := r.topology.Current().Nodes[0].Started
 	r.pg.Kill(1)
 	pgtest.Await(t, time.Minute, "the stop", func() bool { return step().Held })
-	r.await("the start", func(s *cluster.Snapshot) bool { return s.WritableNode() == 0 && s.Nodes[0].Started.Differs(started) })
+	r.await("the start", func(s *cluster.Snapshot) bool {
+		return s.WritableNode() == 0 && s.Nodes[0].Started.Differs(started)
+	})
 	leased = true
 	if h := step(); h.Held || h.Address != r.pg.Node(0).Address() {
 		t.Errorf("the file has %+v", h)

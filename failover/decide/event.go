@@ -69,8 +69,8 @@ const (
 )
 
 func (k RequestKind) String() string {
-	return [...]string{"promote", "attach", "detach", "recover", "recovered", "drain", "drained", "change", "restart", "move", "moved", "upgrade",
-		"vacate", "pause", "resume"}[k]
+	return [...]string{"promote", "attach", "detach", "recover", "recovered", "drain", "drained",
+		"change", "restart", "move", "moved", "upgrade", "vacate", "pause", "resume"}[k]
 }
 
 // Done is the result of an action.

@@ -48,7 +48,8 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	} else {
 		add("run a checkpoint on node %d, so that it shuts down quickly", s.primary)
 		if mode != Force {
-			add("wait until node %d has nearly caught up, unless that stalls for %v, while node %d stays in service", node, c.CatchupTimeout, s.primary)
+			add("wait until node %d has nearly caught up, unless that stalls for %v, while node %d stays in service",
+				node, c.CatchupTimeout, s.primary)
 		}
 		add("hold writes, and wait until sessions have left node %d, for at most %v", s.primary, c.QuiesceTimeout())
 		if s.unstoppable(s.primary) {

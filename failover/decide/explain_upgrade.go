@@ -26,7 +26,8 @@ func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
 		fmt.Sprintf("run a checkpoint on node %d, so that it shuts down quickly", p.ID),
 		fmt.Sprintf("hold writes, and wait until sessions have left node %d, for at most %v", p.ID, s.config.QuiesceTimeout()),
 		fmt.Sprintf("shut down node %d cleanly", p.ID),
-		fmt.Sprintf("wait until the standbys have replayed all of its WAL, unless that stalls for %v", s.config.CatchupTimeout),
+		fmt.Sprintf("wait until the standbys have replayed all of its WAL, unless that stalls for %v",
+			s.config.CatchupTimeout),
 		"serve reads from the standbys, and make no failover or recovery until FINISH UPGRADE or CANCEL UPGRADE",
 	}
 	x.Warnings = st.upgradeWarnings(p)

@@ -213,7 +213,8 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 		s.progress("node %d continues to stream from node %d", n.ID, relay)
 		s.keepCascade(n, relay)
 	case n.isLiveStandby() && !s.isForeign(n):
-		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, op.To),
+		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo,
+			Settings: s.settingsToFollow(n.ID, op.To),
 			Standbys: s.stayingWith(n.ID)})
 	case n.Status.InService():
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("did not answer when node %d became the primary", op.To))

@@ -88,7 +88,8 @@ func (i *Instance) lookUpUnit(ctx context.Context, pid int, configFile string) (
 	}
 	slices.Sort(names)
 	names = slices.DeleteFunc(slices.Compact(names), func(name string) bool { return !serviceName.MatchString(name) })
-	show := []string{"--all", "--property=Id,LoadState,ActiveState,Job,AllowIsolate,MainPID,Environment,ExecStart", "show", "postgres*.service"}
+	show := []string{"--all", "--property=Id,LoadState,ActiveState,Job,AllowIsolate,MainPID,Environment,ExecStart",
+		"show", "postgres*.service"}
 	if out, err = i.host.Run(ctx, systemctl(append(show, names...)...)); err != nil {
 		return unit{}, err
 	}

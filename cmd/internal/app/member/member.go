@@ -150,7 +150,6 @@ func (m *Member) info() fleet.Info {
 
 // Run takes part in the fleet until ctx ends.
 func (m *Member) Run(ctx context.Context) error {
-	defer m.local.Failover.KeepWatching()()
 	var group sync.WaitGroup
 	defer group.Wait()
 	defer m.recoveries.Wait()
