@@ -107,7 +107,7 @@ def self_fence(hosts: Hosts) -> None:
     started = host.run(f"head -3 {DATA}/postmaster.pid")
     for other in rest:
         other.run("systemctl stop pgherd")
-    time.sleep(25)  # This is the manual's limit.
+    time.sleep(30)  # This is the manual's limit.
     host.run("systemctl stop pgherd; systemctl start pgherd")
     assert host.run(f"head -3 {DATA}/postmaster.pid") == started, "the primary was stopped without a need"
 
