@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Archive lists the WAL files that a node can get from the directory of pgherd receivewal or from the
@@ -164,7 +165,7 @@ func (r *jobRunner) archivePendingWAL(ctx context.Context) {
 	if staysStandby || r.facts.Target.Directory != DirReadable {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.engine.cfg.Timeout)
+	ctx, cancel := sleep.WhileAdvancing(ctx, r.engine.cfg.Timeout, r.instance.ArchiveWork)
 	defer cancel()
 	done, err := r.instance.ArchivePendingWAL(ctx)
 	if len(done) > 0 {

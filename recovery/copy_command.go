@@ -12,14 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/sleep"
-	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
 // A rebuild may get its copy from Config.CopyCommand. Unlike a base backup, that copy may be old or foreign, so
@@ -197,22 +195,4 @@ func (r *jobRunner) copyHistoryFiles(ctx context.Context, from cluster.Timeline,
 		}
 	}
 	return nil
-}
-
-// awaitConsistency waits for a server whose start has timed out with startErr, for as long as it replays. It
-// accepts connections only after all WAL that was written during the backup.
-func (r *jobRunner) awaitConsistency(ctx context.Context, startErr error) error {
-	r.job.reportMessage("the node is replaying the WAL that was written during the backup")
-	for sleep.For(ctx, time.Second) {
-		err := r.engine.withConn(ctx, r.node, func(*pgx.Conn) error { return nil })
-		if refused, ok := errors.AsType[*pgconn.PgError](err); err == nil || (ok && refused.Code != sqlstate.CannotConnectNow) {
-			return nil
-		} else if !ok {
-			break
-		}
-		if waits, err := r.instance.StartupWaitsForWAL(ctx); err != nil || waits {
-			break
-		}
-	}
-	return startErr
 }

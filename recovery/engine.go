@@ -21,8 +21,8 @@ import (
 // Config holds the settings of the Engine.
 type Config struct {
 	Monitor cluster.Credentials // Monitor must be allowed to replicate and to create slots.
-	// Timeout is how long the node may take to stop or start, and how long its replay may stall before
-	// it has caught up (Pgpool-II's recovery_timeout). The base backup has no time limit.
+	// Timeout is how long the node may make no progress while it stops, starts or catches
+	// up (Pgpool-II's recovery_timeout). The base backup has no time limit.
 	Timeout time.Duration
 	// TablespaceMapping returns a node's tablespace paths, keyed by their paths on the origin. It may
 	// be nil.
@@ -50,6 +50,9 @@ type Instance interface {
 	RecoveryTarget(ctx context.Context) (string, error)
 	WrittenFile(ctx context.Context) (string, error)
 	StartupWaitsForWAL(ctx context.Context) (bool, error)
+	DiskWork(ctx context.Context) string
+	ReplayWork(ctx context.Context, segmentSize int) (at cluster.LSN, rest string)
+	ArchiveWork(ctx context.Context) string
 	SystemIdentifier() (string, error)
 	// OwnsBackend reports whether the backend behind conn runs in the data directory.
 	OwnsBackend(ctx context.Context, conn *pgx.Conn) (bool, error)

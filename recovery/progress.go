@@ -64,7 +64,7 @@ func (s Step) Description() string {
 }
 
 // Progress tells the caller of RecoverWith how far its job has got. Bytes and Total count the copied
-// data in StepBackup and StepRewind, and the WAL replayed during StepCatchUp. They are 0 in other
+// data in StepBackup and StepRewind, and the WAL replayed from StepStart to StepCatchUp. They are 0 in other
 // steps. Total is an estimate, which Bytes may exceed if the primary grows.
 type Progress struct {
 	Step         Step

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -202,7 +203,7 @@ func (r *jobRunner) stopFastOrImmediate(ctx context.Context) error {
 }
 
 func (r *jobRunner) stopServer(ctx context.Context, mode host.StopMode) error {
-	ctx, cancel := context.WithTimeout(ctx, r.engine.cfg.Timeout)
+	ctx, cancel := sleep.WhileAdvancing(ctx, r.engine.cfg.Timeout, r.instance.DiskWork)
 	defer cancel()
 	return r.instance.Stop(ctx, mode)
 }
@@ -348,22 +349,6 @@ func (r *jobRunner) explainConfiguration() {
 func (r *jobRunner) warn(message string) {
 	r.engine.log.Warn("recovery warning", "node", r.node.ID, "warning", message)
 	r.job.reportMessage("warning: " + message)
-}
-
-func (r *jobRunner) startNode(ctx context.Context) error {
-	if r.phase == phaseStopped {
-		r.phase = phaseFollowing
-	}
-	limited, cancel := context.WithTimeout(ctx, r.engine.cfg.Timeout)
-	defer cancel()
-	switch err := r.instance.Start(limited); {
-	case err == nil:
-		return nil
-	case r.copiesByCommand() && limited.Err() != nil:
-		return r.awaitConsistency(ctx, err)
-	default:
-		return r.startWithOwnParameters(limited, err)
-	}
 }
 
 // attach puts the node back into service. It ignores cancellation, because the node is already healthy.

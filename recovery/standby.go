@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,14 +41,17 @@ func (r *jobRunner) awaitStreaming(ctx context.Context) error {
 			return fmt.Errorf("node %d has removed WAL that is needed, and fetching it from the WAL store failed: %w", r.primary.ID, err)
 		}
 	}
-	var at cluster.LSN
+	var first, at cluster.LSN
 	err := r.withConnRetryingAuth(ctx, func(conn *pgx.Conn) error {
 		return r.pollReplay(ctx, func() (bool, cluster.LSN, error) {
 			s, err := queryStandbyStatus(ctx, conn)
 			if err == nil && !s.inRecovery {
 				err = errors.New("the node started as a primary")
 			}
-			at = s.replayed
+			first, at = cmp.Or(first, s.replayed), s.replayed
+			if goal := r.primaryPosition(); first < at && at < goal { // The node streams only after the WAL that it has.
+				r.reportReplay(goal, first, at)
+			}
 			return s.receiverStatus == "streaming" || s.delayed, at, err
 		})
 	})
@@ -86,8 +90,7 @@ func (r *jobRunner) catchUp(ctx context.Context) error {
 			if first == 0 {
 				first = at
 			}
-			r.job.setLag(int64(goal.Sub(s.replayed)))
-			r.job.reportProgress(replayProgress(goal, first, at))
+			r.reportReplay(goal, first, at)
 			if s.delayed && (s.received >= goal || s.receiverStatus == "") {
 				r.reportApplyDelay(s)
 				return true, at, err

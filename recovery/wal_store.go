@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // WALStore is the copy of the cluster's WAL that pgherd stores itself. A node streams from it the WAL
@@ -63,7 +64,7 @@ func (r *jobRunner) repointToPrimary(ctx context.Context) error {
 	err = r.engine.withConn(ctx, r.node, func(conn *pgx.Conn) error {
 		return pollUntilStalled(ctx, r.engine.cfg.Timeout, func() (bool, cluster.LSN, error) {
 			s, err := queryStandbyStatus(ctx, conn)
-			return s.received >= restartLSN, s.received, err
+			return s.received >= restartLSN, max(s.received, s.replayed), err // It first replays the WAL that it has.
 		})
 	})
 	if err != nil {
@@ -77,14 +78,18 @@ func (r *jobRunner) repointToPrimary(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	waitCtx, cancel := context.WithTimeoutCause(ctx, r.engine.cfg.Timeout,
-		fmt.Errorf("the node received the missing WAL, but is not streaming through replication slot %s after %s: check "+
-			"the node's server log", slot, r.engine.cfg.Timeout))
+	// PostgreSQL starts the new WAL receiver only when it has replayed what the old one has received.
+	waitCtx, cancel := sleep.WhileAdvancing(ctx, r.engine.cfg.Timeout, r.instance.DiskWork)
 	defer cancel()
-	return r.engine.withConn(ctx, r.primary, func(conn *pgx.Conn) error {
+	err = r.engine.withConn(ctx, r.primary, func(conn *pgx.Conn) error {
 		return poll(waitCtx, func() (bool, error) {
 			current, err := readSlot(ctx, conn, slot)
 			return current.Active, err
 		})
 	})
+	if err != nil && waitCtx.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("the node received the missing WAL, but is not streaming through replication slot %s after %s: check "+
+			"the node's server log", slot, r.engine.cfg.Timeout)
+	}
+	return err
 }

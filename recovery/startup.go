@@ -1,0 +1,77 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
+)
+
+// startNode starts the server, and waits for as long as it advances. A copy accepts connections only after it has
+// replayed all WAL that was written while it was made, which can take hours.
+func (r *jobRunner) startNode(ctx context.Context) error {
+	if r.phase == phaseStopped {
+		r.phase = phaseFollowing
+	}
+	control, _ := r.instance.Control(ctx) // Start reports what is wrong with the data directory.
+	watch := &startupWatch{instance: r.instance, segmentSize: control.WALSegmentSize, first: control.RedoLSN}
+	limited, stop := sleep.WhileAdvancing(ctx, r.engine.cfg.Timeout, watch.sample)
+	var reporter sync.WaitGroup
+	defer reporter.Wait()
+	defer stop()
+	reporter.Go(func() {
+		for sleep.For(limited, progressInterval) {
+			watch.sample(limited)
+			if goal := r.primaryPosition(); watch.position() != 0 {
+				r.reportReplay(goal, watch.first, watch.position())
+			}
+		}
+	})
+	switch err := r.instance.Start(limited); {
+	case err == nil:
+		return nil
+	case limited.Err() == nil:
+		return r.startWithOwnParameters(limited, err)
+	case ctx.Err() == nil && watch.position() != 0:
+		return fmt.Errorf("replay has not advanced beyond the WAL file at %s for %s: %w", watch.position(), r.engine.cfg.Timeout, err)
+	default:
+		return err
+	}
+}
+
+// primaryPosition returns the last known end of the primary's WAL.
+func (r *jobRunner) primaryPosition() cluster.LSN {
+	return max(r.facts.Source.Position, r.engine.topology.Position(r.primary.ID).Load().LSN)
+}
+
+// reportReplay reports how much WAL remains up to goal, and how long that will take.
+func (r *jobRunner) reportReplay(goal, first, at cluster.LSN) {
+	r.job.setLag(int64(goal.Sub(at)))
+	r.job.reportProgress(replayProgress(goal, first, at))
+}
+
+// startupWatch follows a server that accepts no connections yet.
+type startupWatch struct {
+	instance    Instance
+	segmentSize int
+	first       cluster.LSN // first is where replay begins.
+	// highest only grows, because a server that lacks WAL tries several files in turn.
+	highest atomic.Uint64
+}
+
+func (w *startupWatch) position() cluster.LSN { return cluster.LSN(w.highest.Load()) }
+
+// sample returns a text that changes while the server advances, or "" if that is unknown.
+func (w *startupWatch) sample(ctx context.Context) string {
+	at, rest := w.instance.ReplayWork(ctx, w.segmentSize)
+	if before := w.position(); at > before {
+		w.highest.CompareAndSwap(uint64(before), uint64(at))
+	}
+	if rest == "" {
+		return ""
+	}
+	return w.position().String() + " " + rest
+}
