@@ -9,6 +9,7 @@ import socket
 import struct
 import sys
 import time
+from collections.abc import Callable
 
 from servers import PASSWORD
 
@@ -63,29 +64,44 @@ def ask(sockets, text):
 def login(peer, database):
     """Logs in with SCRAM and returns the raw socket. A driver would be too costly for thousands of clients."""
     s = socket.create_connection(("127.0.0.1", peer.port))
-    body = struct.pack("!I", 196608) + f"user\0bench\0database\0{database}\0\0".encode()
-    s.sendall(struct.pack("!I", len(body) + 4) + body)
-    nonce = base64.b64encode(os.urandom(18)).decode()
-    bare = f"n=,r={nonce}"
+    s.sendall(startup_packet(database))
+    answer = scram_answers()
     while True:
         typ, data = frame(s)
         if typ == b"Z":
             return s
         if typ == b"E":
             sys.exit(f"login: {data}")
-        code = struct.unpack("!I", data[:4])[0] if typ == b"R" else 0
+        if typ == b"R" and (reply := answer(data)):
+            send(s, reply)
+
+
+def startup_packet(database: str) -> bytes:
+    body = struct.pack("!I", 196608) + f"user\0bench\0database\0{database}\0\0".encode()
+    return struct.pack("!I", len(body) + 4) + body
+
+
+def scram_answers() -> Callable[[bytes], bytes]:
+    """Returns a function that answers the authentication messages of one login. Not all of them need an answer."""
+    bare = f"n=,r={base64.b64encode(os.urandom(18)).decode()}"
+
+    def answer(data: bytes) -> bytes:
+        code = struct.unpack("!I", data[:4])[0]
         if code == 10:
             first = b"n,," + bare.encode()
-            send(s, b"SCRAM-SHA-256\0" + struct.pack("!I", len(first)) + first)
-        elif code == 11:
-            said = data[4:].decode()
-            parts = dict(p.split("=", 1) for p in said.split(","))
-            salted = salted_password(base64.b64decode(parts["s"]), int(parts["i"]))
-            key = hmac.digest(salted, b"Client Key", "sha256")
-            final = f"c=biws,r={parts['r']}"
-            signature = hmac.digest(hashlib.sha256(key).digest(), f"{bare},{said},{final}".encode(), "sha256")
-            proof = base64.b64encode(bytes(a ^ b for a, b in zip(key, signature))).decode()
-            send(s, f"{final},p={proof}".encode())
+            return b"SCRAM-SHA-256\0" + struct.pack("!I", len(first)) + first
+        if code != 11:
+            return b""
+        said = data[4:].decode()
+        parts = dict(p.split("=", 1) for p in said.split(","))
+        salted = salted_password(base64.b64decode(parts["s"]), int(parts["i"]))
+        key = hmac.digest(salted, b"Client Key", "sha256")
+        final = f"c=biws,r={parts['r']}"
+        signature = hmac.digest(hashlib.sha256(key).digest(), f"{bare},{said},{final}".encode(), "sha256")
+        proof = base64.b64encode(bytes(a ^ b for a, b in zip(key, signature))).decode()
+        return f"{final},p={proof}".encode()
+
+    return answer
 
 
 SALTED = {}

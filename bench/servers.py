@@ -131,20 +131,21 @@ def start_other(stack, base, nodes, tls, size, name, cache=False, prepared=True)
     sys.exit(f"{program} is not PgBouncer, Odyssey or Pgpool-II: --version printed {said!r}")
 
 
-def start_pgbouncer(stack, base, nodes, tls, size, program, prepared=True):
+def start_pgbouncer(stack, base, nodes, tls, size, program, prepared=True, secret=PASSWORD):
     port = free_port()
     mode = "session" if prepared and old_pgbouncer(program) else "transaction"
     encryption = f"""client_tls_sslmode = require
 client_tls_cert_file = {base}/tls.crt
 client_tls_key_file = {base}/tls.key
 """
-    hand_over(base, "userlist.txt", f'"{USER}" "{PASSWORD}"\n')
+    hand_over(base, "userlist.txt", f'"{USER}" "{secret}"\n')
     hand_over(base, "pgbouncer.log", "")
     hand_over(base, "pgbouncer.ini", f"""[databases]
 bench = host=127.0.0.1 port={nodes[0].port}
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = {port}
+listen_backlog = 4096
 unix_socket_dir =
 auth_type = scram-sha-256
 auth_file = {base}/userlist.txt

@@ -23,6 +23,11 @@ type handshake struct {
 	err     error
 }
 
+// These channels hold one element for each step of a handshake that is running. Thousands of runnable goroutines would
+// delay the loops and the health checks by seconds. Handshakes that the server has answered do not queue behind new ones,
+// so the first clients of a crowd are in long before the last.
+var newHandshakes, answeredHandshakes = make(chan struct{}, CPUs), make(chan struct{}, CPUs)
+
 // Encrypt performs the server side of a TLS handshake on c, which must be attached to t, and encrypts c
 // from then on. preread is input that was already read from c. After an error, c can only be closed.
 func (t *Task) Encrypt(c *Conn, config *tls.Config, preread []byte, deadline time.Time) error {
@@ -43,22 +48,34 @@ func (t *Task) Encrypt(c *Conn, config *tls.Config, preread []byte, deadline tim
 }
 
 func (h *handshake) run(t *Task, c *Conn, conn *tls.Conn, deadline time.Time) error {
-	buf := make([]byte, 4<<10)
-	for {
-		t.Await(func() { h.step(conn) })
+	buf, slots := make([]byte, 4<<10), newHandshakes
+	for !h.done {
+		if len(h.in) == 0 {
+			n, err := t.Read(c, buf, deadline)
+			if err != nil {
+				return err
+			}
+			h.in = buf[:n]
+		}
+		late := false
+		t.Await(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			if late = !deadline.IsZero() && time.Now().After(deadline); !late {
+				h.step(conn)
+			}
+		})
+		if late {
+			return ErrTimeout
+		}
 		if err := t.Write(c, h.out, deadline); err != nil && h.err == nil {
 			return err
 		}
-		h.out = nil
-		if h.done {
-			return h.err
+		if len(h.out) > 0 {
+			h.out, slots = nil, answeredHandshakes
 		}
-		n, err := t.Read(c, buf, deadline)
-		if err != nil {
-			return err
-		}
-		h.in = buf[:n]
 	}
+	return h.err
 }
 
 // step runs the handshake until it needs input from the peer or has finished.
