@@ -10,8 +10,8 @@ import struct
 import time
 
 from idle import scram_answers, startup_packet
-from servers import (PGHERD, Peer, address, installed, make_certificate, run, scratch, start_pgbouncer, start_pgherd,
-                     start_postgres)
+from migration import ask
+from servers import PGHERD, Peer, installed, make_certificate, scratch, start_pgbouncer, start_pgherd, start_postgres
 
 SERVERS, PATIENCE = 20, 120
 SSL_REQUEST = struct.pack("!II", 8, 80877103)
@@ -85,7 +85,8 @@ async def keep_querying(port: int, pipe: multiprocessing.connection.Connection) 
 
 
 async def log_in_all(port: int, clients: list[Client]) -> list[BaseException]:
-    results = await asyncio.gather(*(asyncio.wait_for(c.log_in(port), PATIENCE) for c in clients), return_exceptions=True)
+    logins = [asyncio.wait_for(c.log_in(port), PATIENCE) for c in clients]
+    results = await asyncio.gather(*logins, return_exceptions=True)
     for client, failure in zip(clients, results):
         if not failure:
             client.writer.close()
@@ -124,10 +125,10 @@ def main() -> None:
         pgherd = start_pgherd(stack, base, nodes, True, SERVERS, args.pgherd)
         measure("pgherd", pgherd, args.clients)
         checks = "SELECT sum(fail_count) || ' failed health checks, the slowest took ' || max(max_duration) || ' ms'"
-        print(f"{'':10}", run(["psql", *address(pgherd), "-d", "pgpool", "-Atc", checks + " FROM pool_health_check_stats"]))
+        print(f"{'':10}", ask(pgherd, checks + " FROM pool_health_check_stats", "pgpool"))
         # From a plain password, PgBouncer would derive a new secret for each login.
-        secret = run(["psql", *address(nodes[0]), "-d", "bench", "-Atc", "SELECT passwd FROM pg_shadow WHERE usename = user"])
-        other = start_pgbouncer(stack, base, nodes, True, SERVERS, installed(args.against), False, secret.strip())
+        secret = ask(nodes[0], "SELECT passwd FROM pg_shadow WHERE usename = user")
+        other = start_pgbouncer(stack, base, nodes, True, SERVERS, installed(args.against), False, secret)
         measure("pgbouncer", other, args.clients)
 
 

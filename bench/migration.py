@@ -80,7 +80,8 @@ class Trials:
                 print(STEP.format(table=f"tenant{tenant}.table{self.migrations}"), file=migration.stdin, flush=True)
                 time.sleep(self.args.seconds / steps)
         writes, reads = self.finish_load([*clients, migration])
-        return Result(writes[len(writes) * 99 // 100], writes[-1], self.primary.cpu() - before, len(reads) + self.args.rate)
+        cpu = self.primary.cpu() - before
+        return Result(writes[len(writes) * 99 // 100], writes[-1], cpu, len(reads) + self.args.rate)
 
 
 def compare(trials: Trials, other: Peer, pgherd: Peer, direct: bool) -> str:

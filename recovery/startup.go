@@ -36,7 +36,8 @@ func (r *jobRunner) startNode(ctx context.Context) error {
 	case limited.Err() == nil:
 		return r.startWithOwnParameters(limited, err)
 	case ctx.Err() == nil && watch.position() != 0:
-		return fmt.Errorf("replay has not advanced beyond the WAL file at %s for %s: %w", watch.position(), r.engine.cfg.Timeout, err)
+		return fmt.Errorf("replay has not advanced beyond the WAL file at %s for %s: %w",
+			watch.position(), r.engine.cfg.Timeout, err)
 	default:
 		return err
 	}

@@ -88,8 +88,8 @@ func (r *jobRunner) repointToPrimary(ctx context.Context) error {
 		})
 	})
 	if err != nil && waitCtx.Err() != nil && ctx.Err() == nil {
-		return fmt.Errorf("the node received the missing WAL, but is not streaming through replication slot %s after %s: check "+
-			"the node's server log", slot, r.engine.cfg.Timeout)
+		return fmt.Errorf("the node received the missing WAL, but is not streaming through replication slot %s "+
+			"after %s: check the node's server log", slot, r.engine.cfg.Timeout)
 	}
 	return err
 }

@@ -52,6 +52,10 @@ func (c *Catalog) After(ddl sqlparse.Redefinition) *Catalog {
 	if !ddl.Anything && !c.pending && !c.dependents.eventsRunDDL {
 		next.affected = c.findAffected(ddl)
 	}
+	if next.affected != nil { // The next read may be put off, and the DDL may have attached any known code.
+		next.unknown.Merge(sqlparse.SideEffects{Settings: c.all.Settings, LocalSettings: c.all.LocalSettings})
+		next.unknownCode = next.unknownCode || c.all.State.Has(sqlparse.StateLasting)
+	}
 	return next
 }
 
@@ -68,7 +72,8 @@ func (c *Catalog) For(f *sqlparse.Facts) *Catalog {
 
 // findAffected returns nil if any statement may be affected.
 func (c *Catalog) findAffected(ddl sqlparse.Redefinition) *affected {
-	a := &affected{before: c, objects: map[Object]Reach{}, fields: map[sqlparse.Field]bool{}, schemas: map[string][]string{}}
+	a := &affected{before: c, objects: map[Object]Reach{}, fields: map[sqlparse.Field]bool{},
+		schemas: map[string][]string{}}
 	g := &reachGraph{dependents: c.dependents, reach: a.objects, known: &c.reach}
 	for _, t := range ddl.Relations {
 		a.addRelation(g, t)

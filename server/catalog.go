@@ -79,13 +79,14 @@ func (s *session) sideEffectsOfSQL(text string) sqlparse.SideEffects {
 // lookUpSideEffects applies lookUp to the catalog snapshot. If the snapshot is pending and a fresh one
 // may give a better answer, it waits for the refresh and looks again. It also includes functions whose
 // definition is not yet committed. f is nil if lookUp does not judge a statement by its facts.
-func (s *session) lookUpSideEffects(f *sqlparse.Facts, lookUp func(*routing.Catalog) sqlparse.SideEffects) sqlparse.SideEffects {
+func (s *session) lookUpSideEffects(f *sqlparse.Facts,
+	lookUp func(*routing.Catalog) sqlparse.SideEffects) sqlparse.SideEffects {
 	if s.InSessionMode() || s.config().Catalogs == nil {
 		return sqlparse.SideEffects{}
 	}
 	c := s.catalog()
-	l := lookUp(c)
-	if c.Pending() && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) {
+	l, pending := lookUp(c), c.Pending() && (f == nil || c.For(f).Pending())
+	if pending && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) {
 		// Such a statement can as well be judged after it has run; see state.Unconfirmed.Unjudged.
 		onlyBriefly := c.IsPlaceholder() && f != nil && !routing.CallsCode(f) && s.leasedNode.role == cluster.Primary
 		if s.exchange.awaitCatalog(onlyBriefly) {

@@ -181,7 +181,8 @@ func TestQueuedReadFollowsCatalog(t *testing.T) {
 		await(t, func() bool { return r.queued() == 2 })
 		if want == "primary" {
 			catalogs.fails.Store(true)
-			r.server.cluster.catalogs.ForDatabase("bench").Invalidate(sqlparse.Redefinition{Relations: []sqlparse.Table{{Name: "prices"}}})
+			r.server.cluster.catalogs.ForDatabase("bench").Invalidate(
+				sqlparse.Redefinition{Relations: []sqlparse.Table{{Name: "prices"}}})
 		}
 		onStandby.do("commit", committed)
 		hinted.want(1, "T D:standby C:SELECT_1 Z:I")

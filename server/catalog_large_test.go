@@ -27,7 +27,8 @@ type slowReader struct {
 	paused atomic.Bool
 }
 
-func (s *slowReader) ReadCatalog(ctx context.Context, target catalog.Target, state *catalog.ReadState) (catalog.Reading, error) {
+func (s *slowReader) ReadCatalog(ctx context.Context, target catalog.Target,
+	state *catalog.ReadState) (catalog.Reading, error) {
 	r, err := s.Query.ReadCatalog(ctx, target, state)
 	for s.paused.Load() && sleep.For(ctx, time.Millisecond) {
 	}

@@ -44,7 +44,8 @@ var CatalogOperators string
 var CatalogTypes string
 
 // CatalogRules returns the OID (int8) and the node tree (text) of each rule in $1, an array of OIDs as text.
-const CatalogRules = "SELECT oid::int8, ev_action::text FROM pg_catalog.pg_rewrite WHERE oid = ANY ($1::pg_catalog.oid[])"
+const CatalogRules = `SELECT oid::int8, ev_action::text FROM pg_catalog.pg_rewrite
+ WHERE oid = ANY ($1::pg_catalog.oid[])`
 
 // CatalogSessionCalls returns a regular expression for the node trees that may change the session through PostgreSQL's
 // own objects. An UPDATE of pg_settings acts as SET.
@@ -89,14 +90,16 @@ func inRanges(file string) string {
 	if err != nil {
 		panic(err)
 	}
-	return `SELECT found.* FROM ROWS FROM (pg_catalog.unnest($1::pg_catalog.oid[]), pg_catalog.unnest($2::pg_catalog.oid[]))
+	return `SELECT found.*
+FROM ROWS FROM (pg_catalog.unnest($1::pg_catalog.oid[]), pg_catalog.unnest($2::pg_catalog.oid[]))
 AS ranges (low, high), LATERAL (` + string(query) + " OFFSET 0) AS found"
 }
 
 // CatalogFingerprint returns one row of two texts, which change when the catalog does. The first has three words: the
 // database's identity, and the sums of the hashes of parts 1 and 2. The second is the sum for part 3. The query may run
 // on a client's server connection, and sets the parameters that it depends on for its own transaction.
-var CatalogFingerprint = checkSettings + withoutComments(catalogFingerprint) + ` SELECT pg_catalog.concat_ws(' ', ` + databaseIdentity + `,
+var CatalogFingerprint = checkSettings + withoutComments(catalogFingerprint) + `
+SELECT pg_catalog.concat_ws(' ', ` + databaseIdentity + `,
 coalesce(pg_catalog.sum(hash >> 24) FILTER (WHERE part = 1), 0),
 coalesce(pg_catalog.sum(hash >> 24) FILTER (WHERE part = 2), 0)),
 coalesce(pg_catalog.sum(hash >> 24) FILTER (WHERE part = 3), 0)::text FROM hashes`
@@ -132,7 +135,8 @@ const CatalogBucketSize = 256
 
 // CatalogBuckets breaks down the sums of CatalogFingerprint. Its int8 columns are the first OID of a bucket plus the
 // number of a part, the sum of their hashes, and the number of these.
-var CatalogBuckets = withoutComments(catalogFingerprint) + ` SELECT (owner::int8 & -` + strconv.Itoa(CatalogBucketSize) + `) + part,
+var CatalogBuckets = withoutComments(catalogFingerprint) + `
+SELECT (owner::int8 & -` + strconv.Itoa(CatalogBucketSize) + `) + part,
 pg_catalog.sum(hash >> 24)::int8, pg_catalog.count(*) FROM hashes GROUP BY 1`
 
 // The path of pg_class has the OID of the database, and can be read without any privilege on pg_database.

@@ -1,4 +1,4 @@
--- The node trees of the stored expressions in a range of OIDs, because pg_depend does not record their calls of built-in
+-- The node trees of the stored expressions in a range of OIDs, because pg_depend lacks their calls of built-in
 -- functions, and pg_get_expr would lock the table. Policies and the defaults of parameters can be part of a read, so
 -- every call in them matters. The other expressions are listed only if they match the regular expression in $3.
 -- Indexes and partition keys cannot call a function that changes the session.

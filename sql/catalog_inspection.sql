@@ -35,10 +35,12 @@ SELECT '', (
         UNION ALL
         SELECT FROM pg_catalog.pg_type
          WHERE typname = o.name::name AND (oid::int8 >= 16384 AND typtype <> 'e'
-                                           OR oid IN (SELECT casttarget FROM pg_catalog.pg_cast WHERE castfunc >= 16384))
+                                           OR oid IN (SELECT casttarget FROM pg_catalog.pg_cast
+                                                       WHERE castfunc >= 16384))
         UNION ALL
         SELECT FROM pg_catalog.pg_proc
-         WHERE o.name = '.' AND oid >= 16384 AND (prolang <> 13 OR provolatile = 'v') AND pronargs - pronargdefaults <= 1
+         WHERE o.name = '.' AND oid >= 16384 AND (prolang <> 13 OR provolatile = 'v')
+           AND pronargs - pronargdefaults <= 1
            AND (SELECT typcategory IN ('A', 'C', 'P') FROM pg_catalog.pg_type WHERE oid = proargtypes[0])
         OFFSET 0) AS code)
 )::text

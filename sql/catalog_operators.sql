@@ -12,7 +12,8 @@ WITH operators AS MATERIALIZED (
     SELECT o.oid, o.oprname, CASE WHEN source = 1043 THEN 25 ELSE source END AS source -- varchar uses those of text.
       FROM operands o,
            pg_catalog.unnest(o.type || ARRAY(SELECT castsource FROM pg_catalog.pg_cast
-                                              WHERE casttarget = o.type AND o.type >= 16384 AND castcontext = 'i')) source
+                                              WHERE casttarget = o.type AND o.type >= 16384
+                                                AND castcontext = 'i')) source
 ), named AS MATERIALIZED ( -- the operators that PostgreSQL may choose for operands of built-in types
     SELECT oid FROM operators
      WHERE oprleft < 16384 AND oprright < 16384
@@ -39,7 +40,8 @@ WITH operators AS MATERIALIZED (
     SELECT a.tableoid, a.oid, CASE WHEN a.amproclefttype < 16384 THEN 'implicit' ELSE 'value' END, a.amproclefttype, ''
       FROM pg_catalog.pg_amproc a
      WHERE a.oid >= 16384 AND (a.amproclefttype >= 16384
-                               OR (SELECT opfmethod IN (403, 405) FROM pg_catalog.pg_opfamily WHERE oid = a.amprocfamily))
+                               OR (SELECT opfmethod IN (403, 405) FROM pg_catalog.pg_opfamily
+                                    WHERE oid = a.amprocfamily))
     UNION ALL
     SELECT a.tableoid, a.oid, 'operator class id', k.oid, ''
       FROM pg_catalog.pg_amproc a JOIN pg_catalog.pg_opclass k ON k.opcfamily = a.amprocfamily

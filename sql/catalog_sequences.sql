@@ -10,7 +10,8 @@ SELECT owner
         UNION ALL SELECT polrelid, pg_catalog.concat(polqual, polwithcheck) FROM pg_catalog.pg_policy
         UNION ALL SELECT ev_class, pg_catalog.concat(ev_qual, ev_action) FROM pg_catalog.pg_rewrite
         UNION ALL -- PostgreSQL 13 has no column for BEGIN ATOMIC bodies.
-        SELECT oid, pg_catalog.concat(proargdefaults, CASE prosrc WHEN '' THEN pg_catalog.to_jsonb(p) ->> 'prosqlbody' END)
+        SELECT oid, pg_catalog.concat(proargdefaults,
+                                      CASE prosrc WHEN '' THEN pg_catalog.to_jsonb(p) ->> 'prosqlbody' END)
           FROM pg_catalog.pg_proc p
        ) AS parsed (owner, tree)
  WHERE owner BETWEEN greatest(low, 16384) AND high AND tree LIKE ANY (ARRAY['%:funcid 1575 %', '%:funcid 2559 %'])

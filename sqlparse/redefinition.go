@@ -131,7 +131,7 @@ func (r *Redefinition) addFunction(qualified []*pg.Node) {
 	r.Functions = append(r.Functions, qualified[len(qualified)-1].GetString_().GetSval())
 }
 
-// addNamedRelations adds all relations of a statement. A foreign key affects only writes to the table that it references.
+// addNamedRelations adds all relations of a statement. A foreign key affects only writes to the referenced table.
 func (r *Redefinition) addNamedRelations(stmt *pg.Node, onlyWrites bool) {
 	var referenced *pg.RangeVar
 	eachMessage(stmt.ProtoReflect(), func(part any) {

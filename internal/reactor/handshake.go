@@ -24,8 +24,8 @@ type handshake struct {
 }
 
 // These channels hold one element for each step of a handshake that is running. Thousands of runnable goroutines would
-// delay the loops and the health checks by seconds. Handshakes that the server has answered do not queue behind new ones,
-// so the first clients of a crowd are in long before the last.
+// delay the loops and the health checks by seconds. Handshakes that the server has answered do not queue behind
+// new ones, so the first clients of a crowd are in long before the last.
 var newHandshakes, answeredHandshakes = make(chan struct{}, CPUs), make(chan struct{}, CPUs)
 
 // Encrypt performs the server side of a TLS handshake on c, which must be attached to t, and encrypts c

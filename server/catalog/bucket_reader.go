@@ -101,7 +101,8 @@ func (r *bucketReader) readDependencies(ctx context.Context) error {
 	seen := map[dependency]bool{} // pg_depend has a row for each column.
 	columns := []any{&owner, &userKind, &user, &usedKind, &used, &passes, &name}
 	add := func() {
-		d := dependency{referenceTo(userKind, user, name), referenceTo(usedKind, used, name), intern(passes), usedKind == childRelation}
+		d := dependency{referenceTo(userKind, user, name), referenceTo(usedKind, used, name), intern(passes),
+			usedKind == childRelation}
 		if owner != user || !seen[d] {
 			seen[d] = seen[d] || owner == user
 			r.at(owner).dependencies = append(r.at(owner).dependencies, d)

@@ -37,7 +37,8 @@ func TestAffectedStatements(t *testing.T) {
 	check("alter table plain set schema a", "+table a.plain, -table b.t")
 	check("alter function f(int) volatile",
 		"+table above, +select ### 1, +select 1::mood, +select (1).f, +delete from typed, -table plain, -table checked")
-	check("create function abs(int) returns int language sql as 'select 1'", "+select abs(1), +select early(), -select f(1)")
+	check("create function abs(int) returns int language sql as 'select 1'",
+		"+select abs(1), +select early(), -select f(1)")
 	check("create unlogged table later (n serial)", "+table later, +table later_n_seq, +select early(), -table plain")
 	check("alter domain positive set default 1", "+delete from typed, +select 1::nested, -delete from plain")
 	check("do 'begin if true then alter table b.t set unlogged; end if; end'", "+table b.t, -table plain")
@@ -45,7 +46,18 @@ func TestAffectedStatements(t *testing.T) {
 	check("create view v as select 1; select writes()", "+table plain")
 	check("create extension citext", "+table plain")
 
-	catalog = catalogAfter(t, c, `create function on_ddl() returns event_trigger language plpgsql as 'begin notify ddl; end';
+	catalog = catalogAfter(t, c, "create function sets(text) returns text language sql as $$select set_config($1, '', false)$$")
+	after := catalog.After(sqlparse.Redefinition{Relations: []sqlparse.Table{{Name: "plain"}}})
+	changed, other := parser.Parse([]byte("delete from plain")), parser.Parse([]byte("delete from b.t"))
+	if !after.For(changed).HasUnknownCode() || after.For(other).HasUnknownCode() {
+		t.Error("only a changed table may have got code that sets any parameter")
+	}
+	if got := after.SideEffects(changed).Settings; !slices.Contains(got, "app.e") || !slices.Contains(got, "app.f") {
+		t.Errorf("a changed table may set only %v", got)
+	}
+
+	catalog = catalogAfter(t, c, `create function on_ddl() returns event_trigger language plpgsql
+		as 'begin notify ddl; end';
 		create event trigger e on ddl_command_end execute function on_ddl()`)
 	check("create view v as select 1", "-table plain")
 	catalog = catalogAfter(t, c, `create or replace function on_ddl() returns event_trigger language plpgsql
@@ -64,7 +76,8 @@ func TestReadFollowsChange(t *testing.T) {
 	for _, step := range []struct {
 		ddl     string
 		fetched int
-	}{{"create temp table x (n serial); analyze t", 0}, {"alter table t add check (n > 0)", 1}, {"alter table t rename to u", 2}} {
+	}{{"create temp table x (n serial); analyze t", 0},
+		{"alter table t add check (n > 0)", 1}, {"alter table t rename to u", 2}} {
 		before := maps.Clone(state.buckets)
 		c.Exec(0, step.ddl)
 		next := read(state)
@@ -74,7 +87,8 @@ func TestReadFollowsChange(t *testing.T) {
 		}
 		last = next
 	}
-	if got := state.describe(buildSettings{}).Views[0].Relations; !slices.Contains(got, routing.Name{Schema: "public", Name: "u"}) {
+	got := state.describe(buildSettings{}).Views[0].Relations
+	if !slices.Contains(got, routing.Name{Schema: "public", Name: "u"}) {
 		t.Errorf("the view reads %v", got)
 	}
 	aged := time.Now().Add(time.Hour)

@@ -61,7 +61,8 @@ func (c Confirmation) Next() Step {
 func (c Confirmation) inspectOrHold(inspected bool) Step {
 	now := time.Now()
 	// While the snapshot is trusted, other sessions do not wait for the read, so the pool cannot run out.
-	if inspected || c.List.Notified || c.Entry.Trusted(c.Node, now) || !c.Entry.ReadIsFarOff() {
+	alone := c.Entry.Trusted(c.Node, now) && !c.Entry.Snapshot().HasUnknownCode()
+	if inspected || c.List.Notified || alone || !c.Entry.ReadIsFarOff() {
 		return Step{Hold: true}
 	}
 	query, key := inspectionOf(c.List.Statements())

@@ -87,7 +87,8 @@ func TestDependencies(t *testing.T) {
 	c := pgtest.Cluster(t, 0)
 	catalog := catalogAfter(t, c, dependentObjects)
 	parser, conn := sqlparse.New(100), c.Conn(0)
-	execSQL(t, conn, "create table orders (id serial primary key, at date default now() check (id > 0), other int references orders)")
+	execSQL(t, conn, `create table orders (id serial primary key, at date default now() check (id > 0),
+		other int references orders)`)
 	for text, want := range map[string]bool{"update orders set at = now() where id = 1::int": true, "table b.t": true,
 		"select p.of_row from plain p": false} {
 		if passesInspection(t, conn, parser.Parse([]byte(text))) != want {

@@ -17,7 +17,8 @@ type buildSettings struct {
 
 func (s *ReadState) describe(settings buildSettings) *routing.Database {
 	all := s.buckets
-	d := &routing.Database{Unaudited: settings.unaudited, CachesSequences: all.cacheSequences(), Children: map[string][]string{}}
+	d := &routing.Database{Unaudited: settings.unaudited, CachesSequences: all.cacheSequences(),
+		Children: map[string][]string{}}
 	functions, inCatalog := all.userFunctions()
 	for _, row := range functions {
 		f := *row

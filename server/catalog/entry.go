@@ -60,7 +60,8 @@ func newEntry(c *Cache, database string) *Entry {
 	idle := make(idleConn)
 	e := &Entry{database: database, cache: c, created: time.Now(), idle: idle,
 		readState: ReadState{helperSlots: c.helperSlots, idle: idle},
-		missing:   map[string]bool{}, target: Target{Database: database}, known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}}}
+		missing:   map[string]bool{}, target: Target{Database: database},
+		known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}}}
 	e.publishLocked(true)
 	return e
 }

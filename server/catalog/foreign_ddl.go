@@ -19,7 +19,8 @@ func (c *Cache) Invalidate(database string, ddl sqlparse.Redefinition) {
 // InvalidateAll assumes that any code may have changed in every database.
 func (c *Cache) InvalidateAll() {
 	for _, e := range c.entries() {
-		e.invalidateUnchecked(sqlparse.Redefinition{Effects: sqlparse.SideEffects{State: sqlparse.StateHidden}, Anything: true})
+		e.invalidateUnchecked(sqlparse.Redefinition{Effects: sqlparse.SideEffects{State: sqlparse.StateHidden},
+			Anything: true})
 	}
 }
 

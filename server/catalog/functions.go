@@ -35,7 +35,8 @@ type functionRow struct {
 }
 
 func scanFunction(row pgx.CollectableRow) (f functionRow, err error) {
-	err = row.Scan(&f.oid, &f.version, &f.namespace, &f.Name.Name, &f.Arguments, &f.Volatile, &f.BuiltIn, &f.Event, &f.NotCallable, &f.Immutable, &f.inExtension)
+	err = row.Scan(&f.oid, &f.version, &f.namespace, &f.Name.Name, &f.Arguments, &f.Volatile, &f.BuiltIn,
+		&f.Event, &f.NotCallable, &f.Immutable, &f.inExtension)
 	// The SQL analysis treats such a name as built in, because newer PostgreSQL versions have the
 	// function.
 	f.BuiltIn = f.BuiltIn || sqlparse.OnlyReads(f.Name.Name)

@@ -53,7 +53,9 @@ func (q Query) ReadCatalog(ctx context.Context, target Target, state *ReadState)
 		return Reading{}, err
 	}
 	target.Account.Node = node.ID
-	r, second := q.readAs(ctx, from, state, func(context.Context) (*pgconn.PgConn, error) { return connectAsAccount(node, target) })
+	r, second := q.readAs(ctx, from, state, func(context.Context) (*pgconn.PgConn, error) {
+		return connectAsAccount(node, target)
+	})
 	if second != nil {
 		return Reading{}, fmt.Errorf("%w; nor as user %q: %w", err, target.Account.User, second)
 	}
@@ -216,11 +218,13 @@ func startQuery(ctx context.Context, conn *pgconn.PgConn, query string, args []s
 	for i, a := range args {
 		values[i] = []byte(a)
 	}
-	return pgx.RowsFromResultReader(pgtype.NewMap(), conn.ExecParams(ctx, query, values, nil, nil, []int16{pgx.BinaryFormatCode}))
+	result := conn.ExecParams(ctx, query, values, nil, nil, []int16{pgx.BinaryFormatCode})
+	return pgx.RowsFromResultReader(pgtype.NewMap(), result)
 }
 
 // queryRows runs a query, and returns its rows.
-func queryRows[T any](ctx context.Context, conn *pgconn.PgConn, query string, scan func(pgx.CollectableRow) (T, error), args ...string) ([]T, error) {
+func queryRows[T any](ctx context.Context, conn *pgconn.PgConn, query string,
+	scan func(pgx.CollectableRow) (T, error), args ...string) ([]T, error) {
 	return pgx.CollectRows(startQuery(ctx, conn, query, args), scan)
 }
 

@@ -45,7 +45,8 @@ type ReadState struct {
 func (s *ReadState) beginRead(snap *cluster.Snapshot, database string) {
 	_, survives := snap.TranslateToken(s.position, false)
 	if !survives || s.systemID != snap.SystemID || s.database != database {
-		*s = ReadState{systemID: snap.SystemID, database: database, buckets: buckets{}, helperSlots: s.helperSlots, idle: s.idle}
+		*s = ReadState{systemID: snap.SystemID, database: database, buckets: buckets{},
+			helperSlots: s.helperSlots, idle: s.idle}
 	}
 	s.position = cluster.Token{Epoch: snap.Epoch, LSN: cluster.MaxLSN}
 	if s.partial() {
@@ -107,7 +108,8 @@ func (s *ReadState) readBuckets(ctx context.Context, conn *pgconn.PgConn, ids []
 			return err
 		}
 	}
-	r := bucketReader{conn: conn, into: buckets{}, ranges: rangesOf(ids), sessionCalls: s.sessionCalls, analysis: &s.analysis}
+	r := bucketReader{conn: conn, into: buckets{}, ranges: rangesOf(ids),
+		sessionCalls: s.sessionCalls, analysis: &s.analysis}
 	for _, id := range ids {
 		r.into[id] = &bucket{sum: found.buckets[id], readAt: time.Now()}
 	}
@@ -152,12 +154,13 @@ func (s *ReadState) forgetNames(renamed map[objectID]bool) {
 	}
 }
 
-// readCurrvalCalls searches all code for currval and lastval. That is slow, and matters only if a sequence caches values.
+// readCurrvalCalls searches all code for currval and lastval. That is slow, and matters only with cached sequences.
 func (s *ReadState) readCurrvalCalls(ctx context.Context, conn *pgconn.PgConn) error {
 	if !s.buckets.cacheSequences() {
 		return nil
 	}
-	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(s.buckets)), func(id bucketID) bool { return s.buckets[id].currvalKnown })
+	ids := slices.Sorted(maps.Keys(s.buckets))
+	ids = slices.DeleteFunc(ids, func(id bucketID) bool { return s.buckets[id].currvalKnown })
 	for batch := range slices.Chunk(ids, bucketBatchSize) {
 		var oid uint32
 		record := func() { s.buckets[bucketOf(oid)].callsCurrval = true }

@@ -36,7 +36,7 @@ type viewRow struct {
 	oid     uint32 // oid is that of the view.
 }
 
-// readViews reads new and changed views until the time budget is spent. It sets s.unreadViews to the number that remain.
+// readViews reads new and changed views until the time budget is spent. s.unreadViews counts those that remain.
 func (s *ReadState) readViews(ctx context.Context, conn *pgconn.PgConn, connect connector, rows []viewRow) (err error) {
 	r := viewReader{state: s, missing: s.pruneViews(rows)}
 	began := time.Now()
