@@ -59,6 +59,8 @@ type Database struct {
 	AllRelations []Relation
 	Dependencies []Dependency
 	Children     map[string][]string // Children holds the names of the partitions and children of each table name.
+	// SequenceUsers lists the relations whose writes use a sequence, which Dependencies need not show.
+	SequenceUsers []string
 	// CachesSequences is set when a sequence has CACHE above 1 and no function, default, view or
 	// other stored code calls currval or lastval.
 	CachesSequences bool

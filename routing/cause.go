@@ -63,6 +63,7 @@ func (c *Catalog) CauseOf(f *sqlparse.Facts) string {
 	for _, t := range f.Tables {
 		consider(c.causes[placed(Name{t.Schema, t.Name})])
 		consider(c.causes[reading(t.Name)])
+		consider(c.causeOfUnused(Name{t.Schema, t.Name}))
 	}
 	for _, n := range f.IndirectCalls {
 		consider(c.causes[ofType(n.Name)])

@@ -70,10 +70,6 @@ func (c *Catalog) walkDependencies(d *Database) *reachGraph {
 		causes: map[Object]*Cause{}, known: t, types: map[string]bool{}, asFields: functionsAsFields(d.Functions)}
 	for _, r := range d.AllRelations {
 		t.reads[r.Name] = 0
-		g.addRelation(r)
-	}
-	for _, n := range d.PrimaryOnly {
-		g.blame(placed(n), reachPrimary, "is a sequence, an unlogged table or a foreign table")
 	}
 	for i := range d.Views {
 		t.reads[d.Views[i].Name.Name] = 0
@@ -86,6 +82,7 @@ func (c *Catalog) walkDependencies(d *Database) *reachGraph {
 		g.noteType(e.Owner)
 	}
 	g.addCode(d)
+	c.addRelations(g, d)
 	g.propagate()
 
 	// Only now is it known which functions are plain reads, and which execute strings.
@@ -106,9 +103,9 @@ func (c *Catalog) setReach(o Object, r Reach) {
 	case FunctionObject:
 		t.functions[o.Name] = r
 	case ReadObject:
-		t.reads[o.Name] = r
+		t.reads[o.Name] |= r
 	case WriteObject:
-		t.writes[o.Name] = r
+		t.writes[o.Name] |= r
 	case ImplicitObject:
 		t.implicit = r
 	case placedObject:
@@ -202,15 +199,6 @@ func isImplicitOperator(name string) bool {
 		return true
 	}
 	return false
-}
-
-func (g *reachGraph) addRelation(r Relation) {
-	if !r.Plain {
-		g.blame(reading(r.Name), ReachUnproven, "is a sequence or a foreign table")
-	}
-	if r.Rules {
-		g.mark(writing(r.Name), ReachRule, nil)
-	}
 }
 
 // addDependency adds an edge for a dependency. Between relations it also passes writes on: from a view

@@ -34,13 +34,12 @@ func (r *bucketReader) read(ctx context.Context) error {
 
 func (r *bucketReader) at(oid uint32) *bucket { return r.into[bucketOf(oid)] }
 
-// intern lets equal names share their memory, because thousands of schemas may have the same ones.
+// intern lets equal strings share their memory.
 func intern[T ~string](name T) T { return unique.Make(name).Value() }
 
 func (r *bucketReader) readObjects(ctx context.Context) error {
 	var o object
 	add := func() {
-		o.name = intern(o.name)
 		r.at(o.id.oid).objects = append(r.at(o.id.oid).objects, o)
 	}
 	columns := []any{&o.id.class, &o.id.oid, &o.schema, &o.name, &o.relkind, &o.unlogged, &o.local, &o.rules, &o.caches}

@@ -60,9 +60,7 @@ func (c Confirmation) Next() Step {
 // inspectOrHold returns the step for a session that needs a read of the catalog, unless an inspection spares it that.
 func (c Confirmation) inspectOrHold(inspected bool) Step {
 	now := time.Now()
-	// While the snapshot is trusted, other sessions do not wait for the read, so the pool cannot run out.
-	alone := c.Entry.Trusted(c.Node, now) && !c.Entry.Snapshot().HasUnknownCode()
-	if inspected || c.List.Notified || alone || !c.Entry.ReadIsFarOff() {
+	if inspected || c.List.Notified || !c.Entry.worthInspecting(c.Node, now) {
 		return Step{Hold: true}
 	}
 	query, key := inspectionOf(c.List.Statements())

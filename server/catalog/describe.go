@@ -118,6 +118,10 @@ func (all buckets) describeDependencies(d *routing.Database) (parents map[object
 		if !hasUser || !hasUsed {
 			return
 		}
+		if used.Kind == routing.WriteObject && all.find(dep.used.id).relkind == 'S' {
+			d.SequenceUsers = append(d.SequenceUsers, user.Name)
+			return
+		}
 		if named := (routing.Dependency{User: user, Used: used, Passes: dep.passes}); !seen[named] {
 			seen[named], d.Dependencies = true, append(d.Dependencies, named)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -75,9 +76,25 @@ func (e *Entry) addInspection(key string, result inspection) {
 	e.inspections[key] = result
 }
 
+// worthInspecting reports whether sessions that keep their connections until the next read could exhaust a pool.
+func (e *Entry) worthInspecting(node cluster.NodeID, now time.Time) bool {
+	if e.Trusted(node, now) && !e.Snapshot().HasUnknownCode() { // The other sessions do not wait.
+		return false
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	// If the first session of hundreds of databases inspected its objects, their reads would only come later.
+	return e.largeLocked() || (e.queuedLocked() && len(e.waiters) > 0)
+}
+
+func (e *Entry) largeLocked() bool { return e.large.Load() || e.known.read.Large }
+func (e *Entry) queuedLocked() bool {
+	return !e.reading && len(e.cache.readerSlots) == maxCatalogReaders
+}
+
 // ReadIsFarOff reports whether the catalog is large, or has to wait for the reads of other databases.
 func (e *Entry) ReadIsFarOff() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.large.Load() || e.known.read.Large || (!e.reading && len(e.cache.readerSlots) == maxCatalogReaders)
+	return e.largeLocked() || e.queuedLocked()
 }

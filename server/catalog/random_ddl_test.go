@@ -166,7 +166,7 @@ func contents(s *ReadState) (lines []string) {
 	for _, n := range d.PrimaryOnly {
 		add("primary only", n)
 	}
-	add(d.Keys, d.Unaudited, d.CachesSequences)
+	add(slices.Sorted(slices.Values(d.SequenceUsers)), d.Keys, d.Unaudited, d.CachesSequences)
 	slices.Sort(lines)
 	return lines
 }
