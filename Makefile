@@ -101,7 +101,7 @@ explore: setup compiler
 
 # Compares pgherd's replies with PostgreSQL's, with new seeds.
 twin: setup compiler
-	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_TWIN=$(TWIN) $(GO) test -count=1 -timeout 0 -run '^TestRandomInterleavings$$' ./server
+	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_TWIN=$(TWIN) $(GO) test -count=1 -timeout 0 -run '^TestRandomInterleavings' ./server
 
 fuzz: compiler
 	scripts/fuzz.sh $(FUZZTIME)
@@ -117,9 +117,9 @@ consistency: setup compiler
 # Installs whole programs through pgherd, and uses them during a switchover and a failover, in a network of their
 # own. It needs root. PRODUCT is a regular expression for their names.
 products: compiler
-	@scripts/setup.sh demo
+	@scripts/setup.sh products
 	scripts/install-products.sh $(PRODUCTS_DIR)
-	PGHERD_TEST_PRODUCTS=$(abspath $(PRODUCTS_DIR)) $(GO) test -count=1 -timeout 45m -run '^TestProducts$$/($(PRODUCT))' -v \
+	PGHERD_TEST_PRODUCTS=$(abspath $(PRODUCTS_DIR)) $(GO) test -count=1 -timeout 60m -run '^TestProducts$$/($(PRODUCT))' -v \
 		-exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' -" ./cmd/e2e
 
 # Runs the manual's commands on hosts that boot systemd, and reboots and powers off each host. It needs root.

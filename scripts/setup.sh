@@ -8,6 +8,7 @@
 #   scripts/setup.sh demo                   the C compiler and PostgreSQL
 #   scripts/setup.sh long                   the C compiler and pgBackRest, for make long
 #   scripts/setup.sh hosts                  the C compiler, PostgreSQL, and what test hosts with systemd need
+#   scripts/setup.sh products               the C compiler, PostgreSQL and HAProxy
 #   scripts/setup.sh patroni                the C compiler, PostgreSQL, Patroni, etcd, HAProxy and PgBouncer
 #   scripts/setup.sh aarch64-linux-gnu-gcc  the C compiler and a cross compiler
 set -euo pipefail
@@ -79,6 +80,10 @@ find_missing() {
 	x86_64-*-gcc) has "$purpose" || required+=(gcc-x86-64-linux-gnu libc6-dev-amd64-cross) ;;
 	lint) find_linters ;;
 	demo) find_server ;;
+	products)
+		find_server
+		has haproxy || required+=(haproxy)
+		;;
 	test)
 		find_server
 		find_linters

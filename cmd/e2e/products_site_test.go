@@ -27,6 +27,7 @@ const (
 // scripts/install-products.sh has made. The program's role and database are both named app.
 type site struct {
 	*rig
+	fleet     *fleetRig // fleet is nil with a single pgherd.
 	tap       *tap
 	root, dir string            // dir is the program's directory, as seen from inside root.
 	variables map[string]string // variables is the environment of the program's commands.
@@ -34,26 +35,44 @@ type site struct {
 	output    logTail
 }
 
-func newSite(t *testing.T, root, onLostTransaction string) *site {
+// admitApp adds the role app to a configuration.
+func (r *rig) admitApp(path string) {
+	r.write(filepath.Join(filepath.Dir(path), "users.txt"), `"bench" "bench"`+"\n"+`"app" "app"`+"\n")
+	text, err := os.ReadFile(path)
+	r.must(err)
+	r.write(path, strings.Replace(string(text), ", scram_iterations: 1", "", 1)) // Gitea's driver refuses so few.
+}
+
+// newSite starts one pgherd, or three members with TLS behind HAProxy.
+func newSite(t *testing.T, root, onLostTransaction string, inFleet bool) *site {
 	r := &rig{T: t, log: &logTail{}, cluster: pgtest.Cluster(t, siteNodes-1, pgtest.WithShape(pgtest.Managed()),
 		pgtest.WithSetting("shared_preload_libraries", "pg_stat_statements"), pgtest.WithSetting("hot_standby_feedback", "on"))}
 	r.cluster.Exec(0, "CREATE EXTENSION pg_stat_statements; CREATE ROLE app LOGIN PASSWORD 'app'")
-	path := r.writeConfig("failover: {synchronous: 1}\nusers: {app: {consistency: global, on_lost_transaction: " + onLostTransaction + "}}")
-	r.write(filepath.Join(filepath.Dir(path), "users.txt"), `"bench" "bench"`+"\n"+`"app" "app"`+"\n")
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
+	extra := "failover: {synchronous: 1}\nusers: {app: {consistency: global, on_lost_transaction: " + onLostTransaction + "}}"
+	dial := func() (net.Conn, error) { return net.Dial("tcp", net.JoinHostPort(r.host, r.port)) }
+	var fleet *fleetRig
+	if inFleet {
+		fleet = serveFleet(t, r.cluster, "local", func(string) string { return clientTLS(t) + extra }, "a", "b", "c")
+		for name, p := range fleet.members {
+			p.admitApp(p.config)
+			fleet.takeOver(name)
+		}
+		r = fleet.balancer()
+		dial = func() (net.Conn, error) { return pgtest.DialTLS(net.JoinHostPort(r.host, r.port)) }
+	} else {
+		path := r.writeConfig(extra)
+		r.admitApp(path)
+		r.serve(path)
+		r.awaitPrimary(cluster.NoNode)
 	}
-	r.write(path, strings.Replace(string(text), ", scram_iterations: 1", "", 1)) // Gitea's driver refuses so few.
-	r.serve(path)
-	r.awaitPrimary(cluster.NoNode)
 	r.mustPSQL("bench", "CREATE DATABASE app OWNER app ENCODING 'UTF8' TEMPLATE template0")
 
 	dir, err := os.MkdirTemp(filepath.Join(root, "tmp"), "site")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{rig: r, tap: startTap(t, net.JoinHostPort(r.host, r.port)), root: root, dir: "/tmp/" + filepath.Base(dir), header: http.Header{}}
+	s := &site{rig: r, fleet: fleet, tap: startTap(t, dial), root: root,
+		dir: "/tmp/" + filepath.Base(dir), header: http.Header{}}
 	t.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil || t.Failed() {
 			text := s.output.String()

@@ -27,7 +27,7 @@ type tap struct {
 	errors []string
 }
 
-func startTap(t *testing.T, target string) *tap {
+func startTap(t *testing.T, dial func() (net.Conn, error)) *tap {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func startTap(t *testing.T, target string) *tap {
 			if err != nil {
 				return
 			}
-			server, err := net.Dial("tcp", target)
+			server, err := dial()
 			if err != nil {
 				t.Error(err, client.Close())
 				return

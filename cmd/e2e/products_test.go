@@ -29,6 +29,7 @@ type product struct {
 var errAbsent = errors.New("the record is missing")
 
 // TestProducts installs unmodified programs through pgherd, and uses them during a switchover and a crash of the primary.
+// Each then does the same through a fleet, whose members are also restarted.
 func TestProducts(t *testing.T) {
 	root := os.Getenv("PGHERD_TEST_PRODUCTS")
 	if root == "" {
@@ -46,14 +47,27 @@ func TestProducts(t *testing.T) {
 		{"PowerDNS", installPowerDNS, "error"},
 		{"DAViCal", installDAViCal, "error"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			s := newSite(t, root, c.onLost)
-			v := &visitors{site: s, product: c.install(s), seed: pgtest.Seed(t)}
-			v.expectNoError("the first visits", func() { v.awaitRequests(60) })
-			v.checkCost()
-			v.expectNoError("a switchover", func() { s.mustPSQL("pgpool", "PROMOTE NODE 1") })
-			v.checkFailover()
-		})
+		for _, through := range []string{"Alone", "InFleet"} {
+			t.Run(c.name+through, func(t *testing.T) {
+				s := newSite(t, root, c.onLost, through == "InFleet")
+				v := &visitors{site: s, product: c.install(s), seed: pgtest.Seed(t)}
+				v.expectNoError("the first visits", func() { v.awaitRequests(60) })
+				if s.fleet == nil {
+					v.checkCost()
+				} else {
+					v.expectNoError("the restart of all members", v.restartMembers)
+				}
+				v.expectNoError("a switchover", func() { s.mustPSQL("pgpool", "PROMOTE NODE 1") })
+				v.checkFailover()
+			})
+		}
+	}
+}
+
+func (v *visitors) restartMembers() {
+	for _, name := range v.fleet.names {
+		v.fleet.takeOver(name)
+		v.awaitRequests(10)
 	}
 }
 
@@ -180,7 +194,7 @@ func (v *visitors) checkFailover() {
 	v.awaitSynchronous()
 	failures := v.during(func() {
 		v.tap.atNextWrite(v.T, func() { v.cluster.Crash(1) })
-		v.awaitPrimary(1)
+		v.awaitAnswer("SELECT node_id <> 1 FROM pool_nodes WHERE role = 'primary' AND status = 'up'", "t")
 	})
 	v.Logf("the failover caused %d failed requests and the SQL errors %q", len(failures), v.tap.takeErrors())
 	if len(failures) > visitorCount {

@@ -1,6 +1,8 @@
 package pgtest
 
 import (
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -8,6 +10,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgproto3"
 )
 
 // HAProxy balances in round-robin order between the addresses until the test ends, and returns its own. In the mode
@@ -47,4 +51,21 @@ listen fleet
 		return err == nil && conn.Close() == nil
 	})
 	return own
+}
+
+// DialTLS connects to a PostgreSQL port and negotiates TLS, without verifying the certificate.
+func DialTLS(address string) (net.Conn, error) {
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	request, _ := new(pgproto3.SSLRequest).Encode(nil) // It has no contents.
+	answer := make([]byte, 1)
+	if _, err = conn.Write(request); err == nil {
+		_, err = conn.Read(answer)
+	}
+	if answer[0] != 'S' {
+		return nil, errors.Join(fmt.Errorf("%s does not accept TLS", address), err, conn.Close())
+	}
+	return tls.Client(conn, &tls.Config{InsecureSkipVerify: true}), nil
 }
