@@ -55,6 +55,7 @@ const TerminateBackend = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
 
 // TerminateOlderBackends ends the client backends among the process IDs $1 that are older than $2 seconds, as far as
 // the user may, and returns their number.
-const TerminateOlderBackends = `SELECT count(CASE WHEN NOT (` + isProtectedBackend + `) THEN pg_terminate_backend(pid) END)
+const TerminateOlderBackends = `SELECT
+	count(CASE WHEN NOT (` + isProtectedBackend + `) THEN pg_terminate_backend(pid) END)
 	FROM pg_stat_activity a WHERE pid = ANY($1::int4[]) AND backend_type = 'client backend'
 	AND backend_start < now() - make_interval(secs => $2::float8)`

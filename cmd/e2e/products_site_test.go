@@ -48,7 +48,8 @@ func newSite(t *testing.T, root, onLostTransaction string, inFleet bool) *site {
 	r := &rig{T: t, log: &logTail{}, cluster: pgtest.Cluster(t, siteNodes-1, pgtest.WithShape(pgtest.Managed()),
 		pgtest.WithSetting("shared_preload_libraries", "pg_stat_statements"), pgtest.WithSetting("hot_standby_feedback", "on"))}
 	r.cluster.Exec(0, "CREATE EXTENSION pg_stat_statements; CREATE ROLE app LOGIN PASSWORD 'app'")
-	extra := "failover: {synchronous: 1}\nusers: {app: {consistency: global, on_lost_transaction: " + onLostTransaction + "}}"
+	extra := "failover: {synchronous: 1}\n" +
+		"users: {app: {consistency: global, on_lost_transaction: " + onLostTransaction + "}}"
 	dial := func() (net.Conn, error) { return net.Dial("tcp", net.JoinHostPort(r.host, r.port)) }
 	var fleet *fleetRig
 	if inFleet {

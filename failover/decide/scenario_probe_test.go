@@ -198,7 +198,8 @@ func (unreachable fakeStores) Find(name string) (isStore, reachable bool) {
 // addStandbySlots gives node 0 a failover slot, unless consumer is no, and the slots archive, pgherd_1 and pgherd_2.
 func (r *Report) addStandbySlots(setting string, args arguments) {
 	r.StandbySlots, r.FailoverSlots = SlotList(setting), args["consumer"] != "no"
-	r.Slots = append(r.Slots, cluster.Slot{Name: "archive"}, cluster.Slot{Name: "pgherd_1"}, cluster.Slot{Name: "pgherd_2"})
+	r.Slots = append(r.Slots, cluster.Slot{Name: "archive"},
+		cluster.Slot{Name: "pgherd_1"}, cluster.Slot{Name: "pgherd_2"})
 	for i := range r.Followers {
 		r.Followers[i].Slot = strings.Replace(r.Followers[i].Name, "node", "pgherd_", 1)
 		r.Followers[i].Flushed, _ = cluster.ParseLSN(args["flush"])

@@ -75,7 +75,9 @@ func (w *standbySlots) prove(users []slotUser, listed []string, flushed cluster.
 
 // keepOnly removes the awaited standbys that are not among ids.
 func (w *standbySlots) keepOnly(ids []cluster.NodeID) {
-	w.awaited = slices.DeleteFunc(slices.Clone(w.awaited), func(id cluster.NodeID) bool { return !slices.Contains(ids, id) })
+	w.awaited = slices.DeleteFunc(slices.Clone(w.awaited), func(id cluster.NodeID) bool {
+		return !slices.Contains(ids, id)
+	})
 }
 
 // nextList returns the slots that the primary should wait for. The slots of other nodes than users stay until a

@@ -48,8 +48,7 @@ func (m *Member) reportMissed(ctx context.Context, names []string) error {
 			}
 		})
 		_, err := m.ask(leading.ctx, leader, request{Missed: names})
-		leading.cancel()
-		<-leading.ended
+		leading.stop()
 		return err
 	}
 }

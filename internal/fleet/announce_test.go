@@ -6,8 +6,9 @@ import (
 )
 
 // settledTrio returns a fleet of three, its leader and its followers.
-func settledTrio(t *testing.T) (r *testFleet, leader *testMember, followers []*testMember) {
+func settledTrio(t *testing.T, lease time.Duration) (r *testFleet, leader *testMember, followers []*testMember) {
 	r = newTestFleet(t, "a", "b", "c")
+	r.lease = lease
 	for _, name := range roster(r.members).names() {
 		r.start(name)
 	}
@@ -42,7 +43,7 @@ func (r *testFleet) announceWithin(limit time.Duration, from *testMember) {
 // TestAnnounce checks that no member has a lease without the news, and that a lost member delays it only once.
 func TestAnnounce(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		r, leader, followers := settledTrio(t)
+		r, leader, followers := settledTrio(t, time.Second)
 		from, to, lease := followers[0], followers[1], leader.Lease()
 		if r.announceWithin(lease/10, from); to.missedNews.Load() != 0 {
 			t.Error("a member that has the news was told that it has missed some")
@@ -70,10 +71,20 @@ func TestAnnounce(t *testing.T) {
 // TestAnnounceWithoutLeader checks that an announcement outlasts the lease of a leader that is cut off.
 func TestAnnounceWithoutLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		r, leader, followers := settledTrio(t)
+		r, leader, followers := settledTrio(t, time.Second)
 		r.separate(leader, followers...)
 		if r.announceWithin(3*leader.Lease(), followers[0]); leader.hasLease() {
 			t.Error("the former leader still has a lease")
 		}
+	})
+}
+
+// TestAnnounceAfterLease checks that a member whose lease is already over delays no announcement by a part of it.
+func TestAnnounceAfterLease(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r, leader, followers := settledTrio(t, 10*time.Second)
+		r.separate(followers[1], leader, followers[0])
+		time.Sleep(11 * time.Second)
+		r.announceWithin(time.Second, followers[0])
 	})
 }

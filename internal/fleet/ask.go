@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
@@ -17,6 +18,7 @@ const (
 	maxIdleConns = 4                // maxIdleConns limits the kept connections to each member.
 	maxIdleTime  = 30 * time.Second // maxIdleTime is shorter than the time after which firewalls drop a connection.
 	answerLimit  = 30 * time.Second // answerLimit is how long a member may work on a question.
+	lostInterval = time.Second / 2  // lostInterval is how long a member that seems lost has for an answer.
 )
 
 // ErrEarlierRelease is the answer of a member whose version takes no questions.
@@ -86,13 +88,9 @@ func (m *Member) ask(ctx context.Context, name string, r request) (json.RawMessa
 	case !s.Reachable && wasSilent:
 		return nil, errNoAnswer
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer time.AfterFunc(m.Lease()+2*m.heartbeatInterval(), func() {
-		if !m.lastStatus(name).Reachable {
-			cancel()
-		}
-	}).Stop()
+	patience := startTask(ctx, func(ctx context.Context) { m.awaitLost(ctx, name) })
+	defer patience.stop()
+	ctx = patience.ctx
 	r.To, r.Term = name, m.term()
 	answer, err := m.questions.roundTrip(ctx, m.raft().port, m.addresses()[name], r)
 	if err != nil && ctx.Err() != nil {
@@ -107,6 +105,15 @@ func (m *Member) ask(ctx context.Context, name string, r request) (json.RawMessa
 		return nil, answer.Error
 	}
 	return answer.Result, nil
+}
+
+// awaitLost returns when the leader does not reach a member, or ctx ends. Without a leader, it waits for one lease.
+func (m *Member) awaitLost(ctx context.Context, name string) {
+	for began := time.Now(); sleep.For(ctx, lostInterval); {
+		if !m.lastStatus(name).Reachable && (m.knownLeader() != "" || time.Since(began) > m.Lease()) {
+			return
+		}
+	}
 }
 
 // questionConns has the connections on which a member asks.

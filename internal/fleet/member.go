@@ -385,6 +385,11 @@ func startTask(ctx context.Context, f func(context.Context)) task {
 	return d
 }
 
+func (t task) stop() {
+	t.cancel()
+	<-t.ended
+}
+
 // setLeading records whether this member is leading. After it stops leading, its sessions may still be
 // using the last primary, whatever the snapshot says.
 func (m *Member) setLeading(b bool) {

@@ -108,7 +108,8 @@ func (r *testFleet) startWith(name string, open func(Config, Deps) (*Member, err
 	}
 	u := &testMember{topology: cluster.NewTopology(r.nodes, time.Now()), done: make(chan struct{}), quiesced: make(chan struct{})}
 	u.Member, err = open(Config{network: memoryHost{r.network, name}, Name: name, Members: r.members,
-		Secret: "the secret of a test", Dir: filepath.Join(r.dir, name, "fleet"), Lease: cmp.Or(r.lease, time.Second), Witness: name == r.witness},
+		Secret: "the secret of a test", Dir: filepath.Join(r.dir, name, "fleet"),
+		Lease: cmp.Or(r.lease, time.Second), Witness: name == r.witness},
 		Deps{Topology: u.topology, Store: store, Log: log, Address: address, Events: cluster.NewSharedEvents(10, cluster.Source{Member: name, StartedAt: time.Now().UnixNano()}),
 			Nodes:         func() []cluster.Node { return r.nodes },
 			Info:          func() Info { return Info{PID: 1, Version: "test"} },

@@ -39,10 +39,11 @@ type Forwarder struct {
 	resolver  discovery.Resolver
 	log       hclog.Logger
 	queue     chan request
+	dropped   atomic.Int64             // dropped counts the requests that were dropped since the last warning.
+	peers     atomic.Pointer[[]string] // peers is the configured list.
+	addresses atomic.Pointer[[]string] // addresses is peers with each name replaced by its addresses.
+
 	toMembers func(ctx context.Context, pid uint32, secret []byte) // toMembers is nil outside a fleet.
-	dropped   atomic.Int64                                         // dropped counts the requests that were dropped since the last warning.
-	peers     atomic.Pointer[[]string]                             // peers is the configured list.
-	addresses atomic.Pointer[[]string]                             // addresses is peers with each name replaced by its addresses.
 }
 
 type request struct {

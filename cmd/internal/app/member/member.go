@@ -76,8 +76,8 @@ type Local struct {
 
 // Open opens the member that cfg describes. fileNodes is the node list as written in its file. The
 // caller must then call Close, or Connect and Run. If old is a member, Occupy must precede Run.
-func Open(cfg *config.Config, fileNodes []config.Node, version string, topology *cluster.Topology, store *statedir.Store,
-	events *cluster.Events, old *succession.Predecessor, log hclog.Logger) (*Member, error) {
+func Open(cfg *config.Config, fileNodes []config.Node, version string, topology *cluster.Topology,
+	store *statedir.Store, events *cluster.Events, old *succession.Predecessor, log hclog.Logger) (*Member, error) {
 	c, err := wiring.Fleet(cfg)
 	if err == nil {
 		c.Socket, err = fleet.Bind(c, old.ListenForFleet)

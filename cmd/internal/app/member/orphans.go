@@ -54,7 +54,8 @@ type silences struct {
 }
 
 // orphaned takes the members' statuses, and returns the members whose backends must end.
-func (s *silences) orphaned(all []fleet.Status, epoch cluster.Epoch, lease time.Duration, now time.Time) (names []string) {
+func (s *silences) orphaned(all []fleet.Status, epoch cluster.Epoch, lease time.Duration,
+	now time.Time) (names []string) {
 	if !slices.ContainsFunc(all, func(m fleet.Status) bool { return m.Role == "leader" }) {
 		return nil
 	}
