@@ -86,6 +86,10 @@ func relayMessages(to, from net.Conn, inspect func(typ byte, body []byte)) {
 		if _, err := io.ReadFull(in, message); err != nil {
 			return
 		}
+		if message[0] == wire.Authentication { // The program's side has no TLS, so it would refuse channel binding.
+			message = bytes.Replace(message, []byte("SCRAM-SHA-256-PLUS\x00"), nil, 1)
+			binary.BigEndian.PutUint32(message[1:], uint32(len(message)-1))
+		}
 		inspect(message[0], message[wire.HeaderLen:])
 		if _, err := out.Write(message); err != nil || (in.Buffered() == 0 && out.Flush() != nil) {
 			return
