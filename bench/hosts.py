@@ -267,6 +267,7 @@ class Writer:
         self.thread = threading.Thread(target=self.write, daemon=True)
 
     def __enter__(self) -> "Writer":
+        wait_for("a connection", lambda: self.query("SELECT 1"))
         self.query("CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY); DELETE FROM ledger RETURNING n")
         self.thread.start()
         self.await_writes()
