@@ -129,6 +129,7 @@ class Host:
         self.container = subprocess.Popen(f"""echo 0 >{self.group}/cgroup.procs
             export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
             exec systemd-nspawn --quiet --boot --directory=root --machine={name} --keep-unit --register=no --link-journal=no \
+                --capability=CAP_NET_ADMIN \
                 --resolv-conf=off --bind={LAB}/home:/root --network-namespace-path=/run/netns/{name} </dev/null >console""",
                                           shell=True, cwd=self.disk)
         wait_for(f"{name} to boot", lambda: self.run("systemctl is-active multi-user.target"))
