@@ -87,6 +87,9 @@ func (l *leaseSearch) awaitTurn() error {
 	l.scheduleRecheck()
 	wakeAt := l.queueDeadline()
 	inTime := l.await(wakeAt) || !wakeAt.Equal(l.deadline)
+	if rules := l.session.cluster.guards.Current(); rules != l.rules { // See refuseByRule.
+		l.rules, l.rulesAreNew = rules, true
+	}
 	if err := l.checkInterrupted(); err != nil || inTime {
 		return err
 	}

@@ -64,7 +64,7 @@ func (p *Pool) endTurn(t *Turn) {
 
 func (p *Pool) hasSpareLocked() bool {
 	size := p.limits.Size
-	if p.waiters.len() > 0 && p.open >= p.capacityLocked() {
+	if grows := p.dialing > 0 && p.open < p.capacityLocked(); p.waiters.len() > 0 && !grows {
 		return p.turns.granted < max(1, size/4)
 	}
 	return p.turns.granted < max(1, size-max(1, size/8))
