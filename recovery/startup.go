@@ -45,7 +45,11 @@ func (r *jobRunner) startNode(ctx context.Context) error {
 
 // primaryPosition returns the last known end of the primary's WAL.
 func (r *jobRunner) primaryPosition() cluster.LSN {
-	return max(r.facts.Source.Position, r.engine.topology.Position(r.primary.ID).Load().LSN)
+	polled := r.engine.topology.Position(r.primary.ID).Load().LSN
+	if r.facts.Source == nil { // A recovery by scripts gathers no facts.
+		return polled
+	}
+	return max(r.facts.Source.Position, polled)
 }
 
 // reportReplay reports how much WAL remains up to goal, and how long that will take.
