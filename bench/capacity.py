@@ -66,7 +66,7 @@ def measure_cluster(standbys: int, args: argparse.Namespace) -> list[str]:
                 query(node, "ALTER SYSTEM SET hot_standby_feedback = on",
                       f"ALTER SYSTEM SET recovery_min_apply_delay = '{lag}ms'", "SELECT pg_reload_conf()")
             rows.append(f"| {standbys} | {lag} ms | {' | '.join(compare(base, nodes[0], poolers, args))} |")
-        return rows
+    return rows
 
 
 def compare(base: str, primary: Peer, poolers: dict[str, list[Peer]], args: argparse.Namespace) -> list[str]:
