@@ -130,7 +130,7 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 	if checksShare { // With the usual wait, the share would depend on the host's load.
 		for _, each := range instances {
 			each.on(r.T).mustPSQL("pgpool", "SET routing.catchup_wait = '10s'")
-			defer each.on(r.T).mustPSQL("pgpool", "SET routing.catchup_wait = '10ms'")
+			defer each.on(r.T).mustPSQL("pgpool", "RESET routing.catchup_wait")
 		}
 	}
 	seed := pgtest.Seed(r)
