@@ -110,6 +110,9 @@ func (r *readRouter) overflows() bool {
 	if isOnStandby := r.session.LastStandbyRead.At != 0; isOnStandby {
 		bar = 2*bar + r.Standings.Tolerance
 	}
+	if r.alwaysWaits() { // Whoever accepts such a wait for replay accepts it in a queue too.
+		bar += config.DefaultCatchupWait
+	}
 	bar, found := max(bar, r.Standings.Tolerance), false
 	for i := range r.snap.Nodes {
 		id := r.snap.Nodes[i].ID
