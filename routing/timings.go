@@ -221,7 +221,11 @@ func (s *statementTimes) compare(t *Timing, snap *cluster.Snapshot, now Moment) 
 		if n.age(now) > t.Took+BalancePeriod {
 			continue
 		}
-		if farSlower(t.cost(), n.ceiling) {
+		cost := t.cost()
+		if n.node == snap.Primary { // A standby that is only crowded keeps its sessions; see readRouter.overflows.
+			cost /= time.Duration(1 + t.Others)
+		}
+		if farSlower(cost, n.ceiling) {
 			c.better = n
 		}
 		if n.node != snap.Primary {
