@@ -17,7 +17,7 @@ func check(d Deps) command {
 	return command{
 		words:   []string{"CHECK"},
 		help:    "report what harms clients, and why RELOAD, PROMOTE NODE or RECOVER NODE would be refused now",
-		columns: columns("subject:s result:s problem:s hint:s"),
+		columns: textColumns("subject", "result", "problem", "hint"),
 		parse: noArgs(func(ctx context.Context, _ func(string)) ([][]any, error) {
 			c := newChecker(d)
 			c.checkFiles(ctx)

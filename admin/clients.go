@@ -2,41 +2,74 @@ package admin
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"time"
 
-	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
+// socketRow describes a client or a server connection. A server connection uses those fields of Client that both have.
+type socketRow struct {
+	report.Client
+	kind, state, ptr, link string
+	remotePID              uint32
+	closeNeeded            bool
+}
+
 // connectionColumns returns the columns of SHOW CLIENTS and SHOW SERVERS in PgBouncer 1.25.
-func connectionColumns() []livesql.Column {
-	return columns("type:s user:s database:s replication:s state:s addr:s port:i local_addr:s local_port:i connect_time:t " +
-		"request_time:t wait:i wait_us:i close_needed:i ptr:s link:s remote_pid:i tls:s application_name:s prepared_statements:i id:q")
+func connectionColumns() []column[socketRow] {
+	return []column[socketRow]{
+		{"type", typeText, "`C` for a client, or `S` for a server connection.",
+			func(s *socketRow) any { return s.kind }},
+		{"user", typeText, "Name of the user.", func(s *socketRow) any { return s.User }},
+		{"database", typeText, "Name of the database.", func(s *socketRow) any { return s.Database }},
+		{"replication", typeText, "Always `none`.", always[socketRow]("none")},
+		{"state", typeText, "`idle` or `active`; also `login` or `waiting` for a client, and `being_canceled` for " +
+			"a server connection.",
+			func(s *socketRow) any { return s.state }},
+		{"addr", typeText, "Address of the client or node.", func(s *socketRow) any { return s.Host }},
+		{"port", typeInt4, "Port of the client or node.", func(s *socketRow) any { return s.Port }},
+		{"local_addr", typeText, "Address of pgherd's end.", func(s *socketRow) any { return s.LocalHost }},
+		{"local_port", typeInt4, "Port of pgherd's end.", func(s *socketRow) any { return s.LocalPort }},
+		{"connect_time", typeTime, "When the connection was opened.", func(s *socketRow) any { return s.Connected }},
+		{"request_time", typeTime, "Start of the last request.", func(s *socketRow) any { return s.Request }},
+		{"wait", typeInt4, "Whole seconds for which a client has been queued.",
+			func(s *socketRow) any { return int(s.Waited / time.Second) }},
+		{"wait_us", typeInt4, "The remaining microseconds.",
+			func(s *socketRow) any { return (s.Waited % time.Second).Microseconds() }},
+		{"close_needed", typeInt4, "1 if a server connection will be closed when it is released.",
+			func(s *socketRow) any { return bit(s.closeNeeded) }},
+		{"ptr", typeText, "Name of the connection in `link`.", func(s *socketRow) any { return s.ptr }},
+		{"link", typeText, "`ptr` of the connection that is paired with it.", func(s *socketRow) any { return s.link }},
+		{"remote_pid", typeInt4, "Process ID of the backend, or 0 for a client.",
+			func(s *socketRow) any { return s.remotePID }},
+		{"tls", typeText, "TLS version and cipher.", func(s *socketRow) any { return s.TLS }},
+		{"application_name", typeText, "Name of the application.", func(s *socketRow) any { return s.ApplicationName }},
+		{"prepared_statements", typeInt4, "Number of prepared statements.",
+			func(s *socketRow) any { return s.Prepared }},
+		{"id", typeInt8, "ID of the connection.", func(s *socketRow) any { return s.ID }},
+	}
 }
 
 func clients(d Deps) view {
-	return view{name: "clients", help: "client connections", costly: true, privilege: privilegeStats, style: pgbouncerStyle, columns: connectionColumns(),
-		rows: func(ctx context.Context) ([][]any, error) {
-			all, err := d.Traffic.Clients(ctx)
-			rows := make([][]any, 0, len(all))
-			for _, c := range all {
-				rows = append(rows, clientRow(c, c.State.String()))
-			}
-			return rows, err
-		}}
+	v := view{name: "clients", privilege: privilegeStats, style: pgbouncerStyle, costly: true,
+		help: "client connections"}
+	return withColumns(v, func(ctx context.Context) ([]socketRow, error) {
+		all, err := d.Traffic.Clients(ctx)
+		rows := make([]socketRow, len(all))
+		for i, c := range all {
+			rows[i] = clientRow(c)
+		}
+		return rows, err
+	}, connectionColumns())
 }
 
-func clientRow(c report.Client, state string) []any {
-	addr, local := c.Host, c.LocalHost
-	if addr == "" {
-		addr, local = "unix", "unix"
+func clientRow(c report.Client) socketRow {
+	if c.Host == "" {
+		c.Host, c.LocalHost = "unix", "unix"
 	}
-	seconds := c.Waited.Truncate(time.Second)
-	return []any{"C", c.User, c.Database, "none", state, addr, c.Port, local, c.LocalPort, c.Connected, c.Request,
-		int(seconds.Seconds()), (c.Waited - seconds).Microseconds(), 0, pointer("c", c.ID), pointer("s", c.Server), 0, c.TLS,
-		c.ApplicationName, c.Prepared, c.ID}
+	return socketRow{Client: c, kind: "C", state: c.State.String(), ptr: pointer("c", c.ID),
+		link: pointer("s", c.Server)}
 }
 
 // pointer returns a value for the columns ptr and link. A client's ptr equals the link of its server
@@ -49,22 +82,25 @@ func pointer(letter string, id uint64) string {
 }
 
 func servers(d Deps) view {
-	return view{name: "servers", help: "server connections to the nodes", costly: true, privilege: privilegeStats, style: pgbouncerStyle,
-		columns: connectionColumns(),
-		rows: func(ctx context.Context) ([][]any, error) {
-			all, err := d.Traffic.Servers(ctx)
-			var rows [][]any
-			for _, s := range all {
-				rows = append(rows, serverRow(d, s, s.State.String()))
-			}
-			return rows, err
-		}}
+	v := view{name: "servers", privilege: privilegeStats, style: pgbouncerStyle, costly: true,
+		help: "server connections to the nodes"}
+	return withColumns(v, func(ctx context.Context) ([]socketRow, error) {
+		all, err := d.Traffic.Servers(ctx)
+		rows := make([]socketRow, len(all))
+		for i, c := range all {
+			rows[i] = serverRow(d, c)
+		}
+		return rows, err
+	}, connectionColumns())
 }
 
-func serverRow(d Deps, s report.Server, state string) []any {
+func serverRow(d Deps, s report.Server) socketRow {
 	node := d.Topology.Current().Nodes[s.Node]
-	return []any{"S", s.User, s.Database, "none", state, node.Host, node.Port, s.LocalHost, s.LocalPort, s.Connected, s.Request, 0, 0, bit(s.CloseNeeded),
-		pointer("s", s.ID), pointer("c", s.Client), s.PID, s.TLS, s.ApplicationName, s.Prepared, s.ID}
+	return socketRow{kind: "S", state: s.State.String(), ptr: pointer("s", s.ID), link: pointer("c", s.Client),
+		remotePID: s.PID, closeNeeded: s.CloseNeeded,
+		Client: report.Client{ID: s.ID, User: s.User, Database: s.Database, Host: node.Host, Port: node.Port,
+			LocalHost: s.LocalHost, LocalPort: s.LocalPort, Connected: s.Connected, Request: s.Request, TLS: s.TLS,
+			ApplicationName: s.ApplicationName, Prepared: s.Prepared}}
 }
 
 // sockets lists client and server connections, with PgBouncer's state prefixes. The buffer columns are
@@ -79,22 +115,31 @@ func activeSockets(d Deps) view {
 }
 
 func socketView(d Deps, name, help string, include func(state string) bool) view {
-	return view{name: name, help: help, costly: true, privilege: privilegeStats, style: pgbouncerStyle,
-		columns: slices.Concat(connectionColumns(),
-			columns("recv_pos:i pkt_pos:i pkt_remain:i send_pos:i send_remain:i pkt_avail:i send_avail:i")),
-		rows: func(ctx context.Context) ([][]any, error) {
-			c, err := connectionsOf(ctx, d.Traffic)
-			var rows [][]any
-			for _, x := range c.clients {
-				if state := x.State.String(); include(state) {
-					rows = append(rows, append(clientRow(x, "cl_"+state), 0, 0, 0, 0, 0, 0, 0))
-				}
+	v := view{name: name, help: help, costly: true, privilege: privilegeStats, style: pgbouncerStyle,
+		notes: "`state` begins with `cl_` or `sv_`."}
+	fetch := func(ctx context.Context) (rows []socketRow, _ error) {
+		add := func(prefix string, row socketRow) {
+			if include(row.state) {
+				row.state = prefix + row.state
+				rows = append(rows, row)
 			}
-			for _, x := range c.servers {
-				if state := x.State.String(); include(state) {
-					rows = append(rows, append(serverRow(d, x, "sv_"+state), 0, 0, 0, 0, 0, 0, 0))
-				}
-			}
-			return rows, err
-		}}
+		}
+		c, err := connectionsOf(ctx, d.Traffic)
+		for _, client := range c.clients {
+			add("cl_", clientRow(client))
+		}
+		for _, server := range c.servers {
+			add("sv_", serverRow(d, server))
+		}
+		return rows, err
+	}
+	return withColumns(v, fetch, append(connectionColumns(), []column[socketRow]{
+		{"recv_pos", typeInt4, "Always 0.", always[socketRow](0)},
+		{"pkt_pos", typeInt4, "Always 0.", always[socketRow](0)},
+		{"pkt_remain", typeInt4, "Always 0.", always[socketRow](0)},
+		{"send_pos", typeInt4, "Always 0.", always[socketRow](0)},
+		{"send_remain", typeInt4, "Always 0.", always[socketRow](0)},
+		{"pkt_avail", typeInt4, "Always 0.", always[socketRow](0)},
+		{"send_avail", typeInt4, "Always 0.", always[socketRow](0)},
+	}...))
 }

@@ -52,34 +52,47 @@ func (d Deps) forDatabase(database string) Deps {
 
 // poolClusters lists the clusters.
 func poolClusters(d Deps) view {
-	return view{name: "pool_clusters", help: "the PostgreSQL clusters; SET pgherd.cluster selects one", privilege: privilegeStats,
-		columns: columns("name:s managed:b nodes:i primary_node:i nodes_in_service:i databases:s"),
-		rows: func(context.Context) (rows [][]any, _ error) {
-			for _, c := range d.clusters.consoles {
-				rows = append(rows, clusterRow(c.deps))
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_clusters", privilege: privilegeStats,
+		help: "the PostgreSQL clusters; SET pgherd.cluster selects one"}
+	fetch := listed(func() (rows []clusterRow) {
+		for _, c := range d.clusters.consoles {
+			rows = append(rows, clusterRow{&c.deps, c.deps.Topology.Current()})
+		}
+		return rows
+	})
+	return withColumns(v, fetch, []column[clusterRow]{
+		{"name", typeText, "Name of the [cluster](clusters.md).", func(c *clusterRow) any { return c.deps.Name }},
+		{"managed", typeBool, "Whether pgherd performs its failovers.",
+			func(c *clusterRow) any { return c.deps.Config().Failover.By != config.FailoverByOthers }},
+		{"nodes", typeInt4, "Number of nodes.", func(c *clusterRow) any { return len(c.snap.ConfiguredNodes()) }},
+		{"primary_node", typeInt4, "The primary, or null.",
+			func(c *clusterRow) any { return nullNode(c.snap.Primary) }},
+		{"nodes_in_service", typeInt4, "Number of nodes in service.",
+			func(c *clusterRow) any { return c.nodesInService() }},
+		{"databases", typeText, "Its databases. `*` stands for all that are not listed.",
+			func(c *clusterRow) any { return strings.Join(c.databases(), ", ") }},
+	})
 }
 
-func clusterRow(d Deps) []any {
-	snap, inService := d.Topology.Current(), 0
-	for _, n := range snap.Nodes {
-		if n.Status.InService() {
-			inService++
-		}
+type clusterRow struct {
+	deps *Deps
+	snap *cluster.Snapshot
+}
+
+func (c *clusterRow) nodesInService() (count int) {
+	for _, n := range c.snap.Nodes {
+		count += bit(n.Status.InService())
 	}
-	var primary any
-	if snap.Primary != cluster.NoNode {
-		primary = int(snap.Primary)
+	return count
+}
+
+func (c *clusterRow) databases() []string {
+	cfg, names := c.deps.Config(), slices.Collect(maps.Keys(c.deps.ownDatabases()))
+	if _, listed := cfg.Databases["*"]; !listed && c.deps.Name == config.DefaultCluster && !cfg.OnlyListedDatabases {
+		names = append(names, "*")
 	}
-	cfg, databases := d.Config(), d.ownDatabases()
-	if _, listed := cfg.Databases["*"]; !listed && d.Name == config.DefaultCluster && !cfg.OnlyListedDatabases {
-		databases = map[string]config.Database{"*": {}}
-		maps.Copy(databases, d.ownDatabases())
-	}
-	return []any{d.Name, cfg.Failover.By != config.FailoverByOthers, len(snap.ConfiguredNodes()), primary, inService,
-		strings.Join(slices.Sorted(maps.Keys(databases)), ", ")}
+	slices.Sort(names)
+	return names
 }
 
 // sharedViews lists PgBouncer's views whose rows name a database. They show the rows of all clusters.

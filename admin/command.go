@@ -35,6 +35,7 @@ type command struct {
 	columns   []livesql.Column // columns describes the result. It is nil if the command returns no rows.
 	tag       string           // tag is the CommandComplete tag. A command with columns uses "SELECT n" instead.
 	parse     func(*args) (runFunc, error)
+	details   func() []string // details returns the lines that HELP adds for a view. It is nil for other commands.
 }
 
 // runFunc executes a statement and returns its rows. progress reports a step to the client; it may be

@@ -7,34 +7,47 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/config"
 )
 
 // poolSettings lists every key of the configuration file.
 func poolSettings(d Deps) view {
-	return view{name: "pool_settings", help: "the current configuration, by pgherd's keys", privilege: privilegeStats,
-		columns: columns("name:s setting:s default:s reloadable:b pending_restart:b"),
-		rows: func(ctx context.Context) ([][]any, error) {
-			pending := d.Process.PendingRestart()
-			var rows [][]any
-			for _, s := range d.Config().Settings() {
-				rows = append(rows, []any{s.Key, visibleValue(ctx, s), s.Default, s.Changeable, slices.Contains(pending, s.Key)})
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_settings", privilege: privilegeStats,
+		help: "the current configuration, by pgherd's keys"}
+	type row struct {
+		config.Setting
+		visible string
+		pending bool
+	}
+	fetch := func(ctx context.Context) (rows []row, _ error) {
+		pending := d.Process.PendingRestart()
+		for _, s := range d.Config().Settings() {
+			rows = append(rows, row{s, visibleValue(ctx, s), slices.Contains(pending, s.Key)})
+		}
+		return rows, nil
+	}
+	return withColumns(v, fetch, []column[row]{
+		{"name", typeText, "The [key](configuration.md).", func(s *row) any { return s.Key }},
+		{"setting", typeText, "Value that is in effect.", func(s *row) any { return s.visible }},
+		{"default", typeText, "Default value.", func(s *row) any { return s.Default }},
+		{"reloadable", typeBool, "Whether it can change without a restart.", func(s *row) any { return s.Changeable }},
+		{"pending_restart", typeBool, "Whether a changed value awaits a restart.",
+			func(s *row) any { return s.pending }},
+	})
 }
 
 // poolStatus has the 3 columns of Pgpool-II 4.7. It lists the parameters that pgherd shares with
 // Pgpool-II, under Pgpool-II's names.
 func poolStatus(d Deps) view {
-	return view{name: "pool_status", help: "configuration parameters, by Pgpool-II's names", privilege: privilegeNone, style: pgpoolStyle,
-		columns: columns("item:s value:s description:s"),
-		rows: func(context.Context) ([][]any, error) {
-			var rows [][]any
-			for _, p := range pgpoolParameters(d) {
-				rows = append(rows, []any{p.name, p.value, p.description})
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_status", privilege: privilegeNone, style: pgpoolStyle,
+		help: "configuration parameters, by Pgpool-II's names"}
+	fetch := listed(func() []parameter { return pgpoolParameters(d) })
+	return withColumns(v, fetch, []column[parameter]{
+		{"item", typeText, "Name of the parameter.", func(p *parameter) any { return p.name }},
+		{"value", typeText, "Value that is in effect.", func(p *parameter) any { return p.value }},
+		{"description", typeText, "What it means.", func(p *parameter) any { return p.description }},
+	})
 }
 
 type parameter struct{ name, value, description string }
@@ -91,24 +104,33 @@ func onOff(b bool) string { return map[bool]string{true: "on", false: "off"}[b] 
 // configView has the 4 columns of PgBouncer 1.25. It lists the parameters that pgherd shares with
 // PgBouncer, under PgBouncer's names.
 func configView(d Deps) view {
-	return view{name: "config", help: "configuration parameters, by PgBouncer's names", privilege: privilegeStats, style: pgbouncerStyle,
-		columns: columns("key:s value:s default:s changeable:s"),
-		rows: func(context.Context) ([][]any, error) {
-			names := pgbouncerNames()
-			var rows [][]any
-			for _, s := range d.Config().Settings() {
-				name := names[s.Key]
-				switch {
-				case name == "":
-				case s.Items != nil:
-					rows = append(rows, []any{name, strings.Join(s.Items, ", "), strings.Join(s.DefaultItems, ", "), yesNo(s.Changeable)})
-				default:
-					rows = append(rows, []any{name, pgbouncerValue(s.Value), pgbouncerValue(s.Default), yesNo(s.Changeable)})
-				}
+	v := view{name: "config", privilege: privilegeStats, style: pgbouncerStyle,
+		help: "configuration parameters, by PgBouncer's names"}
+	type row struct {
+		key, value, initial string
+		changeable          bool
+	}
+	fetch := listed(func() (rows []row) {
+		names := pgbouncerNames()
+		for _, s := range d.Config().Settings() {
+			r := row{names[s.Key], pgbouncerValue(s.Value), pgbouncerValue(s.Default), s.Changeable}
+			if s.Items != nil {
+				r.value, r.initial = strings.Join(s.Items, ", "), strings.Join(s.DefaultItems, ", ")
 			}
-			// check_postgres recognizes PgBouncer by this parameter.
-			return append(rows, []any{"log_pooler_errors", "1", "1", "no"}), nil
-		}}
+			if r.key != "" {
+				rows = append(rows, r)
+			}
+		}
+		// check_postgres recognizes PgBouncer by this parameter.
+		return append(rows, row{key: "log_pooler_errors", value: "1", initial: "1"})
+	})
+	return withColumns(v, fetch, []column[row]{
+		{"key", typeText, "Name of the parameter.", func(r *row) any { return r.key }},
+		{"value", typeText, "Value that is in effect. Durations are in seconds.", func(r *row) any { return r.value }},
+		{"default", typeText, "Default value.", func(r *row) any { return r.initial }},
+		{"changeable", typeText, "`yes` if it can change without a restart.",
+			func(r *row) any { return yesNo(r.changeable) }},
+	})
 }
 
 func yesNo(b bool) string { return map[bool]string{true: "yes", false: "no"}[b] }

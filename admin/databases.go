@@ -15,42 +15,60 @@ import (
 // databases has the 17 columns of PgBouncer 1.25. It lists the databases that are configured or in use.
 // The columns host and port describe the primary.
 func databases(d Deps) view {
-	return view{
-		name: "databases", help: "databases, configured or in use", privilege: privilegeStats, style: pgbouncerStyle,
-		columns: columns("name:s host:s port:i database:s force_user:s pool_size:i min_pool_size:i reserve_pool_size:i " +
-			"server_lifetime:i pool_mode:s load_balance_hosts:s max_connections:i current_connections:i max_client_connections:i " +
-			"current_client_connections:i paused:i disabled:i"),
-		legacyColumns: map[string]string{"reserve_pool": "reserve_pool_size"},
-		rows: func(ctx context.Context) ([][]any, error) {
-			all, err := d.Traffic.ClientGroups(ctx)
-			if err != nil {
-				return nil, err
-			}
-			clients, servers := clientsBy(all, func(c report.ClientGroup) string { return c.Database }), map[string]int{}
-			for _, p := range d.Traffic.Pools() {
-				servers[p.Database] += p.Active + p.Idle + p.Held
-			}
-			cfg, primary := d.Config(), primaryOf(d.Topology)
-			var rows [][]any
-			for _, name := range knownNames(d.ownDatabases(), clients, servers) {
-				rows = append(rows, append(databaseRow(cfg, primary, name, servers[name], clients[name]), gateRow(d.Gates, name)...))
-			}
-			return rows, nil
-		},
+	v := view{name: "databases", privilege: privilegeStats, style: pgbouncerStyle,
+		help:          "databases, configured or in use",
+		legacyColumns: map[string]string{"reserve_pool": "reserve_pool_size"}}
+	fetch := func(ctx context.Context) (rows []databaseRow, _ error) {
+		all, err := d.Traffic.ClientGroups(ctx)
+		if err != nil {
+			return nil, err
+		}
+		clients, servers := clientsBy(all, func(c report.ClientGroup) string { return c.Database }), map[string]int{}
+		for _, p := range d.Traffic.Pools() {
+			servers[p.Database] += p.Active + p.Idle + p.Held
+		}
+		cfg, primary := d.Config(), primaryOf(d.Topology)
+		for _, name := range knownNames(d.ownDatabases(), clients, servers) {
+			scope := cfg.Scope(name, "")
+			rows = append(rows, databaseRow{name: name, own: scope.Database, pool: scope.Effective(), primary: &primary,
+				gate: d.Gates.Gate(name), clients: clients[name], servers: servers[name]})
+		}
+		return rows, nil
 	}
+	return withColumns(v, fetch, []column[databaseRow]{
+		{"name", typeText, "Name that clients use.", func(r *databaseRow) any { return r.name }},
+		{"host", typeText, "Host of the primary.", func(r *databaseRow) any { return r.primary.Host }},
+		{"port", typeInt4, "Port of the primary.", func(r *databaseRow) any { return r.primary.Port }},
+		{"database", typeText, "Name on the nodes.", func(r *databaseRow) any { return cmp.Or(r.own.DBName, r.name) }},
+		{"force_user", typeText, "User of all server connections, if one is configured.",
+			func(r *databaseRow) any { return nullIfZero(r.own.User) }},
+		{"pool_size", typeInt4, "Size of each pool.", func(r *databaseRow) any { return r.pool.Size }},
+		{"min_pool_size", typeInt4, "Minimum size of each pool.", func(r *databaseRow) any { return r.pool.MinSize }},
+		{"reserve_pool_size", typeInt4, "Size of each pool's reserve.",
+			func(r *databaseRow) any { return r.pool.ReserveSize }},
+		{"server_lifetime", typeInt4, "Lifetime of a server connection, in seconds.",
+			func(r *databaseRow) any { return int(r.pool.ServerLifetime.Seconds()) }},
+		{"pool_mode", typeText, "Pool mode.", func(r *databaseRow) any { return r.pool.Mode.String() }},
+		{"load_balance_hosts", typeText, "Always null.", always[databaseRow](nil)},
+		{"max_connections", typeInt4, "Limit of server connections, or 0.",
+			func(r *databaseRow) any { return r.pool.MaxDBConnections }},
+		{"current_connections", typeInt4, "Server connections to all nodes.",
+			func(r *databaseRow) any { return r.servers }},
+		{"max_client_connections", typeInt4, "Limit of clients, or 0.",
+			func(r *databaseRow) any { return r.pool.MaxDBClientConnections }},
+		{"current_client_connections", typeInt4, "Number of clients.", func(r *databaseRow) any { return r.clients }},
+		{"paused", typeInt4, "1 after `PAUSE`.", func(r *databaseRow) any { return bit(r.gate.Paused) }},
+		{"disabled", typeInt4, "1 after `DISABLE`.", func(r *databaseRow) any { return bit(r.gate.Disabled) }},
+	})
 }
 
-func databaseRow(cfg *config.Config, primary cluster.NodeState, name string, servers, clients int) []any {
-	scope := cfg.Scope(name, "")
-	p, db := scope.Effective(), scope.Database
-	return []any{name, primary.Host, primary.Port, cmp.Or(db.DBName, name), nullIfZero(db.User), p.Size, p.MinSize, p.ReserveSize,
-		int(p.ServerLifetime.Seconds()), p.Mode.String(), nil, p.MaxDBConnections, servers, p.MaxDBClientConnections, clients}
-}
-
-// gateRow returns the values of the columns paused and disabled.
-func gateRow(g Gates, database string) []any {
-	gate := g.Gate(database)
-	return []any{bit(gate.Paused), bit(gate.Disabled)}
+type databaseRow struct {
+	name             string
+	own              config.Database
+	pool             config.Pool
+	primary          *cluster.NodeState
+	gate             report.Gate
+	clients, servers int
 }
 
 // primaryOf returns the primary's state, or the zero value if there is no primary.

@@ -2,7 +2,9 @@ package admin
 
 import (
 	"context"
+	"slices"
 
+	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -45,7 +47,7 @@ func explainPromote(d Deps) command {
 		words:   []string{"EXPLAIN", "PROMOTE", "NODE"},
 		usage:   "n [SWITCHOVER | FORCE]",
 		help:    "show the steps that PROMOTE NODE would take and every reason to refuse it, without changing anything",
-		columns: columns("kind:s number:i text:s hint:s"),
+		columns: planColumns(),
 		parse: withPromoteArgs(d.Topology, func(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, _ func(string)) ([][]any, error) {
 			plan, err := d.Cluster.Explain(ctx, node, mode)
 			plan.Warnings = append(plan.Warnings, differencesFromPrimary(ctx, d, node)...)
@@ -60,7 +62,7 @@ func explainRecover(topology *cluster.Topology, engine Recovery) command {
 		words:   []string{"EXPLAIN", "RECOVER", "NODE"},
 		usage:   recoverUsage,
 		help:    "show the diagnosis, the steps that RECOVER NODE would take and every reason to refuse it, without changing anything",
-		columns: columns("kind:s number:i text:s hint:s"),
+		columns: planColumns(),
 		parse: func(a *args) (runFunc, error) {
 			r, err := parseRecoverArgs(a)
 			return func(ctx context.Context, _ func(string)) (rows [][]any, err error) {
@@ -85,4 +87,9 @@ func explainRoute() command {
 			return nil, wire.NewError(sqlstate.FeatureNotSupported, "cannot explain a route in the console: its statements are not sent to a node").
 				WithHint("run EXPLAIN ROUTE in a session on any other database")
 		}}
+}
+
+// planColumns returns the columns of the EXPLAIN commands.
+func planColumns() []livesql.Column {
+	return slices.Insert(textColumns("kind", "text", "hint"), 1, livesql.Column{Name: "number", Type: livesql.Int4})
 }

@@ -13,31 +13,50 @@ import (
 // fleetView returns a view with the rows that local has on all members. A member that does not answer has one row,
 // with only its name and the error.
 func fleetView(d Deps, name string, local view) view {
-	return view{name: name, help: "the rows of " + strings.ToUpper(local.name) + " on all members of the fleet",
-		privilege: privilegeStats, columns: slices.Concat(columns("member:s"), local.columns, columns("error:s")),
-		costly: true,
-		rows: func(ctx context.Context) (all [][]any, _ error) {
-			add := func(member any, rows [][]any, failure any) {
-				for _, row := range rows {
-					all = append(all, slices.Concat([]any{member}, row, []any{failure}))
-				}
+	v := view{name: name, privilege: privilegeStats, costly: true,
+		help: "the rows of " + strings.ToUpper(local.name) + " on all members of the fleet"}
+	columns := []column[memberRow]{
+		{"member", typeText, "Name of the member.", func(r *memberRow) any { return nullIfZero(r.member) }},
+	}
+	for i, c := range local.columns {
+		value := func(r *memberRow) any { return r.values[i] }
+		columns = append(columns, column[memberRow]{c.Name, columnType(c), c.Help, value})
+	}
+	columns = append(columns, column[memberRow]{"error", typeText,
+		"Why the member did not answer. It then has only this row.",
+		func(r *memberRow) any { return nullIfZero(r.failure) }})
+	return withColumns(v, memberRows(d, local), columns)
+}
+
+// memberRow is a row that a view has on one member.
+type memberRow struct {
+	member, failure string
+	values          []any
+}
+
+func memberRows(d Deps, local view) source[memberRow] {
+	return func(ctx context.Context) (all []memberRow, _ error) {
+		add := func(member string, rows [][]any) {
+			for _, row := range rows {
+				all = append(all, memberRow{member: member, values: row})
 			}
-			_, own, err := read(ctx, d.clusters.find(d.Name).shownViews, local.name)
-			if err != nil || d.fleet() == nil {
-				add(nil, own, nil)
-				return all, err
+		}
+		_, own, err := read(ctx, d.clusters.find(d.Name).shownViews, local.name)
+		if err != nil || d.fleet() == nil {
+			add("", own)
+			return all, err
+		}
+		add(d.fleet().Name(), own)
+		for _, a := range d.askMembers(ctx, MemberQuestion{View: local.name}) {
+			if rows, err := a.decodeRows(local.columns); err == nil {
+				add(a.Member, rows)
+			} else {
+				all = append(all, memberRow{a.Member, err.Error(), make([]any, len(local.columns))})
 			}
-			add(d.fleet().Name(), own, nil)
-			for _, a := range d.askMembers(ctx, MemberQuestion{View: local.name}) {
-				if rows, err := a.decodeRows(local.columns); err == nil {
-					add(a.Member, rows, nil)
-				} else {
-					add(a.Member, [][]any{make([]any, len(local.columns))}, err.Error())
-				}
-			}
-			slices.SortStableFunc(all, func(a, b []any) int { return strings.Compare(a[0].(string), b[0].(string)) })
-			return all, context.Cause(ctx)
-		}}
+		}
+		slices.SortStableFunc(all, func(a, b memberRow) int { return strings.Compare(a.member, b.member) })
+		return all, context.Cause(ctx)
+	}
 }
 
 // decodeRows returns a member's rows with the given columns. A column that the member's version lacks is NULL.

@@ -27,22 +27,38 @@ type Guards interface {
 
 // poolRules shows the rules that BLOCK STATEMENT and LIMIT STATEMENT have made.
 func poolRules(guards Guards) view {
-	return view{name: "pool_rules", help: "blocked and limited statements", privilege: privilegeStats,
-		columns: columns("id:s action:s max_running:i running:i waiting:i delayed:q refused:q created:t expires:t query:s"),
-		rows: func(context.Context) (rows [][]any, _ error) {
-			if guards == nil {
-				return nil, nil
-			}
-			for _, r := range guards.Rules() {
-				action := "limit"
-				if r.Blocks() {
-					action = "block"
-				}
-				rows = append(rows, []any{r.ID, action, nullIfZero(r.Limit), r.Running, r.Waiting, r.Delayed, r.Refused,
-					r.Created, nullIfZero(r.Expires), nullIfZero(r.Text)})
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_rules", privilege: privilegeStats,
+		help: "blocked and limited statements"}
+	fetch := listed(func() []report.RuleStatus {
+		if guards == nil {
+			return nil
+		}
+		return guards.Rules()
+	})
+	return withColumns(v, fetch, []column[report.RuleStatus]{
+		{"id", typeText, "ID of the statement.", func(r *report.RuleStatus) any { return r.ID }},
+		{"action", typeText, "What the [rule](guards.md) does: `block` or `limit`.",
+			func(r *report.RuleStatus) any { return ruleAction(r.Rule) }},
+		{"max_running", typeInt4, "Limit of concurrent executions in each process.",
+			func(r *report.RuleStatus) any { return nullIfZero(r.Limit) }},
+		{"running", typeInt4, "Executions in progress.", func(r *report.RuleStatus) any { return r.Running }},
+		{"waiting", typeInt4, "Executions that are queued.", func(r *report.RuleStatus) any { return r.Waiting }},
+		{"delayed", typeInt8, "Executions that have had to wait.", func(r *report.RuleStatus) any { return r.Delayed }},
+		{"refused", typeInt8, "Executions that the rule has refused.",
+			func(r *report.RuleStatus) any { return r.Refused }},
+		{"created", typeTime, "When the rule was made.", func(r *report.RuleStatus) any { return r.Created }},
+		{"expires", typeTime, "When it ends, or null.",
+			func(r *report.RuleStatus) any { return nullIfZero(r.Expires) }},
+		{"query", typeText, "The statement without its constants, if known.",
+			func(r *report.RuleStatus) any { return nullIfZero(r.Text) }},
+	})
+}
+
+func ruleAction(r report.Rule) string {
+	if r.Blocks() {
+		return "block"
+	}
+	return "limit"
 }
 
 // guardDeps holds what the commands for statements need.

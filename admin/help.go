@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -17,7 +18,7 @@ const maxDetailedCommands = 4
 func help(t commandTable) command {
 	h := command{
 		words: []string{"HELP"},
-		usage: "[command | ALL]",
+		usage: "[command | view | ALL]",
 		help: "list all commands by topic, or describe those that begin with the given words; psql intercepts a bare HELP at its prompt, " +
 			"so use HELP ALL there",
 		privilege: privilegeNone,
@@ -61,9 +62,16 @@ func showHelp(t commandTable) command {
 
 func (c *command) syntax() string { return strings.TrimSpace(c.name() + " " + c.usage) }
 
-// filterByArgs returns the commands that begin with the remaining words of a.
+// filterByArgs returns the commands that begin with the remaining words of a, or the view that they name.
 func (t commandTable) filterByArgs(a *args) (commandTable, error) {
 	matches := t
+	if len(t.matching(0, a.peek())) == 0 {
+		view := slices.IndexFunc(t, func(c command) bool { return c.details != nil && a.peek().is(c.words[1]) })
+		if view >= 0 {
+			a.next()
+			return t[view : view+1], a.end()
+		}
+	}
 	for depth := 0; a.peek().kind != tokenEnd; depth++ {
 		next := matches.matching(depth, a.peek())
 		if len(next) == 0 {
@@ -91,7 +99,7 @@ func (t commandTable) overview() (lines []string) {
 			lines = append(append(lines, topic), wrap(list, "  ", "  ")...)
 		}
 	}
-	return append(lines, "HELP PROMOTE describes one command, and HELP SHOW the views.")
+	return append(lines, "HELP PROMOTE describes a command, HELP POOL_LOAD a view, HELP SHOW all views.")
 }
 
 // describe returns the syntax and the description of each command. If there are only a few, it adds who may
@@ -101,10 +109,31 @@ func (t commandTable) describe() (lines []string) {
 		lines = slices.Concat(lines, wrap(strings.Fields(c.syntax()), "", "    "), wrap(strings.Fields(c.help), "  ", "  "))
 		if len(t) <= maxDetailedCommands {
 			lines = slices.Concat(lines, []string{"  Allowed to: " + c.privilege.String()}, wrap(strings.Fields(c.example()), "  Example: ", "    "))
+			if c.details != nil {
+				lines = append(lines, c.details()...)
+			}
 		}
 	}
 	return lines
 }
+
+// describe returns the notes and the columns of the view.
+func (v view) describe() (lines []string) {
+	if v.notes != "" {
+		lines = wrap(strings.Fields(withoutMarkdown(v.notes)), "  ", "  ")
+	}
+	lines = append(lines, "Columns")
+	for _, c := range v.columns {
+		words := strings.Fields(c.Name + " (" + c.Type.String() + "): " + withoutMarkdown(c.Help))
+		lines = append(lines, wrap(words, "  ", "      ")...)
+	}
+	return lines
+}
+
+var markdown = regexp.MustCompile("`|" + `\*\*|\[([^]]*)\]\([^)]*\)`)
+
+// withoutMarkdown removes the marks of code and emphasis, and the targets of links.
+func withoutMarkdown(text string) string { return markdown.ReplaceAllString(text, "$1") }
 
 // wrap joins words into lines of at most helpWidth characters. The first line starts with first, and the
 // others with indent.

@@ -139,32 +139,6 @@ func describeEffect(name string, nodes []report.NodeSettings, progress func(stri
 	}
 }
 
-// poolNodeSettings shows PostgreSQL's parameters on each node that answers.
-func poolNodeSettings(d Deps) view {
-	return view{name: "pool_node_settings", help: "PostgreSQL's parameters on each node, and whether they differ or await a restart", privilege: privilegeStats,
-		columns: columns("node_id:i name:s setting:s source:s differs:b pending_restart:b pending_setting:s"),
-		rows: func(ctx context.Context) (rows [][]any, _ error) {
-			if d.Parameters == nil {
-				return nil, nil
-			}
-			nodes := d.Parameters.Settings(ctx)
-			differing := report.DifferingParameters(nodes)
-			for _, n := range nodes {
-				for _, p := range n.Parameters {
-					row := []any{int(n.Node), p.Name, p.Value, p.Source, slices.Contains(differing, p.Name), p.PendingRestart, nil}
-					if p.PendingRestart && !n.FilesUnread && n.FileError == "" {
-						row[6] = p.Pending
-					}
-					if p.MayHoldSecret() && !seesSecrets(ctx) {
-						row[2], row[6] = "***", nil
-					}
-					rows = append(rows, row)
-				}
-			}
-			return rows, context.Cause(ctx)
-		}}
-}
-
 // maxValuesShown is the number of differing parameters whose values CHECK prints.
 const maxValuesShown = 3
 

@@ -161,15 +161,22 @@ func withoutEffect(name string) runFunc {
 // that programs that query them get no rows instead of an error. The members of a fleet are in
 // pool_fleet, and host names are resolved by the operating system.
 func emptyViews() []view {
-	var all []view
-	for _, v := range [][3]string{
-		{"peers", "peer_id:i host:s port:i pool_size:i", "no rows: see SHOW POOL_FLEET"},
-		{"peer_pools", "peer_id:i cl_active_cancel_req:i cl_waiting_cancel_req:i sv_active_cancel:i sv_login:i", "no rows: see SHOW POOL_FLEET"},
-		{"dns_hosts", "hostname:s ttl:q addrs:s", "no rows: pgherd has no DNS cache"},
-		{"dns_zones", "zonename:s serial:q count:i", "no rows: pgherd has no DNS cache"},
-	} {
-		all = append(all, view{name: v[0], help: v[2], privilege: privilegeStats, style: pgbouncerStyle, columns: columns(v[1]),
-			rows: func(context.Context) ([][]any, error) { return nil, nil }})
+	empty := func(name, help string, columns ...column[noData]) view {
+		v := view{name: name, help: help, privilege: privilegeStats, style: pgbouncerStyle}
+		return withColumns(v, noRows, columns)
 	}
-	return all
+	unused := func(name string, typ columnType) column[noData] {
+		return column[noData]{name, typ, "Not used.", always[noData](nil)}
+	}
+	return []view{
+		empty("peers", "no rows: see SHOW POOL_FLEET", unused("peer_id", typeInt4),
+			unused("host", typeText), unused("port", typeInt4), unused("pool_size", typeInt4)),
+		empty("peer_pools", "no rows: see SHOW POOL_FLEET", unused("peer_id", typeInt4),
+			unused("cl_active_cancel_req", typeInt4), unused("cl_waiting_cancel_req", typeInt4),
+			unused("sv_active_cancel", typeInt4), unused("sv_login", typeInt4)),
+		empty("dns_hosts", "no rows: pgherd has no DNS cache", unused("hostname", typeText),
+			unused("ttl", typeInt8), unused("addrs", typeText)),
+		empty("dns_zones", "no rows: pgherd has no DNS cache", unused("zonename", typeText),
+			unused("serial", typeInt8), unused("count", typeInt4)),
+	}
 }

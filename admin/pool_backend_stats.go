@@ -3,52 +3,62 @@ package admin
 import (
 	"context"
 	"time"
-
-	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // poolBackendStats has the 14 columns of Pgpool-II 4.7.
 func poolBackendStats(d Deps) view {
-	return view{name: "pool_backend_stats", help: "statements and errors of each node", privilege: privilegeNone, style: pgpoolStyle,
-		columns: columns("node_id:i hostname:s port:i status:s role:s select_cnt:q insert_cnt:q update_cnt:q delete_cnt:q ddl_cnt:q " +
-			"other_cnt:q panic_cnt:q fatal_cnt:q error_cnt:q"),
-		rows: func(ctx context.Context) ([][]any, error) {
-			stats, err := d.Counters.NodeStats(ctx)
-			if err != nil {
-				return nil, err
-			}
-			var rows [][]any
-			for _, n := range d.Topology.Current().ConfiguredNodes() {
-				w := stats[n.ID]
-				rows = append(rows, append(nodeColumns(n), w.Selects, w.Inserts, w.Updates, w.Deletes, w.DDL, w.Others,
-					w.Panics, w.Fatals, w.Errors))
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_backend_stats", privilege: privilegeNone, style: pgpoolStyle,
+		help: "statements and errors of each node"}
+	fetch := func(ctx context.Context) ([]nodeRow, error) {
+		stats, err := d.Counters.NodeStats(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return nodeRows(d, func(n *nodeRow) { n.stats = stats[n.ID] })(ctx)
+	}
+	return withColumns(v, fetch, []column[nodeRow]{
+		nodeIDColumn, hostColumn, portColumn, statusColumn, roleColumn,
+		{"select_cnt", typeInt8, "`SELECT` statements.", func(n *nodeRow) any { return n.stats.Selects }},
+		{"insert_cnt", typeInt8, "`INSERT` statements.", func(n *nodeRow) any { return n.stats.Inserts }},
+		{"update_cnt", typeInt8, "`UPDATE` statements.", func(n *nodeRow) any { return n.stats.Updates }},
+		{"delete_cnt", typeInt8, "`DELETE` statements.", func(n *nodeRow) any { return n.stats.Deletes }},
+		{"ddl_cnt", typeInt8, "DDL statements.", func(n *nodeRow) any { return n.stats.DDL }},
+		{"other_cnt", typeInt8, "Other statements.", func(n *nodeRow) any { return n.stats.Others }},
+		{"panic_cnt", typeInt8, "Errors of severity `PANIC`.", func(n *nodeRow) any { return n.stats.Panics }},
+		{"fatal_cnt", typeInt8, "Errors of severity `FATAL`.", func(n *nodeRow) any { return n.stats.Fatals }},
+		{"error_cnt", typeInt8, "Errors of severity `ERROR`.", func(n *nodeRow) any { return n.stats.Errors }},
+	})
 }
 
-// nodeColumns returns the five values with which several of Pgpool-II's views begin.
-func nodeColumns(n cluster.NodeState) []any {
-	return []any{int(n.ID), n.Host, n.Port, n.Status.String(), role(n)}
-}
-
-// poolHealthCheckStats has the 20 columns of Pgpool-II 4.7. Durations are in milliseconds. skip_count
-// is always 0, because pgherd also checks nodes that are down.
+// poolHealthCheckStats has the 20 columns of Pgpool-II 4.7.
 func poolHealthCheckStats(d Deps) view {
-	return view{name: "pool_health_check_stats", help: "health checks of each node", privilege: privilegeNone, style: pgpoolStyle,
-		columns: columns("node_id:i hostname:s port:i status:s role:s last_status_change:t total_count:q success_count:q fail_count:q " +
-			"skip_count:q retry_count:q average_retry_count:f max_retry_count:q max_duration:q min_duration:q average_duration:f " +
-			"last_health_check:t last_successful_health_check:t last_skip_health_check:t last_failed_health_check:t"),
-		rows: func(context.Context) ([][]any, error) {
-			var rows [][]any
-			for _, n := range d.Topology.Current().ConfiguredNodes() {
-				h := d.Cluster.Health(n.ID)
-				rows = append(rows, append(nodeColumns(n), n.Since, h.Total, h.Success, h.Fail, 0, h.Retries, mean(float64(h.Retries), h.Total),
-					h.MaxRetries, h.Longest.Milliseconds(), h.Shortest.Milliseconds(), mean(milliseconds(h.Sum), h.Total),
-					h.Last, h.LastSuccess, time.Time{}, h.LastFail))
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_health_check_stats", privilege: privilegeNone, style: pgpoolStyle,
+		help:  "health checks of each node",
+		notes: "A check and its retries count as one check."}
+	return withColumns(v, nodeRows(d, func(n *nodeRow) { n.health = d.Cluster.Health(n.ID) }), []column[nodeRow]{
+		nodeIDColumn, hostColumn, portColumn, statusColumn, roleColumn, statusChangeColumn,
+		{"total_count", typeInt8, "All checks.", func(n *nodeRow) any { return n.health.Total }},
+		{"success_count", typeInt8, "Successful checks.", func(n *nodeRow) any { return n.health.Success }},
+		{"fail_count", typeInt8, "Failed checks.", func(n *nodeRow) any { return n.health.Fail }},
+		{"skip_count", typeInt8, "Always 0, because pgherd also checks nodes that are down.", always[nodeRow](0)},
+		{"retry_count", typeInt8, "Retries in all checks.", func(n *nodeRow) any { return n.health.Retries }},
+		{"average_retry_count", typeDecimal(6), "Retries per check.",
+			func(n *nodeRow) any { return mean(float64(n.health.Retries), n.health.Total) }},
+		{"max_retry_count", typeInt8, "Most retries in one check.",
+			func(n *nodeRow) any { return n.health.MaxRetries }},
+		{"max_duration", typeInt8, "Longest check, in milliseconds.",
+			func(n *nodeRow) any { return n.health.Longest.Milliseconds() }},
+		{"min_duration", typeInt8, "Shortest check, in milliseconds.",
+			func(n *nodeRow) any { return n.health.Shortest.Milliseconds() }},
+		{"average_duration", typeDecimal(6), "Mean duration, in milliseconds.",
+			func(n *nodeRow) any { return mean(milliseconds(n.health.Sum), n.health.Total) }},
+		{"last_health_check", typeTime, "Time of the last check.", func(n *nodeRow) any { return n.health.Last }},
+		{"last_successful_health_check", typeTime, "Time of the last successful check.",
+			func(n *nodeRow) any { return n.health.LastSuccess }},
+		{"last_skip_health_check", typeTime, "Always empty.", always[nodeRow](time.Time{})},
+		{"last_failed_health_check", typeTime, "Time of the last failed check.",
+			func(n *nodeRow) any { return n.health.LastFail }},
+	})
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

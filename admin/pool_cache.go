@@ -14,40 +14,64 @@ type Cache interface {
 	ResetCache()
 }
 
-// cacheRows returns a rowsFunc with one row while the cache is on, and none otherwise.
-func cacheRows(d Deps, row func(report.Cache) []any) rowsFunc {
-	return func(context.Context) ([][]any, error) {
+// cacheRows returns a source with one row while the cache is on, and none otherwise.
+func cacheRows(d Deps) source[report.Cache] {
+	return listed(func() []report.Cache {
 		if d.Cache == nil {
-			return nil, nil
+			return nil
 		}
 		if r, _ := d.Cache.CacheReport(); r.Size > 0 {
-			return [][]any{row(r)}, nil
+			return []report.Cache{r}
 		}
-		return nil, nil
-	}
+		return nil
+	})
 }
 
 func hitRatio(r report.Cache) float64 {
 	return math.Round(100*float64(r.Hits)/max(float64(r.Hits+r.Misses), 1)) / 100
 }
 
-// poolCache has the 9 columns of Pgpool-II 4.7. It is empty while the cache is off, as it is in Pgpool-II.
-// pgherd's table of entries has no fixed size, and its memory has no fragments.
+// poolCache has the 9 columns of Pgpool-II 4.7.
 func poolCache(d Deps) view {
-	return view{name: "pool_cache", help: "the result cache, as in Pgpool-II", privilege: privilegeNone, style: pgpoolStyle,
-		columns: columns("num_cache_hits:q num_selects:q cache_hit_ratio:n num_hash_entries:q used_hash_entries:q " +
-			"num_cache_entries:q used_cache_entries_size:q free_cache_entries_size:q fragment_cache_entries_size:q"),
-		rows: cacheRows(d, func(r report.Cache) []any {
-			return []any{r.Hits, r.Misses, hitRatio(r), r.Entries, r.Entries, r.Entries, r.Used, r.Size - r.Used, 0}
-		})}
+	v := view{name: "pool_cache", privilege: privilegeNone, style: pgpoolStyle,
+		help:  "the result cache, as in Pgpool-II",
+		notes: "It is empty while the cache is off."}
+	return withColumns(v, cacheRows(d), []column[report.Cache]{
+		{"num_cache_hits", typeInt8, "Reads that the cache answered.", func(r *report.Cache) any { return r.Hits }},
+		{"num_selects", typeInt8, "Cacheable statements that a node answered.",
+			func(r *report.Cache) any { return r.Misses }},
+		{"cache_hit_ratio", typeNumeric, "Fraction of hits among both.",
+			func(r *report.Cache) any { return hitRatio(*r) }},
+		{"num_hash_entries", typeInt8, "Same as `num_cache_entries`.", func(r *report.Cache) any { return r.Entries }},
+		{"used_hash_entries", typeInt8, "Same as `num_cache_entries`.", func(r *report.Cache) any { return r.Entries }},
+		{"num_cache_entries", typeInt8, "Stored answers.", func(r *report.Cache) any { return r.Entries }},
+		{"used_cache_entries_size", typeInt8, "Bytes in use.", func(r *report.Cache) any { return r.Used }},
+		{"free_cache_entries_size", typeInt8, "Free bytes.", func(r *report.Cache) any { return r.Size - r.Used }},
+		{"fragment_cache_entries_size", typeInt8, "Always 0.", always[report.Cache](0)},
+	})
 }
 
 func poolCacheStats(d Deps) view {
-	return view{name: "pool_cache_stats", help: "hits of the result cache, and the time that they saved", privilege: privilegeStats,
-		columns: columns("active:b hits:q misses:q hit_ratio:n time_saved:v entries:q used_bytes:q size_bytes:q verified:q differences:q"),
-		rows: cacheRows(d, func(r report.Cache) []any {
-			return []any{r.Problem == "", r.Hits, r.Misses, hitRatio(r), r.Saved, r.Entries, r.Used, r.Size, r.Verified, r.Differences}
-		})}
+	v := view{name: "pool_cache_stats", privilege: privilegeStats,
+		help:  "hits of the result cache, and the time that they saved",
+		notes: "It is empty while the cache is off."}
+	return withColumns(v, cacheRows(d), []column[report.Cache]{
+		{"active", typeBool, "Whether the cache can answer reads at the moment.",
+			func(r *report.Cache) any { return r.Problem == "" }},
+		{"hits", typeInt8, "Reads that the cache answered.", func(r *report.Cache) any { return r.Hits }},
+		{"misses", typeInt8, "Cacheable statements that a node answered.",
+			func(r *report.Cache) any { return r.Misses }},
+		{"hit_ratio", typeNumeric, "Fraction of hits among both.", func(r *report.Cache) any { return hitRatio(*r) }},
+		{"time_saved", typeInterval, "Total time that the nodes took for the answers that were hit.",
+			func(r *report.Cache) any { return r.Saved }},
+		{"entries", typeInt8, "Stored answers.", func(r *report.Cache) any { return r.Entries }},
+		{"used_bytes", typeInt8, "Memory in use.", func(r *report.Cache) any { return r.Used }},
+		{"size_bytes", typeInt8, "Limit of that memory.", func(r *report.Cache) any { return r.Size }},
+		{"verified", typeInt8, "Answers that `cache.verify` compared with a node's.",
+			func(r *report.Cache) any { return r.Verified }},
+		{"differences", typeInt8, "Verified answers that differed.",
+			func(r *report.Cache) any { return r.Differences }},
+	})
 }
 
 func resetCache(d Deps) command {

@@ -3,54 +3,41 @@ package admin
 import (
 	"context"
 
-	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
-// poolFailover lists the changes of primary: the end of each epoch with its cause, and the journal
-// entry of a change in progress.
+// poolFailover lists the changes of primary: the end of each epoch with its cause, and the journal entry of a
+// change in progress.
 func poolFailover(d Deps) view {
-	return view{name: "pool_failover", help: "changes of primary, completed and in progress", privilege: privilegeStats,
-		columns: columns("epoch:q state:s kind:s from_node:i to_node:i phase:s since:t end_lsn:s lossless:b"),
-		rows: func(ctx context.Context) ([][]any, error) {
-			changes, err := d.Cluster.Changes(ctx)
-			var rows [][]any
-			for _, c := range changes {
-				row := []any{uint64(c.Epoch), "done", nullIfZero(c.Kind), nullNode(c.From), nullNode(c.To), nullIfZero(c.Phase), c.Since, nil, nil}
-				if c.Phase != "" {
-					row[1] = "running"
-				} else {
-					row[7], row[8] = nullLSN(c.End), c.Complete
-				}
-				rows = append(rows, row)
-			}
-			return rows, err
-		}}
+	v := view{name: "pool_failover", privilege: privilegeStats,
+		help:  "changes of primary, completed and in progress",
+		notes: "pgherd keeps the last 64."}
+	fetch := func(ctx context.Context) ([]report.Change, error) { return d.Cluster.Changes(ctx) }
+	return withColumns(v, fetch, []column[report.Change]{
+		{"epoch", typeInt8, "The epoch that the change ends.", func(c *report.Change) any { return uint64(c.Epoch) }},
+		{"state", typeText, "`running` or `done`.", func(c *report.Change) any { return changeState(c) }},
+		{"kind", typeText, "`promote` for a switchover, `failover`, `upgrade`, or `outside` for a [change made " +
+			"outside pgherd](failover.md#changes-made-outside-pgherd). A running operation can also be `restart` " +
+			"or `move`.",
+			func(c *report.Change) any { return nullIfZero(c.Kind) }},
+		{"from_node", typeInt4, "The old primary.", func(c *report.Change) any { return nullNode(c.From) }},
+		{"to_node", typeInt4, "The new primary.", func(c *report.Change) any { return nullNode(c.To) }},
+		{"phase", typeText, "Step of a running operation. From `epoch` on, it can no longer be rolled back, and in " +
+			"`rejoin` writes have resumed.",
+			func(c *report.Change) any { return nullIfZero(c.Phase) }},
+		{"since", typeTime, "Start of the phase, or time of the decision for a completed change.",
+			func(c *report.Change) any { return c.Since }},
+		{"end_lsn", typeLSN, "Position at which the new primary took over.",
+			func(c *report.Change) any { return nullUnless(c.Phase == "", nullLSN(c.End)) }},
+		{"lossless", typeBool, "Whether it is [proven that no commit was " +
+			"lost](failover-guarantees.md#what-lossless-means).",
+			func(c *report.Change) any { return nullUnless(c.Phase == "", c.Complete) }},
+	})
 }
 
-func nullLSN(at cluster.LSN) any {
-	if at == 0 {
-		return nil
+func changeState(c *report.Change) string {
+	if c.Phase != "" {
+		return "running"
 	}
-	return at.String()
-}
-
-// poolEvents lists the cluster's recent events, oldest first.
-func poolEvents(d Deps) view {
-	return view{name: "pool_events", help: "recent cluster events, with their times and reasons", privilege: privilegeStats,
-		columns: columns("id:q at:t node_id:i kind:s event:s member:s"),
-		rows: func(ctx context.Context) ([][]any, error) {
-			var rows [][]any
-			for _, e := range d.Events.List() {
-				rows = append(rows, []any{e.Number, e.At, nullNode(e.Node), string(e.Kind), visibleText(ctx, e), nullIfZero(e.Source.Member)})
-			}
-			return rows, nil
-		}}
-}
-
-// nullNode returns nil (NULL) for NoNode, and the node's number otherwise.
-func nullNode(id cluster.NodeID) any {
-	if id == cluster.NoNode {
-		return nil
-	}
-	return int(id)
+	return "done"
 }

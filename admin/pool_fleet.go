@@ -38,27 +38,34 @@ type Fleet interface {
 	Send(ctx context.Context, member string, e MemberCommand, progress func(string)) error
 }
 
-// poolFleet lists the members of the fleet. It is empty on a standalone pgherd.
+// poolFleet lists the members of the fleet.
 func poolFleet(d Deps) view {
-	return view{name: "pool_fleet", help: "members of the fleet (several pgherd instances that act as one)", privilege: privilegeStats,
-		columns: columns("name:s role:s host:s port:i pid:i since:t reachable:b behind:q version:s clients:i address:s"),
-		rows: func(context.Context) ([][]any, error) {
-			if d.Fleet == nil {
-				return nil, nil
-			}
-			var rows [][]any
-			for _, m := range d.Fleet.Members() {
-				row := []any{m.Name, nil, nil, nil, nil, nil, m.Reachable, nil, nil, nil, m.Address}
-				if m.Role != "" {
-					row[1] = m.Role
-				}
-				if m.Port == 0 && m.PID != 0 { // A witness has no clients.
-					copy(row[2:], []any{m.Host, nil, m.PID, m.Since, m.Reachable, m.Behind, m.Version, nil})
-				} else if m.PID != 0 { // The member has reported its details.
-					copy(row[2:], []any{m.Host, m.Port, m.PID, m.Since, m.Reachable, m.Behind, m.Version, m.Clients})
-				}
-				rows = append(rows, row)
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_fleet", privilege: privilegeStats,
+		help:  "members of the fleet (several pgherd instances that act as one)",
+		notes: "It is empty outside a [fleet](fleet.md)."}
+	fetch := listed(func() []Member {
+		if d.Fleet == nil {
+			return nil
+		}
+		return d.Fleet.Members()
+	})
+	return withColumns(v, fetch, []column[Member]{
+		{"name", typeText, "Name of the member.", func(m *Member) any { return m.Name }},
+		{"role", typeText, "`leader`, `follower` or `witness`.", func(m *Member) any { return nullIfZero(m.Role) }},
+		{"host", typeText, "Host that clients connect to.", func(m *Member) any { return m.ifReported(m.Host) }},
+		{"port", typeInt4, "Port that clients connect to.",
+			func(m *Member) any { return m.ifReported(nullIfZero(m.Port)) }},
+		{"pid", typeInt4, "Process ID of the member.", func(m *Member) any { return m.ifReported(m.PID) }},
+		{"since", typeTime, "When the member started.", func(m *Member) any { return m.ifReported(m.Since) }},
+		{"reachable", typeBool, "Whether the member answers.", func(m *Member) any { return m.Reachable }},
+		{"behind", typeInt8, "Decisions that the member has not applied yet.",
+			func(m *Member) any { return m.ifReported(m.Behind) }},
+		{"version", typeText, "Its version of pgherd.", func(m *Member) any { return m.ifReported(m.Version) }},
+		{"clients", typeInt4, "Number of its clients, or null for a witness.",
+			func(m *Member) any { return m.ifReported(nullUnless(m.Port != 0, m.Clients)) }},
+		{"address", typeText, "Address that the other members connect to.", func(m *Member) any { return m.Address }},
+	})
 }
+
+// ifReported returns NULL instead of a detail until the member has reported its details.
+func (m *Member) ifReported(detail any) any { return nullUnless(m.PID != 0, detail) }

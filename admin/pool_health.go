@@ -11,30 +11,56 @@ import (
 // fileCheckLifetime is how long pool_health reuses the results of checkFiles.
 const fileCheckLifetime = 10 * time.Second
 
-// poolHealth shows the verdict with the findings of CHECK that led to it. It contacts no node, so that it
-// answers during an outage and can be polled.
+// poolHealth shows the verdict with the findings of CHECK that led to it.
 func poolHealth(d Deps) view {
+	v := view{name: "pool_health", privilege: privilegeStats,
+		help: "whether the cluster is healthy, degraded or down, with the reasons and next steps",
+		notes: "It has a row for each finding, most urgent first, and always at least one row. Unlike `CHECK`, it " +
+			"shows the results of the last test of the nodes, which runs every minute."}
+	return withColumns(v, healthRows(d), []column[healthRow]{
+		{"verdict", typeText, "`down` if any finding is `critical`, `degraded` if any is a `warning`, and " +
+			"otherwise `healthy`. It is the same in all rows.",
+			func(f *healthRow) any { return f.verdict }},
+		{"severity", typeText, "`critical` if clients cannot work or cannot write, `warning` for what else changes " +
+			"the [verdict](monitoring.md#verdict), or `info` for advice.",
+			func(f *healthRow) any { return f.severity.String() }},
+		{"subject", typeText, "What the finding concerns.", func(f *healthRow) any { return f.subject }},
+		{"finding", typeText, "What pgherd has found.", func(f *healthRow) any { return f.problem }},
+		{"hint", typeText, "The next step, or null.", func(f *healthRow) any { return nullIfZero(f.hint) }},
+		{"command", typeText, "The console command for that step, or null.",
+			func(f *healthRow) any { return nullIfZero(f.command) }},
+	})
+}
+
+type healthRow struct {
+	finding
+	verdict string
+}
+
+// healthRows contacts no node, so that pool_health answers during an outage and can be polled.
+func healthRows(d Deps) source[healthRow] {
 	files := &fileChecks{}
-	return view{name: "pool_health", help: "whether the cluster is healthy, degraded or down, with the reasons and next steps", privilege: privilegeStats,
-		columns: columns("verdict:s severity:s subject:s finding:s hint:s command:s"),
-		rows: func(ctx context.Context) (rows [][]any, err error) {
-			c := newChecker(d)
-			if err := cmp.Or(c.checkAll(ctx, false), context.Cause(ctx)); err != nil {
-				return nil, err
+	return func(ctx context.Context) (rows []healthRow, _ error) {
+		c := newChecker(d)
+		if err := cmp.Or(c.checkAll(ctx, false), context.Cause(ctx)); err != nil {
+			return nil, err
+		}
+		ofFiles := slices.Clone(files.latest(ctx, d))
+		c.findings = append(c.findings, accept(ofFiles, d.Config().Console.AcceptedFindings)...)
+		slices.SortStableFunc(c.findings, func(a, b finding) int { return cmp.Compare(b.severity, a.severity) })
+		verdict := c.worst().verdict()
+		for _, f := range c.findings {
+			if f.severity != severityNone {
+				rows = append(rows, healthRow{f, verdict})
 			}
-			c.findings = append(c.findings, accept(slices.Clone(files.latest(ctx, d)), d.Config().Console.AcceptedFindings)...)
-			slices.SortStableFunc(c.findings, func(a, b finding) int { return cmp.Compare(b.severity, a.severity) })
-			verdict := c.worst().verdict()
-			for _, f := range c.findings {
-				if f.severity != severityNone {
-					rows = append(rows, []any{verdict, f.severity.String(), f.subject, f.problem, nullIfZero(f.hint), nullIfZero(f.command)})
-				}
-			}
-			if rows == nil {
-				rows = [][]any{{verdict, severityInfo.String(), "primary", c.snap.Primary.Label() + " is the primary", nil, nil}}
-			}
-			return rows, nil
-		}}
+		}
+		if rows == nil {
+			good := finding{severity: severityInfo, subject: "primary"}
+			good.problem = c.snap.Primary.Label() + " is the primary"
+			rows = []healthRow{{good, verdict}}
+		}
+		return rows, nil
+	}
 }
 
 // fileChecks holds the last results of checkFiles.

@@ -2,46 +2,64 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
-	"github.com/pgherd/pgherd/admin/internal/livesql"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
-// poolHistory shows the last hour in intervals of ten seconds. Counters are shown as rates per second.
+// poolHistory shows the last hour in intervals of ten seconds.
 func poolHistory(d Deps) view {
-	rate := func(name string) livesql.Column { return livesql.Column{Name: name, Type: livesql.Numeric, Scale: 1} }
-	return view{name: "pool_history", help: "requests and errors per second, latencies and clients over the last hour", privilege: privilegeStats,
-		columns: slices.Concat(columns("at:t"), []livesql.Column{rate("on_primary"), rate("on_standbys"), rate("transactions"), rate("errors")},
-			columns("p50:v p99:v clients:i waiting:i active:i"), []livesql.Column{saturationColumn}, columns("behind_bytes:q behind:v has_primary:b"),
-			[]livesql.Column{{Name: "standby_share", Type: livesql.Numeric, Scale: 2}}),
-		rows: func(context.Context) ([][]any, error) {
-			var rows [][]any
-			for _, m := range d.Traffic.History() {
-				perSecond := func(n uint64) any { return float64(n) / m.Length.Seconds() }
-				rows = append(rows, []any{m.At, perSecond(m.Primary), perSecond(m.Standby), perSecond(m.Transactions), perSecond(m.Errors), m.Median, m.P99,
-					m.Clients, m.Waiting, m.Active, m.Saturation, nullUnless(m.LagKnown, m.LagBytes), nullUnless(m.LagKnown, m.Lag), m.HasPrimary,
-					nullUnless(m.Reads > 0, mean(float64(m.StandbyReads), m.Reads))})
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_history", privilege: privilegeStats,
+		help:  "requests and errors per second, latencies and clients over the last hour",
+		notes: "It has a row for every 10 s."}
+	fetch := listed(func() []report.Interval { return d.Traffic.History() })
+	return withColumns(v, fetch, []column[report.Interval]{
+		{"at", typeTime, "End of the interval.", func(m *report.Interval) any { return m.At }},
+		{"on_primary", typeDecimal(1), "Requests per second on the primary.",
+			func(m *report.Interval) any { return float64(m.Primary) / m.Length.Seconds() }},
+		{"on_standbys", typeDecimal(1), "Requests per second on standbys.",
+			func(m *report.Interval) any { return float64(m.Standby) / m.Length.Seconds() }},
+		{"transactions", typeDecimal(1), "Transactions per second.",
+			func(m *report.Interval) any { return float64(m.Transactions) / m.Length.Seconds() }},
+		{"errors", typeDecimal(1), "Errors per second.",
+			func(m *report.Interval) any { return float64(m.Errors) / m.Length.Seconds() }},
+		{"p50", typeInterval, "Median latency.", func(m *report.Interval) any { return m.Median }},
+		{"p99", typeInterval, "99th percentile of the latency.", func(m *report.Interval) any { return m.P99 }},
+		{"clients", typeInt4, "Clients at the end of the interval.", func(m *report.Interval) any { return m.Clients }},
+		{"waiting", typeInt4, "Clients that waited for a server connection then.",
+			func(m *report.Interval) any { return m.Waiting }},
+		{"active", typeInt4, "Clients that held one.", func(m *report.Interval) any { return m.Active }},
+		{"saturation", typeDecimal(2), "Fraction of the fullest pool that was in use.",
+			func(m *report.Interval) any { return m.Saturation }},
+		{"behind_bytes", typeInt8, "Highest lag of a standby in service, in bytes.",
+			func(m *report.Interval) any { return nullUnless(m.LagKnown, m.LagBytes) }},
+		{"behind", typeInterval, "Highest lag as a time.",
+			func(m *report.Interval) any { return nullUnless(m.LagKnown, m.Lag) }},
+		{"has_primary", typeBool, "Whether the cluster had a primary.",
+			func(m *report.Interval) any { return m.HasPrimary }},
+		{"standby_share", typeDecimal(2), "Fraction of the reads that ran on standbys.",
+			func(m *report.Interval) any { return nullUnless(m.Reads > 0, mean(float64(m.StandbyReads), m.Reads)) }},
+	})
 }
-
-// saturationColumn holds the fraction of a pool that is in use.
-var saturationColumn = livesql.Column{Name: "saturation", Type: livesql.Numeric, Scale: 2}
 
 // poolSaturation shows how full each pool is. Unlike the view pools, it does not sum over the nodes,
 // because the size limits each node's pool separately.
 func poolSaturation(d Deps) view {
-	return view{name: "pool_saturation", help: "how full each pool is, fullest first", privilege: privilegeStats,
-		columns: append(columns("node_id:i database:s username:s size:i active:i idle:i waiting:i"), saturationColumn),
-		rows: func(context.Context) (rows [][]any, err error) {
-			for _, p := range fullestFirst(d.Traffic.Pools()) {
-				rows = append(rows, []any{p.Node, p.Database, p.User, p.Size, p.Active, p.Idle, p.Waiting, p.Saturation()})
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_saturation", privilege: privilegeStats,
+		help: "how full each pool is, fullest first"}
+	fetch := listed(func() []report.Pool { return fullestFirst(d.Traffic.Pools()) })
+	return withColumns(v, fetch, []column[report.Pool]{
+		{"node_id", typeInt4, "Number of the node.", func(p *report.Pool) any { return p.Node }},
+		{"database", typeText, "Name of the database.", func(p *report.Pool) any { return p.Database }},
+		{"username", typeText, "Name of the user.", func(p *report.Pool) any { return p.User }},
+		{"size", typeInt4, "Size of the pool, with the extra connections of pinned sessions.",
+			func(p *report.Pool) any { return p.Size }},
+		{"active", typeInt4, "Server connections in use.", func(p *report.Pool) any { return p.Active }},
+		{"idle", typeInt4, "Idle server connections.", func(p *report.Pool) any { return p.Idle }},
+		{"waiting", typeInt4, "Clients that wait for the pool.", func(p *report.Pool) any { return p.Waiting }},
+		{"saturation", typeDecimal(2), "Fraction of the pool that is in use.",
+			func(p *report.Pool) any { return p.Saturation() }},
+	})
 }
 
 func fullestFirst(pools []report.Pool) []report.Pool {

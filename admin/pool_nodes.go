@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -10,28 +9,28 @@ import (
 // poolNodes has the 14 columns of Pgpool-II 4.7. pg_status and pg_role come from the last health check.
 // No node is queried, so a node that hangs cannot block the command.
 func poolNodes(d Deps) view {
-	return view{
-		name: "pool_nodes", help: "the nodes, their roles and statuses", privilege: privilegeNone, style: pgpoolStyle,
-		columns: columns("node_id:i hostname:s port:i status:s pg_status:s lb_weight:f role:s pg_role:s select_cnt:q " +
-			"load_balance_node:b replication_delay:q replication_state:s replication_sync_state:s last_status_change:t"),
-		rows: func(context.Context) ([][]any, error) { return poolNodeRows(d.Topology, d.Counters), nil },
-	}
-}
-
-func poolNodeRows(topology *cluster.Topology, counters Counters) [][]any {
-	snap := topology.Current()
-	total := totalWeight(snap.ConfiguredNodes())
-	var rows [][]any
-	for _, n := range snap.ConfiguredNodes() {
-		rows = append(rows, []any{
-			int(n.ID), n.Host, n.Port, n.Status.String(), pgStatus(n), weightShare(n.Weight, total), role(n), pgRole(n),
-			counters.Selects(n.ID),
-			false, // A console session has no load-balancing node.
-			replicationDelay(topology, snap.Primary, n.ID),
-			n.ReplicationState, n.SyncState, n.Since,
-		})
-	}
-	return rows
+	v := view{name: "pool_nodes", privilege: privilegeNone, style: pgpoolStyle,
+		help: "the nodes, their roles and statuses"}
+	return withColumns(v, nodeRows(d, nil), []column[nodeRow]{
+		nodeIDColumn, hostColumn, portColumn, statusColumn,
+		{"pg_status", typeText, "What the last health check found: `up`, `down` or `unknown`.",
+			func(n *nodeRow) any { return pgStatus(n.NodeState) }},
+		{"lb_weight", typeDecimal(6), "The node's fraction of the configured weights.",
+			func(n *nodeRow) any { return weightShare(n.Weight, totalWeight(n.snap.ConfiguredNodes())) }},
+		roleColumn,
+		{"pg_role", typeText, "Role that the last health check found.",
+			func(n *nodeRow) any { return pgRole(n.NodeState) }},
+		{"select_cnt", typeInt8, "Reads sent to the node.", func(n *nodeRow) any { return d.Counters.Selects(n.ID) }},
+		{"load_balance_node", typeBool, "Always false.", always[nodeRow](false)},
+		{"replication_delay", typeInt8, "Lag in bytes. It **is also 0 if the lag is unknown**; `pool_node_states` " +
+			"shows null instead.",
+			func(n *nodeRow) any { return n.lagBytes }},
+		{"replication_state", typeText, "`state` in `pg_stat_replication`.",
+			func(n *nodeRow) any { return n.ReplicationState }},
+		{"replication_sync_state", typeText, "`sync_state` in `pg_stat_replication`.",
+			func(n *nodeRow) any { return n.SyncState }},
+		statusChangeColumn,
+	})
 }
 
 func totalWeight(nodes []cluster.NodeState) float64 {
@@ -86,20 +85,25 @@ func replicationDelay(topology *cluster.Topology, primary, node cluster.NodeID) 
 // poolNodeStates shows what the fixed columns of pool_nodes cannot: why a node is out of service, that
 // it is a former primary, and that its lag is unknown.
 func poolNodeStates(d Deps) view {
-	return view{name: "pool_node_states", help: "the nodes, with their lag and the reason for their status", privilege: privilegeStats,
-		columns: columns("node_id:i hostname:s port:i role:s status:s reason:s since:t timeline:q upstream:i " +
-			"replication_state:s replication_sync_state:s behind_bytes:q behind:v zone:s"),
-		rows: func(context.Context) (rows [][]any, err error) {
-			snap := d.Topology.Current()
-			for _, n := range snap.ConfiguredNodes() {
-				bytes, lag, known := d.Topology.Lag(snap.Primary, n.ID)
-				known = known && n.Status.InService() // The position of any other node may be outdated.
-				rows = append(rows, []any{int(n.ID), n.Host, n.Port, describeRole(snap, n), n.Status.String(), nullIfZero(n.Reason), n.Since,
-					nullIfZero(uint64(n.Timeline)), nullNode(n.Upstream), nullIfZero(n.ReplicationState), nullIfZero(n.SyncState),
-					nullUnless(known, bytes), nullUnless(known, lag), nullIfZero(zoneOf(d.Config(), &n))})
-			}
-			return rows, nil
-		}}
+	v := view{name: "pool_node_states", privilege: privilegeStats,
+		help: "the nodes, with their lag and the reason for their status"}
+	return withColumns(v, nodeRows(d, nil), []column[nodeRow]{
+		nodeIDColumn, hostColumn, portColumn, exactRoleColumn, statusColumn,
+		{"reason", typeText, "Why the node has this status.", func(n *nodeRow) any { return nullIfZero(n.Reason) }},
+		{"since", typeTime, "When the status last changed.", func(n *nodeRow) any { return n.Since }},
+		{"timeline", typeInt8, "Timeline of the node.", func(n *nodeRow) any { return nullIfZero(uint64(n.Timeline)) }},
+		{"upstream", typeInt4, "Node from which it streams.", func(n *nodeRow) any { return nullNode(n.Upstream) }},
+		{"replication_state", typeText, "`state` in `pg_stat_replication`.",
+			func(n *nodeRow) any { return nullIfZero(n.ReplicationState) }},
+		{"replication_sync_state", typeText, "`sync_state` in `pg_stat_replication`.",
+			func(n *nodeRow) any { return nullIfZero(n.SyncState) }},
+		{"behind_bytes", typeInt8, "WAL that the node has yet to replay, or null if unknown.",
+			func(n *nodeRow) any { return nullUnless(n.lagKnown, n.lagBytes) }},
+		{"behind", typeInterval, "Lag as a time, or null if unknown.",
+			func(n *nodeRow) any { return nullUnless(n.lagKnown, n.lag) }},
+		{"zone", typeText, "Zone of the node.",
+			func(n *nodeRow) any { return nullIfZero(zoneOf(d.Config(), &n.NodeState)) }},
+	})
 }
 
 const formerPrimary = "former primary"
@@ -112,12 +116,4 @@ func describeRole(snap *cluster.Snapshot, n cluster.NodeState) string {
 		return formerPrimary
 	}
 	return n.Role.String()
-}
-
-// nullUnless returns v if known is set, and nil (NULL) otherwise.
-func nullUnless(known bool, v any) any {
-	if !known {
-		return nil
-	}
-	return v
 }

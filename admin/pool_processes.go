@@ -9,43 +9,78 @@ import (
 // poolProcesses has the 8 columns of Pgpool-II 4.7, with one row for each client. A pgherd session
 // corresponds to a Pgpool-II process, so pool_pid is the session's ID.
 func poolProcesses(d Deps) view {
-	return view{
-		name: "pool_processes", help: "client sessions, in the format of Pgpool-II's processes", privilege: privilegeNone, style: pgpoolStyle, costly: true,
-		columns: columns("pool_pid:q start_time:t client_connection_count:q database:s username:s backend_connection_time:t " +
-			"pool_counter:q status:s"),
-		rows: func(ctx context.Context) ([][]any, error) {
-			c, err := connectionsOf(ctx, d.Traffic)
-			var rows [][]any
-			for _, client := range c.clients {
-				server := c.serversByID[client.Server]
-				rows = append(rows, []any{client.ID, client.Connected, 1, client.Database, client.User, server.Connected,
-					server.Leases, processStatus(client)})
-			}
-			return rows, err
-		},
+	v := view{name: "pool_processes", privilege: privilegeNone, style: pgpoolStyle, costly: true,
+		help: "client sessions, in the format of Pgpool-II's processes"}
+	fetch := func(ctx context.Context) (rows []linkRow, _ error) {
+		c, err := connectionsOf(ctx, d.Traffic)
+		for _, client := range c.clients {
+			rows = append(rows, linkRow{client, c.serversByID[client.Server]})
+		}
+		return rows, err
 	}
+	return withColumns(v, fetch, []column[linkRow]{
+		{"pool_pid", typeInt8, "ID of the client's session, not of a process.",
+			func(l *linkRow) any { return l.client.ID }},
+		{"start_time", typeTime, "When the client connected.", func(l *linkRow) any { return l.client.Connected }},
+		{"client_connection_count", typeInt8, "Always 1.", always[linkRow](1)},
+		{"database", typeText, "Name of the database.", func(l *linkRow) any { return l.client.Database }},
+		{"username", typeText, "Name of the user.", func(l *linkRow) any { return l.client.User }},
+		{"backend_connection_time", typeTime, "When the server connection was opened.",
+			func(l *linkRow) any { return l.server.Connected }},
+		{"pool_counter", typeInt8, "How often the server connection was assigned to a client.",
+			func(l *linkRow) any { return l.server.Leases }},
+		{"status", typeText, "State of the client, in Pgpool-II's words.",
+			func(l *linkRow) any { return processStatus(l.client) }},
+	})
+}
+
+// linkRow is a client with the server connection that it holds. Either may be the zero value.
+type linkRow struct {
+	client report.Client
+	server report.Server
 }
 
 // poolPools has the 21 columns of Pgpool-II 4.7, with one row for each server connection. The column
 // statement is always empty.
 func poolPools(d Deps) view {
-	return view{
-		name: "pool_pools", help: "server connections, in the format of Pgpool-II's pools", privilege: privilegeNone, style: pgpoolStyle, costly: true,
-		columns: columns("pool_pid:q start_time:t client_connection_count:q pool_id:i backend_id:i database:s username:s " +
-			"backend_connection_time:t client_connection_time:t client_disconnection_time:t client_idle_duration:q majorversion:i " +
-			"minorversion:i pool_counter:q pool_backendpid:q pool_connected:i status:s load_balance_node:i client_host:s " +
-			"client_port:s statement:s"),
-		rows: func(ctx context.Context) ([][]any, error) {
-			c, err := connectionsOf(ctx, d.Traffic)
-			var rows [][]any
-			for _, s := range c.servers {
-				client := c.clientsByID[s.Client]
-				rows = append(rows, []any{client.ID, client.Connected, 1, 0, s.Node, s.Database, s.User, s.Connected, client.Connected,
-					nil, 0, 3, 0, s.Leases, s.PID, bit(s.Client != 0), processStatus(client), 0, client.Host, formatPort(client.Port), ""})
-			}
-			return rows, err
-		},
+	v := view{name: "pool_pools", privilege: privilegeNone, style: pgpoolStyle, costly: true,
+		help: "server connections, in the format of Pgpool-II's pools"}
+	fetch := func(ctx context.Context) (rows []linkRow, _ error) {
+		c, err := connectionsOf(ctx, d.Traffic)
+		for _, server := range c.servers {
+			rows = append(rows, linkRow{c.clientsByID[server.Client], server})
+		}
+		return rows, err
 	}
+	return withColumns(v, fetch, []column[linkRow]{
+		{"pool_pid", typeInt8, "ID of the client's session, not of a process.",
+			func(l *linkRow) any { return l.client.ID }},
+		{"start_time", typeTime, "When the client connected.", func(l *linkRow) any { return l.client.Connected }},
+		{"client_connection_count", typeInt8, "Always 1.", always[linkRow](1)},
+		{"pool_id", typeInt4, "Always 0.", always[linkRow](0)},
+		{"backend_id", typeInt4, "Number of the node.", func(l *linkRow) any { return l.server.Node }},
+		{"database", typeText, "Name of the database.", func(l *linkRow) any { return l.server.Database }},
+		{"username", typeText, "Name of the user.", func(l *linkRow) any { return l.server.User }},
+		{"backend_connection_time", typeTime, "When the server connection was opened.",
+			func(l *linkRow) any { return l.server.Connected }},
+		{"client_connection_time", typeTime, "Same as `start_time`.",
+			func(l *linkRow) any { return l.client.Connected }},
+		{"client_disconnection_time", typeTime, "Always null.", always[linkRow](nil)},
+		{"client_idle_duration", typeInt8, "Always 0.", always[linkRow](0)},
+		{"majorversion", typeInt4, "Always 3.", always[linkRow](3)},
+		{"minorversion", typeInt4, "Always 0.", always[linkRow](0)},
+		{"pool_counter", typeInt8, "How often the server connection was assigned to a client.",
+			func(l *linkRow) any { return l.server.Leases }},
+		{"pool_backendpid", typeInt8, "Process ID of the backend.", func(l *linkRow) any { return l.server.PID }},
+		{"pool_connected", typeInt4, "1 if a client holds the connection.",
+			func(l *linkRow) any { return bit(l.server.Client != 0) }},
+		{"status", typeText, "State of the client, in Pgpool-II's words.",
+			func(l *linkRow) any { return processStatus(l.client) }},
+		{"load_balance_node", typeInt4, "Always 0.", always[linkRow](0)},
+		{"client_host", typeText, "Address of the client.", func(l *linkRow) any { return l.client.Host }},
+		{"client_port", typeText, "Port of the client.", func(l *linkRow) any { return formatPort(l.client.Port) }},
+		{"statement", typeText, "Always empty.", always[linkRow]("")},
+	})
 }
 
 // connections is a snapshot of the client and server connections.

@@ -1,82 +1,118 @@
 package admin
 
 import (
-	"context"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
-// poolReplication shows the last polled WAL position of each node, and the other clients that receive
-// the primary's WAL.
+// poolReplication shows the last polled WAL position of each node, and the other clients that receive the primary's
+// WAL.
 func poolReplication(d Deps) view {
-	return view{
-		name: "pool_replication", help: "WAL positions and replication lag", privilege: privilegeStats,
-		columns: columns("node_id:i hostname:s port:i role:s epoch:q timeline:q lsn:s polled:t behind_bytes:q behind:v " +
-			"replication_state:s replication_sync_state:s " +
-			"application_name:s upstream:i"),
-		rows: func(context.Context) ([][]any, error) {
-			snap := d.Topology.Current()
-			var rows [][]any
-			for _, n := range snap.ConfiguredNodes() {
-				at := d.Topology.Position(n.ID).Load()
-				row := []any{int(n.ID), n.Host, n.Port, role(n), uint64(at.Epoch), uint64(n.Timeline), nil, at.Began, nil, nil,
-					n.ReplicationState, n.SyncState, n.Name, nullNode(n.Upstream)}
-				if at.LSN != 0 {
-					row[6], row[8] = at.LSN.String(), replicationDelay(d.Topology, snap.Primary, n.ID)
-				}
-				if at.Lag != 0 {
-					row[9] = at.Lag
-				}
-				rows = append(rows, row)
-			}
-			return append(rows, receiverRows(d.Topology, snap)...), nil
-		},
-	}
+	v := view{name: "pool_replication", privilege: privilegeStats,
+		help:  "WAL positions and replication lag",
+		notes: "It lists the nodes and other receivers, such as WAL stores and base backups."}
+	fetch := listed(func() []replicaRow { return replicaRows(d.Topology) })
+	return withColumns(v, fetch, []column[replicaRow]{
+		{"node_id", typeInt4, "Number of the node, or null for another receiver.",
+			func(r *replicaRow) any { return nullNode(r.node.ID) }},
+		{"hostname", typeText, "Host of the node.", func(r *replicaRow) any { return r.ifNode(r.node.Host) }},
+		{"port", typeInt4, "Port of the node.", func(r *replicaRow) any { return r.ifNode(r.node.Port) }},
+		{"role", typeText, "`primary`, `standby` or `receiver`.", func(r *replicaRow) any { return r.role }},
+		{"epoch", typeInt8, "Epoch of the position.", func(r *replicaRow) any { return uint64(r.epoch) }},
+		{"timeline", typeInt8, "Timeline of the node.",
+			func(r *replicaRow) any { return r.ifNode(uint64(r.node.Timeline)) }},
+		{"lsn", typeLSN, "End of the primary's WAL, or how far a standby has replayed or a receiver has written " +
+			"it.",
+			func(r *replicaRow) any { return nullLSN(r.lsn) }},
+		{"polled", typeTime, "When pgherd asked for the position.", func(r *replicaRow) any { return r.polled }},
+		{"behind_bytes", typeInt8, "Distance from the primary's position.",
+			func(r *replicaRow) any { return nullUnless(r.lsn != 0, r.lagBytes) }},
+		{"behind", typeInterval, "Lag of a standby as a time, or null.",
+			func(r *replicaRow) any { return nullIfZero(r.lag) }},
+		{"replication_state", typeText, "`state` in `pg_stat_replication`.",
+			func(r *replicaRow) any { return r.node.ReplicationState }},
+		{"replication_sync_state", typeText, "`sync_state` in `pg_stat_replication`.",
+			func(r *replicaRow) any { return r.node.SyncState }},
+		{"application_name", typeText, "Name under which it streams.", func(r *replicaRow) any { return r.node.Name }},
+		{"upstream", typeInt4, "Node from which it streams.",
+			func(r *replicaRow) any { return nullNode(r.node.Upstream) }},
+	})
 }
 
-// receiverRows returns the rows for WAL receivers that are not nodes. They have no node ID or address.
-// Their LSN is the greater of their write and flush positions.
-func receiverRows(b *cluster.Topology, snap *cluster.Snapshot) (rows [][]any) {
-	all := b.Receivers()
-	if all.Primary != snap.Primary {
-		return nil
+// replicaRow describes a node, or another receiver of the primary's WAL, whose ID is NoNode.
+type replicaRow struct {
+	node     cluster.NodeState
+	role     string
+	epoch    cluster.Epoch
+	lsn      cluster.LSN
+	polled   time.Time
+	lagBytes uint64
+	lag      time.Duration
+}
+
+func (r *replicaRow) ifNode(value any) any { return nullUnless(r.node.ID != cluster.NoNode, value) }
+
+func replicaRows(topology *cluster.Topology) (rows []replicaRow) {
+	snap := topology.Current()
+	for _, n := range snap.ConfiguredNodes() {
+		at := topology.Position(n.ID).Load()
+		rows = append(rows, replicaRow{node: n, role: role(n), epoch: at.Epoch, lsn: at.LSN, polled: at.Began,
+			lagBytes: replicationDelay(topology, snap.Primary, n.ID), lag: at.Lag})
 	}
-	for _, r := range all.List {
-		row := []any{nil, nil, nil, "receiver", uint64(snap.Epoch), nil, nil, all.QueriedAt, nil, nil, r.State, r.SyncState, r.Name, int(snap.Primary)}
-		if at := max(r.Written, r.Flushed); at != 0 {
-			row[6], row[8] = at.String(), all.End.Sub(at)
-		}
-		rows = append(rows, row)
+	receivers := topology.Receivers()
+	if receivers.Primary != snap.Primary {
+		return rows
+	}
+	for _, r := range receivers.List {
+		n := cluster.NodeState{ReplicationState: r.State, SyncState: r.SyncState, Upstream: snap.Primary}
+		n.ID, n.Name = cluster.NoNode, r.Name
+		at := max(r.Written, r.Flushed)
+		rows = append(rows, replicaRow{node: n, role: "receiver", epoch: snap.Epoch, lsn: at,
+			polled: receivers.QueriedAt, lagBytes: receivers.End.Sub(at)})
 	}
 	return rows
 }
 
-// poolSenders has the columns of PostgreSQL's pg_stat_replication. The columns that pgherd cannot know
-// are NULL: usesysid, client_hostname and backend_xmin.
+// poolSenders has the columns of PostgreSQL's pg_stat_replication.
 func poolSenders(d Deps) view {
-	return view{
-		name: "pool_senders", help: "clients that stream from pgherd's WAL store, in the format of pg_stat_replication", privilege: privilegeStats,
-		columns: columns("pid:i usesysid:q usename:s application_name:s client_addr:s client_hostname:s client_port:i backend_start:t " +
-			"backend_xmin:q state:s sent_lsn:s write_lsn:s flush_lsn:s replay_lsn:s write_lag:v flush_lag:v replay_lag:v " +
-			"sync_priority:i sync_state:s reply_time:t"),
-		rows: func(context.Context) (rows [][]any, err error) {
-			if d.Senders == nil {
-				return nil, nil
-			}
-			for _, s := range d.Senders() {
-				rows = append(rows, []any{s.PID, nil, s.User, s.ApplicationName, s.Address, nil, s.Port, s.Started,
-					nil, s.State, nullLSN(s.Sent), nullLSN(s.Written), nullLSN(s.Flushed), nullLSN(s.Replayed),
-					nullIfZero(s.WriteLag), nullIfZero(s.FlushLag), nullIfZero(s.ReplayLag), 0, "async", nullTime(s.Replied)})
-			}
-			return rows, nil
-		},
-	}
-}
-
-func nullTime(t time.Time) any {
-	if t.IsZero() {
-		return nil
-	}
-	return t
+	v := view{name: "pool_senders", privilege: privilegeStats,
+		help:  "clients that stream from pgherd's WAL store, in the format of pg_stat_replication",
+		notes: "It is empty without a [WAL store](wal-store.md)."}
+	fetch := listed(func() []report.Sender {
+		if d.Senders == nil {
+			return nil
+		}
+		return d.Senders()
+	})
+	return withColumns(v, fetch, []column[report.Sender]{
+		{"pid", typeInt4, "ID of the stream.", func(s *report.Sender) any { return s.PID }},
+		{"usesysid", typeInt8, "Always null.", always[report.Sender](nil)},
+		{"usename", typeText, "Name of the user.", func(s *report.Sender) any { return s.User }},
+		{"application_name", typeText, "Name of the client.", func(s *report.Sender) any { return s.ApplicationName }},
+		{"client_addr", typeText, "Address of the client.", func(s *report.Sender) any { return s.Address }},
+		{"client_hostname", typeText, "Always null.", always[report.Sender](nil)},
+		{"client_port", typeInt4, "Port of the client.", func(s *report.Sender) any { return s.Port }},
+		{"backend_start", typeTime, "When the stream started.", func(s *report.Sender) any { return s.Started }},
+		{"backend_xmin", typeInt8, "Always null.", always[report.Sender](nil)},
+		{"state", typeText, "`startup`, `catchup` or `streaming`.", func(s *report.Sender) any { return s.State }},
+		{"sent_lsn", typeLSN, "End of the WAL that was sent.", func(s *report.Sender) any { return nullLSN(s.Sent) }},
+		{"write_lsn", typeLSN, "How far the client has written it.",
+			func(s *report.Sender) any { return nullLSN(s.Written) }},
+		{"flush_lsn", typeLSN, "How far the client has flushed it.",
+			func(s *report.Sender) any { return nullLSN(s.Flushed) }},
+		{"replay_lsn", typeLSN, "How far the client has replayed it.",
+			func(s *report.Sender) any { return nullLSN(s.Replayed) }},
+		{"write_lag", typeInterval, "Time until recent WAL was written.",
+			func(s *report.Sender) any { return nullIfZero(s.WriteLag) }},
+		{"flush_lag", typeInterval, "Time until recent WAL was flushed.",
+			func(s *report.Sender) any { return nullIfZero(s.FlushLag) }},
+		{"replay_lag", typeInterval, "Time until recent WAL was replayed.",
+			func(s *report.Sender) any { return nullIfZero(s.ReplayLag) }},
+		{"sync_priority", typeInt4, "Always 0.", always[report.Sender](0)},
+		{"sync_state", typeText, "Always `async`.", always[report.Sender]("async")},
+		{"reply_time", typeTime, "Time of the last reply, by the client's clock.",
+			func(s *report.Sender) any { return nullTime(s.Replied) }},
+	})
 }

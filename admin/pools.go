@@ -9,29 +9,50 @@ import (
 	"github.com/pgherd/pgherd/internal/report"
 )
 
-// pools has the 17 columns of PgBouncer 1.25. It has one row for each database and user, which sums
-// their pools on all nodes.
+// pools has the 17 columns of PgBouncer 1.25.
 func pools(d Deps) view {
-	return view{
-		name: "pools", help: "client and server connections by database and user", privilege: privilegeStats, style: pgbouncerStyle,
-		columns: columns("database:s user:s cl_active:i cl_waiting:i cl_active_cancel_req:i cl_waiting_cancel_req:i sv_active:i " +
-			"sv_active_cancel:i sv_being_canceled:i sv_idle:i sv_used:i sv_tested:i sv_login:i maxwait:i maxwait_us:i pool_mode:s " +
-			"load_balance_hosts:s"),
-		rows: func(ctx context.Context) ([][]any, error) {
-			sums, err := poolSums(ctx, d.Traffic)
-			var rows [][]any
-			for _, s := range sums {
-				scope := d.Config().Scope(s.Database, s.User)
-				seconds := s.Longest.Truncate(time.Second)
-				rows = append(rows, []any{s.Database, s.User, s.clients - s.waiting, s.waiting, 0, 0, s.Active, 0, s.Held, s.Idle, 0, 0,
-					s.Dialing, int(seconds.Seconds()), (s.Longest - seconds).Microseconds(), scope.Effective().Mode.String(), nil})
-			}
-			return rows, err
-		},
-		consoleRow: func() []any {
-			return []any{"pgbouncer", "pgbouncer", int(d.sessions.Load()), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, "statement", nil}
-		},
+	v := view{name: "pools", privilege: privilegeStats, style: pgbouncerStyle,
+		help:  "client and server connections by database and user",
+		notes: "It sums over all nodes."}
+	type row struct {
+		poolSum
+		mode string
 	}
+	fetch := func(ctx context.Context) (rows []row, _ error) {
+		sums, err := poolSums(ctx, d.Traffic)
+		for _, s := range sums {
+			scope := d.Config().Scope(s.Database, s.User)
+			rows = append(rows, row{*s, scope.Effective().Mode.String()})
+		}
+		return rows, err
+	}
+	columns := []column[row]{
+		{"database", typeText, "Name of the database.", func(p *row) any { return p.Database }},
+		{"user", typeText, "Name of the user.", func(p *row) any { return p.User }},
+		{"cl_active", typeInt4, "Clients that are not queued.", func(p *row) any { return p.clients - p.waiting }},
+		{"cl_waiting", typeInt4, "Clients that wait for a server connection.", func(p *row) any { return p.waiting }},
+		{"cl_active_cancel_req", typeInt4, "Always 0.", always[row](0)},
+		{"cl_waiting_cancel_req", typeInt4, "Always 0.", always[row](0)},
+		{"sv_active", typeInt4, "Server connections in use.", func(p *row) any { return p.Active }},
+		{"sv_active_cancel", typeInt4, "Always 0.", always[row](0)},
+		{"sv_being_canceled", typeInt4, "Server connections with a cancel request in flight.",
+			func(p *row) any { return p.Held }},
+		{"sv_idle", typeInt4, "Idle server connections.", func(p *row) any { return p.Idle }},
+		{"sv_used", typeInt4, "Always 0.", always[row](0)},
+		{"sv_tested", typeInt4, "Always 0.", always[row](0)},
+		{"sv_login", typeInt4, "Server connections that are being opened.", func(p *row) any { return p.Dialing }},
+		{"maxwait", typeInt4, "Whole seconds of the longest current wait.",
+			func(p *row) any { return int(p.Longest / time.Second) }},
+		{"maxwait_us", typeInt4, "The remaining microseconds.",
+			func(p *row) any { return (p.Longest % time.Second).Microseconds() }},
+		{"pool_mode", typeText, "Pool mode.", func(p *row) any { return p.mode }},
+		{"load_balance_hosts", typeText, "Always null.", always[row](nil)},
+	}
+	v.consoleRow = func() []any {
+		own := poolSum{Pool: report.Pool{Database: "pgbouncer", User: "pgbouncer"}, clients: int(d.sessions.Load())}
+		return rowOf(&row{own, "statement"}, columns)
+	}
+	return withColumns(v, fetch, columns)
 }
 
 // poolSum sums the pools of one database and user on all nodes, and counts their clients.

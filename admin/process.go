@@ -113,17 +113,24 @@ func shutdown(p Process) command {
 const imitatedPgpool = "4.7.0"
 
 func poolVersion(d Deps) view {
-	return view{name: "pool_version", help: "the version of pgherd", privilege: privilegeNone, columns: columns("pool_version:s"),
-		rows: func(context.Context) ([][]any, error) {
-			if d.Config().Console.StrictCompatibility {
-				return [][]any{{imitatedPgpool + " (pgherd " + d.Version + ")"}}, nil
-			}
-			return [][]any{{d.Version}}, nil
-		}}
+	v := view{name: "pool_version", privilege: privilegeNone,
+		help: "the version of pgherd"}
+	return withColumns(v, oneRow, []column[noData]{
+		{"pool_version", typeText, "The version. With `console.strict_compatibility`, it begins with Pgpool-II's.",
+			func(*noData) any {
+				if d.Config().Console.StrictCompatibility {
+					return imitatedPgpool + " (pgherd " + d.Version + ")"
+				}
+				return d.Version
+			}},
+	})
 }
 
 // version is PgBouncer's SHOW VERSION.
 func version(d Deps) view {
-	return view{name: "version", help: "the version of pgherd", privilege: privilegeStats, columns: columns("version:s"),
-		rows: func(context.Context) ([][]any, error) { return [][]any{{"pgherd " + d.Version}}, nil }}
+	v := view{name: "version", privilege: privilegeStats,
+		help: "the version of pgherd"}
+	return withColumns(v, oneRow, []column[noData]{
+		{"version", typeText, "`pgherd` and its version.", always[noData]("pgherd " + d.Version)},
+	})
 }

@@ -27,7 +27,7 @@ func explainRestart(engine Cluster) command {
 		words:   []string{"EXPLAIN", "RESTART", "CLUSTER"},
 		usage:   restartClusterUsage,
 		help:    "show the steps that RESTART CLUSTER would take and every reason to refuse it, without changing anything",
-		columns: columns("kind:s number:i text:s hint:s"),
+		columns: planColumns(),
 		parse: withRestartOptions(func(ctx context.Context, o report.RestartOptions, _ func(string)) ([][]any, error) {
 			plan, err := engine.ExplainRestart(ctx, o)
 			return planRows(plan), err

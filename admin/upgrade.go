@@ -26,7 +26,7 @@ func upgradeCommands(u Upgrades) []command {
 	}, {
 		words:   []string{"EXPLAIN", "START", "UPGRADE"},
 		help:    "show the steps that START UPGRADE would take, its warnings and every reason to refuse it, without changing anything",
-		columns: columns("kind:s number:i text:s hint:s"),
+		columns: planColumns(),
 		parse: noArgs(func(ctx context.Context, _ func(string)) ([][]any, error) {
 			plan, err := u.ExplainUpgrade(ctx)
 			return planRows(plan), err

@@ -12,10 +12,11 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// view is a table of live state that both SHOW and SELECT can read.
+// view is a table of live state that both SHOW and SELECT can read. withColumns sets its columns and rows.
 type view struct {
 	name          string // name is in lower case.
 	help          string // help is a one-line description.
+	notes         string // notes continues help in HELP and the manual. It is Markdown, and may be "".
 	privilege     privilege
 	style         style
 	columns       []livesql.Column
@@ -62,22 +63,6 @@ const (
 	pgbouncerStyle       // pgbouncerStyle prints local times with the zone's name.
 )
 
-// columns parses a list of the form "name:type ...". The type letters are s (text), i (int4), q (int8),
-// f (numeric with six decimals), n (numeric), b (bool), t (timestamptz) and v (interval).
-func columns(list string) []livesql.Column {
-	types := map[string]livesql.Column{"s": {Type: livesql.Text}, "i": {Type: livesql.Int4}, "q": {Type: livesql.Int8},
-		"f": {Type: livesql.Numeric, Scale: 6}, "n": {Type: livesql.Numeric}, "b": {Type: livesql.Bool},
-		"t": {Type: livesql.Timestamptz}, "v": {Type: livesql.Interval}}
-	var result []livesql.Column
-	for _, word := range strings.Fields(list) {
-		name, letter, _ := strings.Cut(word, ":")
-		c := types[letter]
-		c.Name = name
-		result = append(result, c)
-	}
-	return result
-}
-
 // command returns the SHOW command for the view.
 func (v view) command() command {
 	rows := v.shareIfCostly(v.shownRows)
@@ -87,6 +72,7 @@ func (v view) command() command {
 		help:      v.help,
 		privilege: v.privilege,
 		columns:   v.shownColumns(),
+		details:   v.describe,
 		parse:     func(a *args) (runFunc, error) { return show, v.rejectArgs(a) },
 	}
 }
@@ -125,7 +111,11 @@ func (v view) rejectArgs(a *args) error {
 
 // table returns the view as a table for SELECT.
 func (v view) table() *livesql.Table {
-	return &livesql.Table{Name: v.name, Help: v.help, Columns: v.columns, Rows: v.shareIfCostly(v.rows)}
+	columns := slices.Clone(v.columns)
+	for i := range columns {
+		columns[i].Help = withoutMarkdown(columns[i].Help)
+	}
+	return &livesql.Table{Name: v.name, Help: v.help, Columns: columns, Rows: v.shareIfCostly(v.rows)}
 }
 
 func (v view) shownColumns() []livesql.Column {
@@ -186,10 +176,7 @@ func catalog(d Deps) *livesql.Catalog {
 	// psql uses pg_settings for tab completion after SHOW.
 	settings := &livesql.Table{Name: "pg_settings", Columns: textColumns("name"),
 		Rows: func(context.Context) ([][]any, error) { return names, nil }}
-	databases := &livesql.Table{Name: "pg_database", Columns: columns("oid:q datname:s datdba:i encoding:i datcollate:s datctype:s " +
-		"daticulocale:s datlocprovider:s datistemplate:b datallowconn:b datacl:s dattablespace:q datlocale:s daticurules:s"),
-		Rows: func(context.Context) ([][]any, error) {
-			return [][]any{{1, d.Config().Console.Database, 10, 6, "C", "C", nil, "c", false, true, nil, 1663, nil, nil}}, nil
-		}}
-	return livesql.NewCatalog(tables, settings, databases)
+	return livesql.NewCatalog(tables, settings, livesql.DatabaseTable(func() string {
+		return d.Config().Console.Database
+	}))
 }

@@ -83,6 +83,7 @@ func (c *Catalog) systemTables() []*Table {
 		systemTable("pg_namespace", "oid:oid nspname:text nspowner:oid nspacl:text",
 			fixed([]any{catalogOID, "pg_catalog", ownerOID, nil}, []any{publicOID, "public", ownerOID, nil})),
 		c.pgClass("r"),
+		systemTable("pg_description", "objoid:oid classoid:oid objsubid:int4 description:text", c.pgDescription),
 		systemTable("pg_attribute", "attrelid:oid attname:text atttypid:oid attnum:int4 atttypmod:int4 attnotnull:bool atthasdef:bool "+
 			"attisdropped:bool attidentity:text attgenerated:text attcollation:oid attstorage:text attcompression:text "+
 			"attstattarget:int4 attlen:int4", c.pgAttribute),
@@ -156,6 +157,26 @@ func pgType() (rows [][]any) {
 		}
 		rows = append(rows, []any{f.oid, f.name, catalogOID, ownerOID, int(f.size), "b", "U", ",", 0, element, 0, 0, 0, -1, true, false,
 			input, nil, nil, pgTypeOID})
+	}
+	return rows
+}
+
+// DatabaseTable returns pg_database with one database, whose current name the function returns.
+func DatabaseTable(name func() string) *Table {
+	return systemTable("pg_database", "oid:int8 datname:text datdba:int4 encoding:int4 datcollate:text datctype:text "+
+		"daticulocale:text datlocprovider:text datistemplate:bool datallowconn:bool datacl:text dattablespace:int8 "+
+		"datlocale:text daticurules:text", func() [][]any {
+		return [][]any{{1, name(), ownerOID, 6, "C", "C", nil, "c", false, true, nil, tablespaceOID, nil, nil}}
+	})
+}
+
+func (c *Catalog) pgDescription() (rows [][]any) {
+	const pgClassOID = 1259
+	for _, t := range c.tables {
+		rows = append(rows, []any{c.oid(t), pgClassOID, 0, t.Help})
+		for i, a := range t.Columns {
+			rows = append(rows, []any{c.oid(t), pgClassOID, i + 1, a.Help})
+		}
 	}
 	return rows
 }

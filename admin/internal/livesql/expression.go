@@ -36,7 +36,7 @@ type expr struct {
 	equalSides []expr
 }
 
-func (e expr) column() Column { return Column{e.name, e.typ, e.scale} }
+func (e expr) column() Column { return Column{Name: e.name, Type: e.typ, Scale: e.scale} }
 
 // derivedExpr returns an expression that is computed from args. name distinguishes its key from those
 // of other expressions over the same args.

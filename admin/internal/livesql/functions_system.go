@@ -46,7 +46,13 @@ func systemFunctions() map[string]any {
 			}
 			return nil
 		},
-		"shobj_description(oid, text) text": nil, "col_description(oid, int4) text": nil,
+		"shobj_description(oid, text) text": nil,
+		"col_description(oid, int4) text": func(r *run, oid, number int64) any {
+			if t := r.catalog.tableOf(oid); t != nil && number >= 1 && number <= int64(len(t.Columns)) {
+				return t.Columns[number-1].Help
+			}
+			return nil
+		},
 		"pg_get_constraintdef(oid, bool?) text": nil, "pg_tablespace_location(oid) text": "",
 		"pg_get_expr(text, oid, bool?) text": func(text string, _ int64, _ ...bool) string { return text },
 		"pg_get_userbyid(oid) text":          catalogOwner,

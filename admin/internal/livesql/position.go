@@ -7,14 +7,14 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
-// position is a value of a column whose name ends with "lsn". Clients know its type as text, but it is ordered like
+// position is a value of a column that has Position set. Clients know its type as text, but it is ordered like
 // PostgreSQL's pg_lsn. A function that computes other text from it returns an ordinary string.
 type position string
 
 // markPositions converts those values of a table's rows.
 func markPositions(columns []Column, rows [][]any) [][]any {
 	for i, c := range columns {
-		if c.Name != "lsn" && !strings.HasSuffix(c.Name, "_lsn") {
+		if !c.Position {
 			continue
 		}
 		for _, row := range rows {

@@ -43,7 +43,7 @@ func (comp *compiler) compileQuery(outer *scope, q *pg.SelectStmt) *plan {
 		}
 		p := &plan{read: func(r *run) *rowSet { return result.apply(r, rows, targets) }}
 		for _, e := range targets {
-			p.columns = append(p.columns, Column{outputName(e.name), e.typ, e.scale})
+			p.columns = append(p.columns, Column{Name: outputName(e.name), Type: e.typ, Scale: e.scale})
 			p.untypedNull = append(p.untypedNull, e.null)
 		}
 		return p

@@ -71,7 +71,7 @@ func unifyColumns(left, right *plan, word string) *plan {
 		case !right.untypedNull[i] && unknownToText(typ) != unknownToText(other) && !widens(other, typ):
 			panic(wire.NewError(sqlstate.DatatypeMismatch, "%s types %s and %s cannot be matched", word, typ, other))
 		}
-		p.columns = append(p.columns, Column{c.Name, typ, c.Scale})
+		p.columns = append(p.columns, Column{Name: c.Name, Type: typ, Scale: c.Scale})
 		p.untypedNull = append(p.untypedNull, left.untypedNull[i] && right.untypedNull[i])
 	}
 	return p

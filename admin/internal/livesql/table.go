@@ -10,6 +10,10 @@ type Column struct {
 	Name  string
 	Type  Type
 	Scale int // Scale is the number of digits after the decimal point of a numeric; 0 means as many as needed.
+
+	// These fields matter only in a Table.
+	Help     string // Help is the text that col_description returns.
+	Position bool   // Position marks text that is a WAL position, and is ordered as one.
 }
 
 // Table is a relation whose rows are computed when it is read.
