@@ -28,7 +28,7 @@ func (m *Member) Announce(ctx context.Context, command any) error {
 		if err == nil || errors.Is(err, ErrEarlierRelease) {
 			break
 		}
-		if m.stopped.Load() || m.Vacated() || !sleep.For(ctx, m.timers().poll) {
+		if m.stopped.Load() || m.Replaced() || !sleep.For(ctx, m.timers().poll) {
 			return err
 		}
 	}

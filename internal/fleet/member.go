@@ -147,8 +147,8 @@ type Member struct {
 	tls       *tls.Config
 	questions questionConns
 
-	vacated, resumesLead      atomic.Bool   // See takeover.go.
-	missedCount, lenderMissed atomic.Uint64 // These are the values of Loan.Missed that are sent and received.
+	replaced, resumesLead        atomic.Bool   // See takeover.go.
+	missedCount, successorMissed atomic.Uint64 // These are the values of SharedLease.Missed that are sent and received.
 
 	stateless atomic.Bool              // stateless is explained in voting.go.
 	bestKnown atomic.Pointer[position] // bestKnown is nil unless all other members answer.
@@ -216,7 +216,7 @@ func Open(c Config, d Deps) (*Member, error) {
 	return m, nil
 }
 
-// Prepare is like Open for a member whose old process still runs. The caller must then call Occupy or Close.
+// Prepare is like Open for a member whose old process still runs. The caller must then call ResumeFrom or Close.
 func Prepare(c Config, d Deps) (_ *Member, err error) {
 	m := &Member{Config: c.withDefaults(), Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1)}
 	m.records = &recordFSM{changed: m.noteSaved, settingsChanged: d.SettingsChanged, record: cluster.Record{Primary: cluster.NoNode}}
@@ -243,7 +243,7 @@ func (m *Member) Close() error {
 // Run takes part in the fleet until ctx ends. A leader transfers the leadership before Run returns.
 func (m *Member) Run(ctx context.Context) error {
 	defer func() {
-		if !m.Vacated() {
+		if !m.Replaced() {
 			m.stopped.Store(true)
 			m.CloseSocket()
 		}
@@ -285,7 +285,7 @@ func (m *Member) runRaft(ctx context.Context) error {
 	group.Go(func() { m.findFleet(serving, sync.OnceFunc(func() { close(surveyed) })) })
 	group.Go(func() { m.watchLeader(ctx, surveyed) })
 	m.leadOrFollow(ctx)
-	if n.obsolete.Err() == nil && !m.Vacated() {
+	if n.obsolete.Err() == nil && !m.Replaced() {
 		m.HandOver()
 	}
 	stop()

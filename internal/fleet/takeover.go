@@ -17,23 +17,24 @@ import (
 // process continues the lease and, if the member was the leader, has itself elected again at once. The virtual IP
 // thus stays on its host.
 //
-// From then on only the new process votes and is granted leases. It lends them to the old process, for the clients
+// From then on only the new process votes and is granted leases. It shares them with the old process, for the clients
 // that cannot move, and answers for those clients when it confirms a snapshot. Both processes run on one host, so they
 // exchange times on its boot clock, which stay true however late they arrive.
 
-// Standing is what a member passes to its next process. gob matches its fields by name, and those of Loan.
-type Standing struct {
-	Loan            Loan
+// TakeoverState is what a member passes to its next process. gob matches its fields by name, and those of
+// SharedLease.
+type TakeoverState struct {
+	Lease           SharedLease
 	Leads           bool
 	AddressUntil    time.Duration    // AddressUntil is when the virtual IP is certain to be gone from the host.
 	FormerPrimaries []cluster.NodeID // FormerPrimaries may still be in use by sessions.
 }
 
-// Loan is a lease as another process of the same member gets it.
-type Loan struct {
+// SharedLease is a lease as another process of the same member gets it.
+type SharedLease struct {
 	Until   time.Duration
 	Revoked bool
-	Missed  uint64 // Missed counts the lender's calls of Deps.MissedNews.
+	Missed  uint64 // Missed counts the new process's calls of Deps.MissedNews.
 }
 
 func bootClock() time.Duration {
@@ -46,30 +47,30 @@ func bootClock() time.Duration {
 func (m *Member) toBoot(own int64) time.Duration          { return bootClock() + time.Duration(own) - m.now() }
 func (m *Member) fromBoot(at time.Duration) time.Duration { return m.now() + at - bootClock() }
 
-// Vacate ends this process's part in the fleet, but keeps the leadership and the virtual IP for the next process.
-// stopRun must end Run and wait for it.
-func (m *Member) Vacate(stopRun func()) Standing {
+// StopForTakeover ends this process's part in the fleet, but keeps the leadership and the virtual IP for the next
+// process. stopRun must end Run and wait for it.
+func (m *Member) StopForTakeover(stopRun func()) TakeoverState {
 	leads := m.elected()
-	m.vacated.Store(true)
+	m.replaced.Store(true)
 	stopRun()
-	s := Standing{Loan: m.Lend(), Leads: leads, AddressUntil: m.toBoot(m.addressUntil.Load())}
+	s := TakeoverState{Lease: m.ShareLease(), Leads: leads, AddressUntil: m.toBoot(m.addressUntil.Load())}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s.FormerPrimaries = slices.Collect(maps.Keys(m.follower.formerPrimaries))
 	return s
 }
 
-// Vacated reports whether another process has taken this one's place.
-func (m *Member) Vacated() bool { return m.vacated.Load() }
+// Replaced reports whether another process has taken this one's place.
+func (m *Member) Replaced() bool { return m.replaced.Load() }
 
-// Occupy continues from the result of Vacate, in the new process or, if that has failed, in the old one. The topology
-// must have the old process's last snapshot. The caller must then call Run.
-func (m *Member) Occupy(s Standing) error {
+// ResumeFrom continues from the result of StopForTakeover, in the new process or, if that has failed, in the old
+// one. The topology must have the old process's last snapshot. The caller must then call Run.
+func (m *Member) ResumeFrom(s TakeoverState) error {
 	m.records.reset()
 	if err := m.startRaft(false); err != nil {
 		return err
 	}
-	m.vacated.Store(false)
+	m.replaced.Store(false)
 	m.resumesLead.Store(s.Leads)
 	m.addressUntil.Store(int64(m.fromBoot(s.AddressUntil)))
 	m.mu.Lock()
@@ -77,7 +78,7 @@ func (m *Member) Occupy(s Standing) error {
 		m.follower.addFormerPrimary(id)
 	}
 	m.mu.Unlock()
-	m.extendLease(m.fromBoot(s.Loan.Until))
+	m.extendLease(m.fromBoot(s.Lease.Until))
 	return nil
 }
 
@@ -94,30 +95,32 @@ func (m *Member) resumeLead(ctx context.Context) {
 	m.waitWhile(ctx, func() bool { return !m.elected() })
 }
 
-// Lend returns the member's lease. The borrower must first get the snapshot that is published after this call.
-func (m *Member) Lend() Loan {
+// ShareLease returns the member's lease. The old process must first get the snapshot published after this call.
+func (m *Member) ShareLease() SharedLease {
 	m.leaseMu.Lock()
 	defer m.leaseMu.Unlock()
-	return Loan{Until: m.toBoot(m.leaseUntil.Load()), Revoked: m.revoked, Missed: m.missedCount.Load()}
+	return SharedLease{Until: m.toBoot(m.leaseUntil.Load()), Revoked: m.revoked, Missed: m.missedCount.Load()}
 }
 
-// Borrow accepts the result of the next process's Lend. After a revocation, it accepts no more.
-func (m *Member) Borrow(l Loan) {
+// AcceptLease accepts the result of the next process's ShareLease. After a revocation, it accepts no more.
+func (m *Member) AcceptLease(l SharedLease) {
 	if l.Revoked {
 		m.setRevoked(true)
 		return
 	}
-	if m.lenderMissed.Swap(l.Missed) != l.Missed {
+	if m.successorMissed.Swap(l.Missed) != l.Missed {
 		m.noteMissedNews()
 	}
 	m.extendLease(m.fromBoot(l.Until))
 }
 
-// WatchLoan enforces the end of a borrowed lease until ctx ends.
-func (m *Member) WatchLoan(ctx context.Context) { m.watchLease(ctx) }
+// WatchSharedLease enforces the end of a shared lease until ctx ends.
+func (m *Member) WatchSharedLease(ctx context.Context) { m.watchLease(ctx) }
 
-// Seat returns the member's name, its listen address, and the descriptor of Config.Socket.
-func (m *Member) Seat() (name, address string, fd int) { return m.Name, m.Listen, int(m.Socket.Fd()) }
+// Endpoint returns the member's name, its listen address, and the descriptor of Config.Socket.
+func (m *Member) Endpoint() (name, address string, fd int) {
+	return m.Name, m.Listen, int(m.Socket.Fd())
+}
 
 // CloseSocket closes Config.Socket. It may be called more than once.
 func (m *Member) CloseSocket() { _ = m.Socket.Close() }

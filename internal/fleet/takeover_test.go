@@ -6,11 +6,11 @@ import (
 )
 
 // TestTakeoverOfLeader checks that the leadership and the virtual IP stay with a member whose process is replaced,
-// and that the old process can write only on a loan.
+// and that the old process can write only on a shared lease.
 func TestTakeoverOfLeader(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := newTestFleet(t, "a", "b", "c")
-		r.vip, r.lease = &fakeVIP{expiresAt: map[string]time.Time{}}, 10*time.Second // A loan ages in real time.
+		r.vip, r.lease = &fakeVIP{expiresAt: map[string]time.Time{}}, 10*time.Second // A shared lease ages in real time.
 		for name := range r.members {
 			r.start(name)
 		}
@@ -21,9 +21,9 @@ func TestTakeoverOfLeader(t *testing.T) {
 			if err != nil {
 				return nil, err
 			}
-			standing := old.Vacate(old.shutdown)
+			state := old.StopForTakeover(old.shutdown)
 			d.Topology.Publish(old.topology.Published().Clone())
-			return m, m.Occupy(standing)
+			return m, m.ResumeFrom(state)
 		})
 		for end := time.Now().Add(2 * r.lease); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			if holders := r.vip.currentHolders(); holders != old.Name || !next.hasLease() {
@@ -33,12 +33,13 @@ func TestTakeoverOfLeader(t *testing.T) {
 		if old.hasLease() || old.elected() || !next.elected() {
 			t.Error("the old process has not left its place to the new one")
 		}
-		if old.Borrow(next.Lend()); !old.hasLease() || old.leaseUntil.Load()-int64(old.now()) > int64(r.lease) {
+		old.AcceptLease(next.ShareLease())
+		if !old.hasLease() || old.leaseUntil.Load()-int64(old.now()) > int64(r.lease) {
 			t.Error("the old process does not have the new one's lease")
 		}
-		old.Borrow(Loan{Revoked: true})
-		if old.Borrow(next.Lend()); old.hasLease() {
-			t.Error("a revoked loan was renewed")
+		old.AcceptLease(SharedLease{Revoked: true})
+		if old.AcceptLease(next.ShareLease()); old.hasLease() {
+			t.Error("a revoked shared lease was renewed")
 		}
 	})
 }

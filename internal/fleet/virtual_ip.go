@@ -225,7 +225,7 @@ func (l *leadership) renewAddress() error {
 }
 
 func (m *Member) dropAddress() {
-	if m.Vacated() {
+	if m.Replaced() {
 		return
 	}
 	if err := m.Address.Drop(); err != nil {

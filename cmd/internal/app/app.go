@@ -155,12 +155,12 @@ func (a *App) superviseEngines(ctx, autoRecoverCtx context.Context) error {
 	}
 }
 
-// monitorOnly watches the nodes, and the lease that a member's new process lends, until ctx ends.
+// monitorOnly watches the nodes, and the lease that a member's new process shares, until ctx ends.
 func (a *App) monitorOnly(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	if a.fleet != nil {
-		group.Go(func() { a.fleet.WatchLoan(ctx) })
+		group.Go(func() { a.fleet.WatchSharedLease(ctx) })
 	}
 	a.failover.Follow(ctx)
 }

@@ -73,7 +73,7 @@ const addressDrainTimeout = time.Second
 // member can accept clients there meanwhile. Its holder therefore serves as usual until the long transactions end.
 func (a *App) stopServing(drain context.Context) {
 	switch {
-	case a.fleet == nil || a.fleet.Vacated():
+	case a.fleet == nil || a.fleet.Replaced():
 	case !a.fleet.HasAddress():
 		a.fleet.RefuseAddress()
 		a.fleet.HandOver()

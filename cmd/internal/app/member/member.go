@@ -75,7 +75,7 @@ type Local struct {
 }
 
 // Open opens the member that cfg describes. fileNodes is the node list as written in its file. The
-// caller must then call Close, or Connect and Run. If old is a member, Occupy must precede Run.
+// caller must then call Close, or Connect and Run. If old is a member, ResumeFrom must precede Run.
 func Open(cfg *config.Config, fileNodes []config.Node, version string, topology *cluster.Topology,
 	store *statedir.Store, events *cluster.Events, old *succession.Predecessor, log hclog.Logger) (*Member, error) {
 	c, err := wiring.Fleet(cfg)
@@ -99,7 +99,7 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 		}
 		return "on_follower", f.OnFollower
 	}, run: func(ctx context.Context, name, command string) {
-		if !m.Vacated() { // The new process keeps the role.
+		if !m.Replaced() { // The new process keeps the role.
 			m.local.Failover.RunHook(ctx, name, command)
 		}
 	}}
@@ -123,11 +123,11 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 	return m, nil
 }
 
-// Occupy implements succession.Member. The member has never stopped, as far as its nodes and hooks are concerned.
-func (m *Member) Occupy(s fleet.Standing) error {
+// ResumeFrom implements succession.Member. The member has never stopped, as far as its nodes and hooks are concerned.
+func (m *Member) ResumeFrom(s fleet.TakeoverState) error {
 	m.nodes.hasFollowed.Store(true)
 	m.roleHooks.inherit(s.Leads, 2*m.Lease())
-	return m.Member.Occupy(s)
+	return m.Member.ResumeFrom(s)
 }
 
 // Connect gives the member the components of its process, which depend on the member and are therefore

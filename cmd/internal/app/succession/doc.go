@@ -17,7 +17,7 @@
 //
 // If the new process exits before it sends Reigns, the old process continues as before.
 //
-// A fleet member takes part in its fleet until Reigns, and gets a Loan of the new process's lease from then on.
+// A fleet member takes part in its fleet until Reigns, and shares the new process's lease from then on.
 //
 // The old process listens on a Unix-domain socket in its state_dir, to which only its own user and root
 // may connect. A processLink carries messages in both directions, and sockets can be attached to them

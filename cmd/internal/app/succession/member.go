@@ -12,12 +12,12 @@ import (
 // Member is the part of a process that belongs to a fleet. internal/fleet/takeover.go explains how it moves.
 type Member interface {
 	AskSiblings(context.Context, server.SiblingRequest) (server.SiblingReply, error)
-	Seat() (name, address string, fd int)
+	Endpoint() (name, address string, fd int)
 	CloseSocket()
-	Vacate(stopRun func()) fleet.Standing
-	Occupy(fleet.Standing) error
-	Lend() fleet.Loan
-	Borrow(fleet.Loan)
+	StopForTakeover(stopRun func()) fleet.TakeoverState
+	ResumeFrom(fleet.TakeoverState) error
+	ShareLease() fleet.SharedLease
+	AcceptLease(fleet.SharedLease)
 	LongestLease() time.Duration
 }
 
@@ -27,7 +27,7 @@ const forFleet = "fleet"
 // memberName returns fleet.name, or "" outside a fleet.
 func (p Process) memberName() (name string) {
 	if p.Member != nil {
-		name, _, _ = p.Member.Seat()
+		name, _, _ = p.Member.Endpoint()
 	}
 	return name
 }
@@ -43,7 +43,7 @@ func (p *Predecessor) ListenForFleet(address string) (net.Listener, error) {
 // StopWith shuts an old member process down along with this one, which shutDown does. It waits until that process has
 // exited or ctx ends, because its transactions need this one's lease.
 func (p *Predecessor) StopWith(ctx context.Context, shutDown func(context.Context)) {
-	stops := p.IsMember() && p.enqueue(message{Stops: true})
+	stops := p.IsMember() && p.enqueue(message{ShuttingDown: true})
 	if shutDown(ctx); stops {
 		select {
 		case <-p.exited:

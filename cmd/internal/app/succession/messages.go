@@ -30,14 +30,14 @@ type message struct {
 	// Client is a client that is handed over. Its socket comes with the message.
 	Client *handover.Client
 	// Audience asks the new process to LISTEN for clients that are about to move.
-	Audience *expectedSubscribers
-	Listens  uint64 // Listens confirms the Audience message with this number.
-	Picture  []byte // Picture is a cluster.Snapshot in JSON.
-	Cancel   *cancelRequest
-	Call     *takeoverCall
-	Reply    *takeoverReply
-	Loan     *fleet.Loan // Loan is the lease of a fleet member's new process.
-	Stops    bool        // Stops says that this process is shutting down.
+	Audience     *expectedSubscribers
+	Listens      uint64 // Listens confirms the Audience message with this number.
+	Picture      []byte // Picture is a cluster.Snapshot in JSON.
+	Cancel       *cancelRequest
+	Call         *takeoverCall
+	Reply        *takeoverReply
+	Lease        *fleet.SharedLease // Lease is the lease of a fleet member's new process.
+	ShuttingDown bool               // ShuttingDown says that this process is shutting down.
 }
 
 // greeting is the first message of the new process.
@@ -85,9 +85,9 @@ type boundSocket struct {
 // takeoverRelease is the message with which the old process gives up control.
 type takeoverRelease struct {
 	LastID uint64 // LastID is the last session ID that the old process assigned.
-	// Standing and Picture are the state in which a fleet member has stopped.
-	Standing fleet.Standing
-	Picture  []byte
+	// MemberState and Snapshot are the state in which a fleet member has stopped.
+	MemberState fleet.TakeoverState
+	Snapshot    []byte
 }
 
 // expectedSubscribers announces LISTEN subscribers that will move to the new process. The confirmation

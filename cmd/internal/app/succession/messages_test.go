@@ -25,12 +25,12 @@ func TestTakeoverMessageFormats(t *testing.T) {
 // TestMemberMessageFormats does the same for the messages with which a fleet member was first taken over.
 func TestMemberMessageFormats(t *testing.T) {
 	t.Parallel()
-	loan := fleet.Loan{Until: 5, Revoked: true, Missed: 2}
-	standing := fleet.Standing{Loan: loan, Leads: true, AddressUntil: 6, FormerPrimaries: []cluster.NodeID{1}}
+	lease := fleet.SharedLease{Until: 5, Revoked: true, Missed: 2}
+	state := fleet.TakeoverState{Lease: lease, Leads: true, AddressUntil: 6, FormerPrimaries: []cluster.NodeID{1}}
 	expectMessages(t, "testdata/takeover_member.gob", []message{
 		{Greeting: &greeting{Siblings: true, Member: "a"}},
 		{Estate: &takeoverState{Siblings: true, Member: true, Sockets: []boundSocket{{forFleet, ":9998"}}}},
-		{Yours: &takeoverRelease{Standing: standing, Picture: []byte("{}")}}, {Loan: &loan}, {Stops: true},
+		{Yours: &takeoverRelease{MemberState: state, Snapshot: []byte("{}")}}, {Lease: &lease}, {ShuttingDown: true},
 		{Call: &takeoverCall{Do: callSibling, Sibling: []byte("{}")}}, {Call: &takeoverCall{Do: callPing}},
 		{Call: &takeoverCall{Do: callCancelRequest, Key: cancelRequest{12, []byte("key")}}},
 		{Reply: &takeoverReply{Sibling: server.SiblingReply{Count: 2, InTransaction: 1, User: "ann", Backends: []uint32{7}}}},

@@ -159,10 +159,10 @@ func (p *Predecessor) TakeControl(self Process) error {
 	if !p.IsMember() {
 		return nil
 	}
-	if err := self.publishSnapshot(m.Yours.Picture, false); err != nil {
+	if err := self.publishSnapshot(m.Yours.Snapshot, false); err != nil {
 		return err
 	}
-	return self.Member.Occupy(m.Yours.Standing)
+	return self.Member.ResumeFrom(m.Yours.MemberState)
 }
 
 // Serve adopts the old process's clients and sends that process each new cluster snapshot, until the
@@ -246,10 +246,10 @@ func (p *Predecessor) sendLoop(b *cluster.Topology, member Member) {
 			queued = &m
 		case <-tick.C:
 			if p.IsMember() {
-				queued = &message{Loan: new(member.Lend())}
+				queued = &message{Lease: new(member.ShareLease())}
 			}
 		}
-		if now := b.Published(); now != last { // A call or a loan relies on the snapshot that was published before it.
+		if now := b.Published(); now != last { // A call or a lease relies on the snapshot that was published before it.
 			last, err = now, p.link.Send(message{Picture: encodeSnapshot(b)})
 		}
 		if queued != nil && err == nil {

@@ -150,7 +150,7 @@ func (s *Successors) handOverState(link *processLink, e takeoverState, own Resou
 		add(socket.Use, socket.Address, int(socket.File.Fd()))
 	}
 	if e.Member {
-		_, address, fd := s.self.Member.Seat()
+		_, address, fd := s.self.Member.Endpoint()
 		add(forFleet, address, fd)
 	}
 	first := s.self.clusterState()
@@ -196,14 +196,14 @@ func (s *Successors) sendRelease(ctx context.Context, link *processLink, r takeo
 	if member == nil {
 		return link.Send(message{Yours: &r})
 	}
-	r.Standing = member.Vacate(func() { own.SwitchEngineMode(ctx) })
-	r.Picture = encodeSnapshot(s.self.Topology)
+	r.MemberState = member.StopForTakeover(func() { own.SwitchEngineMode(ctx) })
+	r.Snapshot = encodeSnapshot(s.self.Topology)
 	err := link.Send(message{Yours: &r})
 	if err == nil {
 		member.CloseSocket()
 		return nil
 	}
-	if failed := member.Occupy(r.Standing); failed != nil {
+	if failed := member.ResumeFrom(r.MemberState); failed != nil {
 		own.Shutdown()
 		return errors.Join(err, failed)
 	}
@@ -223,7 +223,7 @@ func (s *Successors) HandOverClients(ctx context.Context, to *Successor) {
 	s.receivers.Go(func() {
 		to.receiveLoop(s.self, s.sessions, cancel)
 		if s.self.Member != nil { // A process that starts afresh would not answer for this one.
-			s.self.Member.Borrow(fleet.Loan{Revoked: true})
+			s.self.Member.AcceptLease(fleet.SharedLease{Revoked: true})
 		}
 		cancel()
 	})
@@ -308,9 +308,9 @@ func (s *Successor) receiveLoop(self Process, sessions Sessions, shutDown func()
 				defer cancel()
 				s.answerCall(ctx, sessions, *m.Call)
 			})
-		case m.Loan != nil:
-			self.Member.Borrow(*m.Loan)
-		case m.Stops:
+		case m.Lease != nil:
+			self.Member.AcceptLease(*m.Lease)
+		case m.ShuttingDown:
 			shutDown()
 		case m.Reply != nil:
 			s.calls.finish(*m.Reply)
