@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
@@ -15,6 +16,33 @@ import (
 func TestMessageCompatibility(t *testing.T) {
 	pgtest.AssertJSONCompatible(t, "testdata/messages.txt", map[string]any{"beat": heartbeat{}, "answer": heartbeatReply{}, "request": request{}, "reply": reply{},
 		"introduction": introduction{}, "entry": entry{}, "snapshot": raftSnapshot{}})
+}
+
+// TestQuestionConnectionFormat sends member b what pgherd 0.5.0 writes on a connection for questions: its kind, and
+// several requests. The second is meant for another member.
+func TestQuestionConnectionFormat(t *testing.T) {
+	sample, err := os.ReadFile("testdata/questions.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	inVirtualTime(t, func(t *testing.T) {
+		r, _, _ := settledTrio(t, 2*time.Second)
+		conn, err := r.up["a"].raft().port.dialTLS(t.Context(), r.members["b"])
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := conn.Write(sample); err != nil {
+			t.Fatal(err)
+		}
+		in := json.NewDecoder(conn)
+		for i, refused := range []bool{false, true} {
+			var got reply
+			if err := in.Decode(&got); err != nil || !got.Done || (got.Error != nil) != refused {
+				t.Errorf("reply %d: %+v, %v", i, got, err)
+			}
+		}
+	})
 }
 
 // TestLoadsStateOfEarlierVersion checks that a member can start from the state that an earlier version
