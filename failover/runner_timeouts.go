@@ -13,8 +13,9 @@ import (
 )
 
 // Replay, checkpoints, shutdowns, crash recovery and the comparison of tables take longer in a larger database,
-// so they time out only when they stall. The other actions run a few small queries or commands. Repoint and Rejoin
-// have a fixed limit too, because a standby that needs longer returns to service by itself.
+// so they time out only when they stall. The other actions run a few small queries or commands. The wait for a
+// standby to stream has a fixed limit too: its operation blocks other commands and cannot be canceled, and a standby
+// that needs longer returns to service by itself.
 
 const (
 	freezeTimeout = 2 * time.Second  // freezeTimeout is how long one standby may delay a failover.
@@ -69,6 +70,8 @@ func (r *runner) limit(ctx context.Context, a decide.Action) (context.Context, f
 			}
 			return work
 		}
+	case decide.Rejoin:
+		sample = func(ctx context.Context) string { return r.startupWork(ctx, a.Node) }
 	default:
 		return context.WithTimeout(ctx, r.actionTimeout(a))
 	}
@@ -96,6 +99,14 @@ func (r *runner) replayed(ctx context.Context, id cluster.NodeID) string {
 		return ""
 	}
 	return at.String()
+}
+
+// startupWork is diskWork until the node accepts connections as a standby, and "" from then on.
+func (r *runner) startupWork(ctx context.Context, id cluster.NodeID) string {
+	if r.replayed(ctx, id) != "" {
+		return ""
+	}
+	return r.diskWork(ctx, id)
 }
 
 // diskWork is Instance.DiskWork for a node whose host may not be accessible.

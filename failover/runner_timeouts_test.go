@@ -1,6 +1,8 @@
 package failover
 
 import (
+	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,4 +29,15 @@ func TestProgressSamples(t *testing.T) {
 		work = run.diskWork(ctx, 0)
 		return work == before
 	})
+	if got := run.startupWork(ctx, 1); got != "" {
+		t.Errorf("a running standby counts as starting: %q", got)
+	}
+	r.pg.Exec(1, "ALTER SYSTEM SET hot_standby = off") // The server then replays without accepting connections.
+	r.pg.Stop(1)
+	starting, stop := context.WithCancel(ctx)
+	var group sync.WaitGroup
+	defer group.Wait()
+	defer stop()
+	group.Go(func() { _ = r.pg.Instance(1).Start(starting) })
+	pgtest.Await(t, time.Minute, "a start to show", func() bool { return run.startupWork(ctx, 1) != "" })
 }

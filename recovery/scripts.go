@@ -190,15 +190,26 @@ func (s *scriptRunner) startRemotely(ctx context.Context) error {
 	if err := s.callScript(ctx, cluster.RemoteStartScript, s.functions.Start, []any{host.ScriptHost(s.node), s.node.DataDirectory}); err != nil {
 		return err
 	}
-	var lastErr error
-	waitCtx, cancel := context.WithTimeout(ctx, s.engine.cfg.Timeout)
+	// Only the host shows the progress of a server that accepts no connections. Held clients cannot wait for hours.
+	if s.node.Access.HasHostAccess() && !s.clientsHeld {
+		if i, err := s.engine.openInstance(ctx, s.node.ID); err == nil {
+			return s.whileStarting(ctx, i, s.awaitConnection)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.engine.cfg.Timeout)
 	defer cancel()
-	err := poll(waitCtx, func() (bool, error) {
-		lastErr = s.engine.withConn(waitCtx, s.node, func(*pgx.Conn) error { return nil })
+	return s.awaitConnection(ctx)
+}
+
+func (s *scriptRunner) awaitConnection(ctx context.Context) error {
+	var lastErr error
+	err := poll(ctx, func() (bool, error) {
+		lastErr = s.engine.withConn(ctx, s.node, func(*pgx.Conn) error { return nil })
 		return lastErr == nil, nil
 	})
-	if err != nil && ctx.Err() == nil {
-		return fmt.Errorf("%s finished, but the node does not accept connections after %s: %s", cluster.RemoteStartScript, s.engine.cfg.Timeout, oneLineError(lastErr))
+	if err != nil && lastErr != nil {
+		return fmt.Errorf("%s finished, but the node does not accept connections after %s: %s",
+			cluster.RemoteStartScript, s.engine.cfg.Timeout, oneLineError(lastErr))
 	}
 	return err
 }

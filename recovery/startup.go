@@ -16,8 +16,19 @@ func (r *jobRunner) startNode(ctx context.Context) error {
 	if r.phase == phaseStopped {
 		r.phase = phaseFollowing
 	}
-	control, _ := r.instance.Control(ctx) // Start reports what is wrong with the data directory.
-	watch := &startupWatch{instance: r.instance, segmentSize: control.WALSegmentSize, first: control.RedoLSN}
+	return r.whileStarting(ctx, r.instance, func(ctx context.Context) error {
+		err := r.instance.Start(ctx)
+		if err != nil && ctx.Err() == nil {
+			return r.startWithOwnParameters(ctx, err)
+		}
+		return err
+	})
+}
+
+// whileStarting runs wait with a context that ends when the starting server stalls, and reports its replay.
+func (r *jobRunner) whileStarting(ctx context.Context, i Instance, wait func(context.Context) error) error {
+	control, _ := i.Control(ctx) // The start reports what is wrong with the data directory.
+	watch := &startupWatch{instance: i, segmentSize: control.WALSegmentSize, first: control.RedoLSN}
 	limited, stop := sleep.WhileAdvancing(ctx, r.engine.cfg.Timeout, watch.sample)
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
@@ -30,17 +41,12 @@ func (r *jobRunner) startNode(ctx context.Context) error {
 			}
 		}
 	})
-	switch err := r.instance.Start(limited); {
-	case err == nil:
-		return nil
-	case limited.Err() == nil:
-		return r.startWithOwnParameters(limited, err)
-	case ctx.Err() == nil && watch.position() != 0:
+	err := wait(limited)
+	if stalled := limited.Err() != nil && ctx.Err() == nil; err != nil && stalled && watch.position() != 0 {
 		return fmt.Errorf("replay has not advanced beyond the WAL file at %s for %s: %w",
 			watch.position(), r.engine.cfg.Timeout, err)
-	default:
-		return err
 	}
+	return err
 }
 
 // primaryPosition returns the last known end of the primary's WAL.
