@@ -101,7 +101,7 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 		return outcome, nil
 	}
 	waitLimit := ex.read.WaitLimit(s.cacheStreak, began)
-	if waitLimit == 0 || (ex.pollsAlone() && ex.read.CostsLessThanProof()) {
+	if waitLimit == 0 || (ex.session.pollsAlone() && ex.read.CostsLessThanProof()) {
 		return outcome, nil
 	}
 	ex.presence.enter(&s.worker.balance.load.waiting, s.now())

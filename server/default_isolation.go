@@ -76,7 +76,7 @@ func (s *session) followReload() {
 func (ex *exchange) askForIsolation() error {
 	s := ex.session
 	inBlock := s.Tx.Movable() || ex.ahead.routingInfo.block != routing.NoBlock
-	if !s.Settings.IsolationUnknown() || !inBlock || !ex.onPrimary() || s.server.HasRoleIsolation() {
+	if !s.Settings.IsolationUnknown() || !inBlock || !ex.session.onPrimary() || s.server.HasRoleIsolation() {
 		return nil
 	}
 	asked := time.Now()
@@ -100,7 +100,7 @@ func (ex *exchange) enforceIsolation() {
 	switch {
 	case ex.ahead.routingInfo.block == routing.NoBlock, level == sqlparse.IsolationDefault, s.Tx.Status() != wire.TxIdle:
 	case begin != nil && begin.Isolation != sqlparse.IsolationDefault:
-	case ex.onStandby(), s.cluster.cache != nil && !ex.blockChange.BindsServer:
+	case ex.session.onStandby(), s.cluster.cache != nil && !ex.blockChange.BindsServer:
 		ex.sendBlockPrefix(setIsolation[level])
 	}
 }

@@ -44,7 +44,7 @@ func (ex *exchange) noteFlush() {
 	}
 	ex.ahead.batch.onlyDescribes = false
 	switch {
-	case ex.onPrimary():
+	case ex.session.onPrimary():
 		ex.disableRetry() // The rest of the batch may write.
 	case ex.session.Tx.Status() == wire.TxIdle:
 		ex.described.open = true
@@ -59,7 +59,7 @@ func (ex *exchange) examineDescribed() (placement, routing.Need, error) {
 	}
 	ex.disableRetry()
 	ex.current.earlyReplyIn, ex.current.begun = 0, false
-	if ex.pipeline.Skipping() || ex.onPrimary() {
+	if ex.pipeline.Skipping() || ex.session.onPrimary() {
 		ex.described.open = false
 		return placementKept, 0, nil
 	}

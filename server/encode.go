@@ -159,7 +159,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 		ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: string(sql)})
 	}
 	if !ex.encodeTemplate(sql, f, before) {
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: ex.statementForLog(sql, nil), UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+		ex.forward(frame, pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: ex.session.statementForLog(sql, nil), UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	}
 	ex.pipeline.FinishBatch()
 }

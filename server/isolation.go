@@ -23,7 +23,7 @@ const discardPlans = "DISCARD PLANS"
 func (ex *exchange) discardForeignState() (inBatch bool) {
 	server := ex.session.server
 	var discards []string
-	if must := ex.mustDiscardSequences(); must && ex.acceptsHiddenStatement() {
+	if must := ex.mustDiscardSequences(); must && ex.ahead.batch.acceptsHiddenStatement() {
 		inBatch = true
 	} else if must {
 		discards, server.Sequences = append(discards, discardSequences), pool.SequenceValues{}
@@ -40,8 +40,7 @@ func (ex *exchange) discardForeignState() (inBatch bool) {
 
 // acceptsHiddenStatement reports whether the scanned batch behaves the same if another statement runs first in its
 // transaction.
-func (ex *exchange) acceptsHiddenStatement() bool {
-	b := &ex.ahead.batch
+func (b *batch) acceptsHiddenStatement() bool {
 	return b.takesSnapshot() && b.begin == nil && b.executes == 1 && !b.isQuery
 }
 
@@ -86,7 +85,7 @@ func (ex *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 // a user-defined type.
 func (ex *exchange) noteParameterTypes(statement []byte) {
 	s := ex.session
-	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(ex.bodyOf(statement)) {
+	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(ex.session.bodyOf(statement)) {
 		return
 	}
 	s.noteCode()

@@ -21,9 +21,9 @@ import (
 func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
 	switch {
-	case !ex.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
+	case !ex.session.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return ex.vacateDatabases(f)
-	case !ex.onStandby() || readsNoData(f) || ex.cannotRun(f):
+	case !ex.session.onStandby() || readsNoData(f) || ex.cannotRun(f):
 		return nil
 	case ex.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
@@ -53,8 +53,8 @@ func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 
 // onStandby reports whether the session's server connection goes to a standby. Unlike !onPrimary, it is
 // false for a connection to a primary that pgherd may not use at the moment.
-func (ex *exchange) onStandby() bool {
-	return ex.session.leasedNode.role != cluster.Primary && !ex.onPrimary()
+func (s *session) onStandby() bool {
+	return s.leasedNode.role != cluster.Primary && !s.onPrimary()
 }
 
 // markInputFresh records that the session's node is fresh enough for all requests that have arrived.
@@ -81,7 +81,7 @@ const renewPollInterval = 100 * time.Millisecond
 // see. It returns an error for the statement if that takes longer than query_wait_timeout or cannot happen.
 func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
-	if ex.input.Offset() < ex.freshUntil || !ex.onStandby() || s.KeepsSnapshot() || readsNoData(f) || ex.cannotRun(f) {
+	if ex.input.Offset() < ex.freshUntil || !ex.session.onStandby() || s.KeepsSnapshot() || readsNoData(f) || ex.cannotRun(f) {
 		return nil
 	}
 	if ex.pipeline.Unanswered() == 0 && s.KeepsSnapshotAfter(ex.pipeline.Open()) {

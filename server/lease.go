@@ -195,7 +195,7 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	}
 	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
-		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.onlySetsParameters()
+		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.ahead.batch.onlySetsParameters()
 		in.Waited, in.Queued = in.Now.Sub(cmp.Or(l.catchupBegan, in.Now)), l.change.queued
 		l.takeTrial(&in)
 		in.Trial = l.ahead.routingInfo.trial

@@ -91,7 +91,7 @@ func (ex *exchange) repeatStatement(parse, bind string) {
 // onRepeatFailed handles a server that rejects a setting that another one has accepted, and so skips the batch. A
 // standby may lack a new role. If the primary rejects the setting, the transaction fails.
 func (ex *exchange) onRepeatFailed(e *wire.Error) error {
-	if ex.onStandby() && ex.canRetry() && ex.mayRetry(routing.StandbyRefused, e) {
+	if ex.session.onStandby() && ex.canRetry() && ex.mayRetry(routing.StandbyRefused, e) {
 		ex.dropServerAndRetry()
 		return nil
 	}
@@ -103,8 +103,7 @@ func (ex *exchange) onRepeatFailed(e *wire.Error) error {
 
 // onlySetsParameters returns routing.Input.ReadsNoData for the scanned batch. A change of the role does not count, because
 // it depends on the latest grants. The block's next batch must be routed again, so it must still be free to move.
-func (ex *exchange) onlySetsParameters() bool {
-	b := &ex.ahead.batch
+func (b *batch) onlySetsParameters() bool {
 	runs := b.isQuery || b.executes > 0
 	return b.setsLocally && runs && !b.reads && !b.maySetRole && !b.tiesBlock
 }
@@ -118,7 +117,7 @@ func (ex *exchange) noteRoleSetting(typ byte, body []byte) {
 		statement, _, _ := wire.CString(rest)
 		parsedInBatch := len(statement) == 0 && ex.ahead.batch.unnamed == unnamedReplaced
 		if f := ex.session.Statements.FactsOf(statement); !parsedInBatch && (f != nil || len(statement) == 0) {
-			text += ex.bodyOf(statement)
+			text += ex.session.bodyOf(statement)
 		}
 	}
 	text = strings.ToLower(text)

@@ -56,8 +56,7 @@ func (s *session) logDisconnected() {
 }
 
 // logIfSlow logs a statement that took at least Log.MinDuration.
-func (ex *exchange) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
-	s := ex.session
+func (s *session) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
 	c := &s.config().Log
 	if c.MinDuration == config.Never || took < time.Duration(c.MinDuration) {
 		return
@@ -72,15 +71,15 @@ func (ex *exchange) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
 func (ex *exchange) noteBound(portal, name, values []byte) {
 	logSQL := ""
 	if c := &ex.session.config().Log; c.Parameters && c.MinDuration != config.Never {
-		logSQL = ex.statementForLog(ex.sqlOf(name), values)
+		logSQL = ex.session.statementForLog(ex.session.sqlOf(name), values)
 	}
 	ex.pipeline.Bind(portal, logSQL)
 }
 
 // statementForLog formats a statement with its constants and parameters for the log. It returns "" if
 // parameters are not logged, or if the SQL may contain a password.
-func (ex *exchange) statementForLog(sql, bound []byte) string {
-	c := &ex.session.config().Log
+func (s *session) statementForLog(sql, bound []byte) string {
+	c := &s.config().Log
 	if !c.Parameters || c.MinDuration == config.Never || mentionsPassword(sql) {
 		return ""
 	}

@@ -56,8 +56,9 @@ type commitSigns struct {
 }
 
 // outsideBlock reports whether the statement that is being answered runs outside a transaction block.
-func (ex *exchange) outsideBlock() bool {
-	return cmp.Or(ex.current.commits.status, ex.session.Tx.Status()) == wire.TxIdle
+// atStart is the transaction status before the batch.
+func (c *commitSigns) outsideBlock(atStart wire.TxStatus) bool {
+	return cmp.Or(c.status, atStart) == wire.TxIdle
 }
 
 // noteCommandTag updates the signs of a commit for a completed statement.
@@ -73,14 +74,14 @@ func (ex *exchange) noteCommandTag(tag []byte) {
 		if isDDLTag(tag) {
 			ex.session.Tx.NoteDDLTag()
 		}
-		ex.noteOutcome()
+		ex.current.commits.noteOutcome(ex.session.Tx.Status())
 	}
 }
 
 // noteOutcome updates the signs of a commit for a command tag, a notice or an error. Outside a block, any
 // of them may follow a commit, as in a procedure.
-func (ex *exchange) noteOutcome() {
-	ex.current.commits.committed = ex.current.commits.committed || ex.outsideBlock()
+func (c *commitSigns) noteOutcome(atStart wire.TxStatus) {
+	c.committed = c.committed || c.outsideBlock(atStart)
 }
 
 // recordEarlyCommit records a write if the replies that have arrived ahead of their ReadyForQuery may show
@@ -104,7 +105,7 @@ func (ex *exchange) recordLostPrimary() {
 	if s.leasedNode.role != cluster.Primary {
 		return
 	}
-	mayCommit := (s.Tx.Wrote() || ex.pipeline.AnyBatch((*state.Effects).MayCommit)) && (ex.outsideBlock() || ex.pipeline.AnyBatch((*state.Effects).Ends))
+	mayCommit := (s.Tx.Wrote() || ex.pipeline.AnyBatch((*state.Effects).MayCommit)) && (ex.current.commits.outsideBlock(ex.session.Tx.Status()) || ex.pipeline.AnyBatch((*state.Effects).Ends))
 	if mayCommit {
 		s.cluster.writes.Record(time.Now())
 	}

@@ -75,7 +75,7 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 // can run anything.
 func (ex *exchange) keepsCurrentServer() bool {
 	s := ex.session
-	return s.server != nil && (!s.MayRelease() || !ex.pipeline.AtBoundary() || ex.onPrimary())
+	return s.server != nil && (!s.MayRelease() || !ex.pipeline.AtBoundary() || ex.session.onPrimary())
 }
 
 // canPipelineOnStandby reports whether a batch may be sent to a standby behind other batches, each of
@@ -149,7 +149,7 @@ func (ex *exchange) retryModeFor(need routing.Need) retryMode {
 	switch {
 	case ex.ahead.batch.unnamed == unnamedBoth, ex.session.Tx.Tied():
 		return retryNever
-	case ex.ahead.batch.unproven && ex.onPrimary(): // The batch may write, and only a standby would refuse that.
+	case ex.ahead.batch.unproven && ex.session.onPrimary(): // The batch may write, and only a standby would refuse that.
 		return retryUnsent
 	case need == routing.Read && !ex.blockChange.BindsServer:
 		return retryEachRead

@@ -255,7 +255,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		return err
 	}
 	if p.Facts() != nil {
-		getSQL := func() []byte { return ex.sqlOf(name) }
+		getSQL := func() []byte { return ex.session.sqlOf(name) }
 		d := ex.session.details(p.Facts(), getSQL)
 		ex.countStatement(p.Facts())
 		ex.pipeline.Open().AddTrackingLocks(ex.session.resolveFacts(p.Facts()), d)
@@ -271,7 +271,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 			ex.executeHidden("", "COMMIT") // Unlike a Sync, this does not end the skipping after an error.
 		}
 		if ex.keepsLocalSetting(p.Facts()) {
-			text, types, _ := strings.Cut(ex.bodyOf(name), "\x00")
+			text, types, _ := strings.Cut(ex.session.bodyOf(name), "\x00")
 			ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: text, Types: types, Values: string(rest)})
 		}
 	}
@@ -291,22 +291,22 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 }
 
 // sqlOf returns the SQL of a named or the unnamed statement.
-func (ex *exchange) sqlOf(name []byte) []byte {
+func (s *session) sqlOf(name []byte) []byte {
 	if len(name) > 0 {
-		p, _ := ex.session.Statements.Find(name)
+		p, _ := s.Statements.Find(name)
 		return statementSQL(p.Statement())
 	}
-	sql, _, _ := wire.CString(ex.session.Statements.Unnamed.Body())
+	sql, _, _ := wire.CString(s.Statements.Unnamed.Body())
 	return sql
 }
 
 // bodyOf returns the part of the Parse message of a named or the unnamed statement that follows the name.
-func (ex *exchange) bodyOf(name []byte) string {
+func (s *session) bodyOf(name []byte) string {
 	if len(name) > 0 {
-		p, _ := ex.session.Statements.Find(name)
+		p, _ := s.Statements.Find(name)
 		return p.Statement().Body()
 	}
-	return string(ex.session.Statements.Unnamed.Body())
+	return string(s.Statements.Unnamed.Body())
 }
 
 // encodeDescribeOrClose encodes a Describe or Close message for a statement or a portal.

@@ -19,12 +19,11 @@ const (
 // isQuickOnIdlePrimary returns routing.Input.Quick for the scanned batch.
 // With a distant primary, the time of a read does not show what it costs there.
 func (ex *exchange) isQuickOnIdlePrimary() bool {
-	return ex.pollsAlone() && !ex.session.cluster.topology.LastPrimarySample().Distant && ex.isQuick()
+	return ex.session.pollsAlone() && !ex.session.cluster.topology.LastPrimarySample().Distant && ex.isQuick()
 }
 
 // pollsAlone reports whether a read needs a poll of its own, while the primary is nearly idle.
-func (ex *exchange) pollsAlone() bool {
-	s := ex.session
+func (s *session) pollsAlone() bool {
 	if !s.config().Shared || s.route.Consistency != config.ConsistencyGlobal {
 		return false
 	}

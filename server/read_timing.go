@@ -94,7 +94,7 @@ func (ex *exchange) recordReadError(e *wire.Error) {
 	case !ex.isTimedRead(f):
 	case kind == pgerr.RefusedNodeFault, e.Code == sqlstate.QueryCanceled: // Many drivers enforce their timeouts with cancel requests.
 		ex.recordRead(f, routing.Failed)
-	case kind == pgerr.RefusedConflict && ex.onStandby():
+	case kind == pgerr.RefusedConflict && ex.session.onStandby():
 		s.worker.balance.heavy.Record(s.Database, f.ID(), true)
 	}
 }

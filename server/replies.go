@@ -183,7 +183,7 @@ func (ex *exchange) onNotice(frame []byte) error {
 	if pgerr.ClassifyRefusal(e) == pgerr.RefusedNodeFault && ex.refusedByStandby(e) { // A wrong checksum is reported ahead of its error.
 		ex.current.earlyReplyIn = max(ex.current.earlyReplyIn, 1)
 	}
-	ex.noteOutcome()
+	ex.current.commits.noteOutcome(ex.session.Tx.Status())
 	ex.output.ConsumeFrame(frame, !ex.deliverSignal(e) && (ex.pipeline.Visible() || ex.pipeline.First().Visibility == pipeline.ErrorsOnly))
 	return nil
 }
@@ -287,7 +287,7 @@ func (ex *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		ex.current.replacementErr = e
 	default:
 		ex.current.failed = true
-		ex.noteOutcome()
+		ex.current.commits.noteOutcome(ex.session.Tx.Status())
 		ex.pipeline.FailCopyIn()
 		ex.chooseReplacementError(e)
 	}
@@ -314,13 +314,13 @@ func (ex *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 // one; see forwardError.
 func (ex *exchange) chooseReplacementError(e *wire.Error) {
 	replacement := ex.pipeline.First().ReplacementErr
-	switch timeoutErr := ex.queryTimeoutError(e); {
+	switch timeoutErr := ex.session.queryTimeoutError(e); {
 	case timeoutErr != nil:
 		ex.current.replacementErr = timeoutErr
 	case replacement != nil:
 		ex.current.replacementErr = replacement
 	case ex.current.replacementErr == nil:
-		ex.current.replacementErr = cmp.Or(ex.withStandbyHint(e), ex.pipeline.WithClientName(e), ex.withDatabaseInUseHint(e), ex.pipeline.WithoutPosition(e))
+		ex.current.replacementErr = cmp.Or(ex.withStandbyHint(e), ex.pipeline.WithClientName(e), withDatabaseInUseHint(e), ex.pipeline.WithoutPosition(e))
 	}
 }
 

@@ -126,7 +126,7 @@ func (ex *exchange) verifyColumns(p state.Prepared) (string, error) {
 // that the client has seen. Otherwise the statement's next use fails.
 func (ex *exchange) onResultTypeChanged(p state.Prepared) {
 	s := ex.session
-	if ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() && ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
+	if ex.retry.readOnly() && !ex.session.onPrimary() && s.Unpinned() && ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
 		ex.dropServerAndRetry()
 		return
 	}

@@ -213,7 +213,7 @@ const replayGrace = time.Minute
 func (ex *exchange) standbyMayLackDDL() bool {
 	s := ex.session
 	lastDDL := time.Duration(s.cluster.lastDDL.Load())
-	return lastDDL > 0 && s.now() < lastDDL+replayGrace && !ex.onPrimary()
+	return lastDDL > 0 && s.now() < lastDDL+replayGrace && !ex.session.onPrimary()
 }
 
 // relativeTimeLiteral matches constants such as 'today', whose value is fixed when they are parsed.

@@ -94,7 +94,7 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 	if t.ReturnsRows {
 		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Describe, Facts: f})
 	}
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, AsQuery: true, Facts: f, LogSQL: ex.statementForLog(sql, nil)})
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, AsQuery: true, Facts: f, LogSQL: ex.session.statementForLog(sql, nil)})
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
 	return true
 }

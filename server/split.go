@@ -50,7 +50,7 @@ func (ex *exchange) splitQuery(frame []byte) bool {
 // splittable reports whether the batch is tied to a standby. A batch that can still be retried needs no
 // split, because all of it can move to the primary.
 func (ex *exchange) splittable() bool {
-	return ex.retry == retryNever && !ex.onPrimary()
+	return ex.retry == retryNever && !ex.session.onPrimary()
 }
 
 // endsFirstPart reports whether a ReadyForQuery ends only the first part of a split batch, and must

@@ -36,7 +36,7 @@ func (ex *exchange) mayCarryProof() bool {
 	if !ex.running || ex.ahead.batch.unnamed == unnamedBoth || s.Tx.Tied() || !s.Unpinned() {
 		return false // The batch could not be retried.
 	}
-	inOpenBlock := s.server != nil && s.Tx.Movable() && ex.onStandby()
+	inOpenBlock := s.server != nil && s.Tx.Movable() && ex.session.onStandby()
 	if inOpenBlock && !s.Tx.HasSnapshot() && !ex.ahead.batch.takesSnapshot() {
 		return false // The proof would take the block's first snapshot, after which SET TRANSACTION fails.
 	}

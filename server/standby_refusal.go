@@ -31,13 +31,13 @@ func (ex *exchange) refusedByStandby(e *wire.Error) bool {
 	failedTrial := ex.isTrial() && pgerr.IsStatementTimeout(e) // A trial's statement is known to be in time elsewhere.
 	mayBeItsFault := failedTrial || pgerr.ClassifyRefusal(e) != pgerr.NotRefused
 	hasPrimary := !s.cluster.topology.Current().OnlyStandbys
-	return mayBeItsFault && ex.retry.readOnly() && !ex.onPrimary() && s.Unpinned() && hasPrimary
+	return mayBeItsFault && ex.retry.readOnly() && !ex.session.onPrimary() && s.Unpinned() && hasPrimary
 }
 
 // noteReadOnlyError has the nodes probed if the primary refuses a write, because it may have been
 // replaced.
 func (ex *exchange) noteReadOnlyError(e *wire.Error) {
-	if s := ex.session; pgerr.ClassifyRefusal(e) == pgerr.RefusedReadOnly && ex.onPrimary() {
+	if s := ex.session; pgerr.ClassifyRefusal(e) == pgerr.RefusedReadOnly && ex.session.onPrimary() {
 		s.cluster.pools.ReportReadOnly(s.server.Node())
 	}
 }
@@ -112,7 +112,7 @@ func (ex *exchange) withStandbyHint(e *wire.Error) *wire.Error {
 		}
 		return e.WithHint(pgerr.OnlyStandbysHint)
 	}
-	if kind == pgerr.NotRefused || kind == pgerr.RefusedMissingObject || s.Tx.Status() == wire.TxIdle || ex.onPrimary() {
+	if kind == pgerr.NotRefused || kind == pgerr.RefusedMissingObject || s.Tx.Status() == wire.TxIdle || ex.session.onPrimary() {
 		return nil
 	}
 	if kind == pgerr.RefusedReadOnly && !ex.pipeline.FailedFacts().ReadOnly() {
@@ -123,7 +123,7 @@ func (ex *exchange) withStandbyHint(e *wire.Error) *wire.Error {
 
 // withDatabaseInUseHint adds a hint to a "database is being accessed by other users" error, because the
 // client cannot know of pgherd's idle connections. It returns nil for other errors.
-func (ex *exchange) withDatabaseInUseHint(e *wire.Error) *wire.Error {
+func withDatabaseInUseHint(e *wire.Error) *wire.Error {
 	switch e.Routine {
 	case "dropdb", "createdb", "RenameDatabase", "movedb":
 		if e.Code == sqlstate.ObjectInUse {

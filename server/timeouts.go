@@ -169,8 +169,8 @@ func (s *session) terminate(e *wire.Error) {
 
 // queryTimeoutError returns the error that replaces the node's cancellation error if pgherd canceled
 // the statement for query_timeout. Otherwise it returns nil.
-func (ex *exchange) queryTimeoutError(e *wire.Error) *wire.Error {
-	w := ex.session.timers
+func (s *session) queryTimeoutError(e *wire.Error) *wire.Error {
+	w := s.timers
 	if w == nil || w.queryState != canceled || e.Code != sqlstate.QueryCanceled {
 		return nil
 	}

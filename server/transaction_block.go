@@ -37,7 +37,7 @@ func (ex *exchange) sendDeferredBegin() {
 		return
 	}
 	modes := s.Tx.Modes()
-	if !ex.blockChange.BindsServer || s.Tx.HasSnapshot() || ex.onStandby() { // pgherd relies on the level; see default_isolation.go.
+	if !ex.blockChange.BindsServer || s.Tx.HasSnapshot() || ex.session.onStandby() { // pgherd relies on the level; see default_isolation.go.
 		modes.Isolation = cmp.Or(modes.Isolation, s.Settings.Isolation())
 	}
 	begin := s.worker.beginSQL[modes]
@@ -71,10 +71,10 @@ func (ex *exchange) sendBlockPrefix(sql string) {
 // or leaves the block free to continue elsewhere.
 func (ex *exchange) noteBlockTie(need routing.Need) {
 	// The session's channels are restored on this connection.
-	listens := ex.session.inbox.Subscribed() && ex.onPrimary()
+	listens := ex.session.inbox.Subscribed() && ex.session.onPrimary()
 	ex.blockChange.BindsServer, ex.blockChange.TakesSnapshot = ex.ahead.batch.tiesBlock || need == routing.Write || listens, ex.ahead.batch.hasQuery
 	ex.blockChange.Begin, ex.blockChange.Reads = nil, ex.ahead.batch.reads
-	if ex.ahead.batch.setsLocally && ex.onPrimary() && !ex.precedesFirstRead() { // The block has no need to move, so its settings are not kept.
+	if ex.ahead.batch.setsLocally && ex.session.onPrimary() && !ex.precedesFirstRead() { // The block has no need to move, so its settings are not kept.
 		ex.blockChange.BindsServer = true
 	}
 	if !ex.blockChange.BindsServer {
@@ -85,7 +85,7 @@ func (ex *exchange) noteBlockTie(need routing.Need) {
 // updateBlock updates the state of the transaction block after a batch has been answered.
 func (ex *exchange) updateBlock(status wire.TxStatus, e *state.Effects) {
 	s := ex.session
-	ex.blockChange.BindsServer = s.Tx.UpdateBlock(status, e, ex.blockChange, !ex.onPrimary())
+	ex.blockChange.BindsServer = s.Tx.UpdateBlock(status, e, ex.blockChange, !ex.session.onPrimary())
 	s.KeepLocalSettings(e, ex.blockChange.Reads)
 	ex.blockChange.Begin = nil
 }
@@ -101,7 +101,7 @@ func (ex *exchange) blockMayMove() bool {
 // client's next batch may then need another node.
 func (ex *exchange) standbyBlockEnding() bool {
 	s := ex.session
-	return s.server != nil && s.Tx.Status() != wire.TxIdle && ex.pipeline.AtBoundary() && !ex.onPrimary() && ex.pipeline.AnyUnanswered((*state.Effects).Ends)
+	return s.server != nil && s.Tx.Status() != wire.TxIdle && ex.pipeline.AtBoundary() && !ex.session.onPrimary() && ex.pipeline.AnyUnanswered((*state.Effects).Ends)
 }
 
 // examineInMovableBlock is examineBatch for a transaction block that has a server connection and has only read so
@@ -114,7 +114,7 @@ func (ex *exchange) examineInMovableBlock() (placement, routing.Need, error) {
 	}
 	ends := ex.ahead.batch.onlyEndsBlock()
 	switch waits := !ex.pipeline.Empty() || !ex.output.Flushed(); {
-	case waits && !ends && ex.onPrimary():
+	case waits && !ends && ex.session.onPrimary():
 		ex.blockChange.BindsServer = true
 		ex.disableRetry()
 		return placementKept, 0, nil
@@ -131,7 +131,7 @@ func (ex *exchange) continueMovableBlock(need routing.Need) error {
 	stays := ex.ahead.batch.onlyEndsBlock()
 	switch {
 	case stays:
-	case ex.onPrimary():
+	case ex.session.onPrimary():
 		stays = need != routing.Read || !ex.firstReadLeavesPrimary()
 	case need == routing.Read:
 		route = ex.routeFromStandby()
@@ -150,8 +150,8 @@ func (ex *exchange) continueMovableBlock(need routing.Need) error {
 
 // onPrimary reports whether the session's server connection goes to the primary, which can run any
 // statement.
-func (ex *exchange) onPrimary() bool {
-	return ex.session.cluster.topology.Current().IsPrimaryOrHeld(ex.session.server.Node())
+func (s *session) onPrimary() bool {
+	return s.cluster.topology.Current().IsPrimaryOrHeld(s.server.Node())
 }
 
 // routeFromStandby returns the route of the next read of a block that has a connection to a standby. It keeps that
