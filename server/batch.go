@@ -74,34 +74,34 @@ const (
 // statementNeed returns the kind of node that a statement needs. It takes into account the transaction
 // block, which the batch itself may open. f is nil if the statement does not exist or is prepared by
 // the same batch.
-func (ex *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
-	if ex.session.inbox.Subscribed() && f != nil {
-		ex.ahead.batch.usesChannels = ex.ahead.batch.usesChannels || ex.session.dependsOnChannels(f)
+func (l *lookahead) statementNeed(f *sqlparse.Facts) routing.Need {
+	if l.session.inbox.Subscribed() && f != nil {
+		l.batch.usesChannels = l.batch.usesChannels || l.session.dependsOnChannels(f)
 	}
-	if ex.ahead.batch.firstStatement == nil && f != ex.ahead.batch.begin && !ex.isDeferrableBegin(f) {
-		ex.ahead.batch.firstStatement = f
+	if l.batch.firstStatement == nil && f != l.batch.begin && !l.isDeferrableBegin(f) {
+		l.batch.firstStatement = f
 	}
-	if f != nil && ex.reach(f).Has(routing.ReachUnproven) {
-		ex.ahead.batch.unproven = true
+	if f != nil && l.reach(f).Has(routing.ReachUnproven) {
+		l.batch.unproven = true
 	}
 	if f != nil && (isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)) {
-		ex.ahead.batch.hasQuery = true
+		l.batch.hasQuery = true
 	}
 	if f != nil && f.Kind != sqlparse.Begin && !f.OnlySetsLocally {
-		ex.ahead.batch.reads = true
+		l.batch.reads = true
 	}
 	switch {
-	case f == nil || f == ex.ahead.batch.begin:
+	case f == nil || f == l.batch.begin:
 		return routing.Read
-	case ex.ahead.batch.begin != nil:
-		return ex.needInBlock(f, ex.ahead.batch.begin.Modes)
-	case ex.session.Tx.Movable():
-		return ex.needInBlock(f, ex.session.Tx.Modes())
-	case ex.isDeferrableBegin(f):
-		ex.ahead.batch.begin = f
-		return ex.session.needOfBlock(f.Modes, &ex.ahead.batch)
-	case f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) && !ex.mayTieToStandby(f.Modes):
-		ex.ahead.routingInfo.needPrimary(routing.OpensBlock)
+	case l.batch.begin != nil:
+		return l.needInBlock(f, l.batch.begin.Modes)
+	case l.session.Tx.Movable():
+		return l.needInBlock(f, l.session.Tx.Modes())
+	case l.isDeferrableBegin(f):
+		l.batch.begin = f
+		return l.session.needOfBlock(f.Modes, &l.batch)
+	case f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) && !l.mayTieToStandby(f.Modes):
+		l.routingInfo.needPrimary(routing.OpensBlock)
 		return routing.Write
 	}
 	return needOf(f)
@@ -110,12 +110,12 @@ func (ex *exchange) statementNeed(f *sqlparse.Facts) routing.Need {
 // isDeferrableBegin reports whether f is a lone BEGIN whose node pgherd may choose by the statements
 // that follow. It must be the first statement of the batch, because earlier ones belong to the same
 // transaction.
-func (ex *exchange) isDeferrableBegin(f *sqlparse.Facts) bool {
-	s := ex.session
+func (l *lookahead) isDeferrableBegin(f *sqlparse.Facts) bool {
+	s := l.session
 	if loneBegin := f != nil && f.Kind == sqlparse.Begin && f.Tag != ""; !loneBegin {
 		return false
 	}
-	startsTransaction := s.Tx.Status() == wire.TxIdle && ex.ahead.batch.firstStatement == nil
+	startsTransaction := s.Tx.Status() == wire.TxIdle && l.batch.firstStatement == nil
 	return startsTransaction && s.config().Routing.DeferBegin && !s.InSessionMode() && !s.inStatementMode()
 }
 
@@ -135,15 +135,15 @@ func (s *session) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
 // mayTieToStandby reports whether a transaction block with these modes may be tied to a standby. A block
 // with one snapshot may. At READ COMMITTED each later statement would have to wait until that standby has
 // caught up, so the session must have asked for a standby.
-func (ex *exchange) mayTieToStandby(m sqlparse.Modes) bool {
-	s := ex.session
-	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || s.route.WantsStandby(ex.ahead.routingInfo.hint))
+func (l *lookahead) mayTieToStandby(m sqlparse.Modes) bool {
+	s := l.session
+	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || s.route.WantsStandby(l.routingInfo.hint))
 }
 
 // needInBlock returns the kind of node that a statement needs in a transaction block with these modes
 // that is not yet tied to a server connection.
-func (ex *exchange) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
-	if ex.session.needOfBlock(m, &ex.ahead.batch) == routing.Write {
+func (l *lookahead) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
+	if l.session.needOfBlock(m, &l.batch) == routing.Write {
 		return routing.Write
 	}
 	switch {
@@ -151,13 +151,13 @@ func (ex *exchange) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Nee
 		return routing.Read
 	case f.Traits.Has(sqlparse.Begins), f.Traits.Has(sqlparse.Ends):
 		return routing.Write
-	case isMovableRead(f) && !ex.ahead.batch.unproven:
+	case isMovableRead(f) && !l.batch.unproven:
 		return routing.Read
-	case f.OnlySetsLocally && needOf(f) == routing.Read && !ex.ahead.batch.unproven && ex.session.MayKeepLocalSetting():
-		ex.ahead.batch.setsLocally = true
+	case f.OnlySetsLocally && needOf(f) == routing.Read && !l.batch.unproven && l.session.MayKeepLocalSetting():
+		l.batch.setsLocally = true
 		return routing.Read
-	case ex.mayTieToStandby(f.Modes.Within(m)) && (needOf(f) == routing.Read || isStandbyCursorCommand(f)):
-		ex.ahead.batch.tiesBlock = true
+	case l.mayTieToStandby(f.Modes.Within(m)) && (needOf(f) == routing.Read || isStandbyCursorCommand(f)):
+		l.batch.tiesBlock = true
 		return routing.Read
 	}
 	return routing.Write
@@ -184,16 +184,16 @@ func isStandbyCursorCommand(f *sqlparse.Facts) bool {
 // needIfTying returns the kind of node that a message needs in a movable transaction block. ties is
 // true if the message ties the block to its server connection, because it may leave a portal open or
 // contains a value such as 'now'. Such a message needs the primary unless mayTieToStandby is true.
-func (ex *exchange) needIfTying(ties bool) routing.Need {
-	s, m := ex.session, ex.session.Tx.Modes()
+func (l *lookahead) needIfTying(ties bool) routing.Need {
+	s, m := l.session, l.session.Tx.Modes()
 	switch {
-	case ex.ahead.batch.begin != nil:
-		m = ex.ahead.batch.begin.Modes
+	case l.batch.begin != nil:
+		m = l.batch.begin.Modes
 	case !s.Tx.Movable():
 		return routing.Read
 	}
-	ex.ahead.batch.tiesBlock = ex.ahead.batch.tiesBlock || ties
-	if ties && !ex.mayTieToStandby(m) {
+	l.batch.tiesBlock = l.batch.tiesBlock || ties
+	if ties && !l.mayTieToStandby(m) {
 		return routing.Write
 	}
 	return routing.Read

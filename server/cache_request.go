@@ -25,11 +25,11 @@ var noCacheComment = []byte("/*NO QUERY CACHE*/")
 // describeRead fills in the request for the scanned batch. ok is false unless the batch is a Query, or has
 // the form [Parse [Describe]] Bind [Describe] Execute Sync, where only Bind may name a statement. A BEGIN may
 // precede that form.
-func (ex *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
-	s, b := ex.session, ex.input.Pending()[:ex.ahead.batch.size]
+func (l *lookahead) describeRead(r *cache.Request) (read soleRead, ok bool) {
+	s, b := l.session, l.input.Pending()[:l.batch.size]
 	r.Scope, r.Key, r.Types = s.cacheScope(), r.Key[:0], r.Types[:0]
-	if r.AfterBegin = ex.ahead.batch.begin != nil; r.AfterBegin {
-		if read.begin = ex.leadingBegin(b); read.begin == nil {
+	if r.AfterBegin = l.batch.begin != nil; r.AfterBegin {
+		if read.begin = l.leadingBegin(b); read.begin == nil {
 			return read, false
 		}
 		b = b[len(read.begin):]
@@ -61,7 +61,7 @@ func (ex *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 		limit, executed := next(wire.Execute, "\x00")
 		_, synced := next(wire.Sync, "")
 		name, values, _ := wire.CString(bind)
-		if !bound || !executed || !synced || len(limit) != 4 || !ex.describeStatement(r, &read, name) {
+		if !bound || !executed || !synced || len(limit) != 4 || !l.describeStatement(r, &read, name) {
 			return read, false
 		}
 		r.Bind = values
@@ -73,29 +73,29 @@ func (ex *exchange) describeRead(r *cache.Request) (read soleRead, ok bool) {
 			r.Key[0] |= 0x20
 		}
 	}
-	read.facts = ex.ahead.batch.firstStatement
+	read.facts = l.batch.firstStatement
 	f := read.facts
 	return read, f != nil && f.Kind == sqlparse.Select && !f.Traits.Has(sqlparse.MultiStatement) && (!r.InBlock || isMovableRead(f))
 }
 
 // leadingBegin returns the messages with which the scanned batch b runs its BEGIN, or nil unless they come
 // first and pgherd can answer them itself.
-func (ex *exchange) leadingBegin(b []byte) []byte {
+func (l *lookahead) leadingBegin(b []byte) []byte {
 	var seen batch
 	for size := 0; size < len(b) && seen.progress != progressComplex; {
 		typ, n := wire.Peek(b[size:])
 		body, f := b[size+wire.HeaderLen:size+n], seen.soleStatement
 		switch {
 		case typ == wire.Parse:
-			f = ex.ahead.facts[0]
+			f = l.facts[0]
 		case typ == wire.Bind && !bytes.HasPrefix(body, []byte{0, 0}):
 			name, _, _ := wire.CString(body[min(1, len(body)):])
-			f = ex.session.Statements.FactsOf(name)
+			f = l.session.Statements.FactsOf(name)
 		case typ == wire.Query:
 			return nil
 		}
 		seen.trackProgress(typ, body, f)
-		if size += n; seen.progress == progressExecuted && seen.soleStatement == ex.ahead.batch.begin && size < len(b) {
+		if size += n; seen.progress == progressExecuted && seen.soleStatement == l.batch.begin && size < len(b) {
 			return b[:size]
 		}
 	}
@@ -114,8 +114,8 @@ func addSQL(r *cache.Request, body []byte) (rest []byte, ok bool) {
 
 // describeStatement adds the statement that a Bind names to the request, and reports whether any backend
 // that parses it now would give it the meaning that it has for the session.
-func (ex *exchange) describeStatement(r *cache.Request, read *soleRead, name []byte) bool {
-	s, body := ex.session, read.parseBody
+func (l *lookahead) describeStatement(r *cache.Request, read *soleRead, name []byte) bool {
+	s, body := l.session, read.parseBody
 	switch unnamed := &s.Statements.Unnamed; {
 	case len(name) > 0:
 		read.named, _ = s.Statements.Find(name)

@@ -34,22 +34,22 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 
 // awaitCatalogWithoutPrimary waits briefly for a pending catalog while no primary is writable. A read that only
 // the catalog can prove to be one would otherwise wait for a primary, which may be gone for a whole upgrade.
-func (ex *exchange) awaitCatalogWithoutPrimary() {
-	s := ex.session
+func (l *lookahead) awaitCatalogWithoutPrimary() {
+	s := l.session
 	if s.cluster.topology.Current().WritableNode() == cluster.NoNode && s.catalog() != nil {
-		ex.awaitCatalog(false)
+		l.awaitCatalog(false)
 	}
 }
 
 // awaitCatalog waits briefly for a pending catalog, and reports whether there was one to wait for. See
 // catalog.Entry.Await for onlyBriefly.
-func (ex *exchange) awaitCatalog(onlyBriefly bool) bool {
-	entry := ex.session.dbCatalog
+func (l *lookahead) awaitCatalog(onlyBriefly bool) bool {
+	entry := l.session.dbCatalog
 	if !entry.WorthAwaiting() || (onlyBriefly && entry.ReadIsFarOff()) {
 		return false
 	}
-	ex.progress.yielded = true
-	ex.task.Await(func() { entry.Await(onlyBriefly) })
+	l.progress.yielded = true
+	l.task.Await(func() { entry.Await(onlyBriefly) })
 	return true
 }
 
@@ -89,7 +89,7 @@ func (s *session) lookUpSideEffects(f *sqlparse.Facts,
 	if pending && l.State != 0 && (c.IsPlaceholder() || l.State.Has(sqlparse.StateHidden)) {
 		// Such a statement can as well be judged after it has run; see state.Unconfirmed.Unjudged.
 		onlyBriefly := c.IsPlaceholder() && f != nil && !routing.CallsCode(f) && s.leasedNode.role == cluster.Primary
-		if s.exchange.awaitCatalog(onlyBriefly) {
+		if s.exchange.ahead.awaitCatalog(onlyBriefly) {
 			c = s.catalog()
 			l = lookUp(c)
 		}
@@ -152,7 +152,7 @@ func (ex *exchange) countRead(f *sqlparse.Facts) {
 	s := ex.session
 	switch {
 	case s.dbCatalog == nil, s.cluster.nodeCount() == 1, s.Tx.Wrote():
-	case looksLikeRead(f) && !ex.reach(f).Has(routing.ReachWrite):
+	case looksLikeRead(f) && !ex.ahead.reach(f).Has(routing.ReachWrite):
 		s.dbCatalog.CountRead(f, ex.routeReason(), s.leasedNode.role == cluster.Primary)
 	}
 }

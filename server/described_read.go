@@ -23,17 +23,17 @@ type describedRead struct {
 }
 
 // needAtFlush returns the kind of node for a batch that has a Flush, and needs so far the given kind.
-func (ex *exchange) needAtFlush(soFar routing.Need) routing.Need {
-	s, b := ex.session, &ex.ahead.batch
-	runsNothing := soFar == routing.Read && b.binds+b.executes == 0 && ex.ahead.routingInfo.block == routing.NoBlock
-	describes := ex.described.open || (b.describes && b.takesSnapshot() && s.cluster.nodeCount() > 1)
+func (l *lookahead) needAtFlush(soFar routing.Need, described bool) routing.Need {
+	s, b := l.session, &l.batch
+	runsNothing := soFar == routing.Read && b.binds+b.executes == 0 && l.routingInfo.block == routing.NoBlock
+	describes := described || (b.describes && b.takesSnapshot() && s.cluster.nodeCount() > 1)
 	// A block that can move would leave the locks behind. At a higher level, the Parse takes the snapshot of the read.
 	keepsLocks := b.tiesBlock || (s.Tx.Status() == wire.TxIdle && s.Settings.Isolation() == sqlparse.ReadCommitted)
 	if runsNothing && describes && keepsLocks {
 		b.onlyDescribes = true
 		return routing.Read
 	}
-	ex.ahead.routingInfo.incomplete = true
+	l.routingInfo.incomplete = true
 	return routing.Write
 }
 
@@ -63,7 +63,7 @@ func (ex *exchange) examineDescribed() (placement, routing.Need, error) {
 		ex.described.open = false
 		return placementKept, 0, nil
 	}
-	need, ok, err := ex.scanBatch()
+	need, ok, err := ex.ahead.scanBatch(ex.described.open)
 	if !ok || err != nil {
 		return placementWaits, 0, err
 	}

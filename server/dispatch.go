@@ -114,7 +114,7 @@ func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 	case s.Tx.Movable() && !ex.output.Flushed():
 		return false, nil // A standby may refuse the batch, and a retry is possible only if earlier output has been flushed.
 	// 6. The refusal of a transaction block in pool mode statement.
-	case s.server == nil && ex.opensForbiddenBlock():
+	case s.server == nil && ex.ahead.opensForbiddenBlock():
 		return false, ex.failBatch(pgerr.TransactionBlock())
 	// 7. The result cache.
 	case s.cluster.cache != nil && (s.server == nil || !ex.ahead.batch.onlyEndsBlock()):

@@ -138,7 +138,7 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 func (ex *exchange) encodeQuery(frame []byte) {
 	s := ex.session
 	sql, _, _ := wire.CString(frame[wire.HeaderLen:])
-	f := ex.nextFacts(sql)
+	f := ex.ahead.nextFacts(sql)
 	text := func() []byte { return sql }
 	d := s.details(f, text)
 	refused := s.validateStatement(d)

@@ -36,8 +36,10 @@ type exchange struct {
 	running bool  // running is set while serve runs, and stays set if serve panics. It is false during login.
 	err     error // err is the error that ends the session, or errParked.
 
+	// Each of these parts has one concern, and its fields show what else it uses; see bind.
+	ahead lookahead // ahead scans the next batch.
+
 	input    stream.Input // input holds the bytes read from the client.
-	ahead    lookahead    // ahead describes the next batch.
 	progress waitState
 	request  []byte // request holds the bytes to send to the server.
 	sent     int    // sent is how many bytes of request have been written.
@@ -104,6 +106,12 @@ type replyState struct {
 	replacementErr *wire.Error // replacementErr is sent to the client instead of the server's next error; see forwardError.
 	signals        signalOutcome
 	delayedTag     []byte // delayedTag is a CommandComplete that waits for ReadyForQuery; see pipeline.Reply.AsQuery.
+}
+
+// bind gives a cleared exchange to a session, and gives each part what it may use.
+func (ex *exchange) bind(s *session, t *reactor.Task) {
+	ex.session, ex.task = s, t
+	ex.ahead.session, ex.ahead.task, ex.ahead.input, ex.ahead.progress = s, t, &ex.input, &ex.progress
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.

@@ -50,7 +50,7 @@ func (ex *exchange) waitingIDs() (ids []string) {
 	if ex.session.server != nil || !ex.meter.Waiting() {
 		return nil
 	}
-	statements, _ := ex.nextStatements(ex.scannedFacts())
+	statements, _ := ex.nextStatements(ex.ahead.scannedFacts())
 	for _, st := range statements {
 		ids = append(ids, ex.ruleIDs(st.facts, st.sql)...)
 	}

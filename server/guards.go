@@ -35,7 +35,7 @@ func (ex *exchange) admitBatch(typ byte) (bool, error) {
 		return false, nil // The replies to earlier batches decide whether the session can give it up.
 	}
 	ex.output.MoveScannedToLocal()
-	if _, scanned, err := ex.scanBatch(); !scanned || err != nil {
+	if _, scanned, err := ex.ahead.scanBatch(ex.described.open); !scanned || err != nil {
 		return false, err
 	}
 	if err := ex.awaitAdmission(); err != nil {
@@ -52,7 +52,7 @@ func (ex *exchange) awaitAdmission() error {
 	wait := batchWait{exchange: ex}
 	defer ex.stopWaiting()
 	for {
-		switch p := ex.previewBatch(ex.scannedFacts()); {
+		switch p := ex.previewBatch(ex.ahead.scannedFacts()); {
 		case p.blocked != nil:
 			return p.blocked.Refuse()
 		case ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.slots.Lacks):
@@ -135,7 +135,7 @@ func (ex *exchange) leaveQueueForRules(rules *guard.Rules) bool {
 	if rules == nil || ex.session.canceled || ex.session.terminateErr != nil || ex.task.Expired() {
 		return false
 	}
-	if p := ex.previewBatch(ex.scannedFacts()); p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.slots.Lacks)) {
+	if p := ex.previewBatch(ex.ahead.scannedFacts()); p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.slots.Lacks)) {
 		return false
 	}
 	ex.waiter.Cancel()
@@ -166,7 +166,7 @@ func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 	case e == nil:
 		return false
 	case typ == wire.Query:
-		ex.nextFacts(sql)
+		ex.ahead.nextFacts(sql)
 		ex.refuseQuery(f, e)
 	default:
 		ex.pipeline.Expect(ex.rejectParse(message.HiddenName, e))
@@ -321,17 +321,5 @@ func (ex *exchange) nextStatements(parse func(sql []byte) *sqlparse.Facts) (all 
 			return all, true
 		}
 		b = b[min(size, len(b)):]
-	}
-}
-
-// scannedFacts returns a function for previewBatch that takes the facts from scanBatch. It returns nil for the
-// frames that scanBatch has not seen.
-func (ex *exchange) scannedFacts() func([]byte) *sqlparse.Facts {
-	left := ex.ahead.facts
-	return func([]byte) (f *sqlparse.Facts) {
-		if len(left) > 0 {
-			f, left = left[0], left[1:]
-		}
-		return f
 	}
 }

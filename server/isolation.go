@@ -50,7 +50,7 @@ func (b *batch) acceptsHiddenStatement() bool {
 func (ex *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 	s := ex.session
 	version := s.catalogVersion()
-	reach := ex.reachOf(f)
+	reach := ex.ahead.reachOf(f)
 	if reach.Has(routing.ReachUnproven) && s.leasedNode.role == cluster.Primary {
 		ex.pipeline.Open().AddUnproven()
 	}
@@ -111,7 +111,7 @@ func (ex *exchange) mustKnowTransaction(f *sqlparse.Facts) bool {
 	if ex.pipeline.Unanswered() == 0 || !needsOwnTransaction(f) || f.Tag != "" || s.InSessionMode() {
 		return false
 	}
-	discardsPlans := ex.reachOf(f).Has(routing.ReachImmutable)
+	discardsPlans := ex.ahead.reachOf(f).Has(routing.ReachImmutable)
 	return s.server.Sequences.Mixed || discardsPlans || len(s.sideEffects(f).Prepared) > 0
 }
 
@@ -124,7 +124,7 @@ func (ex *exchange) isolateEarly(f *sqlparse.Facts) {
 	if f.Kind == sqlparse.Call || f.Kind == sqlparse.Do {
 		ex.guardSequences(f, false)
 	}
-	if reach := ex.reachOf(f); reach.Has(routing.ReachImmutable) {
+	if reach := ex.ahead.reachOf(f); reach.Has(routing.ReachImmutable) {
 		ex.guardPlans(f, ex.changesSettings(f, reach), false)
 	}
 }
@@ -142,34 +142,6 @@ func (ex *exchange) guardPlans(f *sqlparse.Facts, changes, simple bool) {
 		ex.pipeline.Open().AddDiscardPlans()
 		plans.RecordDiscard()
 	}
-}
-
-// reach returns the Reach of a statement. Parse and Bind need it several times in one exchange, so the
-// last result is cached for as long as the catalog snapshot stays the same.
-func (ex *exchange) reach(f *sqlparse.Facts) routing.Reach {
-	last, c := &ex.ahead.reach, ex.session.catalog()
-	if last.facts != f || last.catalog != c {
-		*last = cachedReach{f, c, ex.session.reach(f)}
-	}
-	return last.reach
-}
-
-type cachedReach struct {
-	facts   *sqlparse.Facts
-	catalog *routing.Catalog
-	reach   routing.Reach
-}
-
-// reachOf returns the Reach of a statement and of the prepared statements that it executes.
-func (ex *exchange) reachOf(f *sqlparse.Facts) routing.Reach {
-	s := ex.session
-	reach := ex.reach(f)
-	for _, name := range f.Executes {
-		if inner := s.Statements.Get(name).Facts(); inner != nil {
-			reach |= s.reach(inner)
-		}
-	}
-	return reach
 }
 
 // changesSettings reports whether a statement may change a setting, if only for its transaction.

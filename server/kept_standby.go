@@ -25,7 +25,7 @@ func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 		return ex.vacateDatabases(f)
 	case !ex.session.onStandby() || readsNoData(f) || ex.cannotRun(f):
 		return nil
-	case ex.reachOf(f).Has(routing.ReachAdvisoryLock):
+	case ex.ahead.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
 	}
 	e := ex.awaitFreshStandby(f)
@@ -66,7 +66,7 @@ func (ex *exchange) standbyIsFresh() bool {
 	if ex.input.Offset() < ex.freshUntil {
 		return true
 	}
-	if routing.Stay(ex.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby || s.reachesOldDatabase() {
+	if routing.Stay(ex.ahead.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby || s.reachesOldDatabase() {
 		return false
 	}
 	ex.markInputFresh()
@@ -92,7 +92,7 @@ func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	defer ex.stopWaiting()
 	ex.ahead.routingInfo.sawEarlierWrites = false
 	for s.canceled = false; ; {
-		reason := routing.Stay(ex.routingInput(routing.Read), &s.route, node)
+		reason := routing.Stay(ex.ahead.routingInput(routing.Read), &s.route, node)
 		ex.ahead.routingInfo.sawEarlierWrites = true
 		switch stall := topology.Position(node).Load().Stall; {
 		case reason == routing.KeptOnStandby:

@@ -25,21 +25,21 @@ func isRepeatable(f *sqlparse.Facts, sql []byte) bool {
 }
 
 // precedesFirstRead reports whether the scanned batch only sets parameters for a block that has yet to show which node it needs.
-func (ex *exchange) precedesFirstRead() bool {
-	b, s := &ex.ahead.batch, ex.session
+func (l *lookahead) precedesFirstRead() bool {
+	b, s := &l.batch, l.session
 	return b.setsLocally && !b.reads && !b.tiesBlock && !s.Tx.HasRead() && s.cluster.nodeCount() > 1
 }
 
 // beginsOnPrimary reports whether the scanned batch is such a one, and its block may go on to write.
-func (ex *exchange) beginsOnPrimary() bool {
-	if !ex.precedesFirstRead() {
+func (l *lookahead) beginsOnPrimary() bool {
+	if !l.precedesFirstRead() {
 		return false
 	}
-	s, modes := ex.session, ex.session.Tx.Modes()
-	if begin := ex.ahead.batch.begin; begin != nil {
+	s, modes := l.session, l.session.Tx.Modes()
+	if begin := l.batch.begin; begin != nil {
 		modes = begin.Modes
 	}
-	onlyReads := s.Settings.IsReadOnly(modes) || s.route.WantsStandby(ex.ahead.routingInfo.hint)
+	onlyReads := s.Settings.IsReadOnly(modes) || s.route.WantsStandby(l.routingInfo.hint)
 	return !onlyReads && s.cluster.topology.Current().WritableNode() != cluster.NoNode
 }
 
@@ -110,19 +110,19 @@ func (b *batch) onlySetsParameters() bool {
 
 // noteRoleSetting records whether a scanned frame of such a batch may name the role. The facts do not show that, because the
 // name may be a constant or a parameter.
-func (ex *exchange) noteRoleSetting(typ byte, body []byte) {
+func (l *lookahead) noteRoleSetting(typ byte, body []byte) {
 	text := string(body)
 	if typ == wire.Bind {
 		_, rest, _ := wire.CString(body)
 		statement, _, _ := wire.CString(rest)
-		parsedInBatch := len(statement) == 0 && ex.ahead.batch.unnamed == unnamedReplaced
-		if f := ex.session.Statements.FactsOf(statement); !parsedInBatch && (f != nil || len(statement) == 0) {
-			text += ex.session.bodyOf(statement)
+		parsedInBatch := len(statement) == 0 && l.batch.unnamed == unnamedReplaced
+		if f := l.session.Statements.FactsOf(statement); !parsedInBatch && (f != nil || len(statement) == 0) {
+			text += l.session.bodyOf(statement)
 		}
 	}
 	text = strings.ToLower(text)
 	mayComputeName := strings.ContainsAny(text, "|\\\n")
 	if mayComputeName || strings.Contains(text, "role") || strings.Contains(text, "authorization") {
-		ex.ahead.batch.maySetRole = true
+		l.batch.maySetRole = true
 	}
 }

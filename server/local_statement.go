@@ -107,7 +107,7 @@ func (ex *exchange) handleLocalParse(name string, rest []byte) pipeline.Reply {
 		return pipeline.Reply{}
 	}
 	if len(ex.ahead.facts) > 0 {
-		ex.nextFacts(sql) // Consume the facts that the lookahead stored for this message.
+		ex.ahead.nextFacts(sql) // Consume the facts that the lookahead stored for this message.
 	}
 	if e := ex.session.Statements.Locals.CheckLimit(name); e != nil {
 		q.Err = e
@@ -226,12 +226,12 @@ func (ex *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
 	defer func() { ex.ahead.batch, ex.ahead.routingInfo = batchBefore, before }()
 	ex.ahead.batch, ex.ahead.routingInfo = batch{}, routingInfo{}
 	ex.ahead.routingInfo.add(f, ex.session)
-	need := ex.statementNeed(f)
+	need := ex.ahead.statementNeed(f)
 	if ex.session.PrimaryOnly() {
 		need = routing.Write
 	}
-	in := ex.routingInput(need)
-	in.Quick, in.CarriesProof = ex.isQuickOnIdlePrimary(), ex.mayCarryProof()
+	in := ex.ahead.routingInput(need)
+	in.Quick, in.CarriesProof = ex.ahead.isQuickOnIdlePrimary(), ex.mayCarryProof()
 	return in, ex.session.route
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
@@ -8,49 +9,67 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
+// lookahead scans the next batch, which starts after the consumed input, and answers questions about it. It consumes
+// no input and sends nothing.
+type lookahead struct {
+	session  *session
+	task     *reactor.Task
+	input    *stream.Input
+	progress *waitState
+
+	// facts holds the facts of the batch's Query and Parse messages, in order, for the encoder.
+	facts         []*sqlparse.Facts
+	unnamed       *sqlparse.Facts // unnamed holds the facts of the unnamed statement as of the scanned messages.
+	routingInfo   routingInfo
+	batch         batch
+	lastReach     cachedReach
+	parsedAtYield uint64 // parsedAtYield is the parser's count of parsed queries when the exchange last yielded.
+}
+
 // scanBatch looks ahead over the client's next batch and returns the kind of node that it needs. ok is
 // false while the batch is incomplete. A batch ends with Query, Sync, Flush or FunctionCall, or when
 // the client stops sending for a while. The facts of its statements are kept for encode.
-func (ex *exchange) scanBatch() (need routing.Need, ok bool, err error) {
-	ex.session.followReload()
-	ex.ahead.clearFacts()
-	ex.ahead.unnamed = ex.session.Statements.Unnamed.Facts()
-	ex.ahead.routingInfo, ex.ahead.batch, need = routingInfo{}, batch{}, routing.Read
-	for b := ex.input.Pending(); ; {
+// described is set if the batch continues one that a standby has described.
+func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err error) {
+	l.session.followReload()
+	l.clearFacts()
+	l.unnamed = l.session.Statements.Unnamed.Facts()
+	l.routingInfo, l.batch, need = routingInfo{}, batch{}, routing.Read
+	for b := l.input.Pending(); ; {
 		typ, size := wire.Peek(b)
-		seen := len(ex.input.Pending()) - len(b)
+		seen := len(l.input.Pending()) - len(b)
 		switch {
 		case size < 0:
 			return need, false, wire.BadLength(b)
 		case size > stream.MaxBufferedFrame && size > len(b), seen > stream.MaxBufferedFrame:
-			ex.ahead.batch.progress, ex.ahead.batch.tiesBlock, ex.ahead.routingInfo.incomplete = progressComplex, true, true
+			l.batch.progress, l.batch.tiesBlock, l.routingInfo.incomplete = progressComplex, true, true
 			return routing.Write, true, nil // The batch is too large to buffer.
-		case len(b) == 0 && seen > 0 && ex.progress.clientSilent:
-			ex.ahead.batch.progress, ex.ahead.routingInfo.incomplete = progressComplex, true
+		case len(b) == 0 && seen > 0 && l.progress.clientSilent:
+			l.batch.progress, l.routingInfo.incomplete = progressComplex, true
 			return routing.Write, true, nil // As after Flush, the batch may continue with a write.
 		case size == 0 || size > len(b):
-			ex.progress.awaitingClient = len(b) == 0 && seen > 0
-			ex.input.Reserve(seen + max(size, wire.HeaderLen))
+			l.progress.awaitingClient = len(b) == 0 && seen > 0
+			l.input.Reserve(seen + max(size, wire.HeaderLen))
 			return need, false, nil
 		}
-		frameNeed, end := ex.scanFrame(typ, b[wire.HeaderLen:size])
-		if ex.session.Tx.Movable() || ex.ahead.batch.begin != nil {
-			frameNeed = min(frameNeed, ex.needIfTying(sqlparse.NamesTransactionTime(b[wire.HeaderLen:size])))
+		frameNeed, end := l.scanFrame(typ, b[wire.HeaderLen:size])
+		if l.session.Tx.Movable() || l.batch.begin != nil {
+			frameNeed = min(frameNeed, l.needIfTying(sqlparse.NamesTransactionTime(b[wire.HeaderLen:size])))
 		}
-		if ex.ahead.batch.setsLocally {
-			ex.noteRoleSetting(typ, b[wire.HeaderLen:size])
+		if l.batch.setsLocally {
+			l.noteRoleSetting(typ, b[wire.HeaderLen:size])
 		}
 		if typ == wire.Flush {
-			frameNeed = ex.needAtFlush(need)
+			frameNeed = l.needAtFlush(need, described)
 		}
 		if frameNeed == routing.Write {
 			need = routing.Write
 		}
 		if end {
-			if b := &ex.ahead.batch; b.setsLocally && b.binds != b.executes { // It is unclear which settings take effect.
+			if b := &l.batch; b.setsLocally && b.binds != b.executes { // It is unclear which settings take effect.
 				need = routing.Write
 			}
-			ex.ahead.batch.size = seen + size
+			l.batch.size = seen + size
 			return need, true, nil
 		}
 		b = b[size:]
@@ -58,64 +77,64 @@ func (ex *exchange) scanBatch() (need routing.Need, ok bool, err error) {
 }
 
 // scanFrame returns the kind of node that one frame needs, and whether the frame ends the batch.
-func (ex *exchange) scanFrame(typ byte, body []byte) (need routing.Need, end bool) {
+func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end bool) {
 	switch typ {
 	case wire.Query:
 		sql, _, _ := wire.CString(body)
-		f := ex.classify(sql)
-		ex.ahead.batch.isQuery = true
-		ex.ahead.batch.noteUnnamedUse(unnamedReplaced)
-		ex.ahead.batch.trackProgress(typ, body, f)
-		return min(ex.statementNeed(f), ex.needIfTying(f.OnlySetsLocally && !isRepeatable(f, sql))), true
+		f := l.classify(sql)
+		l.batch.isQuery = true
+		l.batch.noteUnnamedUse(unnamedReplaced)
+		l.batch.trackProgress(typ, body, f)
+		return min(l.statementNeed(f), l.needIfTying(f.OnlySetsLocally && !isRepeatable(f, sql))), true
 	case wire.Parse:
 		name, rest, _ := wire.CString(body)
 		sql, _, _ := wire.CString(rest)
-		f := ex.classify(sql)
+		f := l.classify(sql)
 		if len(name) == 0 {
-			ex.ahead.unnamed = f
-			ex.ahead.batch.noteUnnamedUse(unnamedReplaced)
+			l.unnamed = f
+			l.batch.noteUnnamedUse(unnamedReplaced)
 		}
-		ex.ahead.batch.trackProgress(typ, body, f)
-		return ex.statementNeed(f), false
+		l.batch.trackProgress(typ, body, f)
+		return l.statementNeed(f), false
 	case wire.Bind:
 		portal, rest, _ := wire.CString(body)
 		name, _, _ := wire.CString(rest)
-		f := ex.factsOf(name)
-		ex.ahead.batch.binds++
+		f := l.factsOf(name)
+		l.batch.binds++
 		if len(name) == 0 {
-			ex.ahead.batch.noteUnnamedUse(unnamedInherited)
+			l.batch.noteUnnamedUse(unnamedInherited)
 		}
-		ex.ahead.batch.trackProgress(typ, body, f)
-		return min(ex.statementNeed(f), ex.needIfTying(len(portal) > 0)), false
+		l.batch.trackProgress(typ, body, f)
+		return min(l.statementNeed(f), l.needIfTying(len(portal) > 0)), false
 	case wire.FunctionCall:
-		ex.ahead.batch.progress = progressComplex
-		ex.ahead.routingInfo.needPrimary(routing.Writes)
+		l.batch.progress = progressComplex
+		l.routingInfo.needPrimary(routing.Writes)
 		return routing.Write, true
 	case wire.Flush: // needAtFlush decides.
-		ex.ahead.batch.progress = progressComplex
+		l.batch.progress = progressComplex
 		return routing.Read, true
 	case wire.Execute:
-		ex.ahead.batch.executes++
+		l.batch.executes++
 	case wire.Describe:
-		ex.ahead.batch.describes = true
+		l.batch.describes = true
 	}
 	if (typ == wire.Describe || typ == wire.Close) && string(body) == "S\x00" {
-		ex.ahead.batch.noteUnnamedUse(unnamedInherited)
+		l.batch.noteUnnamedUse(unnamedInherited)
 		if typ == wire.Close {
-			ex.ahead.batch.noteUnnamedUse(unnamedReplaced)
+			l.batch.noteUnnamedUse(unnamedReplaced)
 		}
 	}
-	ex.ahead.batch.trackProgress(typ, body, nil)
-	return ex.needIfTying(typ == wire.Execute && message.HasRowLimit(body)), typ == wire.Sync || typ == wire.Terminate
+	l.batch.trackProgress(typ, body, nil)
+	return l.needIfTying(typ == wire.Execute && message.HasRowLimit(body)), typ == wire.Sync || typ == wire.Terminate
 }
 
 // classify parses a query and keeps its facts for encode. It returns the facts as corrected by the
 // current catalog, which only scanBatch uses.
-func (ex *exchange) classify(sql []byte) *sqlparse.Facts {
-	ex.yieldIfParsing()
-	f := ex.session.parse(sql)
-	ex.ahead.facts = append(ex.ahead.facts, f)
-	return ex.noteRouting(f)
+func (l *lookahead) classify(sql []byte) *sqlparse.Facts {
+	l.yieldIfParsing()
+	f := l.session.parse(sql)
+	l.facts = append(l.facts, f)
+	return l.noteRouting(f)
 }
 
 // parsesPerYield is the number of uncached queries that are parsed before the exchange yields to other
@@ -124,32 +143,32 @@ const parsesPerYield = 4
 
 // yieldIfParsing yields to other sessions after parsesPerYield queries have been parsed. The parser has
 // a single counter, so parses on other loops count too.
-func (ex *exchange) yieldIfParsing() {
-	parsed := ex.session.worker.parser.Parsed()
-	if parsed-ex.ahead.parsedAtYield >= parsesPerYield {
-		ex.task.Yield()
-		ex.ahead.parsedAtYield, ex.progress.yielded = parsed, true
+func (l *lookahead) yieldIfParsing() {
+	parsed := l.session.worker.parser.Parsed()
+	if parsed-l.parsedAtYield >= parsesPerYield {
+		l.task.Yield()
+		l.parsedAtYield, l.progress.yielded = parsed, true
 	}
 }
 
 // noteRouting corrects the facts of a statement by the catalog, adds them to the batch's routing
 // information, and returns them.
-func (ex *exchange) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
-	ex.awaitCatalogWithoutPrimary()
-	f = ex.session.resolveFacts(f)
-	ex.ahead.routingInfo.add(f, ex.session)
+func (l *lookahead) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
+	l.awaitCatalogWithoutPrimary()
+	f = l.session.resolveFacts(f)
+	l.routingInfo.add(f, l.session)
 	return f
 }
 
 // nextFacts returns the facts of the next Query or Parse. It takes them from scanBatch, or parses sql
 // if the frame was not scanned.
-func (ex *exchange) nextFacts(sql []byte) *sqlparse.Facts {
-	if len(ex.ahead.facts) == 0 {
-		ex.yieldIfParsing()
-		return ex.session.parse(sql)
+func (l *lookahead) nextFacts(sql []byte) *sqlparse.Facts {
+	if len(l.facts) == 0 {
+		l.yieldIfParsing()
+		return l.session.parse(sql)
 	}
-	f := ex.ahead.facts[0]
-	ex.ahead.facts = ex.ahead.facts[:copy(ex.ahead.facts, ex.ahead.facts[1:])] // Copying keeps the array for reuse.
+	f := l.facts[0]
+	l.facts = l.facts[:copy(l.facts, l.facts[1:])] // Copying keeps the array for reuse.
 	return f
 }
 
@@ -161,20 +180,63 @@ func (l *lookahead) clearFacts() {
 
 // factsOf returns the facts of a prepared statement at this point in the batch. It returns nil if there
 // is no such statement, or if the batch itself prepares the name.
-func (ex *exchange) factsOf(name []byte) *sqlparse.Facts {
+func (l *lookahead) factsOf(name []byte) *sqlparse.Facts {
 	if len(name) == 0 {
-		return ex.noteRouting(ex.ahead.unnamed)
+		return l.noteRouting(l.unnamed)
 	}
-	return ex.noteRouting(ex.session.Statements.FactsOf(name))
+	return l.noteRouting(l.session.Statements.FactsOf(name))
 }
 
-// lookahead is the result of scanning the next batch, which starts after the consumed input.
-type lookahead struct {
-	// facts holds the facts of the batch's Query and Parse messages, in order, for the encoder.
-	facts         []*sqlparse.Facts
-	unnamed       *sqlparse.Facts // unnamed holds the facts of the unnamed statement as of the scanned messages.
-	routingInfo   routingInfo
-	batch         batch
-	reach         cachedReach
-	parsedAtYield uint64 // parsedAtYield is the parser's count of parsed queries when the exchange last yielded.
+type cachedReach struct {
+	facts   *sqlparse.Facts
+	catalog *routing.Catalog
+	reach   routing.Reach
+}
+
+// reach returns the Reach of a statement. Parse and Bind need it several times in one exchange, so the
+// last result is cached for as long as the catalog snapshot stays the same.
+func (l *lookahead) reach(f *sqlparse.Facts) routing.Reach {
+	last, c := &l.lastReach, l.session.catalog()
+	if last.facts != f || last.catalog != c {
+		*last = cachedReach{f, c, l.session.reach(f)}
+	}
+	return last.reach
+}
+
+// reachOf returns the Reach of a statement and of the prepared statements that it executes.
+func (l *lookahead) reachOf(f *sqlparse.Facts) routing.Reach {
+	s := l.session
+	reach := l.reach(f)
+	for _, name := range f.Executes {
+		if inner := s.Statements.Get(name).Facts(); inner != nil {
+			reach |= s.reach(inner)
+		}
+	}
+	return reach
+}
+
+// scannedFacts returns a function for previewBatch that takes the facts from scanBatch. It returns nil for the
+// frames that scanBatch has not seen.
+func (l *lookahead) scannedFacts() func([]byte) *sqlparse.Facts {
+	left := l.facts
+	return func([]byte) (f *sqlparse.Facts) {
+		if len(left) > 0 {
+			f, left = left[0], left[1:]
+		}
+		return f
+	}
+}
+
+// opensForbiddenBlock reports whether the batch opens a transaction block in statement pool mode, which
+// does not allow that.
+func (l *lookahead) opensForbiddenBlock() bool {
+	if !l.session.inStatementMode() {
+		return false
+	}
+	for _, f := range l.facts {
+		if f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) {
+			return true
+		}
+	}
+	return false
 }

@@ -125,7 +125,7 @@ func (ex *exchange) extendedInLostTx(typ byte, body []byte) {
 		_, rest, _ := wire.CString(body)
 		name, _, _ := wire.CString(rest)
 		ex.ahead.unnamed = ex.session.Statements.Unnamed.Facts()
-		if f := ex.factsOf(name); f != nil && f.Traits.Has(sqlparse.Ends) {
+		if f := ex.ahead.factsOf(name); f != nil && f.Traits.Has(sqlparse.Ends) {
 			ex.lostTxEnd = f
 			ex.output.AddFrame(wire.BindComplete, "")
 			return

@@ -56,7 +56,7 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 	case s.server != nil && ex.ahead.batch.unnamed == unnamedInherited:
 		return placementWaits, 0, nil // The next batch may replace the unnamed statement that a retry of this batch would need.
 	}
-	need, ok, err := ex.scanBatch()
+	need, ok, err := ex.ahead.scanBatch(ex.described.open)
 	if !ok || err != nil {
 		return placementWaits, 0, err
 	}

@@ -24,7 +24,7 @@ func (ex *exchange) encodeParse(frame []byte) error {
 	if !ok || !ok2 {
 		return wire.Violation("malformed Parse")
 	}
-	f := ex.nextFacts(sql)
+	f := ex.ahead.nextFacts(sql)
 	if e := s.validateStatement(s.details(f, func() []byte { return sql })); e != nil {
 		ex.pipeline.Expect(ex.rejectParse(string(name), e))
 		return nil

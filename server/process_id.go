@@ -34,7 +34,7 @@ func (ex *exchange) deliverSignal(notice *wire.Error) bool {
 	pid, _ := strconv.ParseUint(pidInWarning.FindString(notice.Message), 10, 31)
 	reach := ex.pipeline.CurrentEffects().Signals()
 	if f := ex.pipeline.First().Facts; f != nil {
-		reach |= ex.reachOf(f)
+		reach |= ex.ahead.reachOf(f)
 	}
 	// The warning does not name the function. Both functions stop the running statement.
 	x := local.Signal{Function: "pg_cancel_backend", PID: uint32(pid)}

@@ -115,11 +115,6 @@ func (w *worker) appendRunningReads(list []routing.Timing) []routing.Timing {
 	return list
 }
 
-// isUnrepeatable returns routing.Input.Unrepeatable for the scanned batch.
-func (ex *exchange) isUnrepeatable() bool {
-	return ex.ahead.batch.tiesBlock || ex.ahead.routingInfo.heavy || (ex.ahead.routingInfo.leavesBlockOpen && ex.ahead.batch.begin == nil)
-}
-
 // isHeavy reports whether a read is expected to be long or large.
 func (s *session) isHeavy(f *sqlparse.Facts) bool {
 	return f.Kind == sqlparse.CopyTo || (s.cluster.nodeCount() > 1 && s.worker.balance.heavy.Has(s.Database, f.ID()))

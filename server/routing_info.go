@@ -99,46 +99,46 @@ func preferenceFromHint(h sqlparse.Hint, nodes int) routing.Preference {
 }
 
 // primaryReason returns why the batch must run on the primary.
-func (ex *exchange) primaryReason() routing.Reason {
-	switch info := &ex.ahead.routingInfo; {
+func (l *lookahead) primaryReason() routing.Reason {
+	switch info := &l.routingInfo; {
 	case info.writes:
 		return info.reason
-	case ex.session.PrimaryOnly():
+	case l.session.PrimaryOnly():
 		return routing.SessionBound
 	case info.incomplete:
 		return routing.Incomplete
-	case ex.ahead.batch.begin != nil || ex.session.Tx.Movable():
+	case l.batch.begin != nil || l.session.Tx.Movable():
 		return routing.BlockNeedsPrimary
 	}
 	return routing.Writes
 }
 
 // routingInput returns the input of routing.Decide for the scanned batch.
-func (ex *exchange) routingInput(need routing.Need) routing.Input {
-	return ex.routingInputAfter(need, ex.session.cluster.writes.Newest())
+func (l *lookahead) routingInput(need routing.Need) routing.Input {
+	return l.routingInputAfter(need, l.session.cluster.writes.Newest())
 }
 
 // routingInputAfter is like routingInput, for a batch that arrived when the given ticket was the newest.
-func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) routing.Input {
-	s := ex.session
+func (l *lookahead) routingInputAfter(need routing.Need, arrived writes.Ticket) routing.Input {
+	s := l.session
 	w := s.worker
 	c := w.config()
-	in := routing.Input{Need: need, Hint: ex.ahead.routingInfo.hint, Block: ex.ahead.routingInfo.block, Policy: c.Policy,
+	in := routing.Input{Need: need, Hint: l.routingInfo.hint, Block: l.routingInfo.block, Policy: c.Policy,
 		Topology: s.cluster.topology, CatchupWait: c.Routing.CatchupWait}
 	if s.Tx.Movable() {
 		in.Block = routing.BlockReads
 	}
-	if need == routing.Write || ex.beginsOnPrimary() {
-		in.Need, in.WriteReason = routing.Write, ex.primaryReason()
+	if need == routing.Write || l.beginsOnPrimary() {
+		in.Need, in.WriteReason = routing.Write, l.primaryReason()
 		return in
 	}
-	in.Standings, in.BetweenTransactions, in.Unrepeatable = w.balance.latest.Load().standings, s.server == nil, ex.isUnrepeatable()
+	in.Standings, in.BetweenTransactions, in.Unrepeatable = w.balance.latest.Load().standings, s.server == nil, l.isUnrepeatable()
 	in.Roll, in.Rank = routing.Place(s.id)
 	if c.Policy.StatementLevel {
 		in.Roll = rand.Uint32()
 	}
 	switch {
-	case ex.ahead.routingInfo.sawEarlierWrites:
+	case l.routingInfo.sawEarlierWrites:
 	case (c.Shared || s.cluster.otherProcesses.Load() > 0) && s.route.MustSeeAllWrites(): // Another pgherd may have acknowledged a write just now.
 		in.LastWrite = time.Now()
 	default:
@@ -146,7 +146,7 @@ func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 	}
 	if s.cluster.nodeCount() > 1 || s.route.Standby != cluster.NoNode {
 		in.Now, in.Load = time.Now(), &w.balance.load.onNodes
-		if f := ex.ahead.batch.firstStatement; f != nil {
+		if f := l.batch.firstStatement; f != nil {
 			in.Cost = in.Standings.Costs[f.ID()]
 		}
 	}
@@ -161,4 +161,9 @@ func needOf(f *sqlparse.Facts) routing.Need {
 		return routing.Write
 	}
 	return routing.Read
+}
+
+// isUnrepeatable returns routing.Input.Unrepeatable for the scanned batch.
+func (l *lookahead) isUnrepeatable() bool {
+	return l.batch.tiesBlock || l.routingInfo.heavy || (l.routingInfo.leavesBlockOpen && l.batch.begin == nil)
 }

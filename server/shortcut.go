@@ -53,11 +53,11 @@ func (ex *exchange) shortcutFor(c shortcutRequest) (shortcut, time.Duration) {
 	switch {
 	case c.stage == onArrival && c.typ == wire.Close && isWellFormedTarget(c.body):
 		return answerClose, 0
-	case c.stage == onBatchScanned && ex.isBlockWithoutServer():
+	case c.stage == onBatchScanned && ex.ahead.isBlockWithoutServer():
 		return answerBlock, 0
-	case c.stage == onBatchScanned && ex.deallocatedName() != "":
+	case c.stage == onBatchScanned && ex.ahead.deallocatedName() != "":
 		return answerDeallocate, 0
-	case c.stage == onPoolEmpty && ex.isKnownParse():
+	case c.stage == onPoolEmpty && ex.ahead.isKnownParse():
 		return answerParse, 0
 	case c.stage == onEncoding && c.typ == wire.Parse:
 		if age := ex.maxUnnamedAge(c.body, c.facts); age > 0 {
@@ -78,25 +78,25 @@ func isWellFormedTarget(body []byte) bool {
 
 // isBlockWithoutServer reports whether the batch is only BEGIN, or only the end of a transaction
 // that is open on no server.
-func (ex *exchange) isBlockWithoutServer() bool {
-	b, s := &ex.ahead.batch, ex.session
+func (l *lookahead) isBlockWithoutServer() bool {
+	b, s := &l.batch, l.session
 	return s.server == nil && b.progress == progressExecuted && (b.soleStatement == b.begin || (s.Tx.Movable() && b.onlyEndsBlock()))
 }
 
 // deallocatedName returns the name of the session's statement that the batch deallocates, if the batch
 // is a Query that does nothing else. PDO and DBD::Pg send such a Query after each use of a statement,
 // and it would otherwise have to run on the primary.
-func (ex *exchange) deallocatedName() string {
-	s, f := ex.session, ex.ahead.batch.soleStatement
-	if ex.ahead.batch.progress != progressExecuted || f.Kind != sqlparse.Deallocate || f.Traits.Has(sqlparse.MultiStatement) ||
+func (l *lookahead) deallocatedName() string {
+	s, f := l.session, l.batch.soleStatement
+	if l.batch.progress != progressExecuted || f.Kind != sqlparse.Deallocate || f.Traits.Has(sqlparse.MultiStatement) ||
 		s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
 		return ""
 	}
-	typ, size := wire.Peek(ex.input.Pending())
+	typ, size := wire.Peek(l.input.Pending())
 	if typ != wire.Query {
 		return ""
 	}
-	sql, _, _ := wire.CString(ex.input.Pending()[wire.HeaderLen:size])
+	sql, _, _ := wire.CString(l.input.Pending()[wire.HeaderLen:size])
 	d := s.details(f, func() []byte { return sql })
 	if d == nil || len(d.PrepareCommands) != 1 { // DEALLOCATE ALL
 		return ""
@@ -110,13 +110,13 @@ func (ex *exchange) deallocatedName() string {
 // isKnownParse reports whether the batch only prepares a statement that a server has accepted
 // before. A single-threaded program such as pgbench waits for that answer while its other
 // connections hold all server connections, so queueing would be a deadlock.
-func (ex *exchange) isKnownParse() bool {
-	s := ex.session
-	name, body, ok := ex.standaloneParse()
-	if !ok || len(ex.ahead.facts) != 1 || s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
+func (l *lookahead) isKnownParse() bool {
+	s := l.session
+	name, body, ok := l.standaloneParse()
+	if !ok || len(l.facts) != 1 || s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
 		return false
 	}
-	f := ex.ahead.facts[0]
+	f := l.facts[0]
 	if s.Statements.Has(name) || len(f.Executes) > 0 || s.checkPreparedSize([]byte(name), len(body)) != nil {
 		return false
 	}
@@ -125,13 +125,13 @@ func (ex *exchange) isKnownParse() bool {
 
 // standaloneParse returns the statement name and the remaining body of a named Parse, if the batch
 // consists only of that Parse and a Sync.
-func (ex *exchange) standaloneParse() (name string, body []byte, ok bool) {
-	b := ex.input.Pending()
-	if ex.ahead.batch.size == 0 || ex.ahead.batch.size > len(b) {
+func (l *lookahead) standaloneParse() (name string, body []byte, ok bool) {
+	b := l.input.Pending()
+	if l.batch.size == 0 || l.batch.size > len(b) {
 		return "", nil, false
 	}
 	typ, size := wire.Peek(b)
-	if typ != wire.Parse || size >= ex.ahead.batch.size || ex.ahead.batch.size-size != wire.HeaderLen || b[size] != wire.Sync {
+	if typ != wire.Parse || size >= l.batch.size || l.batch.size-size != wire.HeaderLen || b[size] != wire.Sync {
 		return "", nil, false
 	}
 	rawName, body, ok := wire.CString(b[wire.HeaderLen:size])
@@ -186,7 +186,7 @@ func (ex *exchange) mayRewrite(f *sqlparse.Facts) bool {
 	if !message.HasFixedColumns(f) || mustStayVerbatim || mayBeRejected {
 		return false
 	}
-	return !ex.needsPrivateStatement() && !ex.standbyMayLackDDL() && !ex.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
+	return !ex.needsPrivateStatement() && !ex.standbyMayLackDDL() && !ex.ahead.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
 }
 
 // isKeyLookup reports whether a statement has one sensible plan for all values: it finds a row by a

@@ -43,7 +43,7 @@ func (ex *exchange) answerClose(body []byte) {
 }
 
 func (ex *exchange) answerDeallocate() {
-	name := ex.deallocatedName()
+	name := ex.ahead.deallocatedName()
 	ex.session.Statements.DropUnnamed()
 	ex.session.Statements.Remove(name)
 	ex.output.AddCommandComplete("DEALLOCATE")
@@ -53,7 +53,7 @@ func (ex *exchange) answerDeallocate() {
 // answerParse only records the statement. The server that first executes it also parses it.
 func (ex *exchange) answerParse() {
 	s, f := ex.session, ex.ahead.facts[0]
-	name, body, _ := ex.standaloneParse()
+	name, body, _ := ex.ahead.standaloneParse()
 	s.PutStatement(name, state.NewPrepared(s.SharedStatement(body, f), f, s.cluster.parses.next()))
 	s.group.Counts().ClientParses++
 	ex.output.AddFrame(wire.ParseComplete, "")

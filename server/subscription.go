@@ -182,7 +182,7 @@ func (ex *exchange) prepareKeptServer() (ready bool, err error) {
 	if !s.inbox.Subscribed() || s.Tx.Status() != wire.TxIdle || !ex.pipeline.Idle() {
 		return true, nil
 	}
-	if _, ready, err = ex.scanBatch(); ready && err == nil {
+	if _, ready, err = ex.ahead.scanBatch(ex.described.open); ready && err == nil {
 		ex.prepareForBatch(routing.Write)
 	}
 	return ready, err

@@ -8,7 +8,6 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/state"
-	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // Timeouts cost a statement only a counter increment. A sweeper visits the worker's sessions ten times
@@ -205,18 +204,4 @@ func (s *session) recordReady(status wire.TxStatus) {
 	if s.timers != nil {
 		s.timers.queryState = inTime
 	}
-}
-
-// opensForbiddenBlock reports whether the batch opens a transaction block in statement pool mode, which
-// does not allow that.
-func (ex *exchange) opensForbiddenBlock() bool {
-	if !ex.session.inStatementMode() {
-		return false
-	}
-	for _, f := range ex.ahead.facts {
-		if f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) {
-			return true
-		}
-	}
-	return false
 }

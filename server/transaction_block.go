@@ -74,7 +74,7 @@ func (ex *exchange) noteBlockTie(need routing.Need) {
 	listens := ex.session.inbox.Subscribed() && ex.session.onPrimary()
 	ex.blockChange.BindsServer, ex.blockChange.TakesSnapshot = ex.ahead.batch.tiesBlock || need == routing.Write || listens, ex.ahead.batch.hasQuery
 	ex.blockChange.Begin, ex.blockChange.Reads = nil, ex.ahead.batch.reads
-	if ex.ahead.batch.setsLocally && ex.session.onPrimary() && !ex.precedesFirstRead() { // The block has no need to move, so its settings are not kept.
+	if ex.ahead.batch.setsLocally && ex.session.onPrimary() && !ex.ahead.precedesFirstRead() { // The block has no need to move, so its settings are not kept.
 		ex.blockChange.BindsServer = true
 	}
 	if !ex.blockChange.BindsServer {
@@ -108,7 +108,7 @@ func (ex *exchange) standbyBlockEnding() bool {
 // far. A standby runs one batch at a time, because it may still refuse the batch. Only the COMMIT or ROLLBACK may be
 // pipelined behind it.
 func (ex *exchange) examineInMovableBlock() (placement, routing.Need, error) {
-	need, ok, err := ex.scanBatch()
+	need, ok, err := ex.ahead.scanBatch(ex.described.open)
 	if !ok || err != nil {
 		return placementWaits, 0, err
 	}

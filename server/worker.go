@@ -98,7 +98,7 @@ func (w *worker) acquireExchange(s *session, t *reactor.Task) *exchange {
 	} else {
 		ex = &exchange{input: stream.NewInput(), pipeline: pipeline.New()}
 	}
-	ex.session, ex.task = s, t
+	ex.bind(s, t)
 	w.addExchange(ex)
 	w.replyBuffers.Lend(&ex.output)
 	if s.server != nil && s.cluster.hasChoice() {
