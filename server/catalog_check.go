@@ -5,7 +5,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/server/catalog"
-	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -73,8 +72,8 @@ func (ex *exchange) confirmStatements(list *state.Unconfirmed) bool {
 	switch {
 	case step.Query != "":
 		ex.disableRetry()
-		ex.request, ex.stateQuery = ex.appendTransaction(ex.request, step.Query), list.BeginCheck(time.Now())
-		ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.StateQuery, Visibility: pipeline.Silent})
+		ex.request.sendStateQuery(step.Query)
+		ex.stateQuery = list.BeginCheck(time.Now())
 	case step.Hold:
 		s.HoldForCatalog(s.server)
 		s.awaitCatalog(list)

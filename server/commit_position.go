@@ -23,7 +23,7 @@ func (ex *exchange) askForCommitPosition() {
 		return
 	}
 	if e := ex.pipeline.CurrentEffects(); ex.commitsPlainWrite(e) && ex.positionSparesPoll() && s.cluster.writes.WantsPosition() {
-		ex.request = wire.AppendFrame(ex.appendPositionQuery(ex.request, commitPositionName, sql.CommitPosition), wire.Sync, "")
+		ex.request.buf = wire.AppendFrame(ex.appendPositionQuery(ex.request.buf, commitPositionName, sql.CommitPosition), wire.Sync, "")
 		ex.position = positionQuery{on: s.server}
 	}
 }

@@ -32,7 +32,8 @@ func (ex *exchange) handleConnLost(err error) error {
 	f.Begun = f.Begun || (serverErr != nil && serverErr.Position > 0) // It was waiting for a table's lock.
 	s.cluster.pools.ReportLost(s.server, err)
 	s.dropServer()
-	ex.request, ex.sent, ex.current.delayedTag = ex.request[:0], 0, nil
+	ex.request.discard()
+	ex.current.delayedTag = nil
 	ex.recordEarlyCommit()
 	if !ex.retry.safeAfterLoss() {
 		ex.recordLostPrimary()

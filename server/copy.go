@@ -23,9 +23,9 @@ func (ex *exchange) sendRecountProbe() (moved bool) {
 	if !ex.pipeline.NeedsProbe() {
 		return false
 	}
-	ex.request = wire.AppendFrame(ex.request, wire.Sync, "")
-	ex.request = message.AppendForStatement(ex.request, wire.Close, message.HiddenName)
-	ex.request = wire.AppendFrame(ex.request, wire.Flush, "")
+	ex.request.addFrame(wire.Sync, "")
+	ex.request.buf = message.AppendForStatement(ex.request.buf, wire.Close, message.HiddenName)
+	ex.request.addFrame(wire.Flush, "")
 	return true
 }
 

@@ -101,7 +101,7 @@ func (ex *exchange) enforceIsolation() {
 	case ex.ahead.routingInfo.block == routing.NoBlock, level == sqlparse.IsolationDefault, s.Tx.Status() != wire.TxIdle:
 	case begin != nil && begin.Isolation != sqlparse.IsolationDefault:
 	case ex.session.onStandby(), s.cluster.cache != nil && !ex.blockChange.BindsServer:
-		ex.sendBlockPrefix(setIsolation[level])
+		ex.request.sendBlockPrefix(setIsolation[level])
 	}
 }
 

@@ -29,7 +29,7 @@ func (ex *exchange) waitAfterDisconnect() error {
 	switch {
 	case ex.pipeline.Empty() && ex.output.Flushed():
 		return pgerr.ErrClientGone
-	case s.server == nil || ex.disconnectForwarded() || len(ex.request) > 0 || ex.hasUnsentRequest():
+	case s.server == nil || ex.disconnectForwarded() || !ex.request.empty() || ex.hasUnsentRequest():
 		ex.task.Wait(time.Time{})
 		return nil
 	case ex.disconnect.forwardAt.IsZero():

@@ -15,7 +15,7 @@ func (ex *exchange) dispatchFrames() (moved bool, err error) {
 	if rules := ex.session.cluster.guards.Current(); rules != ex.rules {
 		ex.rules, ex.rulesAreNew = rules, true
 	}
-	for len(ex.request)-ex.sent <= maxUnsentBytes && ex.output.LocalBytes() <= maxUnsentBytes {
+	for ex.request.hasRoom() && ex.output.LocalBytes() <= maxUnsentBytes {
 		if ex.pipeline.Full() && ex.input.FrameRemaining() == 0 {
 			ex.awaitAnswers()
 			return moved, nil
@@ -197,7 +197,7 @@ func (ex *exchange) dropFrame(size int) bool {
 func (ex *exchange) passFrameBytes() bool {
 	b, dropped := ex.input.NextChunk()
 	if ex.session.server != nil && !dropped {
-		ex.request = append(ex.request, b...)
+		ex.request.add(b)
 	}
 	ex.consumeInput(len(b))
 	return len(b) > 0
@@ -207,12 +207,5 @@ func (ex *exchange) passFrameBytes() bool {
 // because the server may buffer its replies until the end of the batch, which is being held back.
 func (ex *exchange) awaitAnswers() {
 	ex.progress.awaitingReplies = true
-	ex.requestFlush()
-}
-
-// requestFlush sends Flush if the server has part of a batch whose replies it may be buffering.
-func (ex *exchange) requestFlush() {
-	if ex.session.server != nil && ex.pipeline.NeedsFlush() {
-		ex.request = wire.AppendFrame(ex.request, wire.Flush, "")
-	}
+	ex.request.askForReplies()
 }

@@ -74,7 +74,8 @@
 //   - node_load.go: counting the requests on each node
 //   - read_timing.go, balance.go: measuring the nodes' reads; the standbys' shares and trials
 //   - parameters.go: settings sent to the server, and parameters reported by it
-//   - encode.go, own_queries.go: the client's frames, and pgherd's own statements, to the server
+//   - encode.go, request.go, reject.go: the client's frames, and pgherd's own statements and rejections, to the server
+//   - own_queries.go: pgherd's own statements for whose results the exchange waits
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch
 //   - observation.go: recording what a session has seen and committed, for read consistency
 //   - positions.go, commit_position.go, standby_proof.go: WAL positions that travel with commits and reads

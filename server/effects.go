@@ -66,7 +66,7 @@ func (ex *exchange) restoreStartupSettings() bool {
 	if len(statements) == 0 {
 		return false
 	}
-	ex.request = ex.appendInternal(ex.request, statements...)
+	ex.request.buf = ex.session.appendInternal(ex.request.buf, statements...)
 	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Restore, Visibility: pipeline.Silent})
 	return true
 }
@@ -124,8 +124,8 @@ func (ex *exchange) queryState() bool {
 		return false
 	}
 	ex.disableRetry()
-	ex.request, ex.stateQuery = ex.appendTransaction(ex.request, query), result
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.StateQuery, Visibility: pipeline.Silent})
+	ex.request.sendStateQuery(query)
+	ex.stateQuery = result
 	return true
 }
 
@@ -136,11 +136,11 @@ func (ex *exchange) queryState() bool {
 
 // commitAfterMidBatchQuery sends COMMIT if such a message has left its transaction open, and reports
 // whether it did. The client then gets the ReadyForQuery of the COMMIT.
-func (ex *exchange) commitAfterMidBatchQuery(status wire.TxStatus) bool {
-	if status != wire.TxActive || ex.session.Tx.Status() != wire.TxIdle || ex.pipeline.CurrentEffects().Begins() {
+func (r *requestWriter) commitAfterMidBatchQuery(status wire.TxStatus) bool {
+	if status != wire.TxActive || r.session.Tx.Status() != wire.TxIdle || r.pipeline.CurrentEffects().Begins() {
 		return false
 	}
-	ex.request = wire.AppendQuery(ex.request, "COMMIT")
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Restore, Visibility: pipeline.Hidden})
+	r.buf = wire.AppendQuery(r.buf, "COMMIT")
+	r.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Restore, Visibility: pipeline.Hidden})
 	return true
 }

@@ -53,25 +53,25 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 			return false, err
 		}
 	case wire.Execute:
-		ex.encodeExecute(frame)
+		ex.request.encodeExecute(frame)
 	case wire.FunctionCall:
 		ex.encodeFunctionCall(frame)
 	case wire.Sync:
 		if ex.pipeline.AwaitingCopyData() {
-			ex.request = append(ex.request, frame...)
+			ex.request.add(frame)
 			ex.pipeline.IgnoreSync()
 			break
 		}
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Sync})
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Sync})
 		ex.pipeline.FinishBatch()
 	case wire.Flush:
-		ex.request = append(ex.request, frame...)
+		ex.request.add(frame)
 		ex.noteFlush()
 	case wire.CopyData:
-		ex.request = append(ex.request, frame...)
+		ex.request.add(frame)
 	case wire.CopyDone, wire.CopyFail:
 		ex.pipeline.EndCopyData()
-		ex.forward(frame, pipeline.Reply{Request: pipeline.CopyEnd})
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.CopyEnd})
 	}
 	ex.consumeInput(size)
 	if typ == wire.Query || typ == wire.Sync {
@@ -79,19 +79,6 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 	}
 	ex.emitLocalIfSafe()
 	return true, nil
-}
-
-// forward sends a frame unchanged and queues the reply that is expected.
-func (ex *exchange) forward(frame []byte, e pipeline.Reply) {
-	ex.request = append(ex.request, frame...)
-	ex.pipeline.Expect(e)
-}
-
-// encodeExecute forwards an Execute message. It assumes that the portal is the one that was bound last.
-func (ex *exchange) encodeExecute(frame []byte) {
-	portal, _, _ := wire.CString(frame[wire.HeaderLen:])
-	ex.pipeline.NoteExecute(portal)
-	ex.forward(frame, pipeline.Reply{Request: pipeline.Execute, Facts: ex.pipeline.Open().Facts(), LogSQL: ex.pipeline.LogSQLOf(portal)})
 }
 
 // encodeLarge streams a frame that is too large to buffer. Its contents are not analyzed, so its
@@ -105,7 +92,7 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 	case wire.CopyData:
 	case wire.Query:
 		ex.isolate(ex.session.worker.parser.OversizedFacts(), true)
-		before := ex.saveUnnamed()
+		before := ex.request.saveUnnamed()
 		ex.session.Statements.DropUnnamed()
 		ex.pipeline.Open().AddStreamedQuery()
 		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
@@ -146,10 +133,10 @@ func (ex *exchange) encodeQuery(frame []byte) {
 		refused = ex.admitStatement(f)
 	}
 	refused = cmp.Or(refused, ex.isolate(f, true))
-	before := ex.saveUnnamed()
+	before := ex.request.saveUnnamed()
 	s.Statements.Unnamed.ClearSQL()
 	if refused != nil {
-		ex.rejectQuery(refused, before)
+		ex.request.rejectQuery(refused, before)
 		return
 	}
 	ex.countStatement(f)
@@ -159,7 +146,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 		ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: string(sql)})
 	}
 	if !ex.encodeTemplate(sql, f, before) {
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: ex.session.statementForLog(sql, nil), UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: ex.session.statementForLog(sql, nil), UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	}
 	ex.pipeline.FinishBatch()
 }
@@ -168,7 +155,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 func (ex *exchange) encodeFunctionCall(frame []byte) {
 	ex.isolate(fastPathCall, true)
 	ex.pipeline.Open().AddFunctionCall()
-	ex.forward(frame, pipeline.Reply{Request: pipeline.Call})
+	ex.request.forward(frame, pipeline.Reply{Request: pipeline.Call})
 	ex.pipeline.FinishBatch()
 }
 
@@ -193,12 +180,12 @@ func (ex *exchange) encodeLargeParse(b []byte) error {
 	e := pipeline.Reply{Request: pipeline.Parse, Facts: f}
 	switch {
 	case name == "":
-		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, ex.saveUnnamed()
+		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, ex.request.saveUnnamed()
 		s.SetStreamedUnnamed(f, s.server)
 	case s.usesClientNames():
 		e.ClientName, e.Previous = name, s.Statements.Lookup(name)
 		s.PutStatement(name, state.NewPrepared(pool.NewStreamedStatement(), f, 0))
-	case ex.serverWillReject(f): // The server reports the error.
+	case ex.request.serverWillReject(f): // The server reports the error.
 	case s.Statements.Has(name):
 		ex.preparePlaceholder(name)
 	default:

@@ -37,12 +37,11 @@ type exchange struct {
 	err     error // err is the error that ends the session, or errParked.
 
 	// Each of these parts has one concern, and its fields show what else it uses; see bind.
-	ahead lookahead // ahead scans the next batch.
+	ahead   lookahead     // ahead scans the next batch.
+	request requestWriter // request holds the bytes to send to the server.
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
-	request  []byte // request holds the bytes to send to the server.
-	sent     int    // sent is how many bytes of request have been written.
 
 	pipeline    pipeline.Queue // pipeline holds the outstanding replies.
 	current     replyState
@@ -112,6 +111,7 @@ type replyState struct {
 func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.session, ex.task = s, t
 	ex.ahead.session, ex.ahead.task, ex.ahead.input, ex.ahead.progress = s, t, &ex.input, &ex.progress
+	ex.request.session, ex.request.pipeline = s, &ex.pipeline
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.
@@ -120,7 +120,8 @@ func (ex *exchange) clear() {
 	ex.slots.Release()
 	ex.read.Reset()
 	ex.dropHeldCancels()
-	*ex = exchange{input: ex.input.Emptied(), output: ex.output.Emptied(), request: stream.Emptied(ex.request),
+	*ex = exchange{input: ex.input.Emptied(), output: ex.output.Emptied(),
+		request:  requestWriter{buf: stream.Emptied(ex.request.buf)},
 		pipeline: ex.pipeline.Emptied(), ahead: lookahead{facts: ex.ahead.facts}, waiter: ex.waiter, read: ex.read}
 }
 
@@ -220,7 +221,7 @@ func (ex *exchange) serverNeedsInput() bool {
 
 // canReceive reports whether there is room for more input from the client.
 func (ex *exchange) canReceive() bool {
-	return ex.input.HasRoom() && len(ex.request)-ex.sent <= maxUnsentBytes
+	return ex.input.HasRoom() && ex.request.hasRoom()
 }
 
 // receive reads from the client as much as fits into the input buffer.
@@ -245,13 +246,10 @@ func (ex *exchange) receive() (bool, error) {
 
 // send writes pending request bytes to the server connection.
 func (ex *exchange) send() (bool, error) {
-	if ex.sent == len(ex.request) || ex.session.server == nil || ex.session.server.Canceling() {
+	if ex.request.empty() || ex.session.server == nil || ex.session.server.Canceling() {
 		return false, nil
 	}
-	n, err := ex.session.server.Socket.TryWrite(ex.request[ex.sent:])
-	if ex.sent += n; ex.sent == len(ex.request) {
-		ex.request, ex.sent = ex.request[:0], 0
-	}
+	n, err := ex.request.write()
 	if n > 0 && ex.retry == retryUnsent {
 		ex.retry = retryIfRejected
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/guard"
 	"github.com/pgherd/pgherd/server/internal/message"
-	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -167,9 +166,9 @@ func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 		return false
 	case typ == wire.Query:
 		ex.ahead.nextFacts(sql)
-		ex.refuseQuery(f, e)
+		ex.request.refuseQuery(f, e)
 	default:
-		ex.pipeline.Expect(ex.rejectParse(message.HiddenName, e))
+		ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
 	}
 	if size > len(b) {
 		ex.disableRetry()
@@ -195,28 +194,9 @@ func (ex *exchange) enforce(guards []*guard.Guard) *wire.Error {
 	return nil
 }
 
-// rejectionInBlockSQL opens a transaction block and fails it. Unlike rejectionSQL it has no syntax error,
-// which would keep BEGIN from running.
-const rejectionInBlockSQL = "BEGIN; SELECT '" + rejectionSQL + "'::pg_catalog.int4"
-
-// refuseQuery fails a Query without running any of its statements. If the Query starts with BEGIN, it leaves
-// a failed transaction block, so that the client's next statements are not committed one by one.
-func (ex *exchange) refuseQuery(f *sqlparse.Facts, e *wire.Error) {
-	before := ex.saveUnnamed()
-	ex.session.Statements.Unnamed.ClearSQL()
-	if !ex.opensBlock(f) {
-		ex.rejectQuery(e, before)
-		return
-	}
-	ex.request = wire.AppendQuery(ex.request, rejectionInBlockSQL)
-	ex.pipeline.Open().AddStatement(ex.session.worker.parser.Parse([]byte("BEGIN")), nil)
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
-	ex.pipeline.FinishBatch()
-}
-
 // opensBlock reports whether a query starts with BEGIN, in a session that may have transaction blocks.
-func (ex *exchange) opensBlock(f *sqlparse.Facts) bool {
-	return f.Kind == sqlparse.Begin && !ex.session.inStatementMode()
+func (s *session) opensBlock(f *sqlparse.Facts) bool {
+	return f.Kind == sqlparse.Begin && !s.inStatementMode()
 }
 
 // guardsOf returns the guards that apply to a statement. f may be nil. sql is nil for a prepared statement.
@@ -270,7 +250,7 @@ func (ex *exchange) previewBatch(parse func(sql []byte) *sqlparse.Facts) (p batc
 			switch {
 			case !g.Blocks():
 				p.limits = append(p.limits, g)
-			case i == 0 && !st.onlyParsed && !ex.opensBlock(st.facts):
+			case i == 0 && !st.onlyParsed && !ex.session.opensBlock(st.facts):
 				p.blocked = g
 			}
 		}

@@ -33,7 +33,7 @@ func (ex *exchange) discardForeignState() (inBatch bool) {
 		server.Plans.RecordDiscard()
 	}
 	if discards != nil {
-		ex.sendHidden(discards...)
+		ex.request.sendHidden(discards...)
 	}
 	return inBatch
 }
@@ -118,7 +118,7 @@ func (ex *exchange) mustKnowTransaction(f *sqlparse.Facts) bool {
 // isolateEarly runs the discards for such a statement before a Parse that starts a batch. They then need no COMMIT,
 // for which the server would log a warning.
 func (ex *exchange) isolateEarly(f *sqlparse.Facts) {
-	if message.HasFixedColumns(f) || !ex.betweenTransactions() || ex.session.InSessionMode() {
+	if message.HasFixedColumns(f) || !ex.request.betweenTransactions() || ex.session.InSessionMode() {
 		return
 	}
 	if f.Kind == sqlparse.Call || f.Kind == sqlparse.Do {
@@ -138,7 +138,7 @@ func (ex *exchange) guardPlans(f *sqlparse.Facts, changes, simple bool) {
 	if !unconfirmed && (plans.Empty() || (!changes && plans.ValidFor(server.Settings))) {
 		return
 	}
-	if ex.runHiddenBefore(discardPlans, f, simple) {
+	if ex.request.runHiddenBefore(discardPlans, f, simple) {
 		ex.pipeline.Open().AddDiscardPlans()
 		plans.RecordDiscard()
 	}
@@ -153,35 +153,6 @@ func (ex *exchange) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool
 	}
 	return f.Traits.Has(sqlparse.MultiStatement) || f.State.Has(settings) || reach.Has(routing.ReachSettings) ||
 		(reach.Has(routing.ReachUnproven) && ex.session.sideEffects(f).State.Has(settings))
-}
-
-// runHiddenBefore makes the server run a hidden statement before the client's statement f, and reports
-// whether that is possible here. It is impossible in a failed transaction, before SET TRANSACTION
-// (which must precede any snapshot), and in the batch of a command that must be alone in its
-// transaction.
-func (ex *exchange) runHiddenBefore(sql string, f *sqlparse.Facts, simple bool) bool {
-	s, q := ex.session, &ex.pipeline
-	switch {
-	case ex.betweenTransactions():
-		ex.sendHidden(sql)
-	case s.Tx.Status() == wire.TxFailed && q.Unanswered() == 0 && q.Open().Facts() == nil:
-		return false
-	case f.Modes != sqlparse.Modes{} && s.Tx.Status() != wire.TxIdle:
-		return false
-	case simple:
-		from := len(q.Outstanding())
-		ex.executeHidden("", sql)
-		ex.syncSilently(from)
-	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences), f.Kind == sqlparse.Vacuum, f.Kind == sqlparse.Utility:
-		return false
-	default:
-		ex.executeHidden("", sql)
-	}
-	return true
-}
-
-func (ex *exchange) betweenTransactions() bool {
-	return ex.pipeline.AtBoundary() && ex.pipeline.Unanswered() == 0 && ex.session.Tx.Status() == wire.TxIdle
 }
 
 // noteBackendState records what an answered batch has left in the backend. After an error, a

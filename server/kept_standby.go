@@ -23,7 +23,7 @@ func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	switch {
 	case !ex.session.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return ex.vacateDatabases(f)
-	case !ex.session.onStandby() || readsNoData(f) || ex.cannotRun(f):
+	case !ex.session.onStandby() || readsNoData(f) || ex.request.cannotRun(f):
 		return nil
 	case ex.ahead.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
@@ -45,7 +45,7 @@ func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 	if e == nil {
 		return false
 	}
-	ex.refuseQuery(fastPathCall, e)
+	ex.request.refuseQuery(fastPathCall, e)
 	ex.disableRetry()
 	ex.input.DropFrame(size)
 	return true
@@ -81,7 +81,7 @@ const renewPollInterval = 100 * time.Millisecond
 // see. It returns an error for the statement if that takes longer than query_wait_timeout or cannot happen.
 func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
-	if ex.input.Offset() < ex.freshUntil || !ex.session.onStandby() || s.KeepsSnapshot() || readsNoData(f) || ex.cannotRun(f) {
+	if ex.input.Offset() < ex.freshUntil || !ex.session.onStandby() || s.KeepsSnapshot() || readsNoData(f) || ex.request.cannotRun(f) {
 		return nil
 	}
 	if ex.pipeline.Unanswered() == 0 && s.KeepsSnapshotAfter(ex.pipeline.Open()) {
@@ -121,11 +121,6 @@ func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 			return pgerr.Canceled()
 		}
 	}
-}
-
-// cannotRun reports whether the server will answer a query only with the error of a failed transaction.
-func (ex *exchange) cannotRun(f *sqlparse.Facts) bool {
-	return f.Kind != sqlparse.Unknown && !f.Traits.Has(sqlparse.MultiStatement) && ex.serverWillReject(f)
 }
 
 // readsNoData reports whether a statement's result is the same however far the standby has replayed. A

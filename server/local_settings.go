@@ -67,25 +67,25 @@ func (ex *exchange) keepsLocalSetting(f *sqlparse.Facts) bool {
 }
 
 // repeatLocalSettings runs the block's statements of that kind on a newly leased server connection.
-func (ex *exchange) repeatLocalSettings() {
-	for _, l := range ex.session.LocalSettings() {
-		ex.session.server.Plans.SettingsChanged()
+func (r *requestWriter) repeatLocalSettings() {
+	for _, l := range r.session.LocalSettings() {
+		r.session.server.Plans.SettingsChanged()
 		if l.Values != "" {
-			ex.repeatStatement(l.SQL+"\x00"+l.Types, l.Values)
+			r.repeatStatement(l.SQL+"\x00"+l.Types, l.Values)
 			continue
 		}
 		for _, statement := range sqlparse.SplitStatements(l.SQL) {
-			ex.repeatStatement(statement+"\x00\x00\x00", "\x00\x00\x00\x00\x00\x00")
+			r.repeatStatement(statement+"\x00\x00\x00", "\x00\x00\x00\x00\x00\x00")
 		}
 	}
 }
 
 // repeatStatement is like sendBlockPrefix. It takes the parts of Parse and Bind that follow the names.
-func (ex *exchange) repeatStatement(parse, bind string) {
-	ex.request = message.AppendParse(ex.request, "", parse)
-	ex.request = wire.AppendFrame(ex.request, wire.Bind, "\x00\x00"+bind)
-	ex.request = wire.AppendFrame(ex.request, wire.Execute, "\x00\x00\x00\x00\x00")
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden, Repeats: true})
+func (r *requestWriter) repeatStatement(parse, bind string) {
+	r.buf = message.AppendParse(r.buf, "", parse)
+	r.addFrame(wire.Bind, "\x00\x00"+bind)
+	r.addFrame(wire.Execute, "\x00\x00\x00\x00\x00")
+	r.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden, Repeats: true})
 }
 
 // onRepeatFailed handles a server that rejects a setting that another one has accepted, and so skips the batch. A
@@ -97,7 +97,7 @@ func (ex *exchange) onRepeatFailed(e *wire.Error) error {
 	}
 	ex.output.DropUnscanned()
 	ex.session.dropServer()
-	ex.request, ex.sent = ex.request[:0], 0
+	ex.request.discard()
 	return ex.failPendingBatches(e)
 }
 

@@ -85,7 +85,7 @@ func (ex *exchange) pendingReplyFor(typ byte, body []byte) pipeline.Reply {
 	case wire.Execute:
 		q := ex.resolveLocalStatement(known.Portal(first))
 		if q != nil && q.Err != nil {
-			return ex.rejectLocal(message.HiddenName, q, q.Err)
+			return ex.request.rejectLocal(message.HiddenName, q, q.Err)
 		}
 		return pipeline.Reply{Request: pipeline.LocalExecute, Local: q}
 	case wire.Close:
@@ -113,25 +113,13 @@ func (ex *exchange) handleLocalParse(name string, rest []byte) pipeline.Reply {
 		q.Err = e
 	}
 	if e := ex.session.validateLocal(q); e != nil {
-		return ex.rejectLocal(name, q, e)
+		return ex.request.rejectLocal(name, q, e)
 	}
 	ex.session.Statements.Locals.Store(name, q)
 	if name == "" {
 		ex.session.Statements.DropUnnamed()
 	}
 	return pipeline.Reply{Request: pipeline.LocalParse, Local: q}
-}
-
-// rejectLocal fails a local statement, so that the following messages are skipped up to Sync. If the
-// session has a server connection, the server does the skipping.
-func (ex *exchange) rejectLocal(name string, q *local.Statement, e *wire.Error) pipeline.Reply {
-	if ex.session.server == nil {
-		ex.pipeline.SkipToSync()
-		return pipeline.Reply{Request: pipeline.LocalError, Local: q}
-	}
-	reply := ex.rejectParse(name, e)
-	reply.Local = q
-	return reply
 }
 
 // writeLocalReply appends the reply to a message about a local statement.

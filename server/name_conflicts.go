@@ -52,12 +52,3 @@ func (ex *exchange) useConflicts(name string) bool {
 	server, _ := ex.session.server.Statements.Find(p.Statement().Name, p.ParseSeq())
 	return ex.pipeline.NameConflicts(name, server) || ex.pipeline.SQLConflicts(p.Facts())
 }
-
-// saveUnnamed takes the unnamed statement that is about to be replaced, if the server may skip the
-// replacement. Otherwise it returns nil.
-func (ex *exchange) saveUnnamed() *state.Unnamed {
-	if !ex.pipeline.NextMayBeSkipped() {
-		return nil
-	}
-	return ex.session.Statements.TakeUnnamed()
-}

@@ -10,7 +10,6 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
-	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -84,28 +83,21 @@ func (ex *exchange) execSQL(sql string) (err error) {
 // queryColumn runs statements on the session's server connection and returns the values of the single
 // result column. No other request may be in progress.
 func (ex *exchange) queryColumn(statements ...string) ([]string, error) {
-	return ex.readColumn(ex.appendTransaction(nil, statements...), resetTimeout)
-}
-
-// sendHidden queues statements for the server whose results the client does not see.
-func (ex *exchange) sendHidden(statements ...string) {
-	ex.request = ex.appendTransaction(ex.request, statements...)
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
+	return ex.readColumn(ex.session.appendTransaction(nil, statements...), resetTimeout)
 }
 
 // appendTransaction is appendInternal outside a transaction block.
-func (ex *exchange) appendTransaction(b []byte, statements ...string) []byte {
-	if ex.session.MayBeSerializable() {
+func (s *session) appendTransaction(b []byte, statements ...string) []byte {
+	if s.MayBeSerializable() {
 		statements = append([]string{sql.ReadCommitted}, statements...)
 	}
-	return ex.appendInternal(b, statements...)
+	return s.appendInternal(b, statements...)
 }
 
 // appendInternal appends a batch of pgherd's own statements, which ends with one ReadyForQuery. A
 // simple Query would drop the unnamed statement on the server, so the extended protocol is used if that
 // statement was streamed.
-func (ex *exchange) appendInternal(b []byte, statements ...string) []byte {
-	s := ex.session
+func (s *session) appendInternal(b []byte, statements ...string) []byte {
 	if !s.Statements.Unnamed.StreamedOn(s.server) {
 		s.Statements.Unnamed.MarkUnparsed()
 		return wire.AppendQuery(b, strings.Join(statements, ";"))
@@ -117,21 +109,6 @@ func (ex *exchange) appendInternal(b []byte, statements ...string) []byte {
 	}
 	b = message.AppendForStatement(b, wire.Close, message.HiddenName)
 	return wire.AppendFrame(b, wire.Sync, "")
-}
-
-// executeHidden executes sql within the current batch and hides the result from the client. name is the
-// statement that sql prepares, if any. It first closes the hidden statement, which an earlier failure
-// may have left behind.
-func (ex *exchange) executeHidden(name, sql string) {
-	ex.closeStatement(message.HiddenName, "")
-	ex.request = message.AppendHidden(ex.request, sql)
-	ex.pipeline.NoteHiddenExecute()
-	for _, r := range [...]pipeline.Request{pipeline.Parse, pipeline.Bind} {
-		ex.pipeline.Expect(pipeline.Reply{Request: r, Visibility: pipeline.Hidden})
-	}
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Visibility: pipeline.Hidden, ServerName: name})
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden})
-	ex.closeStatement(message.HiddenName, "")
 }
 
 // readColumn is roundTrip for a request that returns one column.

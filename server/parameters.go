@@ -57,9 +57,9 @@ func (ex *exchange) syncSettings() error {
 	case !s.server.Settings.CannotFail(steps), hasCustom && !ex.maySendGuarded():
 		return ex.dropExtensionSettings(ex.applySettings(steps))
 	case hasCustom:
-		ex.sendGuarded(pool.StepsSQL(steps))
+		ex.request.sendGuarded(pool.StepsSQL(steps))
 	default:
-		ex.request = wire.AppendQuery(ex.request, s.server.ShortestSQL(steps, want))
+		ex.request.buf = wire.AppendQuery(ex.request.buf, s.server.ShortestSQL(steps, want))
 		ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
 	}
 	s.server.Settings = want

@@ -26,15 +26,15 @@ func (ex *exchange) encodeParse(frame []byte) error {
 	}
 	f := ex.ahead.nextFacts(sql)
 	if e := s.validateStatement(s.details(f, func() []byte { return sql })); e != nil {
-		ex.pipeline.Expect(ex.rejectParse(string(name), e))
+		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
 	if e := s.checkPreparedSize(name, len(body)); e != nil {
-		ex.pipeline.Expect(ex.rejectParse(string(name), e))
+		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
 	if e := ex.awaitFreshStandby(f); e != nil { // The statement may name a table that has just been created.
-		ex.pipeline.Expect(ex.rejectParse(string(name), e))
+		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
 	ex.isolateEarly(f)
@@ -46,13 +46,13 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		ex.forwardNamedParse(string(name), frame, state.NewPrepared(pool.NewClientNamedStatement(string(name), body), f, 0))
 		return nil
 	}
-	if ex.serverWillReject(f) {
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Parse})
+	if ex.request.serverWillReject(f) {
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Parse})
 		return nil
 	}
 	if _, ok := s.Statements.Find(name); ok { // Let the server report the duplicate name.
 		ex.preparePlaceholder(string(name))
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Parse})
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Parse})
 		return nil
 	}
 	s.PutStatement(string(name), state.NewPrepared(ex.statementFor(body, f), f, s.cluster.parses.next()))
@@ -90,18 +90,7 @@ func (ex *exchange) constantsDiffer() bool {
 func (ex *exchange) forwardNamedParse(name string, frame []byte, p state.Prepared) {
 	before := ex.session.Statements.Lookup(name)
 	ex.session.PutStatement(name, p)
-	ex.forward(frame, pipeline.Reply{Request: pipeline.Parse, ClientName: name, Previous: before})
-}
-
-// serverWillReject reports whether a single statement is certain to fail, because the transaction has failed
-// and the statement does not end it.
-func (ex *exchange) serverWillReject(f *sqlparse.Facts) bool {
-	if ex.session.Tx.Status() != wire.TxFailed {
-		return false
-	}
-	allowedAfterFailure := f.Traits.Has(sqlparse.Ends) || f.Kind == sqlparse.RollbackTo || f.Kind == sqlparse.Empty
-	mayEndEarlier := ex.pipeline.Open().Ends() || ex.pipeline.Open().Facts() != nil || ex.pipeline.Unanswered() > 0
-	return !allowedAfterFailure && !mayEndEarlier
+	ex.request.forward(frame, pipeline.Reply{Request: pipeline.Parse, ClientName: name, Previous: before})
 }
 
 // prepare parses a client's statement on the server connection and asks the server to describe it. It
@@ -115,26 +104,17 @@ func (ex *exchange) prepare(p state.Prepared, e pipeline.Reply) string {
 	if private || p.ClientKnowsColumns() {
 		statementID = name
 	}
-	ex.registerStatement(name, statementID, s.cluster.parses.current())
+	ex.request.registerStatement(name, statementID, s.cluster.parses.current())
 	ex.prepareExecuteTargets(e.Facts)
 	s.group.Counts().ServerParses++
 	// ensurePrepared has checked that the SQL can be encoded.
 	body, _ := charset.Reencode(p.Statement().Body(), p.Reported(), s.Settings.Reported())
-	ex.request = message.AppendParse(ex.request, name, body)
+	ex.request.buf = message.AppendParse(ex.request.buf, name, body)
 	e.ServerName = name
 	ex.pipeline.Expect(e)
 	ex.pipeline.Open().NoteParse(p.Facts())
 	ex.describeAfterParse(name, p, private)
 	return name
-}
-
-// registerStatement records a statement that the server is about to parse; see pool.Statements.Add. To
-// make room, it closes the least recently used statement or one that is no longer in use.
-func (ex *exchange) registerStatement(name, statementID string, parsed uint64) {
-	evicted, evictedID := ex.session.server.Statements.Add(name, statementID, parsed, ex.session.config().Pool.MaxPreparedStatements)
-	if evicted != "" {
-		ex.closeStatement(evicted, evictedID)
-	}
 }
 
 // errAwaitingDescribe means that a message must wait until the server has described its statement, or has
@@ -197,9 +177,9 @@ func (ex *exchange) resolveUnnamed() (server string, p state.Prepared, err error
 	case n.StreamedOn(s.server):
 		return "", state.NewPrepared(pool.NewStreamedStatement(), n.Facts(), 0), nil
 	case n.Body() == nil:
-		ex.closeStatement("", "")
+		ex.request.closeStatement("", "")
 	case n.TakeChanged():
-		ex.pipeline.Expect(ex.rejectParse(message.HiddenName, pgerr.ResultTypeChanged()))
+		ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, pgerr.ResultTypeChanged()))
 		server = message.HiddenName
 	case len(n.Description()) > 0 && ex.pipeline.DescribePending(""):
 		err = errAwaitingDescribe
@@ -218,11 +198,11 @@ func (ex *exchange) reparseUnnamed() error {
 	body, columns := n.AsDescribed()
 	body, encodable := charset.Reencode(body, n.Reported(), s.Settings.Reported())
 	if !encodable {
-		ex.closeStatement("", "")
+		ex.request.closeStatement("", "")
 		return nil
 	}
 	ex.prepareExecuteTargets(n.Facts())
-	ex.request = message.AppendParse(ex.request, "", body)
+	ex.request.buf = message.AppendParse(ex.request.buf, "", body)
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: n.Facts(), UnnamedEffect: pipeline.ReparsesUnnamed})
 	n.MarkParsed(s.server, false)
 	return ex.verifyUnnamed(columns)
@@ -241,7 +221,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 			return errAwaitingDescribe
 		}
 		if e := ex.admitStatement(f); e != nil {
-			ex.pipeline.Expect(ex.rejectParse(message.HiddenName, e))
+			ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
 			if size > len(b) {
 				ex.disableRetry()
 				ex.input.DropFrame(size)
@@ -268,7 +248,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		ex.syncNames(p.Facts(), d)
 		ex.noteParameterTypes(name)
 		if needsOwnTransaction(p.Facts()) && ex.pipeline.OnlyHiddenInTransaction(ex.session.Tx.Status() == wire.TxIdle) {
-			ex.executeHidden("", "COMMIT") // Unlike a Sync, this does not end the skipping after an error.
+			ex.request.executeHidden("", "COMMIT") // Unlike a Sync, this does not end the skipping after an error.
 		}
 		if ex.keepsLocalSetting(p.Facts()) {
 			text, types, _ := strings.Cut(ex.session.bodyOf(name), "\x00")
@@ -277,12 +257,12 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 	}
 	ex.pipeline.NoteBind(portal, p.Facts())
 	ex.noteBound(portal, name, rest)
-	head, at := wire.Begin(ex.request, wire.Bind)
+	head, at := wire.Begin(ex.request.buf, wire.Bind)
 	head = wire.AppendString(wire.AppendString(head, portal), server)
-	ex.request = wire.End(append(head, rest...), at)
+	ex.request.buf = wire.End(append(head, rest...), at)
 	ex.pipeline.Expect(ex.expectUse(pipeline.Bind, p, name, server))
 	if missing := size - len(b); missing > 0 {
-		message.SetLength(ex.request[at:], len(ex.request)-at-1+missing)
+		message.SetLength(ex.request.buf[at:], len(ex.request.buf)-at-1+missing)
 		ex.disableRetry()
 		ex.consumeInput(len(b))
 		ex.input.StreamFrame(missing)
@@ -317,21 +297,21 @@ func (ex *exchange) encodeDescribeOrClose(typ byte, frame []byte) error {
 	}
 	switch {
 	case kind == 'P' && typ == wire.Describe:
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Describe})
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Describe})
 	case kind == 'P':
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Close})
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Close})
 	case typ == wire.Describe:
 		server, p, err := ex.resolveStatement(name)
 		if err != nil {
 			return err
 		}
 		ex.prepareExecuteTargets(p.Facts()) // Describe looks up the target of an EXECUTE again.
-		ex.request = message.AppendForStatement(ex.request, wire.Describe, server)
+		ex.request.buf = message.AppendForStatement(ex.request.buf, wire.Describe, server)
 		ex.pipeline.Expect(ex.expectUse(pipeline.DescribeStatement, p, name, server))
 	case len(name) == 0:
-		before := ex.saveUnnamed()
+		before := ex.request.saveUnnamed()
 		ex.session.Statements.DropUnnamed()
-		ex.forward(frame, pipeline.Reply{Request: pipeline.Close, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Close, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	case ex.session.usesClientNames():
 		ex.forwardNamedClose(string(name), frame)
 	default: // Other sessions may use the statement on the server connection.
@@ -356,7 +336,7 @@ func (ex *exchange) encodeClose(name string) {
 func (ex *exchange) forwardNamedClose(name string, frame []byte) {
 	before := ex.session.Statements.Lookup(name)
 	ex.session.Statements.Remove(name)
-	ex.forward(frame, pipeline.Reply{Request: pipeline.Close, ClientName: name, Previous: before})
+	ex.request.forward(frame, pipeline.Reply{Request: pipeline.Close, ClientName: name, Previous: before})
 }
 
 // checkPreparedSize returns an error if another named statement of size bytes would exceed

@@ -15,7 +15,7 @@ import (
 // has started.
 func (ex *exchange) releaseIfDone() bool {
 	s := ex.session
-	inTransit := ex.input.FrameRemaining() > 0 || ex.output.Streaming() || len(ex.request) > 0
+	inTransit := ex.input.FrameRemaining() > 0 || ex.output.Streaming() || !ex.request.empty()
 	unanswered := !ex.pipeline.Empty() || ex.pipeline.Skipping() || ex.current.readyDeferred
 	if inTransit || unanswered || (s.server != nil && !ex.pipeline.AtBoundary()) || ex.awaitsSequenceCall() {
 		return false
@@ -89,7 +89,7 @@ var errNotReusable = errors.New("server connection is not in a reusable state")
 // the connection is idle and can be reset.
 func (ex *exchange) recycleServer() {
 	s := ex.session
-	idle := s.Tx.Status() == wire.TxIdle && ex.pipeline.Idle() && len(ex.request) == 0
+	idle := s.Tx.Status() == wire.TxIdle && ex.pipeline.Idle() && ex.request.empty()
 	if s.server == nil || !idle || ex.disconnectForwarded() || s.OnServer.Pin() == sqlparse.PinProcess {
 		return
 	}

@@ -347,7 +347,7 @@ func (ex *exchange) onReady(frame []byte) error {
 		ex.output.ConsumeFrame(frame, false)
 		return ex.onPositionReady()
 	}
-	visible := request == pipeline.Restore || (visibility == pipeline.Shown && !ex.restoreStartupSettings() && !(midBatch && ex.commitAfterMidBatchQuery(status)))
+	visible := request == pipeline.Restore || (visibility == pipeline.Shown && !ex.restoreStartupSettings() && !(midBatch && ex.request.commitAfterMidBatchQuery(status)))
 	if visible {
 		ex.forwardDelayedTag()
 		ex.reportParameters()

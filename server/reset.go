@@ -2,10 +2,7 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/internal/message"
-	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -85,7 +82,7 @@ func (ex *exchange) resetBackend(want pool.Settings) error {
 	if !s.server.Settings.AcceptsAgain(steps) || !ex.maySendGuarded() {
 		return ex.resetAndWait()
 	}
-	ex.sendGuarded(sql.ResetInBlock + ";" + pool.StepsSQL(steps))
+	ex.request.sendGuarded(sql.ResetInBlock + ";" + pool.StepsSQL(steps))
 	s.server.RecordReset()
 	s.server.Settings = want
 	return nil
@@ -93,16 +90,6 @@ func (ex *exchange) resetBackend(want pool.Settings) error {
 
 func (ex *exchange) maySendGuarded() bool {
 	return !ex.session.inbox.Subscribed() && !ex.fallback.verbatim && ex.ahead.batch.failsInFailedBlock()
-}
-
-// sendGuarded sends statements ahead of the scanned batch, which runs only if they succeed.
-func (ex *exchange) sendGuarded(statements string) {
-	// No Sync follows BEGIN, so if that fails, the server skips everything up to the end of the client's batch.
-	// Any later error leaves a failed transaction block, in which the batch fails too. pgherd then closes the connection.
-	ex.request = message.AppendExecute(message.AppendParse(ex.request, "", sql.BeginReset+"\x00\x00\x00"), "", "")
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden})
-	ex.request = wire.AppendQuery(ex.request, statements+";COMMIT")
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Reset, Visibility: pipeline.Hidden})
 }
 
 func (ex *exchange) resetAndWait() error {

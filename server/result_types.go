@@ -22,7 +22,7 @@ import (
 // describeAfterParse sends a hidden Describe for a statement that was just parsed. private is set if
 // other sessions must not use the statement.
 func (ex *exchange) describeAfterParse(server string, p state.Prepared, private bool) {
-	ex.request = message.AppendForStatement(ex.request, wire.Describe, server)
+	ex.request.buf = message.AppendForStatement(ex.request.buf, wire.Describe, server)
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden, Facts: p.Facts(),
 		DescribeCheck: &pipeline.DescribeCheck{ClientName: p.Name(), ServerName: server, Statement: p.Statement(), Private: private}})
 }
@@ -79,7 +79,7 @@ func (ex *exchange) verifyUnnamed(columns string) error {
 		return nil
 	}
 	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: ex.retry.readOnly() && ex.canRetry() && !ex.pipeline.ClientWaiting()}
-	ex.request = message.AppendForStatement(ex.request, wire.Describe, "")
+	ex.request.buf = message.AppendForStatement(ex.request.buf, wire.Describe, "")
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
 		Facts: ex.session.Statements.Unnamed.Facts(), DescribeCheck: check})
 	if check.Overtaken {
@@ -108,7 +108,7 @@ func (ex *exchange) verifyColumns(p state.Prepared) (string, error) {
 	s := ex.session
 	if p.ResultTypeChanged() {
 		s.Statements.SetResultTypeChanged(p, false)
-		ex.pipeline.Expect(ex.rejectParse(p.Name(), pgerr.ResultTypeChanged()))
+		ex.pipeline.Expect(ex.request.rejectParse(p.Name(), pgerr.ResultTypeChanged()))
 		return message.HiddenName, nil
 	}
 	if ex.pipeline.DescribePending(p.Name()) {

@@ -36,7 +36,7 @@ func (ex *exchange) retryOnOtherConn(err *wire.Error) bool {
 // to be encoded again.
 func (ex *exchange) dropServerAndRetry() {
 	ex.session.dropServer()
-	ex.request, ex.sent = ex.request[:0], 0
+	ex.request.discard()
 	ex.resendBatch()
 }
 
@@ -67,7 +67,7 @@ func (ex *exchange) retryElsewhere(reusable bool, closed ...string) {
 // leavesNoTrace reports whether the server has received all of the batch and nothing else, and the batch changes no
 // session state.
 func (ex *exchange) leavesNoTrace() bool {
-	whole := (ex.pipeline.HoldsOneBatch() || ex.described.open) && len(ex.request) == 0 && ex.input.FrameRemaining() == 0 && ex.position.on == nil
+	whole := (ex.pipeline.HoldsOneBatch() || ex.described.open) && ex.request.empty() && ex.input.FrameRemaining() == 0 && ex.position.on == nil
 	return whole && ex.pipeline.CurrentEffects().LeavesNoState() && !ex.session.OnServer.Listens()
 }
 

@@ -9,10 +9,7 @@ import (
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
-	"github.com/pgherd/pgherd/server/internal/pipeline"
-	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -108,31 +105,4 @@ func (c *pgCluster) checkSetting(name, value string) *wire.Error {
 		}
 	}
 	return nil
-}
-
-// rejectionSQL is sent in place of a statement that pgherd rejects. The resulting syntax error fails
-// the transaction on the server, and the client gets pgherd's error instead. The words appear in the
-// server's log.
-const rejectionSQL = "refused by pgherd"
-
-// rejectQuery fails a simple Query with an error of pgherd's. before is the unnamed statement that the
-// Query discards.
-func (ex *exchange) rejectQuery(e *wire.Error, before *state.Unnamed) {
-	ex.request = wire.AppendQuery(ex.request, rejectionSQL)
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
-	ex.pipeline.FinishBatch()
-}
-
-// rejectParse fails a Parse with an error of pgherd's, and returns the reply to expect. Rejecting a
-// named statement leaves the unnamed statement intact.
-func (ex *exchange) rejectParse(name string, e *wire.Error) pipeline.Reply {
-	reply := pipeline.Reply{Request: pipeline.Parse, ReplacementErr: e}
-	if name != "" {
-		name = message.HiddenName
-	} else {
-		reply.UnnamedEffect, reply.PreviousUnnamed = pipeline.ReplacesUnnamed, ex.saveUnnamed()
-		ex.session.Statements.DropUnnamed()
-	}
-	ex.request = message.AppendParse(ex.request, name, rejectionSQL+"\x00\x00\x00")
-	return reply
 }

@@ -63,7 +63,7 @@ func (ex *exchange) mustDiscardSequences() bool {
 // discardSequencesInBatch runs the discard at the start of the client's batch, which spares the server a reply of its own.
 func (ex *exchange) discardSequencesInBatch() {
 	ex.session.server.Sequences = pool.SequenceValues{Mixed: true} // Mixed lasts until the batch has succeeded.
-	ex.executeHidden("", discardSequences)
+	ex.request.executeHidden("", discardSequences)
 	ex.pipeline.Open().AddDiscardSequences()
 }
 
@@ -86,7 +86,7 @@ func (ex *exchange) guardSequences(f *sqlparse.Facts, simple bool) bool {
 	case c.CachesSequences(), len(f.Tables)+len(f.Functions) == 0:
 		return true
 	}
-	if ex.runHiddenBefore(discardSequences, f, simple) {
+	if ex.request.runHiddenBefore(discardSequences, f, simple) {
 		e.AddDiscardSequences()
 	}
 	return e.DiscardsSequences() || !f.Traits.Has(sqlparse.Sequences|sqlparse.MultiStatement)

@@ -21,7 +21,7 @@ import (
 func (ex *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
 	s := ex.session
 	ex.prepareExecuteTargets(f)
-	before := ex.saveUnnamed()
+	before := ex.request.saveUnnamed()
 	s.Statements.SetUnnamed(body, f, s.server, s.Settings.Reported())
 	e := pipeline.Reply{Request: pipeline.Parse, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
 	how, age := ex.shortcutFor(shortcutRequest{onEncoding, wire.Parse, body, f})
@@ -30,9 +30,9 @@ func (ex *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
 		e.Request = pipeline.LocalParse
 	case how == rewriteUnnamed && !relativeTimeLiteral.Match(body):
 		e.ServerName = ex.nameUnnamed(body)
-		ex.request = message.AppendParse(ex.request, e.ServerName, body)
+		ex.request.buf = message.AppendParse(ex.request.buf, e.ServerName, body)
 	default:
-		ex.request = append(ex.request, frame...)
+		ex.request.add(frame)
 		ex.pipeline.Open().NoteParse(f)
 	}
 	s.Statements.Unnamed.MarkParsed(s.server, e.Request == pipeline.LocalParse || e.ServerName != "")
@@ -52,7 +52,7 @@ func (ex *exchange) parsedWithin(body []byte, age time.Duration) string {
 func (ex *exchange) nameUnnamed(body []byte) string {
 	s := ex.session
 	name := s.server.Statements.NewName()
-	ex.registerStatement(name, s.server.Statements.UnnamedKey(s.Settings.Current(), body), uint64(s.now()))
+	ex.request.registerStatement(name, s.server.Statements.UnnamedKey(s.Settings.Current(), body), uint64(s.now()))
 	return name
 }
 
@@ -83,12 +83,12 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 			return false
 		}
 		name = ex.nameUnnamed(t.Body)
-		ex.request = message.AppendParse(ex.request, name, t.Body)
+		ex.request.buf = message.AppendParse(ex.request.buf, name, t.Body)
 		e.Request, e.ServerName, e.ReusedName = pipeline.Parse, name, name
 		ex.pipeline.Expect(e)
 		e = pipeline.Reply{Visibility: pipeline.ErrorsOnly, Rewritten: rewritten, Facts: f}
 	}
-	ex.request = message.AppendTemplate(ex.request, name, t)
+	ex.request.buf = message.AppendTemplate(ex.request.buf, name, t)
 	e.Request, e.ReusedName = pipeline.Bind, name
 	ex.pipeline.Expect(e)
 	if t.ReturnsRows {

@@ -22,7 +22,7 @@ func (ex *exchange) splitBefore(typ byte) bool {
 		return false
 	}
 	ex.pipeline.BeginSplit(pipeline.SplitInFrames)
-	ex.request = wire.AppendFrame(ex.request, wire.Sync, "")
+	ex.request.addFrame(wire.Sync, "")
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
 	ex.pipeline.FinishBatch()
 	return true

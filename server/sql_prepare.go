@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/charset"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -22,16 +21,7 @@ func (ex *exchange) syncNamesForQuery(f *sqlparse.Facts, d *sqlparse.Details, ge
 	before := len(ex.pipeline.Outstanding())
 	ex.noteCalls(f, getSQL)
 	ex.syncNames(f, d)
-	ex.syncSilently(before)
-}
-
-// syncSilently appends a Sync if more than n replies are pending, and hides the errors of all requests
-// after the first n from the client.
-func (ex *exchange) syncSilently(n int) {
-	if ex.pipeline.SilenceAfter(n) {
-		ex.request = wire.AppendFrame(ex.request, wire.Sync, "")
-		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync, Visibility: pipeline.Silent})
-	}
+	ex.request.syncSilently(before)
 }
 
 // syncNames synchronizes the statement names that a query prepares, deallocates or executes. In the
@@ -162,9 +152,9 @@ func (ex *exchange) prepareUnderClientName(name string, p state.Prepared) {
 		return
 	}
 	if p.Statement().SQL {
-		ex.executeHidden(name, body)
+		ex.request.executeHidden(name, body)
 	} else {
-		ex.request = message.AppendParse(ex.request, name, body)
+		ex.request.buf = message.AppendParse(ex.request.buf, name, body)
 		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, ServerName: name})
 	}
 	parsed := s.cluster.parses.current()
@@ -185,7 +175,7 @@ func (ex *exchange) preparePlaceholder(name string) {
 	if _, ok := s.server.Statements.Lookup(name); ok || s.usesClientNames() {
 		return
 	}
-	ex.request = message.AppendParse(ex.request, name, "\x00\x00\x00")
+	ex.request.buf = message.AppendParse(ex.request.buf, name, "\x00\x00\x00")
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, ServerName: name})
 	s.server.Statements.Put(name, emptyStatement, 0)
 }
@@ -197,15 +187,8 @@ func (ex *exchange) freeName(name string) {
 	// A shared statement belongs to no single session and stays.
 	if statementID, ok := statements.Lookup(name); ok && statementID != name && !ex.session.usesClientNames() {
 		statements.Remove(name)
-		ex.closeStatement(name, statementID)
+		ex.request.closeStatement(name, statementID)
 	}
-}
-
-// closeStatement sends a hidden Close for a name that is, or may be, in use on the server connection.
-// statementID identifies the statement under that name, or is empty if it is unknown.
-func (ex *exchange) closeStatement(name, statementID string) {
-	ex.request = message.AppendForStatement(ex.request, wire.Close, name)
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden, ServerName: name, ClosedID: statementID})
 }
 
 // forwardError forwards or hides an ErrorResponse. If a replacement error is set, the client gets that

@@ -49,7 +49,7 @@ func (ex *exchange) sendProof(route routing.Route) {
 	if route.MustReplay == 0 {
 		return
 	}
-	ex.request = wire.AppendFrame(ex.appendProof(ex.request, route), wire.Sync, "")
+	ex.request.buf = wire.AppendFrame(ex.appendProof(ex.request.buf, route), wire.Sync, "")
 	ex.position = positionQuery{on: ex.session.server, proves: route.MustReplay, sent: ex.task.Loop().Now()}
 	ex.expectPosition()
 }

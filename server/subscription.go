@@ -108,7 +108,7 @@ func (ex *exchange) unlistenOnServer(added []string) (err error) {
 	if inbox := &ex.session.inbox; inbox.Subscribed() && len(added) > 0 {
 		inbox.Overlap(ex.task, added, &ex.output, func() { _, err = ex.queryColumn("UNLISTEN *") })
 	} else {
-		ex.sendHidden("UNLISTEN *")
+		ex.request.sendHidden("UNLISTEN *")
 	}
 	return err
 }
@@ -193,7 +193,7 @@ func (ex *exchange) prepareKeptServer() (ready bool, err error) {
 // replace the session's.
 func (ex *exchange) restoreChannels() {
 	s := ex.session
-	ex.sendHidden(notify.ListenStatements(s.inbox.Channels())...)
+	ex.request.sendHidden(notify.ListenStatements(s.inbox.Channels())...)
 	s.inbox.SetRestored(true)
 	s.OnServer.MarkUnknown(sqlparse.StateChannels)
 }

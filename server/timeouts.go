@@ -116,11 +116,11 @@ func (s *session) checkTimeouts(now time.Time) {
 	ex := s.exchange
 	running := ex != nil && s.server != nil && !ex.pipeline.Empty()
 	unsynced := ex != nil && s.server != nil && !ex.pipeline.AtBoundary() // an implicit transaction is open
-	halfSent := ex != nil && ex.input.FrameRemaining() > 0 && !ex.pipeline.AwaitingCopyData() && len(ex.request) == 0
+	halfSent := ex != nil && ex.input.FrameRemaining() > 0 && !ex.pipeline.AwaitingCopyData() && ex.request.empty()
 	silent := ex == nil || (!ex.meter.Waiting() && (!running || halfSent))
 	inTransaction := s.Tx.Status() != wire.TxIdle || unsynced
 	if unsynced && running && ex.input.FrameRemaining() == 0 && p.IdleTransactionTimeout > 0 {
-		ex.requestFlush() // Only the replies show whether the server is still working.
+		ex.request.askForReplies() // Only the replies show whether the server is still working.
 		ex.task.Wake()
 	}
 	query := w.query.elapsed(running, s.activity.answers, now)
@@ -190,7 +190,7 @@ func (ex *exchange) cancelAbandonedQuery() {
 		s.cluster.pools.Cancel(s.server)
 		return
 	}
-	if !ex.running && ex.pipeline.ClientWaiting() && len(ex.request) == 0 && ex.skipOwnBatches() {
+	if !ex.running && ex.pipeline.ClientWaiting() && ex.request.empty() && ex.skipOwnBatches() {
 		s.cluster.pools.Cancel(s.server)
 	}
 }

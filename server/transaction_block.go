@@ -7,8 +7,6 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/internal/message"
-	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -45,26 +43,11 @@ func (ex *exchange) sendDeferredBegin() {
 		begin = beginSQL(modes)
 		s.worker.beginSQL[modes] = begin
 	}
-	ex.sendBlockPrefix(begin)
-	ex.repeatLocalSettings()
+	ex.request.sendBlockPrefix(begin)
+	ex.request.repeatLocalSettings()
 	if s.Tx.HasSnapshot() && !ex.ahead.batch.takesSnapshot() {
-		ex.sendBlockPrefix("SELECT") // Take a snapshot, as the block's earlier reads did.
+		ex.request.sendBlockPrefix("SELECT") // Take a snapshot, as the block's earlier reads did.
 	}
-}
-
-// sendBlockPrefix executes sql ahead of the client's batch, and keeps it prepared on the server. It
-// sends no Sync, so the reply arrives with the batch's. If the statement fails, the server skips the
-// batch, and the connection is closed.
-func (ex *exchange) sendBlockPrefix(sql string) {
-	s := ex.session
-	name, known := s.server.Statements.Find(sql, 0)
-	if !known {
-		name = s.server.Statements.NewName()
-		ex.registerStatement(name, sql, 0)
-		ex.request = message.AppendParse(ex.request, name, sql+"\x00\x00\x00")
-	}
-	ex.request = message.AppendExecute(ex.request, "", name)
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Begin, Visibility: pipeline.Hidden})
 }
 
 // noteBlockTie records whether the batch ties its transaction block to the session's server connection,
