@@ -2,9 +2,6 @@ package server
 
 import (
 	"context"
-	"time"
-
-	"github.com/pgherd/pgherd/internal/reactor"
 )
 
 // cancelTarget is the session that a cancel request or signal is for.
@@ -104,23 +101,12 @@ func (ex *exchange) dropHeldCancels() bool {
 	return len(held) > 0
 }
 
-// awaitCancelDelivered waits until no cancel request is on its way to the session's server connection.
-func (ex *exchange) awaitCancelDelivered(deadline time.Time) error {
-	for ex.session.server.Canceling() {
-		ex.progress.yielded = true
-		if !ex.task.Wait(deadline) {
-			return reactor.ErrTimeout
-		}
-	}
-	return nil
-}
-
 // skipOwnBatches reads and discards the replies to the batches of pgherd's own that the server must answer
 // first, for a session that is ending. It reports whether the server has run them all without an error.
 func (ex *exchange) skipOwnBatches() bool {
 	for ; ex.pipeline.OwnBatchFirst(); ex.pipeline.Pop() {
 		ex.output.MoveScannedToLocal()
-		if _, err := ex.roundTrip(nil, resetTimeout, nil); err != nil {
+		if _, err := ex.queries.roundTrip(nil, resetTimeout, nil); err != nil {
 			return false
 		}
 	}

@@ -81,7 +81,7 @@ func (ex *exchange) askForIsolation() error {
 	}
 	asked := time.Now()
 	ex.output.MoveScannedToLocal()
-	level, err := ex.readColumn(wire.AppendQuery(nil, sql.ConfiguredIsolation), resetTimeout)
+	level, err := ex.queries.readColumn(wire.AppendQuery(nil, sql.ConfiguredIsolation), resetTimeout)
 	if _, refused := err.(*wire.Error); refused && !pgerr.IsConnFatal(err) {
 		return nil // Another session's timeout may have canceled the query. The next transaction asks again.
 	}

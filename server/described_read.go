@@ -115,7 +115,7 @@ const maxDescribedWait = 2 * time.Second
 // queryInOpenBatch runs a statement without ending the open batch. It closes the connection if that fails.
 func (ex *exchange) queryInOpenBatch(request []byte, row func(frame []byte)) {
 	ex.progress.yielded = true
-	if _, err := ex.roundTripUntil(wire.CommandComplete, wire.AppendFrame(request, wire.Flush, ""), maxDescribedWait, row); err != nil {
+	if _, err := ex.queries.roundTripUntil(wire.CommandComplete, wire.AppendFrame(request, wire.Flush, ""), maxDescribedWait, row); err != nil {
 		ex.output.DropUnscanned()
 		ex.session.dropServer()
 		ex.pipeline.Abandon(false)

@@ -39,6 +39,7 @@ type exchange struct {
 	// Each of these parts has one concern, and its fields show what else it uses; see bind.
 	ahead   lookahead     // ahead scans the next batch.
 	request requestWriter // request holds the bytes to send to the server.
+	queries ownQueries
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
@@ -75,7 +76,6 @@ type exchange struct {
 	disconnect disconnect
 	// heldCancels holds the callbacks of the cancel requests that cannot be sent yet; see cancel.go.
 	heldCancels []func()
-	resetting   bool // resetting is set while the server runs server_reset_query.
 }
 
 // waitState says what the exchange is waiting for.
@@ -112,6 +112,7 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.session, ex.task = s, t
 	ex.ahead.session, ex.ahead.task, ex.ahead.input, ex.ahead.progress = s, t, &ex.input, &ex.progress
 	ex.request.session, ex.request.pipeline = s, &ex.pipeline
+	ex.queries = ownQueries{session: s, task: t, output: &ex.output, progress: &ex.progress}
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.

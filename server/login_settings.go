@@ -15,7 +15,7 @@ import (
 // applyLoginSettings applies the client's startup settings to its first server connection.
 func (l *login) applyLoginSettings(ex *exchange) error {
 	if l.server.Residue.Possible() { // The client must not be told the parameters of another session.
-		if err := ex.resetAndWait(); err != nil {
+		if err := ex.queries.resetAndWait(); err != nil {
 			return err
 		}
 	}
@@ -24,7 +24,7 @@ func (l *login) applyLoginSettings(ex *exchange) error {
 	if err := l.bypassRoleDateStyle(); err != nil {
 		return err
 	}
-	err := ex.applySettings(l.server.Settings.Steps(l.Settings.Required(l.server, l.defaults())))
+	err := ex.queries.applySettings(l.server.Settings.Steps(l.Settings.Required(l.server, l.defaults())))
 	if err = l.dropLoginOnlySettings(err); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (l *login) dropLoginOnlySettings(err error) error {
 }
 
 func (l *login) askServer(query string) ([]string, error) {
-	return l.exchange.readColumn(wire.AppendQuery(nil, query), l.config().Pool.ClientLoginTimeout)
+	return l.exchange.queries.readColumn(wire.AppendQuery(nil, query), l.config().Pool.ClientLoginTimeout)
 }
 
 // partialDateStyle returns the DateStyle of the startup packet, if it has one that lacks a part.

@@ -6,33 +6,46 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
+// ownQueries runs pgherd's statements on the session's server connection and waits for their results, which bypass
+// the queue of replies.
+type ownQueries struct {
+	session  *session
+	task     *reactor.Task
+	output   *stream.Output
+	progress *waitState
+
+	resetting bool // resetting is set while the server runs server_reset_query.
+}
+
 // roundTrip sends a request on an otherwise idle server connection and reads the replies up to
 // ReadyForQuery. If row is not nil, it is called with each DataRow. An error from the server is
 // returned as a *wire.Error; unless that error is fatal, the connection remains usable.
-func (ex *exchange) roundTrip(request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
-	return ex.roundTripUntil(wire.ReadyForQuery, request, timeout, row)
+func (q *ownQueries) roundTrip(request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
+	return q.roundTripUntil(wire.ReadyForQuery, request, timeout, row)
 }
 
 // roundTripUntil is roundTrip for a reply that ends with ReadyForQuery or CommandComplete.
-func (ex *exchange) roundTripUntil(last byte, request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
+func (q *ownQueries) roundTripUntil(last byte, request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
 	deadline := time.Now().Add(timeout)
-	if err := ex.awaitCancelDelivered(deadline); err != nil {
+	if err := q.awaitCancelDelivered(deadline); err != nil {
 		return 0, err
 	}
-	if err := ex.task.Write(ex.session.server.Socket, request, deadline); err != nil {
+	if err := q.task.Write(q.session.server.Socket, request, deadline); err != nil {
 		return 0, err
 	}
 	var refused error
 	for {
-		frame, err := ex.output.ReadReply(ex.task, ex.session.server.Socket, deadline)
+		frame, err := q.output.ReadReply(q.task, q.session.server.Socket, deadline)
 		if err != nil {
 			return 0, err
 		}
@@ -43,7 +56,7 @@ func (ex *exchange) roundTripUntil(last byte, request []byte, timeout time.Durat
 				return 0, refused
 			}
 		case wire.ParameterStatus:
-			if err := ex.session.server.RecordParameter(frame[wire.HeaderLen:]); err != nil {
+			if err := q.session.server.RecordParameter(frame[wire.HeaderLen:]); err != nil {
 				return 0, err
 			}
 		case wire.DataRow:
@@ -51,8 +64,8 @@ func (ex *exchange) roundTripUntil(last byte, request []byte, timeout time.Durat
 				row(frame)
 			}
 		case wire.NotificationResponse: // Notifications are for the client, even during pgherd's own requests.
-			if ex.session.inbox.Intercept(frame, ex.session.server.PID, ex.session.pid) {
-				ex.output.Add(frame)
+			if q.session.inbox.Intercept(frame, q.session.server.PID, q.session.pid) {
+				q.output.Add(frame)
 			}
 		case wire.ReadyForQuery:
 			status, err := wire.ParseReady(frame)
@@ -69,9 +82,9 @@ const maxAttempts = 20
 
 // execSQL runs sql on the session's server connection and waits for the result. It retries a canceled
 // statement.
-func (ex *exchange) execSQL(sql string) (err error) {
+func (q *ownQueries) execSQL(sql string) (err error) {
 	for range maxAttempts {
-		_, err = ex.roundTrip(wire.AppendQuery(nil, sql), ex.session.config().Pool.ClientLoginTimeout, nil)
+		_, err = q.roundTrip(wire.AppendQuery(nil, sql), q.session.config().Pool.ClientLoginTimeout, nil)
 		var refused *wire.Error
 		if !errors.As(err, &refused) || refused.Code != sqlstate.QueryCanceled {
 			break
@@ -82,8 +95,8 @@ func (ex *exchange) execSQL(sql string) (err error) {
 
 // queryColumn runs statements on the session's server connection and returns the values of the single
 // result column. No other request may be in progress.
-func (ex *exchange) queryColumn(statements ...string) ([]string, error) {
-	return ex.readColumn(ex.session.appendTransaction(nil, statements...), resetTimeout)
+func (q *ownQueries) queryColumn(statements ...string) ([]string, error) {
+	return q.readColumn(q.session.appendTransaction(nil, statements...), resetTimeout)
 }
 
 // appendTransaction is appendInternal outside a transaction block.
@@ -112,9 +125,34 @@ func (s *session) appendInternal(b []byte, statements ...string) []byte {
 }
 
 // readColumn is roundTrip for a request that returns one column.
-func (ex *exchange) readColumn(request []byte, timeout time.Duration) (values []string, err error) {
-	_, err = ex.roundTrip(request, timeout, func(frame []byte) {
+func (q *ownQueries) readColumn(request []byte, timeout time.Duration) (values []string, err error) {
+	_, err = q.roundTrip(request, timeout, func(frame []byte) {
 		values = append(values, strings.Join(wire.ParseTextRow(frame[wire.HeaderLen:]), ""))
 	})
 	return values, err
+}
+
+// awaitCancelDelivered waits until no cancel request is on its way to the session's server connection.
+func (q *ownQueries) awaitCancelDelivered(deadline time.Time) error {
+	for q.session.server.Canceling() {
+		q.progress.yielded = true
+		if !q.task.Wait(deadline) {
+			return reactor.ErrTimeout
+		}
+	}
+	return nil
+}
+
+// closeOnServer closes statements that may or may not exist after rollBack has discarded their replies. It reports whether
+// the connection is idle afterwards.
+func (q *ownQueries) closeOnServer(names []string) bool {
+	if len(names) == 0 {
+		return true
+	}
+	var request []byte
+	for _, name := range names {
+		request = message.AppendForStatement(request, wire.Close, name)
+	}
+	_, err := q.roundTrip(wire.AppendFrame(request, wire.Sync, ""), resetTimeout, nil)
+	return err == nil && len(q.output.Unscanned()) == 0
 }

@@ -55,7 +55,7 @@ func (ex *exchange) syncSettings() error {
 	steps := s.server.Settings.Steps(want)
 	switch hasCustom := slices.ContainsFunc(steps, pool.Step.IsCustom); {
 	case !s.server.Settings.CannotFail(steps), hasCustom && !ex.maySendGuarded():
-		return ex.dropExtensionSettings(ex.applySettings(steps))
+		return ex.dropExtensionSettings(ex.queries.applySettings(steps))
 	case hasCustom:
 		ex.request.sendGuarded(pool.StepsSQL(steps))
 	default:
@@ -85,14 +85,14 @@ func (r *rejectedSettingsError) Unwrap() error { return r.cause }
 // applySettings runs steps that the server may reject, and waits for the result. It tries all steps at
 // once, and then one at a time. Rejected steps are retried after the others for as long as that makes
 // progress: a text search configuration, for example, may be visible only after SET ROLE.
-func (ex *exchange) applySettings(steps []pool.Step) error {
+func (q *ownQueries) applySettings(steps []pool.Step) error {
 	if len(steps) == 0 {
 		return nil
 	}
-	ex.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
-	err := ex.execSQL(pool.StepsSQL(steps))
+	q.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
+	err := q.execSQL(pool.StepsSQL(steps))
 	if err == nil {
-		ex.session.server.Settings = applySteps(ex.session.server.Settings, steps)
+		q.session.server.Settings = applySteps(q.session.server.Settings, steps)
 		return nil
 	}
 	for before := len(steps) + 1; len(steps) < before; {
@@ -101,7 +101,7 @@ func (ex *exchange) applySettings(steps []pool.Step) error {
 			return err
 		}
 		before = len(steps)
-		if steps, err = ex.applyEachSetting(steps); err == nil {
+		if steps, err = q.applyEachSetting(steps); err == nil {
 			return nil
 		}
 	}
@@ -130,7 +130,7 @@ func (ex *exchange) dropExtensionSettings(err error) error {
 	}
 	for _, t := range refused.steps {
 		var pgErr *wire.Error
-		if t.Reset || !strings.Contains(t.Name, ".") || !errors.As(ex.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) || !slices.Contains(extensionSettingErrors[:], pgErr.Code) {
+		if t.Reset || !strings.Contains(t.Name, ".") || !errors.As(ex.queries.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) || !slices.Contains(extensionSettingErrors[:], pgErr.Code) {
 			return err
 		}
 	}
@@ -144,10 +144,10 @@ func (ex *exchange) dropExtensionSettings(err error) error {
 var extensionSettingErrors = [...]string{sqlstate.InvalidName, sqlstate.InvalidParameterValue, sqlstate.InsufficientPrivilege}
 
 // applyEachSetting runs the steps one at a time. It returns the rejected steps and the first error.
-func (ex *exchange) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {
-	server := ex.session.server
+func (q *ownQueries) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {
+	server := q.session.server
 	for _, t := range steps {
-		err := ex.execSQL(pool.StepsSQL([]pool.Step{t}))
+		err := q.execSQL(pool.StepsSQL([]pool.Step{t}))
 		if err == nil {
 			server.Settings = t.Apply(server.Settings)
 			continue

@@ -50,7 +50,7 @@ func (ex *exchange) returnToPool() {
 	reusable := !ex.disconnectForwarded()
 	if value, set := s.server.Settings.Lookup(idleSessionTimeout); reusable && set && value != "0" {
 		ex.output.MoveScannedToLocal()
-		reusable = ex.execSQL("SET "+idleSessionTimeout+" = 0") == nil && len(ex.output.Unscanned()) == 0
+		reusable = ex.queries.execSQL("SET "+idleSessionTimeout+" = 0") == nil && len(ex.output.Unscanned()) == 0
 		ex.output.DropUnscanned()
 		s.server.Settings = s.server.Settings.With(idleSessionTimeout, "0")
 	}
@@ -109,7 +109,7 @@ func (ex *exchange) recycleServer() {
 // connection if the reset fails.
 func (ex *exchange) resetAndRelease(query string) {
 	s := ex.session
-	if err := ex.runResetQuery(query); err != nil {
+	if err := ex.queries.runResetQuery(query); err != nil {
 		if err != errNotReusable {
 			s.worker.log.Warn("server_reset_query failed; closing the server connection", "node", int(s.server.Node()), "error", err)
 		}
@@ -126,11 +126,11 @@ func (ex *exchange) resetAndRelease(query string) {
 
 // runResetQuery runs query and waits for the result. It sends each statement separately, because
 // DISCARD ALL cannot be part of a multi-statement query.
-func (ex *exchange) runResetQuery(query string) error {
-	ex.resetting = true
-	defer func() { ex.resetting = false }()
-	ex.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
-	if query == "" || len(ex.output.Unscanned()) > 0 {
+func (q *ownQueries) runResetQuery(query string) error {
+	q.resetting = true
+	defer func() { q.resetting = false }()
+	q.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
+	if query == "" || len(q.output.Unscanned()) > 0 {
 		return errNotReusable
 	}
 	steps := []string{query}
@@ -140,7 +140,7 @@ func (ex *exchange) runResetQuery(query string) error {
 	status := wire.TxIdle
 	for _, sql := range steps {
 		var err error
-		if status, err = ex.roundTrip(wire.AppendQuery(nil, sql), resetTimeout, nil); err != nil {
+		if status, err = q.roundTrip(wire.AppendQuery(nil, sql), resetTimeout, nil); err != nil {
 			return err
 		}
 	}

@@ -80,7 +80,7 @@ func (ex *exchange) resetBackend(want pool.Settings) error {
 	s := ex.session
 	steps := pool.Settings{}.Steps(want)
 	if !s.server.Settings.AcceptsAgain(steps) || !ex.maySendGuarded() {
-		return ex.resetAndWait()
+		return ex.queries.resetAndWait()
 	}
 	ex.request.sendGuarded(sql.ResetInBlock + ";" + pool.StepsSQL(steps))
 	s.server.RecordReset()
@@ -92,11 +92,11 @@ func (ex *exchange) maySendGuarded() bool {
 	return !ex.session.inbox.Subscribed() && !ex.fallback.verbatim && ex.ahead.batch.failsInFailedBlock()
 }
 
-func (ex *exchange) resetAndWait() error {
-	ex.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
-	err := ex.execSQL(sql.ResetSession)
+func (q *ownQueries) resetAndWait() error {
+	q.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
+	err := q.execSQL(sql.ResetSession)
 	if err == nil {
-		ex.session.server.RecordReset()
+		q.session.server.RecordReset()
 	}
 	return err
 }

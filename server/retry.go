@@ -5,7 +5,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/stream"
 )
@@ -79,9 +78,9 @@ func (ex *exchange) rollBack(timeout time.Duration) bool {
 	if ex.described.open {
 		rest = wire.AppendFrame(nil, wire.Sync, "")
 	}
-	status, err := ex.roundTrip(rest, timeout, nil)
+	status, err := ex.queries.roundTrip(rest, timeout, nil)
 	if !pgerr.IsConnFatal(err) && status != wire.TxIdle {
-		status, err = ex.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil)
+		status, err = ex.queries.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil)
 	}
 	return !pgerr.IsConnFatal(err) && status == wire.TxIdle && len(ex.output.Unscanned()) == 0
 }
@@ -94,20 +93,6 @@ func (ex *exchange) outstandingServerNames() (names []string) {
 		}
 	}
 	return names
-}
-
-// closeOnServer closes statements that may or may not exist after rollBack has discarded their replies. It reports whether
-// the connection is idle afterwards.
-func (ex *exchange) closeOnServer(names []string) bool {
-	if len(names) == 0 {
-		return true
-	}
-	var request []byte
-	for _, name := range names {
-		request = message.AppendForStatement(request, wire.Close, name)
-	}
-	_, err := ex.roundTrip(wire.AppendFrame(request, wire.Sync, ""), resetTimeout, nil)
-	return err == nil && len(ex.output.Unscanned()) == 0
 }
 
 // retryMode says whether the current batch can be sent again on another server connection.

@@ -90,7 +90,7 @@ func (ex *exchange) judgeProof(q positionQuery) error {
 	ex.fallback.wait = earlierWait{began: cmp.Or(ex.leasing.catchupBegan, q.sent), firstRead: ex.leasing.firstRead}
 	ex.read.Reset()
 	names := ex.outstandingServerNames()
-	reusable := ex.leavesNoTrace() && ex.rollBack(maxUnprovenTime) && ex.closeOnServer(names)
+	reusable := ex.leavesNoTrace() && ex.rollBack(maxUnprovenTime) && ex.queries.closeOnServer(names)
 	if !reusable {
 		s.cluster.pools.Cancel(s.server)
 	}

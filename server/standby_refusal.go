@@ -78,7 +78,7 @@ func (ex *exchange) retryAfterShortage(f failure) {
 		ex.retryElsewhere(ended)
 	} else {
 		ex.output.MoveScannedToLocal()
-		_, err := ex.roundTrip(nil, resetTimeout, nil)
+		_, err := ex.queries.roundTrip(nil, resetTimeout, nil)
 		ended = !pgerr.IsConnFatal(err)
 		ex.dropServerAndRetry()
 	}

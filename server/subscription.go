@@ -72,7 +72,7 @@ const maxSessionChannels = 1000
 // connection. If that is impossible, the session keeps its server connection.
 func (ex *exchange) moveToListener() {
 	s := ex.session
-	channels, err := ex.queryColumn(sql.ListeningChannels)
+	channels, err := ex.queries.queryColumn(sql.ListeningChannels)
 	if err != nil {
 		s.terminate(pgerr.ListenLost())
 		return
@@ -106,7 +106,7 @@ func (ex *exchange) moveToListener() {
 // has taken over the added channels.
 func (ex *exchange) unlistenOnServer(added []string) (err error) {
 	if inbox := &ex.session.inbox; inbox.Subscribed() && len(added) > 0 {
-		inbox.Overlap(ex.task, added, &ex.output, func() { _, err = ex.queryColumn("UNLISTEN *") })
+		inbox.Overlap(ex.task, added, &ex.output, func() { _, err = ex.queries.queryColumn("UNLISTEN *") })
 	} else {
 		ex.request.sendHidden("UNLISTEN *")
 	}
@@ -118,7 +118,7 @@ func (ex *exchange) unlistenOnServer(added []string) (err error) {
 func (ex *exchange) listenOnServer(shared []string) {
 	s := ex.session
 	if len(shared) > 0 {
-		if _, err := ex.queryColumn(notify.ListenStatements(shared)...); err != nil {
+		if _, err := ex.queries.queryColumn(notify.ListenStatements(shared)...); err != nil {
 			s.terminate(pgerr.ListenLost())
 			return
 		}
@@ -136,7 +136,7 @@ func (ex *exchange) followEncoding() bool {
 	if s.server == nil || !s.inbox.Subscribed() || s.inbox.Listener().Encoding() == s.encoding() {
 		return true
 	}
-	names, err := ex.queryColumn(sql.Recode(s.inbox.Channels(), s.inbox.Listener().Encoding()))
+	names, err := ex.queries.queryColumn(sql.Recode(s.inbox.Channels(), s.inbox.Listener().Encoding()))
 	if err != nil || !ex.joinListener(names) {
 		s.terminate(pgerr.ListenLost())
 		return false

@@ -189,7 +189,7 @@ func (ex *exchange) leaveBlock() {
 		endAndRelease(s.detachServer(), wire.AppendQuery(nil, "ROLLBACK"))
 		return
 	}
-	if _, err := ex.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil); err != nil {
+	if _, err := ex.queries.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil); err != nil {
 		ex.output.DropUnscanned()
 		s.dropServer()
 		return
