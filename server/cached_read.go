@@ -168,7 +168,7 @@ func (ex *exchange) answerWith(messages []byte, read soleRead) {
 	ex.meter.ResetStatements()
 	ex.read.Reset()
 	ex.ahead.clearFacts()
-	ex.consumeInput(ex.ahead.batch.size)
+	ex.retry.consumeInput(ex.ahead.batch.size)
 }
 
 // recordForCache passes a message of the server to the fill that is in progress. Only an answer without

@@ -71,7 +71,7 @@ func (ex *exchange) confirmStatements(list *state.Unconfirmed) bool {
 	}
 	switch {
 	case step.Query != "":
-		ex.disableRetry()
+		ex.retry.disable()
 		ex.request.sendStateQuery(step.Query)
 		ex.stateQuery = list.BeginCheck(time.Now())
 	case step.Hold:

@@ -77,7 +77,7 @@ func (ex *exchange) positionSparesPoll() bool {
 func (ex *exchange) awaitCommitPosition() {
 	if ex.position.on == ex.session.server && ex.position.proves == 0 && ex.position.ticket == 0 {
 		ex.position.ticket = ex.session.cluster.writes.Open()
-		ex.disableRetry()
+		ex.retry.disable()
 		ex.expectPosition()
 	}
 }

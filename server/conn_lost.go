@@ -35,7 +35,7 @@ func (ex *exchange) handleConnLost(err error) error {
 	ex.request.discard()
 	ex.current.delayedTag = nil
 	ex.recordEarlyCommit()
-	if !ex.retry.safeAfterLoss() {
+	if !ex.retry.mode.safeAfterLoss() {
 		ex.recordLostPrimary()
 	}
 	ex.current.commits = commitSigns{}
@@ -102,16 +102,14 @@ func (s *session) writesLostError() *wire.Error {
 // error that says more than the outcome of the batch does, if there is one.
 func (ex *exchange) retryAfterLoss(loss connectionLoss, f failure) (retried bool, cause *wire.Error) {
 	s, serverErr, waiting := ex.session, f.err, ex.pipeline.ClientWaiting()
-	unread := serverErr != nil && serverErr.Code == sqlstate.IdleSessionTimeout && ex.retry.possible() && waiting
-	harmless := unread || (ex.retry.safeAfterLoss() && !pgerr.IsTransactionTimeout(serverErr))
+	unread := serverErr != nil && serverErr.Code == sqlstate.IdleSessionTimeout && ex.retry.mode.possible() && waiting
+	harmless := unread || (ex.retry.mode.safeAfterLoss() && !pgerr.IsTransactionTimeout(serverErr))
 	correct := harmless && s.Tie() == state.NotTied
-	mayHaveRun := waiting && ex.retry != retryUnsent && !ex.pipeline.OwnBatchFirst()
+	mayHaveRun := waiting && ex.retry.mode != retryUnsent && !ex.pipeline.OwnBatchFirst()
 	ambiguous := serverErr != nil && serverErr.Code == sqlstate.AdminShutdown
 	if (correct && mayHaveRun) || (!correct && ambiguous) {
 		c := s.cluster
-		s.canceled = false
-		ex.task.Await(func() { f.Fault = loss.fault(c) })
-		f.Canceled, s.canceled, ex.progress.yielded = f.Canceled || s.canceled, false, true
+		ex.diagnose(&f, func() routing.Fault { return loss.fault(c) })
 	}
 	if ambiguous && f.Fault == routing.NodeStopped {
 		serverErr = nil
@@ -125,7 +123,7 @@ func (ex *exchange) retryAfterLoss(loss connectionLoss, f failure) (retried bool
 		ex.resendBatch()
 		return true, nil
 	}
-	ex.markReplyVisible()
+	ex.retry.markReplyVisible()
 	return false, ex.fallback.retries.refusal()
 }
 
@@ -134,7 +132,7 @@ func (ex *exchange) retryAfterLoss(loss connectionLoss, f failure) (retried bool
 func (ex *exchange) canResendLaterBatches() bool {
 	s := ex.session
 	lostNoState := s.Tx.Status() == wire.TxIdle && ex.blockChange.Begin == nil && s.Unpinned()
-	return ex.retry == retryFollowing && !ex.output.Streaming() && ex.pipeline.Unanswered() > 0 && lostNoState
+	return ex.retry.mode == retryFollowing && !ex.output.Streaming() && ex.pipeline.Unanswered() > 0 && lostNoState
 }
 
 // failCurrentBatch ends the reply to the current batch with an error, unless it already has one, and
@@ -166,7 +164,7 @@ func (ex *exchange) failPendingBatches(e *wire.Error) error {
 	s := ex.session
 	after := s.Tx.MarkLossReported(e.Code != sqlstate.TransactionResolutionUnknown)
 	if ex.pipeline.AbandonSplit() == pipeline.SplitInQuery {
-		ex.consumeQuery()
+		ex.retry.consumeQuery()
 	}
 	answered := ex.current.failed // The current batch may already have had an error.
 	for _, x := range ex.pipeline.Outstanding() {
@@ -183,7 +181,7 @@ func (ex *exchange) failPendingBatches(e *wire.Error) error {
 			answered = false
 		}
 	}
-	ex.disableRetry()
+	ex.retry.disable()
 	ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
 	ex.pipeline.Abandon(answered)
 	ex.current.failed, ex.current.begun, ex.fallback = false, false, fallback{}

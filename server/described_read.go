@@ -45,7 +45,7 @@ func (ex *exchange) noteFlush() {
 	ex.ahead.batch.onlyDescribes = false
 	switch {
 	case ex.session.onPrimary():
-		ex.disableRetry() // The rest of the batch may write.
+		ex.retry.disable() // The rest of the batch may write.
 	case ex.session.Tx.Status() == wire.TxIdle:
 		ex.described.open = true
 	}
@@ -57,7 +57,7 @@ func (ex *exchange) examineDescribed() (placement, routing.Need, error) {
 	if !ex.pipeline.Empty() || !ex.output.Flushed() {
 		return placementWaits, 0, nil
 	}
-	ex.disableRetry()
+	ex.retry.disable()
 	ex.current.earlyReplyIn, ex.current.begun = 0, false
 	if ex.pipeline.Skipping() || ex.session.onPrimary() {
 		ex.described.open = false
@@ -74,20 +74,20 @@ func (ex *exchange) examineDescribed() (placement, routing.Need, error) {
 	return placementOpen, need, nil
 }
 
-// continueDescribed chooses between steps 1 and 2.
-func (ex *exchange) continueDescribed(need routing.Need) error {
-	if need == routing.Read && ex.standbyMayContinue() {
+// continueDescribed chooses between steps 1 and 2 for a read. examineDescribed has taken step 2 for anything else.
+func (ex *exchange) continueDescribed() error {
+	if ex.standbyMayContinue() {
 		ex.described.open = false
 		ex.markInputFresh()
-		ex.retry = ex.retryModeFor(need)
+		ex.retry.mode = ex.retryModeFor(routing.Read)
 		ex.output.Settle()
 		return nil
 	}
 	ex.leaveDescribed()
-	if need == routing.Read && ex.fallback.wait.began.IsZero() { // A failed proof has been a wait.
+	if ex.fallback.wait.began.IsZero() { // A failed proof has been a wait.
 		ex.fallback.wait.began = time.Now().Add(-maxProofWait)
 	}
-	return ex.leaseServer(need)
+	return ex.leaseServer(routing.Read)
 }
 
 // standbyMayContinue reports whether the standby is fresh enough for the rest of the batch. The proof gets a round trip of

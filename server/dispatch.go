@@ -128,7 +128,7 @@ func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 	case s.server == nil:
 		err = ex.leaseServer(need)
 	case ex.described.open:
-		err = ex.continueDescribed(need)
+		err = ex.continueDescribed()
 	default:
 		err = ex.continueMovableBlock(need)
 	}
@@ -171,7 +171,7 @@ func (ex *exchange) handleWithoutServer(typ byte, size int) (done, handled bool)
 		if !ex.input.HasWholeFrame(size) {
 			return false, true
 		}
-		ex.consumeInput(size)
+		ex.retry.consumeInput(size)
 		ex.pipeline.EndSkipping()
 		ex.lostTxEnd = nil
 		ex.output.AddReady(ex.session.Tx.Status())
@@ -199,7 +199,7 @@ func (ex *exchange) passFrameBytes() bool {
 	if ex.session.server != nil && !dropped {
 		ex.request.add(b)
 	}
-	ex.consumeInput(len(b))
+	ex.retry.consumeInput(len(b))
 	return len(b) > 0
 }
 

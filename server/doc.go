@@ -106,6 +106,7 @@
 //   - held_primary.go: a fleet member has no lease, and holds the traffic to and from the primary
 //   - standby_refusal.go, stall.go: a standby refuses a statement, or its WAL replay waits for a lock
 //   - failure.go, retry.go: the facts that decide whether a failed batch is sent again; sending it again
+//   - retry_buffer.go: keeping the input that a retry would need
 //   - disconnect.go: the client disconnects while its statement runs
 //   - reset.go: resetting a backend after code that may have left state in it
 //   - catalog_check.go: noticing changes of the catalog that this process has not seen

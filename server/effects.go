@@ -123,7 +123,7 @@ func (ex *exchange) queryState() bool {
 	if query == "" {
 		return false
 	}
-	ex.disableRetry()
+	ex.retry.disable()
 	ex.request.sendStateQuery(query)
 	ex.stateQuery = result
 	return true

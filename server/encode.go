@@ -73,7 +73,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		ex.pipeline.EndCopyData()
 		ex.request.forward(frame, pipeline.Reply{Request: pipeline.CopyEnd})
 	}
-	ex.consumeInput(size)
+	ex.retry.consumeInput(size)
 	if typ == wire.Query || typ == wire.Sync {
 		ex.askForCommitPosition()
 	}
@@ -117,7 +117,7 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 			return false, err
 		}
 	}
-	ex.disableRetry()
+	ex.retry.disable()
 	ex.input.StreamFrame(size)
 	return ex.passFrameBytes(), nil
 }

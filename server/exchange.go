@@ -40,6 +40,7 @@ type exchange struct {
 	ahead   lookahead     // ahead scans the next batch.
 	request requestWriter // request holds the bytes to send to the server.
 	queries ownQueries
+	retry   retryBuffer // retry says whether the current batch can be sent again.
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
@@ -71,7 +72,6 @@ type exchange struct {
 	presence   presence
 	meter      stats.Meter
 	timing     readTiming
-	retry      retryMode // retry says whether the current batch can be sent again.
 	fallback   fallback
 	disconnect disconnect
 	// heldCancels holds the callbacks of the cancel requests that cannot be sent yet; see cancel.go.
@@ -113,6 +113,7 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.ahead.session, ex.ahead.task, ex.ahead.input, ex.ahead.progress = s, t, &ex.input, &ex.progress
 	ex.request.session, ex.request.pipeline = s, &ex.pipeline
 	ex.queries = ownQueries{session: s, task: t, output: &ex.output, progress: &ex.progress}
+	ex.retry = retryBuffer{session: s, input: &ex.input, pipeline: &ex.pipeline}
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.
@@ -251,8 +252,8 @@ func (ex *exchange) send() (bool, error) {
 		return false, nil
 	}
 	n, err := ex.request.write()
-	if n > 0 && ex.retry == retryUnsent {
-		ex.retry = retryIfRejected
+	if n > 0 && ex.retry.mode == retryUnsent {
+		ex.retry.mode = retryIfRejected
 	}
 	if err != nil {
 		return true, ex.handleConnLost(err)
@@ -296,7 +297,7 @@ func (ex *exchange) relay() (moved bool, err error) {
 // that part early, and forwarding it would make the batch impossible to retry.
 func (ex *exchange) holdsBackReply() bool {
 	moreFollows := !ex.pipeline.Empty() || ex.progress.awaitingReplies
-	return ex.current.earlyReplyIn > 0 && moreFollows && ex.retry.readOnly() && ex.output.PendingBytes() < stream.BufferSize/2
+	return ex.current.earlyReplyIn > 0 && moreFollows && ex.retry.mode.readOnly() && ex.output.PendingBytes() < stream.BufferSize/2
 }
 
 // flush writes the pending output to the client, and reports whether some of it did not fit.
@@ -307,7 +308,7 @@ func (ex *exchange) flush() (blocked bool, err error) {
 	n, unsettled, err := ex.output.Flush(ex.session.conn)
 	ex.meter.CountSent(ex.session.group, n)
 	if unsettled {
-		ex.markReplyVisible()
+		ex.retry.markReplyVisible()
 	}
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", pgerr.ErrClientGone, err)

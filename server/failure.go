@@ -47,6 +47,15 @@ func (ex *exchange) failureOf(fault routing.Fault, err *wire.Error) failure {
 	return f
 }
 
+// diagnose sets the fault of f to the result of find, which runs off the event loop. A cancel request that arrives
+// meanwhile is for the failed batch.
+func (ex *exchange) diagnose(f *failure, find func() routing.Fault) {
+	s := ex.session
+	s.canceled = false
+	ex.task.Await(func() { f.Fault = find() })
+	f.Canceled, s.canceled, ex.progress.yielded = f.Canceled || s.canceled, false, true
+}
+
 // maxStandbyWait is how long a retry that must not use the primary waits for a standby. It covers a quick restart.
 const maxStandbyWait = 15 * time.Second
 

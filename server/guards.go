@@ -171,10 +171,10 @@ func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 		ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
 	}
 	if size > len(b) {
-		ex.disableRetry()
+		ex.retry.disable()
 		ex.input.DropFrame(size)
 	} else {
-		ex.consumeInput(size)
+		ex.retry.consumeInput(size)
 	}
 	return true
 }

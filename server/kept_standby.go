@@ -46,7 +46,7 @@ func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 		return false
 	}
 	ex.request.refuseQuery(fastPathCall, e)
-	ex.disableRetry()
+	ex.retry.disable()
 	ex.input.DropFrame(size)
 	return true
 }

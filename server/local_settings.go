@@ -91,7 +91,7 @@ func (r *requestWriter) repeatStatement(parse, bind string) {
 // onRepeatFailed handles a server that rejects a setting that another one has accepted, and so skips the batch. A
 // standby may lack a new role. If the primary rejects the setting, the transaction fails.
 func (ex *exchange) onRepeatFailed(e *wire.Error) error {
-	if ex.session.onStandby() && ex.canRetry() && ex.mayRetry(routing.StandbyRefused, e) {
+	if ex.session.onStandby() && ex.retry.canMove() && ex.mayRetry(routing.StandbyRefused, e) {
 		ex.dropServerAndRetry()
 		return nil
 	}

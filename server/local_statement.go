@@ -51,7 +51,7 @@ func (ex *exchange) handleLocalFrame(typ byte, size int) (done, handled bool) {
 	} else {
 		ex.pipeline.ExpectLocal(e)
 	}
-	ex.consumeInput(size)
+	ex.retry.consumeInput(size)
 	ex.emitLocal()
 	return true, true
 }

@@ -32,7 +32,7 @@ func (ex *exchange) answerInLostTx(typ byte, size int) bool {
 	default:
 		ex.extendedInLostTx(typ, body)
 	}
-	ex.consumeInput(size)
+	ex.retry.consumeInput(size)
 	return true
 }
 

@@ -195,7 +195,7 @@ func (l *leaseSearch) handleSettingsError(err error) error {
 // needsFreshConn reports whether the server rejected the client's SET because of how the connection was
 // used earlier, and the batch can be retried on another connection.
 func (ex *exchange) needsFreshConn(e *wire.Error) bool {
-	return e.Code == sqlstate.InvalidParameterValue && ex.session.server.Reused() && ex.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && ex.canRetry()
+	return e.Code == sqlstate.InvalidParameterValue && ex.session.server.Reused() && ex.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && ex.retry.canMove()
 }
 
 // batchOverridesRejected reports whether the next batch is a single statement that sets or resets every

@@ -46,10 +46,10 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 	case ex.keepsCurrentServer():
 		if !ex.progress.sequenceDeadline.IsZero() && ex.pipeline.Idle() {
 			ex.beginRequest() // The exchange has stayed open since the previous request.
-			ex.disableRetry()
+			ex.retry.disable()
 		}
 		if ex.pipeline.AtBoundary() && !ex.pipeline.Empty() {
-			ex.disableRetry() // At most one batch can be retried.
+			ex.retry.disable() // At most one batch can be retried.
 		}
 		ready, err := ex.prepareKeptServer()
 		return keptIf(ready), 0, err
@@ -82,7 +82,7 @@ func (ex *exchange) keepsCurrentServer() bool {
 // which may have to be retried. A standby that was chosen by the first batch's tables is too far behind.
 func (ex *exchange) canPipelineOnStandby(need routing.Need) bool {
 	b := &ex.ahead.batch
-	mayBeRetried := ex.retry.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && ex.input.Consumed() <= maxUnsentBytes
+	mayBeRetried := ex.retry.mode.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && ex.input.Consumed() <= maxUnsentBytes
 	return need == routing.Read && ex.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried && ex.standbyIsFresh()
 }
 
@@ -132,7 +132,7 @@ func (ex *exchange) continueLease() error {
 	ex.pipeline.StartLease()
 	inBatch := ex.discardForeignState()
 	ex.noteBlockTie(need)
-	ex.retry = ex.retryModeFor(need)
+	ex.retry.mode = ex.retryModeFor(need)
 	ex.output.Settle()
 	ex.sendProof(ex.leasing.route)
 	ex.countRoute()

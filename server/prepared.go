@@ -223,7 +223,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		if e := ex.admitStatement(f); e != nil {
 			ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
 			if size > len(b) {
-				ex.disableRetry()
+				ex.retry.disable()
 				ex.input.DropFrame(size)
 			}
 			return nil
@@ -263,8 +263,8 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 	ex.pipeline.Expect(ex.expectUse(pipeline.Bind, p, name, server))
 	if missing := size - len(b); missing > 0 {
 		message.SetLength(ex.request.buf[at:], len(ex.request.buf)-at-1+missing)
-		ex.disableRetry()
-		ex.consumeInput(len(b))
+		ex.retry.disable()
+		ex.retry.consumeInput(len(b))
 		ex.input.StreamFrame(missing)
 	}
 	return nil
@@ -362,5 +362,5 @@ func (ex *exchange) statementVanished(e *wire.Error) bool {
 		return false
 	}
 	ex.session.server.Statements.Remove(name)
-	return ex.retry.possible() && ex.session.MayRelease()
+	return ex.retry.mode.possible() && ex.session.MayRelease()
 }

@@ -33,7 +33,7 @@ func (ex *exchange) releaseIfDone() bool {
 // releaseServer discards the consumed input and returns the server connection to its pool.
 func (ex *exchange) releaseServer() {
 	s := ex.session
-	ex.disableRetry()
+	ex.retry.disable()
 	if len(ex.output.Unscanned()) > 0 {
 		s.dropServer() // The server has sent data that no request asked for.
 		return

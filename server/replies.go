@@ -83,7 +83,7 @@ func (ex *exchange) startLargeReply(typ byte, size int) error {
 	if _, ok := pipeline.Match(ex.pipeline.First().Request, typ); !ok && typ != wire.NoticeResponse {
 		return pgerr.Desync("message " + string(rune(typ)) + " out of order")
 	}
-	ex.markReplyVisible()
+	ex.retry.markReplyVisible()
 	ex.read.Abandon()
 	ex.output.StreamFrame(size)
 	return nil
@@ -192,7 +192,7 @@ func (ex *exchange) onNotice(frame []byte) error {
 // the local replies of a retryable read, so that the client sees nothing of that batch yet. A Query
 // that pgherd answers entirely by itself is not held back.
 func (ex *exchange) emitLocalIfSafe() {
-	if q := &ex.pipeline; !ex.retry.readOnly() || (!q.Empty() && q.First().Request == pipeline.LocalQuery) {
+	if q := &ex.pipeline; !ex.retry.mode.readOnly() || (!q.Empty() && q.First().Request == pipeline.LocalQuery) {
 		ex.emitLocal()
 	}
 }
@@ -248,8 +248,8 @@ func (ex *exchange) onError(frame []byte) error {
 	case ex.pipeline.First().Repeats:
 		return ex.onRepeatFailed(e)
 	case ex.pipeline.First().Request == pipeline.Begin, ex.pipeline.First().Request == pipeline.Reset:
-		if ex.retry.possible() { // The deferred BEGIN or the reset failed, so the server does not run the batch.
-			ex.retry, ex.fallback.verbatim = max(ex.retry, retryUnsent), true
+		if ex.retry.mode.possible() { // The deferred BEGIN or the reset failed, so the server does not run the batch.
+			ex.retry.mode, ex.fallback.verbatim = max(ex.retry.mode, retryUnsent), true
 		}
 		return ex.handleConnLost(e)
 	case e.Code == sqlstate.QueryCanceled && ex.pipeline.OwnBatchFirst() && ex.pipeline.First().Visibility == pipeline.Hidden:
@@ -406,5 +406,5 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 // can still be retried.
 func (ex *exchange) popReply() {
 	ex.recordParsed(ex.pipeline.First())
-	ex.pipeline.Complete(ex.retry.possible())
+	ex.pipeline.Complete(ex.retry.mode.possible())
 }

@@ -78,7 +78,7 @@ func (ex *exchange) verifyUnnamed(columns string) error {
 	if columns == "" {
 		return nil
 	}
-	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: ex.retry.readOnly() && ex.canRetry() && !ex.pipeline.ClientWaiting()}
+	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: ex.retry.mode.readOnly() && ex.retry.canMove() && !ex.pipeline.ClientWaiting()}
 	ex.request.buf = message.AppendForStatement(ex.request.buf, wire.Describe, "")
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
 		Facts: ex.session.Statements.Unnamed.Facts(), DescribeCheck: check})
@@ -91,7 +91,7 @@ func (ex *exchange) verifyUnnamed(columns string) error {
 // onUnnamedChanged is onResultTypeChanged for the unnamed statement.
 func (ex *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
 	switch {
-	case ex.retry.readOnly() && ex.canRetry():
+	case ex.retry.mode.readOnly() && ex.retry.canMove():
 		ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) // On the primary, the batch waits for the check.
 		ex.dropServerAndRetry()
 	case check.Overtaken:
@@ -126,7 +126,7 @@ func (ex *exchange) verifyColumns(p state.Prepared) (string, error) {
 // that the client has seen. Otherwise the statement's next use fails.
 func (ex *exchange) onResultTypeChanged(p state.Prepared) {
 	s := ex.session
-	if ex.retry.readOnly() && !ex.session.onPrimary() && s.Unpinned() && ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
+	if ex.retry.mode.readOnly() && !ex.session.onPrimary() && s.Unpinned() && ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
 		ex.dropServerAndRetry()
 		return
 	}

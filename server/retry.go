@@ -6,13 +6,7 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
-	"github.com/pgherd/pgherd/server/internal/stream"
 )
-
-// canRetry reports whether the current batch can be sent again on another server connection.
-func (ex *exchange) canRetry() bool {
-	return ex.retry.possible() && ex.session.Unpinned() && !ex.session.InSessionMode()
-}
 
 // mayRetry asks routing.RetryBudget whether a batch that could be sent again gets another attempt. If the caller takes
 // the batch back regardless, leaseServer answers it with err.
@@ -95,70 +89,19 @@ func (ex *exchange) outstandingServerNames() (names []string) {
 	return names
 }
 
-// retryMode says whether the current batch can be sent again on another server connection.
-type retryMode int
-
-const (
-	retryNever      retryMode = iota // no: the client has seen part of the reply, or the batch's bytes were discarded
-	retryFollowing                   // no, but the batches after it are kept and are read-only
-	retryIfRejected                  // only if the server rejects the batch, because part of it was sent
-	retryUnsent                      // yes: nothing was sent yet
-	retryRead                        // yes: the batch is read-only
-	retryEachRead                    // yes, and so can each later batch, which is read-only too
-)
-
-// safeAfterLoss reports whether the batch can be retried without knowing what the server did with the
-// bytes that it received.
-func (r retryMode) safeAfterLoss() bool { return r >= retryUnsent }
-
-// possible reports whether the whole batch is still buffered and the client has seen none of its
-// replies.
-func (r retryMode) possible() bool { return r >= retryIfRejected }
-
-func (r retryMode) readOnly() bool { return r >= retryRead }
-
-// perBatch reports whether each pipelined batch stays buffered until it is answered.
-func (r retryMode) perBatch() bool { return r == retryEachRead || r == retryFollowing }
-
-// consumeInput marks n bytes of input as encoded. They stay buffered for as long as a retry may need
-// them.
-func (ex *exchange) consumeInput(n int) {
-	ex.input.Consume(n)
-	if ex.retry == retryNever || (ex.retry == retryIfRejected && ex.input.Consumed() > stream.BufferSize/2) {
-		ex.disableRetry()
-	}
-}
-
-// disableRetry gives up retrying the batch and discards the consumed input.
-func (ex *exchange) disableRetry() {
-	ex.retry = retryNever
-	ex.input.DiscardTo(ex.input.Offset())
-}
-
-// markReplyVisible records that the client is about to see part of the current batch's reply, so the
-// batch can no longer be retried.
-func (ex *exchange) markReplyVisible() {
-	ex.pipeline.ForgetCompleted()
-	if ex.retry.perBatch() {
-		ex.retry = retryFollowing
-		return
-	}
-	ex.disableRetry()
-}
-
 // markBatchAnswered records that a batch is answered, although its reply may not have reached the
 // client yet. Later batches remain retryable. end is the input offset at which the batch ends.
 func (ex *exchange) markBatchAnswered(end int) {
 	ex.pipeline.ForgetCompleted()
 	ex.leasing.firstRead = false
 	ex.current.earlyReplyIn = max(0, ex.current.earlyReplyIn-1)
-	if !ex.retry.perBatch() || ex.session.Tx.Tied() {
-		ex.disableRetry()
+	if !ex.retry.mode.perBatch() || ex.session.Tx.Tied() {
+		ex.retry.disable()
 		return
 	}
 	ex.input.DiscardTo(end)
 	ex.output.Settle()
-	ex.retry = retryEachRead
+	ex.retry.mode = retryEachRead
 }
 
 // resendBatch rewinds the input, so that the current batch and all later ones are encoded again for
@@ -168,7 +111,7 @@ func (ex *exchange) resendBatch() {
 	ex.output.DiscardUnsettled()
 	ex.ahead.clearFacts()
 	ex.input.Rewind()
-	ex.retry = retryNever
+	ex.retry.mode = retryNever
 	ex.pipeline.UndoBatch(&ex.session.Session, ex.session.server)
 	ex.pipeline.Abandon(false)
 	ex.pipeline.EndSplit(false)

@@ -197,7 +197,7 @@ func (ex *exchange) isKeyLookup(f *sqlparse.Facts) bool {
 	switch {
 	case s.config().Pool.MaxPreparedStatements == 0:
 		return false
-	case f.Kind == sqlparse.Select && (f.Traits.Has(sqlparse.Writes) || !ex.canRetry()):
+	case f.Kind == sqlparse.Select && (f.Traits.Has(sqlparse.Writes) || !ex.retry.canMove()):
 		return false
 	case f.Kind != sqlparse.Select && s.Tx.Status() != wire.TxActive:
 		return false

@@ -15,7 +15,7 @@ func (ex *exchange) answerLocally(c shortcutRequest) bool {
 	switch how, _ := ex.shortcutFor(c); how {
 	case answerClose:
 		ex.answerClose(c.body)
-		ex.consumeInput(wire.HeaderLen + len(c.body))
+		ex.retry.consumeInput(wire.HeaderLen + len(c.body))
 		return true
 	case answerBlock:
 		ex.answerFrames(ex.input.Pending()[:ex.ahead.batch.size])
@@ -27,7 +27,7 @@ func (ex *exchange) answerLocally(c shortcutRequest) bool {
 		return false
 	}
 	ex.ahead.clearFacts()
-	ex.consumeInput(ex.ahead.batch.size)
+	ex.retry.consumeInput(ex.ahead.batch.size)
 	return true
 }
 

@@ -112,7 +112,7 @@ func (ex *exchange) rejectsRewrite(e *wire.Error) bool {
 		on.Remove(first.ReusedName)
 		on.Restore(first.ReusedName, "") // it is closed with the next Parse
 	}
-	ex.fallback.verbatim = ex.canRetry()
+	ex.fallback.verbatim = ex.retry.canMove()
 	return ex.fallback.verbatim
 }
 

@@ -50,7 +50,7 @@ func (ex *exchange) splitQuery(frame []byte) bool {
 // splittable reports whether the batch is tied to a standby. A batch that can still be retried needs no
 // split, because all of it can move to the primary.
 func (ex *exchange) splittable() bool {
-	return ex.retry == retryNever && !ex.session.onPrimary()
+	return ex.retry.mode == retryNever && !ex.session.onPrimary()
 }
 
 // endsFirstPart reports whether a ReadyForQuery ends only the first part of a split batch, and must
@@ -61,16 +61,10 @@ func (ex *exchange) endsFirstPart() bool {
 	}
 	was := ex.pipeline.EndSplit(ex.current.failed)
 	if was == pipeline.SplitInQuery && ex.current.failed {
-		ex.consumeQuery()
+		ex.retry.consumeQuery()
 		return false
 	}
 	return was != pipeline.NotSplit
-}
-
-// consumeQuery removes the remainder of a split Query from the input.
-func (ex *exchange) consumeQuery() {
-	_, size := wire.Peek(ex.input.Pending())
-	ex.consumeInput(size)
 }
 
 // commentOut turns SQL that has been executed into a comment of the same length, so that error

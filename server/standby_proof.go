@@ -83,7 +83,7 @@ func (ex *exchange) judgeProof(q positionQuery) error {
 		return nil
 	}
 	s.cluster.topology.RequestPoll(time.Now())
-	if !ex.canRetry() {
+	if !ex.retry.canMove() {
 		return ex.handleConnLost(errUnproven)
 	}
 	ex.mayRetry(routing.NotFresh, pgerr.NotRetried(int(s.server.Node()), routing.NotFresh.String()))

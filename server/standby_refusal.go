@@ -31,7 +31,7 @@ func (ex *exchange) refusedByStandby(e *wire.Error) bool {
 	failedTrial := ex.isTrial() && pgerr.IsStatementTimeout(e) // A trial's statement is known to be in time elsewhere.
 	mayBeItsFault := failedTrial || pgerr.ClassifyRefusal(e) != pgerr.NotRefused
 	hasPrimary := !s.cluster.topology.Current().OnlyStandbys
-	return mayBeItsFault && ex.retry.readOnly() && !ex.session.onPrimary() && s.Unpinned() && hasPrimary
+	return mayBeItsFault && ex.retry.mode.readOnly() && !ex.session.onPrimary() && s.Unpinned() && hasPrimary
 }
 
 // noteReadOnlyError has the nodes probed if the primary refuses a write, because it may have been
@@ -82,13 +82,12 @@ func (ex *exchange) retryAfterShortage(f failure) {
 		ended = !pgerr.IsConnFatal(err)
 		ex.dropServerAndRetry()
 	}
-	s.canceled = false
-	ex.task.Await(func() {
+	ex.diagnose(&f, func() routing.Fault {
 		if ended && staysShort(pools, key, settings) {
-			f.Fault = routing.NodeFaulty
+			return routing.NodeFaulty
 		}
+		return routing.Exhausted
 	})
-	f.Canceled, ex.progress.yielded = f.Canceled || s.canceled, true
 	ex.fallback.retries.allow(s, f)
 }
 

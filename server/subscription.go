@@ -50,7 +50,7 @@ func (ex *exchange) sendWithheldReady() bool {
 	if !ex.current.readyDeferred || !ex.pipeline.Empty() || (s.OnServer.Unknown() != 0 && !s.HasStreamedStatement(s.server)) {
 		return false
 	}
-	ex.disableRetry()
+	ex.retry.disable()
 	ex.output.MoveScannedToLocal()
 	s.inbox.Sync(ex.task)
 	if s.server != nil && !s.OnServer.Listens() && (s.OnServer.Held().Has(sqlparse.StateChannels) || s.inbox.Restored()) {

@@ -99,12 +99,12 @@ func (ex *exchange) examineInMovableBlock() (placement, routing.Need, error) {
 	switch waits := !ex.pipeline.Empty() || !ex.output.Flushed(); {
 	case waits && !ends && ex.session.onPrimary():
 		ex.blockChange.BindsServer = true
-		ex.disableRetry()
+		ex.retry.disable()
 		return placementKept, 0, nil
 	case waits:
 		return keptIf(ends), 0, nil
 	}
-	ex.disableRetry()
+	ex.retry.disable()
 	return placementOpen, need, nil
 }
 
@@ -126,7 +126,7 @@ func (ex *exchange) continueMovableBlock(need routing.Need) error {
 	}
 	ex.markInputFresh()
 	ex.noteBlockTie(need)
-	ex.retry = ex.retryModeFor(need)
+	ex.retry.mode = ex.retryModeFor(need)
 	ex.sendProof(route)
 	return nil
 }
@@ -185,7 +185,7 @@ func (ex *exchange) leaveBlock() {
 	}
 	s.server.Plans.SettingsReverted(true)
 	if s.Tx.HasOnlySet() && mayEndUnattended(s.server) {
-		ex.disableRetry()
+		ex.retry.disable()
 		endAndRelease(s.detachServer(), wire.AppendQuery(nil, "ROLLBACK"))
 		return
 	}
