@@ -12,9 +12,7 @@ import (
 // buffers have room. It reports whether it made progress.
 func (ex *exchange) dispatchFrames() (moved bool, err error) {
 	ex.progress.awaitingClient = false
-	if rules := ex.session.cluster.guards.Current(); rules != ex.rules {
-		ex.rules, ex.rulesAreNew = rules, true
-	}
+	ex.guards.refresh()
 	for ex.request.hasRoom() && ex.output.LocalBytes() <= maxUnsentBytes {
 		if ex.pipeline.Full() && ex.input.FrameRemaining() == 0 {
 			ex.awaitAnswers()
@@ -93,7 +91,7 @@ func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 		return true, nil
 	}
 	// 4. A rule that blocks or limits a statement.
-	if ex.rules != nil {
+	if ex.guards.rules != nil {
 		if admitted, err := ex.admitBatch(typ); !admitted || err != nil {
 			return false, err
 		}
@@ -140,7 +138,7 @@ func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 
 // resumeDispatch continues dispatchFrame at the point where it returned errParked.
 func (ex *exchange) resumeDispatch() error {
-	if rules := ex.session.cluster.guards.Current(); rules != ex.rules && ex.leaveQueueForRules(rules) {
+	if rules := ex.session.cluster.guards.Current(); rules != ex.guards.rules && ex.leaveQueueForRules(rules) {
 		return nil
 	}
 	err := ex.continueLease()

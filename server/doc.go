@@ -118,7 +118,7 @@
 // Administration:
 //   - admin_commands.go, hold.go, suspend.go: DISABLE, PAUSE and KILL; holds for recovery; SUSPEND
 //   - quiesce.go: what a switchover waits for
-//   - guards.go, guard_commands.go, running.go: blocked and limited statements; CANCEL STATEMENT
+//   - guards.go, guard_rules.go, guard_commands.go, running.go: blocked and limited statements; CANCEL STATEMENT
 //   - takeover_send.go, takeover_receive.go: a takeover, in the old and the new process
 //   - forget.go: discarding what is kept for roles and databases that have gone
 //   - outcomes.go: gathering the facts for the verdict

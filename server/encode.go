@@ -29,7 +29,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		return true, nil
 	}
 	ex.pipeline.Open().SetEnd(ex.input.Offset() + size)
-	if (ex.rules != nil && ex.refuseByRule(typ, frame, size)) || ex.refuseUnanalyzed(typ == wire.FunctionCall, size) {
+	if (ex.guards.rules != nil && ex.refuseByRule(typ, frame, size)) || ex.refuseUnanalyzed(typ == wire.FunctionCall, size) {
 		return true, nil
 	}
 	switch typ {
@@ -107,7 +107,7 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 		if ex.progress.awaitingReplies = ex.mustWaitForNames(typ, b); ex.progress.awaitingReplies {
 			return false, nil
 		}
-		if typ == wire.Bind && ex.rules != nil && ex.refuseByRule(typ, b, size) {
+		if typ == wire.Bind && ex.guards.rules != nil && ex.refuseByRule(typ, b, size) {
 			return true, nil
 		}
 		if typ == wire.Bind {

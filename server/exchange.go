@@ -9,7 +9,6 @@ import (
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/cache"
-	"github.com/pgherd/pgherd/server/internal/guard"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
@@ -41,6 +40,7 @@ type exchange struct {
 	request requestWriter // request holds the bytes to send to the server.
 	queries ownQueries
 	retry   retryBuffer // retry says whether the current batch can be sent again.
+	guards  statementGuards
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
@@ -61,11 +61,6 @@ type exchange struct {
 	// freshUntil is an offset in the input. The session's node is known to be fresh enough for the
 	// messages that begin before it, because they had arrived when that was checked.
 	freshUntil int
-
-	rules *guard.Rules // rules is nil unless a statement is blocked or limited; see guards.go.
-	slots guard.Slots  // slots holds the session's slots of limited statements.
-	// rulesAreNew is set if the rules have changed since the current batch began.
-	rulesAreNew bool
 
 	read *cache.Read // read is nil until the exchange first consults the result cache. It is kept for reuse.
 
@@ -114,12 +109,13 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.request.session, ex.request.pipeline = s, &ex.pipeline
 	ex.queries = ownQueries{session: s, task: t, output: &ex.output, progress: &ex.progress}
 	ex.retry = retryBuffer{session: s, input: &ex.input, pipeline: &ex.pipeline}
+	ex.guards.session, ex.guards.input, ex.guards.pipeline = s, &ex.input, &ex.pipeline
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.
 func (ex *exchange) clear() {
 	ex.ahead.clearFacts()
-	ex.slots.Release()
+	ex.guards.slots.Release()
 	ex.read.Reset()
 	ex.dropHeldCancels()
 	*ex = exchange{input: ex.input.Emptied(), output: ex.output.Emptied(),
@@ -167,8 +163,8 @@ func (ex *exchange) serve() error {
 		if err != nil {
 			return err
 		}
-		if !ex.slots.Empty() && (s.server == nil || ex.pipeline.Idle()) { // Its batch has failed or will be retried.
-			ex.slots.Release()
+		if !ex.guards.slots.Empty() && (s.server == nil || ex.pipeline.Idle()) { // Its batch has failed or will be retried.
+			ex.guards.slots.Release()
 		}
 		if ex.heldCancels != nil {
 			ex.forwardHeldCancels()

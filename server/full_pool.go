@@ -87,9 +87,7 @@ func (l *leaseSearch) awaitTurn() error {
 	l.scheduleRecheck()
 	wakeAt := l.queueDeadline()
 	inTime := l.await(wakeAt) || !wakeAt.Equal(l.deadline)
-	if rules := l.session.cluster.guards.Current(); rules != l.rules { // See refuseByRule.
-		l.rules, l.rulesAreNew = rules, true
-	}
+	l.guards.refresh() // See refuseByRule.
 	if err := l.checkInterrupted(); err != nil || inTime {
 		return err
 	}

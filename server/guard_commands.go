@@ -30,19 +30,11 @@ func (ex *exchange) onNewRules() {
 		ex.task.Wake()
 	}
 	rules := ex.session.cluster.guards.Current()
-	for _, id := range ex.runningIDs() {
+	for _, id := range ex.guards.runningIDs() {
 		if g := rules.Find(id); g != nil {
-			ex.slots.Adopt(g, 1)
+			ex.guards.slots.Adopt(g, 1)
 		}
 	}
-}
-
-// runningIDs returns the rule IDs of the statements that the session's node is working on.
-func (ex *exchange) runningIDs() (ids []string) {
-	for _, f := range ex.session.runningStatements() {
-		ids = append(ids, ex.ruleIDs(f, nil)...)
-	}
-	return ids
 }
 
 // waitingIDs returns the rule IDs of the batch with which the session waits for a slot or a server connection.
@@ -50,9 +42,9 @@ func (ex *exchange) waitingIDs() (ids []string) {
 	if ex.session.server != nil || !ex.meter.Waiting() {
 		return nil
 	}
-	statements, _ := ex.nextStatements(ex.ahead.scannedFacts())
+	statements, _ := ex.guards.nextStatements(ex.ahead.scannedFacts())
 	for _, st := range statements {
-		ids = append(ids, ex.ruleIDs(st.facts, st.sql)...)
+		ids = append(ids, ex.guards.ruleIDs(st.facts, st.sql)...)
 	}
 	return ids
 }
@@ -65,7 +57,8 @@ func (s *Server) Rules() []report.RuleStatus { return s.cluster.guards.Report() 
 // place of the running ones.
 func (s *Server) CancelStatement(ctx context.Context, id string) (int, error) {
 	var count atomic.Int64 // The counter is atomic because sessions may still be visited after ctx has ended.
-	for _, idsOf := range []func(*exchange) []string{(*exchange).waitingIDs, (*exchange).runningIDs} {
+	runningIDs := func(ex *exchange) []string { return ex.guards.runningIDs() }
+	for _, idsOf := range []func(*exchange) []string{(*exchange).waitingIDs, runningIDs} {
 		err := s.eachSession(ctx, func(c *session) {
 			if c.exchange != nil && slices.Contains(idsOf(c.exchange), id) {
 				count.Add(1)

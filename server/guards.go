@@ -7,11 +7,10 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/guard"
 	"github.com/pgherd/pgherd/server/internal/message"
-	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// This file applies the rules of BLOCK STATEMENT and LIMIT STATEMENT, and runs only while exchange.rules is
+// This file applies the rules of BLOCK STATEMENT and LIMIT STATEMENT, and runs only while statementGuards.rules is
 // not nil. refuseByRule enforces them: no Query or Bind reaches a server without passing it. admitBatch looks
 // at a batch earlier, while the session can still do without a server connection. It waits there for the
 // slots that refuseByRule will ask for.
@@ -26,8 +25,8 @@ func (ex *exchange) admitBatch(typ byte) (bool, error) {
 	case s.server != nil && (!ex.pipeline.AtBoundary() || ex.pipeline.AwaitingCopyData()):
 		return true, nil
 	}
-	ex.rulesAreNew = false
-	if s.server != nil && (s.InSessionMode() || !ex.giveUpServerFor(ex.previewBatch(s.parse))) {
+	ex.guards.rulesAreNew = false
+	if s.server != nil && (s.InSessionMode() || !ex.giveUpServerFor(ex.guards.previewBatch(s.parse))) {
 		return true, nil
 	}
 	if s.server != nil {
@@ -51,17 +50,17 @@ func (ex *exchange) awaitAdmission() error {
 	wait := batchWait{exchange: ex}
 	defer ex.stopWaiting()
 	for {
-		switch p := ex.previewBatch(ex.ahead.scannedFacts()); {
+		switch p := ex.guards.previewBatch(ex.ahead.scannedFacts()); {
 		case p.blocked != nil:
 			return p.blocked.Refuse()
-		case ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.slots.Lacks):
+		case ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.guards.slots.Lacks):
 			return nil
 		default:
 			if err := wait.awaitSlots(p.limits); err != nil {
 				return err
 			}
 		}
-		ex.rules = ex.session.cluster.guards.Current() // The rules may have changed during a wait.
+		ex.guards.rules = ex.session.cluster.guards.Current() // The rules may have changed during a wait.
 	}
 }
 
@@ -70,7 +69,9 @@ func (ex *exchange) awaitAdmission() error {
 func (ex *exchange) giveUpServerFor(p batchPreview) bool {
 	s, batches := ex.session, ex.pipeline.Unanswered()+1
 	// A pipeline that never ends must not keep its slot from the other sessions.
-	unavailable := func(g *guard.Guard) bool { return (s.MayRelease() && g.Contended()) || !ex.slots.Take(g, batches) }
+	unavailable := func(g *guard.Guard) bool {
+		return (s.MayRelease() && g.Contended()) || !ex.guards.slots.Take(g, batches)
+	}
 	if (p.complete || !s.MayRelease()) && !slices.ContainsFunc(p.limits, unavailable) {
 		return false
 	}
@@ -86,9 +87,9 @@ func (ex *exchange) giveUpServerFor(p batchPreview) bool {
 
 // awaitSlots takes a slot of each limit in turn, and waits if necessary.
 func (w *batchWait) awaitSlots(limits []*guard.Guard) error {
-	w.slots.Release()
+	w.guards.slots.Release()
 	for _, g := range limits {
-		if w.slots.Take(g, 1) {
+		if w.guards.slots.Take(g, 1) {
 			continue
 		}
 		if !w.meter.Waiting() {
@@ -105,7 +106,7 @@ func (w *batchWait) awaitSlots(limits []*guard.Guard) error {
 func (w *batchWait) awaitSlot(g *guard.Guard) error {
 	task, waiting := w.task, true
 	defer func() { waiting = false }()
-	place := w.slots.Enqueue(g, func() {
+	place := w.guards.slots.Enqueue(g, func() {
 		task.Loop().Post(func() {
 			if waiting {
 				task.Wake()
@@ -130,11 +131,11 @@ func (w *batchWait) awaitSlot(g *guard.Guard) error {
 // leaveQueueForRules is called if the rules have changed while the batch was in a pool's queue. If a rule
 // applies to the batch, it leaves the queue so that admitBatch sees the batch again, and returns true.
 func (ex *exchange) leaveQueueForRules(rules *guard.Rules) bool {
-	ex.rules = rules
+	ex.guards.rules = rules
 	if rules == nil || ex.session.canceled || ex.session.terminateErr != nil || ex.task.Expired() {
 		return false
 	}
-	if p := ex.previewBatch(ex.ahead.scannedFacts()); p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.slots.Lacks)) {
+	if p := ex.guards.previewBatch(ex.ahead.scannedFacts()); p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.guards.slots.Lacks)) {
 		return false
 	}
 	ex.waiter.Cancel()
@@ -160,7 +161,7 @@ func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 		name, _, _ := wire.CString(rest)
 		f = ex.session.Statements.FactsOf(name)
 	}
-	e := ex.enforce(ex.guardsOf(f, sql))
+	e := ex.guards.enforce(ex.guards.applyingTo(f, sql))
 	switch {
 	case e == nil:
 		return false
@@ -179,127 +180,7 @@ func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 	return true
 }
 
-// enforce takes the slots that a statement of the open batch needs, or returns the error that it gets.
-func (ex *exchange) enforce(guards []*guard.Guard) *wire.Error {
-	if i := slices.IndexFunc(guards, (*guard.Guard).Blocks); i >= 0 {
-		return guards[i].Refuse()
-	}
-	for _, g := range guards {
-		if batches := ex.pipeline.Unanswered() + 1; ex.rulesAreNew { // The batch has had no chance to wait.
-			ex.slots.Adopt(g, batches)
-		} else if !ex.slots.Take(g, batches) {
-			return g.Refuse()
-		}
-	}
-	return nil
-}
-
 // opensBlock reports whether a query starts with BEGIN, in a session that may have transaction blocks.
 func (s *session) opensBlock(f *sqlparse.Facts) bool {
 	return f.Kind == sqlparse.Begin && !s.inStatementMode()
-}
-
-// guardsOf returns the guards that apply to a statement. f may be nil. sql is nil for a prepared statement.
-func (ex *exchange) guardsOf(f *sqlparse.Facts, sql []byte) (all []*guard.Guard) {
-	for _, id := range ex.ruleIDs(f, sql) {
-		if g := ex.rules.Find(id); g != nil {
-			all = append(all, g)
-		}
-	}
-	return all
-}
-
-// ruleIDs returns the IDs of a statement and of the prepared statements that it runs with EXECUTE. If sql is
-// not nil, they include those that the query itself prepares.
-func (ex *exchange) ruleIDs(f *sqlparse.Facts, sql []byte) []string {
-	ids := slices.Clip(f.RuleIDs())
-	if f == nil || len(f.Executes) == 0 || (f.Kind == sqlparse.Explain && f.Statements == 1) {
-		return ids
-	}
-	for _, name := range f.Executes {
-		ids = append(ids, ex.session.Statements.Get(name).Facts().RuleIDs()...)
-		for effects := range ex.pipeline.AllBatches {
-			for _, p := range effects.ChangesTo(name) {
-				ids = append(ids, p.Facts().RuleIDs()...)
-			}
-		}
-	}
-	if sql != nil && f.Traits.Has(sqlparse.Prepares) {
-		for _, c := range ex.session.details(f, func() []byte { return sql }).PrepareCommands {
-			if slices.Contains(f.Executes, c.Name) {
-				ids = append(ids, c.Inner.RuleIDs()...)
-			}
-		}
-	}
-	return ids
-}
-
-// batchPreview says which rules apply to the client's next batch, as far as it has arrived.
-type batchPreview struct {
-	complete bool
-	// blocked is set if the first statement is blocked, so that the batch can fail without a server.
-	blocked *guard.Guard
-	limits  []*guard.Guard // limits is in the order of guard.Compare.
-}
-
-// previewBatch finds the rules for the next batch. parse returns the facts of each Query and Parse in turn.
-func (ex *exchange) previewBatch(parse func(sql []byte) *sqlparse.Facts) (p batchPreview) {
-	statements, complete := ex.nextStatements(parse)
-	for i, st := range statements {
-		for _, g := range ex.guardsOf(st.facts, st.sql) {
-			switch {
-			case !g.Blocks():
-				p.limits = append(p.limits, g)
-			case i == 0 && !st.onlyParsed && !ex.session.opensBlock(st.facts):
-				p.blocked = g
-			}
-		}
-	}
-	slices.SortFunc(p.limits, guard.Compare)
-	p.limits, p.complete = slices.Compact(p.limits), complete
-	return p
-}
-
-// nextStatement is a statement that the client's next batch will run.
-type nextStatement struct {
-	facts      *sqlparse.Facts // facts is nil if there is no such prepared statement.
-	sql        []byte          // sql is set for a Query.
-	onlyParsed bool            // onlyParsed is set if the batch has stopped at Flush, and may yet run the statement.
-}
-
-// nextStatements returns the statements in the buffered frames of the next batch, and whether these frames
-// include the end of the batch.
-func (ex *exchange) nextStatements(parse func(sql []byte) *sqlparse.Facts) (all []nextStatement, complete bool) {
-	var parsed map[string]*sqlparse.Facts // parsed holds the statements that the batch itself prepares.
-	for b := ex.input.Pending(); ; {
-		typ, size := wire.Peek(b)
-		if size <= 0 || (size > len(b) && (typ != wire.Bind || size <= stream.MaxBufferedFrame)) {
-			return all, false
-		}
-		first, rest, _ := wire.CString(b[wire.HeaderLen:min(size, len(b))])
-		second, _, named := wire.CString(rest)
-		switch typ {
-		case wire.Query:
-			return append(all, nextStatement{facts: parse(first), sql: first}), true
-		case wire.Parse:
-			if parsed == nil {
-				parsed = map[string]*sqlparse.Facts{}
-			}
-			parsed[string(first)] = parse(second)
-		case wire.Bind:
-			f, ok := parsed[string(second)]
-			if !ok && named {
-				f = ex.session.Statements.FactsOf(second)
-			}
-			all = append(all, nextStatement{facts: f})
-		case wire.Flush: // asyncpg, for example, sends Bind after it has read the reply to Parse.
-			for _, f := range parsed {
-				all = append(all, nextStatement{facts: f, onlyParsed: true})
-			}
-			return all, true
-		case wire.Sync, wire.FunctionCall, wire.Terminate:
-			return all, true
-		}
-		b = b[min(size, len(b)):]
-	}
 }

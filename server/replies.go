@@ -371,8 +371,8 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 	done := ex.pipeline.CompleteBatch()
 	ex.read.Reset()
 	s := ex.session
-	if !ex.slots.Empty() {
-		ex.slots.BatchAnswered()
+	if !ex.guards.slots.Empty() {
+		ex.guards.slots.BatchAnswered()
 	}
 	if status == wire.TxIdle && !ex.current.failed && s.Tx.Status() != wire.TxFailed {
 		s.group.CountSuccess(s.Tx.Wrote() || done.MayCommit())
