@@ -16,28 +16,28 @@ import (
 // A commit brings the primary's position back; see positions.go. The client's reply does not wait for it. The position is
 // the insert position, which also covers a commit that is not flushed yet.
 
-// askForCommitPosition runs when a batch has been encoded, and sends the query behind it if the batch commits a write.
-func (ex *exchange) askForCommitPosition() {
-	s := ex.session
-	if s.cluster.nodeCount() == 1 || s.leasedNode.role != cluster.Primary || !ex.endsWithOnlyBatch() {
+// askAfterCommit runs when a batch has been encoded, and sends the query behind it if the batch commits a write.
+func (p *positionTracker) askAfterCommit() {
+	s := p.session
+	if s.cluster.nodeCount() == 1 || s.leasedNode.role != cluster.Primary || !p.endsWithOnlyBatch() {
 		return
 	}
-	if e := ex.pipeline.CurrentEffects(); ex.commitsPlainWrite(e) && ex.positionSparesPoll() && s.cluster.writes.WantsPosition() {
-		ex.request.buf = wire.AppendFrame(ex.appendPositionQuery(ex.request.buf, commitPositionName, sql.CommitPosition), wire.Sync, "")
-		ex.position = positionQuery{on: s.server}
+	if e := p.pipeline.CurrentEffects(); p.commitsPlainWrite(e) && p.sparesPoll() && s.cluster.writes.WantsPosition() {
+		p.request.buf = wire.AppendFrame(p.appendQuery(p.request.buf, commitPositionName, sql.CommitPosition), wire.Sync, "")
+		p.query = positionQuery{on: s.server}
 	}
 }
 
 // endsWithOnlyBatch reports whether the server has one batch to answer, and the client has sent nothing after it.
-func (ex *exchange) endsWithOnlyBatch() bool {
-	q := &ex.pipeline
-	return q.Unanswered() == 1 && q.AtBoundary() && !q.HasMidBatchQuery() && !q.MayCopyIn() && len(ex.input.Pending()) == 0
+func (p *positionTracker) endsWithOnlyBatch() bool {
+	q := p.pipeline
+	return q.Unanswered() == 1 && q.AtBoundary() && !q.HasMidBatchQuery() && !q.MayCopyIn() && len(p.input.Pending()) == 0
 }
 
 // commitsPlainWrite reports whether a batch leaves its session between transactions, after one that has only changed rows.
 // A change of the catalog needs a poll, which also lists the databases.
-func (ex *exchange) commitsPlainWrite(e *state.Effects) bool {
-	s, last := ex.session, e.Facts()
+func (p *positionTracker) commitsPlainWrite(e *state.Effects) bool {
+	s, last := p.session, e.Facts()
 	switch {
 	case last == nil, last.Traits.Has(sqlparse.MultiStatement), !e.MayCommit() && !s.Tx.Wrote():
 		return false
@@ -57,9 +57,9 @@ func (ex *exchange) commitsPlainWrite(e *state.Effects) bool {
 	return false
 }
 
-// positionSparesPoll reports whether reads could use the position of the session's commit instead of a poll.
-func (ex *exchange) positionSparesPoll() bool {
-	s := ex.session
+// sparesPoll reports whether reads could use the position of the session's commit instead of a poll.
+func (p *positionTracker) sparesPoll() bool {
+	s := p.session
 	poll := s.cluster.topology.LastPrimarySample()
 	switch {
 	case s.InSessionMode(), s.inbox.Subscribed(), !poll.WAL.Known():
@@ -75,10 +75,10 @@ func (ex *exchange) positionSparesPoll() bool {
 // awaitCommitPosition runs when a batch has been answered, before the client sees that. Reads that arrive from then on wait
 // for the position.
 func (ex *exchange) awaitCommitPosition() {
-	if ex.position.on == ex.session.server && ex.position.proves == 0 && ex.position.ticket == 0 {
-		ex.position.ticket = ex.session.cluster.writes.Open()
+	if ex.positions.query.on == ex.session.server && ex.positions.query.proves == 0 && ex.positions.query.ticket == 0 {
+		ex.positions.query.ticket = ex.session.cluster.writes.Open()
 		ex.retry.disable()
-		ex.expectPosition()
+		ex.positions.expectAnswer()
 	}
 }
 
@@ -87,8 +87,8 @@ func (ex *exchange) awaitCommitPosition() {
 const unflushedPollInterval = 10 * time.Millisecond
 
 // settleCommit records the position that followed a commit. The row is empty if the query has failed.
-func (ex *exchange) settleCommit(ticket writes.Ticket, row positionRow) {
-	s, c := ex.session, ex.session.cluster
+func (p *positionTracker) settleCommit(ticket writes.Ticket, row positionRow) {
+	s, c := p.session, p.session.cluster
 	var position cluster.Token
 	if wal := c.topology.LastPrimarySample().WAL; row.lsn != 0 && wal.Known() && c.topology.Current().Epoch == s.leasedNode.epoch {
 		position = cluster.Token{Epoch: s.leasedNode.epoch, LSN: wal.RecordEnd(row.lsn)}

@@ -105,8 +105,8 @@ func (ex *exchange) standbyMayContinue() bool {
 		return true
 	}
 	var answer positionRow
-	ex.queryInOpenBatch(ex.appendProof(nil, route), func(frame []byte) { answer = parsePositionRow(frame) })
-	return s.server != nil && ex.recordProof(route.MustReplay, answer)
+	ex.queryInOpenBatch(ex.positions.appendProof(nil, route), func(frame []byte) { answer = parsePositionRow(frame) })
+	return s.server != nil && ex.positions.recordProof(route.MustReplay, answer)
 }
 
 // maxDescribedWait limits each wait for the standby of a described read.

@@ -34,7 +34,7 @@ func (ex *exchange) dispatchFrame() (bool, error) {
 	switch {
 	case ex.input.FrameRemaining() > 0:
 		return ex.passFrameBytes(), nil
-	case ex.awaitsPosition():
+	case ex.positions.holdsNextMessage():
 		return false, nil
 	case ex.pipeline.Recounting():
 		return ex.sendRecountProbe(), nil

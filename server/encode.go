@@ -75,7 +75,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 	}
 	ex.retry.consumeInput(size)
 	if typ == wire.Query || typ == wire.Sync {
-		ex.askForCommitPosition()
+		ex.positions.askAfterCommit()
 	}
 	ex.emitLocalIfSafe()
 	return true, nil
@@ -139,7 +139,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 		ex.request.rejectQuery(refused, before)
 		return
 	}
-	ex.countStatement(f)
+	ex.positions.countStatement(f)
 	ex.pipeline.Open().AddTrackingLocks(s.resolveFacts(f), d)
 	ex.syncNamesForQuery(f, d, text)
 	if ex.keepsLocalSetting(f) {

@@ -36,11 +36,12 @@ type exchange struct {
 	err     error // err is the error that ends the session, or errParked.
 
 	// Each of these parts has one concern, and its fields show what else it uses; see bind.
-	ahead   lookahead     // ahead scans the next batch.
-	request requestWriter // request holds the bytes to send to the server.
-	queries ownQueries
-	retry   retryBuffer // retry says whether the current batch can be sent again.
-	guards  statementGuards
+	ahead     lookahead     // ahead scans the next batch.
+	request   requestWriter // request holds the bytes to send to the server.
+	queries   ownQueries
+	retry     retryBuffer // retry says whether the current batch can be sent again.
+	guards    statementGuards
+	positions positionTracker
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
@@ -49,7 +50,6 @@ type exchange struct {
 	current     replyState
 	output      stream.Output // output holds the bytes to send to the client.
 	stateQuery  state.QueryResult
-	position    positionQuery
 	described   describedRead
 	blockChange state.BlockChange
 	unannounced *DDL            // unannounced is DDL of which the siblings do not know yet, or nil.
@@ -110,6 +110,8 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.queries = ownQueries{session: s, task: t, output: &ex.output, progress: &ex.progress}
 	ex.retry = retryBuffer{session: s, input: &ex.input, pipeline: &ex.pipeline}
 	ex.guards.session, ex.guards.input, ex.guards.pipeline = s, &ex.input, &ex.pipeline
+	ex.positions.session, ex.positions.input = s, &ex.input
+	ex.positions.request, ex.positions.pipeline = &ex.request, &ex.pipeline
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.

@@ -79,18 +79,18 @@ func (ex *exchange) recordStatement(e *pipeline.Reply, failed bool) {
 
 // countRoute counts the decision that has led to the session's new server connection.
 func (ex *exchange) countRoute() {
-	if ex.position.routeUncounted = ex.position.proves != 0; !ex.position.routeUncounted {
+	if ex.positions.query.routeUncounted = ex.positions.query.proves != 0; !ex.positions.query.routeUncounted {
 		ex.session.worker.stats.CountRoute(ex.session.server.Node(), ex.leasing.need, ex.leasing.route.Reason)
 	}
 }
 
 // countStatement counts a statement that is being sent for execution.
-func (ex *exchange) countStatement(f *sqlparse.Facts) {
-	if ex.position.proves != 0 {
-		ex.position.uncounted = append(ex.position.uncounted, f)
+func (p *positionTracker) countStatement(f *sqlparse.Facts) {
+	if p.query.proves != 0 {
+		p.query.uncounted = append(p.query.uncounted, f)
 		return
 	}
-	ex.session.worker.stats.CountStatement(ex.session.server.Node(), f)
+	p.session.worker.stats.CountStatement(p.session.server.Node(), f)
 }
 
 // countProven counts what was sent behind a proof that has succeeded.
@@ -99,7 +99,7 @@ func (ex *exchange) countProven(q *positionQuery) {
 		ex.countRoute()
 	}
 	for _, f := range q.uncounted {
-		ex.countStatement(f)
+		ex.positions.countStatement(f)
 	}
 }
 

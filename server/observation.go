@@ -40,7 +40,7 @@ func (ex *exchange) recordObservation(wrote bool) {
 	if wrote {
 		s.cluster.topology.NoteCommit(now)
 	}
-	if wrote && ex.position.ticket == 0 {
+	if wrote && ex.positions.query.ticket == 0 {
 		s.cluster.writes.Record(now)
 		if s.cluster.topology.Current().ByOthers { // The primary may be replaced without warning; see routing.Session.confirmPendingWrite.
 			s.cluster.topology.RequestPrimaryPoll(now)

@@ -134,7 +134,7 @@ func (ex *exchange) continueLease() error {
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)
 	ex.output.Settle()
-	ex.sendProof(ex.leasing.route)
+	ex.positions.sendProof(ex.leasing.route)
 	ex.countRoute()
 	ex.sendDeferredBegin()
 	if inBatch {

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/server/internal/writes"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -18,6 +19,16 @@ import (
 // query for the primary's position (commit_position.go), and a read is preceded by the proof that its standby has replayed
 // that position (standby_proof.go). This file has what both share. Each is a prepared statement in a batch of its own, so
 // it has its own snapshot and timeout, and leaves the unnamed statement alone. If it fails, the polls take over.
+
+// positionTracker sends these statements and records their answers.
+type positionTracker struct {
+	session  *session
+	input    *stream.Input
+	request  *requestWriter
+	pipeline *pipeline.Queue
+
+	query positionQuery
+}
 
 // positionQuery is the state of such a statement. The zero value means that none is under way.
 type positionQuery struct {
@@ -42,9 +53,9 @@ const (
 	awaitReplayName    = pool.SharedPrefix + "replay"
 )
 
-// appendPositionQuery encodes the statement with binary parameters and results.
-func (ex *exchange) appendPositionQuery(b []byte, name, sql string, parameters ...[]byte) []byte {
-	server := ex.session.server
+// appendQuery encodes the statement with binary parameters and results.
+func (p *positionTracker) appendQuery(b []byte, name, sql string, parameters ...[]byte) []byte {
+	server := p.session.server
 	if _, prepared := server.Statements.Lookup(name); !prepared {
 		server.Statements.Put(name, sql, 0)
 		b = message.AppendForStatement(b, wire.Close, name) // It may have survived an error.
@@ -53,29 +64,29 @@ func (ex *exchange) appendPositionQuery(b []byte, name, sql string, parameters .
 	return message.AppendBinaryExecute(b, name, parameters...)
 }
 
-func (ex *exchange) expectPosition() {
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Position, Visibility: pipeline.Silent})
+func (p *positionTracker) expectAnswer() {
+	p.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Position, Visibility: pipeline.Silent})
 }
 
-// awaitsPosition reports whether the client's next message must wait for the statement's answer. Only the batch that a
+// holdsNextMessage reports whether the client's next message must wait for the statement's answer. Only the batch that a
 // proof is for does not.
-func (ex *exchange) awaitsPosition() bool {
+func (p *positionTracker) holdsNextMessage() bool {
 	switch {
-	case ex.position.on == nil:
+	case p.query.on == nil:
 		return false
-	case ex.position.on != ex.session.server:
-		ex.abandonPosition()
+	case p.query.on != p.session.server:
+		p.abandon()
 		return false
 	}
-	return ex.position.proves == 0 || ex.pipeline.Unanswered() > 0
+	return p.query.proves == 0 || p.pipeline.Unanswered() > 0
 }
 
-// abandonPosition ends a statement whose answer will not arrive.
-func (ex *exchange) abandonPosition() {
-	if ex.position.ticket != 0 {
-		ex.settleCommit(ex.position.ticket, positionRow{})
+// abandon ends a statement whose answer will not arrive.
+func (p *positionTracker) abandon() {
+	if p.query.ticket != 0 {
+		p.settleCommit(p.query.ticket, positionRow{})
 	}
-	ex.position = positionQuery{}
+	p.query = positionQuery{}
 }
 
 func parsePositionRow(frame []byte) positionRow {
@@ -93,9 +104,9 @@ func parsePositionRow(frame []byte) positionRow {
 	return row
 }
 
-// onPositionError hides an error of the statement, which then has no answer.
-func (ex *exchange) onPositionError(frame []byte, e *wire.Error) {
-	server := ex.session.server
+// onError handles an error of the statement, which then has no answer.
+func (p *positionTracker) onError(e *wire.Error) {
+	server := p.session.server
 	server.Statements.Remove(commitPositionName)
 	server.Statements.Remove(awaitReplayName)
 	switch e.Code {
@@ -103,17 +114,16 @@ func (ex *exchange) onPositionError(frame []byte, e *wire.Error) {
 	default: // The error would recur.
 		server.Pool().RefusePositions(time.Now())
 	}
-	ex.position.answer = positionRow{}
-	ex.output.ConsumeFrame(frame, false)
+	p.query.answer = positionRow{}
 }
 
 // onPositionReady handles the end of the statement's reply.
 func (ex *exchange) onPositionReady() error {
-	done := ex.position
-	ex.position = positionQuery{}
+	done := ex.positions.query
+	ex.positions.query = positionQuery{}
 	if done.proves != 0 {
 		return ex.judgeProof(done)
 	}
-	ex.settleCommit(done.ticket, done.answer)
+	ex.positions.settleCommit(done.ticket, done.answer)
 	return nil
 }

@@ -237,7 +237,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 	if p.Facts() != nil {
 		getSQL := func() []byte { return ex.session.sqlOf(name) }
 		d := ex.session.details(p.Facts(), getSQL)
-		ex.countStatement(p.Facts())
+		ex.positions.countStatement(p.Facts())
 		ex.pipeline.Open().AddTrackingLocks(ex.session.resolveFacts(p.Facts()), d)
 		ex.pipeline.Open().NoteBoundPortal(p.Facts())
 		if p.Statement().Streamed() {

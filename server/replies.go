@@ -139,7 +139,7 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 	case typ == wire.DataRow && request == pipeline.StateQuery:
 		ex.stateQuery.AddRow(frame)
 	case typ == wire.DataRow && request == pipeline.Position:
-		ex.position.answer = parsePositionRow(frame)
+		ex.positions.query.answer = parsePositionRow(frame)
 	case typ == wire.DataRow && visibility == pipeline.Shown:
 		if f := ex.pipeline.First().Facts; f != nil && f.Advisory != sqlparse.AdvisoryNone {
 			ex.session.CountLock(f.Advisory, frame, ex.session.server)
@@ -236,7 +236,8 @@ func (ex *exchange) onError(frame []byte) error {
 		return ex.handleConnLost(e)
 	}
 	if !ex.pipeline.Empty() && ex.pipeline.First().Request == pipeline.Position {
-		ex.onPositionError(frame, e)
+		ex.positions.onError(e)
+		ex.output.ConsumeFrame(frame, false)
 		return nil
 	}
 	ex.pipeline.CurrentEffects().NoteError(e)

@@ -45,27 +45,27 @@ func (ex *exchange) mayCarryProof() bool {
 }
 
 // sendProof sends the proof that a route asks for, if any, ahead of the batch and of its deferred BEGIN.
-func (ex *exchange) sendProof(route routing.Route) {
+func (p *positionTracker) sendProof(route routing.Route) {
 	if route.MustReplay == 0 {
 		return
 	}
-	ex.request.buf = wire.AppendFrame(ex.appendProof(ex.request.buf, route), wire.Sync, "")
-	ex.position = positionQuery{on: ex.session.server, proves: route.MustReplay, sent: ex.task.Loop().Now()}
-	ex.expectPosition()
+	p.request.buf = wire.AppendFrame(p.appendProof(p.request.buf, route), wire.Sync, "")
+	p.query = positionQuery{on: p.session.server, proves: route.MustReplay, sent: p.session.worker.loop.Now()}
+	p.expectAnswer()
 }
 
-func (ex *exchange) appendProof(b []byte, route routing.Route) []byte {
+func (p *positionTracker) appendProof(b []byte, route routing.Route) []byte {
 	wait := min(route.WaitLimit, maxProofWait).Milliseconds()
 	var lsn [8]byte
 	var milliseconds [4]byte
 	binary.BigEndian.PutUint64(lsn[:], uint64(route.MustReplay))
 	binary.BigEndian.PutUint32(milliseconds[:], uint32(wait))
-	return ex.appendPositionQuery(b, awaitReplayName, sql.AwaitReplay, lsn[:], milliseconds[:])
+	return p.appendQuery(b, awaitReplayName, sql.AwaitReplay, lsn[:], milliseconds[:])
 }
 
 // recordProof reports whether an answer proves that the session's standby has replayed a position.
-func (ex *exchange) recordProof(mustReplay cluster.LSN, answer positionRow) bool {
-	s := ex.session
+func (p *positionTracker) recordProof(mustReplay cluster.LSN, answer positionRow) bool {
+	s := p.session
 	token := cluster.Token{Epoch: s.leasedNode.epoch, LSN: mustReplay}
 	proof := cluster.ReplayProof{Replayed: answer.lsn, Receiver: answer.receiver}
 	return !s.onReplacedStandby() && s.cluster.topology.Position(s.server.Node()).RecordProof(token, proof)
@@ -77,7 +77,7 @@ var errUnproven = errors.New("the standby has not replayed what the session must
 // again, for what is left of routing.catchup_wait.
 func (ex *exchange) judgeProof(q positionQuery) error {
 	s := ex.session
-	if ex.recordProof(q.proves, q.answer) {
+	if ex.positions.recordProof(q.proves, q.answer) {
 		ex.countProven(&q)
 		ex.emitLocalIfSafe()
 		return nil

@@ -127,7 +127,7 @@ func (ex *exchange) continueMovableBlock(need routing.Need) error {
 	ex.markInputFresh()
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)
-	ex.sendProof(route)
+	ex.positions.sendProof(route)
 	return nil
 }
 

@@ -128,7 +128,7 @@ const maxFreeExchanges = 256
 func (w *worker) releaseExchange(ex *exchange) {
 	w.replyBuffers.Reclaim(&ex.output)
 	ex.presence.end()
-	ex.abandonPosition()
+	ex.positions.abandon()
 	w.removeExchange(ex)
 	ex.clear()
 	if len(w.freeExchanges) < maxFreeExchanges {
