@@ -91,7 +91,7 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 	switch typ {
 	case wire.CopyData:
 	case wire.Query:
-		ex.isolate(ex.session.worker.parser.OversizedFacts(), true)
+		ex.isolation.isolate(ex.session.worker.parser.OversizedFacts(), true)
 		before := ex.request.saveUnnamed()
 		ex.session.Statements.DropUnnamed()
 		ex.pipeline.Open().AddStreamedQuery()
@@ -132,7 +132,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 	if refused == nil {
 		refused = ex.admitStatement(f)
 	}
-	refused = cmp.Or(refused, ex.isolate(f, true))
+	refused = cmp.Or(refused, ex.isolation.isolate(f, true))
 	before := ex.request.saveUnnamed()
 	s.Statements.Unnamed.ClearSQL()
 	if refused != nil {
@@ -153,7 +153,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 
 // encodeFunctionCall forwards a FunctionCall message. frame is nil if the caller streams it.
 func (ex *exchange) encodeFunctionCall(frame []byte) {
-	ex.isolate(fastPathCall, true)
+	ex.isolation.isolate(fastPathCall, true)
 	ex.pipeline.Open().AddFunctionCall()
 	ex.request.forward(frame, pipeline.Reply{Request: pipeline.Call})
 	ex.pipeline.FinishBatch()

@@ -42,6 +42,7 @@ type exchange struct {
 	retry     retryBuffer // retry says whether the current batch can be sent again.
 	guards    statementGuards
 	positions positionTracker
+	isolation isolator
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
@@ -82,9 +83,6 @@ type waitState struct {
 	clientSilent   bool // clientSilent is set once midBatchTimeout has passed. The incomplete batch is then sent as it is.
 	yielded        bool // yielded is set if the exchange yielded in this step, so it must check for new input before it waits.
 
-	// sequenceDeadline is when the session stops holding its connection after a write; see
-	// sequences.go.
-	sequenceDeadline time.Time
 }
 
 // replyState is the state of the batch that is being answered.
@@ -112,6 +110,7 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.guards.session, ex.guards.input, ex.guards.pipeline = s, &ex.input, &ex.pipeline
 	ex.positions.session, ex.positions.input = s, &ex.input
 	ex.positions.request, ex.positions.pipeline = &ex.request, &ex.pipeline
+	ex.isolation = isolator{session: s, ahead: &ex.ahead, request: &ex.request, pipeline: &ex.pipeline}
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.
@@ -202,11 +201,11 @@ const midBatchTimeout = 100 * time.Millisecond
 
 // waitForEvent waits until the exchange may be able to make progress.
 func (ex *exchange) waitForEvent() {
-	switch {
-	case !ex.progress.sequenceDeadline.IsZero() && time.Now().Before(ex.progress.sequenceDeadline) && !ex.progress.awaitingClient:
-		ex.task.Wait(ex.progress.sequenceDeadline)
-	case !ex.progress.sequenceDeadline.IsZero() && !ex.progress.awaitingClient && ex.pipeline.Idle():
-		ex.awaitsSequenceCall() // the time is up
+	switch holdUntil := ex.isolation.sequenceDeadline; {
+	case !holdUntil.IsZero() && time.Now().Before(holdUntil) && !ex.progress.awaitingClient:
+		ex.task.Wait(holdUntil)
+	case !holdUntil.IsZero() && !ex.progress.awaitingClient && ex.pipeline.Idle():
+		ex.isolation.awaitsSequenceCall() // the time is up
 	case !ex.progress.awaitingClient:
 		ex.task.Wait(time.Time{})
 	case !ex.task.Wait(time.Now().Add(midBatchTimeout)):

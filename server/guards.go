@@ -2,7 +2,6 @@ package server
 
 import (
 	"slices"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/guard"
@@ -79,7 +78,7 @@ func (ex *exchange) giveUpServerFor(p batchPreview) bool {
 		return true
 	}
 	if s.MayRelease() {
-		ex.progress.sequenceDeadline = time.Time{}
+		ex.isolation.endSequenceWait()
 		ex.releaseIfDone()
 	}
 	return s.server == nil

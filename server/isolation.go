@@ -1,12 +1,15 @@
 package server
 
 import (
+	"time"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -18,12 +21,24 @@ import (
 
 const discardPlans = "DISCARD PLANS"
 
+// isolator keeps a session from seeing the plans and sequence values that other sessions have left in its backend, and
+// records what the session leaves there.
+type isolator struct {
+	session  *session
+	ahead    *lookahead
+	request  *requestWriter
+	pipeline *pipeline.Queue
+
+	// sequenceDeadline is when the session stops holding its connection after a write, or zero; see sequences.go.
+	sequenceDeadline time.Time
+}
+
 // discardForeignState runs at the start of a lease, and discards the plans and sequence values that
 // other sessions have left in the backend. It reports whether it has left the values to discardSequencesInBatch.
-func (ex *exchange) discardForeignState() (inBatch bool) {
-	server := ex.session.server
+func (i *isolator) discardForeignState() (inBatch bool) {
+	server := i.session.server
 	var discards []string
-	if must := ex.mustDiscardSequences(); must && ex.ahead.batch.acceptsHiddenStatement() {
+	if must := i.mustDiscardSequences(); must && i.ahead.batch.acceptsHiddenStatement() {
 		inBatch = true
 	} else if must {
 		discards, server.Sequences = append(discards, discardSequences), pool.SequenceValues{}
@@ -33,7 +48,7 @@ func (ex *exchange) discardForeignState() (inBatch bool) {
 		server.Plans.RecordDiscard()
 	}
 	if discards != nil {
-		ex.request.sendHidden(discards...)
+		i.request.sendHidden(discards...)
 	}
 	return inBatch
 }
@@ -47,29 +62,29 @@ func (b *batch) acceptsHiddenStatement() bool {
 // isolate runs before a statement is sent for execution. It keeps the statement from seeing what
 // other sessions have left in the backend. simple is true for a simple Query. If it returns
 // an error, the statement must be refused; that happens only to a Query with several statements.
-func (ex *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
-	s := ex.session
+func (i *isolator) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
+	s := i.session
 	version := s.catalogVersion()
-	reach := ex.ahead.reachOf(f)
+	reach := i.ahead.reachOf(f)
 	if reach.Has(routing.ReachUnproven) && s.leasedNode.role == cluster.Primary {
-		ex.pipeline.Open().AddUnproven()
+		i.pipeline.Open().AddUnproven()
 	}
 	if s.InSessionMode() {
 		return nil
 	}
-	ex.noteResidue(f, reach, version)
-	if !ex.guardSequences(f, simple) {
+	i.noteResidue(f, reach, version)
+	if !i.guardSequences(f, simple) {
 		return pgerr.NoSequenceValue()
 	}
 	for _, name := range f.Executes {
 		if inner := s.Statements.Get(name).Facts(); inner != nil {
-			ex.guardSequences(inner, simple)
+			i.guardSequences(inner, simple)
 		}
 	}
 	plans := &s.server.Plans
-	changes := ex.changesSettings(f, reach)
+	changes := i.changesSettings(f, reach)
 	if reach.Has(routing.ReachImmutable) {
-		ex.guardPlans(f, changes, simple)
+		i.guardPlans(f, changes, simple)
 		plans.RecordCached(s.server.Settings)
 	}
 	switch {
@@ -83,14 +98,14 @@ func (ex *exchange) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 
 // noteParameterTypes records the code that a statement can reach because its Parse message, and not its SQL, names
 // a user-defined type.
-func (ex *exchange) noteParameterTypes(statement []byte) {
-	s := ex.session
-	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(ex.session.bodyOf(statement)) {
+func (i *isolator) noteParameterTypes(statement []byte) {
+	s := i.session
+	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(i.session.bodyOf(statement)) {
 		return
 	}
 	s.noteCode()
 	if s.leasedNode.role == cluster.Primary {
-		ex.pipeline.Open().AddUnproven()
+		i.pipeline.Open().AddUnproven()
 	}
 }
 
@@ -106,59 +121,59 @@ func needsOwnTransaction(f *sqlparse.Facts) bool {
 
 // mustKnowTransaction reports whether the Bind of such a statement waits for the earlier batches. They decide whether
 // pgherd may commit the hidden statements that it may need.
-func (ex *exchange) mustKnowTransaction(f *sqlparse.Facts) bool {
-	s := ex.session
-	if ex.pipeline.Unanswered() == 0 || !needsOwnTransaction(f) || f.Tag != "" || s.InSessionMode() {
+func (i *isolator) mustKnowTransaction(f *sqlparse.Facts) bool {
+	s := i.session
+	if i.pipeline.Unanswered() == 0 || !needsOwnTransaction(f) || f.Tag != "" || s.InSessionMode() {
 		return false
 	}
-	discardsPlans := ex.ahead.reachOf(f).Has(routing.ReachImmutable)
+	discardsPlans := i.ahead.reachOf(f).Has(routing.ReachImmutable)
 	return s.server.Sequences.Mixed || discardsPlans || len(s.sideEffects(f).Prepared) > 0
 }
 
 // isolateEarly runs the discards for such a statement before a Parse that starts a batch. They then need no COMMIT,
 // for which the server would log a warning.
-func (ex *exchange) isolateEarly(f *sqlparse.Facts) {
-	if message.HasFixedColumns(f) || !ex.request.betweenTransactions() || ex.session.InSessionMode() {
+func (i *isolator) isolateEarly(f *sqlparse.Facts) {
+	if message.HasFixedColumns(f) || !i.request.betweenTransactions() || i.session.InSessionMode() {
 		return
 	}
 	if f.Kind == sqlparse.Call || f.Kind == sqlparse.Do {
-		ex.guardSequences(f, false)
+		i.guardSequences(f, false)
 	}
-	if reach := ex.ahead.reachOf(f); reach.Has(routing.ReachImmutable) {
-		ex.guardPlans(f, ex.changesSettings(f, reach), false)
+	if reach := i.ahead.reachOf(f); reach.Has(routing.ReachImmutable) {
+		i.guardPlans(f, i.changesSettings(f, reach), false)
 	}
 }
 
 // guardPlans discards the cached plans unless they are valid for the statement. changes is true if
 // the statement itself may change settings.
-func (ex *exchange) guardPlans(f *sqlparse.Facts, changes, simple bool) {
-	server := ex.session.server
+func (i *isolator) guardPlans(f *sqlparse.Facts, changes, simple bool) {
+	server := i.session.server
 	plans := &server.Plans
-	unconfirmed := ex.pipeline.AnyUnanswered(func(e *state.Effects) bool { return e.DiscardsPlans() || plans.Changing() })
+	unconfirmed := i.pipeline.AnyUnanswered(func(e *state.Effects) bool { return e.DiscardsPlans() || plans.Changing() })
 	if !unconfirmed && (plans.Empty() || (!changes && plans.ValidFor(server.Settings))) {
 		return
 	}
-	if ex.request.runHiddenBefore(discardPlans, f, simple) {
-		ex.pipeline.Open().AddDiscardPlans()
+	if i.request.runHiddenBefore(discardPlans, f, simple) {
+		i.pipeline.Open().AddDiscardPlans()
 		plans.RecordDiscard()
 	}
 }
 
 // changesSettings reports whether a statement may change a setting, if only for its transaction.
-func (ex *exchange) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool {
+func (i *isolator) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool {
 	const settings = sqlparse.StateSettings | sqlparse.StateNamedSettings | sqlparse.StateLocalSettings | sqlparse.StateHidden | sqlparse.StateDynamic
 	switch f.Kind {
 	case sqlparse.Set, sqlparse.Reset, sqlparse.Discard, sqlparse.Unknown:
 		return true
 	}
 	return f.Traits.Has(sqlparse.MultiStatement) || f.State.Has(settings) || reach.Has(routing.ReachSettings) ||
-		(reach.Has(routing.ReachUnproven) && ex.session.sideEffects(f).State.Has(settings))
+		(reach.Has(routing.ReachUnproven) && i.session.sideEffects(f).State.Has(settings))
 }
 
 // noteBackendState records what an answered batch has left in the backend. After an error, a
 // hidden DISCARD in the batch may not have run.
-func (ex *exchange) noteBackendState(e *state.Effects, failed bool, after wire.TxStatus) {
-	server := ex.session.server
+func (i *isolator) noteBackendState(e *state.Effects, failed bool, after wire.TxStatus) {
+	server := i.session.server
 	switch {
 	case failed && e.DiscardsPlans():
 		server.Plans.Invalidate()
@@ -166,7 +181,7 @@ func (ex *exchange) noteBackendState(e *state.Effects, failed bool, after wire.T
 		server.Sequences.Mixed = false
 	}
 	if failed || after == wire.TxIdle {
-		server.Plans.SettingsReverted(after == wire.TxIdle && ex.pipeline.Empty())
+		server.Plans.SettingsReverted(after == wire.TxIdle && i.pipeline.Empty())
 	}
-	ex.recordSequenceEffects(e, after)
+	i.recordSequenceEffects(e, after)
 }

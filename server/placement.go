@@ -44,7 +44,7 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 	case ex.blockMayMove():
 		return ex.examineInMovableBlock()
 	case ex.keepsCurrentServer():
-		if !ex.progress.sequenceDeadline.IsZero() && ex.pipeline.Idle() {
+		if !ex.isolation.sequenceDeadline.IsZero() && ex.pipeline.Idle() {
 			ex.beginRequest() // The exchange has stayed open since the previous request.
 			ex.retry.disable()
 		}
@@ -130,7 +130,7 @@ func (ex *exchange) continueLease() error {
 	s.clock.leased, ex.timing.waitEnded = s.clock.requested, s.now()
 	ex.prepareForBatch(need)
 	ex.pipeline.StartLease()
-	inBatch := ex.discardForeignState()
+	inBatch := ex.isolation.discardForeignState()
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)
 	ex.output.Settle()
@@ -138,7 +138,7 @@ func (ex *exchange) continueLease() error {
 	ex.countRoute()
 	ex.sendDeferredBegin()
 	if inBatch {
-		ex.discardSequencesInBatch()
+		ex.isolation.discardSequencesInBatch()
 	}
 	return nil
 }

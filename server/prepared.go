@@ -37,7 +37,7 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
-	ex.isolateEarly(f)
+	ex.isolation.isolateEarly(f)
 	if len(name) == 0 {
 		ex.parseUnnamed(frame, body, f)
 		return nil
@@ -217,7 +217,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		return wire.Violation("malformed Bind")
 	}
 	if f := ex.session.Statements.FactsOf(name); f != nil {
-		if ex.mustKnowTransaction(f) {
+		if ex.isolation.mustKnowTransaction(f) {
 			return errAwaitingDescribe
 		}
 		if e := ex.admitStatement(f); e != nil {
@@ -228,7 +228,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 			}
 			return nil
 		}
-		ex.isolate(f, false)
+		ex.isolation.isolate(f, false)
 	}
 	server, p, err := ex.resolveStatement(name)
 	if err != nil {
@@ -246,7 +246,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		ex.pipeline.Open().RecordSettingNames(d, rest)
 		ex.noteCalls(p.Facts(), getSQL)
 		ex.syncNames(p.Facts(), d)
-		ex.noteParameterTypes(name)
+		ex.isolation.noteParameterTypes(name)
 		if needsOwnTransaction(p.Facts()) && ex.pipeline.OnlyHiddenInTransaction(ex.session.Tx.Status() == wire.TxIdle) {
 			ex.request.executeHidden("", "COMMIT") // Unlike a Sync, this does not end the skipping after an error.
 		}

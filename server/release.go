@@ -17,7 +17,7 @@ func (ex *exchange) releaseIfDone() bool {
 	s := ex.session
 	inTransit := ex.input.FrameRemaining() > 0 || ex.output.Streaming() || !ex.request.empty()
 	unanswered := !ex.pipeline.Empty() || ex.pipeline.Skipping() || ex.current.readyDeferred
-	if inTransit || unanswered || (s.server != nil && !ex.pipeline.AtBoundary()) || ex.awaitsSequenceCall() {
+	if inTransit || unanswered || (s.server != nil && !ex.pipeline.AtBoundary()) || ex.isolation.awaitsSequenceCall() {
 		return false
 	}
 	if s.server != nil && s.MayRelease() && !ex.disconnectForwarded() {

@@ -20,8 +20,8 @@ func (s *session) owner() pool.Owner {
 
 // noteResidue records what a statement may leave in the backend. version is that of the catalog snapshot
 // from which reach comes.
-func (ex *exchange) noteResidue(f *sqlparse.Facts, reach routing.Reach, version uint64) {
-	s := ex.session
+func (i *isolator) noteResidue(f *sqlparse.Facts, reach routing.Reach, version uint64) {
+	s := i.session
 	switch residueOf(f, reach) {
 	case unknownResidue:
 		s.noteCode()

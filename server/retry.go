@@ -51,8 +51,8 @@ func (ex *exchange) retryElsewhere(reusable bool, closed ...string) {
 		ex.session.server.Statements.Remove(name)
 	}
 	ex.pipeline.PopAll()
-	ex.noteBackendState(ex.pipeline.CurrentEffects(), true, wire.TxIdle)
-	ex.progress.sequenceDeadline = time.Time{}
+	ex.isolation.noteBackendState(ex.pipeline.CurrentEffects(), true, wire.TxIdle)
+	ex.isolation.endSequenceWait()
 	ex.returnToPool()
 	ex.resendBatch()
 }

@@ -46,8 +46,8 @@ func (l *leaseSearch) takeSequenceConn(on *pool.Pool) *pool.Conn {
 // DISCARD SEQUENCES also throws away cached values, which would use up a sequence with CACHE 100 a
 // hundred times as fast. In a database with such a sequence, the discard is deferred until a statement
 // calls currval or lastval, provided that no stored code calls them; see guardSequences.
-func (ex *exchange) mustDiscardSequences() bool {
-	s := ex.session
+func (i *isolator) mustDiscardSequences() bool {
+	s := i.session
 	values := &s.server.Sequences
 	switch {
 	case *values == pool.SequenceValues{}:
@@ -61,17 +61,17 @@ func (ex *exchange) mustDiscardSequences() bool {
 }
 
 // discardSequencesInBatch runs the discard at the start of the client's batch, which spares the server a reply of its own.
-func (ex *exchange) discardSequencesInBatch() {
-	ex.session.server.Sequences = pool.SequenceValues{Mixed: true} // Mixed lasts until the batch has succeeded.
-	ex.request.executeHidden("", discardSequences)
-	ex.pipeline.Open().AddDiscardSequences()
+func (i *isolator) discardSequencesInBatch() {
+	i.session.server.Sequences = pool.SequenceValues{Mixed: true} // Mixed lasts until the batch has succeeded.
+	i.request.executeHidden("", discardSequences)
+	i.pipeline.Open().AddDiscardSequences()
 }
 
 // guardSequences runs the discard that mustDiscardSequences deferred, if a statement may call currval
 // or lastval. It returns false if the statement does call them and the discard cannot be inserted
 // before it.
-func (ex *exchange) guardSequences(f *sqlparse.Facts, simple bool) bool {
-	s, e := ex.session, ex.pipeline.Open()
+func (i *isolator) guardSequences(f *sqlparse.Facts, simple bool) bool {
+	s, e := i.session, i.pipeline.Open()
 	if f.Traits.Has(sqlparse.Sequences) {
 		e.AddSequenceRead()
 	}
@@ -86,17 +86,17 @@ func (ex *exchange) guardSequences(f *sqlparse.Facts, simple bool) bool {
 	case c.CachesSequences(), len(f.Tables)+len(f.Functions) == 0:
 		return true
 	}
-	if ex.request.runHiddenBefore(discardSequences, f, simple) {
+	if i.request.runHiddenBefore(discardSequences, f, simple) {
 		e.AddDiscardSequences()
 	}
 	return e.DiscardsSequences() || !f.Traits.Has(sqlparse.Sequences|sqlparse.MultiStatement)
 }
 
 // recordSequenceEffects records how a completed batch used sequence values.
-func (ex *exchange) recordSequenceEffects(e *state.Effects, after wire.TxStatus) {
-	s := ex.session
-	if e.ReadsSequenceValue() && !ex.progress.sequenceDeadline.IsZero() {
-		ex.progress.sequenceDeadline = time.Time{}
+func (i *isolator) recordSequenceEffects(e *state.Effects, after wire.TxStatus) {
+	s := i.session
+	if e.ReadsSequenceValue() && !i.sequenceDeadline.IsZero() {
+		i.endSequenceWait()
 		s.OnServer.RecordSequenceCall(s.server.Pool())
 	}
 	if e.ReadsSequenceValue() { // the call has come, so later statements expect none for that write
@@ -107,23 +107,25 @@ func (ex *exchange) recordSequenceEffects(e *state.Effects, after wire.TxStatus)
 	}
 	s.server.Sequences.Session = s.id
 	s.OnServer.RecordWrite(s.server, e.LastWrite())
-	if after == wire.TxIdle && ex.progress.sequenceDeadline.IsZero() && s.server.Pool().KeepsSequences() && s.OnServer.ExpectsSequenceCall() {
-		ex.progress.sequenceDeadline = time.Now().Add(maxSequenceWait)
+	if after == wire.TxIdle && i.sequenceDeadline.IsZero() && s.server.Pool().KeepsSequences() && s.OnServer.ExpectsSequenceCall() {
+		i.sequenceDeadline = time.Now().Add(maxSequenceWait)
 	}
 }
+
+func (i *isolator) endSequenceWait() { i.sequenceDeadline = time.Time{} }
 
 // awaitsSequenceCall reports whether the session holds its server connection for an expected currval or
 // lastval call. If the wait times out, neither this session nor the writing statement causes another
 // wait until such a call is seen again.
-func (ex *exchange) awaitsSequenceCall() bool {
-	s := ex.session
-	if ex.progress.sequenceDeadline.IsZero() {
+func (i *isolator) awaitsSequenceCall() bool {
+	s := i.session
+	if i.sequenceDeadline.IsZero() {
 		return false
 	}
-	if s.server != nil && s.MayRelease() && time.Now().Before(ex.progress.sequenceDeadline) {
+	if s.server != nil && s.MayRelease() && time.Now().Before(i.sequenceDeadline) {
 		return true
 	}
-	ex.progress.sequenceDeadline = (time.Time{})
+	i.endSequenceWait()
 	if s.server != nil && s.MayRelease() {
 		s.OnServer.RecordMissingCall()
 	}
