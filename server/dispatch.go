@@ -171,7 +171,7 @@ func (ex *exchange) handleWithoutServer(typ byte, size int) (done, handled bool)
 		}
 		ex.retry.consumeInput(size)
 		ex.pipeline.EndSkipping()
-		ex.lostTxEnd = nil
+		ex.lostTx.ending = nil
 		ex.output.AddReady(ex.session.Tx.Status())
 		return true, true
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/server/internal/stream"
-	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // maxUnsentBytes is how many bytes may wait to be sent to the server before pgherd stops reading from
@@ -43,6 +42,7 @@ type exchange struct {
 	guards    statementGuards
 	positions positionTracker
 	isolation isolator
+	lostTx    lostTransaction
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
@@ -53,8 +53,7 @@ type exchange struct {
 	stateQuery  state.QueryResult
 	described   describedRead
 	blockChange state.BlockChange
-	unannounced *DDL            // unannounced is DDL of which the siblings do not know yet, or nil.
-	lostTxEnd   *sqlparse.Facts // lostTxEnd is the COMMIT or ROLLBACK in the current batch of a lost transaction, or nil.
+	unannounced *DDL // unannounced is DDL of which the siblings do not know yet, or nil.
 
 	leasing leaseSearch  // leasing is the search for the batch's server connection.
 	waiter  *pool.Waiter // waiter is the session's place in a pool's queue. It is kept for reuse in the next wait.
@@ -111,6 +110,7 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.positions.session, ex.positions.input = s, &ex.input
 	ex.positions.request, ex.positions.pipeline = &ex.request, &ex.pipeline
 	ex.isolation = isolator{session: s, ahead: &ex.ahead, request: &ex.request, pipeline: &ex.pipeline}
+	ex.lostTx = lostTransaction{session: s, ahead: &ex.ahead, output: &ex.output, pipeline: &ex.pipeline}
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -14,7 +15,7 @@ import (
 // answerInLostTx answers one frame of the client. It returns false while the frame is incomplete.
 func (ex *exchange) answerInLostTx(typ byte, size int) bool {
 	if size > stream.MaxBufferedFrame {
-		ex.rejectInLostTx(typ)
+		ex.lostTx.reject(typ)
 		return ex.dropFrame(size)
 	}
 	if !ex.input.HasWholeFrame(size) {
@@ -23,65 +24,81 @@ func (ex *exchange) answerInLostTx(typ byte, size int) bool {
 	body := ex.input.Pending()[wire.HeaderLen:size]
 	switch {
 	case typ == wire.Query:
-		if ex.queryInLostTx(body) {
+		if ex.lostTx.answerQuery(body) {
 			return true
 		}
 	case typ == wire.FunctionCall:
-		ex.rejectInLostTx(typ)
+		ex.lostTx.reject(typ)
 	case ex.pipeline.Skipping():
 	default:
-		ex.extendedInLostTx(typ, body)
+		ex.lostTx.answerExtended(typ, body)
 	}
 	ex.retry.consumeInput(size)
 	return true
 }
 
-// rejectInLostTx answers a frame that cannot end the transaction with an error.
-func (ex *exchange) rejectInLostTx(typ byte) {
-	if ex.pipeline.Skipping() {
-		return
-	}
-	ex.sendError(ex.session.Tx.LossError())
-	if typ == wire.Query || typ == wire.FunctionCall {
-		ex.output.AddReady(ex.session.Tx.Status())
-		return
-	}
-	ex.pipeline.SkipToSync()
+// lostTransaction writes those answers.
+type lostTransaction struct {
+	session  *session
+	ahead    *lookahead
+	output   *stream.Output
+	pipeline *pipeline.Queue
+
+	ending *sqlparse.Facts // ending is the COMMIT or ROLLBACK in the current batch, or nil.
 }
 
-// queryInLostTx answers a simple Query, including ReadyForQuery. If the query continues after the end
+func (t *lostTransaction) sendError() {
+	e := t.session.Tx.LossError()
+	t.session.countError(e)
+	t.output.AddError(e)
+}
+
+// reject answers a frame that cannot end the transaction with an error.
+func (t *lostTransaction) reject(typ byte) {
+	if t.pipeline.Skipping() {
+		return
+	}
+	t.sendError()
+	if typ == wire.Query || typ == wire.FunctionCall {
+		t.output.AddReady(t.session.Tx.Status())
+		return
+	}
+	t.pipeline.SkipToSync()
+}
+
+// answerQuery answers a simple Query, including ReadyForQuery. If the query continues after the end
 // of the transaction, it returns true and leaves the rest for a server to execute.
-func (ex *exchange) queryInLostTx(body []byte) (rest bool) {
+func (t *lostTransaction) answerQuery(body []byte) (rest bool) {
 	sql, _, _ := wire.CString(body)
-	f := ex.session.parse(sql)
+	f := t.session.parse(sql)
 	n, first := 0, f.Traits.Has(sqlparse.Ends)
 	if f.Traits.Has(sqlparse.MultiStatement) {
-		n, first = ex.session.currentEncoding().SplitAfterTransactionEnd(sql)
+		n, first = t.session.currentEncoding().SplitAfterTransactionEnd(sql)
 	}
 	switch {
 	case !first:
-		ex.sendError(ex.session.Tx.LossError())
+		t.sendError()
 	case n > 0:
-		if ex.endLostTx(ex.session.worker.parser.Parse(sql[:n])) {
+		if t.end(t.session.worker.parser.Parse(sql[:n])) {
 			commentOut(sql[:n])
 			return true
 		}
 	default:
-		ex.endLostTx(f)
+		t.end(f)
 	}
-	ex.output.AddReady(ex.session.Tx.Status())
+	t.output.AddReady(t.session.Tx.Status())
 	return false
 }
 
-// endLostTx ends the lost transaction with the statement f. Like PostgreSQL in a failed transaction, it
+// end ends the lost transaction with the statement f. Like PostgreSQL in a failed transaction, it
 // answers COMMIT with the tag ROLLBACK, and AND CHAIN opens the next transaction. If the client has
 // written and has not been told of the loss, COMMIT gets an error instead, because few clients check
-// the tag. endLostTx then returns false.
-func (ex *exchange) endLostTx(f *sqlparse.Facts) bool {
-	s := ex.session
-	ex.lostTxEnd = nil
+// the tag. lostTransaction.end then returns false.
+func (t *lostTransaction) end(f *sqlparse.Facts) bool {
+	s := t.session
+	t.ending = nil
 	if s.Tx.LostWrites() && f.Kind != sqlparse.Rollback {
-		ex.sendError(ex.session.Tx.LossError())
+		t.sendError()
 		s.Tx.End()
 		return false
 	}
@@ -89,21 +106,21 @@ func (ex *exchange) endLostTx(f *sqlparse.Facts) bool {
 	if f.Traits.Has(sqlparse.Begins) {
 		s.Tx.Begin(sqlparse.Modes{})
 	}
-	ex.output.AddCommandComplete("ROLLBACK")
+	t.output.AddCommandComplete("ROLLBACK")
 	return true
 }
 
-// parseInLostTx stores the statement of a Parse message if it ends the transaction, and returns false
+// parse stores the statement of a Parse message if it ends the transaction, and returns false
 // otherwise.
-func (ex *exchange) parseInLostTx(body []byte) bool {
-	s := ex.session
+func (t *lostTransaction) parse(body []byte) bool {
+	s := t.session
 	name, rest, _ := wire.CString(body)
 	sql, _, ok := wire.CString(rest)
 	facts := s.worker.parser.Parse(sql)
 	if !ok || !facts.Traits.Has(sqlparse.Ends) {
 		return false
 	}
-	ex.lostTxEnd = facts
+	t.ending = facts
 	if len(name) == 0 {
 		s.Statements.SetUnnamed(rest, facts, nil, s.Settings.Reported())
 	} else {
@@ -112,40 +129,40 @@ func (ex *exchange) parseInLostTx(body []byte) bool {
 	return true
 }
 
-// extendedInLostTx answers the extended protocol messages for COMMIT or ROLLBACK in place of the
+// answerExtended answers the extended protocol messages for COMMIT or ROLLBACK in place of the
 // server. Close also succeeds, and all other messages get an error.
-func (ex *exchange) extendedInLostTx(typ byte, body []byte) {
+func (t *lostTransaction) answerExtended(typ byte, body []byte) {
 	switch typ {
 	case wire.Parse:
-		if ex.parseInLostTx(body) {
-			ex.output.AddFrame(wire.ParseComplete, "")
+		if t.parse(body) {
+			t.output.AddFrame(wire.ParseComplete, "")
 			return
 		}
 	case wire.Bind:
 		_, rest, _ := wire.CString(body)
 		name, _, _ := wire.CString(rest)
-		ex.ahead.unnamed = ex.session.Statements.Unnamed.Facts()
-		if f := ex.ahead.factsOf(name); f != nil && f.Traits.Has(sqlparse.Ends) {
-			ex.lostTxEnd = f
-			ex.output.AddFrame(wire.BindComplete, "")
+		t.ahead.unnamed = t.session.Statements.Unnamed.Facts()
+		if f := t.ahead.factsOf(name); f != nil && f.Traits.Has(sqlparse.Ends) {
+			t.ending = f
+			t.output.AddFrame(wire.BindComplete, "")
 			return
 		}
 	case wire.Describe:
-		if ex.lostTxEnd != nil {
-			ex.describeNoData(body)
+		if t.ending != nil {
+			describeNoData(t.output, body)
 			return
 		}
 	case wire.Execute:
-		if ex.lostTxEnd != nil {
-			if !ex.endLostTx(ex.lostTxEnd) {
-				ex.pipeline.SkipToSync()
+		if t.ending != nil {
+			if !t.end(t.ending) {
+				t.pipeline.SkipToSync()
 			}
 			return
 		}
 	case wire.Close:
-		ex.output.AddFrame(wire.CloseComplete, "")
+		t.output.AddFrame(wire.CloseComplete, "")
 		return
 	}
-	ex.sendError(ex.session.Tx.LossError())
-	ex.pipeline.SkipToSync()
+	t.sendError()
+	t.pipeline.SkipToSync()
 }

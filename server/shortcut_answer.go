@@ -5,6 +5,7 @@ import (
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -98,7 +99,7 @@ func (ex *exchange) answerFrame(typ byte, body []byte) {
 	case wire.Bind:
 		ex.output.AddFrame(wire.BindComplete, "")
 	case wire.Describe:
-		ex.describeNoData(body)
+		describeNoData(&ex.output, body)
 	case wire.Execute:
 		ex.answerStatement(f)
 	case wire.Sync:
@@ -128,9 +129,9 @@ func (ex *exchange) answerReady() {
 }
 
 // describeNoData answers a Describe message for a statement without parameters and rows.
-func (ex *exchange) describeNoData(body []byte) {
+func describeNoData(output *stream.Output, body []byte) {
 	if len(body) > 0 && body[0] == 'S' {
-		ex.output.AddFrame(wire.ParameterDescription, "\x00\x00")
+		output.AddFrame(wire.ParameterDescription, "\x00\x00")
 	}
-	ex.output.AddFrame(wire.NoData, "")
+	output.AddFrame(wire.NoData, "")
 }
