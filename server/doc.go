@@ -82,7 +82,7 @@
 //   - release.go: returning the server connection to its pool; server_reset_query
 //
 // Prepared statements:
-//   - prepared.go: Parse, Bind and Close; statements that sessions share on a server
+//   - prepared.go, preparer.go: Parse, Bind and Close; statements that sessions share on a server
 //   - sql_prepare.go: PREPARE, EXECUTE and DEALLOCATE
 //   - result_types.go: the result columns that the client knows, and changes to them
 //   - name_conflicts.go: messages that must wait because an earlier batch changes a name

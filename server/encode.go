@@ -22,7 +22,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		return false, nil
 	}
 	frame := ex.input.Pending()[:size]
-	if ex.progress.awaitingReplies = ex.mustWaitForNames(typ, frame); ex.progress.awaitingReplies {
+	if ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, frame); ex.progress.awaitingReplies {
 		return false, nil
 	}
 	if ex.splitBefore(typ) {
@@ -49,7 +49,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		}
 		ex.session.group.Counts().Binds++
 	case wire.Describe, wire.Close:
-		if err := ex.encodeDescribeOrClose(typ, frame); err != nil {
+		if err := ex.prepared.encodeDescribeOrClose(typ, frame); err != nil {
 			return false, err
 		}
 	case wire.Execute:
@@ -104,7 +104,7 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 			ex.input.Reserve(stream.BufferSize)
 			return false, nil
 		}
-		if ex.progress.awaitingReplies = ex.mustWaitForNames(typ, b); ex.progress.awaitingReplies {
+		if ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, b); ex.progress.awaitingReplies {
 			return false, nil
 		}
 		if typ == wire.Bind && ex.guards.rules != nil && ex.refuseByRule(typ, b, size) {
@@ -113,7 +113,7 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 		if typ == wire.Bind {
 			return true, ex.encodeBind(b, size)
 		}
-		if err := ex.encodeLargeParse(b); err != nil {
+		if err := ex.prepared.encodeLargeParse(b); err != nil {
 			return false, err
 		}
 	}
@@ -169,8 +169,8 @@ var fastPathCall = &sqlparse.Facts{Kind: sqlparse.Unknown, Traits: sqlparse.Writ
 
 // encodeLargeParse records the statement that a streamed Parse prepares. b is the beginning of the
 // frame. A named statement has the same name on the server as in the client.
-func (ex *exchange) encodeLargeParse(b []byte) error {
-	s := ex.session
+func (pr *preparer) encodeLargeParse(b []byte) error {
+	s := pr.session
 	text, _, ok := wire.CString(b[wire.HeaderLen:])
 	if !ok {
 		return wire.Violation("malformed Parse message")
@@ -180,19 +180,19 @@ func (ex *exchange) encodeLargeParse(b []byte) error {
 	e := pipeline.Reply{Request: pipeline.Parse, Facts: f}
 	switch {
 	case name == "":
-		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, ex.request.saveUnnamed()
+		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, pr.request.saveUnnamed()
 		s.SetStreamedUnnamed(f, s.server)
 	case s.usesClientNames():
 		e.ClientName, e.Previous = name, s.Statements.Lookup(name)
 		s.PutStatement(name, state.NewPrepared(pool.NewStreamedStatement(), f, 0))
-	case ex.request.serverWillReject(f): // The server reports the error.
+	case pr.request.serverWillReject(f): // The server reports the error.
 	case s.Statements.Has(name):
-		ex.preparePlaceholder(name)
+		pr.preparePlaceholder(name)
 	default:
 		e.ClientName, e.ServerName = name, name
-		ex.freeName(name)
+		pr.freeName(name)
 		s.PutStreamed(name, f, s.server)
 	}
-	ex.pipeline.Expect(e)
+	pr.pipeline.Expect(e)
 	return nil
 }

@@ -43,6 +43,7 @@ type exchange struct {
 	positions positionTracker
 	isolation isolator
 	lostTx    lostTransaction
+	prepared  preparer
 
 	input    stream.Input // input holds the bytes read from the client.
 	progress waitState
@@ -111,6 +112,7 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.positions.request, ex.positions.pipeline = &ex.request, &ex.pipeline
 	ex.isolation = isolator{session: s, ahead: &ex.ahead, request: &ex.request, pipeline: &ex.pipeline}
 	ex.lostTx = lostTransaction{session: s, ahead: &ex.ahead, output: &ex.output, pipeline: &ex.pipeline}
+	ex.prepared = preparer{session: s, retry: &ex.retry, request: &ex.request, pipeline: &ex.pipeline}
 }
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.

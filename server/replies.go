@@ -258,7 +258,7 @@ func (ex *exchange) onError(frame []byte) error {
 		// with the wrong settings, so it is stopped, and its result is not used.
 		ex.session.cluster.pools.Cancel(ex.session.server)
 		return ex.handleConnLost(e)
-	case (ex.statementVanished(e) || ex.needsFreshConn(e)) && ex.retryOnOtherConn(e):
+	case (ex.prepared.statementVanished(e) || ex.needsFreshConn(e)) && ex.retryOnOtherConn(e):
 	case ex.rejectsRewrite(e) && ex.mayRetry(routing.ConnectionUnusable, e):
 		ex.retryFailedBatch()
 	case ex.refusedByStandby(e) && ex.retryRefused(e):
@@ -406,6 +406,6 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 // popReply removes the completed request from the queue. It keeps the request for an undo if the batch
 // can still be retried.
 func (ex *exchange) popReply() {
-	ex.recordParsed(ex.pipeline.First())
+	ex.prepared.recordParsed(ex.pipeline.First())
 	ex.pipeline.Complete(ex.retry.mode.possible())
 }

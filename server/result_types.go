@@ -21,9 +21,9 @@ import (
 
 // describeAfterParse sends a hidden Describe for a statement that was just parsed. private is set if
 // other sessions must not use the statement.
-func (ex *exchange) describeAfterParse(server string, p state.Prepared, private bool) {
-	ex.request.buf = message.AppendForStatement(ex.request.buf, wire.Describe, server)
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden, Facts: p.Facts(),
+func (pr *preparer) describeAfterParse(server string, p state.Prepared, private bool) {
+	pr.request.buf = message.AppendForStatement(pr.request.buf, wire.Describe, server)
+	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden, Facts: p.Facts(),
 		DescribeCheck: &pipeline.DescribeCheck{ClientName: p.Name(), ServerName: server, Statement: p.Statement(), Private: private}})
 }
 
@@ -33,7 +33,7 @@ func (ex *exchange) onDescribeReply(typ byte, frame []byte) error {
 	in := e.DescribeCheck
 	switch {
 	case e.DescribesUnnamed:
-		ex.recordUnnamedDescription(typ, frame)
+		ex.prepared.recordUnnamedDescription(typ, frame)
 		return nil
 	case in == nil:
 		return nil
@@ -62,9 +62,9 @@ func (ex *exchange) onDescribeReply(typ byte, frame []byte) error {
 	return nil
 }
 
-func (ex *exchange) recordUnnamedDescription(typ byte, frame []byte) {
-	switch n := &ex.session.Statements.Unnamed; {
-	case n.Body() == nil || n.Facts() != ex.pipeline.First().Facts || ex.pipeline.UnnamedChanges() > 0: // It has been replaced.
+func (pr *preparer) recordUnnamedDescription(typ byte, frame []byte) {
+	switch n := &pr.session.Statements.Unnamed; {
+	case n.Body() == nil || n.Facts() != pr.pipeline.First().Facts || pr.pipeline.UnnamedChanges() > 0: // It has been replaced.
 	case typ == wire.ParameterDescription:
 		n.DescribeParameters(frame[wire.HeaderLen:])
 	default:
@@ -74,14 +74,14 @@ func (ex *exchange) recordUnnamedDescription(typ byte, frame []byte) {
 
 // verifyUnnamed is verifyColumns for the unnamed statement, which has just been parsed again. Some drivers cause that for
 // every query, so a read that can be taken back does not wait for the answer.
-func (ex *exchange) verifyUnnamed(columns string) error {
+func (pr *preparer) verifyUnnamed(columns string) error {
 	if columns == "" {
 		return nil
 	}
-	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: ex.retry.mode.readOnly() && ex.retry.canMove() && !ex.pipeline.ClientWaiting()}
-	ex.request.buf = message.AppendForStatement(ex.request.buf, wire.Describe, "")
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
-		Facts: ex.session.Statements.Unnamed.Facts(), DescribeCheck: check})
+	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: pr.retry.mode.readOnly() && pr.retry.canMove() && !pr.pipeline.ClientWaiting()}
+	pr.request.buf = message.AppendForStatement(pr.request.buf, wire.Describe, "")
+	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
+		Facts: pr.session.Statements.Unnamed.Facts(), DescribeCheck: check})
 	if check.Overtaken {
 		return nil
 	}
@@ -104,20 +104,20 @@ func (ex *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
 
 // verifyColumns checks that a statement has the result columns that the client knows on this server
 // connection too. It returns errAwaitingDescribe until the server has answered.
-func (ex *exchange) verifyColumns(p state.Prepared) (string, error) {
-	s := ex.session
+func (pr *preparer) verifyColumns(p state.Prepared) (string, error) {
+	s := pr.session
 	if p.ResultTypeChanged() {
 		s.Statements.SetResultTypeChanged(p, false)
-		ex.pipeline.Expect(ex.request.rejectParse(p.Name(), pgerr.ResultTypeChanged()))
+		pr.pipeline.Expect(pr.request.rejectParse(p.Name(), pgerr.ResultTypeChanged()))
 		return message.HiddenName, nil
 	}
-	if ex.pipeline.DescribePending(p.Name()) {
+	if pr.pipeline.DescribePending(p.Name()) {
 		return "", errAwaitingDescribe
 	}
 	if now := p.Statement().WithContext(s.PlanContext(p.Facts())); now != p.Statement() {
-		return ex.ensurePrepared(s.Statements.Redefine(p, now))
+		return pr.ensurePrepared(s.Statements.Redefine(p, now))
 	}
-	ex.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()})
+	pr.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()})
 	return "", errAwaitingDescribe
 }
 
@@ -136,13 +136,13 @@ func (ex *exchange) onResultTypeChanged(p state.Prepared) {
 // expectUse returns the pending reply for a request that uses the prepared statement p. For a named,
 // shared statement it records that the client now knows the result columns. client and server are the
 // statement's names on each side.
-func (ex *exchange) expectUse(r pipeline.Request, p state.Prepared, client []byte, server string) pipeline.Reply {
+func (pr *preparer) expectUse(r pipeline.Request, p state.Prepared, client []byte, server string) pipeline.Reply {
 	if len(client) == 0 {
 		return pipeline.Reply{Request: r, Facts: p.Facts(), ReusedName: server, DescribesUnnamed: r == pipeline.DescribeStatement}
 	}
 	if !p.Statement().Shared() {
 		return pipeline.Reply{Request: r, Facts: p.Facts()}
 	}
-	ex.session.Statements.MarkUsed(p)
+	pr.session.Statements.MarkUsed(p)
 	return pipeline.Reply{Request: r, SharedClientName: p.Name(), Facts: p.Facts()}
 }

@@ -186,7 +186,7 @@ func (ex *exchange) mayRewrite(f *sqlparse.Facts) bool {
 	if !message.HasFixedColumns(f) || mustStayVerbatim || mayBeRejected {
 		return false
 	}
-	return !ex.needsPrivateStatement() && !ex.standbyMayLackDDL() && !ex.ahead.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
+	return !ex.prepared.needsPrivateStatement() && !ex.standbyMayLackDDL() && !ex.ahead.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
 }
 
 // isKeyLookup reports whether a statement has one sensible plan for all values: it finds a row by a

@@ -66,9 +66,9 @@ func (s *session) parsedName(statement string) parsedName {
 }
 
 // recordParsed records that a server has accepted a shared statement; see isKnownParse.
-func (ex *exchange) recordParsed(e *pipeline.Reply) {
-	s := ex.session
-	if e.Request != pipeline.Parse || e.ClientName == "" || e.ServerName == "" || ex.needsPrivateStatement() {
+func (pr *preparer) recordParsed(e *pipeline.Reply) {
+	s := pr.session
+	if e.Request != pipeline.Parse || e.ClientName == "" || e.ServerName == "" || pr.needsPrivateStatement() {
 		return
 	}
 	if p := s.Statements.Get(e.ClientName); p.Statement().Shared() && !p.Statement().IsDescribed() {

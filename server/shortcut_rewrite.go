@@ -20,16 +20,16 @@ import (
 // another server connection.
 func (ex *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
 	s := ex.session
-	ex.prepareExecuteTargets(f)
+	ex.prepared.prepareExecuteTargets(f)
 	before := ex.request.saveUnnamed()
 	s.Statements.SetUnnamed(body, f, s.server, s.Settings.Reported())
 	e := pipeline.Reply{Request: pipeline.Parse, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
 	how, age := ex.shortcutFor(shortcutRequest{onEncoding, wire.Parse, body, f})
 	switch {
-	case how == rewriteUnnamed && ex.parsedWithin(body, age) != "":
+	case how == rewriteUnnamed && ex.prepared.parsedWithin(body, age) != "":
 		e.Request = pipeline.LocalParse
 	case how == rewriteUnnamed && !relativeTimeLiteral.Match(body):
-		e.ServerName = ex.nameUnnamed(body)
+		e.ServerName = ex.prepared.nameUnnamed(body)
 		ex.request.buf = message.AppendParse(ex.request.buf, e.ServerName, body)
 	default:
 		ex.request.add(frame)
@@ -41,25 +41,25 @@ func (ex *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
 
 // parsedWithin returns the server's name for a statement that it parsed at most age ago and after
 // the latest DDL, or "".
-func (ex *exchange) parsedWithin(body []byte, age time.Duration) string {
-	s := ex.session
+func (pr *preparer) parsedWithin(body []byte, age time.Duration) string {
+	s := pr.session
 	since := max(s.now()-age, time.Duration(s.cluster.lastDDL.Load())+1)
 	name, _ := s.server.Statements.FindUnnamed(s.Settings.Current(), body, uint64(since))
 	return name
 }
 
 // nameUnnamed returns a new name under which the server is to parse a statement.
-func (ex *exchange) nameUnnamed(body []byte) string {
-	s := ex.session
+func (pr *preparer) nameUnnamed(body []byte) string {
+	s := pr.session
 	name := s.server.Statements.NewName()
-	ex.request.registerStatement(name, s.server.Statements.UnnamedKey(s.Settings.Current(), body), uint64(s.now()))
+	pr.request.registerStatement(name, s.server.Statements.UnnamedKey(s.Settings.Current(), body), uint64(s.now()))
 	return name
 }
 
 // reusedName returns the server's name for the client's unnamed statement, or "" if it has none
 // or was evicted.
-func (ex *exchange) reusedName() string {
-	s, n := ex.session, &ex.session.Statements.Unnamed
+func (pr *preparer) reusedName() string {
+	s, n := pr.session, &pr.session.Statements.Unnamed
 	if !n.Reused() || !n.ParsedOn(s.server) {
 		return ""
 	}
@@ -77,12 +77,12 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 	t := &ex.session.worker.template
 	rewritten := len(t.Values) > 0
 	e := pipeline.Reply{Visibility: pipeline.ErrorsOnly, Rewritten: rewritten, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
-	name := ex.parsedWithin(t.Body, age)
+	name := ex.prepared.parsedWithin(t.Body, age)
 	if name == "" {
 		if relativeTimeLiteral.Match(t.Body) || !ex.session.worker.parser.SeenBefore(t) {
 			return false
 		}
-		name = ex.nameUnnamed(t.Body)
+		name = ex.prepared.nameUnnamed(t.Body)
 		ex.request.buf = message.AppendParse(ex.request.buf, name, t.Body)
 		e.Request, e.ServerName, e.ReusedName = pipeline.Parse, name, name
 		ex.pipeline.Expect(e)

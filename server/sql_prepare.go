@@ -30,12 +30,12 @@ func (ex *exchange) syncNames(f *sqlparse.Facts, d *sqlparse.Details) {
 	if f.Traits.Has(sqlparse.Prepares) {
 		ex.pipeline.Open().AddPrepareCommands(d)
 		for _, n := range d.PrepareCommands {
-			ex.syncName(n.Name, ex.preparePlaceholder)
-			ex.recordNaming(n)
+			ex.prepared.syncName(n.Name, ex.prepared.preparePlaceholder)
+			ex.prepared.recordNaming(n)
 		}
 	}
 	for _, name := range f.Executes {
-		ex.syncName(name, ex.prepareForExecute)
+		ex.prepared.syncName(name, ex.prepareForExecute)
 		for _, p := range ex.pipeline.Open().ChangesTo(name) { // The batch itself may have prepared the statement.
 			ex.recordExecuteEffects(p)
 		}
@@ -44,52 +44,52 @@ func (ex *exchange) syncNames(f *sqlparse.Facts, d *sqlparse.Details) {
 
 // prepareExecuteTargets prepares the statements that an EXECUTE names. The server looks them up to
 // determine the result columns, both at Parse and at Describe.
-func (ex *exchange) prepareExecuteTargets(f *sqlparse.Facts) {
+func (pr *preparer) prepareExecuteTargets(f *sqlparse.Facts) {
 	if f == nil {
 		return
 	}
 	for _, name := range f.Executes {
-		ex.syncName(name, func(name string) { ex.prepareUnderClientName(name, ex.session.Statements.Get(name)) })
+		pr.syncName(name, func(name string) { pr.prepareUnderClientName(name, pr.session.Statements.Get(name)) })
 	}
 }
 
 // recordNaming records the effect of a PREPARE or DEALLOCATE. The effect is applied when the command
 // tag arrives.
-func (ex *exchange) recordNaming(n sqlparse.PrepareCommand) {
-	s, next := ex.session, state.Prepared{}
+func (pr *preparer) recordNaming(n sqlparse.PrepareCommand) {
+	s, next := pr.session, state.Prepared{}
 	if n.Inner != nil {
 		context := s.PlanContext(n.Inner)
-		if ex.needsPrivateStatement() {
+		if pr.needsPrivateStatement() {
 			context = s.Statements.PrivateContext(s.id)
 		}
 		next = state.NewPrepared(pool.NewSQLStatement(n.Text, context), n.Inner, s.cluster.parses.next())
 	}
 	// The name could be mistaken for that of a shared statement.
 	if strings.HasPrefix(n.Name, pool.SharedPrefix) && !s.usesClientNames() {
-		ex.pipeline.Open().AddPin(sqlparse.PinPrepare)
+		pr.pipeline.Open().AddPin(sqlparse.PinPrepare)
 	}
-	ex.pipeline.Open().AddNameChange(n.Name, next)
+	pr.pipeline.Open().AddNameChange(n.Name, next)
 }
 
 // syncName makes a name mean the same on the server connection as in the session. It calls prepare if
 // the session has a statement of that name, and frees the name otherwise. A name that the current batch
 // has already prepared or deallocated needs no action.
-func (ex *exchange) syncName(name string, prepare func(name string)) {
-	if ex.pipeline.Open().ChangesTo(name) != nil {
+func (pr *preparer) syncName(name string, prepare func(name string)) {
+	if pr.pipeline.Open().ChangesTo(name) != nil {
 		return
 	}
-	if ex.session.Statements.Has(name) && !ex.pipeline.Open().DeallocatesAll() {
+	if pr.session.Statements.Has(name) && !pr.pipeline.Open().DeallocatesAll() {
 		prepare(name)
 		return
 	}
-	ex.freeName(name)
+	pr.freeName(name)
 }
 
 // prepareForExecute prepares the session's statement under the client's name and records the effects of
 // executing it.
 func (ex *exchange) prepareForExecute(name string) {
 	p := ex.session.Statements.Get(name)
-	ex.prepareUnderClientName(name, p)
+	ex.prepared.prepareUnderClientName(name, p)
 	if p.Statement().Streamed() {
 		ex.pipeline.Open().AddUnknown(false)
 	}
@@ -100,7 +100,7 @@ func (ex *exchange) prepareForExecute(name string) {
 // source or in dynamic SQL that it executes.
 func (ex *exchange) prepareForFunction(name string) {
 	if !ex.session.usesClientNames() && ex.pipeline.Open().AddPreparedForFunction(name) {
-		ex.syncName(name, ex.prepareForExecute)
+		ex.prepared.syncName(name, ex.prepareForExecute)
 	}
 }
 
@@ -136,15 +136,15 @@ func statementSQL(st pool.Statement) []byte {
 }
 
 // prepareUnderClientName prepares a statement on the server connection under the client's name for it.
-func (ex *exchange) prepareUnderClientName(name string, p state.Prepared) {
-	s := ex.session
+func (pr *preparer) prepareUnderClientName(name string, p state.Prepared) {
+	s := pr.session
 	if s.usesClientNames() {
 		return
 	}
 	if s.server.Statements.Matches(name, p.Statement().Name, p.ParseSeq()) {
 		return
 	}
-	ex.freeName(name)
+	pr.freeName(name)
 	body, encodable := charset.Reencode(p.Statement().Body(), p.Reported(), s.Settings.Reported())
 	// The SQL is lost or cannot be encoded, so the server will report that the statement does not
 	// exist.
@@ -152,13 +152,13 @@ func (ex *exchange) prepareUnderClientName(name string, p state.Prepared) {
 		return
 	}
 	if p.Statement().SQL {
-		ex.request.executeHidden(name, body)
+		pr.request.executeHidden(name, body)
 	} else {
-		ex.request.buf = message.AppendParse(ex.request.buf, name, body)
-		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, ServerName: name})
+		pr.request.buf = message.AppendParse(pr.request.buf, name, body)
+		pr.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, ServerName: name})
 	}
 	parsed := s.cluster.parses.current()
-	if ex.constantsDiffer() {
+	if pr.constantsDiffer() {
 		parsed = 0
 	}
 	s.server.Statements.Put(name, p.Statement().Name, parsed)
@@ -170,24 +170,24 @@ const emptyStatement = "empty"
 // preparePlaceholder makes sure that a name is in use on the server connection, by preparing an empty
 // query if necessary. A PREPARE or Parse of that name then fails, and a DEALLOCATE succeeds, as the
 // client expects.
-func (ex *exchange) preparePlaceholder(name string) {
-	s := ex.session
+func (pr *preparer) preparePlaceholder(name string) {
+	s := pr.session
 	if _, ok := s.server.Statements.Lookup(name); ok || s.usesClientNames() {
 		return
 	}
-	ex.request.buf = message.AppendParse(ex.request.buf, name, "\x00\x00\x00")
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, ServerName: name})
+	pr.request.buf = message.AppendParse(pr.request.buf, name, "\x00\x00\x00")
+	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, ServerName: name})
 	s.server.Statements.Put(name, emptyStatement, 0)
 }
 
 // freeName closes the statement that has this name on the server connection, because the name means
 // something else in the session.
-func (ex *exchange) freeName(name string) {
-	statements := &ex.session.server.Statements
+func (pr *preparer) freeName(name string) {
+	statements := &pr.session.server.Statements
 	// A shared statement belongs to no single session and stays.
-	if statementID, ok := statements.Lookup(name); ok && statementID != name && !ex.session.usesClientNames() {
+	if statementID, ok := statements.Lookup(name); ok && statementID != name && !pr.session.usesClientNames() {
 		statements.Remove(name)
-		ex.request.closeStatement(name, statementID)
+		pr.request.closeStatement(name, statementID)
 	}
 }
 
