@@ -12,6 +12,10 @@
 // the queue and applies the batch's effects to the session. A simple Query is a batch of one message and
 // takes the same path. state.Session.Tie says whether a session may change its server connection.
 //
+// The exchange decides the order of these steps, and leaves separate concerns to its parts, such as lookahead,
+// requestWriter and preparer. A part reaches only its own state and what exchange.bind gives it. It must not use
+// session.exchange. Put new code into the part that has its state, or into a new one.
+//
 // Caveats: only a session's own loop may access it. Other goroutines, such as that of a cancel request,
 // must use the loop's Post. An unexpected reply closes both connections, because a desynchronized
 // connection could return another client's rows.

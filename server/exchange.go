@@ -82,7 +82,6 @@ type waitState struct {
 	awaitingClient bool
 	clientSilent   bool // clientSilent is set once midBatchTimeout has passed. The incomplete batch is then sent as it is.
 	yielded        bool // yielded is set if the exchange yielded in this step, so it must check for new input before it waits.
-
 }
 
 // replyState is the state of the batch that is being answered.
@@ -121,9 +120,11 @@ func (ex *exchange) clear() {
 	ex.guards.slots.Release()
 	ex.read.Reset()
 	ex.dropHeldCancels()
-	*ex = exchange{input: ex.input.Emptied(), output: ex.output.Emptied(),
-		request:  requestWriter{buf: stream.Emptied(ex.request.buf)},
-		pipeline: ex.pipeline.Emptied(), ahead: lookahead{facts: ex.ahead.facts}, waiter: ex.waiter, read: ex.read}
+	input, output, request := ex.input.Emptied(), ex.output.Emptied(), stream.Emptied(ex.request.buf)
+	queue, facts, waiter, read := ex.pipeline.Emptied(), ex.ahead.facts, ex.waiter, ex.read
+	*ex = exchange{} // A literal with those values would be built on the stack and copied.
+	ex.input, ex.output, ex.request.buf = input, output, request
+	ex.pipeline, ex.ahead.facts, ex.waiter, ex.read = queue, facts, waiter, read
 }
 
 // serve is the life of a request. It repeats the following steps until every request is answered.
