@@ -51,7 +51,7 @@ func (s *stepper) keepDiverged(n *nodeView, before Report) {
 func (s *stepper) clearForked(n *nodeView, before Report) {
 	same := before.Receiver.PID != 0 && before.Receiver.PID == n.Last.Receiver.PID
 	hasReplayed := same && n.Last.Delay == 0 && n.Last.Replayed > before.Replayed
-	if n.Forked && s.activePrimary() != cluster.NoNode && s.streamsFrom(n, s.primary) && hasReplayed {
+	if n.Forked && s.activePrimary() != cluster.NoNode && s.nodes.streamsFrom(n, s.primary) && hasReplayed {
 		n.Forked = false
 		s.save()
 	}

@@ -41,7 +41,7 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	}
 	if s.lacksPrimary() {
 		add("stop the WAL receivers of all standbys and read their WAL positions")
-		if s.canStop(s.primary) && !s.primaryBecameStandby() {
+		if s.nodes.canStop(s.primary) && !s.primaryBecameStandby() {
 			add("fence the old primary (node %d): make sure that its server has stopped", s.primary)
 		}
 		add("wait until node %d has replayed the WAL that it has, unless that stalls for %v", node, c.CatchupTimeout)
@@ -52,7 +52,7 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 				node, c.CatchupTimeout, s.primary)
 		}
 		add("hold writes, and wait until sessions have left node %d, for at most %v", s.primary, c.QuiesceTimeout())
-		if s.unstoppable(s.primary) {
+		if s.nodes.unstoppable(s.primary) {
 			if len(s.nodes) > 2 {
 				add("stop the WAL receivers of the other standbys")
 			}
@@ -71,7 +71,7 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	for _, n := range s.nodes {
 		switch {
 		case n.ID == node || n.Detached || n.Status == cluster.Recovering:
-		case n.ID == s.primary && !s.lacksPrimary() && s.unstoppable(n.ID):
+		case n.ID == s.primary && !s.lacksPrimary() && s.nodes.unstoppable(n.ID):
 			add("leave node %d down: %s", n.ID, rejoinAdvice(&s.nodes[n.ID]))
 		case n.ID == s.primary && !s.lacksPrimary():
 			add("start node %d as a standby of node %d%s", n.ID, node, s.sqlAccessSuffix(fmt.Sprintf("using the script %s on node %d", cluster.RemoteStartScript, node)))

@@ -30,24 +30,24 @@ func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
 			s.config.CatchupTimeout),
 		"serve reads from the standbys, and make no failover or recovery until FINISH UPGRADE or CANCEL UPGRADE",
 	}
-	x.Warnings = st.upgradeWarnings(p)
-	if s.listedCount() == 1 {
+	x.Warnings = st.config.upgradeWarnings(p)
+	if s.nodes.listedCount() == 1 {
 		x.Steps = append(x.Steps[:3], "hold all statements until FINISH UPGRADE or CANCEL UPGRADE")
 		x.Warnings = append(x.Warnings, "there is no standby, so only a backup leads back once pg_upgrade has linked or moved the files")
 	}
 	return x
 }
 
-func (s *stepper) upgradeWarnings(p *nodeView) (warnings []string) {
+func (c Config) upgradeWarnings(p *nodeView) (warnings []string) {
 	if slots := cluster.MissingLogicalSlots(p.Last.Slots, nil); len(slots) > 0 {
 		warnings = append(warnings, fmt.Sprintf("node %d has the logical slots %s: pg_upgrade keeps them only from PostgreSQL 17 on, and "+
 			"only if their consumers have received everything", p.ID, strings.Join(slots, ", ")))
 	}
 	switch {
-	case s.config.SyncWALStore:
-	case s.config.SynchronousStrict:
+	case c.SyncWALStore:
+	case c.SynchronousStrict:
 		warnings = append(warnings, "commits will wait until a standby has been rebuilt, because failover.synchronous_strict is on")
-	case s.config.Synchronous > 0:
+	case c.Synchronous > 0:
 		warnings = append(warnings, "commits will be asynchronous until a standby has been rebuilt")
 	case p.Last.Acks > 0:
 		warnings = append(warnings, "commits will wait until a standby has been rebuilt, if the new server keeps synchronous_standby_names")
@@ -94,11 +94,11 @@ func (s *stepper) upgradeObstacles() (list []report.Finding) {
 	}
 	promotable := func(id cluster.NodeID) bool { return len(s.nodes[id].missingPromoteRights()) == 0 }
 	switch standbys := s.caughtUpStandbys(); {
-	case s.listedCount() == 1:
+	case s.nodes.listedCount() == 1:
 	case len(standbys) == 0:
 		add("Bring a standby into service and let it catch up. CHECK shows the state of each.", "no standby has caught up with node %d", p.ID)
 	case !slices.ContainsFunc(standbys, promotable):
-		add("pgherd role prints the SQL that grants the privileges.", "CANCEL UPGRADE could not promote node %d: %s", standbys[0], s.rightsProblem(s.nodes[standbys[0]].missingPromoteRights()))
+		add("pgherd role prints the SQL that grants the privileges.", "CANCEL UPGRADE could not promote node %d: %s", standbys[0], s.config.rightsProblem(s.nodes[standbys[0]].missingPromoteRights()))
 	}
 	return list
 }
@@ -106,7 +106,7 @@ func (s *stepper) upgradeObstacles() (list []report.Finding) {
 // caughtUpStandbys returns the standbys that will have all WAL soon after the primary has stopped.
 func (s *stepper) caughtUpStandbys() (ids []cluster.NodeID) {
 	for _, n := range s.candidates() {
-		follows := s.streamsFrom(n, s.primary) && n.Last.Timeline == s.wal.highWater.Timeline
+		follows := s.nodes.streamsFrom(n, s.primary) && n.Last.Timeline == s.wal.highWater.Timeline
 		if follows && !n.Last.Paused && n.Last.Delay == 0 && s.missingBytes(n.Last.Replayed) <= uint64(s.config.MaximumLag) {
 			ids = append(ids, n.ID)
 		}

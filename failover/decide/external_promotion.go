@@ -30,19 +30,12 @@ func (s *stepper) externalPrimary() cluster.NodeID {
 // follow, or NoNode.
 func (s *stepper) externalPrimaryWithStandbys() cluster.NodeID {
 	for _, n := range s.nodes {
-		elsewhere := func(standby *nodeView) bool { return !s.streamsFrom(standby, n.ID) }
-		if s.promotedExternally(&n) && !n.Detached && s.hasStandby(n.ID) && !slices.ContainsFunc(s.candidates(), elsewhere) {
+		elsewhere := func(standby *nodeView) bool { return !s.nodes.streamsFrom(standby, n.ID) }
+		if s.promotedExternally(&n) && !n.Detached && s.nodes.hasStandby(n.ID, s.primary) && !slices.ContainsFunc(s.candidates(), elsewhere) {
 			return n.ID
 		}
 	}
 	return cluster.NoNode
-}
-
-// hasStandby reports whether a standby that answers streams from the given node.
-func (s *State) hasStandby(id cluster.NodeID) bool {
-	return slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		return n.ID != s.primary && n.isLiveStandby() && !n.Detached && s.streamsFrom(&n, id)
-	})
 }
 
 // hasEnoughWAL reports whether pgherd could have promoted n itself: no standby has WAL that n lacks,
@@ -53,7 +46,7 @@ func (s *stepper) hasEnoughWAL(n *nodeView) bool {
 		return false
 	}
 	return !slices.ContainsFunc(s.candidates(), func(standby *nodeView) bool {
-		return !s.streamsFrom(standby, n.ID) && (standby.Last.EndUnknown || standby.Last.Received > fork)
+		return !s.nodes.streamsFrom(standby, n.ID) && (standby.Last.EndUnknown || standby.Last.Received > fork)
 	})
 }
 
@@ -93,7 +86,7 @@ func (s *stepper) survivingWAL(newPrimary *nodeView) (end cluster.LSN, complete 
 		return newPrimary.Last.Received, true
 	}
 	// The old primary could not stream if it had other WAL, unless it has been rewound or rebuilt.
-	follows := s.primary != cluster.NoNode && s.streamsFrom(&s.nodes[s.primary], newPrimary.ID)
+	follows := s.primary != cluster.NoNode && s.nodes.streamsFrom(&s.nodes[s.primary], newPrimary.ID)
 	switch fork, exact := cluster.Fork(newPrimary.Last.history(), s.wal.highWater); {
 	case exact && fork != cluster.MaxLSN:
 		return fork, follows && fork >= s.wal.highWater.End

@@ -29,7 +29,7 @@ func (s *stepper) follow(e Event) {
 	case Requested:
 		s.reply(e.Number, s.followRequest(e))
 	case WeightsChanged:
-		s.setWeights(e.Weights)
+		s.nodes.setWeights(e.Weights)
 	case Configured:
 		s.config = e.Config
 	case Tick:
@@ -46,17 +46,17 @@ func (s *stepper) observe(e Probed) {
 	}
 	before := n.Last
 	n.applyReport(e.Report, s.now)
-	s.resolveLinks()
+	s.nodes.resolveLinks()
 	s.clearForked(n, before)
 	s.trackHandover(n, e.Report)
-	s.trackUpstreams()
+	s.nodes.trackUpstreams(s.primary)
 	if n.ID != s.primary && n.Status == cluster.Up && n.Last.Started.Differs(before.Started) {
 		s.setStatus(n.ID, cluster.Quarantine, "has restarted") // It may have been rewound or rebuilt.
 	}
 	if n.ID == s.primary && n.Failures == 1 {
 		s.probeForSuccessor()
 	}
-	if n.isLiveStandby() && s.upstreamUnresolved(n) {
+	if n.isLiveStandby() && s.nodes.upstreamUnresolved(n) {
 		s.probeForUpstream(n)
 	}
 }
@@ -76,7 +76,7 @@ func (s *stepper) probeForSuccessor() {
 
 // followCluster determines the cluster, its primary and the status of every node.
 func (s *stepper) followCluster() {
-	if !s.startupDone && !s.allHaveVerdict() && s.now.Sub(s.startedAt) < startupTimeout {
+	if !s.startupDone && !s.nodes.allHaveVerdict(s.config, s.now) && s.now.Sub(s.startedAt) < startupTimeout {
 		return
 	}
 	s.startupDone = true
@@ -95,8 +95,8 @@ func (s *stepper) followCluster() {
 	case p != cluster.NoNode || s.onlyStandbys:
 	case doubt != "":
 		s.noteOnce("no primary: " + doubt)
-	case s.rejectionReason() != "":
-		s.noteOnce("no primary: " + s.rejectionReason())
+	case s.nodes.rejectionReason() != "":
+		s.noteOnce("no primary: " + s.nodes.rejectionReason())
 	default:
 		s.noteOnce("no primary: waiting for the tool that manages the cluster to start or promote a node")
 	}
@@ -118,7 +118,7 @@ func (s *stepper) followRequest(e Requested) error {
 	case RequestPromote, RequestRecover, RequestRecovered, RequestRestart, RequestMove, RequestMoved:
 		return Refuse(hintByOthers, "cannot %s node %d: another tool manages the cluster", e.Kind, e.Node)
 	}
-	if err := s.checkNodeExists(e); err != nil {
+	if err := s.nodes.checkExists(e); err != nil {
 		return err
 	}
 	switch n := &s.nodes[e.Node]; e.Kind {
@@ -127,7 +127,7 @@ func (s *stepper) followRequest(e Requested) error {
 	case RequestDetach:
 		return s.detachFollowed(n)
 	default:
-		s.drain(n, e.Kind)
+		n.drain(e.Kind)
 		return nil
 	}
 }

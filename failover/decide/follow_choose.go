@@ -125,7 +125,7 @@ func (s *stepper) outranks(a, b *nodeView) bool {
 
 // doubtAbout returns why p, the best claimant among nodes, may not be the primary after all, or "".
 func (s *stepper) doubtAbout(p *nodeView, nodes []*nodeView) string {
-	if a := s.alwaysPrimaryNode(); a != cluster.NoNode && a != p.ID && !s.nodes[a].isRemoved() {
+	if a := s.nodes.alwaysPrimary(); a != cluster.NoNode && a != p.ID && !s.nodes[a].isRemoved() {
 		return fmt.Sprintf("node %d is out of recovery, but node %d has the flag ALWAYS_PRIMARY", p.ID, a)
 	}
 	for _, n := range nodes {
@@ -139,7 +139,7 @@ func (s *stepper) doubtAbout(p *nodeView, nodes []*nodeView) string {
 				"detach node %d", p.ID, p.Last.Timeline, n.ID, n.Last.Timeline, p.ID, n.ID)
 		}
 	}
-	if s.primary == cluster.NoNode && s.listedCount() > 1 && p.Last.Timeline != 0 && p.Last.Timeline < s.wal.highWater.Timeline {
+	if s.primary == cluster.NoNode && s.nodes.listedCount() > 1 && p.Last.Timeline != 0 && p.Last.Timeline < s.wal.highWater.Timeline {
 		return fmt.Sprintf("node %d is on timeline %d, but the last primary was on timeline %d; if node %d is the primary, "+
 			"restart pgherd", p.ID, p.Last.Timeline, s.wal.highWater.Timeline, p.ID)
 	}
@@ -169,20 +169,10 @@ func (s *stepper) knowsLaterPrimary(n, p *nodeView) bool {
 }
 
 func (s *stepper) hasStreamingStandby(p *nodeView) bool {
-	return slices.ContainsFunc(s.members(), func(n *nodeView) bool { return n.isLiveStandby() && s.streamsFrom(n, p.ID) })
+	return slices.ContainsFunc(s.members(), func(n *nodeView) bool { return n.isLiveStandby() && s.nodes.streamsFrom(n, p.ID) })
 }
 
 // isSameServer reports whether two nodes are addresses of one server.
 func (n *nodeView) isSameServer(other *nodeView) bool {
 	return n.Last.Started != 0 && n.Last.Started == other.Last.Started && n.Last.Role == other.Last.Role
-}
-
-// listedCount returns the number of nodes that have not been removed.
-func (s *State) listedCount() (count int) {
-	for _, n := range s.nodes {
-		if !n.isRemoved() {
-			count++
-		}
-	}
-	return count
 }

@@ -28,14 +28,14 @@ func (r standbyRun) cascadesFrom(id cluster.NodeID) bool { return r.cascades && 
 
 // trackUpstreams records the standbys' WAL senders, and which standbys stream from another standby. That
 // one must have streamed from the primary since, or it may have been about to be promoted.
-func (s *stepper) trackUpstreams() {
-	for i := range s.nodes {
-		n := &s.nodes[i]
+func (nodes nodeList) trackUpstreams(primary cluster.NodeID) {
+	for i := range nodes {
+		n := &nodes[i]
 		if n.Link.From == cluster.NoNode {
 			continue
 		}
-		from, run := &s.nodes[n.Link.From], &n.Standby
-		relays := from.isLiveStandby() && from.Last.Began.After(n.Link.FirstSeen) && s.streamsFrom(from, s.primary)
+		from, run := &nodes[n.Link.From], &n.Standby
+		relays := from.isLiveStandby() && from.Last.Began.After(n.Link.FirstSeen) && nodes.streamsFrom(from, primary)
 		run.sender, run.relay, run.cascades = n.Link.Sender, from.ID, relays || run.cascadesFrom(from.ID)
 	}
 }
@@ -49,7 +49,7 @@ func (s *stepper) trackHandover(n *nodeView, r Report) {
 			n.Standby.receivedAtStop = 0
 		}
 		n.Standby.started, n.Standby.timeline, n.Standby.replayed = r.Started, r.Timeline, r.Replayed
-		if n.Standby.receivedAtStop == 0 && !f.stoppedAt.IsZero() && !r.Began.Before(f.stoppedAt) && s.streamsFrom(n, s.primary) {
+		if n.Standby.receivedAtStop == 0 && !f.stoppedAt.IsZero() && !r.Began.Before(f.stoppedAt) && s.nodes.streamsFrom(n, s.primary) {
 			n.Standby.receivedAtStop = r.Received
 		}
 	case n.ID == s.primary && n.Last.Role == cluster.Primary && r.Outcome != Alive:
@@ -66,16 +66,16 @@ func (s *stepper) followPrimary(p *nodeView) {
 	if p.Last.Outcome != Alive {
 		return
 	}
-	if mark := s.wal.highWater; p.ID != s.primary || s.changedTimeline(p) || (p.Last.Started.Differs(mark.Started) && p.Last.history().Lacks(mark)) {
+	if mark := s.wal.highWater; p.ID != s.primary || s.wal.changedTimeline(p) || (p.Last.Started.Differs(mark.Started) && p.Last.history().Lacks(mark)) {
 		s.beginFollowedEpoch(p)
 	}
 	s.raiseHighWater(p)
-	s.followed = followState{id: p.ID, syncNodes: s.nodesWithAllCommits(p), walEnd: p.Last.Received, servedAt: s.now}
+	s.followed = followState{id: p.ID, syncNodes: s.nodes.withAllCommits(p), walEnd: p.Last.Received, servedAt: s.now}
 	s.lastNote.general = ""
 }
 
-func (s *stepper) changedTimeline(p *nodeView) bool {
-	return p.Last.Timeline != s.wal.highWater.Timeline && p.Last.Timeline != 0 && s.wal.highWater.Timeline != 0
+func (w *walMarks) changedTimeline(p *nodeView) bool {
+	return p.Last.Timeline != w.highWater.Timeline && p.Last.Timeline != 0 && w.highWater.Timeline != 0
 }
 
 func (s *stepper) beginFollowedEpoch(p *nodeView) {
@@ -114,16 +114,16 @@ func (s *stepper) switchTo(p *nodeView) cluster.Switch {
 	return w
 }
 
-// nodesWithAllCommits returns the standbys for which every commit on the primary p waits. There are
+// withAllCommits returns the standbys for which every commit on the primary p waits. There are
 // none if the primary may choose among more standbys than it needs.
-func (s *stepper) nodesWithAllCommits(p *nodeView) (ids []cluster.NodeID) {
+func (nodes nodeList) withAllCommits(p *nodeView) (ids []cluster.NodeID) {
 	eligible := 0
 	for _, f := range p.Last.Followers {
 		if f.SyncState == "async" || f.SyncState == "" {
 			continue
 		}
 		eligible++
-		if n := s.provenStandby(p.ID, f.PID); n != nil && f.State == "streaming" {
+		if n := nodes.provenStandby(p.ID, f.PID); n != nil && f.State == "streaming" {
 			ids = append(ids, n.ID)
 		}
 	}

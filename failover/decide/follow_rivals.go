@@ -68,7 +68,7 @@ func (s *stepper) splitOff(nodes []*nodeView, promoted, p *nodeView) []*nodeView
 		s.probePrimaryOnce(p)
 	}
 	return slices.DeleteFunc(nodes, func(n *nodeView) bool {
-		apart := n == promoted || s.streamsFrom(n, promoted.ID)
+		apart := n == promoted || s.nodes.streamsFrom(n, promoted.ID)
 		if apart && confirmed {
 			s.setDiverged(n, true)
 		}

@@ -69,7 +69,7 @@ func (s *stepper) updateFollowerStatus(n, p *nodeView) {
 		s.failback(n)
 		return
 	}
-	sameTimeline, streams := n.Last.Timeline == p.Last.Timeline, s.streamsFrom(n, p.ID)
+	sameTimeline, streams := n.Last.Timeline == p.Last.Timeline, s.nodes.streamsFrom(n, p.ID)
 	switch {
 	case sameTimeline && p.Last.Outcome == Alive && p.Last.Began.After(n.AnsweredAt) && n.Last.Replayed > p.Last.Received:
 		n.Forked = true
@@ -86,11 +86,11 @@ func (s *stepper) updateFollowerStatus(n, p *nodeView) {
 		s.setStatus(n.ID, cluster.Down, s.missingWatchRightsReason(lacks))
 	case n.Status == cluster.Up && (sameTimeline || s.isBeforeSwitchPoint(n)):
 		// The standby has only WAL of the primary's history. Tokens keep sessions from reading stale data.
-	case n.Status == cluster.Waiting && (n.Last.Partial || s.upstreamUnresolved(n)):
+	case n.Status == cluster.Waiting && (n.Last.Partial || s.nodes.upstreamUnresolved(n)):
 	case !sameTimeline:
 		s.keepOutOfService(n, fmt.Sprintf("is on timeline %d, and does not follow node %d on timeline %d", n.Last.Timeline, p.ID, p.Last.Timeline))
 	default:
-		s.keepOutOfService(n, fmt.Sprintf("%s node %d", s.describeUpstream(n), p.ID))
+		s.keepOutOfService(n, fmt.Sprintf("%s node %d", n.describeUpstream(), p.ID))
 	}
 }
 

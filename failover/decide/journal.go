@@ -53,7 +53,7 @@ func (s *stepper) carryHighWater(end cluster.LSN) {
 // resumeJournal completes or rolls back the operation that an earlier run left in the journal.
 func (s *stepper) resumeJournal() {
 	j := s.journal
-	if j == nil || !s.isValidID(j.From) || !s.isValidID(j.To) {
+	if j == nil || !s.nodes.isValidID(j.From) || !s.nodes.isValidID(j.To) {
 		s.journal = nil // There is no entry, or it belongs to another configuration.
 		return
 	}
@@ -65,10 +65,6 @@ func (s *stepper) resumeJournal() {
 		s.resumeRejoin()
 	}
 	// If the candidate is still in recovery, evaluate calls primaryInRecovery.
-}
-
-func (s *stepper) isValidID(id cluster.NodeID) bool {
-	return id >= cluster.NoNode && int(id) < len(s.nodes)
 }
 
 // undoJournaled returns the old primary to service after an interrupted operation. repointIfNeeded
@@ -91,8 +87,8 @@ func (s *stepper) undoJournaled(j *cluster.JournalEntry) {
 	}
 	from := &s.nodes[j.From]
 	switch {
-	case s.unstoppable(j.From):
-		s.assumeDemoted(from)
+	case s.nodes.unstoppable(j.From):
+		s.nodes.assumeDemoted(from)
 	case from.Last.Outcome != Alive || s.mayHaveStandbySignal(from):
 		s.beginOperation(operation{Kind: OpSwitchover, From: j.From, To: j.To})
 		s.rollBackSwitchover(errInterrupted)
@@ -116,20 +112,20 @@ func (s *stepper) needsRollback(p *nodeView) bool {
 
 // helperNode returns a live node whose SQL functions could start node id, or id itself if there is
 // none.
-func (s *stepper) helperNode(id cluster.NodeID) cluster.NodeID {
-	i := slices.IndexFunc(s.nodes, func(n nodeView) bool { return n.ID != id && n.Last.Outcome == Alive })
+func (nodes nodeList) helperNode(id cluster.NodeID) cluster.NodeID {
+	i := slices.IndexFunc(nodes, func(n nodeView) bool { return n.ID != id && n.Last.Outcome == Alive })
 	if i < 0 {
 		return id
 	}
-	return s.nodes[i].ID
+	return nodes[i].ID
 }
 
 // assumeDemoted treats p as demoted, because the journal records only the intent to switch over.
 // Standbys without a WAL receiver are assumed to have been frozen for the demotion.
-func (s *stepper) assumeDemoted(p *nodeView) {
+func (nodes nodeList) assumeDemoted(p *nodeView) {
 	p.Demoted = true
-	for i := range s.nodes {
-		n := &s.nodes[i]
+	for i := range nodes {
+		n := &nodes[i]
 		n.NeedsRepoint = n.NeedsRepoint || (n.ID != p.ID && n.Last.Receiver.Status == "")
 	}
 }

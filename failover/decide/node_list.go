@@ -17,11 +17,11 @@ func (s *stepper) changeNodes(leave []cluster.NodeID, join []cluster.Node) error
 	switch {
 	case s.op != nil || s.preflight != nil:
 		return Refuse("Try again when the change has finished. Check SHOW POOL_NODES.", "cannot add or remove nodes while the primary is being changed")
-	case s.isIsolated(): // A new node that has not been probed yet would hide the isolation.
+	case s.nodes.isIsolated(): // A new node that has not been probed yet would hide the isolation.
 		return Refuse("Try again when a node answers. Check SHOW POOL_NODES.", "cannot add or remove nodes: none of the existing nodes answers")
 	}
 	for _, id := range leave {
-		if err := s.checkRemovable(&s.nodes[id], leave); err != nil {
+		if err := s.nodes.checkRemovable(&s.nodes[id], leave, s.primary); err != nil {
 			return err
 		}
 	}
@@ -36,13 +36,13 @@ func (s *stepper) changeNodes(leave []cluster.NodeID, join []cluster.Node) error
 	return nil
 }
 
-func (s *stepper) checkRemovable(n *nodeView, leave []cluster.NodeID) error {
-	downstream := slices.IndexFunc(s.nodes, func(other nodeView) bool { return other.Link.From == n.ID && !slices.Contains(leave, other.ID) })
+func (nodes nodeList) checkRemovable(n *nodeView, leave []cluster.NodeID, primary cluster.NodeID) error {
+	downstream := slices.IndexFunc(nodes, func(other nodeView) bool { return other.Link.From == n.ID && !slices.Contains(leave, other.ID) })
 	switch {
-	case s.primary == cluster.NoNode:
+	case primary == cluster.NoNode:
 		return Refuse("Start the primary, or PROMOTE a node first.", "cannot remove node %d: there is no "+
 			"primary, and this node may be the previous primary", n.ID)
-	case n.ID == s.primary:
+	case n.ID == primary:
 		return Refuse("PROMOTE another node first, and RELOAD again.",
 			"cannot remove node %d: it is the primary", n.ID)
 	case n.Status == cluster.Recovering:
@@ -78,7 +78,7 @@ func (s *stepper) removeNode(n *nodeView) {
 }
 
 func (s *stepper) addNode(n cluster.Node) {
-	number := s.freeSlotNumber(n.ID)
+	number := s.nodes.freeSlotNumber(n.ID)
 	v := nodeView{Node: n.WithSlotNumber(number), SlotNumber: number, Status: cluster.Down, Since: s.now, Reason: fmt.Sprintf(reasonAdded, n.ID), IgnoreBefore: s.now, Link: link{From: cluster.NoNode}}
 	switch {
 	case int(n.ID) == len(s.nodes):
@@ -93,15 +93,15 @@ func (s *stepper) addNode(n cluster.Node) {
 }
 
 // freeSlotNumber returns a slot number that no other node has, and whose slot no other node streams from.
-func (s *State) freeSlotNumber(id cluster.NodeID) int {
+func (nodes nodeList) freeSlotNumber(id cluster.NodeID) int {
 	return cluster.FreeSlotNumber(id, func(number int) bool {
 		slot := cluster.Node{}.WithSlotNumber(number).SlotName()
-		return slices.ContainsFunc(s.nodes, func(n nodeView) bool { return !n.isRemoved() && (n.SlotNumber == number || n.ReceiverSlot == slot) })
+		return slices.ContainsFunc(nodes, func(n nodeView) bool { return !n.isRemoved() && (n.SlotNumber == number || n.ReceiverSlot == slot) })
 	})
 }
 
-func (s *State) slotNumbers() (numbers []int) {
-	for _, n := range s.nodes {
+func (nodes nodeList) slotNumbers() (numbers []int) {
+	for _, n := range nodes {
 		numbers = append(numbers, n.SlotNumber)
 	}
 	return cluster.CompactSlotNumbers(numbers)

@@ -20,14 +20,14 @@ func (s *stepper) updateOnlyStandbys() {
 	case slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.claimsPrimary() && !n.Detached && !s.isForeign(&n) }):
 		s.onlyStandbys = false
 	case was:
-		s.onlyStandbys = s.config.OnlyStandbys || s.sawOutsideUpstream || s.listedCount() == 1
+		s.onlyStandbys = s.config.OnlyStandbys || s.sawOutsideUpstream || s.nodes.listedCount() == 1
 	case s.epoch > 0: // A failover may be in progress, or the primary's host name may be about to move.
 		s.onlyStandbys = s.config.ByOthers() && (outside || (s.config.OnlyStandbys && s.allAreStandbys())) &&
 			s.now.Sub(s.followed.servedAt) > s.config.Failover.Timeout
 	case s.config.OnlyStandbys:
 		s.onlyStandbys = slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.isLiveStandby() })
 	default:
-		s.onlyStandbys = outside || (s.listedCount() == 1 && s.allAreStandbys())
+		s.onlyStandbys = outside || (s.nodes.listedCount() == 1 && s.allAreStandbys())
 	}
 	if s.onlyStandbys && !was {
 		s.primary = cluster.NoNode
@@ -54,7 +54,7 @@ func (s *stepper) allAreStandbys() bool {
 // hasOutsideUpstream reports whether a standby streams from a server that is not a node.
 func (s *stepper) hasOutsideUpstream() bool {
 	return slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		return n.isLiveStandby() && !s.isForeign(&n) && n.Link.PID != 0 && n.Link.From == cluster.NoNode && !s.upstreamUnresolved(&n)
+		return n.isLiveStandby() && !s.isForeign(&n) && n.Link.PID != 0 && n.Link.From == cluster.NoNode && !s.nodes.upstreamUnresolved(&n)
 	})
 }
 

@@ -224,7 +224,7 @@ func (p *restartPlanner) reason(id cluster.NodeID) string {
 func (p *restartPlanner) warnIfSynchronous(n *nodeView) {
 	isSynchronous := func(f Follower) bool { return f.SyncState != "" && f.SyncState != "async" }
 	primary := p.nodes[p.primary].Last
-	own, streams := p.replicationRow(*n)
+	own, streams := p.nodes.replicationRow(*n, p.primary)
 	others := slices.DeleteFunc(slices.Clone(primary.Followers), func(f Follower) bool { return !isSynchronous(f) || f.PID == own.PID })
 	switch {
 	case !streams || !isSynchronous(own) || len(others) >= primary.Acks:

@@ -23,7 +23,7 @@ func missingPromoteRights(n cluster.Node, lacks privilege.Missing) privilege.Mis
 	return lacks
 }
 
-func (s *stepper) rightsProblem(m privilege.Missing) string { return m.Problem(s.config.Monitor.User) }
+func (c Config) rightsProblem(m privilege.Missing) string { return m.Problem(c.Monitor.User) }
 
 // rightsHintWithoutPrimary returns the hint for when there is no primary on which to run GRANT.
 func rightsHintWithoutPrimary(m privilege.Missing) string {
@@ -49,7 +49,7 @@ func (s *stepper) warnMissingRights(p *nodeView) {
 	lacks, previous := s.missingServiceRights(p), s.lastNote.rights
 	s.lastNote.rights = ""
 	if len(lacks) > 0 {
-		s.lastNote.rights = s.rightsProblem(lacks) + ". " + s.rightsHint(lacks)
+		s.lastNote.rights = s.config.rightsProblem(lacks) + ". " + s.rightsHint(lacks)
 	}
 	if s.lastNote.rights != "" && s.lastNote.rights != previous {
 		s.note("missing privileges prevent %s: on node %d, %s", affectedFeatures(lacks), p.ID, s.lastNote.rights)
@@ -80,7 +80,7 @@ func affectedFeatures(lacks privilege.Missing) string {
 // missingWatchRightsReason returns the reason for a standby whose upstream node the monitor's role may
 // not see.
 func (s *stepper) missingWatchRightsReason(lacks privilege.Missing) string {
-	return "cannot determine whether the node is streaming: " + s.rightsProblem(lacks) + ". " + s.rightsHint(lacks)
+	return "cannot determine whether the node is streaming: " + s.config.rightsProblem(lacks) + ". " + s.rightsHint(lacks)
 }
 
 // noPromotableReason returns why missing privileges rule out every candidate, or "" if one can be
@@ -91,7 +91,7 @@ func (s *stepper) noPromotableReason() (why string) {
 		if len(lacks) == 0 {
 			return ""
 		}
-		why = fmt.Sprintf("node %d cannot be promoted: %s. %s", n.ID, s.rightsProblem(lacks), rightsHintWithoutPrimary(lacks))
+		why = fmt.Sprintf("node %d cannot be promoted: %s. %s", n.ID, s.config.rightsProblem(lacks), rightsHintWithoutPrimary(lacks))
 	}
 	return why
 }
@@ -105,7 +105,7 @@ func (c *promotionCheck) checkRights() {
 			c.addMissingRights(n, n.missingPromoteRights())
 		}
 	}
-	if c.primary == cluster.NoNode || c.lacksPrimary() || !c.unstoppable(c.primary) {
+	if c.primary == cluster.NoNode || c.lacksPrimary() || !c.nodes.unstoppable(c.primary) {
 		return
 	}
 	p := &c.nodes[c.primary]
@@ -114,6 +114,6 @@ func (c *promotionCheck) checkRights() {
 
 func (c *promotionCheck) addMissingRights(n *nodeView, lacks privilege.Missing) {
 	if len(lacks) > 0 {
-		c.add(permanent, c.rightsHint(lacks), "on node %d, %s", n.ID, c.rightsProblem(lacks))
+		c.add(permanent, c.rightsHint(lacks), "on node %d, %s", n.ID, c.config.rightsProblem(lacks))
 	}
 }

@@ -36,8 +36,8 @@ func (s *State) lostSlot(n *nodeView) bool {
 }
 
 // receiverSlots returns the slots that the nodes' WAL receivers last used.
-func (s *State) receiverSlots() (names []string) {
-	for _, n := range s.nodes {
+func (nodes nodeList) receiverSlots() (names []string) {
+	for _, n := range nodes {
 		if n.ReceiverSlot != "" {
 			names = append(names, n.ReceiverSlot)
 		}
@@ -46,12 +46,12 @@ func (s *State) receiverSlots() (names []string) {
 }
 
 // externalSlots returns a former primary's active physical slots that do not belong to any node.
-func (s *State) externalSlots(from cluster.NodeID) (names []string) {
+func (nodes nodeList) externalSlots(from cluster.NodeID) (names []string) {
 	if from == cluster.NoNode {
 		return nil
 	}
-	for _, slot := range s.nodes[from].Last.Slots {
-		if !slot.Logical && slot.Active && !slices.ContainsFunc(s.nodes, func(n nodeView) bool {
+	for _, slot := range nodes[from].Last.Slots {
+		if !slot.Logical && slot.Active && !slices.ContainsFunc(nodes, func(n nodeView) bool {
 			return !n.isRemoved() && (n.SlotName() == slot.Name || n.ReceiverSlot == slot.Name)
 		}) {
 			names = append(names, slot.Name)

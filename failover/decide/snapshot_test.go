@@ -25,7 +25,7 @@ func TestSnapshotClearsReplicationState(t *testing.T) {
 	c := DefaultConfig([]cluster.Node{{ID: 0, Name: "n0"}, {ID: 1, Name: "n1"}}...)
 	s := NewState(c, cluster.Record{Epoch: 1}, time.Unix(1000, 0))
 	s.nodes[1].Last = Report{Outcome: Alive, Role: cluster.Standby, Receiver: linkStream(&s, 1, 0)}
-	s.resolveLinks()
+	s.nodes.resolveLinks()
 	for status, want := range map[cluster.Status]string{cluster.Up: "streaming", cluster.Quarantine: "", cluster.Down: ""} {
 		s.nodes[0].Status = status
 		if n := s.Snapshot().Nodes[1]; n.ReplicationState != want || (n.SyncState == "") != (want == "") {

@@ -130,7 +130,7 @@ func (s *stepper) manageStandbySlots(p *nodeView) {
 	}
 	next := listed
 	if len(listed) > 0 {
-		next = w.nextList(p.Last, users, s.isNodeSlot)
+		next = w.nextList(p.Last, users, s.nodes.isNodeSlot)
 	}
 	w.keepOnly(s.standbysWithSlots(next))
 	switch value := strings.Join(next, ", "); {
@@ -151,9 +151,9 @@ func (s *stepper) manageStandbySlots(p *nodeView) {
 func (n *nodeView) usedSlot() string { return cmp.Or(n.Last.SlotName, n.ReceiverSlot, n.SlotName()) }
 
 // isNodeSlot reports whether a slot belongs to a node, which may have been removed.
-func (s *State) isNodeSlot(name string) bool {
+func (nodes nodeList) isNodeSlot(name string) bool {
 	return strings.TrimRight(name, "0123456789") == "pgherd_" ||
-		slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.usedSlot() == name })
+		slices.ContainsFunc(nodes, func(n nodeView) bool { return n.usedSlot() == name })
 }
 
 // standbysWithSlots returns the standbys whose slots are among names.
@@ -216,7 +216,7 @@ func (s *State) LogicalReplicationWaits() (all []report.Finding) {
 		if !exists {
 			why = "does not exist"
 		}
-		if s.isNodeSlot(name) {
+		if s.nodes.isNodeSlot(name) {
 			hint = "Bring a standby that can be promoted back into service. Until then, a failover could lose the changes."
 		}
 		if !slot.Active {

@@ -16,7 +16,7 @@ type State struct {
 	startupDone bool // startupDone is set once the first attempt to find the primary has been made.
 
 	systemID  string
-	nodes     []nodeView
+	nodes     nodeList
 	addresses []string // addresses holds the address of each of nodes, for the saved record.
 
 	epoch            cluster.Epoch
@@ -254,7 +254,7 @@ func (s *State) record() cluster.Record {
 		Switches: slices.Clone(s.switches), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set, PromotionPending: s.promotionPending, FailoverPaused: s.auto.paused, KnownPrimaryLSN: s.wal.lagMark,
 		WrittenSyncNames: s.syncNames.written, FailoverNumber: s.stores.sealCount, HighWaterMark: s.wal.highWater, Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
 	}
-	r.SlotNumbers, r.AwaitedByDecoding = s.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)
+	r.SlotNumbers, r.AwaitedByDecoding = s.nodes.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)
 	if s.upgrade != nil {
 		r.Upgrade, r.FailoverPaused = new(*s.upgrade), true
 		r.Upgrade.WasPaused = s.auto.paused
@@ -317,10 +317,10 @@ func (s *State) nodeState(n nodeView) cluster.NodeState {
 	if n.ID == s.primary && n.Last.Outcome == Rejected {
 		p.Started = 0 // The primary may restart unseen, and clients must not be locked out along with the health check.
 	}
-	if f, ok := s.replicationRow(n); ok {
+	if f, ok := s.nodes.replicationRow(n, s.primary); ok {
 		p.Upstream, p.ReplicationState, p.SyncState = n.Link.From, f.State, f.SyncState
 	}
-	if s.primary != cluster.NoNode && s.streamsFrom(&n, s.primary) {
+	if s.primary != cluster.NoNode && s.nodes.streamsFrom(&n, s.primary) {
 		p.Stream = cluster.Stream{PID: n.Last.Receiver.PID, Start: n.Last.Receiver.Start}
 	}
 	return p
@@ -341,20 +341,6 @@ func (s *State) role(id cluster.NodeID) cluster.Role {
 // isBeingPromoted reports whether id is the next primary but cannot be used yet.
 func (s *State) isBeingPromoted(id cluster.NodeID) bool {
 	return s.primary == id && s.op != nil && s.op.hidesPrimary() && s.op.To == id && s.op.From != id
-}
-
-// replicationRow returns standby n's row in its upstream node's pg_stat_replication. The rows of an
-// upstream node that is out of service are ignored, unless that node still answers and streams, as a
-// detached standby does.
-func (s *State) replicationRow(n nodeView) (Follower, bool) {
-	if s.primary == cluster.NoNode || n.ID == s.primary || n.Link.From == cluster.NoNode {
-		return Follower{}, false
-	}
-	from := s.nodes[n.Link.From]
-	if !from.Status.InService() && (from.Last.Outcome != Alive || !s.streamsFrom(&from, s.primary)) {
-		return Follower{}, false
-	}
-	return from.Last.followerByPID(n.Link.Sender)
 }
 
 // activePrimary returns the primary if it can be used now, or NoNode.

@@ -42,7 +42,7 @@ func (s *stepper) manage(e Event) {
 			s.onDone(e)
 		}
 	case WeightsChanged:
-		s.setWeights(e.Weights)
+		s.nodes.setWeights(e.Weights)
 	case DirectoryChanged:
 		s.nodes[e.Node].DataDirectory = e.Directory
 	case Configured:
@@ -119,16 +119,9 @@ func (s *stepper) setStatus(id cluster.NodeID, status cluster.Status, reason str
 	n.Reason = reason
 }
 
-// setWeights applies the node weights from a reload.
-func (s *stepper) setWeights(weights []float64) {
-	for i := range min(len(weights), len(s.nodes)) {
-		s.nodes[i].Weight = weights[i]
-	}
-}
-
 // evaluate runs after every event and starts or ends whatever the current state calls for.
 func (s *stepper) evaluate() {
-	if a := s.alwaysPrimaryNode(); s.op == nil && (!s.startupDone || s.primary == cluster.NoNode || (a != cluster.NoNode && a != s.primary)) {
+	if a := s.nodes.alwaysPrimary(); s.op == nil && (!s.startupDone || s.primary == cluster.NoNode || (a != cluster.NoNode && a != s.primary)) {
 		s.determinePrimary()
 	}
 	if !s.startupDone || s.primary == cluster.NoNode {
@@ -153,7 +146,7 @@ func (s *stepper) evaluate() {
 		s.handleDeadPrimary(p)
 	case s.needsRollback(p):
 		if !s.now.Before(s.auto.retryAt) {
-			s.beginOperation(operation{Kind: OpSwitchover, From: p.ID, To: s.helperNode(p.ID)})
+			s.beginOperation(operation{Kind: OpSwitchover, From: p.ID, To: s.nodes.helperNode(p.ID)})
 			s.rollBackSwitchover(errRollbackPending)
 		}
 	case p.isLiveStandby():

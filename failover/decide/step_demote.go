@@ -9,11 +9,7 @@ import (
 // usesDemotion reports whether the operation leaves the old primary running because pgherd cannot stop
 // it. That is the case in a switchover from a node with access none, or whose host is closed to pgherd.
 func (s *stepper) usesDemotion() bool {
-	return s.op.Kind == OpSwitchover && (s.unstoppable(s.op.From) || s.op.LockedOut)
-}
-
-func (s *stepper) unstoppable(id cluster.NodeID) bool {
-	return id != cluster.NoNode && !s.nodes[id].Access.CanStop()
+	return s.op.Kind == OpSwitchover && (s.nodes.unstoppable(s.op.From) || s.op.LockedOut)
 }
 
 // freezeOtherStandbys stops the WAL receivers of all standbys except the candidate. The demoted primary

@@ -45,7 +45,7 @@ func (s *stepper) handleDeadPrimary(p *nodeView) {
 	case later != nil:
 		s.setStatus(p.ID, cluster.Quarantine, fmt.Sprintf("%s; node %d is on a later timeline, so a node was promoted outside "+
 			"pgherd: run PROMOTE NODE n FORCE on the node whose history you want to keep", reason, later.ID))
-	case s.isHeld(p, s.now) && s.isLaunchable(p) && p.Launch.Failure == "" && p.Launch.Attempts <= 1:
+	case s.isHeld(p, s.now) && p.isLaunchable() && p.Launch.Failure == "" && p.Launch.Attempts <= 1:
 		s.setStatus(p.ID, cluster.Quarantine, "is stopped because of failover.self_fence, and is being started again")
 	case !s.config.Auto:
 		s.setStatus(p.ID, cluster.Down, reason+"; automatic failover is off: run PROMOTE NODE n")
@@ -210,7 +210,7 @@ func (s *stepper) addCandidate(e Done) {
 			e.Node, AlterSystemStatements(s.settingsToRaise(e.Node, s.op.From)))
 		c.ProofOnly, s.op.ReplayRequested = true, append(s.op.ReplayRequested, e.Node) // Its server would stop if replay were resumed.
 	case len(n.missingPromoteRights()) > 0:
-		s.note("node %d is not a failover candidate: %s", e.Node, s.rightsProblem(n.missingPromoteRights()))
+		s.note("node %d is not a failover candidate: %s", e.Node, s.config.rightsProblem(n.missingPromoteRights()))
 		c.ProofOnly = true
 	}
 	s.op.Candidates = append(s.op.Candidates, c)
@@ -306,8 +306,4 @@ func (s *stepper) onRelieveDone(e Done) {
 	default:
 		s.raiseEpoch()
 	}
-}
-
-func (s *stepper) canStop(id cluster.NodeID) bool {
-	return id != cluster.NoNode && s.nodes[id].Access.HasHostAccess()
 }

@@ -25,7 +25,7 @@ func (s *stepper) fence() {
 	if s.op.Kind == OpFailover && s.op.Request == 0 && p.Last.Outcome.isSilence() && !p.Fault.failed() {
 		a.Spare = min(max(s.config.HealthCheck.Tolerance()-s.now.Sub(p.FirstFailureBegan), minSpare), maxSpare)
 	}
-	if s.canStop(p.ID) || a.Spare > 0 {
+	if s.nodes.canStop(p.ID) || a.Spare > 0 {
 		s.startAction(a)
 		return
 	}
@@ -49,7 +49,7 @@ func (s *stepper) onFenceDone(e Done) {
 	if command := s.config.FenceCommand; e.Kind == Fence && command != "" && s.upgrade == nil && !s.op.Canceled {
 		s.progress("running failover.fence_command for node %d", p.ID)
 		s.op.AdvancedAt = s.now.Add(s.config.CommandTimeout) // The command has its own limit.
-		s.startAction(Action{Kind: FenceByCommand, Node: p.ID, Command: s.expand(command, p.ID, p.ID, s.op.To)})
+		s.startAction(Action{Kind: FenceByCommand, Node: p.ID, Command: s.nodes.expand(command, p.ID, p.ID, s.op.To)})
 		return
 	}
 	if e.Err != nil {

@@ -59,13 +59,13 @@ func (s *stepper) changeJustFinished(before *State) bool {
 
 func (s *stepper) emitHook(name, command string, node, old cluster.NodeID) {
 	if command != "" {
-		s.emit(Action{Kind: Hook, Hook: name, Node: node, Command: s.expand(command, node, old, s.activePrimary())})
+		s.emit(Action{Kind: Hook, Hook: name, Node: node, Command: s.nodes.expand(command, node, old, s.activePrimary())})
 	}
 }
 
 // expand replaces Pgpool-II's placeholders. The primary stands in for Pgpool-II's main node.
-func (s *stepper) expand(command string, node, old, primary cluster.NodeID) string {
-	of, now, then := s.placeholdersFor(node), s.placeholdersFor(primary), s.placeholdersFor(old)
+func (nodes nodeList) expand(command string, node, old, primary cluster.NodeID) string {
+	of, now, then := nodes.placeholdersFor(node), nodes.placeholdersFor(primary), nodes.placeholdersFor(old)
 	return strings.NewReplacer("%%", "%",
 		"%d", of.id, "%h", of.host, "%p", of.port, "%D", of.directory,
 		"%m", now.id, "%H", now.host, "%r", now.port, "%R", now.directory,
@@ -75,11 +75,11 @@ func (s *stepper) expand(command string, node, old, primary cluster.NodeID) stri
 // placeholders holds a node's values for a hook command.
 type placeholders struct{ id, host, port, directory string }
 
-func (s *stepper) placeholdersFor(id cluster.NodeID) placeholders {
+func (nodes nodeList) placeholdersFor(id cluster.NodeID) placeholders {
 	const unknown = `""`
 	d := placeholders{strconv.Itoa(int(id)), unknown, unknown, unknown}
 	if id != cluster.NoNode {
-		n := s.nodes[id]
+		n := nodes[id]
 		d.host, d.port = n.Host, strconv.Itoa(n.Port)
 		if n.DataDirectory != "" {
 			d.directory = n.DataDirectory

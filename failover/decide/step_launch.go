@@ -50,7 +50,7 @@ func (s *stepper) launchStoppedServers(p *nodeView) {
 	case p.Last.Outcome == Starting:
 	default:
 		s.launch(p, cluster.Primary)
-		if !automatic || (s.isLaunchable(p) && p.Launch.Failure == "" && p.Launch.Attempts <= 1) {
+		if !automatic || (p.isLaunchable() && p.Launch.Failure == "" && p.Launch.Attempts <= 1) {
 			return
 		}
 		for i := range s.nodes {
@@ -69,7 +69,7 @@ func (s *stepper) mayBeSuperseded() bool {
 }
 
 // isLaunchable reports whether n's server is stopped and pgherd may start it.
-func (s *stepper) isLaunchable(n *nodeView) bool {
+func (n *nodeView) isLaunchable() bool {
 	return n.Last.Outcome == Refused && n.Access.HasHostAccess() && !n.Detached && n.Status != cluster.Recovering
 }
 
@@ -82,7 +82,7 @@ func (s *stepper) launch(n *nodeView, role cluster.Role) {
 	} else if n.ShuttingDown {
 		wait = s.config.RestartGrace
 	}
-	if !s.isLaunchable(n) || n.Launch.Running || s.now.Before(n.Launch.NextAt) || s.now.Sub(n.FirstFailureBegan) < wait {
+	if !n.isLaunchable() || n.Launch.Running || s.now.Before(n.Launch.NextAt) || s.now.Sub(n.FirstFailureBegan) < wait {
 		return
 	}
 	if n.Launch.Attempts == 0 {
@@ -93,16 +93,16 @@ func (s *stepper) launch(n *nodeView, role cluster.Role) {
 	n.Launch.Attempts++
 	a := Action{Kind: Launch, Node: n.ID, To: cluster.NoNode, Role: role, History: s.wal.highWater}
 	if !s.promotionPending { // A standby that is started may be promoted, so the check applies to it too.
-		a.Standbys = s.unseenNodes(n.ID)
+		a.Standbys = s.nodes.unseen(n.ID, s.primary)
 	}
 	s.emit(a)
 }
 
-// unseenNodes returns the nodes other than except that may have been promoted while pgherd was not
+// unseen returns the nodes other than except that may have been promoted while pgherd was not
 // watching, and whose timeline can only be read on their hosts.
-func (s *stepper) unseenNodes(except cluster.NodeID) (ids []cluster.NodeID) {
-	for _, n := range s.nodes {
-		other := n.ID != s.primary && n.ID != except && !n.isRemoved()
+func (nodes nodeList) unseen(except cluster.NodeID, primary cluster.NodeID) (ids []cluster.NodeID) {
+	for _, n := range nodes {
+		other := n.ID != primary && n.ID != except && !n.isRemoved()
 		setAside := n.Detached || n.Diverged || n.Forked
 		if other && !setAside && n.Last.Outcome != Alive && n.Access.HasHostAccess() {
 			ids = append(ids, n.ID)

@@ -281,7 +281,7 @@ func (c *promotionCheck) checkReplay() {
 
 // candidateStreams reports whether the candidate streams from the primary, directly or by cascade.
 func (c *promotionCheck) candidateStreams() bool {
-	return c.primary != cluster.NoNode && c.streamsFrom(c.n, c.primary)
+	return c.primary != cluster.NoNode && c.nodes.streamsFrom(c.n, c.primary)
 }
 
 // checkPrimary checks that a live primary can hand over to the candidate.
@@ -294,7 +294,7 @@ func (c *promotionCheck) checkPrimary(p *nodeView) {
 		return
 	}
 	c.checkReplication(p)
-	if c.archiverHangs(p, c.w.Since) && !c.unstoppable(p.ID) {
+	if c.archiverHangs(p, c.w.Since) && !c.nodes.unstoppable(p.ID) {
 		c.add(transient, fmt.Sprintf("Check the archive_command of node %d and its destination.", p.ID),
 			"node %d, the primary, cannot shut down: its archiver is stuck (last archived file: %s)", p.ID, cmp.Or(p.Last.Archiver.Last, "none"))
 	}

@@ -3,7 +3,6 @@ package decide
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/privilege"
@@ -16,19 +15,19 @@ func (s *stepper) onProbed(e Probed) {
 	if n.isRemoved() || e.Report.Began.Before(n.IgnoreBefore) {
 		return // The probe began before the node changed its role or was removed.
 	}
-	wasIsolated, before, last := s.isIsolated(), s.streamStatuses(), n.Last
+	wasIsolated, before, last := s.nodes.isIsolated(), s.streamStatuses(), n.Last
 	n.applyReport(e.Report, s.now)
 	if s.op != nil && s.op.awaitsReplayOf(n.ID) && n.Last.Replayed > last.Replayed {
 		s.op.AdvancedAt = s.now
 	}
-	s.resolveLinks()
+	s.nodes.resolveLinks()
 	if n.ID == s.primary {
 		s.notePrimaryRestart(n, last)
 	}
 	s.clearForked(n, last)
 	s.keepDiverged(n, last)
 	s.verifyPrimary()
-	if wasIsolated && !s.isIsolated() && s.primary != cluster.NoNode && n.ID != s.primary {
+	if wasIsolated && !s.nodes.isIsolated() && s.primary != cluster.NoNode && n.ID != s.primary {
 		s.resetFailures(&s.nodes[s.primary])
 	}
 	if !s.startupDone || s.primary == cluster.NoNode || (!s.abortIfPrimaryReturned(n) && s.op != nil && s.op.controlsNode(n.ID)) {
@@ -54,14 +53,6 @@ func (s *stepper) onProbed(e Probed) {
 		s.manageStandbySlots(n)
 		s.warnMissingRights(n)
 	}
-}
-
-// isIsolated reports whether pgherd can reach no node at all. Its own network is then the likely cause,
-// and the probes say nothing about the nodes.
-func (s *stepper) isIsolated() bool {
-	return !slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		return n.Last.Outcome != TimedOut && n.Last.Outcome != Broken
-	})
 }
 
 // resetFailures discards the failures that p accumulated while pgherd was isolated. Another node
@@ -131,9 +122,9 @@ func (s *stepper) updateStandbyStatus(n *nodeView) {
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("has diverged from node %d and cannot follow it; %s", s.primary, rejoinAdvice(n)))
 	case n.Stall.Verdict != "":
 		s.setStatus(n.ID, cluster.Down, n.Stall.Verdict+"; "+rejoinAdvice(n))
-	case s.streamsFrom(n, s.primary):
+	case s.nodes.streamsFrom(n, s.primary):
 		s.failback(n)
-	case s.upstreamUnresolved(n):
+	case s.nodes.upstreamUnresolved(n):
 		s.probeForUpstream(n)
 	case len(n.Last.MissingRights.For(privilege.Monitoring)) > 0:
 		s.setStatus(n.ID, cluster.Down, s.missingWatchRightsReason(n.Last.MissingRights.For(privilege.Monitoring)))
@@ -145,7 +136,7 @@ func (s *stepper) updateStandbyStatus(n *nodeView) {
 	case s.lacksUpstream(n):
 		s.failback(n)
 	default:
-		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("%s node %d; run RECOVER NODE %d", s.describeUpstream(n), s.primary, n.ID))
+		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("%s node %d; run RECOVER NODE %d", n.describeUpstream(), s.primary, n.ID))
 	}
 }
 
@@ -164,7 +155,7 @@ func (s *stepper) lacksUpstream(n *nodeView) bool {
 
 // describeUpstream starts the reason for a standby that does not stream from the primary. The caller
 // appends the primary's name.
-func (s *stepper) describeUpstream(n *nodeView) string {
+func (n *nodeView) describeUpstream() string {
 	switch {
 	case n.Link.From != cluster.NoNode:
 		return fmt.Sprintf("streams from node %d, which does not receive WAL from", n.Link.From)
@@ -206,7 +197,7 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 	case n.Diverged || n.Forked || s.isForeign(n): // Its history does not allow it to follow.
 	case n.Detached || n.Status == cluster.Recovering || s.op != nil: // The administrator or an operation controls it.
 	case n.ID == s.primary || !n.isLiveStandby():
-	case s.streamsFrom(n, p.ID):
+	case s.nodes.streamsFrom(n, p.ID):
 		n.NeedsRepoint = false
 		s.save()
 	case n.Link.From != cluster.NoNode && s.nodes[n.Link.From].canRelay(): // Its relay has yet to reconnect.

@@ -161,7 +161,7 @@ func (s *stepper) openWrites(names string) {
 	s.journal = s.journalEntry(phaseRejoin)
 	s.save()
 	s.emit(Action{Kind: Checkpoint, Node: op.To})
-	if slots := s.externalSlots(op.From); len(slots) > 0 {
+	if slots := s.nodes.externalSlots(op.From); len(slots) > 0 {
 		s.emit(Action{Kind: CreateSlots, Node: op.To, Slots: slots})
 	}
 	if old := s.nodes[op.To].SavedConninfo; old != "" && op.From != cluster.NoNode {
@@ -238,7 +238,7 @@ func (s *stepper) rejoinOldPrimary(n *nodeView) {
 		return
 	}
 	s.setStatus(n.ID, cluster.Down, "is being started as a standby")
-	n.FormerSlots = s.receiverSlots()
+	n.FormerSlots = s.nodes.receiverSlots()
 	drop := slices.Clone(n.FormerSlots)
 	if s.op.FromStaysDown = n.isLeaving(s.now); s.op.FromStaysDown {
 		s.setStatus(n.ID, cluster.Down, "its host was shut down")

@@ -21,13 +21,13 @@ func (s *stepper) onRequested(e Requested) {
 		s.reply(e.Number, s.setPaused(e.Kind == RequestPause))
 		return
 	}
-	if err := s.checkNodeExists(e); err != nil {
+	if err := s.nodes.checkExists(e); err != nil {
 		s.reply(e.Number, err)
 		return
 	}
 	n := &s.nodes[e.Node]
 	if e.Kind == RequestDrain || e.Kind == RequestDrained {
-		s.drain(n, e.Kind)
+		n.drain(e.Kind)
 		s.reply(e.Number, nil)
 		return
 	}
@@ -66,16 +66,6 @@ func (s *State) busyError() *RefusedError {
 	return errBusy
 }
 
-func (s *stepper) checkNodeExists(e Requested) error {
-	if e.Node < 0 || int(e.Node) >= len(s.nodes) {
-		return Refuse(fmt.Sprintf("Nodes are numbered from 0 to %d.", len(s.nodes)-1), "there is no node %d", e.Node)
-	}
-	if s.nodes[e.Node].isRemoved() && e.Kind != RequestDrained {
-		return Refuse("SHOW POOL_NODES lists the existing nodes.", "there is no node %d: it %s", e.Node, reasonRemoved)
-	}
-	return nil
-}
-
 func (s *stepper) attach(n *nodeView) error {
 	if n.Status == cluster.Recovering {
 		return refuseRecovering(n.ID)
@@ -92,11 +82,11 @@ func (s *stepper) attach(n *nodeView) error {
 	}
 	was := n.Detached
 	n.Detached = false
-	if p := s.activePrimary(); n.Forked && p != cluster.NoNode && s.streamsFrom(n, p) && n.Last.Replayed == s.nodes[p].Last.Flushed {
+	if p := s.activePrimary(); n.Forked && p != cluster.NoNode && s.nodes.streamsFrom(n, p) && n.Last.Replayed == s.nodes[p].Last.Flushed {
 		n.Forked = false // The node was rebuilt by hand, and the primary is idle.
 	}
 	switch {
-	case s.primary == cluster.NoNode, n.ID != s.primary && s.streamsFrom(n, s.primary) && !s.isForeign(n):
+	case s.primary == cluster.NoNode, n.ID != s.primary && s.nodes.streamsFrom(n, s.primary) && !s.isForeign(n):
 		s.setStatus(n.ID, cluster.Waiting, "") // ATTACH overrides auto_failback.
 	}
 	if s.primary != cluster.NoNode {
@@ -137,7 +127,7 @@ func (s *stepper) detach(n *nodeView) error {
 }
 
 // drain keeps a count, because several commands may wait for the same node.
-func (s *stepper) drain(n *nodeView, k RequestKind) {
+func (n *nodeView) drain(k RequestKind) {
 	if k == RequestDrain {
 		n.Drains++
 	} else {

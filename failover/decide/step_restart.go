@@ -52,7 +52,7 @@ func (s *stepper) startStoppedNode(e Requested, n *nodeView) {
 // session can commit any more.
 func (s *stepper) noteFinalCommit(quiesced Done) {
 	allHeld := quiesced.Err == nil && !s.config.HasPeers
-	if allHeld && quiesced.Result.Received != 0 && s.listedCount() > 1 {
+	if allHeld && quiesced.Result.Received != 0 && s.nodes.listedCount() > 1 {
 		s.op.Final = cluster.FinalWAL{Timeline: s.wal.highWater.Timeline, LSN: quiesced.Result.Received}
 	}
 }
@@ -61,7 +61,7 @@ func (s *stepper) noteFinalCommit(quiesced Done) {
 func (s *stepper) restartNode() {
 	s.op.Phase = phaseRestart
 	s.progress("restart of node %d: stopping its server and starting it again", s.op.From)
-	s.startAction(Action{Kind: Restart, Node: s.op.From, To: s.restartUpstream(), Senders: s.dispensableSenders(s.op.From, cluster.NoNode)})
+	s.startAction(Action{Kind: Restart, Node: s.op.From, To: s.restartUpstream(), Senders: s.nodes.dispensableSenders(s.op.From, cluster.NoNode)})
 }
 
 // restartUpstream returns the node that the restarted node should stream from, or NoNode for a primary.

@@ -13,7 +13,7 @@ const startupTimeout = 3 * time.Second
 
 // determinePrimary looks for the primary at startup, and for as long as there is none.
 func (s *stepper) determinePrimary() {
-	if !s.startupDone && !s.allHaveVerdict() && s.now.Sub(s.startedAt) < startupTimeout {
+	if !s.startupDone && !s.nodes.allHaveVerdict(s.config, s.now) && s.now.Sub(s.startedAt) < startupTimeout {
 		return
 	}
 	s.startupDone = true
@@ -30,15 +30,6 @@ func (s *stepper) determinePrimary() {
 	}
 }
 
-func (s *stepper) allHaveVerdict() bool {
-	for _, n := range s.nodes {
-		if !n.hasVerdict(s.config, s.now) {
-			return false
-		}
-	}
-	return true
-}
-
 // noteOnce logs a message about the primary, unless it repeats the previous one.
 func (s *stepper) noteOnce(text string) {
 	if s.lastNote.general != text {
@@ -51,7 +42,7 @@ func (s *stepper) noteOnce(text string) {
 // only node that is not in recovery, or the one that every streaming standby follows. If it finds none,
 // it returns the reason.
 func (s *stepper) findPrimary() (cluster.NodeID, string) {
-	if n := s.alwaysPrimaryNode(); n != cluster.NoNode {
+	if n := s.nodes.alwaysPrimary(); n != cluster.NoNode {
 		return n, ""
 	}
 	if s.primary != cluster.NoNode {
@@ -65,45 +56,24 @@ func (s *stepper) findPrimary() (cluster.NodeID, string) {
 	}
 	switch len(claims) {
 	case 0:
-		if why := s.rejectionReason(); why != "" {
+		if why := s.nodes.rejectionReason(); why != "" {
 			return cluster.NoNode, why
 		}
 		return cluster.NoNode, "no usable node is running as a primary; start the previous primary, or run PROMOTE NODE n FORCE"
 	case 1:
 		return claims[0], ""
 	}
-	return s.followedByAll(claims)
+	return s.nodes.followedByAll(claims)
 }
 
-// alwaysPrimaryNode returns the node with the flag ALWAYS_PRIMARY, or NoNode.
-func (s *stepper) alwaysPrimaryNode() cluster.NodeID {
-	for _, n := range s.nodes {
-		if n.Flag == cluster.AlwaysPrimary {
-			return n.ID
-		}
-	}
-	return cluster.NoNode
-}
-
-// rejectionReason describes a node that rejects the health check and so might be the primary, or
-// returns "".
-func (s *stepper) rejectionReason() string {
-	for _, n := range s.nodes {
-		if n.Last.Outcome == Rejected {
-			return fmt.Sprintf("node %d rejects pgherd's health check: %s", n.ID, n.Last.Detail)
-		}
-	}
-	return ""
-}
-
-func (s *stepper) followedByAll(claims []cluster.NodeID) (cluster.NodeID, string) {
+func (nodes nodeList) followedByAll(claims []cluster.NodeID) (cluster.NodeID, string) {
 	chosen := cluster.NoNode
-	for _, n := range s.nodes {
+	for _, n := range nodes {
 		if !n.isLiveStandby() || n.Last.Receiver.Status != "streaming" {
 			continue
 		}
 		for _, c := range claims {
-			if !s.streamsFrom(&n, c) {
+			if !nodes.streamsFrom(&n, c) {
 				continue
 			}
 			if chosen != cluster.NoNode && chosen != c {
@@ -186,7 +156,7 @@ func (s *stepper) primaryInRecovery(p *nodeView) {
 		return
 	}
 	for _, n := range s.nodes {
-		if n.claimsPrimary() && !s.isForeign(&n) && s.streamsFrom(p, n.ID) {
+		if n.claimsPrimary() && !s.isForeign(&n) && s.nodes.streamsFrom(p, n.ID) {
 			s.noteOnce(fmt.Sprintf("node %d follows node %d, which was promoted outside pgherd", p.ID, n.ID))
 			s.adoptPrimary(n.ID)
 			return
@@ -201,7 +171,7 @@ func (s *stepper) primaryInRecovery(p *nodeView) {
 // to wait for, and a driver with target_session_attrs must move on to another host. The flag ALWAYS_PRIMARY
 // says that the address will lead to the primary again.
 func (s *stepper) serveDemotedSingleNode() bool {
-	if s.primary == cluster.NoNode || s.listedCount() != 1 || s.op != nil || s.isPromotionPending(s.primary) {
+	if s.primary == cluster.NoNode || s.nodes.listedCount() != 1 || s.op != nil || s.isPromotionPending(s.primary) {
 		return false
 	}
 	p := &s.nodes[s.primary]

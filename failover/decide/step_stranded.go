@@ -111,7 +111,7 @@ func (s *stepper) resetRestoreCommand(n *nodeView) {
 		n.RestoreReplacedSince = s.now
 	}
 	waited := s.now.Sub(n.RestoreReplacedSince)
-	settled := n.Last.Role == cluster.Primary || (s.streamsFrom(n, s.primary) && n.Last.Timeline == s.nodes[s.primary].Last.Timeline)
+	settled := n.Last.Role == cluster.Primary || (s.nodes.streamsFrom(n, s.primary) && n.Last.Timeline == s.nodes[s.primary].Last.Timeline)
 	if s.op == nil && ((settled && waited >= time.Second) || waited >= 2*s.config.SwitchoverTimeout) {
 		n.RestoreReplacedSince = s.now
 		s.emit(Action{Kind: ResetRestoreCommand, Node: n.ID})

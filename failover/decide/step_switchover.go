@@ -125,7 +125,7 @@ func (s *stepper) onQuiesceDone(e Done) {
 	}
 	s.op.Phase = phaseStop
 	s.progress("switchover: stopping node %d", s.op.From)
-	s.startAction(Action{Kind: Stop, Node: s.op.From, To: s.op.To, Force: s.op.Force, Senders: s.dispensableSenders(s.op.From, s.op.To)})
+	s.startAction(Action{Kind: Stop, Node: s.op.From, To: s.op.To, Force: s.op.Force, Senders: s.nodes.dispensableSenders(s.op.From, s.op.To)})
 }
 
 // onStopDone continues after the old primary has stopped. A clean shutdown gives its WAL a definite

@@ -59,7 +59,7 @@ func (s *stepper) fixNewPrimarySyncNames(p *nodeView) {
 	if s.resetSyncNames(p) {
 		return
 	}
-	if names, changed := s.satisfiableSyncNames(p); changed {
+	if names, changed := s.nodes.satisfiableSyncNames(p); changed {
 		s.note("commits would wait forever on node %d: too few nodes match its synchronous_standby_names %s; setting it to %s",
 			p.ID, sql.Literal(p.Last.SyncNames), sql.Literal(names))
 		s.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: names})
@@ -86,12 +86,12 @@ func (s *stepper) availableSyncNames(p *nodeView) []string {
 	var standbys []availableStandby
 	for _, n := range s.nodes {
 		promotable := n.Status.InService() && !n.Flush.Hung && s.config.priority(n.ID) > 0
-		if f, ok := s.replicationRow(n); ok && n.Link.From == p.ID && f.State == "streaming" && promotable {
+		if f, ok := s.nodes.replicationRow(n, s.primary); ok && n.Link.From == p.ID && f.State == "streaming" && promotable {
 			standbys = append(standbys, availableStandby{n.ID, f.Name})
 		}
 	}
 	names := syncStoreNames(p)
-	for _, n := range s.spanningZones(p, standbys) {
+	for _, n := range s.config.spanningZones(p, standbys) {
 		if s.config.SyncWALStore && len(names) >= s.config.Synchronous {
 			break // The WAL stores are enough.
 		}

@@ -114,7 +114,7 @@ func (s *stepper) stopForUpgrade() {
 	if standbys := s.op.Upgrade.Standbys; len(standbys) > 0 {
 		needed = standbys[0]
 	}
-	s.startAction(Action{Kind: Stop, Node: s.op.From, To: needed, ForUpgrade: true, Senders: s.dispensableSenders(s.op.From, needed)})
+	s.startAction(Action{Kind: Stop, Node: s.op.From, To: needed, ForUpgrade: true, Senders: s.nodes.dispensableSenders(s.op.From, needed)})
 }
 
 func (s *stepper) onStoppedForUpgrade(e Done) {
@@ -228,7 +228,7 @@ func (s *stepper) advanceUpgrade() {
 		}
 	case op.Phase == phaseRejoin && len(op.Pending) == 0:
 		// Other members do not report when their sessions have left a standby, so they get the full time.
-		if s.config.Members <= 1 || s.listedCount() == 1 || s.now.Sub(s.nodes[op.From].Since) >= s.config.QuiesceTimeout() {
+		if s.config.Members <= 1 || s.nodes.listedCount() == 1 || s.now.Sub(s.nodes[op.From].Since) >= s.config.QuiesceTimeout() {
 			s.retireOldStandbys()
 		}
 	}
@@ -270,7 +270,7 @@ func (s *stepper) verifyUpgraded() {
 		s.recordSyncNames(u.SyncNames)
 	}
 	switch {
-	case s.listedCount() == 1:
+	case s.nodes.listedCount() == 1:
 		s.progress("upgrade: comparing the tables of node %d, which runs PostgreSQL %d, with those that it had", p.ID, p.Last.Major)
 	case reference == cluster.NoNode:
 		s.progress("warning: no standby has all of the old cluster's data, so the new server's tables are not verified")
@@ -292,7 +292,7 @@ func (s *stepper) checkUpgraded(p *nodeView, reference cluster.NodeID) error {
 		return Refuse(start, prefix+"node %d is in recovery", p.ID)
 	case p.Last.Major <= s.upgrade.Major:
 		return Refuse(start, prefix+"node %d runs PostgreSQL %d, which is not later than %d", p.ID, p.Last.Major, s.upgrade.Major)
-	case reference == cluster.NoNode && !s.op.Upgrade.Forced && s.listedCount() > 1:
+	case reference == cluster.NoNode && !s.op.Upgrade.Forced && s.nodes.listedCount() > 1:
 		return Refuse("Start a standby, or check the data yourself and run FINISH UPGRADE FORCE.",
 			prefix+"no standby with all of the old cluster's data answers, so the new server cannot be verified")
 	}
@@ -404,7 +404,7 @@ func (s *stepper) retireOldStandbys() {
 			s.progress("node %d %s", n.ID, outdatedReason(n))
 		}
 	}
-	if s.listedCount() > 1 {
+	if s.nodes.listedCount() > 1 {
 		s.progress("warning: no failover is possible until a standby has been rebuilt")
 	}
 	s.endOperation(nil)
@@ -447,7 +447,7 @@ func (s *stepper) resumeOldPrimary() {
 // reaching the end of the old primary's WAL proves more than its usual checks; see checkFinalWAL.
 func (s *stepper) cancelByFailover(why string) {
 	op, p := s.op, &s.nodes[s.primary]
-	if s.listedCount() == 1 {
+	if s.nodes.listedCount() == 1 {
 		s.abortUpgrade(Refuse("Restore the old cluster at its address and try again, or complete the upgrade and run FINISH UPGRADE.",
 			"cannot cancel the upgrade: node %d, the only node, cannot return: %s", p.ID, why))
 		return

@@ -74,7 +74,7 @@ func (s *stepper) trackStandbyFlushes(p *nodeView) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
 		was := n.Flush
-		f, ok := s.replicationRow(*n)
+		f, ok := s.nodes.replicationRow(*n, s.primary)
 		switch {
 		case !ok || n.Link.From != p.ID || f.Flushed == 0 || f.Flushed >= p.Last.Flushed:
 			n.Flush = flushProgress{}

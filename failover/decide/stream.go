@@ -69,28 +69,28 @@ func (l link) matches(r Receiver) bool {
 
 // resolveLinks determines each standby's upstream node from the last reports. A link stays until its
 // standby has another stream or its sender no longer reports it.
-func (s *State) resolveLinks() {
-	for i := range s.nodes {
-		s.nodes[i].refreshLink(s)
+func (nodes nodeList) resolveLinks() {
+	for i := range nodes {
+		nodes[i].refreshLink(nodes)
 	}
-	for range s.nodes { // A standby whose link was reassigned needs another pass.
-		if !s.matchStreams() {
+	for range nodes { // A standby whose link was reassigned needs another pass.
+		if !nodes.matchStreams() {
 			break
 		}
 	}
-	for i := range s.nodes {
-		s.proveLink(&s.nodes[i])
+	for i := range nodes {
+		nodes.proveLink(&nodes[i])
 	}
 }
 
 // proveLink updates n.Link.Proven. Twins may be confused without harm while all of them stream, because
 // they count alike. When one ends, the standby must show that it still has its stream.
-func (s *State) proveLink(n *nodeView) {
-	row, ok := s.senderRow(n)
+func (nodes nodeList) proveLink(n *nodeView) {
+	row, ok := nodes.senderRow(n)
 	if !ok {
 		return
 	}
-	l, from, twins := &n.Link, &s.nodes[n.Link.From], 0
+	l, from, twins := &n.Link, &nodes[n.Link.From], 0
 	for _, f := range from.Last.Followers {
 		if f.PID != row.PID && f.Name == row.Name && f.User == row.User && f.Slot == row.Slot && f.Started.Sub(row.Started).Abs() < startTolerance {
 			twins++
@@ -100,25 +100,25 @@ func (s *State) proveLink(n *nodeView) {
 		l.Proven, l.DoubtedAt = false, from.FollowersAt
 	}
 	l.Twins = twins
-	l.Proven = l.Proven || (n.Last.Outcome == Alive && n.FollowersAt.After(l.DoubtedAt) && (row.startedBy(n.Last.Receiver) || s.isOnlySender(n, from)))
+	l.Proven = l.Proven || (n.Last.Outcome == Alive && n.FollowersAt.After(l.DoubtedAt) && (row.startedBy(n.Last.Receiver) || nodes.isOnlySender(n, from)))
 }
 
 // isOnlySender reports whether n's sender is the only one that n can have. That proves a link whose start
 // times were distorted by a change of a clock. n must be connected to the node's own address, because it
 // could otherwise stream from an unlisted standby of the same name.
-func (s *State) isOnlySender(n, from *nodeView) bool {
+func (nodes nodeList) isOnlySender(n, from *nodeView) bool {
 	r := n.Last.Receiver
 	rival := func(f Follower) bool {
-		return f.PID != n.Link.Sender && f.agreesWith(r) && s.provenStandby(from.ID, f.PID) == nil
+		return f.PID != n.Link.Sender && f.agreesWith(r) && nodes.provenStandby(from.ID, f.PID) == nil
 	}
 	return r.Host == from.Host && r.Port == from.Port && !from.FollowersAt.Before(n.Link.FirstSeen) && !n.Link.lostSender() &&
 		!slices.ContainsFunc(from.Last.Followers, rival)
 }
 
 // hasBetterSender reports whether n's link is unproven, and a free sender of the same node would prove one.
-func (s *State) hasBetterSender(n *nodeView) bool {
-	return !n.Link.Proven && slices.ContainsFunc(s.nodes[n.Link.From].Last.Followers, func(f Follower) bool {
-		return f.agreesWith(n.Last.Receiver) && f.startedBy(n.Last.Receiver) && s.standbyOfSender(n.Link.From, f.PID) == nil
+func (nodes nodeList) hasBetterSender(n *nodeView) bool {
+	return !n.Link.Proven && slices.ContainsFunc(nodes[n.Link.From].Last.Followers, func(f Follower) bool {
+		return f.agreesWith(n.Last.Receiver) && f.startedBy(n.Last.Receiver) && nodes.standbyOfSender(n.Link.From, f.PID) == nil
 	})
 }
 
@@ -135,26 +135,26 @@ func (f Follower) agreesWith(r Receiver) bool {
 
 // matchStreams links WAL receivers to WAL senders, best matches first. A sender that was linked before
 // the right standby had answered is reassigned to that standby, and again is then true.
-func (s *State) matchStreams() (again bool) {
-	for _, p := range s.possibleMatches() {
-		n := &s.nodes[p.standby]
+func (nodes nodeList) matchStreams() (again bool) {
+	for _, p := range nodes.possibleMatches() {
+		n := &nodes[p.standby]
 		if n.Link.From != cluster.NoNode {
 			continue
 		}
-		if other := s.standbyOfSender(p.sender, p.row.PID); other != nil {
-			if p.distance+relinkMargin > newStreamMatch(other, &s.nodes[p.sender], p.row).distance {
+		if other := nodes.standbyOfSender(p.sender, p.row.PID); other != nil {
+			if p.distance+relinkMargin > newStreamMatch(other, &nodes[p.sender], p.row).distance {
 				continue
 			}
 			other.Link.From, again = cluster.NoNode, true
 		}
 		n.Link.From, n.Link.Sender, n.Link.Proven, n.Link.Twins = p.sender, p.row.PID, false, 0
-		s.learnAddresses(n, p.row)
+		nodes.learnAddresses(n, p.row)
 	}
 	return again
 }
 
 // refreshLink updates n's link and drops whatever the last reports contradict.
-func (n *nodeView) refreshLink(s *State) {
+func (n *nodeView) refreshLink(nodes nodeList) {
 	r := n.Last.Receiver
 	switch {
 	case n.Last.Outcome != Alive:
@@ -165,11 +165,11 @@ func (n *nodeView) refreshLink(s *State) {
 		n.Link = n.Link.afterEnd(n.Last.Began)
 		n.Link.PID, n.Link.Started, n.Link.FirstSeen = r.PID, r.Started, n.Last.Began
 	case n.Link.From != cluster.NoNode:
-		from := &s.nodes[n.Link.From]
+		from := &nodes[n.Link.From]
 		if _, ok := from.Last.followerByPID(n.Link.Sender); !ok && from.FollowersAt.After(n.Link.FirstSeen) {
 			n.Link.Ended, n.Link.PreviousFrom, n.Link.From = from.FollowersAt, from.ID, cluster.NoNode
 			n.Link.DoubtedAt = from.FollowersAt
-		} else if s.hasBetterSender(n) {
+		} else if nodes.hasBetterSender(n) {
 			n.Link.From = cluster.NoNode
 		}
 	}
@@ -186,13 +186,13 @@ type streamMatch struct {
 }
 
 // possibleMatches returns the possible matches of all unlinked standbys, best first.
-func (s *State) possibleMatches() []streamMatch {
+func (nodes nodeList) possibleMatches() []streamMatch {
 	var all []streamMatch
-	for _, n := range s.nodes {
+	for _, n := range nodes {
 		if n.Link.PID == 0 || n.Link.From != cluster.NoNode || n.Last.Outcome != Alive {
 			continue
 		}
-		for _, from := range s.nodes {
+		for _, from := range nodes {
 			if from.ID == n.ID {
 				continue
 			}
@@ -240,21 +240,21 @@ func namesMatch(a, b string) bool {
 }
 
 // standbyOfSender returns the standby that is linked to a WAL sender, or nil.
-func (s *State) standbyOfSender(sender cluster.NodeID, pid int) *nodeView {
-	i := slices.IndexFunc(s.nodes, func(n nodeView) bool { return n.Link.From == sender && n.Link.Sender == pid })
+func (nodes nodeList) standbyOfSender(sender cluster.NodeID, pid int) *nodeView {
+	i := slices.IndexFunc(nodes, func(n nodeView) bool { return n.Link.From == sender && n.Link.Sender == pid })
 	if i < 0 {
 		return nil
 	}
-	return &s.nodes[i]
+	return &nodes[i]
 }
 
 // learnAddresses records the address at which standbys reach n's upstream node. If that differs from
 // the address that pgherd uses, other nodes are assumed to reach n at the address from which the
 // upstream node sees it.
-func (s *State) learnAddresses(n *nodeView, row Follower) {
-	from, r := &s.nodes[n.Link.From], n.Last.Receiver
+func (nodes nodeList) learnAddresses(n *nodeView, row Follower) {
+	from, r := &nodes[n.Link.From], n.Last.Receiver
 	from.Peer = peerAddress{r.Host, r.Port, true}
-	if n.Peer.confirmed && (s.hasDownstream(n.ID) || !n.Peer.isVirtualIP(row.Address)) {
+	if n.Peer.confirmed && (nodes.hasDownstream(n.ID) || !n.Peer.isVirtualIP(row.Address)) {
 		return
 	}
 	n.Peer = peerAddress{}
@@ -278,39 +278,39 @@ func (p peerAddress) isVirtualIP(now string) bool {
 }
 
 // hasDownstream reports whether any node streams from node id.
-func (s *State) hasDownstream(id cluster.NodeID) bool {
-	return slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.Link.From == id })
+func (nodes nodeList) hasDownstream(id cluster.NodeID) bool {
+	return slices.ContainsFunc(nodes, func(n nodeView) bool { return n.Link.From == id })
 }
 
 // streamsFrom reports whether n receives WAL from node from, directly or through other standbys.
-func (s *State) streamsFrom(n *nodeView, from cluster.NodeID) bool {
-	for range s.nodes { // The bound guards against a cycle.
+func (nodes nodeList) streamsFrom(n *nodeView, from cluster.NodeID) bool {
+	for range nodes { // The bound guards against a cycle.
 		if n.Link.From == cluster.NoNode || n.Last.Receiver.Status != "streaming" {
 			return false
 		}
 		if n.Link.From == from {
 			return true
 		}
-		n = &s.nodes[n.Link.From]
+		n = &nodes[n.Link.From]
 	}
 	return false
 }
 
 // dispensableSenders returns the WAL senders of node from, except the one that supplies node to. It
 // returns nil if that sender is not known.
-func (s *State) dispensableSenders(from, to cluster.NodeID) (pids []int) {
+func (nodes nodeList) dispensableSenders(from, to cluster.NodeID) (pids []int) {
 	needed := 0
 	if to != cluster.NoNode {
-		n := &s.nodes[to]
-		if !s.streamsFrom(n, from) {
+		n := &nodes[to]
+		if !nodes.streamsFrom(n, from) {
 			return nil
 		}
 		for n.Link.From != from {
-			n = &s.nodes[n.Link.From]
+			n = &nodes[n.Link.From]
 		}
 		needed = n.Link.Sender
 	}
-	for _, f := range s.nodes[from].Last.Followers {
+	for _, f := range nodes[from].Last.Followers {
 		if f.PID != needed {
 			pids = append(pids, f.PID)
 		}
@@ -320,8 +320,8 @@ func (s *State) dispensableSenders(from, to cluster.NodeID) (pids []int) {
 
 // upstreamUnresolved reports whether n streams from an unknown node and more probes may identify it:
 // either a live node has not reported since the stream appeared, or the stream was seen only once.
-func (s *State) upstreamUnresolved(n *nodeView) bool {
-	return n.Link.PID != 0 && n.Link.From == cluster.NoNode && (!n.Link.Confirmed || slices.ContainsFunc(s.nodes, func(other nodeView) bool {
+func (nodes nodeList) upstreamUnresolved(n *nodeView) bool {
+	return n.Link.PID != 0 && n.Link.From == cluster.NoNode && (!n.Link.Confirmed || slices.ContainsFunc(nodes, func(other nodeView) bool {
 		return other.ID != n.ID && other.Last.Outcome == Alive && other.FollowersAt.Before(n.Link.FirstSeen)
 	}))
 }
@@ -344,19 +344,19 @@ func (n *nodeView) mayReceiveFrom(from cluster.NodeID) bool {
 }
 
 // provenStandby returns the standby that a WAL sender is proven to serve, or nil for a stranger.
-func (s *State) provenStandby(sender cluster.NodeID, pid int) *nodeView {
-	if n := s.standbyOfSender(sender, pid); n != nil && n.Link.Proven {
+func (nodes nodeList) provenStandby(sender cluster.NodeID, pid int) *nodeView {
+	if n := nodes.standbyOfSender(sender, pid); n != nil && n.Link.Proven {
 		return n
 	}
 	return nil
 }
 
 // senderRow returns the WAL sender that supplies n, as its upstream node last reported it.
-func (s *State) senderRow(n *nodeView) (Follower, bool) {
+func (nodes nodeList) senderRow(n *nodeView) (Follower, bool) {
 	if n.Link.From == cluster.NoNode {
 		return Follower{}, false
 	}
-	return s.nodes[n.Link.From].Last.followerByPID(n.Link.Sender)
+	return nodes[n.Link.From].Last.followerByPID(n.Link.Sender)
 }
 
 // streamStatus holds the facts about a standby's stream that affect its status.
@@ -367,7 +367,7 @@ func (s *State) streamStatuses() []streamStatus {
 	all := make([]streamStatus, len(s.nodes))
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		all[i] = streamStatus{s.primary != cluster.NoNode && s.streamsFrom(n, s.primary), s.upstreamUnresolved(n)}
+		all[i] = streamStatus{s.primary != cluster.NoNode && s.nodes.streamsFrom(n, s.primary), s.nodes.upstreamUnresolved(n)}
 	}
 	return all
 }

@@ -103,7 +103,7 @@ func TestResolveLinks(t *testing.T) {
 			s.nodes[0].applyReport(Report{Began: at(101), Outcome: Refused}, at(101))
 		}
 		for range 2 { // the same reports give the same answer
-			s.resolveLinks()
+			s.nodes.resolveLinks()
 			for i, want := range c.want {
 				if got := s.nodes[i].Link.From; got != want {
 					t.Errorf("%s: node %d follows %d, want %d", what, i, got, want)
@@ -121,7 +121,7 @@ func TestResolveLinksCorrectsMatch(t *testing.T) {
 	s := NewState(DefaultConfig([]cluster.Node{{ID: 0, Host: "a"}, {ID: 1, Host: "b"}, {ID: 2, Host: "c"}}...), cluster.Record{}, at(0))
 	probe := func(id cluster.NodeID, when int, r Receiver, followers ...Follower) {
 		s.nodes[id].applyReport(Report{Began: at(when), Outcome: Alive, Receiver: r, Followers: followers}, at(when))
-		s.resolveLinks()
+		s.nodes.resolveLinks()
 	}
 	first := Receiver{Status: "streaming", PID: 1, Started: at(1000), Host: "a"}
 	second := Receiver{Status: "streaming", PID: 2, Started: at(1020), Host: "b"}
@@ -165,10 +165,10 @@ func TestProvenLinks(t *testing.T) {
 		for i, r := range c.reports {
 			r.Began = at(100_000 + i)
 			s.nodes[r.Role-cluster.Primary].applyReport(r, r.Began)
-			s.resolveLinks()
+			s.nodes.resolveLinks()
 		}
 		got := 0
-		if l := s.nodes[1].Link; s.provenStandby(0, l.Sender) != nil {
+		if l := s.nodes[1].Link; s.nodes.provenStandby(0, l.Sender) != nil {
 			got = l.Sender
 		}
 		if got != c.want {
@@ -187,19 +187,19 @@ func TestRejectedReceiverIsNoStream(t *testing.T) {
 		now = now.Add(time.Second)
 		s.nodes[0].applyReport(Report{Began: now, Outcome: Alive, Followers: followers}, now)
 		s.nodes[1].applyReport(Report{Began: now, Outcome: Alive, Receiver: r}, now)
-		s.resolveLinks()
+		s.nodes.resolveLinks()
 	}
 	probe(Receiver{Status: "streaming", PID: 1, Started: now}, Follower{PID: 7, Started: now})
 	for pid := 2; pid < 5; pid++ {
 		probe(Receiver{Status: "streaming", PID: pid, Started: now})
-		if l := s.nodes[1].Link; l.PreviousFrom != 0 || l.Ended.IsZero() || !s.upstreamUnresolved(&s.nodes[1]) {
+		if l := s.nodes[1].Link; l.PreviousFrom != 0 || l.Ended.IsZero() || !s.nodes.upstreamUnresolved(&s.nodes[1]) {
 			t.Errorf("after attempt %d: %+v", pid, l)
 		}
 		probe(Receiver{})
 	}
 	probe(Receiver{Status: "streaming", PID: 9, Started: now})
 	probe(s.nodes[1].Last.Receiver)
-	if s.upstreamUnresolved(&s.nodes[1]) {
+	if s.nodes.upstreamUnresolved(&s.nodes[1]) {
 		t.Error("a lasting stream that no node reports is not attributed to an unknown server")
 	}
 	probe(Receiver{})
@@ -217,7 +217,7 @@ func TestSenderReportsEndFirst(t *testing.T) {
 	probe := func(id cluster.NodeID, r Receiver, followers ...Follower) {
 		now = now.Add(time.Second)
 		s.nodes[id].applyReport(Report{Began: now, Outcome: Alive, Receiver: r, Followers: followers}, now)
-		s.resolveLinks()
+		s.nodes.resolveLinks()
 	}
 	stream := Receiver{Status: "streaming", PID: 1, Started: now}
 	for range 2 {
@@ -245,7 +245,7 @@ func TestVirtualIP(t *testing.T) {
 			s.nodes[primary].applyReport(Report{Began: row.Started, Outcome: Alive, Followers: []Follower{row}}, row.Started)
 			s.nodes[standby].applyReport(Report{Began: row.Started, Outcome: Alive, Receiver: Receiver{Status: "streaming", PID: 1,
 				Started: row.Started, Host: host, Port: 5432}}, row.Started)
-			s.resolveLinks()
+			s.nodes.resolveLinks()
 		}
 		follows(1, 0, at, "10.0.0.2")
 		if got := s.nodes[0].Peer.host; got != at {
@@ -270,7 +270,7 @@ func TestDispensableSenders(t *testing.T) {
 	}
 	s.nodes[0].Last.Followers = []Follower{{PID: 11}, {PID: 12}, {PID: 13}}
 	for to, want := range map[cluster.NodeID][]int{cluster.NoNode: {11, 12, 13}, 1: {12, 13}, 2: {11, 13}, 3: {12, 13}, 4: nil} {
-		if got := s.dispensableSenders(0, to); !slices.Equal(got, want) {
+		if got := s.nodes.dispensableSenders(0, to); !slices.Equal(got, want) {
 			t.Errorf("for node %d: %v, want %v", to, got, want)
 		}
 	}

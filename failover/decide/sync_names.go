@@ -26,7 +26,7 @@ func countSyncNames(setting string, appNames []string) int {
 func (c *promotionCheck) checkSyncNames() {
 	setting, appNames := c.n.Last.SyncNames, []string{}
 	for _, n := range c.nodes {
-		if n.ID != c.n.ID && !n.Detached && (n.isLiveStandby() || (n.ID == c.primary && !c.unstoppable(n.ID))) {
+		if n.ID != c.n.ID && !n.Detached && (n.isLiveStandby() || (n.ID == c.primary && !c.nodes.unstoppable(n.ID))) {
 			appNames = append(appNames, n.futureAppName(setting))
 		}
 	}
@@ -43,9 +43,9 @@ func (c *promotionCheck) checkSyncNames() {
 // standbys if too few known receivers match it. That happens when a base backup has copied the setting,
 // and commits would then wait forever. Standbys that are down count as matches, because they may
 // return.
-func (s *State) satisfiableSyncNames(p *nodeView) (names string, changed bool) {
+func (nodes nodeList) satisfiableSyncNames(p *nodeView) (names string, changed bool) {
 	var all, live []string
-	for _, n := range s.nodes {
+	for _, n := range nodes {
 		if n.ID == p.ID || n.isRemoved() {
 			continue
 		}

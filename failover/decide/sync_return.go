@@ -39,7 +39,7 @@ func (s *stepper) waitingForStandbys(p *nodeView) bool {
 	}
 	restarted := w.completeAt.Before(s.primaryRun.returnedAt) || (!w.completeAt.IsZero() && w.completeAt.Before(p.Since))
 	return s.now.Sub(w.missingSince) < standbyReturnTimeout && slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		row, _ := s.senderRow(&n)
+		row, _ := s.nodes.senderRow(&n)
 		listed := n.AppName == "" || cluster.MatchesStandbyNames(p.Last.SyncNames, n.AppName)
 		expected := n.ID != p.ID && !n.Detached && !n.isRemoved() && listed
 		if !expected || row.State == "streaming" || n.Flush.Hung {

@@ -50,7 +50,7 @@ func (s *stepper) updateSync(r Report) {
 // before that is known, the failover is refused.
 func (s *stepper) probeUnprovenStandbys() {
 	for _, n := range s.nodes {
-		if _, linked := s.senderRow(&n); n.ID != s.primary && !n.isRemoved() && !(linked && n.Link.Proven) {
+		if _, linked := s.nodes.senderRow(&n); n.ID != s.primary && !n.isRemoved() && !(linked && n.Link.Proven) {
 			s.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
@@ -100,7 +100,7 @@ func (f Follower) isSynchronous() bool {
 
 // addToSyncSet adds follower f of the primary to a synchronous set, as a WAL store, a node or a stranger.
 func (s *State) addToSyncSet(set *cluster.Synchronous, f Follower) {
-	switch n := s.provenStandby(s.primary, f.PID); {
+	switch n := s.nodes.provenStandby(s.primary, f.PID); {
 	case f.IsStore:
 		set.WALStores = union(set.WALStores, []string{f.Name})
 	case n != nil:
@@ -113,7 +113,7 @@ func (s *State) addToSyncSet(set *cluster.Synchronous, f Follower) {
 // findUnknownSenders returns the WAL senders of the synchronous standbys that are strangers.
 func (s *State) findUnknownSenders(r Report) (all []int) {
 	for _, f := range r.Followers {
-		if f.isSynchronous() && !f.IsStore && s.provenStandby(s.primary, f.PID) == nil {
+		if f.isSynchronous() && !f.IsStore && s.nodes.provenStandby(s.primary, f.PID) == nil {
 			all = append(all, f.PID)
 		}
 	}
@@ -125,7 +125,7 @@ func (s *State) findUnknownSenders(r Report) (all []int) {
 func (s *stepper) identifyUnknownSenders() {
 	before := s.sync.set
 	s.sync.unknownSenders = slices.DeleteFunc(slices.Clone(s.sync.unknownSenders), func(pid int) bool {
-		n := s.provenStandby(s.primary, pid)
+		n := s.nodes.provenStandby(s.primary, pid)
 		if n != nil {
 			s.sync.set, s.sync.reported = withIdentified(s.sync.set, n.ID), withIdentified(s.sync.reported, n.ID)
 		}

@@ -110,11 +110,11 @@ func (s *stepper) diagnose(p *nodeView) (faultKind, string) {
 	case s.isForeign(p):
 		return faultReplaced, s.foreignReason(p)
 	case s.promotionPending && !p.Last.EndUnknown && cluster.Compare(p.Last.history(), s.wal.highWater) == cluster.Behind:
-		return faultRolledBack, s.lostWALReason()
+		return faultRolledBack, s.wal.lostWALReason()
 	case s.promotionPending || p.Last.Role != cluster.Primary:
 		return faultNone, ""
 	}
-	if kind, text := s.compareWithHighWater(p); kind != faultNone {
+	if kind, text := s.wal.compareWithHighWater(p); kind != faultNone {
 		return kind, text
 	}
 	if kind, text := s.compareWithOthers(p); kind != faultNone {
@@ -127,28 +127,28 @@ func (s *stepper) diagnose(p *nodeView) (faultKind, string) {
 }
 
 // compareWithHighWater checks that the primary still has the WAL that it was seen to flush.
-func (s *stepper) compareWithHighWater(p *nodeView) (faultKind, string) {
-	later := s.wal.highWater.Timeline != 0 && p.Last.Timeline > s.wal.highWater.Timeline
+func (w *walMarks) compareWithHighWater(p *nodeView) (faultKind, string) {
+	later := w.highWater.Timeline != 0 && p.Last.Timeline > w.highWater.Timeline
 	switch {
 	case later && p.Last.Partial:
 		return faultUnverified, ""
 	case later:
-		text := fmt.Sprintf("has changed from timeline %d to timeline %d, as happens after a restore", s.wal.highWater.Timeline, p.Last.Timeline)
-		if fork, _ := cluster.Fork(p.Last.history(), s.wal.highWater); fork < s.wal.highWater.End {
-			text += fmt.Sprintf(", and lacks the WAL from %s to %s", fork, s.wal.highWater.End)
+		text := fmt.Sprintf("has changed from timeline %d to timeline %d, as happens after a restore", w.highWater.Timeline, p.Last.Timeline)
+		if fork, _ := cluster.Fork(p.Last.history(), w.highWater); fork < w.highWater.End {
+			text += fmt.Sprintf(", and lacks the WAL from %s to %s", fork, w.highWater.End)
 		}
 		return faultRestored, text
 	case p.Forked && p.Fault.Kind == faultRolledBack:
 		return faultRolledBack, p.Fault.Text
-	case p.Forked, p.Last.Timeline < s.wal.highWater.Timeline, p.Last.history().Lacks(s.wal.highWater):
-		return faultRolledBack, s.lostWALReason()
+	case p.Forked, p.Last.Timeline < w.highWater.Timeline, p.Last.history().Lacks(w.highWater):
+		return faultRolledBack, w.lostWALReason()
 	}
 	return faultNone, ""
 }
 
-func (s *stepper) lostWALReason() string {
+func (w *walMarks) lostWALReason() string {
 	return fmt.Sprintf("has lost WAL, as if started from an older copy of its disk: it had WAL up to %s on timeline %d",
-		s.wal.highWater.End, s.wal.highWater.Timeline)
+		w.highWater.End, w.highWater.Timeline)
 }
 
 // compareWithOthers looks for a node with WAL that was written while pgherd was not watching.
@@ -197,7 +197,7 @@ func (s *stepper) maySupersede(n *nodeView) bool {
 // has standbys, and n has none.
 func (s *stepper) promotedByMistake(n, p *nodeView) bool {
 	uninterrupted := !s.primaryRun.interrupted && p.Last.Started == s.wal.highWater.Started
-	return uninterrupted && n.claimsPrimary() && s.hasStandby(p.ID) && !s.hasStandby(n.ID)
+	return uninterrupted && n.claimsPrimary() && s.nodes.hasStandby(p.ID, s.primary) && !s.nodes.hasStandby(n.ID, s.primary)
 }
 
 // raiseHighWater moves the high-water mark to what a verified primary has flushed.
@@ -230,7 +230,7 @@ func (s *stepper) markSeenNotAhead(p *nodeView) {
 func (s *stepper) markForked(p *nodeView) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		tainted := p.Last.Resumed > 0 && s.streamsFrom(n, p.ID) && n.Last.Replayed > p.Last.Resumed && n.Last.Received <= p.Last.Received
+		tainted := p.Last.Resumed > 0 && s.nodes.streamsFrom(n, p.ID) && n.Last.Replayed > p.Last.Resumed && n.Last.Received <= p.Last.Received
 		if (n.ID == p.ID || (tainted && n.Last.Received < s.wal.highWater.End)) && !n.Forked {
 			n.Forked = true
 			s.save()
@@ -241,7 +241,7 @@ func (s *stepper) markForked(p *nodeView) {
 // handleFault handles a primary that has a fault, and reports whether a failover is ruled out.
 func (s *stepper) handleFault(p *nodeView) bool {
 	switch promoted := s.externalPrimaryWithStandbys(); {
-	case p.Fault.Kind == faultReplaced && s.listedCount() == 1 && p.Last.Outcome == Alive && p.Last.Role == cluster.Primary:
+	case p.Fault.Kind == faultReplaced && s.nodes.listedCount() == 1 && p.Last.Outcome == Alive && p.Last.Role == cluster.Primary:
 		// With one node, there is no other server that clients could have meant.
 		s.noteReplaced(p.Last.SystemID)
 		s.systemID, s.wal.highWater = p.Last.SystemID, cluster.History{}

@@ -43,7 +43,7 @@ func (s *State) Receivers(e Probed) (cluster.Receivers, bool) {
 	}
 	r := cluster.Receivers{Primary: e.Node, QueriedAt: e.Report.Began, End: e.Report.Received}
 	for _, f := range e.Report.Followers {
-		if s.standbyOfSender(e.Node, f.PID) == nil {
+		if s.nodes.standbyOfSender(e.Node, f.PID) == nil {
 			r.List = append(r.List, cluster.Receiver{Name: f.Name, State: f.State, SyncState: f.SyncState,
 				Written: f.Written, Flushed: f.Flushed})
 		}

@@ -14,19 +14,19 @@ func (c Config) zone(id cluster.NodeID) string {
 // spanningZones returns the standbys for which commits should wait, so that the primary's zone can fail. Those
 // inside the zone only fill up to failover.synchronous. They are then too few to acknowledge a commit by
 // themselves, and a failover can do without them (checkQuorum).
-func (s *stepper) spanningZones(p *nodeView, standbys []availableStandby) []availableStandby {
+func (c Config) spanningZones(p *nodeView, standbys []availableStandby) []availableStandby {
 	var outside, inside []availableStandby
 	for _, n := range standbys {
-		if zone := s.config.zone(n.id); zone != "" && zone != s.config.zone(p.ID) {
+		if zone := c.zone(n.id); zone != "" && zone != c.zone(p.ID) {
 			outside = append(outside, n)
 		} else {
 			inside = append(inside, n)
 		}
 	}
-	if s.config.zone(p.ID) == "" || len(outside) == 0 {
+	if c.zone(p.ID) == "" || len(outside) == 0 {
 		return standbys
 	}
-	missing := max(0, s.config.Synchronous-len(outside))
+	missing := max(0, c.Synchronous-len(outside))
 	return append(outside, inside[:min(missing, len(inside))]...)
 }
 
