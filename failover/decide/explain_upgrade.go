@@ -107,7 +107,7 @@ func (s *stepper) upgradeObstacles() (list []report.Finding) {
 func (s *stepper) caughtUpStandbys() (ids []cluster.NodeID) {
 	for _, n := range s.candidates() {
 		follows := s.nodes.streamsFrom(n, s.primary) && n.Last.Timeline == s.wal.highWater.Timeline
-		if follows && !n.Last.Paused && n.Last.Delay == 0 && s.missingBytes(n.Last.Replayed) <= uint64(s.config.MaximumLag) {
+		if follows && !n.Last.Paused && n.Last.Delay == 0 && s.election().missingBytes(n.Last.Replayed) <= uint64(s.config.MaximumLag) {
 			ids = append(ids, n.ID)
 		}
 	}

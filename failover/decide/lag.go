@@ -17,12 +17,7 @@ func (n *nodeView) recordWALEnd(r Report) {
 }
 
 // missingBytes returns how much of the old primary's known WAL lies beyond end.
-func (s *stepper) missingBytes(end cluster.LSN) uint64 {
-	if s.primary == cluster.NoNode || s.primaryBecameStandby() || s.promotionPending {
-		return 0
-	}
-	return max(s.nodes[s.primary].RecentEnds[1].lsn, s.wal.lagMark).Sub(end)
-}
+func (e election) missingBytes(end cluster.LSN) uint64 { return e.knownEnd.Sub(end) }
 
 // recordLagMark saves the primary's position when a standby exceeds MaximumLag, because pgherd may be
 // restarted when only that standby is left.
@@ -44,16 +39,16 @@ func (s *stepper) recordLagMark(p *nodeView) {
 // checkLag returns an error if a standby whose WAL ends at end lags too far for an automatic failover.
 // The limit does not apply if synchronous replication proves which standbys have the acknowledged
 // commits.
-func (s *stepper) checkLag(found []candidate, end cluster.LSN) error {
+func (e election) checkLag(found []candidate, end cluster.LSN) error {
 	for _, c := range found {
 		if k := c.bestStore(); k != nil {
 			end = max(end, k.End)
 		}
 	}
-	if s.missingBytes(end) <= uint64(s.config.MaximumLag) || (s.sync.set.Acks > 0 && s.checkQuorum(found) == nil) {
+	if e.missingBytes(end) <= uint64(e.config.MaximumLag) || (e.sync.set.Acks > 0 && e.checkQuorum(found) == nil) {
 		return nil
 	}
-	p := s.primary
+	p := e.primary
 	return Refuse(fmt.Sprintf("Start node %d, which has the missing WAL, or run PROMOTE NODE n FORCE and lose that WAL.", p),
 		"the standbys are missing more WAL from node %d than failover.maximum_lag allows", p)
 }
@@ -69,7 +64,7 @@ func (s *stepper) precheckFailover() error {
 		}
 		found = append(found, c)
 	}
-	eligible, err := s.eligibleCandidates(found)
+	eligible, err := s.election().eligibleCandidates(found)
 	if err != nil {
 		return err
 	}
@@ -77,5 +72,5 @@ func (s *stepper) precheckFailover() error {
 	for _, c := range eligible {
 		end = max(end, c.Received)
 	}
-	return s.checkLag(found, end)
+	return s.election().checkLag(found, end)
 }

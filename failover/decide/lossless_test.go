@@ -18,7 +18,7 @@ func TestIsLossless(t *testing.T) {
 		s.op = &operation{Kind: OpFailover, From: 0, To: 1, CandidateEnd: acknowledged, Candidates: []candidate{{Node: 1, Result: at}, {Node: 2, Result: at}}}
 		return s
 	}
-	if !proven().isLossless() {
+	if !proven().election().isLossless() {
 		t.Fatal("a failover with the whole proof is not lossless")
 	}
 	for what, change := range map[string]func(*stepper){
@@ -38,7 +38,7 @@ func TestIsLossless(t *testing.T) {
 	} {
 		s := proven()
 		change(s)
-		if s.isLossless() {
+		if s.election().isLossless() {
 			t.Errorf("the failover is lossless although %s", what)
 		}
 	}

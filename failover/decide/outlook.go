@@ -31,7 +31,7 @@ func (s *stepper) failoverObstacle() report.Finding {
 	if others := s.sync.set.Others; others > 0 {
 		s.sync.set.Others = 0
 		if others >= s.sync.set.Acks || s.precheckFailover() == nil {
-			return s.strangerObstacle()
+			return s.election().strangerObstacle()
 		}
 	}
 	return report.Finding{Problem: r.message, Hint: hint}
@@ -39,10 +39,10 @@ func (s *stepper) failoverObstacle() report.Finding {
 
 // strangerObstacle names the WAL senders that prevent a failover because they may confirm commits, and are
 // not proven to serve a node.
-func (s *stepper) strangerObstacle() report.Finding {
+func (e election) strangerObstacle() report.Finding {
 	var names []string
-	for _, pid := range s.sync.unknownSenders {
-		if f, ok := s.nodes[s.primary].Last.followerByPID(pid); ok {
+	for _, pid := range e.sync.unknownSenders {
+		if f, ok := e.nodes[e.primary].Last.followerByPID(pid); ok {
 			names = append(names, fmt.Sprintf("%q (user %q, address %s, WAL sender %d)", f.Name, f.User, cmp.Or(f.Address, "unknown"), f.PID))
 		}
 	}

@@ -190,16 +190,15 @@ func (s *State) slotUsers(p *nodeView) (users []slotUser) {
 }
 
 // keepingDecodedChanges returns the eligible candidates that have all changes that a consumer may have received.
-func (s *State) keepingDecodedChanges(eligible, found []candidate) ([]candidate, error) {
-	awaited := s.standbySlots.awaitedIn(s.epoch)
+func (e election) keepingDecodedChanges(eligible, found []candidate) ([]candidate, error) {
 	eligible = slices.DeleteFunc(eligible, func(c candidate) bool {
-		return len(awaited) > 0 && !slices.ContainsFunc(found, func(m candidate) bool {
-			return slices.Contains(awaited, m.Node) && compareWAL(m, c) <= 0
+		return len(e.awaited) > 0 && !slices.ContainsFunc(found, func(m candidate) bool {
+			return slices.Contains(e.awaited, m.Node) && compareWAL(m, c) <= 0
 		})
 	})
 	if len(eligible) == 0 {
 		return nil, Refuse(fmt.Sprintf("Start the primary or node %d, or run PROMOTE NODE n FORCE and resynchronize "+
-			"the consumers.", awaited[0]), "no standby is proven to have all changes that logical replication has sent")
+			"the consumers.", e.awaited[0]), "no standby is proven to have all changes that logical replication has sent")
 	}
 	return eligible, nil
 }

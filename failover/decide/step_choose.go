@@ -9,71 +9,95 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
+// election decides which standby may replace the primary, and whether that loses commits. It changes nothing.
+type election struct {
+	config           Config
+	nodes            nodeList
+	primary          cluster.NodeID
+	promotionPending bool
+	op               *operation // op is nil before a failover has begun.
+	sync             syncState
+	wal              walMarks
+
+	knownEnd cluster.LSN      // knownEnd is how far the standbys have had time to receive the primary's WAL, or 0.
+	awaited  []cluster.NodeID // awaited is explained at standbySlots.
+}
+
+// election returns the election on the facts as they are now.
+func (s *stepper) election() election {
+	e := election{config: s.config, nodes: s.nodes, primary: s.primary, promotionPending: s.promotionPending,
+		op: s.op, sync: s.sync, wal: s.wal, awaited: s.standbySlots.awaitedIn(s.epoch)}
+	if s.primary != cluster.NoNode && !s.primaryBecameStandby() && !s.promotionPending {
+		e.knownEnd = max(s.nodes[s.primary].RecentEnds[1].lsn, s.wal.lagMark)
+	}
+	return e
+}
+
 // chooseCandidate returns the best standby that may be promoted. A standby requested with PROMOTE must have
 // as much WAL as that one, unless it is forced.
-func (s *stepper) chooseCandidate() (candidate, error) {
-	known := slices.DeleteFunc(slices.Clone(s.op.Candidates), func(c candidate) bool { return c.EndUnknown && !s.op.Force })
+func (e election) chooseCandidate() (candidate, error) {
+	known := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool { return c.EndUnknown && !e.op.Force })
 	eligible := slices.DeleteFunc(slices.Clone(known), func(c candidate) bool { return c.ProofOnly })
 	if len(eligible) == 0 {
 		return candidate{}, errors.New("no standby reported its WAL position")
 	}
-	if !s.op.Force {
-		if later := slices.MaxFunc(s.op.Candidates, compareWAL); !s.promotionPending && s.wal.highWater.Timeline != 0 && later.Timeline > s.wal.highWater.Timeline {
+	if !e.op.Force {
+		if later := slices.MaxFunc(e.op.Candidates, compareWAL); !e.promotionPending && e.wal.highWater.Timeline != 0 && later.Timeline > e.wal.highWater.Timeline {
 			return candidate{}, Refuse("Run PROMOTE NODE n FORCE on the node whose history you want to keep.",
 				"node %d is on a later timeline, so a node was promoted outside pgherd", later.Node)
 		}
 		var err error
-		if eligible, err = s.eligibleCandidates(known); err != nil {
+		if eligible, err = e.eligibleCandidates(known); err != nil {
 			return candidate{}, err
 		}
 	}
-	best := newRanking(s.config, s.op.From).best(eligible)
-	if err := s.checkLag(known, best.Received); err != nil && !s.op.Force {
+	best := newRanking(e.config, e.op.From).best(eligible)
+	if err := e.checkLag(known, best.Received); err != nil && !e.op.Force {
 		return candidate{}, err
 	}
-	if s.op.To == cluster.NoNode || s.op.To == best.Node {
+	if e.op.To == cluster.NoNode || e.op.To == best.Node {
 		return best, nil
 	}
-	i := slices.IndexFunc(known, func(c candidate) bool { return c.Node == s.op.To && !c.ProofOnly })
+	i := slices.IndexFunc(known, func(c candidate) bool { return c.Node == e.op.To && !c.ProofOnly })
 	if i < 0 {
-		return candidate{}, fmt.Errorf("node %d did not report its WAL position", s.op.To)
+		return candidate{}, fmt.Errorf("node %d did not report its WAL position", e.op.To)
 	}
-	if wanted := known[i]; s.op.Force || compareWAL(wanted, best) >= 0 {
+	if wanted := known[i]; e.op.Force || compareWAL(wanted, best) >= 0 {
 		return wanted, nil
 	}
 	return candidate{}, Refuse(fmt.Sprintf("Run PROMOTE NODE %d instead, or add FORCE and lose the missing WAL.", best.Node),
-		"node %d has WAL only up to %s, but node %d has WAL up to %s", s.op.To, known[i].Received, best.Node, best.Received)
+		"node %d has WAL only up to %s, but node %d has WAL up to %s", e.op.To, known[i].Received, best.Node, best.Received)
 }
 
 // eligibleCandidates returns the standbys that may be promoted, or an error that says why none may.
-func (s *stepper) eligibleCandidates(found []candidate) ([]candidate, error) {
-	if err := s.checkQuorum(found); err != nil {
+func (e election) eligibleCandidates(found []candidate) ([]candidate, error) {
+	if err := e.checkQuorum(found); err != nil {
 		return nil, err
 	}
 	const hint = "Start the primary, or run PROMOTE NODE n FORCE and risk losing commits."
-	eligible := slices.DeleteFunc(slices.Clone(found), func(c candidate) bool { return c.ProofOnly || s.config.priority(c.Node) == 0 })
+	eligible := slices.DeleteFunc(slices.Clone(found), func(c candidate) bool { return c.ProofOnly || e.config.priority(c.Node) == 0 })
 	if len(eligible) == 0 {
 		return nil, Refuse(hint, "all reachable standbys are excluded from promotion (failover_priority 0)")
 	}
-	eligible = slices.DeleteFunc(eligible, func(c candidate) bool { return !s.hasAcknowledged(c, found) })
+	eligible = slices.DeleteFunc(eligible, func(c candidate) bool { return !e.hasAcknowledged(c, found) })
 	if len(eligible) > 0 {
-		return s.keepingDecodedChanges(eligible, found)
+		return e.keepingDecodedChanges(eligible, found)
 	}
-	if most := slices.MaxFunc(found, compareWAL); s.hasAcknowledged(most, found) {
+	if most := slices.MaxFunc(found, compareWAL); e.hasAcknowledged(most, found) {
 		return nil, Refuse(hint, "only node %d may have all acknowledged commits, but it is out of service or has failover_priority 0", most.Node)
 	}
-	return nil, Refuse(hint, "no standby is proven to have all acknowledged commits, which extend at least to %s", s.wal.acknowledged)
+	return nil, Refuse(hint, "no standby is proven to have all acknowledged commits, which extend at least to %s", e.wal.acknowledged)
 }
 
 // hasAcknowledged reports whether c is proven to have every commit that waited for synchronous
 // standbys. A commit that c lacks would be on sync.set.Acks of them, each of which has more WAL than c,
 // has not reported, or has lost WAL that it once had.
-func (s *stepper) hasAcknowledged(c candidate, found []candidate) bool {
-	if s.sync.set.Acks == 0 {
+func (e election) hasAcknowledged(c candidate, found []candidate) bool {
+	if e.sync.set.Acks == 0 {
 		return true
 	}
-	mayHaveMore := s.sync.set.Others
-	for _, name := range s.sync.set.WALStores {
+	mayHaveMore := e.sync.set.Others
+	for _, name := range e.sync.set.WALStores {
 		if !c.hasStore(name) {
 			mayHaveMore++
 		}
@@ -81,28 +105,28 @@ func (s *stepper) hasAcknowledged(c candidate, found []candidate) bool {
 	if k := c.bestStore(); k != nil {
 		c.Timeline, c.Received = k.Timeline, k.End
 	}
-	for _, id := range s.sync.set.Members {
+	for _, id := range e.sync.set.Members {
 		if !slices.ContainsFunc(found, func(m candidate) bool {
-			return m.Node == id && !m.EndUnknown && m.Received >= s.nodes[id].MaxReplayed && compareWAL(m, c) <= 0
+			return m.Node == id && !m.EndUnknown && m.Received >= e.nodes[id].MaxReplayed && compareWAL(m, c) <= 0
 		}) {
 			mayHaveMore++
 		}
 	}
-	return mayHaveMore < s.sync.set.Acks && c.Received >= s.wal.acknowledged
+	return mayHaveMore < e.sync.set.Acks && c.Received >= e.wal.acknowledged
 }
 
 // needingReplay returns the standbys that must replay their WAL to find its end before a candidate can
 // be chosen. Doing so ends a standby's pause or delay, so such a standby is included only if the
 // failover cannot do without it.
-func (s *stepper) needingReplay() []candidate {
-	open := slices.DeleteFunc(slices.Clone(s.op.Candidates), func(c candidate) bool {
-		return !c.EndUnknown || slices.Contains(s.op.ReplayRequested, c.Node) || (s.op.Force && c.Node != s.op.To)
+func (e election) needingReplay() []candidate {
+	open := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool {
+		return !c.EndUnknown || slices.Contains(e.op.ReplayRequested, c.Node) || (e.op.Force && c.Node != e.op.To)
 	})
-	_, err := s.chooseCandidate()
+	_, err := e.chooseCandidate()
 	switch {
-	case err != nil || s.op.Force:
+	case err != nil || e.op.Force:
 		return preferUndelayed(open)
-	case s.sync.set.Acks > 0:
+	case e.sync.set.Acks > 0:
 		return nil
 	}
 	return slices.DeleteFunc(open, func(c candidate) bool { return c.replayHeld() || c.ProofOnly })
@@ -110,16 +134,16 @@ func (s *stepper) needingReplay() []candidate {
 
 // isLossless reports whether commits were synchronous and every acknowledged commit is proven to be in
 // the new primary's WAL.
-func (s *stepper) isLossless() bool {
-	op := s.op
+func (e election) isLossless() bool {
+	op := e.op
 	i := slices.IndexFunc(op.Candidates, func(c candidate) bool { return c.Node == op.To })
-	synchronous := s.sync.set.Acks > 0 && !s.sync.asynchronous
+	synchronous := e.sync.set.Acks > 0 && !e.sync.asynchronous
 	compared := op.Kind == OpFailover && op.From != cluster.NoNode && i >= 0
 	if !synchronous || !compared || op.Unproven {
 		return false
 	}
-	newPrimary := &s.nodes[op.To]
-	return !newPrimary.Diverged && !newPrimary.Forked && op.CandidateEnd >= s.wal.acknowledged && s.hasAcknowledged(op.Candidates[i], op.Candidates)
+	newPrimary := &e.nodes[op.To]
+	return !newPrimary.Diverged && !newPrimary.Forked && op.CandidateEnd >= e.wal.acknowledged && e.hasAcknowledged(op.Candidates[i], op.Candidates)
 }
 
 // reportLoss logs and returns what is known to be lost when the new primary continues from w.LSN.

@@ -221,7 +221,7 @@ func (s *stepper) onCollectDone(e Done) {
 	if len(s.op.Pending) > 0 {
 		return
 	}
-	if open := s.needingReplay(); len(open) > 0 {
+	if open := s.election().needingReplay(); len(open) > 0 {
 		for _, c := range open {
 			s.progress("failover: node %d has restarted and must replay its local WAL to determine its position", c.Node)
 			s.op.ReplayRequested = append(s.op.ReplayRequested, c.Node)
@@ -233,7 +233,7 @@ func (s *stepper) onCollectDone(e Done) {
 		}
 		return
 	}
-	best, err := s.chooseCandidate()
+	best, err := s.election().chooseCandidate()
 	if err != nil {
 		s.abort(err)
 		return

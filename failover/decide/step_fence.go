@@ -53,7 +53,7 @@ func (s *stepper) onFenceDone(e Done) {
 		return
 	}
 	if e.Err != nil {
-		if overridden := e.Kind == FenceByCommand && s.op.Force; !overridden && !s.mayPromoteUnfenced(e.Err) {
+		if overridden := e.Kind == FenceByCommand && s.op.Force; !overridden && !s.election().mayPromoteUnfenced(e.Err) {
 			s.abort(fmt.Errorf("the old primary may still be running: %w", e.Err))
 			return
 		}
@@ -72,12 +72,12 @@ func cameBack(id cluster.NodeID) error {
 // failover, an unreachable host is treated like one without access: it is most likely off, and pgherd does
 // not use an old primary that returns. A host that answers is running, so the proof of a lossless failover
 // must show that the old primary can acknowledge no commit. FORCE replaces that proof if the login fails.
-func (s *stepper) mayPromoteUnfenced(err error) bool {
+func (e election) mayPromoteUnfenced(err error) bool {
 	switch {
 	case errors.Is(err, cluster.ErrHostUnreachable):
-		return s.op.Kind == OpFailover || s.op.Force
+		return e.op.Kind == OpFailover || e.op.Force
 	case errors.Is(err, cluster.ErrLoginRejected):
-		return s.op.Force || s.isLossless()
+		return e.op.Force || e.isLossless()
 	}
-	return err != nil && !errors.As(err, new(*RefusedError)) && s.isLossless() // A refusal shows a wrong configuration.
+	return err != nil && !errors.As(err, new(*RefusedError)) && e.isLossless() // A refusal shows a wrong configuration.
 }

@@ -180,7 +180,7 @@ func (c *promotionCheck) checkDataLoss() {
 	for _, n := range c.standbysToCompare() {
 		found = append(found, candidate{Node: n.ID})
 	}
-	for _, err := range []error{c.checkQuorum(found), c.checkLag(found, c.n.Last.Received)} {
+	for _, err := range []error{c.election().checkQuorum(found), c.election().checkLag(found, c.n.Last.Received)} {
 		if r, ok := errors.AsType[*RefusedError](err); ok {
 			c.add(transient, r.hint, "%s", r.message)
 		}

@@ -74,7 +74,7 @@ func (s *stepper) onDone(e Done) {
 // back.
 func (s *stepper) raiseEpoch() {
 	w := s.newSwitch(s.op.Kind, s.op.From, s.op.To, s.op.CandidateEnd, s.op.hasAllWAL())
-	w.Lossless = s.isLossless()
+	w.Lossless = s.election().isLossless()
 	w.Loss = s.reportLoss(w)
 	s.op.Phase, s.op.Next = phaseEpoch, s.nextRecord(w)
 	s.startAction(Action{Kind: Save, Record: &s.op.Next})

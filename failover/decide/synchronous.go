@@ -184,19 +184,19 @@ func (s *State) syncAfterPromotion(node cluster.NodeID, names string) cluster.Sy
 // checkQuorum returns an error if an acknowledged commit may be missing from all of the given standbys
 // and their WAL stores. The set that answered must intersect every set that may have acknowledged a
 // commit (R + W > N).
-func (s *stepper) checkQuorum(found []candidate) error {
+func (e election) checkQuorum(found []candidate) error {
 	var missing []string
-	for _, id := range s.sync.set.Members {
+	for _, id := range e.sync.set.Members {
 		if !slices.ContainsFunc(found, func(c candidate) bool { return c.Node == id }) {
 			missing = append(missing, id.Label())
 		}
 	}
-	for _, name := range s.sync.set.WALStores {
+	for _, name := range e.sync.set.WALStores {
 		if !slices.ContainsFunc(found, func(c candidate) bool { return c.hasStore(name) }) {
 			missing = append(missing, name+" (WAL store)")
 		}
 	}
-	if s.sync.set.Acks == 0 || len(missing)+s.sync.set.Others < s.sync.set.Acks {
+	if e.sync.set.Acks == 0 || len(missing)+e.sync.set.Others < e.sync.set.Acks {
 		return nil
 	}
 	if len(missing) == 0 {
@@ -204,13 +204,13 @@ func (s *stepper) checkQuorum(found []candidate) error {
 			"match. If the primary is gone, run PROMOTE NODE n FORCE and lose the commits that only they have.",
 			"commits waited for %d of the synchronous standbys, and %d of those standbys are not pgherd nodes: "+
 				"they may have commits that no reachable standby has",
-			s.sync.set.Acks, s.sync.set.Others)
+			e.sync.set.Acks, e.sync.set.Others)
 	}
 	hint := fmt.Sprintf("Start %s, or run PROMOTE NODE n FORCE and lose the commits that exist only there.", strings.Join(missing, " or "))
-	if len(s.sync.set.WALStores) == 0 && slices.Equal(s.sync.set.Members, []cluster.NodeID{s.primary}) {
-		return Refuse(hint, "node %d had no up-to-date synchronous standby when it failed: it may have commits that no standby has", s.primary)
+	if len(e.sync.set.WALStores) == 0 && slices.Equal(e.sync.set.Members, []cluster.NodeID{e.primary}) {
+		return Refuse(hint, "node %d had no up-to-date synchronous standby when it failed: it may have commits that no standby has", e.primary)
 	}
 	return Refuse(hint,
 		"commits waited for %d of %d synchronous standbys, and some commits may exist only on %s, which did not report a WAL position",
-		s.sync.set.Acks, len(s.sync.set.Members)+len(s.sync.set.WALStores)+s.sync.set.Others, strings.Join(missing, " and "))
+		e.sync.set.Acks, len(e.sync.set.Members)+len(e.sync.set.WALStores)+e.sync.set.Others, strings.Join(missing, " and "))
 }
