@@ -3,6 +3,7 @@ package decide
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -17,10 +18,27 @@ func (s *State) members() (list []*nodeView) {
 	return list
 }
 
+// claims weighs the nodes' claims to be the primary. It changes nothing.
+type claims struct {
+	config    Config
+	now       time.Time
+	nodes     nodeList
+	members   []*nodeView
+	primary   cluster.NodeID // primary is the primary of the epoch.
+	active    cluster.NodeID // active is that node while it is in service, and otherwise NoNode.
+	highWater cluster.History
+}
+
+// claims returns the claims on the facts as they are now.
+func (s *stepper) claims() claims {
+	return claims{config: s.config, now: s.now, nodes: s.nodes, members: s.members(),
+		primary: s.primary, active: s.activePrimary(), highWater: s.wal.highWater}
+}
+
 // identifyCluster determines the system identifier at startup, and again once the cluster has been
 // replaced by another, as in a major upgrade.
 func (s *stepper) identifyCluster() {
-	id := s.successorSystemID()
+	id := s.claims().successorSystemID()
 	if id == "" || id == s.systemID {
 		return
 	}
@@ -40,20 +58,19 @@ func (s *stepper) noteReplaced(id string) {
 // successorSystemID returns the system identifier to use from now on, or "" for no change. An unrelated
 // server in the list must never inherit the clients. So the cluster counts as replaced only if none of
 // its nodes runs, and the primary itself has become another cluster or is no longer listed.
-func (s *stepper) successorSystemID() string {
-	members := s.members()
-	if s.primary != cluster.NoNode {
-		runs := func(n *nodeView) bool { return !n.isDead(s.config, s.now) }
-		if p := &s.nodes[s.primary]; p.Last.Outcome == Alive && !slices.ContainsFunc(members, runs) {
+func (c claims) successorSystemID() string {
+	if c.primary != cluster.NoNode {
+		runs := func(n *nodeView) bool { return !n.isDead(c.config, c.now) }
+		if p := &c.nodes[c.primary]; p.Last.Outcome == Alive && !slices.ContainsFunc(c.members, runs) {
 			return p.Last.SystemID
 		}
 		return ""
 	}
-	if len(members) > 0 {
+	if len(c.members) > 0 {
 		return ""
 	}
 	votes, answers := map[string]int{}, 0
-	for _, n := range s.nodes {
+	for _, n := range c.nodes {
 		if n.Last.Outcome == Alive && !n.Detached {
 			votes[n.Last.SystemID]++
 			answers++
@@ -78,17 +95,18 @@ func (s *stepper) choosePrimary() (primary cluster.NodeID, doubt string) {
 }
 
 func (s *stepper) chooseAmong(nodes []*nodeView) (primary cluster.NodeID, doubt string) {
+	c := s.claims()
 	var best *nodeView
 	for _, n := range nodes {
-		if s.mayBePrimary(n) && (best == nil || s.outranks(n, best)) {
+		if c.mayBePrimary(n) && (best == nil || c.outranks(n, best)) {
 			best = n
 		}
 	}
 	if best == nil {
-		return cluster.NoNode, s.splitOffDoubt()
+		return cluster.NoNode, c.splitOffDoubt()
 	}
-	if old := s.predecessor(nodes, best); old != nil {
-		switch s.chooseBetween(old, best) {
+	if old := c.predecessor(nodes, best); old != nil {
+		switch c.chooseBetween(old, best) {
 		case old:
 			return s.chooseAmong(s.splitOff(nodes, best, old))
 		case nil:
@@ -96,7 +114,7 @@ func (s *stepper) chooseAmong(nodes []*nodeView) (primary cluster.NodeID, doubt 
 				"show which one is in use; detach the one that is not the primary", best.ID, old.ID)
 		}
 	}
-	if doubt := s.doubtAbout(best, nodes); doubt != "" {
+	if doubt := c.doubtAbout(best, nodes); doubt != "" {
 		return cluster.NoNode, doubt
 	}
 	return best.ID, ""
@@ -104,72 +122,72 @@ func (s *stepper) chooseAmong(nodes []*nodeView) (primary cluster.NodeID, doubt 
 
 // mayBePrimary reports whether n answers as a primary. The primary in service keeps its place while its
 // health check is retried or rejected.
-func (s *stepper) mayBePrimary(n *nodeView) bool {
-	if n.ID == s.activePrimary() && n.Last.Role == cluster.Primary {
-		return !n.isDead(s.config, s.now) && n.Last.Outcome != Starting
+func (c claims) mayBePrimary(n *nodeView) bool {
+	if n.ID == c.active && n.Last.Role == cluster.Primary {
+		return !n.isDead(c.config, c.now) && n.Last.Outcome != Starting
 	}
 	return n.claimsPrimary()
 }
 
 // outranks orders the nodes that are out of recovery. Several addresses may lead to one server; the one
 // with the flag ALWAYS_PRIMARY is then preferred, and next the one in use.
-func (s *stepper) outranks(a, b *nodeView) bool {
+func (c claims) outranks(a, b *nodeView) bool {
 	switch {
 	case a.Last.Timeline != b.Last.Timeline:
 		return a.Last.Timeline > b.Last.Timeline
 	case a.Flag == cluster.AlwaysPrimary || b.Flag == cluster.AlwaysPrimary:
 		return a.Flag == cluster.AlwaysPrimary
 	}
-	return a.ID == s.primary
+	return a.ID == c.primary
 }
 
 // doubtAbout returns why p, the best claimant among nodes, may not be the primary after all, or "".
-func (s *stepper) doubtAbout(p *nodeView, nodes []*nodeView) string {
-	if a := s.nodes.alwaysPrimary(); a != cluster.NoNode && a != p.ID && !s.nodes[a].isRemoved() {
+func (c claims) doubtAbout(p *nodeView, nodes []*nodeView) string {
+	if a := c.nodes.alwaysPrimary(); a != cluster.NoNode && a != p.ID && !c.nodes[a].isRemoved() {
 		return fmt.Sprintf("node %d is out of recovery, but node %d has the flag ALWAYS_PRIMARY", p.ID, a)
 	}
 	for _, n := range nodes {
 		switch {
 		case n.ID == p.ID || n.isSameServer(p):
-		case s.rivals(n, p):
+		case c.rivals(n, p):
 			return fmt.Sprintf("nodes %d and %d are both out of recovery, and neither has a later timeline; stop or detach the "+
 				"one that is not the primary", min(n.ID, p.ID), max(n.ID, p.ID))
-		case s.knowsLaterPrimary(n, p):
+		case c.knowsLaterPrimary(n, p):
 			return fmt.Sprintf("node %d is on timeline %d, but node %d has been on timeline %d; if node %d is the primary, "+
 				"detach node %d", p.ID, p.Last.Timeline, n.ID, n.Last.Timeline, p.ID, n.ID)
 		}
 	}
-	if s.primary == cluster.NoNode && s.nodes.listedCount() > 1 && p.Last.Timeline != 0 && p.Last.Timeline < s.wal.highWater.Timeline {
+	if c.primary == cluster.NoNode && c.nodes.listedCount() > 1 && p.Last.Timeline != 0 && p.Last.Timeline < c.highWater.Timeline {
 		return fmt.Sprintf("node %d is on timeline %d, but the last primary was on timeline %d; if node %d is the primary, "+
-			"restart pgherd", p.ID, p.Last.Timeline, s.wal.highWater.Timeline, p.ID)
+			"restart pgherd", p.ID, p.Last.Timeline, c.highWater.Timeline, p.ID)
 	}
 	return ""
 }
 
 // rivals reports whether n has as good a claim as p. A node that is merely unreachable keeps its claim,
 // because a promotion would have given p a later timeline.
-func (s *stepper) rivals(n, p *nodeView) bool {
+func (c claims) rivals(n, p *nodeView) bool {
 	if n.Last.NoPositions || p.Last.NoPositions {
-		return s.mayBePrimary(n)
+		return c.mayBePrimary(n)
 	}
 	return n.Last.Role == cluster.Primary && n.Last.Timeline == p.Last.Timeline && n.Last.Outcome != Refused
 }
 
 // knowsLaterPrimary reports whether n's timeline shows that p has been superseded. A standby that is
 // stuck on an abandoned timeline unseats neither the primary in service nor one that has a streaming standby.
-func (s *stepper) knowsLaterPrimary(n, p *nodeView) bool {
+func (c claims) knowsLaterPrimary(n, p *nodeView) bool {
 	if p.Last.NoPositions || n.Last.Timeline <= p.Last.Timeline {
 		return false
 	}
 	stuck := n.isLiveStandby() && !n.Link.Confirmed && n.Last.Receiver.Status != "streaming"
-	if stuck && s.hasStreamingStandby(p) {
+	if stuck && c.hasStreamingStandby(p) {
 		return false
 	}
-	return p.ID != s.activePrimary() || n.Link.Confirmed
+	return p.ID != c.active || n.Link.Confirmed
 }
 
-func (s *stepper) hasStreamingStandby(p *nodeView) bool {
-	return slices.ContainsFunc(s.members(), func(n *nodeView) bool { return n.isLiveStandby() && s.nodes.streamsFrom(n, p.ID) })
+func (c claims) hasStreamingStandby(p *nodeView) bool {
+	return slices.ContainsFunc(c.members, func(n *nodeView) bool { return n.isLiveStandby() && c.nodes.streamsFrom(n, p.ID) })
 }
 
 // isSameServer reports whether two nodes are addresses of one server.

@@ -13,11 +13,11 @@ import (
 
 // predecessor returns the node among nodes that still runs as a primary on an earlier timeline than the
 // promoted node, or nil. A node that has already been replaced does not count.
-func (s *stepper) predecessor(nodes []*nodeView, promoted *nodeView) (old *nodeView) {
+func (c claims) predecessor(nodes []*nodeView, promoted *nodeView) (old *nodeView) {
 	for _, n := range nodes {
-		runs := n.Last.Role == cluster.Primary && !n.isDead(s.config, s.now) && n.Last.Outcome != Refused && n.Last.Outcome != Starting
-		earlier := n.Last.Timeline >= max(1, s.wal.highWater.Timeline) && n.Last.Timeline < promoted.Last.Timeline
-		if runs && earlier && !n.isSameServer(promoted) && (old == nil || s.outranks(n, old)) {
+		runs := n.Last.Role == cluster.Primary && !n.isDead(c.config, c.now) && n.Last.Outcome != Refused && n.Last.Outcome != Starting
+		earlier := n.Last.Timeline >= max(1, c.highWater.Timeline) && n.Last.Timeline < promoted.Last.Timeline
+		if runs && earlier && !n.isSameServer(promoted) && (old == nil || c.outranks(n, old)) {
 			old = n
 		}
 	}
@@ -26,14 +26,14 @@ func (s *stepper) predecessor(nodes []*nodeView, promoted *nodeView) (old *nodeV
 
 // chooseBetween returns the one of two primaries that is in use, or nil if the evidence is missing or
 // contradictory.
-func (s *stepper) chooseBetween(old, promoted *nodeView) *nodeView {
-	kept := old.Flag == cluster.AlwaysPrimary || s.hasStreamingStandby(old)
-	switch gained := s.hasGainedStandby(promoted); {
+func (c claims) chooseBetween(old, promoted *nodeView) *nodeView {
+	kept := old.Flag == cluster.AlwaysPrimary || c.hasStreamingStandby(old)
+	switch gained := c.hasGainedStandby(promoted); {
 	case !kept && (gained || old.Last.ReadOnly):
 		return promoted
-	case gained, !s.mayBePrimary(old), old.Last.Outcome != Alive && old.Last.Outcome != Rejected:
+	case gained, !c.mayBePrimary(old), old.Last.Outcome != Alive && old.Last.Outcome != Rejected:
 		return nil
-	case kept, s.hasUnlistedStandby(old) && len(promoted.Last.Followers) == 0:
+	case kept, c.hasUnlistedStandby(old) && len(promoted.Last.Followers) == 0:
 		return old
 	}
 	return nil
@@ -41,19 +41,19 @@ func (s *stepper) chooseBetween(old, promoted *nodeView) *nodeView {
 
 // hasGainedStandby reports whether a standby was pointed at p as the new primary. A cascading standby
 // merely stays with p.
-func (s *stepper) hasGainedStandby(p *nodeView) bool {
-	return slices.ContainsFunc(s.members(), func(n *nodeView) bool {
+func (c claims) hasGainedStandby(p *nodeView) bool {
+	return slices.ContainsFunc(c.members, func(n *nodeView) bool {
 		return n.isLiveStandby() && n.Link.From == p.ID && !n.Standby.cascadesFrom(p.ID) && !n.Diverged
 	})
 }
 
 // hasUnlistedStandby reports whether a standby that is not a node streams from p. A node's sender may
 // outlive its stream, so it must be known which sender each node has used.
-func (s *stepper) hasUnlistedStandby(p *nodeView) bool {
+func (c claims) hasUnlistedStandby(p *nodeView) bool {
 	return slices.ContainsFunc(p.Last.Followers, func(f Follower) bool {
 		slot, _ := cluster.FindSlot(p.Last.Slots, f.Slot)
 		mayBeNode := func(n *nodeView) bool { return n.ID != p.ID && (n.Standby.sender == 0 || n.Standby.sender == f.PID) }
-		return f.State == "streaming" && !f.IsStore && !slot.Logical && !slices.ContainsFunc(s.members(), mayBeNode)
+		return f.State == "streaming" && !f.IsStore && !slot.Logical && !slices.ContainsFunc(c.members, mayBeNode)
 	})
 }
 
@@ -82,7 +82,7 @@ func (s *stepper) updateSplitOff() {
 	for _, n := range s.members() {
 		switch from := n.Link.From; {
 		case n.claimsPrimary():
-			s.setDiverged(n, n.Diverged && !s.hasGainedStandby(n))
+			s.setDiverged(n, n.Diverged && !s.claims().hasGainedStandby(n))
 		case !n.isLiveStandby():
 		case from != cluster.NoNode && s.nodes[from].Diverged:
 			s.setDiverged(n, n.Diverged || n.Standby.cascadesFrom(from))
@@ -100,8 +100,8 @@ func (s *stepper) setDiverged(n *nodeView, diverged bool) {
 }
 
 // splitOffDoubt returns why a node that is out of recovery does not replace a missing primary, or "".
-func (s *stepper) splitOffDoubt() string {
-	for _, n := range s.members() {
+func (c claims) splitOffDoubt() string {
+	for _, n := range c.members {
 		if n.Diverged && n.claimsPrimary() {
 			return fmt.Sprintf("node %d was promoted while the primary was still in use; if node %d is the primary now, "+
 				"run ATTACH NODE %d", n.ID, n.ID, n.ID)
