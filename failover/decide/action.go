@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -258,4 +259,26 @@ func describeRecord(r *cluster.Record) string {
 		fmt.Fprintf(&b, " | journal %s %d->%d %s", j.Kind, j.From, j.To, j.Phase)
 	}
 	return b.String()
+}
+
+// actionList collects the actions of one Step, in order.
+type actionList []Action
+
+func (l *actionList) emit(a Action) { *l = append(*l, a) }
+
+func (l *actionList) note(format string, args ...any) {
+	l.emit(Action{Kind: Note, Text: fmt.Sprintf(format, args...)})
+}
+
+func (l *actionList) reply(request uint64, err error) {
+	if request != 0 {
+		l.emit(Action{Kind: Reply, Request: request, Err: err})
+	}
+}
+
+// probeOnce requests a probe of a node, unless this step has already done so.
+func (l *actionList) probeOnce(p *nodeView) {
+	if !slices.ContainsFunc(*l, func(a Action) bool { return a.Kind == Probe && a.Node == p.ID }) {
+		l.emit(Action{Kind: Probe, Node: p.ID})
+	}
 }

@@ -79,9 +79,9 @@ func (s *stepper) fenceFormerPrimary(n *nodeView) {
 	ours := s.config.Auto || w.Cause.Kind != string(OpExternal)
 	if ours && n.Access.HasHostAccess() && !s.auto.paused && s.op == nil && !s.now.Before(n.NextActionAt) {
 		n.NextActionAt = s.now.Add(repeatActionInterval)
-		s.note("stopping node %d, a former primary that accepts writes again; run RECOVER NODE %d to make it a standby, or "+
+		s.out.note("stopping node %d, a former primary that accepts writes again; run RECOVER NODE %d to make it a standby, or "+
 			"DETACH NODE %d to let it run", n.ID, n.ID, n.ID)
-		s.emit(Action{Kind: Fence, Node: n.ID})
+		s.out.emit(Action{Kind: Fence, Node: n.ID})
 	}
 }
 

@@ -76,7 +76,7 @@ func (s *stepper) acceptAsPrimary(newPrimary cluster.NodeID, request uint64) {
 	s.resetHistory(&s.nodes[newPrimary])
 	s.primary, s.promotionPending, s.lastNote.general, s.wal.lagMark = newPrimary, false, "", 0
 	s.installPrimary(old)
-	s.reply(request, nil)
+	s.out.reply(request, nil)
 }
 
 // survivingWAL returns how far newPrimary is proven to have the old primary's WAL, or 0, and whether

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
 )
 
 // Observation is the result of a member's last probe of a node.
@@ -27,18 +29,18 @@ type HealthReported struct {
 
 func (HealthReported) event() {}
 
-func (s *stepper) onHealthReported(e HealthReported) {
-	s.fleet.reports = maps.Clone(s.fleet.reports)
-	if s.fleet.reports == nil {
-		s.fleet.reports = map[string]HealthReport{}
+func (f *fleetState) onHealthReported(e HealthReported, nodes nodeList, primary cluster.NodeID, now time.Time) {
+	f.reports = maps.Clone(f.reports)
+	if f.reports == nil {
+		f.reports = map[string]HealthReport{}
 	}
-	s.fleet.reports[e.Member] = e.HealthReport
-	if s.primary < 0 || int(s.primary) >= len(e.Observations) {
+	f.reports[e.Member] = e.HealthReport
+	if primary < 0 || int(primary) >= len(e.Observations) {
 		return
 	}
-	failedAt, seen := s.nodes[s.primary].FirstFailureEnded, e.Observations[s.primary]
-	if seen.Reached && seen.Began.After(failedAt) && !s.fleet.reachedAt.After(failedAt) {
-		s.fleet.reachedAt = s.now
+	failedAt, seen := nodes[primary].FirstFailureEnded, e.Observations[primary]
+	if seen.Reached && seen.Began.After(failedAt) && !f.reachedAt.After(failedAt) {
+		f.reachedAt = now
 	}
 }
 
@@ -47,10 +49,10 @@ const yieldInterval = 2 * time.Second
 
 // lacksFailureQuorum reports whether p must not be declared dead yet, because no majority of members
 // has failed to reach it. If another member reaches p, leadership is offered to that member.
-func (s *stepper) lacksFailureQuorum(p *nodeView) bool {
+func (f *fleetState) lacksFailureQuorum(p *nodeView, members int, now time.Time, out *actionList) bool {
 	failedVotes, reachedBy := 1, ""
-	for _, name := range slices.Sorted(maps.Keys(s.fleet.reports)) {
-		t := s.fleet.reports[name]
+	for _, name := range slices.Sorted(maps.Keys(f.reports)) {
+		t := f.reports[name]
 		if int(p.ID) >= len(t.Observations) || !t.Asked.After(p.FirstFailureBegan) {
 			continue
 		}
@@ -61,15 +63,15 @@ func (s *stepper) lacksFailureQuorum(p *nodeView) bool {
 			reachedBy = name
 		}
 	}
-	if s.config.Members <= 1 || 2*failedVotes > s.config.Members {
+	if members <= 1 || 2*failedVotes > members {
 		return false
 	}
 	// After a restart of the primary, another member may merely have been the first to reach it.
-	stillMisses := p.Last.Began.After(s.fleet.reachedAt)
-	if reachedBy != "" && stillMisses && !s.now.Before(s.fleet.nextYieldAt) {
-		s.fleet.nextYieldAt = s.now.Add(yieldInterval)
-		s.note("this fleet member cannot reach node %d (%s), but member %s can: transferring leadership to it", p.ID, p.Last.Detail, reachedBy)
-		s.emit(Action{Kind: Yield, Member: reachedBy})
+	stillMisses := p.Last.Began.After(f.reachedAt)
+	if reachedBy != "" && stillMisses && !now.Before(f.nextYieldAt) {
+		f.nextYieldAt = now.Add(yieldInterval)
+		out.note("this fleet member cannot reach node %d (%s), but member %s can: transferring leadership to it", p.ID, p.Last.Detail, reachedBy)
+		out.emit(Action{Kind: Yield, Member: reachedBy})
 	}
 	return true
 }

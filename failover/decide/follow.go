@@ -27,7 +27,7 @@ func (s *stepper) follow(e Event) {
 	case Probed:
 		s.observe(e)
 	case Requested:
-		s.reply(e.Number, s.followRequest(e))
+		s.out.reply(e.Number, s.followRequest(e))
 	case WeightsChanged:
 		s.nodes.setWeights(e.Weights)
 	case Configured:
@@ -69,7 +69,7 @@ func (s *stepper) probeForSuccessor() {
 	}
 	for _, n := range s.nodes {
 		if n.Last.Outcome == Alive {
-			s.emit(Action{Kind: Probe, Node: n.ID})
+			s.out.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
 }

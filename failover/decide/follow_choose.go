@@ -52,7 +52,7 @@ func (s *stepper) identifyCluster() {
 }
 
 func (s *stepper) noteReplaced(id string) {
-	s.note("the cluster has been replaced: the system identifier has changed from %s to %s", s.systemID, id)
+	s.out.note("the cluster has been replaced: the system identifier has changed from %s to %s", s.systemID, id)
 }
 
 // successorSystemID returns the system identifier to use from now on, or "" for no change. An unrelated

@@ -88,7 +88,7 @@ func (s *stepper) beginFollowedEpoch(p *nodeView) {
 	s.primary, s.wal.highWater, p.Forked = p.ID, cluster.History{}, false
 	for _, n := range s.nodes {
 		if n.ID != p.ID && n.Last.Outcome == Alive {
-			s.emit(Action{Kind: Probe, Node: n.ID})
+			s.out.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
 }

@@ -63,9 +63,9 @@ func (c claims) hasUnlistedStandby(p *nodeView) bool {
 func (s *stepper) splitOff(nodes []*nodeView, promoted, p *nodeView) []*nodeView {
 	confirmed := p.Last.Outcome == Alive && p.Last.Began.After(promoted.TimelineSince)
 	if confirmed {
-		s.note("node %d was promoted, but node %d is still in use and remains the primary", promoted.ID, p.ID)
+		s.out.note("node %d was promoted, but node %d is still in use and remains the primary", promoted.ID, p.ID)
 	} else if p.Last.Began.Before(promoted.TimelineSince) {
-		s.probePrimaryOnce(p)
+		s.out.probeOnce(p)
 	}
 	return slices.DeleteFunc(nodes, func(n *nodeView) bool {
 		apart := n == promoted || s.nodes.streamsFrom(n, promoted.ID)

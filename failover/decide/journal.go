@@ -57,7 +57,7 @@ func (s *stepper) resumeJournal() {
 		s.journal = nil // There is no entry, or it belongs to another configuration.
 		return
 	}
-	s.note("found an unfinished %s operation from %s to %s in phase %s", j.Kind, j.From.Label(), j.To.Label(), j.Phase)
+	s.out.note("found an unfinished %s operation from %s to %s in phase %s", j.Kind, j.From.Label(), j.To.Label(), j.Phase)
 	switch {
 	case j.Phase == phaseIntent.String():
 		s.undoJournaled(j)

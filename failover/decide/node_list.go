@@ -74,7 +74,7 @@ func (s *stepper) removeNode(n *nodeView) {
 	n.Drains = drains
 	s.addresses[n.ID] = ""
 	s.sync.set, s.sync.reported, s.syncNames.change.Set = s.sync.set.Without(n.ID), s.sync.reported.Without(n.ID), s.syncNames.change.Set.Without(n.ID)
-	s.emit(Action{Kind: Unwatch, Node: n.ID})
+	s.out.emit(Action{Kind: Unwatch, Node: n.ID})
 }
 
 func (s *stepper) addNode(n cluster.Node) {
@@ -89,7 +89,7 @@ func (s *stepper) addNode(n cluster.Node) {
 	default:
 		return // An earlier request added the node, but its record could not be saved.
 	}
-	s.emit(Action{Kind: Watch, Node: n.ID})
+	s.out.emit(Action{Kind: Watch, Node: n.ID})
 }
 
 // freeSlotNumber returns a slot number that no other node has, and whose slot no other node streams from.

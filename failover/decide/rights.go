@@ -52,7 +52,7 @@ func (s *stepper) warnMissingRights(p *nodeView) {
 		s.lastNote.rights = s.config.rightsProblem(lacks) + ". " + s.rightsHint(lacks)
 	}
 	if s.lastNote.rights != "" && s.lastNote.rights != previous {
-		s.note("missing privileges prevent %s: on node %d, %s", affectedFeatures(lacks), p.ID, s.lastNote.rights)
+		s.out.note("missing privileges prevent %s: on node %d, %s", affectedFeatures(lacks), p.ID, s.lastNote.rights)
 	}
 }
 

@@ -19,7 +19,9 @@ func Step(s State, e Event, now time.Time) (State, []Action) {
 	} else {
 		st.manage(e)
 	}
-	st.emitHooks(&s)
+	if s.startupDone {
+		hooks{config: st.config, before: s.hookView(), after: st.hookView(), out: &st.out}.emitAll()
+	}
 	if after := st.Snapshot(); !SameSnapshot(before, after) {
 		// Publish the snapshot before the actions that rely on it.
 		st.out = slices.Insert(st.out, 0, Action{Kind: Publish, Snapshot: after})
@@ -48,7 +50,7 @@ func (s *stepper) manage(e Event) {
 	case Configured:
 		s.config = e.Config
 	case HealthReported:
-		s.onHealthReported(e)
+		s.fleet.onHealthReported(e, s.nodes, s.primary, s.now)
 	case LossExamined:
 		s.onLossExamined(e)
 	case Unrecovered:
@@ -64,7 +66,7 @@ func (s *stepper) manage(e Event) {
 type stepper struct {
 	State
 	now time.Time
-	out []Action
+	out actionList
 }
 
 // SameSnapshot reports whether two snapshots agree in all fields that State.Snapshot sets.
@@ -76,27 +78,15 @@ func SameSnapshot(a, b *cluster.Snapshot) bool {
 	return samePrimary && sameCluster && sameUpgrade && sameFailovers && slices.Equal(a.Nodes, b.Nodes)
 }
 
-func (s *stepper) emit(a Action) { s.out = append(s.out, a) }
-
 // startAction emits an action for the current operation and records that its Done event is pending.
 func (s *stepper) startAction(a Action) {
 	a.Op = s.op.ID
 	s.op.Pending = append(s.op.Pending, task{a.Kind, a.Node})
-	s.emit(a)
-}
-
-func (s *stepper) note(format string, args ...any) {
-	s.emit(Action{Kind: Note, Text: fmt.Sprintf(format, args...)})
+	s.out.emit(a)
 }
 
 func (s *stepper) progress(format string, args ...any) {
-	s.emit(Action{Kind: Progress, Request: s.op.Request, Text: fmt.Sprintf(format, args...)})
-}
-
-func (s *stepper) reply(request uint64, err error) {
-	if request != 0 {
-		s.emit(Action{Kind: Reply, Request: request, Err: err})
-	}
+	s.out.emit(Action{Kind: Progress, Request: s.op.Request, Text: fmt.Sprintf(format, args...)})
 }
 
 // save emits a Save action. Consecutive saves are merged into one.
@@ -107,7 +97,7 @@ func (s *stepper) save() {
 		s.out[last].Record = &r
 		return
 	}
-	s.emit(Action{Kind: Save, Record: &r})
+	s.out.emit(Action{Kind: Save, Record: &r})
 }
 
 // setStatus sets a node's status and reason. Since is updated only if the status changes.

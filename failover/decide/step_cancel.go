@@ -21,7 +21,7 @@ func (e *canceledError) Unwrap() error { return context.Canceled }
 func (s *stepper) onCanceled(e Canceled) {
 	switch {
 	case s.preflight != nil && s.preflight.Request == e.Number:
-		s.reply(e.Number, &FailedError{Kind: OpSwitchover, To: s.preflight.Node, Primary: s.activePrimary(), Err: &canceledError{"before it had started"}})
+		s.out.reply(e.Number, &FailedError{Kind: OpSwitchover, To: s.preflight.Node, Primary: s.activePrimary(), Err: &canceledError{"before it had started"}})
 		s.preflight = nil
 	case s.op != nil && s.op.Request == e.Number && e.Number != 0:
 		s.cancelOperation()

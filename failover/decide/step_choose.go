@@ -150,7 +150,7 @@ func (e election) isLossless() bool {
 func (s *stepper) reportLoss(w cluster.Switch) cluster.Loss {
 	op, end := s.op, w.LSN
 	if slots := s.logicalSlotsMissingOn(op.To); op.Kind == OpFailover && len(slots) > 0 {
-		s.note(missingSlotsFormat, op.To, strings.Join(slots, ", "), s.primary)
+		s.out.note(missingSlotsFormat, op.To, strings.Join(slots, ", "), s.primary)
 	}
 	if op.From == cluster.NoNode || op.Kind == OpExternal || (op.Kind == OpSwitchover && w.Complete) {
 		return cluster.LossUnknown
@@ -164,17 +164,17 @@ func (s *stepper) reportLoss(w cluster.Switch) cluster.Loss {
 	}
 	switch {
 	case w.Complete:
-		s.note("nothing is lost: node %d shut down cleanly, and node %d has all of its WAL, up to %s", op.From, op.To, op.OldEnd)
+		s.out.note("nothing is lost: node %d shut down cleanly, and node %d has all of its WAL, up to %s", op.From, op.To, op.OldEnd)
 	case w.Lossless:
-		s.note("no commit that waited for a synchronous standby is lost")
+		s.out.note("no commit that waited for a synchronous standby is lost")
 	case had == 0:
-		s.note("the amount of lost WAL is unknown: node %d never reported its position; node %d continues from %s", op.From, op.To, end)
+		s.out.note("the amount of lost WAL is unknown: node %d never reported its position; node %d continues from %s", op.From, op.To, end)
 	case had > end:
-		s.note("at least %d bytes of WAL are lost: node %d last reported WAL up to %s, but node %d has WAL only up to %s",
+		s.out.note("at least %d bytes of WAL are lost: node %d last reported WAL up to %s, but node %d has WAL only up to %s",
 			had-end, op.From, had, op.To, end)
 		return cluster.LostWAL
 	default:
-		s.note("node %d has all WAL that node %d last reported, up to %s; any later WAL that was not replicated is lost",
+		s.out.note("node %d has all WAL that node %d last reported, up to %s; any later WAL that was not replicated is lost",
 			op.To, op.From, had)
 	}
 	return cluster.LossUnknown
@@ -198,7 +198,7 @@ func (s *stepper) onLossExamined(e LossExamined) {
 	w := &s.switches[i]
 	w.Loss = e.Loss
 	if e.Loss == cluster.LostNothing {
-		s.note("no commit was lost when node %d was replaced: its WAL has none after %s", w.Cause.From, w.LSN)
+		s.out.note("no commit was lost when node %d was replaced: its WAL has none after %s", w.Cause.From, w.LSN)
 	}
 	s.save()
 }

@@ -32,7 +32,7 @@ func (s *stepper) handleDeadPrimary(p *nodeView) {
 	switch promoted, later := s.externalPrimary(), s.nodeOnLaterTimeline(); {
 	case !answers && !s.standbysProbedSinceFailure(p):
 		// Wait for the next report or tick.
-	case !answers && s.lacksFailureQuorum(p):
+	case !answers && s.fleet.lacksFailureQuorum(p, s.config.Members, s.now, &s.out):
 	case p.Flag != cluster.AllowToFailover:
 		s.setStatus(p.ID, cluster.Quarantine, fmt.Sprintf("%s; no failover because its flag is %s", reason, p.Flag))
 	case !answers && s.standbysStillReceive(p):
@@ -157,7 +157,7 @@ func (s *stepper) onFreezeDone(e Done) {
 	case errors.Is(e.Err, ErrConcurrentFailover):
 		s.op.FreezeTargets = nil // The other pgherd instance is responsible for these standbys.
 	case e.Err != nil:
-		s.note("could not stop the WAL receiver of node %d: %v", e.Node, e.Err)
+		s.out.note("could not stop the WAL receiver of node %d: %v", e.Node, e.Err)
 	default:
 		s.op.Frozen = append(s.op.Frozen, e.Node)
 	}
@@ -185,7 +185,7 @@ func (s *stepper) onFreezeDone(e Done) {
 func (s *stepper) addCandidate(e Done) {
 	n := &s.nodes[e.Node]
 	if e.Err != nil {
-		s.note("node %d is not a failover candidate: %v", e.Node, e.Err)
+		s.out.note("node %d is not a failover candidate: %v", e.Node, e.Err)
 		return
 	}
 	s.op.Candidates = slices.DeleteFunc(s.op.Candidates, func(c candidate) bool { return c.Node == e.Node })
@@ -198,19 +198,19 @@ func (s *stepper) addCandidate(e Done) {
 	fork, exact := cluster.Fork(e.Result.history(), s.wal.highWater)
 	switch {
 	case s.systemID != "" && e.Result.SystemID != s.systemID:
-		s.note("node %d is not a failover candidate: it belongs to another cluster", e.Node)
+		s.out.note("node %d is not a failover candidate: it belongs to another cluster", e.Node)
 		return
 	case !s.op.Force && e.Result.Timeline <= s.wal.highWater.Timeline && (e.Result.Received > fork || !exact):
-		s.note("node %d is not a failover candidate: its WAL is not known to be part of timeline %d", e.Node, s.wal.highWater.Timeline)
+		s.out.note("node %d is not a failover candidate: its WAL is not known to be part of timeline %d", e.Node, s.wal.highWater.Timeline)
 		return
 	case c.ProofOnly:
 	case e.Result.Paused && len(s.settingsToRaise(e.Node, s.op.From)) > 0 && !n.Access.HasHostAccess():
-		s.note("node %d is not a failover candidate: its replay is paused because its settings are lower than the primary's; "+
+		s.out.note("node %d is not a failover candidate: its replay is paused because its settings are lower than the primary's; "+
 			"run %s, then restart its server",
 			e.Node, AlterSystemStatements(s.settingsToRaise(e.Node, s.op.From)))
 		c.ProofOnly, s.op.ReplayRequested = true, append(s.op.ReplayRequested, e.Node) // Its server would stop if replay were resumed.
 	case len(n.missingPromoteRights()) > 0:
-		s.note("node %d is not a failover candidate: %s", e.Node, s.config.rightsProblem(n.missingPromoteRights()))
+		s.out.note("node %d is not a failover candidate: %s", e.Node, s.config.rightsProblem(n.missingPromoteRights()))
 		c.ProofOnly = true
 	}
 	s.op.Candidates = append(s.op.Candidates, c)

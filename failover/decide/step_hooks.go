@@ -8,58 +8,74 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
-// emitHooks emits the configured hook commands for the changes made in this step.
-func (s *stepper) emitHooks(before *State) {
-	if !before.startupDone || cmp.Or(s.config.FailoverCommand, s.config.FailbackCommand, s.config.FollowPrimaryCommand) == "" {
+// hooks finds the hook commands to run by comparing the cluster before and after a step.
+type hooks struct {
+	config        Config
+	before, after hookView
+	out           *actionList
+}
+
+// hookView is what hooks sees of a State.
+type hookView struct {
+	nodes           nodeList
+	primary, active cluster.NodeID
+	op              *operation
+}
+
+func (s *State) hookView() hookView { return hookView{s.nodes, s.primary, s.activePrimary(), s.op} }
+
+// emitAll emits the configured hook commands for the changes made in this step.
+func (h hooks) emitAll() {
+	if cmp.Or(h.config.FailoverCommand, h.config.FailbackCommand, h.config.FollowPrimaryCommand) == "" {
 		return
 	}
-	old := before.primary
-	if before.op != nil && before.op.From != cluster.NoNode {
-		old = before.op.From
+	old := h.before.primary
+	if h.before.op != nil && h.before.op.From != cluster.NoNode {
+		old = h.before.op.From
 	}
-	opened := s.writesJustOpened(before)
-	for i := range before.nodes {
-		n, was := s.nodes[i], before.nodes[i].Status
+	opened := h.writesJustOpened()
+	for i := range h.before.nodes {
+		n, was := h.after.nodes[i], h.before.nodes[i].Status
 		if was == cluster.Unused {
 			continue // A newly added node has not gone down.
 		}
-		beingReplaced := s.op != nil && s.op.hidesPrimary() && n.ID == s.op.From // Its hook runs once the new primary is known.
+		beingReplaced := h.after.op != nil && h.after.op.hidesPrimary() && n.ID == h.after.op.From // Its hook runs once the new primary is known.
 		switch {
 		case opened && n.ID == old && n.Status == cluster.Down,
 			n.Status == cluster.Down && was != cluster.Down && was != cluster.Recovering && !beingReplaced:
-			s.emitHook("failover_command", s.config.FailoverCommand, n.ID, old)
+			h.emit("failover_command", h.config.FailoverCommand, n.ID, old)
 		case n.Status.InService() && (was == cluster.Down || was == cluster.Recovering):
-			s.emitHook("failback_command", s.config.FailbackCommand, n.ID, old)
+			h.emit("failback_command", h.config.FailbackCommand, n.ID, old)
 		}
 	}
-	if s.changeJustFinished(before) {
-		for _, n := range s.nodes {
-			if n.ID != s.primary && !n.Detached {
-				s.emitHook("follow_primary_command", s.config.FollowPrimaryCommand, n.ID, old)
+	if h.changeJustFinished() {
+		for _, n := range h.after.nodes {
+			if n.ID != h.after.primary && !n.Detached {
+				h.emit("follow_primary_command", h.config.FollowPrimaryCommand, n.ID, old)
 			}
 		}
 	}
 }
 
 // writesJustOpened reports whether this step has opened a new primary for writes.
-func (s *stepper) writesJustOpened(before *State) bool {
-	o := before.op
-	return o != nil && o.Phase == phasePromote && s.activePrimary() == o.To && s.nodes[o.To].claimsPrimary()
+func (h hooks) writesJustOpened() bool {
+	o := h.before.op
+	return o != nil && o.Phase == phasePromote && h.after.active == o.To && h.after.nodes[o.To].claimsPrimary()
 }
 
 // changeJustFinished reports whether this step has finished a change of primary.
-func (s *stepper) changeJustFinished(before *State) bool {
-	o := before.op
-	if o == nil || s.op != nil || o.Kind == OpUpgrade {
+func (h hooks) changeJustFinished() bool {
+	o := h.before.op
+	if o == nil || h.after.op != nil || o.Kind == OpUpgrade {
 		return false
 	}
 	promoted := o.Phase == phasePromote || o.Phase == phaseRejoin
-	return promoted && s.activePrimary() == o.To && s.nodes[o.To].claimsPrimary()
+	return promoted && h.after.active == o.To && h.after.nodes[o.To].claimsPrimary()
 }
 
-func (s *stepper) emitHook(name, command string, node, old cluster.NodeID) {
+func (h hooks) emit(name, command string, node, old cluster.NodeID) {
 	if command != "" {
-		s.emit(Action{Kind: Hook, Hook: name, Node: node, Command: s.nodes.expand(command, node, old, s.activePrimary())})
+		h.out.emit(Action{Kind: Hook, Hook: name, Node: node, Command: h.after.nodes.expand(command, node, old, h.after.active)})
 	}
 }
 

@@ -86,7 +86,7 @@ func (s *stepper) launch(n *nodeView, role cluster.Role) {
 		return
 	}
 	if n.Launch.Attempts == 0 {
-		s.note("%s: starting node %d as a %s, because its server is stopped and the cluster has no primary",
+		s.out.note("%s: starting node %d as a %s, because its server is stopped and the cluster has no primary",
 			setting, n.ID, role)
 	}
 	n.Launch.Running = true
@@ -95,7 +95,7 @@ func (s *stepper) launch(n *nodeView, role cluster.Role) {
 	if !s.promotionPending { // A standby that is started may be promoted, so the check applies to it too.
 		a.Standbys = s.nodes.unseen(n.ID, s.primary)
 	}
-	s.emit(a)
+	s.out.emit(a)
 }
 
 // unseen returns the nodes other than except that may have been promoted while pgherd was not
@@ -120,14 +120,14 @@ func (s *stepper) onLaunched(e Done) {
 		failure, _, _ = strings.Cut(withHint(e.Err), "\n") // The log has the end of the server's log too.
 	}
 	if failure != "" && failure != l.Failure {
-		s.note("auto_recover: could not start node %d, and will try again: %s", e.Node, failure)
+		s.out.note("auto_recover: could not start node %d, and will try again: %s", e.Node, failure)
 	}
 	if errors.Is(e.Err, cluster.ErrHostUnreachable) {
 		l.Attempts = 1
 	}
 	l.Running, l.Failure = false, failure
 	l.NextAt = s.now.Add(min(launchDelay<<min(l.Attempts-1, 8), maxLaunchDelay))
-	s.emit(Action{Kind: Probe, Node: e.Node})
+	s.out.emit(Action{Kind: Probe, Node: e.Node})
 }
 
 // forgetLaunches ends the attempts for n once it answers or the cluster has a primary.

@@ -20,7 +20,7 @@ type MoveTarget struct {
 
 func (s *stepper) requestMove(e Requested, p *nodeView) {
 	if err := s.checkMove(p, e.Target); err != nil {
-		s.reply(e.Number, err)
+		s.out.reply(e.Number, err)
 		return
 	}
 	s.beginOperation(operation{Kind: OpMove, From: p.ID, To: cluster.NoNode, Phase: phaseQuiesce, Request: e.Number})
@@ -44,7 +44,7 @@ func (s *stepper) checkMove(p *nodeView, x MoveTarget) error {
 		why = "the primary still answers at its old address " + p.Address()
 	case !p.isDead(s.config, s.now):
 		return Refuse("Run RELOAD again in a few seconds.", "node %d was still answering at %s a moment ago", p.ID, p.Address())
-	case s.lacksFailureQuorum(p):
+	case s.fleet.lacksFailureQuorum(p, s.config.Members, s.now, &s.out):
 		why = "other fleet members may still reach the primary at " + p.Address()
 	case r.Timeline < p.Last.Timeline || slices.ContainsFunc(s.nodes, func(n nodeView) bool {
 		return n.isLiveStandby() && !s.isForeign(&n) && !n.Diverged && (n.Last.Timeline > r.Timeline || n.Last.Received > r.Received)
@@ -73,13 +73,13 @@ func (s *stepper) vacateOldAddress() {
 func (s *stepper) onAddressVacated() {
 	request := s.op.Request
 	s.op.Request = 0
-	s.reply(request, nil)
+	s.out.reply(request, nil)
 }
 
 func (s *stepper) requestMoved(e Requested) {
 	o := s.op
 	if o == nil || o.Kind != OpMove || o.Phase != phaseRelieve || len(o.Pending) > 0 {
-		s.reply(e.Number, errBusy)
+		s.out.reply(e.Number, errBusy)
 		return
 	}
 	o.Request = e.Number
@@ -106,8 +106,8 @@ func (s *stepper) finishMove() {
 	p.Node, s.addresses = s.op.MovedNode, s.op.Next.Nodes
 	s.markAlive(p.ID, cluster.Primary)
 	s.setStatus(p.ID, cluster.Up, "")
-	s.emit(Action{Kind: Unwatch, Node: p.ID})
-	s.emit(Action{Kind: Watch, Node: p.ID})
+	s.out.emit(Action{Kind: Unwatch, Node: p.ID})
+	s.out.emit(Action{Kind: Watch, Node: p.ID})
 	if old := p.Peer; old.host == "" || (old.host == before.Host && old.port == before.Port) {
 		p.Peer = peerAddress{}
 		s.repointAfterMove(p.ID)
@@ -125,7 +125,7 @@ func (s *stepper) repointAfterMove(p cluster.NodeID) {
 		}
 		n.NeedsRepoint = true
 		if n.isLiveStandby() && !n.Detached && !n.Diverged && !s.isForeign(n) && n.Status != cluster.Recovering {
-			s.emit(Action{Kind: Repoint, Node: n.ID, To: p, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p)})
+			s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p)})
 		}
 	}
 }

@@ -27,11 +27,11 @@ type preflight struct {
 func (s *stepper) requestPromote(e Requested, n *nodeView) {
 	switch {
 	case s.preflight != nil:
-		s.reply(e.Number, errBusy)
+		s.out.reply(e.Number, errBusy)
 	case n.ID == s.activePrimary():
-		s.reply(e.Number, Refuse("SHOW POOL_NODES lists the standbys that can be promoted.", "node %d is already the primary", n.ID))
+		s.out.reply(e.Number, Refuse("SHOW POOL_NODES lists the standbys that can be promoted.", "node %d is already the primary", n.ID))
 	case n.Status == cluster.Recovering:
-		s.reply(e.Number, refuseRecovering(n.ID))
+		s.out.reply(e.Number, refuseRecovering(n.ID))
 	default:
 		w := preflight{Request: e.Number, Node: n.ID, Mode: e.Mode, Since: s.now, Until: s.now.Add(PreflightTimeout), Unfinished: e.Unfinished}
 		if !s.startupDone {
@@ -47,9 +47,9 @@ func (s *stepper) probePreflightNodes() {
 	if s.preflight == nil {
 		return
 	}
-	s.emit(Action{Kind: Probe, Node: s.preflight.Node})
+	s.out.emit(Action{Kind: Probe, Node: s.preflight.Node})
 	if s.primary != cluster.NoNode && s.primary != s.preflight.Node {
-		s.emit(Action{Kind: Probe, Node: s.primary})
+		s.out.emit(Action{Kind: Probe, Node: s.primary})
 	}
 }
 
@@ -61,7 +61,7 @@ func (s *stepper) advancePreflight() {
 	}
 	if s.op != nil { // The primary has died in the meantime.
 		s.preflight = nil
-		s.reply(w.Request, errBusy)
+		s.out.reply(w.Request, errBusy)
 		return
 	}
 	if s.isLaunchingPrimary() {
@@ -74,7 +74,7 @@ func (s *stepper) advancePreflight() {
 	case s.now.Before(w.Until) && worthWaiting(list):
 	case len(list) > 0:
 		s.preflight = nil
-		s.reply(w.Request, cannotPromote(w.Node, list))
+		s.out.reply(w.Request, cannotPromote(w.Node, list))
 	default:
 		s.preflight = nil
 		s.beginPromotion(w)
@@ -96,12 +96,12 @@ func worthWaiting(list []obstacle) bool {
 // node. The operation replies to the request.
 func (s *stepper) beginPromotion(w *preflight) {
 	if w.Node == s.primary && s.nodes[w.Node].hasHistoryFault() {
-		s.note("node %d remains the primary, and its WAL history is accepted as it is", w.Node)
+		s.out.note("node %d remains the primary, and its WAL history is accepted as it is", w.Node)
 		s.acceptAsPrimary(w.Node, w.Request)
 		return
 	}
 	if s.replacedDeadPrimary(&s.nodes[w.Node]) {
-		s.note("accepting node %d, which was promoted outside pgherd, as the primary in place of node %d", w.Node, s.primary)
+		s.out.note("accepting node %d, which was promoted outside pgherd, as the primary in place of node %d", w.Node, s.primary)
 		s.acceptAsPrimary(w.Node, w.Request)
 		return
 	}

@@ -59,7 +59,7 @@ func (s *stepper) onProbed(e Probed) {
 // answering a moment earlier does not show that p is dead.
 func (s *stepper) resetFailures(p *nodeView) {
 	p.Failures, p.IgnoreBefore = 0, s.now
-	s.emit(Action{Kind: Probe, Node: p.ID})
+	s.out.emit(Action{Kind: Probe, Node: p.ID})
 }
 
 // updateStatus derives a node's status from its last report.
@@ -99,7 +99,7 @@ func (s *stepper) probeStandbys() {
 	for _, n := range s.nodes {
 		unsure := n.Last.Began.Before(p.FirstFailureEnded) || n.mayReceiveFrom(p.ID)
 		if n.ID != s.primary && n.Status.InService() && unsure {
-			s.emit(Action{Kind: Probe, Node: n.ID})
+			s.out.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
 }
@@ -204,13 +204,13 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 	case p.claimsPrimary() && p.Fault.Kind == faultNone && p.Status.InService() && !s.now.Before(n.NextRepointAt):
 		n.NextRepointAt = s.now.Add(s.config.SwitchoverTimeout + operationRetryDelay)
 		if lostSlot {
-			s.note("creating a new replication slot for node %d: its slot on node %d is missing or invalidated", n.ID, p.ID)
+			s.out.note("creating a new replication slot for node %d: its slot on node %d is missing or invalidated", n.ID, p.ID)
 		} else if lostUpstream {
-			s.note("node %d was streaming from node %d, whose status is %s: repointing it to node %d", n.ID, n.Link.PreviousFrom, s.nodes[n.Link.PreviousFrom].Status, p.ID)
+			s.out.note("node %d was streaming from node %d, whose status is %s: repointing it to node %d", n.ID, n.Link.PreviousFrom, s.nodes[n.Link.PreviousFrom].Status, p.ID)
 		} else {
-			s.note("node %d missed a change of primary: repointing it to node %d", n.ID, p.ID)
+			s.out.note("node %d missed a change of primary: repointing it to node %d", n.ID, p.ID)
 		}
-		s.emit(Action{Kind: Repoint, Node: n.ID, To: p.ID, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p.ID)})
+		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p.ID, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p.ID)})
 	}
 }
 

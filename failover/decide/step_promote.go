@@ -140,8 +140,8 @@ func (s *stepper) onPromoteDone(e Done) {
 // postponePromotion ends a failed attempt and leaves the pending promotion for evaluate to retry.
 func (s *stepper) postponePromotion(err error) {
 	s.auto.retryAt = s.now.Add(operationRetryDelay)
-	s.reply(s.op.Request, s.wrapFailure(err))
-	s.note("promotion of node %d failed: %v", s.op.To, err)
+	s.out.reply(s.op.Request, s.wrapFailure(err))
+	s.out.note("promotion of node %d failed: %v", s.op.To, err)
 	s.op = nil
 }
 
@@ -160,13 +160,13 @@ func (s *stepper) openWrites(names string) {
 	s.progress("node %d is the primary in epoch %d", op.To, s.epoch)
 	s.journal = s.journalEntry(phaseRejoin)
 	s.save()
-	s.emit(Action{Kind: Checkpoint, Node: op.To})
+	s.out.emit(Action{Kind: Checkpoint, Node: op.To})
 	if slots := s.nodes.externalSlots(op.From); len(slots) > 0 {
-		s.emit(Action{Kind: CreateSlots, Node: op.To, Slots: slots})
+		s.out.emit(Action{Kind: CreateSlots, Node: op.To, Slots: slots})
 	}
 	if old := s.nodes[op.To].SavedConninfo; old != "" && op.From != cluster.NoNode {
 		// Restore primary_conninfo. A primary ignores it, and needs it when it becomes a standby again.
-		s.emit(Action{Kind: Unfreeze, Node: op.To, To: op.From, Conninfo: old})
+		s.out.emit(Action{Kind: Unfreeze, Node: op.To, To: op.From, Conninfo: old})
 	}
 	s.syncNames.change = syncChange{}
 	s.fixNewPrimarySyncNames(&s.nodes[op.To])
@@ -202,7 +202,7 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 	switch {
 	case n.ID == op.To || n.Status == cluster.Recovering:
 	case n.Detached && slices.Contains(op.FreezeTargets, n.ID):
-		s.emit(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo}) // The failover has stopped its receiver.
+		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo}) // The failover has stopped its receiver.
 	case n.Detached:
 	case n.Diverged || n.Forked: // Repointing would create a slot that only retains WAL.
 	case n.ID == op.From && s.usesDemotion():
@@ -225,7 +225,7 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 func (s *stepper) keepCascade(n *nodeView, relay cluster.NodeID) {
 	n.NextRepointAt = s.now.Add(standbyReturnTimeout)
 	if slices.Contains(s.op.FreezeTargets, n.ID) {
-		s.emit(Action{Kind: Unfreeze, Node: n.ID, To: relay, Conninfo: n.SavedConninfo})
+		s.out.emit(Action{Kind: Unfreeze, Node: n.ID, To: relay, Conninfo: n.SavedConninfo})
 	}
 }
 
@@ -277,7 +277,7 @@ func (s *stepper) onRejoinDone(e Done) {
 		s.nodes[e.Node].NeedsRepoint = false
 		s.setStatus(e.Node, cluster.Up, "")
 		s.progress("node %d follows node %d", e.Node, s.op.To)
-		s.emit(Action{Kind: Probe, Node: s.op.To}) // Refresh the primary's pg_stat_replication.
+		s.out.emit(Action{Kind: Probe, Node: s.op.To}) // Refresh the primary's pg_stat_replication.
 	}
 	switch {
 	case len(s.op.Pending) > 0:
@@ -352,7 +352,7 @@ func (s *stepper) unfreezeStandbys() {
 		if relay, cascades := s.survivingRelay(&s.nodes[id], cluster.MaxLSN); cascades {
 			s.keepCascade(&s.nodes[id], relay)
 		} else if s.op.From != cluster.NoNode {
-			s.emit(Action{Kind: Unfreeze, Node: id, To: s.op.From, Conninfo: s.nodes[id].SavedConninfo})
+			s.out.emit(Action{Kind: Unfreeze, Node: id, To: s.op.From, Conninfo: s.nodes[id].SavedConninfo})
 		}
 	}
 }
@@ -364,12 +364,12 @@ func (s *stepper) endOperation(err error) {
 		s.nodes[op.From].Drains--
 	}
 	if err != nil {
-		s.note("%s given up: %s", op.Kind.title(), withHint(err))
+		s.out.note("%s given up: %s", op.Kind.title(), withHint(err))
 		err = s.wrapFailure(err)
 	}
 	s.op, s.journal = nil, nil
 	s.save()
-	s.reply(op.Request, err)
+	s.out.reply(op.Request, err)
 }
 
 // wrapFailure returns the error for the caller. A RefusedError has its own hint and is returned as it
@@ -395,6 +395,6 @@ func (s *stepper) reportWarning(e Done) {
 	case s.op != nil && s.op.ID == e.Op:
 		s.progress("warning: %s", e.Result.Warning)
 	default:
-		s.note("%s", e.Result.Warning)
+		s.out.note("%s", e.Result.Warning)
 	}
 }

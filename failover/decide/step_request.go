@@ -9,7 +9,7 @@ import (
 func (s *stepper) onRequested(e Requested) {
 	switch e.Kind {
 	case RequestChange:
-		s.reply(e.Number, s.changeNodes(e.Remove, e.Add))
+		s.out.reply(e.Number, s.changeNodes(e.Remove, e.Add))
 		return
 	case RequestMoved:
 		s.requestMoved(e)
@@ -18,17 +18,17 @@ func (s *stepper) onRequested(e Requested) {
 		s.requestUpgrade(e)
 		return
 	case RequestPause, RequestResume:
-		s.reply(e.Number, s.setPaused(e.Kind == RequestPause))
+		s.out.reply(e.Number, s.setPaused(e.Kind == RequestPause))
 		return
 	}
 	if err := s.nodes.checkExists(e); err != nil {
-		s.reply(e.Number, err)
+		s.out.reply(e.Number, err)
 		return
 	}
 	n := &s.nodes[e.Node]
 	if e.Kind == RequestDrain || e.Kind == RequestDrained {
 		n.drain(e.Kind)
-		s.reply(e.Number, nil)
+		s.out.reply(e.Number, nil)
 		return
 	}
 	if e.Kind == RequestVacate {
@@ -36,7 +36,7 @@ func (s *stepper) onRequested(e Requested) {
 		return
 	}
 	if s.op != nil && e.Kind != RequestRecovered && (e.Kind != RequestDetach || s.op.controlsNode(n.ID)) {
-		s.reply(e.Number, s.busyError())
+		s.out.reply(e.Number, s.busyError())
 		return
 	}
 	switch e.Kind {
@@ -47,14 +47,14 @@ func (s *stepper) onRequested(e Requested) {
 	case RequestMove:
 		s.requestMove(e, n)
 	case RequestAttach:
-		s.reply(e.Number, s.attach(n))
+		s.out.reply(e.Number, s.attach(n))
 	case RequestDetach:
-		s.reply(e.Number, s.detach(n))
+		s.out.reply(e.Number, s.detach(n))
 	case RequestRecover:
-		s.reply(e.Number, s.beginRecovery(n))
+		s.out.reply(e.Number, s.beginRecovery(n))
 	case RequestRecovered:
 		s.endRecovery(n, e.Err)
-		s.reply(e.Number, nil)
+		s.out.reply(e.Number, nil)
 	}
 }
 

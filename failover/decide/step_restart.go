@@ -14,16 +14,16 @@ import (
 func (s *stepper) requestRestart(e Requested, n *nodeView) {
 	switch {
 	case n.Status == cluster.Recovering:
-		s.reply(e.Number, refuseRecovering(n.ID))
+		s.out.reply(e.Number, refuseRecovering(n.ID))
 	case n.Launch.Running:
-		s.reply(e.Number, refuseLaunching(n.ID))
+		s.out.reply(e.Number, refuseLaunching(n.ID))
 	case n.Last.Outcome == Refused && n.Access.HasHostAccess():
 		s.startStoppedNode(e, n)
 	case n.Last.Outcome != Alive:
-		s.reply(e.Number, Refuse(fmt.Sprintf("Start its server, or run RECOVER NODE %d if it is no longer a standby.", n.ID),
+		s.out.reply(e.Number, Refuse(fmt.Sprintf("Start its server, or run RECOVER NODE %d if it is no longer a standby.", n.ID),
 			"cannot restart node %d: it does not answer (%s)", n.ID, n.Last.describeOutcome()))
 	case !n.Access.CanStop():
-		s.reply(e.Number, Refuse("Restart the server on its host. Writes wait for a primary that returns within "+
+		s.out.reply(e.Number, Refuse("Restart the server on its host. Writes wait for a primary that returns within "+
 			"failover.restart_grace; for longer maintenance, run PAUSE FAILOVER first.",
 			"cannot restart node %d: its access is none", n.ID))
 	default:
@@ -76,7 +76,7 @@ func (s *stepper) onNodeRestarted(e Done) {
 	if e.Err == nil {
 		n := &s.nodes[s.op.From]
 		n.IgnoreBefore, n.Failures, n.ShuttingDown, n.Launch = s.now, 0, false, launchState{}
-		s.emit(Action{Kind: Probe, Node: n.ID})
+		s.out.emit(Action{Kind: Probe, Node: n.ID})
 	}
 	if s.op.Err = cmp.Or(e.Err, e.Result.TakenBack); s.op.Err == nil {
 		s.progress("node %d has restarted", s.op.From)
@@ -92,7 +92,7 @@ func (s *stepper) onNodeRestarted(e Done) {
 // confirmed that in time has lost its lease, and with it the position.
 func (s *stepper) endRestart(released Done) {
 	if released.Err != nil {
-		s.note("not every pgherd process has confirmed the end of the restart: %v", released.Err)
+		s.out.note("not every pgherd process has confirmed the end of the restart: %v", released.Err)
 	}
 	s.endOperation(s.op.Err)
 }

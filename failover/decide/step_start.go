@@ -34,7 +34,7 @@ func (s *stepper) determinePrimary() {
 func (s *stepper) noteOnce(text string) {
 	if s.lastNote.general != text {
 		s.lastNote.general = text
-		s.note("%s", text)
+		s.out.note("%s", text)
 	}
 }
 
@@ -178,7 +178,7 @@ func (s *stepper) serveDemotedSingleNode() bool {
 	if !p.isLiveStandby() || p.Flag == cluster.AlwaysPrimary || s.isForeign(p) {
 		return false
 	}
-	s.note("node %d, the only node, is now a standby: serving reads and refusing writes", p.ID)
+	s.out.note("node %d, the only node, is now a standby: serving reads and refusing writes", p.ID)
 	s.primary, s.onlyStandbys, s.wal.highWater = cluster.NoNode, true, cluster.History{}
 	s.setStatus(p.ID, cluster.Up, "")
 	return true

@@ -40,7 +40,7 @@ func (s *stepper) trackStall(n *nodeView) {
 		n.Stall.Verdict = fmt.Sprintf("does not stream from node %d, and has replayed no WAL for %v (failover.stall_timeout)", s.primary, s.config.StallTimeout)
 	case s.now.Sub(n.Stall.CheckedAt) >= walCheckDelay:
 		n.Stall.CheckedAt = s.now
-		s.emit(Action{Kind: FindOldestWAL, Node: s.primary})
+		s.out.emit(Action{Kind: FindOldestWAL, Node: s.primary})
 	}
 }
 
@@ -114,6 +114,6 @@ func (s *stepper) resetRestoreCommand(n *nodeView) {
 	settled := n.Last.Role == cluster.Primary || (s.nodes.streamsFrom(n, s.primary) && n.Last.Timeline == s.nodes[s.primary].Last.Timeline)
 	if s.op == nil && ((settled && waited >= time.Second) || waited >= 2*s.config.SwitchoverTimeout) {
 		n.RestoreReplacedSince = s.now
-		s.emit(Action{Kind: ResetRestoreCommand, Node: n.ID})
+		s.out.emit(Action{Kind: ResetRestoreCommand, Node: n.ID})
 	}
 }

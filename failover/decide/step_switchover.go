@@ -106,7 +106,7 @@ func (s *stepper) onQuiesceDone(e Done) {
 		return
 	}
 	if e.Err != nil {
-		s.note("sessions still use node %d and will be terminated: %v", s.op.From, e.Err)
+		s.out.note("sessions still use node %d and will be terminated: %v", s.op.From, e.Err)
 	}
 	switch {
 	case s.op.Kind == OpRestart:
@@ -140,7 +140,7 @@ func (s *stepper) onStopDone(e Done) {
 		s.abort(e.Err)
 		return
 	case e.Err != nil:
-		s.note("node %d did not shut down cleanly, so WAL may be lost: %v", s.op.From, e.Err)
+		s.out.note("node %d did not shut down cleanly, so WAL may be lost: %v", s.op.From, e.Err)
 		s.op.Err, s.op.OldEnd = e.Err, cluster.MaxLSN
 	}
 	s.op.Phase = phaseCatchup

@@ -47,7 +47,7 @@ func (s *stepper) manageSyncNames(p *nodeView) {
 	if s.syncNames.widened {
 		s.save()
 	}
-	s.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: want.Names})
+	s.out.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: want.Names})
 }
 
 // fixNewPrimarySyncNames makes sure that commits on a new primary do not wait forever.
@@ -60,9 +60,9 @@ func (s *stepper) fixNewPrimarySyncNames(p *nodeView) {
 		return
 	}
 	if names, changed := s.nodes.satisfiableSyncNames(p); changed {
-		s.note("commits would wait forever on node %d: too few nodes match its synchronous_standby_names %s; setting it to %s",
+		s.out.note("commits would wait forever on node %d: too few nodes match its synchronous_standby_names %s; setting it to %s",
 			p.ID, sql.Literal(p.Last.SyncNames), sql.Literal(names))
-		s.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: names})
+		s.out.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: names})
 	}
 }
 
@@ -71,7 +71,7 @@ func (s *stepper) onSyncNamesSet(e Done) {
 	if e.Node == s.primary {
 		s.syncNames.change.Busy, s.syncNames.change.At = false, s.now
 		s.syncNames.widened = s.syncNames.widened && e.Err != nil
-		s.emit(Action{Kind: Probe, Node: e.Node})
+		s.out.emit(Action{Kind: Probe, Node: e.Node})
 	}
 }
 

@@ -38,7 +38,7 @@ func (s *stepper) resetSyncNames(n *nodeView) bool {
 		s.markSyncNamesReset(n)
 	default:
 		s.syncNames.change, n.NextResetAt = syncChange{}, s.now.Add(ConnectTimeout+operationRetryDelay)
-		s.emit(Action{Kind: ResetSyncNames, Node: n.ID})
+		s.out.emit(Action{Kind: ResetSyncNames, Node: n.ID})
 		return true
 	}
 	return false
@@ -50,11 +50,11 @@ func (s *stepper) onSyncNamesReset(e Done) {
 	case n.isRemoved() || s.config.Synchronous > 0 || (e.Err != nil && !privilege.IsDenied(e.Err)):
 		return // The reset is retried later if it is still needed.
 	case e.Err != nil:
-		s.note("could not reset the synchronous_standby_names that pgherd set on node %d: the monitor's role lacks the "+
+		s.out.note("could not reset the synchronous_standby_names that pgherd set on node %d: the monitor's role lacks the "+
 			"privilege; on that node, run ALTER SYSTEM RESET synchronous_standby_names and SELECT pg_reload_conf()", n.ID)
 	}
 	s.markSyncNamesReset(n)
-	s.emit(Action{Kind: Probe, Node: n.ID})
+	s.out.emit(Action{Kind: Probe, Node: n.ID})
 }
 
 // markSyncNamesReset records that n's setting is no longer pgherd's. After the last node, the list of

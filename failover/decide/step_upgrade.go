@@ -44,9 +44,9 @@ func (s *stepper) requestUpgrade(e Requested) {
 	case e.Step == report.StartUpgrade:
 		s.startUpgrade(e)
 	case s.upgrade == nil:
-		s.reply(e.Number, errNotUpgrading)
+		s.out.reply(e.Number, errNotUpgrading)
 	case s.op == nil || s.op.Phase != phaseWait:
-		s.reply(e.Number, errBusy)
+		s.out.reply(e.Number, errBusy)
 	default:
 		s.beginOperation(operation{Kind: OpUpgrade, From: s.primary, To: cluster.NoNode, Request: e.Number,
 			Upgrade: upgradeOp{Step: e.Step, Forced: e.Mode == Force}})
@@ -62,7 +62,7 @@ func (s *stepper) requestUpgrade(e Requested) {
 
 func (s *stepper) startUpgrade(e Requested) {
 	if list := s.upgradeObstacles(); len(list) > 0 {
-		s.reply(e.Number, RefuseUpgrade(list))
+		s.out.reply(e.Number, RefuseUpgrade(list))
 		return
 	}
 	s.beginOperation(operation{Kind: OpUpgrade, From: s.primary, To: cluster.NoNode, Request: e.Number,
@@ -147,7 +147,7 @@ func (s *stepper) onFinalWALReplayed(e Done) {
 		s.progress("warning: node %d has not replayed all WAL: %v", e.Node, e.Err)
 	} else {
 		op.CandidateEnd = e.Result.Replayed
-		s.emit(Action{Kind: Probe, Node: e.Node})
+		s.out.emit(Action{Kind: Probe, Node: e.Node})
 	}
 	switch {
 	case len(op.Pending) > 0:
@@ -174,7 +174,7 @@ func (s *stepper) onStartRecorded(e Done) {
 	}
 	s.journal, s.wal.highWater.End = nil, s.upgrade.Final.LSN
 	s.progress("node %d is stopped, and writes wait; upgrade it, start the new server on port %d, and run FINISH UPGRADE", s.primary, s.nodes[s.primary].Port)
-	s.reply(s.op.Request, nil)
+	s.out.reply(s.op.Request, nil)
 	s.awaitAdministrator()
 }
 
@@ -208,8 +208,8 @@ func (s *stepper) abortUpgrade(cause error) {
 	if !errors.As(cause, new(*RefusedError)) {
 		cause = Refuse(hintEndUpgrade, "could not %s the upgrade: %v", s.op.Upgrade.Step, cause)
 	}
-	s.note("the upgrade is still in progress: %s", withHint(cause))
-	s.reply(s.op.Request, cause)
+	s.out.note("the upgrade is still in progress: %s", withHint(cause))
+	s.out.reply(s.op.Request, cause)
 	s.awaitAdministrator()
 }
 
@@ -217,7 +217,7 @@ func (s *stepper) abortUpgrade(cause error) {
 func (s *stepper) advanceUpgrade() {
 	switch op := s.op; {
 	case op == nil && s.upgrade != nil:
-		s.note("a major upgrade of node %d is in progress, so writes wait; run FINISH UPGRADE or CANCEL UPGRADE", s.primary)
+		s.out.note("a major upgrade of node %d is in progress, so writes wait; run FINISH UPGRADE or CANCEL UPGRADE", s.primary)
 		s.awaitAdministrator()
 	case op == nil || op.Kind != OpUpgrade:
 	case op.Phase == phaseProbe && s.upgradedNodeHasReported():
@@ -236,7 +236,7 @@ func (s *stepper) advanceUpgrade() {
 
 func (s *stepper) probeUpgradedNode() {
 	s.op.Phase, s.op.Upgrade.ProbedAt = phaseProbe, s.now
-	s.emit(Action{Kind: Probe, Node: s.op.From})
+	s.out.emit(Action{Kind: Probe, Node: s.op.From})
 }
 
 // upgradedNodeHasReported reports whether phaseProbe has a conclusive report, or has run out of time.

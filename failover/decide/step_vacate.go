@@ -18,11 +18,11 @@ func (s *stepper) requestVacate(e Requested, n *nodeView) {
 	automatic := s.config.Auto && !s.auto.paused && n.Flag == cluster.AllowToFailover && s.upgrade == nil
 	switch {
 	case !automatic || !n.Access.HasHostAccess():
-		s.reply(e.Number, nil)
+		s.out.reply(e.Number, nil)
 	case !s.startupDone || s.op != nil || s.preflight != nil:
-		s.reply(e.Number, errBusy)
+		s.out.reply(e.Number, errBusy)
 	case n.ID != s.activePrimary():
-		s.reply(e.Number, nil)
+		s.out.reply(e.Number, nil)
 	default:
 		s.switchAwayFrom(n, e.Number)
 	}
@@ -42,10 +42,10 @@ func (s *stepper) switchAwayFrom(p *nodeView, request uint64) {
 	}
 	if len(ready) == 0 {
 		s.noteOnce("the host of the primary is shutting down, and no standby is ready for a switchover")
-		s.reply(request, transient)
+		s.out.reply(request, transient)
 		return
 	}
 	to := newRanking(s.config, p.ID).best(ready).Node
-	s.note("the host of node %d is shutting down: switching over to node %d", p.ID, to)
+	s.out.note("the host of node %d is shutting down: switching over to node %d", p.ID, to)
 	s.requestPromote(Requested{Number: request, Mode: Switchover, Unfinished: AbortAtOnce}, &s.nodes[to])
 }

@@ -58,7 +58,7 @@ func (s *stepper) replaceable(p *nodeView) bool {
 func (s *stepper) requestTestCommit(p *nodeView, flushed cluster.LSN) {
 	if d := p.Last.Disk; d.Writes && !d.WritesWAL && p.Last.Flushed == flushed && s.op == nil && !s.now.Before(p.NextActionAt) {
 		p.NextActionAt = s.now.Add(repeatActionInterval)
-		s.emit(Action{Kind: Flush, Node: p.ID})
+		s.out.emit(Action{Kind: Flush, Node: p.ID})
 	}
 }
 
@@ -84,7 +84,7 @@ func (s *stepper) trackStandbyFlushes(p *nodeView) {
 			n.Flush.Hung = s.now.Sub(was.Since) >= s.config.StallTimeout
 		}
 		if n.Flush.Hung && !was.Hung {
-			s.note("node %d %s", n.ID, s.hungReason(n))
+			s.out.note("node %d %s", n.ID, s.hungReason(n))
 		}
 		if n.Flush.Hung != was.Hung && n.Status == cluster.Up {
 			n.Reason = s.hungReason(n)

@@ -329,11 +329,11 @@ func (nodes nodeList) upstreamUnresolved(n *nodeView) bool {
 // probeForUpstream requests the probes that are needed to identify n's upstream node.
 func (s *stepper) probeForUpstream(n *nodeView) {
 	if !n.Link.Confirmed {
-		s.emit(Action{Kind: Probe, Node: n.ID})
+		s.out.emit(Action{Kind: Probe, Node: n.ID})
 	}
 	for _, other := range s.nodes {
 		if other.ID != n.ID && other.Last.Outcome == Alive && other.FollowersAt.Before(n.Link.FirstSeen) {
-			s.emit(Action{Kind: Probe, Node: other.ID})
+			s.out.emit(Action{Kind: Probe, Node: other.ID})
 		}
 	}
 }

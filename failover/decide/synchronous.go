@@ -31,7 +31,7 @@ func (s *stepper) updateSync(r Report) {
 	case !syncCovers(now, s.sync.reported), !containsAll(strangers, s.sync.unknownSenders): // A standby has just left the set.
 		s.sync.set, s.sync.barrier = both, r.Received
 		// Probe soon, because a failover may be refused until the barrier is passed.
-		s.emit(Action{Kind: Probe, Node: s.primary})
+		s.out.emit(Action{Kind: Probe, Node: s.primary})
 	case flushed >= s.sync.barrier:
 		s.sync.set, s.sync.barrier = now, 0
 	default:
@@ -51,7 +51,7 @@ func (s *stepper) updateSync(r Report) {
 func (s *stepper) probeUnprovenStandbys() {
 	for _, n := range s.nodes {
 		if _, linked := s.nodes.senderRow(&n); n.ID != s.primary && !n.isRemoved() && !(linked && n.Link.Proven) {
-			s.emit(Action{Kind: Probe, Node: n.ID})
+			s.out.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
 }

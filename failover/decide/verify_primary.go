@@ -58,7 +58,7 @@ func (s *stepper) notePrimaryRestart(p *nodeView, before Report) {
 	s.primaryRun.returnedAt = s.now
 	for _, n := range s.nodes {
 		if n.ID != p.ID && n.Last.Outcome == Alive {
-			s.emit(Action{Kind: Probe, Node: n.ID})
+			s.out.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
 }
@@ -166,7 +166,7 @@ func (s *stepper) compareWithOthers(p *nodeView) (faultKind, string) {
 			waits = waits || (n.Last.Began.Before(s.primaryRun.returnedAt) && s.now.Sub(s.primaryRun.returnedAt) < verifyTimeout)
 		case p.Last.Presumed || n.AnsweredAt.After(p.Last.Began): // The primary may have written that since it answered.
 			waits = waits || p.Fault.Kind != faultNone || p.Status != cluster.Up || n.Last.Began.Before(s.primaryRun.returnedAt)
-			s.probePrimaryOnce(p)
+			s.out.probeOnce(p)
 		case n.claimsPrimary():
 			return faultContested, fmt.Sprintf("has less WAL than node %d, which is not in recovery either", n.ID)
 		default:
@@ -177,13 +177,6 @@ func (s *stepper) compareWithOthers(p *nodeView) (faultKind, string) {
 		return faultUnverified, ""
 	}
 	return faultNone, ""
-}
-
-// probePrimaryOnce requests a probe of the primary, unless this step has already done so.
-func (s *stepper) probePrimaryOnce(p *nodeView) {
-	if !slices.ContainsFunc(s.out, func(a Action) bool { return a.Kind == Probe && a.Node == p.ID }) {
-		s.emit(Action{Kind: Probe, Node: p.ID})
-	}
 }
 
 // maySupersede reports whether n may hold a history that supersedes the primary's.
