@@ -8,25 +8,11 @@ import (
 // node serves no reads and is never promoted. The result is saved, so that it is still known after the
 // primary fails.
 func (s *stepper) updateDiverged(n *nodeView) bool {
-	if diverged, known := s.checkDivergence(n); known && diverged != n.Diverged {
+	if diverged, known := s.histories().checkDivergence(n); known && diverged != n.Diverged {
 		n.Diverged = diverged
 		s.save()
 	}
 	return n.Diverged || n.Forked
-}
-
-func (s *stepper) checkDivergence(n *nodeView) (diverged, known bool) {
-	if s.wal.highWater.Timeline == 0 || s.promotionPending || n.Last.TimelineUncertain || n.Last.Timeline == 0 {
-		return false, false
-	}
-	if n.Last.Timeline > s.wal.highWater.Timeline {
-		// n may supersede the primary, unless the primary has been in service since n changed its
-		// timeline.
-		p := &s.nodes[s.primary]
-		return true, p.Fault.Kind == faultNone && p.claimsPrimary() && !p.Last.Began.Before(n.TimelineSince) && !n.Detached
-	}
-	fork, exact := cluster.Fork(n.Last.history(), s.wal.highWater)
-	return n.Last.Replayed > fork, exact || n.Last.Replayed > fork
 }
 
 // hasIncompatibleHistory reports whether n must stay out of service because of its WAL history.

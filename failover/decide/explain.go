@@ -34,7 +34,7 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	c := s.config
 	var steps []string
 	add := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
-	if s.replacedDeadPrimary(&s.nodes[node]) || s.nodes[node].hasHistoryFault() {
+	if s.histories().replacedDeadPrimary(&s.nodes[node]) || s.nodes[node].hasHistoryFault() {
 		add("raise the epoch to %d (the point of no return)", s.epoch+1)
 		add("accept node %d as the primary in its current state, and resume writes", node)
 		return steps

@@ -16,7 +16,7 @@ import (
 
 // histories are schedules in which the nodes' WAL contradicts their roles or the state file. A line
 // that begins with "maybe" is played in half of the runs, and "a | b" plays both in either order.
-var histories = map[string]string{
+var historyCases = map[string]string{
 	"replay backlog": `
 		stop-streaming 1
 		wait
@@ -79,7 +79,7 @@ func TestHistoryModel(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
 	seed := pgtest.Seed(t)
-	for name, schedule := range histories {
+	for name, schedule := range historyCases {
 		t.Run(name, func(t *testing.T) {
 			runs := 200
 			if raceDetected() {

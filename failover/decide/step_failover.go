@@ -29,7 +29,7 @@ func (s *stepper) handleDeadPrimary(p *nodeView) {
 			s.updateStatus(n)
 		}
 	}
-	switch promoted, later := s.externalPrimary(), s.nodeOnLaterTimeline(); {
+	switch promoted, later := s.histories().externalPrimary(s.candidates()), s.histories().nodeOnLaterTimeline(); {
 	case !answers && !s.standbysProbedSinceFailure(p):
 		// Wait for the next report or tick.
 	case !answers && s.fleet.lacksFailureQuorum(p, s.config.Members, s.now, &s.out):
@@ -261,7 +261,7 @@ func (s *stepper) onCatchupDone(e Done) {
 		s.abort(err)
 		return
 	}
-	s.op.CandidateEnd, s.op.Unproven = end, e.Err != nil || s.nodeOnLaterTimeline() != nil
+	s.op.CandidateEnd, s.op.Unproven = end, e.Err != nil || s.histories().nodeOnLaterTimeline() != nil
 	switch cleanSwitchover := s.op.Kind == OpSwitchover && s.op.Err == nil; {
 	case cleanSwitchover && !s.usesDemotion():
 		s.raiseEpoch()

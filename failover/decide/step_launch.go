@@ -3,7 +3,6 @@ package decide
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -46,7 +45,7 @@ func (s *stepper) launchStoppedServers(p *nodeView) {
 	switch {
 	case s.op != nil || s.preflight != nil || (!automatic && !s.isHeld(p, s.now)):
 	case p.Status.InService() || (!p.Fault.failed() && s.standbysStillReceive(p)): // The primary may be running.
-	case p.Fault.ambiguous() || s.mayBeSuperseded():
+	case p.Fault.ambiguous() || s.histories().mayBeSuperseded():
 	case p.Last.Outcome == Starting:
 	default:
 		s.launch(p, cluster.Primary)
@@ -59,13 +58,6 @@ func (s *stepper) launchStoppedServers(p *nodeView) {
 			}
 		}
 	}
-}
-
-// mayBeSuperseded reports whether a node that answers may have replaced the primary.
-func (s *stepper) mayBeSuperseded() bool {
-	return s.nodeOnLaterTimeline() != nil || (s.wal.highWater.Timeline == 0 && slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		return s.maySupersede(&n) && n.claimsPrimary()
-	}))
 }
 
 // isLaunchable reports whether n's server is stopped and pgherd may start it.

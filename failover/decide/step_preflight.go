@@ -100,7 +100,7 @@ func (s *stepper) beginPromotion(w *preflight) {
 		s.acceptAsPrimary(w.Node, w.Request)
 		return
 	}
-	if s.replacedDeadPrimary(&s.nodes[w.Node]) {
+	if s.histories().replacedDeadPrimary(&s.nodes[w.Node]) {
 		s.out.note("accepting node %d, which was promoted outside pgherd, as the primary in place of node %d", w.Node, s.primary)
 		s.acceptAsPrimary(w.Node, w.Request)
 		return
@@ -173,7 +173,7 @@ func (c *promotionCheck) checkDataLoss() {
 	hint := fmt.Sprintf("Run PROMOTE NODE %d FORCE to discard that history.", c.n.ID)
 	if p := &c.nodes[c.primary]; p.Fault.ambiguous() {
 		c.add(permanent, hint, "node %d %s", p.ID, p.Fault.Text)
-	} else if later := c.nodeOnLaterTimeline(); later != nil {
+	} else if later := c.histories().nodeOnLaterTimeline(); later != nil {
 		c.add(permanent, hint, "node %d is on a later timeline, so a node was promoted outside pgherd", later.ID)
 	}
 	found := []candidate{{Node: c.n.ID, Result: Result{Received: c.n.Last.Received, Stores: c.lastKnownStores()}}}
@@ -225,7 +225,7 @@ func (c *promotionCheck) checkCandidate() {
 	switch {
 	case c.isForeign(n):
 		c.add(permanent, c.foreignHint(n), "node %d %s", n.ID, c.foreignReason(n))
-	case c.replacedDeadPrimary(n):
+	case c.histories().replacedDeadPrimary(n):
 		if c.w.Mode != Force && n.Last.Timeline < c.wal.highWater.Timeline {
 			c.add(permanent, fmt.Sprintf("Start node %d or promote a standby. PROMOTE NODE %d FORCE would lose every commit of the later timelines.", c.primary, n.ID),
 				"node %d is a former primary on timeline %d, but the cluster is on timeline %d", n.ID, n.Last.Timeline, c.wal.highWater.Timeline)

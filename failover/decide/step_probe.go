@@ -234,8 +234,10 @@ func (s *State) foreignHint(n *nodeView) string {
 	return fmt.Sprintf("Correct the address of node %d, or remove it from nodes and list it under clusters.", n.ID)
 }
 
-func (s *State) isForeign(n *nodeView) bool {
-	return s.systemID != "" && n.Last.SystemID != s.systemID
+func (s *State) isForeign(n *nodeView) bool { return n.isForeignTo(s.systemID) }
+
+func (n *nodeView) isForeignTo(systemID string) bool {
+	return systemID != "" && n.Last.SystemID != systemID
 }
 
 // noteForeignState warns if all nodes belong to another cluster than the saved state does. The saved

@@ -99,7 +99,7 @@ func (s *stepper) adoptPrimary(p cluster.NodeID) {
 	}
 	if s.primary != p {
 		if s.primary != cluster.NoNode {
-			end, complete := s.survivingWAL(&s.nodes[p])
+			end, complete := s.histories().survivingWAL(&s.nodes[p])
 			s.endEpoch(s.newSwitch(OpExternal, s.primary, p, end, complete))
 			s.resetHistory(&s.nodes[p])
 		} else {

@@ -117,7 +117,7 @@ func (s *stepper) diagnose(p *nodeView) (faultKind, string) {
 	if kind, text := s.wal.compareWithHighWater(p); kind != faultNone {
 		return kind, text
 	}
-	if kind, text := s.compareWithOthers(p); kind != faultNone {
+	if kind, text := s.histories().compareWithOthers(p, &s.out); kind != faultNone {
 		return kind, text
 	}
 	if text := s.storageFault(p); text != "" && s.replaceable(p) {
@@ -149,48 +149,6 @@ func (w *walMarks) compareWithHighWater(p *nodeView) (faultKind, string) {
 func (w *walMarks) lostWALReason() string {
 	return fmt.Sprintf("has lost WAL, as if started from an older copy of its disk: it had WAL up to %s on timeline %d",
 		w.highWater.End, w.highWater.Timeline)
-}
-
-// compareWithOthers looks for a node with WAL that was written while pgherd was not watching.
-func (s *stepper) compareWithOthers(p *nodeView) (faultKind, string) {
-	waits := false
-	for i := range s.nodes {
-		n := &s.nodes[i]
-		if !s.maySupersede(n) {
-			continue
-		}
-		switch ahead := cluster.Compare(n.Last.history(), p.Last.history()) == cluster.Ahead; {
-		case n.Last.Timeline > p.Last.Timeline && !s.promotedByMistake(n, p):
-			return faultContested, fmt.Sprintf("is on timeline %d, but node %d is on timeline %d", p.Last.Timeline, n.ID, n.Last.Timeline)
-		case n.Last.Timeline != p.Last.Timeline || !ahead || (n.claimsPrimary() && s.promotedByMistake(n, p)):
-			waits = waits || (n.Last.Began.Before(s.primaryRun.returnedAt) && s.now.Sub(s.primaryRun.returnedAt) < verifyTimeout)
-		case p.Last.Presumed || n.AnsweredAt.After(p.Last.Began): // The primary may have written that since it answered.
-			waits = waits || p.Fault.Kind != faultNone || p.Status != cluster.Up || n.Last.Began.Before(s.primaryRun.returnedAt)
-			s.out.probeOnce(p)
-		case n.claimsPrimary():
-			return faultContested, fmt.Sprintf("has less WAL than node %d, which is not in recovery either", n.ID)
-		default:
-			return faultRolledBack, fmt.Sprintf("has lost WAL, as if started from an older copy of its disk: node %d has WAL up to %s", n.ID, n.Last.Received)
-		}
-	}
-	if waits {
-		return faultUnverified, ""
-	}
-	return faultNone, ""
-}
-
-// maySupersede reports whether n may hold a history that supersedes the primary's.
-func (s *stepper) maySupersede(n *nodeView) bool {
-	historyIsKnown := n.SeenNotAhead || n.Diverged || n.Forked || s.isForeign(n)
-	setAside := n.Detached || n.Status == cluster.Recovering
-	return n.ID != s.primary && n.Last.Outcome == Alive && !historyIsKnown && !setAside
-}
-
-// promotedByMistake reports whether n is a false primary: the primary has run without interruption and
-// has standbys, and n has none.
-func (s *stepper) promotedByMistake(n, p *nodeView) bool {
-	uninterrupted := !s.primaryRun.interrupted && p.Last.Started == s.wal.highWater.Started
-	return uninterrupted && n.claimsPrimary() && s.nodes.hasStandby(p.ID, s.primary) && !s.nodes.hasStandby(n.ID, s.primary)
 }
 
 // raiseHighWater moves the high-water mark to what a verified primary has flushed.
@@ -233,7 +191,7 @@ func (s *stepper) markForked(p *nodeView) {
 
 // handleFault handles a primary that has a fault, and reports whether a failover is ruled out.
 func (s *stepper) handleFault(p *nodeView) bool {
-	switch promoted := s.externalPrimaryWithStandbys(); {
+	switch promoted := s.histories().externalPrimaryWithStandbys(s.candidates()); {
 	case p.Fault.Kind == faultReplaced && s.nodes.listedCount() == 1 && p.Last.Outcome == Alive && p.Last.Role == cluster.Primary:
 		// With one node, there is no other server that clients could have meant.
 		s.noteReplaced(p.Last.SystemID)
@@ -276,14 +234,4 @@ func (s *stepper) isFaultTolerated(p *nodeView) bool {
 		return only || s.auto.paused || !s.config.Auto || (!p.Last.history().Lacks(s.wal.highWater) && !slices.ContainsFunc(s.nodes, diverges))
 	}
 	return false
-}
-
-// nodeOnLaterTimeline returns a node whose later timeline rules out an automatic failover, or nil.
-func (s *stepper) nodeOnLaterTimeline() *nodeView {
-	for i := range s.nodes {
-		if n := &s.nodes[i]; s.maySupersede(n) && !s.promotionPending && s.wal.highWater.Timeline != 0 && n.Last.Timeline > s.wal.highWater.Timeline {
-			return n
-		}
-	}
-	return nil
 }
