@@ -11,9 +11,13 @@
 // operation can be aborted and the old primary continues, and after it the operation can only be
 // completed. phases.go lists the phases of each kind of operation, and what holds in each.
 //
-// Every decision compares WAL histories (cluster.Compare): verify_primary.go for the primary,
-// diverged.go for the standbys, external_promotion.go for promotions outside pgherd, and
-// step_choose.go for the choice of a standby in a failover.
+// The type stepper runs the operations and sets the nodes' status. It leaves separate concerns to types that get only
+// the facts that they need: election chooses the standby for a failover, histories compares the nodes' WAL
+// (cluster.Compare), syncKeeper manages synchronous replication, and claims finds another tool's primary. They copy
+// some of those facts, so none is kept across a change of the state.
+//
+// verify_primary.go acts on the history of the primary, diverged.go on those of the standbys, and
+// external_promotion.go on promotions outside pgherd.
 //
 // step_launch.go starts stopped servers while there is no primary, and step_stranded.go hands standbys
 // that cannot stream again to the recovery engine.

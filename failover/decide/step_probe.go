@@ -39,17 +39,17 @@ func (s *stepper) onProbed(e Probed) {
 	s.repointIfNeeded(n)
 	s.resetRestoreCommand(n)
 	s.releaseRewindSlot(n)
-	s.resetSyncNames(n)
+	s.syncKeeper().resetSyncNames(n)
 	s.updateChangedStreams(before, n.ID)
-	s.identifyUnknownSenders()
+	s.syncKeeper().identifyUnknownSenders()
 	if n.ID == s.primary && n.claimsPrimary() && n.Fault.Kind == faultNone && !n.Last.Partial {
 		s.primaryRun.readOnly = n.Last.ReadOnly && !n.Demoted
 		n.recordWALEnd(n.Last)
 		s.requestTestCommit(n, last.Flushed)
 		s.trackStandbyFlushes(n)
-		s.updateSync(n.Last)
+		s.syncKeeper().updateSync(n.Last)
 		s.recordLagMark(n)
-		s.manageSyncNames(n)
+		s.syncKeeper().manageSyncNames(n)
 		s.manageStandbySlots(n)
 		s.warnMissingRights(n)
 	}

@@ -15,10 +15,10 @@ import (
 func (s *stepper) onDone(e Done) {
 	switch e.Kind {
 	case SetSyncNames:
-		s.onSyncNamesSet(e)
+		s.syncKeeper().onSyncNamesSet(e)
 		return
 	case ResetSyncNames:
-		s.onSyncNamesReset(e)
+		s.syncKeeper().onSyncNamesReset(e)
 		return
 	case FindOldestWAL:
 		s.onOldestWAL(e)
@@ -106,9 +106,9 @@ func (s *stepper) onEpochSaved(e Done) {
 func (s *stepper) promote() {
 	s.op.Phase = phasePromote
 	s.progress("promoting node %d", s.op.To)
-	names := s.initialSyncNames()
+	names := s.syncKeeper().initialSyncNames()
 	if names != "" {
-		s.recordSyncNames(names)
+		s.syncKeeper().recordSyncNames(names)
 	}
 	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, SyncNames: names, Force: s.op.Force, Slots: s.slotsForRewind(),
 		MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted})
@@ -154,7 +154,7 @@ func (s *stepper) openWrites(names string) {
 	s.markAlive(op.To, cluster.Primary)
 	s.nodes[op.To].NeedsRepoint = false
 	s.adoptTimeline(&s.nodes[op.To])
-	s.sync.set, s.sync.reported, s.sync.unknownSenders, s.sync.barrier = s.syncAfterPromotion(op.To, names), cluster.Synchronous{}, nil, 0
+	s.sync.set, s.sync.reported, s.sync.unknownSenders, s.sync.barrier = s.syncKeeper().setAfterPromotion(op.To, names), cluster.Synchronous{}, nil, 0
 	s.stores.quorumAt = s.now
 	s.setStatus(op.To, cluster.Up, "")
 	s.progress("node %d is the primary in epoch %d", op.To, s.epoch)
@@ -169,7 +169,7 @@ func (s *stepper) openWrites(names string) {
 		s.out.emit(Action{Kind: Unfreeze, Node: op.To, To: op.From, Conninfo: old})
 	}
 	s.syncNames.change = syncChange{}
-	s.fixNewPrimarySyncNames(&s.nodes[op.To])
+	s.syncKeeper().fixNewPrimarySyncNames(&s.nodes[op.To])
 	for i := range s.nodes {
 		s.attachToNewPrimary(&s.nodes[i])
 	}

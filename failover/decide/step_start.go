@@ -117,7 +117,7 @@ func (s *stepper) adoptPrimary(p cluster.NodeID) {
 	}
 	// A partial report must not override the saved synchronous set.
 	if n := &s.nodes[p]; n.claimsPrimary() && n.Fault.Kind == faultNone && (!n.Last.Partial || s.sync.set.Acks == 0) {
-		s.updateSync(n.Last)
+		s.syncKeeper().updateSync(n.Last)
 	}
 }
 

@@ -265,9 +265,9 @@ func (s *stepper) verifyUpgraded() {
 		return
 	}
 	u := &s.op.Upgrade
-	s.op.Phase, u.SystemID, u.SyncNames = phaseVerify, p.Last.SystemID, s.initialSyncNames()
+	s.op.Phase, u.SystemID, u.SyncNames = phaseVerify, p.Last.SystemID, s.syncKeeper().initialSyncNames()
 	if u.SyncNames != "" {
-		s.recordSyncNames(u.SyncNames)
+		s.syncKeeper().recordSyncNames(u.SyncNames)
 	}
 	switch {
 	case s.nodes.listedCount() == 1:
@@ -364,7 +364,7 @@ func (s *stepper) adoptUpgraded() {
 	if awaited {
 		s.sync.set = cluster.Synchronous{Acks: 1, Members: []cluster.NodeID{s.primary}}
 	}
-	s.sync.set = s.syncAfterPromotion(s.primary, s.op.Upgrade.SyncNames)
+	s.sync.set = s.syncKeeper().setAfterPromotion(s.primary, s.op.Upgrade.SyncNames)
 	for i := range s.nodes {
 		n := &s.nodes[i]
 		n.Fault, n.Diverged, n.Forked, n.NeedsRepoint, n.MaxReplayed, n.RecentEnds, n.FormerSlots = fault{}, false, false, false, 0, [2]timedLSN{}, nil
@@ -384,7 +384,7 @@ func (s *stepper) onUpgradeEpochSaved(e Done) {
 	s.setStatus(p.ID, cluster.Up, "")
 	s.verifyPrimary()
 	s.progress("node %d is the primary in epoch %d, with PostgreSQL %d", p.ID, s.epoch, p.Last.Major)
-	s.fixNewPrimarySyncNames(p)
+	s.syncKeeper().fixNewPrimarySyncNames(p)
 	if (s.config.Synchronous == 0 && p.Last.Acks > 0) || (s.config.SynchronousStrict && !s.config.SyncWALStore) {
 		s.progress("warning: commits wait for a synchronous standby until one has been rebuilt")
 	}

@@ -28,18 +28,18 @@ type standbyWait struct {
 // waitingForStandbys reports whether p's setting must stay as it is, because too few standbys stream and
 // the missing ones may be about to reconnect. A standby that is known to be down is awaited only if the
 // primary has just returned too, as after a power loss.
-func (s *stepper) waitingForStandbys(p *nodeView) bool {
-	w, returnedAt := &s.syncNames.wait, s.primaryReturnedAt()
-	if s.readySyncStandbys(p) >= p.Last.Acks || s.op != nil {
-		w.completeAt = s.now
+func (k syncKeeper) waitingForStandbys(p *nodeView) bool {
+	w, returnedAt := &k.syncNames.wait, k.primaryReturnedAt()
+	if k.readySyncStandbys(p) >= p.Last.Acks || k.op != nil {
+		w.completeAt = k.now
 		return false
 	}
 	if !w.missingSince.After(w.completeAt) || w.missingSince.Before(returnedAt) {
-		w.missingSince = s.now
+		w.missingSince = k.now
 	}
-	restarted := w.completeAt.Before(s.primaryRun.returnedAt) || (!w.completeAt.IsZero() && w.completeAt.Before(p.Since))
-	return s.now.Sub(w.missingSince) < standbyReturnTimeout && slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		row, _ := s.nodes.senderRow(&n)
+	restarted := w.completeAt.Before(k.primaryRun.returnedAt) || (!w.completeAt.IsZero() && w.completeAt.Before(p.Since))
+	return k.now.Sub(w.missingSince) < standbyReturnTimeout && slices.ContainsFunc(k.nodes, func(n nodeView) bool {
+		row, _ := k.nodes.senderRow(&n)
 		listed := n.AppName == "" || cluster.MatchesStandbyNames(p.Last.SyncNames, n.AppName)
 		expected := n.ID != p.ID && !n.Detached && !n.isRemoved() && listed
 		if !expected || row.State == "streaming" || n.Flush.Hung {
@@ -51,14 +51,14 @@ func (s *stepper) waitingForStandbys(p *nodeView) bool {
 }
 
 // primaryReturnedAt returns when the primary last restarted or entered service.
-func (s *State) primaryReturnedAt() time.Time {
-	return slices.MaxFunc([]time.Time{s.nodes[s.primary].Since, s.primaryRun.returnedAt}, time.Time.Compare)
+func (k syncKeeper) primaryReturnedAt() time.Time {
+	return slices.MaxFunc([]time.Time{k.nodes[k.primary].Since, k.primaryRun.returnedAt}, time.Time.Compare)
 }
 
 // strictSyncNames returns the setting of failover.synchronous_strict for a primary without available
 // standbys. It keeps the last standbys listed, so that commits resume as soon as one returns.
-func (s *stepper) strictSyncNames(p *nodeView) string {
-	if p.Last.Acks > 0 && slices.Contains(s.syncNames.written, p.Last.SyncNames) {
+func (k syncKeeper) strictSyncNames(p *nodeView) string {
+	if p.Last.Acks > 0 && slices.Contains(k.syncNames.written, p.Last.SyncNames) {
 		return p.Last.SyncNames
 	}
 	return noStandbyNames

@@ -5,75 +5,106 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
+
+// syncKeeper maintains the synchronous set (this file) and synchronous_standby_names (step_sync_*.go).
+type syncKeeper struct {
+	// It changes these fields.
+	sync      *syncState
+	syncNames *syncNamesState
+	stores    *storeState
+	wal       *walMarks // Only acknowledged and nextAckTarget change.
+	nodes     nodeList  // Only SyncNamesReset and NextResetAt change.
+
+	// It only reads these.
+	config     Config
+	now        time.Time
+	systemID   string
+	primary    cluster.NodeID
+	primaryRun primaryRun
+	op         *operation
+
+	out  *actionList
+	save func() // save has the record saved ahead of the actions that follow.
+}
+
+// syncKeeper returns the keeper for the current primary and operation.
+func (s *stepper) syncKeeper() syncKeeper {
+	return syncKeeper{
+		sync: &s.sync, syncNames: &s.syncNames, stores: &s.stores, wal: &s.wal, nodes: s.nodes,
+		config: s.config, now: s.now, systemID: s.systemID, primary: s.primary, primaryRun: s.primaryRun, op: s.op,
+		out: &s.out, save: s.save,
+	}
+}
 
 // updateSync maintains the invariant that every acknowledged commit is on sync.set.Acks members of the
 // set, even while the members change. A standby that has left stays in the set until enough of the
 // remaining ones have flushed the WAL that the primary had when it left. A stranger is known only by its
 // WAL sender, so each sender is counted separately.
-func (s *stepper) updateSync(r Report) {
-	now, active, flushed := s.syncFromReport(r)
-	s.updateAcknowledged(r, flushed)
-	if r.Acks == 0 && s.config.Synchronous > 0 {
-		now, active, flushed = s.primaryOnlySync(r)
+func (k syncKeeper) updateSync(r Report) {
+	now, active, flushed := k.syncFromReport(r)
+	k.updateAcknowledged(r, flushed)
+	if r.Acks == 0 && k.config.Synchronous > 0 {
+		now, active, flushed = k.primaryOnlySync(r)
 	}
-	if now = s.withPendingSync(now, r); active < now.Acks {
+	if now = k.withPendingSync(now, r); active < now.Acks {
 		return // Commits are blocked, so none is acknowledged by fewer standbys.
 	}
-	before, strangers := s.sync.set, s.findUnknownSenders(r)
+	before, strangers := k.sync.set, k.findUnknownSenders(r)
 	both := mergeSync(before, now)
-	both.Others = max(both.Others, before.Others+len(union(strangers, s.sync.unknownSenders))-len(s.sync.unknownSenders))
+	both.Others = max(both.Others, before.Others+len(union(strangers, k.sync.unknownSenders))-len(k.sync.unknownSenders))
 	switch {
 	case now.Acks == 0, before.Acks == 0, syncCovers(now, both):
-		s.sync.set, s.sync.barrier = now, 0
-	case !syncCovers(now, s.sync.reported), !containsAll(strangers, s.sync.unknownSenders): // A standby has just left the set.
-		s.sync.set, s.sync.barrier = both, r.Received
+		k.sync.set, k.sync.barrier = now, 0
+	case !syncCovers(now, k.sync.reported), !containsAll(strangers, k.sync.unknownSenders): // A standby has just left the set.
+		k.sync.set, k.sync.barrier = both, r.Received
 		// Probe soon, because a failover may be refused until the barrier is passed.
-		s.out.emit(Action{Kind: Probe, Node: s.primary})
-	case flushed >= s.sync.barrier:
-		s.sync.set, s.sync.barrier = now, 0
+		k.out.emit(Action{Kind: Probe, Node: k.primary})
+	case flushed >= k.sync.barrier:
+		k.sync.set, k.sync.barrier = now, 0
 	default:
-		s.sync.set = both
+		k.sync.set = both
 	}
-	if !containsAll(s.sync.unknownSenders, strangers) {
-		s.probeUnprovenStandbys()
+	if !containsAll(k.sync.unknownSenders, strangers) {
+		k.probeUnprovenStandbys()
 	}
-	s.sync.reported, s.sync.unknownSenders = now, strangers
-	if !s.sync.set.Equal(before) {
-		s.save()
+	k.sync.reported, k.sync.unknownSenders = now, strangers
+	if !k.sync.set.Equal(before) {
+		k.save()
 	}
 }
 
 // probeUnprovenStandbys probes the standbys that a new stranger may turn out to be. If the primary fails
 // before that is known, the failover is refused.
-func (s *stepper) probeUnprovenStandbys() {
-	for _, n := range s.nodes {
-		if _, linked := s.nodes.senderRow(&n); n.ID != s.primary && !n.isRemoved() && !(linked && n.Link.Proven) {
-			s.out.emit(Action{Kind: Probe, Node: n.ID})
+func (k syncKeeper) probeUnprovenStandbys() {
+	for _, n := range k.nodes {
+		if _, linked := k.nodes.senderRow(&n); n.ID != k.primary && !n.isRemoved() && !(linked && n.Link.Proven) {
+			k.out.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
 }
 
 // updateAcknowledged raises wal.acknowledged to a position of the primary that enough standbys have
 // flushed. The standbys' own positions cannot be used, because they may lie inside a record.
-func (s *stepper) updateAcknowledged(r Report, flushed cluster.LSN) {
-	for _, end := range []cluster.LSN{s.wal.nextAckTarget, s.wal.highWater.End} {
+func (k syncKeeper) updateAcknowledged(r Report, flushed cluster.LSN) {
+	for _, end := range []cluster.LSN{k.wal.nextAckTarget, k.wal.highWater.End} {
 		if end <= flushed {
-			s.wal.acknowledged, s.wal.nextAckTarget = max(s.wal.acknowledged, end), s.wal.highWater.End
+			k.wal.acknowledged, k.wal.nextAckTarget = max(k.wal.acknowledged, end), k.wal.highWater.End
 		}
 	}
-	if s.sync.asynchronous != r.Asynchronous {
-		s.sync.asynchronous = r.Asynchronous
-		s.save()
+	if k.sync.asynchronous != r.Asynchronous {
+		k.sync.asynchronous = r.Asynchronous
+		k.save()
 	}
 }
 
 // syncFromReport derives three values from a primary's report: the synchronous set, the number of
 // standbys that currently acknowledge commits, and the position that Acks of them have flushed. A
 // failover queries all but Acks-1 members, so it reaches one that has this position.
-func (s *stepper) syncFromReport(r Report) (now cluster.Synchronous, active int, flushed cluster.LSN) {
+func (k syncKeeper) syncFromReport(r Report) (now cluster.Synchronous, active int, flushed cluster.LSN) {
 	now.Acks, now.WALStores = r.Acks, r.SyncStores
 	var ends []cluster.LSN
 	for _, f := range r.distinctFollowers() {
@@ -83,7 +114,7 @@ func (s *stepper) syncFromReport(r Report) (now cluster.Synchronous, active int,
 		if f.SyncState != "potential" {
 			active++
 		}
-		s.addToSyncSet(&now, f)
+		k.addToSyncSet(&now, f)
 		ends = append(ends, f.Flushed)
 	}
 	slices.Sort(ends)
@@ -99,8 +130,8 @@ func (f Follower) isSynchronous() bool {
 }
 
 // addToSyncSet adds follower f of the primary to a synchronous set, as a WAL store, a node or a stranger.
-func (s *State) addToSyncSet(set *cluster.Synchronous, f Follower) {
-	switch n := s.nodes.provenStandby(s.primary, f.PID); {
+func (k syncKeeper) addToSyncSet(set *cluster.Synchronous, f Follower) {
+	switch n := k.nodes.provenStandby(k.primary, f.PID); {
 	case f.IsStore:
 		set.WALStores = union(set.WALStores, []string{f.Name})
 	case n != nil:
@@ -111,9 +142,9 @@ func (s *State) addToSyncSet(set *cluster.Synchronous, f Follower) {
 }
 
 // findUnknownSenders returns the WAL senders of the synchronous standbys that are strangers.
-func (s *State) findUnknownSenders(r Report) (all []int) {
+func (k syncKeeper) findUnknownSenders(r Report) (all []int) {
 	for _, f := range r.Followers {
-		if f.isSynchronous() && !f.IsStore && s.nodes.provenStandby(s.primary, f.PID) == nil {
+		if f.isSynchronous() && !f.IsStore && k.nodes.provenStandby(k.primary, f.PID) == nil {
 			all = append(all, f.PID)
 		}
 	}
@@ -122,17 +153,17 @@ func (s *State) findUnknownSenders(r Report) (all []int) {
 
 // identifyUnknownSenders corrects the synchronous sets when a stranger turns out to be a node. That takes
 // the node's own report, which may arrive after the primary's.
-func (s *stepper) identifyUnknownSenders() {
-	before := s.sync.set
-	s.sync.unknownSenders = slices.DeleteFunc(slices.Clone(s.sync.unknownSenders), func(pid int) bool {
-		n := s.nodes.provenStandby(s.primary, pid)
+func (k syncKeeper) identifyUnknownSenders() {
+	before := k.sync.set
+	k.sync.unknownSenders = slices.DeleteFunc(slices.Clone(k.sync.unknownSenders), func(pid int) bool {
+		n := k.nodes.provenStandby(k.primary, pid)
 		if n != nil {
-			s.sync.set, s.sync.reported = withIdentified(s.sync.set, n.ID), withIdentified(s.sync.reported, n.ID)
+			k.sync.set, k.sync.reported = withIdentified(k.sync.set, n.ID), withIdentified(k.sync.reported, n.ID)
 		}
 		return n != nil
 	})
-	if !s.sync.set.Equal(before) {
-		s.save()
+	if !k.sync.set.Equal(before) {
+		k.save()
 	}
 }
 
@@ -163,22 +194,22 @@ func union[T cmp.Ordered](a, b []T) []T {
 	return slices.Compact(all)
 }
 
-// syncAfterPromotion returns the synchronous set for a newly promoted node. Until standbys are seen to
+// setAfterPromotion returns the synchronous set for a newly promoted node. Until standbys are seen to
 // have its WAL, it may be the only node with the commits acknowledged earlier. The exception is a node
 // whose commits have waited for the WAL stores from the start (names is not empty), because the stores
 // then have everything.
-func (s *State) syncAfterPromotion(node cluster.NodeID, names string) cluster.Synchronous {
+func (k syncKeeper) setAfterPromotion(node cluster.NodeID, names string) cluster.Synchronous {
 	if names == noStandbyNames {
 		names = ""
 	}
 	stores := cluster.Synchronous{Acks: cluster.RequiredAcks(names), WALStores: union(cluster.StandbyNames(names), nil)}
 	switch {
-	case s.sync.set.Acks == 0:
+	case k.sync.set.Acks == 0:
 		return stores
 	case names != "":
-		return mergeSync(s.sync.set, stores)
+		return mergeSync(k.sync.set, stores)
 	}
-	return mergeSync(s.sync.set, cluster.Synchronous{Acks: 1, Members: []cluster.NodeID{node}})
+	return mergeSync(k.sync.set, cluster.Synchronous{Acks: 1, Members: []cluster.NodeID{node}})
 }
 
 // checkQuorum returns an error if an acknowledged commit may be missing from all of the given standbys

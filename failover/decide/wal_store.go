@@ -62,10 +62,10 @@ func (r *Report) MarkWALStores(l StoreInfo) {
 // resumeSealCount continues the seal count from what the WAL stores remember. The record is saved
 // before any store is sealed, so it is behind only if state_dir was lost. The stores would then never
 // receive WAL again.
-func (s *stepper) resumeSealCount(p *nodeView) {
-	if p.Last.HighestSeal > s.stores.sealCount && s.op == nil && p.Status == cluster.Up {
-		s.stores.sealCount = p.Last.HighestSeal
-		s.save()
+func (k syncKeeper) resumeSealCount(p *nodeView) {
+	if p.Last.HighestSeal > k.stores.sealCount && k.op == nil && p.Status == cluster.Up {
+		k.stores.sealCount = p.Last.HighestSeal
+		k.save()
 	}
 }
 

@@ -32,9 +32,9 @@ func (c Config) spanningZones(p *nodeView, standbys []availableStandby) []availa
 
 // readySyncStandbys counts the standbys that could acknowledge commits now. With zones, one that the setting
 // does not list is no reason to stop waiting for one that is about to reconnect.
-func (s *stepper) readySyncStandbys(p *nodeView) int {
-	names := s.availableSyncNames(p)
-	if s.config.zone(p.ID) == "" {
+func (k syncKeeper) readySyncStandbys(p *nodeView) int {
+	names := k.availableSyncNames(p)
+	if k.config.zone(p.ID) == "" {
 		return len(names)
 	}
 	return countSyncNames(p.Last.SyncNames, names)
