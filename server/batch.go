@@ -31,7 +31,8 @@ type batch struct {
 	hasQuery           bool // hasQuery is set if any statement takes a snapshot.
 	binds, executes    int
 	describes          bool // describes is set if the batch has a Describe.
-	// onlyDescribes is set if the scan has ended at a Flush, and a standby may have what precedes it; see described_read.go.
+	// onlyDescribes is set if the scan has ended at a Flush, and a standby may have what precedes it; see
+	// described_read.go.
 	onlyDescribes bool
 
 	unproven     bool // unproven is set unless the catalog proves that all statements are plain reads.
@@ -178,7 +179,8 @@ func isMovableRead(f *sqlparse.Facts) bool {
 // isStandbyCursorCommand reports whether f is a DECLARE, FETCH or CLOSE that a standby can execute.
 func isStandbyCursorCommand(f *sqlparse.Facts) bool {
 	const disqualifying = sqlparse.Locks | sqlparse.PrimaryOnly | sqlparse.MultiStatement
-	return f.Traits.Has(sqlparse.Cursors) && f.Traits&disqualifying == 0 && f.Pin == sqlparse.PinNone && !f.StandbyRefused()
+	return f.Traits.Has(sqlparse.Cursors) && f.Traits&disqualifying == 0 && f.Pin == sqlparse.PinNone &&
+		!f.StandbyRefused()
 }
 
 // needIfTying returns the kind of node that a message needs in a movable transaction block. ties is
@@ -253,5 +255,6 @@ func (b *batch) trackProgress(typ byte, body []byte, f *sqlparse.Facts) {
 // describesLatest reports whether a Describe message refers to the unnamed statement or portal that the
 // batch has just created.
 func (b *batch) describesLatest(body []byte) bool {
-	return (string(body) == "S\x00" && b.progress == progressParsed) || (string(body) == "P\x00" && b.progress == progressBound)
+	return (string(body) == "S\x00" && b.progress == progressParsed) ||
+		(string(body) == "P\x00" && b.progress == progressBound)
 }

@@ -12,10 +12,11 @@ import (
 
 // soleRead describes a batch that runs one SELECT.
 type soleRead struct {
-	begin     []byte // begin has the messages of a BEGIN that precedes the SELECT in the batch, or is nil.
-	facts     *sqlparse.Facts
-	simple    bool           // simple is set for a Query.
-	parseBody []byte         // parseBody is set if the batch parses the unnamed statement, and has the Parse after the name.
+	begin  []byte // begin has the messages of a BEGIN that precedes the SELECT in the batch, or is nil.
+	facts  *sqlparse.Facts
+	simple bool // simple is set for a Query.
+	// parseBody is set if the batch parses the unnamed statement, and has the Parse after the name.
+	parseBody []byte
 	named     state.Prepared // named is set if the batch binds a named statement.
 }
 
@@ -75,7 +76,8 @@ func (l *lookahead) describeRead(r *cache.Request) (read soleRead, ok bool) {
 	}
 	read.facts = l.batch.firstStatement
 	f := read.facts
-	return read, f != nil && f.Kind == sqlparse.Select && !f.Traits.Has(sqlparse.MultiStatement) && (!r.InBlock || isMovableRead(f))
+	return read, f != nil && f.Kind == sqlparse.Select && !f.Traits.Has(sqlparse.MultiStatement) &&
+		(!r.InBlock || isMovableRead(f))
 }
 
 // leadingBegin returns the messages with which the scanned batch b runs its BEGIN, or nil unless they come
@@ -133,7 +135,8 @@ func (l *lookahead) describeStatement(r *cache.Request, read *soleRead, name []b
 		return false
 	case body == nil:
 		body = unnamed.Body()
-		r.Key = append(binary.BigEndian.AppendUint32(append(r.Key, 1), uint32(len(unnamed.Description()))), unnamed.Description()...)
+		r.Key = append(binary.BigEndian.AppendUint32(append(r.Key, 1), uint32(len(unnamed.Description()))),
+			unnamed.Description()...)
 	}
 	r.Key = append(r.Key, 0)
 	types, ok := addSQL(r, body)

@@ -35,7 +35,8 @@ func (ex *exchange) answerFromCache(need routing.Need) error {
 		read, ok = ex.ahead.describeRead(&ex.read.Request)
 	}
 	if !ok {
-		if ex.ahead.batch.executes > 0 || ex.ahead.batch.isQuery { // A driver may describe each statement in a batch of its own.
+		if ex.ahead.batch.executes > 0 || ex.ahead.batch.isQuery {
+			// A driver may describe each statement in a batch of its own.
 			s.cacheStreak.Note(false)
 		}
 		return nil
@@ -88,7 +89,8 @@ func (ex *exchange) fillOnKeptServer() {
 		ex.read.Abandon()
 		return
 	}
-	ex.read.Sending(routing.Route{Node: s.server.Node(), Role: s.leasedNode.role, Epoch: s.leasedNode.epoch}, s.cacheScope())
+	ex.read.Sending(routing.Route{Node: s.server.Node(), Role: s.leasedNode.role, Epoch: s.leasedNode.epoch},
+		s.cacheScope())
 }
 
 // lookUp looks for the answer, and waits for the proof of its freshness if that is likely to be faster than a
@@ -101,7 +103,7 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 		return outcome, nil
 	}
 	waitLimit := ex.read.WaitLimit(s.cacheStreak, began)
-	if waitLimit == 0 || (ex.session.pollsAlone() && ex.read.CostsLessThanProof()) {
+	if waitLimit == 0 || (s.pollsAlone() && ex.read.CostsLessThanProof()) {
 		return outcome, nil
 	}
 	ex.presence.enter(&s.worker.balance.load.waiting, s.now())
@@ -116,7 +118,8 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 			asked = time.Now()
 		}
 		ex.read.RequestProof(asked)
-		if err := wait.awaitTopology(now.Add(min(recheckInterval, waitLimit-now.Sub(began))), nil); err != nil && s.server == nil {
+		err := wait.awaitTopology(now.Add(min(recheckInterval, waitLimit-now.Sub(began))), nil)
+		if err != nil && s.server == nil {
 			return outcome, err
 		} else if err != nil { // The batch must end on the server that has its transaction.
 			break
@@ -162,8 +165,9 @@ func (ex *exchange) answerWith(messages []byte, read soleRead) {
 	} else {
 		counts.Transactions++
 	}
-	ex.meter.RecordStatement(s.group, stats.Answer{Text: read.facts.Normalized(), ID: read.facts.ID(), Reason: routing.Cached,
-		Requested: s.clock.requested, Now: now, Buffered: ex.output.PendingBytes()})
+	ex.meter.RecordStatement(s.group,
+		stats.Answer{Text: read.facts.Normalized(), ID: read.facts.ID(), Reason: routing.Cached,
+			Requested: s.clock.requested, Now: now, Buffered: ex.output.PendingBytes()})
 	ex.beginRequest()
 	ex.meter.ResetStatements()
 	ex.read.Reset()

@@ -25,7 +25,8 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 	if f == nil {
 		return nil
 	}
-	if onlyPrimary := s.cluster.nodeCount() == 1 && s.cluster.cache == nil; onlyPrimary && !f.Traits.Has(sqlparse.CatalogDecides) {
+	onlyPrimary := s.cluster.nodeCount() == 1 && s.cluster.cache == nil
+	if onlyPrimary && !f.Traits.Has(sqlparse.CatalogDecides) {
 		return f // The catalog could only add that the statement needs the primary.
 	}
 	standby := s.route.WantsStandby(preferenceFromHint(f.Hint, s.cluster.nodeCount()))

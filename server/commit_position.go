@@ -13,8 +13,8 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// A commit brings the primary's position back; see positions.go. The client's reply does not wait for it. The position is
-// the insert position, which also covers a commit that is not flushed yet.
+// A commit brings the primary's position back; see positions.go. The client's reply does not wait for it. The
+// position is the insert position, which also covers a commit that is not flushed yet.
 
 // askAfterCommit runs when a batch has been encoded, and sends the query behind it if the batch commits a write.
 func (p *positionTracker) askAfterCommit() {
@@ -34,8 +34,8 @@ func (p *positionTracker) endsWithOnlyBatch() bool {
 	return q.Unanswered() == 1 && q.AtBoundary() && !q.HasMidBatchQuery() && !q.MayCopyIn() && len(p.input.Pending()) == 0
 }
 
-// commitsPlainWrite reports whether a batch leaves its session between transactions, after one that has only changed rows.
-// A change of the catalog needs a poll, which also lists the databases.
+// commitsPlainWrite reports whether a batch leaves its session between transactions, after one that has only
+// changed rows. A change of the catalog needs a poll, which also lists the databases.
 func (p *positionTracker) commitsPlainWrite(e *state.Effects) bool {
 	s, last := p.session, e.Facts()
 	switch {
@@ -43,7 +43,8 @@ func (p *positionTracker) commitsPlainWrite(e *state.Effects) bool {
 		return false
 	case e.BlocksNextBatch(), e.ChangesCatalog(), s.Tx.DefinedEffects() != nil:
 		return false
-	case s.MayBeSerializable(), e.MaySet(func(name string) bool { return name == pool.DefaultIsolation }): // See sql.ReadCommitted.
+	case s.MayBeSerializable(), e.MaySet(func(name string) bool { return name == pool.DefaultIsolation }):
+		// See sql.ReadCommitted.
 		return false
 	case (e.Unknown()|s.OnServer.Unknown())&^sqlparse.StateLocalSettings != 0:
 		return false
@@ -66,14 +67,15 @@ func (p *positionTracker) sparesPoll() bool {
 		return false
 	case s.config().Shared && s.route.Consistency == config.ConsistencyGlobal: // Each read polls anyway.
 		return false
-	case poll.Databases.Known() && poll.Databases.OIDs[s.nodeDatabase()] != s.server.DatabaseOID(): // See reachesOldDatabase.
+	case poll.Databases.Known() && poll.Databases.OIDs[s.nodeDatabase()] != s.server.DatabaseOID():
+		// See reachesOldDatabase.
 		return false
 	}
 	return !s.server.Pool().RefusesPositions(s.worker.loop.Now())
 }
 
-// awaitCommitPosition runs when a batch has been answered, before the client sees that. Reads that arrive from then on wait
-// for the position.
+// awaitCommitPosition runs when a batch has been answered, before the client sees that. Reads that arrive from
+// then on wait for the position.
 func (ex *exchange) awaitCommitPosition() {
 	if ex.positions.query.on == ex.session.server && ex.positions.query.proves == 0 && ex.positions.query.ticket == 0 {
 		ex.positions.query.ticket = ex.session.cluster.writes.Open()
@@ -90,7 +92,8 @@ const unflushedPollInterval = 10 * time.Millisecond
 func (p *positionTracker) settleCommit(ticket writes.Ticket, row positionRow) {
 	s, c := p.session, p.session.cluster
 	var position cluster.Token
-	if wal := c.topology.LastPrimarySample().WAL; row.lsn != 0 && wal.Known() && c.topology.Current().Epoch == s.leasedNode.epoch {
+	wal := c.topology.LastPrimarySample().WAL
+	if row.lsn != 0 && wal.Known() && c.topology.Current().Epoch == s.leasedNode.epoch {
 		position = cluster.Token{Epoch: s.leasedNode.epoch, LSN: wal.RecordEnd(row.lsn)}
 		s.route.ResolveWrite(position)
 	} else {

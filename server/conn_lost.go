@@ -57,7 +57,8 @@ func (ex *exchange) handleConnLost(err error) error {
 		return nil
 	}
 	// A batch that has been answered up to a Flush is lost too. Its Sync or its COMMIT must not succeed elsewhere.
-	if ran := ex.pipeline.Open().Facts(); !ex.pipeline.ClientWaiting() && !ex.pipeline.AtBoundary() && (ran != nil || ex.current.failed) {
+	ran := ex.pipeline.Open().Facts()
+	if !ex.pipeline.ClientWaiting() && !ex.pipeline.AtBoundary() && (ran != nil || ex.current.failed) {
 		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Facts: ran})
 	}
 	if !ex.pipeline.ClientWaiting() { // Only pgherd's own requests are pending, on behalf of the client's next batch.

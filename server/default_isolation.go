@@ -76,7 +76,7 @@ func (s *session) followReload() {
 func (ex *exchange) askForIsolation() error {
 	s := ex.session
 	inBlock := s.Tx.Movable() || ex.ahead.routingInfo.block != routing.NoBlock
-	if !s.Settings.IsolationUnknown() || !inBlock || !ex.session.onPrimary() || s.server.HasRoleIsolation() {
+	if !s.Settings.IsolationUnknown() || !inBlock || !s.onPrimary() || s.server.HasRoleIsolation() {
 		return nil
 	}
 	asked := time.Now()
@@ -92,15 +92,15 @@ func (ex *exchange) askForIsolation() error {
 	return err
 }
 
-// enforceIsolation sets the level ahead of a batch that has its own BEGIN, if a standby or the cache may serve the block.
-// BEGIN keeps the level of the transaction in which it runs.
+// enforceIsolation sets the level ahead of a batch that has its own BEGIN, if a standby or the cache may serve
+// the block. BEGIN keeps the level of the transaction in which it runs.
 func (ex *exchange) enforceIsolation() {
 	s, begin := ex.session, ex.ahead.batch.begin
 	level := s.Settings.Isolation()
 	switch {
 	case ex.ahead.routingInfo.block == routing.NoBlock, level == sqlparse.IsolationDefault, s.Tx.Status() != wire.TxIdle:
 	case begin != nil && begin.Isolation != sqlparse.IsolationDefault:
-	case ex.session.onStandby(), s.cluster.cache != nil && !ex.blockChange.BindsServer:
+	case s.onStandby(), s.cluster.cache != nil && !ex.blockChange.BindsServer:
 		ex.request.sendBlockPrefix(setIsolation[level])
 	}
 }

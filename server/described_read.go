@@ -8,14 +8,15 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// Some drivers send Parse, Describe and Flush, and the rest of the batch only when they have the description. In PostgreSQL,
-// the locks of the Parse keep that description true until the Sync. A standby may describe a read, and the session keeps
-// that connection with its locks. The rest of the batch is routed when it arrives:
+// Some drivers send Parse, Describe and Flush, and the rest of the batch only when they have the description.
+// In PostgreSQL, the locks of the Parse keep that description true until the Sync. A standby may describe a
+// read, and the session keeps that connection with its locks. The rest of the batch is routed when it arrives:
 //
 //  1. It usually runs on the same connection.
 //  2. If it needs the primary, or the standby has fallen behind, another connection parses the statement again, and
-//     result_types.go compares the descriptions. They differ if a migration has committed, which a standby's lock cannot
-//     prevent. The read then fails: no node has both the described table and the commits that followed the migration.
+//     result_types.go compares the descriptions. They differ if a migration has committed, which a standby's
+//     lock cannot prevent. The read then fails: no node has both the described table and the commits that
+//     followed the migration.
 
 // describedRead is the state of such a batch.
 type describedRead struct {
@@ -90,8 +91,8 @@ func (ex *exchange) continueDescribed() error {
 	return ex.leaseServer(routing.Read)
 }
 
-// standbyMayContinue reports whether the standby is fresh enough for the rest of the batch. The proof gets a round trip of
-// its own, because the batch's Sync would release the locks even if the proof had failed.
+// standbyMayContinue reports whether the standby is fresh enough for the rest of the batch. The proof gets a
+// round trip of its own, because the batch's Sync would release the locks even if the proof had failed.
 func (ex *exchange) standbyMayContinue() bool {
 	s := ex.session
 	if ex.ahead.batch.firstStatement == nil {
@@ -115,7 +116,8 @@ const maxDescribedWait = 2 * time.Second
 // queryInOpenBatch runs a statement without ending the open batch. It closes the connection if that fails.
 func (ex *exchange) queryInOpenBatch(request []byte, row func(frame []byte)) {
 	ex.progress.yielded = true
-	if _, err := ex.queries.roundTripUntil(wire.CommandComplete, wire.AppendFrame(request, wire.Flush, ""), maxDescribedWait, row); err != nil {
+	request = wire.AppendFrame(request, wire.Flush, "")
+	if _, err := ex.queries.roundTripUntil(wire.CommandComplete, request, maxDescribedWait, row); err != nil {
 		ex.output.DropUnscanned()
 		ex.session.dropServer()
 		ex.pipeline.Abandon(false)

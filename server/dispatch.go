@@ -56,7 +56,9 @@ func (ex *exchange) dispatchFrame() (bool, error) {
 	case !message.IsClientMessage(typ):
 		return false, wire.Violation("unknown message type %q", typ)
 	}
-	if ex.progress.awaitingReplies = (!ex.pipeline.AwaitingCopyData() && ex.pipeline.HasMidBatchQuery()) || ex.blockedByCopy(typ); ex.progress.awaitingReplies {
+	ex.progress.awaitingReplies = (!ex.pipeline.AwaitingCopyData() && ex.pipeline.HasMidBatchQuery()) ||
+		ex.blockedByCopy(typ)
+	if ex.progress.awaitingReplies {
 		return false, nil
 	}
 	if ex.session.server != nil && ex.pipeline.Skipping() && typ != wire.Sync {

@@ -18,7 +18,9 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 	l := s.sideEffects(f)
 	if f.Opaque() {
 		statements := string(s.currentEncoding().WithoutEscapes(text()))
-		l.Merge(s.lookUpSideEffects(nil, func(c *routing.Catalog) sqlparse.SideEffects { return c.SideEffectsOfStatements(statements) }))
+		l.Merge(s.lookUpSideEffects(nil, func(c *routing.Catalog) sqlparse.SideEffects {
+			return c.SideEffectsOfStatements(statements)
+		}))
 		dynamic = statements
 	}
 	if (f.State | l.State).Has(sqlparse.StateDynamic) {
@@ -82,7 +84,8 @@ func (ex *exchange) applyEffects(e *state.Effects, after wire.TxStatus) {
 	default:
 		s.route.NoteWrite(routing.WroteOutsideBlock)
 	}
-	c := s.Apply(e, state.Outcome{Server: s.server, Encoding: s.currentEncoding(), Failed: ex.current.failed, After: after})
+	c := s.Apply(e,
+		state.Outcome{Server: s.server, Encoding: s.currentEncoding(), Failed: ex.current.failed, After: after})
 	s.route.OwnCommits = s.route.OwnCommits || c.SetsCommitMode
 	if c.Defined != nil {
 		s.invalidateCatalog(*c.Defined)

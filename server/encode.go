@@ -29,7 +29,8 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		return true, nil
 	}
 	ex.pipeline.Open().SetEnd(ex.input.Offset() + size)
-	if (ex.guards.rules != nil && ex.refuseByRule(typ, frame, size)) || ex.refuseUnanalyzed(typ == wire.FunctionCall, size) {
+	if (ex.guards.rules != nil && ex.refuseByRule(typ, frame, size)) ||
+		ex.refuseUnanalyzed(typ == wire.FunctionCall, size) {
 		return true, nil
 	}
 	switch typ {
@@ -95,7 +96,8 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 		before := ex.request.saveUnnamed()
 		ex.session.Statements.DropUnnamed()
 		ex.pipeline.Open().AddStreamedQuery()
-		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, UnnamedEffect: pipeline.ReplacesUnnamed,
+			PreviousUnnamed: before})
 		ex.pipeline.FinishBatch()
 	case wire.FunctionCall:
 		ex.encodeFunctionCall(nil)
@@ -146,7 +148,9 @@ func (ex *exchange) encodeQuery(frame []byte) {
 		ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: string(sql)})
 	}
 	if !ex.encodeTemplate(sql, f, before) {
-		ex.request.forward(frame, pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: ex.session.statementForLog(sql, nil), UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+		ex.request.forward(frame,
+			pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: s.statementForLog(sql, nil),
+				UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	}
 	ex.pipeline.FinishBatch()
 }

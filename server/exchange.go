@@ -81,7 +81,8 @@ type waitState struct {
 	// passes.
 	awaitingClient bool
 	clientSilent   bool // clientSilent is set once midBatchTimeout has passed. The incomplete batch is then sent as it is.
-	yielded        bool // yielded is set if the exchange yielded in this step, so it must check for new input before it waits.
+	// yielded is set if the exchange yielded in this step, so it must check for new input before it waits.
+	yielded bool
 }
 
 // replyState is the state of the batch that is being answered.
@@ -93,8 +94,9 @@ type replyState struct {
 	readyDeferred bool
 	// earlyReplyIn counts down to the last batch whose replies pgherd requested before the batch's end: 1
 	// means the current batch, and 0 means none. See holdsBackReply.
-	earlyReplyIn   int
-	replacementErr *wire.Error // replacementErr is sent to the client instead of the server's next error; see forwardError.
+	earlyReplyIn int
+	// replacementErr is sent to the client instead of the server's next error; see forwardError.
+	replacementErr *wire.Error
 	signals        signalOutcome
 	delayedTag     []byte // delayedTag is a CommandComplete that waits for ReadyForQuery; see pipeline.Reply.AsQuery.
 }
@@ -297,7 +299,8 @@ func (ex *exchange) relay() (moved bool, err error) {
 // that part early, and forwarding it would make the batch impossible to retry.
 func (ex *exchange) holdsBackReply() bool {
 	moreFollows := !ex.pipeline.Empty() || ex.progress.awaitingReplies
-	return ex.current.earlyReplyIn > 0 && moreFollows && ex.retry.mode.readOnly() && ex.output.PendingBytes() < stream.BufferSize/2
+	return ex.current.earlyReplyIn > 0 && moreFollows && ex.retry.mode.readOnly() &&
+		ex.output.PendingBytes() < stream.BufferSize/2
 }
 
 // flush writes the pending output to the client, and reports whether some of it did not fit.

@@ -87,8 +87,9 @@ func (r *retries) allow(s *session, f failure) bool {
 func (r *retries) giveUp(s *session) *wire.Error {
 	f := r.last
 	s.worker.stats.CountRetry(f.Node, f.Fault, false)
-	s.worker.log.Warn("gave up retrying a statement", append(s.logFields(), "node", int(f.Node), "reason", f.Fault.String(),
-		"statement_id", f.statement.ID(), "statement", truncateForLog([]byte(f.statement.Normalized())))...)
+	s.worker.log.Warn("gave up retrying a statement",
+		append(s.logFields(), "node", int(f.Node), "reason", f.Fault.String(),
+			"statement_id", f.statement.ID(), "statement", truncateForLog([]byte(f.statement.Normalized())))...)
 	return f.err
 }
 

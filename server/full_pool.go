@@ -30,7 +30,8 @@ type nodeChange struct {
 
 // mayChangeNode reports whether other nodes could serve the read as well as the chosen one.
 func (l *leaseSearch) mayChangeNode() bool {
-	return l.running && l.need == routing.Read && (l.route.Balances() || l.route.StandsIn()) && l.session.cluster.nodeCount() > 1
+	return l.running && l.need == routing.Read && (l.route.Balances() || l.route.StandsIn()) &&
+		l.session.cluster.nodeCount() > 1
 }
 
 // avoidsQueue reports whether the read changes its node instead of joining the queue of p. A quick read

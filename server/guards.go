@@ -134,7 +134,8 @@ func (ex *exchange) leaveQueueForRules(rules *guard.Rules) bool {
 	if rules == nil || ex.session.canceled || ex.session.terminateErr != nil || ex.task.Expired() {
 		return false
 	}
-	if p := ex.guards.previewBatch(ex.ahead.scannedFacts()); p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.guards.slots.Lacks)) {
+	p := ex.guards.previewBatch(ex.ahead.scannedFacts())
+	if p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.guards.slots.Lacks)) {
 		return false
 	}
 	ex.waiter.Cancel()

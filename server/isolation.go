@@ -100,7 +100,8 @@ func (i *isolator) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 // a user-defined type.
 func (i *isolator) noteParameterTypes(statement []byte) {
 	s := i.session
-	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() || !message.HasUserTypes(i.session.bodyOf(statement)) {
+	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() ||
+		!message.HasUserTypes(s.bodyOf(statement)) {
 		return
 	}
 	s.noteCode()
@@ -161,7 +162,8 @@ func (i *isolator) guardPlans(f *sqlparse.Facts, changes, simple bool) {
 
 // changesSettings reports whether a statement may change a setting, if only for its transaction.
 func (i *isolator) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool {
-	const settings = sqlparse.StateSettings | sqlparse.StateNamedSettings | sqlparse.StateLocalSettings | sqlparse.StateHidden | sqlparse.StateDynamic
+	const settings = sqlparse.StateSettings | sqlparse.StateNamedSettings | sqlparse.StateLocalSettings |
+		sqlparse.StateHidden | sqlparse.StateDynamic
 	switch f.Kind {
 	case sqlparse.Set, sqlparse.Reset, sqlparse.Discard, sqlparse.Unknown:
 		return true

@@ -21,9 +21,9 @@ import (
 func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
 	switch {
-	case !ex.session.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
+	case !s.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return ex.vacateDatabases(f)
-	case !ex.session.onStandby() || readsNoData(f) || ex.request.cannotRun(f):
+	case !s.onStandby() || readsNoData(f) || ex.request.cannotRun(f):
 		return nil
 	case ex.ahead.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
@@ -66,7 +66,8 @@ func (ex *exchange) standbyIsFresh() bool {
 	if ex.input.Offset() < ex.freshUntil {
 		return true
 	}
-	if routing.Stay(ex.ahead.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby || s.reachesOldDatabase() {
+	if routing.Stay(ex.ahead.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby ||
+		s.reachesOldDatabase() {
 		return false
 	}
 	ex.markInputFresh()
@@ -81,7 +82,8 @@ const renewPollInterval = 100 * time.Millisecond
 // see. It returns an error for the statement if that takes longer than query_wait_timeout or cannot happen.
 func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
-	if ex.input.Offset() < ex.freshUntil || !ex.session.onStandby() || s.KeepsSnapshot() || readsNoData(f) || ex.request.cannotRun(f) {
+	if ex.input.Offset() < ex.freshUntil || !s.onStandby() || s.KeepsSnapshot() || readsNoData(f) ||
+		ex.request.cannotRun(f) {
 		return nil
 	}
 	if ex.pipeline.Unanswered() == 0 && s.KeepsSnapshotAfter(ex.pipeline.Open()) {
@@ -127,7 +129,8 @@ func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 // cursor has its snapshot already.
 func readsNoData(f *sqlparse.Facts) bool {
 	switch f.Kind {
-	case sqlparse.Empty, sqlparse.Begin, sqlparse.Commit, sqlparse.Rollback, sqlparse.Savepoint, sqlparse.Release, sqlparse.RollbackTo,
+	case sqlparse.Empty, sqlparse.Begin, sqlparse.Commit, sqlparse.Rollback,
+		sqlparse.Savepoint, sqlparse.Release, sqlparse.RollbackTo,
 		sqlparse.Set, sqlparse.Reset, sqlparse.Show, sqlparse.Fetch, sqlparse.Close, sqlparse.Deallocate:
 		return !f.Traits.Has(sqlparse.MultiStatement)
 	}

@@ -63,9 +63,10 @@ type leaseSearch struct {
 	inQueue          bool          // inQueue is set while the exchange's waiter is in a pool's queue.
 	firstRead        bool          // firstRead is set if the session had seen nothing when the search began.
 
-	arrived           writes.Ticket // arrived is the newest write that the batch must see, of those that bring their position back.
-	positionsDeadline time.Time     // positionsDeadline ends the wait for those positions.
-	retried           bool          // retried is set if the batch has waited for a standby before this search.
+	// arrived is the newest write that the batch must see, of those that bring their position back.
+	arrived           writes.Ticket
+	positionsDeadline time.Time // positionsDeadline ends the wait for those positions.
+	retried           bool      // retried is set if the batch has waited for a standby before this search.
 
 	change         nodeChange
 	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see lostCatalogProof.

@@ -24,7 +24,8 @@ func isRepeatable(f *sqlparse.Facts, sql []byte) bool {
 	return f.Statements == 1 || isPlainText
 }
 
-// precedesFirstRead reports whether the scanned batch only sets parameters for a block that has yet to show which node it needs.
+// precedesFirstRead reports whether the scanned batch only sets parameters for a block that has yet to show
+// which node it needs.
 func (l *lookahead) precedesFirstRead() bool {
 	b, s := &l.batch, l.session
 	return b.setsLocally && !b.reads && !b.tiesBlock && !s.Tx.HasRead() && s.cluster.nodeCount() > 1
@@ -43,7 +44,8 @@ func (l *lookahead) beginsOnPrimary() bool {
 	return !onlyReads && s.cluster.topology.Current().WritableNode() != cluster.NoNode
 }
 
-// firstReadLeavesPrimary reports whether the scanned batch is the first read of such a block, and a standby may serve it.
+// firstReadLeavesPrimary reports whether the scanned batch is the first read of such a block, and a standby
+// may serve it.
 func (ex *exchange) firstReadLeavesPrimary() bool {
 	s := ex.session
 	if !s.Tx.HasOnlySet() || !ex.ahead.batch.reads || !s.Unpinned() {
@@ -101,15 +103,16 @@ func (ex *exchange) onRepeatFailed(e *wire.Error) error {
 	return ex.failPendingBatches(e)
 }
 
-// onlySetsParameters returns routing.Input.ReadsNoData for the scanned batch. A change of the role does not count, because
-// it depends on the latest grants. The block's next batch must be routed again, so it must still be free to move.
+// onlySetsParameters returns routing.Input.ReadsNoData for the scanned batch. A change of the role does not
+// count, because it depends on the latest grants. The block's next batch must be routed again, so it must
+// still be free to move.
 func (b *batch) onlySetsParameters() bool {
 	runs := b.isQuery || b.executes > 0
 	return b.setsLocally && runs && !b.reads && !b.maySetRole && !b.tiesBlock
 }
 
-// noteRoleSetting records whether a scanned frame of such a batch may name the role. The facts do not show that, because the
-// name may be a constant or a parameter.
+// noteRoleSetting records whether a scanned frame of such a batch may name the role. The facts do not show
+// that, because the name may be a constant or a parameter.
 func (l *lookahead) noteRoleSetting(typ byte, body []byte) {
 	text := string(body)
 	if typ == wire.Bind {

@@ -81,7 +81,10 @@ func (ex *exchange) pendingReplyFor(typ byte, body []byte) pipeline.Reply {
 		return ex.handleLocalParse(string(first), rest)
 	case wire.Bind:
 		statement, values, _ := wire.CString(rest)
-		return pipeline.Reply{Request: pipeline.LocalBind, Local: known.Bind(first, statement, func(q *local.Statement) *local.Statement { return ex.session.bindSignal(q, values) })}
+		return pipeline.Reply{Request: pipeline.LocalBind,
+			Local: known.Bind(first, statement, func(q *local.Statement) *local.Statement {
+				return ex.session.bindSignal(q, values)
+			})}
 	case wire.Execute:
 		q := ex.resolveLocalStatement(known.Portal(first))
 		if q != nil && q.Err != nil {
@@ -201,7 +204,8 @@ func (s *session) validateLocal(q *local.Statement) *wire.Error {
 }
 
 // planColumn is the RowDescription body of EXPLAIN: one column of type text.
-const planColumn = "\x00\x01QUERY PLAN\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x00\x19" + "\xff\xff" + "\xff\xff\xff\xff" + "\x00\x00"
+const planColumn = "\x00\x01QUERY PLAN\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x00\x19" +
+	"\xff\xff" + "\xff\xff\xff\xff" + "\x00\x00"
 
 func appendPlanRow(b []byte, line string) []byte {
 	return wire.AppendDataRow(b, [][]byte{[]byte(line)})
@@ -227,7 +231,11 @@ func (ex *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
 // otherwise.
 func (ex *exchange) fixedRoute() *routing.Route {
 	s := ex.session
-	reason, fixed := map[state.Tie]routing.Reason{state.TiedByBlock: routing.InBlock, state.TiedByPin: routing.Pinned, state.TiedByMode: routing.SessionBound}[s.Tie()]
+	reason, fixed := map[state.Tie]routing.Reason{
+		state.TiedByBlock: routing.InBlock,
+		state.TiedByPin:   routing.Pinned,
+		state.TiedByMode:  routing.SessionBound,
+	}[s.Tie()]
 	if s.server == nil || !fixed {
 		return nil
 	}
@@ -240,7 +248,8 @@ func (ex *exchange) explain(sql string) []string {
 	ex.session.followReload()
 	f := ex.session.resolveFacts(ex.session.parse([]byte(sql)))
 	in, session := ex.dryRun(f)
-	lines := explain.Lines(explain.Query{SQL: sql, Facts: f, Need: needOf(f), Cause: ex.session.catalog().CauseOf(f)}, in, session, ex.fixedRoute())
+	lines := explain.Lines(explain.Query{SQL: sql, Facts: f, Need: needOf(f), Cause: ex.session.catalog().CauseOf(f)},
+		in, session, ex.fixedRoute())
 	if ex.session.cluster.cache != nil {
 		lines = append(lines, ex.explainCache(sql, in.Need))
 	}

@@ -65,7 +65,8 @@ func (s *session) logIfSlow(e *pipeline.Reply, took, queued time.Duration) {
 	if text == "" {
 		text = e.Facts.Normalized()
 	}
-	s.worker.log.Info("statement", append(s.logFields(), "node", int(s.leasedNode.node), "duration", took, "queued", queued, "statement", text)...)
+	s.worker.log.Info("statement",
+		append(s.logFields(), "node", int(s.leasedNode.node), "duration", took, "queued", queued, "statement", text)...)
 }
 
 func (ex *exchange) noteBound(portal, name, values []byte) {
@@ -138,5 +139,6 @@ func (ex *exchange) sendError(e *wire.Error) {
 // logFields returns the fields that identify the session in a log line.
 func (s *session) logFields() []any {
 	name := s.Settings.ApplicationName()
-	return []any{"user", users.SanitizeName(s.User), "database", users.SanitizeName(s.Database), "client", s.peer(), "application_name", users.SanitizeName(name), "session", s.id}
+	return []any{"user", users.SanitizeName(s.User), "database", users.SanitizeName(s.Database), "client", s.peer(),
+		"application_name", users.SanitizeName(name), "session", s.id}
 }

@@ -64,9 +64,12 @@ func (ex *exchange) recordStatement(e *pipeline.Reply, failed bool) {
 		if !failed && ex.isTimedRead(e.Facts) {
 			ex.recordRead(e.Facts, routing.Answered)
 		}
-		took, queued := ex.meter.RecordStatement(s.group, stats.Answer{Text: e.Facts.Normalized(), ID: e.Facts.ID(), Reason: ex.routeReason(),
-			Requested: s.clock.requested, Now: s.now(), Buffered: ex.output.PendingBytes(), OnStandby: s.leasedNode.role != cluster.Primary, Failed: failed})
-		s.worker.recentTimes.Record(s.group, e.Facts.Normalized(), max(0, took-queued-s.detourTo(s.leasedNode.node)), s.leasedNode.role != cluster.Primary)
+		took, queued := ex.meter.RecordStatement(s.group,
+			stats.Answer{Text: e.Facts.Normalized(), ID: e.Facts.ID(), Reason: ex.routeReason(),
+				Requested: s.clock.requested, Now: s.now(), Buffered: ex.output.PendingBytes(),
+				OnStandby: s.leasedNode.role != cluster.Primary, Failed: failed})
+		s.worker.recentTimes.Record(s.group, e.Facts.Normalized(), max(0, took-queued-s.detourTo(s.leasedNode.node)),
+			s.leasedNode.role != cluster.Primary)
 		ex.session.logIfSlow(e, took, queued)
 		ex.countRead(e.Facts)
 		if s.server != nil {

@@ -37,7 +37,8 @@ func (pr *preparer) parseConflicts(name string, body []byte) bool {
 // transactionMayFail reports whether the earlier batches may leave the open batch in a failed
 // transaction. A Parse fails there, and only the server can report that.
 func (pr *preparer) transactionMayFail() bool {
-	return !pr.session.usesClientNames() && (pr.session.Tx.Status() != wire.TxIdle || pr.pipeline.AnyUnanswered((*state.Effects).Begins))
+	return !pr.session.usesClientNames() &&
+		(pr.session.Tx.Status() != wire.TxIdle || pr.pipeline.AnyUnanswered((*state.Effects).Begins))
 }
 
 // useConflicts is mustWaitForNames for a message that uses a prepared statement.

@@ -42,7 +42,8 @@ func (ex *exchange) recordObservation(wrote bool) {
 	}
 	if wrote && ex.positions.query.ticket == 0 {
 		s.cluster.writes.Record(now)
-		if s.cluster.topology.Current().ByOthers { // The primary may be replaced without warning; see routing.Session.confirmPendingWrite.
+		if s.cluster.topology.Current().ByOthers {
+			// The primary may be replaced without warning; see routing.Session.confirmPendingWrite.
 			s.cluster.topology.RequestPrimaryPoll(now)
 		}
 	}
@@ -105,7 +106,8 @@ func (ex *exchange) recordLostPrimary() {
 	if s.leasedNode.role != cluster.Primary {
 		return
 	}
-	mayCommit := (s.Tx.Wrote() || ex.pipeline.AnyBatch((*state.Effects).MayCommit)) && (ex.current.commits.outsideBlock(ex.session.Tx.Status()) || ex.pipeline.AnyBatch((*state.Effects).Ends))
+	mayCommit := (s.Tx.Wrote() || ex.pipeline.AnyBatch((*state.Effects).MayCommit)) &&
+		(ex.current.commits.outsideBlock(ex.session.Tx.Status()) || ex.pipeline.AnyBatch((*state.Effects).Ends))
 	if mayCommit {
 		s.cluster.writes.Record(time.Now())
 	}

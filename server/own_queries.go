@@ -35,7 +35,8 @@ func (q *ownQueries) roundTrip(request []byte, timeout time.Duration, row func(f
 }
 
 // roundTripUntil is roundTrip for a reply that ends with ReadyForQuery or CommandComplete.
-func (q *ownQueries) roundTripUntil(last byte, request []byte, timeout time.Duration, row func(frame []byte)) (wire.TxStatus, error) {
+func (q *ownQueries) roundTripUntil(last byte, request []byte, timeout time.Duration,
+	row func(frame []byte)) (wire.TxStatus, error) {
 	deadline := time.Now().Add(timeout)
 	if err := q.awaitCancelDelivered(deadline); err != nil {
 		return 0, err
@@ -143,8 +144,8 @@ func (q *ownQueries) awaitCancelDelivered(deadline time.Time) error {
 	return nil
 }
 
-// closeOnServer closes statements that may or may not exist after rollBack has discarded their replies. It reports whether
-// the connection is idle afterwards.
+// closeOnServer closes statements that may or may not exist after rollBack has discarded their replies. It
+// reports whether the connection is idle afterwards.
 func (q *ownQueries) closeOnServer(names []string) bool {
 	if len(names) == 0 {
 		return true

@@ -76,7 +76,9 @@ type rejectedSettingsError struct {
 // may have state that this session cannot undo, such as a setting that another session made as a
 // superuser.
 func (r *rejectedSettingsError) needsFreshConn(server *pool.Conn) bool {
-	return slices.ContainsFunc(r.steps, func(t pool.Step) bool { return t.Reset || (pool.MustPrecedeTempTables(t.Name) && server.Reused()) })
+	return slices.ContainsFunc(r.steps, func(t pool.Step) bool {
+		return t.Reset || (pool.MustPrecedeTempTables(t.Name) && server.Reused())
+	})
 }
 
 func (r *rejectedSettingsError) Error() string { return r.cause.Error() }
@@ -130,7 +132,9 @@ func (ex *exchange) dropExtensionSettings(err error) error {
 	}
 	for _, t := range refused.steps {
 		var pgErr *wire.Error
-		if t.Reset || !strings.Contains(t.Name, ".") || !errors.As(ex.queries.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) || !slices.Contains(extensionSettingErrors[:], pgErr.Code) {
+		if t.Reset || !strings.Contains(t.Name, ".") ||
+			!errors.As(ex.queries.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) ||
+			!slices.Contains(extensionSettingErrors[:], pgErr.Code) {
 			return err
 		}
 	}
@@ -141,7 +145,8 @@ func (ex *exchange) dropExtensionSettings(err error) error {
 
 // extensionSettingErrors are the SQLSTATEs for a parameter that an extension does not define, an
 // invalid value, and a parameter that the user may not set.
-var extensionSettingErrors = [...]string{sqlstate.InvalidName, sqlstate.InvalidParameterValue, sqlstate.InsufficientPrivilege}
+var extensionSettingErrors = [...]string{sqlstate.InvalidName, sqlstate.InvalidParameterValue,
+	sqlstate.InsufficientPrivilege}
 
 // applyEachSetting runs the steps one at a time. It returns the rejected steps and the first error.
 func (q *ownQueries) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {
@@ -195,7 +200,8 @@ func (l *leaseSearch) handleSettingsError(err error) error {
 // needsFreshConn reports whether the server rejected the client's SET because of how the connection was
 // used earlier, and the batch can be retried on another connection.
 func (ex *exchange) needsFreshConn(e *wire.Error) bool {
-	return e.Code == sqlstate.InvalidParameterValue && ex.session.server.Reused() && ex.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && ex.retry.canMove()
+	return e.Code == sqlstate.InvalidParameterValue && ex.session.server.Reused() &&
+		ex.pipeline.CurrentEffects().MaySet(pool.MustPrecedeTempTables) && ex.retry.canMove()
 }
 
 // batchOverridesRejected reports whether the next batch is a single statement that sets or resets every

@@ -37,7 +37,8 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 		return placementKept, 0, nil
 	case ex.described.open:
 		return ex.examineDescribed()
-	case ex.pipeline.BlocksNextBatch(), ex.mustAwaitBatch(), ex.blockChange.Begin != nil && ex.pipeline.AtBoundary(), ex.standbyBlockEnding():
+	case ex.pipeline.BlocksNextBatch(), ex.mustAwaitBatch(), ex.blockChange.Begin != nil && ex.pipeline.AtBoundary(),
+		ex.standbyBlockEnding():
 		return placementWaits, 0, nil // The outcome of the outstanding batches decides where the next one may run.
 	case ex.ahead.batch.unnamed == unnamedInherited && ex.pipeline.AtBoundary() && ex.pipeline.DescribePending(""):
 		return placementWaits, 0, nil // The batch must stay ready for a retry; see verifyUnnamed.
@@ -54,7 +55,8 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 		ready, err := ex.prepareKeptServer()
 		return keptIf(ready), 0, err
 	case s.server != nil && ex.ahead.batch.unnamed == unnamedInherited:
-		return placementWaits, 0, nil // The next batch may replace the unnamed statement that a retry of this batch would need.
+		// The next batch may replace the unnamed statement that a retry of this batch would need.
+		return placementWaits, 0, nil
 	}
 	need, ok, err := ex.ahead.scanBatch(ex.described.open)
 	if !ok || err != nil {
@@ -75,15 +77,17 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 // can run anything.
 func (ex *exchange) keepsCurrentServer() bool {
 	s := ex.session
-	return s.server != nil && (!s.MayRelease() || !ex.pipeline.AtBoundary() || ex.session.onPrimary())
+	return s.server != nil && (!s.MayRelease() || !ex.pipeline.AtBoundary() || s.onPrimary())
 }
 
 // canPipelineOnStandby reports whether a batch may be sent to a standby behind other batches, each of
 // which may have to be retried. A standby that was chosen by the first batch's tables is too far behind.
 func (ex *exchange) canPipelineOnStandby(need routing.Need) bool {
 	b := &ex.ahead.batch
-	mayBeRetried := ex.retry.mode.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth && ex.input.Consumed() <= maxUnsentBytes
-	return need == routing.Read && ex.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried && ex.standbyIsFresh()
+	mayBeRetried := ex.retry.mode.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth &&
+		ex.input.Consumed() <= maxUnsentBytes
+	return need == routing.Read && ex.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried &&
+		ex.standbyIsFresh()
 }
 
 // leaseServer gets a server connection that suits the batch. It may wait in the pool's queue, for a
@@ -202,7 +206,8 @@ func (l *leaseSearch) requestPositions(route routing.Route, tables routing.Table
 	s, topology := l.session, l.session.cluster.topology
 	switch route.Reason {
 	case routing.NoPrimary:
-		if l.need == routing.Read && topology.Current().FinalWAL.LSN != 0 { // The final position of an upgrade stands in for a poll.
+		if l.need == routing.Read && topology.Current().FinalWAL.LSN != 0 {
+			// The final position of an upgrade stands in for a poll.
 			l.ahead.routingInfo.sawEarlierWrites = true
 			if s.route.PendingSince != 0 {
 				topology.RequestPoll(time.Now())

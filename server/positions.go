@@ -15,10 +15,11 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// WAL positions travel with the clients' statements, so that a fresh read takes one round trip. A commit is followed by a
-// query for the primary's position (commit_position.go), and a read is preceded by the proof that its standby has replayed
-// that position (standby_proof.go). This file has what both share. Each is a prepared statement in a batch of its own, so
-// it has its own snapshot and timeout, and leaves the unnamed statement alone. If it fails, the polls take over.
+// WAL positions travel with the clients' statements, so that a fresh read takes one round trip. A commit is
+// followed by a query for the primary's position (commit_position.go), and a read is preceded by the proof
+// that its standby has replayed that position (standby_proof.go). This file has what both share. Each is a
+// prepared statement in a batch of its own, so it has its own snapshot and timeout, and leaves the unnamed
+// statement alone. If it fails, the polls take over.
 
 // positionTracker sends these statements and records their answers.
 type positionTracker struct {
@@ -68,8 +69,8 @@ func (p *positionTracker) expectAnswer() {
 	p.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Position, Visibility: pipeline.Silent})
 }
 
-// holdsNextMessage reports whether the client's next message must wait for the statement's answer. Only the batch that a
-// proof is for does not.
+// holdsNextMessage reports whether the client's next message must wait for the statement's answer. Only the
+// batch that a proof is for does not.
 func (p *positionTracker) holdsNextMessage() bool {
 	switch {
 	case p.query.on == nil:
@@ -110,7 +111,8 @@ func (p *positionTracker) onError(e *wire.Error) {
 	server.Statements.Remove(commitPositionName)
 	server.Statements.Remove(awaitReplayName)
 	switch e.Code {
-	case sqlstate.QueryCanceled, sqlstate.InFailedTransaction, sqlstate.SerializationFailure, sqlstate.InvalidStatementName:
+	case sqlstate.QueryCanceled, sqlstate.InFailedTransaction, sqlstate.SerializationFailure,
+		sqlstate.InvalidStatementName:
 	default: // The error would recur.
 		server.Pool().RefusePositions(time.Now())
 	}

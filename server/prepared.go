@@ -39,7 +39,8 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		return nil
 	}
 	if s.usesClientNames() {
-		ex.prepared.forwardNamedParse(string(name), frame, state.NewPrepared(pool.NewClientNamedStatement(string(name), body), f, 0))
+		ex.prepared.forwardNamedParse(string(name), frame,
+			state.NewPrepared(pool.NewClientNamedStatement(string(name), body), f, 0))
 		return nil
 	}
 	if ex.request.serverWillReject(f) {

@@ -165,7 +165,8 @@ func (pr *preparer) reparseUnnamed() error {
 	}
 	pr.prepareExecuteTargets(n.Facts())
 	pr.request.buf = message.AppendParse(pr.request.buf, "", body)
-	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: n.Facts(), UnnamedEffect: pipeline.ReparsesUnnamed})
+	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: n.Facts(),
+		UnnamedEffect: pipeline.ReparsesUnnamed})
 	n.MarkParsed(s.server, false)
 	return pr.verifyUnnamed(columns)
 }
@@ -192,7 +193,8 @@ func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte) error {
 	case len(name) == 0:
 		before := pr.request.saveUnnamed()
 		pr.session.Statements.DropUnnamed()
-		pr.request.forward(frame, pipeline.Reply{Request: pipeline.Close, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+		pr.request.forward(frame,
+			pipeline.Reply{Request: pipeline.Close, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	case pr.session.usesClientNames():
 		pr.forwardNamedClose(string(name), frame)
 	default: // Other sessions may use the statement on the server connection.

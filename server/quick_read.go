@@ -38,11 +38,12 @@ func (l *lookahead) isQuick() bool {
 		return false
 	}
 	took, known := s.worker.recentTimes.Mean(s.group, f.Normalized())
-	return known && took < 2*s.cluster.topology.LastPrimarySample().RoundTrip+quickReadTime+min(s.detourTo(s.route.Standby), maxDetour)
+	return known &&
+		took < 2*s.cluster.topology.LastPrimarySample().RoundTrip+quickReadTime+min(s.detourTo(s.route.Standby), maxDetour)
 }
 
-// detourTo returns how much longer the round trip to a node is than that to the primary, if the node is distant. That time
-// is not part of a statement's cost.
+// detourTo returns how much longer the round trip to a node is than that to the primary, if the node is
+// distant. That time is not part of a statement's cost.
 func (s *session) detourTo(node cluster.NodeID) time.Duration {
 	if node == cluster.NoNode {
 		return 0

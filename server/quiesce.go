@@ -64,7 +64,8 @@ func (s *Server) Quiesce(ctx context.Context, node cluster.NodeID) error {
 
 // runsRepeatableRead reports whether the session waits for a read on the primary that handleConnLost would send again.
 func (s *session) runsRepeatableRead() bool {
-	return s.leasedNode.role == cluster.Primary && !s.isIdleOnServer() && s.exchange.retry.mode.readOnly() && s.Tie() == state.NotTied
+	return s.leasedNode.role == cluster.Primary && !s.isIdleOnServer() && s.exchange.retry.mode.readOnly() &&
+		s.Tie() == state.NotTied
 }
 
 // needsNode reports whether a Quiesce that began at the given time still waits for the session.

@@ -37,8 +37,8 @@ func (w *worker) removeExchange(ex *exchange) {
 	w.exchanges = w.exchanges[:end]
 }
 
-// isTimedRead reports whether a statement reads data, and could do so on a standby. f lacks what the catalog says about its
-// functions, but the route shows that.
+// isTimedRead reports whether a statement reads data, and could do so on a standby. f lacks what the catalog
+// says about its functions, but the route shows that.
 func (ex *exchange) isTimedRead(f *sqlparse.Facts) bool {
 	if f.ID() == "" || readsNoData(f) {
 		return false
@@ -92,9 +92,10 @@ func (ex *exchange) recordReadError(e *wire.Error) {
 	s, f := ex.session, ex.pipeline.FailedFacts()
 	switch kind := pgerr.ClassifyRefusal(e); {
 	case !ex.isTimedRead(f):
-	case kind == pgerr.RefusedNodeFault, e.Code == sqlstate.QueryCanceled: // Many drivers enforce their timeouts with cancel requests.
+	case kind == pgerr.RefusedNodeFault, e.Code == sqlstate.QueryCanceled:
+		// Many drivers enforce their timeouts with cancel requests.
 		ex.recordRead(f, routing.Failed)
-	case kind == pgerr.RefusedConflict && ex.session.onStandby():
+	case kind == pgerr.RefusedConflict && s.onStandby():
 		s.worker.balance.heavy.Record(s.Database, f.ID(), true)
 	}
 }
@@ -102,7 +103,8 @@ func (ex *exchange) recordReadError(e *wire.Error) {
 // appendRunningReads adds the reads for which this event loop awaits a node's answer.
 func (w *worker) appendRunningReads(list []routing.Timing) []routing.Timing {
 	for _, ex := range w.exchanges {
-		if ex.session.server == nil || ex.meter.Waiting() || !ex.output.Flushed() || ex.serverNeedsInput() || ex.session.suspended() {
+		if ex.session.server == nil || ex.meter.Waiting() || !ex.output.Flushed() || ex.serverNeedsInput() ||
+			ex.session.suspended() {
 			continue
 		}
 		for _, e := range ex.pipeline.Outstanding() {

@@ -22,7 +22,8 @@ const rejectionInBlockSQL = "BEGIN; SELECT '" + rejectionSQL + "'::pg_catalog.in
 // Query discards.
 func (r *requestWriter) rejectQuery(e *wire.Error, before *state.Unnamed) {
 	r.buf = wire.AppendQuery(r.buf, rejectionSQL)
-	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e,
+		UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	r.pipeline.FinishBatch()
 }
 
@@ -37,7 +38,8 @@ func (r *requestWriter) refuseQuery(f *sqlparse.Facts, e *wire.Error) {
 	}
 	r.buf = wire.AppendQuery(r.buf, rejectionInBlockSQL)
 	r.pipeline.Open().AddStatement(r.session.worker.parser.Parse([]byte("BEGIN")), nil)
-	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
+	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e,
+		UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	r.pipeline.FinishBatch()
 }
 

@@ -111,7 +111,8 @@ func (ex *exchange) resetAndRelease(query string) {
 	s := ex.session
 	if err := ex.queries.runResetQuery(query); err != nil {
 		if err != errNotReusable {
-			s.worker.log.Warn("server_reset_query failed; closing the server connection", "node", int(s.server.Node()), "error", err)
+			s.worker.log.Warn("server_reset_query failed; closing the server connection",
+				"node", int(s.server.Node()), "error", err)
 		}
 		s.dropServer()
 		return

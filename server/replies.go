@@ -149,7 +149,8 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 			return nil
 		}
 	}
-	delayed := typ == wire.CommandComplete && ex.pipeline.First().AsQuery && ex.session.Tx.Status() == wire.TxIdle && ex.pipeline.CurrentEffects().MayCommit()
+	delayed := typ == wire.CommandComplete && ex.pipeline.First().AsQuery && ex.session.Tx.Status() == wire.TxIdle &&
+		ex.pipeline.CurrentEffects().MayCommit()
 	if delayed {
 		ex.current.delayedTag = slices.Clone(frame)
 	}
@@ -180,11 +181,13 @@ func (ex *exchange) onNotice(frame []byte) error {
 		ex.session.dropServer()
 		return pgerr.CommitUnconfirmed()
 	}
-	if pgerr.ClassifyRefusal(e) == pgerr.RefusedNodeFault && ex.refusedByStandby(e) { // A wrong checksum is reported ahead of its error.
+	if pgerr.ClassifyRefusal(e) == pgerr.RefusedNodeFault && ex.refusedByStandby(e) {
+		// A wrong checksum is reported ahead of its error.
 		ex.current.earlyReplyIn = max(ex.current.earlyReplyIn, 1)
 	}
 	ex.current.commits.noteOutcome(ex.session.Tx.Status())
-	ex.output.ConsumeFrame(frame, !ex.deliverSignal(e) && (ex.pipeline.Visible() || ex.pipeline.First().Visibility == pipeline.ErrorsOnly))
+	ex.output.ConsumeFrame(frame,
+		!ex.deliverSignal(e) && (ex.pipeline.Visible() || ex.pipeline.First().Visibility == pipeline.ErrorsOnly))
 	return nil
 }
 
@@ -206,7 +209,8 @@ func (ex *exchange) emitLocal() {
 			typ = wire.ParseComplete
 		case pipeline.LocalClose:
 			typ = wire.CloseComplete
-		case pipeline.LocalBind, pipeline.LocalDescribe, pipeline.LocalDescribeStatement, pipeline.LocalExecute, pipeline.LocalQuery, pipeline.LocalError:
+		case pipeline.LocalBind, pipeline.LocalDescribe, pipeline.LocalDescribeStatement, pipeline.LocalExecute,
+			pipeline.LocalQuery, pipeline.LocalError:
 			ex.output.MoveScannedToLocal()
 			e := *ex.pipeline.First()
 			ex.writeLocalReply(&e)
@@ -253,7 +257,8 @@ func (ex *exchange) onError(frame []byte) error {
 			ex.retry.mode, ex.fallback.verbatim = max(ex.retry.mode, retryUnsent), true
 		}
 		return ex.handleConnLost(e)
-	case e.Code == sqlstate.QueryCanceled && ex.pipeline.OwnBatchFirst() && ex.pipeline.First().Visibility == pipeline.Hidden:
+	case e.Code == sqlstate.QueryCanceled && ex.pipeline.OwnBatchFirst() &&
+		ex.pipeline.First().Visibility == pipeline.Hidden:
 		// A timeout or a signal on the node has hit pgherd's statement. The client's batch may be running
 		// with the wrong settings, so it is stopped, and its result is not used.
 		ex.session.cluster.pools.Cancel(ex.session.server)
@@ -321,7 +326,8 @@ func (ex *exchange) chooseReplacementError(e *wire.Error) {
 	case replacement != nil:
 		ex.current.replacementErr = replacement
 	case ex.current.replacementErr == nil:
-		ex.current.replacementErr = cmp.Or(ex.withStandbyHint(e), ex.pipeline.WithClientName(e), withDatabaseInUseHint(e), ex.pipeline.WithoutPosition(e))
+		ex.current.replacementErr = cmp.Or(ex.withStandbyHint(e), ex.pipeline.WithClientName(e),
+			withDatabaseInUseHint(e), ex.pipeline.WithoutPosition(e))
 	}
 }
 
@@ -348,7 +354,9 @@ func (ex *exchange) onReady(frame []byte) error {
 		ex.output.ConsumeFrame(frame, false)
 		return ex.onPositionReady()
 	}
-	visible := request == pipeline.Restore || (visibility == pipeline.Shown && !ex.restoreStartupSettings() && !(midBatch && ex.request.commitAfterMidBatchQuery(status)))
+	visible := request == pipeline.Restore ||
+		(visibility == pipeline.Shown && !ex.restoreStartupSettings() &&
+			!(midBatch && ex.request.commitAfterMidBatchQuery(status)))
 	if visible {
 		ex.forwardDelayedTag()
 		ex.reportParameters()

@@ -54,7 +54,8 @@ func (r *requestWriter) forward(frame []byte, e pipeline.Reply) {
 func (r *requestWriter) encodeExecute(frame []byte) {
 	portal, _, _ := wire.CString(frame[wire.HeaderLen:])
 	r.pipeline.NoteExecute(portal)
-	r.forward(frame, pipeline.Reply{Request: pipeline.Execute, Facts: r.pipeline.Open().Facts(), LogSQL: r.pipeline.LogSQLOf(portal)})
+	r.forward(frame,
+		pipeline.Reply{Request: pipeline.Execute, Facts: r.pipeline.Open().Facts(), LogSQL: r.pipeline.LogSQLOf(portal)})
 }
 
 // askForReplies sends Flush if the server has part of a batch whose replies it may be buffering.
@@ -102,7 +103,8 @@ func (r *requestWriter) runHiddenBefore(sql string, f *sqlparse.Facts, simple bo
 		from := len(q.Outstanding())
 		r.executeHidden("", sql)
 		r.syncSilently(from)
-	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences), f.Kind == sqlparse.Vacuum, f.Kind == sqlparse.Utility:
+	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences), f.Kind == sqlparse.Vacuum,
+		f.Kind == sqlparse.Utility:
 		return false
 	default:
 		r.executeHidden("", sql)
@@ -151,7 +153,8 @@ func (r *requestWriter) sendBlockPrefix(sql string) {
 // registerStatement records a statement that the server is about to parse; see pool.Statements.Add. To
 // make room, it closes the least recently used statement or one that is no longer in use.
 func (r *requestWriter) registerStatement(name, statementID string, parsed uint64) {
-	evicted, evictedID := r.session.server.Statements.Add(name, statementID, parsed, r.session.config().Pool.MaxPreparedStatements)
+	evicted, evictedID := r.session.server.Statements.Add(name, statementID, parsed,
+		r.session.config().Pool.MaxPreparedStatements)
 	if evicted != "" {
 		r.closeStatement(evicted, evictedID)
 	}
@@ -161,7 +164,8 @@ func (r *requestWriter) registerStatement(name, statementID string, parsed uint6
 // statementID identifies the statement under that name, or is empty if it is unknown.
 func (r *requestWriter) closeStatement(name, statementID string) {
 	r.buf = message.AppendForStatement(r.buf, wire.Close, name)
-	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden, ServerName: name, ClosedID: statementID})
+	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden, ServerName: name,
+		ClosedID: statementID})
 }
 
 // saveUnnamed takes the unnamed statement that is about to be replaced, if the server may skip the

@@ -24,7 +24,8 @@ import (
 func (pr *preparer) describeAfterParse(server string, p state.Prepared, private bool) {
 	pr.request.buf = message.AppendForStatement(pr.request.buf, wire.Describe, server)
 	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden, Facts: p.Facts(),
-		DescribeCheck: &pipeline.DescribeCheck{ClientName: p.Name(), ServerName: server, Statement: p.Statement(), Private: private}})
+		DescribeCheck: &pipeline.DescribeCheck{ClientName: p.Name(), ServerName: server, Statement: p.Statement(),
+			Private: private}})
 }
 
 // onDescribeReply handles a reply to the Describe of a statement. It may give up the server connection.
@@ -64,7 +65,8 @@ func (ex *exchange) onDescribeReply(typ byte, frame []byte) error {
 
 func (pr *preparer) recordUnnamedDescription(typ byte, frame []byte) {
 	switch n := &pr.session.Statements.Unnamed; {
-	case n.Body() == nil || n.Facts() != pr.pipeline.First().Facts || pr.pipeline.UnnamedChanges() > 0: // It has been replaced.
+	case n.Body() == nil || n.Facts() != pr.pipeline.First().Facts || pr.pipeline.UnnamedChanges() > 0:
+		// It has been replaced.
 	case typ == wire.ParameterDescription:
 		n.DescribeParameters(frame[wire.HeaderLen:])
 	default:
@@ -72,13 +74,14 @@ func (pr *preparer) recordUnnamedDescription(typ byte, frame []byte) {
 	}
 }
 
-// verifyUnnamed is verifyColumns for the unnamed statement, which has just been parsed again. Some drivers cause that for
-// every query, so a read that can be taken back does not wait for the answer.
+// verifyUnnamed is verifyColumns for the unnamed statement, which has just been parsed again. Some drivers
+// cause that for every query, so a read that can be taken back does not wait for the answer.
 func (pr *preparer) verifyUnnamed(columns string) error {
 	if columns == "" {
 		return nil
 	}
-	check := &pipeline.DescribeCheck{Columns: columns, Overtaken: pr.retry.mode.readOnly() && pr.retry.canMove() && !pr.pipeline.ClientWaiting()}
+	check := &pipeline.DescribeCheck{Columns: columns,
+		Overtaken: pr.retry.mode.readOnly() && pr.retry.canMove() && !pr.pipeline.ClientWaiting()}
 	pr.request.buf = message.AppendForStatement(pr.request.buf, wire.Describe, "")
 	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
 		Facts: pr.session.Statements.Unnamed.Facts(), DescribeCheck: check})
@@ -126,7 +129,8 @@ func (pr *preparer) verifyColumns(p state.Prepared) (string, error) {
 // that the client has seen. Otherwise the statement's next use fails.
 func (ex *exchange) onResultTypeChanged(p state.Prepared) {
 	s := ex.session
-	if ex.retry.mode.readOnly() && !ex.session.onPrimary() && s.Unpinned() && ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
+	if ex.retry.mode.readOnly() && !s.onPrimary() && s.Unpinned() &&
+		ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
 		ex.dropServerAndRetry()
 		return
 	}
@@ -138,7 +142,8 @@ func (ex *exchange) onResultTypeChanged(p state.Prepared) {
 // statement's names on each side.
 func (pr *preparer) expectUse(r pipeline.Request, p state.Prepared, client []byte, server string) pipeline.Reply {
 	if len(client) == 0 {
-		return pipeline.Reply{Request: r, Facts: p.Facts(), ReusedName: server, DescribesUnnamed: r == pipeline.DescribeStatement}
+		return pipeline.Reply{Request: r, Facts: p.Facts(), ReusedName: server,
+			DescribesUnnamed: r == pipeline.DescribeStatement}
 	}
 	if !p.Statement().Shared() {
 		return pipeline.Reply{Request: r, Facts: p.Facts()}

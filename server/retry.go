@@ -60,7 +60,8 @@ func (ex *exchange) retryElsewhere(reusable bool, closed ...string) {
 // leavesNoTrace reports whether the server has received all of the batch and nothing else, and the batch changes no
 // session state.
 func (ex *exchange) leavesNoTrace() bool {
-	whole := (ex.pipeline.HoldsOneBatch() || ex.described.open) && ex.request.empty() && ex.input.FrameRemaining() == 0 && ex.positions.query.on == nil
+	whole := (ex.pipeline.HoldsOneBatch() || ex.described.open) && ex.request.empty() &&
+		ex.input.FrameRemaining() == 0 && ex.positions.query.on == nil
 	return whole && ex.pipeline.CurrentEffects().LeavesNoState() && !ex.session.OnServer.Listens()
 }
 

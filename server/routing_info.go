@@ -24,10 +24,11 @@ type routingInfo struct {
 	// sawEarlierWrites is set once the session's token, known or pending, covers the writes that all sessions
 	// made before the batch. The batch need not see later ones, and would never catch up with them.
 	sawEarlierWrites   bool
-	readsSequenceValue bool             // readsSequenceValue is set if a statement calls currval or lastval.
-	leavesBlockOpen    bool             // leavesBlockOpen is set if a query begins a transaction block and does not end it.
-	heavy              bool             // heavy is set if a statement is expected to be long or large.
-	provenBy           *routing.Catalog // provenBy is the snapshot that has proven a statement to be a read, or nil.
+	readsSequenceValue bool // readsSequenceValue is set if a statement calls currval or lastval.
+	// leavesBlockOpen is set if a query begins a transaction block and does not end it.
+	leavesBlockOpen bool
+	heavy           bool             // heavy is set if a statement is expected to be long or large.
+	provenBy        *routing.Catalog // provenBy is the snapshot that has proven a statement to be a read, or nil.
 
 	first   *sqlparse.Facts // first is the batch's first statement.
 	several bool            // several is set if the batch has another statement, or runs one repeatedly.
@@ -42,7 +43,8 @@ func (r *routingInfo) soleStatement() *sqlparse.Facts {
 	return r.first
 }
 
-// lostProof reports whether DDL may have affected the batch since it was proven to only read. c is the current snapshot.
+// lostProof reports whether DDL may have affected the batch since it was proven to only read. c is the current
+// snapshot.
 func (r *routingInfo) lostProof(c *routing.Catalog) bool {
 	if r.provenBy == nil || r.provenBy == c {
 		return false
@@ -132,14 +134,16 @@ func (l *lookahead) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 		in.Need, in.WriteReason = routing.Write, l.primaryReason()
 		return in
 	}
-	in.Standings, in.BetweenTransactions, in.Unrepeatable = w.balance.latest.Load().standings, s.server == nil, l.isUnrepeatable()
+	in.Standings, in.BetweenTransactions = w.balance.latest.Load().standings, s.server == nil
+	in.Unrepeatable = l.isUnrepeatable()
 	in.Roll, in.Rank = routing.Place(s.id)
 	if c.Policy.StatementLevel {
 		in.Roll = rand.Uint32()
 	}
 	switch {
 	case l.routingInfo.sawEarlierWrites:
-	case (c.Shared || s.cluster.otherProcesses.Load() > 0) && s.route.MustSeeAllWrites(): // Another pgherd may have acknowledged a write just now.
+	case (c.Shared || s.cluster.otherProcesses.Load() > 0) && s.route.MustSeeAllWrites():
+		// Another pgherd may have acknowledged a write just now.
 		in.LastWrite = time.Now()
 	default:
 		in.Written, in.LastWrite = s.cluster.writes.Before(arrived)
@@ -157,7 +161,8 @@ func (l *lookahead) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 // is declared READ ONLY. A statement that pins the session needs the primary, so that the pinned
 // connection can accept writes.
 func needOf(f *sqlparse.Facts) routing.Need {
-	if !f.ReadOnly() || f.Pin != sqlparse.PinNone || (f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.ReadOnlyTx)) {
+	if !f.ReadOnly() || f.Pin != sqlparse.PinNone ||
+		(f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.ReadOnlyTx)) {
 		return routing.Write
 	}
 	return routing.Read

@@ -55,7 +55,8 @@ func (s *session) inHotStandby() string {
 	if !route.WantsStandby(routing.Preference{}) {
 		return "off"
 	}
-	to := routing.Decide(routing.Input{Need: routing.Read, Policy: w.config().Policy, Topology: s.cluster.topology}, &route)
+	to := routing.Decide(routing.Input{Need: routing.Read, Policy: w.config().Policy, Topology: s.cluster.topology},
+		&route)
 	if to.Node == cluster.NoNode || to.Role != cluster.Standby {
 		return "off"
 	}

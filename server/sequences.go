@@ -60,7 +60,8 @@ func (i *isolator) mustDiscardSequences() bool {
 	return false
 }
 
-// discardSequencesInBatch runs the discard at the start of the client's batch, which spares the server a reply of its own.
+// discardSequencesInBatch runs the discard at the start of the client's batch, which spares the server a reply
+// of its own.
 func (i *isolator) discardSequencesInBatch() {
 	i.session.server.Sequences = pool.SequenceValues{Mixed: true} // Mixed lasts until the batch has succeeded.
 	i.request.executeHidden("", discardSequences)
@@ -107,7 +108,8 @@ func (i *isolator) recordSequenceEffects(e *state.Effects, after wire.TxStatus) 
 	}
 	s.server.Sequences.Session = s.id
 	s.OnServer.RecordWrite(s.server, e.LastWrite())
-	if after == wire.TxIdle && i.sequenceDeadline.IsZero() && s.server.Pool().KeepsSequences() && s.OnServer.ExpectsSequenceCall() {
+	if after == wire.TxIdle && i.sequenceDeadline.IsZero() && s.server.Pool().KeepsSequences() &&
+		s.OnServer.ExpectsSequenceCall() {
 		i.sequenceDeadline = time.Now().Add(maxSequenceWait)
 	}
 }

@@ -80,7 +80,8 @@ func isWellFormedTarget(body []byte) bool {
 // that is open on no server.
 func (l *lookahead) isBlockWithoutServer() bool {
 	b, s := &l.batch, l.session
-	return s.server == nil && b.progress == progressExecuted && (b.soleStatement == b.begin || (s.Tx.Movable() && b.onlyEndsBlock()))
+	return s.server == nil && b.progress == progressExecuted &&
+		(b.soleStatement == b.begin || (s.Tx.Movable() && b.onlyEndsBlock()))
 }
 
 // deallocatedName returns the name of the session's statement that the batch deallocates, if the batch
@@ -148,7 +149,8 @@ func (ex *exchange) maxUnnamedAge(body []byte, f *sqlparse.Facts) time.Duration 
 	if c.Pool.ReuseUnnamedStatements+c.Pool.ReuseKeyLookups == 0 || bytes.IndexByte(body, '$') < 0 || !ex.mayRewrite(f) {
 		return 0
 	}
-	if c.Pool.ReuseUnnamedStatements == 0 && f.Kind == sqlparse.Select && s.MayRelease() && message.HasIndexableTypes(body) && ex.isKeyLookup(f) {
+	if c.Pool.ReuseUnnamedStatements == 0 && f.Kind == sqlparse.Select && s.MayRelease() &&
+		message.HasIndexableTypes(body) && ex.isKeyLookup(f) {
 		return c.Pool.ReuseKeyLookups
 	}
 	return c.Pool.ReuseUnnamedStatements
@@ -160,11 +162,13 @@ func (ex *exchange) maxTemplateAge(sql []byte, f *sqlparse.Facts) time.Duration 
 	s, w := ex.session, ex.session.worker
 	c, t := w.config(), &s.worker.template
 	switch {
-	case c.Pool.ReuseSimpleQueries+c.Pool.ReuseKeyLookups == 0, !ex.pipeline.AtBoundary(), f.HasDetails(), f.Advisory != sqlparse.AdvisoryNone, !ex.mayRewrite(f):
+	case c.Pool.ReuseSimpleQueries+c.Pool.ReuseKeyLookups == 0, !ex.pipeline.AtBoundary(), f.HasDetails(),
+		f.Advisory != sqlparse.AdvisoryNone, !ex.mayRewrite(f):
 		return 0
 	case c.Pool.ReuseSimpleQueries == 0 && (!ex.isKeyLookup(f) || s.catalog().MayRecordSQL(f)):
 		return 0
-	case c.Pool.ReuseSimpleQueries == 0 && s.catalogEntry().ReadBefore(s.cluster.reloads.last()): // Statements may be logged now.
+	case c.Pool.ReuseSimpleQueries == 0 && s.catalogEntry().ReadBefore(s.cluster.reloads.last()):
+		// Statements may be logged now.
 		return 0
 	case !w.parser.Template(sql, t):
 		return 0
@@ -186,7 +190,8 @@ func (ex *exchange) mayRewrite(f *sqlparse.Facts) bool {
 	if !message.HasFixedColumns(f) || mustStayVerbatim || mayBeRejected {
 		return false
 	}
-	return !ex.prepared.needsPrivateStatement() && !ex.standbyMayLackDDL() && !ex.ahead.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
+	return !ex.prepared.needsPrivateStatement() && !ex.standbyMayLackDDL() &&
+		!ex.ahead.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
 }
 
 // isKeyLookup reports whether a statement has one sensible plan for all values: it finds a row by a
@@ -213,7 +218,7 @@ const replayGrace = time.Minute
 func (ex *exchange) standbyMayLackDDL() bool {
 	s := ex.session
 	lastDDL := time.Duration(s.cluster.lastDDL.Load())
-	return lastDDL > 0 && s.now() < lastDDL+replayGrace && !ex.session.onPrimary()
+	return lastDDL > 0 && s.now() < lastDDL+replayGrace && !s.onPrimary()
 }
 
 // relativeTimeLiteral matches constants such as 'today', whose value is fixed when they are parsed.

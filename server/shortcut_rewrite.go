@@ -23,7 +23,8 @@ func (ex *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
 	ex.prepared.prepareExecuteTargets(f)
 	before := ex.request.saveUnnamed()
 	s.Statements.SetUnnamed(body, f, s.server, s.Settings.Reported())
-	e := pipeline.Reply{Request: pipeline.Parse, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
+	e := pipeline.Reply{Request: pipeline.Parse, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed,
+		PreviousUnnamed: before}
 	how, age := ex.shortcutFor(shortcutRequest{onEncoding, wire.Parse, body, f})
 	switch {
 	case how == rewriteUnnamed && ex.prepared.parsedWithin(body, age) != "":
@@ -76,7 +77,8 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 	}
 	t := &ex.session.worker.template
 	rewritten := len(t.Values) > 0
-	e := pipeline.Reply{Visibility: pipeline.ErrorsOnly, Rewritten: rewritten, Facts: f, UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
+	e := pipeline.Reply{Visibility: pipeline.ErrorsOnly, Rewritten: rewritten, Facts: f,
+		UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before}
 	name := ex.prepared.parsedWithin(t.Body, age)
 	if name == "" {
 		if relativeTimeLiteral.Match(t.Body) || !ex.session.worker.parser.SeenBefore(t) {
@@ -94,7 +96,8 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 	if t.ReturnsRows {
 		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Describe, Facts: f})
 	}
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, AsQuery: true, Facts: f, LogSQL: ex.session.statementForLog(sql, nil)})
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, AsQuery: true, Facts: f,
+		LogSQL: ex.session.statementForLog(sql, nil)})
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
 	return true
 }
@@ -104,7 +107,8 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 // result columns. The second attempt succeeds or gets PostgreSQL's own error.
 func (ex *exchange) rejectsRewrite(e *wire.Error) bool {
 	first := ex.pipeline.First()
-	if first.ReusedName == "" || (!strings.HasPrefix(e.Code, "22") && !strings.HasPrefix(e.Code, "42") && e.Code != sqlstate.FeatureNotSupported) {
+	if first.ReusedName == "" ||
+		(!strings.HasPrefix(e.Code, "22") && !strings.HasPrefix(e.Code, "42") && e.Code != sqlstate.FeatureNotSupported) {
 		return false
 	}
 	if first.Request != pipeline.Parse {

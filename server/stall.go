@@ -44,7 +44,8 @@ func (s *session) leaveStalled(stall *cluster.Stall) {
 func (ex *exchange) escapeStall() {
 	s, stalled := ex.session, ex.fallback.stalledOn
 	ex.fallback.stalledOn = nil
-	if stalled != s.server || !ex.pipeline.ClientWaiting() || !ex.retry.mode.readOnly() || s.cluster.topology.Current().WritableNode() == cluster.NoNode {
+	if stalled != s.server || !ex.pipeline.ClientWaiting() || !ex.retry.mode.readOnly() ||
+		s.cluster.topology.Current().WritableNode() == cluster.NoNode {
 		return
 	}
 	if ex.mayRetry(routing.ReplayBlocks, pgerr.NotRetried(int(s.server.Node()), routing.ReplayBlocks.String())) {

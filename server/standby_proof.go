@@ -13,8 +13,9 @@ import (
 	"github.com/pgherd/pgherd/sql"
 )
 
-// A read may be sent to a standby behind the proof that the standby is fresh; see positions.go. The standby runs the read
-// whatever the answer is, so the batch stays ready for a retry, and the client sees nothing until the proof has been judged.
+// A read may be sent to a standby behind the proof that the standby is fresh; see positions.go. The standby
+// runs the read whatever the answer is, so the batch stays ready for a retry, and the client sees nothing
+// until the proof has been judged.
 
 // maxProofWait limits the wait on the standby, during which a cancel request is held back.
 const maxProofWait = 20 * time.Millisecond
@@ -23,7 +24,8 @@ const maxProofWait = 20 * time.Millisecond
 // read waits for a poll instead, which adds little to its time.
 const maxUnprovenTime = 50 * time.Millisecond
 
-// earlierWait is what the next search for a server connection must know of a batch that has already waited for a standby.
+// earlierWait is what the next search for a server connection must know of a batch that has already waited for
+// a standby.
 type earlierWait struct {
 	began     time.Time // began is when the wait began. The batch carries no further proof.
 	canceled  bool      // canceled is set if the client has sent a cancel request meanwhile.
@@ -36,7 +38,7 @@ func (ex *exchange) mayCarryProof() bool {
 	if !ex.running || ex.ahead.batch.unnamed == unnamedBoth || s.Tx.Tied() || !s.Unpinned() {
 		return false // The batch could not be retried.
 	}
-	inOpenBlock := s.server != nil && s.Tx.Movable() && ex.session.onStandby()
+	inOpenBlock := s.server != nil && s.Tx.Movable() && s.onStandby()
 	if inOpenBlock && !s.Tx.HasSnapshot() && !ex.ahead.batch.takesSnapshot() {
 		return false // The proof would take the block's first snapshot, after which SET TRANSACTION fails.
 	}
@@ -73,8 +75,8 @@ func (p *positionTracker) recordProof(mustReplay cluster.LSN, answer positionRow
 
 var errUnproven = errors.New("the standby has not replayed what the session must see")
 
-// judgeProof lets the batch's reply pass if the standby is fresh. Otherwise it discards the reply, and has the batch routed
-// again, for what is left of routing.catchup_wait.
+// judgeProof lets the batch's reply pass if the standby is fresh. Otherwise it discards the reply, and has the
+// batch routed again, for what is left of routing.catchup_wait.
 func (ex *exchange) judgeProof(q positionQuery) error {
 	s := ex.session
 	if ex.positions.recordProof(q.proves, q.answer) {

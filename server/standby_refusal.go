@@ -31,7 +31,7 @@ func (ex *exchange) refusedByStandby(e *wire.Error) bool {
 	failedTrial := ex.isTrial() && pgerr.IsStatementTimeout(e) // A trial's statement is known to be in time elsewhere.
 	mayBeItsFault := failedTrial || pgerr.ClassifyRefusal(e) != pgerr.NotRefused
 	hasPrimary := !s.cluster.topology.Current().OnlyStandbys
-	return mayBeItsFault && ex.retry.mode.readOnly() && !ex.session.onPrimary() && s.Unpinned() && hasPrimary
+	return mayBeItsFault && ex.retry.mode.readOnly() && !s.onPrimary() && s.Unpinned() && hasPrimary
 }
 
 // noteReadOnlyError has the nodes probed if the primary refuses a write, because it may have been
@@ -111,7 +111,8 @@ func (ex *exchange) withStandbyHint(e *wire.Error) *wire.Error {
 		}
 		return e.WithHint(pgerr.OnlyStandbysHint)
 	}
-	if kind == pgerr.NotRefused || kind == pgerr.RefusedMissingObject || s.Tx.Status() == wire.TxIdle || ex.session.onPrimary() {
+	if kind == pgerr.NotRefused || kind == pgerr.RefusedMissingObject || s.Tx.Status() == wire.TxIdle ||
+		s.onPrimary() {
 		return nil
 	}
 	if kind == pgerr.RefusedReadOnly && !ex.pipeline.FailedFacts().ReadOnly() {

@@ -40,14 +40,16 @@ func (ex *exchange) mayListen() bool {
 // session listens or may have started to.
 func (ex *exchange) mustAwaitBatch() bool {
 	s := ex.session
-	return (s.inbox.Subscribed() || s.OnServer.Unknown().Has(sqlparse.StateChannels)) && ex.pipeline.AtBoundary() && !ex.pipeline.Empty()
+	return (s.inbox.Subscribed() || s.OnServer.Unknown().Has(sqlparse.StateChannels)) && ex.pipeline.AtBoundary() &&
+		!ex.pipeline.Empty()
 }
 
 // sendWithheldReady delivers pending notifications and then the ReadyForQuery that withholdReady has
 // delayed. It reports whether it did so.
 func (ex *exchange) sendWithheldReady() bool {
 	s := ex.session
-	if !ex.current.readyDeferred || !ex.pipeline.Empty() || (s.OnServer.Unknown() != 0 && !s.HasStreamedStatement(s.server)) {
+	if !ex.current.readyDeferred || !ex.pipeline.Empty() ||
+		(s.OnServer.Unknown() != 0 && !s.HasStreamedStatement(s.server)) {
 		return false
 	}
 	ex.retry.disable()
@@ -170,7 +172,8 @@ func (ex *exchange) prepareForBatch(need routing.Need) {
 		ex.output.MoveScannedToLocal()
 		s.inbox.Flush(&ex.output)
 	}
-	if s.leasedNode.role == cluster.Primary && (ex.ahead.batch.usesChannels || s.Tx.Movable() || ex.ahead.routingInfo.block == routing.BlockReads) {
+	if s.leasedNode.role == cluster.Primary &&
+		(ex.ahead.batch.usesChannels || s.Tx.Movable() || ex.ahead.routingInfo.block == routing.BlockReads) {
 		ex.restoreChannels()
 	}
 }
@@ -206,7 +209,9 @@ func (s *session) dependsOnChannels(f *sqlparse.Facts) bool {
 		return true
 	}
 	return f.Traits.Has(sqlparse.MultiStatement|sqlparse.Releases) || s.sideEffects(f).State.Has(sqlparse.StateChannels) ||
-		slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool { return called.Name == "pg_listening_channels" })
+		slices.ContainsFunc(f.Functions, func(called sqlparse.Function) bool {
+			return called.Name == "pg_listening_channels"
+		})
 }
 
 // encoding returns the session's client_encoding.
@@ -256,5 +261,6 @@ func (s subscriber) TransferAt(marker string) {
 // listener returns the session's listening connection for a client_encoding, and the account with which
 // that connection may log in.
 func (s *session) listener(encoding string) (*notify.Listener, pool.Key) {
-	return s.cluster.listeners.Listener(s.nodeDatabase(), s.serverUser(), encoding), pool.Key{Database: s.Database, User: s.serverUser()}
+	login := pool.Key{Database: s.Database, User: s.serverUser()}
+	return s.cluster.listeners.Listener(s.nodeDatabase(), s.serverUser(), encoding), login
 }

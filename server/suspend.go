@@ -41,7 +41,8 @@ func (s *Server) Suspend(ctx context.Context, database string) (dropped int, err
 	return dropped, err
 }
 
-func (s *Server) waitUntilSuspended(ctx context.Context, database string, timeout time.Duration) (dropped int, err error) {
+func (s *Server) waitUntilSuspended(ctx context.Context, database string,
+	timeout time.Duration) (dropped int, err error) {
 	deadline := time.Now().Add(timeout)
 	ticker := time.NewTicker(suspendPollInterval)
 	defer ticker.Stop()
@@ -68,7 +69,8 @@ func (s *Server) waitUntilSuspended(ctx context.Context, database string, timeou
 
 // suspendSessions tries to suspend the sessions on every event loop, and counts those that are still
 // busy. If timedOut is set, it terminates the busy sessions and counts them too.
-func (s *Server) suspendSessions(ctx context.Context, database string, timedOut bool) (busy, terminated int, err error) {
+func (s *Server) suspendSessions(ctx context.Context, database string,
+	timedOut bool) (busy, terminated int, err error) {
 	// The buffer lets a loop report without blocking even after ctx has ended.
 	counts := make(chan [2]int, len(s.workers))
 	err = s.eachWorker(ctx, func(w *worker) {
@@ -183,7 +185,8 @@ func (s *session) resume() {
 
 // forceDisconnect ends a session that did not become quiescent within suspend_timeout.
 func (s *session) forceDisconnect() {
-	e := wire.Fatalf(sqlstate.AdminShutdown, "terminating connection because it could not be suspended within suspend_timeout")
+	e := wire.Fatalf(sqlstate.AdminShutdown,
+		"terminating connection because it could not be suspended within suspend_timeout")
 	if s.pid != 0 {
 		s.terminate(e)
 		return

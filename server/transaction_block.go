@@ -35,7 +35,8 @@ func (ex *exchange) sendDeferredBegin() {
 		return
 	}
 	modes := s.Tx.Modes()
-	if !ex.blockChange.BindsServer || s.Tx.HasSnapshot() || ex.session.onStandby() { // pgherd relies on the level; see default_isolation.go.
+	if !ex.blockChange.BindsServer || s.Tx.HasSnapshot() || s.onStandby() {
+		// pgherd relies on the level; see default_isolation.go.
 		modes.Isolation = cmp.Or(modes.Isolation, s.Settings.Isolation())
 	}
 	begin := s.worker.beginSQL[modes]
@@ -55,9 +56,11 @@ func (ex *exchange) sendDeferredBegin() {
 func (ex *exchange) noteBlockTie(need routing.Need) {
 	// The session's channels are restored on this connection.
 	listens := ex.session.inbox.Subscribed() && ex.session.onPrimary()
-	ex.blockChange.BindsServer, ex.blockChange.TakesSnapshot = ex.ahead.batch.tiesBlock || need == routing.Write || listens, ex.ahead.batch.hasQuery
+	ex.blockChange.BindsServer = ex.ahead.batch.tiesBlock || need == routing.Write || listens
+	ex.blockChange.TakesSnapshot = ex.ahead.batch.hasQuery
 	ex.blockChange.Begin, ex.blockChange.Reads = nil, ex.ahead.batch.reads
-	if ex.ahead.batch.setsLocally && ex.session.onPrimary() && !ex.ahead.precedesFirstRead() { // The block has no need to move, so its settings are not kept.
+	if ex.ahead.batch.setsLocally && ex.session.onPrimary() && !ex.ahead.precedesFirstRead() {
+		// The block has no need to move, so its settings are not kept.
 		ex.blockChange.BindsServer = true
 	}
 	if !ex.blockChange.BindsServer {
@@ -68,7 +71,7 @@ func (ex *exchange) noteBlockTie(need routing.Need) {
 // updateBlock updates the state of the transaction block after a batch has been answered.
 func (ex *exchange) updateBlock(status wire.TxStatus, e *state.Effects) {
 	s := ex.session
-	ex.blockChange.BindsServer = s.Tx.UpdateBlock(status, e, ex.blockChange, !ex.session.onPrimary())
+	ex.blockChange.BindsServer = s.Tx.UpdateBlock(status, e, ex.blockChange, !s.onPrimary())
 	s.KeepLocalSettings(e, ex.blockChange.Reads)
 	ex.blockChange.Begin = nil
 }
@@ -84,7 +87,8 @@ func (ex *exchange) blockMayMove() bool {
 // client's next batch may then need another node.
 func (ex *exchange) standbyBlockEnding() bool {
 	s := ex.session
-	return s.server != nil && s.Tx.Status() != wire.TxIdle && ex.pipeline.AtBoundary() && !ex.session.onPrimary() && ex.pipeline.AnyUnanswered((*state.Effects).Ends)
+	return s.server != nil && s.Tx.Status() != wire.TxIdle && ex.pipeline.AtBoundary() &&
+		!s.onPrimary() && ex.pipeline.AnyUnanswered((*state.Effects).Ends)
 }
 
 // examineInMovableBlock is examineBatch for a transaction block that has a server connection and has only read so
@@ -138,8 +142,9 @@ func (s *session) onPrimary() bool {
 }
 
 // routeFromStandby returns the route of the next read of a block that has a connection to a standby. It keeps that
-// connection while the read waits for a position. Once the block has read, routing is consulted only for global consistency,
-// a hint or a heavy read, because the session's own WAL position does not change within the block, except through an answer from the cache.
+// connection while the read waits for a position. Once the block has read, routing is consulted only for
+// global consistency, a hint or a heavy read, because the session's own WAL position does not change within
+// the block, except through an answer from the cache.
 func (ex *exchange) routeFromStandby() routing.Route {
 	s := ex.session
 	node := s.server.Node()

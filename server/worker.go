@@ -35,19 +35,21 @@ type worker struct {
 	balance       *balance
 	uptime
 
-	loop          *reactor.Loop
-	stats         *stats.Loop
-	sessions      map[*session]auth.Proof
-	stopConsole   map[*session]context.CancelFunc // stopConsole ends the sessions that are in the console.
-	outdated      map[*session]*wire.Error        // outdated has the sessions that end after their transaction, with the reason.
+	loop        *reactor.Loop
+	stats       *stats.Loop
+	sessions    map[*session]auth.Proof
+	stopConsole map[*session]context.CancelFunc // stopConsole ends the sessions that are in the console.
+	// outdated has the sessions that end after their transaction, with the reason.
+	outdated      map[*session]*wire.Error
 	logins        *admit.Pending
 	profiles      profiles
-	freeExchanges []*exchange               // freeExchanges holds unused exchanges for reuse.
-	replyBuffers  stream.Pool               // replyBuffers holds reply buffers, which are lent only to exchanges that have a coroutine.
-	greeting      *greeting                 // greeting caches the greeting of the last login.
-	lastEncoding  *charset.Encoding         // lastEncoding caches the most recently requested SQL encoding.
-	template      sqlparse.Template         // template is the scratch space of encodeTemplate.
-	beginSQL      map[sqlparse.Modes]string // beginSQL caches the BEGIN statement for each set of modes.
+	freeExchanges []*exchange // freeExchanges holds unused exchanges for reuse.
+	// replyBuffers holds reply buffers, which are lent only to exchanges that have a coroutine.
+	replyBuffers stream.Pool
+	greeting     *greeting                 // greeting caches the greeting of the last login.
+	lastEncoding *charset.Encoding         // lastEncoding caches the most recently requested SQL encoding.
+	template     sqlparse.Template         // template is the scratch space of encodeTemplate.
+	beginSQL     map[sqlparse.Modes]string // beginSQL caches the BEGIN statement for each set of modes.
 
 	recentTimes stats.RecentTimes
 	reads       stats.Reads // reads has the reads that have ended in the balancer's current period.
@@ -60,12 +62,15 @@ type worker struct {
 func (s *Server) newWorker(l *reactor.Loop, counts *stats.Loop) *worker {
 	w := &worker{loop: l, currentConfig: &s.currentConfig, auth: s.auth, parser: s.parser, log: s.log, uptime: s.uptime,
 		admission: s.admission, gates: &s.gates, consoles: &s.consoleClients, stats: counts, balance: s.balance,
-		sessions: map[*session]auth.Proof{}, outdated: map[*session]*wire.Error{}, stopConsole: map[*session]context.CancelFunc{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
+		sessions: map[*session]auth.Proof{}, outdated: map[*session]*wire.Error{},
+		stopConsole: map[*session]context.CancelFunc{}, profiles: profiles{}, beginSQL: map[sqlparse.Modes]string{}}
 	if first := s.servers[0]; first != s {
 		w.logins = first.workers[l.Index()].logins
 		return w
 	}
-	w.logins = admit.NewPending(l, len(s.group.Loops()), func() (int, time.Duration) { return w.config().Pool.MaxClients, w.config().Pool.ClientLoginTimeout })
+	w.logins = admit.NewPending(l, len(s.group.Loops()), func() (int, time.Duration) {
+		return w.config().Pool.MaxClients, w.config().Pool.ClientLoginTimeout
+	})
 	return w
 }
 

@@ -44,7 +44,8 @@ const (
 	// Launch starts the stopped server of Node in Role, unless its data directory conflicts with History.
 	// With Force, an administrator has asked for it, and only Role is checked.
 	Launch
-	Verify              // Verify compares the upgraded Node, which must belong to History's cluster, with the old standby To.
+	// Verify compares the upgraded Node, which must belong to History's cluster, with the old standby To.
+	Verify
 	Revert              // Revert stops a server on Node that is later than Major, and starts that of History's cluster.
 	FindOldestWAL       // FindOldestWAL finds where the WAL of Node begins.
 	ResetRestoreCommand // ResetRestoreCommand replaces a temporary restore_command with the node's own.
@@ -64,22 +65,26 @@ func (k ActionKind) String() string {
 	return [...]string{"publish", "probe", "reply", "progress", "note", "hook", "save", "watch", "unwatch", "yield",
 		"seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "fence-command",
 		"checkpoint", "flush", "quiesce", "stop",
-		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal", "reset-restore-command", "release-rewind-slot",
+		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal",
+		"reset-restore-command", "release-rewind-slot",
 		"standby-slots", "demote", "reopen", "promote", "repoint", "rejoin"}[k]
 }
 
 // Action is one instruction from Step. Kind determines which fields apply.
 type Action struct {
-	Kind       ActionKind
-	Op         uint64 // Op is the ID of the operation that the action belongs to, or 0.
-	Node       cluster.NodeID
-	To         cluster.NodeID
-	LSN        cluster.LSN
-	Force      bool   // Force makes Stop fall back to an immediate shutdown.
-	CheckHost  bool   // CheckHost makes Checkpoint first verify that Node can be stopped.
-	Handover   bool   // Handover tells Checkpoint that To will be promoted. To must first catch up, unless Force is set.
-	Restarts   bool   // Restarts makes Checkpoint verify that a restart of Node would stop no standby, and Quiesce find the end of its commits.
-	MaxBacklog int    // MaxBacklog is how many files may wait for the archiver when Checkpoint runs, unless Restarts or Force is set.
+	Kind      ActionKind
+	Op        uint64 // Op is the ID of the operation that the action belongs to, or 0.
+	Node      cluster.NodeID
+	To        cluster.NodeID
+	LSN       cluster.LSN
+	Force     bool // Force makes Stop fall back to an immediate shutdown.
+	CheckHost bool // CheckHost makes Checkpoint first verify that Node can be stopped.
+	Handover  bool // Handover tells Checkpoint that To will be promoted. To must first catch up, unless Force is set.
+	// Restarts makes Checkpoint verify that a restart of Node would stop no standby, and Quiesce find the end of
+	// its commits.
+	Restarts bool
+	// MaxBacklog is how many files may wait for the archiver when Checkpoint runs, unless Restarts or Force is set.
+	MaxBacklog int
 	MinLimits  Limits // MinLimits has the primary's limits if a standby is to be restarted.
 	// ReplayAll makes AwaitReplay finish when no more WAL can be replayed, and makes Collect replay all
 	// WAL first.
@@ -105,9 +110,10 @@ type Action struct {
 	Conninfo string
 	// Standbys lists all standbys of the failover for Freeze, those whose timeline Launch checks, and those whose
 	// slots Repoint leaves on Node.
-	Standbys  []cluster.NodeID
-	Senders   []int    // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
-	Slots     []string // Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
+	Standbys []cluster.NodeID
+	Senders  []int // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
+	// Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
+	Slots     []string
 	Request   uint64
 	Text      string // Text is the message of Progress and Note.
 	SyncNames string // SyncNames is the synchronous_standby_names that SetSyncNames, PromoteNode and Verify set.

@@ -18,12 +18,14 @@ func (s *stepper) updateDiverged(n *nodeView) bool {
 // hasIncompatibleHistory reports whether n must stay out of service because of its WAL history.
 func (s *stepper) hasIncompatibleHistory(n *nodeView) bool {
 	p := &s.nodes[s.primary]
-	return s.updateDiverged(n) || (!s.promotionPending && s.wal.highWater.Timeline != 0 && n.Last.Timeline > s.wal.highWater.Timeline && p.claimsPrimary())
+	return s.updateDiverged(n) ||
+		(!s.promotionPending && s.wal.highWater.Timeline != 0 && n.Last.Timeline > s.wal.highWater.Timeline &&
+			p.claimsPrimary())
 }
 
-// keepDiverged flags a diverged standby whose WAL receiver has moved on to another timeline. Its timeline no longer shows
-// what it has replayed, and only a rewind or a rebuild could have undone that, which both restart it. before is its
-// previous report.
+// keepDiverged flags a diverged standby whose WAL receiver has moved on to another timeline. Its timeline no
+// longer shows what it has replayed, and only a rewind or a rebuild could have undone that, which both restart
+// it. before is its previous report.
 func (s *stepper) keepDiverged(n *nodeView, before Report) {
 	sameRun := before.Started != 0 && before.Started == n.Last.Started && n.Last.Role == cluster.Standby
 	if n.Diverged && !n.Forked && sameRun && n.Last.Timeline != before.Timeline {
@@ -51,7 +53,8 @@ func (s *stepper) fenceFormerPrimary(n *nodeView) {
 	for i >= 0 && (s.switches[i].Cause.Kind == "" || s.switches[i].Cause.From != n.ID) {
 		i--
 	}
-	if i < 0 || fork == cluster.MaxLSN || n.Last.Timeline > s.wal.highWater.Timeline || s.activePrimary() == cluster.NoNode {
+	if i < 0 || fork == cluster.MaxLSN || n.Last.Timeline > s.wal.highWater.Timeline ||
+		s.activePrimary() == cluster.NoNode {
 		return
 	}
 	w := s.switches[i]
@@ -65,7 +68,8 @@ func (s *stepper) fenceFormerPrimary(n *nodeView) {
 	ours := s.config.Auto || w.Cause.Kind != string(OpExternal)
 	if ours && n.Access.HasHostAccess() && !s.auto.paused && s.op == nil && !s.now.Before(n.NextActionAt) {
 		n.NextActionAt = s.now.Add(repeatActionInterval)
-		s.out.note("stopping node %d, a former primary that accepts writes again; run RECOVER NODE %d to make it a standby, or "+
+		s.out.note("stopping node %d, a former primary that accepts writes again; "+
+			"run RECOVER NODE %d to make it a standby, or "+
 			"DETACH NODE %d to let it run", n.ID, n.ID, n.ID)
 		s.out.emit(Action{Kind: Fence, Node: n.ID})
 	}
@@ -85,5 +89,6 @@ func (s *stepper) resetHistory(p *nodeView) {
 		n.SeenNotAhead = true
 	}
 	p.Forked, p.Diverged = false, false
-	s.wal.highWater, s.wal.acknowledged, s.wal.nextAckTarget, s.primaryRun.interrupted, p.RecentEnds = cluster.History{}, 0, 0, false, [2]timedLSN{}
+	s.wal.highWater, s.wal.acknowledged, s.wal.nextAckTarget = cluster.History{}, 0, 0
+	s.primaryRun.interrupted, p.RecentEnds = false, [2]timedLSN{}
 }

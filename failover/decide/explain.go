@@ -17,11 +17,13 @@ func (s *State) Explain(node cluster.NodeID, mode Mode, now time.Time) report.Pl
 	st := &stepper{State: s.clone(), now: now}
 	if node == st.activePrimary() {
 		return report.Plan{Obstacles: []report.Finding{{Problem: fmt.Sprintf("node %d is already the primary", node),
-			Hint: "SHOW POOL_NODES lists the standbys that can be promoted."}}, Outlook: &report.FailoverOutlook{Obstacle: st.failoverObstacle()}}
+			Hint: "SHOW POOL_NODES lists the standbys that can be promoted."}},
+			Outlook: &report.FailoverOutlook{Obstacle: st.failoverObstacle()}}
 	}
 	x := report.Plan{Steps: st.planSteps(node, mode)}
 	if s.op != nil || s.preflight != nil {
-		x.Obstacles = append(x.Obstacles, report.Finding{Problem: s.busyError().message, Hint: s.busyError().hint, Transient: s.upgrade == nil})
+		x.Obstacles = append(x.Obstacles,
+			report.Finding{Problem: s.busyError().message, Hint: s.busyError().hint, Transient: s.upgrade == nil})
 	}
 	for _, o := range st.obstacles(&preflight{Node: node, Mode: mode}) {
 		x.Obstacles = append(x.Obstacles, report.Finding{Problem: o.problem, Hint: o.hint, Transient: o.kind != permanent})
@@ -66,7 +68,8 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	add("raise the epoch to %d (the point of no return)", s.epoch+1)
 	add("promote node %d and resume writes; unlogged tables will be empty there, because they are not replicated", node)
 	if lost := s.logicalSlotsMissingOn(node); len(lost) > 0 {
-		add("abandon the logical slots %s of node %d, which node %d lacks: their consumers must be resynchronized", strings.Join(lost, ", "), s.primary, node)
+		add("abandon the logical slots %s of node %d, which node %d lacks: their consumers must be resynchronized",
+			strings.Join(lost, ", "), s.primary, node)
 	}
 	for _, n := range s.nodes {
 		switch {
@@ -74,7 +77,8 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 		case n.ID == s.primary && !s.lacksPrimary() && s.nodes.unstoppable(n.ID):
 			add("leave node %d down: %s", n.ID, rejoinAdvice(&s.nodes[n.ID]))
 		case n.ID == s.primary && !s.lacksPrimary():
-			add("start node %d as a standby of node %d%s", n.ID, node, s.sqlAccessSuffix(fmt.Sprintf("using the script %s on node %d", cluster.RemoteStartScript, node)))
+			add("start node %d as a standby of node %d%s",
+				n.ID, node, s.sqlAccessSuffix(fmt.Sprintf("using the script %s on node %d", cluster.RemoteStartScript, node)))
 		case n.isLiveStandby() && !s.isForeign(&s.nodes[n.ID]):
 			add("repoint node %d to node %d", n.ID, node)
 		}

@@ -24,7 +24,8 @@ func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
 	p := &s.nodes[s.primary]
 	x.Steps = []string{
 		fmt.Sprintf("run a checkpoint on node %d, so that it shuts down quickly", p.ID),
-		fmt.Sprintf("hold writes, and wait until sessions have left node %d, for at most %v", p.ID, s.config.QuiesceTimeout()),
+		fmt.Sprintf("hold writes, and wait until sessions have left node %d, for at most %v",
+			p.ID, s.config.QuiesceTimeout()),
 		fmt.Sprintf("shut down node %d cleanly", p.ID),
 		fmt.Sprintf("wait until the standbys have replayed all of its WAL, unless that stalls for %v",
 			s.config.CatchupTimeout),
@@ -33,24 +34,28 @@ func (s *State) ExplainUpgrade(now time.Time) (x report.Plan) {
 	x.Warnings = st.config.upgradeWarnings(p)
 	if s.nodes.listedCount() == 1 {
 		x.Steps = append(x.Steps[:3], "hold all statements until FINISH UPGRADE or CANCEL UPGRADE")
-		x.Warnings = append(x.Warnings, "there is no standby, so only a backup leads back once pg_upgrade has linked or moved the files")
+		x.Warnings = append(x.Warnings,
+			"there is no standby, so only a backup leads back once pg_upgrade has linked or moved the files")
 	}
 	return x
 }
 
 func (c Config) upgradeWarnings(p *nodeView) (warnings []string) {
 	if slots := cluster.MissingLogicalSlots(p.Last.Slots, nil); len(slots) > 0 {
-		warnings = append(warnings, fmt.Sprintf("node %d has the logical slots %s: pg_upgrade keeps them only from PostgreSQL 17 on, and "+
-			"only if their consumers have received everything", p.ID, strings.Join(slots, ", ")))
+		warnings = append(warnings,
+			fmt.Sprintf("node %d has the logical slots %s: pg_upgrade keeps them only from PostgreSQL 17 on, and "+
+				"only if their consumers have received everything", p.ID, strings.Join(slots, ", ")))
 	}
 	switch {
 	case c.SyncWALStore:
 	case c.SynchronousStrict:
-		warnings = append(warnings, "commits will wait until a standby has been rebuilt, because failover.synchronous_strict is on")
+		warnings = append(warnings,
+			"commits will wait until a standby has been rebuilt, because failover.synchronous_strict is on")
 	case c.Synchronous > 0:
 		warnings = append(warnings, "commits will be asynchronous until a standby has been rebuilt")
 	case p.Last.Acks > 0:
-		warnings = append(warnings, "commits will wait until a standby has been rebuilt, if the new server keeps synchronous_standby_names")
+		warnings = append(warnings,
+			"commits will wait until a standby has been rebuilt, if the new server keeps synchronous_standby_names")
 	}
 	return warnings
 }
@@ -85,7 +90,8 @@ func (s *stepper) upgradeObstacles() (list []report.Finding) {
 		add(fmt.Sprintf("Give node %d access local or ssh.", p.ID), "node %d, the primary, has access %s", p.ID, p.Access)
 	}
 	if p.Last.Began.Sub(p.ArchiverOKAt) > PreflightTimeout {
-		add(fmt.Sprintf("Check the archive_command of node %d and its destination.", p.ID), "node %d, the primary, cannot shut down: its archiver is stuck", p.ID)
+		add(fmt.Sprintf("Check the archive_command of node %d and its destination.", p.ID),
+			"node %d, the primary, cannot shut down: its archiver is stuck", p.ID)
 	}
 	for _, n := range s.nodes {
 		if n.Status == cluster.Recovering {
@@ -96,9 +102,11 @@ func (s *stepper) upgradeObstacles() (list []report.Finding) {
 	switch standbys := s.caughtUpStandbys(); {
 	case s.nodes.listedCount() == 1:
 	case len(standbys) == 0:
-		add("Bring a standby into service and let it catch up. CHECK shows the state of each.", "no standby has caught up with node %d", p.ID)
+		add("Bring a standby into service and let it catch up. CHECK shows the state of each.",
+			"no standby has caught up with node %d", p.ID)
 	case !slices.ContainsFunc(standbys, promotable):
-		add("pgherd role prints the SQL that grants the privileges.", "CANCEL UPGRADE could not promote node %d: %s", standbys[0], s.config.rightsProblem(s.nodes[standbys[0]].missingPromoteRights()))
+		add("pgherd role prints the SQL that grants the privileges.", "CANCEL UPGRADE could not promote node %d: %s",
+			standbys[0], s.config.rightsProblem(s.nodes[standbys[0]].missingPromoteRights()))
 	}
 	return list
 }
@@ -107,7 +115,8 @@ func (s *stepper) upgradeObstacles() (list []report.Finding) {
 func (s *stepper) caughtUpStandbys() (ids []cluster.NodeID) {
 	for _, n := range s.candidates() {
 		follows := s.nodes.streamsFrom(n, s.primary) && n.Last.Timeline == s.wal.highWater.Timeline
-		if follows && !n.Last.Paused && n.Last.Delay == 0 && s.election().missingBytes(n.Last.Replayed) <= uint64(s.config.MaximumLag) {
+		if follows && !n.Last.Paused && n.Last.Delay == 0 &&
+			s.election().missingBytes(n.Last.Replayed) <= uint64(s.config.MaximumLag) {
 			ids = append(ids, n.ID)
 		}
 	}

@@ -26,7 +26,8 @@ func (s *stepper) acceptAsPrimary(newPrimary cluster.NodeID, request uint64) {
 // accepted without promoting it.
 func (s *stepper) installPrimary(old cluster.NodeID) {
 	if old != cluster.NoNode && old != s.primary && !s.nodes[old].isLiveStandby() {
-		s.setStatus(old, cluster.Down, fmt.Sprintf("was the primary before epoch %d; %s", s.epoch, rejoinAdvice(&s.nodes[old])))
+		s.setStatus(old, cluster.Down,
+			fmt.Sprintf("was the primary before epoch %d; %s", s.epoch, rejoinAdvice(&s.nodes[old])))
 	}
 	s.nodes[s.primary].Detached = false
 	s.adoptPrimary(s.primary)

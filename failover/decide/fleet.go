@@ -70,7 +70,8 @@ func (f *fleetState) lacksFailureQuorum(p *nodeView, members int, now time.Time,
 	stillMisses := p.Last.Began.After(f.reachedAt)
 	if reachedBy != "" && stillMisses && !now.Before(f.nextYieldAt) {
 		f.nextYieldAt = now.Add(yieldInterval)
-		out.note("this fleet member cannot reach node %d (%s), but member %s can: transferring leadership to it", p.ID, p.Last.Detail, reachedBy)
+		out.note("this fleet member cannot reach node %d (%s), but member %s can: transferring leadership to it",
+			p.ID, p.Last.Detail, reachedBy)
 		out.emit(Action{Kind: Yield, Member: reachedBy})
 	}
 	return true

@@ -103,7 +103,8 @@ func (s *stepper) followCluster() {
 }
 
 // hintByOthers is the hint for a command that would change a node.
-const hintByOthers = "With failover.by: others, pgherd changes no node. Use the tool that manages the cluster, such as " +
+const hintByOthers = "With failover.by: others, pgherd changes no node. " +
+	"Use the tool that manages the cluster, such as " +
 	"patronictl; pgherd follows its changes."
 
 func (s *stepper) followRequest(e Requested) error {
@@ -180,7 +181,8 @@ func (s *stepper) attachFollowed(n *nodeView) error {
 // detachFollowed makes pgherd ignore a node, including its timeline and its claim to be the primary.
 func (s *stepper) detachFollowed(n *nodeView) error {
 	if n.ID == s.activePrimary() {
-		return Refuse("Switch over with the tool that manages the cluster first.", "cannot detach node %d: it is the primary", n.ID)
+		return Refuse("Switch over with the tool that manages the cluster first.",
+			"cannot detach node %d: it is the primary", n.ID)
 	}
 	n.Detached = true
 	s.setStatus(n.ID, cluster.Down, reasonDetached)

@@ -88,7 +88,8 @@ func (c claims) successorSystemID() string {
 // is still in use. It returns NoNode if no node is, and also the reason if the reports contradict each
 // other.
 func (s *stepper) choosePrimary() (primary cluster.NodeID, doubt string) {
-	if s.systemID == "" && slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.Last.Outcome == Alive && !n.Detached }) {
+	if s.systemID == "" &&
+		slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.Last.Outcome == Alive && !n.Detached }) {
 		return cluster.NoNode, "the nodes belong to different clusters; correct the list of nodes"
 	}
 	return s.chooseAmong(slices.DeleteFunc(s.members(), func(n *nodeView) bool { return n.Diverged }))
@@ -110,8 +111,8 @@ func (s *stepper) chooseAmong(nodes []*nodeView) (primary cluster.NodeID, doubt 
 		case old:
 			return s.chooseAmong(s.splitOff(nodes, best, old))
 		case nil:
-			return cluster.NoNode, fmt.Sprintf("node %d was promoted, but node %d still runs as a primary, and the standbys do not "+
-				"show which one is in use; detach the one that is not the primary", best.ID, old.ID)
+			return cluster.NoNode, fmt.Sprintf("node %d was promoted, but node %d still runs as a primary, "+
+				"and the standbys do not show which one is in use; detach the one that is not the primary", best.ID, old.ID)
 		}
 	}
 	if doubt := c.doubtAbout(best, nodes); doubt != "" {
@@ -157,7 +158,8 @@ func (c claims) doubtAbout(p *nodeView, nodes []*nodeView) string {
 				"detach node %d", p.ID, p.Last.Timeline, n.ID, n.Last.Timeline, p.ID, n.ID)
 		}
 	}
-	if c.primary == cluster.NoNode && c.nodes.listedCount() > 1 && p.Last.Timeline != 0 && p.Last.Timeline < c.highWater.Timeline {
+	if c.primary == cluster.NoNode && c.nodes.listedCount() > 1 && p.Last.Timeline != 0 &&
+		p.Last.Timeline < c.highWater.Timeline {
 		return fmt.Sprintf("node %d is on timeline %d, but the last primary was on timeline %d; if node %d is the primary, "+
 			"restart pgherd", p.ID, p.Last.Timeline, c.highWater.Timeline, p.ID)
 	}
@@ -187,7 +189,9 @@ func (c claims) knowsLaterPrimary(n, p *nodeView) bool {
 }
 
 func (c claims) hasStreamingStandby(p *nodeView) bool {
-	return slices.ContainsFunc(c.members, func(n *nodeView) bool { return n.isLiveStandby() && c.nodes.streamsFrom(n, p.ID) })
+	return slices.ContainsFunc(c.members, func(n *nodeView) bool {
+		return n.isLiveStandby() && c.nodes.streamsFrom(n, p.ID)
+	})
 }
 
 // isSameServer reports whether two nodes are addresses of one server.

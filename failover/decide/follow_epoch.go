@@ -49,7 +49,8 @@ func (s *stepper) trackHandover(n *nodeView, r Report) {
 			n.Standby.receivedAtStop = 0
 		}
 		n.Standby.started, n.Standby.timeline, n.Standby.replayed = r.Started, r.Timeline, r.Replayed
-		if n.Standby.receivedAtStop == 0 && !f.stoppedAt.IsZero() && !r.Began.Before(f.stoppedAt) && s.nodes.streamsFrom(n, s.primary) {
+		if n.Standby.receivedAtStop == 0 && !f.stoppedAt.IsZero() && !r.Began.Before(f.stoppedAt) &&
+			s.nodes.streamsFrom(n, s.primary) {
 			n.Standby.receivedAtStop = r.Received
 		}
 	case n.ID == s.primary && n.Last.Role == cluster.Primary && r.Outcome != Alive:
@@ -66,7 +67,9 @@ func (s *stepper) followPrimary(p *nodeView) {
 	if p.Last.Outcome != Alive {
 		return
 	}
-	if mark := s.wal.highWater; p.ID != s.primary || s.wal.changedTimeline(p) || (p.Last.Started.Differs(mark.Started) && p.Last.history().Lacks(mark)) {
+	mark := s.wal.highWater
+	if p.ID != s.primary || s.wal.changedTimeline(p) ||
+		(p.Last.Started.Differs(mark.Started) && p.Last.history().Lacks(mark)) {
 		s.beginFollowedEpoch(p)
 	}
 	s.raiseHighWater(p)

@@ -15,7 +15,8 @@ import (
 // promoted node, or nil. A node that has already been replaced does not count.
 func (c claims) predecessor(nodes []*nodeView, promoted *nodeView) (old *nodeView) {
 	for _, n := range nodes {
-		runs := n.Last.Role == cluster.Primary && !n.isDead(c.config, c.now) && n.Last.Outcome != Refused && n.Last.Outcome != Starting
+		runs := n.Last.Role == cluster.Primary && !n.isDead(c.config, c.now) && n.Last.Outcome != Refused &&
+			n.Last.Outcome != Starting
 		earlier := n.Last.Timeline >= max(1, c.highWater.Timeline) && n.Last.Timeline < promoted.Last.Timeline
 		if runs && earlier && !n.isSameServer(promoted) && (old == nil || c.outranks(n, old)) {
 			old = n

@@ -14,7 +14,8 @@ const reasonNoAnswerYet = "has not answered yet"
 func (s *stepper) updateFollowedStatus(n *nodeView, primary cluster.NodeID, doubt string) {
 	switch {
 	case n.Detached:
-	case n.Last.Outcome == Rejected && n.Status.InService() && (n.ID == primary || (n.Last.Role == cluster.Standby && !n.Last.Damaged)):
+	case n.Last.Outcome == Rejected && n.Status.InService() &&
+		(n.ID == primary || (n.Last.Role == cluster.Standby && !n.Last.Damaged)):
 		s.setStatus(n.ID, n.Status, "is running, but rejects pgherd's health check: "+n.Last.Detail)
 	case n.ID == primary:
 		s.setStatus(n.ID, cluster.Up, "")
@@ -27,11 +28,13 @@ func (s *stepper) updateFollowedStatus(n *nodeView, primary cluster.NodeID, doub
 	case n.claimsPrimary() && n.isSameServer(&s.nodes[primary]):
 		s.setStatus(n.ID, cluster.Quarantine, fmt.Sprintf("is the same server as node %d", primary))
 	case n.claimsPrimary() && (n.Diverged || n.Last.Timeline > s.nodes[primary].Last.Timeline):
-		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("was promoted, but node %d is in use as the primary; rebuild it as a standby, "+
-			"or remove it from nodes", primary))
+		s.setStatus(n.ID, cluster.Down,
+			fmt.Sprintf("was promoted, but node %d is in use as the primary; rebuild it as a standby, "+
+				"or remove it from nodes", primary))
 	case n.claimsPrimary():
-		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("is out of recovery on timeline %d, but node %d is the primary on timeline %d",
-			n.Last.Timeline, primary, s.nodes[primary].Last.Timeline))
+		s.setStatus(n.ID, cluster.Down,
+			fmt.Sprintf("is out of recovery on timeline %d, but node %d is the primary on timeline %d",
+				n.Last.Timeline, primary, s.nodes[primary].Last.Timeline))
 	case n.ID == s.primary:
 		s.setStatus(n.ID, cluster.Quarantine, "was the primary, but is now in recovery")
 	case primary == cluster.NoNode:
@@ -58,7 +61,8 @@ func (s *stepper) updateSilentStatus(n *nodeView) {
 // updateOrphanStatus handles a standby while there is no primary. It serves reads unless it is known to
 // have left the last primary's history.
 func (s *stepper) updateOrphanStatus(n *nodeView) {
-	if s.onlyStandbys || n.Status.InService() || (!n.Forked && !n.Diverged && n.Last.Timeline >= s.wal.highWater.Timeline) {
+	if s.onlyStandbys || n.Status.InService() ||
+		(!n.Forked && !n.Diverged && n.Last.Timeline >= s.wal.highWater.Timeline) {
 		s.failback(n)
 	}
 }
@@ -88,7 +92,8 @@ func (s *stepper) updateFollowerStatus(n, p *nodeView) {
 		// The standby has only WAL of the primary's history. Tokens keep sessions from reading stale data.
 	case n.Status == cluster.Waiting && (n.Last.Partial || s.nodes.upstreamUnresolved(n)):
 	case !sameTimeline:
-		s.keepOutOfService(n, fmt.Sprintf("is on timeline %d, and does not follow node %d on timeline %d", n.Last.Timeline, p.ID, p.Last.Timeline))
+		s.keepOutOfService(n,
+			fmt.Sprintf("is on timeline %d, and does not follow node %d on timeline %d", n.Last.Timeline, p.ID, p.Last.Timeline))
 	default:
 		s.keepOutOfService(n, fmt.Sprintf("%s node %d", n.describeUpstream(), p.ID))
 	}

@@ -52,7 +52,8 @@ func (h histories) compareWithOthers(p *nodeView, out *actionList) (faultKind, s
 		}
 		switch ahead := cluster.Compare(n.Last.history(), p.Last.history()) == cluster.Ahead; {
 		case n.Last.Timeline > p.Last.Timeline && !h.promotedByMistake(n, p):
-			return faultContested, fmt.Sprintf("is on timeline %d, but node %d is on timeline %d", p.Last.Timeline, n.ID, n.Last.Timeline)
+			return faultContested, fmt.Sprintf("is on timeline %d, but node %d is on timeline %d",
+				p.Last.Timeline, n.ID, n.Last.Timeline)
 		case n.Last.Timeline != p.Last.Timeline || !ahead || (n.claimsPrimary() && h.promotedByMistake(n, p)):
 			waits = waits || (n.Last.Began.Before(h.primaryRun.returnedAt) && h.now.Sub(h.primaryRun.returnedAt) < verifyTimeout)
 		case p.Last.Presumed || n.AnsweredAt.After(p.Last.Began): // The primary may have written that since it answered.
@@ -61,7 +62,8 @@ func (h histories) compareWithOthers(p *nodeView, out *actionList) (faultKind, s
 		case n.claimsPrimary():
 			return faultContested, fmt.Sprintf("has less WAL than node %d, which is not in recovery either", n.ID)
 		default:
-			return faultRolledBack, fmt.Sprintf("has lost WAL, as if started from an older copy of its disk: node %d has WAL up to %s", n.ID, n.Last.Received)
+			return faultRolledBack, fmt.Sprintf("has lost WAL, as if started from an older copy of its disk: "+
+				"node %d has WAL up to %s", n.ID, n.Last.Received)
 		}
 	}
 	if waits {
@@ -81,13 +83,16 @@ func (h histories) maySupersede(n *nodeView) bool {
 // has standbys, and n has none.
 func (h histories) promotedByMistake(n, p *nodeView) bool {
 	uninterrupted := !h.primaryRun.interrupted && p.Last.Started == h.wal.highWater.Started
-	return uninterrupted && n.claimsPrimary() && h.nodes.hasStandby(p.ID, h.primary) && !h.nodes.hasStandby(n.ID, h.primary)
+	return uninterrupted && n.claimsPrimary() && h.nodes.hasStandby(p.ID, h.primary) &&
+		!h.nodes.hasStandby(n.ID, h.primary)
 }
 
 // nodeOnLaterTimeline returns a node whose later timeline rules out an automatic failover, or nil.
 func (h histories) nodeOnLaterTimeline() *nodeView {
 	for i := range h.nodes {
-		if n := &h.nodes[i]; h.maySupersede(n) && !h.promotionPending && h.wal.highWater.Timeline != 0 && n.Last.Timeline > h.wal.highWater.Timeline {
+		n := &h.nodes[i]
+		if h.maySupersede(n) && !h.promotionPending && h.wal.highWater.Timeline != 0 &&
+			n.Last.Timeline > h.wal.highWater.Timeline {
 			return n
 		}
 	}
@@ -96,9 +101,10 @@ func (h histories) nodeOnLaterTimeline() *nodeView {
 
 // mayBeSuperseded reports whether a node that answers may have replaced the primary.
 func (h histories) mayBeSuperseded() bool {
-	return h.nodeOnLaterTimeline() != nil || (h.wal.highWater.Timeline == 0 && slices.ContainsFunc(h.nodes, func(n nodeView) bool {
-		return h.maySupersede(&n) && n.claimsPrimary()
-	}))
+	return h.nodeOnLaterTimeline() != nil ||
+		(h.wal.highWater.Timeline == 0 && slices.ContainsFunc(h.nodes, func(n nodeView) bool {
+			return h.maySupersede(&n) && n.claimsPrimary()
+		}))
 }
 
 // externalPrimary returns the node that was promoted outside pgherd to replace a dead primary, or
@@ -125,7 +131,8 @@ func (h histories) externalPrimary(standbys []*nodeView) cluster.NodeID {
 func (h histories) externalPrimaryWithStandbys(standbys []*nodeView) cluster.NodeID {
 	for _, n := range h.nodes {
 		elsewhere := func(standby *nodeView) bool { return !h.nodes.streamsFrom(standby, n.ID) }
-		if h.promotedExternally(&n) && !n.Detached && h.nodes.hasStandby(n.ID, h.primary) && !slices.ContainsFunc(standbys, elsewhere) {
+		if h.promotedExternally(&n) && !n.Detached && h.nodes.hasStandby(n.ID, h.primary) &&
+			!slices.ContainsFunc(standbys, elsewhere) {
 			return n.ID
 		}
 	}

@@ -107,7 +107,8 @@ func (s *stepper) mayHaveStandbySignal(n *nodeView) bool {
 
 // needsRollback reports whether a switchover from p has not been rolled back yet and p is reachable.
 func (s *stepper) needsRollback(p *nodeView) bool {
-	return p.Demoted && !s.isPromotionPending(p.ID) && (p.claimsPrimary() || (p.isLiveStandby() && s.mayHaveStandbySignal(p)))
+	return p.Demoted && !s.isPromotionPending(p.ID) &&
+		(p.claimsPrimary() || (p.isLiveStandby() && s.mayHaveStandbySignal(p)))
 }
 
 // helperNode returns a live node whose SQL functions could start node id, or id itself if there is

@@ -49,7 +49,8 @@ func (e election) checkLag(found []candidate, end cluster.LSN) error {
 		return nil
 	}
 	p := e.primary
-	return Refuse(fmt.Sprintf("Start node %d, which has the missing WAL, or run PROMOTE NODE n FORCE and lose that WAL.", p),
+	return Refuse(fmt.Sprintf("Start node %d, which has the missing WAL, "+
+		"or run PROMOTE NODE n FORCE and lose that WAL.", p),
 		"the standbys are missing more WAL from node %d than failover.maximum_lag allows", p)
 }
 
@@ -58,7 +59,8 @@ func (e election) checkLag(found []candidate, end cluster.LSN) error {
 func (s *stepper) precheckFailover() error {
 	var found []candidate
 	for _, n := range s.standbysToCompare() {
-		c := candidate{Node: n.ID, Result: Result{Received: n.Last.Received, Stores: s.lastKnownStores()}, ProofOnly: !n.Status.InService()}
+		c := candidate{Node: n.ID, Result: Result{Received: n.Last.Received, Stores: s.lastKnownStores()},
+			ProofOnly: !n.Status.InService()}
 		if n.Last.EndUnknown {
 			c.Received = cluster.MaxLSN // The failover will determine the real position.
 		}

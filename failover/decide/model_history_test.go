@@ -14,7 +14,7 @@ import (
 	"github.com/pgherd/pgherd/recovery"
 )
 
-// histories are schedules in which the nodes' WAL contradicts their roles or the state file. A line
+// historyCases are schedules in which the nodes' WAL contradicts their roles or the state file. A line
 // that begins with "maybe" is played in half of the runs, and "a | b" plays both in either order.
 var historyCases = map[string]string{
 	"replay backlog": `

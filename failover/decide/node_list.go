@@ -16,9 +16,11 @@ const (
 func (s *stepper) changeNodes(leave []cluster.NodeID, join []cluster.Node) error {
 	switch {
 	case s.op != nil || s.preflight != nil:
-		return Refuse("Try again when the change has finished. Check SHOW POOL_NODES.", "cannot add or remove nodes while the primary is being changed")
+		return Refuse("Try again when the change has finished. Check SHOW POOL_NODES.",
+			"cannot add or remove nodes while the primary is being changed")
 	case s.nodes.isIsolated(): // A new node that has not been probed yet would hide the isolation.
-		return Refuse("Try again when a node answers. Check SHOW POOL_NODES.", "cannot add or remove nodes: none of the existing nodes answers")
+		return Refuse("Try again when a node answers. Check SHOW POOL_NODES.",
+			"cannot add or remove nodes: none of the existing nodes answers")
 	}
 	for _, id := range leave {
 		if err := s.nodes.checkRemovable(&s.nodes[id], leave, s.primary); err != nil {
@@ -37,7 +39,9 @@ func (s *stepper) changeNodes(leave []cluster.NodeID, join []cluster.Node) error
 }
 
 func (nodes nodeList) checkRemovable(n *nodeView, leave []cluster.NodeID, primary cluster.NodeID) error {
-	downstream := slices.IndexFunc(nodes, func(other nodeView) bool { return other.Link.From == n.ID && !slices.Contains(leave, other.ID) })
+	downstream := slices.IndexFunc(nodes, func(other nodeView) bool {
+		return other.Link.From == n.ID && !slices.Contains(leave, other.ID)
+	})
 	switch {
 	case primary == cluster.NoNode:
 		return Refuse("Start the primary, or PROMOTE a node first.", "cannot remove node %d: there is no "+
@@ -46,7 +50,8 @@ func (nodes nodeList) checkRemovable(n *nodeView, leave []cluster.NodeID, primar
 		return Refuse("PROMOTE another node first, and RELOAD again.",
 			"cannot remove node %d: it is the primary", n.ID)
 	case n.Status == cluster.Recovering:
-		return Refuse(fmt.Sprintf("Try again when the recovery has finished, or run KILL RECOVERY %d.", n.ID), "cannot remove node %d: it is being recovered", n.ID)
+		return Refuse(fmt.Sprintf("Try again when the recovery has finished, or run KILL RECOVERY %d.", n.ID),
+			"cannot remove node %d: it is being recovered", n.ID)
 	case downstream >= 0:
 		return Refuse(fmt.Sprintf("Change primary_conninfo on node %d to stream from another node first.", downstream),
 			"cannot remove node %d: node %d streams from it", n.ID, downstream)
@@ -61,8 +66,9 @@ const permanentFailures = 1 << 30
 // sees it as a dead node.
 func removedNode(n cluster.Node, now time.Time) nodeView {
 	n.Removed = true
-	return nodeView{Node: n, SlotNumber: int(n.ID), Status: cluster.Unused, Since: now, Reason: reasonRemoved, Detached: true,
-		Last: Report{Outcome: TimedOut, Detail: reasonRemoved}, Failures: permanentFailures, Link: link{From: cluster.NoNode}}
+	return nodeView{Node: n, SlotNumber: int(n.ID), Status: cluster.Unused, Since: now, Reason: reasonRemoved,
+		Detached: true, Last: Report{Outcome: TimedOut, Detail: reasonRemoved}, Failures: permanentFailures,
+		Link: link{From: cluster.NoNode}}
 }
 
 func (s *stepper) removeNode(n *nodeView) {
@@ -73,13 +79,15 @@ func (s *stepper) removeNode(n *nodeView) {
 	*n = removedNode(n.Node, s.now)
 	n.Drains = drains
 	s.addresses[n.ID] = ""
-	s.sync.set, s.sync.reported, s.syncNames.change.Set = s.sync.set.Without(n.ID), s.sync.reported.Without(n.ID), s.syncNames.change.Set.Without(n.ID)
+	s.sync.set, s.sync.reported = s.sync.set.Without(n.ID), s.sync.reported.Without(n.ID)
+	s.syncNames.change.Set = s.syncNames.change.Set.Without(n.ID)
 	s.out.emit(Action{Kind: Unwatch, Node: n.ID})
 }
 
 func (s *stepper) addNode(n cluster.Node) {
 	number := s.nodes.freeSlotNumber(n.ID)
-	v := nodeView{Node: n.WithSlotNumber(number), SlotNumber: number, Status: cluster.Down, Since: s.now, Reason: fmt.Sprintf(reasonAdded, n.ID), IgnoreBefore: s.now, Link: link{From: cluster.NoNode}}
+	v := nodeView{Node: n.WithSlotNumber(number), SlotNumber: number, Status: cluster.Down, Since: s.now,
+		Reason: fmt.Sprintf(reasonAdded, n.ID), IgnoreBefore: s.now, Link: link{From: cluster.NoNode}}
 	switch {
 	case int(n.ID) == len(s.nodes):
 		s.nodes, s.addresses = append(s.nodes, v), append(s.addresses, n.Address())
@@ -96,7 +104,9 @@ func (s *stepper) addNode(n cluster.Node) {
 func (nodes nodeList) freeSlotNumber(id cluster.NodeID) int {
 	return cluster.FreeSlotNumber(id, func(number int) bool {
 		slot := cluster.Node{}.WithSlotNumber(number).SlotName()
-		return slices.ContainsFunc(nodes, func(n nodeView) bool { return !n.isRemoved() && (n.SlotNumber == number || n.ReceiverSlot == slot) })
+		return slices.ContainsFunc(nodes, func(n nodeView) bool {
+			return !n.isRemoved() && (n.SlotNumber == number || n.ReceiverSlot == slot)
+		})
 	})
 }
 

@@ -17,7 +17,9 @@ func (s *stepper) updateOnlyStandbys() {
 	outside := s.allAreStandbys() && s.hasOutsideUpstream()
 	s.sawOutsideUpstream = outside || (was && s.sawOutsideUpstream) // A stream may break.
 	switch {
-	case slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.claimsPrimary() && !n.Detached && !s.isForeign(&n) }):
+	case slices.ContainsFunc(s.nodes, func(n nodeView) bool {
+		return n.claimsPrimary() && !n.Detached && !s.isForeign(&n)
+	}):
 		s.onlyStandbys = false
 	case was:
 		s.onlyStandbys = s.config.OnlyStandbys || s.sawOutsideUpstream || s.nodes.listedCount() == 1
@@ -54,7 +56,8 @@ func (s *stepper) allAreStandbys() bool {
 // hasOutsideUpstream reports whether a standby streams from a server that is not a node.
 func (s *stepper) hasOutsideUpstream() bool {
 	return slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		return n.isLiveStandby() && !s.isForeign(&n) && n.Link.PID != 0 && n.Link.From == cluster.NoNode && !s.nodes.upstreamUnresolved(&n)
+		return n.isLiveStandby() && !s.isForeign(&n) && n.Link.PID != 0 && n.Link.From == cluster.NoNode &&
+			!s.nodes.upstreamUnresolved(&n)
 	})
 }
 
@@ -83,7 +86,9 @@ func (s *stepper) serveOnlyStandbys() bool {
 // standbysSystemID returns the system identifier of a configuration without a primary. It changes only
 // when no node has the previous one any more.
 func (s *stepper) standbysSystemID() string {
-	if !slices.ContainsFunc(s.nodes, func(n nodeView) bool { return s.standbysSystem != "" && n.Last.SystemID == s.standbysSystem }) {
+	if !slices.ContainsFunc(s.nodes, func(n nodeView) bool {
+		return s.standbysSystem != "" && n.Last.SystemID == s.standbysSystem
+	}) {
 		if i := slices.IndexFunc(s.nodes, func(n nodeView) bool { return n.isLiveStandby() }); i >= 0 {
 			s.standbysSystem = s.nodes[i].Last.SystemID
 		}

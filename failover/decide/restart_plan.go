@@ -70,7 +70,8 @@ type restartPlanner struct {
 }
 
 func (p *restartPlanner) refuse(transient bool, hint, problem string, args ...any) {
-	p.plan.Obstacles = append(p.plan.Obstacles, report.Finding{Problem: fmt.Sprintf(problem, args...), Hint: hint, Transient: transient})
+	p.plan.Obstacles = append(p.plan.Obstacles,
+		report.Finding{Problem: fmt.Sprintf(problem, args...), Hint: hint, Transient: transient})
 }
 
 func (p *restartPlanner) restarts(id cluster.NodeID) bool {
@@ -85,19 +86,22 @@ func (p *restartPlanner) checkNodes() {
 		switch {
 		case n.isRemoved():
 		case n.Detached:
-			p.refuse(false, fmt.Sprintf("Run ATTACH NODE %d first, or restart the other nodes with RESTART NODE.", n.ID), "node %d is detached", n.ID)
+			p.refuse(false, fmt.Sprintf("Run ATTACH NODE %d first, or restart the other nodes with RESTART NODE.", n.ID),
+				"node %d is detached", n.ID)
 		case !n.Status.InService() || n.Last.Outcome != Alive || !known:
 			p.refuse(n.Last.Outcome != Refused, "CHECK says how to bring it back. RESTART NODE restarts a single node.",
 				"node %d is not in service (%s)", n.ID, cmp.Or(n.Reason, n.Last.describeOutcome()))
 		case f.Obstacle.Problem != "":
 			p.plan.Obstacles = append(p.plan.Obstacles, f.Obstacle)
 		case p.restarts(n.ID) && !n.Access.CanStop():
-			p.refuse(false, "Restart the server on its host, or configure access for the node.", "node %d needs a restart, but its access is none", n.ID)
+			p.refuse(false, "Restart the server on its host, or configure access for the node.",
+				"node %d needs a restart, but its access is none", n.ID)
 		case n.ID == p.primary:
 		case len(f.Running.Shortfall(p.facts[p.primary].Running)) > 0:
 			p.plan.Blocked = append(p.plan.Blocked, n.ID)
 		case n.Last.Paused:
-			p.refuse(true, fmt.Sprintf("On node %d, run SELECT pg_wal_replay_resume().", n.ID), "replay is paused on node %d", n.ID)
+			p.refuse(true, fmt.Sprintf("On node %d, run SELECT pg_wal_replay_resume().", n.ID),
+				"replay is paused on node %d", n.ID)
 		}
 		if n.ID != p.primary && n.Last.Delay > 0 {
 			p.plan.Delayed = append(p.plan.Delayed, n.ID)
@@ -116,7 +120,8 @@ func (p *restartPlanner) chooseOrder() {
 			continue
 		}
 		if lacks := f.Next.Shortfall(primary.Next); len(lacks) > 0 {
-			p.refuse(false, fmt.Sprintf("To give all nodes the same value, run in the console %s.", AlterSystemStatements(lacks)),
+			p.refuse(false,
+				fmt.Sprintf("To give all nodes the same value, run in the console %s.", AlterSystemStatements(lacks)),
 				"node %d would have a lower %s than the primary, which stops a standby", id, SettingNames(lacks))
 		}
 		maps.Copy(lowered, f.Next.Shortfall(primary.Running))
@@ -130,10 +135,13 @@ func (p *restartPlanner) chooseOrder() {
 	case len(lowered) == 0:
 		p.plan.Nodes = append(p.plan.Nodes, p.primary)
 	case len(raised) > 0:
-		p.refuse(false, "Withdraw one of the changes with ALTER SYSTEM, run RESTART CLUSTER, and then do the same for the other change.",
-			"%s is being raised, which the standbys must do first, and %s is being lowered, which the primary must do first", SettingNames(raised), SettingNames(lowered))
+		p.refuse(false,
+			"Withdraw one of the changes with ALTER SYSTEM, run RESTART CLUSTER, and then do the same for the other change.",
+			"%s is being raised, which the standbys must do first, and %s is being lowered, "+
+				"which the primary must do first", SettingNames(raised), SettingNames(lowered))
 	case p.options.Switchover:
-		p.refuse(false, "Run RESTART CLUSTER without SWITCHOVER.", "%s is being lowered, so the primary must restart before any standby", SettingNames(lowered))
+		p.refuse(false, "Run RESTART CLUSTER without SWITCHOVER.",
+			"%s is being lowered, so the primary must restart before any standby", SettingNames(lowered))
 	default:
 		p.plan.Nodes = slices.Insert(p.plan.Nodes, 0, p.primary)
 		p.plan.Diagnosis = "the primary restarts first, because " + SettingNames(lowered) + " is being lowered"
@@ -163,7 +171,8 @@ func (p *restartPlanner) chooseSuccessor() {
 		}
 	}
 	if p.plan.Successor == cluster.NoNode {
-		p.refuse(false, "Run RESTART CLUSTER without SWITCHOVER, or see EXPLAIN PROMOTE NODE n.", "no standby can be promoted: %s", reason)
+		p.refuse(false, "Run RESTART CLUSTER without SWITCHOVER, or see EXPLAIN PROMOTE NODE n.",
+			"no standby can be promoted: %s", reason)
 	}
 }
 
@@ -192,7 +201,8 @@ func (p *restartPlanner) describe() {
 		}
 	}
 	if len(p.plan.Nodes) > 0 {
-		p.warn("sessions that are pinned to a server connection end when its node restarts; SHOW POOL_SESSIONS lists the pins")
+		p.warn("sessions that are pinned to a server connection end when its node restarts; " +
+			"SHOW POOL_SESSIONS lists the pins")
 	}
 	if len(p.plan.Nodes) > 0 && p.options.Force {
 		p.warn("transactions that do not finish within %v are aborted", p.config.QuiesceTimeout())
@@ -225,12 +235,14 @@ func (p *restartPlanner) warnIfSynchronous(n *nodeView) {
 	isSynchronous := func(f Follower) bool { return f.SyncState != "" && f.SyncState != "async" }
 	primary := p.nodes[p.primary].Last
 	own, streams := p.nodes.replicationRow(*n, p.primary)
-	others := slices.DeleteFunc(slices.Clone(primary.Followers), func(f Follower) bool { return !isSynchronous(f) || f.PID == own.PID })
+	others := slices.DeleteFunc(slices.Clone(primary.Followers), func(f Follower) bool {
+		return !isSynchronous(f) || f.PID == own.PID
+	})
 	switch {
 	case !streams || !isSynchronous(own) || len(others) >= primary.Acks:
 	case p.config.Synchronous > 0 && !p.config.SynchronousStrict:
-		p.warn("commits wait while node %d restarts, because no other synchronous standby can replace it; if it is slow to return, "+
-			"they are asynchronous until it has caught up", n.ID)
+		p.warn("commits wait while node %d restarts, because no other synchronous standby can replace it; "+
+			"if it is slow to return, they are asynchronous until it has caught up", n.ID)
 	default:
 		p.warn("commits wait while node %d restarts, because no other synchronous standby can replace it", n.ID)
 	}

@@ -63,7 +63,8 @@ func (s *stepper) missingServiceRights(p *nodeView) (most privilege.Missing) {
 		return p.Last.MissingRights.For(privilege.Monitoring)
 	}
 	for _, n := range s.nodes {
-		if lacks := missingPromoteRights(n.Node, p.Last.MissingRights); n.ID != p.ID && !n.isRemoved() && len(lacks) > len(most) {
+		lacks := missingPromoteRights(n.Node, p.Last.MissingRights)
+		if n.ID != p.ID && !n.isRemoved() && len(lacks) > len(most) {
 			most = lacks
 		}
 	}
@@ -91,7 +92,8 @@ func (s *stepper) noPromotableReason() (why string) {
 		if len(lacks) == 0 {
 			return ""
 		}
-		why = fmt.Sprintf("node %d cannot be promoted: %s. %s", n.ID, s.config.rightsProblem(lacks), rightsHintWithoutPrimary(lacks))
+		why = fmt.Sprintf("node %d cannot be promoted: %s. %s",
+			n.ID, s.config.rightsProblem(lacks), rightsHintWithoutPrimary(lacks))
 	}
 	return why
 }

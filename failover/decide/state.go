@@ -27,8 +27,9 @@ type State struct {
 	op        *operation // op is the operation in progress, or nil.
 	lastOp    uint64
 	journal   *cluster.JournalEntry
-	preflight *preflight       // preflight is a PROMOTE request that waits for fresh reports, or nil.
-	upgrade   *cluster.Upgrade // upgrade is set while the primary is stopped for a major upgrade. It is never modified in place.
+	preflight *preflight // preflight is a PROMOTE request that waits for fresh reports, or nil.
+	// upgrade is set while the primary is stopped for a major upgrade. It is never modified in place.
+	upgrade *cluster.Upgrade
 
 	standbySlots standbySlots
 
@@ -56,12 +57,14 @@ type primaryRun struct {
 
 // walMarks holds the positions that the primary's WAL is known to have reached.
 type walMarks struct {
-	highWater      cluster.History // highWater is the high-water mark: the WAL that the primary is known to have flushed.
-	highWaterSaved timedLSN        // highWaterSaved is when the record was last saved, and the end of highWater at that time.
-	acknowledged   cluster.LSN     // acknowledged is how far enough synchronous standbys are known to have flushed.
-	nextAckTarget  cluster.LSN     // nextAckTarget is an earlier end of highWater, which acknowledged is to reach next.
-	lagMark        cluster.LSN     // lagMark is where the primary's WAL ended when a standby was last seen to exceed MaximumLag.
-	lagMarkAt      time.Time
+	highWater cluster.History // highWater is the high-water mark: the WAL that the primary is known to have flushed.
+	// highWaterSaved is when the record was last saved, and the end of highWater at that time.
+	highWaterSaved timedLSN
+	acknowledged   cluster.LSN // acknowledged is how far enough synchronous standbys are known to have flushed.
+	nextAckTarget  cluster.LSN // nextAckTarget is an earlier end of highWater, which acknowledged is to reach next.
+	// lagMark is where the primary's WAL ended when a standby was last seen to exceed MaximumLag.
+	lagMark   cluster.LSN
+	lagMarkAt time.Time
 }
 
 // syncState says which standbys have the acknowledged commits.
@@ -194,7 +197,8 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 	s := State{
 		config: c, startedAt: now, systemID: r.SystemIdentifier, addresses: cluster.Addresses(c.Nodes),
 		epoch: r.Epoch, primary: r.Primary, promotionPending: r.PromotionPending, switches: r.Switches, journal: r.Journal,
-		wal:       walMarks{highWater: r.HighWaterMark, highWaterSaved: timedLSN{now, r.HighWaterMark.End}, acknowledged: r.Acknowledged, lagMark: r.KnownPrimaryLSN},
+		wal: walMarks{highWater: r.HighWaterMark, highWaterSaved: timedLSN{now, r.HighWaterMark.End},
+			acknowledged: r.Acknowledged, lagMark: r.KnownPrimaryLSN},
 		sync:      syncState{set: r.Synchronous, asynchronous: r.Asynchronous},
 		syncNames: syncNamesState{written: r.WrittenSyncNames},
 		stores:    storeState{sealCount: r.FailoverNumber, quorumAt: now},
@@ -214,7 +218,8 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 			s.nodes = append(s.nodes, removedNode(n, now))
 			continue
 		}
-		v := nodeView{Node: n.WithSlotNumber(r.SlotNumber(n.ID)), SlotNumber: r.SlotNumber(n.ID), Status: cluster.Waiting, Since: now, Link: link{From: cluster.NoNode}, NeedsRepoint: slices.Contains(r.NeedsRepoint, n.ID),
+		v := nodeView{Node: n.WithSlotNumber(r.SlotNumber(n.ID)), SlotNumber: r.SlotNumber(n.ID), Status: cluster.Waiting,
+			Since: now, Link: link{From: cluster.NoNode}, NeedsRepoint: slices.Contains(r.NeedsRepoint, n.ID),
 			Demoted: slices.Contains(r.Demoted, n.ID), SyncNamesReset: slices.Contains(r.SyncNamesCleared, n.ID),
 			Diverged: slices.Contains(r.Diverged, n.ID), Forked: slices.Contains(r.Forked, n.ID)}
 		if slices.Contains(r.Detached, n.ID) {
@@ -251,8 +256,10 @@ func (s State) clone() State {
 func (s *State) record() cluster.Record {
 	r := cluster.Record{
 		SystemIdentifier: s.systemID, Epoch: s.epoch, Primary: s.primary,
-		Switches: slices.Clone(s.switches), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set, PromotionPending: s.promotionPending, FailoverPaused: s.auto.paused, KnownPrimaryLSN: s.wal.lagMark,
-		WrittenSyncNames: s.syncNames.written, FailoverNumber: s.stores.sealCount, HighWaterMark: s.wal.highWater, Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
+		Switches: slices.Clone(s.switches), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set,
+		PromotionPending: s.promotionPending, FailoverPaused: s.auto.paused, KnownPrimaryLSN: s.wal.lagMark,
+		WrittenSyncNames: s.syncNames.written, FailoverNumber: s.stores.sealCount, HighWaterMark: s.wal.highWater,
+		Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
 	}
 	r.SlotNumbers, r.AwaitedByDecoding = s.nodes.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)
 	if s.upgrade != nil {
@@ -287,8 +294,10 @@ func (s *State) record() cluster.Record {
 
 // Snapshot returns the view of the cluster that is published to the rest of pgherd.
 func (s *State) Snapshot() *cluster.Snapshot {
-	p := &cluster.Snapshot{Epoch: s.epoch, Primary: s.activePrimary(), Switches: slices.Clone(s.switches), FailoverPaused: s.auto.paused, FailoverNumber: s.stores.sealCount,
-		SystemID: cmp.Or(s.systemID, s.standbysSystem), ByOthers: s.config.ByOthers(), OnlyStandbys: s.onlyStandbys && s.primary == cluster.NoNode && s.op == nil}
+	p := &cluster.Snapshot{Epoch: s.epoch, Primary: s.activePrimary(), Switches: slices.Clone(s.switches),
+		FailoverPaused: s.auto.paused, FailoverNumber: s.stores.sealCount,
+		SystemID: cmp.Or(s.systemID, s.standbysSystem), ByOthers: s.config.ByOthers(),
+		OnlyStandbys: s.onlyStandbys && s.primary == cluster.NoNode && s.op == nil}
 	p.Upgrading, p.FinalWAL = s.upgrade != nil, s.publishedFinalWAL()
 	if p.Upgrading || (s.op != nil && s.op.holdsWrites()) {
 		p.Hold = cluster.HoldWrites
@@ -301,9 +310,12 @@ func (s *State) Snapshot() *cluster.Snapshot {
 
 func (s *State) nodeState(n nodeView) cluster.NodeState {
 	p := cluster.NodeState{
-		Node: n.Node, Status: n.Status, Since: n.Since, Reason: n.Reason + n.Launch.reasonSuffix() + n.unrecoveredSuffix(), Detached: n.Detached, Draining: n.Drains > 0, Role: s.role(n.ID),
+		Node: n.Node, Status: n.Status, Since: n.Since,
+		Reason: n.Reason + n.Launch.reasonSuffix() + n.unrecoveredSuffix(), Detached: n.Detached,
+		Draining: n.Drains > 0, Role: s.role(n.ID),
 		PGUp: n.Last.Outcome == Alive || n.Last.Outcome == Rejected, Probed: n.Last.Outcome != Unknown,
-		PGRole: n.Last.Role, Timeline: n.Last.Timeline, Upstream: cluster.NoNode, PeerHost: n.Peer.host, PeerPort: n.Peer.port,
+		PGRole: n.Last.Role, Timeline: n.Last.Timeline, Upstream: cluster.NoNode,
+		PeerHost: n.Peer.host, PeerPort: n.Peer.port,
 		Major: n.Last.Major, Started: n.Last.Started, Forked: n.Forked, Stuck: n.isStuck(), Moves: n.Last.Moves,
 		Foreign:     n.Last.SystemID != "" && s.isForeign(&n),
 		NoPositions: n.Last.NoPositions || (s.primary != cluster.NoNode && s.nodes[s.primary].Last.NoPositions),
@@ -328,7 +340,8 @@ func (s *State) nodeState(n nodeView) cluster.NodeState {
 
 func (s *State) role(id cluster.NodeID) cluster.Role {
 	switch {
-	case s.primary == cluster.NoNode && (s.onlyStandbys || (s.config.ByOthers() && s.startupDone)) && s.nodes[id].Last.Role == cluster.Standby:
+	case s.primary == cluster.NoNode && (s.onlyStandbys || (s.config.ByOthers() && s.startupDone)) &&
+		s.nodes[id].Last.Role == cluster.Standby:
 		return cluster.Standby
 	case s.primary == cluster.NoNode, s.isBeingPromoted(id):
 		return cluster.RoleUnknown

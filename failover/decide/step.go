@@ -74,7 +74,8 @@ func SameSnapshot(a, b *cluster.Snapshot) bool {
 	samePrimary := a.Epoch == b.Epoch && a.Primary == b.Primary && a.Hold == b.Hold
 	sameCluster := a.SystemID == b.SystemID && a.ByOthers == b.ByOthers && a.OnlyStandbys == b.OnlyStandbys
 	sameUpgrade := a.Upgrading == b.Upgrading && a.FinalWAL == b.FinalWAL
-	sameFailovers := a.FailoverPaused == b.FailoverPaused && a.FailoverNumber == b.FailoverNumber && slices.Equal(a.Switches, b.Switches)
+	sameFailovers := a.FailoverPaused == b.FailoverPaused && a.FailoverNumber == b.FailoverNumber &&
+		slices.Equal(a.Switches, b.Switches)
 	return samePrimary && sameCluster && sameUpgrade && sameFailovers && slices.Equal(a.Nodes, b.Nodes)
 }
 
@@ -111,7 +112,8 @@ func (s *stepper) setStatus(id cluster.NodeID, status cluster.Status, reason str
 
 // evaluate runs after every event and starts or ends whatever the current state calls for.
 func (s *stepper) evaluate() {
-	if a := s.nodes.alwaysPrimary(); s.op == nil && (!s.startupDone || s.primary == cluster.NoNode || (a != cluster.NoNode && a != s.primary)) {
+	a := s.nodes.alwaysPrimary()
+	if s.op == nil && (!s.startupDone || s.primary == cluster.NoNode || (a != cluster.NoNode && a != s.primary)) {
 		s.determinePrimary()
 	}
 	if !s.startupDone || s.primary == cluster.NoNode {

@@ -21,7 +21,9 @@ func (e *canceledError) Unwrap() error { return context.Canceled }
 func (s *stepper) onCanceled(e Canceled) {
 	switch {
 	case s.preflight != nil && s.preflight.Request == e.Number:
-		s.out.reply(e.Number, &FailedError{Kind: OpSwitchover, To: s.preflight.Node, Primary: s.activePrimary(), Err: &canceledError{"before it had started"}})
+		s.out.reply(e.Number,
+			&FailedError{Kind: OpSwitchover, To: s.preflight.Node, Primary: s.activePrimary(),
+				Err: &canceledError{"before it had started"}})
 		s.preflight = nil
 	case s.op != nil && s.op.Request == e.Number && e.Number != 0:
 		s.cancelOperation()
@@ -44,7 +46,8 @@ func (s *stepper) cancelOperation() {
 	case op.Phase == phaseRestart:
 		s.progress("canceled: the rollback is already in progress")
 	default:
-		s.progress("too late to cancel: step %s is past the point of no return, so the %s continues", op.Phase, op.Kind.title())
+		s.progress("too late to cancel: step %s is past the point of no return, so the %s continues",
+			op.Phase, op.Kind.title())
 	}
 }
 

@@ -36,13 +36,16 @@ func (s *stepper) election() election {
 // chooseCandidate returns the best standby that may be promoted. A standby requested with PROMOTE must have
 // as much WAL as that one, unless it is forced.
 func (e election) chooseCandidate() (candidate, error) {
-	known := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool { return c.EndUnknown && !e.op.Force })
+	known := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool {
+		return c.EndUnknown && !e.op.Force
+	})
 	eligible := slices.DeleteFunc(slices.Clone(known), func(c candidate) bool { return c.ProofOnly })
 	if len(eligible) == 0 {
 		return candidate{}, errors.New("no standby reported its WAL position")
 	}
 	if !e.op.Force {
-		if later := slices.MaxFunc(e.op.Candidates, compareWAL); !e.promotionPending && e.wal.highWater.Timeline != 0 && later.Timeline > e.wal.highWater.Timeline {
+		later := slices.MaxFunc(e.op.Candidates, compareWAL)
+		if !e.promotionPending && e.wal.highWater.Timeline != 0 && later.Timeline > e.wal.highWater.Timeline {
 			return candidate{}, Refuse("Run PROMOTE NODE n FORCE on the node whose history you want to keep.",
 				"node %d is on a later timeline, so a node was promoted outside pgherd", later.Node)
 		}
@@ -65,7 +68,8 @@ func (e election) chooseCandidate() (candidate, error) {
 	if wanted := known[i]; e.op.Force || compareWAL(wanted, best) >= 0 {
 		return wanted, nil
 	}
-	return candidate{}, Refuse(fmt.Sprintf("Run PROMOTE NODE %d instead, or add FORCE and lose the missing WAL.", best.Node),
+	return candidate{}, Refuse(
+		fmt.Sprintf("Run PROMOTE NODE %d instead, or add FORCE and lose the missing WAL.", best.Node),
 		"node %d has WAL only up to %s, but node %d has WAL up to %s", e.op.To, known[i].Received, best.Node, best.Received)
 }
 
@@ -75,7 +79,9 @@ func (e election) eligibleCandidates(found []candidate) ([]candidate, error) {
 		return nil, err
 	}
 	const hint = "Start the primary, or run PROMOTE NODE n FORCE and risk losing commits."
-	eligible := slices.DeleteFunc(slices.Clone(found), func(c candidate) bool { return c.ProofOnly || e.config.priority(c.Node) == 0 })
+	eligible := slices.DeleteFunc(slices.Clone(found), func(c candidate) bool {
+		return c.ProofOnly || e.config.priority(c.Node) == 0
+	})
 	if len(eligible) == 0 {
 		return nil, Refuse(hint, "all reachable standbys are excluded from promotion (failover_priority 0)")
 	}
@@ -84,9 +90,11 @@ func (e election) eligibleCandidates(found []candidate) ([]candidate, error) {
 		return e.keepingDecodedChanges(eligible, found)
 	}
 	if most := slices.MaxFunc(found, compareWAL); e.hasAcknowledged(most, found) {
-		return nil, Refuse(hint, "only node %d may have all acknowledged commits, but it is out of service or has failover_priority 0", most.Node)
+		return nil, Refuse(hint,
+			"only node %d may have all acknowledged commits, but it is out of service or has failover_priority 0", most.Node)
 	}
-	return nil, Refuse(hint, "no standby is proven to have all acknowledged commits, which extend at least to %s", e.wal.acknowledged)
+	return nil, Refuse(hint, "no standby is proven to have all acknowledged commits, which extend at least to %s",
+		e.wal.acknowledged)
 }
 
 // hasAcknowledged reports whether c is proven to have every commit that waited for synchronous
@@ -143,7 +151,8 @@ func (e election) isLossless() bool {
 		return false
 	}
 	newPrimary := &e.nodes[op.To]
-	return !newPrimary.Diverged && !newPrimary.Forked && op.CandidateEnd >= e.wal.acknowledged && e.hasAcknowledged(op.Candidates[i], op.Candidates)
+	return !newPrimary.Diverged && !newPrimary.Forked && op.CandidateEnd >= e.wal.acknowledged &&
+		e.hasAcknowledged(op.Candidates[i], op.Candidates)
 }
 
 // reportLoss logs and returns what is known to be lost when the new primary continues from w.LSN.
@@ -164,11 +173,13 @@ func (s *stepper) reportLoss(w cluster.Switch) cluster.Loss {
 	}
 	switch {
 	case w.Complete:
-		s.out.note("nothing is lost: node %d shut down cleanly, and node %d has all of its WAL, up to %s", op.From, op.To, op.OldEnd)
+		s.out.note("nothing is lost: node %d shut down cleanly, and node %d has all of its WAL, up to %s",
+			op.From, op.To, op.OldEnd)
 	case w.Lossless:
 		s.out.note("no commit that waited for a synchronous standby is lost")
 	case had == 0:
-		s.out.note("the amount of lost WAL is unknown: node %d never reported its position; node %d continues from %s", op.From, op.To, end)
+		s.out.note("the amount of lost WAL is unknown: node %d never reported its position; node %d continues from %s",
+			op.From, op.To, end)
 	case had > end:
 		s.out.note("at least %d bytes of WAL are lost: node %d last reported WAL up to %s, but node %d has WAL only up to %s",
 			had-end, op.From, had, op.To, end)

@@ -44,14 +44,17 @@ func (s *stepper) demote() {
 	if s.op.LockedOut {
 		why = "pgherd cannot log in to its host"
 	}
-	s.progress("switchover: node %d cannot be stopped (%s): making it read-only and terminating its sessions", s.op.From, why)
+	s.progress("switchover: node %d cannot be stopped (%s): making it read-only and terminating its sessions",
+		s.op.From, why)
 	s.startAction(Action{Kind: Demote, Node: s.op.From})
 }
 
 // markDemotedDown takes a demoted primary out of service and warns about the limits of a demotion.
 // pgherd never writes to the old primary, but other clients can.
 func (s *stepper) markDemotedDown(n *nodeView) {
-	s.setStatus(n.ID, cluster.Down, fmt.Sprintf("was the primary before epoch %d and is still running, read-only by default; %s", s.epoch, rejoinAdvice(n)))
+	s.setStatus(n.ID, cluster.Down,
+		fmt.Sprintf("was the primary before epoch %d and is still running, read-only by default; %s",
+			s.epoch, rejoinAdvice(n)))
 	s.progress("warning: node %d is still running and is only read-only by default: background workers and clients that "+
 		"bypass pgherd can still write to it, and those writes will be lost; %s", n.ID, rejoinAdvice(n))
 }
@@ -60,7 +63,8 @@ func (s *stepper) markDemotedDown(n *nodeView) {
 func rejoinAdvice(n *nodeView) string {
 	switch n.Access {
 	case cluster.AccessNone:
-		return "stop it, rebuild it as a standby with pg_rewind or pg_basebackup, and start it; it returns to service once it streams"
+		return "stop it, rebuild it as a standby with pg_rewind or pg_basebackup, and start it; " +
+			"it returns to service once it streams"
 	case cluster.AccessSQL:
 		return fmt.Sprintf("stop it by running SELECT pgpool_pgctl('stop', 'fast') on it, then run RECOVER NODE %d", n.ID)
 	}

@@ -38,13 +38,15 @@ func (s *stepper) handleDeadPrimary(p *nodeView) {
 	case !answers && s.standbysStillReceive(p):
 		s.setStatus(p.ID, cluster.Quarantine, reason+"; no failover because standbys still receive messages from it")
 	case s.auto.paused:
-		s.setStatus(p.ID, cluster.Quarantine, reason+"; failover is paused: start node "+fmt.Sprint(p.ID)+", or run RESUME FAILOVER")
+		s.setStatus(p.ID, cluster.Quarantine,
+			reason+"; failover is paused: start node "+fmt.Sprint(p.ID)+", or run RESUME FAILOVER")
 	case promoted != cluster.NoNode:
 		s.noteOnce(fmt.Sprintf("node %d is down, and node %d was promoted outside pgherd to replace it", p.ID, promoted))
 		s.acceptAsPrimary(promoted, 0)
 	case later != nil:
-		s.setStatus(p.ID, cluster.Quarantine, fmt.Sprintf("%s; node %d is on a later timeline, so a node was promoted outside "+
-			"pgherd: run PROMOTE NODE n FORCE on the node whose history you want to keep", reason, later.ID))
+		s.setStatus(p.ID, cluster.Quarantine,
+			fmt.Sprintf("%s; node %d is on a later timeline, so a node was promoted outside "+
+				"pgherd: run PROMOTE NODE n FORCE on the node whose history you want to keep", reason, later.ID))
 	case s.isHeld(p, s.now) && p.isLaunchable() && p.Launch.Failure == "" && p.Launch.Attempts <= 1:
 		s.setStatus(p.ID, cluster.Quarantine, "is stopped because of failover.self_fence, and is being started again")
 	case !s.config.Auto:
@@ -123,7 +125,8 @@ func (s *stepper) beginFailover(o operation) {
 	}
 	s.beginOperation(o)
 	if o.From != cluster.NoNode {
-		s.setStatus(o.From, cluster.Down, fmt.Sprintf("failed: %s; run RECOVER NODE %d", s.nodes[o.From].failureReason(), o.From))
+		s.setStatus(o.From, cluster.Down,
+			fmt.Sprintf("failed: %s; run RECOVER NODE %d", s.nodes[o.From].failureReason(), o.From))
 	}
 	for _, n := range s.standbysToCompare() {
 		s.op.FreezeTargets, n.NeedsRepoint = append(s.op.FreezeTargets, n.ID), true
@@ -201,14 +204,17 @@ func (s *stepper) addCandidate(e Done) {
 		s.out.note("node %d is not a failover candidate: it belongs to another cluster", e.Node)
 		return
 	case !s.op.Force && e.Result.Timeline <= s.wal.highWater.Timeline && (e.Result.Received > fork || !exact):
-		s.out.note("node %d is not a failover candidate: its WAL is not known to be part of timeline %d", e.Node, s.wal.highWater.Timeline)
+		s.out.note("node %d is not a failover candidate: its WAL is not known to be part of timeline %d",
+			e.Node, s.wal.highWater.Timeline)
 		return
 	case c.ProofOnly:
 	case e.Result.Paused && len(s.settingsToRaise(e.Node, s.op.From)) > 0 && !n.Access.HasHostAccess():
-		s.out.note("node %d is not a failover candidate: its replay is paused because its settings are lower than the primary's; "+
+		s.out.note("node %d is not a failover candidate: "+
+			"its replay is paused because its settings are lower than the primary's; "+
 			"run %s, then restart its server",
 			e.Node, AlterSystemStatements(s.settingsToRaise(e.Node, s.op.From)))
-		c.ProofOnly, s.op.ReplayRequested = true, append(s.op.ReplayRequested, e.Node) // Its server would stop if replay were resumed.
+		// Its server would stop if replay were resumed.
+		c.ProofOnly, s.op.ReplayRequested = true, append(s.op.ReplayRequested, e.Node)
 	case len(n.missingPromoteRights()) > 0:
 		s.out.note("node %d is not a failover candidate: %s", e.Node, s.config.rightsProblem(n.missingPromoteRights()))
 		c.ProofOnly = true

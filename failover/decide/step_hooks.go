@@ -39,7 +39,8 @@ func (h hooks) emitAll() {
 		if was == cluster.Unused {
 			continue // A newly added node has not gone down.
 		}
-		beingReplaced := h.after.op != nil && h.after.op.hidesPrimary() && n.ID == h.after.op.From // Its hook runs once the new primary is known.
+		// Its hook runs once the new primary is known.
+		beingReplaced := h.after.op != nil && h.after.op.hidesPrimary() && n.ID == h.after.op.From
 		switch {
 		case opened && n.ID == old && n.Status == cluster.Down,
 			n.Status == cluster.Down && was != cluster.Down && was != cluster.Recovering && !beingReplaced:
@@ -75,7 +76,8 @@ func (h hooks) changeJustFinished() bool {
 
 func (h hooks) emit(name, command string, node, old cluster.NodeID) {
 	if command != "" {
-		h.out.emit(Action{Kind: Hook, Hook: name, Node: node, Command: h.after.nodes.expand(command, node, old, h.after.active)})
+		h.out.emit(Action{Kind: Hook, Hook: name, Node: node,
+			Command: h.after.nodes.expand(command, node, old, h.after.active)})
 	}
 }
 

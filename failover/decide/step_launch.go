@@ -136,5 +136,6 @@ func (s *State) isLaunchingPrimary() bool {
 }
 
 func refuseLaunching(id cluster.NodeID) error {
-	return Refuse(fmt.Sprintf("Wait a few seconds, and check node %d in SHOW POOL_NODES.", id), "node %d is already being started", id)
+	return Refuse(fmt.Sprintf("Wait a few seconds, and check node %d in SHOW POOL_NODES.", id),
+		"node %d is already being started", id)
 }

@@ -24,7 +24,8 @@ func (s *stepper) requestMove(e Requested, p *nodeView) {
 		return
 	}
 	s.beginOperation(operation{Kind: OpMove, From: p.ID, To: cluster.NoNode, Phase: phaseQuiesce, Request: e.Number})
-	s.progress("node %d is moving to %s from %s: holding writes, waiting for sessions", p.ID, e.Target.Node.Address(), p.Address())
+	s.progress("node %d is moving to %s from %s: holding writes, waiting for sessions",
+		p.ID, e.Target.Node.Address(), p.Address())
 	s.startAction(Action{Kind: Quiesce, Node: p.ID})
 }
 
@@ -43,11 +44,13 @@ func (s *stepper) checkMove(p *nodeView, x MoveTarget) error {
 	case x.OtherServer:
 		why = "the primary still answers at its old address " + p.Address()
 	case !p.isDead(s.config, s.now):
-		return Refuse("Run RELOAD again in a few seconds.", "node %d was still answering at %s a moment ago", p.ID, p.Address())
+		return Refuse("Run RELOAD again in a few seconds.", "node %d was still answering at %s a moment ago",
+			p.ID, p.Address())
 	case s.fleet.lacksFailureQuorum(p, s.config.Members, s.now, &s.out):
 		why = "other fleet members may still reach the primary at " + p.Address()
 	case r.Timeline < p.Last.Timeline || slices.ContainsFunc(s.nodes, func(n nodeView) bool {
-		return n.isLiveStandby() && !s.isForeign(&n) && !n.Diverged && (n.Last.Timeline > r.Timeline || n.Last.Received > r.Received)
+		return n.isLiveStandby() && !s.isForeign(&n) && !n.Diverged &&
+			(n.Last.Timeline > r.Timeline || n.Last.Received > r.Received)
 	}):
 		why = "the server there has less WAL than the standbys, so it is an old copy"
 	}
@@ -125,7 +128,8 @@ func (s *stepper) repointAfterMove(p cluster.NodeID) {
 		}
 		n.NeedsRepoint = true
 		if n.isLiveStandby() && !n.Detached && !n.Diverged && !s.isForeign(n) && n.Status != cluster.Recovering {
-			s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p)})
+			s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p, Conninfo: n.SavedConninfo,
+				Settings: s.settingsToFollow(n.ID, p)})
 		}
 	}
 }

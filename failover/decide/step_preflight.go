@@ -29,11 +29,13 @@ func (s *stepper) requestPromote(e Requested, n *nodeView) {
 	case s.preflight != nil:
 		s.out.reply(e.Number, errBusy)
 	case n.ID == s.activePrimary():
-		s.out.reply(e.Number, Refuse("SHOW POOL_NODES lists the standbys that can be promoted.", "node %d is already the primary", n.ID))
+		s.out.reply(e.Number,
+			Refuse("SHOW POOL_NODES lists the standbys that can be promoted.", "node %d is already the primary", n.ID))
 	case n.Status == cluster.Recovering:
 		s.out.reply(e.Number, refuseRecovering(n.ID))
 	default:
-		w := preflight{Request: e.Number, Node: n.ID, Mode: e.Mode, Since: s.now, Until: s.now.Add(PreflightTimeout), Unfinished: e.Unfinished}
+		w := preflight{Request: e.Number, Node: n.ID, Mode: e.Mode, Since: s.now, Until: s.now.Add(PreflightTimeout),
+			Unfinished: e.Unfinished}
 		if !s.startupDone {
 			w.Until = w.Until.Add(startupTimeout)
 		}
@@ -101,7 +103,8 @@ func (s *stepper) beginPromotion(w *preflight) {
 		return
 	}
 	if s.histories().replacedDeadPrimary(&s.nodes[w.Node]) {
-		s.out.note("accepting node %d, which was promoted outside pgherd, as the primary in place of node %d", w.Node, s.primary)
+		s.out.note("accepting node %d, which was promoted outside pgherd, as the primary in place of node %d",
+			w.Node, s.primary)
 		s.acceptAsPrimary(w.Node, w.Request)
 		return
 	}
@@ -136,13 +139,16 @@ func (s *stepper) obstacles(w *preflight) []obstacle {
 	}
 	if c.n.hasHistoryFault() {
 		if c.checkAnswers(c.n, w.Node.Label()) && w.Mode != Force {
-			c.add(permanent, fmt.Sprintf("Run PROMOTE NODE %d FORCE to keep its history and discard WAL that only other nodes have.", w.Node), "node %d %s", w.Node, c.n.Fault.Text)
+			c.add(permanent,
+				fmt.Sprintf("Run PROMOTE NODE %d FORCE to keep its history and discard WAL that only other nodes have.", w.Node),
+				"node %d %s", w.Node, c.n.Fault.Text)
 		}
 		return c.list
 	}
 	c.checkCandidate()
 	if s.primary != cluster.NoNode && s.nodes[s.primary].Flag == cluster.AlwaysPrimary {
-		c.add(permanent, "Change its flag and restart pgherd first.", "node %d must remain the primary: its flag is ALWAYS_PRIMARY", s.primary)
+		c.add(permanent, "Change its flag and restart pgherd first.",
+			"node %d must remain the primary: its flag is ALWAYS_PRIMARY", s.primary)
 	}
 	switch {
 	case s.primary == cluster.NoNode:
@@ -227,14 +233,20 @@ func (c *promotionCheck) checkCandidate() {
 		c.add(permanent, c.foreignHint(n), "node %d %s", n.ID, c.foreignReason(n))
 	case c.histories().replacedDeadPrimary(n):
 		if c.w.Mode != Force && n.Last.Timeline < c.wal.highWater.Timeline {
-			c.add(permanent, fmt.Sprintf("Start node %d or promote a standby. PROMOTE NODE %d FORCE would lose every commit of the later timelines.", c.primary, n.ID),
-				"node %d is a former primary on timeline %d, but the cluster is on timeline %d", n.ID, n.Last.Timeline, c.wal.highWater.Timeline)
+			c.add(permanent,
+				fmt.Sprintf("Start node %d or promote a standby. "+
+					"PROMOTE NODE %d FORCE would lose every commit of the later timelines.", c.primary, n.ID),
+				"node %d is a former primary on timeline %d, but the cluster is on timeline %d",
+				n.ID, n.Last.Timeline, c.wal.highWater.Timeline)
 		} else if c.w.Mode != Force {
-			c.add(permanent, fmt.Sprintf("Run PROMOTE NODE %d FORCE to accept it as the primary; WAL that only node %d has will be lost.", n.ID, c.primary),
+			c.add(permanent,
+				fmt.Sprintf("Run PROMOTE NODE %d FORCE to accept it as the primary; WAL that only node %d has will be lost.",
+					n.ID, c.primary),
 				"node %d was promoted outside pgherd, and it is not known how much of node %d's WAL it has", n.ID, c.primary)
 		}
 	case n.claimsPrimary():
-		c.add(permanent, fmt.Sprintf("Run RECOVER NODE %d to make it a standby.", n.ID), "node %d is not a standby: it is not in recovery", n.ID)
+		c.add(permanent, fmt.Sprintf("Run RECOVER NODE %d to make it a standby.", n.ID),
+			"node %d is not a standby: it is not in recovery", n.ID)
 	}
 	if n.Status == cluster.Recovering { // The recovery started after the request.
 		c.add(permanent, hintRecovering, "node %d is being recovered", n.ID)
@@ -243,8 +255,8 @@ func (c *promotionCheck) checkCandidate() {
 	if c.w.Mode != Force {
 		c.checkInService()
 		if c.config.priority(n.ID) == 0 && c.lacksPrimary() { // A switchover loses nothing.
-			c.add(permanent, fmt.Sprintf("Raise its failover_priority and RELOAD, or run PROMOTE NODE %d FORCE.", n.ID), "node %d is excluded from "+
-				"promotion: its failover_priority is 0", n.ID)
+			c.add(permanent, fmt.Sprintf("Raise its failover_priority and RELOAD, or run PROMOTE NODE %d FORCE.", n.ID),
+				"node %d is excluded from promotion: its failover_priority is 0", n.ID)
 		}
 		c.checkReplay()
 		c.checkStandbyLimits()
@@ -260,7 +272,8 @@ func (c *promotionCheck) checkInService() {
 	case n.Status == cluster.Recovering:
 		// checkCandidate has already reported this.
 	case !n.Status.InService() && n.isLiveStandby() && !c.isForeign(n) && (c.lacksPrimary() || c.candidateStreams()):
-		c.add(transient, fmt.Sprintf("Run ATTACH NODE %d or RECOVER NODE %d.", n.ID, n.ID), "node %d is %s (%s)", n.ID, n.Status, n.Reason)
+		c.add(transient, fmt.Sprintf("Run ATTACH NODE %d or RECOVER NODE %d.", n.ID, n.ID), "node %d is %s (%s)",
+			n.ID, n.Status, n.Reason)
 	}
 }
 
@@ -268,13 +281,16 @@ func (c *promotionCheck) checkInService() {
 func (c *promotionCheck) checkReplay() {
 	n := c.n
 	if raise := c.settingsBlockingReplay(n); len(raise) > 0 {
-		c.add(permanent, fmt.Sprintf("On node %d, run %s. Then run RESTART NODE %d.", n.ID, AlterSystemStatements(raise), n.ID),
+		c.add(permanent,
+			fmt.Sprintf("On node %d, run %s. Then run RESTART NODE %d.", n.ID, AlterSystemStatements(raise), n.ID),
 			"replay is paused on node %d because its settings are lower than those of node %d", n.ID, c.primary)
 	} else if n.Last.Paused {
-		c.add(permanent, fmt.Sprintf("On node %d, run SELECT pg_wal_replay_resume().", n.ID), "replay is paused on node %d", n.ID)
+		c.add(permanent, fmt.Sprintf("On node %d, run SELECT pg_wal_replay_resume().", n.ID),
+			"replay is paused on node %d", n.ID)
 	}
 	if n.Last.Delay > 0 {
-		c.add(permanent, fmt.Sprintf("On node %d, run ALTER SYSTEM SET recovery_min_apply_delay = 0, then SELECT pg_reload_conf().", n.ID),
+		c.add(permanent,
+			fmt.Sprintf("On node %d, run ALTER SYSTEM SET recovery_min_apply_delay = 0, then SELECT pg_reload_conf().", n.ID),
 			"node %d replays with a delay (recovery_min_apply_delay = %gs)", n.ID, n.Last.Delay.Seconds())
 	}
 }
@@ -296,7 +312,8 @@ func (c *promotionCheck) checkPrimary(p *nodeView) {
 	c.checkReplication(p)
 	if c.archiverHangs(p, c.w.Since) && !c.nodes.unstoppable(p.ID) {
 		c.add(transient, fmt.Sprintf("Check the archive_command of node %d and its destination.", p.ID),
-			"node %d, the primary, cannot shut down: its archiver is stuck (last archived file: %s)", p.ID, cmp.Or(p.Last.Archiver.Last, "none"))
+			"node %d, the primary, cannot shut down: its archiver is stuck (last archived file: %s)",
+			p.ID, cmp.Or(p.Last.Archiver.Last, "none"))
 	}
 	c.checkSyncNames()
 }
@@ -310,11 +327,14 @@ func (c *promotionCheck) checkReplication(p *nodeView) {
 		// checkCandidate has already reported this.
 	case n.Last.SystemID != p.Last.SystemID:
 		c.add(permanent, "Correct the address of the node that does not belong to this cluster, or list it under clusters.",
-			"nodes %d and %d belong to different clusters: system identifiers %s and %s", n.ID, p.ID, n.Last.SystemID, p.Last.SystemID)
+			"nodes %d and %d belong to different clusters: system identifiers %s and %s",
+			n.ID, p.ID, n.Last.SystemID, p.Last.SystemID)
 	case !c.candidateStreams():
-		c.add(transient, fmt.Sprintf("Check the server log of node %d. %s", n.ID, again), "node %d does not stream from node %d, the primary", n.ID, p.ID)
+		c.add(transient, fmt.Sprintf("Check the server log of node %d. %s", n.ID, again),
+			"node %d does not stream from node %d, the primary", n.ID, p.ID)
 	case n.Last.Timeline != p.Last.Timeline:
-		c.add(transient, again, "node %d is on timeline %d, but node %d, the primary, is on timeline %d", n.ID, n.Last.Timeline, p.ID, p.Last.Timeline)
+		c.add(transient, again, "node %d is on timeline %d, but node %d, the primary, is on timeline %d",
+			n.ID, n.Last.Timeline, p.ID, p.Last.Timeline)
 	}
 }
 

@@ -30,7 +30,8 @@ func (s *stepper) onProbed(e Probed) {
 	if wasIsolated && !s.nodes.isIsolated() && s.primary != cluster.NoNode && n.ID != s.primary {
 		s.resetFailures(&s.nodes[s.primary])
 	}
-	if !s.startupDone || s.primary == cluster.NoNode || (!s.abortIfPrimaryReturned(n) && s.op != nil && s.op.controlsNode(n.ID)) {
+	if !s.startupDone || s.primary == cluster.NoNode ||
+		(!s.abortIfPrimaryReturned(n) && s.op != nil && s.op.controlsNode(n.ID)) {
 		return
 	}
 	s.trackStall(n)
@@ -119,7 +120,8 @@ func (s *stepper) updateStandbyStatus(n *nodeView) {
 	case n.Last.Partial && n.Status == cluster.Waiting:
 		// The host is busy, and the node has not reported its WAL receiver yet.
 	case s.hasIncompatibleHistory(n):
-		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("has diverged from node %d and cannot follow it; %s", s.primary, rejoinAdvice(n)))
+		s.setStatus(n.ID, cluster.Down,
+			fmt.Sprintf("has diverged from node %d and cannot follow it; %s", s.primary, rejoinAdvice(n)))
 	case n.Stall.Verdict != "":
 		s.setStatus(n.ID, cluster.Down, n.Stall.Verdict+"; "+rejoinAdvice(n))
 	case s.nodes.streamsFrom(n, s.primary):
@@ -160,7 +162,8 @@ func (n *nodeView) describeUpstream() string {
 	case n.Link.From != cluster.NoNode:
 		return fmt.Sprintf("streams from node %d, which does not receive WAL from", n.Link.From)
 	case n.Link.PID != 0:
-		return fmt.Sprintf("receives WAL from an unrecognized server at %s, port %d, and does not stream from", n.Last.Receiver.Host, n.Last.Receiver.Port)
+		return fmt.Sprintf("receives WAL from an unrecognized server at %s, port %d, and does not stream from",
+			n.Last.Receiver.Host, n.Last.Receiver.Port)
 	}
 	return "does not stream from"
 }
@@ -172,7 +175,8 @@ func (s *stepper) detachFalsePrimary(n *nodeView) {
 	if !s.config.DetachFalsePrimary && n.Status != cluster.Down {
 		status = cluster.Quarantine
 	}
-	s.setStatus(n.ID, status, fmt.Sprintf("claims to be primary, but node %d is the primary; %s", s.primary, rejoinAdvice(n)))
+	s.setStatus(n.ID, status,
+		fmt.Sprintf("claims to be primary, but node %d is the primary; %s", s.primary, rejoinAdvice(n)))
 }
 
 // handleDeadStandby takes a failed standby out of service. A node that is already out of service keeps
@@ -206,11 +210,13 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 		if lostSlot {
 			s.out.note("creating a new replication slot for node %d: its slot on node %d is missing or invalidated", n.ID, p.ID)
 		} else if lostUpstream {
-			s.out.note("node %d was streaming from node %d, whose status is %s: repointing it to node %d", n.ID, n.Link.PreviousFrom, s.nodes[n.Link.PreviousFrom].Status, p.ID)
+			s.out.note("node %d was streaming from node %d, whose status is %s: repointing it to node %d",
+				n.ID, n.Link.PreviousFrom, s.nodes[n.Link.PreviousFrom].Status, p.ID)
 		} else {
 			s.out.note("node %d missed a change of primary: repointing it to node %d", n.ID, p.ID)
 		}
-		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p.ID, Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p.ID)})
+		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p.ID, Conninfo: n.SavedConninfo,
+			Settings: s.settingsToFollow(n.ID, p.ID)})
 	}
 }
 
@@ -248,8 +254,9 @@ func (s *stepper) noteForeignState() {
 			return
 		}
 	}
-	s.noteOnce(fmt.Sprintf("no primary: the state in state_dir belongs to another cluster (system identifier %s), and the nodes "+
-		"have system identifier %s; stop pgherd, move the state file away and start pgherd again", s.systemID, s.nodes[s.primary].Last.SystemID))
+	s.noteOnce(fmt.Sprintf("no primary: the state in state_dir belongs to another cluster (system identifier %s), "+
+		"and the nodes have system identifier %s; stop pgherd, move the state file away and start pgherd again", s.systemID,
+		s.nodes[s.primary].Last.SystemID))
 }
 
 func (s *stepper) foreignReason(n *nodeView) string {

@@ -90,7 +90,8 @@ func (s *stepper) onEpochSaved(e Done) {
 		return
 	}
 	r := s.op.Next
-	s.epoch, s.primary, s.switches, s.journal, s.promotionPending = r.Epoch, r.Primary, r.Switches, r.Journal, r.PromotionPending
+	s.epoch, s.primary, s.switches = r.Epoch, r.Primary, r.Switches
+	s.journal, s.promotionPending = r.Journal, r.PromotionPending
 	if s.op.Kind == OpExternal {
 		s.finishProposal()
 		return
@@ -154,7 +155,8 @@ func (s *stepper) openWrites(names string) {
 	s.markAlive(op.To, cluster.Primary)
 	s.nodes[op.To].NeedsRepoint = false
 	s.adoptTimeline(&s.nodes[op.To])
-	s.sync.set, s.sync.reported, s.sync.unknownSenders, s.sync.barrier = s.syncKeeper().setAfterPromotion(op.To, names), cluster.Synchronous{}, nil, 0
+	s.sync.set, s.sync.reported = s.syncKeeper().setAfterPromotion(op.To, names), cluster.Synchronous{}
+	s.sync.unknownSenders, s.sync.barrier = nil, 0
 	s.stores.quorumAt = s.now
 	s.setStatus(op.To, cluster.Up, "")
 	s.progress("node %d is the primary in epoch %d", op.To, s.epoch)
@@ -202,7 +204,8 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 	switch {
 	case n.ID == op.To || n.Status == cluster.Recovering:
 	case n.Detached && slices.Contains(op.FreezeTargets, n.ID):
-		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo}) // The failover has stopped its receiver.
+		// The failover has stopped its receiver.
+		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo})
 	case n.Detached:
 	case n.Diverged || n.Forked: // Repointing would create a slot that only retains WAL.
 	case n.ID == op.From && s.usesDemotion():
@@ -297,14 +300,15 @@ func diedAfterPromotion(id cluster.NodeID, err error) error {
 // starts a new WAL receiver only after the next record's delay has passed.
 func (s *stepper) rejoinFailureReason(n *nodeView) string {
 	if n.Last.Delay > 0 {
-		return fmt.Sprintf("will follow node %d once its replay delay has passed (recovery_min_apply_delay = %gs)", s.op.To, n.Last.Delay.Seconds())
+		return fmt.Sprintf("will follow node %d once its replay delay has passed (recovery_min_apply_delay = %gs)",
+			s.op.To, n.Last.Delay.Seconds())
 	}
 	if left := n.Last.Received.Sub(n.Last.Replayed); n.isLiveStandby() && left > readyMargin {
 		return fmt.Sprintf("can follow node %d only after it has replayed %d MB more", s.op.To, left>>20)
 	}
 	if n.Access == cluster.AccessSQL {
-		return fmt.Sprintf("could not be started or could not follow node %d; start its server, which comes up as a standby, "+
-			"or run RECOVER NODE %d", s.op.To, n.ID)
+		return fmt.Sprintf("could not be started or could not follow node %d; start its server, "+
+			"which comes up as a standby, or run RECOVER NODE %d", s.op.To, n.ID)
 	}
 	return fmt.Sprintf("could not follow node %d; run RECOVER NODE %d", s.op.To, n.ID)
 }
@@ -339,7 +343,8 @@ func (s *stepper) abort(cause error) {
 		}
 		s.auto.retryAt = s.now.Add(operationRetryDelay)
 	}
-	if errors.Is(cause, ErrConcurrentFailover) && op.From != cluster.NoNode { // The other instance may be fencing the primary.
+	if errors.Is(cause, ErrConcurrentFailover) && op.From != cluster.NoNode {
+		// The other instance may be fencing the primary.
 		s.nodes[op.From].Launch.NextAt = s.now.Add(s.config.Failover.Timeout)
 	}
 	s.endOperation(cause)
@@ -382,7 +387,8 @@ func (s *stepper) wrapFailure(err error) error {
 	if s.op.Standby {
 		primary = s.primary
 	}
-	if (s.epoch != 0 && s.primary != primary) || (primary != cluster.NoNode && (!s.nodes[primary].Status.InService() || s.nodes[primary].Last.Outcome != Alive)) {
+	if (s.epoch != 0 && s.primary != primary) ||
+		(primary != cluster.NoNode && (!s.nodes[primary].Status.InService() || s.nodes[primary].Last.Outcome != Alive)) {
 		primary = cluster.NoNode
 	}
 	return &FailedError{Kind: s.op.Kind, To: s.op.To, Primary: primary, Err: err}

@@ -82,7 +82,8 @@ func (s *stepper) attach(n *nodeView) error {
 	}
 	was := n.Detached
 	n.Detached = false
-	if p := s.activePrimary(); n.Forked && p != cluster.NoNode && s.nodes.streamsFrom(n, p) && n.Last.Replayed == s.nodes[p].Last.Flushed {
+	p := s.activePrimary()
+	if n.Forked && p != cluster.NoNode && s.nodes.streamsFrom(n, p) && n.Last.Replayed == s.nodes[p].Last.Flushed {
 		n.Forked = false // The node was rebuilt by hand, and the primary is idle.
 	}
 	switch {
@@ -93,14 +94,16 @@ func (s *stepper) attach(n *nodeView) error {
 		s.updateStatus(n)
 	}
 	if s.awaitsRepoint(n) {
-		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("is being repointed to node %d, and returns to service once it streams", s.primary))
+		s.setStatus(n.ID, cluster.Down,
+			fmt.Sprintf("is being repointed to node %d, and returns to service once it streams", s.primary))
 		s.save()
 		s.repointIfNeeded(n)
 		return nil
 	}
 	if !n.Status.InService() {
 		n.Detached = was
-		return Refuse(fmt.Sprintf("Run RECOVER NODE %d to make it a standby of the primary.", n.ID), "cannot attach node %d: %s", n.ID, n.Reason).markTransient(n)
+		return Refuse(fmt.Sprintf("Run RECOVER NODE %d to make it a standby of the primary.", n.ID),
+			"cannot attach node %d: %s", n.ID, n.Reason).markTransient(n)
 	}
 	s.save()
 	return nil
@@ -108,7 +111,8 @@ func (s *stepper) attach(n *nodeView) error {
 
 // awaitsRepoint reports whether n is out of service only because it missed a change of primary.
 func (s *stepper) awaitsRepoint(n *nodeView) bool {
-	return n.NeedsRepoint && !n.Status.InService() && n.isLiveStandby() && !s.isForeign(n) && s.activePrimary() != cluster.NoNode
+	return n.NeedsRepoint && !n.Status.InService() && n.isLiveStandby() && !s.isForeign(n) &&
+		s.activePrimary() != cluster.NoNode
 }
 
 func (s *stepper) detach(n *nodeView) error {

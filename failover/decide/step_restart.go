@@ -20,14 +20,16 @@ func (s *stepper) requestRestart(e Requested, n *nodeView) {
 	case n.Last.Outcome == Refused && n.Access.HasHostAccess():
 		s.startStoppedNode(e, n)
 	case n.Last.Outcome != Alive:
-		s.out.reply(e.Number, Refuse(fmt.Sprintf("Start its server, or run RECOVER NODE %d if it is no longer a standby.", n.ID),
-			"cannot restart node %d: it does not answer (%s)", n.ID, n.Last.describeOutcome()))
+		s.out.reply(e.Number,
+			Refuse(fmt.Sprintf("Start its server, or run RECOVER NODE %d if it is no longer a standby.", n.ID),
+				"cannot restart node %d: it does not answer (%s)", n.ID, n.Last.describeOutcome()))
 	case !n.Access.CanStop():
 		s.out.reply(e.Number, Refuse("Restart the server on its host. Writes wait for a primary that returns within "+
 			"failover.restart_grace; for longer maintenance, run PAUSE FAILOVER first.",
 			"cannot restart node %d: its access is none", n.ID))
 	default:
-		s.beginOperation(operation{Kind: OpRestart, From: n.ID, To: cluster.NoNode, Standby: n.ID != s.primary, Drains: n.ID != s.primary, Request: e.Number,
+		s.beginOperation(operation{Kind: OpRestart, From: n.ID, To: cluster.NoNode, Standby: n.ID != s.primary,
+			Drains: n.ID != s.primary, Request: e.Number,
 			Unfinished: e.Unfinished})
 		if s.op.Drains {
 			n.Drains++ // Reads go to other nodes.
@@ -40,10 +42,12 @@ func (s *stepper) requestRestart(e Requested, n *nodeView) {
 // startStoppedNode needs no journal entry, because an interruption leaves nothing to undo.
 func (s *stepper) startStoppedNode(e Requested, n *nodeView) {
 	role := cluster.Standby
-	if n.ID == s.primary || (s.primary == cluster.NoNode && !slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.claimsPrimary() })) {
+	if n.ID == s.primary ||
+		(s.primary == cluster.NoNode && !slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.claimsPrimary() })) {
 		role = cluster.Primary
 	}
-	s.beginOperation(operation{Kind: OpRestart, Phase: phaseRestart, From: n.ID, To: cluster.NoNode, Standby: n.ID != s.primary, Request: e.Number})
+	s.beginOperation(operation{Kind: OpRestart, Phase: phaseRestart, From: n.ID, To: cluster.NoNode,
+		Standby: n.ID != s.primary, Request: e.Number})
 	s.progress("restart of node %d: starting its server, which is stopped", n.ID)
 	s.startAction(Action{Kind: Launch, Node: n.ID, To: s.restartUpstream(), Role: role, Force: true})
 }
@@ -61,7 +65,8 @@ func (s *stepper) noteFinalCommit(quiesced Done) {
 func (s *stepper) restartNode() {
 	s.op.Phase = phaseRestart
 	s.progress("restart of node %d: stopping its server and starting it again", s.op.From)
-	s.startAction(Action{Kind: Restart, Node: s.op.From, To: s.restartUpstream(), Senders: s.nodes.dispensableSenders(s.op.From, cluster.NoNode)})
+	s.startAction(Action{Kind: Restart, Node: s.op.From, To: s.restartUpstream(),
+		Senders: s.nodes.dispensableSenders(s.op.From, cluster.NoNode)})
 }
 
 // restartUpstream returns the node that the restarted node should stream from, or NoNode for a primary.

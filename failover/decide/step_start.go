@@ -59,7 +59,8 @@ func (s *stepper) findPrimary() (cluster.NodeID, string) {
 		if why := s.nodes.rejectionReason(); why != "" {
 			return cluster.NoNode, why
 		}
-		return cluster.NoNode, "no usable node is running as a primary; start the previous primary, or run PROMOTE NODE n FORCE"
+		return cluster.NoNode, "no usable node is running as a primary; start the previous primary, " +
+			"or run PROMOTE NODE n FORCE"
 	case 1:
 		return claims[0], ""
 	}
@@ -132,7 +133,8 @@ func (s *stepper) cause(kind string, from, to cluster.NodeID) cluster.Cause {
 // newSwitch describes a change of primary at the given position. pgherd can only presume that a promotion
 // which it has not performed is complete, because the old primary may have been rewound since.
 func (s *stepper) newSwitch(kind OpKind, from, to cluster.NodeID, at cluster.LSN, complete bool) cluster.Switch {
-	return cluster.Switch{LSN: at, Complete: complete, Presumed: complete && kind == OpExternal && from != to, Cause: s.cause(string(kind), from, to)}
+	return cluster.Switch{LSN: at, Complete: complete, Presumed: complete && kind == OpExternal && from != to,
+		Cause: s.cause(string(kind), from, to)}
 }
 
 func (s *stepper) endEpoch(w cluster.Switch) {

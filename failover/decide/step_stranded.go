@@ -37,7 +37,8 @@ func (s *stepper) trackStall(n *nodeView) {
 		n.Stall = stall{Since: s.now, Replayed: n.Last.Replayed, CheckedAt: s.now}
 	case n.Stall.Verdict != "" || n.Status != cluster.Up:
 	case s.config.AutoRecover != sections.AutoRecoverOff && !s.auto.paused && n.Access.HasHostAccess() && n.Stall.Lasting:
-		n.Stall.Verdict = fmt.Sprintf("does not stream from node %d, and has replayed no WAL for %v (failover.stall_timeout)", s.primary, s.config.StallTimeout)
+		n.Stall.Verdict = fmt.Sprintf("does not stream from node %d, "+
+			"and has replayed no WAL for %v (failover.stall_timeout)", s.primary, s.config.StallTimeout)
 	case s.now.Sub(n.Stall.CheckedAt) >= walCheckDelay:
 		n.Stall.CheckedAt = s.now
 		s.out.emit(Action{Kind: FindOldestWAL, Node: s.primary})
@@ -92,8 +93,10 @@ func (n *nodeView) unrecoveredSuffix() string {
 func (s *stepper) onOldestWAL(e Done) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		if e.Node == s.primary && s.isStalled(n) && n.Stall.CheckedAt.After(n.Stall.Since) && n.Last.Received < e.Result.OldestWAL {
-			n.Stall.Verdict = fmt.Sprintf("cannot stream again: it needs WAL from %s, but the WAL of node %d begins at %s", n.Last.Received, e.Node, e.Result.OldestWAL)
+		if e.Node == s.primary && s.isStalled(n) && n.Stall.CheckedAt.After(n.Stall.Since) &&
+			n.Last.Received < e.Result.OldestWAL {
+			n.Stall.Verdict = fmt.Sprintf("cannot stream again: it needs WAL from %s, but the WAL of node %d begins at %s",
+				n.Last.Received, e.Node, e.Result.OldestWAL)
 			s.updateStatus(n)
 		}
 	}
@@ -111,7 +114,8 @@ func (s *stepper) resetRestoreCommand(n *nodeView) {
 		n.RestoreReplacedSince = s.now
 	}
 	waited := s.now.Sub(n.RestoreReplacedSince)
-	settled := n.Last.Role == cluster.Primary || (s.nodes.streamsFrom(n, s.primary) && n.Last.Timeline == s.nodes[s.primary].Last.Timeline)
+	settled := n.Last.Role == cluster.Primary ||
+		(s.nodes.streamsFrom(n, s.primary) && n.Last.Timeline == s.nodes[s.primary].Last.Timeline)
 	if s.op == nil && ((settled && waited >= time.Second) || waited >= 2*s.config.SwitchoverTimeout) {
 		n.RestoreReplacedSince = s.now
 		s.out.emit(Action{Kind: ResetRestoreCommand, Node: n.ID})

@@ -39,8 +39,10 @@ func (s *stepper) onIntentSaved(e Done) {
 func (s *stepper) checkpoint(delay time.Duration) {
 	s.op.Phase = phaseCheckpoint
 	access := s.nodes[s.op.From].Access
-	a := Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To, CheckHost: access.HasHostAccess() || (access.CanStop() && s.op.Kind == OpSwitchover),
-		Force: s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart, Delay: delay, MaxBacklog: s.toleratedBacklog()}
+	a := Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To,
+		CheckHost: access.HasHostAccess() || (access.CanStop() && s.op.Kind == OpSwitchover),
+		Force:     s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart,
+		Delay: delay, MaxBacklog: s.toleratedBacklog()}
 	if s.op.Standby && s.primary != cluster.NoNode {
 		a.MinLimits = s.nodes[s.primary].Last.Limits
 	}
@@ -62,7 +64,8 @@ func (s *stepper) onCheckpointDone(e Done) {
 		s.progress("warning: could not log in to the host of node %d, so its server will keep running: %v", s.op.From, e.Err)
 	}
 	if tables := e.Result.Unlogged; len(tables) > 0 && s.op.Attempts == 0 {
-		s.progress("warning: unlogged tables are not replicated, and will be empty on node %d: %s", s.op.To, strings.Join(tables, ", "))
+		s.progress("warning: unlogged tables are not replicated, and will be empty on node %d: %s",
+			s.op.To, strings.Join(tables, ", "))
 	}
 	s.op.Phase = phaseQuiesce
 	s.op.Attempts++
@@ -71,7 +74,8 @@ func (s *stepper) onCheckpointDone(e Done) {
 		held = ""
 	}
 	s.progress("%s: %swaiting for sessions", s.op.Kind.title(), held)
-	s.startAction(Action{Kind: Quiesce, Node: s.op.From, ForUpgrade: s.op.Kind == OpUpgrade, Restarts: s.op.Kind == OpRestart && !s.op.Standby})
+	s.startAction(Action{Kind: Quiesce, Node: s.op.From, ForUpgrade: s.op.Kind == OpUpgrade,
+		Restarts: s.op.Kind == OpRestart && !s.op.Standby})
 }
 
 const (
@@ -97,7 +101,8 @@ func (o *operation) retriesQuiesce() bool {
 // remaining sessions, unless the request forbids that.
 func (s *stepper) onQuiesceDone(e Done) {
 	if e.Err != nil && s.op.retriesQuiesce() {
-		s.progress("transactions on node %d have not finished; the clients continue, and attempt %d of %d follows", s.op.From, s.op.Attempts+1, quiesceAttempts)
+		s.progress("transactions on node %d have not finished; the clients continue, and attempt %d of %d follows",
+			s.op.From, s.op.Attempts+1, quiesceAttempts)
 		s.checkpoint(quiesceRetryDelay)
 		return
 	}
@@ -125,7 +130,8 @@ func (s *stepper) onQuiesceDone(e Done) {
 	}
 	s.op.Phase = phaseStop
 	s.progress("switchover: stopping node %d", s.op.From)
-	s.startAction(Action{Kind: Stop, Node: s.op.From, To: s.op.To, Force: s.op.Force, Senders: s.nodes.dispensableSenders(s.op.From, s.op.To)})
+	s.startAction(Action{Kind: Stop, Node: s.op.From, To: s.op.To, Force: s.op.Force,
+		Senders: s.nodes.dispensableSenders(s.op.From, s.op.To)})
 }
 
 // onStopDone continues after the old primary has stopped. A clean shutdown gives its WAL a definite

@@ -24,7 +24,8 @@ type syncChange struct {
 // manageSyncNames updates the primary's synchronous_standby_names to the available standbys.
 func (k syncKeeper) manageSyncNames(p *nodeView) {
 	k.resumeSealCount(p)
-	if k.config.Synchronous == 0 || k.syncNames.change.Busy || (k.op != nil && k.op.Phase != phaseRejoin) || p.Status != cluster.Up {
+	if k.config.Synchronous == 0 || k.syncNames.change.Busy || (k.op != nil && k.op.Phase != phaseRejoin) ||
+		p.Status != cluster.Up {
 		return
 	}
 	if (k.config.SyncWALStore && k.waitingForStores(p)) || (!k.config.SyncWALStore && k.waitingForStandbys(p)) {
@@ -60,7 +61,8 @@ func (k syncKeeper) fixNewPrimarySyncNames(p *nodeView) {
 		return
 	}
 	if names, changed := k.nodes.satisfiableSyncNames(p); changed {
-		k.out.note("commits would wait forever on node %d: too few nodes match its synchronous_standby_names %s; setting it to %s",
+		k.out.note("commits would wait forever on node %d: too few nodes match its synchronous_standby_names %s; "+
+			"setting it to %s",
 			p.ID, sql.Literal(p.Last.SyncNames), sql.Literal(names))
 		k.out.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: names})
 	}
@@ -148,7 +150,8 @@ func (k syncKeeper) waitingForStores(p *nodeView) bool {
 		k.stores.quorumAt = k.now
 		return false
 	}
-	return connected == 0 || k.now.Sub(k.stores.quorumAt) < storeReturnTimeout || k.now.Sub(k.primaryReturnedAt()) < storeReturnTimeout
+	return connected == 0 || k.now.Sub(k.stores.quorumAt) < storeReturnTimeout ||
+		k.now.Sub(k.primaryReturnedAt()) < storeReturnTimeout
 }
 
 // initialSyncNames returns the synchronous_standby_names to set on the candidate before its promotion,

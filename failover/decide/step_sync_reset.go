@@ -32,7 +32,8 @@ func (k syncKeeper) recordSyncNames(names string) {
 // reports whether it started a reset.
 func (k syncKeeper) resetSyncNames(n *nodeView) bool {
 	switch {
-	case k.config.Synchronous > 0 || len(k.syncNames.written) == 0 || n.SyncNamesReset || k.syncNames.change.Busy || n.isForeignTo(k.systemID):
+	case k.config.Synchronous > 0 || len(k.syncNames.written) == 0 || n.SyncNamesReset ||
+		k.syncNames.change.Busy || n.isForeignTo(k.systemID):
 	case n.Last.Outcome != Alive || n.Last.Partial || n.Status == cluster.Recovering || k.now.Before(n.NextResetAt):
 	case !slices.Contains(k.syncNames.written, n.Last.SyncNames):
 		k.markSyncNamesReset(n)

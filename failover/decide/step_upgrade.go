@@ -56,7 +56,8 @@ func (s *stepper) requestUpgrade(e Requested) {
 		}
 		s.op.Phase = phaseRevert
 		s.progress("upgrade: stopping the new server, and starting the old one on node %d if it is intact", s.primary)
-		s.startAction(Action{Kind: Revert, Node: s.primary, History: cluster.History{SystemID: s.systemID}, Major: s.upgrade.Major})
+		s.startAction(Action{Kind: Revert, Node: s.primary, History: cluster.History{SystemID: s.systemID},
+			Major: s.upgrade.Major})
 	}
 }
 
@@ -114,7 +115,8 @@ func (s *stepper) stopForUpgrade() {
 	if standbys := s.op.Upgrade.Standbys; len(standbys) > 0 {
 		needed = standbys[0]
 	}
-	s.startAction(Action{Kind: Stop, Node: s.op.From, To: needed, ForUpgrade: true, Senders: s.nodes.dispensableSenders(s.op.From, needed)})
+	s.startAction(Action{Kind: Stop, Node: s.op.From, To: needed, ForUpgrade: true,
+		Senders: s.nodes.dispensableSenders(s.op.From, needed)})
 }
 
 func (s *stepper) onStoppedForUpgrade(e Done) {
@@ -160,7 +162,8 @@ func (s *stepper) onFinalWALReplayed(e Done) {
 
 func (s *stepper) recordUpgrade() {
 	op := s.op
-	s.upgrade = &cluster.Upgrade{Since: s.now, Major: s.nodes[op.From].Last.Major, Final: cluster.FinalWAL{Timeline: s.wal.highWater.Timeline, LSN: op.OldEnd}}
+	s.upgrade = &cluster.Upgrade{Since: s.now, Major: s.nodes[op.From].Last.Major,
+		Final: cluster.FinalWAL{Timeline: s.wal.highWater.Timeline, LSN: op.OldEnd}}
 	op.Phase, op.Next = phaseRecord, s.record()
 	op.Next.Journal, op.Next.HighWaterMark.End = nil, op.OldEnd
 	s.startAction(Action{Kind: Save, Record: &op.Next})
@@ -173,7 +176,8 @@ func (s *stepper) onStartRecorded(e Done) {
 		return
 	}
 	s.journal, s.wal.highWater.End = nil, s.upgrade.Final.LSN
-	s.progress("node %d is stopped, and writes wait; upgrade it, start the new server on port %d, and run FINISH UPGRADE", s.primary, s.nodes[s.primary].Port)
+	s.progress("node %d is stopped, and writes wait; upgrade it, start the new server on port %d, "+
+		"and run FINISH UPGRADE", s.primary, s.nodes[s.primary].Port)
 	s.out.reply(s.op.Request, nil)
 	s.awaitAdministrator()
 }
@@ -217,7 +221,8 @@ func (s *stepper) abortUpgrade(cause error) {
 func (s *stepper) advanceUpgrade() {
 	switch op := s.op; {
 	case op == nil && s.upgrade != nil:
-		s.out.note("a major upgrade of node %d is in progress, so writes wait; run FINISH UPGRADE or CANCEL UPGRADE", s.primary)
+		s.out.note("a major upgrade of node %d is in progress, so writes wait; run FINISH UPGRADE or CANCEL UPGRADE",
+			s.primary)
 		s.awaitAdministrator()
 	case op == nil || op.Kind != OpUpgrade:
 	case op.Phase == phaseProbe && s.upgradedNodeHasReported():
@@ -228,7 +233,8 @@ func (s *stepper) advanceUpgrade() {
 		}
 	case op.Phase == phaseRejoin && len(op.Pending) == 0:
 		// Other members do not report when their sessions have left a standby, so they get the full time.
-		if s.config.Members <= 1 || s.nodes.listedCount() == 1 || s.now.Sub(s.nodes[op.From].Since) >= s.config.QuiesceTimeout() {
+		if s.config.Members <= 1 || s.nodes.listedCount() == 1 ||
+			s.now.Sub(s.nodes[op.From].Since) >= s.config.QuiesceTimeout() {
 			s.retireOldStandbys()
 		}
 	}
@@ -271,18 +277,22 @@ func (s *stepper) verifyUpgraded() {
 	}
 	switch {
 	case s.nodes.listedCount() == 1:
-		s.progress("upgrade: comparing the tables of node %d, which runs PostgreSQL %d, with those that it had", p.ID, p.Last.Major)
+		s.progress("upgrade: comparing the tables of node %d, which runs PostgreSQL %d, with those that it had",
+			p.ID, p.Last.Major)
 	case reference == cluster.NoNode:
 		s.progress("warning: no standby has all of the old cluster's data, so the new server's tables are not verified")
 	default:
-		s.progress("upgrade: comparing the tables of node %d, which runs PostgreSQL %d, with those of node %d", p.ID, p.Last.Major, reference)
+		s.progress("upgrade: comparing the tables of node %d, which runs PostgreSQL %d, with those of node %d",
+			p.ID, p.Last.Major, reference)
 	}
-	s.startAction(Action{Kind: Verify, Node: p.ID, To: reference, History: cluster.History{SystemID: u.SystemID}, Force: u.Forced, SyncNames: u.SyncNames})
+	s.startAction(Action{Kind: Verify, Node: p.ID, To: reference, History: cluster.History{SystemID: u.SystemID},
+		Force: u.Forced, SyncNames: u.SyncNames})
 }
 
 func (s *stepper) checkUpgraded(p *nodeView, reference cluster.NodeID) error {
 	const prefix = "cannot finish the upgrade: "
-	start := fmt.Sprintf("Start the upgraded server at %s with a pg_hba.conf that admits the monitor's role, or run CANCEL UPGRADE.", p.Address())
+	start := fmt.Sprintf("Start the upgraded server at %s with a pg_hba.conf that admits the monitor's role, "+
+		"or run CANCEL UPGRADE.", p.Address())
 	switch {
 	case s.probeFailure() != "":
 		return Refuse(start, prefix+"node %d does not answer (%s)", p.ID, s.probeFailure())
@@ -291,7 +301,8 @@ func (s *stepper) checkUpgraded(p *nodeView, reference cluster.NodeID) error {
 	case p.Last.Role != cluster.Primary:
 		return Refuse(start, prefix+"node %d is in recovery", p.ID)
 	case p.Last.Major <= s.upgrade.Major:
-		return Refuse(start, prefix+"node %d runs PostgreSQL %d, which is not later than %d", p.ID, p.Last.Major, s.upgrade.Major)
+		return Refuse(start, prefix+"node %d runs PostgreSQL %d, which is not later than %d",
+			p.ID, p.Last.Major, s.upgrade.Major)
 	case reference == cluster.NoNode && !s.op.Upgrade.Forced && s.nodes.listedCount() > 1:
 		return Refuse("Start a standby, or check the data yourself and run FINISH UPGRADE FORCE.",
 			prefix+"no standby with all of the old cluster's data answers, so the new server cannot be verified")
@@ -319,7 +330,8 @@ func (s *stepper) onVerified(e Done) {
 	case s.op.Upgrade.Forced:
 		s.progress("warning: accepting node %d although %s", e.Node, differences)
 	default:
-		s.abortUpgrade(Refuse("If pg_upgrade has failed, repeat it or run CANCEL UPGRADE. FINISH UPGRADE FORCE accepts the server as it is.",
+		s.abortUpgrade(Refuse("If pg_upgrade has failed, repeat it or run CANCEL UPGRADE. "+
+			"FINISH UPGRADE FORCE accepts the server as it is.",
 			"cannot finish the upgrade: node %d is not proven to have all data: %s", e.Node, differences))
 		return
 	}
@@ -356,9 +368,10 @@ func (s *stepper) onFinalWALWithdrawn(e Done) {
 
 // adoptUpgraded begins the new cluster's first epoch, and forgets all that refers to the old cluster's WAL.
 func (s *stepper) adoptUpgraded() {
-	s.endEpoch(cluster.Switch{LSN: s.upgrade.Final.LSN, Complete: true, Presumed: s.op.Upgrade.Forced, UpgradedFrom: s.systemID,
-		Cause: s.cause(string(OpUpgrade), s.primary, s.primary)})
-	s.systemID, s.wal, s.primaryRun, s.syncNames.change, s.stores.quorumAt = s.op.Upgrade.SystemID, walMarks{}, primaryRun{}, syncChange{}, s.now
+	s.endEpoch(cluster.Switch{LSN: s.upgrade.Final.LSN, Complete: true, Presumed: s.op.Upgrade.Forced,
+		UpgradedFrom: s.systemID, Cause: s.cause(string(OpUpgrade), s.primary, s.primary)})
+	s.systemID, s.wal, s.primaryRun = s.op.Upgrade.SystemID, walMarks{}, primaryRun{}
+	s.syncNames.change, s.stores.quorumAt = syncChange{}, s.now
 	awaited := s.sync.set.Acks > 0
 	s.sync = (syncState{})
 	if awaited {
@@ -367,7 +380,8 @@ func (s *stepper) adoptUpgraded() {
 	s.sync.set = s.syncKeeper().setAfterPromotion(s.primary, s.op.Upgrade.SyncNames)
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		n.Fault, n.Diverged, n.Forked, n.NeedsRepoint, n.MaxReplayed, n.RecentEnds, n.FormerSlots = fault{}, false, false, false, 0, [2]timedLSN{}, nil
+		n.Fault, n.Diverged, n.Forked, n.NeedsRepoint = fault{}, false, false, false
+		n.MaxReplayed, n.RecentEnds, n.FormerSlots = 0, [2]timedLSN{}, nil
 	}
 }
 
@@ -448,20 +462,24 @@ func (s *stepper) resumeOldPrimary() {
 func (s *stepper) cancelByFailover(why string) {
 	op, p := s.op, &s.nodes[s.primary]
 	if s.nodes.listedCount() == 1 {
-		s.abortUpgrade(Refuse("Restore the old cluster at its address and try again, or complete the upgrade and run FINISH UPGRADE.",
+		s.abortUpgrade(Refuse("Restore the old cluster at its address and try again, "+
+			"or complete the upgrade and run FINISH UPGRADE.",
 			"cannot cancel the upgrade: node %d, the only node, cannot return: %s", p.ID, why))
 		return
 	}
 	if s.standbyWithFinalWAL() == cluster.NoNode && !op.Upgrade.Forced {
-		s.abortUpgrade(Refuse(hintCancelForce, "cannot cancel the upgrade: no standby with all WAL answers, and node %d cannot return: %s", p.ID, why))
+		s.abortUpgrade(Refuse(hintCancelForce,
+			"cannot cancel the upgrade: no standby with all WAL answers, and node %d cannot return: %s", p.ID, why))
 		return
 	}
 	s.progress("node %d cannot return, so a standby is promoted: %s", p.ID, why)
 	if s.isForeign(p) { // The new cluster's positions say nothing about what the failover loses.
-		p.Last = Report{Began: s.now, Outcome: Refused, SystemID: s.systemID, Timeline: s.upgrade.Final.Timeline, Received: s.upgrade.Final.LSN}
+		p.Last = Report{Began: s.now, Outcome: Refused, SystemID: s.systemID, Timeline: s.upgrade.Final.Timeline,
+			Received: s.upgrade.Final.LSN}
 	}
 	p.Last.Detail = "its upgrade was canceled"
-	s.beginFailover(operation{To: cluster.NoNode, Force: true, OldEnd: s.upgrade.Final.LSN, Request: op.Request, Upgrade: op.Upgrade})
+	s.beginFailover(operation{To: cluster.NoNode, Force: true, OldEnd: s.upgrade.Final.LSN, Request: op.Request,
+		Upgrade: op.Upgrade})
 }
 
 const hintCancelForce = "Start a standby that has all WAL, or run CANCEL UPGRADE FORCE and lose what the others lack."
@@ -471,5 +489,7 @@ func (s *stepper) checkFinalWAL(end cluster.LSN) error {
 	if s.upgrade == nil || s.op.Upgrade.Forced || end >= s.upgrade.Final.LSN {
 		return nil
 	}
-	return Refuse(hintCancelForce, "cannot cancel the upgrade: node %d has WAL only up to %s, but the old primary's ends at %s", s.op.To, end, s.upgrade.Final.LSN)
+	return Refuse(hintCancelForce,
+		"cannot cancel the upgrade: node %d has WAL only up to %s, but the old primary's ends at %s",
+		s.op.To, end, s.upgrade.Final.LSN)
 }

@@ -37,7 +37,8 @@ func (s *State) storageFault(p *nodeView) string {
 	case p.Last.Damaged && lasted >= min(damageTimeout, s.config.StallTimeout):
 		return "cannot open its files: " + p.Last.Detail
 	case !p.Last.Damaged && lasted >= s.config.StallTimeout:
-		return fmt.Sprintf("cannot commit: a WAL write has been blocked for %v (failover.stall_timeout)", s.config.StallTimeout)
+		return fmt.Sprintf("cannot commit: a WAL write has been blocked for %v (failover.stall_timeout)",
+			s.config.StallTimeout)
 	}
 	return ""
 }
@@ -56,7 +57,8 @@ func (s *stepper) replaceable(p *nodeView) bool {
 // flushed. If the disk hangs, the next probes see that commit wait. flushed is the position in the
 // previous report.
 func (s *stepper) requestTestCommit(p *nodeView, flushed cluster.LSN) {
-	if d := p.Last.Disk; d.Writes && !d.WritesWAL && p.Last.Flushed == flushed && s.op == nil && !s.now.Before(p.NextActionAt) {
+	d := p.Last.Disk
+	if d.Writes && !d.WritesWAL && p.Last.Flushed == flushed && s.op == nil && !s.now.Before(p.NextActionAt) {
 		p.NextActionAt = s.now.Add(repeatActionInterval)
 		s.out.emit(Action{Kind: Flush, Node: p.ID})
 	}
@@ -97,6 +99,6 @@ func (s *State) hungReason(n *nodeView) string {
 	if !n.Flush.Hung {
 		return ""
 	}
-	return fmt.Sprintf("is connected, but has flushed no WAL for %v (failover.stall_timeout); check its disk, because commits "+
-		"that wait for this standby are blocked", s.config.StallTimeout)
+	return fmt.Sprintf("is connected, but has flushed no WAL for %v (failover.stall_timeout); check its disk, "+
+		"because commits that wait for this standby are blocked", s.config.StallTimeout)
 }

@@ -92,7 +92,8 @@ func (nodes nodeList) proveLink(n *nodeView) {
 	}
 	l, from, twins := &n.Link, &nodes[n.Link.From], 0
 	for _, f := range from.Last.Followers {
-		if f.PID != row.PID && f.Name == row.Name && f.User == row.User && f.Slot == row.Slot && f.Started.Sub(row.Started).Abs() < startTolerance {
+		if f.PID != row.PID && f.Name == row.Name && f.User == row.User && f.Slot == row.Slot &&
+			f.Started.Sub(row.Started).Abs() < startTolerance {
 			twins++
 		}
 	}
@@ -100,7 +101,9 @@ func (nodes nodeList) proveLink(n *nodeView) {
 		l.Proven, l.DoubtedAt = false, from.FollowersAt
 	}
 	l.Twins = twins
-	l.Proven = l.Proven || (n.Last.Outcome == Alive && n.FollowersAt.After(l.DoubtedAt) && (row.startedBy(n.Last.Receiver) || nodes.isOnlySender(n, from)))
+	l.Proven = l.Proven ||
+		(n.Last.Outcome == Alive && n.FollowersAt.After(l.DoubtedAt) &&
+			(row.startedBy(n.Last.Receiver) || nodes.isOnlySender(n, from)))
 }
 
 // isOnlySender reports whether n's sender is the only one that n can have. That proves a link whose start
@@ -111,14 +114,15 @@ func (nodes nodeList) isOnlySender(n, from *nodeView) bool {
 	rival := func(f Follower) bool {
 		return f.PID != n.Link.Sender && f.agreesWith(r) && nodes.provenStandby(from.ID, f.PID) == nil
 	}
-	return r.Host == from.Host && r.Port == from.Port && !from.FollowersAt.Before(n.Link.FirstSeen) && !n.Link.lostSender() &&
-		!slices.ContainsFunc(from.Last.Followers, rival)
+	return r.Host == from.Host && r.Port == from.Port && !from.FollowersAt.Before(n.Link.FirstSeen) &&
+		!n.Link.lostSender() && !slices.ContainsFunc(from.Last.Followers, rival)
 }
 
 // hasBetterSender reports whether n's link is unproven, and a free sender of the same node would prove one.
 func (nodes nodeList) hasBetterSender(n *nodeView) bool {
 	return !n.Link.Proven && slices.ContainsFunc(nodes[n.Link.From].Last.Followers, func(f Follower) bool {
-		return f.agreesWith(n.Last.Receiver) && f.startedBy(n.Last.Receiver) && nodes.standbyOfSender(n.Link.From, f.PID) == nil
+		return f.agreesWith(n.Last.Receiver) && f.startedBy(n.Last.Receiver) &&
+			nodes.standbyOfSender(n.Link.From, f.PID) == nil
 	})
 }
 
@@ -321,9 +325,10 @@ func (nodes nodeList) dispensableSenders(from, to cluster.NodeID) (pids []int) {
 // upstreamUnresolved reports whether n streams from an unknown node and more probes may identify it:
 // either a live node has not reported since the stream appeared, or the stream was seen only once.
 func (nodes nodeList) upstreamUnresolved(n *nodeView) bool {
-	return n.Link.PID != 0 && n.Link.From == cluster.NoNode && (!n.Link.Confirmed || slices.ContainsFunc(nodes, func(other nodeView) bool {
-		return other.ID != n.ID && other.Last.Outcome == Alive && other.FollowersAt.Before(n.Link.FirstSeen)
-	}))
+	return n.Link.PID != 0 && n.Link.From == cluster.NoNode &&
+		(!n.Link.Confirmed || slices.ContainsFunc(nodes, func(other nodeView) bool {
+			return other.ID != n.ID && other.Last.Outcome == Alive && other.FollowersAt.Before(n.Link.FirstSeen)
+		}))
 }
 
 // probeForUpstream requests the probes that are needed to identify n's upstream node.

@@ -30,11 +30,13 @@ func (c *promotionCheck) checkSyncNames() {
 			appNames = append(appNames, n.futureAppName(setting))
 		}
 	}
-	if need, have := cluster.RequiredAcks(setting), countSyncNames(setting, appNames); have < need && c.config.Synchronous == 0 {
+	need, have := cluster.RequiredAcks(setting), countSyncNames(setting, appNames)
+	if have < need && c.config.Synchronous == 0 {
 		c.add(permanent, fmt.Sprintf("On node %d, run ALTER SYSTEM SET synchronous_standby_names = %s, then SELECT "+
 			"pg_reload_conf(). Or set failover.synchronous to let pgherd manage the setting.",
 			c.n.ID, sql.Literal(formatSyncNames(need, appNames))),
-			"commits would wait forever: synchronous_standby_names on node %d is %s, but the other nodes' application names are %s",
+			"commits would wait forever: synchronous_standby_names on node %d is %s, "+
+				"but the other nodes' application names are %s",
 			c.n.ID, sql.Literal(setting), strings.Join(appNames, ", "))
 	}
 }
@@ -82,12 +84,13 @@ func (s *State) commitStallReason(p *nodeView) string {
 			"hosts, or check wal.dir",
 			p.Last.Acks, strings.Join(p.Last.SyncStores, ", "), have)
 	case s.config.Synchronous > 0 && s.config.SynchronousStrict && !s.config.SyncWALStore && have == 0:
-		return "commits wait because no synchronous standby is connected (failover.synchronous_strict); bring a standby back, " +
-			"or turn that key off and reload"
+		return "commits wait because no synchronous standby is connected (failover.synchronous_strict); " +
+			"bring a standby back, or turn that key off and reload"
 	case s.config.Synchronous > 0:
 		return ""
 	}
-	return fmt.Sprintf("commits wait for %d synchronous standbys (synchronous_standby_names = %s), but only %d are connected; "+
+	return fmt.Sprintf("commits wait for %d synchronous standbys (synchronous_standby_names = %s), "+
+		"but only %d are connected; "+
 		"bring standbys back, or change that setting on node %d", p.Last.Acks, sql.Literal(p.Last.SyncNames), have, p.ID)
 }
 

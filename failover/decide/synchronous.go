@@ -59,7 +59,8 @@ func (k syncKeeper) updateSync(r Report) {
 	switch {
 	case now.Acks == 0, before.Acks == 0, syncCovers(now, both):
 		k.sync.set, k.sync.barrier = now, 0
-	case !syncCovers(now, k.sync.reported), !containsAll(strangers, k.sync.unknownSenders): // A standby has just left the set.
+	case !syncCovers(now, k.sync.reported), !containsAll(strangers, k.sync.unknownSenders):
+		// A standby has just left the set.
 		k.sync.set, k.sync.barrier = both, r.Received
 		// Probe soon, because a failover may be refused until the barrier is passed.
 		k.out.emit(Action{Kind: Probe, Node: k.primary})
@@ -176,7 +177,8 @@ func withIdentified(set cluster.Synchronous, id cluster.NodeID) cluster.Synchron
 
 // syncCovers reports whether every commit acknowledged under b is also on enough members of a.
 func syncCovers(a, b cluster.Synchronous) bool {
-	return a.Acks <= b.Acks && a.Others >= b.Others && containsAll(a.Members, b.Members) && containsAll(a.WALStores, b.WALStores)
+	return a.Acks <= b.Acks && a.Others >= b.Others && containsAll(a.Members, b.Members) &&
+		containsAll(a.WALStores, b.WALStores)
 }
 
 func containsAll[T comparable](all, some []T) bool {
@@ -185,7 +187,8 @@ func containsAll[T comparable](all, some []T) bool {
 
 // mergeSync returns a set that covers both a and b.
 func mergeSync(a, b cluster.Synchronous) cluster.Synchronous {
-	return cluster.Synchronous{Acks: min(a.Acks, b.Acks), Members: union(a.Members, b.Members), Others: max(a.Others, b.Others), WALStores: union(a.WALStores, b.WALStores)}
+	return cluster.Synchronous{Acks: min(a.Acks, b.Acks), Members: union(a.Members, b.Members),
+		Others: max(a.Others, b.Others), WALStores: union(a.WALStores, b.WALStores)}
 }
 
 func union[T cmp.Ordered](a, b []T) []T {
@@ -231,17 +234,21 @@ func (e election) checkQuorum(found []candidate) error {
 		return nil
 	}
 	if len(missing) == 0 {
-		return Refuse("List those standbys in nodes, or give them an application_name that synchronous_standby_names does not "+
+		return Refuse("List those standbys in nodes, "+
+			"or give them an application_name that synchronous_standby_names does not "+
 			"match. If the primary is gone, run PROMOTE NODE n FORCE and lose the commits that only they have.",
 			"commits waited for %d of the synchronous standbys, and %d of those standbys are not pgherd nodes: "+
 				"they may have commits that no reachable standby has",
 			e.sync.set.Acks, e.sync.set.Others)
 	}
-	hint := fmt.Sprintf("Start %s, or run PROMOTE NODE n FORCE and lose the commits that exist only there.", strings.Join(missing, " or "))
+	hint := fmt.Sprintf("Start %s, or run PROMOTE NODE n FORCE and lose the commits that exist only there.",
+		strings.Join(missing, " or "))
 	if len(e.sync.set.WALStores) == 0 && slices.Equal(e.sync.set.Members, []cluster.NodeID{e.primary}) {
-		return Refuse(hint, "node %d had no up-to-date synchronous standby when it failed: it may have commits that no standby has", e.primary)
+		return Refuse(hint,
+			"node %d had no up-to-date synchronous standby when it failed: it may have commits that no standby has", e.primary)
 	}
 	return Refuse(hint,
-		"commits waited for %d of %d synchronous standbys, and some commits may exist only on %s, which did not report a WAL position",
+		"commits waited for %d of %d synchronous standbys, and some commits may exist only on %s, "+
+			"which did not report a WAL position",
 		e.sync.set.Acks, len(e.sync.set.Members)+len(e.sync.set.WALStores)+e.sync.set.Others, strings.Join(missing, " and "))
 }

@@ -133,7 +133,8 @@ func (w *walMarks) compareWithHighWater(p *nodeView) (faultKind, string) {
 	case later && p.Last.Partial:
 		return faultUnverified, ""
 	case later:
-		text := fmt.Sprintf("has changed from timeline %d to timeline %d, as happens after a restore", w.highWater.Timeline, p.Last.Timeline)
+		text := fmt.Sprintf("has changed from timeline %d to timeline %d, as happens after a restore",
+			w.highWater.Timeline, p.Last.Timeline)
 		if fork, _ := cluster.Fork(p.Last.history(), w.highWater); fork < w.highWater.End {
 			text += fmt.Sprintf(", and lacks the WAL from %s to %s", fork, w.highWater.End)
 		}
@@ -160,7 +161,8 @@ func (s *stepper) raiseHighWater(p *nodeView) {
 		s.wal.highWater.Ancestors = before.Ancestors
 	}
 	s.primaryRun.interrupted = s.primaryRun.interrupted || s.wal.highWater.Started.Differs(before.Started)
-	if s.wal.highWater.Started != before.Started || (s.wal.highWater.End != s.wal.highWaterSaved.lsn && s.now.Sub(s.wal.highWaterSaved.at) >= highWaterSaveInterval) {
+	if s.wal.highWater.Started != before.Started ||
+		(s.wal.highWater.End != s.wal.highWaterSaved.lsn && s.now.Sub(s.wal.highWaterSaved.at) >= highWaterSaveInterval) {
 		s.save()
 	}
 }
@@ -181,7 +183,8 @@ func (s *stepper) markSeenNotAhead(p *nodeView) {
 func (s *stepper) markForked(p *nodeView) {
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		tainted := p.Last.Resumed > 0 && s.nodes.streamsFrom(n, p.ID) && n.Last.Replayed > p.Last.Resumed && n.Last.Received <= p.Last.Received
+		tainted := p.Last.Resumed > 0 && s.nodes.streamsFrom(n, p.ID) && n.Last.Replayed > p.Last.Resumed &&
+			n.Last.Received <= p.Last.Received
 		if (n.ID == p.ID || (tainted && n.Last.Received < s.wal.highWater.End)) && !n.Forked {
 			n.Forked = true
 			s.save()
@@ -192,7 +195,8 @@ func (s *stepper) markForked(p *nodeView) {
 // handleFault handles a primary that has a fault, and reports whether a failover is ruled out.
 func (s *stepper) handleFault(p *nodeView) bool {
 	switch promoted := s.histories().externalPrimaryWithStandbys(s.candidates()); {
-	case p.Fault.Kind == faultReplaced && s.nodes.listedCount() == 1 && p.Last.Outcome == Alive && p.Last.Role == cluster.Primary:
+	case p.Fault.Kind == faultReplaced && s.nodes.listedCount() == 1 && p.Last.Outcome == Alive &&
+		p.Last.Role == cluster.Primary:
 		// With one node, there is no other server that clients could have meant.
 		s.noteReplaced(p.Last.SystemID)
 		s.systemID, s.wal.highWater = p.Last.SystemID, cluster.History{}
@@ -201,12 +205,14 @@ func (s *stepper) handleFault(p *nodeView) bool {
 		s.noteOnce(fmt.Sprintf("node %d %s; it remains the primary in a new epoch", p.ID, p.Fault.Text))
 		s.acceptAsPrimary(p.ID, 0)
 	case p.Fault.Kind == faultContested && promoted != cluster.NoNode && p.Flag == cluster.AllowToFailover:
-		s.noteOnce(fmt.Sprintf("node %d is no longer the primary: the standbys follow node %d, which was promoted outside pgherd", p.ID, promoted))
+		s.noteOnce(fmt.Sprintf("node %d is no longer the primary: the standbys follow node %d, "+
+			"which was promoted outside pgherd", p.ID, promoted))
 		s.acceptAsPrimary(promoted, 0)
 	case p.Fault.ambiguous(), p.Fault.Kind == faultRolledBack && s.wal.highWater.Timeline == 0:
 		// Without a high-water mark, no standby is known to have all WAL.
-		s.setStatus(p.ID, cluster.Quarantine, fmt.Sprintf("%s; writes wait until you choose which history to keep: run PROMOTE NODE "+
-			"%d FORCE to keep this node's, or PROMOTE NODE n FORCE to keep that of node n", p.Fault.Text, p.ID))
+		s.setStatus(p.ID, cluster.Quarantine,
+			fmt.Sprintf("%s; writes wait until you choose which history to keep: run PROMOTE NODE "+
+				"%d FORCE to keep this node's, or PROMOTE NODE n FORCE to keep that of node n", p.Fault.Text, p.ID))
 	case p.Fault.Kind == faultReplaced && (len(s.candidates()) == 0 || s.now.Sub(p.Fault.Since) < s.config.RestartGrace):
 		s.setStatus(p.ID, cluster.Down, p.Fault.Text)
 		s.noteForeignState()
@@ -223,15 +229,18 @@ func (s *stepper) isFaultTolerated(p *nodeView) bool {
 	if p.Last.Outcome != Alive || p.Last.Role != cluster.Primary {
 		return false
 	}
-	only := p.Flag == cluster.AlwaysPrimary || !slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.ID != p.ID && !n.isRemoved() })
+	only := p.Flag == cluster.AlwaysPrimary ||
+		!slices.ContainsFunc(s.nodes, func(n nodeView) bool { return n.ID != p.ID && !n.isRemoved() })
 	switch p.Fault.Kind {
 	case faultRolledBack, faultContested:
 		return only
 	case faultRestored:
 		diverges := func(n nodeView) bool {
-			return n.isLiveStandby() && !n.Diverged && cluster.Compare(n.Last.history().UpTo(n.Last.Replayed), p.Last.history()) == cluster.Diverged
+			return n.isLiveStandby() && !n.Diverged &&
+				cluster.Compare(n.Last.history().UpTo(n.Last.Replayed), p.Last.history()) == cluster.Diverged
 		}
-		return only || s.auto.paused || !s.config.Auto || (!p.Last.history().Lacks(s.wal.highWater) && !slices.ContainsFunc(s.nodes, diverges))
+		return only || s.auto.paused || !s.config.Auto ||
+			(!p.Last.history().Lacks(s.wal.highWater) && !slices.ContainsFunc(s.nodes, diverges))
 	}
 	return false
 }

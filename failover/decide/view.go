@@ -61,7 +61,8 @@ func (s *State) AwaitsQuorum(id cluster.NodeID) bool {
 	if s.config.Synchronous > 0 {
 		return s.config.priority(id) > 0 && n.Last.Delay == 0
 	}
-	return p.Last.Acks == 1 && cluster.MatchesStandbyNames(p.Last.SyncNames, n.futureAppName(p.Last.SyncNames)) && n.Last.Delay == 0
+	return p.Last.Acks == 1 && cluster.MatchesStandbyNames(p.Last.SyncNames, n.futureAppName(p.Last.SyncNames)) &&
+		n.Last.Delay == 0
 }
 
 // Changes lists the recorded changes of primary, oldest first, followed by any operation in progress.

@@ -27,8 +27,9 @@ type StoredWAL struct {
 	Timeline cluster.Timeline `json:"Timeline"`
 	Begin    cluster.LSN      `json:"Begin"` // Begin is the start of the stored WAL, at a segment boundary.
 	End      cluster.LSN      `json:"End"`
-	Host     string           `json:"Host"` // Host is where nodes fetch the WAL. "" means the address from which they see pgherd connect.
-	Port     string           `json:"Port"`
+	// Host is where nodes fetch the WAL. "" means the address from which they see pgherd connect.
+	Host string `json:"Host"`
+	Port string `json:"Port"`
 }
 
 // WithWALStores returns c with the WAL store settings of l. Synchronous stores imply Synchronous >= 1.
@@ -53,7 +54,10 @@ func (r *Report) MarkWALStores(l StoreInfo) {
 		f.IsSyncStore = f.IsStore && reachable && l.Synchronous()
 	}
 	if r.Role == cluster.Primary && !r.Partial {
-		r.SyncStores = slices.DeleteFunc(cluster.StandbyNames(r.SyncNames), func(name string) bool { isStore, _ := l.Find(name); return !isStore })
+		r.SyncStores = slices.DeleteFunc(cluster.StandbyNames(r.SyncNames), func(name string) bool {
+			isStore, _ := l.Find(name)
+			return !isStore
+		})
 		slices.Sort(r.SyncStores)
 		r.HighestSeal = l.HighestSeal(r.Timeline)
 	}
@@ -118,7 +122,9 @@ func storeQuorum(stores int) int { return stores/2 + 1 }
 // withStores returns r with the WAL stores that can continue its WAL without a gap. A store and a
 // standby on the same timeline have received the same stream, so their WAL agrees where it overlaps.
 func (r Result) withStores(stores []StoredWAL) Result {
-	r.Stores = slices.DeleteFunc(slices.Clone(stores), func(k StoredWAL) bool { return k.SystemID != r.SystemID || k.Begin > r.Received })
+	r.Stores = slices.DeleteFunc(slices.Clone(stores), func(k StoredWAL) bool {
+		return k.SystemID != r.SystemID || k.Begin > r.Received
+	})
 	return r
 }
 
