@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/server/internal/lifetime"
 	"github.com/pgherd/pgherd/server/internal/stats"
 )
@@ -34,14 +35,7 @@ func (s *session) holdAccount() (release func()) {
 
 // forgetAccounts discards what is kept for the accounts and databases that have ended, until ctx ends.
 func (s *Server) forgetAccounts(ctx context.Context) {
-	ticker := time.NewTicker(forgetInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range sleep.Every(ctx, forgetInterval) {
 		if s.forgetEnded(ctx) != nil {
 			return // The event loops have stopped.
 		}

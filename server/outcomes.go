@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/activity"
@@ -64,17 +65,11 @@ func (w *outcomeWatch) exclusively(ctx context.Context, f func() error) error {
 
 // watchOutcomes runs a round every outcomePeriod until ctx ends.
 func (s *Server) watchOutcomes(ctx context.Context) {
-	tick := time.NewTicker(outcomePeriod)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			_ = s.outcomes.exclusively(context.WithoutCancel(ctx), func() error { s.outcomes.nodes.Close(); return nil })
-			return
-		case <-tick.C:
-			_ = s.outcomes.exclusively(ctx, func() error { return s.judgeOutcomes(ctx, false) }) // An error means that pgherd is stopping.
-		}
+	for range sleep.Every(ctx, outcomePeriod) {
+		// An error means that pgherd is stopping.
+		_ = s.outcomes.exclusively(ctx, func() error { return s.judgeOutcomes(ctx, false) })
 	}
+	_ = s.outcomes.exclusively(context.WithoutCancel(ctx), func() error { s.outcomes.nodes.Close(); return nil })
 }
 
 // Outcomes returns the result of the last round. It does not block.

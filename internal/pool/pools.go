@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/text"
 )
 
@@ -323,15 +324,8 @@ func awaitAll(ctx context.Context, resumed <-chan struct{}, pools []*Pool, condi
 }
 
 func (p *Pools) reap() {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-p.ctx.Done():
-			return
-		case <-ticker.C:
-			p.reapOnce(p.ticks.Add(1))
-		}
+	for range sleep.Every(p.ctx, time.Second) {
+		p.reapOnce(p.ticks.Add(1))
 	}
 }
 

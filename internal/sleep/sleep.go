@@ -3,6 +3,7 @@ package sleep
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -15,4 +16,22 @@ func For(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 	}
 	return ctx.Err() == nil
+}
+
+// Every yields the ticks of a time.Ticker with the given period, until ctx ends.
+func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		ticker := time.NewTicker(period)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-ticker.C:
+				if !yield(now) {
+					return
+				}
+			}
+		}
+	}
 }

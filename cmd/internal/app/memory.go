@@ -7,6 +7,7 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/server"
 )
 
@@ -22,14 +23,8 @@ func reclaimMemory(ctx context.Context, srv *server.Server) {
 		debug.SetGCPercent(usualGCPercent)
 	}
 	sample, percent := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}, usualGCPercent
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for b := (burstDetector{}); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	var b burstDetector
+	for range sleep.Every(ctx, time.Second) {
 		metrics.Read(sample)
 		if next := gcPercent(int64(sample[1].Value.Uint64()), srv.CacheMemory()); tune && next != percent {
 			percent = next

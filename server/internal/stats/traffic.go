@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // countersOf returns this loop's counters for a database, and creates them if necessary.
@@ -72,15 +73,8 @@ type periodCounts struct {
 
 // RunPeriods records the counters once per statsPeriod, until ctx ends.
 func (coll *Collector) RunPeriods(ctx context.Context) {
-	ticker := time.NewTicker(statsPeriod)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			coll.endPeriod(ctx)
-		}
+	for range sleep.Every(ctx, statsPeriod) {
+		coll.endPeriod(ctx)
 	}
 }
 

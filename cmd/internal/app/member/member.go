@@ -22,6 +22,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/fleet"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/recovery/walstore"
 )
 
@@ -168,14 +169,7 @@ func (m *Member) Run(ctx context.Context) error {
 
 // countClients updates the number of clients that this member reports, once a second until ctx ends.
 func (m *Member) countClients(ctx context.Context) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range sleep.Every(ctx, time.Second) {
 		if loops, err := m.local.Server.Loops(ctx); err == nil {
 			clients := 0
 			for _, l := range loops {
