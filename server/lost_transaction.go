@@ -93,7 +93,7 @@ func (t *lostTransaction) answerQuery(body []byte) (rest bool) {
 // end ends the lost transaction with the statement f. Like PostgreSQL in a failed transaction, it
 // answers COMMIT with the tag ROLLBACK, and AND CHAIN opens the next transaction. If the client has
 // written and has not been told of the loss, COMMIT gets an error instead, because few clients check
-// the tag. lostTransaction.end then returns false.
+// the tag. end then returns false.
 func (t *lostTransaction) end(f *sqlparse.Facts) bool {
 	s := t.session
 	t.ending = nil

@@ -33,7 +33,7 @@ func MayBeLarge(typ byte) bool {
 func IsStreamable(typ byte) bool { return typ == wire.DataRow || typ == wire.CopyData }
 
 // IsProgressReply reports whether a message only acknowledges a step of one of pgherd's own statements;
-// see exchange.appendInternal in package server.
+// see session.appendInternal in package server.
 func IsProgressReply(typ byte) bool {
 	return typ == wire.ParseComplete || typ == wire.BindComplete || typ == wire.CloseComplete
 }
