@@ -50,12 +50,6 @@ func newSecret(text string) *Secret {
 // SecretOf parses a secret from a configuration file.
 func SecretOf(s config.Secret) *Secret { return newSecret(s.Reveal()) }
 
-// IsPassword reports whether a secret is the password itself, not a hash of it.
-func IsPassword(s config.Secret) bool {
-	known := SecretOf(s)
-	return known == nil || known.kind == Plain
-}
-
 // mockSecret returns a secret that no password matches. The result depends only on the arguments.
 func mockSecret(kind Kind, user string, seed []byte, iterations int) *Secret {
 	v := wire.MockVerifier(user, seed, iterations)
