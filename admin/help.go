@@ -86,6 +86,7 @@ func (t commandTable) filterByArgs(a *args) (commandTable, error) {
 
 // overview returns the names of the commands, grouped by topic.
 func (t commandTable) overview() (lines []string) {
+	lines = []string{"SHOW POOL_OVERVIEW shows the nodes, and CHECK what is wrong with them."}
 	names := map[string][]string{}
 	for _, c := range t {
 		topic, name := c.topic()

@@ -152,7 +152,7 @@ func (s style) formatValue(value any) any {
 // views returns all views, in the order in which HELP shows them.
 func views(d Deps) []view {
 	return append([]view{
-		poolNodes(d), poolVersion(d), poolProcesses(d), poolPools(d), poolCache(d), poolStatus(d),
+		poolOverview(d), poolNodes(d), poolVersion(d), poolProcesses(d), poolPools(d), poolCache(d), poolStatus(d),
 		poolHealthCheckStats(d), poolBackendStats(d),
 		poolHealth(d), poolNodeStates(d), poolNodeSettings(d), poolSaturation(d),
 		poolReplication(d), poolSenders(d), poolSettings(d), poolEvents(d), poolFailover(d), poolRoutes(d), poolRetries(d),

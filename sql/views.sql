@@ -55,6 +55,15 @@ CREATE USER MAPPING IF NOT EXISTS FOR CURRENT_USER SERVER pgherd OPTIONS (user :
 CREATE SCHEMA pgherd;
 -- The views of the console; a test of package admin writes them.
 
+CREATE FUNCTION pgherd.read_pool_overview() RETURNS TABLE ("node" integer, "address" text, "role" text, "state" text, "lag_mb" numeric, "read_pct" integer)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "node", "address", "role", "state", "lag_mb", "read_pct" FROM pool_overview'::text)
+        AS t ("node" integer, "address" text, "role" text, "state" text, "lag_mb" numeric, "read_pct" integer)
+$$;
+CREATE VIEW pgherd.pool_overview AS SELECT * FROM pgherd.read_pool_overview();
+COMMENT ON VIEW pgherd.pool_overview IS 'the nodes at a glance, in 80 columns';
+
 CREATE FUNCTION pgherd.read_pool_nodes() RETURNS TABLE ("node_id" integer, "hostname" text, "port" integer, "status" text, "pg_status" text, "lb_weight" numeric, "role" text, "pg_role" text, "select_cnt" bigint, "load_balance_node" boolean, "replication_delay" bigint, "replication_state" text, "replication_sync_state" text, "last_status_change" timestamp with time zone)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$

@@ -201,7 +201,8 @@ func TestDemoDetached(t *testing.T) {
 	r := newDemoRig(t)
 	port := strconv.Itoa(r.port)
 	out := r.demo("--port", port, "--nodes", "2", "--detach")
-	for _, want := range []string{"SHOW POOL_NODES", "PROMOTE NODE 0", "RECOVER NODE 0", "pgbench", "n0/postmaster.pid", "--stop", "without a password"} {
+	for _, want := range []string{"SHOW POOL_OVERVIEW", "SHOW POOL_NODES", "PROMOTE NODE 0", "RECOVER NODE 0",
+		"pgbench", "n0/postmaster.pid", "--stop", "without a password"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the suggested commands lack %q:\n%s", want, out)
 		}

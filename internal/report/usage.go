@@ -59,7 +59,8 @@ type Interval struct {
 	Length               time.Duration
 	Primary, Standby     uint64 // Primary and Standby count the requests answered by the primary and by standbys.
 	Transactions, Errors uint64
-	Reads, StandbyReads  uint64 // Reads counts all reads, and StandbyReads those that were sent to standbys.
+	Reads, StandbyReads  uint64   // Reads counts all reads, and StandbyReads those that were sent to standbys.
+	ReadsBefore          []uint64 // ReadsBefore counts, by node ID, all reads before the interval.
 	Median, P99          time.Duration
 
 	// The remaining fields describe the end of the interval.

@@ -160,8 +160,8 @@ func (d *demo) printGuide() {
 	}
 	d.printLine("\nAny program on this host can log in as a superuser without a password (auth type trust,")
 	d.printLine("only on 127.0.0.1). Use this setup only as a demo. In another terminal, try:\n")
+	d.printLine("  %s -d pgpool -c 'SHOW POOL_OVERVIEW'  # or SHOW POOL_NODES", psql)
 	d.printLine("  %s demo", psql)
-	d.printLine("  %s -d pgpool -c 'SHOW POOL_NODES'", psql)
 	d.printLine("  pgbench -h 127.0.0.1 -p %d -c 16 -T 10 -S demo          # reads, spread over the nodes", d.port())
 	if len(d.cfg.Nodes) > 1 {
 		d.printLine("  %s  # kill the primary: a standby takes over", d.killCommand(d.cfg.Nodes[p].DataDirectory))

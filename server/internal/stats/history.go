@@ -65,6 +65,7 @@ func (coll *Collector) RecordHistory(ctx context.Context, topology *cluster.Topo
 		if now, err = coll.collectTotals(ctx); err == nil {
 			primary := topology.Current().Primary
 			m := sampleBetween(before, now, wasPrimary, primary)
+			m.ReadsBefore = slices.Clone(before.reads[:len(topology.Current().Nodes)])
 			addGauges(&m, topology, pools())
 			coll.history.add(m)
 			before, wasPrimary = now, primary
