@@ -77,7 +77,8 @@ func mem() view {
 		samples := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
 			{Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/memory/classes/total:bytes"}}
 		metrics.Read(samples)
-		objects, free, stacks, total := samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Uint64()
+		objects, free := samples[0].Value.Uint64(), samples[1].Value.Uint64()
+		stacks, total := samples[2].Value.Uint64(), samples[3].Value.Uint64()
 		return []class{{"heap", objects, free}, {"stacks", stacks, 0}, {"process", total, 0}}, nil
 	}
 	return withColumns(v, fetch, []column[class]{

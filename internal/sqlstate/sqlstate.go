@@ -26,6 +26,7 @@ const (
 	InvalidRegularExpression     = "2201B"
 	InvalidRowCountInLimit       = "2201W"
 	InvalidParameterValue        = "22023"
+	InvalidEscapeSequence        = "22025"
 	InvalidTextRepresentation    = "22P02"
 	InvalidBinaryRepresentation  = "22P03"
 	ActiveTransaction            = "25001"

@@ -2,6 +2,7 @@ package livesql
 
 import (
 	"slices"
+	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 
@@ -64,14 +65,19 @@ func (comp *compiler) buildAggregate(s *scope, name string, c *pg.FuncCall) (agg
 	if _, window := f.impl.(windowFunction); !ok || (a.newAccumulator == nil && !window) {
 		panic(comp.undefinedFunction(name, args))
 	}
-	args, typ, scale := comp.coerceArguments(f, args)
+	if ordered := name == "mode" || strings.HasPrefix(name, "percentile_"); ordered != c.AggWithinGroup {
+		panic(wire.NewError(sqlstate.WrongObjectType, "WITHIN GROUP is required for mode and the percentiles, "+
+			"and allowed only for them"))
+	}
+	args, typ := comp.coerceArguments(f, args)
 	a.args, a.firstArg = slices.Concat(sorted, args), len(sorted)
 	if a.distinct && len(a.order) == 0 && len(args) > 0 { // Like PostgreSQL, implement DISTINCT by sorting.
 		a.order = []sortKey{{}}
 	}
 	a.resultIndex = len(s.cells)
 	cell := comp.newCell(s)
-	return a, expr{name: name, typ: typ, scale: scale, key: nodeKey(c), eval: func(r *run) any { return checkValue(r.cells[cell], typ) }}
+	return a, expr{name: name, typ: typ, key: nodeKey(c),
+		eval: func(r *run) any { return checkValue(r.cells[cell], typ) }}
 }
 
 // aggregateState is the state of one aggregate for one group.
@@ -130,6 +136,7 @@ func (comp *compiler) compileGroupBy(s *scope, q *pg.SelectStmt, targets []expr)
 			groups = append(groups, comp.compileExpr(s, node))
 		}
 	}
+	checkComparable(groups...)
 	return groups
 }
 

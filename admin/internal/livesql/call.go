@@ -21,6 +21,8 @@ func (comp *compiler) compileCall(s *scope, c *pg.FuncCall) expr {
 		return comp.compileWindowCall(s, name, c)
 	case c.AggWithinGroup || comp.isAggregate(name):
 		return comp.compileAggregateCall(s, name, c)
+	case c.AggDistinct, c.AggFilter != nil, len(c.AggOrder) > 0:
+		panic(wire.NewError(sqlstate.WrongObjectType, "%s is not an aggregate function", name))
 	}
 	return comp.callFunction(name, comp.compileExprs(s, orderNamedArgs(name, c.Args)))
 }
@@ -54,6 +56,9 @@ func (comp *compiler) callFunction(name string, args []expr) expr {
 	if _, window := f.impl.(windowFunction); !ok || window {
 		panic(comp.undefinedFunction(name, args))
 	}
+	if name == "quote_literal" || name == "quote_nullable" { // These cast, and so spell out a boolean.
+		args[0] = comp.cast(args[0], Text)
+	}
 	e := comp.applyFunction(f, args)
 	e.name = name
 	return e
@@ -74,7 +79,10 @@ const workspaceFactor = 4
 
 // applyFunction builds a call of fn, which must accept args.
 func (comp *compiler) applyFunction(fn function, args []expr) expr {
-	args, typ, scale := comp.coerceArguments(fn, args)
+	args, typ := comp.coerceArguments(fn, args)
+	if fn.compares() {
+		checkComparable(args...)
+	}
 	call := fn.callable()
 	e := derivedExpr(fn.name, typ, args, func(r *run) any {
 		r.step()
@@ -89,7 +97,6 @@ func (comp *compiler) applyFunction(fn function, args []expr) expr {
 		}
 		return checkValue(v, typ)
 	})
-	e.scale = scale
 	if fn.name == "=" {
 		e.equalSides = args
 	}
@@ -98,17 +105,15 @@ func (comp *compiler) applyFunction(fn function, args []expr) expr {
 
 // coerceArguments converts each argument to its parameter's type, and determines the result type. All
 // polymorphic arguments get the same type.
-func (comp *compiler) coerceArguments(fn function, args []expr) (coerced []expr, result Type, scale int) {
+func (comp *compiler) coerceArguments(fn function, args []expr) (coerced []expr, result Type) {
 	shared, _ := sharedType(fn.polymorphicArgs(args))
 	for i, e := range args {
+		if isKey := i%2 == 0 && strings.Contains(fn.name, "_object"); isKey && e.typ.isJSON() {
+			panic(invalidJSONKey())
+		}
 		switch want := fn.paramType(i); want {
 		case pseudoAny:
 			e = comp.coerce(e, unknownToText(shared))
-		case pseudoScale:
-			e = comp.coerce(e, Int4)
-			if n, ok := e.constant.(int64); ok && n >= 0 && n <= 9 {
-				scale = int(n)
-			}
 		default:
 			e = comp.coerce(e, want)
 		}
@@ -116,11 +121,11 @@ func (comp *compiler) coerceArguments(fn function, args []expr) (coerced []expr,
 	}
 	switch fn.result {
 	case pseudoSame:
-		return coerced, coerced[0].typ, coerced[0].scale
+		return coerced, coerced[0].typ
 	case pseudoArray:
-		return coerced, arrayOf(coerced[0].typ), 0
+		return coerced, arrayOf(coerced[0].typ)
 	}
-	return coerced, fn.result, scale
+	return coerced, fn.result
 }
 
 // sharedType returns a type to which all expressions in list can be converted implicitly.

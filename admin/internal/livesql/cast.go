@@ -3,8 +3,11 @@ package livesql
 import (
 	"fmt"
 	"math"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 
@@ -19,9 +22,6 @@ func (comp *compiler) compileTypeCast(s *scope, c *pg.TypeCast) expr {
 	result.name, result.weakName = e.name, e.weakName
 	if e.name == "" || e.weakName {
 		result.name, result.weakName = name, true
-		if typ := typeOf(name, 0); typ != Unknown {
-			result.name = types[typ].name
-		}
 	}
 	return result
 }
@@ -38,47 +38,94 @@ func (comp *compiler) castToNamedType(e expr, name string, to *pg.TypeName) expr
 	if len(to.ArrayBounds) > 0 {
 		typ = arrayOf(typ)
 	}
+	if (e.typ == Bool && name == "name") || (name == "int2" && (e.typ == Bool || e.typ == OID)) {
+		panic(wire.NewError(sqlstate.CannotCoerce, "cannot cast type %s to %s", e.typ, name))
+	}
 	e = comp.cast(e, typ)
+	e.null = false // This NULL no longer adapts to any type.
 	comp.notePosition(to)
-	return applyTypmod(e, to)
+	return applyTypmod(narrow(e, name), to)
 }
 
-// applyTypmod applies a type modifier: the length of a string, the precision of a timestamp or the
-// scale of a numeric. The number of digits before the decimal point is not checked.
-func applyTypmod(e expr, typ *pg.TypeName) expr {
-	var n []int64
-	for _, m := range typ.Typmods {
-		n = append(n, int64(m.GetAConst().GetIval().GetIval()))
-	}
-	scale := 0
-	e.key += fmt.Sprint(n)
-	switch {
-	case len(n) == 0:
+// narrow limits a value to the range of one of the substituteTypes.
+func narrow(e expr, name string) expr {
+	limit := map[string]func(v any) any{
+		"int2": func(v any) any {
+			if n := v.(int64); n != int64(int16(n)) {
+				panic(wire.NewError(sqlstate.NumericValueOutOfRange, "value %d is out of range for type smallint", n))
+			}
+			return v
+		},
+		"float4": func(v any) any {
+			single := inRange(float64(float32(asFloat(v))), v == 0.0)
+			return parseValue(Float8, strconv.FormatFloat(single, 'g', -1, 32))
+		},
+		"char": func(v any) any { return left(plain(v).(string), 1) },
+		"name": func(v any) any {
+			text := plain(v).(string)
+			return strings.ToValidUTF8(text[:min(len(text), 63)], "")
+		},
+	}[name]
+	if limit == nil || e.typ.isArray() {
 		return e
-	case e.typ == Text && len(n) == 1:
-		return e.mapValue(Text, func(v any) any { return left(plain(v).(string), int(n[0])) })
-	case e.typ == Numeric && len(n) == 2 && n[1] >= 0 && n[1] <= 9:
-		scale = int(n[1])
-	case e.typ.isTemporal() && len(n) == 1 && n[0] >= 0 && n[0] <= 6:
-		unit := time.Duration(math.Pow10(9 - int(n[0])))
-		return e.mapValue(e.typ, func(v any) any { return time.UnixMicro(v.(int64)).Round(unit).UnixMicro() })
-	case e.typ != Numeric || len(n) != 1:
-		panic(unsupported("this type modifier"))
 	}
-	e = e.mapValue(Numeric, func(v any) any { return roundTo(asFloat(v), int64(scale)) })
-	e.scale = scale
-	return e
+	e.key, e.isColumn = name+"("+e.key+")", false
+	return e.mapValue(e.typ, limit)
+}
+
+// applyTypmod applies a type modifier: the length of a string, or the precision of a timestamp or a numeric.
+func applyTypmod(e expr, typ *pg.TypeName) expr {
+	n := mapSlice(typ.Typmods, func(m *pg.Node) int { return int(m.GetAConst().GetIval().GetIval()) })
+	if len(n) == 0 {
+		return e
+	}
+	e.key, e.isColumn = e.key+fmt.Sprint(n), false
+	switch name := nameOf(typ.Names); {
+	case e.typ == Text && len(n) == 1 && n[0] > 0:
+		return e.mapValue(Text, func(v any) any {
+			text := left(plain(v).(string), n[0])
+			if name == "bpchar" && utf8.RuneCountInString(strings.TrimRight(text, " ")) < n[0] {
+				panic(unsupported("a value of type character that is padded with spaces").WithHint("use rpad"))
+			}
+			return text
+		})
+	case e.typ == Numeric && len(n) <= 2 && max(n[0], first(n[1:]), -slices.Min(n)) <= maxDigits:
+		scale := first(n[1:])
+		bound := powerOfTen(n[0] - scale)
+		return e.mapValue(Numeric, func(v any) any {
+			d := asDecimal(v).round(scale)
+			if d.abs().value.Cmp(bound) >= 0 {
+				panic(wire.NewError(sqlstate.NumericValueOutOfRange, "numeric field overflow"))
+			}
+			return d
+		})
+	case e.typ.isTemporal() && len(n) == 1 && n[0] >= 0:
+		return roundTimestamp(e, n[0])
+	}
+	panic(unsupported("this type modifier"))
+}
+
+// roundTimestamp rounds the seconds. PostgreSQL rounds halves away from the year 2000.
+func roundTimestamp(e expr, digits int) expr {
+	return e.mapValue(e.typ, func(v any) any {
+		micros, _ := asDecimal(v.(int64) - year2000).round(min(digits, 6) - 6).integer()
+		return micros + year2000
+	})
 }
 
 // canCast reports whether there is an explicit cast between two different types.
 func canCast(from, to Type) bool {
 	switch {
+	case from == Record:
+		return false
 	case from == Text, to == Text:
 		return true
 	case from == Bool:
 		return to == Int4
 	case to == Bool:
 		return from == Int4
+	case from == OID, to == OID:
+		return from.isInteger() && to.isInteger()
 	case from.isNumeric():
 		return to.isNumeric()
 	case from.isTemporal():
@@ -123,42 +170,46 @@ func convert(v any, from Column, to Type) any {
 	case to == Float8:
 		return asFloat(v)
 	case to.isInteger():
-		return toInteger(v, from.Type, to)
+		return toInteger(v, to)
+	case to == Numeric:
+		return asDecimal(v)
 	}
 	return v
 }
 
 // toInteger converts a number to an integer type. As in PostgreSQL, a double precision value rounds
 // half to even, and a numeric rounds half away from zero.
-func toInteger(v any, from, to Type) any {
-	if f, ok := v.(float64); ok {
-		round := math.RoundToEven
-		if from == Numeric {
-			round = math.Round
+func toInteger(v any, to Type) any {
+	switch n := v.(type) {
+	case float64:
+		if math.Abs(n) < 1<<63 {
+			v = int64(math.RoundToEven(n))
 		}
-		v = round(f)
-		if math.Abs(f) < 1<<63 {
-			v = int64(round(f))
+	case decimal:
+		if rounded, ok := n.round(0).integer(); ok {
+			v = rounded
 		}
 	}
 	return checkValue(v, to)
 }
 
-// checkValue rejects a value that is out of range or too long for its type. It also normalizes a jsonb
-// value.
+// checkValue rejects a value that is out of range or too long for its type. It also gives a number or a
+// jsonb value the representation of its type.
 func checkValue(v any, typ Type) any {
 	n, isInteger := v.(int64)
-	f, _ := v.(float64)
 	switch text, _ := plain(v).(string); {
-	case math.IsNaN(f) || math.IsInf(f, 0):
-		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "the value is out of range"))
-	case typ.isInteger() && v != nil && !isInteger:
-		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "value out of range for type %s", typ))
+	case v == nil:
+	case typ == Float8:
+		return finite(asFloat(v))
+	case typ == Numeric:
+		return asDecimal(v)
+	case typ.isInteger() && !isInteger, typ == OID && n != int64(uint32(n)):
+		panic(outOfRange(typ))
 	case typ == Int4 && n != int64(int32(n)):
 		panic(wire.NewError(sqlstate.NumericValueOutOfRange, "value %d is out of range for type integer", n))
 	case len(text) > maxValue:
 		panic(tooLong())
-	case typ == JSONB && v != nil:
+	case typ == JSONB:
 		return parseValue(JSONB, text)
 	}
 	return v

@@ -166,7 +166,8 @@ func DatabaseTable(name func() string) *Table {
 	return systemTable("pg_database", "oid:int8 datname:text datdba:int4 encoding:int4 datcollate:text datctype:text "+
 		"daticulocale:text datlocprovider:text datistemplate:bool datallowconn:bool datacl:text dattablespace:int8 "+
 		"datlocale:text daticurules:text", func() [][]any {
-		return [][]any{{1, name(), ownerOID, 6, "C", "C", nil, "c", false, true, nil, tablespaceOID, nil, nil}}
+		return [][]any{{1, name(), ownerOID, 6, "C", "C.UTF-8", nil, "c", false,
+			true, nil, tablespaceOID, nil, nil}}
 	})
 }
 

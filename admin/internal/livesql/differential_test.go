@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"testing"
@@ -41,8 +42,7 @@ func dashboardCatalog() *Catalog {
 // the same rows.
 func TestAsPostgreSQL(t *testing.T) {
 	pgtest.Requires(t, 14, "an EXTRACT that returns numeric")
-	cluster := pgtest.Cluster(t, 0)
-	c, conn := dashboardCatalog(), cluster.Conn(0)
+	c, conn := dashboardCatalog(), referenceServer(t)
 	load(t, c, conn)
 	for _, one := range readQueryCases(t, "postgresql.txt") {
 		if pgtest.Major(t) < 15 && strings.Contains(one.sql, "regexp_substr") {
@@ -54,9 +54,29 @@ func TestAsPostgreSQL(t *testing.T) {
 	}
 }
 
+// referenceServer connects to a database that has the console's locale and time zone.
+func referenceServer(t *testing.T) *pgx.Conn {
+	t.Helper()
+	setup := pgtest.Cluster(t, 0).Conn(0)
+	const create = "CREATE DATABASE reference TEMPLATE template0 ENCODING 'UTF8' LC_COLLATE 'C' LC_CTYPE 'C.UTF-8'"
+	if _, err := setup.Exec(t.Context(), create); err != nil {
+		t.Fatal(err)
+	}
+	cfg := setup.Config()
+	cfg.Database = "reference"
+	maps.Copy(cfg.RuntimeParams, map[string]string{"TimeZone": "UTC", "search_path": "public",
+		"log_min_messages": "fatal", "log_statement": "none"})
+	conn, err := pgx.ConnectConfig(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close(context.Background()) })
+	return conn
+}
+
 func load(t *testing.T, c *Catalog, conn *pgx.Conn) {
 	t.Helper()
-	script := "SET TimeZone = 'UTC'; SET search_path = public; "
+	script := ""
 	for _, table := range c.tables {
 		var columns []string
 		for _, column := range table.Columns {
@@ -116,7 +136,7 @@ func postgresResult(ctx context.Context, conn *pgx.Conn, sql string) string {
 // normalizeResult removes the expected differences between results: PostgreSQL prints more digits and
 // words its errors differently.
 func normalizeResult(result string) string {
-	if code, _, failed := strings.Cut(result, " at "); failed && len(code) == 5 {
+	if code := errorCode(result); code != "" {
 		return strings.Replace(code, "22004", "22023", 1) // PostgreSQL 16 and older report 22023.
 	}
 	lines := strings.Split(result, "\n")

@@ -1,4 +1,5 @@
 // Package livesql executes SELECT over tables that are Go functions. Each function is called once per
+
 // query and returns the table's current rows.
 //
 // A Catalog holds the tables. Prepare parses a query with PostgreSQL's grammar, resolves every name,
@@ -23,7 +24,8 @@
 // error. A query on pg_catalog that cannot be compiled returns no rows if it asks for objects that the console has
 // none of (catalog_missing.go).
 //
-// A numeric is a 64-bit integer or a double. A day in an interval is 24 hours. The time zone is UTC.
+// The set of functions is frozen. A call either has PostgreSQL's result or is an error, which TestEveryFunction
+// checks for each signature; docs/views.md lists the exceptions. The time zone is UTC, and the locale is C.UTF-8.
 // Arrays have one dimension, and their elements are text or integers.
 //
 // Row values in a result, GROUPING SETS and all writes are rejected.

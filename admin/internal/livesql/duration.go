@@ -19,8 +19,8 @@ func ParseDuration(text string) (d time.Duration, ok bool) {
 		return 0, false
 	}
 	i := parseInterval(regexp.MustCompile(`([a-zA-Z])(\d)`).ReplaceAllString(text, "$1 $2"))
-	micros := float64(i.months)*30*float64(day) + float64(i.micros)
-	if micros <= 0 || micros > float64(maxDuration.Microseconds()) {
+	micros := i.totalMicros()
+	if micros <= 0 || micros > maxDuration.Microseconds() {
 		return 0, false
 	}
 	return time.Duration(micros) * time.Microsecond, true

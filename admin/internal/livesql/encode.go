@@ -22,8 +22,6 @@ func AppendText(b []byte, v any, c Column) []byte {
 		return append(b, map[bool]byte{true: 't', false: 'f'}[v])
 	case string:
 		return append(b, v...)
-	case interval:
-		return appendInterval(b, v)
 	case []any:
 		return appendArray(b, v)
 	case float64:
@@ -62,35 +60,10 @@ func appendFloat(b []byte, v float64, c Column) []byte {
 	case c.Type == Numeric: // A double has only 15 reliable significant digits.
 		short, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 15, 64), 64)
 		return strconv.AppendFloat(b, short, 'f', -1, 64)
-	case math.Abs(v) < 1e15 && math.Abs(v) >= 1e-5, v == 0:
+	case math.Abs(v) < 1e15 && math.Abs(v) >= 1e-4, v == 0:
 		return strconv.AppendFloat(b, v, 'f', -1, 64)
 	}
-	return strconv.AppendFloat(b, v, 'g', -1, 64)
-}
-
-// appendInterval appends an interval in the format of IntervalStyle postgres.
-func appendInterval(b []byte, i interval) []byte {
-	var parts []string
-	for _, unit := range []struct {
-		n    int64
-		name string
-	}{{i.months / 12, "year"}, {i.months % 12, "mon"}, {i.micros / day, "day"}} {
-		if unit.n != 0 {
-			parts = append(parts, fmt.Sprintf("%d %s%s", unit.n, unit.name, map[bool]string{false: "s"}[unit.n == 1]))
-		}
-	}
-	if rest := i.micros % day; rest != 0 || len(parts) == 0 {
-		parts = append(parts, clockText(rest))
-	}
-	return append(b, strings.Join(parts, " ")...)
-}
-
-func clockText(micros int64) string {
-	sign := ""
-	if micros < 0 {
-		sign, micros = "-", -micros
-	}
-	return sign + time.UnixMicro(micros).UTC().Format("15:04:05.999999")
+	return strconv.AppendFloat(b, v, 'e', -1, 64)
 }
 
 func appendArray(b []byte, items []any) []byte {
@@ -116,7 +89,7 @@ func AppendBinary(b []byte, v any, c Column) ([]byte, error) {
 		v = time.UnixMicro(v.(int64)).UTC()
 	case Interval:
 		i := v.(interval)
-		v = pgtype.Interval{Months: int32(i.months), Microseconds: i.micros, Valid: true}
+		v = pgtype.Interval{Months: int32(i.months), Days: int32(i.days), Microseconds: i.micros, Valid: true}
 	case Float8:
 		v = asFloat(v)
 	case Numeric:
@@ -151,5 +124,8 @@ func DecodeParam(oid uint32, format int16, data []byte) (v any, err error) {
 	if items, ok := v.([]any); ok {
 		return NormalizeRow(items), nil
 	}
-	return NormalizeValue(v), nil
+	if _, infinite := v.(pgtype.InfinityModifier); infinite {
+		return nil, outOfRange(t)
+	}
+	return fromGo(v), nil
 }

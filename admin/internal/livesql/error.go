@@ -79,3 +79,11 @@ func recoverError(err *error) {
 		panic(failed)
 	}
 }
+
+func outOfRange(t Type) *wire.Error {
+	code := sqlstate.NumericValueOutOfRange
+	if t == Interval {
+		code = sqlstate.DatetimeFieldOverflow
+	}
+	return wire.NewError(code, "value out of range for type %s", t)
+}

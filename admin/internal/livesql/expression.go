@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,7 +19,6 @@ import (
 // coerce gives it a type.
 type expr struct {
 	typ      Type
-	scale    int
 	name     string // name is the expression's column name in a result.
 	weakName bool   // weakName is true if a cast replaces name with the name of its type.
 	key      string // key is equal for equivalent expressions.
@@ -36,7 +36,7 @@ type expr struct {
 	equalSides []expr
 }
 
-func (e expr) column() Column { return Column{Name: e.name, Type: e.typ, Scale: e.scale} }
+func (e expr) column() Column { return Column{Name: e.name, Type: e.typ} }
 
 // derivedExpr returns an expression that is computed from args. name distinguishes its key from those
 // of other expressions over the same args.
@@ -57,7 +57,7 @@ func shortKey(key string) string {
 // is NULL.
 func (e expr) mapValue(typ Type, convert func(any) any) expr {
 	inner := e.eval
-	e.typ, e.scale, e.constant = typ, 0, nil
+	e.typ, e.constant = typ, nil
 	e.eval = func(r *run) any {
 		v := inner(r)
 		if v == nil {
@@ -126,7 +126,7 @@ func (comp *compiler) compileExprNode(s *scope, node *pg.Node) expr {
 	case *pg.Node_BoolExpr:
 		return comp.compileBoolExpr(s, n.BoolExpr)
 	case *pg.Node_NullTest:
-		return comp.applyOperator(n.NullTest.Nulltesttype.String(), comp.compileExpr(s, n.NullTest.Arg))
+		return comp.testNull(n.NullTest.Nulltesttype.String(), comp.compileExpr(s, n.NullTest.Arg))
 	case *pg.Node_BooleanTest:
 		return comp.applyOperator(n.BooleanTest.Booltesttype.String(), comp.compileBoolean(s, n.BooleanTest.Arg))
 	case *pg.Node_CaseExpr:
@@ -142,8 +142,14 @@ func (comp *compiler) compileExprNode(s *scope, node *pg.Node) expr {
 		return comp.compileCall(s, n.FuncCall)
 	case *pg.Node_SqlvalueFunction:
 		name := strings.ToLower(strings.TrimPrefix(n.SqlvalueFunction.Op.String(), "SVFOP_"))
-		return comp.callFunction(strings.TrimSuffix(name, "_n"), nil)
+		if name, hasPrecision := strings.CutSuffix(name, "_n"); hasPrecision {
+			return roundTimestamp(comp.callFunction(name, nil), int(n.SqlvalueFunction.Typmod))
+		}
+		return comp.callFunction(name, nil)
 	case *pg.Node_CollateClause:
+		if !slices.Contains([]string{"default", "C", "POSIX", "ucs_basic"}, nameOf(n.CollateClause.Collname)) {
+			panic(unsupported("this collation").WithHint("the console sorts text by its bytes"))
+		}
 		return comp.compileExpr(s, n.CollateClause.Arg)
 	case *pg.Node_AArrayExpr:
 		return comp.compileArray(s, n.AArrayExpr)
@@ -189,11 +195,14 @@ func compileLiteral(c *pg.A_Const) expr {
 	case *pg.A_Const_Ival:
 		return constant(int64(v.Ival.Ival), Int4)
 	case *pg.A_Const_Fval:
-		n := parseValue(Numeric, v.Fval.Fval)
-		if _, whole := n.(int64); whole {
-			return constant(n, Int8)
+		n, err := strconv.ParseInt(v.Fval.Fval, 10, 64)
+		switch {
+		case err != nil:
+			return constant(parseDecimal(strings.ReplaceAll(v.Fval.Fval, "_", "")), Numeric)
+		case n == math.MinInt32:
+			return constant(n, Int4)
 		}
-		return constant(n, Numeric)
+		return constant(n, Int8)
 	case *pg.A_Const_Boolval:
 		e := constant(v.Boolval.Boolval, Bool)
 		e.name, e.weakName = "bool", true // PostgreSQL names this column as if it were a cast to bool.
@@ -251,7 +260,7 @@ func (comp *compiler) coerce(e expr, typ Type) expr {
 // coerceToPseudoType converts an argument for a parameter that accepts any type. Depending on the
 // pseudo-type, the function receives the argument's type name, its text or its JSON.
 func (comp *compiler) coerceToPseudoType(e expr, as Type) expr {
-	if e.typ == Unknown {
+	if e.typ == Unknown && (as != pseudoTypeName || e.param > 0) {
 		e = comp.coerce(e, Text)
 	}
 	column := e.column()
@@ -259,11 +268,12 @@ func (comp *compiler) coerceToPseudoType(e expr, as Type) expr {
 	case pseudoTypeName:
 		return constant(e.typ.String(), Text)
 	case pseudoText:
+		if e.typ == Record {
+			panic(unsupported("a row value as text"))
+		}
 		return e.mapValue(Text, func(v any) any { return string(AppendText(nil, v, column)) })
 	}
-	inner := e.eval
-	e.typ, e.eval = JSON, func(r *run) any { return jsonOf(inner(r), column, e.fields) }
-	return e
+	return e.mapValue(JSON, func(v any) any { return jsonOf(v, column, e.fields) })
 }
 
 // coerceToCommonType converts all expressions in list to their common type, in place, and returns that
@@ -362,7 +372,7 @@ func (comp *compiler) compileCoalesce(list []expr) expr {
 		}
 		return nil
 	})
-	e.name, e.scale = "coalesce", list[0].scale
+	e.name = "coalesce"
 	return e
 }
 

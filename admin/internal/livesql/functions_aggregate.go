@@ -1,7 +1,9 @@
 package livesql
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -12,15 +14,19 @@ func aggregateFunctions() map[string]any {
 		"count(any?) int8": counting,
 		"sum(int4) int8":   folding(sum), "sum(int8) numeric": folding(sum), "sum(REAL) same": folding(sum), "sum(interval) same": folding(sum),
 		"avg(INTEGER) numeric": averaging, "avg(REAL) same": averaging, "avg(interval) same": averaging,
-		"min(ORDERED) same":         folding(func(a, b any) any { return extreme([]any{a, b}, -1) }),
-		"max(ORDERED) same":         folding(func(a, b any) any { return extreme([]any{a, b}, 1) }),
+		"min(ORDERED) same":         folding(func(a, b any) any { return extreme([]any{b, a}, -1) }),
+		"max(ORDERED) same":         folding(func(a, b any) any { return extreme([]any{b, a}, 1) }),
 		"bool_and every(bool) bool": folding(func(a, b any) any { return a == true && b == true }),
 		"bool_or(bool) bool":        folding(func(a, b any) any { return a == true || b == true }),
 
-		"stddev stddev_samp(float8) same": varianceAggregate(1, math.Sqrt), "stddev stddev_samp(EXACT) numeric": varianceAggregate(1, math.Sqrt),
-		"variance var_samp(float8) same": varianceAggregate(1, identity), "variance var_samp(EXACT) numeric": varianceAggregate(1, identity),
-		"stddev_pop(float8) same": varianceAggregate(0, math.Sqrt), "stddev_pop(EXACT) numeric": varianceAggregate(0, math.Sqrt),
-		"var_pop(float8) same": varianceAggregate(0, identity), "var_pop(EXACT) numeric": varianceAggregate(0, identity),
+		"stddev stddev_samp(float8) same":   varianceAggregate(1, squareRoot),
+		"stddev stddev_samp(EXACT) numeric": varianceAggregate(1, squareRoot),
+		"variance var_samp(float8) same":    varianceAggregate(1, identity),
+		"variance var_samp(EXACT) numeric":  varianceAggregate(1, identity),
+		"stddev_pop(float8) same":           varianceAggregate(0, squareRoot),
+		"stddev_pop(EXACT) numeric":         varianceAggregate(0, squareRoot),
+		"var_pop(float8) same":              varianceAggregate(0, identity),
+		"var_pop(EXACT) numeric":            varianceAggregate(0, identity),
 
 		"array_agg(any) array":                   collecting(false, firstOfEach),
 		"string_agg(text, text) text":            collecting(true, stringAgg),
@@ -59,7 +65,7 @@ func folding(combine func(a, b any) any) func() accumulator {
 
 func sum(a, b any) any {
 	if i, ok := a.(interval); ok {
-		return addIntervals(i, b.(interval))
+		return i.plus(b.(interval))
 	}
 	return plus(a, b)
 }
@@ -72,9 +78,11 @@ func averaging() accumulator {
 		case nil:
 			return nil
 		case interval:
-			return scaleInterval(sum, 1/asFloat(n.value()))
+			return sum.dividedBy(asFloat(n.value()))
+		case float64:
+			return cmp.Or(sum, 0) / asFloat(n.value()) // PostgreSQL starts with a positive zero.
 		default:
-			return asFloat(sum) / asFloat(n.value())
+			return asDecimal(sum).dividedBy(asDecimal(n.value()))
 		}
 	}}
 }
@@ -128,14 +136,38 @@ func jsonObjectAgg(rows [][]any) any {
 	return "{ " + joinNonNull(", ", parts) + " }"
 }
 
-func identity(x float64) float64 { return x }
+func identity(x number) number { return x }
+
+func squareRoot(x number) number {
+	if d, ok := x.(decimal); ok {
+		return d.root(d.scale)
+	}
+	return math.Sqrt(asFloat(x))
+}
+
+func exactVariance(rows [][]any, correction int) decimal {
+	zero, n := asDecimal(int64(0)), int64(len(rows))
+	total, squares := zero, zero
+	for _, row := range rows {
+		x := asDecimal(row[0])
+		total, squares = total.plus(x), squares.plus(x.times(x))
+	}
+	spread := squares.times(asDecimal(n)).minus(total.times(total))
+	if spread.value.Sign() == 0 {
+		return zero
+	}
+	return spread.dividedBy(asDecimal(n * (n - int64(correction))))
+}
 
 // varianceAggregate returns an aggregate that computes the variance and applies finish to it.
 // correction is subtracted from the row count: 1 for a sample, and 0 for a population.
-func varianceAggregate(correction int, finish func(float64) float64) func() accumulator {
+func varianceAggregate(correction int, finish func(number) number) func() accumulator {
 	return collecting(true, func(rows [][]any) any {
 		if len(rows) <= correction {
 			return nil
+		}
+		if _, isDouble := rows[0][0].(float64); !isDouble {
+			return finish(exactVariance(rows, correction))
 		}
 		mean, squares := 0.0, 0.0
 		for i, row := range rows { // This is Welford's method.
@@ -150,13 +182,16 @@ func varianceAggregate(correction int, finish func(float64) float64) func() accu
 // percentile returns an aggregate that calls pick with the sorted rows and the fraction in the second
 // argument. A fraction of 0 means the first value, and 1 the last.
 func percentile(pick func(rows [][]any, fraction float64) any) func() accumulator {
-	return collecting(true, func(rows [][]any) any {
+	return collecting(false, func(rows [][]any) any {
 		fraction, known := rows[0][1].(float64)
+		rows = slices.DeleteFunc(slices.Clone(rows), func(row []any) bool { return row[0] == nil })
 		switch {
 		case !known:
 			return nil
-		case fraction < 0 || fraction > 1:
+		case math.IsNaN(fraction) || fraction < 0 || fraction > 1:
 			panic(wire.NewError(sqlstate.NumericValueOutOfRange, "percentile value %v is not between 0 and 1", fraction))
+		case len(rows) == 0:
+			return nil
 		}
 		return pick(rows, fraction)
 	})
@@ -166,8 +201,11 @@ func percentile(pick func(rows [][]any, fraction float64) any) func() accumulato
 func percentileCont(rows [][]any, fraction float64) any {
 	whole, part := math.Modf(fraction * float64(len(rows)-1))
 	low, high := rows[int(whole)][0], rows[min(int(whole)+1, len(rows)-1)][0]
+	if part == 0 {
+		return low
+	}
 	if i, ok := low.(interval); ok {
-		return addIntervals(scaleInterval(i, 1-part), scaleInterval(high.(interval), part))
+		return i.plus(high.(interval).minus(i).times(part))
 	}
 	return asFloat(low) + (asFloat(high)-asFloat(low))*part
 }
@@ -186,7 +224,7 @@ func mostFrequent(rows [][]any) any {
 			n = 1
 		}
 		if n > most {
-			best, most = row[0], n
+			best, most = rows[i+1-n][0], n
 		}
 	}
 	return best

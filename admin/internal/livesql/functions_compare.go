@@ -1,5 +1,7 @@
 package livesql
 
+import "slices"
+
 // compareFunctions returns the comparison operators and related functions, which work on all types.
 func compareFunctions() map[string]any {
 	return map[string]any{
@@ -35,4 +37,9 @@ func extreme(values []any, sign int) (best any) {
 		}
 	}
 	return best
+}
+
+func (f function) compares() bool {
+	_, is := f.impl.(comparison)
+	return is || slices.Contains([]string{"IS_DISTINCT_FROM", "nullif", "greatest", "least"}, f.name)
 }

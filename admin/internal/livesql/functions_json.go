@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -14,28 +15,29 @@ import (
 )
 
 // jsonFunctions returns the JSON functions and operators. A parameter of the pseudo-type "encoded"
-// receives its argument as JSON text, in which SQL NULL is null.
+// receives its argument as JSON text.
 func jsonFunctions() map[string]any {
 	return map[string]any{
-		"to_json row_to_json(encoded) json": jsonNullToNil, "to_jsonb(encoded) jsonb": jsonNullToNil,
+		"to_json row_to_json(encoded) json": sameText, "to_jsonb(encoded) jsonb": sameText,
 		"JSON_build_array(encoded...) JSON":         jsonArray,
 		"JSON_build_object(encoded...) JSON":        jsonObject,
 		"JSON_array_length(JSON) int4":              func(list string) int { return len(jsonElements(list)) },
 		"JSON_array_elements(JSON) setof JSON":      func(list string) []any { return jsonTexts(list, false) },
 		"JSON_array_elements_text(JSON) setof text": func(list string) []any { return jsonTexts(list, true) },
-		"->(JSON, text) JSON":                       func(object, key string) any { return jsonText(jsonField(object, key), false) },
-		"->(JSON, int4) JSON":                       func(list string, n int) any { return jsonText(jsonElement(list, n), false) },
-		"->>(JSON, text) text":                      func(object, key string) any { return jsonText(jsonField(object, key), true) },
-		"->>(JSON, int4) text":                      func(list string, n int) any { return jsonText(jsonElement(list, n), true) },
+
+		"->(JSON, text) JSON":   func(object, key string) any { return jsonText(jsonField(object, key), false) },
+		"->(json, int4) json":   func(list string, n int) any { return jsonText(jsonElement(list, n), false) },
+		"->(jsonb, int4) jsonb": func(list string, n int) any { return jsonText(jsonbElement(list, n), false) },
+		"->>(JSON, text) text":  func(object, key string) any { return jsonText(jsonField(object, key), true) },
+		"->>(json, int4) text":  func(list string, n int) any { return jsonText(jsonElement(list, n), true) },
+		"->>(jsonb, int4) text": func(list string, n int) any { return jsonText(jsonbElement(list, n), true) },
 	}
 }
 
-func jsonNullToNil(v string) any {
-	if v == "null" {
-		return nil
-	}
-	return v
-}
+func sameText(text string) string { return text }
+
+// orJSONNull converts SQL NULL to the null of JSON.
+func orJSONNull(v any) any { return cmp.Or(v, "null") }
 
 // jsonOf encodes a value as JSON.
 func jsonOf(v any, c Column, fields []expr) string {
@@ -49,7 +51,10 @@ func jsonOf(v any, c Column, fields []expr) string {
 		return jsonList(items, fields)
 	}
 	text := textOf(v, c)
-	if c.Type.isNumeric() || c.Type.isJSON() || c.Type == Bool {
+	if f, _ := v.(float64); math.IsNaN(f) || math.IsInf(f, 0) {
+		return quoteJSON(text)
+	}
+	if (c.Type.isNumeric() && c.Type != OID) || c.Type.isJSON() || c.Type == Bool {
 		return text
 	}
 	if c.Type.isTemporal() {
@@ -84,10 +89,15 @@ func quoteJSON(text string) string {
 	if err := encoder.Encode(text); err != nil { // Encoding cannot fail for a string.
 		return `""`
 	}
-	return strings.TrimSuffix(b.String(), "\n")
+	return rawSeparators.Replace(strings.TrimSuffix(b.String(), "\n"))
 }
 
-func jsonArray(values ...any) string { return "[" + joinNonNull(", ", values) + "]" }
+// rawSeparators undoes the escapes that only Go makes.
+var rawSeparators = strings.NewReplacer(`\\`, `\\`, `\u2028`, "\u2028", `\u2029`, "\u2029")
+
+func jsonArray(values ...any) string {
+	return "[" + joinNonNull(", ", mapSlice(values, orJSONNull)) + "]"
+}
 
 func jsonObject(values ...any) string {
 	if len(values)%2 != 0 {
@@ -103,20 +113,23 @@ func jsonObject(values ...any) string {
 // jsonMember formats one member of an object. key and value are JSON texts; a key that is not a string
 // is quoted.
 func jsonMember(key, value any) string {
-	name := plain(key).(string)
+	name := orJSONNull(key).(string)
 	if name == "null" {
 		panic(wire.NewError(sqlstate.NullValueNotAllowed, "the key of a JSON object must not be null"))
+	}
+	if strings.ContainsAny(name[:1], "[{") {
+		panic(invalidJSONKey())
 	}
 	if !strings.HasPrefix(name, `"`) {
 		name = quoteJSON(name)
 	}
-	return name + " : " + plain(value).(string)
+	return name + " : " + orJSONNull(value).(string)
 }
 
 func decodeJSON(text string) (v any) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
-	if err := decoder.Decode(&v); err != nil || decoder.More() {
+	if err := decoder.Decode(&v); err != nil || !json.Valid([]byte(text)) {
 		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "invalid input syntax for type json: %q", text))
 	}
 	return v
@@ -138,7 +151,13 @@ func jsonbText(v any) string {
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	case string:
-		return quoteJSON(v)
+		return quoteJSON(checkDecoded(v))
+	case json.Number:
+		text := parseDecimal(string(v)).String()
+		if len(text) > 8*len(v) { // Exponents could otherwise make a huge value of a short one.
+			panic(tooLong())
+		}
+		return text
 	case nil:
 		return "null"
 	}
@@ -175,6 +194,14 @@ func jsonElement(list string, n int) json.RawMessage {
 	return items[n]
 }
 
+// jsonbElement is like jsonElement, but a scalar counts as an array of one element.
+func jsonbElement(list string, n int) json.RawMessage {
+	if !strings.ContainsAny(list[:1], "[{") {
+		list = "[" + list + "]"
+	}
+	return jsonElement(list, n)
+}
+
 // jsonText converts a JSON value to an SQL value. If asText is true, it unquotes a string and converts
 // null to NULL, as ->> does.
 func jsonText(v json.RawMessage, asText bool) any {
@@ -183,13 +210,13 @@ func jsonText(v json.RawMessage, asText bool) any {
 	case v == nil, asText && string(v) == "null":
 		return nil
 	case asText && json.Unmarshal(v, &text) == nil:
-		return text
+		return checkDecoded(text)
 	}
 	return string(v)
 }
 
 func jsonElements(list string) (items []json.RawMessage) {
-	if json.Unmarshal(checkParseSize(list), &items) != nil {
+	if json.Unmarshal(checkParseSize(list), &items) != nil || items == nil {
 		panic(wire.NewError(sqlstate.InvalidParameterValue, "cannot extract elements from a JSON value that is not an array"))
 	}
 	return items
@@ -197,4 +224,17 @@ func jsonElements(list string) (items []json.RawMessage) {
 
 func jsonTexts(list string, asText bool) []any {
 	return mapSlice(jsonElements(list), func(item json.RawMessage) any { return jsonText(item, asText) })
+}
+
+func invalidJSONKey() *wire.Error {
+	return wire.NewError(sqlstate.InvalidParameterValue, "the key of a JSON object must be a scalar")
+}
+
+// checkDecoded refuses a JSON string with an escape that text cannot hold. Go decodes half of a surrogate pair as
+// the replacement character.
+func checkDecoded(text string) string {
+	if strings.ContainsAny(text, "\x00\ufffd") {
+		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "unsupported Unicode escape sequence in JSON"))
+	}
+	return text
 }

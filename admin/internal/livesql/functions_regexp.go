@@ -1,8 +1,13 @@
 package livesql
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 func like(r *run, text, pattern string) bool {
@@ -19,18 +24,27 @@ func like(r *run, text, pattern string) bool {
 func similarPattern(pattern string, escape ...string) string {
 	checkFormat(pattern)
 	return "^(?:" + similarTokens.ReplaceAllStringFunc(normalizeEscape(pattern, first(append(escape, `\`))), func(token string) string {
-		if strings.ContainsAny(token[:1], "|*+?{}()[") {
+		if token == `\"` {
+			panic(unsupported("a separator in a pattern of SIMILAR TO"))
+		}
+		if token == "(" {
+			return "(?:"
+		}
+		if strings.ContainsAny(token[:1], `|*+?{})[\`) {
 			return token
 		}
 		return translateLikeToken(token)
 	}) + ")$"
 }
 
-var likeTokens, similarTokens = regexp.MustCompile(`(?s)\\?.`), regexp.MustCompile(`(?s)\\.|\[[^]]*\]|.`)
+var likeTokens, similarTokens = regexp.MustCompile(`(?s)\\?.`), regexp.MustCompile(`(?s)\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^]])*\]|.`)
 
 func translateLikeToken(token string) string {
 	if wild, ok := map[string]string{"%": ".*", "_": "."}[token]; ok {
 		return wild
+	}
+	if token == `\` {
+		panic(wire.NewError(sqlstate.InvalidEscapeSequence, "LIKE pattern must not end with escape character"))
 	}
 	return regexp.QuoteMeta(strings.TrimPrefix(token, `\`))
 }
@@ -40,11 +54,24 @@ func normalizeEscape(pattern, escape string) string {
 	if escape == `\` {
 		return pattern
 	}
-	pattern = strings.ReplaceAll(pattern, `\`, `\\`)
-	if escape == "" {
-		return pattern
+	switch utf8.RuneCountInString(escape) {
+	case 0:
+		return strings.ReplaceAll(pattern, `\`, `\\`)
+	case 1:
+		return strings.NewReplacer(escape+escape, `\`+escape, escape+`\`, `\\`, escape, `\`, `\`, `\\`).Replace(pattern)
 	}
-	return strings.NewReplacer(escape+escape, escape, escape, `\`).Replace(pattern)
+	panic(wire.NewError(sqlstate.InvalidEscapeSequence, "the escape string must be empty or one character"))
+}
+
+// withoutGlobal returns the flags other than g, for the functions that accept it.
+func withoutGlobal(flags []string) string { return strings.ReplaceAll(first(flags), "g", "") }
+
+// wholeMatch implements regexp_substr.
+func wholeMatch(r *run, text, pattern string) any {
+	if at := r.cachedPattern(pattern).find(r, text, 0); at != nil {
+		return text[at[0]:at[1]]
+	}
+	return nil
 }
 
 // matchLimit returns the number of matches to find: 1, or -1 for all if the flags contain g.
@@ -83,11 +110,11 @@ func firstMatch(r *run, text, pattern string) any {
 }
 
 // regexpSplit splits text at each match of pattern. It ignores an empty match at either end of the
-// text.
+// text, and directly after another match.
 func regexpSplit(r *run, text, pattern string, flags ...string) (parts []any) {
 	start := 0
 	for _, at := range r.cachedPattern(pattern, flags...).findAll(r, text, -1) {
-		if at[0] < at[1] || (at[0] > 0 && at[0] < len(text)) {
+		if at[0] < at[1] || (at[0] > start && at[0] < len(text)) {
 			parts, start = append(parts, text[start:at[0]]), at[1]
 		}
 	}
@@ -98,9 +125,10 @@ func regexpSplit(r *run, text, pattern string, flags ...string) (parts []any) {
 // whole match.
 func replacePattern(r *run, text, pattern, with string, flags ...string) string {
 	checkFormat(with)
-	compiled := r.cachedPattern(pattern, flags...)
-	with = regexp.MustCompile(`\\(\d)`).ReplaceAllString(strings.ReplaceAll(with, "$", "$$"), "$${$1}")
-	with = strings.NewReplacer(`\\`, `\`, `\&`, "${0}").Replace(with)
+	compiled := r.cachedPattern(pattern, withoutGlobal(flags))
+	with = replacementTokens.ReplaceAllStringFunc(with, func(token string) string {
+		return cmp.Or(map[string]string{"$": "$$", `\\`: `\`, `\&`: "${0}"}[token], "${"+token[1:]+"}")
+	})
 	var b []byte
 	last := 0
 	for _, at := range compiled.findAll(r, text, matchLimit(flags)) {
@@ -116,3 +144,5 @@ func replacePattern(r *run, text, pattern, with string, flags ...string) string 
 	}
 	return string(append(b, text[last:]...))
 }
+
+var replacementTokens = regexp.MustCompile(`\$|\\[1-9&\\]`)

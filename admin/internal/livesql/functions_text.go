@@ -5,11 +5,14 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	pg "github.com/pganalyze/pg_query_go/v5"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -26,7 +29,7 @@ func textFunctions() map[string]any {
 		"bit_length(text) int4":                          func(text string) int { return 8 * len(text) },
 		"btrim(text, text?) text":                        trimFunction(strings.TrimFunc), "ltrim(text, text?) text": trimFunction(strings.TrimLeftFunc),
 		"rtrim(text, text?) text": trimFunction(strings.TrimRightFunc),
-		"left(text, int4) text":   left, "right(text, int4) text": func(text string, n int) string { return reverse(left(reverse(text), n)) },
+		"left(text, int4) text":   left, "right(text, int4) text": right,
 		"reverse(text) text": reverse, "replace(text, text, text) text": replace, "translate(text, text, text) text": translate,
 		"substr substring(text, int4, int4?) text": substring, "overlay(text, text, int4, int4?) text": overlay,
 		"strpos position(text, text) int4":  strpos,
@@ -38,27 +41,35 @@ func textFunctions() map[string]any {
 		"rpad(text, int4, text?) text": func(text string, n int, fill ...string) string {
 			return left(text, max(n, 0)) + padding(text, n, fill)
 		},
-		"repeat(text, int4) text":             repeat,
-		"quote_ident(text) text":              QuoteIdent,
-		"quote_literal(printed) text":         quoteText,
-		"quote_nullable(printed) text":        quoteNullable,
-		"md5(text) text":                      func(text string) string { sum := md5.Sum([]byte(text)); return hex.EncodeToString(sum[:]) },
-		"ascii(text) int4":                    func(text string) int { r, _ := utf8.DecodeRuneInString(text + "\x00"); return int(r) },
-		"chr(int4) text":                      func(n int64) string { return string(rune(n)) },
-		"host(text) text":                     func(text string) string { return splitPart(text, "/", 1) },
-		"||(text, text) text":                 func(a, b string) string { return a + b },
-		"concat(printed...) text":             func(parts ...any) string { return joinNonNull("", parts) },
-		"concat_ws(text, printed...) text":    concatWS,
-		"format(text, printed...) text":       format,
-		"~~(text, text) bool":                 like,
-		"~~*(text, text) bool":                func(r *run, text, pattern string) bool { return like(r, lowerASCII(text), lowerASCII(pattern)) },
+		"repeat(text, int4) text":      repeat,
+		"quote_ident(text) text":       QuoteIdent,
+		"quote_literal(printed) text":  quoteText,
+		"quote_nullable(printed) text": quoteNullable,
+		"md5(text) text": func(text string) string {
+			sum := md5.Sum([]byte(text))
+			return hex.EncodeToString(sum[:])
+		},
+		"ascii(text) int4": func(text string) int {
+			r, _ := utf8.DecodeRuneInString(text + "\x00")
+			return int(r)
+		},
+		"chr(int4) text":                            chr,
+		"host(text) text":                           host,
+		"||(text, text) text":                       func(a, b string) string { return a + b },
+		"concat(printed, printed...) text":          func(parts ...any) string { return joinNonNull("", parts) },
+		"concat_ws(text, printed, printed...) text": concatWS,
+		"format(text, printed...) text":             format,
+		"~~(text, text) bool":                       like,
+		"~~*(text, text) bool": func(r *run, text, pattern string) bool {
+			return like(r, strings.ToLower(text), strings.ToLower(pattern))
+		},
 		"like_escape(text, text) text":        normalizeEscape,
 		"similar_to_escape(text, text?) text": similarPattern,
 
 		"~(text, text) bool":             func(r *run, text, pattern string) bool { return r.cachedPattern(pattern).matches(r, text) },
 		"~*(text, text) bool":            func(r *run, text, pattern string) bool { return r.cachedPattern(pattern, "i").matches(r, text) },
 		"substring(text, text) text":     firstMatch,
-		"regexp_substr(text, text) text": func(r *run, text, pattern string) any { return firstMatch(r, text, "(?:"+pattern+")") },
+		"regexp_substr(text, text) text": wholeMatch,
 		"regexp_like(text, text, text?) bool": func(r *run, text, pattern string, flags ...string) bool {
 			return r.cachedPattern(pattern, flags...).matches(r, text)
 		},
@@ -68,11 +79,26 @@ func textFunctions() map[string]any {
 			return first(matchesOf(r, r.cachedPattern(pattern, flags...), text, 1))
 		},
 		"regexp_matches(text, text, text?) setof _text": func(r *run, text, pattern string, flags ...string) []any {
-			return matchesOf(r, r.cachedPattern(pattern, flags...), text, matchLimit(flags))
+			return matchesOf(r, r.cachedPattern(pattern, withoutGlobal(flags)), text, matchLimit(flags))
 		},
 		"regexp_split_to_array(text, text, text?) _text":      regexpSplit,
 		"regexp_split_to_table(text, text, text?) setof text": regexpSplit,
 	}
+}
+
+func host(text string) string {
+	address, err := netip.ParseAddr(splitPart(text, "/", 1))
+	if err != nil {
+		panic(wire.NewError(sqlstate.InvalidTextRepresentation, "invalid input syntax for type inet: %q", text))
+	}
+	return address.String()
+}
+
+func chr(code rune) string {
+	if code == 0 || !utf8.ValidRune(code) {
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "%d is not the code of a valid character", code))
+	}
+	return string(code)
 }
 
 func initcap(text string) string {
@@ -84,16 +110,6 @@ func initcap(text string) string {
 			return unicode.ToLower(r)
 		}
 		return unicode.ToUpper(r)
-	}, text)
-}
-
-// lowerASCII converts only ASCII letters to lower case.
-func lowerASCII(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r >= 'A' && r <= 'Z' {
-			return r + 'a' - 'A'
-		}
-		return r
 	}, text)
 }
 
@@ -145,6 +161,11 @@ func left(text string, n int) string {
 	return sliceRunes(text, 0, n)
 }
 
+func right(text string, n int) string {
+	checkValue(int64(-n), Int4) // PostgreSQL overflows here.
+	return reverse(left(reverse(text), n))
+}
+
 func replace(text, old, with string) string {
 	if old == "" {
 		return text
@@ -170,7 +191,7 @@ func translate(text, from, to string) string {
 
 // substring implements substr. Positions before the start of the text count toward the length.
 func substring(text string, from int, length ...int) string {
-	size := first(append(length, math.MaxInt32))
+	size := first(append(length, math.MaxInt/2))
 	if size < 0 {
 		panic(wire.NewError(sqlstate.SubstringError, "negative substring length not allowed"))
 	}
@@ -183,6 +204,7 @@ func overlay(text, with string, from int, length ...int) string {
 	if from < 1 || size < 0 {
 		panic(wire.NewError(sqlstate.SubstringError, "negative substring length not allowed"))
 	}
+	checkValue(int64(from+size), Int4)
 	return sliceRunes(text, 0, from-1) + with + substring(text, from+size)
 }
 
@@ -194,6 +216,12 @@ func strpos(text, part string) int {
 func splitPart(text, separator string, n int64) string {
 	checkParts(strings.Count(text, separator))
 	parts := strings.Split(text, separator)
+	if separator == "" {
+		parts = []string{text}
+	}
+	if n == 0 {
+		panic(wire.NewError(sqlstate.InvalidParameterValue, "field position must not be zero"))
+	}
 	if n < 0 {
 		n += int64(len(parts)) + 1
 	}
@@ -222,13 +250,25 @@ func repeat(text string, n int64) string {
 
 // QuoteIdent quotes an identifier, unless it needs no quotes.
 func QuoteIdent(name string) string {
-	if regexp.MustCompile(`^[a-z_][a-z0-9_]*$`).MatchString(name) {
+	if regexp.MustCompile(`^[a-z_][a-z0-9_]*$`).MatchString(name) && !isReserved(name) {
 		return name
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
-func quoteText(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
+func isReserved(word string) bool {
+	const longestKeyword = 32
+	scanned, err := pg.Scan(word[:min(len(word), longestKeyword)])
+	return err != nil || first(scanned.Tokens).GetKeywordKind() > pg.KeywordKind_UNRESERVED_KEYWORD
+}
+
+func quoteText(text string) string {
+	quoted := "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	if strings.Contains(text, `\`) {
+		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
+	}
+	return quoted
+}
 
 func quoteNullable(v any) string {
 	if v == nil {

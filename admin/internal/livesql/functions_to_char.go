@@ -2,7 +2,6 @@ package livesql
 
 import (
 	"fmt"
-	"math/big"
 	"regexp"
 	"strconv"
 	"strings"
@@ -14,21 +13,31 @@ import (
 
 func charFunctions() map[string]any {
 	return map[string]any{
-		"to_char(INSTANT, text) text":  formatTime,
-		"to_char(interval, text) text": formatInterval,
+		"to_char(timestamptz, text) text": func(t time.Time, format string) any { return formatTime(t, "UTC", format) },
+		"to_char(timestamp, text) text":   func(t time.Time, format string) any { return formatTime(t, "", format) },
+		"to_char(interval, text) text":    formatInterval,
 		"to_char(float8, text) text": func(x float64, format string) string {
-			return formatNumber(format, func(decimals int) string { return strconv.FormatFloat(x, 'f', decimals, 64) })
+			return formatNumber(format, func(decimals int) string {
+				text := strconv.FormatFloat(finite(x), 'f', decimals, 64)
+				if len(strings.Replace(strings.TrimPrefix(text, "-"), ".", "", 1)) > 15 {
+					panic(unsupported("to_char of a double with more than 15 digits").WithHint("cast it to numeric"))
+				}
+				return text
+			})
 		},
 		"to_char(EXACT, text) text": func(x number, format string) string {
-			exact, _ := new(big.Rat).SetString(textOf(x, Column{Type: Numeric}))
-			return formatNumber(format, exact.FloatString)
+			return formatNumber(format, func(decimals int) string { return asDecimal(x).round(decimals).String() })
 		},
 	}
 }
 
-// timeFields matches the date and time patterns of to_char (table 9.26 of the PostgreSQL manual),
-// except Roman numerals, the era and Julian days. All other text is copied literally.
-var timeFields = regexp.MustCompile(`(?i)"[^"]*"?|(FM)?(HH24|HH12|HH|MI|SS|MS|US|YYYY|YY|IYYY|MONTH|MON|MM|DAY|DDD|DD|DY|ID|IW|WW|D|Q|AM|PM|TZ|OF)`)
+// timePatterns lists the date and time patterns of to_char, with longer ones before their beginnings.
+const timePatterns = `HH24|HH12|HH|MI|SSSS|SS|MS|US|FF[1-6]|Y,YYY|Y{1,4}|IDDD|ID|IW|IY{0,3}|MONTH|MON|MM|DAY|DDD|DD|DY|` +
+	`WW|W|D|Q|AM|PM|[AP]\.M\.|AD|BC|A\.D\.|B\.C\.|CC|J|RM|TZ[HM]?|OF|FX|TM|FM`
+
+// timeFields matches quoted text, or a pattern with its modifiers. All other text is copied literally.
+var timeFields = regexp.MustCompile(`"[^"\\]*"|["\\]|(?:FM|fm)?(?:Month|Mon|Day|Dy|` + timePatterns + "|" +
+	strings.ToLower(timePatterns) + `)(?:TH|th|SP)?`)
 
 // checkFormat limits a format string to the maximum length of a query.
 func checkFormat(format string) {
@@ -37,17 +46,26 @@ func checkFormat(format string) {
 	}
 }
 
-func formatTime(t time.Time, format string) string {
-	return replaceFields(format, func(name string) string { return timeField(t, name) })
+func formatTime(t time.Time, zone, format string) any {
+	return replaceFields(format, func(name string) string {
+		if name == "TZ" {
+			return zone
+		}
+		return timeField(t, name)
+	})
 }
 
-func replaceFields(format string, field func(name string) string) string {
+func replaceFields(format string, field func(name string) string) any {
+	if format == "" {
+		return nil
+	}
 	checkFormat(format)
 	return timeFields.ReplaceAllStringFunc(format, func(pattern string) string {
-		if strings.HasPrefix(pattern, `"`) {
+		if len(pattern) > 1 && pattern[0] == '"' {
 			return strings.Trim(pattern, `"`)
 		}
-		name, short := strings.CutPrefix(pattern, "FM")
+		name := strings.TrimPrefix(strings.TrimPrefix(pattern, "FM"), "fm")
+		short := name != pattern && !strings.EqualFold(name, "MS") && !strings.EqualFold(name, "US")
 		text := field(strings.ToUpper(name))
 		switch name {
 		case strings.ToUpper(name):
@@ -56,7 +74,7 @@ func replaceFields(format string, field func(name string) string) string {
 			text = strings.ToLower(text)
 		}
 		if short {
-			text = regexp.MustCompile(`^0+(\d)`).ReplaceAllString(strings.TrimSpace(text), "$1")
+			text = regexp.MustCompile(`\b0+(\d)`).ReplaceAllString(strings.TrimSpace(text), "$1")
 		}
 		return text
 	})
@@ -64,40 +82,52 @@ func replaceFields(format string, field func(name string) string) string {
 
 func timeField(t time.Time, name string) string {
 	if layout, ok := map[string]string{"HH24": "15", "HH12": "03", "HH": "03", "MI": "04", "SS": "05", "YYYY": "2006", "YY": "06", "MON": "Jan",
-		"MM": "01", "DDD": "002", "DD": "02", "DY": "Mon", "AM": "PM", "PM": "PM", "TZ": "MST", "OF": "-07"}[name]; ok {
+		"MM": "01", "DDD": "002", "DD": "02", "DY": "Mon", "AM": "PM", "PM": "PM", "OF": "-07"}[name]; ok {
 		return t.Format(layout)
 	}
 	part := func(unit string) any { return partOfTime(unit, t) }
-	return map[string]string{
+	text, ok := map[string]string{
 		"MONTH": fmt.Sprintf("%-9s", t.Month()), "DAY": fmt.Sprintf("%-9s", t.Weekday()),
 		"MS": fmt.Sprintf("%03d", t.Nanosecond()/1e6), "US": fmt.Sprintf("%06d", t.Nanosecond()/1e3),
 		"IYYY": fmt.Sprintf("%04d", part("isoyear")), "IW": fmt.Sprintf("%02d", part("week")), "WW": fmt.Sprintf("%02d", (t.YearDay()+6)/7),
 		"ID": fmt.Sprint(part("isodow")), "D": fmt.Sprint(int(t.Weekday()) + 1), "Q": fmt.Sprint(part("quarter")),
 	}[name]
+	if !ok {
+		panic(unsupported("to_char pattern " + name))
+	}
+	return text
 }
 
-// formatInterval implements to_char for an interval. DD shows the days, and the time fields show the
-// remainder.
-func formatInterval(i interval, format string) string {
-	sign := ""
-	if i.micros < 0 {
-		sign, i = "-", scaleInterval(i, -1)
+// formatInterval implements to_char for an interval.
+func formatInterval(i interval, format string) any {
+	if min(i.months, i.days, i.micros) < 0 {
+		panic(unsupported("to_char of a negative interval"))
 	}
-	return sign + replaceFields(format, func(name string) string {
+	return replaceFields(format, func(name string) string {
 		switch name {
 		case "YYYY":
 			return fmt.Sprintf("%04d", i.months/12)
 		case "MM":
 			return fmt.Sprintf("%02d", i.months%12)
 		case "DD":
-			return fmt.Sprintf("%02d", i.micros/day)
+			return fmt.Sprintf("%02d", i.days)
+		case "HH24":
+			return fmt.Sprintf("%02d", i.micros/hour)
+		case "HH", "HH12", "MI", "SS", "MS", "US":
+			return timeField(time.UnixMicro(i.micros).UTC(), name)
 		}
-		return timeField(time.UnixMicro(i.micros).UTC(), name)
+		panic(unsupported("to_char pattern " + name + " for an interval"))
 	})
 }
 
 // numberFields matches the numeric patterns of to_char (table 9.27 of the PostgreSQL manual).
 var numberFields = regexp.MustCompile(`(?is)"[^"]*"|FM|PR|RN|TH|EEEE|MI|PL|SG|.`)
+
+// supportedNumberFormat matches digits with at most one sign, between optional texts.
+var supportedNumberFormat = regexp.MustCompile(strings.NewReplacer(
+	"text", `("[^"\\]*"|[ %$Lx#:=/()])*`,
+	"digits", `([90](([,G ]|"[^"\\]*")*[90])*([.D][90]+)?)`,
+).Replace(`(?i)^(FM)?text((S|MI|SG|PL)digits|digits(S|MI|SG|PL|PR)?)text$`))
 
 // numberFormat is a parsed numeric format.
 type numberFormat struct {
@@ -137,7 +167,8 @@ func parseNumberFormat(fields []string) numberFormat {
 // the number does not fit.
 func (f numberFormat) padDigits(text string) string {
 	whole, fraction, _ := strings.Cut(text, ".")
-	if whole == "0" && f.decimals != "" && !strings.Contains(f.places, "0") {
+	showsFraction := f.blank != "" || strings.Contains(f.decimals, "0") || strings.Trim(fraction, "0") != ""
+	if whole == "0" && f.decimals != "" && showsFraction && !strings.Contains(f.places, "0") {
 		whole = ""
 	}
 	missing := len(f.places) - len(whole)
@@ -154,8 +185,10 @@ func formatNumber(format string, round func(decimals int) string) string {
 	checkFormat(format)
 	fields := numberFields.FindAllString(format, -1)
 	f := parseNumberFormat(fields)
+	if !supportedNumberFormat.MatchString(format) {
+		panic(unsupported("this format of to_char"))
+	}
 	text, negative := strings.CutPrefix(round(len(f.decimals)), "-")
-	negative = negative && strings.Trim(text, "0.") != ""
 	digits, begin := f.padDigits(text), -1
 	var b strings.Builder
 	for _, field := range fields {
@@ -197,7 +230,7 @@ func (f numberFormat) formatNonDigit(field string, negative, begun bool) string 
 	case "D":
 		return "."
 	case "L":
-		return f.blank
+		return " "
 	case ",", "G":
 		return map[bool]string{true: ",", false: f.blank}[begun]
 	case "S":

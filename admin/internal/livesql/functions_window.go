@@ -38,6 +38,9 @@ func (p *partition) peersEnd(i int) int { return sort.SearchInts(p.peerGroup, p.
 // ntile divides the rows into buckets. If they do not divide evenly, the first buckets get one extra
 // row.
 func ntile(p *partition, i int) any {
+	if p.rows[i].args[0] != p.rows[0].args[0] {
+		panic(unsupported("an argument of ntile that varies"))
+	}
 	buckets, known := p.rows[i].args[0].(int64)
 	if !known {
 		return nil

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,8 +36,8 @@ func TestShortQueriesStaySmall(t *testing.T) {
 		"replacement":   `SELECT regexp_replace(a, '.*', repeat('\&', 4000)) FROM ` + big,
 		"groups":        "SELECT regexp_matches(a, repeat('(x?)', 40), 'g') FROM " + big,
 		"long pattern":  "SELECT a ~ (repeat('[ab]?', 8000) || 'c') FROM " + big,
-		"repetitions":   "SELECT a ~ repeat('x{1000}', 2000) FROM " + big,
-		"many patterns": "SELECT count(*) FROM generate_series(1, 100000) g WHERE 'a' ~ ('x{1000}' || g)",
+		"repetitions":   "SELECT a ~ repeat('x{255}', 2000) FROM " + big,
+		"many patterns": "SELECT count(*) FROM generate_series(1, 100000) g WHERE 'a' ~ ('x{255}' || g)",
 		"split":         "SELECT cardinality(string_to_array(a||a, 'x')) FROM " + big,
 		"array literal": "SELECT ('{' || replace(a, 'x', '1,') || '1}')::int[] FROM " + big,
 		"group keys":    "SELECT count(*) FROM generate_series(1, 5000) g, " + big + " GROUP BY repeat('x', 1000000) || g",
@@ -110,17 +110,20 @@ func TestResultStaysInTheAccount(t *testing.T) {
 
 // FuzzFindAll compares the interruptible search with package regexp.
 func FuzzFindAll(f *testing.F) {
-	for _, seed := range [][2]string{{`^a`, "aaa"}, {`\bä?`, "ab äc"}, {`(a)|(b)|`, "xaby"}, {`a*`, "baaac"}, {`$`, "ab"}, {`(?m)^.`, "a\nb"}} {
+	for _, seed := range [][2]string{{`^a`, "aaa"}, {`\Wä?`, "ab äc"}, {`(a)|(b)|`, "xaby"}, {`a*`, "baaac"}, {`$`, "ab"}, {`^.|.$`, "a\nb"}} {
 		f.Add(seed[0], seed[1])
 	}
 	f.Fuzz(func(t *testing.T, expression, text string) {
-		want, err := regexp.Compile("(?s)" + expression)
-		if err != nil || len(expression) > 40 || !utf8.ValidString(text) {
+		if len(expression) > 40 || !utf8.ValidString(text) {
 			return
 		}
-		defer recoverError(&err) // The pattern may be too complex.
+		var refused error
+		defer recoverError(&refused) // The pattern may be invalid or too complex.
 		r := &run{ctx: t.Context(), account: newAccount()}
-		if got, want := r.compilePattern(expression).findAll(r, text, -1), want.FindAllStringSubmatchIndex(text, -1); !reflect.DeepEqual(got, want) {
+		p := r.compilePattern(expression)
+		// Go omits an empty match that directly follows another match.
+		got := slices.CompactFunc(p.findAll(r, text, -1), func(a, b []int) bool { return a[1] == b[1] })
+		if want := p.whole.FindAllStringSubmatchIndex(text, -1); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q in %q: got %v, want %v", expression, text, got, want)
 		}
 	})

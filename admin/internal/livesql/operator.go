@@ -1,6 +1,7 @@
 package livesql
 
 import (
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
@@ -21,7 +22,12 @@ func (comp *compiler) compileAExpr(s *scope, a *pg.A_Expr) expr {
 		pg.A_Expr_Kind_AEXPR_BETWEEN_SYM, pg.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM:
 		return comp.compileBetween(s, a)
 	case pg.A_Expr_Kind_AEXPR_NULLIF:
-		return comp.callFunction("nullif", comp.compileExprs(s, []*pg.Node{a.Lexpr, a.Rexpr}))
+		args := comp.compileExprs(s, []*pg.Node{a.Lexpr, a.Rexpr})
+		e := comp.callFunction("nullif", args)
+		if args[0].typ != Unknown && (e.typ.isInteger() || e.typ.isTemporal()) {
+			e.typ = args[0].typ // PostgreSQL compares these types without converting them.
+		}
+		return e
 	case pg.A_Expr_Kind_AEXPR_DISTINCT:
 		name = "IS_DISTINCT_FROM"
 	case pg.A_Expr_Kind_AEXPR_NOT_DISTINCT:
@@ -43,7 +49,7 @@ func (comp *compiler) applyOperator(name string, args ...expr) expr {
 		return comp.applyOperator("not", comp.applyOperator(positive, args...))
 	case len(args) == 2 && args[0].fields != nil && args[1].fields != nil:
 		return comp.compareRows(name, args[0].fields, args[1].fields)
-	case name == "||" && len(args) == 2 && !args[0].typ.isArray() && !args[1].typ.isArray():
+	case name == "||" && len(args) == 2 && (joinsAsText(args[0], args[1]) || joinsAsText(args[1], args[0])):
 		args = []expr{comp.cast(args[0], Text), comp.cast(args[1], Text)}
 	}
 	f, ok := comp.resolveFunction(name, args)
@@ -51,6 +57,26 @@ func (comp *compiler) applyOperator(name string, args ...expr) expr {
 		panic(noOperator(name, args))
 	}
 	return comp.applyFunction(f, args)
+}
+
+// joinsAsText reports whether text makes || convert its other operand to text. A literal beside jsonb is jsonb.
+func joinsAsText(text, other expr) bool {
+	return !other.typ.isArray() && (text.typ == Text || (text.typ == Unknown && other.typ != JSONB))
+}
+
+// testNull builds IS NULL or IS NOT NULL. A row value passes if all of its fields do.
+func (comp *compiler) testNull(test string, e expr) expr {
+	if e.fields == nil {
+		return comp.applyOperator(test, e)
+	}
+	return orAnd(false, mapSlice(e.fields, func(field expr) expr { return comp.applyOperator(test, field) })...)
+}
+
+// checkComparable refuses JSON, because its text does not have the order and the equality of its values.
+func checkComparable(list ...expr) {
+	if slices.ContainsFunc(list, func(e expr) bool { return e.typ.isJSON() }) {
+		panic(unsupported("a comparison of JSON values").WithHint("extract a field with ->>, or cast to text"))
+	}
 }
 
 func noOperator(name string, args []expr) *wire.Error {
@@ -74,8 +100,8 @@ func (comp *compiler) compareRows(name string, left, right []expr) expr {
 		return first
 	}
 	rest := comp.compareRows(name, left[1:], right[1:])
-	if name == "=" || name == "<>" {
-		return orAnd(name == "<>", first, rest)
+	if name == "=" || name == "<>" || name == "IS_DISTINCT_FROM" {
+		return orAnd(name != "=", first, rest)
 	}
 	return orAnd(true, comp.applyOperator(name[:1], left[0], right[0]), orAnd(false, comp.applyOperator("=", left[0], right[0]), rest))
 }
@@ -109,7 +135,14 @@ func (comp *compiler) compileAnyAll(s *scope, operator string, isOr bool, a *pg.
 		node = operand
 	}
 	if array := node.GetAArrayExpr(); array != nil {
-		return comp.compareWithList(operator, isOr, e, comp.compileExprs(s, array.Elements))
+		items := comp.compileExprs(s, array.Elements)
+		if to := a.Rexpr.GetTypeCast().GetTypeName(); to != nil {
+			element := &pg.TypeName{Names: to.Names, Typmods: to.Typmods, Location: to.Location}
+			items = mapSlice(items, func(item expr) expr {
+				return comp.castToNamedType(item, nameOf(to.Names), element)
+			})
+		}
+		return comp.compareWithList(operator, isOr, e, items)
 	}
 	array := comp.compileExpr(s, node)
 	if text, ok := array.constant.(string); ok && array.typ == Unknown {

@@ -28,6 +28,7 @@ func (comp *compiler) compileSortKeys(s *scope, list []*pg.Node, columns *[]expr
 		descending := by.SortbyDir == pg.SortByDir_SORTBY_DESC
 		keys = append(keys, sortKey{comp.resolveSortColumn(s, by.Node, columns, outputs), descending, by.SortbyNulls == pg.SortByNulls_SORTBY_NULLS_FIRST ||
 			(by.SortbyNulls != pg.SortByNulls_SORTBY_NULLS_LAST && descending)})
+		checkComparable((*columns)[keys[len(keys)-1].column])
 	}
 	return keys
 }

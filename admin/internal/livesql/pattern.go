@@ -1,6 +1,7 @@
 package livesql
 
 import (
+	"fmt"
 	"regexp"
 	"regexp/syntax"
 	"strings"
@@ -19,11 +20,12 @@ const (
 	quickMatch = 1 << 20
 )
 
-// pattern is a regular expression whose searches stop when the query's context ends. Go's syntax
-// matches PostgreSQL's, except that it lacks back references and lookaround.
+// pattern is a regular expression whose searches stop when the query's context ends.
 type pattern struct {
 	whole *regexp.Regexp
 	cost  int
+	// ambiguous is set if PostgreSQL might choose another of several possible matches.
+	ambiguous bool
 
 	// inner skips one character and captures the match as group 1. A search that starts in the middle
 	// of a string uses it, so that ^ and \b see the preceding character.
@@ -33,7 +35,10 @@ type pattern struct {
 // cachedPattern returns the compiled regular expression for text, and compiles it at most once per run.
 // A dot also matches a newline.
 func (r *run) cachedPattern(text string, flags ...string) *pattern {
-	if strings.Contains(first(flags), "i") {
+	if strings.Trim(first(flags), "ic") != "" {
+		panic(unsupported(fmt.Sprintf("the regular expression option %q", first(flags))))
+	}
+	if strings.HasSuffix(first(flags), "i") {
 		text = "(?i)" + text
 	}
 	if r.patterns[text] == nil {
@@ -43,6 +48,9 @@ func (r *run) cachedPattern(text string, flags ...string) *pattern {
 }
 
 func (r *run) compilePattern(text string) *pattern {
+	if len(text) <= 2*maxQueryLength {
+		text = translatePattern(text)
+	}
 	if len(text) > 2*maxQueryLength {
 		panic(patternTooComplex())
 	}
@@ -62,6 +70,12 @@ func (r *run) compilePattern(text string) *pattern {
 	if err != nil {
 		panic(patternTooComplex())
 	}
+	var prefers preferences
+	prefers.collect(tree)
+	if p.ambiguous = prefers.conflict(tree); !prefers.shortest {
+		p.whole.Longest()
+		p.inner.Longest()
+	}
 	return p
 }
 
@@ -72,6 +86,9 @@ func patternTooComplex() *wire.Error {
 // estimateInstructions estimates the number of instructions to which a pattern compiles.
 func estimateInstructions(tree *syntax.Regexp) int {
 	size := 1 + len(tree.Rune)
+	if tree.Op == syntax.OpCharClass { // A class is one instruction, with a table.
+		size = 3 + len(tree.Rune)/16
+	}
 	for _, sub := range tree.Sub {
 		size += estimateInstructions(sub)
 	}
@@ -100,6 +117,10 @@ func (p *pattern) isQuick(r *run, text string) bool {
 
 // find returns the offsets of the first match at or after from, and of its groups.
 func (p *pattern) find(r *run, text string, from int) (at []int) {
+	if p.ambiguous {
+		panic(unsupported("extracting a match of this regular expression").
+			WithHint("use only greedy quantifiers, put longer alternatives first, and repeat only (?:...) groups"))
+	}
 	expression := p.whole
 	if from > 0 {
 		_, width := utf8.DecodeLastRuneInString(text[:from])
@@ -121,9 +142,9 @@ func (p *pattern) find(r *run, text string, from int) (at []int) {
 	return at
 }
 
-// findAll is like regexp's FindAllStringSubmatchIndex, but limits the size of the result.
+// findAll returns successive matches. Unlike Go, PostgreSQL counts an empty one directly after another.
 func (p *pattern) findAll(r *run, text string, maxMatches int) (all [][]int) {
-	for from, end := 0, -1; from <= len(text) && len(all) != maxMatches; {
+	for from := 0; from <= len(text) && len(all) != maxMatches; {
 		r.step()
 		at := p.find(r, text, from)
 		if at == nil {
@@ -134,11 +155,8 @@ func (p *pattern) findAll(r *run, text string, maxMatches int) (all [][]int) {
 			_, width := utf8.DecodeRuneInString(text[from:])
 			from += max(width, 1)
 		}
-		if at[1] != end { // An empty match directly after another match does not count.
-			all = append(all, at)
-			checkParts(len(all) * len(at) / 2)
-		}
-		end = at[1]
+		all = append(all, at)
+		checkParts(len(all) * len(at) / 2)
 	}
 	return all
 }

@@ -11,21 +11,6 @@ import (
 // PostgreSQL's pg_lsn. A function that computes other text from it returns an ordinary string.
 type position string
 
-// markPositions converts those values of a table's rows.
-func markPositions(columns []Column, rows [][]any) [][]any {
-	for i, c := range columns {
-		if !c.Position {
-			continue
-		}
-		for _, row := range rows {
-			if text, ok := row[i].(string); ok {
-				row[i] = position(text)
-			}
-		}
-	}
-	return rows
-}
-
 // plain returns a position as a string, and any other value unchanged.
 func plain(v any) any {
 	if p, ok := v.(position); ok {

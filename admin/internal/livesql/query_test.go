@@ -142,15 +142,18 @@ func TestBinary(t *testing.T) {
 	for _, c := range []struct {
 		column Column
 		value  any
-	}{{Column{Type: Int4}, int64(-5)}, {Column{Type: Int8}, int64(1) << 40}, {Column{Type: Float8}, 1.5}, {Column{Type: Numeric, Scale: 2}, 2.25},
-		{Column{Type: Bool}, true}, {Column{Type: Timestamptz}, int64(1714979289500000)}, {Column{Type: Interval}, interval{1, 90e6}},
+	}{{Column{Type: Int4}, int64(-5)}, {Column{Type: Int8}, int64(1) << 40}, {Column{Type: Float8}, 1.5},
+		{Column{Type: Numeric}, parseDecimal("2.250")},
+		{Column{Type: Bool}, true}, {Column{Type: Timestamptz}, int64(1714979289500000)},
+		{Column{Type: Interval}, interval{1, 2, 90e6}},
 		{Column{Type: Date}, 19849 * day}, {Column{Type: Timestamp}, int64(1714979289500000)},
 		{Column{Type: Text}, "é"}} {
 		b, err := AppendBinary(nil, c.value, c.column)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := DecodeParam(c.column.Type.OID(), 1, b); err != nil || got != c.value {
+		got, err := DecodeParam(c.column.Type.OID(), 1, b)
+		if err != nil || constant(got, 0).key != constant(c.value, 0).key {
 			t.Errorf("%s: %v became %v, %v", c.column.Type, c.value, got, err)
 		}
 	}

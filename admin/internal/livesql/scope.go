@@ -117,8 +117,9 @@ func (comp *compiler) newCell(s *scope) int {
 func (comp *compiler) newColumns(s *scope, columns []Column) []expr {
 	return mapSlice(columns, func(c Column) expr {
 		cell := comp.newCell(s)
-		return expr{name: c.Name, typ: unknownToText(c.Type), scale: c.Scale, key: fmt.Sprint("$", cell), cells: []int{cell}, isColumn: true,
-			eval: func(r *run) any { return r.cells[cell] }}
+		return expr{name: c.Name, typ: unknownToText(c.Type), key: fmt.Sprint("$", cell), cells: []int{cell},
+			isColumn: true,
+			eval:     func(r *run) any { return r.cells[cell] }}
 	})
 }
 

@@ -43,7 +43,7 @@ func (comp *compiler) compileQuery(outer *scope, q *pg.SelectStmt) *plan {
 		}
 		p := &plan{read: func(r *run) *rowSet { return result.apply(r, rows, targets) }}
 		for _, e := range targets {
-			p.columns = append(p.columns, Column{Name: outputName(e.name), Type: e.typ, Scale: e.scale})
+			p.columns = append(p.columns, Column{Name: outputName(e.name), Type: e.typ})
 			p.untypedNull = append(p.untypedNull, e.null)
 		}
 		return p
@@ -159,6 +159,13 @@ func (comp *compiler) compileRecursiveCTE(s *scope, c *pg.CommonTableExpr, q *pg
 		read: func(r *run) *rowSet { return r.cells[latest].(*rowSet) }}
 	step := comp.compileQuery(s, q.Rarg)
 	p := unifyColumns(initial, step, "UNION")
+	for i, column := range initial.columns {
+		if overall := p.columns[i].Type; widens(column.Type, overall) {
+			panic(wire.NewError(sqlstate.DatatypeMismatch, "column %d of recursive query %q begins with type %s, "+
+				"but needs type %s", i+1, c.Ctename, column.Type, overall))
+		}
+	}
+	step = step.widenedTo(p.columns)
 	p.read = func(r *run) *rowSet {
 		isNew, latestRows, next := r.newDistinctFilter(q.All), new(rowSet), initial
 		return &rowSet{next: func() [][]any {

@@ -2,6 +2,7 @@ package livesql
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
@@ -15,6 +16,7 @@ func (comp *compiler) compileSetOperation(s *scope, q *pg.SelectStmt) ([]expr, s
 	left, right := comp.compileQuery(s, q.Larg), comp.compileQuery(s, q.Rarg)
 	word := strings.TrimPrefix(q.Op.String(), "SETOP_")
 	p := unifyColumns(left, right, word)
+	left, right = left.widenedTo(p.columns), right.widenedTo(p.columns)
 	in := comp.newInput(s, p.columns, func(r *run, add func([]any)) {
 		sides, wanted, isNew := []*plan{left, right}, func([]any) bool { return true }, r.newDistinctFilter(q.All)
 		if word != "UNION" {
@@ -71,10 +73,30 @@ func unifyColumns(left, right *plan, word string) *plan {
 		case !right.untypedNull[i] && unknownToText(typ) != unknownToText(other) && !widens(other, typ):
 			panic(wire.NewError(sqlstate.DatatypeMismatch, "%s types %s and %s cannot be matched", word, typ, other))
 		}
-		p.columns = append(p.columns, Column{Name: c.Name, Type: typ, Scale: c.Scale})
+		p.columns = append(p.columns, Column{Name: c.Name, Type: typ})
 		p.untypedNull = append(p.untypedNull, left.untypedNull[i] && right.untypedNull[i])
 	}
 	return p
+}
+
+// widenedTo returns a plan whose numbers are converted to the types of the given columns.
+func (p *plan) widenedTo(columns []Column) *plan {
+	if slices.EqualFunc(p.columns, columns, func(from, to Column) bool { return !widens(from.Type, to.Type) }) {
+		return p
+	}
+	widened := *p
+	widened.read = func(r *run) *rowSet {
+		return &rowSet{all: mapSlice(r.readRows(p).all, func(row []any) []any {
+			row = slices.Clone(row)
+			for i, to := range columns {
+				if row[i] != nil && widens(p.columns[i].Type, to.Type) {
+					row[i] = convert(row[i], p.columns[i], to.Type)
+				}
+			}
+			return r.retainRow(row)
+		})}
+	}
+	return &widened
 }
 
 // compileValues compiles VALUES lists. All values in a column are converted to one type.

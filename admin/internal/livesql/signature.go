@@ -23,7 +23,6 @@ type function struct {
 // These pseudo-types may appear in a signature, in addition to the types of values.
 const (
 	pseudoAny      Type = -1 - iota // pseudoAny is any type, but the same one throughout a signature.
-	pseudoScale                     // pseudoScale is an integer that also sets the scale of a numeric result.
 	pseudoText                      // pseudoText is any type, passed as the text that a client would see.
 	pseudoJSON                      // pseudoJSON is any type, passed as JSON.
 	pseudoTypeName                  // pseudoTypeName is any type, passed as the name of that type.
@@ -80,7 +79,8 @@ func expandTypeFamily(text string) []string {
 
 func parseSignatureType(word string) Type {
 	word = strings.TrimRight(word, "?.")
-	if t, ok := map[string]Type{"any": pseudoAny, "same": pseudoSame, "digits": pseudoScale, "printed": pseudoText, "encoded": pseudoJSON, "typename": pseudoTypeName, "array": pseudoArray}[word]; ok {
+	if t, ok := map[string]Type{"any": pseudoAny, "same": pseudoSame, "printed": pseudoText, "encoded": pseudoJSON,
+		"typename": pseudoTypeName, "array": pseudoArray}[word]; ok {
 		return t
 	}
 	t := typeOf(word, 0)
@@ -182,7 +182,7 @@ func (f function) callable() func(r *run, args []any) any {
 			}
 			in = append(in, toGoArgument(a, want))
 		}
-		return NormalizeValue(v.Call(in)[0].Interface())
+		return fromGo(v.Call(in)[0].Interface())
 	}
 }
 
@@ -207,8 +207,18 @@ func toGoArgument(a any, want reflect.Type) reflect.Value {
 	switch {
 	case a == nil:
 		return reflect.Zero(want)
+	case want.Kind() == reflect.Float64:
+		return reflect.ValueOf(asFloat(a))
 	case want == reflect.TypeFor[time.Time]():
 		return reflect.ValueOf(time.UnixMicro(a.(int64)).UTC())
 	}
 	return reflect.ValueOf(a).Convert(want)
+}
+
+// fromGo is like NormalizeValue, but does not take the first instant of the year 1 for NULL.
+func fromGo(v any) any {
+	if t, ok := v.(time.Time); ok {
+		return microsOf(t)
+	}
+	return NormalizeValue(v)
 }

@@ -37,15 +37,13 @@ func (comp *compiler) compileSubLink(s *scope, l *pg.SubLink) expr {
 	if l.SubLinkType == pg.SubLinkType_ARRAY_SUBLINK {
 		return subqueryExpr(l, "array", arrayOf(column.Type), func(r *run) any { return firstOfEach(r.readRows(p).all) })
 	}
-	e := subqueryExpr(l, strings.TrimPrefix(column.Name, unnamed), unknownToText(column.Type), func(r *run) any {
+	return subqueryExpr(l, strings.TrimPrefix(column.Name, unnamed), unknownToText(column.Type), func(r *run) any {
 		rows := r.readRows(p).all
 		if len(rows) > 1 {
 			panic(wire.NewError(sqlstate.CardinalityViolation, "more than one row returned by a subquery used as an expression"))
 		}
 		return first(first(rows))
 	})
-	e.scale = column.Scale
-	return e
 }
 
 // subqueryExpr returns the expression for a subquery whose value eval computes.

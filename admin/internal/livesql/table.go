@@ -7,11 +7,11 @@ import (
 
 // Column is a column of a table or of a result.
 type Column struct {
-	Name  string
-	Type  Type
-	Scale int // Scale is the number of digits after the decimal point of a numeric; 0 means as many as needed.
+	Name string
+	Type Type
 
 	// These fields matter only in a Table.
+	Scale    int    // Scale is the number of digits after the decimal point of a numeric; 0 means as many as needed.
 	Help     string // Help is the text that col_description returns.
 	Position bool   // Position marks text that is a WAL position, and is ordered as one.
 }
@@ -37,6 +37,21 @@ func (t *Table) plan() *plan {
 		if t.namesDatabase {
 			rows = mapSlice(rows, func(row []any) []any { return append([]any{r.env.Database}, row...) })
 		}
-		return &rowSet{all: markPositions(t.Columns, mapSlice(rows, NormalizeRow))}
+		return &rowSet{all: mapSlice(rows, t.readRow)}
 	}}
+}
+
+// readRow converts a row to the values of expressions. A numeric has exactly the value that SHOW prints.
+func (t *Table) readRow(row []any) []any {
+	row = NormalizeRow(row)
+	for i, c := range t.Columns {
+		switch {
+		case row[i] == nil:
+		case c.Position:
+			row[i] = position(row[i].(string))
+		case c.Type == Numeric:
+			row[i] = parseDecimal(textOf(row[i], c))
+		}
+	}
+	return row
 }

@@ -12,18 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// A value is nil for NULL, or a bool, int64, float64, string, position, interval or []any. An []any is an array
-// or a row. A timestamp is stored as microseconds since 1970, so that comparisons need no conversion.
-
-// day is the number of microseconds in a day.
-const day = int64(24 * time.Hour / time.Microsecond)
-
-// interval is an SQL interval. Its days are included in micros.
-type interval struct{ months, micros int64 }
-
-// totalMicros returns the length of the interval. It counts a month as 30 days, as PostgreSQL does in
-// comparisons.
-func (i interval) totalMicros() int64 { return i.months*30*day + i.micros }
+// A value is nil for NULL, or a bool, int64, float64, decimal, string, position, interval or []any. An []any is an
+// array or a row. A timestamp is stored as microseconds since 1970, so that comparisons need no conversion.
 
 // NormalizeRow converts a row of a Table to the values that AppendText and AppendBinary accept.
 func NormalizeRow(row []any) []any {
@@ -41,18 +31,15 @@ func mapSlice[T, U any](list []T, f func(T) U) []U {
 // NormalizeValue is like NormalizeRow, for a single value.
 func NormalizeValue(v any) any {
 	switch v := v.(type) {
-	case nil, bool, string, position, int64, float64, interval, []any:
+	case nil, bool, string, position, int64, float64, decimal, interval, []any:
 		return v
 	case pgtype.Interval:
-		return interval{int64(v.Months), int64(v.Days)*day + v.Microseconds}
+		return newInterval(int64(v.Months), int64(v.Days), v.Microseconds)
 	case pgtype.Numeric:
-		if n, err := v.Int64Value(); err == nil {
-			return n.Int64
-		}
-		f, _ := v.Float64Value()
-		return f.Float64
+		text, _ := v.Value()
+		return parseDecimal(fmt.Sprint(text))
 	case time.Duration:
-		return interval{micros: v.Microseconds()}
+		return elapsed(v.Microseconds())
 	case time.Time:
 		if v.IsZero() {
 			return nil
@@ -76,6 +63,9 @@ func asFloat(v any) float64 {
 		return float64(v)
 	case float64:
 		return v
+	case decimal:
+		f, _ := v.value.Float64()
+		return inRange(f, v.value.Sign() == 0)
 	}
 	return 0
 }
@@ -104,8 +94,10 @@ func compare(a, b any) int {
 		if y, ok := b.(int64); ok {
 			return cmp.Compare(x, y)
 		}
+	case decimal:
+		return x.value.Cmp(asDecimal(b).value)
 	}
-	return cmp.Compare(asFloat(a), asFloat(b))
+	return cmp.Compare(-asFloat(b), -asFloat(a)) // The signs make NaN the greatest value.
 }
 
 // compareNulls is like compare, but accepts NULLs. They sort last unless nullsFirst is true.
@@ -127,6 +119,12 @@ func keyOf(values []any) string {
 	var b []byte
 	for _, v := range values {
 		v = asNumber(plain(v))
+		if d, ok := v.(decimal); ok {
+			v = d.value.RatString()
+			if n, ok := d.integer(); ok {
+				v = n
+			}
+		}
 		if f, ok := v.(float64); ok && f == math.Trunc(f) && math.Abs(f) < 1<<62 {
 			v = int64(f)
 		}
@@ -155,6 +153,8 @@ func sizeOf(v any) int {
 	switch v := v.(type) {
 	case string:
 		return 32 + len(v)
+	case decimal:
+		return 128 + v.value.Num().BitLen()/3 + v.scale
 	case []any:
 		size := 24
 		for _, item := range v {

@@ -114,7 +114,13 @@ func (comp *compiler) compileFrameBound(s *scope, w *pg.WindowDef, offset *pg.No
 		}
 	}
 	e := comp.coerce(comp.compileExpr(s, offset), typ)
-	return func(r *run) float64 { return sign * asFloat(asNumber(e.eval(r))) }
+	return func(r *run) float64 {
+		v := e.eval(r)
+		if i, _ := v.(interval); v == nil || typ == Text || i.months != 0 || asFloat(asNumber(v)) < 0 {
+			panic(unsupported("a frame offset that is null, negative, text or in months"))
+		}
+		return sign * asFloat(asNumber(v))
+	}
 }
 
 // partition holds the rows that a window function sees, in window order.
@@ -228,7 +234,7 @@ func (p *partition) distance(i, j int) float64 {
 	case by.descending:
 		from, to = to, from
 	}
-	return asFloat(asNumber(to)) - asFloat(asNumber(from))
+	return asFloat(minus(asNumber(to), asNumber(from)))
 }
 
 // isExcluded reports whether EXCLUDE removes row j from the frame of row i.
