@@ -56,6 +56,9 @@ func (comp *compiler) buildAggregate(s *scope, name string, c *pg.FuncCall) (agg
 	var sorted []expr
 	a := aggregate{distinct: c.AggDistinct, filter: comp.compileConditions(s, s.clause, c.AggFilter), order: comp.compileSortKeys(s, c.AggOrder, &sorted, 0)}
 	args := comp.compileExprs(s, c.Args)
+	if c.AggDistinct {
+		checkComparable(args...)
+	}
 	if c.AggWithinGroup { // With WITHIN GROUP, the sort expression becomes the first argument.
 		args, sorted = slices.Concat(sorted, args), nil
 	}

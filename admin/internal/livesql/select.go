@@ -37,6 +37,11 @@ func (comp *compiler) compileQuery(outer *scope, q *pg.SelectStmt) *plan {
 			compileBody = comp.compileValues
 		}
 		targets, rows := compileBody(s, q)
+		keepsAllRows := q.Op == pg.SetOperation_SETOP_NONE || (q.Op == pg.SetOperation_SETOP_UNION && q.All)
+		isDistinct := len(q.DistinctClause) > 0 && q.DistinctClause[0].GetNode() == nil // DISTINCT ON has a node.
+		if isDistinct || !keepsAllRows {
+			checkComparable(targets...)
+		}
 		result := comp.compileResultClauses(s, q, targets)
 		if !comp.readsOnlySystemTables() {
 			comp.checkGrouping(s)
