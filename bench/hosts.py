@@ -221,7 +221,10 @@ def console(command: str, member: int = 10) -> str:
 
 
 def primary(member: int = 10) -> int:
-    return NODES[int(console("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'", member))]
+    node = console("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'", member)
+    if not node:
+        raise RuntimeError(f"the member on host {member} knows no primary")
+    return NODES[int(node)]
 
 
 def leader() -> int:
