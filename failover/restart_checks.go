@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -18,9 +19,13 @@ import (
 
 // This file finds out what a restart would change, and whether it would stop a standby.
 
+// restartCheckTimeout limits the checks of one node. They run dozens of commands on its host, which may be busy or
+// far away, and no client waits for them.
+const restartCheckTimeout = time.Minute
+
 // restartFacts returns what RESTART CLUSTER must know about the node whose parameters are s.
 func (r *runner) restartFacts(ctx context.Context, s report.NodeSettings) (f decide.RestartFacts) {
-	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
+	ctx, cancel := context.WithTimeout(ctx, restartCheckTimeout)
 	defer cancel()
 	if s.Err != nil {
 		f.Obstacle = report.Finding{Problem: fmt.Sprintf("the parameters of node %d could not be read: %s", s.Node, errorDetail(s.Err)),
@@ -42,7 +47,8 @@ func (r *runner) restartFacts(ctx context.Context, s report.NodeSettings) (f dec
 	if refused, ok := errors.AsType[*decide.RefusedError](err); ok {
 		f.Obstacle = report.Finding{Problem: refused.Error(), Hint: refused.Hint()}
 	} else if err != nil {
-		f.Obstacle = report.Finding{Problem: errorDetail(err), Hint: "Fix the cause, and verify with pgherd check --connect."}
+		f.Obstacle = report.Finding{Problem: fmt.Sprintf("node %d could not be checked: %s", s.Node, errorDetail(err)),
+			Hint: "Fix the cause, and verify with pgherd check --connect."}
 	}
 	return f
 }
