@@ -17,7 +17,7 @@ import (
 )
 
 // lastRelease is the commit of the newest release, from which users upgrade to this code.
-const lastRelease = "7e66a1d893884b532c6f87dd72c925dcc30950ef"
+const lastRelease = "ccbd00e498d9d4ad50d0f65c980852b84ace43e7"
 
 // buildLastRelease builds that release from the Git history for the first test that needs it.
 var buildLastRelease = sync.OnceValues(func() (string, error) {
