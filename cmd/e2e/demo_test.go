@@ -28,8 +28,8 @@ type demoRig struct {
 }
 
 func newDemoRig(t *testing.T) *demoRig {
-	pgtest.SkipIfShort(t)
 	t.Helper()
+	pgtest.Major(t) // This skips the test without PostgreSQL.
 	m, err := host.LocalUser("postgres")
 	if err != nil {
 		t.Fatal(err)

@@ -81,7 +81,7 @@ func TestTwoStageRecovery(t *testing.T) {
 			// scripts/setup.sh installs Pgpool-II's extension for Debian's builds. Other builds may lack it.
 			if name == "pgpool_recovery" && r.queryInt(0, "SELECT count(*) FROM pg_available_extensions WHERE name = $1", name) == 0 {
 				if strings.HasPrefix(r.cluster.BinDir(), "/usr/lib/postgresql/") {
-					pgtest.Unavailable(t, "Pgpool-II's extension is not installed")
+					pgtest.Unavailable(t, "Pgpool-II's extension is missing; install postgresql-%d-pgpool2", pgtest.Major(t))
 				}
 				t.Skipf("the PostgreSQL in %s does not have Pgpool-II's extension", r.cluster.BinDir())
 			}

@@ -146,9 +146,7 @@ func TestFindBinaries(t *testing.T) {
 	}
 	l, dir := newLocalHost(t)
 	newest, err := FindNewest(t.Context(), l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	skipWithoutPostgreSQL(t, err)
 	major, err := serverMajor(t.Context(), l, newest)
 	if err != nil || major < oldestMajor {
 		t.Fatalf("%s: version %d, %v", newest, major, err)

@@ -16,9 +16,7 @@ import (
 func newLocalHost(t *testing.T) (*localHost, string) {
 	t.Helper()
 	m, err := LocalUser("postgres")
-	if err != nil {
-		t.Fatal(err)
-	}
+	skipWithoutPostgreSQL(t, err)
 	l := m.(*localHost)
 	base, err := os.MkdirTemp("", "pgherd-test-")
 	if err != nil {
@@ -30,6 +28,18 @@ func newLocalHost(t *testing.T) (*localHost, string) {
 		t.Fatal(err)
 	}
 	return l, dir
+}
+
+// skipWithoutPostgreSQL is like pgtest.Unavailable, which this package cannot import. err is the result of a search
+// for PostgreSQL's user or programs.
+func skipWithoutPostgreSQL(t *testing.T, err error) {
+	t.Helper()
+	switch {
+	case err != nil && os.Getenv("CI") != "":
+		t.Fatal(err)
+	case err != nil:
+		t.Skipf("skipped because PostgreSQL is missing; install the package postgresql (%v)", err)
+	}
 }
 
 func shell(script string) Command { return Command{Path: "sh", Args: []string{"-c", script}} }

@@ -74,9 +74,7 @@ func TestQuotingAsTheServerReadsIt(t *testing.T) {
 	}
 	l, dir := newLocalHost(t)
 	bin, err := FindNewest(t.Context(), l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	skipWithoutPostgreSQL(t, err)
 	node := cluster.Node{ID: 3, DataDirectory: filepath.Join(dir, "n3"), Port: 1}
 	i := Open(l, node, bin)
 	if err := i.InitDB(t.Context(), InitDB{Superuser: "me", Password: "p'w", Options: map[string]string{"fsync": "off"}}); err != nil {

@@ -25,11 +25,7 @@ func SkipIfShort(t testing.TB) {
 func Major(t testing.TB) int {
 	t.Helper()
 	SkipIfShort(t)
-	s, err := prepare()
-	if err != nil {
-		t.Fatalf("this test needs PostgreSQL: %v", err)
-	}
-	return s.major
+	return installed(t).major
 }
 
 // Requires skips the test if PostgreSQL is older than the major version that introduced feature.

@@ -1,6 +1,8 @@
 package pgtest
 
 import (
+	"cmp"
+	"flag"
 	"os"
 	"os/exec"
 	"testing"
@@ -9,12 +11,13 @@ import (
 // A test belongs to the quick group, which make test runs, unless it calls one of the functions in this file.
 // The call must be in the body of the top-level test function, because scripts/test.sh finds it in the source.
 
-// Long declares that only make test-full runs the test. Use it for a test that takes long, and whose feature a
-// quick test covers too.
+// Long declares that the test runs only if go test -run selects it, as in make test-full. Use it for a test that
+// takes long, and whose feature a quick test covers too. PGHERD_TEST_QUICK leaves it out even then.
 func Long(t *testing.T) {
 	t.Helper()
-	if testing.Short() || os.Getenv("PGHERD_TEST_QUICK") != "" {
-		t.Skip("make test-full runs this test")
+	selected := flag.Lookup("test.run").Value.String() != ""
+	if !selected || testing.Short() || os.Getenv("PGHERD_TEST_QUICK") != "" {
+		t.Skip("this test is long; select it with -run, or use make test-full")
 	}
 }
 
@@ -37,6 +40,11 @@ func Unavailable(t testing.TB, format string, args ...any) {
 	t.Skipf("skipped because "+format, args...) // scripts/skipped.sh looks for these words.
 }
 
+// debianPackages has the package of each program whose name differs from it.
+var debianPackages = map[string]string{
+	"ssh": "openssh-client", "sshd": "openssh-server", "slapadd": "slapd", "pcp_node_info": "pgpool2", "ip": "iproute2",
+}
+
 // Program returns the path of a program that scripts/setup.sh installs if it may, or calls Unavailable.
 func Program(t testing.TB, name string) string {
 	t.Helper()
@@ -45,7 +53,7 @@ func Program(t testing.TB, name string) string {
 			return path
 		}
 	}
-	Unavailable(t, "%s is not installed", name)
+	Unavailable(t, "%s is missing; install the package %s", name, cmp.Or(debianPackages[name], name))
 	return ""
 }
 
@@ -55,7 +63,7 @@ func Python(t testing.TB, modules ...string) string {
 	const python = "/usr/bin/python3"
 	for _, module := range modules {
 		if exec.Command(python, "-c", "import "+module).Run() != nil {
-			Unavailable(t, "Python's module %s is not installed", module)
+			Unavailable(t, "Python's module %s is missing; install the package python3-%[1]s", module)
 		}
 	}
 	return python

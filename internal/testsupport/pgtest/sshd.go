@@ -33,10 +33,7 @@ func SSHD(t testing.TB) *SSHServer {
 	SkipIfShort(t)
 	Program(t, "sshd")
 	Program(t, "ssh")
-	system, err := prepare()
-	if err != nil {
-		t.Fatalf("this test needs PostgreSQL: %v", err)
-	}
+	system := installed(t)
 	base, err := os.MkdirTemp(scratchDir(), "pgherd-test-")
 	if err != nil {
 		t.Fatal(err)

@@ -66,11 +66,7 @@ func Cluster(t testing.TB, standbys int, opts ...Option) *TestCluster {
 		s := shapeForTest(t, standbys)
 		o.shape = &s
 	}
-	s, err := prepare()
-	if err != nil {
-		t.Fatalf("this test needs PostgreSQL: %v", err)
-	}
-	c := &TestCluster{t: t, system: s, Shape: *o.shape}
+	c := &TestCluster{t: t, system: installed(t), Shape: *o.shape}
 	c.allocateNodes(standbys+1, o)
 	t.Cleanup(c.tearDown)
 	if o.newSystem {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -29,18 +30,33 @@ type system struct {
 	major     int
 }
 
+var errNoPostgreSQL = errors.New("PostgreSQL is missing; install the package postgresql")
+
+// installed returns the installation, or ends the test.
+func installed(t testing.TB) system {
+	t.Helper()
+	s, err := prepare()
+	if errors.Is(err, errNoPostgreSQL) {
+		Unavailable(t, "%v", err)
+	}
+	if err != nil {
+		t.Fatalf("could not prepare PostgreSQL for the tests: %v", err)
+	}
+	return s
+}
+
 // prepare finds PostgreSQL and the template, once per test process.
 var prepare = sync.OnceValues(func() (system, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	m, err := host.LocalUser("postgres")
 	if err != nil {
-		return system{}, err
+		return system{}, fmt.Errorf("%w (%w)", errNoPostgreSQL, err)
 	}
 	bin := os.Getenv("PGHERD_TEST_BIN") // PGHERD_TEST_BIN is the directory of the PostgreSQL programs to test with.
 	if bin == "" {
 		if bin, err = host.FindNewest(ctx, m); err != nil {
-			return system{}, err
+			return system{}, fmt.Errorf("%w (%w)", errNoPostgreSQL, err)
 		}
 	}
 	// Debian's psql and pgbench in /usr/bin are wrapper scripts that search for the real programs on
