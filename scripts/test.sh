@@ -61,7 +61,7 @@ echo "PGHERD_SEED=${PGHERD_SEED-1}"
 case ${1-} in
 quick)
 	# The slowest packages start first, so that none runs alone at the end.
-	run quick -p 3 -parallel 3 ./cmd/e2e ./server ./recovery ./failover ./...
+	run quick -p 3 -parallel 4 ./cmd/e2e ./server ./recovery ./failover ./...
 	;;
 race)
 	mapfile -t concurrent < <(grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=bin '^\s*go [a-z]|\.Go\(' . | xargs dirname | sort -u)

@@ -86,7 +86,7 @@ func (f *fleetRig) await(what string, cond func() bool) {
 // query runs a console query on the first running member that answers, and returns "" if none does.
 func (f *fleetRig) query(query string) string {
 	for _, p := range f.members {
-		if out, err := p.psql("pgpool", query); err == nil { // The member may be frozen.
+		if out, err := p.poll(query); err == nil { // The member may be frozen.
 			return strings.TrimSpace(out)
 		}
 	}

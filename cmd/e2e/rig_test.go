@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -127,7 +128,7 @@ func (r *rig) awaitStreaming() {
 	const query = "SELECT status, role, replication_state FROM pool_nodes"
 	ready := regexp.MustCompile(`^(up\|(primary\|.*|standby\|streaming)\n)+$`)
 	pgtest.Await(r, 30*time.Second, "all nodes to be up and to stream", func() bool {
-		out, _ := r.psql("pgpool", query)
+		out, _ := r.poll(query)
 		return ready.MatchString(out)
 	})
 }
@@ -145,6 +146,28 @@ func (r *rig) psql(database, command string) (string, error) {
 	cmd := exec.Command("psql", "-X", "-At", "-v", "VERBOSITY=verbose", r.dsn(database, "connect_timeout=20"), "-c", command)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// poll returns the result of a console command as psql -At prints it. It is for loops, in which starting psql would take
+// most of the processor time.
+func (r *rig) poll(query string) (string, error) {
+	ctx := context.WithoutCancel(r.Context()) // Cleanup functions poll too.
+	conn, err := r.connect(ctx, "pgpool", "connect_timeout=20")
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close(ctx)
+	results, err := conn.PgConn().Exec(ctx, query).ReadAll()
+	var out strings.Builder
+	for _, result := range results {
+		if tag := result.CommandTag; len(result.Rows) == 0 && !tag.Select() && tag.String() != "SHOW" {
+			fmt.Fprintln(&out, tag)
+		}
+		for _, row := range result.Rows {
+			fmt.Fprintf(&out, "%s\n", bytes.Join(row, []byte("|")))
+		}
+	}
+	return out.String(), err
 }
 
 // printedByPSQL returns what psql prints for one command with several results. Before version 15, that is only the last.

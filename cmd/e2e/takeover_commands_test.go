@@ -33,8 +33,8 @@ func startForTakeovers(t *testing.T) *processRig {
 func (r *rig) awaitAnswer(query, want string) {
 	r.Helper()
 	pgtest.Await(r, 20*time.Second, query+" to return "+want, func() bool {
-		out, _ := r.psql("pgpool", query)
-		return strings.TrimSpace(out) == want
+		out, err := r.poll(query)
+		return err == nil && strings.TrimSpace(out) == want
 	})
 }
 
