@@ -273,6 +273,7 @@ func (r *rig) wantNoLostWrites(l *load) {
 
 // TestPgbenchReadsAreBalanced checks that the reads of an unmodified pgbench go to both standbys.
 func TestPgbenchReadsAreBalanced(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()

@@ -197,6 +197,7 @@ func (r *demoRig) killPrimary(node string) {
 // TestDemoDetached checks a detached demo through a failover and restarts. A restart of the demo must
 // not bring the original primary back as a second primary.
 func TestDemoDetached(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newDemoRig(t)
 	port := strconv.Itoa(r.port)

@@ -16,6 +16,7 @@ import (
 // TestFleetBlip checks that transactions survive when the network between all members fails for longer than a
 // lease, whether they are idle or commit in the meantime.
 func TestFleetBlip(t *testing.T) {
+	pgtest.Long(t)
 	f, l := startOnLAN(t, 1, []string{"a", "b", "c"}, "")
 	f.cluster.Exec(0, "CREATE TABLE written (member text)")
 	f.awaitHealthy()

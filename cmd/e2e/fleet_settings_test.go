@@ -13,6 +13,7 @@ import (
 // TestFleetFilesDiffer checks that one member's file cannot turn off wal.synchronous, that CHECK
 // reports such a member and a wrong secret, and that REMOVE MEMBER drops the member's replication slot.
 func TestFleetFilesDiffer(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	f := serveFleet(t, pgtest.Cluster(t, 0), "local", func(name string) string {
 		return fmt.Sprintf("wal: {dir: %s, listen: '127.0.0.1:%d', slot: kept, synchronous: %v}\nfailover: {auto: %[3]v}\n", t.TempDir(), pgtest.FreePort(t), name != "c")

@@ -16,6 +16,7 @@ import (
 
 // TestPageShowsOutcomes takes the page through incidents in which every node is up, but clients cannot work.
 func TestPageShowsOutcomes(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), log: &logTail{}}
 	r.cluster.Exec(0, "CREATE ROLE shop LOGIN PASSWORD 'shop'; CREATE TABLE orders (id int); CREATE TABLE stock (id int); GRANT ALL ON orders TO shop")

@@ -69,6 +69,7 @@ func TestPromoteInterrupted(t *testing.T) {
 // TestPromoteUnderPgbench checks that no transaction of 64 pgbench clients fails during a switchover
 // and a switch back.
 func TestPromoteUnderPgbench(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()

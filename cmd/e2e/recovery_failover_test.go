@@ -12,6 +12,7 @@ import (
 // TestRewindAfterAFailover checks that a primary that crashed with unreplicated rows is rewound to the
 // new primary, that EXPLAIN reports the divergence, and that the rows are gone afterward.
 func TestRewindAfterAFailover(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 2, "", pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "256MB"))
 	r.awaitStreaming()

@@ -224,6 +224,7 @@ func TestFailoverRoleDemotes(t *testing.T) {
 // TestRoleWithHostAccess checks that pgherd uses its access to the hosts for operations that the role
 // may not perform. PostgreSQL 13 and 14 need this, because they cannot grant those privileges.
 func TestRoleWithHostAccess(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startWithRole(t, 1, unchangedConfig, "-v", "failover=off")
 	r.wantConsole("PROMOTE NODE 1", `cannot promote node 1: on node 1, role "pgherd" lacks REPLICATION`)

@@ -47,6 +47,7 @@ func inBackground(f func() error) <-chan error {
 // TestCommandsReachOldProcess checks that commands reach a TLS client that stays with the old process,
 // even two takeovers later.
 func TestCommandsReachOldProcess(t *testing.T) {
+	pgtest.Long(t)
 	pgtest.Race(t)
 	t.Parallel()
 	p := startForTakeovers(t)
