@@ -132,7 +132,8 @@ func (i *Instance) startByPgCtl(ctx context.Context, options []string) error {
 	if err := i.prepareLog(); err != nil {
 		return i.wrapError("could not create the server log file", err)
 	}
-	args := append(i.pgCtlArgs(ctx, "start"), "-s", "-l", i.LogFile())
+	// Without -p, pg_ctl first runs the server's program only to ask for its version.
+	args := append(i.pgCtlArgs(ctx, "start"), "-s", "-l", i.LogFile(), "-p", filepath.Join(i.bin, "postgres"))
 	if len(options) > 0 {
 		args = append(args, "-o", quoteWords(options)) // pg_ctl passes the options to a shell.
 	}
