@@ -12,6 +12,7 @@ import (
 // TestCascade checks that a cascading standby is in service like any other standby, and stays so when
 // its upstream standby is detached. It is repointed to the primary when the upstream standby dies.
 func TestCascade(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 2, func(c *decide.Config) { c.RestartGrace = 500 * time.Millisecond })
 	upstream := func(want cluster.NodeID) func(*cluster.Snapshot) bool {

@@ -276,6 +276,7 @@ func TestPrimaryStopped(t *testing.T) {
 }
 
 func TestSwitchoverAndBack(t *testing.T) {
+	pgtest.Long(t)
 	pgtest.Race(t)
 	t.Parallel()
 	r := newRig(t, 2)

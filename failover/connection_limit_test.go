@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // exhaustConnections opens connections to a node until it accepts no more.
@@ -25,6 +26,7 @@ func (r *rig) exhaustConnections(node cluster.NodeID) (all []*pgx.Conn) {
 // TestRestartWithoutFreeConnections checks that a primary with no free connection slots can be
 // restarted, for example to raise max_connections.
 func TestRestartWithoutFreeConnections(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1)
 	r.await("a connection for actions", func(*cluster.Snapshot) bool { return r.engine.runner.conns[0].isOpen() })

@@ -139,6 +139,7 @@ func TestExamineClocks(t *testing.T) {
 // reported as unused, because they cannot be dropped there. Such copies exist only from PostgreSQL 17
 // on, so the test imitates them by shadowing pg_get_replication_slots.
 func TestExamineCopiedSlots(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1)
 	warned := func() bool {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestAllNodesKilled checks that the primary continues without standbys. When all nodes are dead there
@@ -41,6 +42,7 @@ func TestAllNodesKilled(t *testing.T) {
 // TestTwoNodesKilled checks that the last node is promoted when the primary and one standby die
 // together, and that it remains the primary when they return.
 func TestTwoNodesKilled(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)

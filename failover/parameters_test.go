@@ -79,6 +79,7 @@ func TestPendingAndDifferingParameters(t *testing.T) {
 // TestLimitIsReplayedFirst checks that a standby is not restarted with a lower limit before it has replayed the
 // primary's change. It would not start again.
 func TestLimitIsReplayedFirst(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1)
 	r.await("all nodes up", r.allUp)

@@ -14,6 +14,7 @@ import (
 // TestPromoteRightAfterARestart checks that a switchover waits for a standby that has just restarted,
 // instead of being refused.
 func TestPromoteRightAfterARestart(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1)
 	r.write(0, 1)

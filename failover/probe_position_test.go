@@ -13,6 +13,7 @@ import (
 // TestReportCoversWhatIsFlushed checks that a busy primary never reports more flushed WAL than it has.
 // It would then seem to lack its own high-water mark.
 func TestReportCoversWhatIsFlushed(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	c := pgtest.Cluster(t, 0)
 	ctx, stop := context.WithCancel(t.Context())

@@ -10,6 +10,7 @@ import (
 // TestStandbyWasAwayDuringAFailover checks that a standby that was down during a failover is repointed
 // automatically when it returns, even if pgherd was restarted in between.
 func TestStandbyWasAwayDuringAFailover(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	// Replication is asynchronous, because the absence of a synchronous standby would block the failover.
 	r := newRigOn(t, pgtest.Cluster(t, 2, pgtest.WithSetting("synchronous_standby_names", "")))

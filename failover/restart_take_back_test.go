@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestRestartIsTakenBack checks that a primary that cannot start with a new value returns with the old one, and that
@@ -31,6 +32,7 @@ func TestRestartIsTakenBack(t *testing.T) {
 // TestRestartAfterStartByHand checks that RESTART NODE does not take a server for stopped because it was at the last
 // health check. The command would skip its checks, and stop a server that cannot start again.
 func TestRestartAfterStartByHand(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1)
 	r.pg.Stop(1)
@@ -42,6 +44,7 @@ func TestRestartAfterStartByHand(t *testing.T) {
 // TestStreamIsKnownAfterCommands checks that the snapshot, from which CHECK reports, shows the stream of a standby
 // when its restart or its recovery returns.
 func TestStreamIsKnownAfterCommands(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1)
 	wantStream := func(command string, err error) {

@@ -14,6 +14,7 @@ import (
 // rolls the switchover back or completes it. There must be one primary that all other nodes follow, and
 // no lost rows.
 func TestRestartDuringSwitchover(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 2)
 	r.write(0, 1, 2)

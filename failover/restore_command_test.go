@@ -45,6 +45,7 @@ func TestPromotionWithoutTheArchive(t *testing.T) {
 // that pgherd cannot restart. The wait happens during replay if the WAL ends in a partial record, and
 // during promotion otherwise.
 func TestPromotionWaitsForTheArchive(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	pgtest.Requires(t, 15, "the wait event RestoreCommand")
 	r := newRig(t, 1, func(c *decide.Config) {

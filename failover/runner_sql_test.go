@@ -64,6 +64,7 @@ func (r *rig) mustPromote(id cluster.NodeID) string {
 // TestSwitchoverBySQL checks a switchover with access sql. The primary is stopped through an SQL
 // function, and a script on the new primary starts it as a standby.
 func TestSwitchoverBySQL(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newSQLRig(t, 2, pgtest.Outside)
 	r.write(0, 1, 2)
@@ -103,6 +104,7 @@ func TestSwitchoverBySQL(t *testing.T) {
 // TestSwitchoverBySQLWithoutScript checks that the old primary stays down if there is no start script,
 // and rejoins as a standby when it is started manually.
 func TestSwitchoverBySQLWithoutScript(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newSQLRig(t, 1, pgtest.Inside)
 	r.installFunctions()
@@ -127,6 +129,7 @@ func TestSwitchoverBySQLWithoutScript(t *testing.T) {
 // TestKilledAfterStopBySQL checks that pgherd restores the old primary if it was killed after stopping
 // that node and before raising the epoch.
 func TestKilledAfterStopBySQL(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1, sqlAccess)
 	r.installFunctions()

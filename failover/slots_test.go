@@ -100,6 +100,7 @@ func TestDroppedSlotIsRecreated(t *testing.T) {
 // TestUpstreamStandbyDropsUnusedSlot checks that a cascading standby's slot is dropped from its
 // upstream standby once it streams from the primary.
 func TestUpstreamStandbyDropsUnusedSlot(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 2)
 	r.stop()

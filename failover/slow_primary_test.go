@@ -15,6 +15,7 @@ import (
 // probe, even while new connections get no answer. The monitor keeps reading the old connection while
 // it tries new ones.
 func TestPrimaryAnswersLate(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1, defaultProbeTimeout, manyRetries)
 	own := r.pgherdBackends(0)
@@ -49,6 +50,7 @@ func (r *rig) pgherdBackends(id cluster.NodeID) (pids []int) {
 
 // TestPrimaryOverloaded checks that a heavily overloaded primary is not declared dead.
 func TestPrimaryOverloaded(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1, defaultProbeTimeout)
 	r.write(0, 1)

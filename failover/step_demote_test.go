@@ -75,6 +75,7 @@ func (r *rig) countRows(node cluster.NodeID) (n int) {
 // TestKilledAfterDemotion checks that pgherd makes the old primary writable again if it was killed
 // after making that node read-only and before raising the epoch.
 func TestKilledAfterDemotion(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1, noAccess)
 	r.write(0, 1)

@@ -19,6 +19,7 @@ import (
 // TestPrimaryLosesItsFiles checks that a primary whose files are gone is replaced, although its
 // processes still run.
 func TestPrimaryLosesItsFiles(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 1, func(c *decide.Config) { c.StallTimeout = time.Second })
 	r.write(0, 1)

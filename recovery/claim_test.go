@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestForceOnASource checks that a standby that is being copied cannot be recovered, even with FORCE.
 func TestForceOnASource(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRigOf(t, 2, slowCopy)
 	r.markStreaming(2)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 func TestRebuildBrokenStandby(t *testing.T) {
@@ -59,6 +60,7 @@ func appendTo(t *testing.T, path, line string) {
 }
 
 func TestRebuildKilledPrimary(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(c *Config) { c.KeepOld = true })
 	r.db.Kill(0)
@@ -74,6 +76,7 @@ func TestRebuildKilledPrimary(t *testing.T) {
 // TestRebuildRunningExPrimary checks that a former primary that is still running is stopped before the
 // rebuild.
 func TestRebuildRunningExPrimary(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(1, "SELECT pg_promote()")
@@ -89,6 +92,7 @@ func TestRebuildRunningExPrimary(t *testing.T) {
 // TestRebuildMissingDirectory checks that a node whose disk was replaced gets its configuration back,
 // and that its data and WAL are written to the targets of its symbolic links.
 func TestRebuildMissingDirectory(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	appendTo(t, r.db.ConfigFile(1, "postgresql.conf"), "work_mem = '7MB'\n")
@@ -201,6 +205,7 @@ func TestPrimaryChangeEndsTheJob(t *testing.T) {
 }
 
 func TestCloseEndsTheJob(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, slowCopy)
 	closed := make(chan struct{})
@@ -217,6 +222,7 @@ func TestCloseEndsTheJob(t *testing.T) {
 // TestFailureAfterTheSwap checks that a completed swap is not undone, and that the error names the old
 // directory.
 func TestFailureAfterTheSwap(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)

@@ -137,6 +137,7 @@ func TestStartingStandby(t *testing.T) {
 // TestRewindReadsOwnArchive checks that a rewind that lacks WAL leaves the directory usable, and succeeds
 // with the node's own restore_command.
 func TestRewindReadsOwnArchive(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRewindRig(t)
 	r.divergeWithoutRetention()

@@ -57,6 +57,7 @@ func TestRewindFallsBackToRebuild(t *testing.T) {
 // TestDivergedStandbyWithNewTimeline checks that a standby which has replayed past the switch point is
 // rewound, although it has since received a segment of the new timeline.
 func TestDivergedStandbyWithNewTimeline(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRigOf(t, 2, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "128MB"))
 	r.db.AwaitCaughtUp(0, 1)

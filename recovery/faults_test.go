@@ -32,6 +32,7 @@ func (r *rig) refusedWith(err error, part string) {
 // TestRecoverRejectedByPrimary checks that a wrong password, or a pg_hba.conf rule that rejects
 // replication, ends the recovery before anything is changed. The node keeps running.
 func TestRecoverRejectedByPrimary(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	password := r.engine.cfg.Monitor.Password

@@ -71,6 +71,7 @@ func TestFollowStoppedStandby(t *testing.T) {
 // TestFollowWithAnOldPassword checks that a standby is recovered if the monitor's password was changed
 // while it was down.
 func TestFollowWithAnOldPassword(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(1, "ALTER SYSTEM SET recovery_min_apply_delay = '8s'") // It starts before it replays the change.
@@ -93,6 +94,7 @@ func TestFollowWithAnOldPassword(t *testing.T) {
 // TestRecoverDuringAFailover checks that a recovery that is requested during a failover waits for the
 // new primary.
 func TestRecoverDuringAFailover(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)
@@ -112,6 +114,7 @@ func TestRecoverDuringAFailover(t *testing.T) {
 // TestFollowFreshCopy checks that a manual base backup that has not been started yet is used and not
 // copied again.
 func TestFollowFreshCopy(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {}, pgtest.WithShape(pgtest.Shape{Name: "plain"}))
 	r.db.Stop(1)
@@ -131,6 +134,7 @@ func TestFollowFreshCopy(t *testing.T) {
 // TestFollowAcrossAFailover checks that a node that was down during a failover, and has no WAL beyond
 // the switch point, follows the new primary.
 func TestFollowAcrossAFailover(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(0, "CREATE TABLE before AS SELECT 1")
@@ -147,6 +151,7 @@ func TestFollowAcrossAFailover(t *testing.T) {
 // TestFollowRunningStandby checks that a running standby without an upstream node is shut down cleanly
 // and then diagnosed again.
 func TestFollowRunningStandby(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Exec(1, "ALTER SYSTEM SET primary_conninfo = ''")
@@ -232,6 +237,7 @@ func TestRewindCrashedPrimary(t *testing.T) {
 // TestRewindRunningPrimary checks the rewind of a running former primary. Its postgresql.auto.conf is
 // read-only, as when another tool manages the configuration.
 func TestRewindRunningPrimary(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRewindRig(t)
 	for id := range cluster.NodeID(2) {
@@ -247,6 +253,7 @@ func TestRewindRunningPrimary(t *testing.T) {
 // TestRewindWithoutChecksums checks that a node without data checksums is rebuilt if the source has
 // them. A rewind would copy a control file that claims checksums for all pages.
 func TestRewindWithoutChecksums(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRewindRig(t)
 	r.db.Stop(0)
@@ -262,6 +269,7 @@ func TestRewindWithoutChecksums(t *testing.T) {
 // TestRewindThatWouldFail checks that a rewind that is known to fail is not attempted, and that
 // unreadable files on the source are reported before anything is changed.
 func TestRewindThatWouldFail(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("unix_socket_directories", "."))
 	r.diverge(r.db.Stop)
@@ -280,6 +288,7 @@ func TestRewindThatWouldFail(t *testing.T) {
 // TestRewindThatFails checks that a failed rewind falls back to a rebuild, unless the rewind was
 // requested. In that case it leaves a marker that identifies the directory as unusable.
 func TestRewindThatFails(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRewindRig(t)
 	r.diverge(r.db.Stop)
@@ -310,6 +319,7 @@ func TestRewindThatFails(t *testing.T) {
 // recovery would remove the WAL from before the divergence. The certificates that pg_rewind needs to
 // log in are readable only by pgherd.
 func TestRewindByDefault(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	a := pgtest.NewAuthority(t)
 	r := newRig(t, func(*Config) {}, pgtest.WithTLS(a, "127.0.0.1", "localhost"), pgtest.WithSetting("wal_keep_size", "0"))
@@ -352,6 +362,7 @@ func (r *rig) copyWALToArchive(id cluster.NodeID) {
 // TestRewoundNodeReadsTheArchive checks that a rewound node gets WAL from the archive if the new primary
 // has removed the beginning of its timeline.
 func TestRewoundNodeReadsTheArchive(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "128MB"))
 	r.engine.cfg.ArchiveDir = filepath.Join(r.db.Dir(), "archive")

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestFollowWithoutAFile checks that a node that has lost a table's file is rebuilt. Replay would
@@ -33,6 +35,7 @@ func TestFollowWithoutAFile(t *testing.T) {
 // TestFollowWithAShortFile checks that a truncated file is detected, and that a file that has merely
 // grown on the primary is not reported.
 func TestFollowWithAShortFile(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	// A vacuum would give the pages a later LSN, and the truncation could then not be proven.

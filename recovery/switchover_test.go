@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // switchoverInstance is an instance whose source stops being the primary when the rewind begins.
@@ -25,6 +26,7 @@ func (m switchoverInstance) Rewind(ctx context.Context, w host.Rewind) error {
 // TestSwitchoverDuringARewind checks a rewind whose source stops being the primary. The job fails
 // without starting a step that needs the primary, and reports that the node must be rebuilt.
 func TestSwitchoverDuringARewind(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRewindRig(t)
 	r.diverge(r.db.Stop)

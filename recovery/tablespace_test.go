@@ -95,6 +95,7 @@ func (r *rig) rebuiltWithTablespaces(nodeDir string) {
 
 // TestCancelledCopyOfTablespaces checks that a canceled base backup leaves the tablespaces unchanged.
 func TestCancelledCopyOfTablespaces(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r, sourceDir, nodeDir := newTablespaceRig(t)
 	r.mapTablespace(1, sourceDir, nodeDir)
@@ -137,6 +138,7 @@ func TestCrashInTheSwapOfTablespaces(t *testing.T) {
 // TestRewindTablespaces checks a rewind with a tablespace that both nodes have and one that only the
 // rewound node has.
 func TestRewindTablespaces(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r, sourceDir, nodeDir := newTablespaceRig(t, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "256MB"))
 	r.mapTablespace(1, sourceDir, nodeDir)

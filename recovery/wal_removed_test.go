@@ -23,6 +23,7 @@ func (s hookedInstance) Start(ctx context.Context) error {
 // TestWALRemovedAfterPreflight checks that the node is rebuilt if the primary removes the WAL that it
 // needs after the preflight checks found that WAL.
 func TestWALRemovedAfterPreflight(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(c *Config) { c.Timeout = time.Hour }, pgtest.WithSetting("wal_keep_size", "0"))
 	r.db.Stop(1)

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestInspectionYields checks that an automatic recovery that waits for a host gives way to a takeover and to a
 // command, and does not count as canceled. One that has begun to change its node does not give way.
 func TestInspectionYields(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)

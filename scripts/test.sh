@@ -5,7 +5,8 @@
 #   scripts/test.sh quick    all tests but the Long ones
 #   scripts/test.sh race     under the race detector: the tests that need no server, in the packages that start
 #                            goroutines, and the quick tests that are declared Race
-#   scripts/test.sh long     the Long tests that are not Timed; under the race detector if they are declared Race
+#   scripts/test.sh long     the Long tests that are not Timed, under the race detector if they are declared Race,
+#                            and all Rounds of the other tests
 #   scripts/test.sh timing   the Timed tests, one at a time and with their time limits
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -27,11 +28,12 @@ run() {
 }
 
 # declared CONDITION prints the package and the name of each test whose declarations meet the condition, which is
-# an expression of awk over the variables Long, Race and Timed.
+# an expression of awk over the variables Long, Rounds, Race and Timed.
 declared() {
 	# shellcheck disable=SC2016 # The dollar signs belong to awk.
 	find . -name '*_test.go' -not -path './bin/*' -print0 | xargs -0 awk '
-		/^func / { name = $2; sub(/\(.*/, "", name); Long = Race = Timed = 0 }
+		/^func / { name = $2; sub(/\(.*/, "", name); Long = Rounds = Race = Timed = 0 }
+		/pgtest\.Rounds\(/ { Rounds = 1 }
 		$1 == "pgtest.Long(t)" { Long = 1 }
 		$1 == "pgtest.Race(t)" { Race = 1 }
 		$1 == "pgtest.Timed(t)" { Timed = 1 }
@@ -61,7 +63,7 @@ echo "PGHERD_SEED=${PGHERD_SEED-1}"
 case ${1-} in
 quick)
 	# The slowest packages start first, so that none runs alone at the end.
-	run quick -p 3 -parallel 4 ./cmd/e2e ./server ./recovery ./failover ./...
+	run quick -p 3 -parallel 3 ./cmd/e2e ./server ./recovery ./failover ./...
 	;;
 race)
 	mapfile -t concurrent < <(grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=bin '^\s*go [a-z]|\.Go\(' . | xargs dirname | sort -u)
@@ -69,7 +71,7 @@ race)
 	run_declared race 'Race && !Long' "${race[@]}" -p 2 -parallel 2
 	;;
 long)
-	run_declared long 'Long && !Race && !Timed' -p 2 -parallel 2
+	run_declared long 'Rounds || (Long && !Race && !Timed)' -p 2 -parallel 2
 	run_declared long-race 'Long && Race && !Timed' "${race[@]}" -p 2 -parallel 2
 	;;
 timing) PGHERD_TIMING=1 run_declared timing Timed -p 1 -parallel 1 ;;

@@ -85,6 +85,7 @@ func TestLoginStorm(t *testing.T) {
 // TestEndlessPipeline checks that pipelined requests are read only as fast as they are answered, here
 // after a slow statement in a very long batch.
 func TestEndlessPipeline(t *testing.T) {
+	pgtest.Long(t)
 	const frames = 1_000_000
 	r := singleNodeRig(t, 1, 2)
 	var before, during runtime.MemStats

@@ -244,6 +244,7 @@ func (c *churn) abort(ctx context.Context, conn *pgconn.PgConn, rng *rand.Rand) 
 
 // TestCancelStorm checks that a flood of cancel requests affects only the sessions that they name.
 func TestCancelStorm(t *testing.T) {
+	pgtest.Long(t)
 	pgtest.Race(t)
 	t.Parallel()
 	const workers, requests = 16, 1000

@@ -75,6 +75,7 @@ func TestIdleSessionTimeoutIsRemoved(t *testing.T) {
 // TestIdleSessionTimeoutOfRole checks that a write runs exactly once if the role's idle_session_timeout
 // closes its pooled connection just as the write is sent.
 func TestIdleSessionTimeoutOfRole(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	pgtest.Requires(t, 14, "idle_session_timeout")
 	r := singleNodeRig(t, 1, 1)

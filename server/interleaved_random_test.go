@@ -34,11 +34,12 @@ func TestRandomInterleavings(t *testing.T) {
 	setUp.direct.until('Z')
 
 	duration, _ := time.ParseDuration(os.Getenv("PGHERD_TWIN"))
+	rounds := uint64(pgtest.Rounds(4, twinRounds))
 	first, end := pgtest.Seed(t), time.Now().Add(duration)
-	for seed := first; seed < first+twinRounds || time.Now().Before(end); seed++ {
+	for seed := first; seed < first+rounds || time.Now().Before(end); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { w.play(t, seed) })
 	}
-	if reads := r.server.Selects(1); reads < twinRounds {
+	if reads := r.server.Selects(1); uint64(reads) < rounds {
 		t.Errorf("only %d reads ran on the standby", reads)
 	}
 }

@@ -304,6 +304,7 @@ func TestUnreachableStandby(t *testing.T) {
 // TestTableNewToStandby checks that a table that another client has just created is found before the
 // standby has replayed its creation, and that the standby is used again afterwards.
 func TestTableNewToStandby(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	pgtest.Requires(t, 14, "in_hot_standby")
 	r := catalogRig(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -56,6 +57,7 @@ func largeLiteral() string { return "'" + strings.Repeat("x", 2<<20) + "'" }
 // TestLargeStatements checks that large statements get the same replies as from a node in many
 // contexts, and that the server connection is released when they are gone.
 func TestLargeStatements(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"transaction": config.PoolTransaction, "session": config.PoolSession} {
 		t.Run(name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // wantSilence checks that the client receives nothing for a moment.
@@ -177,6 +178,7 @@ func TestSuspendEndsWithLastAdmin(t *testing.T) {
 
 // TestSuspendCancelled checks that SUSPEND is undone when its context ends.
 func TestSuspendCancelled(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := suspendRig(t, time.Minute)
 	notReading := r.raw()

@@ -74,6 +74,7 @@ const encrypted = "select ssl from pg_stat_ssl where pid = pg_backend_pid()"
 // TestEncryptedOnBothSides checks that psql and pgbench work with TLS on both sides, with channel
 // binding and with more data than any buffer holds.
 func TestEncryptedOnBothSides(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	pgtest.Requires(t, 15, "a psql that checks IP addresses in certificates")
 	r := newTLSRig(t, certs.Require, certs.VerifyFull)

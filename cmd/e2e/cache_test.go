@@ -250,6 +250,7 @@ func TestCacheInTransactions(t *testing.T) {
 // TestCacheWithOldPrivileges checks that the cache does not keep what a transaction can still read after a
 // REVOKE, because its backend has not noticed.
 func TestCacheWithOldPrivileges(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startCacheRig(t, 0, "")
 	owner, early, late := r.open("bench", ""), r.open("bench", ""), r.open("bench", "")
@@ -291,6 +292,7 @@ func TestCacheWithHiddenTable(t *testing.T) {
 // for a synchronous standby, its record has been decoded but readers still see the old row. Nothing is
 // written to the WAL when it becomes visible.
 func TestCacheWithStalledCommit(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startCacheRig(t, 1, "routing: {load_balance_mode: false}\n")
 	ctx, writer, reader := t.Context(), r.open("bench", ""), r.open("bench", "")

@@ -47,9 +47,10 @@ var fewClients = trial{name: "few clients", delays: [2]string{"0", "0"}, clients
 // repeats a trial's random choices.
 func TestConsistency(t *testing.T) {
 	t.Parallel()
+	count := pgtest.Rounds(2, len(trials)+1)
 	t.Run("one instance", func(t *testing.T) {
 		t.Parallel()
-		runTrials(t, []*rig{startRig(t, 2, patientHealthCheck)})
+		runTrials(t, count, []*rig{startRig(t, 2, patientHealthCheck)})
 	})
 	t.Run("two followed instances", func(t *testing.T) {
 		t.Parallel()
@@ -59,18 +60,18 @@ func TestConsistency(t *testing.T) {
 		pg.AwaitCaughtUp(0, 2)
 		instances := []*rig{startFollower(t, pg, 0, 1, 2), startFollower(t, pg, 0, 1, 2)}
 		instances[1].mustPSQL("pgpool", "SET pool.size = 2") // Its reads often change their standby.
-		runTrials(t, instances)
+		runTrials(t, count, instances)
 	})
 	t.Run("fleet", func(t *testing.T) {
 		t.Parallel()
 		f := serveFleet(t, pgtest.Cluster(t, 2), "local", func(string) string { return patientHealthCheck }, "a", "b", "c")
-		runTrials(t, []*rig{f.members["a"].rig, f.members["b"].rig, f.members["c"].rig})
+		runTrials(t, count, []*rig{f.members["a"].rig, f.members["b"].rig, f.members["c"].rig})
 	})
 }
 
-// runTrials runs the trials with clients that are spread over the instances. Without PGHERD_CONSISTENCY,
+// runTrials runs up to count trials with clients that are spread over the instances. Without PGHERD_CONSISTENCY,
 // several instances get only three trials.
-func runTrials(t *testing.T, instances []*rig) {
+func runTrials(t *testing.T, count int, instances []*rig) {
 	for _, r := range instances {
 		r.awaitStreaming()
 	}
@@ -85,7 +86,7 @@ func runTrials(t *testing.T, instances []*rig) {
 		}
 	}
 	for _, level := range levels {
-		for _, scenario := range scenarios {
+		for _, scenario := range scenarios[:min(count, len(scenarios))] {
 			t.Run(level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrial(scenario, level, instances) })
 		}
 	}

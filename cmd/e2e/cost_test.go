@@ -219,6 +219,7 @@ func (r *costRig) pins() string {
 // TestReadsReachStandbys checks that the standbys serve at least 90% of the reads of ordinary applications, and
 // that pgherd names the cause if they do not.
 func TestReadsReachStandbys(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startCostRig(t, 1)
 	r.awaitSteadyState(func(p pattern) string {
@@ -248,6 +249,7 @@ func TestReadsReachStandbys(t *testing.T) {
 // TestStatementsOnOneNode counts the statements in the server's log for each one that the application sends. A
 // connection that changes hands after a write also runs DISCARD SEQUENCES, which counts only toward the total.
 func TestStatementsOnOneNode(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startCostRig(t, 0)
 	ran, sent := 0, 0

@@ -75,6 +75,7 @@ func TestGuardsAcrossProcesses(t *testing.T) {
 
 // TestGuardsInFleet checks that a command on one member acts on the others, also on one that is down.
 func TestGuardsInFleet(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	f := startFleet(t, 0, "local", "a", "b", "c")
 	a, b, c := f.members["a"], f.members["b"], f.members["c"]

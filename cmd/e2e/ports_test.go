@@ -141,6 +141,7 @@ func TestEveryPortIsTested(t *testing.T) {
 // TestSilentConnectionsOnEveryPort checks that silent connections beyond a port's limit neither lock
 // out a client nor stay open.
 func TestSilentConnectionsOnEveryPort(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startPortsRig(t)
 	r.cluster.Exec(0, "CREATE USER listed")

@@ -16,6 +16,7 @@ import (
 // TestPromoteInterrupted presses Ctrl-C in psql while a long transaction blocks a switchover. It checks
 // that no write is lost and that a later PROMOTE succeeds.
 func TestPromoteInterrupted(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 1, "")
 	r.awaitStreaming()

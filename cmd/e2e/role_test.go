@@ -113,6 +113,7 @@ func (r *rig) wantConsole(command, want string) {
 // TestMonitoringRole checks that pg_monitor is enough for pooling, routing and monitoring. pgherd must
 // refuse other operations before it changes anything, and name the missing GRANT.
 func TestMonitoringRole(t *testing.T) {
+	pgtest.Long(t)
 	pgtest.Requires(t, 15, "GRANT on parameters") // TestRoleWithHostAccess covers the older versions.
 	t.Parallel()
 	r := startWithRole(t, 1, accessNone, "-v", "failover=off")
@@ -209,6 +210,7 @@ func TestFailoverRole(t *testing.T) {
 // terminated. Superuser sessions, which the role cannot terminate, must be reported before anything is
 // changed.
 func TestFailoverRoleDemotes(t *testing.T) {
+	pgtest.Long(t)
 	pgtest.Requires(t, 15, "GRANT on parameters")
 	t.Parallel()
 	r := startWithRole(t, 1, func(config string) string { return strings.ReplaceAll(config, "access: local", "access: none") })

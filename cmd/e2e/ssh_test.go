@@ -91,6 +91,7 @@ func (r *rig) checkSSH(path string) (string, error) {
 
 // TestCheckOverSSH checks that check --connect reports whether pgherd can work on the nodes' hosts.
 func TestCheckOverSSH(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 0), log: &logTail{}}
 	server := pgtest.SSHD(t)

@@ -55,6 +55,7 @@ func balancer(t *testing.T, nodes [2]cluster.Node, spread *atomic.Bool) (port in
 // TestAddressOfTwoStandbys checks that a session reads its own writes when a node's address leads to
 // two standbys, one of which has paused replay.
 func TestAddressOfTwoStandbys(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 2), log: &logTail{}}
 	r.cluster.Exec(0, "CREATE TABLE counter AS SELECT 0 AS n")
@@ -94,6 +95,7 @@ func TestAddressOfTwoStandbys(t *testing.T) {
 // end of the WAL unflushed. After a smart shutdown of the primary, for which pgherd closes its
 // connections, a new client can still read.
 func TestReadsWithIdlePrimary(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 1, "failover: {auto: false}\n", pgtest.WithSetting("bgwriter_delay", "10s"))
 	// This is pgtest's own connection.

@@ -26,7 +26,7 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 	r.mustPSQL("bench", "CREATE TABLE acked (client int, n int, PRIMARY KEY (client, n))")
 	l := r.startInserts()
 	defer l.end()
-	for range *rounds {
+	for range pgtest.Rounds(1, *rounds) {
 		l.awaitMore(200)
 		old := r.app.Topology().Current().Primary
 		killed := time.Now()

@@ -11,6 +11,7 @@ import (
 
 // TestVerdictInSwitchover watches pool_health from the start of a switchover until the cluster has settled.
 func TestVerdictInSwitchover(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()

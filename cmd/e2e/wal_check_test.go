@@ -56,6 +56,7 @@ func TestWALStoreIsCheckedInAdvance(t *testing.T) {
 // TestWALStoreCleansUpSlots checks that a store drops its slot of an earlier name and its slot on a former
 // primary, and that it only reports a slot that is not known to be its own.
 func TestWALStoreCleansUpSlots(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	p := newProcess(t, 1, fmt.Sprintf("wal: {dir: %s, slot: first}\n", filepath.Join(t.TempDir(), "wal")), pgtest.WithShape(pgtest.Managed()))
 	awaitSlots := func(node cluster.NodeID, want string) {
@@ -85,6 +86,7 @@ func TestWALStoreCleansUpSlots(t *testing.T) {
 // TestWALStoreLosesFiles checks that the WAL store recovers from the loss of its directory, and later
 // from the loss of state_dir.
 func TestWALStoreLosesFiles(t *testing.T) {
+	pgtest.Long(t)
 	t.Parallel()
 	p, dir := startWithStore(t, 1, "")
 	p.awaitFailoverPossible()

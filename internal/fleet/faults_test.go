@@ -80,7 +80,7 @@ func TestLossOfLeaderIsBrief(t *testing.T) {
 		"crashed": (*testFleet).crash,
 	} {
 		t.Run(name, func(t *testing.T) {
-			withSeeds(t, 3, func(r *testFleet, _ *rand.Rand) {
+			withSeeds(t, uint64(pgtest.Rounds(1, 3)), func(r *testFleet, _ *rand.Rand) {
 				lost, lastWrite := r.leader().Name, map[string]time.Time{}
 				fault(r, lost)
 				r.during(4*defaultLease, func() {
@@ -172,7 +172,7 @@ func (r *testFleet) failOver(ctx context.Context, u *testMember) {
 // may a member write to a primary of an earlier epoch than another member has written to.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
-	withSeeds(t, 6, func(r *testFleet, random *rand.Rand) {
+	withSeeds(t, uint64(pgtest.Rounds(2, 6)), func(r *testFleet, random *rand.Rand) {
 		var changes sync.WaitGroup
 		defer changes.Wait()
 		var newest cluster.Epoch

@@ -15,10 +15,22 @@ import (
 // takes long, and whose feature a quick test covers too. PGHERD_TEST_QUICK leaves it out even then.
 func Long(t *testing.T) {
 	t.Helper()
-	selected := flag.Lookup("test.run").Value.String() != ""
-	if !selected || testing.Short() || os.Getenv("PGHERD_TEST_QUICK") != "" {
+	if isQuickRun() {
 		t.Skip("this test is long; select it with -run, or use make test-full")
 	}
+}
+
+// Rounds returns how often a test repeats its work: full where a Long test would run, and otherwise quick.
+func Rounds(quick, full int) int {
+	if isQuickRun() {
+		return quick
+	}
+	return full
+}
+
+func isQuickRun() bool {
+	selected := flag.Lookup("test.run").Value.String() != ""
+	return !selected || testing.Short() || os.Getenv("PGHERD_TEST_QUICK") != ""
 }
 
 // Race declares that the test has concurrency worth checking. CI repeats a quick test under the race detector,

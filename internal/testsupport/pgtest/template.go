@@ -81,7 +81,7 @@ func (s *system) findTemplate(ctx context.Context) (string, error) {
 	if _, err := fmt.Sscanf(number, "%d", &s.major); err != nil {
 		return "", fmt.Errorf("could not parse PostgreSQL version %q: %w", number, err)
 	}
-	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-3", os.Getuid(), number))
+	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-4", os.Getuid(), number))
 	if exists, err := s.localHost.Exists(path); err != nil || exists {
 		return path, err
 	}
@@ -115,6 +115,7 @@ func (s *system) initialize(ctx context.Context, dir string) error {
 		Options: map[string]string{
 			"port":                        "1", // Every copy gets its own port.
 			"fsync":                       "off",
+			"jit":                         "off", // Loading LLVM takes longer than most tests.
 			"hot_standby_feedback":        "on",
 			"shared_buffers":              "16MB",
 			"dynamic_shared_memory_type":  "mmap", // This leaves nothing in /dev/shm after kill -9.
