@@ -26,22 +26,28 @@ func (c *Console) ExecuteMemberCommand(ctx context.Context, e MemberCommand, pro
 	if c = c.Cluster(cmp.Or(e.Cluster, config.DefaultCluster)); c == nil {
 		return wire.NewError(sqlstate.InvalidParameterValue, "cluster %q does not exist", e.Cluster)
 	}
+	stmt, err := c.parseMemberCommand(e)
+	if err != nil {
+		return err
+	}
+	c.log.Info("executing command received from a fleet member", "command", stmt.text)
+	_, err = stmt.run(ctx, progress)
+	return err
+}
+
+// parseMemberCommand returns a statement that runs in this process and in the foreground.
+func (c *Console) parseMemberCommand(e MemberCommand) (*statement, error) {
 	statements, err := scan(e.Text)
 	if err != nil || len(statements) != 1 {
-		return errors.Join(err, wire.NewError(sqlstate.SyntaxError, "expected exactly one command: %s", e.Text))
+		return nil, errors.Join(err, wire.NewError(sqlstate.SyntaxError, "expected exactly one command: %s", e.Text))
 	}
 	a := &args{tokens: statements[0], skipDatabaseCheck: e.SkipDatabaseCheck, fromMember: true}
 	command, err := c.table.find(a)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	run, err := command.parse(a)
-	if err != nil {
-		return err
-	}
-	c.log.Info("executing command received from a fleet member", "command", cmp.Or(a.logText, e.Text))
-	_, err = run(ctx, progress)
-	return err
+	return &statement{command: command, run: run, text: cmp.Or(a.logText, e.Text)}, err
 }
 
 // withAllMembers makes c, which affects one process, accept the suffixes ON ALL MEMBERS and ON MEMBER name. undo is

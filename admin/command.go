@@ -36,6 +36,20 @@ type command struct {
 	tag       string           // tag is the CommandComplete tag. A command with columns uses "SELECT n" instead.
 	parse     func(*args) (runFunc, error)
 	details   func() []string // details returns the lines that HELP adds for a view. It is nil for other commands.
+	jobs      jobUse
+}
+
+// jobUse marks the commands for which the result's columns do not tell whether they change anything.
+type jobUse int
+
+const (
+	startsJob jobUse = iota + 1
+	awaitsJob
+)
+
+// hasEffect reports whether the command changes anything outside its session.
+func (c *command) hasEffect() bool {
+	return c.jobs == startsJob || (c.privilege == privilegeAdmin && c.columns == nil && c.jobs != awaitsJob)
 }
 
 // runFunc executes a statement and returns its rows. progress reports a step to the client; it may be

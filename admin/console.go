@@ -37,7 +37,7 @@ type Cluster interface {
 }
 
 // Recovery is the console's interface to the recovery engine. Recover returns when the node is back in
-// service. Canceling ctx cancels the job.
+// service. Canceling ctx cancels the job. Recover calls ChecksPassed once the node is being recovered.
 type Recovery interface {
 	Recover(ctx context.Context, node cluster.NodeID, how RecoverOptions, progress func(string)) error
 	// KillRecovery cancels a node's recovery and returns when it has ended.
@@ -120,6 +120,7 @@ type Session struct {
 	// wake a blocked call. Serve leaves it open, with deadlines set.
 	Conn       net.Conn
 	User       string
+	Client     string // Client is the address that the user has connected from.
 	ForceAdmin bool   // ForceAdmin grants administrator privileges regardless of User.
 	Database   string // Database is the name under which the client connected to the console.
 	// Params are the ParameterStatus values the client was sent; SHOW answers
@@ -148,6 +149,7 @@ type Console struct {
 	users          atomic.Pointer[privilegedUsers]
 	log            hclog.Logger
 	events         *cluster.Events
+	jobs           *jobRunner
 
 	sessions *atomic.Int64
 }
@@ -180,6 +182,7 @@ func newConsole(own Deps) *Console {
 	}
 	c := &Console{deps: own, table: commands(d, all), pgbouncerTable: commands(d, pgbouncerViews), sessionTable: sessionCommands(d, all), views: views(own), shownViews: all, catalog: catalog(d), guestLimiter: newGuestLimiter(), version: d.Version, log: d.Log, events: d.Events, sessions: d.sessions}
 	c.strictTable = commands(d, strictViews)
+	c.jobs = newJobRunner(d)
 	c.memory = livesql.NewMemory(maxMemory, nil)
 	c.guestMemory = livesql.NewMemory(maxGuestMemory, c.memory)
 	c.SetUsers(d.Admins, d.StatsUsers)
@@ -230,10 +233,11 @@ func commands(d Deps, views []view) commandTable {
 	t = append(t,
 		promoteNode(d),
 		attachNode(d.Topology, d.Cluster),
-		detachNode(d.Topology, d.Cluster),
-		restartNode(d.Topology, d.Cluster), restartCluster(d.Cluster), explainRestart(d.Cluster),
+		withBackground(d, detachNode(d.Topology, d.Cluster)),
+		withBackground(d, restartNode(d.Topology, d.Cluster)),
+		withBackground(d, restartCluster(d.Cluster)), explainRestart(d.Cluster),
 		alterSystem(d, "SET"), alterSystem(d, "RESET"),
-		recoverNode(d),
+		withBackground(d, recoverNode(d)), waitJob(d), cancelJob(d),
 		explainRecover(d.Topology, d.Recovery),
 		explainPromote(d), explainRoute(), check(d),
 		withAllMembers(d, "RESUME", pause(d)), withAllMembers(d, "", resume(d)), pauseFailover(d.Cluster), resumeFailover(d.Cluster),

@@ -21,5 +21,6 @@
 // BEGIN, COMMIT and ROLLBACK are accepted because drivers send them. They do not make commands atomic:
 // ROLLBACK does not undo PROMOTE NODE.
 //
-// A client that disconnects before its command has finished cancels the command.
+// A client that disconnects before its command has finished cancels the command, unless that runs as a job
+// (jobs.go).
 package admin

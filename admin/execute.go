@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgproto3/v2"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -26,7 +25,7 @@ func (s *session) run(ctx context.Context, stmt *statement, args []any) ([][]any
 		s.log.Warn("console command denied", "user", s.user, "command", stmt.text)
 		return nil, permissionDenied(stmt.command, s.user)
 	}
-	ctx = context.WithValue(withPrivilege(ctx, s.privilege()), userKey{}, s.user)
+	ctx = context.WithValue(withPrivilege(ctx, s.privilege()), callerKey{}, Caller{s.user, s.startup.Client})
 	switch {
 	case stmt.query != nil && s.privilege() == privilegeNone:
 		return s.supervise(ctx, s.guestLimiter.limit(s.withTimeout(stmt.bound(s.account, args))))
@@ -36,27 +35,22 @@ func (s *session) run(ctx context.Context, stmt *statement, args []any) ([][]any
 		return s.supervise(ctx, stmt.bound(s.account, args))
 	}
 	s.log.Info("console command started", "user", s.user, "command", stmt.text)
-	s.recordEvent(stmt, "")
-	if stmt.columns == nil {
+	var record commandRecord
+	if stmt.hasEffect() && stmt.jobs != startsJob { // A job adds its own events.
+		record = recordStart(s.events, callerOf(ctx), stmt, nil)
+	}
+	if stmt.hasEffect() {
 		s.warnOfImmediateEffect(stmt.name())
 	}
 	began := time.Now()
 	rows, err := s.supervise(ctx, stmt.bound(s.account, args))
+	record.end(err, nil)
 	if err != nil {
 		s.log.Warn("console command failed", "user", s.user, "command", stmt.text, "elapsed", time.Since(began), "error", err)
-		s.recordEvent(stmt, " failed: "+err.Error())
 	} else {
 		s.log.Info("console command finished", "user", s.user, "command", stmt.text, "elapsed", time.Since(began))
 	}
 	return rows, err
-}
-
-// recordEvent adds a command to the events that SHOW POOL_EVENTS prints. It skips commands that return
-// rows, because they change nothing.
-func (s *session) recordEvent(stmt *statement, suffix string) {
-	if stmt.columns == nil {
-		s.events.Add(cluster.Event{At: time.Now(), Node: cluster.NoNode, Kind: cluster.EventCommand, Text: s.user + ": " + stmt.text + suffix})
-	}
 }
 
 func permissionDenied(c *command, user string) error {

@@ -95,6 +95,10 @@ func (c *fakeFleet) Send(ctx context.Context, member string, e MemberCommand, pr
 	return c.console.ExecuteMemberCommand(ctx, e, progress)
 }
 
+func (c *fakeFleet) RequestJobs(ctx context.Context, r JobRequest, progress func(string)) ([]cluster.Job, error) {
+	return c.console.ServeJobs(ctx, r, progress)
+}
+
 // testServer serves one console session for a test.
 type testServer struct {
 	addr    string

@@ -43,6 +43,8 @@ func helpEntries() map[string]helpEntry {
 		"ALTER SYSTEM SET":        {topicNodes, "ALTER SYSTEM SET max_connections = 400"},
 		"ALTER SYSTEM RESET":      {topicNodes, "ALTER SYSTEM RESET work_mem"},
 		"RECOVER NODE":            {topicNodes, "RECOVER NODE 2 REBUILD WITH (max_rate = '50MB')"},
+		"WAIT JOB":                {topicNodes, "WAIT JOB 482913"},
+		"CANCEL JOB":              {topicNodes, "CANCEL JOB 482913"},
 		"KILL RECOVERY":           {topicNodes, "KILL RECOVERY 2"},
 		"EXPLAIN RECOVER NODE":    {topicNodes, "EXPLAIN RECOVER NODE 2"},
 		"EXPLAIN PROMOTE NODE":    {topicNodes, "EXPLAIN PROMOTE NODE 1"},

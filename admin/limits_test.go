@@ -21,7 +21,7 @@ func TestUnreadResults(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := testConsole(&fakeEngines{})
 			runAs := func(user string) (code string) {
-				_ = c.RunSQL(t.Context(), user, false, large, func(m pgproto3.BackendMessage) error {
+				_ = c.RunSQL(t.Context(), Caller{User: user}, false, large, func(m pgproto3.BackendMessage) error {
 					if e, failed := m.(*pgproto3.ErrorResponse); failed {
 						code = e.Code
 					}

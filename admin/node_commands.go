@@ -50,7 +50,7 @@ func attachNode(topology *cluster.Topology, engine Cluster) command {
 func detachNode(topology *cluster.Topology, engine Cluster) command {
 	return command{
 		words: []string{"DETACH", "NODE"},
-		usage: "n [GRACEFULLY]",
+		usage: "n [GRACEFULLY]" + backgroundUsage,
 		help:  "take a node out of service until it is attached again; GRACEFULLY waits for its running statements",
 		tag:   "DETACH NODE",
 		parse: func(a *args) (runFunc, error) {
@@ -65,10 +65,10 @@ func detachNode(topology *cluster.Topology, engine Cluster) command {
 					return nil, err
 				}
 				if gracefully && node != topology.Current().Primary { // Detach refuses the primary in any case.
-					return nil, engine.DetachGracefully(ctx, node, progress)
+					return nil, engine.DetachGracefully(ctx, node, afterChecks(ctx, progress))
 				}
 				return nil, engine.Detach(ctx, node)
-			}, a.end()
+			}, a.endWithBackground()
 		},
 	}
 }

@@ -22,9 +22,6 @@ type Parameters interface {
 	AlterSystem(ctx context.Context, user, statement string, progress func(string)) error
 }
 
-// userKey is the key under which the context of a statement has the name of the session's user.
-type userKey struct{}
-
 // alterSystem returns the command that changes a parameter on all nodes. verb is SET or RESET.
 func alterSystem(d Deps, verb string) command {
 	c := command{words: []string{"ALTER", "SYSTEM", verb}, tag: "ALTER SYSTEM", usage: "parameter = value",
@@ -45,16 +42,16 @@ func alterSystem(d Deps, verb string) command {
 				return nil, err
 			}
 			statement += " = " + value
+			a.value = maskedValue
 			if !(report.Parameter{Name: name}).MayHoldSecret() {
-				a.logText += " = " + value
+				a.logText, a.value = a.logText+" = "+value, value
 			}
 		}
 		return func(ctx context.Context, progress func(string)) ([][]any, error) {
 			if err := checkAlterable(name); err != nil {
 				return nil, err
 			}
-			user, _ := ctx.Value(userKey{}).(string)
-			if err := d.Parameters.AlterSystem(ctx, user, statement, progress); err != nil {
+			if err := d.Parameters.AlterSystem(ctx, callerOf(ctx).User, statement, progress); err != nil {
 				return nil, err
 			}
 			describeEffect(name, d.Parameters.Settings(ctx), progress)

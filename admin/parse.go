@@ -16,8 +16,9 @@ import (
 // statement is one parsed command, ready to run.
 type statement struct {
 	*command
-	run  runFunc
-	text string // text is the statement as it is logged.
+	run   runFunc
+	text  string // text is the statement as it is logged.
+	value string // value is what the statement sets, as the events record it.
 	// query is set for SELECT and COPY, which have no run function until their parameters are bound.
 	query *livesql.Query
 	copy  *livesql.Copy // copy is set for COPY and formats its rows.
@@ -88,7 +89,7 @@ func (p parser) statement(tokens []token, declared []uint32) (statement, error) 
 	if a.override != nil {
 		c = a.override
 	}
-	return statement{command: c, run: run, text: cmp.Or(a.logText, joinWords(tokens))}, nil
+	return statement{command: c, run: run, text: cmp.Or(a.logText, joinWords(tokens)), value: a.value}, nil
 }
 
 // isQuery reports whether a statement that begins with this token is a query.
@@ -156,7 +157,9 @@ type args struct {
 	override          *command // override replaces the matched command if the privilege or columns depend on the arguments.
 	logText           string   // logText is logged instead of the statement, unless it is "".
 	skipDatabaseCheck bool     // skipDatabaseCheck accepts any database name without looking it up.
-	fromMember        bool     // fromMember is set for a MemberCommand.
+	fromMember        bool     // fromMember is set for a MemberCommand and for a job.
+	value             string   // value becomes statement.value.
+	background        bool     // background is set by the option of that name.
 }
 
 func (a *args) peek() token { return a.tokens[0] }

@@ -10,9 +10,9 @@ import (
 func poolEvents(d Deps) view {
 	v := view{name: "pool_events", privilege: privilegeStats,
 		help:  "recent cluster events, with their times and reasons",
-		notes: "pgherd keeps the last 1000, and they survive a restart."}
+		notes: "pgherd keeps up to 1000, and they survive a restart."}
 	fetch := func(ctx context.Context) (events []cluster.Event, _ error) {
-		for _, e := range d.Events.List() {
+		for _, e := range d.Events.WithOutcomes() {
 			e.Text = visibleText(ctx, e)
 			events = append(events, e)
 		}
@@ -28,5 +28,11 @@ func poolEvents(d Deps) view {
 		{"event", typeText, "What happened, and why.", func(e *cluster.Event) any { return e.Text }},
 		{"member", typeText, "Member of the fleet that recorded it.",
 			func(e *cluster.Event) any { return nullIfZero(e.Source.Member) }},
+		{"client", typeText, "Address that a command came from.",
+			func(e *cluster.Event) any { return nullIfZero(e.Command.Client) }},
+		{"value", typeText, "Value of `SET` or `ALTER SYSTEM`, or `***` if it may be secret.",
+			func(e *cluster.Event) any { return nullIfZero(e.Command.Value) }},
+		{"outcome", typeText, "`succeeded`, `failed` or `canceled`, once a command is known to have ended.",
+			func(e *cluster.Event) any { return nullIfZero(string(e.Command.Outcome)) }},
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
@@ -34,6 +35,8 @@ type Fleet interface {
 	Ask(context.Context, MemberQuestion) []MemberAnswer
 	AddMember(ctx context.Context, name, address string, progress func(string)) error
 	RemoveMember(ctx context.Context, name string, progress func(string)) error
+	// RequestJobs makes the leader call ServeJobs.
+	RequestJobs(ctx context.Context, r JobRequest, progress func(string)) ([]cluster.Job, error)
 	// Send makes a member, possibly this one, call ExecuteMemberCommand.
 	Send(ctx context.Context, member string, e MemberCommand, progress func(string)) error
 }

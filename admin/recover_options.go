@@ -20,7 +20,8 @@ type RecoverOptions struct {
 	KeepOld bool           `json:"KeepOld"` // KeepOld keeps the replaced data directory, regardless of the configuration.
 }
 
-const recoverUsage = "n [FOLLOW | REWIND | REBUILD] [FORCE] [WITH (source = n, max_rate = '50MB', keep_old | two_stage)]"
+const recoverUsage = "n [FOLLOW | REWIND | REBUILD] [FORCE] " +
+	"[WITH (background, source = n, max_rate = '50MB', keep_old | two_stage)]"
 
 // recoverArgs holds the parsed arguments of RECOVER NODE. The node numbers are resolved when the
 // command runs.
@@ -38,7 +39,7 @@ func parseRecoverArgs(a *args) (recoverArgs, error) {
 	}
 	r.options.Mode = parseRecoverMode(a)
 	r.options.Force = a.try("FORCE")
-	if err := a.options(r.knownOptions()); err != nil {
+	if err := a.options(append(r.knownOptions(), a.backgroundOption())); err != nil {
 		return r, err
 	}
 	if err := a.end(); err != nil {

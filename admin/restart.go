@@ -12,12 +12,12 @@ const restartClusterUsage = "[ALL] [SWITCHOVER] [FORCE]"
 func restartCluster(engine Cluster) command {
 	return command{
 		words: []string{"RESTART", "CLUSTER"},
-		usage: restartClusterUsage,
+		usage: restartClusterUsage + backgroundUsage,
 		help: "restart the nodes that have a pending parameter or a newer release installed, in the right order; ALL restarts every " +
 			"node, SWITCHOVER promotes a standby instead of restarting the primary, FORCE aborts long transactions",
 		tag: "RESTART CLUSTER",
 		parse: withRestartOptions(func(ctx context.Context, o report.RestartOptions, progress func(string)) ([][]any, error) {
-			return nil, engine.RestartCluster(ctx, o, progress)
+			return nil, engine.RestartCluster(ctx, o, afterChecks(ctx, progress))
 		}),
 	}
 }
@@ -48,7 +48,9 @@ func withRestartOptions(run func(context.Context, report.RestartOptions, func(st
 			case !o.Force && a.try("FORCE"):
 				o.Force = true
 			default:
-				return func(ctx context.Context, progress func(string)) ([][]any, error) { return run(ctx, o, progress) }, a.end()
+				return func(ctx context.Context, progress func(string)) ([][]any, error) {
+					return run(ctx, o, progress)
+				}, a.endWithBackground()
 			}
 		}
 	}
@@ -57,9 +59,21 @@ func withRestartOptions(run func(context.Context, report.RestartOptions, func(st
 func restartNode(topology *cluster.Topology, engine Cluster) command {
 	return command{
 		words: []string{"RESTART", "NODE"},
-		usage: "n",
+		usage: "n" + backgroundUsage,
 		help:  "start or restart PostgreSQL on a node; while the primary restarts, writes wait and no failover occurs",
 		tag:   "RESTART NODE",
-		parse: withNodeArg(topology, engine.Restart),
+		parse: func(a *args) (runFunc, error) {
+			number, err := a.number("a node number")
+			if err != nil {
+				return nil, err
+			}
+			return func(ctx context.Context, progress func(string)) ([][]any, error) {
+				node, err := findNode(topology, number)
+				if err != nil {
+					return nil, err
+				}
+				return nil, engine.Restart(ctx, node, afterChecks(ctx, progress))
+			}, a.endWithBackground()
+		},
 	}
 }

@@ -15,7 +15,8 @@ import (
 // RunSQL runs one query string in an in-process console session and calls onMessage for each message of
 // the response. If forceAdmin is set, the session has administrator privileges regardless of the user.
 // Canceling ctx acts like a cancel request.
-func (c *Console) RunSQL(ctx context.Context, user string, forceAdmin bool, sql string, onMessage func(pgproto3.BackendMessage) error) error {
+func (c *Console) RunSQL(ctx context.Context, by Caller, forceAdmin bool, sql string,
+	onMessage func(pgproto3.BackendMessage) error) error {
 	clientEnd, consoleEnd := net.Pipe()
 	cancels := make(chan struct{}, 1)
 	var serving sync.WaitGroup
@@ -23,8 +24,9 @@ func (c *Console) RunSQL(ctx context.Context, user string, forceAdmin bool, sql 
 	defer clientEnd.Close()
 	serving.Go(func() {
 		defer consoleEnd.Close()
-		if err := c.Serve(ctx, Session{Conn: consoleEnd, User: user, ForceAdmin: forceAdmin, Params: map[string]string{}, Cancels: cancels}); err != nil {
-			c.log.Warn("console session failed", "user", user, "error", err)
+		s := Session{Conn: consoleEnd, User: by.User, Client: by.Client, ForceAdmin: forceAdmin, Cancels: cancels}
+		if err := c.Serve(ctx, s); err != nil {
+			c.log.Warn("console session failed", "user", by.User, "error", err)
 		}
 	})
 	defer context.AfterFunc(ctx, func() { cancels <- struct{}{} })()

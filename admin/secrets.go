@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"regexp"
+	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
@@ -26,6 +27,22 @@ func visibleValue(ctx context.Context, s config.Setting) string {
 		return s.Value
 	}
 	return s.Redacted()
+}
+
+const maskedValue = "***"
+
+// recordedValue returns the value of SET for the events. It is masked unless stats users would see it in pool_settings,
+// so a password that is given for a mistyped key stays secret too.
+func recordedValue(d Deps, name, value string) string {
+	key, translated := translateSetting(d, name, value)
+	if next, err := d.Config().With(key, translated); err == nil {
+		for _, s := range next.Settings() {
+			if s.Key == key && !strings.Contains(s.Redacted(), maskedValue) {
+				return value
+			}
+		}
+	}
+	return maskedValue
 }
 
 // hookOutcome matches the text of a hook's event up to the hook's output. Events that were saved by

@@ -34,7 +34,7 @@ func set(d Deps) command {
 			if err != nil {
 				return nil, err
 			}
-			a.logText = "SET " + key // The value is not logged, because it might be a secret.
+			a.logText, a.value = "SET "+key, recordedValue(d, key, value)
 			return changeSetting(func() ([]string, error) { return d.Process.Set(translateSetting(d, key, value)) }), nil
 		},
 	}

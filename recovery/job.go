@@ -125,7 +125,8 @@ func (j *job) setLoss(description string) {
 }
 
 func (j *job) progressLocked() Progress {
-	return Progress{Step: j.row.Step, Bytes: j.row.Bytes, Total: j.row.Total, Message: j.row.Message}
+	return Progress{Step: j.row.Step, Bytes: j.row.Bytes, Total: j.row.Total, Message: j.row.Message,
+		LongCopy: j.row.isLongCopy(time.Since(j.meter.began))}
 }
 
 func (j *job) snapshot() Job {

@@ -72,6 +72,7 @@ type Progress struct {
 	Total        int64
 	Message      string
 	CountersOnly bool // CountersOnly is set if only the byte counts have changed.
+	LongCopy     bool // LongCopy is set during a copy that is large or slow, or whose size is unknown.
 }
 
 // String returns one line with the step and the message, if there is one.
@@ -100,6 +101,20 @@ func (m *rateMeter) describe(n, total int64) string {
 		text += fmt.Sprintf(", %s left", max(left, time.Second).Round(time.Second))
 	}
 	return text
+}
+
+const (
+	longCopySize = 1 << 30
+	longCopyTime = 30 * time.Second
+)
+
+// isLongCopy returns Progress.LongCopy. The rate says little at first, because it includes a checkpoint.
+func (j Job) isLongCopy(elapsed time.Duration) bool {
+	if j.Step != StepBackup && j.Step != StepRewind {
+		return j.Step == StepFirstStage
+	}
+	slow := elapsed > 2*progressInterval && float64(j.Total-j.Bytes) > j.Rate*longCopyTime.Seconds()
+	return slow || j.Total >= longCopySize
 }
 
 // progressInterval keeps a long copy from flooding the client with notices.

@@ -107,3 +107,26 @@ func TestReplayProgress(t *testing.T) {
 		}
 	}
 }
+
+func TestLongCopy(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		step    Step
+		total   int64
+		rate    float64
+		elapsed time.Duration
+		want    bool
+	}{
+		{StepBackup, 1 << 40, 0, 0, true},
+		{StepBackup, 30 << 20, 0, 0, false},
+		{StepBackup, 30 << 20, 5 << 20, 3 * time.Second, false},
+		{StepRewind, 30 << 20, 32 << 10, 3 * time.Second, true},
+		{StepCatchUp, 1 << 40, 0, 0, false},
+		{StepFirstStage, 0, 0, 0, true},
+	} {
+		j := Job{Step: c.step}
+		if j.Total, j.Rate = c.total, c.rate; j.isLongCopy(c.elapsed) != c.want {
+			t.Errorf("%+v: got the opposite", c)
+		}
+	}
+}

@@ -31,6 +31,8 @@ type ConsoleClient struct {
 	User     string
 	Database string
 	Params   map[string]string // Params holds the parameters that the client received in ParameterStatus.
+	Address  string
+	Options  map[string]string // Options holds the settings of the startup packet, by their names in lower case.
 	Canceled <-chan struct{}   // Canceled receives a value when a cancel request arrives.
 }
 
@@ -48,7 +50,10 @@ func (l *login) isConsoleAdmin() bool {
 
 // detachToConsole moves a logged-in client from the event loop to a goroutine that runs the console.
 func (s *session) detachToConsole(cancels <-chan struct{}) {
-	w := s.worker
+	w, address, options := s.worker, s.peer(), map[string]string{}
+	for _, o := range s.Settings.Initial().List() {
+		options[o.Name] = o.Value
+	}
 	conn, err := s.conn.Detach()
 	if err != nil {
 		w.log.Error("could not start console session", "error", err)
@@ -69,8 +74,8 @@ func (s *session) detachToConsole(cancels <-chan struct{}) {
 			defer w.consoles.onAdminDisconnect()
 		}
 		defer conn.Close()
-		err := w.consoles.console.Serve(ctx, ConsoleClient{conn, s.User, s.Database, consoleParameters, cancels})
-		if err != nil {
+		client := ConsoleClient{conn, s.User, s.Database, consoleParameters, address, options, cancels}
+		if err := w.consoles.console.Serve(ctx, client); err != nil {
 			w.log.Warn("console session failed", "user", s.User, "error", err)
 		}
 	})

@@ -199,11 +199,11 @@ $$;
 CREATE VIEW pgherd.pool_settings AS SELECT * FROM pgherd.read_pool_settings();
 COMMENT ON VIEW pgherd.pool_settings IS 'the current configuration, by pgherd''s keys';
 
-CREATE FUNCTION pgherd.read_pool_events() RETURNS TABLE ("id" bigint, "at" timestamp with time zone, "node_id" integer, "kind" text, "event" text, "member" text)
+CREATE FUNCTION pgherd.read_pool_events() RETURNS TABLE ("id" bigint, "at" timestamp with time zone, "node_id" integer, "kind" text, "event" text, "member" text, "client" text, "value" text, "outcome" text)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$
-    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "id", "at", "node_id", "kind", "event", "member" FROM pool_events'::text)
-        AS t ("id" bigint, "at" timestamp with time zone, "node_id" integer, "kind" text, "event" text, "member" text)
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "id", "at", "node_id", "kind", "event", "member", "client", "value", "outcome" FROM pool_events'::text)
+        AS t ("id" bigint, "at" timestamp with time zone, "node_id" integer, "kind" text, "event" text, "member" text, "client" text, "value" text, "outcome" text)
 $$;
 CREATE VIEW pgherd.pool_events AS SELECT * FROM pgherd.read_pool_events();
 COMMENT ON VIEW pgherd.pool_events IS 'recent cluster events, with their times and reasons';
@@ -261,6 +261,15 @@ AS $$
 $$;
 CREATE VIEW pgherd.pool_recovery AS SELECT * FROM pgherd.read_pool_recovery();
 COMMENT ON VIEW pgherd.pool_recovery IS 'node recoveries, running and finished';
+
+CREATE FUNCTION pgherd.read_pool_jobs() RETURNS TABLE ("id" integer, "command" text, "state" text, "username" text, "member" text, "since" timestamp with time zone, "ended" timestamp with time zone, "message" text, "error" text)
+LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
+AS $$
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "id", "command", "state", "username", "member", "since", "ended", "message", "error" FROM pool_jobs'::text)
+        AS t ("id" integer, "command" text, "state" text, "username" text, "member" text, "since" timestamp with time zone, "ended" timestamp with time zone, "message" text, "error" text)
+$$;
+CREATE VIEW pgherd.pool_jobs AS SELECT * FROM pgherd.read_pool_jobs();
+COMMENT ON VIEW pgherd.pool_jobs IS 'commands in the background, running and finished';
 
 CREATE FUNCTION pgherd.read_pool_fleet() RETURNS TABLE ("name" text, "role" text, "host" text, "port" integer, "pid" integer, "since" timestamp with time zone, "reachable" boolean, "behind" bigint, "version" text, "clients" integer, "address" text)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp

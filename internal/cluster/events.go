@@ -31,6 +31,7 @@ type Event struct {
 	Text     string    `json:"Text"`
 	Source   Source    `json:"Source"` // Source is the process that recorded the event. Add sets it.
 	Sequence uint64    `json:"Place"`  // Sequence counts the events of Source from 1.
+	Command  Command   `json:"Command,omitzero"`
 }
 
 // Source identifies one run of one member of a fleet. A standalone pgherd uses the zero value.
@@ -59,8 +60,9 @@ type Events struct {
 	source  Source
 	changed chan struct{} // changed has one slot, which is full if events were added since it was last read.
 
-	mu            sync.Mutex        // mu guards the fields below.
-	count         uint64            // count is the total number of events ever added.
+	mu            sync.Mutex // mu guards the fields below.
+	count         uint64     // count is the total number of events ever added.
+	lastNumber    uint64
 	events        []Event           // events grows to size and is then used as a ring.
 	lastSequences map[Source]uint64 // lastSequences has the highest Sequence of each source.
 }
@@ -74,15 +76,16 @@ func NewSharedEvents(size int, s Source) *Events {
 	return &Events{size: size, source: s, changed: make(chan struct{}, 1), lastSequences: map[Source]uint64{}}
 }
 
-// Add appends an event. If the buffer is full, the event replaces the oldest one.
-func (events *Events) Add(e Event) {
+// Add appends an event and returns its Sequence. If the buffer is full, the event replaces the oldest one.
+func (events *Events) Add(e Event) (sequence uint64) {
 	if events == nil {
-		return
+		return 0
 	}
 	events.mu.Lock()
 	defer events.mu.Unlock()
 	e.Source, e.Sequence = events.source, events.lastSequences[events.source]+1
 	events.append(e)
+	return e.Sequence
 }
 
 // Merge appends the events from other members, or from earlier runs, that have not been added before.
@@ -122,7 +125,10 @@ func (events *Events) Since(lastSequences map[Source]uint64, limit int) (missing
 func (events *Events) append(e Event) {
 	events.lastSequences[e.Source] = e.Sequence
 	events.count++
-	e.Number = events.count
+	if !e.onlyConfirms() {
+		events.lastNumber++
+	}
+	e.Number = events.lastNumber
 	select {
 	case events.changed <- struct{}{}:
 	default:

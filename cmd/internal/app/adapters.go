@@ -94,11 +94,20 @@ type recoveryCommands struct {
 }
 
 func (r recoveryCommands) Recover(ctx context.Context, node cluster.NodeID, options admin.RecoverOptions, progress func(string)) error {
+	advised := admin.InBackground(ctx)
 	return r.Engine.RecoverWith(ctx, node, recoveryOptionsOf(options), func(p recovery.Progress) {
 		if !p.CountersOnly {
 			r.addEvent(node, p.String())
 		}
 		progress(p.String())
+		if p.Step > recovery.StepMark {
+			admin.ChecksPassed(ctx)
+		}
+		if p.LongCopy && !advised {
+			advised = true
+			progress("the copy may take long, and is canceled if this connection ends; " +
+				"RECOVER NODE ... WITH (background) continues without a connection")
+		}
 	})
 }
 
@@ -149,7 +158,8 @@ type recoveryClients struct{ *server.Server }
 type consoleAdapter struct{ *admin.Console }
 
 func (c *consoleAdapter) Serve(ctx context.Context, client server.ConsoleClient) error {
-	return c.Console.Serve(ctx, admin.Session{Conn: client.Conn, User: client.User, Database: client.Database, Params: client.Params, Cancels: client.Canceled})
+	return c.Console.Serve(ctx, admin.Session{Conn: client.Conn, User: client.User, Client: client.Address,
+		Database: client.Database, Params: client.Params, Cancels: client.Canceled})
 }
 
 // instanceAs adapts a function that opens a node for an engine that declares its own interface I, which

@@ -99,6 +99,7 @@ func (a *App) Run(ctx context.Context) error {
 	}
 	<-served
 	stopWALStore(nil) // The WAL store stops after the sessions, whose commits may wait for it.
+	a.console.Close()
 	a.recovery.Close()
 	stopEngine()
 	a.ports.Close()

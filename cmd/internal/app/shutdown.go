@@ -148,20 +148,20 @@ func (a *App) drainUntilInterrupted(ctx context.Context) (context.Context, conte
 // resources returns what the app gives up in a takeover.
 func (a *App) resources(stopWALStore context.CancelCauseFunc) succession.Resources {
 	return succession.Resources{StateDir: a.Config().StateDir, Lock: a.lock, Ports: a.ports,
-		Busy: a.runningRecovery, SwitchEngineMode: a.switchEngineMode, Shutdown: func() { a.Shutdown(admin.ShutdownFast) },
+		Busy: a.runningWork, SwitchEngineMode: a.switchEngineMode, Shutdown: func() { a.Shutdown(admin.ShutdownFast) },
 		Release: func() {
 			stopWALStore(walstore.ErrReplaced)
 			a.manager.Detach()
 		}}
 }
 
-// runningRecovery describes a recovery that a takeover must not interrupt, or returns "".
-func (a *App) runningRecovery() string {
+// runningWork describes a recovery or a job that a takeover must not interrupt, or returns "".
+func (a *App) runningWork() string {
 	a.recovery.YieldInspections()
 	for _, j := range a.recovery.Jobs() {
 		if j.Ended.IsZero() {
 			return fmt.Sprintf("node %d is being recovered", j.Node)
 		}
 	}
-	return ""
+	return a.console.RunningJob()
 }

@@ -116,11 +116,12 @@ type pageConsole struct {
 
 // RunSQL keeps an administrator's connection open when the port is full, because closing it would
 // cancel the command.
-func (c pageConsole) RunSQL(ctx context.Context, user, text string, say func(pgproto3.BackendMessage) error) error {
+func (c pageConsole) RunSQL(ctx context.Context, user, client, text string,
+	say func(pgproto3.BackendMessage) error) error {
 	if conn, direct := ctx.Value(connKey{}).(net.Conn); direct && c.console.IsAdmin(user) {
 		defer listener.Protect(conn)()
 	}
-	return c.console.RunSQL(ctx, user, false, text, say)
+	return c.console.RunSQL(ctx, admin.Caller{User: user, Client: client}, false, text, say)
 }
 
 func (c pageConsole) Database() string          { return c.database() }

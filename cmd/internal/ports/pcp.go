@@ -46,8 +46,9 @@ func OpenPCP(c config.PCP, fleet config.Fleet, console *admin.Console, authentic
 // pcpConsole adapts the admin console for the PCP server.
 type pcpConsole struct{ console *admin.Console }
 
-func (c pcpConsole) RunSQL(ctx context.Context, user, text string) (rows [][]string, err error) {
-	consoleErr := c.console.RunSQL(ctx, "pcp user "+user, true, text, func(m pgproto3.BackendMessage) error {
+func (c pcpConsole) RunSQL(ctx context.Context, user, client, text string) (rows [][]string, err error) {
+	by := admin.Caller{User: "pcp user " + user, Client: client}
+	consoleErr := c.console.RunSQL(ctx, by, true, text, func(m pgproto3.BackendMessage) error {
 		switch m := m.(type) {
 		case *pgproto3.RowDescription:
 			rows = nil

@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/cmd/internal/ports/page"
 	"github.com/pgherd/pgherd/failover"
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
@@ -66,6 +67,11 @@ func (c fleetConsole) RemoveMember(ctx context.Context, name string, progress fu
 
 func (c fleetConsole) Send(ctx context.Context, member string, e admin.MemberCommand, progress func(string)) error {
 	return c.m.RunOnMember(ctx, member, e, progress)
+}
+
+func (c fleetConsole) RequestJobs(ctx context.Context, r admin.JobRequest, say func(string)) ([]cluster.Job, error) {
+	x, err := leaderProxy(c).call(ctx, leaderCommand{Action: backgroundJob, Job: r}, say)
+	return x.BackgroundJobs, err
 }
 
 // remoteCommand is a request from one member to another. It is an admin command that each member

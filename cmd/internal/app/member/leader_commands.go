@@ -23,6 +23,7 @@ type leaderCommand struct {
 	Options admin.RecoverOptions  `json:"How,omitzero"`
 	Step    report.UpgradeStep    `json:"Step,omitempty"`
 	Restart report.RestartOptions `json:"Restart,omitzero"`
+	Job     admin.JobRequest      `json:"Job,omitzero"`
 
 	Member  string `json:"Member,omitempty"`
 	Address string `json:"Address,omitempty"`
@@ -38,6 +39,8 @@ type leaderResult struct {
 	Concerns     []report.Finding    `json:"Concerns,omitempty"`
 	Jobs         []admin.RecoveryJob `json:"Jobs,omitempty"`
 	RulesVersion uint64              `json:"RulesVersion,omitempty"`
+
+	BackgroundJobs []cluster.Job `json:"BackgroundJobs,omitempty"`
 }
 
 // These are the commands that a member forwards to the leader. Members of other versions send and expect the
@@ -102,6 +105,10 @@ var (
 	listJobs = declare("jobs", func(_ context.Context, e *execution) error {
 		e.result.Jobs = e.recovery.RecoveryJobs()
 		return nil
+	})
+	backgroundJob = declare("background job", func(ctx context.Context, e *execution) (err error) {
+		e.result.BackgroundJobs, err = e.leader.local.Console.ServeJobs(ctx, e.Job, e.progress)
+		return err
 	})
 	upgrade = declare("upgrade", func(ctx context.Context, e *execution) error {
 		return e.leader.local.Upgrades.Upgrade(ctx, e.Step, e.Mode, e.progress)

@@ -18,7 +18,7 @@ var static embed.FS
 
 // Console runs the SQL of a user. The user "" is a visitor who has not logged in.
 type Console interface {
-	RunSQL(ctx context.Context, user, sql string, onMessage func(pgproto3.BackendMessage) error) error
+	RunSQL(ctx context.Context, user, client, sql string, onMessage func(pgproto3.BackendMessage) error) error
 
 	// Database returns the name of the console's database, which the HBA file is matched against.
 	Database() string

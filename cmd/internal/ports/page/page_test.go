@@ -19,7 +19,7 @@ import (
 // echo is a console that answers a query with the user name and the query text.
 type echo struct{}
 
-func (echo) RunSQL(_ context.Context, user, text string, emit func(pgproto3.BackendMessage) error) error {
+func (echo) RunSQL(_ context.Context, user, _, text string, emit func(pgproto3.BackendMessage) error) error {
 	for _, message := range []pgproto3.BackendMessage{
 		&pgproto3.NoticeResponse{Message: "a step"},
 		&pgproto3.RowDescription{Fields: []pgproto3.FieldDescription{{Name: []byte("user")}, {Name: []byte("text")}, {Name: []byte("null")}}},

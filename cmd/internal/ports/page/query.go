@@ -46,7 +46,7 @@ func (h *Handler) query(w http.ResponseWriter, r *http.Request) {
 	controller := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	lines := json.NewEncoder(w)
-	err = h.console.RunSQL(r.Context(), user, string(sql), func(m pgproto3.BackendMessage) error {
+	err = h.console.RunSQL(r.Context(), user, r.RemoteAddr, string(sql), func(m pgproto3.BackendMessage) error {
 		_ = controller.SetWriteDeadline(time.Now().Add(writeTimeout))
 		l := lineOf(m)
 		err := lines.Encode(l)

@@ -22,7 +22,7 @@ import (
 // it.
 type fakeConsole map[string][][]string
 
-func (s fakeConsole) RunSQL(_ context.Context, user, text string) ([][]string, error) {
+func (s fakeConsole) RunSQL(_ context.Context, user, _, text string) ([][]string, error) {
 	if rows, ok := s[text]; ok {
 		return rows, nil
 	}

@@ -19,7 +19,9 @@ const smartShutdown = "s"
 
 // execute executes a request and returns the encoded reply.
 func (c *client) execute(ctx context.Context, f frame) []byte {
-	runSQL := func(sql string) ([][]string, error) { return c.server.Console.RunSQL(ctx, c.user, sql) }
+	runSQL := func(sql string) ([][]string, error) {
+		return c.server.Console.RunSQL(ctx, c.user, c.conn.RemoteAddr().String(), sql)
+	}
 	// command executes a statement whose reply is only an acknowledgment.
 	command := func(reply byte, sql string) []byte {
 		if _, err := runSQL(sql); err != nil {

@@ -23,7 +23,7 @@ const (
 // Console executes SQL with administrator privileges for a user of pcp.conf. It returns the rows of the
 // last statement, or the console's error.
 type Console interface {
-	RunSQL(ctx context.Context, user, sql string) (rows [][]string, err error)
+	RunSQL(ctx context.Context, user, client, sql string) (rows [][]string, err error)
 }
 
 // Server answers the pcp_* programs.

@@ -7,7 +7,10 @@ export const eventsQuery = limit => `SELECT * FROM pool_events ORDER BY at DESC,
 
 // textOf returns the text of an event. A change of status, such as "down, was up", becomes a sentence.
 function textOf(e) {
-  if (e.kind === 'command') return e.event;
+  if (e.kind === 'command') {
+    const details = [e.value && `value ${e.value}`, e.client && `from ${e.client}`, e.outcome].filter(Boolean);
+    return [e.event, ...details].join(' · ');
+  }
   if (e.kind === 'recovery') return sentence(withoutStepName(e.event));
   if (e.event.startsWith('primary is none')) return 'There is no primary';
   return sentence(e.event.replace(/^(\w+), was (\w+)/, (_, now, before) => now === before ? `still ${now}` : `changed from ${before} to ${now}`));
