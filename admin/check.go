@@ -67,7 +67,8 @@ type finding struct {
 	result        string // result is the value that CHECK shows. CHECK omits the finding if it is "".
 	severity      severity
 	problem, hint string
-	command       string // command is the console command that is the next step, or "".
+	command       string   // command is the console command that is the next step, or "".
+	members       []string // members lists the members that have reported the problem.
 }
 
 // checker collects the findings about one snapshot of the cluster.
@@ -125,7 +126,7 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 		c.checkOtherMembers(ctx)
 	}
 	err = c.checkFurtherClusters(ctx)
-	c.findings = groupByCause(accept(c.findings, c.Config().Console.AcceptedFindings))
+	c.findings = nameMembers(groupByCause(mergeRepeats(accept(c.findings, c.Config().Console.AcceptedFindings))))
 	return err
 }
 

@@ -46,7 +46,7 @@ func groupByCause(all []finding) []finding {
 			if !repeated {
 				others = append(others, f.subject)
 			}
-			f.severity = severityNone
+			f.severity, first.members = severityNone, slices.Concat(first.members, f.members)
 			if f.result == "warning" || (repeated && f.result == notChecked) {
 				f.result = ""
 			}

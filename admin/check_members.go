@@ -62,6 +62,13 @@ func (c *checker) checkOtherMembers(ctx context.Context) {
 		}
 	}
 	for _, f := range found {
+		isSame := func(own finding) bool {
+			return own.subject == f.Subject && own.problem == f.Problem && own.hint == f.Hint
+		}
+		if i := slices.IndexFunc(c.findings, isSame); i >= 0 {
+			c.findings[i].members = append(members[f], c.fleet().Name())
+			continue
+		}
 		level := severityWarning
 		if f.Minor {
 			level = severityInfo

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"time"
 
@@ -52,7 +51,7 @@ func (r *runner) withActionConn(ctx context.Context, id cluster.NodeID, f func(*
 		conn, err := r.ensureConn(ctx, id, conn)
 		if err == nil {
 			if err = f(conn); err != nil {
-				err = fmt.Errorf("node %d: %w", id, err)
+				err = onNode(id, err)
 			}
 		}
 		if conn != nil && (err != nil || ctx.Err() != nil) { // The connection is in an unknown state.

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -137,9 +138,17 @@ func (r *runner) withNewConnAs(ctx context.Context, id cluster.NodeID, creds clu
 	}
 	defer node.Close(conn)
 	if err := f(conn); err != nil {
-		return fmt.Errorf("node %d: %w", id, err)
+		return onNode(id, err)
 	}
 	return nil
+}
+
+// onNode adds the node to an error, unless the error begins with it, as those of an Instance do.
+func onNode(id cluster.NodeID, err error) error {
+	if strings.HasPrefix(err.Error(), id.Label()+": ") {
+		return err
+	}
+	return fmt.Errorf("node %d: %w", id, err)
 }
 
 // queryLSN runs a query that returns one WAL position as text.
