@@ -40,6 +40,12 @@ func TestPlanScenarios(t *testing.T) {
 			if planned, found := Plan(f); planned != got || len(found) > 0 {
 				t.Errorf("planned %v %v, want %v", planned, found, got)
 			}
+			f.Options.KeepOld = true
+			planned, _ := Plan(f)
+			warns := strings.Contains(f.unusedOptions(planned), "keep_old")
+			if follows := got == Follow; (planned == Rebuild) == follows || warns != follows {
+				t.Errorf("with keep_old: planned %v, warning %t", planned, warns)
+			}
 		})
 	}
 }

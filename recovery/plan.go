@@ -165,7 +165,29 @@ func (f Facts) diagnose() (Procedure, string) {
 	if best == Rewind && setsAsideLateCommits(f) {
 		return Rebuild, reason + "; " + reasonLateCommits
 	}
+	if best == Rewind && f.Options.KeepOld && f.Options.Procedure == Undecided {
+		return Rebuild, reason + "; a rewind would overwrite the directory that keep_old is to keep"
+	}
 	return best, reason
+}
+
+// unusedOptions returns a warning about the options that procedure p ignores, or "".
+func (f Facts) unusedOptions(p Procedure) string {
+	var names []string
+	if f.Options.Source != cluster.NoNode && p == Follow {
+		names = append(names, "source")
+	}
+	if f.Options.MaxRate != "" {
+		names = append(names, "max_rate")
+	}
+	if f.Options.KeepOld {
+		names = append(names, "keep_old")
+	}
+	if names == nil || p == Rebuild {
+		return ""
+	}
+	return fmt.Sprintf("warning: the procedure %s ignores %s; RECOVER NODE %d REBUILD does not",
+		p, strings.Join(names, " and "), f.Node.ID)
 }
 
 // chooseProcedure accepts the procedure that the operator requested, unless it could not recover the

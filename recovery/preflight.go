@@ -68,6 +68,9 @@ func (e *Engine) preflight(ctx context.Context, j *job) (jobPlan, error) {
 	if unverified != nil {
 		j.reportMessage(fmt.Sprintf("warning: could not verify that node %d will accept connections: %v", p.node.ID, unverified))
 	}
+	if warning := p.facts.unusedOptions(p.procedure); warning != "" {
+		j.reportMessage(warning)
+	}
 	j.reportMessage(p.announcement())
 	return p, nil
 }
