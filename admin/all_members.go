@@ -60,7 +60,7 @@ func withAllMembers(d Deps, undo string, c command) command {
 		run, err := parseLocal(a)
 		fleet := d.fleet()
 		switch {
-		case err != nil, a.fromMember, a.override != nil, fleet == nil && member == "":
+		case err != nil, a.fromMember, fleet == nil && member == "":
 			return run, err
 		case !addressed:
 			return func(ctx context.Context, progress func(string)) ([][]any, error) {

@@ -10,7 +10,8 @@ import (
 func TestCauseOncePerSubject(t *testing.T) {
 	const down, key = "ssh db0: no answer: port 22", "ssh db0: the host key is not known: verify it"
 	c := &checker{}
-	c.addProblem("node 0", report.Finding{Problem: "disk space: not checked: node 0: " + down, Unchecked: true, Minor: true})
+	c.addProblem("node 0",
+		report.Finding{Problem: "disk space: not checked: node 0: " + down, Unchecked: true, Minor: true})
 	for _, f := range [][2]string{
 		{"node 0", "PROMOTE and RECOVER will fail: node 0: node 0: " + down},
 		{"node 0", "member a could not stop the node: node 0: " + down},

@@ -35,7 +35,8 @@ const maxRecordedValue = 1 << 10
 
 // recordStart adds the first event. job may be nil.
 func recordStart(events *cluster.Events, by Caller, stmt *statement, job *cluster.Job) commandRecord {
-	r := commandRecord{events, by.User + ": " + stmt.text, cluster.Command{Client: by.Client, Value: stmt.value, Job: job}}
+	r := commandRecord{events, by.User + ": " + stmt.text,
+		cluster.Command{Client: by.Client, Value: stmt.value, Job: job}}
 	if len(stmt.value) > maxRecordedValue {
 		r.details.Value = strings.ToValidUTF8(stmt.value[:maxRecordedValue], "") + "..."
 	}

@@ -125,7 +125,8 @@ type Session struct {
 	Database   string // Database is the name under which the client connected to the console.
 	// Params are the ParameterStatus values the client was sent; SHOW answers
 	// from them. Drivers need client_encoding and standard_conforming_strings.
-	Params map[string]string
+	Params  map[string]string
+	Options map[string]string // Options holds the settings of the startup packet, by their names in lower case.
 	// Cancels receives a value for each CancelRequest with this session's key. The channel must have
 	// one slot and must never be closed, and the sender must not block. A request that arrives while no
 	// command is running is ignored.

@@ -60,39 +60,46 @@ func showSettingCommand(name, value string, words ...string) command {
 // driverCommands returns the commands that drivers and connection pools send automatically. They affect
 // only the session.
 func (s *session) driverCommands() commandTable {
-	return commandTable{
-		ignoringArgs("BEGIN", "BEGIN", s.setTx('T')),
-		ignoringArgs("START TRANSACTION", "START TRANSACTION", s.setTx('T')),
-		ignoringArgs("COMMIT", "COMMIT", s.setTx('I')),
-		ignoringArgs("END", "COMMIT", s.setTx('I')),
-		ignoringArgs("ROLLBACK TO", "ROLLBACK", s.warnOfRollback), // Savepoints have no effect in the console.
-		ignoringArgs("ROLLBACK", "ROLLBACK", s.rollBack),
-		ignoringArgs("SAVEPOINT", "SAVEPOINT", nil),
-		ignoringArgs("RELEASE", "RELEASE", nil),
-		ignoringArgs("ABORT", "ROLLBACK", s.rollBack),
-		ignoringArgs("CLOSE ALL", "CLOSE CURSOR ALL", nil),
-		ignoringArgs("UNLISTEN", "UNLISTEN", nil),
-		ignoringArgs("DEALLOCATE ALL", "DEALLOCATE ALL", s.deallocateAll),
+	return append(s.transactionCommands(),
+		plainCommand("CLOSE ALL", "CLOSE CURSOR ALL", func() { clear(s.portals) }),
+		sessionCommand("UNLISTEN", "UNLISTEN", ignoreName), // LISTEN is an error, so there is nothing to undo.
+		plainCommand("DEALLOCATE ALL", "DEALLOCATE ALL", s.deallocateAll),
 		s.deallocate(),
-	}
+	)
 }
 
-// ignoringArgs returns a command that accepts any arguments and calls effect, which may be nil.
-func ignoringArgs(words, tag string, effect func()) command {
-	return command{
-		words:     strings.Fields(words),
-		privilege: privilegeNone,
-		tag:       tag,
-		parse: func(a *args) (runFunc, error) {
-			a.rest()
-			return func(context.Context, func(string)) ([][]any, error) {
-				if effect != nil {
-					effect()
-				}
-				return nil, nil
-			}, nil
-		},
+// sessionEffect is what a statement does to its own session.
+type sessionEffect func() error
+
+// sessionCommand returns a hidden command for every user. Words that parse leaves are a syntax error, so that a guess
+// such as ABORT RECOVERY 1 does not succeed.
+func sessionCommand(words, tag string, parse func(*args) (sessionEffect, error)) command {
+	c := command{words: strings.Fields(words), privilege: privilegeNone, tag: tag}
+	c.parse = func(a *args) (runFunc, error) {
+		effect, err := parse(a)
+		if err != nil {
+			return nil, err
+		}
+		if err := a.end(); err != nil {
+			return nil, asSQLError(err).WithHint("HELP lists the commands")
+		}
+		return func(context.Context, func(string)) ([][]any, error) { return nil, effect() }, nil
 	}
+	return c
+}
+
+// plainCommand returns a sessionCommand without arguments.
+func plainCommand(words, tag string, effect func()) command {
+	return sessionCommand(words, tag, func(*args) (sessionEffect, error) {
+		return func() error { effect(); return nil }, nil
+	})
+}
+
+// ignoreName reads the name of a channel or a savepoint.
+func ignoreName(a *args) (sessionEffect, error) {
+	a.try("SAVEPOINT")
+	a.next()
+	return func() error { return nil }, nil
 }
 
 func (s *session) deallocateAll() { clear(s.statements) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -26,24 +27,38 @@ func (s *session) run(ctx context.Context, stmt *statement, args []any) ([][]any
 		return nil, permissionDenied(stmt.command, s.user)
 	}
 	ctx = context.WithValue(withPrivilege(ctx, s.privilege()), callerKey{}, Caller{s.user, s.startup.Client})
+	run := stmt.bound(s.account, args)
+	if stmt.query != nil {
+		maps.Copy(s.env.Settings, s.parameters.shown())
+		run = withTimeout(s.parameters.queryTimeout(), run)
+	} else {
+		run = withTimeout(s.parameters.commandTimeout(), run)
+	}
 	switch {
 	case stmt.query != nil && s.privilege() == privilegeNone:
-		return s.supervise(ctx, s.guestLimiter.limit(s.withTimeout(stmt.bound(s.account, args))))
-	case stmt.query != nil:
-		return s.supervise(ctx, s.withTimeout(stmt.bound(s.account, args)))
+		return s.supervise(ctx, s.guestLimiter.limit(run))
 	case stmt.privilege != privilegeAdmin:
-		return s.supervise(ctx, stmt.bound(s.account, args))
+		return s.supervise(ctx, run)
+	case stmt.hasEffect() && s.parameters.isReadOnly():
+		return nil, wire.NewError(sqlstate.ReadOnlyTransaction,
+			"cannot execute %s in a read-only transaction", stmt.name()).
+			WithHint("end the transaction, or run SET default_transaction_read_only = off")
 	}
+	return s.runAndRecord(ctx, stmt, run)
+}
+
+// runAndRecord executes an administrator's command, and adds it to the log and the events.
+func (s *session) runAndRecord(ctx context.Context, stmt *statement, run runFunc) ([][]any, error) {
 	s.log.Info("console command started", "user", s.user, "command", stmt.text)
 	var record commandRecord
 	if stmt.hasEffect() && stmt.jobs != startsJob { // A job adds its own events.
 		record = recordStart(s.events, callerOf(ctx), stmt, nil)
 	}
 	if stmt.hasEffect() {
-		s.warnOfImmediateEffect(stmt.name())
+		s.warnBeforeCommand(stmt.name())
 	}
 	began := time.Now()
-	rows, err := s.supervise(ctx, stmt.bound(s.account, args))
+	rows, err := s.supervise(ctx, run)
 	record.end(err, nil)
 	if err != nil {
 		s.log.Warn("console command failed", "user", s.user, "command", stmt.text, "elapsed", time.Since(began), "error", err)

@@ -62,7 +62,7 @@ func withBackground(d Deps, c command) command {
 
 func waitJob(d Deps) command {
 	return command{words: []string{"WAIT", "JOB"}, usage: "id", tag: "WAIT JOB", jobs: awaitsJob,
-		help:  "show the progress of a command that runs in the background, and return its result; Ctrl-C ends only the wait",
+		help:  "show the progress of a command in the background, and return its result; Ctrl-C ends only the wait",
 		parse: withJobArg(d, func(id int) JobRequest { return JobRequest{Wait: id} })}
 }
 

@@ -110,7 +110,8 @@ func (r *jobRunner) knownLocked() map[int]cluster.Job {
 func (r *jobRunner) list() []cluster.Job {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.SortedFunc(maps.Values(r.knownLocked()), func(a, b cluster.Job) int { return a.Since.Compare(b.Since) })
+	return slices.SortedFunc(maps.Values(r.knownLocked()),
+		func(a, b cluster.Job) int { return a.Since.Compare(b.Since) })
 }
 
 // find returns a job, which need not be running.

@@ -182,6 +182,18 @@ func (a *args) try(word string) bool {
 	return false
 }
 
+// tryWords consumes several keywords if all of them are next. Syntax errors do not list them.
+func (a *args) tryWords(words string) bool {
+	ahead := args{tokens: a.tokens}
+	for word := range strings.FieldsSeq(words) {
+		if !ahead.try(word) {
+			return false
+		}
+	}
+	a.tokens, a.expected = ahead.tokens, nil
+	return true
+}
+
 // number consumes a number. what describes the number in the syntax error.
 func (a *args) number(what string) (token, error) {
 	if a.peek().kind == tokenNumber {

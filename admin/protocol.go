@@ -73,6 +73,7 @@ func (s *session) query(ctx context.Context, sql string) error {
 			}
 			parsedFor = s.selected
 		}
+		s.moreStatements = i < len(statements)-1
 		p := &portal{prepared: &prepared{statement: &statements[i]}}
 		if err := s.execute(ctx, p, 0, sendDescription); err != nil {
 			return err

@@ -15,10 +15,11 @@ const clusterSetting = "pgherd.cluster"
 // selectCluster makes the session's later statements refer to the cluster of c.
 func (s *session) selectCluster(c *Console) {
 	s.selected, s.log, s.events = c, c.log, c.events
-	env := c.env(s.startup, s.account)
-	env.Settings[clusterSetting] = c.deps.Name
-	table := slices.Concat(c.tableOf(s.startup), s.clusterCommands(), s.timeoutCommands(), showSettingCommands(s.startup.Params), s.driverCommands())
-	s.parser = parser{table, c.selectParser(env), c.copyParser(env)}
+	s.env.Settings[clusterSetting] = c.deps.Name
+	console := c.tableOf(s.startup)
+	table := slices.Concat(s.parameterCommands(console), console, s.clusterCommands(),
+		showSettingCommands(s.startup.Params), s.driverCommands())
+	s.parser = parser{table, c.selectParser(s.env), c.copyParser(s.env)}
 }
 
 func (s *session) resetCluster() { s.selectCluster(s.selected.Cluster(config.DefaultCluster)) }
@@ -26,7 +27,7 @@ func (s *session) resetCluster() { s.selectCluster(s.selected.Cluster(config.Def
 // clusterCommands returns the commands that set, show and reset pgherd.cluster.
 func (s *session) clusterCommands() commandTable {
 	all := commandTable{showSettingCommand(clusterSetting, s.selected.deps.Name, "PGHERD"), s.setCluster("SET", "PGHERD"),
-		s.setCluster("SET", "SESSION", "PGHERD"), ignoringArgs("RESET PGHERD", "RESET", s.resetCluster)}
+		s.setCluster("SET", "SESSION", "PGHERD"), plainCommand("RESET PGHERD", "RESET", s.resetCluster)}
 	for i, c := range all {
 		all[i].parse = func(a *args) (runFunc, error) { // The table matches only words, so the rest of the name is read here.
 			if !a.trySymbol(".") || !a.try("CLUSTER") {

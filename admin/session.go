@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgproto3/v2"
@@ -38,10 +37,14 @@ type session struct {
 	cancels      <-chan struct{}
 	shutdown     <-chan struct{}
 
-	timeout    time.Duration // timeout is statement_timeout, which limits queries. 0 means no limit.
+	env            livesql.Env
+	parameters     parameterValues
+	hasSetKey      bool // hasSetKey is set once the client has sent SET or RESET for a configuration key.
+	moreStatements bool // moreStatements is set while a Query runs any statement but its last.
+
 	phase      phase
 	tx         byte     // tx is the transaction status for ReadyForQuery: 'I' or 'T'.
-	ranInBlock []string // ranInBlock names the commands with an effect that have run in the open transaction.
+	ranInBlock []string // ranInBlock names the commands with an effect since a transaction last began or ended.
 	statements map[string]*prepared
 	portals    map[string]*portal
 }
@@ -50,7 +53,8 @@ func newSession(c *Console, s Session, in *inbox, shutdown <-chan struct{}) *ses
 	sess := &session{
 		user: s.User, startup: s, privilege: func() privilege { return c.privilegeOf(s.User) }, guestLimiter: c.guestLimiter,
 		in: in, out: &outbox{w: timedWriter{s.Conn, shutdown}}, cancels: s.Cancels, shutdown: shutdown,
-		timeout: defaultTimeout, tx: 'I', statements: map[string]*prepared{}, portals: map[string]*portal{},
+		parameters: parameterValues{map[string]string{}, map[string]string{}, map[string]string{}},
+		tx:         'I', statements: map[string]*prepared{}, portals: map[string]*portal{},
 	}
 	if s.ForceAdmin {
 		sess.privilege = func() privilege { return privilegeAdmin }
@@ -59,7 +63,10 @@ func newSession(c *Console, s Session, in *inbox, shutdown <-chan struct{}) *ses
 	if sess.privilege() == privilegeNone {
 		sess.account = c.guestMemory.NewAccount()
 	}
+	sess.env = c.env(s, sess.account)
+	sess.env.SetConfig = sess.setConfig
 	sess.selectCluster(c)
+	sess.applyOptions(s.Options)
 	return sess
 }
 
@@ -134,7 +141,9 @@ func (s *session) finishBatch(err error) error {
 	}
 	if s.tx == 'I' {
 		clear(s.portals)
+		clear(s.parameters.local)
 	}
+	s.moreStatements = false
 	select {
 	case <-s.cancels:
 	default:

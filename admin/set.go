@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,13 +9,11 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/sqlstate"
-	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // set returns the SET command, which changes the running configuration. It accepts pgherd's keys
-// (pool.size) and PgBouncer's names (default_pool_size). SET of any other name, which drivers send,
-// changes nothing and is allowed for every user.
+// (pool.size) and PgBouncer's names (default_pool_size). Other names belong to the session.
 func set(d Deps) command {
 	return command{
 		words: []string{"SET"},
@@ -25,22 +22,22 @@ func set(d Deps) command {
 		tag:   "SET",
 		parse: func(a *args) (runFunc, error) {
 			key := settingName(a.tokens)
-			if !isSetting(d, key) {
-				a.rest()
-				a.override = &command{words: []string{"SET"}, privilege: privilegeNone, tag: "SET"}
-				return ignoreSetting(d, "SET", key), nil
-			}
-			value, err := a.assignedValue(key)
+			value, isDefault, err := a.assignedValue(key)
 			if err != nil {
 				return nil, err
 			}
 			a.logText, a.value = "SET "+key, recordedValue(d, key, value)
+			if isDefault {
+				a.value = "DEFAULT"
+				key, _ = translateSetting(d, key, "")
+				return changeSetting(func() ([]string, error) { return d.Process.Reset(key) }), nil
+			}
 			return changeSetting(func() ([]string, error) { return d.Process.Set(translateSetting(d, key, value)) }), nil
 		},
 	}
 }
 
-// reset returns the RESET command, which undoes SET. Like that, it accepts and ignores a driver's parameters.
+// reset returns the RESET command, which undoes SET.
 func reset(d Deps) command {
 	return command{
 		words: []string{"RESET"},
@@ -49,11 +46,6 @@ func reset(d Deps) command {
 		tag:   "RESET",
 		parse: func(a *args) (runFunc, error) {
 			key := settingName(a.tokens)
-			if !isSetting(d, key) {
-				a.rest()
-				a.override = &command{words: []string{"RESET"}, privilege: privilegeNone, tag: "RESET"}
-				return ignoreSetting(d, "RESET", key), nil
-			}
 			a.skipKey(key)
 			key, _ = translateSetting(d, key, "")
 			return changeSetting(func() ([]string, error) { return d.Process.Reset(key) }), a.end()
@@ -81,32 +73,6 @@ func (a *args) skipKey(key string) {
 	}
 }
 
-// ignoreSetting returns the runFunc for SET or RESET of an unknown name. If the name resembles a configuration key,
-// it sends a notice that nothing has changed.
-func ignoreSetting(d Deps, verb, key string) runFunc {
-	return func(_ context.Context, progress func(string)) ([][]any, error) {
-		candidates := map[string]string{}
-		for _, s := range d.Config().Settings() {
-			candidates[strings.ReplaceAll(s.Key, ".", "_")] = s.Key
-		}
-		for _, name := range pgbouncerNames() {
-			candidates[name] = name
-		}
-		near := text.Nearest(key, slices.Sorted(maps.Keys(candidates)))
-		if near != "" && !slices.Contains(driverSettings(), key) {
-			progress(verb + " " + key + " had no effect: did you mean " + candidates[near] + "?")
-		}
-		return nil, nil
-	}
-}
-
-// driverSettings returns the parameters that drivers set and that could be mistaken for mistyped
-// configuration keys.
-func driverSettings() []string {
-	return []string{"statement_timeout", "lock_timeout", "transaction_timeout", "idle_in_transaction_session_timeout", "application_name",
-		"client_encoding", "client_min_messages", "datestyle", "timezone", "search_path", "extra_float_digits", "intervalstyle", "bytea_output"}
-}
-
 // settingName returns the name at the start of tokens, which may contain dots.
 func settingName(tokens []token) (name string) {
 	for i := 0; tokens[i].kind == tokenWord || (i > 0 && tokens[i].kind == tokenNumber); i += 2 {
@@ -132,27 +98,31 @@ func isSetting(d Deps, name string) bool {
 	})
 }
 
-// assignedValue consumes "key = value" or "key TO value" and returns the value. Unless the value is a
-// single quoted string, it is returned as written.
-func (a *args) assignedValue(key string) (string, error) {
+// assignedValue consumes "key = value" or "key TO value".
+func (a *args) assignedValue(key string) (value string, isDefault bool, _ error) {
 	a.skipKey(key)
 	if !a.try("TO") && a.peek().text != "=" {
 		a.expected = append(a.expected, "=")
-		return "", a.fail()
+		return "", false, a.fail()
 	}
 	if a.peek().text == "=" {
 		a.next()
 	}
+	return a.settingValue()
+}
+
+// settingValue consumes the rest of the statement. Unless that is a single quoted string, it is returned as written.
+func (a *args) settingValue() (value string, isDefault bool, _ error) {
 	first := a.peek()
 	rest := a.rest()
 	switch {
 	case len(rest) == 0:
 		a.expected = []string{"a value"}
-		return "", a.fail()
+		return "", false, a.fail()
 	case len(rest) == 1 && first.kind == tokenQuoted:
-		return first.literal(), nil
+		return first.literal(), false, nil
 	}
-	return strings.TrimSpace(first.rest[:len(first.rest)-len(a.peek().rest)]), nil
+	return strings.TrimSpace(first.rest[:len(first.rest)-len(a.peek().rest)]), len(rest) == 1 && first.is("DEFAULT"), nil
 }
 
 // keyForPgBouncerName returns pgherd's key for one of PgBouncer's parameter names.

@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,6 +45,15 @@ func TestStatementTimeout(t *testing.T) {
 	}
 	if _, err := conn.Exec(t.Context(), "SELECT 1"); err != nil {
 		t.Error("the session did not survive:", err)
+	}
+}
+
+func TestStatementTimeoutUndoesPause(t *testing.T) {
+	e := &fakeEngines{awaitReleased: func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }}
+	_, err := serve(t, testConsole(e)).connect(t, "admin", nil).Exec(t.Context(), "SET statement_timeout = 20; PAUSE")
+	got, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || got.Code != "57014" || !strings.Contains(got.Detail, "resumed") {
+		t.Errorf("got %#v", err)
 	}
 }
 

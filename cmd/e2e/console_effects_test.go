@@ -20,6 +20,13 @@ func TestConsoleDoesNotPretend(t *testing.T) {
 	if !says("CHECK", "run RESET failover.auto") {
 		t.Error("CHECK does not list a changed key")
 	}
+	if !says("RESET ALL", "has not reset") {
+		t.Error("RESET ALL does not say that it leaves the keys")
+	}
+	_, err := r.open("pgpool", "options='-c default_transaction_read_only=on'").Exec(t.Context(), "DETACH NODE 1")
+	if err == nil || !strings.Contains(err.Error(), "25006") {
+		t.Errorf("a command on a read-only connection: %v", err)
+	}
 	r.mustPSQL("pgpool", "RESET failover.auto")
 	r.expect("pgpool", "SHOW failover.auto; SHOW pool.size", "true\n7\n")
 	r.mustPSQL("pgpool", "RESET default_pool_size")

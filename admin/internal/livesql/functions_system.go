@@ -21,7 +21,7 @@ func systemFunctions() map[string]any {
 		"version() text":                                     func(r *run) string { return r.env.Version },
 		"current_setting(text, bool?) text":                  currentSetting,
 		"pg_advisory_unlock_all() text":                      "", // Pools call it when they take a connection back.
-		"set_config(text, printed, bool) text":               func(_, value string, _ bool) string { return value },
+		"set_config(text, printed, bool) text":               setConfig,
 		"pg_typeof(typename) text":                           func(name string) string { return name },
 		"num_nulls(printed...) int4":                         func(values ...any) int { return len(values) - countNonNull(values...) },
 		"num_nonnulls(printed...) int4":                      countNonNull,
@@ -67,6 +67,15 @@ func systemFunctions() map[string]any {
 		"pg_client_encoding() text": "UTF8", "pg_encoding_to_char(int4) text": "UTF8",
 		"inet_server_addr() text": nil, "inet_server_port() int4": nil,
 	}
+}
+
+func setConfig(r *run, name, value string, local bool) string {
+	if r.env.SetConfig != nil {
+		if err := r.env.SetConfig(name, value, local); err != nil {
+			panic(err)
+		}
+	}
+	return value
 }
 
 func currentSetting(r *run, name string, missingOK ...bool) any {

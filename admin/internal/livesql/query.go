@@ -18,6 +18,8 @@ type Env struct {
 	// Settings holds the values for current_setting, keyed by lower-case name.
 	Settings map[string]string
 	Account  *Account // Account is charged with the Size of each query that is prepared.
+	// SetConfig executes set_config. It may be nil.
+	SetConfig func(name, value string, local bool) error
 }
 
 // Query is a compiled SELECT. It may be run any number of times.

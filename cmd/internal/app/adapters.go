@@ -159,7 +159,7 @@ type consoleAdapter struct{ *admin.Console }
 
 func (c *consoleAdapter) Serve(ctx context.Context, client server.ConsoleClient) error {
 	return c.Console.Serve(ctx, admin.Session{Conn: client.Conn, User: client.User, Client: client.Address,
-		Database: client.Database, Params: client.Params, Cancels: client.Canceled})
+		Database: client.Database, Params: client.Params, Options: client.Options, Cancels: client.Canceled})
 }
 
 // instanceAs adapts a function that opens a node for an engine that declares its own interface I, which
