@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	boltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 )
 
 // These are keys in raft.db. raft writes the first one. Older versions of pgherd ignore the others.
@@ -83,7 +84,7 @@ func verifyLog(path string) (err error) {
 		}
 	}()
 	store, err := boltdb.New(boltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: time.Second, ReadOnly: true, PreLoadFreelist: true}})
-	if _, system := errors.AsType[*fs.PathError](err); system || errors.Is(err, bbolt.ErrTimeout) {
+	if _, system := errors.AsType[*fs.PathError](err); system || errors.Is(err, bolterrors.ErrTimeout) {
 		return err
 	}
 	if err == nil {
