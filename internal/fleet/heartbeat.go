@@ -177,6 +177,7 @@ func (l *leadership) recordReply(p *peer, a heartbeatReply, informed uint64) {
 // followerState is what a member has learned from its leader.
 type followerState struct {
 	term          uint64 // term is the term of the last accepted heartbeat.
+	heard         bool   // heard is set once the leader of that term has received a reply.
 	lastHeartbeat time.Duration
 	quietSince    time.Duration // quietSince is Member.supportedAt from before this term.
 	number        uint64
@@ -240,6 +241,7 @@ func (m *Member) handleHeartbeat(b heartbeat) heartbeatReply {
 		m.Log.Info("following the fleet leader", "name", b.Leader, "term", b.Term)
 	}
 	f.lastHeartbeat, f.members = m.now(), b.Members
+	f.heard = f.heard || b.Echo > 0
 	if b.Snapshot != nil && b.Number > f.number { // A heartbeat from an earlier connection may arrive late.
 		m.publishSnapshot(b.Snapshot, b.Number)
 	}

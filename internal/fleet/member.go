@@ -312,12 +312,12 @@ func (m *Member) HandOver() {
 	}
 }
 
-// followsLaterTerm reports whether this member has answered a leader of a later term than the given
-// one.
+// followsLaterTerm reports whether a leader of a later term than the given one has received this member's reply. A
+// reply that is only composed would be lost if the member stopped.
 func (m *Member) followsLaterTerm(term uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.follower.term > term
+	return m.follower.term > term && m.follower.heard
 }
 
 // leadOrFollow acts as the leader whenever Raft has elected this member, and as a follower otherwise,

@@ -71,6 +71,25 @@ func (p *fakeVIP) currentHolders() string {
 	return strings.Join(p.holders(), " ")
 }
 
+// TestHandOverWaitsUntilHeard checks that a former leader stays until its successor knows that the address is free.
+func TestHandOverWaitsUntilHeard(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newTestFleet(t, "a", "b", "c")
+		m := r.start("a")
+		close(m.quiesced)
+		time.Sleep(time.Millisecond) // A reply's time must not be zero.
+		term := m.raft().CurrentTerm()
+		reply := m.handleHeartbeat(heartbeat{Leader: "b", Term: term + 1})
+		if m.followsLaterTerm(term) {
+			t.Error("the member would stop before its reply has arrived")
+		}
+		m.handleHeartbeat(heartbeat{Leader: "b", Term: term + 1, Echo: reply.At})
+		if !m.followsLaterTerm(term) {
+			t.Error("the member waits although the leader has its reply")
+		}
+	})
+}
+
 // TestAddressMoves checks that the virtual IP follows the leadership. It moves immediately after a
 // handover. If the old leader cannot drop it, it moves after the kernel has expired it.
 func TestAddressMoves(t *testing.T) {
