@@ -19,6 +19,7 @@ func (s *ReadState) describe(settings buildSettings) *routing.Database {
 	all := s.buckets
 	d := &routing.Database{Unaudited: settings.unaudited, CachesSequences: all.cacheSequences(),
 		Children: map[string][]string{}}
+	all.reserve(d)
 	functions, inCatalog := all.userFunctions()
 	for _, row := range functions {
 		f := *row
@@ -41,6 +42,23 @@ func (s *ReadState) describe(settings buildSettings) *routing.Database {
 	all.describeKeys(d, all.describeRelations(d))
 	all.describePrimaryOnly(d, parents, settings.unlogged)
 	return d
+}
+
+// reserve allocates the longest lists of d. Growing them would raise the peak of memory for a large catalog.
+func (all buckets) reserve(d *routing.Database) {
+	relations, sequences := 0, 0
+	for _, b := range all {
+		for _, o := range b.objects {
+			if o.id.class == relationClass {
+				relations++
+			}
+			if o.relkind == 'S' {
+				sequences++
+			}
+		}
+	}
+	d.AllRelations = make([]routing.Relation, 0, relations)
+	d.PrimaryOnly, d.SequenceUsers = make([]routing.Name, 0, sequences), make([]string, 0, sequences)
 }
 
 // describe adds a view. v is nil if it has not been read yet. It is then assumed to lock rows, which sends its queries
