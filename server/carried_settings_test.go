@@ -123,6 +123,12 @@ func TestWordsPinNobody(t *testing.T) {
 	migration.do("create function export() returns int language plpgsql as 'begin if false then perform dblink_connect(1); end if; return 1; end'", "C:CREATE_FUNCTION Z:I")
 	c.do("select price from prices", oneRow("100"))
 	c.do("update prices set price = 100", "C:UPDATE_1 Z:I")
+	// The next migration affects the other session's table, so its statements depend on the new definition.
+	await(t, func() bool { return !r.catalog().Pending() })
+	migration.do(`create function import() returns void language plpgsql as 'begin perform dblink_connect(1); end';
+		create trigger same before update on prices for each row execute function suppress_redundant_updates_trigger()`,
+		"C:CREATE_FUNCTION C:CREATE_TRIGGER Z:I")
+	c.do("insert into prices values (200)", "C:INSERT_0_1 Z:I")
 	migration.do("select export()", oneRow("1"))
 	await(t, func() bool { return !r.catalog().Pending() })
 	c.do(`select length('it\'s dblink_connect(1), setseed(1) or export()') > 0`, oneRow("t"))
