@@ -6,8 +6,8 @@ SELECT p.oid::int8,
        p.proname::text,
        p.proargtypes::text,
        p.provolatile = 'v',
-       EXISTS (SELECT FROM pg_catalog.pg_proc
-                WHERE proname = p.proname AND pronamespace = 11 AND oid::int8 < 16384 OFFSET 0),
+       -- The built-in names are hashed once. A lookup by name would visit the function of that name in every schema.
+       p.proname IN (SELECT proname FROM pg_catalog.pg_proc WHERE oid < 16384 AND pronamespace = 11),
        p.oid IN (SELECT evtfoid FROM pg_catalog.pg_event_trigger WHERE evtenabled <> 'D'),
        p.prokind = 'p'
        OR p.prorettype IN ('pg_catalog.trigger'::pg_catalog.regtype, 'pg_catalog.event_trigger'::pg_catalog.regtype),
