@@ -28,7 +28,8 @@ func TestConsoleDoesNotPretend(t *testing.T) {
 		t.Errorf("a command on a read-only connection: %v", err)
 	}
 	r.mustPSQL("pgpool", "RESET failover.auto")
-	r.expect("pgpool", "SHOW failover.auto; SHOW pool.size", "true\n7\n")
+	r.expect("pgpool", "SHOW failover.auto", "true\n")
+	r.expect("pgpool", "SHOW pool.size", "7\n")
 	r.mustPSQL("pgpool", "RESET default_pool_size")
 	if says("CHECK", "run RESET") {
 		t.Error("CHECK lists a key that has been reset")
