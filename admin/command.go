@@ -96,8 +96,12 @@ func noArgs(run runFunc) func(*args) (runFunc, error) {
 	return func(a *args) (runFunc, error) { return run, a.end() }
 }
 
-// withNodeArg returns the parse function of a command whose only argument is a node number.
-func withNodeArg(topology *cluster.Topology, run func(ctx context.Context, node cluster.NodeID, progress func(string)) error) func(*args) (runFunc, error) {
+// nodeFunc runs a command on one node.
+type nodeFunc func(ctx context.Context, node cluster.NodeID, progress func(string)) error
+
+// withNodeArg returns the parse function of a command whose only argument is a node number. end reads
+// the rest of the command.
+func withNodeArg(topology *cluster.Topology, end func(*args) error, run nodeFunc) func(*args) (runFunc, error) {
 	return func(a *args) (runFunc, error) {
 		number, err := a.number("a node number")
 		if err != nil {
@@ -109,6 +113,6 @@ func withNodeArg(topology *cluster.Topology, run func(ctx context.Context, node 
 				return nil, err
 			}
 			return nil, run(ctx, node, progress)
-		}, a.end()
+		}, end(a)
 	}
 }

@@ -41,7 +41,7 @@ func attachNode(topology *cluster.Topology, engine Cluster) command {
 		usage: "n",
 		help:  "put a node back into service",
 		tag:   "ATTACH NODE",
-		parse: withNodeArg(topology, func(ctx context.Context, node cluster.NodeID, _ func(string)) error {
+		parse: withNodeArg(topology, (*args).end, func(ctx context.Context, node cluster.NodeID, _ func(string)) error {
 			return engine.Attach(ctx, node)
 		}),
 	}

@@ -67,7 +67,7 @@ func terminateBackend(d Deps) command {
 			if !a.try("ON") || !a.try("NODE") {
 				return nil, a.fail()
 			}
-			return withNodeArg(d.Topology, func(ctx context.Context, node cluster.NodeID, _ func(string)) error {
+			return withNodeArg(d.Topology, (*args).end, func(ctx context.Context, node cluster.NodeID, _ func(string)) error {
 				return d.terminateHolder(ctx, lockHolder{node, uint32(pid)})
 			})(a)
 		},

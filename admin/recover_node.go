@@ -59,7 +59,7 @@ func killRecovery(d Deps) command {
 		usage: "n",
 		help:  "cancel the recovery of a node, regardless of how it was started, and wait until it has ended",
 		tag:   "KILL RECOVERY",
-		parse: withNodeArg(d.Topology, func(ctx context.Context, node cluster.NodeID, _ func(string)) error {
+		parse: withNodeArg(d.Topology, (*args).end, func(ctx context.Context, node cluster.NodeID, _ func(string)) error {
 			return d.Recovery.KillRecovery(ctx, node)
 		}),
 	}

@@ -62,18 +62,9 @@ func restartNode(topology *cluster.Topology, engine Cluster) command {
 		usage: "n" + backgroundUsage,
 		help:  "start or restart PostgreSQL on a node; while the primary restarts, writes wait and no failover occurs",
 		tag:   "RESTART NODE",
-		parse: func(a *args) (runFunc, error) {
-			number, err := a.number("a node number")
-			if err != nil {
-				return nil, err
-			}
-			return func(ctx context.Context, progress func(string)) ([][]any, error) {
-				node, err := findNode(topology, number)
-				if err != nil {
-					return nil, err
-				}
-				return nil, engine.Restart(ctx, node, afterChecks(ctx, progress))
-			}, a.endWithBackground()
-		},
+		parse: withNodeArg(topology, (*args).endWithBackground,
+			func(ctx context.Context, node cluster.NodeID, progress func(string)) error {
+				return engine.Restart(ctx, node, afterChecks(ctx, progress))
+			}),
 	}
 }

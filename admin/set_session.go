@@ -92,10 +92,17 @@ func (s *session) parseReset(a *args) (sessionEffect, error) {
 
 // sessionParameterName consumes a name, or the keywords that stand for one.
 func (a *args) sessionParameterName() (name string, hasOwnSyntax bool, err error) {
-	for words, name := range map[string]string{"TIME ZONE": "timezone", "NAMES": "client_encoding",
-		"SCHEMA": "search_path",
-		"ROLE":   "role", "AUTHORIZATION": "session_authorization", "SESSION AUTHORIZATION": "session_authorization",
-		"XML OPTION": "xmloption", "TRANSACTION ISOLATION LEVEL": "transaction_isolation"} {
+	ownSyntax := map[string]string{
+		"TIME ZONE":                   "timezone",
+		"NAMES":                       "client_encoding",
+		"SCHEMA":                      "search_path",
+		"ROLE":                        "role",
+		"AUTHORIZATION":               "session_authorization",
+		"SESSION AUTHORIZATION":       "session_authorization",
+		"XML OPTION":                  "xmloption",
+		"TRANSACTION ISOLATION LEVEL": "transaction_isolation",
+	}
+	for words, name := range ownSyntax {
 		if a.tryWords(words) {
 			return name, true, nil
 		}
