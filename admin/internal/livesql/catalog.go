@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 
@@ -33,11 +34,16 @@ const (
 // NewCatalog returns a catalog that has tables in the schemas public and pgherd. The extra tables are
 // added to pg_catalog.
 func NewCatalog(tables []*Table, extra ...*Table) *Catalog {
-	c := &Catalog{tables: tables, functions: loadFunctions(compareFunctions(), textFunctions(), numberFunctions(), timeFunctions(), charFunctions(),
-		arrayFunctions(), jsonFunctions(), aggregateFunctions(), windowFunctions(), systemFunctions())}
+	c := &Catalog{tables: tables, functions: builtinFunctions()}
 	c.system, c.standard = slices.Concat(c.systemTables(), emptyTables(), extra), c.informationSchema()
 	return c
 }
+
+// builtinFunctions returns the functions by name. All catalogs share them.
+var builtinFunctions = sync.OnceValue(func() map[string][]function {
+	return loadFunctions(compareFunctions(), textFunctions(), numberFunctions(), timeFunctions(), charFunctions(),
+		arrayFunctions(), jsonFunctions(), aggregateFunctions(), windowFunctions(), systemFunctions())
+})
 
 // findTable looks up a table by name, and panics if there is none.
 func (c *Catalog) findTable(v *pg.RangeVar) *Table {
