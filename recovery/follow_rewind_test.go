@@ -205,9 +205,9 @@ func TestRewindCrashedPrimary(t *testing.T) {
 		t.Fatal(err)
 	}
 	appendTo(t, r.db.ConfigFile(0, "postgresql.conf"),
-		"archive_mode = on\narchive_command = 'test %f != 000000010000000000000002 && echo %p %% >> "+archive+"'\n")
+		"archive_mode = on\narchive_command = 'test %f != 000000010000000000000003 && echo %p %% >> "+archive+"'\n")
 	r.diverge(r.db.Kill)
-	segments := []string{"000000010000000000000001", "000000010000000000000002", "000000010000000000000003"}
+	segments := []string{"000000010000000000000002", "000000010000000000000003", "000000010000000000000004"}
 	for _, name := range segments {
 		write(t, filepath.Join(r.db.Node(0).DataDirectory, "pg_wal", "archive_status", name+".ready"), "")
 	}
@@ -224,12 +224,12 @@ func TestRewindCrashedPrimary(t *testing.T) {
 	if lost := r.engine.Jobs()[0].Lost; explained.Loss != lost {
 		t.Errorf("explained the loss as %q, and it was %q", explained.Loss, lost)
 	}
-	if got, err := os.ReadFile(archive); err != nil || string(got) != "pg_wal/000000010000000000000001 %\n" {
+	if got, err := os.ReadFile(archive); err != nil || string(got) != "pg_wal/000000010000000000000002 %\n" {
 		t.Errorf("archived %q, %v", got, err)
 	}
 	all := strings.Join(messages, "\n")
-	if !strings.Contains(all, "archived 000000010000000000000001") || !strings.Contains(all, "could not archive the node's "+
-		"WAL: node 0: could not archive 000000010000000000000002") {
+	if !strings.Contains(all, "archived 000000010000000000000002") || !strings.Contains(all, "could not archive the node's "+
+		"WAL: node 0: could not archive 000000010000000000000003") {
 		t.Errorf("progress messages: %q", messages)
 	}
 }
@@ -398,7 +398,7 @@ func TestRewindByTheArchive(t *testing.T) {
 	r.divergeWithoutRetention()
 	r.copyWALToArchive(0)
 	r.db.Exec(0, "CHECKPOINT")
-	if there, err := m.Exists(filepath.Join(walDir, "000000010000000000000001")); err != nil || there {
+	if there, err := m.Exists(filepath.Join(walDir, "000000010000000000000002")); err != nil || there {
 		t.Fatalf("the WAL from before the divergence still exists: %v, %v", there, err)
 	}
 	r.db.Stop(0)

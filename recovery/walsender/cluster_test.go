@@ -256,7 +256,7 @@ func TestSlotsRetainWAL(t *testing.T) {
 		{`CREATE_REPLICATION_SLOT away PHYSICAL`, "42710"},
 		{`CREATE_REPLICATION_SLOT "a b" PHYSICAL`, "42602"},
 		{`CREATE_REPLICATION_SLOT decoded LOGICAL pgoutput`, "0A000"},
-		{"START_REPLICATION SLOT missing PHYSICAL 0/1000000", "42704"},
+		{"START_REPLICATION SLOT missing PHYSICAL 0/2000000", "42704"},
 		{`TIMELINE_HISTORY 7`, "58P01"},
 		{`SHOW work_mem`, "42704"},
 		{`BASE_BACKUP`, "0A000"},
@@ -284,7 +284,7 @@ func TestSlotsRetainWAL(t *testing.T) {
 	}
 	write(3)
 	pgtest.Await(t, 10*time.Second, "the segments that the slot holds", func() bool { return segments() == 4 })
-	if _, from, err := k.conn().EnsureSlot(t.Context(), "away"); err != nil || from != 0x1000000 {
+	if _, from, err := k.conn().EnsureSlot(t.Context(), "away"); err != nil || from != 0x2000000 {
 		t.Errorf("the slot retains WAL from %s, %v", from, err)
 	}
 	write(2)
@@ -294,7 +294,7 @@ func TestSlotsRetainWAL(t *testing.T) {
 		return err == nil && from == 0
 	})
 	pgtest.Await(t, 10*time.Second, "WAL to be removed", func() bool { return segments() <= 4 })
-	if err := k.exec("START_REPLICATION SLOT away PHYSICAL 0/1000000"); err == nil || !strings.Contains(err.Error(), "55000") {
+	if err := k.exec("START_REPLICATION SLOT away PHYSICAL 0/2000000"); err == nil || !strings.Contains(err.Error(), "55000") {
 		t.Errorf("a slot whose WAL was removed: %v", err)
 	}
 	c.Exec(0, "CREATE TABLE last ()")

@@ -1,43 +1,50 @@
 package pgtest
 
 import (
-	"io/fs"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"testing"
-	"testing/fstest"
-	"time"
 )
 
-// TestRemoveDifferences checks that nothing of what a test has done to a data directory reaches the next test.
-func TestRemoveDifferences(t *testing.T) {
-	template, used := filepath.Join(t.TempDir(), "template"), filepath.Join(t.TempDir(), "used")
-	files := fstest.MapFS{}
-	for _, name := range []string{"base/same", "base/written", "base/closed", "base/linked", "wal/file"} {
-		files[name] = &fstest.MapFile{Data: []byte("old")}
+// TestRestore checks that nothing of what a test has done to a data directory reaches the next test.
+func TestRestore(t *testing.T) {
+	dir := t.TempDir()
+	shell := func(script string) string {
+		t.Helper()
+		cmd := exec.Command("sh", "-ec", script)
+		cmd.Dir = dir
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+		return string(out)
 	}
-	if err := os.CopyFS(template, files); err != nil {
+	shell(`mkdir -p template/base template/wal; cd template
+		for name in base/same base/written base/closed base/linked base/removed wal/file; do
+			printf 'old\0\0' >$name; touch -d yesterday $name
+		done`)
+	template, err := readTree(filepath.Join(dir, "template"))
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chtimes(filepath.Join(template, "base/written"), time.Time{}, time.Now().Add(-time.Hour)); err != nil {
-		t.Fatal(err)
+	restore := func() {
+		t.Helper()
+		if err := template.restore(filepath.Join(dir, "used")); err != nil {
+			t.Fatal(err)
+		}
+		const list = ` -printf '%P %M %n\n' | sort`
+		if got, want := shell("find used"+list), shell("find template"+list); got != want {
+			t.Errorf("the copy has\n%swant\n%s", got, want)
+		}
+		shell("diff -r template used")
 	}
-	const use = `cp -a "$0" "$1" && cd "$1" && printf new >base/written && chmod 0 base/closed && ln base/linked ../link &&
-		touch added && mv wal ../wal && ln -s ../wal wal`
-	if out, err := exec.Command("sh", "-c", use, template, used).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	if err := removeDifferences(used, template); err != nil {
-		t.Fatal(err)
-	}
-	var left []string
-	err := fs.WalkDir(os.DirFS(used), ".", func(path string, _ fs.DirEntry, err error) error {
-		left = append(left, path)
-		return err
-	})
-	if want := []string{".", "base", "base/same"}; err != nil || !slices.Equal(left, want) {
-		t.Errorf("%q is left, want %q; %v", left, want, err)
+	restore()
+	const identity = "stat -c '%i %z' used/base/same"
+	before := shell(identity)
+	shell(`cd used; printf newer >base/written; chmod 0 base/closed; ln base/linked ../link; rm base/removed
+		touch added; mv wal ../wal; ln -s ../wal wal`)
+	restore()
+	if shell(identity) != before {
+		t.Error("an unchanged file was written again")
 	}
 }

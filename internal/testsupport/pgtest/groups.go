@@ -20,8 +20,8 @@ func Long(t *testing.T) {
 	}
 }
 
-// Rounds returns how often a test repeats its work: full where a Long test would run, and otherwise quick.
-func Rounds(quick, full int) int {
+// Rounds returns how much work a test does: full where a Long test would run, and otherwise quick.
+func Rounds[T any](quick, full T) T {
 	if isQuickRun() {
 		return quick
 	}

@@ -46,10 +46,9 @@ func (c *TestCluster) Crash(id cluster.NodeID) {
 	dir := c.nodes[id].DataDirectory
 	segment := sharedMemory(dir)
 	for range 1000 { // Repeat, because a process may fork before it is killed.
-		if len(processesIn(dir)) == 0 {
+		if !c.signal(id, syscall.SIGKILL) {
 			break
 		}
-		c.signal(id, syscall.SIGKILL)
 		time.Sleep(5 * time.Millisecond)
 	}
 	if segment >= 0 {
@@ -64,10 +63,13 @@ func (c *TestCluster) Freeze(id cluster.NodeID) { c.signal(id, syscall.SIGSTOP) 
 // Thaw undoes Freeze.
 func (c *TestCluster) Thaw(id cluster.NodeID) { c.signal(id, syscall.SIGCONT) }
 
-func (c *TestCluster) signal(id cluster.NodeID, s syscall.Signal) {
-	for _, pid := range processesIn(c.nodes[id].DataDirectory) {
+// signal sends s to every process of a node, and reports whether it has any.
+func (c *TestCluster) signal(id cluster.NodeID, s syscall.Signal) bool {
+	pids := c.Processes(id)
+	for _, pid := range pids {
 		_ = syscall.Kill(pid, s) // The backend may have exited in the meantime.
 	}
+	return len(pids) > 0
 }
 
 // Processes returns the PIDs of a node's processes, in no particular order.

@@ -1,13 +1,10 @@
 package pgtest
 
 import (
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
-	"syscall"
 )
 
 // Copying the template and removing the copy cost more than most tests do. A test changes few of its files,
@@ -44,18 +41,13 @@ func (s *spareDirs) keep(dir string) {
 	}
 }
 
-// take moves a kept directory to dir, if there is one, and removes all in it that differs from the template.
-func (s *spareDirs) take(dir, template string) error {
+// take moves a kept directory to dir, if there is one.
+func (s *spareDirs) take(dir string) {
 	s.mu.Lock()
-	moved := len(s.free) > 0 && os.Rename(s.free[0], dir) == nil
-	if moved {
+	defer s.mu.Unlock()
+	if len(s.free) > 0 && os.Rename(s.free[0], dir) == nil {
 		s.free = s.free[1:]
 	}
-	s.mu.Unlock()
-	if !moved {
-		return nil
-	}
-	return removeDifferences(dir, template)
 }
 
 func (s *spareDirs) removeAll() error {
@@ -63,32 +55,4 @@ func (s *spareDirs) removeAll() error {
 	defer s.mu.Unlock()
 	s.enabled, s.free = false, nil
 	return os.RemoveAll(s.parent)
-}
-
-// removeDifferences removes the files and directories at or below path that are not unchanged copies of those
-// below original.
-func removeDifferences(path, original string) error {
-	have, err := os.Lstat(path)
-	if err != nil {
-		return err
-	}
-	if want, err := os.Lstat(original); err != nil || !isUnchanged(have, want) {
-		return os.RemoveAll(path)
-	}
-	if !have.IsDir() {
-		return nil
-	}
-	entries, err := os.ReadDir(path)
-	for _, e := range entries {
-		err = errors.Join(err, removeDifferences(filepath.Join(path, e.Name()), filepath.Join(original, e.Name())))
-	}
-	return err
-}
-
-func isUnchanged(have, want fs.FileInfo) bool {
-	h, w := have.Sys().(*syscall.Stat_t), want.Sys().(*syscall.Stat_t)
-	if have.Mode() != want.Mode() || h.Uid != w.Uid || h.Gid != w.Gid {
-		return false
-	}
-	return have.IsDir() || (have.Size() == want.Size() && have.ModTime().Equal(want.ModTime()) && h.Nlink == 1)
 }

@@ -120,10 +120,11 @@ func (c *TestCluster) allocateNodes(n int, o *options) {
 
 func (c *TestCluster) makeOwnTemplate() {
 	c.t.Helper()
-	c.system.template = filepath.Join(c.dir, "template")
-	if err := c.system.initialize(c.t.Context(), c.system.template); err != nil {
-		c.t.Fatal(err)
-	}
+	path := filepath.Join(c.dir, "template")
+	c.must(c.system.initialize(c.t.Context(), path))
+	template, err := readTree(path)
+	c.must(err)
+	c.system.template = template
 }
 
 // makeNode creates and starts a node from the template. The template was shut down cleanly, so a
@@ -131,7 +132,8 @@ func (c *TestCluster) makeOwnTemplate() {
 func (c *TestCluster) makeNode(id cluster.NodeID, o *options) {
 	c.t.Helper()
 	n := c.nodes[id]
-	c.must(c.system.copyTo(c.t.Context(), n.DataDirectory))
+	spares.take(n.DataDirectory)
+	c.must(c.system.template.restore(n.DataDirectory))
 	conf := filepath.Join(n.DataDirectory, "postgresql.conf")
 	text, err := c.system.localHost.ReadFile(conf)
 	c.must(err)
@@ -228,16 +230,10 @@ func countStreaming(ctx context.Context, q querier) int {
 	return n
 }
 
-// tearDown stops the nodes and removes their files. It uses its own context, because the test's context
-// is already canceled.
+// tearDown stops the nodes and removes their files.
 func (c *TestCluster) tearDown() {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	defer cancel()
 	for id, i := range c.instances {
-		c.Thaw(cluster.NodeID(id))
-		if err := i.Stop(ctx, host.Immediate); err != nil {
-			c.t.Error(err)
-		}
+		c.Crash(cluster.NodeID(id))
 		if c.t.Failed() {
 			c.t.Logf("the server log of node %d ends with\n%s", id, i.LogTail(25))
 		}

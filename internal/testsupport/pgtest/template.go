@@ -26,7 +26,7 @@ const quickSecret = "SCRAM-SHA-256$1:cGdoZXJkJ3MgdGVzdHMhIQ==$PkelfTJuDmjzouVRJ/
 type system struct {
 	localHost host.Host
 	bin       string
-	template  string
+	template  *fileTree
 	major     int
 }
 
@@ -65,7 +65,10 @@ var prepare = sync.OnceValues(func() (system, error) {
 		return system{}, err
 	}
 	s := system{localHost: m, bin: bin}
-	s.template, err = s.findTemplate(ctx)
+	path, err := s.findTemplate(ctx)
+	if err == nil {
+		s.template, err = readTree(path)
+	}
 	return s, err
 })
 
@@ -81,7 +84,7 @@ func (s *system) findTemplate(ctx context.Context) (string, error) {
 	if _, err := fmt.Sscanf(number, "%d", &s.major); err != nil {
 		return "", fmt.Errorf("could not parse PostgreSQL version %q: %w", number, err)
 	}
-	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-4", os.Getuid(), number))
+	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-5", os.Getuid(), number))
 	if exists, err := s.localHost.Exists(path); err != nil || exists {
 		return path, err
 	}
@@ -127,20 +130,13 @@ func (s *system) initialize(ctx context.Context, dir string) error {
 		return err
 	}
 	_, err = s.localHost.Run(ctx, host.Command{
-		Path:  filepath.Join(s.bin, "postgres"),
-		Args:  []string{"--single", "-D", dir, "-c", "exit_on_error=on", "postgres"},
-		Stdin: strings.NewReader("CREATE DATABASE " + superuser.Database + "\nALTER ROLE " + superuser.User + " PASSWORD '" + quickSecret + "'\n"),
-	})
-	return err
-}
-
-// copyTo makes the data directory dir a copy of the template.
-func (s *system) copyTo(ctx context.Context, dir string) error {
-	if err := spares.take(dir, s.template); err != nil {
-		return err
-	}
-	_, err := s.localHost.Run(ctx, host.Command{
-		Path: "cp", Args: []string{"-a", "--update", "--no-target-directory", "--reflink=auto", s.template, dir},
+		Path: filepath.Join(s.bin, "postgres"),
+		Args: []string{
+			"--single", "-D", dir, "--exit_on_error=on", "--wal_keep_size=0", "--wal_recycle=off", "postgres",
+		},
+		Stdin: strings.NewReader("CREATE DATABASE " + superuser.Database + "\n" +
+			"ALTER ROLE " + superuser.User + " PASSWORD '" + quickSecret + "'\n" +
+			"SELECT pg_switch_wal()\n"), // The only WAL segment that remains is nearly empty, and so quick to copy.
 	})
 	return err
 }
