@@ -63,7 +63,9 @@ echo "PGHERD_SEED=${PGHERD_SEED-1}"
 case ${1-} in
 quick)
 	# The slowest packages start first, so that none runs alone at the end.
-	run quick -p 3 -parallel 3 ./cmd/e2e ./server ./recovery ./failover ./...
+	# Go's build cache does not keep test programs, but Go does not link one again that it finds at -o.
+	run quick -p 3 -parallel 3 -ldflags=-s -o bin/tests/ \
+		./cmd/e2e ./server ./recovery ./failover ./internal/host ./internal/fleet ./sqlparse ./...
 	;;
 race)
 	mapfile -t concurrent < <(grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=bin '^\s*go [a-z]|\.Go\(' . | xargs dirname | sort -u)
