@@ -139,7 +139,7 @@ func TestBlipOnlyHoldsTraffic(t *testing.T) {
 // member no longer writes, and then delivers them.
 func TestDelayedHeartbeatGrantsNoLease(t *testing.T) {
 	t.Parallel()
-	withSeeds(t, 3, func(r *testFleet, _ *rand.Rand) {
+	withSeeds(t, uint64(pgtest.Rounds(1, 3)), func(r *testFleet, _ *rand.Rand) {
 		lead, fenced := r.leader(), r.follower()
 		r.isolate(fenced.Name, false, true)
 		time.Sleep(2 * lead.heartbeatInterval()) // A heartbeat with a lease is now on its way.

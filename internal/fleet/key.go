@@ -14,8 +14,9 @@ import (
 	"time"
 )
 
-// pbkdf2Iterations makes it slow to guess a secret that a person has chosen.
-const pbkdf2Iterations = 200_000
+// pbkdf2Iterations makes it slow to guess a secret that a person has chosen. All members need the same number,
+// so only tests change it.
+var pbkdf2Iterations = 200_000
 
 var errWrongSecret = errors.New("the other member uses a different secret: the file that fleet.secret_file names must be " +
 	"the same on all members")
