@@ -5,13 +5,11 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestTwoIndependentInstances checks that two pgherd instances that are not in a fleet agree on the new
 // primary after both have seen the old one die.
 func TestTwoIndependentInstances(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	r := newRig(t, 2)
 	other := &rig{t: t, pg: r.pg, dir: t.TempDir(), events: cluster.NewEvents(100), config: r.config}

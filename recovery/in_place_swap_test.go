@@ -120,7 +120,6 @@ func checkContents(t *testing.T, after int, done bool, back, dir, ts string) {
 
 // TestRebuildMountPoint checks the rebuild of a node whose pg_wal and tablespace are mount points.
 func TestRebuildMountPoint(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	r, sourceDir, nodeDir := newTablespaceRig(t)
 	r.mapTablespace(1, sourceDir, nodeDir)

@@ -72,7 +72,7 @@ func TestRandomNames(t *testing.T) {
 			seed := pgtest.Seed(t)
 			d := &nameBatchGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), comment: c.comment}
 			all := []*clientPair{newClientPair(r, "bench", nil), newClientPair(r, "bench", nil)}
-			for range 600 {
+			for range pgtest.Rounds(300, 600) {
 				w := all[d.IntN(len(all))]
 				d.history = append(d.history, fmt.Sprintf("-- %p", w))
 				var send []byte

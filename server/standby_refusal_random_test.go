@@ -108,7 +108,7 @@ func TestRandomRefusals(t *testing.T) {
 	through, direct := r.raw(), r.direct()
 	standby := r.cluster.Conn(1)
 	before := r.server.Selects(1)
-	for round := range 400 {
+	for round := range pgtest.Rounds(200, 400) {
 		gen.history, gen.batches = gen.history[:0], 0
 		var send []byte
 		for range 1 + gen.IntN(6) {

@@ -26,7 +26,7 @@ func TestRandomBlocks(t *testing.T) {
 	reads := r.server.Selects(1) + r.server.Selects(2)
 	var history []string
 	statements := blockStatementsForRun(rng)
-	for range 600 {
+	for range pgtest.Rounds(300, 600) {
 		form, list := sendForms[rng.IntN(len(sendForms))], pickStatements(statements, rng)
 		history = append(history, form.name+": "+strings.Join(list, "; "))
 		through.send(form.encode(list, "here"))

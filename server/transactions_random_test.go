@@ -45,6 +45,7 @@ func TestRandomTransactions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	steps := pgtest.Rounds(240, 600)
 	for _, standbys := range []int{0, 2} {
 		t.Run(fmt.Sprint(standbys, " standbys"), func(t *testing.T) {
 			t.Parallel()
@@ -52,7 +53,7 @@ func TestRandomTransactions(t *testing.T) {
 			r.cluster.Exec(0, "create role tenant")
 			reference.Exec(0, "create role tenant")
 			everything := writingVocabulary + tenantVocabulary + sequenceVocabulary + directSequenceVocabulary
-			for _, run := range []struct {
+			runs := []struct {
 				name, vocabulary string
 				reuse            time.Duration
 			}{
@@ -61,7 +62,8 @@ func TestRandomTransactions(t *testing.T) {
 				{"sequences", sequenceVocabulary, 0},
 				{"everything", everything, 0},
 				{"rewrites", everything, time.Hour},
-			} {
+			}
+			for _, run := range pgtest.Rounds(runs[3:], runs) {
 				r.reconfigure(func(c *rigConfig) {
 					c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}
 					c.Pool.ReuseSimpleQueries, c.Pool.ReuseUnnamedStatements = run.reuse, run.reuse
@@ -70,7 +72,7 @@ func TestRandomTransactions(t *testing.T) {
 				r.awaitCaughtUp()
 				t.Run(run.name, func(t *testing.T) {
 					words := strings.ReplaceAll(blockVocabulary+run.vocabulary, "\n\n", "\n")
-					newTenantSimulation(t, r, reference, run.name, newSQLGenerator(pgtest.Seed(t), words)).play(600)
+					newTenantSimulation(t, r, reference, run.name, newSQLGenerator(pgtest.Seed(t), words)).play(steps)
 				})
 			}
 		})

@@ -124,7 +124,6 @@ func TestStandbyTroubles(t *testing.T) {
 
 // TestBadStandbyIsAvoided checks that reads leave a slow or failing standby, that operators can see why, and that the reads return.
 func TestBadStandbyIsAvoided(t *testing.T) {
-	pgtest.Long(t)
 	pgtest.Race(t)
 	t.Parallel()
 	r := startTroubledRig(t, 1)

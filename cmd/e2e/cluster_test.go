@@ -302,7 +302,6 @@ func TestPgbenchReadsAreBalanced(t *testing.T) {
 // TestRestart checks that a restarted pgherd finds the current primary after a failover and rejects the
 // old one.
 func TestRestart(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	path := (&rig{T: t, cluster: c}).writeConfigIn(t.TempDir(), "")

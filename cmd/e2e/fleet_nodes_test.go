@@ -71,7 +71,6 @@ func (f *fleetRig) awaitNodes(numbers string) {
 // add it again while clients write. The members must agree on the node numbers regardless of the order
 // in their files and of restarts, and the next leader must keep the same nodes.
 func TestFleetNodes(t *testing.T) {
-	pgtest.Long(t)
 	pgtest.Timed(t)
 	t.Parallel()
 	f := startFleet(t, 2, "local", "a", "b", "c")

@@ -148,7 +148,7 @@ func (f *fleetRig) startWriter(member string) *rowWriter {
 		defer close(w.done)
 		defer conn.Close(context.Background())
 		for ctx.Err() == nil && w.record(conn, w.insertRow(conn)) {
-			time.Sleep(time.Millisecond) // The writer measures pauses and need not generate load.
+			time.Sleep(10 * time.Millisecond) // The writer measures pauses and need not generate load.
 		}
 	}()
 	f.Cleanup(w.end)

@@ -16,7 +16,6 @@ import (
 // and read. The standbys have all its WAL, so only statements in flight may fail. A session that has
 // just written must get no error.
 func TestPrimaryIsStoppedUnderClients(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()

@@ -14,7 +14,6 @@ import (
 // TestRecoverWithOptions checks that a node in service can be rebuilt from the other standby, and that
 // a rate-limited rebuild can be watched and canceled from another session.
 func TestRecoverWithOptions(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()

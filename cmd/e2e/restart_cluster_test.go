@@ -51,6 +51,7 @@ func TestRestartClusterUnderLoad(t *testing.T) {
 	} {
 		r.wantConsole(fmt.Sprint("ALTER SYSTEM SET max_connections = ", c.value), "max_connections takes effect after a restart of nodes 0, 1, 2")
 		r.wantConsole("CHECK", "parameters await a restart of nodes 0, 1, 2: max_connections")
+		r.wantConsole("EXPLAIN "+c.command, "node 2 and restart it, to apply max_connections")
 		if out := r.mustPSQL("pgpool", c.command); !strings.Contains(out, c.first) {
 			t.Errorf("the output lacks %q:\n%s", c.first, out)
 		}

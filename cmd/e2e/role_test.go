@@ -113,7 +113,6 @@ func (r *rig) wantConsole(command, want string) {
 // TestMonitoringRole checks that pg_monitor is enough for pooling, routing and monitoring. pgherd must
 // refuse other operations before it changes anything, and name the missing GRANT.
 func TestMonitoringRole(t *testing.T) {
-	pgtest.Long(t)
 	pgtest.Requires(t, 15, "GRANT on parameters") // TestRoleWithHostAccess covers the older versions.
 	t.Parallel()
 	r := startWithRole(t, 1, accessNone, "-v", "failover=off")

@@ -15,12 +15,11 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-const takeovers = 10
-
-// TestTakeover checks that ten takeovers disturb neither pgbench with prepared statements, nor an idle
+// TestTakeover checks that repeated takeovers disturb neither pgbench with prepared statements, nor an idle
 // client, nor a client that uses LISTEN, and that the old processes exit.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
+	takeovers := pgtest.Rounds(4, 10)
 	p := newProcess(t, 1, "http: {listen: 127.0.0.1:0}\n")
 	p.flags = []string{"--takeover"}
 	p.launch()
@@ -32,7 +31,7 @@ func TestTakeover(t *testing.T) {
 	var listener sync.WaitGroup
 	listening := p.mustConnect("bench")
 	p.exec(listening, "LISTEN news")
-	listener.Go(func() { awaitNotifications(ctx, t, listening) })
+	listener.Go(func() { awaitNotifications(ctx, t, listening, takeovers) })
 	p.must(exec.Command("pgbench", "-i", "-q", p.dsn("bench", "")).Run())
 	var out strings.Builder
 	bench := exec.Command("pgbench", "-n", "-c", "4", "-j", "4", "-T", "100", "-R", "200", "-M", "prepared", p.dsn("bench", ""))
@@ -71,7 +70,7 @@ func TestTakeover(t *testing.T) {
 }
 
 // awaitNotifications waits for one notification per takeover.
-func awaitNotifications(ctx context.Context, t *testing.T, c *pgx.Conn) {
+func awaitNotifications(ctx context.Context, t *testing.T, c *pgx.Conn, takeovers int) {
 	for i := range takeovers {
 		limited, stop := context.WithTimeout(ctx, time.Minute)
 		n, err := c.WaitForNotification(limited)

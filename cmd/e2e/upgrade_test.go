@@ -92,7 +92,6 @@ const patientHealthChecks = "health_check: {timeout: 20s}\n"
 
 // TestMajorUpgradeCanceled checks both ways back from an upgrade, and that a restart of pgherd resumes it.
 func TestMajorUpgradeCanceled(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	p := newProcess(t, 1, patientHealthChecks)
 	p.cluster.Exec(0, createUpgradeTable)

@@ -51,3 +51,22 @@ func TestVerdictCountsConsoleClients(t *testing.T) {
 		t.Errorf("the findings are %s", findings)
 	}
 }
+
+// TestTerminateBackend checks that the command ends a process for whose lock a client waits, and no other.
+func TestTerminateBackend(t *testing.T) {
+	t.Parallel()
+	r := startRig(t, 0, "")
+	r.cluster.Exec(0, "CREATE TABLE stock (n int)")
+	holder, bystander, waiter := r.cluster.Conn(0), r.cluster.Conn(0), r.client()
+	r.exec(holder, "BEGIN; LOCK TABLE stock")
+	written := inBackground(func() error {
+		_, err := waiter.Exec(t.Context(), "INSERT INTO stock VALUES (1)")
+		return err
+	})
+	r.awaitAnswer("SELECT count(*) FROM pool_health WHERE subject = 'lock'", "1")
+	const terminate = "TERMINATE BACKEND %d ON NODE 0"
+	r.wantConsole(fmt.Sprintf(terminate, bystander.PgConn().PID()), "55000")
+	r.mustPSQL("pgpool", fmt.Sprintf(terminate, holder.PgConn().PID()))
+	r.must(<-written)
+	r.must(bystander.Ping(t.Context()))
+}

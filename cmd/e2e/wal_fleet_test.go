@@ -229,7 +229,6 @@ func (k *walFleet) verifyRows(number int, next cluster.NodeID) {
 // TestWitnessStoresWAL checks that a failover is lossless when the witness and one other member are the
 // only WAL stores left.
 func TestWitnessStoresWAL(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	k := startWALFleet(t, 1, "a", "b", witnessName)
 	k.awaitHealthy()

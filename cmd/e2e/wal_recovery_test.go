@@ -11,7 +11,6 @@ import (
 // TestRecoveryFromWALStore checks that a node recovers from the WAL store when the primary has removed
 // the WAL that it needs, even after a switchover, and then streams from the primary again.
 func TestRecoveryFromWALStore(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	r := startWALStoreRig(t, 2, "")
 	r.cluster.Exec(0, "CREATE TABLE t AS SELECT g FROM generate_series(1, 100000) g")

@@ -66,7 +66,7 @@ func TestWALStoreHasAllCommits(t *testing.T) {
 	r := startWALStoreRig(t, 3, "failover: {maximum_lag: 0}\n")
 	r.mustPSQL("bench", "CREATE TABLE acked (n int PRIMARY KEY)")
 	acked := 0
-	for round := range 2 {
+	for round := range pgtest.Rounds(1, 2) {
 		r.awaitFailoverPossible()
 		primary := r.app.Topology().Current().Primary
 		var release []func()

@@ -17,7 +17,7 @@ import (
 func TestStorm(t *testing.T) {
 	t.Parallel()
 	first, visited := pgtest.Seed(t), map[OpKind]bool{}
-	for i := range uint64(300) {
+	for i := range uint64(pgtest.Rounds(100, 300)) {
 		seed := first + i
 		s := newStorm(t, seed)
 		for range 300 {
