@@ -47,8 +47,8 @@ boot='exec systemd-nspawn --quiet --directory="$1" --private-network --register=
 [ -d /run/systemd/system ] || boot="mount -t cgroup2 none /sys/fs/cgroup; $boot"
 unshare --mount sh -c "$boot" sh "$root" </dev/null >"$work/console" 2>&1 &
 supervisor=$!
-await 30 pgrep -P "$supervisor"
-leader=$(pgrep -P "$supervisor" | head -1)
+await 30 pgrep -x -P "$supervisor" systemd # The earlier children only set up the container.
+leader=$(pgrep -x -P "$supervisor" systemd)
 await 60 within systemctl is-active multi-user.target || tail "$work/console"
 apt install --no-install-recommends postgresql postgresql-contrib
 find "$root" -xdev -name '*pgherd*' | grep . && fail "the container already has pgherd files"
