@@ -115,7 +115,7 @@ func (r *rig) set(key string, value fmt.Stringer) {
 // runTrial runs a trial, and checks its history and the fraction of reads that went to standbys.
 func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*rig) {
 	r.Helper()
-	length, err := time.ParseDuration(cmp.Or(os.Getenv("PGHERD_CONSISTENCY"), pgtest.Rounds("750ms", "1500ms")))
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("PGHERD_CONSISTENCY"), "1500ms"))
 	if err != nil {
 		r.Fatal(err)
 	}
