@@ -41,7 +41,7 @@ func TestRestore(t *testing.T) {
 	restore()
 	const identity = "stat -c '%i %z' used/base/same"
 	before := shell(identity)
-	shell(`cd used; printf newer >base/written; chmod 0 base/closed; ln base/linked ../link; rm base/removed
+	shell(`cd used; printf 'new\0\0' >base/written; chmod 0 base/closed; ln base/linked ../link; rm base/removed
 		touch added; mv wal ../wal; ln -s ../wal wal`)
 	restore()
 	if shell(identity) != before {
