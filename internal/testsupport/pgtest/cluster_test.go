@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"os"
+	"os/exec"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -62,6 +64,21 @@ func TestClusterOptions(t *testing.T) {
 	}
 	if fsync1 != "off" || fsync2 != "on" || mem2 != "5MB" {
 		t.Errorf("fsync = %s and %s, work_mem = %s", fsync1, fsync2, mem2)
+	}
+}
+
+// TestLeakedProcessOutlivesServer checks that killing a server does not hide a process that a test has left behind.
+func TestLeakedProcessOutlivesServer(t *testing.T) {
+	c := Cluster(t, 0)
+	leaked := exec.CommandContext(t.Context(), "sleep", "600")
+	leaked.Dir = c.Node(0).DataDirectory
+	if err := leaked.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = leaked.Wait() }) // The end of the test kills it.
+	killAll(leaked.Dir, serverProcessesIn)
+	if left := c.Processes(0); !slices.Equal(left, []int{leaked.Process.Pid}) {
+		t.Errorf("processes %v are left, want only %d", left, leaked.Process.Pid)
 	}
 }
 

@@ -42,11 +42,13 @@ func (c *TestCluster) Kill(id cluster.NodeID) {
 
 // Crash kills all processes of a node and waits until they have exited. Unlike Kill, it works whether
 // or not the node is running, and never fails the test.
-func (c *TestCluster) Crash(id cluster.NodeID) {
-	dir := c.nodes[id].DataDirectory
+func (c *TestCluster) Crash(id cluster.NodeID) { killAll(c.nodes[id].DataDirectory, processesIn) }
+
+// killAll kills the processes that list finds in a data directory, until there are none.
+func killAll(dir string, list func(dir string) []int) {
 	segment := sharedMemory(dir)
 	for range 1000 { // Repeat, because a process may fork before it is killed.
-		if !c.signal(id, syscall.SIGKILL) {
+		if !signalAll(list(dir), syscall.SIGKILL) {
 			break
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -58,14 +60,13 @@ func (c *TestCluster) Crash(id cluster.NodeID) {
 
 // Freeze suspends every process of a node to simulate a hung host. The node's sockets stay open. The
 // processes continue after Thaw, or when the test ends.
-func (c *TestCluster) Freeze(id cluster.NodeID) { c.signal(id, syscall.SIGSTOP) }
+func (c *TestCluster) Freeze(id cluster.NodeID) { signalAll(c.Processes(id), syscall.SIGSTOP) }
 
 // Thaw undoes Freeze.
-func (c *TestCluster) Thaw(id cluster.NodeID) { c.signal(id, syscall.SIGCONT) }
+func (c *TestCluster) Thaw(id cluster.NodeID) { signalAll(c.Processes(id), syscall.SIGCONT) }
 
-// signal sends s to every process of a node, and reports whether it has any.
-func (c *TestCluster) signal(id cluster.NodeID, s syscall.Signal) bool {
-	pids := c.Processes(id)
+// signalAll sends s to the processes, and reports whether there are any.
+func signalAll(pids []int, s syscall.Signal) bool {
 	for _, pid := range pids {
 		_ = syscall.Kill(pid, s) // The backend may have exited in the meantime.
 	}
@@ -127,6 +128,18 @@ func processesIn(dir string) []int {
 		}
 		if pid, err := strconv.Atoi(filepath.Base(process)); err == nil {
 			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// serverProcessesIn lists PostgreSQL's processes in dir, each also as a process group (a negative number). The groups
+// hold the commands that PostgreSQL has started, such as archive_command.
+func serverProcessesIn(dir string) []int {
+	var pids []int
+	for _, pid := range processesIn(dir) {
+		if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil && string(name) == "postgres\n" {
+			pids = append(pids, pid, -pid)
 		}
 	}
 	return pids
