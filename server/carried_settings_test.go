@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -117,6 +118,9 @@ func TestOwnStatementsDoNotDefer(t *testing.T) {
 // TestWordsPinNobody checks that neither the definition of a function nor the data of a statement pins a session for good, and
 // that a call of that function does.
 func TestWordsPinNobody(t *testing.T) {
+	if !pgtest.HasNonstandardStrings(t) {
+		t.Skip("this PostgreSQL cannot turn standard_conforming_strings off")
+	}
 	t.Parallel()
 	r := schemaRig(t, 0, 4, priceList)
 	c, migration := r.raw("standard_conforming_strings", "off"), r.raw()

@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/routing"
 )
 
@@ -127,8 +128,10 @@ func TestStandardConformingStringsOnStandbys(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, trust)
 	c := r.connect()
-	for _, standard := range []string{"on", "off"} {
-		r.exec(c, "set standard_conforming_strings = "+standard)
+	r.exec(c, "set standard_conforming_strings = on")
+	r.awaitReadOn(c, "select", 1)
+	if pgtest.HasNonstandardStrings(t) {
+		r.exec(c, "set standard_conforming_strings = off")
 		r.awaitReadOn(c, "select", 1)
 	}
 }

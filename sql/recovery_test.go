@@ -149,7 +149,9 @@ func TestHostileArguments(t *testing.T) {
 	t.Parallel()
 	f := newRecoveryServer(t)
 	canary := filepath.Join(f.c.Dir(), "canary")
-	f.exec("SET standard_conforming_strings = off; SET backslash_quote = on")
+	if pgtest.HasNonstandardStrings(t) {
+		f.exec("SET standard_conforming_strings = off; SET backslash_quote = on")
+	}
 	for _, hostile := range []string{
 		"'", `\'`, `'\''`, "'; touch " + canary + "; '", "$(touch " + canary + ")", "`touch " + canary + "`",
 		"\n touch " + canary + "\n", `" && touch ` + canary + ` && "`, "; touch " + canary, "| touch " + canary, "$0", "*", "~", "-rf",

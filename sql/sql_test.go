@@ -133,6 +133,7 @@ func TestPositionAtTheEndOfASegment(t *testing.T) {
 		if !strings.HasSuffix(before, "000028") || queryValue("SELECT pg_current_wal_insert_lsn()::text") != before {
 			return false
 		}
+		got = queryValue("SELECT '" + got + "'::pg_lsn::text") // PostgreSQL 19 adds leading zeros.
 		if want := strings.TrimSuffix(before, "28") + "00"; got != want {
 			t.Errorf("position %s, want %s", got, want)
 		}

@@ -36,6 +36,27 @@ func Requires(t testing.TB, major int, feature string) {
 	}
 }
 
+// HasNonstandardStrings reports whether standard_conforming_strings can be off. PostgreSQL 19 refuses that value.
+func HasNonstandardStrings(t testing.TB) bool {
+	t.Helper()
+	return Major(t) < 19
+}
+
+// HasDecodableWAL reports whether pgherd must be able to decode this version's WAL. The result cache and routing by
+// table stay off without that.
+func HasDecodableWAL(t testing.TB) bool {
+	t.Helper()
+	return Major(t) <= 18
+}
+
+// RequiresDecodableWAL skips the test unless HasDecodableWAL.
+func RequiresDecodableWAL(t testing.TB) {
+	t.Helper()
+	if !HasDecodableWAL(t) {
+		t.Skipf("pgherd does not decode the WAL of PostgreSQL %d", Major(t))
+	}
+}
+
 // Measured logs how long something took. The limit applies only in "make timing", which runs one test at a
 // time on an idle host. In any other run, the duration depends on the load and cannot fail the test.
 func Measured(t testing.TB, what string, took, limit time.Duration) {

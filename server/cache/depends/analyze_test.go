@@ -136,11 +136,16 @@ func testScopes(r *rig) {
 		r.Errorf("a setting from the server's configuration gives %+v", got)
 	}
 	r.expect(with(ann, "client_encoding", "LATIN1"), "SELECT '\xe9' FROM orders", "public.orders")
-	r.expect(with(ann, "standard_conforming_strings", "off"), `SELECT 'a\', ' FROM orders --'`, "!backslash")
+	standard := "on"
+	if pgtest.HasNonstandardStrings(r) {
+		standard = "off"
+		r.expect(with(ann, "standard_conforming_strings", "off"), `SELECT 'a\', ' FROM orders --'`, "!backslash")
+	}
 	r.expect(with(ann, "client_encoding", "LATIN1"), "TABLE orders", "public.orders")
 	r.expect(with(ann, "client_encoding", "LATIN1"), "SELECT 1 AS \"\xe9\"", "!client_encoding")
 	r.expect(with(ann, "statement_timeout", "1ms", "debug_print_parse", "on", "debug_print_rewritten", "on", "debug_pretty_print", "on",
-		"client_min_messages", "debug5", "default_transaction_isolation", "serializable", "standard_conforming_strings", "off"), "SELECT spent(1)", "public.orders")
+		"client_min_messages", "debug5", "default_transaction_isolation", "serializable",
+		"standard_conforming_strings", standard), "SELECT spent(1)", "public.orders")
 
 	r.exec("CREATE TEMP TABLE mine (); CREATE TABLE shared (); ALTER TABLE mine INHERIT shared")
 	r.expect(ann, "TABLE shared", "!is temporary")

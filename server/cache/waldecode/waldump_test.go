@@ -139,8 +139,8 @@ func TestAgainstWaldump(t *testing.T) {
 		Scan(&server.Major, &server.SystemID, &timeline, &server.SegmentSize, &server.PageSize, &database); err != nil {
 		t.Fatal(err)
 	}
-	if server.Major > 18 && !Supports(server.Major) {
-		t.Skipf("PostgreSQL %d is not in versions yet", server.Major)
+	if !Supports(server.Major) {
+		pgtest.RequiresDecodableWAL(t)
 	}
 	wal := walFiles{t, filepath.Join(c.Node(0).DataDirectory, "pg_wal"), server, timeline, rand.New(rand.NewPCG(pgtest.Seed(t), 0))}
 	end := steps[len(steps)-1].end
