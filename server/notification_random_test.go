@@ -36,7 +36,8 @@ set client_encoding = 'LATIN1' | set client_encoding = 'UTF8' | discard all
 func TestRandomNotifications(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
-	const sessions, steps = 4, 2000
+	const sessions = 4
+	steps := pgtest.Rounds(500, 2000)
 	r := newRig(t, 0, func(c *rigConfig, p *pool.Config, _ *int) { c.Auth, p.Size = config.AuthTrust, sessions })
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
