@@ -84,7 +84,7 @@ func (s *system) findTemplate(ctx context.Context) (string, error) {
 	if _, err := fmt.Sscanf(number, "%d", &s.major); err != nil {
 		return "", fmt.Errorf("could not parse PostgreSQL version %q: %w", number, err)
 	}
-	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-6", os.Getuid(), number))
+	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-5", os.Getuid(), number))
 	if exists, err := s.localHost.Exists(path); err != nil || exists {
 		return path, err
 	}
@@ -124,8 +124,6 @@ func (s *system) initialize(ctx context.Context, dir string) error {
 			"dynamic_shared_memory_type":  "mmap", // This leaves nothing in /dev/shm after kill -9.
 			"wal_retrieve_retry_interval": "100ms",
 			"log_line_prefix":             "%m [%p] %q%u@%d ",
-
-			"max_logical_replication_workers": "0", // This saves a process at each of a run's thousand starts.
 		},
 	})
 	if err != nil {
