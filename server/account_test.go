@@ -27,9 +27,16 @@ func (r *rig) lookUpRoles() {
 	q := users.NewRoleQuery(r.cluster.Credentials(), r.topology)
 	r.server.auth.Users().SetRoleLookup(q)
 	r.Cleanup(func() {
-		r.server.auth.Users().SetRoleLookup(nil)
+		r.server.auth.Users().SetRoleLookup(closedRoles{})
 		q.Close()
 	})
+}
+
+// closedRoles answers the lookups that the server still makes after a test has closed its RoleQuery.
+type closedRoles struct{}
+
+func (closedRoles) Roles(context.Context, users.RoleRequest) (users.RoleAnswer, error) {
+	return users.RoleAnswer{}, context.Canceled
 }
 
 // patientAccounts gives each query testTimeout. The pools allow only a second, and after a timeout they

@@ -127,7 +127,7 @@ type roleBatch struct {
 	err     error
 }
 
-// SetRoleLookup sets the source of roles. It is asked only while RunRoleLookups runs.
+// SetRoleLookup sets the source of roles, which must not be nil. It is asked only while RunRoleLookups runs.
 func (d *Directory) SetRoleLookup(l RoleLookup) {
 	d.roles.mu.Lock()
 	defer d.roles.mu.Unlock()
