@@ -41,6 +41,12 @@ func TestSelfFenceStopsAndIsUndone(t *testing.T) {
 	started := r.topology.Current().Nodes[0].Started
 	r.pg.Kill(1)
 	pgtest.Await(t, time.Minute, "the stop", func() bool { return step().Held })
+	// The stop also kills a server that the leader starts while it runs, so only a later probe counts.
+	stopped := time.Now()
+	pgtest.Await(t, time.Minute, "an answer after the stop", func() bool {
+		probe := f.view().Reports[0]
+		return probe.Outcome == decide.Alive && probe.Began.After(stopped)
+	})
 	r.await("the start", func(s *cluster.Snapshot) bool {
 		return s.WritableNode() == 0 && s.Nodes[0].Started.Differs(started)
 	})
