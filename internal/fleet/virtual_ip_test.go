@@ -129,8 +129,10 @@ func TestAddressMoves(t *testing.T) {
 
 // TestVirtualIP checks, in a private network namespace, that the address is added, announced to
 // neighbors and removed, and that it expires if it is not renewed.
+//
+// It is not parallel, because a child process holds the other tests' locks on raft.db until it calls exec. In
+// their virtual time, that outlasts any timeout.
 func TestVirtualIP(t *testing.T) {
-	t.Parallel()
 	runtime.LockOSThread() // Never unlocked: the thread ends with the test, and so does the namespace.
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		pgtest.Unavailable(t, "it cannot create a network namespace: %v", err)
