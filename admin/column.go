@@ -52,6 +52,9 @@ func withColumns[R any](v view, fetch source[R], columns []column[R]) view {
 		rows := make([][]any, len(list))
 		for i := range list {
 			rows[i] = rowOf(&list[i], columns)
+			if !v.costly && !seesSecrets(ctx) { // Users share the rows of a costly view, which lists only connections.
+				hideOutput(rows[i])
+			}
 		}
 		return rows, nil
 	}

@@ -60,3 +60,18 @@ func visibleText(ctx context.Context, e cluster.Event) string {
 	}
 	return outcome
 }
+
+// commandFailure matches the error of a shell command up to the command's output. Other errors quote it, and so
+// do the reasons, findings, jobs and events that are made of those, including the ones that earlier versions saved.
+var commandFailure = regexp.MustCompile(`\.(fence|copy)_command failed: (signal: |interrupted: )?[^:]*: `)
+
+// hideOutput masks the output of shell commands in a row. Output is arbitrary text, so nothing after it is shown.
+func hideOutput(row []any) {
+	for i, value := range row {
+		if text, ok := value.(string); ok && strings.Contains(text, " failed: ") {
+			if at := commandFailure.FindStringIndex(text); at != nil {
+				row[i] = text[:at[1]] + maskedValue
+			}
+		}
+	}
+}

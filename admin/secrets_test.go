@@ -17,12 +17,17 @@ func TestShellCommandsAreHidden(t *testing.T) {
 	c := testConfig()
 	c.Monitor.PasswordCommand, c.Fleet.OnLeader, c.Fleet.OnFollower = command, command, command
 	c.Failover.FailoverCommand, c.Failover.FailbackCommand, c.Failover.FollowPrimaryCommand = command, command, command
+	c.Failover.FenceCommand = command
 	c.Databases["app"] = config.Database{PasswordCommand: command}
 	c.Clusters = map[string]config.Cluster{"other": {Monitor: c.Monitor}}
 	events, e := cluster.NewEvents(10), &fakeEngines{}
 	for _, text := range []string{"failover_command finished after 1s: + " + command, "fleet.on_leader failed after 1m0s: exit status 7: " + command,
 		"failback_command failed after 1s: signal: killed: " + command, "failback_command finished after 2ms"} {
 		events.Add(cluster.Event{Kind: cluster.EventHook, Text: text})
+	}
+	for _, text := range []string{"aborted: failover.fence_command failed: exit status 1: a: b\n" + command,
+		"failed in step backup: recovery.copy_command failed: signal: killed: " + command + "; the node is stopped"} {
+		events.Add(cluster.Event{Kind: cluster.EventFailover, Text: text})
 	}
 	console := New(Deps{Topology: testTopology(), Cluster: e, Recovery: e, Counters: e, Process: e, Traffic: e, Gates: e, Guards: fakeGuards{}, Events: events,
 		Config: func() *config.Config { return c }, StatsUsers: []string{"stats"}, Admins: []string{"admin"}, Log: hclog.NewNullLogger()})
@@ -33,8 +38,8 @@ func TestShellCommandsAreHidden(t *testing.T) {
 		}
 		return strings.Join(printResult(results[0]), "\n")
 	}
-	for sql, secrets := range map[string]int{"SHOW POOL_SETTINGS": 8, "SHOW POOL_EVENTS": 3, "SHOW monitor.password_command": 1,
-		"SELECT setting FROM pool_settings WHERE setting LIKE '%hunter%'": 8, "SELECT upper(event), event FROM pool_events": 3} {
+	for sql, secrets := range map[string]int{"SHOW POOL_SETTINGS": 9, "SHOW POOL_EVENTS": 5, "SHOW monitor.password_command": 1,
+		"SELECT setting FROM pool_settings WHERE setting LIKE '%hunter%'": 9, "SELECT upper(event), event FROM pool_events": 5} {
 		for _, protocol := range []string{"simple", "extended"} {
 			if out := output("stats", protocol, sql); strings.Contains(strings.ToLower(out), "hunter2") {
 				t.Errorf("%s shows a stats user: %s", sql, out)

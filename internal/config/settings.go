@@ -29,7 +29,7 @@ func (s Setting) Redacted() string {
 
 // isShellCommand reports whether the last part of a key names a shell command.
 func isShellCommand(name string) bool {
-	return slices.Contains([]string{"password_command", "copy_command", "failover_command", "failback_command", "follow_primary_command", "on_leader", "on_follower"}, name)
+	return slices.Contains([]string{"password_command", "copy_command", "fence_command", "failover_command", "failback_command", "follow_primary_command", "on_leader", "on_follower"}, name)
 }
 
 // Settings returns every key, in the order in which Config declares them.

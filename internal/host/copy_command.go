@@ -51,8 +51,10 @@ func (i *Instance) CopyByCommand(ctx context.Context, c CopyCommand) (Copy, erro
 	if _, err := i.host.Run(ctx, Command{Path: "sh", Args: []string{"-c", script, c.Line}, Env: env}); err != nil {
 		if exit, ok := errors.AsType[*ExitError](err); ok {
 			exit.Program, exit.Stderr = "recovery.copy_command failed", redact(exit.Stderr)
+			return Copy{}, exit
 		}
-		return Copy{}, err
+		// An error of ssh quotes the command's output too. The console hides what follows this form from stats users.
+		return Copy{}, fmt.Errorf("recovery.copy_command failed: it did not run to its end: %w", err)
 	}
 	made, err := i.adoptCopy(ctx, c)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 func checkCommands(ctx context.Context, cfg *config.Config) (failure error) {
 	lines := map[string]string{
 		"monitor.password_command":        cfg.Monitor.PasswordCommand,
+		"failover.fence_command":          cfg.Failover.FenceCommand,
 		"failover.failover_command":       cfg.Failover.FailoverCommand,
 		"failover.failback_command":       cfg.Failover.FailbackCommand,
 		"failover.follow_primary_command": cfg.Failover.FollowPrimaryCommand,
