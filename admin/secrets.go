@@ -34,8 +34,8 @@ const maskedValue = "***"
 // recordedValue returns the value of SET for the events. It is masked unless stats users would see it in pool_settings,
 // so a password that is given for a mistyped key stays secret too.
 func recordedValue(d Deps, name, value string) string {
-	key, translated := translateSetting(d, name, value)
-	if next, err := d.Config().With(key, translated); err == nil {
+	key, translated, _, invalid := translateSetting(d, name, value)
+	if next, err := d.Config().With(key, translated); err == nil && invalid == nil {
 		for _, s := range next.Settings() {
 			if s.Key == key && !strings.Contains(s.Redacted(), maskedValue) {
 				return value
@@ -63,7 +63,15 @@ func visibleText(ctx context.Context, e cluster.Event) string {
 
 // commandFailure matches the error of a shell command up to the command's output. Other errors quote it, and so
 // do the reasons, findings, jobs and events that are made of those, including the ones that earlier versions saved.
-var commandFailure = regexp.MustCompile(`\.(fence|copy)_command failed: (signal: |interrupted: )?[^:]*: `)
+var commandFailure = func() *regexp.Regexp {
+	var keys []string
+	for _, d := range config.Declarations() {
+		if d.Command {
+			keys = append(keys, regexp.QuoteMeta(d.Key))
+		}
+	}
+	return regexp.MustCompile(`(` + strings.Join(keys, "|") + `) failed: (signal: |interrupted: )?[^:]*: `)
+}()
 
 // hideOutput masks the output of shell commands in a row. Output is arbitrary text, so nothing after it is shown.
 func hideOutput(row []any) {

@@ -2,10 +2,10 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -13,7 +13,8 @@ import (
 )
 
 // set returns the SET command, which changes the running configuration. It accepts pgherd's keys
-// (pool.size) and PgBouncer's names (default_pool_size). Other names belong to the session.
+// (pool.size) and the names of PgBouncer and Pgpool-II (default_pool_size), which take
+// those programs' values. Other names belong to the session.
 func set(d Deps) command {
 	return command{
 		words: []string{"SET"},
@@ -29,10 +30,16 @@ func set(d Deps) command {
 			a.logText, a.value = "SET "+key, recordedValue(d, key, value)
 			if isDefault {
 				a.value = "DEFAULT"
-				key, _ = translateSetting(d, key, "")
-				return changeSetting(func() ([]string, error) { return d.Process.Reset(key) }), nil
+				return changeSetting(func() ([]string, error) { return d.Process.Reset(ownKey(key)) }), nil
 			}
-			return changeSetting(func() ([]string, error) { return d.Process.Set(translateSetting(d, key, value)) }), nil
+			return changeSetting(func() ([]string, error) {
+				own, translated, notes, err := translateSetting(d, key, value)
+				if err != nil {
+					return nil, err
+				}
+				changes, err := d.Process.Set(own, translated)
+				return append(notes, changes...), err
+			}), nil
 		},
 	}
 }
@@ -47,8 +54,7 @@ func reset(d Deps) command {
 		parse: func(a *args) (runFunc, error) {
 			key := settingName(a.tokens)
 			a.skipKey(key)
-			key, _ = translateSetting(d, key, "")
-			return changeSetting(func() ([]string, error) { return d.Process.Reset(key) }), a.end()
+			return changeSetting(func() ([]string, error) { return d.Process.Reset(ownKey(key)) }), a.end()
 		},
 	}
 }
@@ -86,10 +92,10 @@ func settingName(tokens []token) (name string) {
 }
 
 // isSetting reports whether SET of name refers to pgherd's configuration rather than to a driver's
-// parameter. That is so if the name contains a dot, is a top-level key of the file, or is one of
-// PgBouncer's names.
+// parameter. That is so if the name contains a dot, is a top-level key of the file, or is a name of
+// PgBouncer or Pgpool-II.
 func isSetting(d Deps, name string) bool {
-	if _, known := keyForPgBouncerName(name); known || strings.Contains(name, ".") {
+	if ownKey(name) != name || strings.Contains(name, ".") {
 		return true
 	}
 	return slices.ContainsFunc(d.Config().Settings(), func(s config.Setting) bool {
@@ -125,31 +131,29 @@ func (a *args) settingValue() (value string, isDefault bool, _ error) {
 	return strings.TrimSpace(first.rest[:len(first.rest)-len(a.peek().rest)]), len(rest) == 1 && first.is("DEFAULT"), nil
 }
 
-// keyForPgBouncerName returns pgherd's key for one of PgBouncer's parameter names.
-func keyForPgBouncerName(name string) (string, bool) {
-	for key, theirs := range pgbouncerNames() {
-		if theirs == name {
-			return key, true
-		}
+// ownKey returns pgherd's key for a name of PgBouncer or Pgpool-II, and any other name unchanged.
+func ownKey(name string) string {
+	if p, ok := config.FindParameter(name, config.PgBouncer, config.Pgpool); ok {
+		return p.Key
 	}
-	return "", false
+	return name
 }
 
-// translateSetting converts a PgBouncer name and value to pgherd's form. PgBouncer gives durations in
-// seconds without a unit. Other keys are returned unchanged.
-func translateSetting(d Deps, key, value string) (string, string) {
-	own, ok := keyForPgBouncerName(key)
-	if !ok {
-		return key, value
+// translateSetting converts a name and a value of PgBouncer or Pgpool-II to pgherd's form. Other keys are returned
+// unchanged.
+func translateSetting(d Deps, name, value string) (key, translated string, notes []string, err error) {
+	p, ok := config.FindParameter(name, config.PgBouncer, config.Pgpool)
+	isOwnList := ok && p.IsList() && p.Program == config.PgBouncer && strings.HasPrefix(value, "[")
+	if !ok || isOwnList || p.Restart {
+		return ownKey(name), value, nil, nil
 	}
-	all := d.Config().Settings()
-	i := slices.IndexFunc(all, func(s config.Setting) bool { return s.Key == own })
-	if i < 0 {
-		return own, value
+	t, err := p.Translate(value, d.Config().Pool.MaxClients)
+	if t.Note != "" {
+		notes = []string{t.Note}
 	}
-	_, durationErr := time.ParseDuration(all[i].Value)
-	if _, err := strconv.ParseFloat(value, 64); err == nil && durationErr == nil && all[i].Value != "0" {
-		value += "s"
+	if items, isList := t.Value.([]string); isList {
+		list, err := json.Marshal(items) // JSON is YAML.
+		return t.Key, string(list), notes, err
 	}
-	return own, value
+	return t.Key, fmt.Sprint(t.Value), notes, err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -162,8 +163,8 @@ func ignoredParameter(d Deps, verb, name string) *wire.Error {
 	for _, s := range d.Config().Settings() {
 		candidates[strings.ReplaceAll(s.Key, ".", "_")] = s.Key
 	}
-	for _, theirs := range pgbouncerNames() {
-		candidates[theirs] = theirs
+	for _, p := range config.Parameters(config.PgBouncer) {
+		candidates[p.Name] = p.Name
 	}
 	e := wire.NewError(sqlstate.SuccessfulCompletion, "%s %s had no effect", verb, name)
 	if near := text.Nearest(name, slices.Sorted(maps.Keys(candidates))); near != "" {

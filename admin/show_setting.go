@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/text"
 )
@@ -38,19 +39,21 @@ func showKey(d Deps, views []view) command {
 	}
 }
 
-// settingValues returns the current settings by pgherd's keys and by PgBouncer's names, in lower case. The
-// latter are formatted as in SHOW CONFIG.
+// settingValues returns the current settings by pgherd's keys, in lower case, and by the names of PgBouncer and
+// Pgpool-II, in those programs' formats.
 func settingValues(ctx context.Context, d Deps) map[string]string {
-	values, names := map[string]string{}, pgbouncerNames()
-	for _, s := range d.Config().Settings() {
-		switch name := names[s.Key]; {
-		case name == "":
-		case s.Items != nil:
-			values[name] = strings.Join(s.Items, ", ")
-		default:
-			values[name] = pgbouncerValue(s.Value)
-		}
+	values, c := map[string]string{}, d.Config()
+	for _, s := range c.Settings() {
 		values[strings.ToLower(s.Key)] = visibleValue(ctx, s)
+	}
+	for _, p := range slices.Concat(config.Parameters(config.Pgpool), config.Parameters(config.PgBouncer)) {
+		switch {
+		case p.Inexact:
+		case p.Private:
+			values[p.Name] = values[p.Key]
+		default:
+			values[p.Name] = p.Format(c.Value(p.Key))
+		}
 	}
 	return values
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -17,15 +18,8 @@ const defaultTimeout = 30 * time.Second
 
 // parseGUCDuration reads a number of milliseconds, or a number with a unit, as in 5s.
 func parseGUCDuration(value string) (_ time.Duration, valid bool) {
-	text := strings.TrimSpace(value)
-	unit := strings.TrimLeft(text, "0123456789.")
-	n, err := strconv.ParseFloat(text[:len(text)-len(unit)], 64)
-	unitLength, known := map[string]time.Duration{"": time.Millisecond, "us": time.Microsecond, "ms": time.Millisecond, "s": time.Second,
-		"min": time.Minute, "h": time.Hour, "d": 24 * time.Hour}[strings.TrimSpace(unit)]
-	if err != nil || !known || n*float64(unitLength) > math.MaxInt32*float64(time.Millisecond) {
-		return 0, false
-	}
-	return time.Duration(n * float64(unitLength)), true
+	d, err := config.ParseDuration(strings.TrimSpace(value), time.Millisecond)
+	return d, err == nil && d >= 0 && d <= math.MaxInt32*time.Millisecond
 }
 
 // formatGUCDuration formats a duration as PostgreSQL's SHOW prints it.

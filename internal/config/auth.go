@@ -55,26 +55,26 @@ func (v validator) checkTakesUserName(key, query string) {
 
 // Auth configures how clients authenticate to pgherd.
 type Auth struct {
-	Type AuthType `yaml:"type"`
+	Type AuthType `yaml:"type" pgbouncer:"auth_type" pgpool:"~enable_pool_hba"`
 	// UsersFile is an absolute path; see LoadUsers. It may be "" if Type needs no password or QueryUser
 	// is set.
-	UsersFile string `yaml:"users_file"`
+	UsersFile string `yaml:"users_file" pgbouncer:"auth_file" pgpool:"~pool_passwd"`
 	// HBAFile is an absolute path if Type is AuthHBA, and "" otherwise.
-	HBAFile   string `yaml:"hba_file"`
-	IdentFile string `yaml:"ident_file"` // IdentFile is an absolute path, or "".
+	HBAFile   string `yaml:"hba_file" pgbouncer:"auth_hba_file"`
+	IdentFile string `yaml:"ident_file" pgbouncer:"auth_ident_file"` // IdentFile is an absolute path, or "".
 	// AllowPlainPassword allows clear-text passwords without TLS, both from clients and to nodes.
-	AllowPlainPassword bool `yaml:"allow_plain_password"`
+	AllowPlainPassword bool `yaml:"allow_plain_password" pgpool:"allow_clear_text_frontend_auth"`
 	// ScramIterations is the SCRAM iteration count for users whose stored secret is a clear-text
 	// password.
-	ScramIterations int `yaml:"scram_iterations"`
+	ScramIterations int `yaml:"scram_iterations" is:"restart" pgbouncer:"="`
 
 	// QueryUser is the user that runs Query (PgBouncer's auth_user); "" disables the query.
-	QueryUser string `yaml:"query_user"`
+	QueryUser string `yaml:"query_user" is:"restart" pgbouncer:"auth_user"`
 	// Query takes the user name as its only parameter, and returns the user name and the secret.
-	Query string `yaml:"query"`
+	Query string `yaml:"query" is:"restart" pgbouncer:"auth_query"`
 	// Database is the database in which Query runs (PgBouncer's auth_dbname), or ClientDatabase.
-	Database string        `yaml:"database"`
-	QueryTTL time.Duration `yaml:"query_ttl"` // QueryTTL is how long the results of Query are cached.
+	Database string        `yaml:"database" is:"restart" pgbouncer:"auth_dbname"`
+	QueryTTL time.Duration `yaml:"query_ttl" is:"restart"` // QueryTTL is how long the results of Query are cached.
 }
 
 // ClientDatabase is the value of auth.database that stands for the database that the client asks for.

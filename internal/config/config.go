@@ -15,15 +15,15 @@ import (
 type Config struct {
 	// Listen lists the client addresses, each as host:port, [::1]:9999 for IPv6, or directory:port for
 	// a Unix-domain socket.
-	Listen     []string      `yaml:"listen"`
-	SocketMode FileMode      `yaml:"unix_socket_mode"`
+	Listen     []string      `yaml:"listen" is:"restart" pgbouncer:"listen_addr ~listen_port ~unix_socket_dir" pgpool:"listen_addresses ~port ~unix_socket_directories"`
+	SocketMode FileMode      `yaml:"unix_socket_mode" is:"restart" pgbouncer:"=" pgpool:"unix_socket_permissions"`
 	Proxy      ProxyProtocol `yaml:"proxy_protocol"`
-	Nodes      []Node        `yaml:"nodes"` // Nodes is indexed by node number.
-	Discovery  *Discovery    `yaml:"nodes"` // Discovery is set, and Nodes is empty, if the nodes come from DNS.
-	Zone       string        `yaml:"zone"`  // Zone is the availability zone of this process, or "".
-	Monitor    Monitor       `yaml:"monitor"`
+	Nodes      []Node        `yaml:"nodes" is:"restart"` // Nodes is indexed by node number.
+	Discovery  *Discovery    `yaml:"nodes"`              // Discovery is set, and Nodes is empty, if the nodes come from DNS.
+	Zone       string        `yaml:"zone"`               // Zone is the availability zone of this process, or "".
+	Monitor    Monitor       `yaml:"monitor" is:"restart"`
 	Auth       Auth          `yaml:"auth"`
-	TLS        TLS           `yaml:"tls"`
+	TLS        TLS           `yaml:"tls" is:"restart"`
 	Pool       Pool          `yaml:"pool"`
 	// Clusters holds the further clusters by name. ForCluster returns the configuration of one.
 	Clusters map[string]Cluster `yaml:"clusters"`
@@ -34,20 +34,22 @@ type Config struct {
 	Users       map[string]User     `yaml:"users"` // Users is keyed by user name. "*" matches all unlisted users.
 	TCP         TCP                 `yaml:"tcp"`
 	Consistency Consistency         `yaml:"consistency"`
-	Cache       Cache               `yaml:"cache"`
+	Cache       Cache               `yaml:"cache" is:"restart"`
 	Routing     Routing             `yaml:"routing"`
-	StateDir    string              `yaml:"state_dir"` // StateDir is an absolute path, or "" if others manage the cluster and it is not set.
-	Peers       []string            `yaml:"peers"`     // Peers lists the host:port of the instances to which cancel requests are forwarded.
-	Fleet       Fleet               `yaml:"fleet"`
-	WAL         WAL                 `yaml:"wal"`
-	Console     Console             `yaml:"console"`
-	HTTP        HTTP                `yaml:"http"`
-	PCP         PCP                 `yaml:"pcp"`
-	HealthCheck HealthCheck         `yaml:"health_check"`
-	Failover    Failover            `yaml:"failover"`
-	Recovery    Recovery            `yaml:"recovery"`
-	Loops       int                 `yaml:"loops"` // Loops is the number of event loops; 0 chooses it automatically.
-	IOMethod    IOMethod            `yaml:"io_method"`
+	// StateDir is an absolute path, or "" if others manage the cluster and it is not set.
+	StateDir    string      `yaml:"state_dir" is:"restart" pgpool:"~logdir"`
+	Peers       []string    `yaml:"peers"` // Peers lists the host:port of the instances to which cancel requests are forwarded.
+	Fleet       Fleet       `yaml:"fleet"`
+	WAL         WAL         `yaml:"wal" is:"restart"`
+	Console     Console     `yaml:"console"`
+	HTTP        HTTP        `yaml:"http" is:"restart"`
+	PCP         PCP         `yaml:"pcp" is:"restart"`
+	HealthCheck HealthCheck `yaml:"health_check"`
+	Failover    Failover    `yaml:"failover"`
+	Recovery    Recovery    `yaml:"recovery" is:"restart"`
+	// Loops is the number of event loops; 0 chooses it automatically.
+	Loops    int      `yaml:"loops" is:"restart"`
+	IOMethod IOMethod `yaml:"io_method" is:"restart"`
 	// Passwords caches what password files and commands supply. A reload keeps the cache of the startup.
 	Passwords *password.Cache `yaml:"-"`
 	Log       Log             `yaml:"log"`
@@ -57,25 +59,25 @@ type Config struct {
 type Node struct {
 	// Host is a host name, an IP address (IPv6 without brackets) or the directory of a Unix-domain
 	// socket.
-	Host string `yaml:"host"`
-	Port int    `yaml:"port"`
+	Host string `yaml:"host" pgpool:"~backend_hostname ~hostname ~hostaddr"`
+	Port int    `yaml:"port" pgpool:"~backend_port"`
 	// DataDirectory is an absolute path on the node's host, or "" if it is unknown.
-	DataDirectory string `yaml:"data_directory"`
+	DataDirectory string `yaml:"data_directory" pgpool:"~backend_data_directory"`
 	// TablespaceMapping lists OLDDIR=NEWDIR entries; see Tablespaces.
 	TablespaceMapping []string `yaml:"tablespace_mapping"`
 	Access            Access   `yaml:"access"`
 	SSH               SSH      `yaml:"ssh"`
 	// Weight is the node's share of reads relative to the other nodes; 0 means no reads.
-	Weight float64 `yaml:"weight"`
+	Weight float64 `yaml:"weight" is:"reload" pgpool:"~backend_weight"`
 	// ApplicationName is the application_name of the node's WAL receiver. It is unique among the nodes.
-	ApplicationName string `yaml:"application_name"`
+	ApplicationName string `yaml:"application_name" pgpool:"~backend_application_name"`
 	// SSLMode is set to tls.server.sslmode by Load if the node does not specify it.
 	SSLMode SSLMode `yaml:"sslmode"`
-	Flag    Flag    `yaml:"flag"`
+	Flag    Flag    `yaml:"flag" pgpool:"~backend_flag"`
 	// FailoverPriority decides between standbys that have the same WAL. A node with 0 is promoted only
 	// by PROMOTE NODE n FORCE.
-	FailoverPriority int    `yaml:"failover_priority"`
-	Zone             string `yaml:"zone"` // Zone is the node's availability zone, or "" if it is not known.
+	FailoverPriority int    `yaml:"failover_priority" is:"reload"`
+	Zone             string `yaml:"zone" is:"reload"` // Zone is the node's availability zone, or "" if it is not known.
 }
 
 // Address returns the node's host:port.
@@ -86,8 +88,8 @@ func (n Node) Address() string {
 // Console configures the admin console, which is a virtual database.
 type Console struct {
 	Database   string   `yaml:"database"`
-	AdminUsers []string `yaml:"admin_users"` // AdminUsers may run every command and read every view.
-	StatsUsers []string `yaml:"stats_users"` // StatsUsers may only read the views.
+	AdminUsers []string `yaml:"admin_users" pgbouncer:"="` // AdminUsers may run every command and read every view.
+	StatsUsers []string `yaml:"stats_users" pgbouncer:"="` // StatsUsers may only read the views.
 	// AcceptedFindings lists parts of the texts of findings that do not make the cluster degraded.
 	AcceptedFindings []string `yaml:"accepted_findings"`
 	// StrictCompatibility makes the imitated views answer as current versions of PgBouncer and Pgpool-II do.
@@ -97,26 +99,26 @@ type Console struct {
 // Recovery configures RECOVER NODE.
 type Recovery struct {
 	// Timeout limits the wait for the recovered node to start and stream. It is positive.
-	Timeout time.Duration `yaml:"timeout"`
+	Timeout time.Duration `yaml:"timeout" pgpool:"recovery_timeout"`
 	MaxRate Size          `yaml:"max_rate"` // MaxRate limits the base backup, in bytes per second; 0 means no limit.
 	KeepOld bool          `yaml:"keep_old"` // KeepOld keeps the data directory that was replaced.
 	// CopyCommand is a shell command that fills $PGHERD_TARGET on a node's host in place of a base backup, or "".
-	CopyCommand string `yaml:"copy_command"`
+	CopyCommand string `yaml:"copy_command" is:"command,remote"`
 	// ArchiveDir is the directory in which every node's host finds the WAL segments written by pgherd
 	// receivewal; "" means there is none.
 	ArchiveDir string `yaml:"archive_dir"`
 
 	// The remaining fields configure Pgpool-II's script-based online recovery. The stage scripts are
 	// files in the primary's data directory.
-	User     string `yaml:"recovery_user"` // User runs the scripts; "" means the monitor account.
-	Password Secret `yaml:"recovery_password"`
-	Database string `yaml:"recovery_database"`
+	User     string `yaml:"recovery_user" pgpool:"="` // User runs the scripts; "" means the monitor account.
+	Password Secret `yaml:"recovery_password" pgpool:"="`
+	Database string `yaml:"recovery_database" pgpool:"="`
 	// FirstStage is "" if script-based recovery is not used.
-	FirstStage  string `yaml:"recovery_1st_stage_command"`
-	SecondStage string `yaml:"recovery_2nd_stage_command"` // SecondStage is "" if recovery has only one stage.
+	FirstStage  string `yaml:"recovery_1st_stage_command" pgpool:"="`
+	SecondStage string `yaml:"recovery_2nd_stage_command" pgpool:"="` // SecondStage is "" if recovery has only one stage.
 	// ClientIdleLimit is the number of seconds after which an idle session that blocks the second stage
 	// is terminated; 0 means never, and -1 immediately.
-	ClientIdleLimit int `yaml:"client_idle_limit_in_recovery"`
+	ClientIdleLimit int `yaml:"client_idle_limit_in_recovery" pgpool:"="`
 }
 
 // Defaults returns a configuration with the defaults that do not depend on other keys. It has no nodes, and is

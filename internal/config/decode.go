@@ -76,6 +76,7 @@ type section struct {
 type field struct {
 	name  string
 	value reflect.Value
+	tag   reflect.StructTag
 }
 
 // fieldsOf returns the fields of a section, including those of embedded structs. A field with the tag
@@ -85,7 +86,7 @@ func fieldsOf(v reflect.Value) (fields []field) {
 		if f := v.Type().Field(i); f.Anonymous {
 			fields = append(fields, fieldsOf(v.Field(i))...)
 		} else if name := f.Tag.Get("yaml"); name != "-" {
-			fields = append(fields, field{name, v.Field(i)})
+			fields = append(fields, field{name, v.Field(i), f.Tag})
 		}
 	}
 	return fields
@@ -135,7 +136,7 @@ func (d decoder) decodeEntry(s *section, k, n *yaml.Node) {
 		// not show it.
 		d.failAt(k.Line, joinKey(s.name, previous.name), "followed by an unknown key without a value; quote a password that contains commas")
 		s.previous = previous
-	case s.previous == nil && previous != nil && isShellCommand(previous.name) && k.Line == d.lines[joinKey(s.name, previous.name)]:
+	case s.previous == nil && previous != nil && declared(previous.tag, "command") && k.Line == d.lines[joinKey(s.name, previous.name)]:
 		// The same goes for a shell command, which may contain a secret.
 		d.failAt(k.Line, joinKey(s.name, previous.name), "followed by an unknown key; quote a command that contains commas")
 		s.previous = previous
@@ -148,6 +149,9 @@ func (d decoder) decodeEntry(s *section, k, n *yaml.Node) {
 	default:
 		s.seen[k.Value] = k.Line
 		d.lines[key] = k.Line
+		if declared(s.previous.tag, "command") && !declared(s.previous.tag, "expanded") {
+			d.lookupEnv = nil // The shell expands the variables.
+		}
 		d.decodeValue(n, s.previous.value, key)
 	}
 }
@@ -216,9 +220,9 @@ func (d decoder) decodeScalar(n *yaml.Node, v reflect.Value, key string) {
 const typographicQuotes = "“”„‟‘’‚«»"
 
 // expandEnv replaces each ${NAME} with the value of the environment variable, as container templates
-// expect. It skips passwords, which the resolver expands, and commands, which the shell expands.
+// expect. It skips passwords, which the resolver expands.
 func (d decoder) expandEnv(n *yaml.Node, v reflect.Value, key string) string {
-	if d.lookupEnv == nil || v.Type() == reflect.TypeFor[Secret]() || strings.HasSuffix(key, "_command") {
+	if d.lookupEnv == nil || v.Type() == reflect.TypeFor[Secret]() {
 		return n.Value
 	}
 	return regexp.MustCompile(`\$\{[^}]*\}`).ReplaceAllStringFunc(n.Value, func(found string) string {

@@ -27,27 +27,15 @@ func diff(a, b reflect.Value, prefix string) []string {
 	return changed
 }
 
-// restartKeys returns the keys and sections that are read only at startup.
-func restartKeys() []string {
-	return []string{"listen", "unix_socket_mode", "proxy_protocol.listen", "nodes", "monitor", "tls", "state_dir", "fleet.name", "fleet.listen", "fleet.secret_file", "fleet.lease", "fleet.virtual_ip", "fleet.interface", "loops", "io_method",
-		"failover.by", "cache", "routing.by_table", "http", "pcp", "wal", "recovery", "log.format", "log.file",
-		"auth.scram_iterations", "auth.query_user", "auth.query", "auth.database", "auth.query_ttl"}
-}
-
 // NeedRestart returns the keys in changed, a result of Diff, that take effect only after a restart. A
 // node's weight, failover_priority and zone can change without one; see SameNodes. For adding and removing
 // nodes, see Roster. Within a further cluster, the same rules apply to the result of ForCluster.
 func NeedRestart(changed []string, a, b *Config) []string {
 	var needRestart []string
 	for _, key := range changed {
-		if key == "nodes" && SameNodes(a, b) {
-			continue
-		}
-		if key == "clusters" && !slices.Equal(a.ClusterNames(), b.ClusterNames()) {
-			needRestart = append(needRestart, key)
-		}
-		section, _, _ := strings.Cut(key, ".")
-		if list := restartKeys(); slices.Contains(list, key) || (slices.Contains(list, section) && key != "wal.users") {
+		switch {
+		case key == "nodes" && SameNodes(a, b):
+		case key == "clusters" && !slices.Equal(a.ClusterNames(), b.ClusterNames()), DeclarationOf(key).Restart:
 			needRestart = append(needRestart, key)
 		}
 	}
@@ -56,13 +44,14 @@ func NeedRestart(changed []string, a, b *Config) []string {
 
 // Describe returns a key with its old and new value, for display.
 func Describe(a, b *Config, key string) string {
-	if v := reflect.ValueOf(valueAt(a, key)); v.Kind() == reflect.Map || (v.Kind() == reflect.Slice && isSection(v.Type().Elem())) {
+	if v := reflect.ValueOf(a.Value(key)); v.Kind() == reflect.Map || (v.Kind() == reflect.Slice && isSection(v.Type().Elem())) {
 		return key + ": changed"
 	}
-	return fmt.Sprintf("%s: %v -> %v", key, valueAt(a, key), valueAt(b, key))
+	return fmt.Sprintf("%s: %v -> %v", key, a.Value(key), b.Value(key))
 }
 
-func valueAt(c *Config, key string) any {
+// Value returns the value of a key that is not inside a list or a map.
+func (c *Config) Value(key string) any {
 	v := reflect.ValueOf(c).Elem()
 	for name := range strings.SplitSeq(key, ".") {
 		s := section{fields: fieldsOf(v)}

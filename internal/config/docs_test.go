@@ -28,7 +28,7 @@ func readText(t *testing.T, path string) string {
 // allKeys returns the keys that the reference and the example list one by one. The keys within clusters
 // repeat top-level keys.
 func allKeys() []string {
-	return append(slices.DeleteFunc(allLeafKeys(reflect.TypeFor[Config](), ""), func(key string) bool {
+	return append(slices.DeleteFunc(leafKeys(), func(key string) bool {
 		return strings.HasPrefix(key, "clusters.")
 	}), "clusters")
 }
@@ -188,9 +188,7 @@ func TestReferenceMarksReloadableKeys(t *testing.T) {
 	}
 	for _, key := range allKeys() {
 		want := "yes"
-		switch {
-		case key == "nodes[].weight", key == "nodes[].failover_priority", key == "nodes[].zone":
-		case key == "clusters", strings.HasPrefix(key, "nodes[]."), len(NeedRestart([]string{key}, &Config{}, &Config{})) > 0:
+		if key == "clusters" || DeclarationOf(key).Restart {
 			want = "no"
 		}
 		if documented[key] != want {

@@ -2,7 +2,6 @@ package config
 
 import (
 	"path"
-	"reflect"
 	"slices"
 	"strings"
 )
@@ -12,11 +11,12 @@ import (
 // own size, that key is returned.
 func translateParameter(section, name string, known []string) (string, bool) {
 	name = strings.TrimRight(name, "0123456789")
-	if section == "" && name == "port" {
-		return "listen", true
-	}
-	key, ok := renamedParameters()[name]
-	if !ok {
+	p, ok := FindParameter(name, PgBouncer, Pgpool)
+	key := p.Key
+	switch {
+	case name == "port" && section != "", strings.HasSuffix("."+key, "."+name):
+		return "", false // The name is pgherd's too, so it is probably in the wrong section.
+	case !ok:
 		key, ok = findKeyByParts(name)
 	}
 	if last := key[strings.LastIndex(key, ".")+1:]; ok && slices.Contains(known, last) {
@@ -25,57 +25,19 @@ func translateParameter(section, name string, known []string) (string, bool) {
 	return key, ok
 }
 
-// findKeyByParts returns the key whose parts, joined by underscores, form name. For example,
-// tcp_keepidle is tcp.keepidle, and client_tls_key_file is tls.client.key_file.
+// findKeyByParts returns the key whose parts, joined by underscores, form name, as pool.size does for pool_size.
 func findKeyByParts(name string) (string, bool) {
-	for _, side := range []string{"client", "server"} {
-		if rest, ok := strings.CutPrefix(name, side+"_tls_"); ok {
-			name = "tls_" + side + "_" + rest
+	for _, key := range leafKeys() {
+		if strings.Contains(key, ".") && strings.ReplaceAll(key, ".", "_") == name {
+			return key, true
 		}
 	}
-	all := allLeafKeys(reflect.TypeFor[Config](), "")
-	i := slices.IndexFunc(all, func(key string) bool {
-		return strings.Contains(key, ".") && strings.ReplaceAll(key, ".", "_") == name
-	})
-	if i < 0 {
-		return "", false
-	}
-	return all[i], true
+	return "", false
 }
 
-// renamedParameters maps the parameters whose names cannot be derived from pgherd's keys.
-func renamedParameters() map[string]string {
-	return map[string]string{
-		// Pgpool-II
-		"listen_addresses": "listen", "unix_socket_directories": "listen", "logdir": "state_dir", "log_min_messages": "log.level",
-		"memory_cache_enabled": "cache.size", "memqcache_total_size": "cache.size",
-		"num_init_children": "pool.max_clients", "child_life_time": "pool.server_lifetime",
-		"connection_life_time": "pool.server_idle_timeout", "client_idle_limit": "pool.client_idle_timeout",
-		"authentication_timeout": "pool.client_login_timeout", "connect_timeout": "pool.server_connect_timeout",
-		"backend_hostname": "nodes[].host", "hostname": "nodes[].host", "hostaddr": "nodes[].host", "backend_port": "nodes[].port", "backend_data_directory": "nodes[].data_directory",
-		"backend_weight": "nodes[].weight", "backend_application_name": "nodes[].application_name", "backend_flag": "nodes[].flag",
-		"health_check_user": "monitor.user", "health_check_password": "monitor.password", "health_check_database": "monitor.database",
-		"sr_check_user": "monitor.user", "sr_check_password": "monitor.password", "sr_check_database": "monitor.database",
-		"white_function_list": "routing.read_only_function_list", "black_function_list": "routing.write_function_list",
-		"black_query_pattern_list": "routing.primary_routing_query_pattern_list", "follow_master_command": "failover.follow_primary_command",
-		"allow_clear_text_frontend_auth": "auth.allow_plain_password",
-		"enable_pool_hba":                "auth.type", "pool_passwd": "auth.users_file", "reset_query_list": "pool.server_reset_query",
-		"unix_socket_permissions": "unix_socket_mode", "ssl": "tls.client.sslmode", "ssl_cert": "tls.client.cert_file", "ssl_key": "tls.client.key_file",
-		"ssl_ca_cert": "tls.client.ca_file", "ssl_crl_file": "tls.client.crl_file", "ssl_ciphers": "tls.client.ciphers",
-		"log_destination": "log.file", "log_directory": "log.file", "log_filename": "log.file",
-		"delegate_ip": "fleet.virtual_ip", "wd_escalation_command": "fleet.on_leader", "wd_de_escalation_command": "fleet.on_follower",
-		// PgBouncer
-		"listen_addr": "listen", "listen_port": "listen", "unix_socket_dir": "listen", "logfile": "log.file", "verbose": "log.level",
-		"auth_file": "auth.users_file", "auth_user": "auth.query_user", "auth_dbname": "auth.database",
-		"pool_size": "pool.size", "default_pool_size": "pool.size", "min_pool_size": "pool.min_size",
-		"reserve_pool_size": "pool.reserve_size", "reserve_pool_timeout": "pool.reserve_timeout", "max_client_conn": "pool.max_clients",
-		"client_tls_protocols": "tls.client.min_version", "server_tls_protocols": "tls.server.min_version",
-	}
-}
-
-// hasNoEquivalent reports whether name is a Pgpool-II or PgBouncer parameter that has no equivalent in
+// HasNoEquivalent reports whether name is a Pgpool-II or PgBouncer parameter that has no equivalent in
 // pgherd.
-func hasNoEquivalent(name string) bool {
+func HasNoEquivalent(name string) bool {
 	const patterns = `wd_* use_watchdog heartbeat_* arping_* if_*_cmd if_cmd_path trusted_server* ping_path failover_when_quorum_exists
 		failover_require_consensus allow_multiple_failover_* enable_consensus_* fail_over_on_backend_error clear_memqcache_* pgpool_port health_check_test
 		failover_on_backend_* *_affected_tuples_mismatch search_primary_node_timeout sr_check_period pcp_*
@@ -89,24 +51,9 @@ func hasNoEquivalent(name string) bool {
 		pkt_buf max_packet_size sbuf_loopcnt stats_period log_stats log_pooler_errors autodb_idle_timeout pool_idle_timeout
 		cancel_wait_timeout login_notify_message server_fast_close disable_pqexec tcp_defer_accept tcp_socket_buffer *_tls_dheparams
 		*_tls_ecdhcurve *_tls13_ciphers auth_ldap_options`
-	return slices.ContainsFunc(strings.Fields(patterns), func(pattern string) bool {
+	_, found := FindParameter(name, PgBouncer, Pgpool)
+	return !found && slices.ContainsFunc(strings.Fields(patterns), func(pattern string) bool {
 		ok, _ := path.Match(pattern, name)
 		return ok
 	})
 }
-
-// EquivalentKey returns pgherd's key for a PgBouncer or Pgpool-II parameter. For a recognized parameter
-// that has no equivalent, key is "" and known is true.
-func EquivalentKey(name string) (key string, known bool) {
-	if key, ok := translateParameter("", name, nil); ok {
-		return key, true
-	}
-	all := allLeafKeys(reflect.TypeFor[Config](), "")
-	if i := slices.IndexFunc(all, func(key string) bool { return key == name || strings.HasSuffix(key, "."+name) }); i >= 0 {
-		return all[i], true
-	}
-	return "", hasNoEquivalent(name)
-}
-
-// Default returns the default value of a key.
-func Default(key string) any { return valueAt(Defaults(), key) }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"reflect"
 	"strings"
 	"time"
 
@@ -44,10 +45,11 @@ func (v validator) checkFailover(f Failover) {
 	}
 	checkMin(v, "failover.auto_failback_interval", f.AutoFailbackInterval, 0)
 	checkMin(v, "failover.command_timeout", f.CommandTimeout, time.Millisecond)
-	v.checkCommand("failover.fence_command", f.FenceCommand)
-	v.checkCommand("failover.failover_command", f.FailoverCommand)
-	v.checkCommand("failover.failback_command", f.FailbackCommand)
-	v.checkCommand("failover.follow_primary_command", f.FollowPrimaryCommand)
+	for _, each := range fieldsOf(reflect.ValueOf(f)) {
+		if declared(each.tag, "placeholders") {
+			v.checkCommand("failover."+each.name, each.value.String())
+		}
+	}
 }
 
 // checkFailoverBy rejects the keys with which pgherd would change a cluster that another tool manages.

@@ -12,24 +12,24 @@ import (
 
 // Fleet configures several pgherd instances that act as one. If Name is empty, pgherd runs standalone.
 type Fleet struct {
-	Name string `yaml:"name"` // Name is the name of this member.
+	Name string `yaml:"name" is:"restart"` // Name is the name of this member.
 	// Members maps each member's name to the host:port at which the other members reach it.
 	Members map[string]string `yaml:"members"`
 	// Listen is the host:port on which this member accepts the other members; "" means its address in
 	// Members.
-	Listen string `yaml:"listen"`
+	Listen string `yaml:"listen" is:"restart"`
 	// SecretFile is the absolute path of a file that has the same contents on all members.
-	SecretFile string `yaml:"secret_file"`
+	SecretFile string `yaml:"secret_file" is:"restart"`
 	// Lease is how long a member allows writes without contact with the leader.
-	Lease time.Duration `yaml:"lease"`
+	Lease time.Duration `yaml:"lease" is:"restart"`
 	// VirtualIP is an address, with its prefix length, that the leader holds.
-	VirtualIP string `yaml:"virtual_ip"`
+	VirtualIP string `yaml:"virtual_ip" is:"restart" pgpool:"~delegate_ip"`
 	// Interface is the network interface for VirtualIP; "" selects the one that has an address in the
 	// same network.
-	Interface string `yaml:"interface"`
+	Interface string `yaml:"interface" is:"restart"`
 	// OnLeader and OnFollower are shell commands that run when this member's role changes.
-	OnLeader   string `yaml:"on_leader"`
-	OnFollower string `yaml:"on_follower"`
+	OnLeader   string `yaml:"on_leader" is:"command,expanded" pgpool:"wd_escalation_command"`
+	OnFollower string `yaml:"on_follower" is:"command,expanded" pgpool:"wd_de_escalation_command"`
 }
 
 // memberAt returns the name of the only member whose host is the wanted one, or "".

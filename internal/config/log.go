@@ -4,11 +4,12 @@ import "time"
 
 // Log configures logging.
 type Log struct {
-	Level          LogLevel  `yaml:"level"`
-	Format         LogFormat `yaml:"format"`
-	File           string    `yaml:"file"` // File is the log file; "" means stderr.
-	Connections    bool      `yaml:"connections"`
-	Disconnections bool      `yaml:"disconnections"`
+	Level  LogLevel  `yaml:"level" pgbouncer:"verbose" pgpool:"log_min_messages"`
+	Format LogFormat `yaml:"format" is:"restart"`
+	// File is the log file; "" means stderr.
+	File           string    `yaml:"file" is:"restart" pgbouncer:"logfile" pgpool:"~log_destination ~log_directory ~log_filename"`
+	Connections    bool      `yaml:"connections" pgbouncer:"log_connections" pgpool:"log_connections"`
+	Disconnections bool      `yaml:"disconnections" pgbouncer:"log_disconnections" pgpool:"log_disconnections"`
 	MinDuration    Threshold `yaml:"min_duration_statement"`
 	// Parameters includes the parameters and constants of statements that MinDuration logs.
 	Parameters bool `yaml:"parameters"`

@@ -30,7 +30,7 @@ func TestMigratingNamesKeys(t *testing.T) {
 				t.Errorf("%s%s is not a key", section, m[1])
 			case ok && !all && !slices.Contains(ours, key):
 				t.Errorf("%s is %s in errors, and %s in the table", m[1], key, row[2])
-			case hasNoEquivalent(m[1]):
+			case HasNoEquivalent(m[1]):
 				t.Errorf("%s has an equivalent in the table, but not in errors", m[1])
 			}
 		}
@@ -45,7 +45,7 @@ func TestMigratingNamesKeys(t *testing.T) {
 	for _, table := range tables {
 		for _, row := range regexp.MustCompile("(?m)^\\| (`.*?) \\| ").FindAllStringSubmatch(strings.Split(table, "\n\n")[0], -1) {
 			for _, m := range name.FindAllStringSubmatch(row[1], -1) {
-				if parameter := strings.ReplaceAll(m[1], "*", "x"); !strings.ContainsAny(parameter, "[-") && !hasNoEquivalent(parameter) {
+				if parameter := strings.ReplaceAll(m[1], "*", "x"); !strings.ContainsAny(parameter, "[-") && !HasNoEquivalent(parameter) {
 					t.Errorf("%s has no equivalent, but errors do not say so", m[1])
 				}
 			}

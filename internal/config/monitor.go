@@ -4,15 +4,15 @@ import "time"
 
 // Monitor is the account with which pgherd itself logs in to the nodes.
 type Monitor struct {
-	User         string `yaml:"user"`
-	Password     Secret `yaml:"password"`
+	User         string `yaml:"user" pgpool:"health_check_user sr_check_user"`
+	Password     Secret `yaml:"password" pgpool:"health_check_password sr_check_password"`
 	PasswordFile string `yaml:"password_file"` // PasswordFile is an absolute path, or "".
 	// PasswordCommand is a shell command that prints the password, or "".
-	PasswordCommand string `yaml:"password_command"`
+	PasswordCommand string `yaml:"password_command" is:"command"`
 	// CommandTTL and CommandTimeout apply to PasswordCommand and to the commands of the databases.
 	CommandTTL     time.Duration `yaml:"password_command_ttl"`
 	CommandTimeout time.Duration `yaml:"password_command_timeout"`
-	Database       string        `yaml:"database"`
+	Database       string        `yaml:"database" pgpool:"health_check_database sr_check_database"`
 }
 
 func defaultMonitor() Monitor {

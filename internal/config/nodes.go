@@ -5,17 +5,29 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 )
 
-// SameNodes reports whether a and b have the same nodes, ignoring weights, failover priorities and zones.
+// SameNodes reports whether a and b have the same nodes, apart from the keys that a reload applies.
 func SameNodes(a, b *Config) bool {
 	return slices.EqualFunc(a.Nodes, b.Nodes, sameNode) && reflect.DeepEqual(a.Discovery, b.Discovery)
 }
 
 func sameNode(a, b Node) bool {
-	a.Weight, a.FailoverPriority, a.Zone = b.Weight, b.FailoverPriority, b.Zone
+	for _, i := range reloadableNodeFields() {
+		reflect.ValueOf(&a).Elem().Field(i).Set(reflect.ValueOf(b).Field(i))
+	}
 	return reflect.DeepEqual(a, b)
 }
+
+var reloadableNodeFields = sync.OnceValue(func() (indexes []int) {
+	for f := range reflect.TypeFor[Node]().Fields() {
+		if declared(f.Tag, "reload") {
+			indexes = append(indexes, f.Index[0])
+		}
+	}
+	return indexes
+})
 
 // Roster keeps node numbers stable while nodes are added and removed. At startup, a node's number is
 // its position in the file. The node keeps that number for as long as pgherd runs, and the number is
@@ -154,7 +166,7 @@ func describeRemoved(number int, address string) string {
 }
 
 func describeNode(number int, a, b Node) (notes []string) {
-	before, after := flatten(reflect.ValueOf(&a).Elem(), ""), flatten(reflect.ValueOf(&b).Elem(), "")
+	before, after := flatten(reflect.ValueOf(&a).Elem(), "", ""), flatten(reflect.ValueOf(&b).Elem(), "", "")
 	for i := range before {
 		if before[i].Value != after[i].Value {
 			notes = append(notes, fmt.Sprintf("nodes.%d.%s: %s -> %s", number, before[i].Key, before[i].Value, after[i].Value))

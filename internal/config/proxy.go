@@ -10,8 +10,8 @@ import (
 // ProxyProtocol configures access for proxies in front of pgherd that send each client's address with
 // the PROXY protocol.
 type ProxyProtocol struct {
-	Listen []string `yaml:"listen"` // Listen lists host:port addresses that accept only proxies.
-	From   []string `yaml:"from"`   // From lists the addresses and networks of the trusted proxies.
+	Listen []string `yaml:"listen" is:"restart"` // Listen lists host:port addresses that accept only proxies.
+	From   []string `yaml:"from"`                // From lists the addresses and networks of the trusted proxies.
 }
 
 // Networks returns From as network prefixes. Load has already validated the entries.

@@ -14,40 +14,40 @@ type Routing struct {
 	// DeferBegin delays BEGIN until the first statement of the transaction, which determines the node.
 	DeferBegin bool `yaml:"defer_begin"`
 	// ByTable lets a lagging standby serve a read whose tables have not changed since its replay position.
-	ByTable bool `yaml:"by_table"`
+	ByTable bool `yaml:"by_table" is:"restart"`
 
 	// LoadBalanceMode allows reads on standbys. If it is false, everything goes to the primary.
-	LoadBalanceMode bool         `yaml:"load_balance_mode"`
+	LoadBalanceMode bool         `yaml:"load_balance_mode" pgpool:"="`
 	PrimaryReads    PrimaryReads `yaml:"primary_reads"`
 	// StatementLevelLoadBalance chooses a node for each statement instead of each session.
-	StatementLevelLoadBalance bool           `yaml:"statement_level_load_balance"`
-	DisableOnWrite            DisableOnWrite `yaml:"disable_load_balance_on_write"`
+	StatementLevelLoadBalance bool           `yaml:"statement_level_load_balance" pgpool:"="`
+	DisableOnWrite            DisableOnWrite `yaml:"disable_load_balance_on_write" pgpool:"="`
 
 	// DatabasePreferences, AppNamePreferences and UserPreferences have the format that ParsePreferences
 	// reads.
-	DatabasePreferences string `yaml:"database_redirect_preference_list"`
-	AppNamePreferences  string `yaml:"app_name_redirect_preference_list"`
-	UserPreferences     string `yaml:"user_redirect_preference_list"`
+	DatabasePreferences string `yaml:"database_redirect_preference_list" pgpool:"="`
+	AppNamePreferences  string `yaml:"app_name_redirect_preference_list" pgpool:"="`
+	UserPreferences     string `yaml:"user_redirect_preference_list" pgpool:"="`
 
 	// DelayThreshold is the replication lag, in bytes of WAL, above which a standby gets no reads; 0
 	// means no limit.
-	DelayThreshold Size `yaml:"delay_threshold"`
+	DelayThreshold Size `yaml:"delay_threshold" pgpool:"="`
 	// DelayThresholdByTime is the same limit as a time, and takes precedence over DelayThreshold; 0
 	// disables it.
-	DelayThresholdByTime    time.Duration `yaml:"delay_threshold_by_time"`
-	PreferLowerDelayStandby bool          `yaml:"prefer_lower_delay_standby"`
+	DelayThresholdByTime    time.Duration `yaml:"delay_threshold_by_time" pgpool:"=/ms"`
+	PreferLowerDelayStandby bool          `yaml:"prefer_lower_delay_standby" pgpool:"="`
 
 	// ReadOnlyFunctions, WriteFunctions and PrimaryQueries have the format that Patterns reads.
-	ReadOnlyFunctions []string `yaml:"read_only_function_list"`
-	WriteFunctions    []string `yaml:"write_function_list"`
-	PrimaryQueries    []string `yaml:"primary_routing_query_pattern_list"`
+	ReadOnlyFunctions []string `yaml:"read_only_function_list" pgpool:"= white_function_list"`
+	WriteFunctions    []string `yaml:"write_function_list" pgpool:"= black_function_list"`
+	PrimaryQueries    []string `yaml:"primary_routing_query_pattern_list" pgpool:"= black_query_pattern_list"`
 	// AllowSQLComments allows load balancing of queries that begin with a comment. If it is false, they
 	// go to the primary unless the comment is a hint.
-	AllowSQLComments bool `yaml:"allow_sql_comments"`
+	AllowSQLComments bool `yaml:"allow_sql_comments" pgpool:"="`
 	// CheckUnloggedTable sends reads of unlogged tables to the primary.
-	CheckUnloggedTable bool `yaml:"check_unlogged_table"`
+	CheckUnloggedTable bool `yaml:"check_unlogged_table" pgpool:"="`
 	// RelcacheExpire is how long a database's catalog is cached; 0 means that it never expires.
-	RelcacheExpire time.Duration `yaml:"relcache_expire"`
+	RelcacheExpire time.Duration `yaml:"relcache_expire" pgpool:"="`
 }
 
 // PrimaryReads determines when the primary serves reads that could run on a standby.
@@ -139,7 +139,8 @@ func (v validator) checkPatterns(key string, list []string) {
 
 // Cache configures the result cache.
 type Cache struct {
-	Size Size `yaml:"size"` // Size limits the memory for cached answers; 0 turns the cache off.
+	// Size limits the memory for cached answers; 0 turns the cache off.
+	Size Size `yaml:"size" pgpool:"memqcache_total_size ~memory_cache_enabled"`
 	// Verify is the share of hits that run on a node instead, so that the two answers can be compared.
 	Verify float64 `yaml:"verify"`
 }

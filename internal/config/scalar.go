@@ -62,8 +62,15 @@ var durationUnits = map[string]time.Duration{
 // durationTerm matches a number and its unit at the start of a text.
 var durationTerm = regexp.MustCompile(`^(\d+\.?\d*|\.\d+) *(\pL+) *`)
 
-// parseDuration parses a duration such as 30s, 5min, 1 d or 1h30m. Only 0 may omit the unit.
-func parseDuration(text string) (sum time.Duration, _ error) {
+// parseDuration parses a duration in the configuration file, where only 0 may omit the unit.
+func parseDuration(text string) (time.Duration, error) { return ParseDuration(text, 0) }
+
+// ParseDuration parses a duration such as 30s, 5min, 1 d or 1h30m. unit, a second or a millisecond, applies to a bare
+// number. If unit is 0, the only valid bare number is 0.
+func ParseDuration(text string, unit time.Duration) (sum time.Duration, _ error) {
+	if unit != 0 && text != "" && strings.Trim(text, "0123456789.") == "" {
+		text += strings.TrimPrefix(unit.String(), "1")
+	}
 	if d, err := time.ParseDuration(text); err == nil || text == "" {
 		return d, err
 	}

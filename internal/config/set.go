@@ -22,7 +22,7 @@ func (c *Config) With(key, value string) (*Config, error) {
 	if k := v.Kind(); k == reflect.Map || isSection(v.Type()) || (k == reflect.Slice && isSection(v.Type().Elem())) {
 		return nil, fmt.Errorf("%s: cannot be set because it is not a single value; change it in the configuration file", key)
 	}
-	if len(NeedRestart([]string{key}, c, c)) > 0 {
+	if DeclarationOf(key).Restart {
 		return nil, fmt.Errorf("%s: cannot be changed without restarting pgherd", key)
 	}
 	node := yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}

@@ -11,49 +11,38 @@ import (
 
 // Setting is one configuration key with its current value.
 type Setting struct {
-	Key        string // Key is a full key, such as pool.size, nodes.0.host or databases.app.pool_mode.
-	Value      string // Value shows a secret as ***.
-	Default    string
-	Changeable bool // Changeable is true if a reload can change the value, and false if it needs a restart.
-
-	Items, DefaultItems []string // Items and DefaultItems are the elements of a list, and nil for other values.
+	Key      string // Key is a full key, such as pool.size, nodes.0.host or databases.app.pool_mode.
+	Value    string // Value shows a Secret as ***.
+	Default  string
+	Declared Declaration
 }
 
-// Redacted returns Value, or *** for a shell command, because tokens and passwords are written into those.
+// Redacted returns the value as users other than administrators may see it.
 func (s Setting) Redacted() string {
-	if s.Value != "" && isShellCommand(s.Key[strings.LastIndexByte(s.Key, '.')+1:]) {
+	if s.Declared.Private && s.Value != "" && s.Value != "[]" {
 		return masked
 	}
 	return s.Value
 }
 
-// isShellCommand reports whether the last part of a key names a shell command.
-func isShellCommand(name string) bool {
-	return slices.Contains([]string{"password_command", "copy_command", "fence_command", "failover_command", "failback_command", "follow_primary_command", "on_leader", "on_follower"}, name)
-}
-
 // Settings returns every key, in the order in which Config declares them.
 func (c *Config) Settings() []Setting {
-	known := defaultValues()
-	all := flatten(reflect.ValueOf(c).Elem(), "")
+	all := flatten(reflect.ValueOf(c).Elem(), "", "")
 	for i, s := range all {
 		key := s.Key
 		if parts := strings.SplitN(key, ".", 3); parts[0] == "clusters" {
 			key = parts[2] // A cluster's keys behave like those at the top level.
 		}
-		all[i].Default, all[i].DefaultItems = known[key].Value, known[key].Items
-		all[i].Changeable = len(NeedRestart([]string{sectionKey(key)}, c, c)) == 0
+		all[i].Default = defaultValues()[key]
 	}
 	return all
 }
 
 // defaultValues returns the default of every key.
-var defaultValues = sync.OnceValue(func() map[string]Setting {
-	var defaults Config
-	defaults.setDefaults()
-	values := map[string]Setting{}
-	for _, s := range flatten(reflect.ValueOf(&defaults).Elem(), "") {
-		values[s.Key] = s
+var defaultValues = sync.OnceValue(func() map[string]string {
+	values := map[string]string{}
+	for _, s := range flatten(reflect.ValueOf(Defaults()).Elem(), "", "") {
+		values[s.Key] = s.Value
 	}
 	return values
 })
@@ -68,50 +57,28 @@ func sectionKey(key string) string {
 	return key
 }
 
-func flatten(v reflect.Value, prefix string) []Setting {
-	var all []Setting
-	for _, f := range fieldsOf(v) {
-		all = append(all, flattenValue(f.value, joinKey(prefix, f.name))...)
-	}
-	return all
-}
-
-func flattenValue(v reflect.Value, key string) []Setting {
+// flatten returns the settings at or below key, whose value is v. pattern is that key in the form of Declaration.Key.
+func flatten(v reflect.Value, key, pattern string) (all []Setting) {
 	switch {
 	case isSection(v.Type()):
-		return flatten(v, key)
-	case v.Kind() == reflect.Pointer && v.IsNil():
-		return nil
-	case v.Kind() == reflect.Pointer:
-		return flattenValue(v.Elem(), key)
-	case v.Kind() == reflect.Slice && isSection(v.Type().Elem()):
-		var all []Setting
-		for i := range v.Len() {
-			all = append(all, flatten(v.Index(i), key+"."+strconv.Itoa(i))...)
+		for _, f := range fieldsOf(v) {
+			all = append(all, flatten(f.value, joinKey(key, f.name), joinKey(pattern, f.name))...)
 		}
-		return all
+	case v.Kind() == reflect.Pointer && v.IsNil():
+	case v.Kind() == reflect.Pointer:
+		return flatten(v.Elem(), key, pattern)
+	case v.Kind() == reflect.Slice && isSection(v.Type().Elem()):
+		for i := range v.Len() {
+			all = append(all, flatten(v.Index(i), key+"."+strconv.Itoa(i), pattern+"[]")...)
+		}
 	case v.Kind() == reflect.Map:
-		return flattenMap(v, key)
-	case v.Kind() == reflect.Slice:
-		return []Setting{{Key: key, Value: fmt.Sprint(v.Interface()), Items: itemsOf(v)}}
-	}
-	return []Setting{{Key: key, Value: fmt.Sprint(v.Interface())}}
-}
-
-func itemsOf(list reflect.Value) []string {
-	items := make([]string, list.Len())
-	for i := range items {
-		items[i] = fmt.Sprint(list.Index(i).Interface())
-	}
-	return items
-}
-
-func flattenMap(v reflect.Value, key string) []Setting {
-	names := v.MapKeys()
-	slices.SortFunc(names, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
-	var all []Setting
-	for _, name := range names {
-		all = append(all, flattenValue(v.MapIndex(name), joinKey(key, name.String()))...)
+		names := v.MapKeys()
+		slices.SortFunc(names, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
+		for _, name := range names {
+			all = append(all, flatten(v.MapIndex(name), joinKey(key, name.String()), pattern+".NAME")...)
+		}
+	default:
+		return []Setting{{Key: key, Value: fmt.Sprint(v.Interface()), Declared: DeclarationOf(pattern)}}
 	}
 	return all
 }

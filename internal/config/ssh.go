@@ -19,7 +19,7 @@ type SSH struct {
 	KnownHostsFile string        `yaml:"known_hosts_file"`
 	ConnectTimeout time.Duration `yaml:"connect_timeout"` // ConnectTimeout is positive.
 	// Options are passed to ssh -o, for example "ProxyJump=bastion".
-	Options []string `yaml:"options"`
+	Options []string `yaml:"options" is:"private"`
 }
 
 func defaultSSH() SSH {

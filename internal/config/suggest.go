@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -16,13 +15,13 @@ func unknownKeyMessage(section, name string, known []string) string {
 	if key, ok := translateParameter(section, name, known); ok {
 		return fmt.Sprintf("%s; in pgherd, this key is named %q", msg, key)
 	}
-	if hasNoEquivalent(name) {
+	if HasNoEquivalent(name) {
 		return msg + "; pgherd has no equivalent, so remove it (docs/migrating.md describes the alternatives)"
 	}
 	if near, ok := nearestKey(name, known); ok {
 		return fmt.Sprintf("%s; did you mean %q?", msg, joinKey(section, near))
 	}
-	if near, ok := nearestKey(name, allLeafKeys(reflect.TypeFor[Config](), "")); ok && strings.Contains(name, ".") {
+	if near, ok := nearestKey(name, leafKeys()); ok && strings.Contains(name, ".") {
 		return fmt.Sprintf("%s; did you mean %q?", msg, near)
 	}
 	if elsewhere, ok := findInOtherSection(name); ok {
@@ -63,33 +62,10 @@ func hasWord(name, part string) bool { return slices.Contains(strings.Split(name
 
 // findInOtherSection returns the full name of a key in any section whose last part is name.
 func findInOtherSection(name string) (string, bool) {
-	for _, key := range allLeafKeys(reflect.TypeFor[Config](), "") {
+	for _, key := range leafKeys() {
 		if strings.HasSuffix(key, "."+name) {
 			return key, true
 		}
 	}
 	return "", false
-}
-
-// allLeafKeys returns the full names of all keys under t that hold a value, such as pool.size and
-// nodes[].host.
-func allLeafKeys(t reflect.Type, prefix string) []string {
-	var all []string
-	for f := range t.Fields() {
-		name := joinKey(prefix, f.Tag.Get("yaml"))
-		switch {
-		case f.Tag.Get("yaml") == "-", f.Type == reflect.TypeFor[*Discovery]():
-		case f.Anonymous:
-			all = append(all, allLeafKeys(f.Type, prefix)...)
-		case isSection(f.Type):
-			all = append(all, allLeafKeys(f.Type, name)...)
-		case f.Type.Kind() == reflect.Slice && isSection(f.Type.Elem()):
-			all = append(all, allLeafKeys(f.Type.Elem(), name+"[]")...)
-		case f.Type.Kind() == reflect.Map && isSection(f.Type.Elem()):
-			all = append(all, allLeafKeys(f.Type.Elem(), name+".NAME")...)
-		default:
-			all = append(all, name)
-		}
-	}
-	return slices.Clip(all)
 }

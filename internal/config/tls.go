@@ -24,16 +24,17 @@ type TLSServer struct {
 // TLSSide holds the settings for either the client side or the node side. The files are in PEM format,
 // and their paths are absolute or "".
 type TLSSide struct {
-	SSLMode SSLMode `yaml:"sslmode"`
+	SSLMode SSLMode `yaml:"sslmode" pgbouncer:"*_tls_sslmode" pgpool:"client:~ssl"`
 	// CertFile holds pgherd's own certificate, followed by the intermediate certificates.
-	CertFile string `yaml:"cert_file"`
-	KeyFile  string `yaml:"key_file"`
+	CertFile string `yaml:"cert_file" pgbouncer:"*_tls_cert_file" pgpool:"client:ssl_cert"`
+	KeyFile  string `yaml:"key_file" pgbouncer:"*_tls_key_file" pgpool:"client:ssl_key"`
 	// CAFile holds the authorities that are trusted to sign the peer's certificate.
-	CAFile     string     `yaml:"ca_file"`
-	CRLFile    string     `yaml:"crl_file"` // CRLFile holds the revocation lists of those authorities.
-	MinVersion TLSVersion `yaml:"min_version"`
+	CAFile string `yaml:"ca_file" pgbouncer:"*_tls_ca_file" pgpool:"client:ssl_ca_cert"`
+	// CRLFile holds the revocation lists of those authorities.
+	CRLFile    string     `yaml:"crl_file" pgpool:"client:ssl_crl_file"`
+	MinVersion TLSVersion `yaml:"min_version" pgbouncer:"~*_tls_protocols"`
 	// Ciphers lists the allowed TLS 1.2 suites; an empty list allows all secure suites.
-	Ciphers []string `yaml:"ciphers"`
+	Ciphers []string `yaml:"ciphers" pgbouncer:"~*_tls_ciphers" pgpool:"client:~ssl_ciphers"`
 }
 
 // SSLNegotiation determines how the TLS handshake starts, like libpq's sslnegotiation.

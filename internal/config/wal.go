@@ -15,7 +15,7 @@ type WAL struct {
 	// Listen is the host:port from which standbys and other clients stream WAL; "" disables the port.
 	Listen string `yaml:"listen"`
 	// Users may stream from the store, in addition to the monitor account.
-	Users []string `yaml:"users"`
+	Users []string `yaml:"users" is:"reload"`
 	// KeepSize is how much WAL the store retains; 0 retains all of it.
 	KeepSize Size `yaml:"keep_size"`
 	// MaxSlotKeepSize is how much WAL replication slots may retain beyond KeepSize; 0 means no limit.

@@ -20,11 +20,12 @@ import (
 // promotion about 0.2 s. A closed or refused connection is noticed immediately, whatever these settings
 // are.
 type HealthCheck struct {
-	Period time.Duration `yaml:"period"` // Period is the time between probes. It is positive.
+	Period time.Duration `yaml:"period" pgpool:"health_check_period"` // Period is the time between probes. It is positive.
 	// Timeout limits one probe, including connecting. It is positive, and a login must fit in a quarter of it.
-	Timeout    time.Duration `yaml:"timeout"`
-	MaxRetries int           `yaml:"max_retries"` // MaxRetries is how many consecutive failed probes are tolerated.
-	RetryDelay time.Duration `yaml:"retry_delay"` // RetryDelay is read through RetryWait.
+	Timeout time.Duration `yaml:"timeout" pgpool:"health_check_timeout"`
+	// MaxRetries is how many consecutive failed probes are tolerated.
+	MaxRetries int           `yaml:"max_retries" pgpool:"health_check_max_retries"`
+	RetryDelay time.Duration `yaml:"retry_delay" pgpool:"health_check_retry_delay"` // RetryDelay is read through RetryWait.
 }
 
 // DefaultHealthCheck returns the values of the keys that the file does not set.
@@ -62,7 +63,7 @@ func (b FailoverBy) String() string { return b.Choices()[b] }
 // Failover configures failovers and switchovers. All timeouts are positive.
 type Failover struct {
 	// By says who manages the cluster. With FailoverByOthers, Auto is ignored.
-	By FailoverBy `yaml:"by"`
+	By FailoverBy `yaml:"by" is:"restart"`
 	// OnlyStandbys declares that the primary is not among the nodes, so that nothing waits for it.
 	OnlyStandbys bool `yaml:"only_standbys"`
 	// Auto enables promotion of a standby when the primary is down.
@@ -87,10 +88,10 @@ type Failover struct {
 	SynchronousStrict bool `yaml:"synchronous_strict"`
 
 	// AutoFailback attaches a standby that was down once it streams again.
-	AutoFailback bool `yaml:"auto_failback"`
+	AutoFailback bool `yaml:"auto_failback" pgpool:"="`
 	// AutoFailbackInterval is the minimum time between a standby going down and being attached
 	// automatically.
-	AutoFailbackInterval time.Duration `yaml:"auto_failback_interval"`
+	AutoFailbackInterval time.Duration `yaml:"auto_failback_interval" pgpool:"="`
 	// AutoRecover is the most invasive method that pgherd may use to recover a node automatically.
 	AutoRecover AutoRecover `yaml:"auto_recover"`
 
@@ -99,15 +100,15 @@ type Failover struct {
 
 	// DetachFalsePrimary marks a second node that is out of recovery as down, instead of only
 	// quarantining it.
-	DetachFalsePrimary bool `yaml:"detach_false_primary"`
+	DetachFalsePrimary bool `yaml:"detach_false_primary" pgpool:"="`
 
 	// FailoverCommand, FailbackCommand and FollowPrimaryCommand are shell commands that may contain
 	// Pgpool-II's placeholders; "" means no command.
-	FailoverCommand      string `yaml:"failover_command"`
-	FailbackCommand      string `yaml:"failback_command"`
-	FollowPrimaryCommand string `yaml:"follow_primary_command"`
+	FailoverCommand      string `yaml:"failover_command" is:"command,placeholders" pgpool:"="`
+	FailbackCommand      string `yaml:"failback_command" is:"command,placeholders" pgpool:"="`
+	FollowPrimaryCommand string `yaml:"follow_primary_command" is:"command,placeholders" pgpool:"= follow_master_command"`
 	// FenceCommand is like them, but runs before the promotion of a failover, which its failure can prevent.
-	FenceCommand string `yaml:"fence_command"`
+	FenceCommand string `yaml:"fence_command" is:"command,placeholders"`
 	// CommandTimeout limits each of these commands. It is positive.
 	CommandTimeout time.Duration `yaml:"command_timeout"`
 }

@@ -12,15 +12,20 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgherd/pgherd/internal/config"
 )
 
 // draft is a pgherd configuration that is being built.
 type draft struct {
 	Result
-	path     string // path is the source file.
-	network  Network
-	root     yaml.Node
-	refusals []error // refusals are the reasons why the file cannot be converted.
+	path  string         // path is the source file.
+	names config.Program // names selects the parameter names that convertGeneric knows.
+	// maxClients is PgBouncer's max_client_conn.
+	maxClients int
+	network    Network
+	root       yaml.Node
+	refusals   []error // refusals are the reasons why the file cannot be converted.
 }
 
 func newDraft(program, path string, o Options) *draft {

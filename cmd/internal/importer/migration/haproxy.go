@@ -136,7 +136,7 @@ func (h *haproxyConverter) convertLimits() {
 	h.keepSessions(limit, size)
 	for _, t := range []struct{ name, key string }{{"client", "pool.client_idle_timeout"}, {"connect", "pool.server_connect_timeout"}, {"queue", "pool.query_wait_timeout"}} {
 		if value := h.front.value("timeout", t.name); value != "" && !isZero(value) {
-			h.convertTo(t.key, setting{name: "timeout " + t.name, value: value, location: h.front.location}, time.Millisecond)
+			h.convertTo(parameterFor(t.key, "timeout "+t.name, time.Millisecond), setting{value: value, location: h.front.location})
 		}
 	}
 	if h.front.value("timeout", "server") != "" {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/config"
 )
 
 // haproxyFile is the default location of HAProxy's configuration file.
@@ -112,7 +114,7 @@ func splitHAProxyAddress(address string) (host, port string) {
 // binds returns the host:port addresses on which the section listens. The host is "" for all addresses.
 func (p *proxy) binds() (all []string) {
 	for _, d := range p.all("bind") {
-		for _, address := range splitList(wordAt(d.words, 1)) {
+		for _, address := range config.SplitList(wordAt(d.words, 1)) {
 			host, port := splitHAProxyAddress(address)
 			if host == "*" || host == "::" {
 				host = ""

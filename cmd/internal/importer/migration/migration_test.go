@@ -201,7 +201,7 @@ func TestGroupServers(t *testing.T) {
 		var in [][]string
 		var got []string
 		for _, list := range strings.Fields(lists) {
-			in = append(in, splitList(list))
+			in = append(in, config.SplitList(list))
 		}
 		for _, g := range groupServers(in, servers) {
 			got = append(got, strings.Join(g.addresses, ","))

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgherd/pgherd/internal/config"
 )
 
 // patroniFile holds the parts of patroni.yml that concern clients.
@@ -117,7 +119,7 @@ func (p *patroniConverter) convertNodes() {
 	}
 	members, err := p.askForMembers()
 	if err != nil {
-		noLoadBalance, _ := parseBool(p.Tags.NoLoadBalance)
+		noLoadBalance, _ := config.ParseBool(p.Tags.NoLoadBalance)
 		members = []Member{{own, noLoadBalance}}
 		p.warn("nodes lists only this member, because %v; add the others that patronictl list shows, or pgherd cannot follow a failover", err)
 	}
@@ -154,7 +156,7 @@ func (p *patroniConverter) convertAuth() {
 	if user := p.PostgreSQL.Authentication.Superuser.Username; user != "" && user != "postgres" {
 		p.set("console.admin_users", []string{"postgres", normalizeVariables(user)}, "")
 	}
-	if on, _ := parseBool(p.parameter("ssl", "off")); on {
+	if on, _ := config.ParseBool(p.parameter("ssl", "off")); on {
 		p.warn("the nodes offer TLS, but pgherd offers it to clients only if you configure tls.client")
 	}
 	rules := p.Bootstrap.HBA

@@ -5,8 +5,10 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
+
+	"github.com/pgherd/pgherd/internal/config"
 )
 
 // pgbouncerConverter holds the state of converting a PgBouncer configuration.
@@ -43,6 +45,7 @@ func convertPgBouncer(path string, o Options) (*Result, error) {
 		return nil, err
 	}
 	b := &pgbouncerConverter{draft: newDraft("PgBouncer", path, o), params: parameters{}}
+	b.names = config.PgBouncer
 	for _, s := range settings {
 		b.addSetting(s)
 	}
@@ -50,12 +53,16 @@ func convertPgBouncer(path string, o Options) (*Result, error) {
 		b.refuse("%s: no database is defined in [databases], so there are no nodes to import", path)
 	}
 	b.params.addDefaults(b.Program, pgbouncerDefaults())
+	b.maxClients = 100
+	if n, err := strconv.Atoi(expandVariables(b.params.get("max_client_conn", ""))); err == nil {
+		b.maxClients = n
+	}
 	b.readAuthFile()
 	b.findServers(o.HAProxy)
 	if len(b.refusals) > 0 {
 		return b.finish()
 	}
-	b.setListen("listen", splitList(b.params.get("listen_addr", "")), b.params["listen_port"].value, splitList(b.params["unix_socket_dir"].value))
+	b.setListen("listen", config.SplitList(b.params.get("listen_addr", "")), b.params["listen_port"].value, config.SplitList(b.params["unix_socket_dir"].value))
 	b.Origins["listen"] = b.params["listen_port"].location
 	clusterNames := b.convertClusters()
 	b.leaveFailoverToOthers("PgBouncer promotes no standby")
@@ -109,28 +116,13 @@ func (c *pgbouncerConverter) convertParameter(s setting) {
 		if s.value != "" {
 			c.note("%s: logfile was not imported; pgherd logs to stderr (see journalctl -u pgherd) unless log.file names a file that it can write", s.location)
 		}
-	case "verbose":
-		if s.value != "0" {
-			c.set("log.level", "debug", "")
-		}
-	case "tcp_user_timeout":
-		c.convertGeneric(s, time.Millisecond)
-	case "client_login_timeout", "server_connect_timeout":
-		c.convertLoginTimeout(s, time.Second)
-	case "default_pool_size":
-		c.convertGeneric(c.limitPoolSize(s), 0)
 	case "reserve_pool_size", "reserve_pool_timeout":
 		if c.usesReserve() {
-			c.convertGeneric(s, time.Second)
+			c.convertGeneric(s)
 		}
-	case "server_lifetime":
-		if isZero(s.value) { // PgBouncer then uses each connection once, but 0 would keep it forever in pgherd.
-			s.value = "1ms"
-		}
-		c.convertGeneric(s, time.Second)
 	default:
 		c.reportDifference(s)
-		c.convertGeneric(s, time.Second)
+		c.convertGeneric(s)
 	}
 }
 
@@ -139,7 +131,7 @@ func (c *pgbouncerConverter) reportDifference(s setting) {
 	on := s.value != "" && s.value != "0"
 	switch {
 	case s.name == "ignore_startup_parameters":
-		if names := slices.DeleteFunc(splitList(s.value), func(name string) bool { return name == "extra_float_digits" }); len(names) > 0 {
+		if names := slices.DeleteFunc(config.SplitList(s.value), func(name string) bool { return name == "extra_float_digits" }); len(names) > 0 {
 			c.warn("%s: PgBouncer ignored these startup parameters of clients, but pgherd applies them: %s", s.location, strings.Join(names, ", "))
 		}
 	case s.name == "disable_pqexec" && on:
@@ -155,15 +147,6 @@ func (c *pgbouncerConverter) reportDifference(s setting) {
 	case s.name == "server_reset_query" && s.value == "" && c.usesMode(func(mode string) bool { return mode == "session" }):
 		c.warn("%s: without server_reset_query, pgherd closes a server connection when its session ends, whereas PgBouncer reused it", s.location)
 	}
-}
-
-// limitPoolSize replaces a pool size of 0, which means no limit in PgBouncer.
-func (c *pgbouncerConverter) limitPoolSize(s setting) setting {
-	if s.value == "0" {
-		s.value = c.params.get("max_client_conn", "100")
-		c.note("%s: %s = 0 became the value of max_client_conn, because a pool in pgherd always has a limit", s.location, s.name)
-	}
-	return s
 }
 
 // usesReserve reports whether reserve pools are enabled. A reserve_pool_timeout of 0 disables them.
@@ -193,7 +176,7 @@ func (c *pgbouncerConverter) convertTLS(side, name string, s setting) {
 	value := strings.ToLower(s.value)
 	switch {
 	case name == "sslmode":
-		c.convertGeneric(s, 0)
+		c.convertGeneric(s)
 		if side == "server" && verifies && c.params.get("server_tls_ca_file", "") == "" {
 			c.set("tls.server.ca_file", systemAuthorities(), "PgBouncer trusted the system's certificate authorities")
 		}
@@ -209,7 +192,7 @@ func (c *pgbouncerConverter) convertTLS(side, name string, s setting) {
 			c.convertCiphers("tls."+side+".ciphers", s)
 		}
 	default:
-		c.convertGeneric(s, 0)
+		c.convertGeneric(s)
 		if name == "key_file" {
 			c.note("%s: the operating system user of pgherd must be able to read %s", s.location, s.value)
 		}

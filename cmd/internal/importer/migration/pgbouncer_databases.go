@@ -3,7 +3,6 @@ package migration
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"gopkg.in/yaml.v3"
 
@@ -42,7 +41,7 @@ func (c *pgbouncerConverter) convertDatabases(clusterNames map[*group]string) {
 		}
 		c.convertConnection(m, e)
 		c.convertDatabaseAuth(m, e)
-		c.convertLimits(m, e)
+		c.convertLimits(m, "databases", e)
 	}
 }
 
@@ -77,37 +76,25 @@ func (c *pgbouncerConverter) convertUsers() {
 			continue
 		}
 		c.Origins["users."+e.name] = e.location
-		c.convertLimits(c.section("users", e.name), e)
+		c.convertLimits(c.section("users", e.name), "users", e)
 	}
 }
 
-// convertLimits converts the pool mode, the limits and the timeouts of a database or a user.
-func (c *pgbouncerConverter) convertLimits(m *yaml.Node, e *entry) {
-	for _, p := range []struct {
-		theirs, ours string
-		kind         any
-	}{
-		{"pool_mode", "pool_mode", ""}, {"pool_size", "size", 0}, {"min_pool_size", "min_size", 0},
-		{"reserve_pool", "reserve_size", 0}, {"reserve_pool_size", "reserve_size", 0},
-		{"max_db_connections", "max_connections", 0}, {"max_db_client_connections", "max_client_connections", 0},
-		{"max_user_connections", "max_connections", 0}, {"max_user_client_connections", "max_client_connections", 0},
-		{"query_wait_timeout", "query_wait_timeout", time.Second}, {"server_lifetime", "server_lifetime", time.Second},
-		{"query_timeout", "query_timeout", time.Second}, {"transaction_timeout", "transaction_timeout", time.Second},
-		{"idle_transaction_timeout", "idle_transaction_timeout", time.Second}, {"client_idle_timeout", "client_idle_timeout", time.Second},
-	} {
-		s, ok := e.options[p.theirs]
-		switch {
-		case !ok, p.ours == "reserve_size" && !c.usesReserve():
-			continue
-		case p.kind == 0 && s.value == "-1", p.kind == time.Second && p.ours != "query_wait_timeout" && isZero(s.value):
-			continue // These values select the general setting.
-		case p.ours == "size":
-			s = c.limitPoolSize(s)
-		}
-		if value, ok := convertValue(p.kind, s.value, time.Second); ok {
-			c.put(m, p.ours, value, "")
-		} else {
-			c.refuse("%s: %q is not a valid value of %s", s.location, s.value, s.name)
+// convertLimits converts the pool mode, the limits and the timeouts of an entry of the section databases or users.
+func (c *pgbouncerConverter) convertLimits(m *yaml.Node, section string, e *entry) {
+	for _, declared := range config.Declarations() {
+		ours, inSection := strings.CutPrefix(declared.Key, section+".NAME.")
+		for _, p := range declared.Parameters(config.PgBouncer) {
+			s, ok := e.options[p.Name]
+			switch {
+			case !inSection, !ok, ours == "reserve_size" && !c.usesReserve():
+				continue
+			case !p.IsDuration() && s.value == "-1", p.IsDuration() && ours != "query_wait_timeout" && isZero(s.value):
+				continue // These values select the general setting.
+			}
+			if t, ok := c.translate(p, s); ok {
+				c.put(m, ours, t.Value, "")
+			}
 		}
 	}
 }

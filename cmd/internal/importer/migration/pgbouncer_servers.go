@@ -47,7 +47,7 @@ func (c *pgbouncerConverter) findServers(haproxy string) {
 
 // addressesOf returns the addresses in the line of a database.
 func (c *pgbouncerConverter) addressesOf(e *entry) (all []string) {
-	hosts := splitList(e.options.get("host", ""))
+	hosts := config.SplitList(e.options.get("host", ""))
 	if len(hosts) == 0 {
 		hosts = []string{c.params["unix_socket_dir"].value}
 		report := c.note

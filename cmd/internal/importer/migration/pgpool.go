@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/config"
 )
 
 // pgpoolConverter holds the state of converting a Pgpool-II configuration.
@@ -35,6 +37,7 @@ func convertPgpool(path string, o Options) (*Result, error) {
 		return nil, err
 	}
 	p := &pgpoolConverter{draft: newDraft("Pgpool-II", path, o), params: parameters{}}
+	p.names = config.Pgpool
 	if p.key, err = readKey(o.KeyFile); err != nil {
 		return nil, err
 	}
@@ -107,7 +110,7 @@ func (p *pgpoolConverter) convertListen() string {
 		port, directory = "5433", "/var/run/postgresql"
 	}
 	sockets := p.params.get("unix_socket_directories", p.params.get("socket_dir", directory))
-	p.setListen("listen", splitList(p.params.get("listen_addresses", "localhost")), p.params.get("port", port), splitList(sockets))
+	p.setListen("listen", config.SplitList(p.params.get("listen_addresses", "localhost")), p.params.get("port", port), config.SplitList(sockets))
 	if s, ok := p.params["port"]; ok {
 		p.Origins["listen"] = s.location
 	} else {
@@ -133,8 +136,8 @@ func (p *pgpoolConverter) convertPCP(directory string, pcp43 bool) {
 		p.note("the PCP port stays closed, because %s is missing or lists no user", p.sibling("pcp.conf"))
 		return
 	}
-	p.setListen("pcp.listen", splitList(p.params.get("pcp_listen_addresses", "localhost")), p.params.get("pcp_port", "9898"),
-		splitList(p.params.get("pcp_socket_dir", directory)))
+	p.setListen("pcp.listen", config.SplitList(p.params.get("pcp_listen_addresses", "localhost")), p.params.get("pcp_port", "9898"),
+		config.SplitList(p.params.get("pcp_socket_dir", directory)))
 	p.setFile("pcp.users_file", "pcp.conf", users.String())
 	if pcp43 {
 		p.set("pcp.version", "4.3", "matches the version of the pcp programs on this host")
@@ -175,14 +178,14 @@ func (p *pgpoolConverter) convertNodes() {
 func (p *pgpoolConverter) convertNode(address, n string) {
 	node := p.addNode(&p.root, address)
 	weight, hasWeight := p.params["backend_weight"+n]
-	switch value, ok := convertValue(1.0, weight.value, 0); {
-	case (!hasWeight && n != "0") || (!hasWeight && p.params.get("backend_hostname1", "") != ""):
+	switch {
+	case hasWeight:
+		if t, ok := p.translate(parameterFor("nodes[].weight", weight.name, 0), weight); ok && t.Value != 1.0 {
+			p.put(node, "weight", t.Value, "")
+		}
+	case n != "0" || p.params.get("backend_hostname1", "") != "":
 		p.put(node, "weight", 0, "")
 		p.note("a node without backend_weight has weight 0, as in Pgpool-II, and receives no share of the reads")
-	case hasWeight && !ok:
-		p.refuse("%s: %q is not a valid value of %s", weight.location, weight.value, weight.name)
-	case hasWeight && value != 1.0:
-		p.put(node, "weight", value, "")
 	}
 	if directory := p.params.get("backend_data_directory"+n, ""); filepath.IsAbs(directory) {
 		p.put(node, "data_directory", directory, "")

@@ -123,7 +123,7 @@ func (p *pgpoolConverter) convertTLS() {
 		p.set("tls.client.sslmode", "prefer", "")
 		for _, name := range []string{"ssl_cert", "ssl_key", "ssl_ca_cert", "ssl_crl_file"} {
 			if s := p.params[name]; s.value != "" {
-				p.convertGeneric(s, 0)
+				p.convertGeneric(s)
 			}
 		}
 		p.note("the operating system user of pgherd must be able to read ssl_key")

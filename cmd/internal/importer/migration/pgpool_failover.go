@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // promotion matches the ways in which a script promotes a standby: by a command or function, or by a
@@ -74,7 +73,7 @@ func (p *pgpoolConverter) convertFailover() {
 	}
 	for _, name := range []string{"auto_failback", "auto_failback_interval", "detach_false_primary"} {
 		if s, ok := p.params[name]; ok {
-			p.convertGeneric(s, time.Second)
+			p.convertGeneric(s)
 		}
 	}
 	if _, ok := p.params["auto_failback"]; !ok {
@@ -103,10 +102,8 @@ func (p *pgpoolConverter) convertHealthCheck() {
 		} else {
 			s = p.params["health_check_"+name]
 		}
-		if name == "timeout" && isZero(s.value) { // This disables the timeout, which pgherd cannot do.
-			s.value = "10min"
-		}
-		p.convertTo("health_check."+name, s, time.Second)
+		s.name = "health_check_" + name
+		p.convertGeneric(s)
 	}
 	p.warn("health_check has Pgpool-II's intervals, but pgherd replaces a primary that has crashed at once, without retries; " +
 		"remove the section to detect other failures within three seconds")

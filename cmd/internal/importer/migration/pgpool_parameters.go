@@ -3,8 +3,8 @@ package migration
 import (
 	"regexp"
 	"strings"
-	"time"
 
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/config/sections"
 )
 
@@ -52,17 +52,8 @@ var (
 	notNeeded = regexp.MustCompile(`^((log|logging|syslog|heartbeat|other|replication|memqcache|query_cache|statement_cache)_.*|debug_level|` +
 		`pgpool_port\d+|(white|black)_memqcache_table_list|use_syslog|print_timestamp|parallel_mode|system_db_.*|pgpool2_hostname|pcp_timeout)$`)
 
-	// leftToUser has the counterparts of the parameters whose values are rarely right for pgherd.
-	leftToUser = map[string]string{
-		"logdir": "state_dir", "log_destination": "log.file", "recovery_timeout": "recovery.timeout",
-		"recovery_user": "recovery.recovery_user", "recovery_password": "recovery.recovery_password",
-		"recovery_database": "recovery.recovery_database", "client_idle_limit_in_recovery": "recovery.client_idle_limit_in_recovery",
-	}
-
-	// patternListItem matches one item of a semicolon-separated list, in which \; is a literal semicolon.
-	patternListItem = regexp.MustCompile(`(?:\\.|[^\\;])+`)
-
-	leadingAbort = regexp.MustCompile(`(?i)^\s*abort\s*(;|$)`)
+	// leftToUser matches the parameters whose values are rarely right for their counterparts in pgherd.
+	leftToUser = regexp.MustCompile(`^(logdir|log_destination|recovery_(timeout|user|password|database)|client_idle_limit_in_recovery)$`)
 )
 
 // convertCache turns the result cache on, with the memory of Pgpool-II's query cache.
@@ -87,32 +78,15 @@ func (p *pgpoolConverter) convertCache(enabled setting) {
 // convertParameter converts a parameter that does not depend on others.
 func (p *pgpoolConverter) convertParameter(s setting) {
 	switch s.name {
-	case "log_connections", "log_disconnections":
-		p.convertGeneric(s, 0)
-	case "log_min_messages": // Below fatal, Pgpool-II logs what pgherd logs at the level info.
-		if level := strings.ToLower(s.value); strings.HasPrefix(level, "debug") {
-			p.set("log.level", "debug", "")
-		} else if level == "fatal" || level == "panic" {
-			p.set("log.level", "error", "")
-		}
-	case "reset_query_list":
-		p.convertResetQuery(s)
-	case "primary_routing_query_pattern_list", "black_query_pattern_list":
-		if patterns := patternListItem.FindAllString(s.value, -1); len(patterns) > 0 {
-			p.set("routing.primary_routing_query_pattern_list", patterns, "")
-			p.Origins["routing.primary_routing_query_pattern_list"] = s.location
-		}
+	case "log_connections", "log_disconnections", "log_min_messages": // notNeeded matches these too.
+		p.convertGeneric(s)
 	case "read_only_function_list", "white_function_list":
-		p.convertGeneric(s, 0)
+		p.convertGeneric(s)
 		if s.value != "" {
 			p.warn("%s: Pgpool-II sent all functions that %s does not name to the primary; pgherd also lets a standby run those that are STABLE or IMMUTABLE", s.location, s.name)
 		}
-	case "connect_timeout":
-		p.convertLoginTimeout(s, time.Millisecond)
-	case "authentication_timeout":
-		p.convertLoginTimeout(s, time.Second)
 	case "delay_threshold_by_time":
-		p.convertGeneric(s, time.Millisecond)
+		p.convertGeneric(s)
 		if strings.Trim(s.value, "0123456789") == "" && !isZero(s.value) {
 			p.warn("%s: %s was read as milliseconds, but Pgpool-II 4.4 reads it as seconds", s.location, s.name)
 		}
@@ -137,24 +111,14 @@ func (p *pgpoolConverter) convertParameter(s setting) {
 func (p *pgpoolConverter) convertOtherParameter(s setting) {
 	switch {
 	case convertedElsewhere.MatchString(s.name):
-	case leftToUser[s.name] != "":
-		p.note("%s: %s was not imported; its counterpart is %s", s.location, s.name, leftToUser[s.name])
+	case leftToUser.MatchString(s.name):
+		counterpart, _ := config.FindParameter(s.name, config.Pgpool)
+		p.note("%s: %s was not imported; its counterpart is %s", s.location, s.name, counterpart.Key)
 	case notNeeded.MatchString(s.name), strings.Contains(s.name, "recovery"):
 		p.noEquivalent(s.name)
-	case strings.HasPrefix(s.name, "connect_timeout"):
+	case strings.HasPrefix(s.name, "connect_timeout") && s.name != "connect_timeout":
 		p.note("%s: %s was not imported, because pool.server_connect_timeout applies to all nodes", s.location, s.name)
 	default:
-		p.convertGeneric(s, time.Second)
-	}
-}
-
-func (p *pgpoolConverter) convertResetQuery(s setting) {
-	query := strings.Trim(leadingAbort.ReplaceAllString(s.value, ""), " ;")
-	switch upper := strings.ToUpper(query); {
-	case upper == "DISCARD ALL":
-	case strings.Contains(upper, "DISCARD ALL"): // PostgreSQL refuses it in a query with several statements.
-		p.warn("%s: of reset_query_list, pgherd runs only DISCARD ALL", s.location)
-	default:
-		p.set("pool.server_reset_query", query, "")
+		p.convertGeneric(s)
 	}
 }

@@ -3,13 +3,10 @@ package migration
 import (
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/pgherd/pgherd/internal/config/sections"
 
 	"github.com/pgherd/pgherd/internal/config"
 )
@@ -37,7 +34,7 @@ func (p parameters) addDefaults(program string, defaults map[string]string) {
 // isOn returns a Boolean parameter, and refuses the file if the value is not a Boolean.
 func (d *draft) isOn(p parameters, name string) bool {
 	s, ok := p[name]
-	on, valid := parseBool(expandVariables(s.value))
+	on, valid := config.ParseBool(expandVariables(s.value))
 	if ok && !valid {
 		d.refuse("%s: %s must be on or off, but is %q", s.location, name, s.value)
 	}
@@ -57,111 +54,63 @@ func (d *draft) number(p parameters, name string, defaultValue int) int {
 	return n
 }
 
-func parseBool(text string) (on, ok bool) {
-	word := strings.ToLower(text)
-	on = slices.Contains([]string{"1", "on", "true", "yes", "t", "y"}, word)
-	return on, on || slices.Contains([]string{"0", "off", "false", "no", "f", "n"}, word)
-}
-
-// convertGeneric converts a parameter that maps directly to a pgherd key, and reports a parameter that
-// does not. unit applies to durations that are written without a unit.
-func (d *draft) convertGeneric(s setting, unit time.Duration) {
-	key, known := config.EquivalentKey(s.name)
-	switch {
-	case key == "" && known:
+// convertGeneric converts a parameter that maps directly to a pgherd key, and reports a parameter that does not.
+func (d *draft) convertGeneric(s setting) {
+	switch p, found := config.FindParameter(s.name, d.names); {
+	case found && !p.Inexact:
+		d.convertTo(p, s)
+	case found, config.HasNoEquivalent(strings.TrimRight(s.name, "0123456789")):
 		d.noEquivalent(s.name)
-	case key == "" || strings.Contains(key, "[]") || strings.Contains(key, "NAME"):
-		d.warn("%s: %s is not a known parameter of %s, and was not imported", s.location, s.name, d.Program)
 	default:
-		d.convertTo(key, s, unit)
+		d.warn("%s: %s is not a known parameter of %s, and was not imported", s.location, s.name, d.Program)
 	}
 }
 
-// convertTo sets key to the value of s, unless that is pgherd's default.
-func (d *draft) convertTo(key string, s setting, unit time.Duration) {
-	defaultValue := config.Default(key)
-	value, ok := convertValue(defaultValue, s.value, unit)
-	if !ok {
-		d.refuse("%s: %q is not a valid value of %s", s.location, s.value, s.name)
-		return
-	}
-	if fmt.Sprint(value) == fmt.Sprint(defaultValue) {
+// convertTo sets the key of p to the value of s, unless that is pgherd's default.
+func (d *draft) convertTo(p config.Parameter, s setting) {
+	t, ok := d.translate(p, s)
+	if !ok || fmt.Sprint(t.Value) == fmt.Sprint(config.Defaults().Value(t.Key)) {
 		return
 	}
 	comment := ""
 	if s.isDefault {
 		comment = s.location
 	}
-	d.set(key, value, comment)
-	d.Origins[key] = s.location
+	d.set(t.Key, t.Value, comment)
+	d.Origins[t.Key] = s.location
 }
 
-// convertValue converts text to the type of defaultValue, the default of the target key. A reference to
-// an environment variable is kept where pgherd can expand it.
-func convertValue(defaultValue any, text string, unit time.Duration) (value any, ok bool) {
-	switch defaultValue.(type) {
-	case []string:
-		return splitList(expandVariables(text)), true // One variable may hold several items.
-	case time.Duration:
-		if hasVariable(text) {
-			return text + strings.TrimPrefix(unit.String(), "1"), true
-		}
-		duration, ok := parseDuration(text, unit)
-		return duration.String(), ok
+// translate returns what s means as the parameter p, and refuses the file if its value is invalid. A reference to an
+// environment variable is kept where pgherd can expand it.
+func (d *draft) translate(p config.Parameter, s setting) (_ config.Translation, ok bool) {
+	switch {
+	case !hasVariable(s.value):
+	case p.IsList():
+		s.value = expandVariables(s.value) // One variable may hold several items.
+	case p.IsDuration():
+		return config.Translation{Key: p.Key, Value: s.value + strings.TrimPrefix(p.Unit.String(), "1")}, true
+	default:
+		return config.Translation{Key: p.Key, Value: s.value}, true
 	}
-	if hasVariable(text) {
-		return text, true
+	t, err := p.Translate(s.value, d.maxClients)
+	if err != nil {
+		d.refuse("%s: %v", s.location, err)
+	} else if t.Differs {
+		d.warn("%s: %s", s.location, t.Note)
+	} else if t.Note != "" {
+		d.note("%s: %s", s.location, t.Note)
 	}
-	switch defaultValue.(type) {
-	case bool:
-		return parseBool(text)
-	case int:
-		n, err := strconv.Atoi(text)
-		return n, err == nil
-	case float64:
-		n, err := strconv.ParseFloat(text, 64)
-		return n, err == nil
-	case config.FileMode:
-		n, err := strconv.ParseUint(text, 0, 32) // As in C, only a leading zero means octal.
-		return config.FileMode(n).String(), err == nil
-	case config.Size:
-		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-			return config.Size(n).String(), true
-		}
-		size, err := sections.ParseSize(text)
-		return size.String(), err == nil
-	}
-	return text, true
+	return t, err == nil
 }
 
-var durationText = regexp.MustCompile(`^([\d.]+)\s*(us|ms|s|m|min|h|d)?$`)
-
-// parseDuration parses a duration such as 30, 0.5, 30s, 5min, 1d or 500ms. unit applies if text has no unit.
-func parseDuration(text string, unit time.Duration) (time.Duration, bool) {
-	m := durationText.FindStringSubmatch(text)
-	if m == nil {
-		return 0, false
-	}
-	if m[2] != "" {
-		unit = map[string]time.Duration{"us": time.Microsecond, "ms": time.Millisecond, "s": time.Second,
-			"m": time.Minute, "min": time.Minute, "h": time.Hour, "d": 24 * time.Hour}[m[2]]
-	}
-	n, err := strconv.ParseFloat(m[1], 64)
-	return time.Duration(n * float64(unit)), err == nil && n*float64(unit) < 1<<62
+// parameterFor returns a parameter for a key that does not declare it. unit applies to a duration without one.
+func parameterFor(key, name string, unit time.Duration) config.Parameter {
+	return config.Parameter{Declaration: config.DeclarationOf(key), Name: name, Unit: unit}
 }
 
 func isZero(text string) bool {
-	duration, ok := parseDuration(text, time.Second)
-	return ok && duration == 0
-}
-
-// convertLoginTimeout converts a timeout that 0 disables in the original, but that pgherd cannot disable.
-func (d *draft) convertLoginTimeout(s setting, unit time.Duration) {
-	if isZero(s.value) {
-		d.note("%s: %s = 0 became 10 minutes, because pgherd cannot disable this timeout", s.location, s.name)
-		s.value = "10min"
-	}
-	d.convertGeneric(s, unit)
+	duration, err := config.ParseDuration(text, time.Second)
+	return err == nil && duration == 0
 }
 
 // convertCiphers converts an OpenSSL cipher list if it names individual suites that pgherd knows.
@@ -173,17 +122,6 @@ func (d *draft) convertCiphers(key string, s setting) {
 		return
 	}
 	d.warn("%s: %s was not imported; pgherd allows all secure cipher suites, unless %s lists them individually", s.location, s.name, key)
-}
-
-// splitList splits text at commas and drops empty items.
-func splitList(text string) []string {
-	words := []string{}
-	for word := range strings.SplitSeq(text, ",") {
-		if word = strings.TrimSpace(word); word != "" {
-			words = appendNew(words, word)
-		}
-	}
-	return words
 }
 
 // setListen sets key to the addresses for a port on hosts and in socket directories. The host "*" means
