@@ -3,10 +3,8 @@ package fleet
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 	boltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 )
 
 // These are keys in raft.db. raft writes the first one. Older versions of pgherd ignore the others.
@@ -23,8 +20,6 @@ const (
 	keyStateless = "pgherd.Stateless" // It is 1 from the creation of the file until the member is up to date.
 	keyStateFile = "pgherd.StateFile" // It is 1 once the member has written pgherd.state.
 )
-
-var errDamaged = errors.New("the file is damaged")
 
 // storage is a member's Raft state on disk.
 type storage struct {
@@ -48,19 +43,20 @@ func newStorage(c Config, log hclog.Logger) *storage {
 }
 
 // open opens Raft's log and snapshot store.
-func (s *storage) open() error {
+func (s *storage) open() (err error) {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	err := verifyLog(s.path)
-	if err == nil {
-		s.store, err = boltdb.New(boltdb.Options{Path: s.path, BoltOptions: &bbolt.Options{Timeout: time.Second}})
+	if s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(s.dir, 2, s.config.Logger); err != nil {
+		return err
 	}
-	if err != nil {
+	if err := s.verify(); err != nil {
+		return err
+	}
+	if s.store, err = boltdb.New(boltdb.Options{Path: s.path, BoltOptions: &bbolt.Options{Timeout: time.Second}}); err != nil {
 		return fmt.Errorf("%s: %w", s.path, err)
 	}
-	s.snapshots, err = raft.NewFileSnapshotStoreWithLogger(s.dir, 2, s.config.Logger)
-	return err
+	return nil
 }
 
 func (s *storage) closeFiles() error {
@@ -68,48 +64,6 @@ func (s *storage) closeFiles() error {
 		return nil
 	}
 	return s.store.Close()
-}
-
-// verifyLog reads all of raft.db, because bbolt and Raft panic on a damaged file. A missing file is not
-// an error.
-func verifyLog(path string) (err error) {
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) || (err == nil && info.Size() == 0) {
-		return nil
-	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if cause := recover(); cause != nil {
-			err = fmt.Errorf("%w: %v", errDamaged, cause)
-		}
-	}()
-	store, err := boltdb.New(boltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: time.Second, ReadOnly: true, PreLoadFreelist: true}})
-	if _, system := errors.AsType[*fs.PathError](err); system || errors.Is(err, bolterrors.ErrTimeout) {
-		return err
-	}
-	if err == nil {
-		defer store.Close()
-		err = readEntries(store)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", errDamaged, err)
-	}
-	return nil
-}
-
-func readEntries(store *boltdb.BoltStore) error {
-	first, err := store.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := store.LastIndex()
-	for i := max(first, 1); i <= last && err == nil; i++ {
-		err = store.GetLog(i, &raft.Log{})
-	}
-	if _, failed := store.GetUint64([]byte(keyTerm)); !errors.Is(failed, boltdb.ErrKeyNotFound) {
-		err = errors.Join(err, failed)
-	}
-	return err
 }
 
 // openState opens raft's files. State that is damaged or obsolete is set aside, and the member starts without any.
