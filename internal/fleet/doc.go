@@ -11,7 +11,7 @@
 //
 // Raft's configuration defines the membership (membership.go). The list in the configuration file is
 // used only to bootstrap a fleet, to tell a new member which addresses to contact, and to find members
-// that have moved (addresses.go).
+// that have moved (addresses.go). A copy of a member stays out of the fleet (copies.go).
 //
 // The safety rule is in internal/fleet/lease, which performs no I/O and has its scenarios in testdata. A
 // member whose lease has expired holds all traffic to and from the primary (guard.go). A leader considers the old primary unused

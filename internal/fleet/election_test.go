@@ -25,10 +25,10 @@ func TestElectionsWithLongLease(t *testing.T) {
 		// The leader's Raft messages go to an address at which nothing listens.
 		nowhere := freeAddress()
 		r.waitUntil("the followers have heard nothing for 2 s", func() bool {
-			lead.moved.Store(&roster{"a": nowhere, "b": nowhere, "c": nowhere})
+			lead.sightings.Store(&sightings{moved: roster{"a": nowhere, "b": nowhere, "c": nowhere}})
 			return time.Since(r.follower().raft().LastContact()) > 2*time.Second
 		})
-		lead.moved.Store(nil)
+		lead.sightings.Store(nil)
 		r.must(lead.Save(lead.Load()))
 		if now := lead.raft().CurrentTerm(); now != term {
 			t.Errorf("the term changed from %d to %d during a pause", term, now)

@@ -215,6 +215,7 @@ func (m *Member) serveHeartbeats(conn net.Conn) {
 			}
 			return
 		}
+		m.noteReached(b)
 		if m.caughtUp(b) {
 			if err := m.regainVote(); err != nil {
 				m.Log.Error("could not save the fleet state; this member cannot vote or accept writes", "file", m.raft().path, "error", err)

@@ -155,7 +155,8 @@ func (m *Member) discardState() error {
 	m.Log.Warn("the fleet has continued without this member; discarding this member's obsolete fleet state")
 	m.records.reset()
 	m.bestKnown.Store(nil)
-	m.moved.Store(nil)
+	m.sightings.Store(nil)
+	m.originalAt.Store(nil)
 	m.mu.Lock()
 	m.follower = followerState{formerPrimaries: m.follower.formerPrimaries}
 	m.mu.Unlock()

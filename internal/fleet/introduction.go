@@ -31,6 +31,7 @@ type introduction struct {
 	Last      position `json:"Last,omitzero"`       // Last is the end of its Raft log.
 	Term      uint64   `json:"Term,omitempty"`      // Term is its Raft term, which contains the fleet's identity.
 	Stateless bool     `json:"Stateless,omitempty"` // Stateless is set while it has no state to vote with.
+	Process   string   `json:"Process,omitempty"`   // Process tells the member from a copy of it. Earlier releases do not send it.
 }
 
 func (m *Member) introduction() introduction {
@@ -39,7 +40,7 @@ func (m *Member) introduction() introduction {
 		system = m.Store.Load().SystemIdentifier
 	}
 	return introduction{Name: m.Name, Listed: m.Members, Agreed: m.agreedMembers(), System: system, Leader: m.knownLeader(),
-		Applied: m.raft().AppliedIndex(), Last: m.position(), Term: m.term(), Stateless: m.stateless.Load()}
+		Applied: m.raft().AppliedIndex(), Last: m.position(), Term: m.term(), Stateless: m.stateless.Load(), Process: m.process}
 }
 
 // checkJoinable returns the reason why the process that sent i cannot become the member called name of
@@ -128,7 +129,9 @@ func (m *Member) fetchIntroductions(ctx context.Context, among roster) map[strin
 func (m *Member) survey(ctx context.Context, starting bool) map[string]introduction {
 	own := m.introduction()
 	elsewhere := maps.Clone(own.Agreed)
-	maps.DeleteFunc(elsewhere, func(name, address string) bool { return m.Members[name] == address })
+	maps.DeleteFunc(elsewhere, func(name, address string) bool {
+		return m.Members[name] == address && (name != m.Name || m.isReachedAt(address))
+	})
 	var atAgreed map[string]introduction
 	var group sync.WaitGroup
 	group.Go(func() {
@@ -139,18 +142,24 @@ func (m *Member) survey(ctx context.Context, starting bool) map[string]introduct
 	atListed := m.fetchIntroductions(ctx, m.Members)
 	group.Wait()
 
+	if c, answered := atAgreed[m.Name]; answered && len(own.Agreed) == 1 && c.Process != m.process {
+		delete(atAgreed, m.Name) // The copy of a single member is a fleet of its own.
+	} else if answered {
+		m.noteOwnAddress(own, c)
+	}
 	all := maps.Clone(atListed)
 	maps.Copy(all, atAgreed)
+	delete(all, m.Name)
 	own = m.introduction()
 	mayBeLeftOut := starting && own.Leader == "" && own.identity() == 0 && len(own.Agreed) > 1
 	if later := findSuccessor(own, all); later > 0 || (mayBeLeftOut && isLeftOut(m.Name, own.Agreed, all)) {
 		m.giveUpState(later)
 		return atListed
 	}
-	moved := findMoved(own, atAgreed, atListed)
-	m.moved.Store(&moved)
+	seen := sightings{findMoved(own, atAgreed, atListed), findExpecting(own, atAgreed, atListed)}
+	m.sightings.Store(&seen)
 	if r := m.leadership.Load(); r != nil {
-		r.commitAddresses(ctx, moved)
+		r.commitAddresses(ctx, own, seen)
 	}
 	return atListed
 }
@@ -165,9 +174,10 @@ func (m *Member) findFleet(ctx context.Context, surveyed func()) {
 		if r := m.leadership.Load(); r != nil || m.hasLease() {
 			lastLogged, since, starting = "", time.Now(), false
 			m.bestKnown.Store(nil)
-			if r == nil {
-				m.moved.Store(nil)
-			} else if agreed := m.agreedMembers(); m.isMovePending(agreed) || len(r.unreachableMembers(agreed)) > 0 {
+			switch agreed := m.agreedMembers(); {
+			case r == nil && !m.isDisplaced(agreed):
+				m.sightings.Store(nil)
+			case r == nil, m.isMovePending(agreed), len(r.unreachableMembers(agreed)) > 0:
 				m.survey(ctx, false)
 			}
 			continue
@@ -179,6 +189,9 @@ func (m *Member) findFleet(ctx context.Context, surveyed func()) {
 		advice, bootstrap := planJoin(m.Name, m.Members, m.agreedMembers(), others)
 		if m.stateless.Load() {
 			advice = cmp.Or(advice, m.updateBestPosition(ctx, others))
+		}
+		if m.isDisplaced(m.agreedMembers()) && !m.isCopy() && len(m.lastSightings().expecting) == 0 {
+			advice = cmp.Or(advice, m.displacedAdvice())
 		}
 		if bootstrap {
 			pause = 50 * time.Millisecond

@@ -3,6 +3,7 @@ package fleet
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
 	"net"
@@ -154,8 +155,12 @@ type Member struct {
 	bestKnown atomic.Pointer[position] // bestKnown is nil unless all other members answer.
 
 	successor   atomic.Pointer[successor] // successor is nil until the member has given up its state.
-	moved       atomic.Pointer[roster]    // moved has the members that answer at another address than the agreed one.
 	lostContact atomic.Pointer[time.Time] // lostContact is Raft's last contact with a leader that this member has given up.
+
+	process    string                    // process is a random name for this process.
+	sightings  atomic.Pointer[sightings] // sightings is nil while the agreed addresses are known to work.
+	reachedAt  atomic.Pointer[string]    // reachedAt is the last agreed address that has led to this process, or nil.
+	originalAt atomic.Pointer[string]    // originalAt is where another process was found to be this member, or nil.
 
 	addressError   atomic.Pointer[string] // addressError is Info.AddressError.
 	refusesClients atomic.Bool            // refusesClients is set by RefuseAddress.
@@ -195,6 +200,9 @@ func (m *Member) info() Info {
 	if p, found := m.stateFileProblem(); found {
 		i.Problems = append(slices.Clip(i.Problems), p)
 	}
+	if p, found := m.copyProblem(); found {
+		i.Problems = append(slices.Clip(i.Problems), p)
+	}
 	return i
 }
 
@@ -218,7 +226,7 @@ func Open(c Config, d Deps) (*Member, error) {
 
 // Prepare is like Open for a member whose old process still runs. The caller must then call ResumeFrom or Close.
 func Prepare(c Config, d Deps) (_ *Member, err error) {
-	m := &Member{Config: c.withDefaults(), Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1)}
+	m := &Member{Config: c.withDefaults(), Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1), process: rand.Text()}
 	m.records = &recordFSM{changed: m.noteSaved, settingsChanged: d.SettingsChanged, record: cluster.Record{Primary: cluster.NoNode}}
 	m.tls, err = newTLSConfig(c.Secret)
 	m.Topology.HidePrimary(leaseExpiredReason)

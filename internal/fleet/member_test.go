@@ -42,6 +42,8 @@ type testFleet struct {
 	lease   time.Duration // lease is the configured lease of members that are started later; 0 means 1 s.
 	hold    atomic.Bool   // hold makes the engine publish snapshots that hold writes.
 
+	listen    string        // listen is Config.Listen.
+	host      string        // host is appended to the members' names in the network.
 	failovers chan struct{} // failovers has one slot, and asks the leader's engine for a failover.
 }
 
@@ -107,7 +109,7 @@ func (r *testFleet) startWith(name string, open func(Config, Deps) (*Member, err
 		log = hclog.New(&hclog.LoggerOptions{Name: name, Level: hclog.Info, TimeFormat: "05.000"})
 	}
 	u := &testMember{topology: cluster.NewTopology(r.nodes, time.Now()), done: make(chan struct{}), quiesced: make(chan struct{})}
-	u.Member, err = open(Config{network: memoryHost{r.network, name}, Name: name, Members: r.members,
+	u.Member, err = open(Config{network: memoryHost{r.network, name + r.host}, Name: name, Members: r.members, Listen: r.listen,
 		Secret: "the secret of a test", Dir: filepath.Join(r.dir, name, "fleet"),
 		Lease: cmp.Or(r.lease, time.Second), Witness: name == r.witness},
 		Deps{Topology: u.topology, Store: store, Log: log, Address: address, Events: cluster.NewSharedEvents(10, cluster.Source{Member: name, StartedAt: time.Now().UnixNano()}),

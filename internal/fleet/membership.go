@@ -70,6 +70,13 @@ func (m *Member) Add(ctx context.Context, name, address string, progress func(st
 	if r == nil {
 		return errNotLeader
 	}
+	if name != m.Name && m.isDisplaced(m.agreedMembers()) {
+		m.survey(ctx, false) // It commits the leader's own address, at which the new member will look for it.
+		if m.isDisplaced(m.agreedMembers()) {
+			return &Error{fmt.Sprintf("the leader %s is not at its agreed address", m.Name), sqlstate.NotInPrerequisiteState,
+				fmt.Sprintf("Run ADD MEMBER %s '%s' first.", m.Name, m.Members[m.Name])}
+		}
+	}
 	r.changingMembers.Lock()
 	defer r.changingMembers.Unlock()
 	now := m.agreedMembers()

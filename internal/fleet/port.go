@@ -31,6 +31,8 @@ const (
 
 const handshakeTimeout = 3 * time.Second
 
+var errNotExpected = errors.New("that member does not expect this one at its address in fleet.members")
+
 // port accepts connections from the other members and dials them. It implements raft.StreamLayer.
 type port struct {
 	network  network
@@ -100,6 +102,9 @@ func (p *port) handshake(ctx context.Context, conn net.Conn) (net.Conn, connKind
 }
 
 func (p *port) dial(ctx context.Context, address string, kind connKind) (net.Conn, error) {
+	if address == "" {
+		return nil, errNotExpected
+	}
 	conn, err := p.dialTLS(ctx, address)
 	if !errors.Is(err, errWrongSecret) {
 		p.wrongKeys.Delete(address)

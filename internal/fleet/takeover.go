@@ -72,6 +72,9 @@ func (m *Member) ResumeFrom(s TakeoverState) error {
 	}
 	m.replaced.Store(false)
 	m.resumesLead.Store(s.Leads)
+	if s.Leads { // resumeLead cannot wait for a survey.
+		m.reachedAt.Store(new(m.agreedMembers()[m.Name]))
+	}
 	m.addressUntil.Store(int64(m.fromBoot(s.AddressUntil)))
 	m.mu.Lock()
 	for _, id := range s.FormerPrimaries {

@@ -13,6 +13,7 @@ import (
 //   - No message passes between fleets of different identities (identity.go).
 //   - A request goes to a member's current address, and only that member's answer counts (addresses.go).
 //   - A member that has lost its state takes part in elections only as mayElect allows (voting.go).
+//   - A copy of a member sends no request and gets no vote (copies.go).
 //   - A leader whose disk has stalled sends no heartbeats.
 type guardedTransport struct {
 	*raft.NetworkTransport
@@ -101,6 +102,9 @@ func (t *guardedTransport) deliver(ctx context.Context, command any) {
 
 // call runs send with the address of a member, and checks the header and the term of the response.
 func (t *guardedTransport) call(id raft.ServerID, agreed raft.ServerAddress, term uint64, header *raft.RPCHeader, answered *uint64, send func(raft.ServerAddress) error) error {
+	if t.member.raft() == nil { // Raft has only just started.
+		return errMemberUnreachable
+	}
 	to := raft.ServerAddress(t.member.locate(string(id), string(agreed)))
 	if to == t.LocalAddr() { // A leader that received its own request would step down.
 		return errOtherMember

@@ -37,6 +37,9 @@ func (m *Member) position() (last position) {
 
 // mayElect reports whether this member may support a candidate, which may be itself.
 func (m *Member) mayElect(candidate position) bool {
+	if m.isCopy() {
+		return false
+	}
 	if !m.stateless.Load() {
 		return true
 	}
