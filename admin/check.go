@@ -85,6 +85,7 @@ func newChecker(d Deps) *checker { return &checker{Deps: d, snap: d.Topology.Cur
 // promotion and recovery. Otherwise it uses the results of the last examination.
 func (c *checker) checkAll(ctx context.Context, examine bool) error {
 	c.checkPorts()
+	c.checkRestart()
 	hasLeader := c.checkMembers()
 	var leader leaderFacts
 	if hasLeader {

@@ -28,6 +28,7 @@ type memberFinding struct {
 func ownFindings(ctx context.Context, d Deps) (all []memberFinding, _ error) {
 	c := newChecker(d)
 	c.checkPorts()
+	c.checkRestart()
 	_, err := c.checkOutcomes(ctx, false)
 	c.checkClients()
 	c.checkCache()

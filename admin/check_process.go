@@ -22,6 +22,12 @@ func (c *checker) checkFiles(ctx context.Context) {
 	}
 }
 
+func (c *checker) checkRestart() {
+	if c.OverdueRestart != nil {
+		c.addProblems("restart", c.OverdueRestart())
+	}
+}
+
 func (c *checker) checkPorts() {
 	if c.Ports == nil {
 		return

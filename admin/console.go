@@ -105,7 +105,8 @@ type Deps struct {
 	Ports    func() []report.Port                   // Ports lists the addresses that pgherd listens on.
 	Problems func(context.Context) []report.Finding // Problems runs this process's self-checks.
 	// Certificates lists the certificate files that were refused, and the certificates that expire soon.
-	Certificates func() []report.CertificateWarning
+	Certificates   func() []report.CertificateWarning
+	OverdueRestart func() []report.Finding // OverdueRestart reports that this process should have been replaced.
 	// WALFailure returns the reason why the WAL store is not storing WAL, or "".
 	WALFailure func() string
 

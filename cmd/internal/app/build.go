@@ -24,6 +24,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
 	"github.com/pgherd/pgherd/server"
 )
@@ -176,6 +177,7 @@ func (a *App) buildConsoles(cfg *config.Config) {
 	first := &all[0]
 	first.Admins, first.StatsUsers = cfg.Console.AdminUsers, cfg.Console.StatsUsers
 	first.Senders, first.WALFailure, first.Problems = a.walService.Senders, a.walService.Failure, a.walService.CheckLogins
+	first.OverdueRestart = func() []report.Finding { return a.successors.OverdueRestart() } // They are built later.
 	if a.fleet != nil {
 		a.fleet.ExtendConsole(first)
 	}

@@ -5,6 +5,9 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/cmd/internal/app/authfiles"
 	"github.com/pgherd/pgherd/cmd/internal/app/succession"
@@ -21,10 +24,8 @@ func Serve(ctx context.Context, cfg *config.Config, o Options, takeover bool, ha
 			return err
 		}
 	}
-	if f := cfg.Fleet; f.Name != "" {
-		if err := fleet.AwaitName(ctx, fleet.Config{Name: f.Name, Members: f.Members, Listen: f.Listen}, o.Log); err != nil {
-			return err
-		}
+	if err := awaitOwnName(ctx, cfg, takeover, o.Log); err != nil {
+		return err
 	}
 	if takeover {
 		if o.predecessor, err = succession.FindPredecessor(ctx, cfg.StateDir, o.Version, cfg.Fleet.Name, o.Log); err != nil {
@@ -42,7 +43,29 @@ func Serve(ctx context.Context, cfg *config.Config, o Options, takeover bool, ha
 	if err := o.predecessor.TakeControl(a.process()); err != nil {
 		return err
 	}
-	return a.RunWithHangups(ctx, hangups)
+	if err := a.RunWithHangups(ctx, hangups); err != nil {
+		return err
+	}
+	a.logNotifyError(a.manager.Finished())
+	return nil
+}
+
+// takeoverNameTimeout limits the wait for a member's host name while the old process serves. A service manager
+// would end both processes if the start took too long.
+const takeoverNameTimeout = 10 * time.Second
+
+// awaitOwnName waits until the host name of a fleet member resolves.
+func awaitOwnName(ctx context.Context, cfg *config.Config, takeover bool, log hclog.Logger) error {
+	f := cfg.Fleet
+	if f.Name == "" {
+		return nil
+	}
+	if takeover && succession.HasPredecessor(cfg.StateDir) {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, takeoverNameTimeout)
+		defer cancel()
+	}
+	return fleet.AwaitName(ctx, fleet.Config{Name: f.Name, Members: f.Members, Listen: f.Listen}, log)
 }
 
 // RunWithHangups runs a and reloads its configuration with each SIGHUP.

@@ -24,6 +24,8 @@ type Successors struct {
 	links     []*processLink  // links has the connections of successors that wait for this process to exit.
 	receivers sync.WaitGroup
 
+	lastRefusal atomic.Pointer[string] // lastRefusal is nil until a takeover has been refused.
+
 	releasing atomic.Bool // releasing is set once a new process may serve clients.
 	control   sync.Mutex  // control guards next, and is held while control passes to it.
 	next      *Successor
@@ -76,7 +78,9 @@ func (s *Successors) accept(ctx context.Context, port *takeoverPort, own Resourc
 		timer := time.AfterFunc(greetingTimeout, func() { _ = link.Close() })
 		var m message
 		err = link.Receive(&m)
-		if timer.Stop() && err == nil && m.Greeting != nil && s.handleTakeover(ctx, link, m.Greeting, own) {
+		if greeted := timer.Stop() && err == nil && m.Greeting != nil; !greeted {
+			_ = link.Close()
+		} else if s.handleTakeover(ctx, link, m.Greeting, own) {
 			return
 		}
 	}
@@ -90,6 +94,7 @@ const greetingTimeout = 10 * time.Second
 func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *greeting, own Resources) bool {
 	e := takeoverState{Obeys: true, Siblings: true, PID: os.Getpid(), Version: s.self.Version}
 	if e.Refused = s.refusal(to, own); e.Refused != "" {
+		s.lastRefusal.Store(&e.Refused)
 		_ = link.Send(message{Estate: &e})
 		_ = link.Close()
 		return false

@@ -2,6 +2,7 @@
 package systemd
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -15,20 +16,36 @@ import (
 // nothing.
 type Notifier struct {
 	socket   string
+	pidFile  string       // pidFile tells the unit's wrapper, packaging/systemd/keeper, which process serves.
 	detached *atomic.Bool // detached is set by Detach.
 }
 
-// FromEnv reads NOTIFY_SOCKET and removes it from the environment, so that child
+// FromEnv reads NOTIFY_SOCKET and KEEPER_PID_FILE and removes them from the environment, so that child
 // processes, including PostgreSQL servers, cannot send notifications for pgherd.
 func FromEnv() (Notifier, error) {
 	socket := os.Getenv("NOTIFY_SOCKET") // A leading @ means an abstract socket, as in package net.
-	return Notifier{socket, new(atomic.Bool)}, os.Unsetenv("NOTIFY_SOCKET")
+	n := Notifier{socket, os.Getenv("KEEPER_PID_FILE"), new(atomic.Bool)}
+	return n, errors.Join(os.Unsetenv("NOTIFY_SOCKET"), os.Unsetenv("KEEPER_PID_FILE"))
 }
 
 // Ready reports that pgherd is serving clients. It is called at startup and after a reload.
 func (n Notifier) Ready(status string) error {
-	return n.send("READY=1", "STATUS="+oneLine(status))
+	var err error
+	if n.ownsPIDFile() {
+		err = os.WriteFile(n.pidFile, fmt.Appendln(nil, os.Getpid()), 0o644)
+	}
+	return errors.Join(err, n.send("READY=1", "STATUS="+oneLine(status)))
 }
+
+// Finished reports that pgherd exits normally, so that it is not started again.
+func (n Notifier) Finished() error {
+	if !n.ownsPIDFile() {
+		return nil
+	}
+	return os.RemoveAll(n.pidFile)
+}
+
+func (n Notifier) ownsPIDFile() bool { return n.pidFile != "" && !n.detached.Load() }
 
 // Reloading reports that a reload has begun. A call to Ready must follow.
 func (n Notifier) Reloading() error {

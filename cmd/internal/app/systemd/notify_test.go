@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -28,6 +29,8 @@ func TestServiceManager(t *testing.T) {
 		return string(b[:n])
 	}
 	t.Setenv("NOTIFY_SOCKET", path)
+	pidFile := filepath.Join(t.TempDir(), "pid")
+	t.Setenv("KEEPER_PID_FILE", pidFile)
 	m, err := FromEnv()
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +51,16 @@ func TestServiceManager(t *testing.T) {
 		}
 		if got := receive(); !strings.HasPrefix(got, c.want) {
 			t.Errorf("received %q, want %q", got, c.want)
+		}
+	}
+	if text, err := os.ReadFile(pidFile); string(text) != fmt.Sprintln(os.Getpid()) {
+		t.Errorf("the PID file has %q: %v", text, err)
+	}
+	for _, detached := range []bool{true, false} { // After a takeover, the file is the successor's.
+		m.detached.Store(detached)
+		err := m.Finished()
+		if _, missing := os.Stat(pidFile); err != nil || (missing == nil) != detached {
+			t.Errorf("detached %v: Finished returns %v, and Stat %v", detached, err, missing)
 		}
 	}
 	if err := (Notifier{}).Ready(""); err != nil {
