@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgx/v5"
@@ -32,6 +33,7 @@ type Instance interface {
 	Host() host.Host
 	Start(ctx context.Context) error
 	Stop(ctx context.Context, mode host.StopMode) error
+	StopWrites(ctx context.Context, grace time.Duration) (host.StopResult, error)
 	Running() (bool, error)
 	AwaitExit(ctx context.Context) (running bool, err error)
 	DiskWork(ctx context.Context) string

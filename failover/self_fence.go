@@ -44,8 +44,12 @@ func (f *SelfFence) Run(ctx context.Context) {
 	for sleep.For(ctx, selfFenceInterval) {
 		f.step(ctx, time.Now())
 	}
-	// A server that no pgherd watches starts as usual, and so does one that a switchover has made a standby.
-	unwatched := !f.hold.Held && !f.HostStops()
+	f.leave()
+}
+
+// leave lets the server start without pgherd if it is known to be the primary, or a switchover has made it a standby.
+func (f *SelfFence) leave() {
+	unwatched := f.own.Confirmed && !f.hold.Held && !f.HostStops()
 	if f.hold != (hold{}) && (unwatched || f.isStandbyOnDisk()) {
 		f.hold = hold{}
 		f.save()
@@ -76,13 +80,11 @@ func (f *SelfFence) step(ctx context.Context, now time.Time) {
 	}
 	m.held.Store(f.hold.Held)
 	f.save()
-	switch a := (decide.Action{Node: f.own.Node, To: cluster.NoNode}); order {
+	switch order {
 	case decide.StopOwn:
-		a.Kind = decide.Fence
-		f.execute(ctx, a, "stopped the primary on this host, because it may have been replaced")
+		f.execute(ctx, decide.Action{Kind: decide.Fence, Spare: decide.SelfFenceGrace}, f.stop)
 	case decide.StartOwn:
-		a.Kind, a.Role, a.History = decide.Launch, cluster.Primary, v.Record.HighWaterMark
-		f.execute(ctx, a, "started the primary on this host, because no standby has been promoted")
+		f.execute(ctx, decide.Action{Kind: decide.Launch, Role: cluster.Primary, History: v.Record.HighWaterMark}, f.start)
 	}
 }
 
@@ -116,20 +118,34 @@ func (f *SelfFence) findPrimary(v decide.MemberView) *monitor {
 	return nil
 }
 
-// execute runs an action, for which the member needs no authority from the fleet.
-func (f *SelfFence) execute(ctx context.Context, a decide.Action, done string) {
-	r := f.Engine.runner
-	ctx, cancel := context.WithTimeout(ctx, r.actionTimeout(a))
+func (f *SelfFence) stop(ctx context.Context, i Instance, a decide.Action) (done string, err error) {
+	result, err := i.StopWrites(ctx, decide.SelfFenceGrace)
+	if err == nil && result == host.NotRunning {
+		err = f.Engine.runner.checkStopped(ctx, a.Node)
+	}
+	if err == nil {
+		f.own = f.own.Stopped(time.Now())
+	}
+	done = "stopped the primary on this host, because it may have been replaced"
+	if result == host.Killed {
+		done += "; its sessions did not end in time, so it was killed, which empties its unlogged tables"
+	}
+	return done, err
+}
+
+func (f *SelfFence) start(ctx context.Context, i Instance, a decide.Action) (done string, err error) {
+	return "started the primary on this host, because no standby has been promoted", f.Engine.runner.launch(ctx, i, a)
+}
+
+// execute runs an action on the guarded node, for which the member needs no authority from the fleet.
+func (f *SelfFence) execute(ctx context.Context, a decide.Action, run func(context.Context, Instance, decide.Action) (string, error)) {
+	a.Node, a.To = f.own.Node, cluster.NoNode
+	ctx, cancel := context.WithTimeout(ctx, f.Engine.runner.actionTimeout(a))
 	defer cancel()
-	i, err := r.instances(a.Node)
-	switch {
-	case err != nil:
-	case a.Kind == decide.Launch:
-		err = r.launch(ctx, i, a)
-	default:
-		if err = i.Stop(ctx, host.Immediate); err == nil {
-			err = r.checkStopped(ctx, a.Node)
-		}
+	var done string
+	i, err := f.Engine.runner.instances(a.Node)
+	if err == nil {
+		done, err = run(ctx, i, a)
 	}
 	if !f.failed("self_fence could not stop or start the primary on this host", err) {
 		f.Engine.log.Warn("self_fence "+done, "node", a.Node)

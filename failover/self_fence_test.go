@@ -22,34 +22,54 @@ func TestHoldFromEarlierBoot(t *testing.T) {
 	}
 }
 
-// TestSelfFenceStopsAndIsUndone checks that a member without proof stops its real primary, and that the leader
+// TestHoldOutlivesMember checks that a member that exits releases only a server that is known to be the primary.
+func TestHoldOutlivesMember(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 0)
+	for _, c := range []struct{ confirmed, held, hostStops, kept bool }{
+		{confirmed: true}, {kept: true}, {confirmed: true, held: true, kept: true}, {confirmed: true, hostStops: true, kept: true},
+	} {
+		f := SelfFence{Engine: r.engine, StateDir: t.TempDir(), HostStops: func() bool { return c.hostStops },
+			own: decide.OwnPrimary{Confirmed: c.confirmed}, hold: hold{Address: "a:1", Held: c.held}}
+		f.save()
+		f.leave()
+		if kept := readHold(f.StateDir) != (hold{}); kept != c.kept {
+			t.Errorf("%+v: kept is %v", c, kept)
+		}
+	}
+}
+
+// TestSelfFenceStopsAndIsUndone checks that a member without proof stops its real primary cleanly, and that the leader
 // starts it again although auto_recover is off.
 func TestSelfFenceStopsAndIsUndone(t *testing.T) {
 	t.Parallel()
 	r := newRigOn(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())),
 		func(c *decide.Config) { c.SelfFence = true })
-	leased, now := false, time.Now()
+	leased, now := false, time.Now().Add(-time.Minute)
 	f := SelfFence{Engine: r.engine, StateDir: t.TempDir(), Leased: func() bool { return leased },
 		Record: func() cluster.Record {
 			return cluster.Record{Epoch: 1, SystemIdentifier: r.topology.Current().SystemID}
 		}}
 	step := func() hold {
-		now = now.Add(time.Second)
+		if now = now.Add(time.Second); now.After(time.Now()) {
+			now = time.Now()
+		}
 		f.step(t.Context(), now)
 		return readHold(f.StateDir)
+	}
+	if _, err := r.pg.Conn(0).Exec(t.Context(), "CREATE UNLOGGED TABLE carts AS SELECT 1"); err != nil {
+		t.Fatal(err)
 	}
 	started := r.topology.Current().Nodes[0].Started
 	r.pg.Kill(1)
 	pgtest.Await(t, time.Minute, "the stop", func() bool { return step().Held })
-	// The stop also kills a server that the leader starts while it runs, so only a later probe counts.
-	stopped := time.Now()
-	pgtest.Await(t, time.Minute, "an answer after the stop", func() bool {
-		probe := f.view().Reports[0]
-		return probe.Outcome == decide.Alive && probe.Began.After(stopped)
-	})
 	r.await("the start", func(s *cluster.Snapshot) bool {
 		return s.WritableNode() == 0 && s.Nodes[0].Started.Differs(started)
 	})
+	step() // The member has no proof yet, but must leave the new server alone.
+	if tag, err := r.pg.Conn(0).Exec(t.Context(), "SELECT * FROM carts"); err != nil || tag.RowsAffected() != 1 {
+		t.Errorf("the unlogged table has %d rows: %v", tag.RowsAffected(), err)
+	}
 	leased = true
 	if h := step(); h.Held || h.Address != r.pg.Node(0).Address() {
 		t.Errorf("the file has %+v", h)

@@ -3,6 +3,7 @@ package decide
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -42,6 +43,7 @@ func (f *fleetModel) guard(m *member) {
 		m.own = nil
 	case StopOwn:
 		f.nodes[m.id].running = false
+		*m.own = m.own.Stopped(f.now)
 	case StartOwn:
 		if int(f.store.Primary) != m.id {
 			f.fail("node %d starts itself, but node %d has replaced it", m.id, f.store.Primary)
@@ -110,6 +112,51 @@ func TestSelfFenceSparesOtherClusters(t *testing.T) {
 			Reports: []Report{{Outcome: Alive, Role: cluster.Primary, SystemID: system}}}
 		if _, got := (OwnPrimary{}).Step(v, epochStart); got != want {
 			t.Errorf("system %s: order %d, want %d", system, got, want)
+		}
+	}
+}
+
+// TestSelfFenceAfterItsStop checks what a member without a lease does with a probe that shows a running server.
+func TestSelfFenceAfterItsStop(t *testing.T) {
+	t.Parallel()
+	c := DefaultConfig(cluster.Node{Access: cluster.AccessSSH}, cluster.Node{ID: 1})
+	c.SelfFence = true
+	stopped := epochStart.Add(SelfFenceDelay)
+	for name, test := range map[string]struct {
+		probeIsOld bool
+		other      Report
+		stopAfter  time.Duration // stopAfter is 0 for never.
+	}{
+		"the probe is older than the stop":  {probeIsOld: true, other: Report{Timeline: 2}},
+		"the leader may have started it":    {stopAfter: SelfFenceDelay},
+		"it was started, but is superseded": {other: Report{Timeline: 2}, stopAfter: time.Second},
+	} {
+		v := MemberView{Config: &c, Record: cluster.Record{Epoch: 1}, Reports: []Report{{Outcome: Alive, Timeline: 1}, {}}}
+		own, order, now := OwnPrimary{}, KeepOwn, epochStart.Add(-time.Second)
+		stepUntilOrder := func(began func() time.Time) {
+			for order = KeepOwn; order == KeepOwn && now.Before(stopped.Add(time.Minute)); {
+				now = now.Add(time.Second)
+				v.Reports[0].Began = began()
+				own, order = own.Step(v, now)
+			}
+		}
+		if stepUntilOrder(func() time.Time { return now }); order != StopOwn || now != stopped {
+			t.Fatalf("%s: order %d after %v", name, order, now.Sub(epochStart))
+		}
+		own, v.Reports[1] = own.Stopped(now), test.other
+		stepUntilOrder(func() time.Time {
+			if test.probeIsOld {
+				return stopped.Add(-time.Millisecond)
+			}
+			return now
+		})
+		if (order == StopOwn) != (test.stopAfter > 0) || (order == StopOwn && now.Sub(stopped) != test.stopAfter) {
+			t.Errorf("%s: order %d after %v", name, order, now.Sub(stopped))
+		}
+		if v.Leased = true; test.probeIsOld {
+			if own, _ = own.Step(v, now); !own.Held {
+				t.Errorf("%s: the leader is no longer told to start the server", name)
+			}
 		}
 	}
 }

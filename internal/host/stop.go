@@ -78,7 +78,7 @@ func (i *Instance) forceStop(ctx context.Context) error {
 	if errors.Is(shutdownErr, cluster.ErrHostUnreachable) {
 		return shutdownErr // Every further attempt would wait for the same timeout.
 	}
-	i.abortUnit(ctx, p.postmaster)
+	i.abortUnit(ctx, p.postmaster, abortUnitTimeout)
 	if p.pid != 0 {
 		shutdownCtx, cancel := context.WithTimeout(ctx, immediateStopTimeout)
 		defer cancel()
@@ -94,8 +94,8 @@ func (i *Instance) forceStop(ctx context.Context) error {
 const abortUnitTimeout = time.Second
 
 // abortUnit keeps systemd from restarting the server. It ignores errors, because stopping the server matters more.
-func (i *Instance) abortUnit(ctx context.Context, p postmaster) {
-	limited, cancel := context.WithTimeout(ctx, abortUnitTimeout)
+func (i *Instance) abortUnit(ctx context.Context, p postmaster, timeout time.Duration) {
+	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var u unit
 	if last := i.lastRun.Load(); last != nil && last.unit.hasServer && (p.pid == 0 || p == last.postmaster) {
