@@ -30,13 +30,18 @@ DATA = f"/var/lib/postgresql/{MAJOR}/main"
 
 # The hosts have the packages' files already and no mirror, so their apt only configures the packages.
 APT = f"""#!/bin/sh -e
+cd /root/package
 for package; do
-    case $package in
-    ./pgherd_*.deb)
-        cp -a /root/package/usr /
-        install -D -m 640 /root/package/packaged.yaml /etc/pgherd/pgherd.yaml
-        sh /root/package/postinstall.sh ;;
-    postgresql-{MAJOR}) [ -d {DATA} ] || pg_createcluster {MAJOR} main --start ;;
+    case $1:$package in
+    install:./pgherd_*.deb)
+        cp -a --remove-destination usr /
+        [ -e /etc/pgherd/pgherd.yaml ] || install -D -m 640 packaged.yaml /etc/pgherd/pgherd.yaml
+        sh postinstall.sh ;;
+    install:postgresql-{MAJOR}) [ -d {DATA} ] || pg_createcluster {MAJOR} main --start ;;
+    remove:pgherd | purge:pgherd)
+        sh preremove.sh remove
+        find usr -type f -printf '/%p\\n' | xargs rm -f
+        sh postremove.sh "$1" ;;
     esac
 done
 """
@@ -103,10 +108,14 @@ def isolate(pgherd: str) -> None:
           ip link set lo up
           ip link add switch address 02:aa:00:00:00:01 up type bridge
           ip address add 10.0.0.1/24 dev switch""")
+    build_package(pgherd)
+
+
+def build_package(pgherd: str) -> None:
     package = LAB / "home/package"  # All hosts share root's home directory, which stands for copying files between them.
     subprocess.run([str(SOURCE / "scripts/install.sh"), os.path.abspath(pgherd), str(package), "/usr"], check=True)
-    for name in "packaging/postinstall.sh", "cmd/pgherd/packaged.yaml":
-        shutil.copy(SOURCE / name, package)
+    for file in *SOURCE.glob("packaging/p*.sh"), SOURCE / "cmd/pgherd/packaged.yaml":
+        shutil.copy(file, package)
 
 
 class Host:
@@ -141,11 +150,14 @@ class Host:
         self.container.wait()
         sh(f"ip netns delete {self.name}; rm -rf /run/systemd/nspawn/*/{self.name}")
 
-    def reboot(self) -> None:
+    def shut_down(self, command: str = "systemctl poweroff") -> None:
         with contextlib.suppress(RuntimeError):  # The shutdown may end the command itself.
-            self.run("systemctl poweroff")
-        self.container.wait(120)
+            self.run(command)
+        self.container.wait(180)
         self.power_off()
+
+    def reboot(self) -> None:
+        self.shut_down()
         self.power_on()
 
     def plug(self, connected: bool) -> None:
@@ -190,7 +202,7 @@ def manual_steps(page: str, heading: str) -> list[tuple[list[int], str]]:
 
 def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
     for numbers, script in steps:
-        if "pgpool" in script:
+        if "-p 9999" in script:
             wait_for("the fleet to form", primary, 45)
         for number in numbers:
             output = hosts[number].run(script, typed=f"{PASSWORD}\n" * 4)
@@ -221,10 +233,10 @@ def console(command: str, member: int = 10) -> str:
 
 
 def primary(member: int = 10) -> int:
-    node = console("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'", member)
-    if not node:
+    address = console("SELECT hostname FROM pool_nodes WHERE role = 'primary' AND status = 'up'", member)
+    if not address:
         raise RuntimeError(f"the member on host {member} knows no primary")
-    return NODES[int(node)]
+    return int(address.rpartition(".")[2])
 
 
 def leader() -> int:
@@ -248,11 +260,11 @@ def print_logs(hosts: dict[int, Host]) -> None:
             print(host.run("journalctl --unit pgherd --output cat | grep ^2 | grep -v command= | tail -60"))
 
 
-def await_health(nodes: int = len(NODES)) -> None:
+def await_health(nodes: int = len(NODES), member: int = 10) -> None:
     def healthy() -> bool:
-        if console("SELECT count(*) FROM pool_nodes WHERE status = 'up'") != str(nodes):
-            raise RuntimeError(console("SHOW POOL_HEALTH"))
-        rows = console("CHECK")
+        if console("SELECT count(*) FROM pool_nodes WHERE status = 'up'", member) != str(nodes):
+            raise RuntimeError(console("SHOW POOL_HEALTH", member))
+        rows = console("CHECK", member)
         if any(row.split("|")[1] != "ok" for row in rows.splitlines()):
             raise RuntimeError(rows)
         return True

@@ -56,4 +56,7 @@ type Command struct {
 	Stderr func(line string) // Stderr, if not nil, gets each line as it arrives. Lines end with \n or \r.
 	// Privileged runs the command as root instead of as the owner, if pgherd is root.
 	Privileged bool
+
+	// stderrStart is a line of the standard error. What precedes it is used only if that line never comes.
+	stderrStart string
 }

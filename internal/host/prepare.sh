@@ -2,6 +2,7 @@
 # Prepares a database host for pgherd. Run it there as root, after PostgreSQL is installed.
 # It lets pgherd log in as the owner of the data directory, and lets that user start and stop
 # PostgreSQL's systemd units, and no others. It is safe to run it again.
+# With the argument "undo", it removes what it and the other members' scripts have added.
 set -eu
 
 owner=@OWNER@
@@ -11,6 +12,7 @@ units=@UNITS@
 rule=/etc/polkit-1/rules.d/50-pgherd.rules
 checker=/usr/local/sbin/pgherd-unit-allowed
 helper=/usr/local/sbin/pgherd-systemctl
+pam=$(readlink -m /etc/pam.d/sshd)
 PATH=$PATH:/usr/sbin:/sbin
 
 say() { echo "pgherd host: $*"; }
@@ -79,13 +81,49 @@ order_units() {
 			[Unit]
 			# In a shutdown of the host, the server runs until pgherd has switched over.
 			Before=pgherd.service
-			# With failover.self_fence, a primary does not start at boot, because it may have been replaced.
-			# pgherd starts it. To start it without pgherd, remove the first file.
-			ConditionPathExists=|!/var/lib/pgherd/%n.hold
-			ConditionPathExists=|/run/pgherd
+			[Service]
+			# With failover.self_fence, a primary starts only while pgherd runs, and so not at boot.
+			# Status 255 makes the start fail. A unit that systemd would then restart is skipped instead.
+			ExecCondition=+/bin/sh -c 'hold=/var/lib/pgherd/%n.hold; [ -e "\$hold" ] && [ ! -e /run/pgherd ] || exit 0; \\
+			    echo "<3>pgherd keeps this primary stopped, because it may have been replaced."; \\
+			    echo "<3>Start pgherd, or make sure that no other node is the primary and run:"; \\
+			    echo "<3>rm \$hold; systemctl start %n"; \\
+			    systemctl show --property=Restart %n | grep -q =no || exit 1; exit 255'
 		END
 	done
 	systemctl daemon-reload
+}
+
+# For five minutes before a scheduled shutdown, pam_nologin refuses all users but root. The switchover needs the
+# owner's login, so two rules skip that module for the owner. While the host boots, it still applies, because the
+# data directory may not be mounted yet.
+allow_login_before_shutdown() {
+	nologin='^account.*pam_nologin'
+	grep -qs "$nologin" "$pam" || return 0
+	if sed "/ # pgherd\$/d; /$nologin/q" "$pam" | grep -qE '^account.*\[[^]]*=[0-9]'; then # A new rule would shift the jump.
+		say "warning: $pam has jumps of its own; let $owner skip pam_nologin there, or a scheduled reboot gets no switchover"
+		return
+	fi
+	owners=$({ sed -n 's/.* user in \(.*\) # pgherd$/\1/p' "$pam" | tr : '\n' && echo "$owner"; } | sort -u | paste -sd:)
+	edit_pam -e "0,/$nologin/{/$nologin/i\\
+account [success=ignore default=1] pam_succeed_if.so quiet user in $owners # pgherd\\
+account [success=1 default=ignore] pam_exec.so quiet /bin/sh -c [! grep -qs booting /run/nologin] # pgherd
+}"
+	say "$owner may log in while a shutdown is scheduled"
+}
+edit_pam() { sed -i -e '/ # pgherd$/d' "$@" "$pam"; }
+
+undo() {
+	for hold in /var/lib/pgherd/*.service.hold; do
+		[ ! -e "$hold" ] || fail "$hold marks a primary that may have been replaced; stop pgherd, and if the file stays, remove it once you know that no other node is the primary"
+	done
+	keys=$(getent passwd "$owner" | cut -d: -f6)/.ssh/authorized_keys
+	[ ! -e "$keys" ] || runuser -u "$owner" -- sed -i '/^restrict .* pgherd$/d' "$keys"
+	[ ! -e "$pam" ] || edit_pam
+	grep -ls '^# Written by the script of "pgherd host"' /etc/systemd/system/*.d/pgherd.conf | xargs -r -d '\n' rm
+	rm -f $rule $checker $helper /etc/sudoers.d/pgherd
+	[ ! -d /run/systemd/system ] || systemctl daemon-reload
+	say "pgherd has no access to this host anymore"
 }
 
 allow_by_polkit() {
@@ -126,11 +164,13 @@ main() {
 	[ "$(id -u)" = 0 ] || fail "run this script as root"
 	getent passwd "$owner" >/dev/null || fail "the user $owner does not exist; install PostgreSQL first"
 	cd /
+	case $* in '') ;; undo) undo; return ;; *) fail 'the only possible argument is "undo"' ;; esac
 	authorize_key
 	[ -d /run/systemd/system ] || { say "this host does not run systemd, so it needs nothing else" && return; }
 	find_units
 	write_checker
 	order_units
+	allow_login_before_shutdown
 	# polkit 0.105, as in Debian 11 and Ubuntu 22.04, cannot tell units apart.
 	if [ -d "${rule%/*}" ] && pkaction --version 2>/dev/null | grep -qv ' 0\.105'; then
 		allow_by_polkit
@@ -142,4 +182,4 @@ main() {
 	say "$owner may start and stop $units"
 }
 
-main </dev/null
+main "$@" </dev/null

@@ -5,6 +5,7 @@
 # input goes to the program. After "run", the program gets no input, and end of input
 # means that the connection has closed, so the program is terminated. sshd has made
 # this script the leader of a process group.
+echo 'pgherd: logged in' >&2
 mode=
 while IFS= read -r line; do
 	case $line in

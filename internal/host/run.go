@@ -44,7 +44,7 @@ var errOutputTooLarge = fmt.Errorf("the command printed more than %d bytes", max
 // running 5 s later. It returns after the command has exited.
 func (l *localHost) Run(ctx context.Context, c Command) ([]byte, error) {
 	stdout := &program.Output{Limit: maxOutput, OnFull: func() error { return errOutputTooLarge }}
-	stderr := &lineWriter{emit: c.Stderr}
+	stderr := &lineWriter{emit: c.Stderr, start: c.stderrStart}
 	cmd := l.buildCommand(ctx, c)
 	cmd.Stdout, cmd.Stderr = stdout, stderr
 	err := program.Run(cmd, l.killAfter)
@@ -100,6 +100,7 @@ func exitError(ctx context.Context, c Command, err error, tail []string) error {
 // truncates a line at 4 KiB.
 type lineWriter struct {
 	emit    func(string)
+	start   string // start is Command.stderrStart until that line has come.
 	partial []byte
 	tail    []string
 }
@@ -122,10 +123,14 @@ func (l *lineWriter) flush() {
 	if line == "" {
 		return
 	}
+	if l.start != "" && strings.HasSuffix(line, l.start) { // A banner may lack its final newline.
+		l.start, l.tail = "", nil
+		return
+	}
 	if l.tail = append(l.tail, line); len(l.tail) > tailLines {
 		l.tail = l.tail[1:]
 	}
-	if l.emit != nil {
+	if l.emit != nil && l.start == "" {
 		l.emit(line)
 	}
 }

@@ -23,6 +23,9 @@ import (
 //go:embed remote.sh
 var remoteScript string
 
+// remoteStart is the line with which remote.sh separates a host's login banner from the command's messages.
+const remoteStart = "pgherd: logged in"
+
 // SSH specifies how the system's ssh reaches a node's host. The field names follow ssh_config.
 type SSH struct {
 	User           string // User must own the data directory.
@@ -98,7 +101,8 @@ func (r *Remote) run(ctx context.Context, c Command, disconnectDelay time.Durati
 	done, wg := make(chan struct{}), new(sync.WaitGroup)
 	wg.Go(func() { writeStdin(ctx, stdinWriter, head, c.Stdin, done) })
 	wg.Go(func() { disconnectLater(ctx, disconnect, disconnectDelay, done) })
-	out, err := r.local.Run(sshCtx, Command{Path: "ssh", Args: r.arguments("--", r.config.Host, commandLine(c)), Stdin: in, Stderr: c.Stderr})
+	out, err := r.local.Run(sshCtx, Command{Path: "ssh", Args: r.arguments("--", r.config.Host, commandLine(c)), Stdin: in, Stderr: c.Stderr,
+		stderrStart: remoteStart})
 	_ = in.Close() // Closing the read end unblocks the writer.
 	close(done)
 	wg.Wait()
@@ -142,11 +146,11 @@ func disconnectLater(ctx context.Context, disconnect context.CancelCauseFunc, af
 }
 
 // arguments returns the arguments for ssh. The configured options come first, because ssh uses the
-// first value of each option.
+// first value of each option. Below the log level INFO, ssh does not say why a host has refused a login.
 func (r *Remote) arguments(rest ...string) []string {
 	seconds := strconv.Itoa(int((r.config.ConnectTimeout + time.Second - 1) / time.Second))
 	options := append([]string{}, r.config.Options...)
-	options = append(options, "BatchMode=yes", "StrictHostKeyChecking=yes", "LogLevel=ERROR", "ConnectTimeout="+seconds,
+	options = append(options, "BatchMode=yes", "StrictHostKeyChecking=yes", "LogLevel=INFO", "ConnectTimeout="+seconds,
 		"ServerAliveInterval="+seconds, "ServerAliveCountMax=2", "ForwardAgent=no", "ForwardX11=no", "ClearAllForwardings=yes")
 	if r.config.KnownHostsFile != "" {
 		options = append(options, "UserKnownHostsFile="+quoteOption(r.config.KnownHostsFile))
@@ -265,7 +269,8 @@ func loginErrorf(format string, args ...any) error { return loginError{fmt.Error
 
 // connectionError turns ssh's own error message into an error that says how to fix the configuration.
 func (r *Remote) connectionError(stderr string) error {
-	knownHosts := cmp.Or(r.config.KnownHostsFile, "~/.ssh/known_hosts")
+	// An administrator who follows the hint has another home directory than pgherd's user.
+	knownHosts := cmp.Or(r.config.KnownHostsFile, filepath.Join(r.local.owner.home, ".ssh/known_hosts"))
 	switch {
 	case strings.Contains(stderr, "has changed and you have requested strict checking"):
 		return loginErrorf("ssh %s: the host key differs from the one in %s: if the host was reinstalled, replace the key "+
@@ -277,6 +282,16 @@ func (r *Remote) connectionError(stderr string) error {
 		return loginErrorf("ssh %s: the host accepted none of pgherd's keys: add the public key of %s to "+
 			"~/.ssh/authorized_keys of user %s on that host: %s",
 			r, cmp.Or(r.config.IdentityFile, "pgherd's user"), r.config.User, stderr)
+	case isAccountRefused(stderr):
+		return loginErrorf("ssh %s: the host has refused the login (if a shutdown is scheduled, run the script of pgherd host "+
+			"there again): %s", r, stderr)
 	}
-	return fmt.Errorf("ssh %s: %w: %s", r, cluster.ErrHostUnreachable, stderr)
+	return fmt.Errorf("ssh %s: %w: %s", r, cluster.ErrHostUnreachable, cmp.Or(stderr, "the connection was lost"))
+}
+
+// isAccountRefused reports whether sshd has closed the connection during the login, as it does if PAM refuses the
+// account. A proxy whose target is down closes it before sshd's greeting, and a host that boots is not up yet.
+func isAccountRefused(stderr string) bool {
+	return strings.Contains(stderr, "Connection closed by") && !strings.Contains(stderr, "exchange_identification") &&
+		!strings.Contains(stderr, "booting")
 }

@@ -35,8 +35,22 @@ func (i *Instance) CheckUnit(ctx context.Context) (UnitProblem, error) {
 	case err == nil && !allowed:
 		return UnitProblem{Hint: u.permissionHint(), Problem: "pgherd may not stop and start the systemd unit " + u.name +
 			", so a switchover, a restart or a recovery would leave the server outside it"}, nil
+	case err == nil && i.refusesScheduledLogin(ctx):
+		return UnitProblem{Hint: u.permissionHint(), Problem: "the host refuses pgherd's SSH login before a scheduled shutdown, " +
+			"so the primary would be replaced by a failover instead of a switchover"}, nil
 	}
 	return UnitProblem{}, err
+}
+
+// refusesScheduledLogin reports whether pgherd runs on the node's host too, and PAM lacks the exemption that
+// prepare.sh adds.
+func (i *Instance) refusesScheduledLogin(ctx context.Context) bool {
+	if _, remote := i.host.(*Remote); !remote {
+		return false
+	}
+	const script = `[ -d /run/pgherd ] && grep -qs '^account.*pam_nologin' /etc/pam.d/sshd && ! grep -q "^account.*pam_succeed_if.*$USER" /etc/pam.d/sshd`
+	_, err := i.host.Run(ctx, Command{Path: "sh", Args: []string{"-c", script}})
+	return err == nil
 }
 
 var accessDenied = regexp.MustCompile(`(?i)access denied|authentication|permission denied|^sudo:|^pgherd-systemctl:`)
