@@ -28,6 +28,7 @@ type Shape struct {
 	Settings    map[string]string // Settings are added to every node's postgresql.conf.
 	Included    bool              // Included puts the standby settings in a file that postgresql.conf includes.
 	Uneven      map[string]int    // Uneven lists settings that differ between nodes: node n gets 100 + n*value.
+	Old         bool              // Old starts from the template of an old cluster (old_template.go).
 	MinStandbys int               // MinStandbys is the number of standbys that the shape requires.
 }
 
@@ -43,6 +44,22 @@ const (
 // Managed returns the shape of a cluster that pgherd has been managing: node n is named node<n> and
 // uses the slot pgherd_<n>.
 func Managed() Shape { return Shape{Name: "managed", Standby: "node%d", Slot: "pgherd_%d"} }
+
+// Old returns the shape of a cluster that has run for years, and has been restored twice.
+func Old() Shape { return Shape{Name: "old", Standby: "node%d", Slot: "pgherd_%d", Old: true} }
+
+// DefaultTimers returns the shape of a cluster with PostgreSQL's defaults for the timers that the template shortens.
+func DefaultTimers() Shape {
+	return Shape{Name: "default-timers", Standby: "node%d", Slot: "pgherd_%d", Settings: map[string]string{"wal_retrieve_retry_interval": "5s"}}
+}
+
+// Timeline returns the timeline that a cluster of this shape has after the given number of promotions.
+func (s Shape) Timeline(promotions int) cluster.Timeline {
+	if s.Old {
+		return oldTimeline + cluster.Timeline(promotions)
+	}
+	return 1 + cluster.Timeline(promotions)
+}
 
 // defaults returns PostgreSQL's defaults for the settings that the template overrides.
 func defaults() map[string]string {
@@ -66,6 +83,8 @@ func Shapes() []Shape {
 		// This is the setup that pg_auto_failover produces.
 		{Name: "included", Standby: "standby_%d", Slot: "standby_%d", First: 1, Included: true},
 		{Name: "synchronous", MinStandbys: 2, Settings: map[string]string{"synchronous_standby_names": "ANY 1 (*)"}},
+		Old(),
+		DefaultTimers(),
 	}
 }
 

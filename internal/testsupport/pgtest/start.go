@@ -69,8 +69,12 @@ func Cluster(t testing.TB, standbys int, opts ...Option) *TestCluster {
 	c := &TestCluster{t: t, system: installed(t), Shape: *o.shape}
 	c.allocateNodes(standbys+1, o)
 	t.Cleanup(c.tearDown)
-	if o.newSystem {
+	if c.system.old = c.Shape.Old; o.newSystem {
 		c.makeOwnTemplate()
+	} else if c.system.old {
+		template, err := oldTemplate()
+		c.must(err)
+		c.system.template = template
 	}
 	for id := range c.nodes {
 		c.makeNode(cluster.NodeID(id), o)

@@ -28,6 +28,7 @@ type system struct {
 	bin       string
 	template  *fileTree
 	major     int
+	old       bool // old selects the template of an old cluster.
 }
 
 var errNoPostgreSQL = errors.New("PostgreSQL is missing; install the package postgresql")
@@ -85,6 +86,9 @@ func (s *system) findTemplate(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("could not parse PostgreSQL version %q: %w", number, err)
 	}
 	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-5", os.Getuid(), number))
+	if s.old {
+		path += "-old"
+	}
 	if exists, err := s.localHost.Exists(path); err != nil || exists {
 		return path, err
 	}
@@ -126,17 +130,23 @@ func (s *system) initialize(ctx context.Context, dir string) error {
 			"log_line_prefix":             "%m [%p] %q%u@%d ",
 		},
 	})
+	if err == nil && s.old {
+		err = s.age(ctx, dir)
+	}
 	if err != nil {
 		return err
 	}
-	_, err = s.localHost.Run(ctx, host.Command{
-		Path: filepath.Join(s.bin, "postgres"),
-		Args: []string{
-			"--single", "-D", dir, "--exit_on_error=on", "--wal_keep_size=0", "--wal_recycle=off", "postgres",
-		},
-		Stdin: strings.NewReader("CREATE DATABASE " + superuser.Database + "\n" +
-			"ALTER ROLE " + superuser.User + " PASSWORD '" + quickSecret + "'\n" +
-			"SELECT pg_switch_wal()\n"), // The only WAL segment that remains is nearly empty, and so quick to copy.
+	return s.runSingleUser(ctx, dir, "postgres", "CREATE DATABASE "+superuser.Database+"\n"+
+		"ALTER ROLE "+superuser.User+" PASSWORD '"+quickSecret+"'\n"+
+		"SELECT pg_switch_wal()\n") // The only WAL segment that remains is nearly empty, and so quick to copy.
+}
+
+// runSingleUser runs one statement for each line of script.
+func (s *system) runSingleUser(ctx context.Context, dir, database, script string) error {
+	_, err := s.localHost.Run(ctx, host.Command{
+		Path:  filepath.Join(s.bin, "postgres"),
+		Args:  []string{"--single", "-D", dir, "--exit_on_error=on", "--wal_keep_size=0", "--wal_recycle=off", database},
+		Stdin: strings.NewReader(script),
 	})
 	return err
 }
