@@ -144,6 +144,7 @@ func (e *Examination) sqlChecks() []sqlCheck {
 		{"synchronous_commit", e.checkRemoteApply},
 		{"the configuration files", e.checkSettings},
 		{"wal_keep_size", e.checkRewindWAL},
+		{"the timeline history", e.checkHistory},
 		{"the replication settings", e.readReplicationConfig},
 		{"the requirements of pg_rewind", e.checkRewind},
 		{"superuser sessions", e.checkSuperuserSessions},

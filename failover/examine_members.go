@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -170,7 +171,7 @@ func (e *Engine) testOwnAccess(ctx context.Context, n cluster.Node) (found []rep
 		return found
 	}
 	if conn != nil && len(config.Nodes) > 1 {
-		if _, err := queryHistory(ctx, n, config.Monitor); err != nil {
+		if _, err := queryHistory(ctx, n, config.Monitor); err != nil && !errors.As(err, new(*node.HistoryError)) {
 			add("cannot open the replication connection that a recovery needs", err)
 		}
 	}

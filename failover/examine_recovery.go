@@ -2,11 +2,13 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -26,6 +28,19 @@ func (e *Examination) checkRewindWAL(ctx context.Context, conn *pgx.Conn, n clus
 			"wal_keep_size is 0 and there is no restore_command, so this node may need a full copy instead of a rewind after it has failed as the primary")
 	}
 	return err
+}
+
+// checkHistory reports a history file without which no node can be compared with this one, or be copied from it.
+// Other checks report a replication connection that is refused.
+func (e *Examination) checkHistory(ctx context.Context, _ *pgx.Conn, n cluster.NodeState) error {
+	if n.Timeline == 1 {
+		return nil
+	}
+	_, err := queryHistory(ctx, n.Node, e.Monitor)
+	if bad, ok := errors.AsType[*node.HistoryError](err); ok {
+		e.add(n.ID, bad.Hint(), "no node could be recovered from this one: %v", bad)
+	}
+	return ctx.Err()
 }
 
 // checkOldDirectories lists the data directories that rebuilds have kept.

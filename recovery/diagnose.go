@@ -59,6 +59,8 @@ func Diagnose(s *Source, t *Target) (Procedure, string) {
 	switch {
 	case t.Forked:
 		return Rebuild, "the node's WAL differs from the primary's although their timelines match"
+	case !sharesOverruled(s.History, l.History) || !sharesOverruled(l.History, s.History):
+		return Rebuild, "a restore to an earlier timeline separates the node from the primary, and neither streaming nor pg_rewind finds that switch point"
 	case relation == cluster.Diverged && l.Timeline == s.Timeline: // pg_rewind compares only the timeline numbers.
 		return Rebuild, fmt.Sprintf("the node's timeline %d has a different history than the primary's", l.Timeline)
 	case hasOwnWAL && l.Timeline == s.Timeline:
@@ -84,6 +86,12 @@ func Diagnose(s *Source, t *Target) (Procedure, string) {
 		return Follow, fmt.Sprintf("the primary's WAL begins at %s, and the archive has the WAL from %s", s.OldestWAL, l.End)
 	}
 	return Follow, fmt.Sprintf("the node's WAL up to %s on timeline %d is part of the primary's history", l.End, l.Timeline)
+}
+
+// sharesOverruled reports whether other has every overruled switch point of history. A node that had to cross
+// one would be sent the abandoned WAL after it, and pg_rewind would keep the changes of that WAL.
+func sharesOverruled(history, other []cluster.Ancestor) bool {
+	return !slices.ContainsFunc(history, func(a cluster.Ancestor) bool { return a.Overruled && !slices.Contains(other, a) })
 }
 
 // rewindSourceProblem returns the reason why s cannot be the source of a rewind, or "" if it can.

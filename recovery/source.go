@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -75,7 +76,9 @@ func (e *Engine) querySource(ctx context.Context, source cluster.Node, slot stri
 			s.FilesOutside = append(s.FilesOutside, name)
 		}
 	}
-	if err := e.queryHistory(ctx, source, s); err != nil {
+	if err := e.queryHistory(ctx, source, s); errors.As(err, new(*node.HistoryError)) {
+		return nil, fmt.Errorf("node %d: %w", source.ID, err)
+	} else if err != nil {
 		s.ReplicationError = err.Error()
 	}
 	return s, ctx.Err()

@@ -6,7 +6,7 @@ import "testing"
 func historyAt(end LSN, switches ...LSN) History {
 	h := History{SystemID: "7", Timeline: Timeline(len(switches) + 1), End: end}
 	for i, at := range switches {
-		h.Ancestors = append(h.Ancestors, Ancestor{Timeline(i + 1), at})
+		h.Ancestors = append(h.Ancestors, Ancestor{Timeline: Timeline(i + 1), Switch: at})
 	}
 	return h
 }
@@ -26,7 +26,7 @@ func TestCompare(t *testing.T) {
 		"more bytes, older timeline":  {historyAt(1000), historyAt(900, 500), Diverged},
 		"two timelines of one number": {historyAt(900, 400), historyAt(900, 500), Diverged},
 		"two switches behind":         {historyAt(400), historyAt(900, 500, 700), Behind},
-		"a sibling timeline":          {historyAt(600, 500), History{Timeline: 3, Ancestors: []Ancestor{{1, 500}}, End: 900}, Diverged},
+		"a sibling timeline":          {historyAt(600, 500), History{Timeline: 3, Ancestors: []Ancestor{{Timeline: 1, Switch: 500}}, End: 900}, Diverged},
 		"another cluster":             {History{SystemID: "8", Timeline: 1, End: 500}, historyAt(500), Foreign},
 		"no position":                 {historyAt(0), historyAt(500), Unknown},
 		"may have more":               {History{Timeline: 1, End: 400, Open: true}, historyAt(500), Unknown},

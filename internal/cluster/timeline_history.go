@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,24 +12,39 @@ import (
 type Ancestor struct {
 	Timeline Timeline `json:"Timeline"`
 	Switch   LSN      `json:"Switch"`
+	// Overruled is set if the history file gives a later LSN than Switch, which a later line overrules.
+	// PostgreSQL's WAL senders and pg_rewind believe that LSN.
+	Overruled bool `json:"-"`
 }
+
+// ErrBadHistory means that a timeline history file is not valid.
+var ErrBadHistory = errors.New("invalid timeline history")
 
 // ParseHistory parses a timeline history file (PostgreSQL documentation, "Timelines") and returns the
 // ancestors, oldest first. Comments begin with #.
+//
+// The LSNs in the file may descend. A recovery that stops before it has reached its target timeline names that
+// timeline as its parent all the same. PostgreSQL reads the file from its end, so the later line holds. The
+// result has only the timelines whose WAL is part of the history, and its LSNs never descend.
 func ParseHistory(content string) ([]Ancestor, error) {
 	var all []Ancestor
-	for _, line := range strings.Split(content, "\n") {
-		line, _, _ = strings.Cut(line, "#")
+	var last Timeline
+	for line := range strings.Lines(content) {
+		line, _, _ = strings.Cut(strings.TrimSuffix(line, "\n"), "#")
 		fields := strings.Fields(line)
 		if len(fields) == 0 {
 			continue
 		}
 		a, err := parseAncestor(fields)
 		if err != nil {
-			return nil, fmt.Errorf("timeline history: line %q: %w", line, err)
+			return nil, fmt.Errorf("%w: line %q: %w", ErrBadHistory, line, err)
 		}
-		if n := len(all); n > 0 && (a.Timeline <= all[n-1].Timeline || a.Switch < all[n-1].Switch) {
-			return nil, fmt.Errorf("timeline history: line %q is out of order", line)
+		if a.Timeline <= last {
+			return nil, fmt.Errorf("%w: line %q is out of order", ErrBadHistory, line)
+		}
+		last = a.Timeline
+		for n := len(all); n > 0 && a.Switch < all[n-1].Switch; n-- {
+			a.Timeline, a.Overruled, all = all[n-1].Timeline, true, all[:n-1]
 		}
 		all = append(all, a)
 	}

@@ -57,7 +57,27 @@ func History(ctx context.Context, conn *pgconn.PgConn) (h cluster.History, err e
 	if err == nil {
 		h.Ancestors, err = cluster.ParseHistory(text)
 	}
+	if errors.Is(err, cluster.ErrBadHistory) || (errors.As(err, new(*pgconn.PgError)) && !conn.IsClosed()) {
+		err = &HistoryError{h.Timeline, err}
+	}
 	return h, err
+}
+
+// HistoryError means that a server has accepted a replication connection, but has no valid history file for its timeline.
+type HistoryError struct {
+	Timeline cluster.Timeline
+	Err      error
+}
+
+func (e *HistoryError) Error() string {
+	return fmt.Sprintf("could not read the history of timeline %d: %v", e.Timeline, e.Err)
+}
+
+func (e *HistoryError) Unwrap() error { return e.Err }
+
+// Hint says where to get the file.
+func (e *HistoryError) Hint() string {
+	return fmt.Sprintf("Copy %s into pg_wal of that node, from another node or from the WAL archive.", e.Timeline.HistoryFile())
 }
 
 // HistoryFile reads the history file of a timeline on a replication connection.
