@@ -17,9 +17,26 @@ import (
 // WAL replay does not notice that a node has lost a relation file. It creates a new file with only the
 // pages that happen to be written, and the rest of the table disappears without an error. The preflight
 // therefore asks the primary which files the node had at its latest checkpoint: those whose pg_class
-// rows were committed by then. Replay creates any later files. It also creates the files of a database
-// that was created since, which is skipped because its rows may be as old as its template's. Mapped
-// catalogs are skipped too, because their pg_class rows do not name their files.
+// rows were committed by then. Replay creates any later files. Mapped catalogs are skipped, because
+// their pg_class rows do not name their files.
+//
+// A row that looks newer proves nothing, because it may have been updated, or have been frozen before the
+// transaction IDs wrapped around. Its file is judged by its first block, as in truncated_files.go. A database
+// whose row looks newer is skipped unless the node has it, because its rows may be as old as its template's.
+
+// catalogItem is the name of a database, or the path of a relation file.
+type catalogItem struct {
+	Name string
+	Old  bool // Old is set if the item is certain to have existed at the node's latest checkpoint.
+}
+
+func queryCatalogItems(ctx context.Context, conn *pgx.Conn, query string, l *WALState) ([]catalogItem, error) {
+	rows, err := conn.Query(ctx, query, l.OldestActiveXID)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, pgx.RowToStructByPos[catalogItem])
+}
 
 // findDamagedFiles finds the relation files that are missing or truncated on the node. It skips
 // databases that the monitor user cannot connect to.
@@ -28,32 +45,36 @@ func (e *Engine) findDamagedFiles(ctx context.Context, p *jobPlan) error {
 	if t.WAL == nil || p.facts.Options.Procedure == Rebuild {
 		return nil
 	}
-	var databases []string
+	var databases []catalogItem
 	err := e.withConn(ctx, p.primary, func(conn *pgx.Conn) (err error) {
-		databases, err = queryStrings(ctx, conn, sql.OldDatabases, t.WAL.OldestActiveXID)
+		databases, err = queryCatalogItems(ctx, conn, sql.DatabaseAges, t.WAL)
 		return err
 	})
-	for _, name := range databases {
-		if err = e.findDamagedFilesIn(ctx, p, name); err != nil {
+	for _, database := range databases {
+		if err = e.findDamagedFilesIn(ctx, p, database); err != nil {
 			break
 		}
 	}
 	return err
 }
 
-func (e *Engine) findDamagedFilesIn(ctx context.Context, p *jobPlan, database string) error {
-	t := p.facts.Target
-	err := e.withDatabaseConn(ctx, p.primary, database, func(conn *pgx.Conn) error {
-		paths, err := queryStrings(ctx, conn, sql.OldRelationFiles, t.WAL.OldestActiveXID)
+func (e *Engine) findDamagedFilesIn(ctx context.Context, p *jobPlan, database catalogItem) error {
+	t, h := p.facts.Target, p.instance.Host()
+	err := e.withDatabaseConn(ctx, p.primary, database.Name, func(conn *pgx.Conn) error {
+		if !database.Old {
+			var catalog string
+			if err := conn.QueryRow(ctx, sql.CatalogFile).Scan(&catalog); err != nil {
+				return err
+			}
+			if exists, err := h.Exists(filepath.Join(p.node.DataDirectory, filepath.Dir(catalog))); err != nil || !exists {
+				return err
+			}
+		}
+		files, err := queryCatalogItems(ctx, conn, sql.RelationFiles, t.WAL)
 		if err != nil {
 			return err
 		}
-		sizes, err := fileSizes(p.instance.Host(), p.node.DataDirectory, paths)
-		if err != nil {
-			return err
-		}
-		t.MissingFiles = append(t.MissingFiles, missingPaths(paths, sizes)...)
-		return e.addTruncatedFiles(ctx, p, paths, sizes)
+		return e.addDamagedFiles(ctx, p, files)
 	})
 	if errors.As(err, new(*pgconn.PgError)) {
 		return nil
@@ -61,25 +82,44 @@ func (e *Engine) findDamagedFilesIn(ctx context.Context, p *jobPlan, database st
 	return err
 }
 
-// addTruncatedFiles records which of the paths are truncated. It connects to the monitor user's own
+// addDamagedFiles records which of the files are missing or truncated. It connects to the monitor user's own
 // database, where that user was granted the file access function. The function can read the files of
 // any database.
-func (e *Engine) addTruncatedFiles(ctx context.Context, p *jobPlan, paths []string, sizes map[string]int64) error {
+func (e *Engine) addDamagedFiles(ctx context.Context, p *jobPlan, files []catalogItem) error {
 	t := p.facts.Target
+	sizes, err := fileSizes(p.instance.Host(), p.node.DataDirectory, files)
+	if err != nil {
+		return err
+	}
+	var doubtful []string
+	for _, f := range files {
+		if _, exists := sizes[f.Name]; f.Old && !exists {
+			t.MissingFiles = append(t.MissingFiles, f.Name)
+		} else {
+			doubtful = append(doubtful, f.Name)
+		}
+	}
+	shared := min(t.WAL.RedoLSN, findDivergence(p.facts.Source, t.WAL).lsn)
 	return e.withConn(ctx, p.primary, func(conn *pgx.Conn) error {
-		truncated, err := queryTruncatedFiles(ctx, conn, paths, sizes, t.WAL.RedoLSN)
-		t.TruncatedFiles = append(t.TruncatedFiles, truncated...)
+		short, err := queryTruncatedFiles(ctx, conn, doubtful, sizes, shared)
+		for _, path := range short {
+			if _, exists := sizes[path]; exists {
+				t.TruncatedFiles = append(t.TruncatedFiles, path)
+			} else {
+				t.MissingFiles = append(t.MissingFiles, path)
+			}
+		}
 		return err
 	})
 }
 
-// fileSizes returns the size in bytes of every file in the directories of paths, which are relative to
+// fileSizes returns the size in bytes of every file in the directories of files, which are relative to
 // dir. It reads each directory only once, because there may be many files and the host may be remote.
-func fileSizes(h host.Host, dir string, paths []string) (map[string]int64, error) {
+func fileSizes(h host.Host, dir string, files []catalogItem) (map[string]int64, error) {
 	sizes := map[string]int64{}
 	visited := map[string]bool{}
-	for _, path := range paths {
-		sub := filepath.Dir(path)
+	for _, f := range files {
+		sub := filepath.Dir(f.Name)
 		if visited[sub] {
 			continue
 		}
@@ -95,22 +135,4 @@ func fileSizes(h host.Host, dir string, paths []string) (map[string]int64, error
 		}
 	}
 	return sizes, nil
-}
-
-// missingPaths returns the paths that are not in sizes.
-func missingPaths(paths []string, sizes map[string]int64) (missing []string) {
-	for _, path := range paths {
-		if _, ok := sizes[path]; !ok {
-			missing = append(missing, path)
-		}
-	}
-	return missing
-}
-
-func queryStrings(ctx context.Context, conn *pgx.Conn, query string, args ...any) ([]string, error) {
-	rows, err := conn.Query(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, pgx.RowTo[string])
 }

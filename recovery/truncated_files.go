@@ -49,10 +49,8 @@ func queryTruncatedFiles(ctx context.Context, conn *pgx.Conn, paths []string, si
 	var files []string
 	var offsets []int64
 	for _, path := range paths {
-		if _, ok := sizes[path]; ok {
-			at := firstMissingBlock(path, sizes)
-			files, offsets = append(files, at.file), append(offsets, at.offset)
-		}
+		at := firstMissingBlock(path, sizes)
+		files, offsets = append(files, at.file), append(offsets, at.offset)
 	}
 	rows, err := conn.Query(ctx, sql.PageHeaders, files, offsets)
 	if err != nil {

@@ -5,22 +5,31 @@ const (
 	// TerminateSenders ends the WAL senders with the application name $1.
 	TerminateSenders = `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE application_name = $1`
 
+	// TerminateSender ends process $1 if it is a WAL sender.
+	TerminateSender = `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE pid = $1`
+
 	// BackupPhase returns the phase of the base backup with the application name $1.
 	BackupPhase = `
 SELECT p.phase FROM pg_stat_progress_basebackup p JOIN pg_stat_replication r USING (pid)
  WHERE r.application_name = $1 ORDER BY p.pid DESC LIMIT 1`
 
-	// OldDatabases lists the databases whose catalog row is older than transaction $1.
-	OldDatabases = `
-SELECT datname::text FROM pg_database WHERE datallowconn AND age(xmin) > age($1::text::xid) ORDER BY datname`
+	// writtenSince is true if a catalog row may have been written by transaction $1 or a later one. A frozen row
+	// keeps its xmin, whose age is then any number, so this is true of some old rows too.
+	writtenSince = `age(xmin) BETWEEN 0 AND age($1::text::xid)`
 
-	// OldRelationFiles lists the files of the permanent relations whose catalog row is older than transaction
-	// $1.
-	OldRelationFiles = `
-SELECT path FROM (SELECT pg_relation_filepath(oid) AS path FROM pg_class
-                   WHERE relkind IN ('r', 'i', 'S', 't', 'm') AND relpersistence = 'p' AND relfilenode <> 0
-                     AND age(xmin) > age($1::text::xid)) AS f
+	// DatabaseAges lists the databases that allow connections, each with whether it is certain to be older than
+	// transaction $1.
+	DatabaseAges = `SELECT datname::text, NOT ` + writtenSince + ` FROM pg_database WHERE datallowconn ORDER BY datname`
+
+	// RelationFiles lists the files of the permanent relations, each with whether it is certain to be older
+	// than transaction $1.
+	RelationFiles = `
+SELECT * FROM (SELECT pg_relation_filepath(oid) AS path, NOT ` + writtenSince + ` FROM pg_class
+                WHERE relkind IN ('r', 'i', 'S', 't', 'm') AND relpersistence = 'p' AND relfilenode <> 0) AS f
  WHERE path IS NOT NULL ORDER BY path`
+
+	// CatalogFile returns the file of the database's pg_class.
+	CatalogFile = `SELECT pg_relation_filepath('pg_catalog.pg_class')`
 
 	// OldestWAL returns the LSN at which the oldest file in pg_wal begins, as a number.
 	OldestWAL = `
