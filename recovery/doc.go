@@ -11,7 +11,8 @@
 // the data directory exists during the rewind, because an interrupted rewind leaves the directory
 // unusable. Rebuild writes a base backup next to the data directory, verifies it, and swaps it in with
 // two renames. The old directory is removed only after the node is streaming, has caught up and is
-// attached. A rebuild that fails or is canceled before the swap leaves the old directory unchanged. A
+// attached. A rebuild that fails or is canceled before the swap leaves the old directory in place, with a
+// mark that keeps automatic recoveries from reusing it (host.MarkForRebuild). A
 // completed swap is never undone: the node stays down, the old directory stays under the name given in
 // the error, and RECOVER can be run again.
 //

@@ -20,6 +20,9 @@ func (r *jobRunner) cleanUpInterrupted(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if r.procedure == Rebuild && (r.facts.Options.Procedure == Rebuild || r.resumesRebuild(restoredFrom)) {
+		r.markForRebuild()
+	}
 	removed, err := removeUnfinishedCopies(h, dir)
 	if err != nil {
 		return err
@@ -35,6 +38,39 @@ func (r *jobRunner) cleanUpInterrupted(ctx context.Context) error {
 		return err
 	}
 	return r.replan(ctx)
+}
+
+// resumesRebuild reports whether an automatic recovery has met an unfinished rebuild. One of an earlier release has
+// left no mark in the old directory.
+func (r *jobRunner) resumesRebuild(restoredFrom string) bool {
+	return r.facts.Options.automatic() && (restoredFrom != "" || r.facts.Target.RebuildBegun)
+}
+
+// markForRebuild keeps automatic recoveries from reusing the data directory if this job does not finish. A
+// directory that is too damaged for the mark must still be replaced.
+func (r *jobRunner) markForRebuild() {
+	h, dir := r.instance.Host(), r.node.DataDirectory
+	state, err := classifyDir(h, dir)
+	if state == DirDamaged {
+		err = host.MarkForRebuild(h, dir)
+	}
+	if err != nil {
+		r.warn("could not mark the old data directory, so an automatic recovery may reuse it if this rebuild fails: " + err.Error())
+	}
+}
+
+// rebuildBegun reports whether a data directory has the mark of a rebuild, or an unfinished copy next to it.
+func rebuildBegun(ctx context.Context, h host.Host, dataDirectory string) (bool, error) {
+	copies, err := unfinishedCopies(h, dataDirectory)
+	if err != nil {
+		return false, err
+	}
+	for _, path := range copies {
+		if exists, err := h.Exists(path); err != nil || exists { // After the swap, only the copy's marker is left.
+			return exists, err
+		}
+	}
+	return host.MarkedForRebuild(ctx, h, dataDirectory)
 }
 
 // undoInterruptedSwaps undoes every swap whose new copy has not replaced the data directory yet.

@@ -115,6 +115,8 @@ type Target struct {
 	MissingFiles   []string
 	TruncatedFiles []string // TruncatedFiles lists the relation files that are too short.
 	Forked         bool     // Forked is copied from cluster.NodeState.
+	// RebuildBegun is set if a rebuild has begun to replace the directory, and has not finished.
+	RebuildBegun bool
 	// LastCommit is the time of the last commit that only the node has. It is set only for an automatic
 	// recovery.
 	LastCommit time.Time
@@ -159,9 +161,13 @@ func Plan(f Facts) (Procedure, []report.Finding) {
 	return procedure, nil
 }
 
-// diagnose is Diagnose, except that it avoids a rewind that would discard commits which must be kept.
+// diagnose is Diagnose, except that it avoids a rewind that would discard commits which must be kept, and
+// that only an operator may reuse a directory which was to be replaced.
 func (f Facts) diagnose() (Procedure, string) {
 	best, reason := Diagnose(f.Source, f.Target)
+	if best != Rebuild && f.Target.RebuildBegun && f.Options.automatic() {
+		return Rebuild, "a rebuild of the node has not finished, and its old data directory may be damaged"
+	}
 	if best == Rewind && setsAsideLateCommits(f) {
 		return Rebuild, reason + "; " + reasonLateCommits
 	}

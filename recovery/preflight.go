@@ -180,6 +180,9 @@ func inspectDataDir(ctx context.Context, i Instance, dir string, switches []clus
 		return t, err
 	}
 	t.Major = majorVersion(h, dir)
+	if t.RebuildBegun, err = rebuildBegun(ctx, h, dir); err != nil {
+		return nil, err
+	}
 	if rewinding, _ := h.Exists(rewindMarker(dir)); rewinding { // The rewind may have damaged the control file.
 		t.Incomplete = reasonRewinding
 	}

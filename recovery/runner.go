@@ -258,6 +258,11 @@ func (r *jobRunner) reserveWAL(ctx context.Context) error {
 
 // configure adapts the data directory to this node and sets it up to follow the primary.
 func (r *jobRunner) configure(ctx context.Context) error {
+	if r.procedure != Rebuild && r.facts.Target.RebuildBegun {
+		if err := host.UnmarkForRebuild(r.instance.Host(), r.node.DataDirectory); err != nil {
+			return err
+		}
+	}
 	if r.procedure != Follow && !r.profile.hasConfig() {
 		r.explainConfiguration()
 		if err := r.instance.Configure(map[string]string{"port": strconv.Itoa(r.node.Port)}); err != nil {
