@@ -48,6 +48,9 @@ func (r *runner) lockStandbys(ctx context.Context, a decide.Action) error {
 	if r.fleet != nil || c.op == a.Op {
 		return c.err
 	}
+	if r.hasEnded(a) { // Nothing would release the locks.
+		return errOperationEnded
+	}
 	r.releaseLocksLocked(ctx)
 	c.op, c.err = a.Op, nil
 	standbys := slices.SortedFunc(slices.Values(a.Standbys), func(x, y cluster.NodeID) int {

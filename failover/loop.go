@@ -22,6 +22,8 @@ type loop struct {
 	queued  []decide.Event     // queued holds the results of synchronous actions until Step processes them.
 	hooks   hookQueue
 	began   time.Time
+	// interrupts has for each node the function that cancels the last action that changes its WAL receiver.
+	interrupts [cluster.MaxNodes]context.CancelFunc
 }
 
 func (l *loop) run(ctx context.Context) {
@@ -116,6 +118,8 @@ func (l *loop) perform(ctx context.Context, actions []decide.Action) {
 			l.group.Go(l.engine.runner.conns[a.Node].close)
 		case decide.Yield:
 			l.group.Go(func() { l.engine.fleet.Yield(a.Member) })
+		case decide.Interrupt:
+			l.interrupts[a.Node]()
 		case decide.SetSyncNames, decide.SetStandbySlots:
 			if unsaved != nil { // Without the record, a failover would not know which standbys have the commits.
 				l.queued = append(l.queued, decide.Done{Op: a.Op, Kind: a.Kind, Node: a.Node, Err: unsaved})
@@ -235,9 +239,14 @@ func (l *loop) logMessage(a decide.Action) {
 }
 
 func (l *loop) launch(ctx context.Context, a decide.Action) {
+	running, cancel := context.WithCancel(ctx)
+	if a.ChangesReceiver() {
+		l.interrupts[a.Node] = cancel
+	}
 	l.group.Go(func() {
-		found, err := l.engine.runner.run(ctx, a)
-		if err != nil && ctx.Err() == nil {
+		defer cancel()
+		found, err := l.engine.runner.run(running, a)
+		if err != nil && running.Err() == nil {
 			l.engine.log.Warn("action failed", "action", a.Kind, "node", a.Node, "error", err)
 		}
 		l.engine.post(ctx, decide.Done{Op: a.Op, Kind: a.Kind, Node: a.Node, Err: err, Result: found})

@@ -79,6 +79,8 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return r.promote(ctx, a)
 	case decide.Repoint:
 		return decide.Result{}, r.repoint(ctx, a)
+	case decide.Wake:
+		return decide.Result{}, r.wake(ctx, a)
 	case decide.SetSyncNames:
 		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
 			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames})

@@ -15,7 +15,6 @@ import (
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node/slots"
 	"github.com/pgherd/pgherd/internal/sleep"
-	"github.com/pgherd/pgherd/sql"
 )
 
 // runOnHost executes the actions that start or stop a server.
@@ -163,36 +162,10 @@ func (r *runner) restart(ctx context.Context, i Instance, a decide.Action) (f de
 	} else { // Processes may be left, also of a server that has crashed earlier.
 		f, err = r.start(ctx, i, a)
 	}
-	switch {
-	case err != nil:
-	case a.To != cluster.NoNode:
+	if err == nil && a.To != cluster.NoNode {
 		r.awaitStreamAfterRestart(ctx, a)
-	case r.config.Load().Synchronous > 0:
-		r.wakeStandbys(ctx, a.Node)
 	}
 	return f, err
-}
-
-// wakeTimeout is short because writes are still held.
-const wakeTimeout = 500 * time.Millisecond
-
-// wakeStandbys makes the standbys reconnect to a restarted primary, whose commits wait for them. A reload ends
-// their wal_retrieve_retry_interval, which is 5 s by default.
-func (r *runner) wakeStandbys(ctx context.Context, primary cluster.NodeID) {
-	ctx, cancel := context.WithTimeout(ctx, wakeTimeout)
-	defer cancel()
-	var group sync.WaitGroup
-	for _, n := range r.topology.Current().ConfiguredNodes() {
-		if n.ID != primary && n.Status.InService() {
-			group.Go(func() {
-				_ = r.withActionConn(ctx, n.ID, func(c *pgx.Conn) error { // After an error, the standby reconnects later.
-					_, err := c.Exec(ctx, sql.ReloadConfig)
-					return err
-				})
-			})
-		}
-	}
-	group.Wait()
 }
 
 // awaitStreamAfterRestart gives a restarted standby time to stream again.

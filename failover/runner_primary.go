@@ -93,10 +93,13 @@ func (r *runner) awaitPromotion(ctx context.Context, c *pgx.Conn, a decide.Actio
 		if err := c.QueryRow(ctx, sql.InRecovery).Scan(&recovering); err != nil || !recovering {
 			return !recovering, err
 		}
-		if time.Since(began) < replayStallDelay { // Most promotions finish within this time.
+		if time.Since(began) < wakeInterval { // Most promotions finish within this time.
 			return false, nil
 		}
 		at, event, err := replayProgress(ctx, c)
+		if event == retryWaitEvent { // The request has arrived just before the sleep, and has not ended it.
+			err = endRetryWait(ctx, c)
+		}
 		if err == nil && archive.hangs(time.Now(), at, event) {
 			err = errRestoreHangs
 		}

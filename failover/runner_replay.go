@@ -55,7 +55,7 @@ func (r *runner) watchReplay(ctx context.Context, a decide.Action) (decide.Resul
 				return false, err
 			}
 			last = event
-			waiting := event == "RecoveryRetrieveRetryInterval" || event == "RecoveryWalStream"
+			waiting := event == retryWaitEvent || event == "RecoveryWalStream"
 			idle++
 			if !waiting || at != f.Replayed {
 				idle = 0

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -17,6 +18,17 @@ import (
 	"github.com/pgherd/pgherd/internal/node/slots"
 )
 
+var errOperationEnded = errors.New("the operation has ended")
+
+// hasEnded reports whether the operation of an action is over.
+func (r *runner) hasEnded(a decide.Action) bool { return a.Op != r.operation.Load() }
+
+// uninterrupted returns the context for a change of a standby's settings. A statement that was canceled might
+// still take effect after those of the next action.
+func uninterrupted(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), decide.ConnectTimeout)
+}
+
 // freeze stops a standby's WAL receiver by emptying primary_conninfo.
 func (r *runner) freeze(ctx context.Context, a decide.Action) (decide.Result, error) {
 	var f decide.Result
@@ -26,6 +38,9 @@ func (r *runner) freeze(ctx context.Context, a decide.Action) (decide.Result, er
 	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
 		if f.Conninfo, err = currentConninfo(ctx, c); err != nil {
 			return err
+		}
+		if r.hasEnded(a) {
+			return errOperationEnded
 		}
 		if err := r.alterSystem(ctx, c, a.Node, map[string]string{"primary_conninfo": ""}); err != nil {
 			return err
@@ -66,6 +81,8 @@ func (r *runner) writeConninfo(ctx context.Context, c *pgx.Conn, a decide.Action
 		return err
 	}
 	set["primary_conninfo"] = r.conninfoFor(a, to, cmp.Or(now, a.Conninfo))
+	ctx, cancel := uninterrupted(ctx)
+	defer cancel()
 	return r.alterSystem(ctx, c, a.Node, set)
 }
 
@@ -181,7 +198,7 @@ func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, 
 	err := waitUntil(ctx, fmt.Sprintf("waiting for streaming from node %d", a.To), func() (bool, error) {
 		polls++
 		if polls%pollsPerReload == 0 {
-			if _, err := c.Exec(ctx, sql.ReloadConfig); err != nil && !privilege.IsDenied(err) {
+			if err := endRetryWait(ctx, c); err != nil {
 				return false, err
 			}
 			if at, event, err := replayProgress(ctx, c); err == nil && archive.hangs(time.Now(), at, event) {

@@ -32,7 +32,7 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 		}
 		return min(decide.ConnectTimeout, freezeTimeout)
 	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush,
-		decide.FindOldestWAL, decide.ResetRestoreCommand:
+		decide.FindOldestWAL, decide.Wake, decide.ResetRestoreCommand:
 		return decide.ConnectTimeout
 	case decide.Fence:
 		return min(c.SwitchoverTimeout, fenceTimeout) + a.Spare

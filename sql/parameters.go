@@ -12,6 +12,15 @@ const (
 	FileParameters = `SELECT lower(name), coalesce(setting, ''), error IS NOT NULL FROM pg_file_settings
 		WHERE name IS NOT NULL ORDER BY seqno`
 
+	// SettingIfDefined returns the value of parameter $1, or NULL.
+	SettingIfDefined = "SELECT current_setting($1, true)"
+
+	// AccessFiles returns an array with hba_file and ident_file, and the time of the last reload.
+	AccessFiles = `SELECT array(SELECT setting FROM pg_settings WHERE name IN ('hba_file', 'ident_file')), pg_conf_load_time()`
+
+	// FileChangeTime returns when file $1 was last changed, in Unix seconds, or 0 if it is missing.
+	FileChangeTime = `SELECT coalesce(extract(epoch FROM (pg_stat_file($1, true)).modification)::int8, 0)`
+
 	// SettingSources returns name, value and source file of the parameters in the array $1.
 	SettingSources = "SELECT name, setting, coalesce(sourcefile, '') FROM pg_settings WHERE name = ANY($1)"
 

@@ -14,16 +14,17 @@ import (
 type ActionKind int
 
 const (
-	Publish  ActionKind = iota // Publish makes Snapshot the current snapshot.
-	Probe                      // Probe asks Node's monitor to probe immediately.
-	Reply                      // Reply answers Request with Err.
-	Progress                   // Progress logs Text and sends it to the caller of Request.
-	Note                       // Note logs Text as a warning.
-	Hook                       // Hook runs Command after earlier hooks have finished.
-	Save                       // Save writes Record to the store and yields a Done event.
-	Watch                      // Watch starts Node's monitor and poller.
-	Unwatch                    // Unwatch stops Node's monitor and poller.
-	Yield                      // Yield transfers fleet leadership to Member.
+	Publish   ActionKind = iota // Publish makes Snapshot the current snapshot.
+	Probe                       // Probe asks Node's monitor to probe immediately.
+	Reply                       // Reply answers Request with Err.
+	Progress                    // Progress logs Text and sends it to the caller of Request.
+	Note                        // Note logs Text as a warning.
+	Hook                        // Hook runs Command after earlier hooks have finished.
+	Save                        // Save writes Record to the store and yields a Done event.
+	Watch                       // Watch starts Node's monitor and poller.
+	Unwatch                     // Unwatch stops Node's monitor and poller.
+	Yield                       // Yield transfers fleet leadership to Member.
+	Interrupt                   // Interrupt asks the running action for which ChangesReceiver is true to end early on Node.
 
 	Seal           // Seal stops the WAL stores from acknowledging WAL under snapshots older than SealCount.
 	Freeze         // Freeze stops the WAL receiver of standby Node and keeps it stopped.
@@ -59,15 +60,16 @@ const (
 	PromoteNode // PromoteNode makes standby Node leave recovery.
 	Repoint     // Repoint points standby Node at To and waits until it streams.
 	Rejoin      // Rejoin starts the stopped Node as a standby of To and waits until it streams.
+	Wake        // Wake makes standby Node reconnect to To at once, after it has terminated Senders there.
 )
 
 func (k ActionKind) String() string {
 	return [...]string{"publish", "probe", "reply", "progress", "note", "hook", "save", "watch", "unwatch", "yield",
-		"seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "fence-command",
+		"interrupt", "seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "fence-command",
 		"checkpoint", "flush", "quiesce", "stop",
 		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal",
 		"reset-restore-command", "release-rewind-slot",
-		"standby-slots", "demote", "reopen", "promote", "repoint", "rejoin"}[k]
+		"standby-slots", "demote", "reopen", "promote", "repoint", "rejoin", "wake"}[k]
 }
 
 // Action is one instruction from Step. Kind determines which fields apply.
@@ -111,7 +113,7 @@ type Action struct {
 	// Standbys lists all standbys of the failover for Freeze, those whose timeline Launch checks, and those whose
 	// slots Repoint leaves on Node.
 	Standbys []cluster.NodeID
-	Senders  []int // Senders holds the PIDs of WAL senders that Stop and Restart may terminate.
+	Senders  []int // Senders holds the PIDs of WAL senders that Stop, Restart and Wake may terminate.
 	// Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
 	Slots     []string
 	Request   uint64
@@ -145,6 +147,10 @@ func (a Action) String() string {
 		return fmt.Sprintf("hook %s %d: %s", a.Hook, a.Node, a.Command)
 	case Unfreeze, Repoint, Rejoin:
 		return fmt.Sprintf("%s %d to %d", a.Kind, a.Node, a.To)
+	case Wake:
+		if len(a.Senders) > 0 {
+			return fmt.Sprintf("%s %d after the end of sender %d", a.Kind, a.Node, a.Senders[0])
+		}
 	case SetSyncNames:
 		return fmt.Sprintf("name %d %q", a.Node, a.SyncNames)
 	case SetStandbySlots:

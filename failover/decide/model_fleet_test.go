@@ -387,7 +387,7 @@ func (f *fleetModel) step(m *member, e Event) {
 			if after.startupDone || m.snapshot.Primary == cluster.NoNode {
 				f.publish(m, a.Snapshot)
 			}
-		case Reply, Progress, Note, Hook, Probe, Yield:
+		case Reply, Progress, Note, Hook, Probe, Yield, Interrupt:
 		case Save:
 			f.step(m, Done{Op: a.Op, Kind: Save, Node: a.Node, Err: f.replicateRecord(m, a.Record)})
 		default:

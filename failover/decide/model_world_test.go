@@ -3,6 +3,7 @@ package decide
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -29,6 +30,9 @@ type world struct {
 	state   State
 	pending []Action
 	request uint64
+	// random, if set, makes actions take effect and finish in any order, and after any number of probes.
+	random   *rand.Rand
+	finished []Done // finished has the results that the engine has yet to get.
 
 	points    int            // points counts the fault injection points passed so far.
 	faults    map[int]func() // faults holds the fault for each point.
@@ -126,7 +130,7 @@ func (w *world) attach() {
 
 // restart starts a new engine from the stored record.
 func (w *world) restart() {
-	w.crashed, w.pending = false, nil
+	w.crashed, w.pending, w.finished = false, nil, nil
 	w.state = NewState(w.config, w.store, w.now)
 }
 
@@ -155,6 +159,10 @@ func (w *world) round() {
 }
 
 func (w *world) runActions() {
+	if w.random != nil {
+		w.runActionsInAnyOrder()
+		return
+	}
 	for len(w.pending) > 0 && !w.crashed {
 		if w.cancelDue {
 			w.cancelDue = false
@@ -188,7 +196,7 @@ func (w *world) step(e Event) {
 			return
 		}
 		switch a.Kind {
-		case Publish, Reply, Progress, Note, Hook, Probe:
+		case Publish, Reply, Progress, Note, Hook, Probe, Interrupt:
 		case Save:
 			w.save(a)
 		default:

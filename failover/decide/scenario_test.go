@@ -61,7 +61,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	    advances the time and then sends a Tick
 //
 // Actions are printed in order. A Save succeeds at once, or fails at once after the command "saves
-// fail". The command "explain NODE [force]" prints what promote would do.
+// fail". An action that is interrupted ends at once. The command "explain NODE [force]" prints what promote would do.
 func TestScenarios(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
@@ -142,6 +142,10 @@ func (sc *scenario) step(e Event) {
 		sc.hint(a)
 		if state.config.ByOthers() && a.Kind >= Yield {
 			sc.t.Errorf("%s, although another tool manages the cluster", a)
+		}
+		if a.Kind == Interrupt {
+			running := state.nodes[a.Node].Receiver.Running
+			defer sc.step(Done{Op: running.Op, Kind: running.Kind, Node: a.Node, Err: context.Canceled})
 		}
 		if a.Kind == Save {
 			if sc.saveError == nil {
@@ -412,9 +416,14 @@ func (sc *scenario) cluster(args arguments) {
 func (sc *scenario) done(plain []string, args arguments) {
 	id, _ := strconv.Atoi(plain[1])
 	d := Done{Op: sc.state.lastOp, Node: cluster.NodeID(id)}
-	for k := Publish; k <= Rejoin; k++ {
+	for k := Publish; k <= Wake; k++ {
 		if k.String() == plain[0] {
 			d.Kind = k
+		}
+	}
+	if id >= 0 {
+		if a := sc.state.nodes[id].Receiver.Running; a != nil && a.Kind == d.Kind {
+			d.Op = a.Op
 		}
 	}
 	switch args["error"] {

@@ -175,6 +175,8 @@ type nodeView struct {
 	LeavingUntil  time.Time // LeavingUntil is when the announcement of a shutdown of its host expires.
 	Launch        launchState
 	Stall         stall
+	Receiver      receiverWork
+	Wake          wakeState
 	// RestoreReplacedSince is when pgherd first saw a temporary restore_command, or last tried to reset it.
 	RestoreReplacedSince time.Time
 	// RecentEnds holds a primary's last two WAL end positions, newest first, sampled at least a second

@@ -19,6 +19,7 @@ func Step(s State, e Event, now time.Time) (State, []Action) {
 	} else {
 		st.manage(e)
 	}
+	st.orderReceiverActions()
 	if s.startupDone {
 		hooks{config: st.config, before: s.hookView(), after: st.hookView(), out: &st.out}.emitAll()
 	}
@@ -40,6 +41,7 @@ func (s *stepper) manage(e Event) {
 		s.onCanceled(e)
 	case Done:
 		s.reportWarning(e)
+		s.onReceiverActionDone(e)
 		if !s.onUpgradeDone(e) {
 			s.onDone(e)
 		}
@@ -60,6 +62,7 @@ func (s *stepper) manage(e Event) {
 	}
 	s.evaluate()
 	s.advancePreflight()
+	s.wakeStandbys()
 }
 
 // stepper holds a copy of the State and the actions collected during one Step.

@@ -140,6 +140,7 @@ func (s *stepper) beginFailover(o operation) {
 func (s *stepper) freeze() {
 	s.op.Phase = phaseFreeze
 	for _, id := range s.op.FreezeTargets {
+		s.noteSenderBeforeFreeze(&s.nodes[id])
 		s.startAction(Action{Kind: Freeze, Node: id, Standbys: s.op.FreezeTargets})
 	}
 	switch {
@@ -151,9 +152,6 @@ func (s *stepper) freeze() {
 }
 
 func (s *stepper) onFreezeDone(e Done) {
-	if e.Kind == Freeze && e.Result.Conninfo != "" {
-		s.nodes[e.Node].SavedConninfo = e.Result.Conninfo
-	}
 	switch {
 	case e.Kind == Seal:
 		s.op.Stores = e.Result.Stores

@@ -23,6 +23,7 @@ func (s *stepper) onProbed(e Probed) {
 	s.nodes.resolveLinks()
 	if n.ID == s.primary {
 		s.notePrimaryRestart(n, last)
+		s.notePrimaryReturn(n, last)
 	}
 	s.clearForked(n, last)
 	s.keepDiverged(n, last)
@@ -200,8 +201,8 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 	case !n.NeedsRepoint && !lostUpstream && !lostSlot: // The node has no reason to be repointed.
 	case n.Diverged || n.Forked || s.isForeign(n): // Its history does not allow it to follow.
 	case n.Detached || n.Status == cluster.Recovering || s.op != nil: // The administrator or an operation controls it.
-	case n.ID == s.primary || !n.isLiveStandby():
-	case s.nodes.streamsFrom(n, p.ID):
+	case n.ID == s.primary || !n.isLiveStandby() || n.Receiver.Running != nil:
+	case s.nodes.streamsFrom(n, p.ID) && !n.Receiver.Frozen:
 		n.NeedsRepoint = false
 		s.save()
 	case n.Link.From != cluster.NoNode && s.nodes[n.Link.From].canRelay(): // Its relay has yet to reconnect.

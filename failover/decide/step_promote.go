@@ -20,6 +20,9 @@ func (s *stepper) onDone(e Done) {
 	case ResetSyncNames:
 		s.syncKeeper().onSyncNamesReset(e)
 		return
+	case Wake:
+		s.nodes[e.Node].Wake.Running = false
+		return
 	case FindOldestWAL:
 		s.onOldestWAL(e)
 		return
