@@ -63,13 +63,12 @@ func (r *runner) checkLaunch(ctx context.Context, i Instance, a decide.Action) e
 		return decide.Refuse("Correct data_directory, or start the server yourself.", "the data directory of node %d belongs to another cluster", a.Node)
 	case mode.Disabled:
 		return decide.Refuse("Change start.conf, or start another node.", "start.conf disables the cluster of node %d", a.Node)
+	case mode.Rebuilding:
+		return decide.Refuse(fmt.Sprintf("If its data is sound, run RESTART NODE %d.", a.Node),
+			"a rebuild of node %d has not finished, and its old data directory may be damaged", a.Node)
 	case mode.FromBackup:
 		return decide.Refuse(fmt.Sprintf("When the restore is complete, run RESTART NODE %d.", a.Node),
 			"the data directory of node %d is being restored from a backup", a.Node)
-	}
-	if marked, err := host.MarkedForRebuild(ctx, i.Host(), r.node(a.Node).DataDirectory); err != nil || marked {
-		return cmp.Or[error](err, decide.Refuse(fmt.Sprintf("If its data is sound, run RESTART NODE %d.", a.Node),
-			"a rebuild of node %d has not finished, and its old data directory may be damaged", a.Node))
 	}
 	if mode.Standby { // The server might reach its target and promote itself.
 		if target, err := i.RecoveryTarget(ctx); err != nil || target != "" {

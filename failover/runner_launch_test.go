@@ -1,6 +1,8 @@
 package failover
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -51,7 +54,7 @@ func TestLaunchAfterPowerLoss(t *testing.T) {
 }
 
 // TestLaunchObeysStartConf checks that pgherd does not start a cluster that Debian's start.conf disables, and that
-// the word in the file's comments does not count.
+// the word in the file's comments does not count. Nor does it start a directory that a rebuild was to replace.
 func TestLaunchObeysStartConf(t *testing.T) {
 	t.Parallel()
 	pg := pgtest.Cluster(t, 0, pgtest.WithShape(pgtest.Shape{Name: "debian", Layout: pgtest.Outside}))
@@ -65,6 +68,14 @@ func TestLaunchObeysStartConf(t *testing.T) {
 		err := r.checkLaunch(t.Context(), i, decide.Action{Kind: decide.Launch, Role: cluster.Primary})
 		if (err != nil) != disabled || (disabled && !strings.Contains(err.Error(), "start.conf disables")) {
 			t.Errorf("with %q: %v", text, err)
+		}
+	}
+	if err := errors.Join(os.Remove(pg.ConfigFile(0, "start.conf")), host.MarkForRebuild(i.Host(), pg.Node(0).DataDirectory)); err != nil {
+		t.Fatal(err)
+	}
+	for _, force := range []bool{false, true} {
+		if err := r.checkLaunch(t.Context(), i, decide.Action{Kind: decide.Launch, Role: cluster.Primary, Force: force}); (err == nil) != force {
+			t.Errorf("after an interrupted rebuild, by command %t: %v", force, err)
 		}
 	}
 }

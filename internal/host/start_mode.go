@@ -13,6 +13,7 @@ type StartMode struct {
 	Standby    bool // Standby is set if the data directory has standby.signal.
 	FromBackup bool // FromBackup is set if it has backup_label or recovery.signal, as a restored backup does.
 	Restoring  bool // Restoring is set if it has recovery.signal, as during a point-in-time recovery.
+	Rebuilding bool // Rebuilding is the result of MarkedForRebuild.
 	Disabled   bool // Disabled is set if Debian's start.conf forbids any start of the cluster.
 }
 
@@ -28,6 +29,10 @@ func (i *Instance) StartMode() (m StartMode, err error) {
 		switch e.Name() {
 		case "standby.signal":
 			m.Standby = true
+		case rebuildMark:
+			if m.Rebuilding, err = MarkedForRebuild(context.Background(), i.host, i.node.DataDirectory); err != nil {
+				return m, i.wrapError("could not read the mark of a rebuild", err)
+			}
 		case "backup_label":
 			m.FromBackup = true
 		case "recovery.signal":
