@@ -36,7 +36,7 @@ func TestSourceIsAStandby(t *testing.T) {
 	r.db.AwaitCaughtUp(0, 1)
 	r.db.Stop(2) // Node 2 must not receive the WAL that will be lost.
 	r.db.Exec(1, "SELECT pg_promote()")
-	r.db.Exec(0, "CREATE TABLE lost AS SELECT 1")
+	r.db.Exec(0, "SET synchronous_commit = local; CREATE TABLE lost AS SELECT 1")
 	r.db.Kill(0)
 	if err := r.db.Instance(2).ConfigureStandby(r.db.Node(1).PrimaryConninfo(r.db.Node(2), r.db.Credentials()), ""); err != nil {
 		t.Fatal(err)
