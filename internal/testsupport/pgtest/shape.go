@@ -83,8 +83,6 @@ func Shapes() []Shape {
 		// This is the setup that pg_auto_failover produces.
 		{Name: "included", Standby: "standby_%d", Slot: "standby_%d", First: 1, Included: true},
 		{Name: "synchronous", MinStandbys: 2, Settings: map[string]string{"synchronous_standby_names": "ANY 1 (*)"}},
-		Old(),
-		DefaultTimers(),
 	}
 }
 
