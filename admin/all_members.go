@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -19,6 +18,10 @@ type MemberCommand struct {
 	Text              string `json:"Text"`
 	SkipDatabaseCheck bool   `json:"Sure"`              // SkipDatabaseCheck is set if another member already knows the command's database.
 	Cluster           string `json:"Cluster,omitempty"` // Cluster is the selected cluster; "" means the default cluster.
+	// ID identifies a command that may have to be undone. Undoes has the ID of the command to undo. An earlier
+	// release ignores it and runs Text, which is then the opposite command.
+	ID     string `json:"ID,omitempty"`
+	Undoes string `json:"Undoes,omitempty"`
 }
 
 // ExecuteMemberCommand executes a command that a member of the fleet, possibly this one, has sent.
@@ -26,9 +29,16 @@ func (c *Console) ExecuteMemberCommand(ctx context.Context, e MemberCommand, pro
 	if c = c.Cluster(cmp.Or(e.Cluster, config.DefaultCluster)); c == nil {
 		return wire.NewError(sqlstate.InvalidParameterValue, "cluster %q does not exist", e.Cluster)
 	}
+	if e.Undoes != "" {
+		c.undos.run(e.Undoes)
+		return nil
+	}
 	stmt, err := c.parseMemberCommand(e)
 	if err != nil {
 		return err
+	}
+	if e.ID != "" {
+		ctx = c.undos.collect(ctx, e.ID)
 	}
 	c.log.Info("executing command received from a fleet member", "command", stmt.text)
 	_, err = stmt.run(ctx, progress)
@@ -51,7 +61,7 @@ func (c *Console) parseMemberCommand(e MemberCommand) (*statement, error) {
 }
 
 // withAllMembers makes c, which affects one process, accept the suffixes ON ALL MEMBERS and ON MEMBER name. undo is
-// the command that reverts c if it is canceled, or "" if there is none.
+// the opposite of a command that holds clients, which must call offerUndo. For other commands it is "".
 func withAllMembers(d Deps, undo string, c command) command {
 	parseLocal := c.parse
 	c.usage = strings.TrimSpace(c.usage + " [ON ALL MEMBERS]")
@@ -68,14 +78,19 @@ func withAllMembers(d Deps, undo string, c command) command {
 				return run(ctx, progress)
 			}, nil
 		}
+		database := a.database
 		return func(ctx context.Context, progress func(string)) ([][]any, error) {
 			names, err := recipients(fleet, member)
 			if err != nil {
 				return nil, err
 			}
-			t := broadcast{fleet: fleet, text: strings.TrimSpace(c.name() + " " + rest), progress: progress}
+			t := broadcast{fleet: fleet, command: MemberCommand{Text: strings.TrimSpace(c.name() + " " + rest)}, progress: progress}
+			if database != nil { // Otherwise each member decides, because only it may have paused a database that is gone.
+				_, unknown := findDatabase(ctx, d, *database)
+				t.command.SkipDatabaseCheck = unknown == nil
+			}
 			if d.Name != config.DefaultCluster {
-				t.cluster = d.Name
+				t.command.Cluster = d.Name
 			}
 			if undo != "" {
 				t.undo = strings.TrimSpace(undo + " " + rest)
@@ -108,11 +123,11 @@ func (a *args) cutMembers() (rest, member string, found bool) {
 	return rest, member, found
 }
 
-// recipients returns the named member, or all members if the name is "". fleet may be nil.
+// recipients returns the named member, or all that serve clients if the name is "". fleet may be nil.
 func recipients(fleet Fleet, name string) (names []string, _ error) {
 	if fleet != nil {
 		for _, m := range fleet.Members() {
-			if name == "" || (m.Name == name && m.Role != "witness") {
+			if (name == "" || m.Name == name) && m.Role != "witness" {
 				names = append(names, m.Name)
 			}
 		}
@@ -122,91 +137,4 @@ func recipients(fleet Fleet, name string) (names []string, _ error) {
 			WithHint("SHOW POOL_FLEET lists the members")
 	}
 	return names, nil
-}
-
-// broadcast runs one command on all members of the fleet.
-type broadcast struct {
-	fleet      Fleet
-	cluster    string // cluster is MemberCommand.Cluster.
-	text, undo string
-	progress   func(string)
-}
-
-// memberError is the error that one member returned.
-type memberError struct {
-	member string
-	err    error
-}
-
-func (b broadcast) run(ctx context.Context, names []string) error {
-	done, failed := b.send(ctx, names, MemberCommand{Text: b.text})
-	if unknown := failed.membersWithCode(sqlstate.InvalidCatalogName); len(unknown) > 0 && len(done) > 0 {
-		more, retryFailed := b.send(ctx, unknown, MemberCommand{Text: b.text, SkipDatabaseCheck: true})
-		done = append(done, more...)
-		failed = append(slices.DeleteFunc(failed, func(s memberError) bool { return slices.Contains(unknown, s.member) }), retryFailed...)
-	}
-	if ctx.Err() != nil && b.undo != "" {
-		_, undoFailed := b.send(context.WithoutCancel(ctx), done, MemberCommand{Text: b.undo, SkipDatabaseCheck: true})
-		failed, done = append(failed, undoFailed...), nil
-	}
-	return failed.combine(done)
-}
-
-// send executes a command on the named members concurrently.
-func (b broadcast) send(ctx context.Context, names []string, e MemberCommand) (done []string, failed memberErrors) {
-	e.Cluster = b.cluster
-	errs := make([]error, len(names))
-	var group sync.WaitGroup
-	for i, name := range names {
-		group.Go(func() {
-			errs[i] = b.fleet.Send(ctx, name, e, func(text string) { b.progress(name + ": " + text) })
-		})
-	}
-	group.Wait()
-	for i, name := range names {
-		if errs[i] == nil {
-			done = append(done, name)
-		} else {
-			failed = append(failed, memberError{name, errs[i]})
-		}
-	}
-	return done, failed
-}
-
-type memberErrors []memberError
-
-// membersWithCode returns the members whose error has the given SQLSTATE.
-func (errs memberErrors) membersWithCode(code string) (names []string) {
-	for _, f := range errs {
-		if asSQLError(f.err).Code == code {
-			names = append(names, f.member)
-		}
-	}
-	return names
-}
-
-// combine merges the errors into one, in which members with the same message are listed together. done
-// lists the members on which the command succeeded. The result is nil if there are no errors.
-func (errs memberErrors) combine(done []string) error {
-	if len(errs) == 0 {
-		return nil
-	}
-	var messages []string
-	membersByMessage := map[string][]string{}
-	for _, f := range errs {
-		m := f.err.Error()
-		if membersByMessage[m] == nil {
-			messages = append(messages, m)
-		}
-		membersByMessage[m] = append(membersByMessage[m], f.member)
-	}
-	for i, m := range messages {
-		messages[i] = "on " + joinList(membersByMessage[m], "and") + ": " + m
-	}
-	first := asSQLError(errs[0].err)
-	e := wire.NewError(first.Code, "%s", strings.Join(messages, "; ")).WithHint(first.Hint)
-	if len(done) > 0 {
-		e.Detail = "The command succeeded on " + joinList(done, "and") + "."
-	}
-	return e
 }

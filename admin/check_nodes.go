@@ -53,6 +53,9 @@ func (c *checker) checkService(n cluster.NodeState) {
 		f = finding{subject: f.subject, result: "ok"} // There is no primary to stream from.
 	case n.Status != cluster.Up:
 		f.result, f.problem = "failed", n.Status.String()+withPrefix(": ", cmp.Or(n.Reason, n.LastError))
+		if n.Status == cluster.Recovering {
+			f.problem = c.describeRecovery(n.ID)
+		}
 		f.hint, f.command = c.remedy(n)
 		if n.Role == cluster.Primary && noPrimary {
 			f.severity = severityNone // checkPrimary has given the same reason.
@@ -79,6 +82,17 @@ func (c *checker) checkService(n cluster.NodeState) {
 		f = finding{subject: f.subject, result: "ok"}
 	}
 	c.addFinding(f)
+}
+
+// describeRecovery says how far the recovery of a node has come.
+func (c *checker) describeRecovery(id cluster.NodeID) string {
+	const problem = "recovering: the node is out of service until it has caught up with the primary"
+	for _, j := range c.Recovery.RecoveryJobs() {
+		if j.Node == id && j.Ended.IsZero() {
+			return fmt.Sprintf(problem+" (%s, step %s)", j.Procedure, j.Step)
+		}
+	}
+	return problem
 }
 
 // describeLag says how far a standby is behind, or returns "" if that is of no concern. The delay of a

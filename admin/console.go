@@ -32,6 +32,7 @@ type Cluster interface {
 	ResumeFailover(ctx context.Context) error
 	Examine(ctx context.Context) []report.Finding // Examine tests the prerequisites of a change of primary.
 	Explain(ctx context.Context, node cluster.NodeID, mode report.PromoteMode) (report.Plan, error)
+	ExplainNode(ctx context.Context, node cluster.NodeID, command report.NodeCommand) (report.Plan, error)
 	Changes(ctx context.Context) ([]report.Change, error) // Changes returns the changes of primary, oldest first.
 	Health(node cluster.NodeID) report.Health
 }
@@ -76,7 +77,7 @@ type Traffic interface {
 }
 
 // Deps holds the dependencies of a Console. Admins, StatsUsers, Fleet, Senders, Ports, Problems,
-// Certificates and WALFailure are optional. So is Events, in which the console records commands. All
+// HasDatabase, Certificates and WALFailure are optional. So is Events, in which the console records commands. All
 // other fields are required.
 type Deps struct {
 	Name     string // Name is the name of the cluster; "" means the default cluster.
@@ -88,11 +89,13 @@ type Deps struct {
 	Process  Process
 	Traffic  Traffic
 	Gates    Gates
-	Guards   Guards                // Guards is optional.
-	Config   func() *config.Config // Config returns the current configuration.
-	Admins   []string              // Admins lists the users who may run every command.
-	Version  string                // Version is the result of SHOW POOL_VERSION.
-	Log      hclog.Logger
+	// HasDatabase asks the nodes whether a database exists.
+	HasDatabase func(ctx context.Context, name string) (bool, error)
+	Guards      Guards                // Guards is optional.
+	Config      func() *config.Config // Config returns the current configuration.
+	Admins      []string              // Admins lists the users who may run every command.
+	Version     string                // Version is the result of SHOW POOL_VERSION.
+	Log         hclog.Logger
 
 	StatsUsers []string // StatsUsers lists the users who may read every view.
 	Fleet      Fleet    // Fleet is nil if this pgherd is standalone.
@@ -152,6 +155,7 @@ type Console struct {
 	log            hclog.Logger
 	events         *cluster.Events
 	jobs           *jobRunner
+	undos          undoList
 
 	sessions *atomic.Int64
 }
@@ -235,16 +239,17 @@ func commands(d Deps, views []view) commandTable {
 	t = append(t,
 		promoteNode(d),
 		attachNode(d.Topology, d.Cluster),
-		withBackground(d, detachNode(d.Topology, d.Cluster)),
-		withBackground(d, restartNode(d.Topology, d.Cluster)),
-		withBackground(d, restartCluster(d.Cluster)), explainRestart(d.Cluster),
+		withBackground(d, detachNode(d)),
+		withBackground(d, restartNode(d)),
+		withBackground(d, restartCluster(d)), explainRestart(d),
 		alterSystem(d, "SET"), alterSystem(d, "RESET"),
 		withBackground(d, recoverNode(d)), waitJob(d), cancelJob(d),
-		explainRecover(d.Topology, d.Recovery),
+		explainRecover(d), explainNode(d, "ATTACH", report.AttachNode), explainNode(d, "DETACH", report.DetachNode),
+		explainNode(d, "RESTART", report.RestartNode),
 		explainPromote(d), explainRoute(), check(d),
 		withAllMembers(d, "RESUME", pause(d)), withAllMembers(d, "", resume(d)), pauseFailover(d.Cluster), resumeFailover(d.Cluster),
-		withAllMembers(d, "", disable(d)), withAllMembers(d, "", enable(d)),
-		withAllMembers(d, "", kill(d)),
+		withAllMembers(d, "ENABLE", disable(d)), withAllMembers(d, "", enable(d)),
+		withAllMembers(d, "RESUME", kill(d)),
 		killClient(d, "KILL", "CLIENT"), killClient(d, "KILL_CLIENT"), killRecovery(d), terminateBackend(d),
 		withAllMembers(d, "", reconnect(d)), withAllMembers(d, "", waitClose(d)),
 		withAllMembers(d, "RESUME", suspend(d)), withAllMembers(d, "", resetStatements(d)),
@@ -252,9 +257,9 @@ func commands(d Deps, views []view) commandTable {
 		withAllMembers(d, "", set(d)), withAllMembers(d, "", reset(d)),
 		withAllMembers(d, "", logRotate(d.Process)), withAllMembers(d, "", reload(d.Process)),
 		addMember(d), removeMember(d),
-		withAllMembers(d, "", shutdown(d.Process)),
+		withAllMembers(d, "", shutdown(d)),
 	)
-	t = append(t, upgradeCommands(d.Upgrades)...)
+	t = append(t, upgradeCommands(d)...)
 	t = append(t, guardCommands(d.Guards, d.Traffic)...)
 	t = append(t, showKey(d, views))
 	t = append(t, pgpoolCommands(d)...)

@@ -28,7 +28,13 @@ func databases(d Deps) view {
 			servers[p.Database] += p.Active + p.Idle + p.Held
 		}
 		cfg, primary := d.Config(), primaryOf(d.Topology)
-		for _, name := range knownNames(d.ownDatabases(), clients, servers) {
+		gated := map[string]int{} // A database may be paused or disabled before its first client comes.
+		for _, name := range d.Gates.GatedDatabases() {
+			if name != "" {
+				gated[name] = 1
+			}
+		}
+		for _, name := range knownNames(d.ownDatabases(), clients, servers, gated) {
 			scope := cfg.Scope(name, "")
 			rows = append(rows, databaseRow{name: name, own: scope.Database, pool: scope.Effective(), primary: &primary,
 				gate: d.Gates.Gate(name), clients: clients[name], servers: servers[name]})

@@ -125,6 +125,10 @@ func (e *fakeEngines) Explain(_ context.Context, node cluster.NodeID, mode repor
 	return report.Plan{Steps: []string{"stop node 0", "promote node 1"}}, nil
 }
 
+func (e *fakeEngines) ExplainNode(_ context.Context, node cluster.NodeID, command report.NodeCommand) (report.Plan, error) {
+	return report.Plan{Steps: []string{fmt.Sprintf("%s node %d", command, node)}}, nil
+}
+
 func (e *fakeEngines) Changes(context.Context) ([]report.Change, error) {
 	at := time.Date(2024, 5, 6, 7, 8, 9, 0, time.UTC)
 	return []report.Change{{Epoch: 1, Kind: "failover", From: 2, To: 0, Since: at.Add(-time.Hour), End: 0x3000000, Complete: true},

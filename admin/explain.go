@@ -49,15 +49,14 @@ func explainPromote(d Deps) command {
 		help:    "show the steps that PROMOTE NODE would take and every reason to refuse it, without changing anything",
 		columns: planColumns(),
 		parse: withPromoteArgs(d.Topology, func(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, _ func(string)) ([][]any, error) {
-			plan, err := d.Cluster.Explain(ctx, node, mode)
-			plan.Warnings = append(plan.Warnings, differencesFromPrimary(ctx, d, node)...)
+			plan, err := planPromote(ctx, d, node, mode)
 			return planRows(plan), err
 		}),
 	}
 }
 
 // explainRecover returns the command that shows the plan of RECOVER NODE without executing it.
-func explainRecover(topology *cluster.Topology, engine Recovery) command {
+func explainRecover(d Deps) command {
 	return command{
 		words:   []string{"EXPLAIN", "RECOVER", "NODE"},
 		usage:   recoverUsage,
@@ -66,13 +65,46 @@ func explainRecover(topology *cluster.Topology, engine Recovery) command {
 		parse: func(a *args) (runFunc, error) {
 			r, err := parseRecoverArgs(a)
 			return func(ctx context.Context, _ func(string)) (rows [][]any, err error) {
-				err = r.resolve(ctx, topology, func(ctx context.Context, node cluster.NodeID, o RecoverOptions) error {
-					plan, err := engine.ExplainRecover(ctx, node, o)
+				err = r.resolve(ctx, d.Topology, func(ctx context.Context, node cluster.NodeID, o RecoverOptions) error {
+					plan, err := d.Recovery.ExplainRecover(ctx, node, o)
+					harm, unknown := planNode(ctx, d, node, report.RecoverNode, false)
+					if plan.Warnings = append(plan.Warnings, harm.Warnings...); unknown != nil {
+						plan.Warnings = append(plan.Warnings, unknownHarm(unknown))
+					}
 					rows = planRows(plan)
 					return err
 				})
 				return rows, err
 			}, err
+		},
+	}
+}
+
+// explainNode returns the command that shows the plan of ATTACH NODE, DETACH NODE or RESTART NODE. verb is the first word.
+func explainNode(d Deps, verb string, explained report.NodeCommand) command {
+	usage := "n"
+	if explained == report.DetachNode {
+		usage += " [GRACEFULLY]"
+	}
+	return command{
+		words:   []string{"EXPLAIN", verb, "NODE"},
+		usage:   usage,
+		help:    "show the steps that " + verb + " NODE would take, its warnings and why it would be refused, without changing anything",
+		columns: planColumns(),
+		parse: func(a *args) (runFunc, error) {
+			number, err := a.number("a node number")
+			if err != nil {
+				return nil, err
+			}
+			graceful := explained == report.DetachNode && a.try("GRACEFULLY")
+			return func(ctx context.Context, _ func(string)) ([][]any, error) {
+				node, err := findNode(d.Topology, number)
+				if err != nil {
+					return nil, err
+				}
+				plan, err := planNode(ctx, d, node, explained, graceful)
+				return planRows(plan), err
+			}, a.endWithBackground()
 		},
 	}
 }

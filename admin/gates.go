@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -42,7 +44,7 @@ const (
 type gateFunc func(ctx context.Context, database string, progress func(string)) error
 
 // withDatabaseArg returns the parse function of a command whose only argument is a database. The
-// database must be configured or in use, so that a mistyped name does not appear to succeed.
+// database must exist, so that a mistyped name does not appear to succeed.
 func withDatabaseArg(d Deps, n databaseArg, run gateFunc) func(*args) (runFunc, error) {
 	return func(a *args) (runFunc, error) {
 		name, given := a.name()
@@ -51,6 +53,9 @@ func withDatabaseArg(d Deps, n databaseArg, run gateFunc) func(*args) (runFunc, 
 			return nil, a.fail()
 		}
 		skipCheck := a.skipDatabaseCheck
+		if given {
+			a.database = &name
+		}
 		return func(ctx context.Context, progress func(string)) ([][]any, error) {
 			database := ""
 			if given && skipCheck {
@@ -69,22 +74,30 @@ func withDatabaseArg(d Deps, n databaseArg, run gateFunc) func(*args) (runFunc, 
 // maxDatabasesInHint is the maximum number of databases that a hint lists.
 const maxDatabasesInHint = 20
 
-// findDatabase returns the named database, or an error if it is neither configured nor in use.
+// findDatabase returns the named database, or an error if it is not configured, in use or on the nodes.
 func findDatabase(ctx context.Context, d Deps, name token) (string, error) {
 	wanted := name.identifier()
 	d = d.forDatabase(wanted)
+	if slices.Contains(d.Gates.GatedDatabases(), wanted) { // RESUME and ENABLE depend on nothing else.
+		return wanted, nil
+	}
 	clients, err := d.Traffic.Clients(ctx)
 	if err != nil {
 		return "", err
 	}
 	known := knownNames(d.Config().Databases, countBy(clients, func(c report.Client) string { return c.Database }),
-		countBy(d.Traffic.Pools(), func(p report.Pool) string { return p.Database }), gatedDatabase(d.Gates, wanted))
-	for _, k := range known {
-		if k == wanted {
-			return k, nil
-		}
+		countBy(d.Traffic.Pools(), func(p report.Pool) string { return p.Database }))
+	if slices.Contains(known, wanted) {
+		return wanted, nil
 	}
-	e := wire.NewError(sqlstate.InvalidCatalogName, "database %q is neither configured nor in use", wanted)
+	exists, err := existsOnNodes(ctx, d, wanted)
+	if exists {
+		return wanted, nil
+	}
+	e := wire.NewError(sqlstate.InvalidCatalogName, "database %q does not exist", wanted)
+	if err != nil {
+		e.Message = fmt.Sprintf("database %q is neither configured nor in use, and the nodes could not be asked for it: %v", wanted, err)
+	}
 	e.Position = name.position
 	if more := len(known) - maxDatabasesInHint; more > 0 {
 		e.Hint = fmt.Sprintf("known databases: %s, and %d more; SHOW DATABASES lists them all", strings.Join(known[:maxDatabasesInHint], ", "), more)
@@ -94,13 +107,13 @@ func findDatabase(ctx context.Context, d Deps, name token) (string, error) {
 	return "", e
 }
 
-// gatedDatabase returns a map that contains database if it is paused, suspended or disabled, and nil
-// otherwise. This lets RESUME and ENABLE find a database after all of its clients have left.
-func gatedDatabase(g Gates, database string) map[string]int {
-	if g.Gate(database) == (report.Gate{}) {
-		return nil
+// existsOnNodes reports whether a name that has no entry in the section databases leads clients to a database.
+func existsOnNodes(ctx context.Context, d Deps, name string) (bool, error) {
+	c := d.clusters.consoles[0].deps.Config()
+	if _, served := c.ClusterOf(name); !served || d.HasDatabase == nil {
+		return false, nil
 	}
-	return map[string]int{database: 1}
+	return d.HasDatabase(ctx, cmp.Or(c.Databases["*"].DBName, name))
 }
 
 // describeDatabase returns the phrase with which a message refers to a database.
@@ -151,10 +164,11 @@ func disable(d Deps) command {
 		usage: "database",
 		help:  "refuse new client connections to a database; connected clients are not affected",
 		tag:   "DISABLE",
-		parse: withDatabaseArg(d, databaseRequired, func(_ context.Context, database string, _ func(string)) error {
+		parse: withDatabaseArg(d, databaseRequired, func(ctx context.Context, database string, _ func(string)) error {
 			if !d.Gates.Disable(database) {
 				return noChangeError(database, "already disabled")
 			}
+			offerUndo(ctx, func() { d.Gates.Enable(database) })
 			return nil
 		}),
 	}

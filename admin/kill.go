@@ -10,7 +10,7 @@ import (
 )
 
 // kill returns PgBouncer's KILL command. Clients are disconnected immediately, and new clients wait
-// until RESUME.
+// until RESUME, unless the command fails.
 func kill(d Deps) command {
 	return command{
 		words: []string{"KILL"},
@@ -18,13 +18,21 @@ func kill(d Deps) command {
 		help:  "close all client and server connections immediately; new clients wait until RESUME",
 		tag:   "KILL",
 		parse: withDatabaseArg(d, databaseOptional, func(ctx context.Context, database string, progress func(string)) error {
-			d.Gates.Pause(database)
+			restore := saveHolds(ctx, d.forDatabase(database).Gates, database)
+			if !d.Gates.Pause(database) {
+				restore = func() {}
+			}
 			n, err := d.Gates.Kill(ctx, database)
 			progress(fmt.Sprintf("clients disconnected: %d; new clients wait until RESUME", n))
+			if err == nil {
+				err = awaitReleased(ctx, d.Gates, database)
+			}
 			if err != nil {
+				restore()
 				return err
 			}
-			return awaitReleased(ctx, d.Gates, database)
+			offerUndo(ctx, restore)
+			return nil
 		}),
 	}
 }

@@ -47,7 +47,8 @@ func attachNode(topology *cluster.Topology, engine Cluster) command {
 	}
 }
 
-func detachNode(topology *cluster.Topology, engine Cluster) command {
+func detachNode(d Deps) command {
+	topology, engine := d.Topology, d.Cluster
 	return command{
 		words: []string{"DETACH", "NODE"},
 		usage: "n [GRACEFULLY]" + backgroundUsage,
@@ -64,6 +65,7 @@ func detachNode(topology *cluster.Topology, engine Cluster) command {
 				if err != nil {
 					return nil, err
 				}
+				warnBefore(ctx, d, node, report.DetachNode, gracefully, progress)
 				if gracefully && node != topology.Current().Primary { // Detach refuses the primary in any case.
 					return nil, engine.DetachGracefully(ctx, node, afterChecks(ctx, progress))
 				}
@@ -81,7 +83,8 @@ func promoteNode(d Deps) command {
 			"proceeds without the old primary",
 		tag: "PROMOTE NODE",
 		parse: withPromoteArgs(d.Topology, func(ctx context.Context, node cluster.NodeID, mode report.PromoteMode, progress func(string)) ([][]any, error) {
-			warnOfDifferences(ctx, d, node, progress)
+			plan, err := planPromote(ctx, d, node, mode)
+			warnOfHarm(plan, err, progress)
 			return nil, d.Cluster.Promote(ctx, node, mode, progress)
 		}),
 	}

@@ -156,6 +156,7 @@ type args struct {
 	expected          []string
 	override          *command // override replaces the matched command if the privilege or columns depend on the arguments.
 	logText           string   // logText is logged instead of the statement, unless it is "".
+	database          *token   // database is the argument of a command for clients, or nil.
 	skipDatabaseCheck bool     // skipDatabaseCheck accepts any database name without looking it up.
 	fromMember        bool     // fromMember is set for a MemberCommand and for a job.
 	value             string   // value becomes statement.value.

@@ -9,7 +9,7 @@ import (
 )
 
 // pause returns PgBouncer's PAUSE command, which returns when no client holds a server connection. If
-// it is canceled while it waits, the pause is undone.
+// it fails, the pause is undone.
 func pause(d Deps) command {
 	return command{
 		words: []string{"PAUSE"},
@@ -17,17 +17,19 @@ func pause(d Deps) command {
 		help:  "hold clients before their next transaction and wait for running transactions to end; RESUME undoes it",
 		tag:   "PAUSE",
 		parse: withDatabaseArg(d, databaseOptional, func(ctx context.Context, database string, progress func(string)) error {
-			inUse := serversInUse(d.Traffic, database)
+			inUse, restore := serversInUse(d.Traffic, database), saveHolds(ctx, d.forDatabase(database).Gates, database)
 			if !d.Gates.Pause(database) {
 				return noChangeError(database, "already paused")
 			}
 			progress("new transactions are held; " + inUse)
-			err := awaitReleased(ctx, d.Gates, database)
-			if ctx.Err() != nil && err != nil {
-				d.Gates.Resume(database)
+			if err := awaitReleased(ctx, d.Gates, database); err != nil {
+				if restore(); ctx.Err() == nil {
+					return err
+				}
 				return fmt.Errorf("could not pause %s, so clients were resumed: %w", describeDatabase(database), err)
 			}
-			return err
+			offerUndo(ctx, restore)
+			return nil
 		}),
 	}
 }
@@ -63,6 +65,7 @@ func suspend(d Deps) command {
 			if d.Gates.Gate(database).Suspended {
 				return noChangeError(database, "already suspended")
 			}
+			restore := saveHolds(ctx, d.forDatabase(database).Gates, database)
 			dropped, err := d.Gates.Suspend(ctx, database)
 			if dropped > 0 {
 				progress(fmt.Sprintf("clients disconnected because of suspend_timeout: %d", dropped))
@@ -70,6 +73,7 @@ func suspend(d Deps) command {
 			if err != nil {
 				return fmt.Errorf("could not suspend the clients of %s: %w", describeDatabase(database), err)
 			}
+			offerUndo(ctx, restore)
 			return nil
 		}),
 	}

@@ -3,6 +3,8 @@ package admin
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -87,7 +89,7 @@ func (m ShutdownMode) String() string {
 	return [...]string{"SHUTDOWN", "SHUTDOWN WAIT_FOR_SERVERS", "SHUTDOWN WAIT_FOR_CLIENTS"}[m]
 }
 
-func shutdown(p Process) command {
+func shutdown(d Deps) command {
 	return command{
 		words: []string{"SHUTDOWN"},
 		usage: "[WAIT_FOR_SERVERS | WAIT_FOR_CLIENTS]",
@@ -101,8 +103,12 @@ func shutdown(p Process) command {
 			} else if a.try("WAIT_FOR_CLIENTS") {
 				mode = WaitForClients
 			}
-			return func(context.Context, func(string)) ([][]any, error) {
-				p.Shutdown(mode)
+			return func(_ context.Context, progress func(string)) ([][]any, error) {
+				isSocket := func(address string) bool { return strings.HasPrefix(address, "/") }
+				if mode == WaitForClients && !slices.ContainsFunc(d.Config().Listen, isSocket) {
+					progress("warning: listen has no Unix-domain socket, so the console accepts no new sessions; keep this one open")
+				}
+				d.Process.Shutdown(mode)
 				return nil, nil
 			}, a.end()
 		},

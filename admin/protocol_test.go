@@ -54,9 +54,9 @@ func TestPortalRunsOnce(t *testing.T) {
 	e := &fakeEngines{}
 	c := serve(t, testConsole(e)).connectRaw(t, "admin")
 	c.roundTrip("I", batch{
-		&pgproto3.Parse{Query: "DETACH NODE 1"}, &pgproto3.Bind{}, &pgproto3.Execute{}, &pgproto3.Execute{},
-	}, "ParseComplete", "BindComplete", "DETACH NODE", "ERROR 55000")
-	if calls := e.recordedCalls(); !slices.Equal(calls, []string{"detach"}) {
+		&pgproto3.Parse{Query: "ATTACH NODE 1"}, &pgproto3.Bind{}, &pgproto3.Execute{}, &pgproto3.Execute{},
+	}, "ParseComplete", "BindComplete", "ATTACH NODE", "ERROR 55000")
+	if calls := e.recordedCalls(); !slices.Equal(calls, []string{"attach"}) {
 		t.Errorf("ran %q", calls)
 	}
 }

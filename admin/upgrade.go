@@ -15,12 +15,14 @@ type Upgrades interface {
 const hintEndUpgrade = "run FINISH UPGRADE when the new server is running, or CANCEL UPGRADE"
 
 // upgradeCommands returns the commands between which the administrator runs pg_upgrade.
-func upgradeCommands(u Upgrades) []command {
+func upgradeCommands(d Deps) []command {
+	u := d.Upgrades
 	return []command{{
 		words: []string{"START", "UPGRADE"},
 		help:  "stop the primary for pg_upgrade; writes wait, the standbys serve reads, and no failover occurs",
 		tag:   "START UPGRADE",
 		parse: noArgs(func(ctx context.Context, progress func(string)) ([][]any, error) {
+			warnOfHarm(report.Plan{Warnings: harmToPrimarySessions(ctx, d)}, nil, progress) // The engine reports the others.
 			return nil, u.Upgrade(ctx, report.StartUpgrade, report.Switchover, progress)
 		}),
 	}, {
@@ -29,6 +31,7 @@ func upgradeCommands(u Upgrades) []command {
 		columns: planColumns(),
 		parse: noArgs(func(ctx context.Context, _ func(string)) ([][]any, error) {
 			plan, err := u.ExplainUpgrade(ctx)
+			plan.Warnings = append(plan.Warnings, harmToPrimarySessions(ctx, d)...)
 			return planRows(plan), err
 		}),
 	}, {

@@ -58,7 +58,7 @@ type Engine struct {
 	unusedLogins sync.Map // unusedLogins maps a Login to the time at which every member was refused.
 
 	settings          settingsCache
-	restartingCluster sync.Mutex // restartingCluster is held during RestartCluster.
+	restartingCluster atomic.Bool // restartingCluster is set during RestartCluster.
 }
 
 // runState represents one call of Run. Its channel is closed when that call returns.

@@ -38,8 +38,27 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.M
 	}
 	if x.Outlook != nil {
 		x.Outlook.Concerns = e.withLogicalWaits(ctx, e.lastConcerns())
+	} else {
+		x.Warnings = append(x.Warnings, e.harmToClusterRestart()...)
 	}
 	return x, err
+}
+
+// ExplainNode returns what a command would do to a node, based on the last reports. It changes nothing.
+func (e *Engine) ExplainNode(ctx context.Context, node cluster.NodeID, command report.NodeCommand) (x report.Plan, err error) {
+	err = e.inspect(ctx, func(s *decide.State) { x = s.ExplainNode(node, command, time.Now()) })
+	if command != report.AttachNode {
+		x.Warnings = append(x.Warnings, e.harmToClusterRestart()...)
+	}
+	return x, err
+}
+
+// harmToClusterRestart returns the warning for a command that would interfere with RestartCluster.
+func (e *Engine) harmToClusterRestart() []string {
+	if !e.restartingCluster.Load() {
+		return nil
+	}
+	return []string{"the running RESTART CLUSTER stops with an error, because it needs its primary and all standbys; SHOW POOL_JOBS lists it if it is a job"}
 }
 
 // RecordLoss records what a recovery has found in the WAL of the primary of an earlier epoch.

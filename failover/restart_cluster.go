@@ -31,10 +31,10 @@ func (e *Engine) ExplainRestart(ctx context.Context, o report.RestartOptions) (r
 // RestartCluster restarts the nodes that need it, one at a time, and stops at the first failure. Canceling
 // ctx lets a server that is already restarting finish.
 func (e *Engine) RestartCluster(ctx context.Context, o report.RestartOptions, progress func(string)) error {
-	if !e.restartingCluster.TryLock() {
+	if !e.restartingCluster.CompareAndSwap(false, true) {
 		return decide.Refuse("SHOW POOL_EVENTS shows its progress.", "another RESTART CLUSTER is in progress")
 	}
-	defer e.restartingCluster.Unlock()
+	defer e.restartingCluster.Store(false)
 	plan, err := e.awaitRestartPlan(ctx, o)
 	if err != nil {
 		return err

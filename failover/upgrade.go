@@ -39,6 +39,7 @@ func (e *Engine) Upgrade(ctx context.Context, step report.UpgradeStep, mode deci
 func (e *Engine) ExplainUpgrade(ctx context.Context) (x report.Plan, err error) {
 	err = e.inspect(ctx, func(s *decide.State) { x = s.ExplainUpgrade(time.Now()) })
 	if primary := e.topology.Current().Primary; err == nil && len(x.Obstacles) == 0 && primary != cluster.NoNode {
+		x.Warnings = append(x.Warnings, e.harmToClusterRestart()...)
 		x.Warnings = append(x.Warnings, rebuildWarnings(e.topology.Current(), e.Settings(ctx))...)
 		if problems := e.runner.unreadableDatabases(ctx, primary); len(problems) > 0 {
 			x.Warnings = append(x.Warnings, "FINISH UPGRADE will need FORCE unless the monitor's role may connect to every database: "+strings.Join(problems, "; "))

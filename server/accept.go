@@ -77,6 +77,13 @@ func (s *Server) StopAccepting() {
 	})
 }
 
+// AcceptOnlyConsole closes the TCP ports, and admits only clients of the console on the Unix-domain sockets. Connected
+// clients are not affected.
+func (s *Server) AcceptOnlyConsole() {
+	s.portsClosed.Store(true)
+	s.group.Loops()[0].Post(s.sockets.CloseTCP)
+}
+
 // Ports returns the listening sockets, each with the problem, if any, that keeps clients from
 // connecting.
 func (s *Server) Ports() []report.Port { return s.sockets.Ports() }

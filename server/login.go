@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/admit"
@@ -160,6 +161,9 @@ func (l *login) identify() error {
 			return e
 		}
 	} else {
+		if l.worker.admission.portsClosed.Load() {
+			return wire.Fatalf(sqlstate.CannotConnectNow, "pgherd is shutting down").WithHint("Only the console accepts new clients.")
+		}
 		if err := l.findCluster(); err != nil {
 			return err
 		}

@@ -60,7 +60,7 @@ type admission struct {
 	sockets     *socket.Set
 	siblings    Siblings // siblings may be nil.
 	draining    atomic.Bool
-	portsClosed atomic.Bool // portsClosed is set once StopAccepting was called.
+	portsClosed atomic.Bool // portsClosed is set once StopAccepting or AcceptOnlyConsole was called.
 	// lastAcceptErrorLog is when an accept failure was last logged. Only the first event loop uses it.
 	lastAcceptErrorLog   time.Time
 	clients              atomic.Int64

@@ -61,6 +61,9 @@ const (
 	ConnectableDatabases = `SELECT array(SELECT datname::text FROM pg_database
 		WHERE datallowconn AND NOT datistemplate AND has_database_privilege(oid, 'CONNECT') ORDER BY 1)`
 
+	// CheckDatabase fails with invalid_catalog_name if the database $1 does not exist. It needs no privilege.
+	CheckDatabase = `SELECT pg_catalog.has_database_privilege($1::pg_catalog.text, 'CONNECT')`
+
 	// UnloggedTables returns an array with the first ten unlogged tables of the current database.
 	UnloggedTables = `SELECT array(SELECT oid::regclass::text FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r' ORDER BY 1 LIMIT 10)`
 

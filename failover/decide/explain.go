@@ -9,7 +9,7 @@ import (
 	"github.com/pgherd/pgherd/internal/report"
 )
 
-// Explain returns the steps of a promotion and its obstacles, based on the last reports.
+// Explain returns the steps of a promotion, its warnings and its obstacles, based on the last reports.
 func (s *State) Explain(node cluster.NodeID, mode Mode, now time.Time) report.Plan {
 	if s.config.ByOthers() {
 		return report.Plan{Obstacles: []report.Finding{{Problem: "another tool manages the cluster", Hint: hintByOthers}}}
@@ -20,7 +20,7 @@ func (s *State) Explain(node cluster.NodeID, mode Mode, now time.Time) report.Pl
 			Hint: "SHOW POOL_NODES lists the standbys that can be promoted."}},
 			Outlook: &report.FailoverOutlook{Obstacle: st.failoverObstacle()}}
 	}
-	x := report.Plan{Steps: st.planSteps(node, mode)}
+	x := report.Plan{Steps: st.planSteps(node, mode), Warnings: st.harmOfPromotion(node, mode)}
 	if s.op != nil || s.preflight != nil {
 		x.Obstacles = append(x.Obstacles,
 			report.Finding{Problem: s.busyError().message, Hint: s.busyError().hint, Transient: s.upgrade == nil})

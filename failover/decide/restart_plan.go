@@ -186,7 +186,7 @@ func (p *restartPlanner) describe() {
 		switch {
 		case id != p.primary:
 			step("move reads away from node %d and restart it%s", id, p.reason(id))
-			p.warnIfSynchronous(&p.nodes[id])
+			p.plan.Warnings = append(p.plan.Warnings, p.harmWithout(&p.nodes[id], report.RestartNode)...)
 		case p.plan.Successor != cluster.NoNode:
 			step("hold writes, promote node %d, and start node %d as its standby%s", p.plan.Successor, id, p.reason(id))
 			p.warn("unlogged tables will be empty on node %d, because they are not replicated", p.plan.Successor)
@@ -200,10 +200,7 @@ func (p *restartPlanner) describe() {
 			step("wait until the standbys stream and have caught up, unless that stalls for %v", p.config.CatchupTimeout)
 		}
 	}
-	if len(p.plan.Nodes) > 0 {
-		p.warn("sessions that are pinned to a server connection end when its node restarts; " +
-			"SHOW POOL_SESSIONS lists the pins")
-	}
+	p.plan.Restarts = p.plan.Nodes
 	if len(p.plan.Nodes) > 0 && p.options.Force {
 		p.warn("transactions that do not finish within %v are aborted", p.config.QuiesceTimeout())
 	}
@@ -228,24 +225,6 @@ func (p *restartPlanner) reason(id cluster.NodeID) string {
 		return ""
 	}
 	return ", to apply " + strings.Join(all, ", ")
-}
-
-// warnIfSynchronous warns if too few receivers could acknowledge commits without n.
-func (p *restartPlanner) warnIfSynchronous(n *nodeView) {
-	isSynchronous := func(f Follower) bool { return f.SyncState != "" && f.SyncState != "async" }
-	primary := p.nodes[p.primary].Last
-	own, streams := p.nodes.replicationRow(*n, p.primary)
-	others := slices.DeleteFunc(slices.Clone(primary.Followers), func(f Follower) bool {
-		return !isSynchronous(f) || f.PID == own.PID
-	})
-	switch {
-	case !streams || !isSynchronous(own) || len(others) >= primary.Acks:
-	case p.config.Synchronous > 0 && !p.config.SynchronousStrict:
-		p.warn("commits wait while node %d restarts, because no other synchronous standby can replace it; "+
-			"if it is slow to return, they are asynchronous until it has caught up", n.ID)
-	default:
-		p.warn("commits wait while node %d restarts, because no other synchronous standby can replace it", n.ID)
-	}
 }
 
 // SettingNames lists the names of settings for a message.

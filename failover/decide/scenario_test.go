@@ -50,7 +50,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	    arguments describe the server at the new one
 //	promote NODE [force|keep] / attach NODE / detach NODE / restart NODE [keep] / pause / resume
 //	recover NODE / recovered NODE [error] / drain NODE / drained NODE / vacate NODE
-//	upgrade start|finish|cancel [force] / explain upgrade
+//	upgrade start|finish|cancel [force] / explain upgrade / explain NODE [force|attach|detach|restart|recover]
 //	reboot
 //	    starts a new engine from the last saved record
 //	add COUNT / remove NODE,... / re-add NODE,...
@@ -322,6 +322,9 @@ func (sc *scenario) explain(plain []string) {
 	x := sc.state.Explain(cluster.NodeID(id), mode, sc.now)
 	if plain[0] == "upgrade" {
 		x = sc.state.ExplainUpgrade(sc.now)
+	}
+	if len(plain) > 1 && plain[1] != "force" {
+		x = sc.state.ExplainNode(cluster.NodeID(id), report.NodeCommand(plain[1]), sc.now)
 	}
 	if after := fmt.Sprintf("%+v", sc.state); after != frozen {
 		sc.t.Errorf("explain changed its argument:\n%s\n%s", frozen, after)

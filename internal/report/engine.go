@@ -34,9 +34,21 @@ type Plan struct {
 	Steps     []string  `json:"Steps"`
 	Obstacles []Finding `json:"Obstacles"`
 	Warnings  []string  `json:"Warnings,omitempty"` // Warnings lists consequences that do not prevent the operation.
+	// Restarts lists the nodes that RESTART CLUSTER would restart.
+	Restarts []cluster.NodeID `json:"Restarts,omitempty"`
 	// Outlook is set only in the plan for the node that is already the primary.
 	Outlook *FailoverOutlook `json:"Outlook,omitempty"`
 }
+
+// NodeCommand names a command for one node whose plan is wanted. Its values are part of the fleet's messages.
+type NodeCommand string
+
+const (
+	AttachNode  NodeCommand = "attach"
+	DetachNode  NodeCommand = "detach"
+	RestartNode NodeCommand = "restart"
+	RecoverNode NodeCommand = "recover"
+)
 
 // FailoverOutlook says what would happen if the primary failed now. It is computed from the results of
 // earlier checks, without contacting a node.

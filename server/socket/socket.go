@@ -166,6 +166,20 @@ func (s *Set) Close(keepFiles bool) {
 	s.setListeners(nil)
 }
 
+// CloseTCP closes the sockets other than the Unix-domain sockets.
+func (s *Set) CloseTCP() {
+	var kept []*listener
+	for _, l := range s.listeners {
+		if l.isUnix() {
+			kept = append(kept, l)
+		} else {
+			s.loop.StopAccepting(l.FD)
+			unix.Close(l.FD)
+		}
+	}
+	s.setListeners(kept)
+}
+
 // Sockets returns the sockets, for a successor process.
 func (s *Set) Sockets() (all []Socket) {
 	for _, l := range s.listeners {

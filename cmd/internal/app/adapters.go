@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/pgherd/pgherd/admin"
@@ -53,22 +52,8 @@ func (s allSessions) Quiesce(ctx context.Context, node cluster.NodeID) error {
 // clusterCommands adapts the failover engine for the admin console.
 type clusterCommands struct {
 	*failover.Engine
-	sessions failover.Sessions
-}
-
-// DetachGracefully drains the node, waits until no session holds a server connection to it, and
-// detaches it.
-func (c clusterCommands) DetachGracefully(ctx context.Context, node cluster.NodeID, progress func(string)) error {
-	undo, err := c.Engine.Drain(ctx, node)
-	if err != nil {
-		return err
-	}
-	defer undo()
-	progress("the node receives no new statements; waiting for running statements to finish")
-	if err := c.sessions.Quiesce(ctx, node); err != nil {
-		return fmt.Errorf("could not detach node %d: %w", node, err)
-	}
-	return c.Engine.Detach(ctx, node)
+	sessions allSessions
+	topology *cluster.Topology
 }
 
 // nodeParameters implements admin.Parameters. Every member of a fleet does that itself, because only the member

@@ -125,7 +125,8 @@ func (comp *components) serverDeps() server.Deps {
 // consoleDeps returns the dependencies of the console that belong to the cluster.
 func (comp *components) consoleDeps() admin.Deps {
 	return admin.Deps{Name: comp.name, Topology: comp.topology, Cluster: comp.clusterCommands(), Recovery: recoveryCommands{comp.recovery, comp.events},
-		Counters: comp.server, Cache: comp.server, Outcomes: comp.server, Traffic: comp.sessions, Gates: comp.sessions, Parameters: nodeParameters{comp.failover, comp.pools, comp.Config, comp.recovery}, Guards: comp.rules, Config: comp.Config, Events: comp.events, Certificates: comp.certificateWarnings, Log: comp.log.Named("console")}
+		Counters: comp.server, Cache: comp.server, Outcomes: comp.server, Traffic: comp.sessions, Gates: comp.sessions, HasDatabase: comp.hasDatabase,
+		Parameters: nodeParameters{comp.failover, comp.pools, comp.Config, comp.recovery}, Guards: comp.rules, Config: comp.Config, Events: comp.events, Certificates: comp.certificateWarnings, Log: comp.log.Named("console")}
 }
 
 func (comp *components) certificateWarnings() []report.CertificateWarning {
@@ -141,7 +142,7 @@ func (comp *components) nodesInUse() (nodes []cluster.Node) {
 }
 
 func (comp *components) clusterCommands() clusterCommands {
-	return clusterCommands{comp.failover, allSessions{comp.sessions.AwaitConnections, comp.fleet}}
+	return clusterCommands{comp.failover, allSessions{comp.sessions.AwaitConnections, comp.fleet}, comp.topology}
 }
 
 // process returns the components that take part in a takeover.

@@ -42,7 +42,7 @@ func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain cont
 				if a.fleet != nil && !a.fleet.HasAddress() {
 					a.fleet.RefuseAddress()
 				}
-				a.server.StopAccepting()
+				a.server.AcceptOnlyConsole()
 				ticker := time.NewTicker(clientPollInterval)
 				defer ticker.Stop()
 				poll = ticker.C

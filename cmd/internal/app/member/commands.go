@@ -87,6 +87,8 @@ type remoteCommand struct {
 	Sibling     *server.SiblingRequest  `json:"Sibling,omitempty"`
 	Console     *admin.MemberQuestion   `json:"Console,omitempty"`
 	Page        *page.Request           `json:"Page,omitempty"`
+	// AwaitNode asks the member to answer when none of its sessions holds a server connection to that node.
+	AwaitNode *cluster.NodeID `json:"AwaitNode,omitempty"`
 	walstore.Request
 }
 
@@ -106,6 +108,8 @@ func (m *Member) executeMemberCommand(ctx context.Context, data json.RawMessage,
 		return m.local.Console.AnswerMember(ctx, *e.Console)
 	case e.Page != nil:
 		return nil, m.page.Load().ServeRelayed(ctx, *e.Page, progress)
+	case e.AwaitNode != nil:
+		return nil, m.local.Server.AwaitConnections(ctx, *e.AwaitNode)
 	case e.Directories:
 		return nil, m.local.Upgrades.RereadDirectories(ctx, progress)
 	case e.Access != nil:
@@ -116,6 +120,13 @@ func (m *Member) executeMemberCommand(ctx context.Context, data json.RawMessage,
 		return m.local.WAL.Execute(ctx, e.Request)
 	}
 	return nil, m.local.Console.ExecuteMemberCommand(ctx, e.MemberCommand, progress)
+}
+
+// AwaitConnections waits until the sessions of the other members have left a draining standby, or ctx ends. Quiesce
+// cannot tell, because a member confirms the snapshots of a switchover regardless of such sessions. It does not wait
+// for a member that is lost or runs an earlier release.
+func (m *Member) AwaitConnections(ctx context.Context, node cluster.NodeID) {
+	m.Ask(ctx, remoteCommand{AwaitNode: &node})
 }
 
 // CallStore implements walstore.Peers.

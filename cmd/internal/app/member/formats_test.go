@@ -25,7 +25,7 @@ func TestReleasedActions(t *testing.T) {
 	for _, name := range []action{"promote", "attach", "detach", "detach gracefully", "restart", "pause failover", "resume failover",
 		"examine", "explain promote", "changes", "recover", "kill recovery", "explain recover", "check recovery", "jobs",
 		"add member", "remove member", "change rule", "restart cluster", "explain restart", "upgrade",
-		"explain upgrade", "vacate", "background job"} {
+		"explain upgrade", "vacate", "background job", "explain node"} {
 		if actions[name] == nil {
 			t.Errorf("the command %q is not declared", name)
 		}

@@ -23,6 +23,7 @@ type leaderCommand struct {
 	Options admin.RecoverOptions  `json:"How,omitzero"`
 	Step    report.UpgradeStep    `json:"Step,omitempty"`
 	Restart report.RestartOptions `json:"Restart,omitzero"`
+	Command report.NodeCommand    `json:"Command,omitempty"`
 	Job     admin.JobRequest      `json:"Job,omitzero"`
 
 	Member  string `json:"Member,omitempty"`
@@ -83,6 +84,10 @@ var (
 	})
 	explainPromote = declare("explain promote", func(ctx context.Context, e *execution) (err error) {
 		e.result.Plan, err = e.cluster.Explain(ctx, e.Node, e.Mode)
+		return err
+	})
+	explainNode = declare("explain node", func(ctx context.Context, e *execution) (err error) {
+		e.result.Plan, err = e.cluster.ExplainNode(ctx, e.Node, e.Command)
 		return err
 	})
 	listChanges = declare("changes", func(ctx context.Context, e *execution) (err error) {
@@ -232,6 +237,11 @@ func (p leaderProxy) Examine(ctx context.Context) []report.Finding {
 
 func (p leaderProxy) Explain(ctx context.Context, node cluster.NodeID, mode report.PromoteMode) (report.Plan, error) {
 	x, err := p.call(ctx, leaderCommand{Action: explainPromote, Node: node, Mode: mode}, nil)
+	return x.Plan, err
+}
+
+func (p leaderProxy) ExplainNode(ctx context.Context, node cluster.NodeID, command report.NodeCommand) (report.Plan, error) {
+	x, err := p.call(ctx, leaderCommand{Action: explainNode, Node: node, Command: command}, nil)
 	return x.Plan, err
 }
 
