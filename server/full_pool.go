@@ -62,16 +62,15 @@ func (l *leaseSearch) scheduleRecheck() {
 	}
 }
 
-// hasTurn reports whether the batch may ask for a connection. A read for which the primary stands in must leave some
-// to the writes; see pool.Turn.
-func (l *leaseSearch) hasTurn() bool {
-	s, b := l.session, &l.ahead.batch
+// class returns the queue in which the batch waits for a connection. A Parse does not wait behind the reads for which
+// the primary stands in, because a synchronous client could not even send its other sessions' writes meanwhile.
+func (l *leaseSearch) class() pool.Class {
+	b := &l.ahead.batch
 	runs := l.running && (b.isQuery || b.executes > 0)
-	if !runs || !l.route.StandsIn() || !expectsStandbyReads(s.cluster.topology.Current()) {
-		l.presence.turn.End()
-		return true
+	if runs && l.route.StandsIn() && expectsStandbyReads(l.session.cluster.topology.Current()) {
+		return pool.StandIn
 	}
-	return l.presence.turn.Take(s.poolOn(l.route.Node), l.task)
+	return pool.Ordinary
 }
 
 func expectsStandbyReads(now *cluster.Snapshot) bool {
@@ -81,18 +80,6 @@ func expectsStandbyReads(now *cluster.Snapshot) bool {
 		}
 	}
 	return false
-}
-
-// awaitTurn waits once. The read keeps its place while it is routed again, because a standby may catch up meanwhile.
-func (l *leaseSearch) awaitTurn() error {
-	l.scheduleRecheck()
-	wakeAt := l.queueDeadline()
-	inTime := l.await(wakeAt) || !wakeAt.Equal(l.deadline)
-	l.guards.refresh() // See refuseByRule.
-	if err := l.checkInterrupted(); err != nil || inTime {
-		return err
-	}
-	return l.waitTimeoutError()
 }
 
 // queueDeadline returns when a queued exchange must wake up, or the zero time for never.

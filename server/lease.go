@@ -137,8 +137,6 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 		return nil, l.awaitPrimaryVisibility()
 	case l.mustWaitForListeners():
 		return nil, l.awaitTopology(l.listenerDeadline, nil)
-	case !l.hasTurn():
-		return nil, l.awaitTurn()
 	}
 	return l.acquire(l.route.Node)
 }
@@ -252,7 +250,7 @@ func (l *leaseSearch) acquire(node cluster.NodeID) (*pool.Conn, error) {
 	if server := l.takeSequenceConn(p); server != nil {
 		return server, nil
 	}
-	if server := p.TryAcquireFor(s.worker.loop, s.id); server != nil {
+	if server := p.TryAcquireFor(s.worker.loop, s.id, l.class()); server != nil {
 		return server, nil
 	}
 	if l.answerLocally(shortcutRequest{stage: onPoolEmpty}) {
@@ -261,7 +259,7 @@ func (l *leaseSearch) acquire(node cluster.NodeID) (*pool.Conn, error) {
 	if l.avoidsQueue(p) {
 		return nil, nil
 	}
-	l.waiter, l.inQueue = p.Enqueue(l.task, l.waiter), true
+	l.waiter, l.inQueue = p.Enqueue(l.task, l.waiter, l.class()), true
 	l.scheduleRecheck()
 	return l.waitInQueue()
 }

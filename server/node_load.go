@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/routing"
 )
 
@@ -41,7 +40,6 @@ type presence struct {
 	left    *atomic.Int32 // left is the previous counter.
 	others  int           // others is how many requests this one has found on its node.
 	since   time.Duration // since is when it was routed there.
-	turn    pool.Turn
 }
 
 // enter counts the request. If it is routed to the same node again, it has been there all along.
@@ -74,5 +72,4 @@ func (p *presence) follow(route routing.Route, load *nodeLoad, now time.Duration
 func (p *presence) end() {
 	p.leave()
 	p.left = nil
-	p.turn.End()
 }

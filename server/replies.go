@@ -388,7 +388,6 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 	}
 	ex.applyEffects(&done, status)
 	ex.confirmRefusal()
-	ex.presence.turn.End()
 	ex.isolation.noteBackendState(&done, ex.current.failed, status)
 	ex.current.failed, ex.current.begun, ex.current.replacementErr = false, false, nil
 	ex.updateBlock(status, &done)

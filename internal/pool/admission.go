@@ -6,7 +6,7 @@ import (
 	"github.com/pgherd/pgherd/internal/reactor"
 )
 
-// admissionQueue queues the sessions of one loop before they may ask one pool for a connection.
+// admissionQueue queues the requests of one loop and class before they may ask one pool for a connection.
 // Sessions wait here while the host is at its concurrency limit, or while that many sessions are
 // already waiting for a connection of the pool. Only the owning loop modifies the queue.
 type admissionQueue struct {
@@ -33,8 +33,8 @@ func (a *admissionQueue) pop() *Waiter {
 	return a.waiters.pop()
 }
 
-func (p *Pool) admissionQueue(l *reactor.Loop) *admissionQueue {
-	a := &p.queues[l.Index()]
+func (p *Pool) admissionQueue(l *reactor.Loop, class Class) *admissionQueue {
+	a := &p.queues[l.Index()*int(numClasses)+int(class)]
 	if a.limiter == nil {
 		a.pool, a.limiter = p, p.limiters.forLoop(l)
 		p.mu.Lock()
@@ -110,8 +110,8 @@ const (
 
 // Occupancy returns the pool's occupancy for a session of loop l. It must be called on that loop.
 func (p *Pool) Occupancy(l *reactor.Loop) Occupancy {
-	a := p.admissionQueue(l)
-	if a.waiters.len() > 0 {
+	a := p.admissionQueue(l, Ordinary)
+	if a.waiters.len()+p.admissionQueue(l, StandIn).waiters.len() > 0 {
 		return Queueing
 	}
 	atHostLimit := a.atLimit()

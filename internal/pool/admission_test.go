@@ -21,7 +21,7 @@ func newAdaptiveFixture(t *testing.T) (b *fixture, limit int) {
 	}
 	b.setLimits(Limits{Size: 20, Adaptive: true}, 0)
 	l := b.group.Loops()[0]
-	b.runOn(l, func() { limit = b.pool.admissionQueue(l).limiter.limit.Max() })
+	b.runOn(l, func() { limit = b.pool.admissionQueue(l, Ordinary).limiter.limit.Max() })
 	if limit == 0 || limit >= len(all) {
 		t.Fatalf("the initial limit is %d", limit)
 	}
@@ -52,7 +52,7 @@ func TestAdmission(t *testing.T) {
 			if b.pool.TryAcquire(l) != nil {
 				t.Error("more clients than the limit were admitted")
 			}
-			queue := []*Waiter{b.pool.Enqueue(task, nil), b.pool.Enqueue(task, nil), b.pool.Enqueue(task, nil)}
+			queue := []*Waiter{b.pool.Enqueue(task, nil, Ordinary), b.pool.Enqueue(task, nil, Ordinary), b.pool.Enqueue(task, nil, Ordinary)}
 			queue[0].Cancel()
 			b.pool.Release(all[0])
 			if b.pool.TryAcquire(l) != nil || !queue[1].Done() || queue[2].Done() {
@@ -72,7 +72,7 @@ func TestAdmission(t *testing.T) {
 			for _, s := range all[2:] {
 				b.pool.Release(s)
 			}
-			if h := b.pool.admissionQueue(l).limiter; h.permits != 0 || h.recent != [2]int{} || h.waiting != 0 {
+			if h := b.pool.admissionQueue(l, Ordinary).limiter; h.permits != 0 || h.recent != [2]int{} || h.waiting != 0 {
 				t.Errorf("%d permits are left, %d of them recent, and %d clients wait", h.permits, h.recent, h.waiting)
 			}
 		})
@@ -107,12 +107,12 @@ func TestAdmissionAfterAStall(t *testing.T) {
 			b.pool.setLimits(Limits{Size: 10 * limit, Adaptive: true})
 			var waiters []*Waiter
 			for range limit + 4 { // Four of these find an idle connection.
-				waiters = append(waiters, b.pool.Enqueue(task, nil))
+				waiters = append(waiters, b.pool.Enqueue(task, nil, Ordinary))
 			}
 			for !waiters[0].Done() {
 				task.Wait(time.Time{})
 			}
-			queued <- b.pool.admissionQueue(l).waiters.len()
+			queued <- b.pool.admissionQueue(l, Ordinary).waiters.len()
 			for _, w := range waiters {
 				w.Cancel()
 			}
@@ -132,7 +132,7 @@ func TestAdmissionEndsWhenNodeIsRetired(t *testing.T) {
 	b.runOn(l, func() {
 		l.Go(func(task *reactor.Task) {
 			b.acquireN(limit)
-			w := b.pool.Enqueue(task, nil)
+			w := b.pool.Enqueue(task, nil, Ordinary)
 			b.pools.Retire(0)
 			for !w.Done() {
 				task.Wait(time.Time{})

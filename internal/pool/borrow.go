@@ -147,7 +147,7 @@ func (b *Borrowed) acquire(p *Pool, deadline time.Time) (*Conn, error) {
 	if c := p.TryAcquire(b.loop); c != nil {
 		return c, nil
 	}
-	w := p.Enqueue(b.task, nil)
+	w := p.Enqueue(b.task, nil, Ordinary)
 	for !w.Done() {
 		if b.returned || !b.task.Wait(deadline) {
 			w.Cancel()

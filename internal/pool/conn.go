@@ -60,6 +60,7 @@ type Conn struct {
 	keptUntil      uint32    // keptUntil is the tick until which KeepOldest exempts the connection from its timeouts.
 	pendingCancels int       // pendingCancels is 1 if a cancel request is in progress, 2 if another will follow.
 	leaseCount     uint64    // leaseCount is the number of times the connection was leased.
+	share          share
 	pinHolder      PinHolder // pinHolder is set while the connection is pinned.
 	pinnedIndex    int       // pinnedIndex is the index in pool.pinned while the connection is pinned.
 }

@@ -3,8 +3,8 @@
 // There is one Pool for each combination of node, database and user (Key), and Pools holds all of them.
 // A Conn is one server connection. It is idle in its pool, leased to one session, or held back while a
 // cancel request for it is in progress. A session gets an idle Conn immediately with TryAcquire, or
-// queues with Enqueue. A released connection goes directly to the oldest Waiter, even if that Waiter
-// runs on another event loop.
+// queues with Enqueue. A released connection goes directly to the oldest Waiter of a Class, even if that
+// Waiter runs on another event loop.
 //
 // Two kinds of limit span pools. An adaptive limit for each host admits only as many concurrent
 // transactions as the host completes fastest (hostLimiter); it applies before a session asks its pool

@@ -224,6 +224,7 @@ type client struct {
 	loop  *reactor.Loop
 	got   chan result
 	task  *reactor.Task
+	class Class
 	leave bool
 }
 
@@ -237,7 +238,11 @@ type result struct {
 func (b *fixture) startClient(loop int) *client { return b.startClientOf(b.pool, loop) }
 
 func (b *fixture) startClientOf(p *Pool, loop int) *client {
-	c := &client{loop: b.group.Loops()[loop], got: make(chan result, 1)}
+	return b.startClientAs(p, loop, Ordinary)
+}
+
+func (b *fixture) startClientAs(p *Pool, loop int, class Class) *client {
+	c := &client{loop: b.group.Loops()[loop], class: class, got: make(chan result, 1)}
 	started := make(chan struct{})
 	c.loop.Post(func() { c.loop.Go(func(t *reactor.Task) { c.run(p, t, started) }) })
 	<-started
@@ -246,12 +251,12 @@ func (b *fixture) startClientOf(p *Pool, loop int) *client {
 
 func (c *client) run(p *Pool, t *reactor.Task, started chan struct{}) {
 	c.task = t
-	if s := p.TryAcquire(t.Loop()); s != nil {
+	if s := p.TryAcquireFor(t.Loop(), 0, c.class); s != nil {
 		close(started)
 		c.got <- result{s, nil}
 		return
 	}
-	w := p.Enqueue(t, nil)
+	w := p.Enqueue(t, nil, c.class)
 	close(started)
 	for !w.Done() && !c.leave {
 		t.Wait(time.Time{})

@@ -20,8 +20,8 @@ func TestHostIsShared(t *testing.T) {
 			if other.TryAcquire(l) != nil {
 				t.Error("another pool got more than the limit")
 			}
-			mine := []*Waiter{b.pool.Enqueue(task, nil), b.pool.Enqueue(task, nil)}
-			theirs := other.Enqueue(task, nil)
+			mine := []*Waiter{b.pool.Enqueue(task, nil, Ordinary), b.pool.Enqueue(task, nil, Ordinary)}
+			theirs := other.Enqueue(task, nil, Ordinary)
 			for i, s := range all[:2] {
 				b.pool.Release(s)
 				if !mine[0].Done() || theirs.Done() != (i == 1) || mine[1].Done() {
@@ -34,7 +34,7 @@ func TestHostIsShared(t *testing.T) {
 			for _, w := range append(mine, theirs) {
 				w.Cancel()
 			}
-			if h := b.pool.admissionQueue(l).limiter; h.permits != 0 || h.recent != [2]int{} || h.waiting != 0 {
+			if h := b.pool.admissionQueue(l, Ordinary).limiter; h.permits != 0 || h.recent != [2]int{} || h.waiting != 0 {
 				t.Errorf("%d permits are left, %d of them recent, and %d clients wait", h.permits, h.recent, h.waiting)
 			}
 		})
@@ -53,7 +53,7 @@ func TestFullPoolDoesNotBlockHost(t *testing.T) {
 		l.Go(func(task *reactor.Task) {
 			var waiters []*Waiter
 			for range 3 * limit {
-				waiters = append(waiters, small.Enqueue(task, nil))
+				waiters = append(waiters, small.Enqueue(task, nil, Ordinary))
 			}
 			for _, s := range b.acquireN(limit - 1) {
 				b.pool.Release(s)

@@ -194,7 +194,7 @@ func work(t *testing.T, p *Pool, task *reactor.Task, n int) {
 	for i := range n {
 		s := p.TryAcquire(task.Loop())
 		if s == nil {
-			w := p.Enqueue(task, nil)
+			w := p.Enqueue(task, nil, Ordinary)
 			for !w.Done() {
 				task.Wait(time.Time{})
 			}

@@ -37,7 +37,7 @@ type Pool struct {
 	holdGroup    *reactor.HoldGroup
 
 	limiters hostLimiters     // limiters are the concurrency limiters of the node's host, indexed by loop.
-	queues   []admissionQueue // queues are the admission queues, indexed by loop.
+	queues   []admissionQueue // queues are the admission queues, one for each loop and class.
 	adaptive atomic.Bool      // adaptive is set if the host's concurrency limit applies to this pool.
 
 	keepsSequences     atomic.Bool // keepsSequences is set by KeepSequences.
@@ -46,10 +46,10 @@ type Pool struct {
 
 	mu                sync.Mutex // mu guards the fields below.
 	limits            Limits
-	idle              [][]*Conn // idle has the idle connections of each loop, most recently used last.
-	waiters           waitQueue // waiters wait for a connection, oldest first.
-	open              int       // open counts the open connections plus those being dialed.
-	turns             turns
+	idle              [][]*Conn  // idle has the idle connections of each loop, most recently used last.
+	waiters           waitQueues // waiters wait for a connection, oldest first.
+	open              int        // open counts the open connections plus those being dialed.
+	shares            shares
 	dialing           int
 	releasedSinceDial bool // releasedSinceDial is set if a connection has been released since the last dial began.
 	stalled           bool // stalled is set if connections are leased, but none was released during or after the last dial.
@@ -75,17 +75,18 @@ type Pool struct {
 
 // TryAcquire leases an idle connection of loop l. It returns nil if there is none or if the session has
 // to queue.
-func (p *Pool) TryAcquire(l *reactor.Loop) *Conn { return p.TryAcquireFor(l, 0) }
+func (p *Pool) TryAcquire(l *reactor.Loop) *Conn { return p.TryAcquireFor(l, 0, Ordinary) }
 
 // TryAcquireFor is TryAcquire for a session, and prefers a connection that needs no reset for it.
-func (p *Pool) TryAcquireFor(l *reactor.Loop, session uint64) *Conn {
-	a := p.admissionQueue(l)
+func (p *Pool) TryAcquireFor(l *reactor.Loop, session uint64, class Class) *Conn {
+	a := p.admissionQueue(l, class)
 	if a.mustQueue() {
 		return nil
 	}
 	c := p.acquireIdle(l, session)
 	if c != nil {
 		c.permit = a.acquirePermit()
+		p.assignClass(c, class)
 	}
 	return c
 }
@@ -125,18 +126,20 @@ func (p *Pool) leaseLocked(c *Conn) {
 	c.state = stateLeased
 	c.leaseCount++
 	p.leased++
+	c.share = share{tick: p.tick()}
+	p.shares.add(c.share)
 }
 
 // Enqueue queues task t for a connection. The returned Waiter wakes the task when it is Done. spare is
 // nil, or a Waiter that is Done and can be reused. A canceled Waiter must not be reused, because the
 // pool may still refer to it.
-func (p *Pool) Enqueue(t *reactor.Task, spare *Waiter) *Waiter {
+func (p *Pool) Enqueue(t *reactor.Task, spare *Waiter, class Class) *Waiter {
 	w := spare
 	if w == nil {
 		w = new(Waiter)
 	}
-	*w = Waiter{pool: p, task: t, enqueuedAt: p.tick()}
-	a := p.admissionQueue(t.Loop())
+	*w = Waiter{pool: p, task: t, class: class, enqueuedAt: p.tick()}
+	a := w.admissionQueue()
 	a.limiter.waiting++
 	if a.mustQueue() {
 		a.push(w)
@@ -165,7 +168,7 @@ func (p *Pool) enqueueWaiter(w *Waiter) (connExpected bool, err error) {
 		return false, err
 	}
 	w.sequence = p.shared.sequence.Add(1)
-	p.waiters.push(w)
+	p.waiters[w.class].push(w)
 	p.startChecksLocked()
 	p.growLocked(p.dialLoop)
 	return p.dialing > 0, nil
@@ -228,6 +231,10 @@ func (p *Pool) EndAndRelease(c *Conn, request []byte) {
 // endLeaseLocked records that c is no longer leased.
 func (p *Pool) endLeaseLocked(c *Conn) {
 	p.leased--
+	p.shares.remove(c.share)
+	if c.share.class == StandIn {
+		p.shares.rest(c.share, time.Now())
+	}
 	if c.leaseCount > 1 { // The first lease only adds a new connection to the pool.
 		p.releasedSinceDial, p.stalled = true, false
 	}
@@ -235,7 +242,7 @@ func (p *Pool) endLeaseLocked(c *Conn) {
 	p.notifyStateWaitsLocked()
 }
 
-// reassignLocked decides what happens to the released connection c. It leases c to the oldest waiter
+// reassignLocked decides what happens to the released connection c. It leases c to the next waiter
 // and returns that waiter, or else makes c idle, holds it back for a cancel request, or marks it for
 // closing.
 func (p *Pool) reassignLocked(c *Conn) *Waiter {
@@ -247,7 +254,7 @@ func (p *Pool) reassignLocked(c *Conn) *Waiter {
 	case p.mustYieldLocked():
 		c.state = stateClosed
 	case p.waiters.len() > 0:
-		w := p.waiters.pop()
+		w := p.popWaiterLocked()
 		p.leaseLocked(c)
 		return w
 	default:
@@ -328,9 +335,9 @@ func (p *Pool) finishDial(l *reactor.Loop, c *Conn, generation int, err error, r
 	p.recordDialResultLocked(err, retry)
 	if err != nil {
 		p.countClosedLocked(generation)
-		var failed waitQueue
+		var failed waitQueues
 		if p.open == p.dialing { // No open connection could be released to the waiters either.
-			failed, p.waiters = p.waiters, waitQueue{}
+			failed, p.waiters = p.waiters, waitQueues{}
 		}
 		p.mu.Unlock()
 		failAll(failed, err)
@@ -345,10 +352,12 @@ func (p *Pool) finishDial(l *reactor.Loop, c *Conn, generation int, err error, r
 	p.grow(l) // Dials may have been limited to one at a time, so start the next.
 }
 
-func failAll(waiters waitQueue, err error) {
-	for waiters.len() > 0 {
-		w := waiters.pop()
-		post(w.task.Loop(), func() { w.deliver(nil, err) })
+func failAll(queues waitQueues, err error) {
+	for _, waiters := range queues {
+		for waiters.len() > 0 {
+			w := waiters.pop()
+			post(w.task.Loop(), func() { w.deliver(nil, err) })
+		}
 	}
 }
 
@@ -368,7 +377,7 @@ func (p *Pool) retire() {
 	p.invalidateLocked()
 	p.dialLoop = nil
 	failed, admitting := p.waiters, p.activeQueues
-	p.waiters = waitQueue{}
+	p.waiters = waitQueues{}
 	p.mu.Unlock()
 	failAll(failed, ErrRetired)
 	for _, a := range admitting {

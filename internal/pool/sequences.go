@@ -22,7 +22,7 @@ func (p *Pool) KeepsSequences() bool { return p.keepsSequences.Load() }
 // Reacquire leases the idle connection of loop l whose ID has the given low bits, if it still holds the session's
 // sequence values. Otherwise it returns nil.
 func (p *Pool) Reacquire(l *reactor.Loop, id uint32, session uint64) *Conn {
-	a := p.admissionQueue(l)
+	a := p.admissionQueue(l, Ordinary)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.idle[l.Index()] {

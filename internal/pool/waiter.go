@@ -10,6 +10,7 @@ import (
 type Waiter struct {
 	pool       *Pool
 	task       *reactor.Task
+	class      Class
 	admitted   bool   // admitted is set once the waiter has passed the admission queue and waits for a connection.
 	permit     permit // permit is zero unless a connection is on its way to this waiter.
 	conn       *Conn
@@ -51,12 +52,14 @@ func (w *Waiter) Cancel() {
 	}
 }
 
-func (w *Waiter) admissionQueue() *admissionQueue { return w.pool.admissionQueue(w.task.Loop()) }
+func (w *Waiter) admissionQueue() *admissionQueue {
+	return w.pool.admissionQueue(w.task.Loop(), w.class)
+}
 
 func (p *Pool) removeWaiter(w *Waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.waiters.remove(w)
+	p.waiters[w.class].remove(w)
 }
 
 // deliver completes the wait with a connection or an error. It must be called on the task's loop.
@@ -76,6 +79,9 @@ func (w *Waiter) deliver(c *Conn, err error) {
 		c.permit = a.acquirePermit()
 	default:
 		c.permit, w.permit = w.permit, permit{}
+	}
+	if c != nil {
+		w.pool.assignClass(c, w.class)
 	}
 	w.task.Wake()
 	a.finishWait(w)
