@@ -49,7 +49,7 @@ func poolSessions(d Deps) view {
 		{"backend_pid", typeInt8, "The client's backend, as in `pg_locks` on its node.",
 			func(c *report.Client) any { return nullIfZero(int64(c.PID)) }},
 		{"wait_event_type", typeText, "Kind of event that the backend waits for. This column and the next two are " +
-			"filled in once a statement has run for 2 to 3 s.",
+			"filled in once a statement has run for 2 to 3 s. It is `pgherd` for DDL that waits for reads on the standbys.",
 			func(c *report.Client) any { return nullIfZero(c.WaitType) }},
 		{"wait_event", typeText, "Name of that event.", func(c *report.Client) any { return nullIfZero(c.WaitEvent) }},
 		{"blocked_by", typeText, "Process IDs that block the backend.",

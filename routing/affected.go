@@ -22,8 +22,6 @@ type dependents struct {
 	// that does not exist yet.
 	mentions map[string][]int32
 	owners   []Object
-	// eventsRunDDL is set if an event trigger may run further DDL.
-	eventsRunDDL bool
 }
 
 // addMentions records the words of an object's code.
@@ -49,7 +47,8 @@ type affected struct {
 // After returns the catalog to use after DDL. It is Outdated, but only for the statements that the DDL may affect.
 func (c *Catalog) After(ddl sqlparse.Redefinition) *Catalog {
 	next := c.Outdated(ddl.Effects)
-	if !ddl.Anything && !c.pending && !c.dependents.eventsRunDDL {
+	next.unreadHelpers = ddl.Helpers
+	if !ddl.Anything && !c.pending && !c.eventsRunDDL {
 		next.affected = c.findAffected(ddl)
 	}
 	if next.affected != nil { // The next read may be put off, and the DDL may have attached any known code.
@@ -163,12 +162,4 @@ func (a *affected) includesTable(t sqlparse.Table) bool {
 	}
 	schemas := a.schemas[t.Name]
 	return t.Schema == "" || schemas == nil || slices.Contains(schemas, "") || slices.Contains(schemas, t.Schema)
-}
-
-// mayRunDDL reports whether a function may change the catalog, itself or through one of the database's other functions.
-func (f *CatalogFunction) mayRunDDL(known *reachTable) bool {
-	return f.Opaque || f.Code == nil || slices.ContainsFunc(f.Code.Mentions, func(word string) bool {
-		return word == dynamicSQL || word == "create" || word == "alter" || word == "import" ||
-			(known.functions[word] | known.writes[word]).Has(ReachCode)
-	})
 }

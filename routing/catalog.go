@@ -22,6 +22,8 @@ type Catalog struct {
 	unknownCode        bool                  // See WithUnknownCode.
 	unknownRelations   bool                  // See WithUnknownRelations.
 	sameTables         bool                  // See WithUnknownFunctions.
+	unreadHelpers      bool                  // unreadHelpers is sqlparse.Redefinition.Helpers of the DDL since the last read.
+	eventsRunDDL       bool                  // eventsRunDDL is set if an event trigger may run further DDL.
 	reach              reachTable
 	causes             map[Object]*Cause
 	fields             map[sqlparse.Field]possibleCall // fields has those that may run code.
@@ -96,6 +98,7 @@ type Code struct {
 	// Quoted holds the side effects that its string constants have if another function executes them.
 	Quoted   sqlparse.SideEffects
 	Mentions []string        // Mentions holds the words of the source, which may name objects that it uses.
+	Defines  bool            // Defines is set if those words include DDL; see sqlparse.DefiningWords.
 	Harmless *sqlparse.Facts // Harmless is the result of sqlparse.HarmlessBody.
 	Fields   []string        // Fields is the result of sqlparse.FieldNames for harmless code.
 }

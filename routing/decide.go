@@ -131,6 +131,8 @@ type Input struct {
 	// ReadsNoData is set if the statement only sets parameters, so that it needs no fresh standby.
 	ReadsNoData bool
 	Full        NodeSet // Full has the nodes that the read avoids because it would queue there; see LeaveFullNode.
+	// Exposed has the standbys on which DDL that runs CONCURRENTLY could change the read's answer.
+	Exposed NodeSet
 
 	Standings *Standings
 	Trial     Preference // Trial names the node of the Trial that the read has taken on, if any.

@@ -23,7 +23,8 @@ func (c *Catalog) Outdated(defined sqlparse.SideEffects) *Catalog {
 		c = &noCatalog
 	}
 	next := &Catalog{pending: true, unknownCode: c.unknownCode || defined.State.Has(sqlparse.StateLasting), reach: c.reach, fields: c.fields,
-		functions: c.functions, onRead: c.onRead, onWrite: c.onWrite, events: c.events, all: c.all}
+		functions: c.functions, onRead: c.onRead, onWrite: c.onWrite, events: c.events, all: c.all,
+		eventsRunDDL: c.eventsRunDDL}
 	next.unknown.Merge(c.unknown)
 	next.unknown.Merge(sqlparse.SideEffects{Settings: defined.Settings, LocalSettings: defined.LocalSettings, Prepared: defined.Prepared})
 	return next

@@ -5,7 +5,7 @@ import "github.com/pgherd/pgherd/sqlparse"
 // Reach is the set of things that a statement can get to through the functions, relations,
 // operators and types that it names. Names are matched in any schema and to all overloads, and code that is
 // not proven harmless is matched by its words, so a Reach can contain too much but never too little.
-type Reach uint16
+type Reach uint32
 
 const (
 	// ReachUnproven is set unless every object is on the allow-list: tables, functions of PostgreSQL or a
@@ -30,7 +30,10 @@ const (
 	ReachCode
 	// ReachWrite is a function that is known to write or to take locks.
 	ReachWrite
+	// ReachQueries is a function that reads tables. It plans that while its caller's snapshot is in use.
+	ReachQueries
 
+	reachDDL     // a function whose source has DDL
 	reachPrimary // a function uses an object whose state differs on a standby
 	reachNode    // the result describes the node, not the data
 	reachRoutine // a function that its owner can replace

@@ -82,6 +82,9 @@ func (g *reachGraph) linkCode(owner Object, code *Code, linked map[codeUse]bool)
 		return
 	}
 	g.blame(owner, ReachUnproven|ReachCode, "is not proven to only read")
+	if code.Defines {
+		g.mark(owner, reachDDL, nil)
+	}
 	g.link(owner, anyOperator, everyBit)
 	for _, word := range code.Mentions {
 		if use := (codeUse{owner: owner, word: word}); !linked[use] {
@@ -98,6 +101,9 @@ func (g *reachGraph) linkHarmless(owner Object, code *Code) {
 		g.blame(owner, ReachUnproven|ReachWrite, "writes or takes locks")
 	case f.Traits.Has(sqlparse.TransactionBound):
 		g.blame(owner, ReachUnproven, "depends on its transaction, as now() does")
+	}
+	if len(f.Tables) > 0 && owner.Kind == RoutineObject {
+		g.mark(owner, ReachQueries, nil)
 	}
 	g.link(owner, implicit, everyBit)
 	g.dependents.addMentions(owner, code.Mentions...)

@@ -37,7 +37,7 @@ const (
 	everyBit = ^Reach(0)
 	// writeBits are what a function inherits from writing to a relation that it mentions. Most
 	// functions only read it, and those that write run on the primary anyway.
-	writeBits = ReachImmutable | ReachSettings | ReachCancel | ReachTerminate | withSideEffects
+	writeBits = ReachImmutable | ReachSettings | ReachCancel | ReachTerminate | reachDDL | withSideEffects
 )
 
 // anyOperator stands for all operators, because the words of a function's source do not show

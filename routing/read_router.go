@@ -67,6 +67,7 @@ const (
 	PoolFull               // the read would have to queue for a connection
 	Avoided                // the standby does far worse than other nodes
 	MayCancel              // replay may cancel the read, which could not be repeated
+	ExposedToDDL           // See Input.Exposed.
 )
 
 var verdictNames = [...]string{
@@ -86,6 +87,7 @@ var verdictNames = [...]string{
 	PoolFull:       "no free connection",
 	Avoided:        "avoided",
 	MayCancel:      "replay may cancel the read, because hot_standby_feedback is off",
+	ExposedToDDL:   "DDL that runs CONCURRENTLY could change the answer",
 }
 
 func (v Verdict) String() string { return verdictNames[v] }
@@ -107,6 +109,8 @@ func (r *readRouter) verdict(id cluster.NodeID) Verdict {
 		return ZeroWeight
 	case n.NoPositions && !r.eventual():
 		return NoPosition
+	case r.Exposed.Has(id):
+		return ExposedToDDL
 	case r.Full.Has(id):
 		return PoolFull
 	}
@@ -208,6 +212,8 @@ func (r *readRouter) fallback(why Reason) Route {
 			whyNone = StandbysAvoided
 		case MayCancel:
 			whyNone = Cancelable
+		case ExposedToDDL:
+			whyNone = ConcurrentDDL
 		case OverDelay:
 			candidates, delayed = candidates+1, delayed+1
 		case Eligible, NotCaughtUp:

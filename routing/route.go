@@ -47,6 +47,7 @@ const (
 	NoStandby         // no standby is in use
 	StandbysAvoided   // the standbys do far worse than the primary
 	Cancelable        // replay could cancel the read on a standby, and it could not be repeated
+	ConcurrentDDL     // DDL that runs CONCURRENTLY could change its answer on a standby
 	TrialRead         // the read shows how well the node is doing
 
 	// The session's server connection determines the node.
@@ -97,6 +98,7 @@ var reasonNames = [NumReasons]string{
 	NoStandby:         "no standby in use",
 	StandbysAvoided:   "the standbys are slow or failing",
 	Cancelable:        "a standby might cancel it",
+	ConcurrentDDL:     "DDL runs concurrently",
 	TrialRead:         "a trial of the node",
 
 	InBlock: "in a transaction",

@@ -141,7 +141,7 @@ func (c *Catalog) setSideEffects(functions []CatalogFunction, found map[Object]s
 		}
 		if f.Event {
 			c.events.Merge(l)
-			c.dependents.eventsRunDDL = c.dependents.eventsRunDDL || f.mayRunDDL(&c.reach)
+			c.eventsRunDDL = c.eventsRunDDL || f.mayRunDDL(&c.reach)
 		}
 	}
 	for object, l := range found {

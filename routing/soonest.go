@@ -172,7 +172,8 @@ func (r Route) RefreshInterval(waiting int) time.Duration {
 // StandsIn reports whether the primary serves a read in place of a standby.
 func (r Route) StandsIn() bool {
 	switch r.Reason {
-	case TokenPending, Behind, Delayed, NoStandby, StandbysAvoided, Cancelable, SoonerThanReplay, StandbysBusy:
+	case TokenPending, Behind, Delayed, NoStandby, StandbysAvoided, Cancelable, ConcurrentDDL, SoonerThanReplay,
+		StandbysBusy:
 		return r.Role == cluster.Primary
 	}
 	return false

@@ -30,6 +30,8 @@ type batch struct {
 	isQuery            bool // isQuery is set if the batch ends with a simple Query.
 	hasQuery           bool // hasQuery is set if any statement takes a snapshot.
 	binds, executes    int
+	queries            int  // queries counts the statements that it runs, except for those that read no data.
+	plansLate          bool // plansLate is set if a function may read tables, or a Query has several statements.
 	describes          bool // describes is set if the batch has a Describe.
 	// onlyDescribes is set if the scan has ended at a Flush, and a standby may have what precedes it; see
 	// described_read.go.
@@ -82,8 +84,10 @@ func (l *lookahead) statementNeed(f *sqlparse.Facts) routing.Need {
 	if l.batch.firstStatement == nil && f != l.batch.begin && !l.isDeferrableBegin(f) {
 		l.batch.firstStatement = f
 	}
-	if f != nil && l.reach(f).Has(routing.ReachUnproven) {
-		l.batch.unproven = true
+	if f != nil {
+		reach, several := l.reach(f), f.Statements > 1 && !f.OnlySetsLocally
+		l.batch.unproven = l.batch.unproven || reach.Has(routing.ReachUnproven)
+		l.batch.plansLate = l.batch.plansLate || reach.Has(routing.ReachQueries|routing.ReachCode) || several
 	}
 	if f != nil && (isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)) {
 		l.batch.hasQuery = true
@@ -199,6 +203,13 @@ func (l *lookahead) needIfTying(ties bool) routing.Need {
 		return routing.Write
 	}
 	return routing.Read
+}
+
+// countQuery counts a statement that the batch runs. f is nil if the batch itself prepares it.
+func (b *batch) countQuery(f *sqlparse.Facts) {
+	if f == nil || (!readsNoData(f) && !f.OnlySetsLocally) {
+		b.queries++
+	}
 }
 
 // takesSnapshot reports whether the batch begins with a statement that takes a snapshot.

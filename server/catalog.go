@@ -95,26 +95,10 @@ func (s *session) lookUpSideEffects(f *sqlparse.Facts,
 			l = lookUp(c)
 		}
 	}
-	if defined, found := s.exchange.uncommittedDefinitions(); found {
-		l.Merge(lookUp(c.WithUncommitted(defined)))
+	if ddl := s.exchange.uncommittedDDL(); ddl != nil {
+		l.Merge(lookUp(c.WithUncommitted(ddl.Effects)))
 	}
 	return l
-}
-
-// uncommittedDefinitions returns the side effects of functions that the catalog cannot show yet,
-// because the session's open transaction or an unanswered batch defines them.
-func (ex *exchange) uncommittedDefinitions() (defined sqlparse.SideEffects, found bool) {
-	if d := ex.session.Tx.DefinedEffects(); d != nil {
-		defined.Merge(*d)
-		found = true
-	}
-	for e := range ex.pipeline.AllBatches {
-		found = found || e.ChangesCatalog()
-		if e.ChangesCatalog() && e.Definitions() != nil {
-			defined.Merge(e.Definitions().Effects)
-		}
-	}
-	return defined, found
 }
 
 // catalog returns the catalog snapshot of the session's database, or nil without a catalog.Reader.

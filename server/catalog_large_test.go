@@ -96,3 +96,75 @@ func TestLargeCatalog(t *testing.T) {
 	two.do("insert into orders values (1)", "C:INSERT_0_1 Z:I")
 	keepsTenant(two)
 }
+
+// TestUnchangedLargeCatalog checks that routine checks read no system catalog, and that DDL past pgherd is still
+// noticed at the next one, although its backend has yet to publish its statistics.
+func TestUnchangedLargeCatalog(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 1, largeSchema)
+	direct := r.cluster.Conn(0)
+	if query[int](t, direct, "select current_setting('server_version_num')::int") < 150000 {
+		t.Skip("the statistics of this version may be late")
+	}
+	reader := &comparingReader{Query: catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}}
+	r.reconfigure(func(c *rigConfig) { c.Catalogs = reader })
+	c := r.raw()
+	await(t, func() bool {
+		c.do("insert into orders values (1)", "C:INSERT_0_1 Z:I")
+		return reader.spared.Load() > 0
+	})
+	mustExec(t, direct, "select 1") // It publishes its statistics now, and then not for a while.
+	mustExec(t, direct, enterTrigger)
+	r.awaitCheckOverdue("bench")
+	c.do("insert into orders values (1)", "C:INSERT_0_1 Z:I")
+	r.raw().do("select coalesce(current_setting('app.tenant', true), '')", "T D: C:SELECT_1 Z:I")
+	c.do("show app.tenant", "T D:acme C:SHOW Z:I")
+}
+
+// comparingReader counts the reads that have computed no hashes, and so repeat the time of the last ones.
+type comparingReader struct {
+	catalog.Query
+	took   time.Duration
+	spared atomic.Int32
+}
+
+func (c *comparingReader) ReadCatalog(ctx context.Context, target catalog.Target,
+	state *catalog.ReadState) (catalog.Reading, error) {
+	r, err := c.Query.ReadCatalog(ctx, target, state)
+	if err == nil && r.Check.Took == c.took {
+		c.spared.Add(1)
+	}
+	c.took = r.Check.Took
+	return r, err
+}
+
+// TestOwnConnectionsBlockNoDrop has a role without privileges end the sessions of its database and drop it, while
+// pgherd has connections of other roles there.
+func TestOwnConnectionsBlockNoDrop(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 2, "create table t ()")
+	r.cluster.Exec(0, "create role plain login password 'bench'; create role hasty login password 'bench'")
+	r.cluster.Exec(0, "create database shop owner plain")
+	owner, inShop := r.rawIn("postgres", "plain"), r.rawIn("shop", "plain")
+	inShop.send(mQuery(largeSchema))
+	inShop.until('Z')
+	direct := r.cluster.Conn(0)
+	awaitKeptConn := func() {
+		await(t, func() bool {
+			inShop.do("insert into orders values (1)", "C:INSERT_0_1 Z:I")
+			return query[bool](t, direct, `select exists (select from pg_stat_activity where datname = 'shop'
+				and application_name = 'pgherd catalog' and state = 'idle' and state_change < now() - interval '100 ms')`)
+		})
+	}
+	awaitKeptConn()
+	owner.do("select count(pg_terminate_backend(pid)) > 0 from pg_stat_activity where datname = 'shop' and usename is not null",
+		"T D:t C:SELECT_1 Z:I")
+
+	inShop = r.rawIn("shop", "plain")
+	visitor := r.rawIn("shop", "hasty")
+	visitor.do("select 1", "T D:1 C:SELECT_1 Z:I")
+	visitor.do("drop database postgres with (force)", "E:42501 Z:I")
+	visitor.conn.Close()
+	awaitKeptConn()
+	owner.do("drop database shop with (force)", "C:DROP_DATABASE Z:I")
+}

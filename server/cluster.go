@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/catalog"
+	"github.com/pgherd/pgherd/server/internal/concurrent"
 	"github.com/pgherd/pgherd/server/internal/guard"
 	"github.com/pgherd/pgherd/server/internal/loops"
 	"github.com/pgherd/pgherd/server/internal/relay"
@@ -31,7 +33,8 @@ type pgCluster struct {
 	cache        *cache.Cache // cache is nil unless the result cache or routing by table is on.
 	guards       guard.Set    // guards holds the rules of BLOCK STATEMENT and LIMIT STATEMENT.
 
-	writes *writes.Tracker
+	concurrent concurrent.Tracker
+	writes     *writes.Tracker
 	// otherProcesses counts the other processes of a takeover that may acknowledge writes.
 	otherProcesses atomic.Int32
 
@@ -53,6 +56,8 @@ func (s *Server) newCluster(topology *cluster.Topology, pools *pool.Pools) *pgCl
 		config := s.config()
 		return config.Catalogs, config.Routing.RelcacheExpire
 	}, s.log)
+	c.catalogs.SetOwnBackends(func(_ context.Context, node cluster.NodeID) []uint32 { return pools.Backends(node) },
+		s.siblingBackends)
 	if config := s.config().ResultCache; config.Size > 0 || config.ByTable {
 		c.cache = cache.New(config, cache.Deps{Topology: topology, Pools: pools, Loop: s.group.Next, Wake: c.changed.Broadcast, Log: s.log.Named("cache")})
 	}

@@ -41,7 +41,7 @@ func (p *positionTracker) commitsPlainWrite(e *state.Effects) bool {
 	switch {
 	case last == nil, last.Traits.Has(sqlparse.MultiStatement), !e.MayCommit() && !s.Tx.Wrote():
 		return false
-	case e.BlocksNextBatch(), e.ChangesCatalog(), s.Tx.DefinedEffects() != nil:
+	case e.BlocksNextBatch(), e.ChangesCatalog(), s.Tx.Defined() != nil:
 		return false
 	case s.MayBeSerializable(), e.MaySet(func(name string) bool { return name == pool.DefaultIsolation }):
 		// See sql.ReadCommitted.

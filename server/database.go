@@ -6,7 +6,9 @@ import (
 
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -73,9 +75,10 @@ func (ex *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 				return pgerr.Canceled()
 			}
 		}
-		// Without FORCE the primary would wait for the idle connections anyway. With it, the user may lack the
-		// right to terminate them.
 		s.closeIdleConnsIfUnused(ex.task, database)
+		if f.TerminatesSessions && s.server != nil {
+			ex.closeConnsBeforeForce(database)
+		}
 		answers := s.activity.answers + uint32(ex.pipeline.Unanswered())
 		s.worker.loop.Go(func(t *reactor.Task) { s.followDepartures(t, database, answers) })
 	}
@@ -97,8 +100,45 @@ func (s *session) followDepartures(t *reactor.Task, database string, answers uin
 // closeIdleConnsIfUnused closes the pooled connections to a database that has no other clients.
 func (s *session) closeIdleConnsIfUnused(t *reactor.Task, database string) {
 	if clients, err := s.otherClientsIn(t, database); err == nil && clients.Count == 0 {
-		s.cluster.pools.ReconnectOnNodes(database)
-		s.askSiblings(t, SiblingRequest{CloseIdle: database})
+		s.closeOwnConnsEverywhere(t, database)
+	}
+}
+
+// exitTimeout is how long DROP DATABASE ... WITH (FORCE) waits for the backends of closed connections to exit.
+const exitTimeout = time.Second
+
+// closeConnsBeforeForce closes pgherd's own connections to a database that the session's role may drop, even if it has
+// clients. PostgreSQL refuses the statement at once if the role may not terminate one of the backends.
+func (ex *exchange) closeConnsBeforeForce(database string) {
+	s, deadline := ex.session, time.Now().Add(exitTimeout)
+	key, query := s.server.Key, s.roleSQL()+sql.ForcedDrop(database)
+	for row := ex.queryOnNewConn(key, query); len(row) == 1; row = ex.queryOnNewConn(key, query) {
+		s.closeOwnConnsEverywhere(ex.task, database)
+		if row[0] != "t" || time.Now().After(deadline) {
+			return
+		}
+		ex.task.Wait(time.Now().Add(departureInterval))
+	}
+}
+
+func (s *session) closeOwnConnsEverywhere(t *reactor.Task, database string) {
+	s.cluster.closeOwnConns(database)
+	s.askSiblings(t, SiblingRequest{CloseIdle: database})
+}
+
+// closeOwnConns closes the connections to a database that no session is using.
+func (c *pgCluster) closeOwnConns(database string) {
+	c.pools.ReconnectOnNodes(database)
+	c.catalogs.Vacate(database)
+}
+
+// closeKeptConnsFor closes the idle connections of the monitor role before a statement that terminates the backends
+// which it finds in a view. Only a superuser could terminate those.
+func (ex *exchange) closeKeptConnsFor(f *sqlparse.Facts) {
+	if s := ex.session; len(f.Tables) > 0 && routing.ReachOfText(f).Has(routing.ReachTerminate) {
+		ex.progress.yielded = true
+		ex.task.Await(s.cluster.catalogs.CloseKept)
+		s.askSiblings(ex.task, SiblingRequest{CloseKept: true})
 	}
 }
 

@@ -99,7 +99,7 @@ func (ex *exchange) standbyMayContinue() bool {
 		return true
 	}
 	route := ex.routeFromStandby()
-	if route.Node != s.server.Node() || s.reachesOldDatabase() {
+	if route.Node != s.server.Node() || s.reachesOldDatabase() || s.mustRenewLease() {
 		return false
 	}
 	if route.MustReplay == 0 {

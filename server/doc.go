@@ -48,6 +48,7 @@
 //   - local, explain: the statements that pgherd answers itself; the output of EXPLAIN ROUTE
 //   - catalog, notify, relay: catalog snapshots; LISTEN; replication clients
 //   - writes: what a read must see of the acknowledged writes
+//   - concurrent: the databases in which DDL runs CONCURRENTLY
 //   - nodetree: the expression trees in PostgreSQL's catalogs
 //   - socket, admit: listening sockets; limits and cancel keys
 //   - guard: the rules for statements
@@ -79,6 +80,7 @@
 //   - read_timing.go, balance.go: measuring the nodes' reads; the standbys' shares and trials
 //   - parameters.go: settings sent to the server, and parameters reported by it
 //   - encode.go, request.go, reject.go: the client's frames, and pgherd's own statements and rejections, to the server
+//   - hidden.go: where a statement of pgherd's may run among those of the client
 //   - own_queries.go: pgherd's own statements for whose results the exchange waits
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch
 //   - observation.go: recording what a session has seen and committed, for read consistency
@@ -113,9 +115,11 @@
 //   - retry_buffer.go: keeping the input that a retry would need
 //   - disconnect.go: the client disconnects while its statement runs
 //   - reset.go: resetting a backend after code that may have left state in it
+//   - indirect_ddl.go: statements that may run DDL through functions or triggers
 //   - catalog_check.go: noticing changes of the catalog that this process has not seen
 //   - isolation.go, sequences.go: keeping cached plans and sequence values apart between sessions
 //   - siblings.go, sibling_ddl.go: what concerns the clients of other fleet members, or of a takeover's other process
+//   - concurrent_ddl.go, exposed_reads.go: DDL that waits for older snapshots; the reads on standbys meanwhile
 //   - database.go: databases that are renamed, dropped or copied
 //   - cancel.go, timeouts.go: cancel requests and timeouts
 //

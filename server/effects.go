@@ -2,11 +2,11 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -26,10 +26,11 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 	if (f.State | l.State).Has(sqlparse.StateDynamic) {
 		dynamic = string(text())
 		l.Merge(s.sideEffectsOfSQL(dynamic))
-		if typ, size := wire.Peek(ex.input.Pending()); typ != wire.Query {
-			l.Merge(s.sideEffectsOfSQL(string(ex.input.Pending()[:min(size, len(ex.input.Pending()))])))
+		if parameters := ex.bindText(); parameters != "" {
+			l.Merge(s.sideEffectsOfSQL(parameters))
 		}
 	}
+	ex.noteIndirectDDL(f, text)
 	s.noteUnconfirmed(f, version, dynamic)
 	if f.Traits.Has(sqlparse.SessionState) && f.State.Has(sqlparse.StateTemporary) && version != 0 {
 		ex.noteTemporaryCode(string(text()))
@@ -60,11 +61,18 @@ func (ex *exchange) noteTemporaryCode(definition string) {
 // reset them, because for the client these are the values that RESET returns to. It reports whether it
 // sent anything; the batch's ReadyForQuery then waits for the reply. No other batch is in progress; see
 // pipeline.BlocksNextBatch.
-func (ex *exchange) restoreStartupSettings() bool {
+func (ex *exchange) restoreStartupSettings(status wire.TxStatus) bool {
 	if ex.current.failed || ex.pipeline.Unanswered() == 0 || !ex.pipeline.CurrentEffects().Resets() {
 		return false
 	}
-	statements := pool.Assignments(ex.session.Settings.StartupValuesReset(ex.pipeline.CurrentEffects()))
+	var statements []string
+	for _, e := range ex.session.Settings.StartupValuesReset(ex.pipeline.CurrentEffects()) {
+		if status == wire.TxActive && !e.Placeholder { // See hidden.go.
+			statements = append(statements, sql.SetWithoutSnapshot(e.Name, e.Value))
+		} else {
+			statements = append(statements, e.SQL())
+		}
+	}
 	if len(statements) == 0 {
 		return false
 	}

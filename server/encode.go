@@ -35,8 +35,9 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 	}
 	switch typ {
 	case wire.Query:
-		if ex.splitQuery(frame) {
-			return true, nil
+		sql, _, _ := wire.CString(frame[wire.HeaderLen:])
+		if split, waits := ex.splitForHidden(sql); split || waits || ex.splitQuery(sql) {
+			return !waits, nil
 		}
 		ex.encodeQuery(frame)
 	case wire.Parse:
@@ -92,7 +93,9 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 	switch typ {
 	case wire.CopyData:
 	case wire.Query:
-		ex.isolation.isolate(ex.session.worker.parser.OversizedFacts(), true)
+		f := ex.session.worker.parser.OversizedFacts()
+		f.StartsWithoutSnapshot = true // It may, and it cannot be split.
+		ex.isolation.isolate(f, true)
 		before := ex.request.saveUnnamed()
 		ex.session.Statements.DropUnnamed()
 		ex.pipeline.Open().AddStreamedQuery()

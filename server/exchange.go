@@ -54,7 +54,8 @@ type exchange struct {
 	stateQuery  state.QueryResult
 	described   describedRead
 	blockChange state.BlockChange
-	unannounced *DDL // unannounced is DDL of which the siblings do not know yet, or nil.
+	unannounced *DDL                 // unannounced is DDL of which the siblings do not know yet, or nil.
+	concurrent  *concurrentStatement // concurrent is nil unless such DDL waits or runs.
 
 	leasing leaseSearch  // leasing is the search for the batch's server connection.
 	waiter  *pool.Waiter // waiter is the session's place in a pool's queue. It is kept for reuse in the next wait.
@@ -171,6 +172,9 @@ func (ex *exchange) serve() error {
 		}
 		if !ex.guards.slots.Empty() && (s.server == nil || ex.pipeline.Idle()) { // Its batch has failed or will be retried.
 			ex.guards.slots.Release()
+		}
+		if ex.concurrent != nil && ex.pipeline.Idle() {
+			ex.endConcurrent(true)
 		}
 		if ex.heldCancels != nil {
 			ex.forwardHeldCancels()

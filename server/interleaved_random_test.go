@@ -91,6 +91,8 @@ func (w *twinWorld) play(t *testing.T, seed uint64) {
 		w.query(s, "select '01/02/03'::text::date")
 	}
 	w.migrateAfterDescribe(sessions[w.IntN(len(sessions))])
+	w.lockBeforeSnapshot(sessions[w.IntN(len(sessions))])
+	w.buildIndexDuringReport(sessions[w.IntN(len(sessions))])
 	w.terminateRead(sessions[w.IntN(len(sessions))])
 }
 

@@ -43,7 +43,7 @@ func (i *isolator) discardForeignState() (inBatch bool) {
 	} else if must {
 		discards, server.Sequences = append(discards, discardSequences), pool.SequenceValues{}
 	}
-	if !server.Plans.ValidFor(server.Settings) {
+	if !server.Plans.ValidFor(server.Settings) || i.discardsPlansBeforeBegin() {
 		discards = append(discards, discardPlans)
 		server.Plans.RecordDiscard()
 	}
@@ -53,10 +53,13 @@ func (i *isolator) discardForeignState() (inBatch bool) {
 	return inBatch
 }
 
-// acceptsHiddenStatement reports whether the scanned batch behaves the same if another statement runs first in its
-// transaction.
-func (b *batch) acceptsHiddenStatement() bool {
-	return b.takesSnapshot() && b.begin == nil && b.executes == 1 && !b.isQuery
+// discardsPlansBeforeBegin reports whether guardPlans would otherwise have to split the scanned batch.
+func (i *isolator) discardsPlansBeforeBegin() bool {
+	if i.session.server.Plans.Empty() || !i.ahead.takesSnapshotMidway() {
+		return false
+	}
+	f := i.ahead.batch.firstStatement
+	return f == nil || i.ahead.reachOf(f).Has(routing.ReachImmutable)
 }
 
 // isolate runs before a statement is sent for execution. It keeps the statement from seeing what
@@ -123,12 +126,7 @@ func needsOwnTransaction(f *sqlparse.Facts) bool {
 // mustKnowTransaction reports whether the Bind of such a statement waits for the earlier batches. They decide whether
 // pgherd may commit the hidden statements that it may need.
 func (i *isolator) mustKnowTransaction(f *sqlparse.Facts) bool {
-	s := i.session
-	if i.pipeline.Unanswered() == 0 || !needsOwnTransaction(f) || f.Tag != "" || s.InSessionMode() {
-		return false
-	}
-	discardsPlans := i.ahead.reachOf(f).Has(routing.ReachImmutable)
-	return s.server.Sequences.Mixed || discardsPlans || len(s.sideEffects(f).Prepared) > 0
+	return i.pipeline.Unanswered() > 0 && needsOwnTransaction(f) && f.Tag == "" && i.mayNeedHidden(f)
 }
 
 // isolateEarly runs the discards for such a statement before a Parse that starts a batch. They then need no COMMIT,

@@ -23,8 +23,15 @@ func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	switch {
 	case !s.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return ex.vacateDatabases(f)
-	case !s.onStandby() || readsNoData(f) || ex.request.cannotRun(f):
+	case !s.onStandby() && f.Concurrent:
+		return ex.awaitStandbyReaders(f)
+	case !s.onStandby():
+		ex.closeKeptConnsFor(f)
 		return nil
+	case readsNoData(f) || ex.request.cannotRun(f):
+		return nil
+	case ex.isStuckOnExposedStandby():
+		return pgerr.StandbyExposed(s.server.Node())
 	case ex.ahead.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
 	}

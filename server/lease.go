@@ -93,6 +93,10 @@ func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 			server, l.need, l.catalogChanged = nil, routing.Write, true
 			l.ahead.routingInfo.needPrimary(routing.NodeBound)
 		}
+		if server != nil && l.session.isExposedOn(server.Node()) && l.ahead.outlastsPlan() { // The DDL came later.
+			server.Pool().Release(server)
+			server = nil
+		}
 	}
 	if err != errParked {
 		l.stopWaiting()

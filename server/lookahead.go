@@ -83,6 +83,7 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 		sql, _, _ := wire.CString(body)
 		f := l.classify(sql)
 		l.batch.isQuery = true
+		l.batch.countQuery(f)
 		l.batch.noteUnnamedUse(unnamedReplaced)
 		l.batch.trackProgress(typ, body, f)
 		return min(l.statementNeed(f), l.needIfTying(f.OnlySetsLocally && !isRepeatable(f, sql))), true
@@ -101,6 +102,7 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 		name, _, _ := wire.CString(rest)
 		f := l.factsOf(name)
 		l.batch.binds++
+		l.batch.countQuery(f)
 		if len(name) == 0 {
 			l.batch.noteUnnamedUse(unnamedInherited)
 		}
@@ -160,14 +162,19 @@ func (l *lookahead) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
 	return f
 }
 
-// nextFacts returns the facts of the next Query or Parse. It takes them from scanBatch, or parses sql
+// peekFacts returns the facts of the next Query or Parse. It takes them from scanBatch, or parses sql
 // if the frame was not scanned.
-func (l *lookahead) nextFacts(sql []byte) *sqlparse.Facts {
+func (l *lookahead) peekFacts(sql []byte) *sqlparse.Facts {
 	if len(l.facts) == 0 {
 		l.yieldIfParsing()
-		return l.session.parse(sql)
+		l.facts = append(l.facts, l.session.parse(sql))
 	}
-	f := l.facts[0]
+	return l.facts[0]
+}
+
+// nextFacts is peekFacts for the encoding of the frame, after which the facts of the next one follow.
+func (l *lookahead) nextFacts(sql []byte) *sqlparse.Facts {
+	f := l.peekFacts(sql)
 	l.facts = l.facts[:copy(l.facts, l.facts[1:])] // Copying keeps the array for reuse.
 	return f
 }

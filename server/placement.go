@@ -86,8 +86,8 @@ func (ex *exchange) canPipelineOnStandby(need routing.Need) bool {
 	b := &ex.ahead.batch
 	mayBeRetried := ex.retry.mode.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth &&
 		ex.input.Consumed() <= maxUnsentBytes
-	return need == routing.Read && ex.leasing.route.Reason != routing.TablesUnchanged && mayBeRetried &&
-		ex.standbyIsFresh()
+	leaseAllows := ex.leasing.route.Reason != routing.TablesUnchanged && !ex.session.mustRenewLease()
+	return need == routing.Read && leaseAllows && mayBeRetried && ex.standbyIsFresh()
 }
 
 // leaseServer gets a server connection that suits the batch. It may wait in the pool's queue, for a

@@ -355,7 +355,7 @@ func (ex *exchange) onReady(frame []byte) error {
 		return ex.onPositionReady()
 	}
 	visible := request == pipeline.Restore ||
-		(visibility == pipeline.Shown && !ex.restoreStartupSettings() &&
+		(visibility == pipeline.Shown && !ex.restoreStartupSettings(status) &&
 			!(midBatch && ex.request.commitAfterMidBatchQuery(status)))
 	if visible {
 		ex.forwardDelayedTag()

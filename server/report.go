@@ -67,6 +67,10 @@ func (s *session) report() report.Client {
 		r.Server, r.Node, r.PID = s.server.ID, int(s.server.Node()), s.server.PID
 	}
 	r.Activity, r.Statement = s.reportActivity()
+	if ex := s.exchange; ex != nil && ex.concurrent != nil && ex.concurrent.readers != nil {
+		r.Statement, r.BlockedBy = ex.concurrent.facts.Normalized(), ex.concurrent.readers
+		r.WaitType, r.WaitEvent = "pgherd", "StandbyReads"
+	}
 	r.Waited = s.waited()
 	if lsn := s.route.Token.LSN; lsn > 0 {
 		r.Token = lsn.String()

@@ -6,7 +6,6 @@ import (
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sql"
-	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // requestWriter collects the bytes for the session's server connection, and queues the replies that they will get.
@@ -65,12 +64,6 @@ func (r *requestWriter) askForReplies() {
 	}
 }
 
-// sendHidden queues statements for the server whose results the client does not see.
-func (r *requestWriter) sendHidden(statements ...string) {
-	r.buf = r.session.appendTransaction(r.buf, statements...)
-	r.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
-}
-
 // executeHidden executes sql within the current batch and hides the result from the client. name is the
 // statement that sql prepares, if any. It first closes the hidden statement, which an earlier failure
 // may have left behind.
@@ -84,36 +77,6 @@ func (r *requestWriter) executeHidden(name, sql string) {
 	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Visibility: pipeline.Hidden, ServerName: name})
 	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden})
 	r.closeStatement(message.HiddenName, "")
-}
-
-// runHiddenBefore makes the server run a hidden statement before the client's statement f, and reports
-// whether that is possible here. It is impossible in a failed transaction, before SET TRANSACTION
-// (which must precede any snapshot), and in the batch of a command that must be alone in its
-// transaction.
-func (r *requestWriter) runHiddenBefore(sql string, f *sqlparse.Facts, simple bool) bool {
-	s, q := r.session, r.pipeline
-	switch {
-	case r.betweenTransactions():
-		r.sendHidden(sql)
-	case s.Tx.Status() == wire.TxFailed && q.Unanswered() == 0 && q.Open().Facts() == nil:
-		return false
-	case f.Modes != sqlparse.Modes{} && s.Tx.Status() != wire.TxIdle:
-		return false
-	case simple:
-		from := len(q.Outstanding())
-		r.executeHidden("", sql)
-		r.syncSilently(from)
-	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences), f.Kind == sqlparse.Vacuum,
-		f.Kind == sqlparse.Utility:
-		return false
-	default:
-		r.executeHidden("", sql)
-	}
-	return true
-}
-
-func (r *requestWriter) betweenTransactions() bool {
-	return r.pipeline.AtBoundary() && r.pipeline.Unanswered() == 0 && r.session.Tx.Status() == wire.TxIdle
 }
 
 // syncSilently appends a Sync if more than n replies are pending, and hides the errors of all requests

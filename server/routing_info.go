@@ -136,6 +136,9 @@ func (l *lookahead) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 	}
 	in.Standings, in.BetweenTransactions = w.balance.latest.Load().standings, s.server == nil
 	in.Unrepeatable = l.isUnrepeatable()
+	if s.cluster.concurrent.Any() && l.outlastsPlan() {
+		in.Exposed = s.exposedNodes()
+	}
 	in.Roll, in.Rank = routing.Place(s.id)
 	if c.Policy.StatementLevel {
 		in.Roll = rand.Uint32()

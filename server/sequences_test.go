@@ -121,8 +121,7 @@ func TestCachedSequenceIsNotUsedUp(t *testing.T) {
 	}
 	a.do("begin", begun)
 	a.do("select 1/0", "E:22012 Z:E")
-	a.do("rollback; select lastval()", "E:55000 Z:E")
-	a.do("rollback", rolledBack)
+	a.do("rollback; select lastval()", "C:ROLLBACK T E:55000 Z:I")
 	a.do("select lastval()", "T E:55000 Z:I")
 	b.do(insert, "T D:1001 C:INSERT_0_1 Z:I")
 	b.do("select lastval()", "T D:1001 C:SELECT_1 Z:I")

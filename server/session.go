@@ -237,6 +237,7 @@ func (s *session) inStatementMode() bool { return s.profile.Mode == config.PoolS
 // attachServer records that the session has leased a server connection.
 func (s *session) attachServer(server *pool.Conn, route routing.Route) {
 	s.server, s.leasedNode = server, chosenNode{route.Epoch, server.Node(), route.Role}
+	server.SingleQuery = s.isExposedOn(server.Node())
 	s.group.AddActive(1)
 }
 

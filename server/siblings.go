@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/report"
@@ -33,6 +34,8 @@ type SiblingRequest struct {
 	CloseIdle    string          `json:"CloseIdle,omitempty"`
 	FreeSlot     *pool.SlotLimit `json:"FreeSlot,omitempty"`
 	Backends     bool            `json:"Backends,omitempty"` // Backends asks for the process IDs in use on the primary.
+	Concurrent   *ConcurrentDDL  `json:"Concurrent,omitempty"`
+	CloseKept    bool            `json:"CloseKept,omitempty"` // CloseKept asks for catalog.Cache.CloseKept.
 }
 
 // SiblingReply is the result of a SiblingRequest.
@@ -52,6 +55,9 @@ func (r SiblingReply) Plus(other SiblingReply) SiblingReply {
 
 // siblingTimeout limits every request but DDL.
 const siblingTimeout = 5 * time.Second
+
+// backendsTimeout limits the question that only spares a check of the catalog.
+const backendsTimeout = 100 * time.Millisecond
 
 // SetSiblings connects the Servers of all clusters to their siblings. It must be called before Run.
 func (s *Server) SetSiblings(siblings Siblings) {
@@ -83,7 +89,11 @@ func (s *Server) AnswerSibling(ctx context.Context, r SiblingRequest) (reply Sib
 	case r.CountClients != "":
 		return s.countClientsIn(ctx, r.CountClients, nil)
 	case r.CloseIdle != "":
-		s.cluster.pools.ReconnectOnNodes(r.CloseIdle)
+		s.cluster.closeOwnConns(r.CloseIdle)
+	case r.CloseKept:
+		s.cluster.catalogs.CloseKept()
+	case r.Concurrent != nil:
+		reply.Backends, err = s.applyConcurrentDDL(ctx, *r.Concurrent)
 	case r.Backends:
 		reply.Backends = s.cluster.pools.Backends(s.cluster.topology.Published().Primary)
 	case r.FreeSlot != nil:
@@ -93,7 +103,18 @@ func (s *Server) AnswerSibling(ctx context.Context, r SiblingRequest) (reply Sib
 	default:
 		reply = s.signalClient(s.cluster, r)
 	}
-	return reply, nil
+	return reply, err
+}
+
+// siblingBackends returns the process IDs that the siblings use on the primary, as far as they answer.
+func (s *Server) siblingBackends(ctx context.Context, _ cluster.NodeID) []uint32 {
+	if !s.hasSiblings() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, backendsTimeout)
+	defer cancel()
+	reply, _ := s.siblings.Ask(ctx, SiblingRequest{Cluster: s.name, Backends: true})
+	return reply.Backends
 }
 
 func (a *admission) hasSiblings() bool { return a.siblings != nil && a.siblings.Exist() }

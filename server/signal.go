@@ -67,13 +67,7 @@ func (ex *exchange) authorizeSignal(x *local.Signal) *wire.Error {
 		return wire.Errorf(sqlstate.InsufficientPrivilege, "permission denied to signal process %d", x.PID).
 			WithHint("The current role must be the client's user or a superuser, and must not have changed in this transaction.")
 	}
-	statements := ""
-	for _, name := range []string{pool.SessionAuthorization, pool.Role} {
-		if value, set := s.Settings.Current().Lookup(name); set {
-			statements += pool.Setting{Name: name, Value: value}.SQL()
-		}
-	}
-	node := anyNode(s.cluster.topology.Current())
+	statements, node := s.roleSQL(), anyNode(s.cluster.topology.Current())
 	if node == cluster.NoNode {
 		return pgerr.NoPrimary(s.cluster.topology.Current())
 	}
@@ -87,6 +81,16 @@ func (ex *exchange) authorizeSignal(x *local.Signal) *wire.Error {
 		return pgerr.AsClientError(err)
 	}
 	return nil
+}
+
+// roleSQL returns the statements that give a new connection the session's role.
+func (s *session) roleSQL() (statements string) {
+	for _, name := range []string{pool.SessionAuthorization, pool.Role} {
+		if value, set := s.Settings.Current().Lookup(name); set {
+			statements += pool.Setting{Name: name, Value: value}.SQL()
+		}
+	}
+	return statements
 }
 
 // anyNode returns the primary, or else a standby that is in service.

@@ -30,8 +30,7 @@ func (ex *exchange) splitBefore(typ byte) bool {
 
 // splitQuery sends a multi-statement Query up to the end of its transaction block, and leaves the
 // remaining SQL in the input buffer. It reports whether it split the Query.
-func (ex *exchange) splitQuery(frame []byte) bool {
-	sql, _, _ := wire.CString(frame[wire.HeaderLen:])
+func (ex *exchange) splitQuery(sql []byte) bool {
 	const both = sqlparse.Ends | sqlparse.MultiStatement
 	if !ex.splittable() || ex.session.parse(sql).Traits&both != both {
 		return false
@@ -40,11 +39,17 @@ func (ex *exchange) splitQuery(frame []byte) bool {
 	if n == 0 {
 		return false
 	}
+	ex.sendFirstPart(n)
+	return true
+}
+
+// sendFirstPart sends the first n bytes of the SQL of the client's next message, which is a Query.
+func (ex *exchange) sendFirstPart(n int) {
+	sql := ex.input.Pending()[wire.HeaderLen:]
 	ex.ahead.clearFacts()
 	ex.encodeQuery(wire.AppendQuery(nil, string(sql[:n])))
 	commentOut(sql[:n])
 	ex.pipeline.BeginSplit(pipeline.SplitInQuery)
-	return true
 }
 
 // splittable reports whether the batch is tied to a standby. A batch that can still be retried needs no

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestWritesKeepTheirShare checks that reads which fall back to the primary leave a connection to the writes, and that
+// TestWritesKeepTheirShare checks that a write does not wait behind all reads that fall back to the primary, and that
 // those which wait return to a standby that has caught up.
 func TestWritesKeepTheirShare(t *testing.T) {
 	t.Parallel()
@@ -15,7 +15,7 @@ func TestWritesKeepTheirShare(t *testing.T) {
 	writer, admin := r.raw(), r.cluster.Conn(0)
 	writer.do("insert into t values (1)", "C:INSERT_0_1 Z:I")
 
-	// Open transactions that have only read do not count, so an application can still use the whole pool.
+	// No connection is kept free, so an application can use the whole pool.
 	var blocks []*rawClient
 	for range 4 {
 		c := r.raw()
@@ -28,16 +28,25 @@ func TestWritesKeepTheirShare(t *testing.T) {
 	}
 
 	const sleepers = "from pg_stat_activity where wait_event = 'PgSleep' and query like '%as report'"
-	for range 3 {
+	awaitSleepers := func() {
+		await(t, func() bool { return query[int](t, admin, "select count(*) "+sleepers) == 4 })
+	}
+	for range 4 {
 		r.raw().send(mQuery("select pg_sleep(600) as report"))
 	}
-	await(t, func() bool { return query[int](t, admin, "select count(*) "+sleepers) == 3 })
+	awaitSleepers()
 	defer mustExec(t, admin, "select pg_cancel_backend(pid) "+sleepers)
+	r.raw().send(mQuery("select pg_sleep(600) as report"))
+	await(t, func() bool { return r.queued() == 1 })
 	for _, c := range blocks {
 		c.send(mQuery("table slow"))
 	}
-	await(t, func() bool { return r.server.balance.load.onNodes.On(0) == 3+len(blocks) })
-	writer.do("insert into t values (2)", "C:INSERT_0_1 Z:I")
+	await(t, func() bool { return r.queued() == 1+len(blocks) })
+	writer.send(mQuery("insert into t values (2)"))
+	await(t, func() bool { return r.queued() == 2+len(blocks) })
+	mustExec(t, admin, "select pg_cancel_backend(min(pid)) "+sleepers)
+	writer.want(1, "C:INSERT_0_1 Z:I")
+	awaitSleepers()
 
 	before := r.server.Selects(1)
 	r.cluster.ResumeReplay(1)

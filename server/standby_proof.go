@@ -38,9 +38,8 @@ func (ex *exchange) mayCarryProof() bool {
 	if !ex.running || ex.ahead.batch.unnamed == unnamedBoth || s.Tx.Tied() || !s.Unpinned() {
 		return false // The batch could not be retried.
 	}
-	inOpenBlock := s.server != nil && s.Tx.Movable() && s.onStandby()
-	if inOpenBlock && !s.Tx.HasSnapshot() && !ex.ahead.batch.takesSnapshot() {
-		return false // The proof would take the block's first snapshot, after which SET TRANSACTION fails.
+	if !ex.ahead.acceptsProof() {
+		return false
 	}
 	f := ex.ahead.routingInfo.soleStatement()
 	return f == nil || s.worker.recentTimes.Estimate(s.group, f.Normalized()) < maxUnprovenTime

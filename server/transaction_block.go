@@ -115,14 +115,15 @@ func (ex *exchange) examineInMovableBlock() (placement, routing.Need, error) {
 // continueMovableBlock keeps the server connection of such a block for the scanned batch, or leases another.
 func (ex *exchange) continueMovableBlock(need routing.Need) error {
 	var route routing.Route
+	s := ex.session
 	stays := ex.ahead.batch.onlyEndsBlock()
 	switch {
 	case stays:
-	case ex.session.onPrimary():
+	case s.onPrimary():
 		stays = need != routing.Read || !ex.firstReadLeavesPrimary()
-	case need == routing.Read:
-		route = ex.routeFromStandby()
-		stays = route.Node == ex.session.server.Node() && !ex.session.reachesOldDatabase()
+	case need == routing.Read && !s.mustRenewLease():
+		route = ex.routeFromStandby() // It may wait, and the DDL may come meanwhile.
+		stays = route.Node == s.server.Node() && !s.reachesOldDatabase() && !s.mustRenewLease()
 	}
 	if !stays {
 		ex.leaveBlock()

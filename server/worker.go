@@ -134,6 +134,7 @@ func (w *worker) releaseExchange(ex *exchange) {
 	w.replyBuffers.Reclaim(&ex.output)
 	ex.presence.end()
 	ex.positions.abandon()
+	ex.endConcurrent(false)
 	w.removeExchange(ex)
 	ex.clear()
 	if len(w.freeExchanges) < maxFreeExchanges {

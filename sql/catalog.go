@@ -52,8 +52,11 @@ const CatalogRules = `SELECT oid::int8, ev_action::text FROM pg_catalog.pg_rewri
 const CatalogSessionCalls = `SELECT ':(funcid (' || pg_catalog.string_agg(oid::text, '|') || ')|relid '
        || 'pg_catalog.pg_settings'::pg_catalog.regclass::pg_catalog.oid || ') '
   FROM pg_catalog.pg_proc
- WHERE oid < 16384 AND (proname IN ('set_config', 'setseed', 'ts_stat', 'ts_rewrite')
-                        OR proname LIKE 'pg%advisory_lock%' OR proname LIKE '%_to_xml%')`
+ WHERE oid < 16384 AND ` + changesSession
+
+// changesSession is the condition for the rows of pg_proc of such built-in functions.
+const changesSession = `(proname IN ('set_config', 'setseed', 'ts_stat', 'ts_rewrite')
+ OR proname LIKE 'pg%advisory_lock%' OR proname LIKE '%_to_xml%')`
 
 // These queries describe the objects in ranges of OIDs. $1 and $2 are arrays, as text, of the first and the last OIDs.
 var (
@@ -120,12 +123,29 @@ func CatalogInspection(tables [][2]string, others []string) string {
 		otherRows += ", (" + Literal(name) + ")"
 	}
 	return checkSettings + "SET LOCAL enable_seqscan = off; WITH tables (schema, name) AS (VALUES " + tableRows +
-		"), others (name) AS (VALUES " + otherRows + "), session_calls AS (" + CatalogSessionCalls + ")" +
-		withoutComments(catalogInspection)
+		"), others (name) AS (VALUES " + otherRows + ")" +
+		strings.Replace(withoutComments(catalogInspection), ":changes_session", changesSession, 1)
 }
 
 //go:embed catalog_inspection.sql
 var catalogInspection string
+
+// CatalogChangeCount returns the server's time (text), and how many rows have changed in the system catalogs that
+// CatalogFingerprint reads (int8). That is -1 before PostgreSQL 15, whose statistics may be late or lost.
+const CatalogChangeCount = `SELECT pg_catalog.date_part('epoch', pg_catalog.now())::numeric::text,
+CASE WHEN pg_catalog.current_setting('track_counts')::bool AND pg_catalog.current_setting('server_version_num')::int4 >= 150000
+THEN pg_catalog.sum(pg_catalog.pg_stat_get_tuples_inserted(c) + pg_catalog.pg_stat_get_tuples_updated(c)
++ pg_catalog.pg_stat_get_tuples_deleted(c))::int8 ELSE -1 END
+FROM pg_catalog.unnest('{pg_amproc,pg_attrdef,pg_cast,pg_class,pg_constraint,pg_depend,pg_event_trigger,pg_index,
+pg_inherits,pg_namespace,pg_opclass,pg_operator,pg_policy,pg_proc,pg_rewrite,pg_sequence,pg_trigger,pg_type}'::regclass[]) c`
+
+// CatalogBusyBackends returns the process IDs (int8) of the database's backends that may have worked since the time $1
+// from CatalogChangeCount. It leaves out autovacuum, and the current user's backends with the application name $2.
+const CatalogBusyBackends = `SELECT pid::int8 FROM pg_catalog.pg_stat_get_activity(NULL)
+WHERE datid = (SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database())
+AND backend_type IS DISTINCT FROM 'autovacuum worker'
+AND (state = 'idle' AND state_change < pg_catalog.to_timestamp($1::float8)) IS NOT TRUE
+AND (application_name = $2 AND pg_catalog.pg_get_userbyid(usesysid) = SESSION_USER) IS NOT TRUE`
 
 // CatalogIsLarge returns at once whether a database seems to have thousands of relations.
 const CatalogIsLarge = "SELECT pg_catalog.pg_relation_size('pg_catalog.pg_class') > 500000"

@@ -3,8 +3,12 @@
 , found AS MATERIALIZED (
     SELECT oid, relkind = 'r' AND NOT relhasrules AND NOT relhassubclass AS plain
       FROM tables t,
-           LATERAL (SELECT * FROM pg_catalog.pg_class WHERE relname = t.name::name OFFSET 0) c
-     WHERE t.schema = '' OR relnamespace = (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = t.schema::name)
+           LATERAL (SELECT * FROM pg_catalog.pg_class WHERE t.schema = '' AND relname = t.name::name
+                    UNION ALL
+                    SELECT * FROM pg_catalog.pg_class
+                     WHERE relname = t.name::name
+                       AND relnamespace = (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = t.schema::name)
+                    OFFSET 0) c
 ), parts AS MATERIALIZED (
     SELECT p.* FROM found f, LATERAL (
         SELECT 1259::oid, f.oid, NULL
@@ -19,7 +23,8 @@ SELECT '', (
                     -- These functions check a foreign key, and write nothing.
                     OR EXISTS (SELECT FROM pg_catalog.pg_trigger
                                 WHERE tgrelid = f.oid AND tgfoid NOT IN (1644, 1645, 1648, 1649, 1654, 1655) OFFSET 0))
-    AND NOT EXISTS (SELECT FROM parts WHERE tree IS NOT NULL AND tree ~ (TABLE session_calls))
+    AND NOT EXISTS (SELECT FROM parts, pg_catalog.regexp_matches(tree, ':funcid ([0-9]+) ', 'g') AS called
+                     WHERE (SELECT :changes_session FROM pg_catalog.pg_proc WHERE oid = called[1]::oid))
     AND NOT EXISTS (SELECT FROM parts p, LATERAL (SELECT refclassid, refobjid FROM pg_catalog.pg_depend
                                                    WHERE classid = p.classid AND objid = p.objid OFFSET 0) d
                      WHERE refobjid >= 16384

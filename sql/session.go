@@ -3,6 +3,7 @@ package sql
 import (
 	"encoding/hex"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -131,14 +132,51 @@ func encoded(settings string) string {
 // Set sets a parameter for the session. For a list of quoted elements, SET would take the whole
 // value as one element, so those parameters need the slower set_config.
 func Set(name, value string) string {
-	switch name {
-	case "search_path", "temp_tablespaces", "local_preload_libraries", "session_preload_libraries":
+	if isQuotedList(name) {
 		return "SELECT pg_catalog.set_config(" + Literal(name) + "," + Literal(value) + ",false);"
 	}
 	if value == "" && strings.Contains(name, ".") { // An empty placeholder must not become the value of an extension that is loaded later.
 		return Reset(name) + "SELECT pg_catalog.set_config(" + Literal(name) + ",'',false) WHERE pg_catalog.current_setting(" + Literal(name) + ")" + notEquals + "'';"
 	}
 	return "SET " + parameterName(name) + " TO " + Literal(value) + ";"
+}
+
+func isQuotedList(name string) bool {
+	return slices.Contains([]string{"search_path", "temp_tablespaces", "local_preload_libraries",
+		"session_preload_libraries"}, name)
+}
+
+// listElement matches a quoted or an unquoted element of a list; see SplitIdentifierString in PostgreSQL.
+var listElement = regexp.MustCompile(`"((?:[^"]|"")*)"|[^",\s]+`)
+
+// SetWithoutSnapshot is Set for a transaction that may have yet to take its snapshot. The server shows a list in
+// its own spelling afterward.
+func SetWithoutSnapshot(name, value string) string {
+	elements := []string{Literal(value)}
+	if found := listElement.FindAllStringSubmatch(value, -1); isQuotedList(name) && found != nil {
+		elements = nil
+		for _, element := range found {
+			switch text := element[0]; {
+			case text[0] == '"':
+				elements = append(elements, Literal(strings.ReplaceAll(element[1], `""`, `"`)))
+			case strings.HasSuffix(name, "_libraries"):
+				elements = append(elements, Literal(text))
+			default:
+				elements = append(elements, Literal(lowerASCII(text)))
+			}
+		}
+	}
+	return "SET " + parameterName(name) + " TO " + strings.Join(elements, ",") + ";"
+}
+
+func lowerASCII(text string) string {
+	lower := []byte(text)
+	for i, c := range lower {
+		if 'A' <= c && c <= 'Z' {
+			lower[i] += 'a' - 'A'
+		}
+	}
+	return string(lower)
 }
 
 // Reset restores the value that a parameter had after the login.
@@ -182,6 +220,27 @@ func Signal(terminate bool, pid uint32) string {
 		return fmt.Sprintf("SELECT pg_catalog.pg_terminate_backend(%d)", pid)
 	}
 	return fmt.Sprintf("SELECT pg_catalog.pg_cancel_backend(%d)", pid)
+}
+
+// Timeouts returns statement_timeout and lock_timeout in seconds. It first sets those that are not "".
+func Timeouts(statement, lock string) string {
+	seconds := func(name, value string) string {
+		setting := "pg_catalog.current_setting('" + name + "')"
+		if value != "" {
+			setting = "pg_catalog.set_config('" + name + "', " + Literal(value) + ", true)"
+		}
+		return "pg_catalog.date_part('epoch', " + setting + "::pg_catalog.interval)::pg_catalog.numeric"
+	}
+	return "SELECT " + seconds("statement_timeout", statement) + ", " + seconds("lock_timeout", lock)
+}
+
+// ForcedDrop returns no row unless the current role may drop a database. The row says whether the database has a
+// backend that this role may not terminate.
+func ForcedDrop(database string) string {
+	return `SELECT EXISTS (SELECT FROM pg_catalog.pg_stat_activity a WHERE a.datid` + equals + `d.oid
+  AND NOT pg_catalog.pg_has_role(a.usesysid, 'USAGE')) AND NOT pg_catalog.pg_has_role('pg_signal_backend', 'USAGE')
+ FROM pg_catalog.pg_database d WHERE d.datname` + equals + Literal(database) + `
+  AND pg_catalog.pg_has_role(d.datdba, 'USAGE')`
 }
 
 // CommitPosition returns the primary's insert and flush positions (pg_lsn). It follows a commit on a client's server connection.

@@ -81,6 +81,9 @@ func (a *analyzer) visit(part any) {
 	case *pg.IntoClause:
 		a.traits |= Writes
 		a.createsTable = true
+		if !isTemporary(n.Rel) { // Its columns may have any type.
+			a.traits |= Redefines
+		}
 		if lastsInSession(n.Rel, n.OnCommit) {
 			a.addPin(PinTempTable)
 		}

@@ -51,7 +51,7 @@ func (p *Parser) Cached(sql []byte) *Facts { return p.facts(sql, false) }
 
 func (p *Parser) facts(sql []byte, mayParse bool) *Facts {
 	if len(sql) > MaxQueryLength {
-		return p.bypass(hintOf(sql))
+		return p.bypass(sql, hintOf(sql))
 	}
 	r := p.states.Get().(*parseState)
 	f := p.lookup(r, sql, mayParse)
@@ -84,7 +84,7 @@ func (p *Parser) factsOfShape(r *parseState, mayParse bool) *Facts {
 	s := &r.scanner
 	switch uncacheable := s.certainty != scanExact || len(s.doBlocks) > 0; { // The shape of a DO block does not determine its ID.
 	case s.tooDeep():
-		return p.bypass(s.hint)
+		return p.bypass(s.in, s.hint)
 	case uncacheable && !mayParse:
 		return nil
 	case uncacheable:
@@ -125,22 +125,24 @@ func (p *Parser) key(of []byte) key {
 }
 
 // OversizedFacts returns the facts of a query that is too large to buffer.
-func (p *Parser) OversizedFacts() *Facts { return p.bypass(Hint{}) }
+func (p *Parser) OversizedFacts() *Facts { return p.bypass(nil, Hint{}) }
 
 // UnparsedFacts returns the facts of a query that cannot be parsed because it uses another encoding or
 // other rules for string constants. Only its hint is read.
-func (p *Parser) UnparsedFacts(sql []byte) *Facts { return p.bypass(hintOf(sql)) }
+func (p *Parser) UnparsedFacts(sql []byte) *Facts { return p.bypass(sql, hintOf(sql)) }
 
-func (p *Parser) bypass(h Hint) *Facts {
+func (p *Parser) bypass(sql []byte, h Hint) *Facts {
 	p.bypassed.Add(1)
 	f := unknownFacts()
-	f.Hint = h
+	f.Hint, f.StartsWithoutSnapshot = h, startsWithoutSnapshot(sql)
+	f.Concurrent = mayBeConcurrent(sql)
 	return f
 }
 
 // identify gives new facts the hint, the normalized text and the IDs of the scanned query.
 func (s *scanner) identify(f *Facts) *Facts {
-	f.Hint = s.hint
+	f.Hint, f.StartsWithoutSnapshot = s.hint, startsWithoutSnapshot(s.in)
+	f.Concurrent = f.Concurrent || (f.Kind == Unknown && mayBeConcurrent(s.in))
 	if s.certainty != scanFailed {
 		statements, shown := s.statements(), s.out
 		if len(s.doBlocks) > 0 {

@@ -1,6 +1,7 @@
 package sqlparse
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -19,7 +20,7 @@ func classifyDDL(stmt *pg.Node) stmtFacts {
 	if makesTemporary(stmt) {
 		v.pin = PinTempTable
 		v.traits |= SessionState
-	} else if redefines(stmt) {
+	} else if !isInert(stmt) {
 		v.traits |= Redefines
 	}
 	return v
@@ -45,6 +46,33 @@ func exclusiveDatabaseOf(stmt *pg.Node) string {
 	return ""
 }
 
+// isConcurrent returns Facts.Concurrent. These are the callers of WaitForOlderSnapshots and WaitForLockers.
+func isConcurrent(stmt *pg.Node) bool {
+	switch n := stmt.GetNode().(type) {
+	case *pg.Node_IndexStmt:
+		return n.IndexStmt.Concurrent
+	case *pg.Node_DropStmt:
+		return n.DropStmt.Concurrent
+	case *pg.Node_ReindexStmt:
+		return slices.ContainsFunc(n.ReindexStmt.Params, func(p *pg.Node) bool {
+			return p.GetDefElem().GetDefname() == "concurrently"
+		})
+	case *pg.Node_AlterTableStmt:
+		return slices.ContainsFunc(n.AlterTableStmt.Cmds, func(command *pg.Node) bool {
+			c := command.GetAlterTableCmd()
+			finalizes := c.GetSubtype() == pg.AlterTableType_AT_DetachPartitionFinalize
+			return finalizes || c.GetDef().GetPartitionCmd().GetConcurrent()
+		})
+	}
+	return false
+}
+
+// mayBeConcurrent is isConcurrent for a query that was not parsed. No such statement is long.
+func mayBeConcurrent(sql []byte) bool {
+	isDDL := slices.Contains([]string{"create", "drop", "alter", "reindex", "repack"}, leadingWord(sql))
+	return isDDL && len(sql) <= MaxDetailLength && bytes.Contains(bytes.ToLower(sql), []byte("concurrently"))
+}
+
 // optionOf returns the string value of an option, or "" if it is missing.
 func optionOf(options []*pg.Node, name string) string {
 	for _, o := range options {
@@ -55,36 +83,6 @@ func optionOf(options []*pg.Node, name string) string {
 	return ""
 }
 
-// redefines reports whether a DDL statement may change which functions and relations a standby can
-// serve, or which relations, operators and types call functions. Dropping a relation or creating a
-// plain table changes neither.
-func redefines(stmt *pg.Node) bool {
-	switch n := stmt.GetNode().(type) {
-	case *pg.Node_CreateFunctionStmt, *pg.Node_AlterFunctionStmt, *pg.Node_DefineStmt,
-		*pg.Node_CreateExtensionStmt, *pg.Node_AlterExtensionStmt, *pg.Node_AlterExtensionContentsStmt,
-		*pg.Node_ViewStmt, *pg.Node_RuleStmt, *pg.Node_CreateSchemaStmt, *pg.Node_CreateSeqStmt,
-		*pg.Node_RenameStmt, *pg.Node_AlterObjectSchemaStmt,
-		*pg.Node_CreateTrigStmt, *pg.Node_CreateEventTrigStmt, *pg.Node_CreatePolicyStmt, *pg.Node_AlterPolicyStmt,
-		*pg.Node_CreateDomainStmt, *pg.Node_AlterDomainStmt, *pg.Node_CreateCastStmt,
-		*pg.Node_CreateForeignTableStmt, *pg.Node_ImportForeignSchemaStmt, *pg.Node_CreateOpClassStmt:
-		return true
-	case *pg.Node_CreateStmt:
-		return n.CreateStmt.Relation.GetRelpersistence() == "u" || len(n.CreateStmt.InhRelations) > 0 || callsUserFunction(stmt)
-	case *pg.Node_AlterTableStmt:
-		return altersRouting(n.AlterTableStmt) || callsUserFunction(stmt)
-	case *pg.Node_DropStmt:
-		return !dropsRelations(n.DropStmt.RemoveType) && slices.ContainsFunc(n.DropStmt.Objects, mayBePermanent)
-	}
-	return false
-}
-
-// mayBePermanent reports whether an object of a DROP statement is anything but a function in the
-// temporary schema.
-func mayBePermanent(object *pg.Node) bool {
-	name := object.GetObjectWithArgs().GetObjname()
-	return len(name) < 2 || !isTempSchema(name[0].GetString_().GetSval())
-}
-
 // callsUserFunction reports whether a statement contains a call of a function that may be user-defined.
 func callsUserFunction(stmt *pg.Node) (found bool) {
 	eachMessage(stmt.ProtoReflect(), func(part any) {
@@ -92,20 +90,6 @@ func callsUserFunction(stmt *pg.Node) (found bool) {
 		found = found || (ok && mayBeUserDefined(n))
 	})
 	return found
-}
-
-// altersRouting reports whether an ALTER TABLE may change which functions the relation calls, or which
-// nodes can read it.
-func altersRouting(n *pg.AlterTableStmt) bool {
-	for _, cmd := range n.Cmds {
-		switch cmd.GetAlterTableCmd().GetSubtype() {
-		case pg.AlterTableType_AT_SetLogged, pg.AlterTableType_AT_SetUnLogged,
-			pg.AlterTableType_AT_AttachPartition, pg.AlterTableType_AT_AddInherit, pg.AlterTableType_AT_AddConstraint,
-			pg.AlterTableType_AT_EnableRowSecurity:
-			return true
-		}
-	}
-	return false
 }
 
 func dropsRelations(what pg.ObjectType) bool {
@@ -120,9 +104,6 @@ func dropsRelations(what pg.ObjectType) bool {
 func (a *analyzer) classifyCreateAs(stmt *pg.Node) stmtFacts {
 	v := a.classifyQuery(DDL, Writes)
 	v.executes = executedName(stmt)
-	if stmt.GetCreateTableAsStmt().Into.GetRel().GetRelpersistence() == "u" {
-		v.traits |= Redefines
-	}
 	return v
 }
 
@@ -143,8 +124,11 @@ func makesTemporary(stmt *pg.Node) bool {
 
 // lastsInSession reports whether a new relation is temporary and outlives the transaction.
 func lastsInSession(rel *pg.RangeVar, onCommit pg.OnCommitAction) bool {
-	temporary := rel.GetRelpersistence() == "t" || isTempSchema(rel.GetSchemaname())
-	return temporary && onCommit != pg.OnCommitAction_ONCOMMIT_DROP
+	return isTemporary(rel) && onCommit != pg.OnCommitAction_ONCOMMIT_DROP
+}
+
+func isTemporary(rel *pg.RangeVar) bool {
+	return rel.GetRelpersistence() == "t" || isTempSchema(rel.GetSchemaname())
 }
 
 // definedName returns the qualified name of the object that a CREATE statement creates, for objects

@@ -24,6 +24,8 @@ type Facts struct {
 	// OnlySetsLocally is set if the query does nothing but set parameters for its transaction, to values that it
 	// contains. Running it again in another transaction has the same effect.
 	OnlySetsLocally bool
+	// StartsWithoutSnapshot is set if the first statement takes no snapshot, as LOCK and SET do not.
+	StartsWithoutSnapshot bool
 
 	PIDColumns []PIDColumn // PIDColumns are the result columns that pgherd must correct.
 
@@ -33,6 +35,9 @@ type Facts struct {
 	ExclusiveDatabases []string
 	ExclusiveDatabase  string // ExclusiveDatabase is the first of them, or "".
 	TerminatesSessions bool   // TerminatesSessions is set for DROP DATABASE ... WITH (FORCE).
+	// Concurrent is set for a single statement that waits for the server's other transactions instead of locking them
+	// out, as CREATE INDEX CONCURRENTLY does.
+	Concurrent bool
 
 	Executes      []string       // Executes lists the prepared statements that EXECUTE names, in order.
 	Tables        []Table        // Tables lists each named relation once. It excludes the names of WITH queries.

@@ -24,18 +24,24 @@ type Redefinition struct {
 	Relations []Table `json:"Relations,omitempty"`
 	// Functions lists the names of the functions that change, without their schemas.
 	Functions []string `json:"Functions,omitempty"`
+	// Helpers is set if one of the new functions may run DDL itself.
+	Helpers bool `json:"Helpers,omitempty"`
+	// Suspect identifies a statement that counts as DDL only because it may run some indirectly.
+	Suspect string `json:"-"`
 }
 
 // Merge adds other to r, and reports whether r has grown.
 func (r *Redefinition) Merge(other Redefinition) bool {
 	grew, before := r.Effects.Merge(other.Effects), len(r.Relations)+len(r.Functions)
+	grew = grew || (other.Helpers && !r.Helpers)
+	r.Helpers, r.Suspect = r.Helpers || other.Helpers, cmp.Or(r.Suspect, other.Suspect)
 	if r.Anything {
 		return grew
 	}
 	r.Relations, r.Functions = appendNew(r.Relations, other.Relations), appendNew(r.Functions, other.Functions)
 	names := len(r.Relations) + len(r.Functions)
 	if other.Anything || names > maxRedefinedNames {
-		*r = Redefinition{Effects: r.Effects, Anything: true}
+		r.Anything, r.Relations, r.Functions = true, nil, nil
 	}
 	return grew || r.Anything || names > before
 }
@@ -63,12 +69,9 @@ func redefinitionOf(sql string) (all Redefinition) {
 // addStatement has the allow-list of the statements whose changes are known.
 func (r *Redefinition) addStatement(stmt *pg.Node) {
 	switch n := stmt.GetNode().(type) {
-	case *pg.Node_TransactionStmt, *pg.Node_VariableSetStmt, *pg.Node_LockStmt, *pg.Node_GrantStmt, *pg.Node_CommentStmt:
-	case *pg.Node_CreateEnumStmt, *pg.Node_AlterEnumStmt:
-	case *pg.Node_SelectStmt, *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt:
-		f := classifyStmt(stmt)
-		r.Anything = f.createsTable || callsUserFunction(stmt) ||
-			slices.ContainsFunc(f.functions, func(called Function) bool { return executesQueries(called.Name) })
+	case *pg.Node_TransactionStmt, *pg.Node_VariableSetStmt, *pg.Node_LockStmt:
+	case *pg.Node_SelectStmt, *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_CreateTableAsStmt:
+		r.addQuery(stmt)
 	case *pg.Node_DoStmt:
 		r.addBlock(n.DoStmt.Args)
 	case *pg.Node_CreateDomainStmt:
@@ -79,6 +82,9 @@ func (r *Redefinition) addStatement(stmt *pg.Node) {
 		r.Anything = len(n.CreateSchemaStmt.SchemaElts) > 0
 	case *pg.Node_CreateFunctionStmt:
 		r.addFunction(n.CreateFunctionStmt.Funcname)
+		r.Helpers = isHelper(n.CreateFunctionStmt.Options)
+	case *pg.Node_CompositeTypeStmt:
+		r.addRelation(n.CompositeTypeStmt.Typevar, false)
 	case *pg.Node_AlterFunctionStmt:
 		r.addFunction(n.AlterFunctionStmt.Func.GetObjname())
 	case *pg.Node_ViewStmt:
@@ -91,7 +97,8 @@ func (r *Redefinition) addStatement(stmt *pg.Node) {
 		r.addRelation(n.AlterPolicyStmt.Table, false)
 	case *pg.Node_CreateTrigStmt:
 		r.addRelation(n.CreateTrigStmt.Relation, true)
-	case *pg.Node_CreateStmt, *pg.Node_CreateForeignTableStmt, *pg.Node_CreateSeqStmt, *pg.Node_IndexStmt:
+	case *pg.Node_CreateStmt, *pg.Node_CreateForeignTableStmt, *pg.Node_CreateSeqStmt, *pg.Node_AlterSeqStmt,
+		*pg.Node_IndexStmt:
 		r.addNamedRelations(stmt, false)
 	case *pg.Node_AlterTableStmt:
 		r.addNamedRelations(stmt, !slices.ContainsFunc(n.AlterTableStmt.Cmds, mayAffectReads))
@@ -102,8 +109,54 @@ func (r *Redefinition) addStatement(stmt *pg.Node) {
 	case *pg.Node_DropStmt:
 		r.addDropped(n.DropStmt)
 	default:
-		r.Anything = true
+		r.Anything = !isInert(stmt)
 	}
+}
+
+// addQuery adds the table that a query creates, if any. The functions that it calls may do anything.
+func (r *Redefinition) addQuery(stmt *pg.Node) {
+	f := classifyStmt(stmt)
+	r.Anything = f.executes != "" || f.state.Has(StateDynamic) || callsUserFunction(stmt)
+	eachMessage(stmt.ProtoReflect(), func(part any) {
+		if into, ok := part.(*pg.IntoClause); ok {
+			r.addRelation(into.Rel, false)
+		}
+	})
+}
+
+// isHelper reports whether the function that has these options may run DDL, of its own or from its arguments.
+func isHelper(options []*pg.Node) bool {
+	var words DefiningWords
+	effects := SideEffectsOfFunction(optionOf(options, "language"), sourceOf(options), true, words.Add)
+	return words.Found() || effects.State.Has(StateDynamic)
+}
+
+// DefiningWords looks for DDL among the words of code. The zero value is ready to use.
+type DefiningWords struct {
+	previous string
+	found    bool
+}
+
+// Add takes the next word, in lower case.
+func (d *DefiningWords) Add(word string) {
+	switch word {
+	case "temp", "temporary", "local", "global", "sequence":
+	default:
+		d.found = d.Found() || (d.previous == "import" && word == "foreign")
+	}
+	d.previous = word
+}
+
+// Found reports whether the code may create or alter a permanent object other than a sequence.
+func (d *DefiningWords) Found() bool {
+	return d.found || d.previous == "create" || d.previous == "alter"
+}
+
+// MayDefine applies DefiningWords to a text, including its string constants.
+func MayDefine(text string) bool {
+	var words DefiningWords
+	SideEffectsOf(text, words.Add)
+	return words.Found()
 }
 
 // addBlock adds the statements of DO.
@@ -131,13 +184,15 @@ func (r *Redefinition) addFunction(qualified []*pg.Node) {
 	r.Functions = append(r.Functions, qualified[len(qualified)-1].GetString_().GetSval())
 }
 
-// addNamedRelations adds all relations of a statement. A foreign key affects only writes to the referenced table.
+// addNamedRelations adds all relations of a statement. A foreign key or LIKE does not affect reads of the other table.
 func (r *Redefinition) addNamedRelations(stmt *pg.Node, onlyWrites bool) {
 	var referenced *pg.RangeVar
 	eachMessage(stmt.ProtoReflect(), func(part any) {
 		switch n := part.(type) {
 		case *pg.Constraint:
 			referenced = n.Pktable
+		case *pg.TableLikeClause:
+			referenced = n.Relation
 		case *pg.RangeVar:
 			r.addRelation(n, onlyWrites || n == referenced)
 		}

@@ -41,6 +41,8 @@ type Conn struct {
 	Residue    Residue
 	// LastStatement is the normalized statement that the current session has run last, or "".
 	LastStatement string
+	// SingleQuery is set by a session whose lease must not serve a second query.
+	SingleQuery bool
 
 	canceling   atomic.Bool // canceling is set while pendingCancels is not 0.
 	permit      permit      // permit counts toward the host's concurrency limit while a session holds the connection.

@@ -69,16 +69,22 @@ func (d *Direct) Cancel(done func()) {
 // ExecOnNewConn runs SQL on a new connection outside the pools and their limits, and closes the
 // connection. The error is a *DialError or comes from the query. It blocks.
 func (p *Pools) ExecOnNewConn(k Key, statements string) error {
+	_, err := p.QueryOnNewConn(k, "SET LOCAL statement_timeout = 0;"+statements)
+	return err
+}
+
+// QueryOnNewConn is like ExecOnNewConn, and returns the last row. It leaves statement_timeout as the login has set it.
+func (p *Pools) QueryOnNewConn(k Key, query string) (row []string, err error) {
 	ctx, stop := context.WithTimeout(p.ctx, p.config().ConnectTimeout)
 	defer stop()
 	h, err := p.dialAndLogin(ctx, k, p.config().limitsOf(k).Login)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer h.conn.socket.Close()
-	err = h.queryWithoutTimeout(statements, func([]byte) {})
+	err = h.queryWithRetry(query, func(body []byte) { row = wire.ParseTextRow(body) })
 	_ = h.send(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.
-	return err
+	return row, err
 }
 
 // ExecAlone is ExecOnNewConn for a statement that must be alone in its query, such as ALTER SYSTEM. The

@@ -142,14 +142,6 @@ func (s Settings) Changes(want Settings) []Setting {
 	})
 }
 
-// Assignments returns the SQL statements that apply the settings.
-func Assignments(list []Setting) (statements []string) {
-	for _, e := range list {
-		statements = append(statements, e.SQL())
-	}
-	return statements
-}
-
 // SQL returns the statements that apply the setting.
 func (s Setting) SQL() string {
 	if s.Placeholder {

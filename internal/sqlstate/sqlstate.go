@@ -72,6 +72,7 @@ const (
 	NotInPrerequisiteState       = "55000"
 	ObjectInUse                  = "55006"
 	CannotChangeParameter        = "55P02"
+	LockNotAvailable             = "55P03"
 	QueryCanceled                = "57014"
 	AdminShutdown                = "57P01" // This follows pg_terminate_backend, a stop of the node or the death of its postmaster.
 	CrashShutdown                = "57P02"

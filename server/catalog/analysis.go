@@ -60,8 +60,9 @@ func (a *analysis) ofExpression(query string) *routing.Code {
 
 func analyze(key codeKey, prove bool) *routing.Code {
 	code, seen := new(routing.Code), map[string]bool{}
+	var ddl sqlparse.DefiningWords
 	code.SideEffects = sqlparse.SideEffectsOfFunction(key.language, key.source, key.volatile, func(word string) {
-		if !seen[word] {
+		if ddl.Add(word); !seen[word] {
 			seen[word] = true
 			code.Mentions = append(code.Mentions, unique.Make(word).Value()) // Interning lets the source be freed.
 		}
@@ -69,6 +70,7 @@ func analyze(key codeKey, prove bool) *routing.Code {
 	for name := range strings.FieldsSeq(key.parameters) {
 		code.SideEffects.Merge(sqlparse.SideEffectsOf("SET LOCAL "+name, nil))
 	}
+	code.Defines = ddl.Found()
 	code.Quoted = sqlparse.SideEffectsOf(key.source, nil)
 	if prove {
 		code.Harmless = sqlparse.HarmlessBody(key.language, key.source)

@@ -55,9 +55,15 @@ type Target struct {
 	Account pool.Key
 	Pools   *pool.Pools
 	Expire  time.Duration // Expire is the age at which unchanged objects are read again, or 0.
+	// Routine is set if nothing suggests that the catalog has changed.
+	Routine     bool
+	OwnBackends []BackendLister
 
 	large *atomic.Bool // large, unless it is nil, is set as soon as the catalog seems to be large.
 }
+
+// BackendLister returns the process IDs of some of the backends that pgherd uses on a node. It may block.
+type BackendLister func(context.Context, cluster.NodeID) []uint32
 
 // Reading is the result of reading a catalog.
 type Reading struct {
@@ -66,6 +72,7 @@ type Reading struct {
 	Partial  bool          // Partial is set if views or functions remain to be read.
 	Expired  bool          // Expired is set if objects remain that are older than Target.Expire.
 	Large    bool          // Large is set if a check takes too long for a client's server connection.
+	Watched  bool          // Watched is set if the next routine check will probably be quick; see watch.go.
 	Position cluster.Token // Position covers all changes that the read has seen. It is zero if the node has no positions.
 
 	conn *keptConn
@@ -81,7 +88,8 @@ type Cache struct {
 	idleSlots   chan struct{} // idleSlots is the argument of idleConn.offer.
 	lastVersion atomic.Uint64 // lastVersion is the highest Entry.Version so far.
 
-	budgets [cluster.MaxNodes]budget
+	budgets     [cluster.MaxNodes]budget
+	ownBackends []BackendLister
 
 	mu         sync.Mutex // mu guards byDatabase.
 	byDatabase map[string]*Entry
@@ -93,6 +101,9 @@ func NewCache(settings func() (Reader, time.Duration), log hclog.Logger) *Cache 
 		readerSlots: make(chan struct{}, maxCatalogReaders), helperSlots: make(chan struct{}, maxCatalogHelpers),
 		idleSlots: make(chan struct{}, maxKeptConns)}
 }
+
+// SetOwnBackends sets Target.OwnBackends, with the cheapest function first. It must be called before Run.
+func (c *Cache) SetOwnBackends(all ...BackendLister) { c.ownBackends = all }
 
 // ForDatabase returns the entry for a database, and creates it if necessary. The catalog is read when
 // it is first used.
@@ -174,7 +185,7 @@ func (c *Cache) startDueReads(ctx context.Context, readers *sync.WaitGroup) time
 			continue
 		}
 		c.readerSlots <- struct{}{}
-		target := e.beginRead()
+		ctx, target := e.beginRead(ctx)
 		readers.Go(func() {
 			conn := e.read(ctx, target)
 			<-c.readerSlots

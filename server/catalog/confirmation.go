@@ -45,6 +45,9 @@ func (c Confirmation) Next() Step {
 	case AwaitCheck:
 		return Step{Retry: true}
 	case AwaitRead:
+		if !c.List.Notified && c.Entry.expectsQuickRead(c.Node, time.Now()) {
+			return Step{Retry: true}
+		}
 		return c.inspectOrHold(inspected)
 	}
 	switch version, snapshot := c.Entry.Version(), c.Entry.Snapshot(); {

@@ -39,6 +39,9 @@ type Entry struct {
 	waiters      []func()
 	missing      map[string]bool // missing has the names that have caused a check since the last read.
 	inspections  map[string]inspection
+	connected    context.Context // connected is the context of the reads and their connections, or nil; see Vacate.
+	disconnect   context.CancelFunc
+	vacantUntil  time.Time
 
 	readsMu sync.Mutex // readsMu guards reads.
 	reads   routing.ReadTally
@@ -61,7 +64,7 @@ func newEntry(c *Cache, database string) *Entry {
 	e := &Entry{database: database, cache: c, created: time.Now(), idle: idle,
 		readState: ReadState{helperSlots: c.helperSlots, idle: idle},
 		missing:   map[string]bool{}, target: Target{Database: database},
-		known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}}}
+		known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}, falseAlarms: falseAlarms{}}}
 	e.publishLocked(true)
 	return e
 }
@@ -145,6 +148,7 @@ func (e *Entry) BeginCheck(node cluster.NodeID, after, now time.Time, why Urgenc
 	case why == OnlyReads && !shared && !e.known.worthChecking(node, now):
 		return SkipCheck
 	case e.known.checksByReading(node):
+		e.known.doubted = e.known.doubted || why == Changed
 		return e.requestReadLocked(after, now, why, shared)
 	}
 	permit := e.cache.budgets[node].begin(now)
@@ -278,6 +282,9 @@ func (e *Entry) forget() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.forgotten.Store(true)
+	if e.disconnect != nil {
+		e.disconnect()
+	}
 	e.wakeWaitersLocked()
 }
 
@@ -289,15 +296,17 @@ func (e *Entry) untilRead(now time.Time, expire time.Duration) time.Duration {
 	if e.reading || (!e.used.Load() && (!e.known.read.Partial || e.known.err != nil)) {
 		return neverExpires
 	}
-	return e.known.nextRead(expire).Sub(now)
+	return max(e.known.nextRead(expire).Sub(now), e.vacantUntil.Sub(now))
 }
 
-func (e *Entry) beginRead() Target {
+func (e *Entry) beginRead(ctx context.Context) (context.Context, Target) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.reading = true
 	e.used.Store(false)
-	return e.target
+	e.target.Routine, e.target.OwnBackends = e.known.isRoutine(), e.cache.ownBackends
+	e.known.doubted = false
+	return e.connectedContextLocked(ctx), e.target
 }
 
 // read reads the catalog. It returns the connection if that is worth keeping.
@@ -315,13 +324,17 @@ func (e *Entry) read(ctx context.Context, target Target) *keptConn {
 
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.reading, e.inspections = false, nil
 	switch failedBefore := e.known.err != nil; {
-	case err != nil && !failedBefore && ctx.Err() == nil:
+	case err != nil && ctx.Err() != nil: // The read was interrupted, and has not failed.
+		e.known.doubted = true
+		e.wakeWaitersLocked()
+		return nil
+	case err != nil && !failedBefore:
 		e.cache.log.Warn("could not read database catalog; statements that depend on it run on the primary", "database", e.database, "error", err)
 	case err == nil && failedBefore:
 		e.cache.log.Info("database catalog is readable again", "database", e.database)
 	}
-	e.reading, e.inspections = false, nil
 	same := r.Catalog == e.current.Load() && r.Check.Fingerprint == e.known.read.Check.Fingerprint
 	e.known.addRead(r, err, began, time.Now())
 	if err == nil {

@@ -87,6 +87,17 @@ func (e *Entry) worthInspecting(node cluster.NodeID, now time.Time) bool {
 	return e.largeLocked() || (e.queuedLocked() && len(e.waiters) > 0)
 }
 
+// quickReadTime is how long sessions wait for a routine check that probably needs no hashes, before they inspect.
+const quickReadTime = 200 * time.Millisecond
+
+// expectsQuickRead reports whether a session spares itself an inspection by waiting for the requested read.
+func (e *Entry) expectsQuickRead(node cluster.NodeID, now time.Time) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	k := &e.known
+	return !e.Trusted(node, now) && k.read.Watched && k.isRoutine() && now.Sub(k.requested) < quickReadTime
+}
+
 func (e *Entry) largeLocked() bool { return e.large.Load() || e.known.read.Large }
 func (e *Entry) queuedLocked() bool {
 	return !e.reading && len(e.cache.readerSlots) == maxCatalogReaders

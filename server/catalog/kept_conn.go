@@ -2,14 +2,16 @@ package catalog
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 )
 
 const (
-	// maxIdleTime is how long a connection waits for the next read. DROP DATABASE and CREATE DATABASE wait for 5 s
-	// until other connections to their database have ended.
+	// maxIdleTime is how long a connection waits for the next read. A DROP DATABASE that bypasses pgherd waits for
+	// 5 s until other connections to its database have ended.
 	maxIdleTime = 3 * time.Second
 	// maxKeptConns limits the idle connections, across all databases.
 	maxKeptConns = 2
@@ -20,6 +22,15 @@ type keptConn struct {
 	conn    *pgconn.PgConn
 	connect connector // connect opens another such connection.
 	source  string    // source is the result of source.identity.
+}
+
+// closeAndWait closes the connection, and waits briefly until its backend has exited.
+func (c *keptConn) closeAndWait() {
+	c.conn.Frontend().Send(&pgproto3.Terminate{})
+	if socket := c.conn.Conn(); socket.SetDeadline(time.Now().Add(time.Second)) == nil && c.conn.Frontend().Flush() == nil {
+		_, _ = io.Copy(io.Discard, socket) // Any error also ends the wait.
+	}
+	closeCatalogConn(c.conn)
 }
 
 // idleConn passes a connection from one read of a database to the next. It has no buffer.

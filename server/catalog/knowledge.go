@@ -57,11 +57,13 @@ type knowledge struct {
 	err       error         // err is the error of the last attempt.
 	retry     time.Duration // retry is the delay after err.
 	expired   bool          // expired is set if the server's settings have changed since read.
+	doubted   bool          // doubted is set if a session may have changed the catalog since the last read began.
 
 	nodes     map[cluster.NodeID]nodeChecks
 	checkTook time.Duration // checkTook is the duration of the fastest check since the last read.
 
-	ddl unreadDDL
+	ddl         unreadDDL
+	falseAlarms falseAlarms
 	// busyUntil is when the recent reads will have taken no more than one part in checkRest of the time.
 	busyUntil time.Time
 	// requested is when a session last asked for a read, and refused is when the budget last prevented that.
@@ -149,7 +151,8 @@ func (k *knowledge) addCheck(c Check) (isNew bool) {
 		k.checkTook = c.Took
 	}
 	if c.Primary && c.Fingerprint == k.read.Check.Fingerprint && k.read.Catalog != nil {
-		k.ddl.clearBefore(c.Sent) // The DDL was rolled back, or concerned only temporary objects.
+		// The DDL was rolled back, or concerned only temporary objects.
+		k.falseAlarms.judge(k.ddl.clearBefore(c.Sent), false, c.Sent)
 	}
 	return isNew
 }
@@ -172,9 +175,9 @@ func (k *knowledge) addRead(r Reading, err error, began, ended time.Time) {
 	if r.Check.Fingerprint == k.read.Check.Fingerprint && r.Position.Epoch == k.read.Position.Epoch {
 		r.Position = k.read.Position
 	}
+	k.falseAlarms.judge(k.ddl.clearBefore(r.Check.Sent), r.Check.Fingerprint != k.read.Check.Fingerprint, began)
 	k.read, k.retry, k.checkTook, k.expired = r, 0, took, false
 	k.addCheck(r.Check)
-	k.ddl.clearBefore(r.Check.Sent)
 }
 
 // addQuiet records that a node has had no commit between two times, and reports whether that extends its last check.
@@ -187,6 +190,11 @@ func (k *knowledge) addQuiet(node cluster.NodeID, since, until time.Time) bool {
 	n.quietUntil = until
 	k.nodes[node] = n
 	return true
+}
+
+// isRoutine returns Target.Routine.
+func (k *knowledge) isRoutine() bool {
+	return k.err == nil && !k.expired && !k.doubted && !k.ddl.exists() && k.change() == unchanged
 }
 
 func (k *knowledge) checkInterval() time.Duration {

@@ -158,13 +158,35 @@ func (q Query) readAs(ctx context.Context, from source, state *ReadState, connec
 
 // readOn reads the catalog, and then closes the connection unless it is worth keeping.
 func (q Query) readOn(ctx context.Context, from source, state *ReadState, c *keptConn) (Reading, error) {
-	r, err := q.read(ctx, from, state, c)
+	r, err := q.readIfChanged(ctx, from, state, c)
 	if err == nil && r.Large && state.idle != nil {
 		r.conn = c
 	} else {
 		closeCatalogConn(c.conn)
 	}
 	return r, err
+}
+
+// readIfChanged is read, unless the counts of changes show that the last read still holds.
+func (q Query) readIfChanged(ctx context.Context, from source, state *ReadState, c *keptConn) (Reading, error) {
+	last, sent := state.watch, time.Now()
+	covered := last.covers(from)
+	shared := covered && last.strangersHaveWorked(ctx, c.conn, from) // This must precede the counts.
+	now, err := readWatch(ctx, c.conn, from)
+	if err != nil {
+		return Reading{}, err
+	}
+	if r := last.reading; covered && !shared && now.count == last.count && state.builtWith.unlogged == q.Unlogged {
+		r.Check.Sent, r.Watched = sent, true
+		return r, nil
+	}
+	state.watch = watch{}
+	if now.reading, err = q.read(ctx, from, state, c); err != nil {
+		return Reading{}, err
+	}
+	now.reading.Watched = now.count >= 0 && !shared
+	state.watch = now
+	return now.reading, nil
 }
 
 // read brings state up to date, in one transaction.

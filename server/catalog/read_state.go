@@ -30,6 +30,8 @@ type ReadState struct {
 	unreadViews int                       // unreadViews is the number of views that remain to be read.
 	analysis    analysis
 
+	watch watch
+
 	built     *routing.Catalog // built is nil if anything has changed since it was built.
 	builtWith buildSettings
 

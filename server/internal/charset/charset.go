@@ -171,6 +171,15 @@ func (e *Encoding) SplitAfterTransactionEnd(sql []byte) (n int, first bool) {
 	return len(e.Encode(string(decoded[:n]))), first
 }
 
+// SplitBeforeSnapshot is sqlparse.SplitBeforeSnapshot for SQL in this encoding.
+func (e *Encoding) SplitBeforeSnapshot(sql []byte) int {
+	decoded, readable := e.Decode(e.WithoutEscapes(sql))
+	if !readable {
+		return 0
+	}
+	return len(e.Encode(string(decoded[:sqlparse.SplitBeforeSnapshot(string(decoded))])))
+}
+
 var escapedQuotes = strings.NewReplacer(`\\`, "__", `\'`, "''")
 
 // WithoutEscapes returns SQL whose string constants end in the same places if standard_conforming_strings is on.

@@ -252,3 +252,26 @@ func StandbyBehind(node cluster.NodeID, why string) *wire.Error {
 	return wire.Errorf(sqlstate.SerializationFailure, "node %d has not replayed the writes that this statement must see, and %s", node, why).
 		WithHint("Retry the transaction. " + UsePrimaryHint)
 }
+
+// StatementTimeout and LockTimeout are PostgreSQL's errors, for a wait that takes place in pgherd.
+func StatementTimeout() *wire.Error {
+	return wire.Errorf(sqlstate.QueryCanceled, "canceling statement due to statement timeout")
+}
+
+func LockTimeout() *wire.Error {
+	return wire.Errorf(sqlstate.LockNotAvailable, "canceling statement due to lock timeout")
+}
+
+// WaitingForStandbys adds to the error of a timeout for which backends of the standbys the statement has waited.
+func WaitingForStandbys(timeout *wire.Error, pids []uint32) *wire.Error {
+	e := timeout.WithHint("The statement has not started. SHOW POOL_SESSIONS lists these processes under backend_pid.")
+	e.Detail = fmt.Sprintf("It waited for the reads of the processes %v on the standbys.", pids)
+	return e
+}
+
+// StandbyExposed is for a session that cannot leave a standby during concurrent DDL.
+func StandbyExposed(node cluster.NodeID) *wire.Error {
+	return wire.Errorf(sqlstate.SerializationFailure,
+		"cannot read on node %d while DDL runs CONCURRENTLY, and the session cannot leave that node", node).
+		WithHint("Retry the transaction. " + UsePrimaryHint)
+}

@@ -44,12 +44,12 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	s.Tx.constantsDiffer = (s.Tx.constantsDiffer || e.ChangesConstants()) && after != wire.TxIdle
 	e.settings = slices.DeleteFunc(e.settings, func(set sqlparse.Setting) bool { return set.Local })
 	if e.unparsed != nil && e.unparsed.redefines {
-		e.redefine(sqlparse.Redefinition{Effects: e.unparsed.sideEffects, Anything: true})
+		e.Redefine(sqlparse.Redefinition{Effects: e.unparsed.sideEffects, Anything: true})
 	}
 	c.Defined = s.Tx.noteCatalogChanges(e, after == wire.TxIdle)
 	s.Tx.ranDDL = (s.Tx.ranDDL || e.mayBeDDL) && after != wire.TxIdle
-	if after == wire.TxIdle {
-		c.EndedDDL, s.Tx.ddlTag = s.Tx.ddlTag, false
+	if after == wire.TxIdle || e.ends {
+		c.EndedDDL, s.Tx.ddlTag = s.Tx.ddlTag, s.Tx.ddlTag && e.mayBeDDL && after != wire.TxIdle
 	}
 	if len(e.settings) > 0 && (e.ends || s.Tx.status != wire.TxIdle || after != wire.TxIdle || !o.Encoding.ValuesAreExact(e.settings)) {
 		e.unknown |= unknownSettings
@@ -78,8 +78,20 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 }
 
 // noteCatalogChanges records the catalog changes of a batch. Once the transaction has ended, it
-// returns those of the whole transaction, or nil if there were none.
-func (t *Transaction) noteCatalogChanges(e *Effects, txEnded bool) (defined *sqlparse.Redefinition) {
+// returns those of the whole transaction, or nil if there were none. idle is false if a transaction is open
+// after the batch, as after COMMIT AND CHAIN. The batch's changes then count for that one too.
+func (t *Transaction) noteCatalogChanges(e *Effects, idle bool) (defined *sqlparse.Redefinition) {
+	if t.addDefinitions(e); !idle && !e.ends {
+		return nil
+	}
+	defined, t.definitions = t.Defined(), nil
+	if !idle {
+		t.addDefinitions(e)
+	}
+	return defined
+}
+
+func (t *Transaction) addDefinitions(e *Effects) {
 	if e.definitions != nil {
 		if t.definitions == nil {
 			t.definitions = new(definitions)
@@ -87,13 +99,6 @@ func (t *Transaction) noteCatalogChanges(e *Effects, txEnded bool) (defined *sql
 		t.definitions.ddl.Merge(*e.definitions)
 		t.definitions.invalidate = t.definitions.invalidate || e.changesCatalog
 	}
-	if txEnded {
-		if t.DefinedEffects() != nil {
-			defined = &t.definitions.ddl
-		}
-		t.definitions = nil
-	}
-	return defined
 }
 
 // checkMentioned schedules a query for custom parameters that a transaction has set for the first time.
@@ -192,6 +197,9 @@ func (s *Session) noteUnknown(e *Effects) {
 // OnTag updates the session for the command tag of a statement that creates or drops session state.
 // e holds the effects of its batch.
 func (s *Session) OnTag(tag string, e *Effects, server *pool.Conn) (settingsChanged bool) {
+	if e.checkAllTags && e.unparsed == nil { // The query was streamed.
+		e.unparsed = new(unparsedEffects)
+	}
 	e.unparsed.onCommandComplete(tag)
 	switch {
 	case tag == "PREPARE":

@@ -127,7 +127,7 @@ func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 	e.unknown |= f.State
 	switch {
 	case len(f.ExclusiveDatabases) > 0:
-		e.redefine(sqlparse.Redefinition{Anything: true})
+		e.Redefine(sqlparse.Redefinition{Anything: true})
 	case f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Redefines):
 		// A new column or index invalidates nothing by itself, but may use what its transaction redefines.
 		for _, t := range f.Tables {
@@ -146,7 +146,7 @@ func (e *Effects) addDetails(f *sqlparse.Facts, d *sqlparse.Details) {
 	e.checkTags = e.checkTags || f.Traits.Has(sqlparse.Prepares)
 	e.releases |= releasedBy(f, d)
 	if d.Redefinition != nil {
-		e.redefine(*d.Redefinition)
+		e.Redefine(*d.Redefinition)
 	}
 	if d.Cancels {
 		e.signals |= routing.ReachCancel
@@ -172,9 +172,8 @@ func (e *Effects) addDetails(f *sqlparse.Facts, d *sqlparse.Details) {
 	}
 }
 
-// addDefinitions records the side effects of functions that the batch defines.
-// redefine records DDL that invalidates the catalog snapshot.
-func (e *Effects) redefine(ddl sqlparse.Redefinition) {
+// Redefine records DDL that invalidates the catalog snapshot.
+func (e *Effects) Redefine(ddl sqlparse.Redefinition) {
 	e.changesCatalog = true
 	e.addDefinitions(ddl)
 }
@@ -283,7 +282,7 @@ func (u *unparsedEffects) onCommandComplete(tag string) {
 	u.ran = true
 	verb, _, _ := strings.Cut(tag, " ")
 	switch verb {
-	case "CREATE", "ALTER", "DROP", "IMPORT":
+	case "CREATE", "ALTER", "DROP", "IMPORT", "DO":
 		u.redefines = true
 	}
 }

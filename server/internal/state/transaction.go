@@ -36,13 +36,12 @@ type definitions struct {
 	invalidate bool // invalidate is set if the DDL invalidates the catalog snapshot.
 }
 
-// DefinedEffects returns the possible side effects of the functions that the transaction has defined. It returns nil
-// unless the transaction invalidates the catalog snapshot.
-func (t *Transaction) DefinedEffects() *sqlparse.SideEffects {
+// Defined returns the transaction's DDL, or nil unless that invalidates the catalog snapshot.
+func (t *Transaction) Defined() *sqlparse.Redefinition {
 	if t.definitions == nil || !t.definitions.invalidate {
 		return nil
 	}
-	return &t.definitions.ddl.Effects
+	return &t.definitions.ddl
 }
 
 // NoteDDLTag records that the server has completed DDL in the transaction.

@@ -1,0 +1,45 @@
+package catalog
+
+import (
+	"context"
+	"time"
+)
+
+// vacantTime is how long Vacate keeps the reads out of a database.
+const vacantTime = time.Second
+
+// Vacate ends the connections that read a database's catalog, for a statement that needs the database for itself.
+// It does not wait for that.
+func (c *Cache) Vacate(database string) {
+	c.mu.Lock()
+	e := c.byDatabase[database]
+	c.mu.Unlock()
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.vacantUntil = time.Now().Add(vacantTime); e.disconnect != nil {
+		e.disconnect()
+		e.connected, e.disconnect = nil, nil
+	}
+}
+
+// connectedContextLocked returns the context for the entry's connections, which ends with ctx or in Vacate.
+func (e *Entry) connectedContextLocked(ctx context.Context) context.Context {
+	if e.connected == nil {
+		e.connected, e.disconnect = context.WithCancel(ctx)
+	}
+	return e.connected
+}
+
+// CloseKept closes the connections that wait for the next read, and blocks until their backends have exited.
+func (c *Cache) CloseKept() {
+	for _, e := range c.entries() {
+		select {
+		case kept := <-e.idle:
+			kept.closeAndWait()
+		default:
+		}
+	}
+}

@@ -1,0 +1,225 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/report"
+)
+
+const ordersSchema = `
+	create table orders (id int, customer int, paid bool default false) with (fillfactor = 50, autovacuum_enabled = off);
+	insert into orders select id, id % 20 from generate_series(1, 200) id;
+	create index by_id on orders (id);
+	create table months (n int) partition by list (n);
+	create table january partition of months for values in (1);
+	create table february partition of months for values in (2);
+	insert into months values (1), (2);
+	create table place as select 1 as one;
+	create function count_orders() returns bigint language plpgsql stable
+		as 'begin return (select count(*) from orders); end';
+	create function twice(n int) returns int language sql stable as 'select 2 * n'`
+
+// whereRead returns the role of the node that answers it. More columns may follow.
+const whereRead = "select coalesce(current_setting('test.node', true), 'primary')"
+
+func ordersRig(t *testing.T) *rig {
+	r := schemaRig(t, 1, 4, ordersSchema)
+	r.cluster.Set(1, "test.node", "standby")
+	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	return r
+}
+
+// firstValue returns the first value of the reply to a query, or "none" if that is empty.
+func (c *rawClient) firstValue(sql string) string {
+	c.send(mQuery(sql))
+	_, row, _ := strings.Cut(c.until('Z'), "D:")
+	return cmp.Or(row[:max(0, strings.IndexAny(row, ", "))], "none")
+}
+
+// beginReport returns a session whose transaction has taken its snapshot on the standby.
+func (r *rig) beginReport(from string) *rawClient {
+	c := r.raw("options", "-c enable_seqscan=off")
+	await(r.T, func() bool {
+		c.send(mQuery("rollback"), mQuery("begin isolation level repeatable read, read only"))
+		c.replies(2)
+		return c.firstValue(whereRead+" from "+from) == "standby"
+	})
+	return c
+}
+
+// awaitWaitingDDL returns the console's row for the statement that waits for the standby.
+func (r *rig) awaitWaitingDDL() (waiter report.Client, all []report.Client) {
+	r.Helper()
+	await(r.T, func() bool {
+		all, _ = r.server.Clients(r.Context())
+		i := slices.IndexFunc(all, func(c report.Client) bool { return c.WaitEvent == "StandbyReads" })
+		if i >= 0 {
+			waiter = all[i]
+		}
+		return i >= 0
+	})
+	return waiter, all
+}
+
+// awaitBlockedOnPrimary waits until a backend of the primary waits for a lock.
+func (r *rig) awaitBlockedOnPrimary() {
+	conn := r.cluster.Conn(0)
+	await(r.T, func() bool { return query[bool](r.T, conn, "select exists (select from pg_locks where not granted)") })
+}
+
+func TestConcurrentDDLWaitsForReports(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	migration := r.raw()
+	migration.do("select pg_advisory_lock(1)", "T D: C:SELECT_1 Z:I") // Rails keeps its connection that way.
+	const ofCustomer = "select count(*) from orders where customer = 7"
+	for i, x := range []struct{ ddl, from, read, want string }{
+		{"create index concurrently by_customer on orders (customer)", "place", ofCustomer, "10"},
+		{"reindex index concurrently by_customer", "place", ofCustomer, "10"},
+		{"reindex (concurrently) table orders", "place", ofCustomer, "10"},
+		{"drop index concurrently by_customer", "orders", ofCustomer, "10"},
+		{"alter table months detach partition february concurrently", "months where n = 1", "select count(*) from months", "2"},
+	} {
+		if strings.Contains(x.ddl, "detach") && query[int](t, r.cluster.Conn(0), "select current_setting('server_version_num')::int") < 140000 {
+			continue
+		}
+		reporter := r.beginReport(x.from)
+		r.raw().do("update orders set paid = not paid, id = id + 200 where customer = 7", "C:UPDATE_10 Z:I")
+		migration.send([][]byte{mQuery(x.ddl), mStatements(x.ddl)}[i%2])
+		waiter, all := r.awaitWaitingDDL()
+		blocker := slices.IndexFunc(all, func(c report.Client) bool { return c.Node == 1 && c.Transaction })
+		if blocker < 0 || !slices.Equal(waiter.BlockedBy, []uint32{all[blocker].PID}) || waiter.Statement == "" {
+			t.Errorf("%s: the console shows %+v", x.ddl, waiter)
+		}
+		r.awaitCaughtUp()
+		reporter.do(x.read, "T D:"+x.want+" C:SELECT_1 Z:T")
+		reporter.do("commit", "C:COMMIT Z:I")
+		if got := migration.until('Z'); strings.Contains(got, "E:") {
+			t.Errorf("%s: %s", x.ddl, got)
+		}
+	}
+}
+
+// TestReadsDuringIndexBuild holds up a build on the primary, and checks where reads run before, during and after it.
+func TestReadsDuringIndexBuild(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	c, idle, writer, migration := r.raw(), r.raw(), r.direct(), r.raw()
+	wantOn := func(node string, queries ...string) {
+		t.Helper()
+		for _, sql := range queries {
+			if got := c.firstValue(sql); got != node {
+				t.Errorf("%s ran on the %s", sql, got)
+			}
+		}
+	}
+	const plain, late = whereRead + " from orders limit 1", whereRead + ", count_orders()"
+	await(t, func() bool { return c.firstValue(late) == "standby" })
+	idle.do("begin", "C:BEGIN Z:T")
+	idle.do(plain, "T D:standby C:SELECT_1 Z:T") // As on the primary, the build does not wait for this transaction.
+
+	writer.do("begin; update orders set paid = true where id = 1", "C:BEGIN C:UPDATE_1 Z:T")
+	migration.send(mQuery("create index concurrently on orders (customer)"))
+	r.awaitBlockedOnPrimary()
+	wantOn("standby", plain, whereRead+", twice(1)")
+	wantOn("primary", late, "/*pgherd: node=1*/ "+late, plain+"; select 1")
+	c.do("begin", "C:BEGIN Z:T")
+	wantOn("standby", plain, plain)
+	c.do("commit", "C:COMMIT Z:I")
+	c.do("begin isolation level repeatable read, read only", "C:BEGIN Z:T")
+	wantOn("primary", plain)
+	c.do("commit", "C:COMMIT Z:I")
+
+	// A session that accepts old data must not start a report on a standby that has yet to replay the end.
+	c.do("set pgherd.consistency = 'eventual'", "C:SET Z:I")
+	mustExec(t, r.cluster.Conn(1), "select pg_wal_replay_pause()")
+	writer.do("commit", "C:COMMIT Z:I")
+	migration.want(1, "C:CREATE_INDEX Z:I")
+	wantOn("primary", late)
+	wantOn("standby", plain)
+	mustExec(t, r.cluster.Conn(1), "select pg_wal_replay_resume()")
+	await(t, func() bool { return c.firstValue(late) == "standby" && !r.server.cluster.concurrent.Any() })
+	idle.do(plain, "T D:standby C:SELECT_1 Z:T")
+}
+
+// TestTransactionOutlivesDroppedIndex stops DROP INDEX CONCURRENTLY where the index exists and is no longer maintained.
+func TestTransactionOutlivesDroppedIndex(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	c, first, second, migration := r.raw("options", "-c enable_seqscan=off"), r.direct(), r.direct(), r.raw()
+	const read = whereRead + ", count(*) from orders where id = 1000"
+	await(t, func() bool { return c.firstValue(read) == "standby" })
+	c.do("begin", "C:BEGIN Z:T")
+	c.do(read, "T D:standby,0 C:SELECT_1 Z:T")
+	first.do("begin; lock orders in access share mode", "C:BEGIN C:LOCK_TABLE Z:T")
+	migration.send(mQuery("drop index concurrently by_id"))
+	r.awaitBlockedOnPrimary()
+	second.do("begin; lock orders in access share mode", "C:BEGIN C:LOCK_TABLE Z:T")
+	first.do("commit", "C:COMMIT Z:I")
+	primary := r.cluster.Conn(0)
+	await(t, func() bool {
+		return query[bool](t, primary, "select not indislive from pg_index where indexrelid = 'by_id'::regclass")
+	})
+	r.raw().do("insert into orders values (1000)", "C:INSERT_0_1 Z:I")
+	r.awaitCaughtUp()
+	c.do(read, "T D:standby,1 C:SELECT_1 Z:T")
+	c.do("commit", "C:COMMIT Z:I")
+	second.do("commit", "C:COMMIT Z:I")
+	migration.want(1, "C:DROP_INDEX Z:I")
+}
+
+func TestWaitOfConcurrentDDLEnds(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	const build = "create index concurrently on orders (customer)"
+	reporter, c := r.beginReport("place"), r.raw()
+	c.do("begin", "C:BEGIN Z:T")
+	c.do(build, "E:25001 Z:E")
+	c.do("rollback", "C:ROLLBACK Z:I")
+	c.do("set lock_timeout = '50ms'", "C:SET Z:I")
+	c.do(build, "E:55P03 Z:I")
+	c.send(mStatements(build))
+	c.want(1, "1 E:55P03 Z:I")
+
+	r.cluster.Exec(0, "alter role bench set statement_timeout = '200ms'")
+	r.raw().do(build, "E:57014 Z:I")
+	r.cluster.Exec(0, "alter role bench reset statement_timeout")
+
+	canceled, failed := r.connect(), make(chan error)
+	go func() {
+		_, err := canceled.Exec(t.Context(), build)
+		failed <- err
+	}()
+	r.awaitWaitingDDL()
+	r.cancel(canceled)
+	if err := <-failed; code(err) != "57014" {
+		t.Errorf("after a cancel request: %v", err)
+	}
+
+	r.cluster.Exec(0, "create database other")
+	r.rawIn("other", "bench").do("create table t (n int)", "C:CREATE_TABLE Z:I")
+	r.rawIn("other", "bench").do("create index concurrently on t (n)", "C:CREATE_INDEX Z:I")
+	reporter.do("select count(*) from pg_index where indrelid = 'orders'::regclass", "T D:1 C:SELECT_1 Z:T")
+}
+
+// TestMissedConcurrentDDL is about a process that learns of a sibling's statement only while that runs.
+func TestMissedConcurrentDDL(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	reporter := r.beginReport("place")
+	announce := func(stage DDLStage) string {
+		reply, err := r.server.AnswerSibling(t.Context(), SiblingRequest{Cluster: r.server.name,
+			Concurrent: &ConcurrentDDL{Database: "bench", ID: 1, Stage: stage}})
+		return fmt.Sprint(len(reply.Backends), err)
+	}
+	if got := announce(ddlWaits) + ", " + announce(ddlRuns); got != "1 <nil>, 0 <nil>" {
+		t.Errorf("the replies were %s", got)
+	}
+	reporter.do("select count(*) from orders", "E:40001 Z:E")
+	announce(ddlEnded)
+	r.beginReport("place")
+}

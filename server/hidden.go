@@ -1,0 +1,154 @@
+package server
+
+import (
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// This file decides where pgherd may run a statement of its own among those of a client. Nearly every statement takes a
+// snapshot, and the first one of a transaction matters: it is too late for SET TRANSACTION afterward, and at REPEATABLE
+// READ a later LOCK no longer shows what was committed while it waited. So a hidden statement never takes that snapshot
+// earlier than the client would. If a Query has the client's first such statement in its middle, the hidden statement
+// precedes the deferred BEGIN, or else the Query is split there.
+
+// hiddenPlace is where a hidden statement runs.
+type hiddenPlace uint8
+
+const (
+	nowhere hiddenPlace = iota
+	inOwnTransaction
+	inClientTransaction
+)
+
+// hiddenSite describes the server connection just before a statement of the client.
+type hiddenSite struct {
+	idle        bool // idle is set if the server is certain to be outside a transaction.
+	failed      bool // failed is set if it is certain to be in a failed one.
+	hasSnapshot bool // hasSnapshot is set if its transaction is certain to have taken a snapshot.
+	simple      bool // simple is set if the statement comes in a Query or a FunctionCall, and so has its own batch.
+}
+
+// placeBefore returns where a hidden statement may run before the client's statement f.
+func (at hiddenSite) placeBefore(f *sqlparse.Facts) hiddenPlace {
+	mustBeAlone := (f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences)) || f.Kind == sqlparse.Vacuum ||
+		f.Kind == sqlparse.Utility
+	switch {
+	case at.idle:
+		return inOwnTransaction
+	case at.failed, f.StartsWithoutSnapshot && !at.hasSnapshot, mustBeAlone && !at.simple:
+		return nowhere
+	}
+	return inClientTransaction
+}
+
+// site describes the point up to which the request has been encoded.
+func (r *requestWriter) site(simple bool) hiddenSite {
+	tx, q := &r.session.Tx, r.pipeline
+	current := q.Unanswered() == 0 && q.Open().Facts() == nil // Otherwise the transaction may have ended.
+	return hiddenSite{idle: r.betweenTransactions(), failed: current && tx.Status() == wire.TxFailed,
+		hasSnapshot: current && tx.Status() == wire.TxActive && tx.HasSnapshot(), simple: simple}
+}
+
+func (r *requestWriter) betweenTransactions() bool {
+	return r.pipeline.AtBoundary() && r.pipeline.Unanswered() == 0 && r.session.Tx.Status() == wire.TxIdle
+}
+
+// runHiddenBefore makes the server run a hidden statement before the client's statement f, and reports
+// whether that is possible here.
+func (r *requestWriter) runHiddenBefore(sql string, f *sqlparse.Facts, simple bool) bool {
+	place := r.site(simple).placeBefore(f)
+	switch {
+	case place == inOwnTransaction:
+		r.sendHidden(sql)
+	case place == inClientTransaction && simple:
+		from := len(r.pipeline.Outstanding())
+		r.executeHidden("", sql)
+		r.syncSilently(from)
+	case place == inClientTransaction:
+		r.executeHidden("", sql)
+	}
+	return place != nowhere
+}
+
+// acceptsHiddenStatement reports whether the scanned batch behaves the same if another statement runs first in its
+// transaction.
+func (b *batch) acceptsHiddenStatement() bool {
+	return b.takesSnapshot() && b.begin == nil && b.executes == 1 && !b.isQuery
+}
+
+// acceptsProof reports whether a standby's proof may precede the scanned batch. On a new lease it precedes BEGIN too.
+func (l *lookahead) acceptsProof() bool {
+	s := l.session
+	if l.takesSnapshotMidway() { // A Query that is split cannot be sent again if the proof fails.
+		return false
+	}
+	inOpenBlock := s.server != nil && s.Tx.Movable() && s.onStandby()
+	return !inOpenBlock || s.Tx.HasSnapshot() || l.batch.takesSnapshot()
+}
+
+// takesSnapshotMidway reports whether the scanned batch is a Query in whose middle a block with a deferred BEGIN
+// may take its first snapshot.
+func (l *lookahead) takesSnapshotMidway() bool {
+	tx, b := &l.session.Tx, &l.batch
+	switch f := b.firstStatement; {
+	case !tx.Movable() || tx.HasSnapshot():
+		return false
+	case f == nil: // The batch may be too large to scan.
+		return b.size == 0
+	default:
+		return b.isQuery && mayTakeSnapshotMidway(f)
+	}
+}
+
+func mayTakeSnapshotMidway(f *sqlparse.Facts) bool {
+	return f.StartsWithoutSnapshot && f.Statements != 1 && !f.OnlySetsLocally
+}
+
+// mayNeedHidden reports whether a hidden DISCARD or PREPARE may have to precede a statement.
+func (i *isolator) mayNeedHidden(f *sqlparse.Facts) bool {
+	s := i.session
+	if s.InSessionMode() {
+		return false
+	}
+	mayHavePlans := !s.server.Plans.Empty() || i.pipeline.Unanswered() > 0
+	if s.server.Sequences.Mixed || (mayHavePlans && i.ahead.reachOf(f).Has(routing.ReachImmutable)) {
+		return true
+	}
+	mayNameStatements := len(f.Executes) > 0 || f.Opaque() || f.State.Has(sqlparse.StateDynamic)
+	return (mayNameStatements && s.Statements.Count() > 0) || len(s.sideEffects(f).Prepared) > 0
+}
+
+// splitForHidden sends the leading statements of a Query by themselves, if a hidden statement may have to follow them
+// and must not precede them. It reports whether it has done that, or has to wait for the earlier batches first.
+func (ex *exchange) splitForHidden(sql []byte) (split, waits bool) {
+	s, f := ex.session, ex.ahead.peekFacts(sql)
+	if !mayTakeSnapshotMidway(f) || ex.request.site(true).placeBefore(f) != nowhere || !ex.isolation.mayNeedHidden(f) {
+		return false, false
+	}
+	if ex.pipeline.Unanswered() > 0 {
+		ex.ahead.clearFacts()
+		ex.awaitAnswers()
+		return false, true
+	}
+	if s.Tx.Status() == wire.TxIdle && !ex.pipeline.Open().Begins() { // The split would commit the open batch.
+		return false, false
+	}
+	n, encoding := 0, s.currentEncoding()
+	ex.progress.yielded = true
+	ex.task.Await(func() { n = encoding.SplitBeforeSnapshot(sql) })
+	if n == 0 || s.server == nil {
+		return false, false
+	}
+	ex.retry.disable()
+	ex.sendFirstPart(n)
+	return true, false
+}
+
+// sendHidden queues statements for the server whose results the client does not see. The server must be outside a
+// transaction.
+func (r *requestWriter) sendHidden(statements ...string) {
+	r.buf = r.session.appendTransaction(r.buf, statements...)
+	r.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Query, Visibility: pipeline.Hidden})
+}
