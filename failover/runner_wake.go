@@ -43,6 +43,9 @@ func (r *runner) wake(ctx context.Context, a decide.Action) error {
 		r.endStaleSender(ctx, a.To, pid)
 	}
 	err := r.withNewConn(ctx, a.Node, func(c *pgx.Conn) error {
+		if err := r.endDeadReceiver(ctx, c, a.Node, r.peerNode(ctx, a.To)); err != nil {
+			r.log.Warn("could not check or terminate a standby's former WAL receiver", "node", a.Node, "error", err)
+		}
 		for pause, streamed := wakeInterval, false; ; {
 			receiver, err := queryReceiver(ctx, c)
 			if err != nil || (streamed && receiver.Status == "streaming") { // An attempt that fails streams for a moment too.

@@ -30,6 +30,9 @@ const (
 	ReceiverStopped = `SELECT current_setting('primary_conninfo') = ''
 			AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver)`
 
+	// Uptime returns the seconds since the server started.
+	Uptime = "SELECT extract(epoch FROM clock_timestamp() - pg_postmaster_start_time())::float8"
+
 	// ReceivedLSN returns the end of a standby's WAL as text.
 	ReceivedLSN = `SELECT greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn(), '0/0')::text`
 
