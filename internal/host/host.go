@@ -57,6 +57,6 @@ type Command struct {
 	// Privileged runs the command as root instead of as the owner, if pgherd is root.
 	Privileged bool
 
-	// stderrStart is a line of the standard error. What precedes it is used only if that line never comes.
-	stderrStart string
+	// onRemoteStart is set for ssh, and is called when it prints remoteStart. Earlier lines are then discarded.
+	onRemoteStart func()
 }

@@ -44,7 +44,7 @@ var errOutputTooLarge = fmt.Errorf("the command printed more than %d bytes", max
 // running 5 s later. It returns after the command has exited.
 func (l *localHost) Run(ctx context.Context, c Command) ([]byte, error) {
 	stdout := &program.Output{Limit: maxOutput, OnFull: func() error { return errOutputTooLarge }}
-	stderr := &lineWriter{emit: c.Stderr, start: c.stderrStart}
+	stderr := &lineWriter{emit: c.Stderr, onStart: c.onRemoteStart}
 	cmd := l.buildCommand(ctx, c)
 	cmd.Stdout, cmd.Stderr = stdout, stderr
 	err := program.Run(cmd, l.killAfter)
@@ -100,7 +100,7 @@ func exitError(ctx context.Context, c Command, err error, tail []string) error {
 // truncates a line at 4 KiB.
 type lineWriter struct {
 	emit    func(string)
-	start   string // start is Command.stderrStart until that line has come.
+	onStart func() // onStart is Command.onRemoteStart until it has been called.
 	partial []byte
 	tail    []string
 }
@@ -123,14 +123,15 @@ func (l *lineWriter) flush() {
 	if line == "" {
 		return
 	}
-	if l.start != "" && strings.HasSuffix(line, l.start) { // A banner may lack its final newline.
-		l.start, l.tail = "", nil
+	if l.onStart != nil && strings.HasSuffix(line, remoteStart) { // A banner may lack its final newline.
+		l.onStart()
+		l.onStart, l.tail = nil, nil
 		return
 	}
 	if l.tail = append(l.tail, line); len(l.tail) > tailLines {
 		l.tail = l.tail[1:]
 	}
-	if l.emit != nil && l.start == "" {
+	if l.emit != nil && l.onStart == nil {
 		l.emit(line)
 	}
 }

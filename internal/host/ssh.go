@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -45,7 +46,8 @@ type SSH struct {
 // command ends too.
 type Remote struct {
 	config SSH
-	local  *localHost // local runs the ssh client.
+	local  *localHost            // local runs the ssh client.
+	login  atomic.Pointer[login] // login is nil unless a command is opening the shared connection.
 	remoteFiles
 }
 
@@ -87,11 +89,16 @@ func (r *Remote) Run(ctx context.Context, c Command) ([]byte, error) {
 	return r.run(ctx, c, disconnectAfter)
 }
 
-func (r *Remote) run(ctx context.Context, c Command, disconnectDelay time.Duration) ([]byte, error) {
+func (r *Remote) run(ctx context.Context, c Command, disconnectDelay time.Duration) (out []byte, err error) {
 	head, err := stdinHeader(c)
 	if err != nil {
 		return nil, err
 	}
+	finishLogin, err := r.awaitLogin(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { finishLogin(err) }()
 	in, stdinWriter, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -101,8 +108,8 @@ func (r *Remote) run(ctx context.Context, c Command, disconnectDelay time.Durati
 	done, wg := make(chan struct{}), new(sync.WaitGroup)
 	wg.Go(func() { writeStdin(ctx, stdinWriter, head, c.Stdin, done) })
 	wg.Go(func() { disconnectLater(ctx, disconnect, disconnectDelay, done) })
-	out, err := r.local.Run(sshCtx, Command{Path: "ssh", Args: r.arguments("--", r.config.Host, commandLine(c)), Stdin: in, Stderr: c.Stderr,
-		stderrStart: remoteStart})
+	out, err = r.local.Run(sshCtx, Command{Path: "ssh", Args: r.arguments("--", r.config.Host, commandLine(c)), Stdin: in, Stderr: c.Stderr,
+		onRemoteStart: func() { finishLogin(nil) }})
 	_ = in.Close() // Closing the read end unblocks the writer.
 	close(done)
 	wg.Wait()

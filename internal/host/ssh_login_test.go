@@ -1,10 +1,12 @@
 package host
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -39,5 +41,35 @@ func TestSSHReasons(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) || (c.kind != nil && !errors.Is(err, c.kind)) {
 			t.Errorf("%s: got %v, want %q as %v", c.ssh, err, c.want, c.kind)
 		}
+	}
+}
+
+// TestOneLoginAtATime checks that commands wait for the login of another, but not for its end.
+func TestOneLoginAtATime(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	// Each command ends only when all have started.
+	script := "#!/bin/sh\ncd " + ShellWord(dir) + `
+[ -e socket ] || { echo >>logins; sleep 0.2; touch socket; }
+echo ` + remoteStart + ` >&2
+echo >>commands
+until [ "$(wc -l <commands)" = 5 ]; do sleep 0.01; done`
+	r, err := NewRemote(SSH{ConnectTimeout: time.Second, Socket: filepath.Join(dir, "socket")})
+	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "ssh"), []byte(script), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var commands sync.WaitGroup
+	for range 5 {
+		commands.Go(func() {
+			if _, err := r.Run(ctx, Command{Path: "true"}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	commands.Wait()
+	if logins, err := os.ReadFile(filepath.Join(dir, "logins")); len(logins) != 1 {
+		t.Errorf("%d logins: %v", len(logins), err)
 	}
 }
