@@ -126,6 +126,7 @@ products: compiler
 hosts: build
 	@scripts/setup.sh hosts
 	bench/hosts_test.py
+	bench/maintenance_test.py
 	bench/three_hosts.py --rounds 1 --only holder_stops restart
 
 # Switches over and kills a Patroni cluster under load, through two pgherd instances.

@@ -16,9 +16,11 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Callable, Iterable
+from typing import Callable, Iterable, TypeVar
 
 import psycopg2  # type: ignore
+
+T = TypeVar("T")
 
 SOURCE = Path(__file__).resolve().parent.parent
 LAB = Path("/run/lab")
@@ -27,6 +29,8 @@ NODES = (10, 11, 12)
 MAJOR = max((int(p.parts[4]) for p in Path("/usr/lib/postgresql").glob("*/bin/postgres")), default=0)
 UNIT = f"postgresql@{MAJOR}-main.service"
 DATA = f"/var/lib/postgresql/{MAJOR}/main"
+SETTINGS = f"/etc/postgresql/{MAJOR}/main"
+CONFIG = "/etc/pgherd/pgherd.yaml"
 
 # The hosts have the packages' files already and no mirror, so their apt only configures the packages.
 APT = f"""#!/bin/sh -e
@@ -46,13 +50,16 @@ for package; do
 done
 """
 
-MAKE_DISK = """
+MOUNT_DISK = """
 for tree in usr etc; do
     mkdir -p root/$tree $tree.changes $tree.work
     mount -t overlay -o lowerdir=/$tree,upperdir=$PWD/$tree.changes,workdir=$PWD/$tree.work lab root/$tree
 done
 cd root
 cp -P /bin /sbin /lib* .
+"""
+
+INSTALL_SYSTEM = """
 rm -rf etc/systemd/system etc/rc?.d etc/postgresql etc/pgherd etc/fstab etc/ssh etc/polkit-1/rules.d/* etc/sudoers.d/*
 mkdir -p etc/ssh var/log/journal var/lib
 install -d -o postgres -g postgres etc/postgresql var/lib/postgresql
@@ -68,12 +75,12 @@ def sh(script: str, cwd: Path = Path("/")) -> None:
     subprocess.run(["sh", "-ec", script], check=True, cwd=cwd)
 
 
-def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -> None:
+def wait_for(what: str, condition: Callable[[], T], seconds: float = 120) -> T:
     deadline, problem = time.monotonic() + seconds, ""
     while time.monotonic() < deadline:
         try:
-            if condition():
-                return
+            if result := condition():
+                return result
         except (RuntimeError, OSError, psycopg2.Error) as error:
             problem = f": {error}"
             time.sleep(0.5)
@@ -119,21 +126,30 @@ def build_package(pgherd: str) -> None:
 
 
 class Host:
-    def __init__(self, number: int) -> None:
+    def __init__(self, number: int, original: "Host | None" = None) -> None:
+        """Boots a new host, or a clone of another, which is not connected to the switch."""
         self.number, self.name = number, f"host{number}"
         self.disk, self.group = LAB / self.name, Path("/sys/fs/cgroup", self.name)
         self.disk.mkdir()
-        sh(MAKE_DISK, self.disk)
+        if original:
+            original.copy_disk(self.disk)
+        sh(MOUNT_DISK + ("" if original else INSTALL_SYSTEM), self.disk)
         files = {"usr/bin/apt": APT, "etc/hostname": self.name, "etc/hosts": f"127.0.0.1 localhost {self.name}\n"}
         for name, text in files.items():
             (self.disk / "root" / name).write_text(text)
-        self.power_on()
+        self.power_on(connected=not original)
 
-    def power_on(self) -> None:
+    def copy_disk(self, target: Path) -> None:
+        (self.group / "cgroup.freeze").write_text("1")
+        wait_for("the snapshot", lambda: "frozen 1" in (self.group / "cgroup.events").read_text())
+        sh(f"mkdir {target}/root; cp -a *.changes {target}; cp -a root/var {target}/root", self.disk)
+        (self.group / "cgroup.freeze").write_text("0")
+
+    def power_on(self, connected: bool = True) -> None:
         name = self.name
         self.group.mkdir()
         sh(f"""flock {LAB} ip netns add {name}
-               ip link add {name} master switch up type veth peer eth0 netns {name} address 02:aa:00:00:00:{self.number:02}
+               ip link add {name} {"master switch" * connected} up type veth peer eth0 netns {name} address 02:aa:00:00:00:{self.number:02}
                ip netns exec {name} sh -ec 'ip link set lo up; ip link set eth0 up; ip address add 10.0.0.{self.number}/24 dev eth0'""")
         self.container = subprocess.Popen(f"""echo 0 >{self.group}/cgroup.procs
             export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
@@ -182,6 +198,10 @@ class Host:
             raise RuntimeError(f"on {self.name}:\n{script}\n{done.stdout}")
         return done.stdout.strip()
 
+    def query(self, statement: str) -> str:
+        """Runs a statement in the database app of this host's own server."""
+        return self.run("cd /; runuser -u postgres -- psql -XAtq -v ON_ERROR_STOP=1 app", typed=statement)
+
 
 def boot(numbers: Iterable[int]) -> dict[int, Host]:
     with ThreadPoolExecutor() as pool:
@@ -203,11 +223,15 @@ def manual_steps(page: str, heading: str) -> list[tuple[list[int], str]]:
 def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
     for numbers, script in steps:
         if "-p 9999" in script:
-            wait_for("the fleet to form", primary, 45)
+            wait_for("the fleet to form", lambda: primary(numbers[0]), 45)
         for number in numbers:
             output = hosts[number].run(script, typed=f"{PASSWORD}\n" * 4)
             if re.search(r"ERROR: |FATAL: |NOTICE: .*warning: ", output):
                 raise RuntimeError(f"on host {number}:\n{script}\n{output}")
+
+
+def tutorial_steps() -> list[tuple[list[int], str]]:
+    return manual_steps("getting-started.md", "From one server to three nodes")
 
 
 def tutorial() -> dict[int, Host]:
@@ -216,7 +240,7 @@ def tutorial() -> dict[int, Host]:
     hosts[10].run(f"apt install postgresql-{MAJOR}; runuser -u postgres -- psql",
                   typed=f"CREATE USER app PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app")
     try:
-        follow(hosts, manual_steps("getting-started.md", "From one server to three nodes"))
+        follow(hosts, tutorial_steps())
     except Exception:
         print_logs(hosts)
         raise
@@ -283,8 +307,7 @@ class Writer:
         self.thread = threading.Thread(target=self.write, daemon=True)
 
     def __enter__(self) -> "Writer":
-        wait_for("a connection", lambda: self.query("SELECT 1"))
-        self.query("CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY); DELETE FROM ledger RETURNING n")
+        wait_for("a connection", lambda: self.query("CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY); DELETE FROM ledger; SELECT 1"))
         self.thread.start()
         self.await_writes()
         return self
@@ -295,7 +318,7 @@ class Writer:
         self.ending.set()
         if not failure:
             self.thread.join()
-            if lost := self.confirmed.keys() - self.query("SELECT n FROM ledger"):
+            if lost := self.confirmed.keys() - wait_for("the rows", lambda: self.query("SELECT n FROM ledger")):
                 raise AssertionError(f"{len(lost)} confirmed rows are lost")
 
     def query(self, statement: str) -> set[int]:

@@ -57,6 +57,8 @@ lists the rest.
 	hostHelp = `Run the script as root on every database host. It authorizes pgherd's SSH key for the owner
 of the data directory, and lets that user start and stop PostgreSQL's systemd units, and no
 others. It knows the units of Debian, Ubuntu and Red Hat; name any other with --unit.
+It also exempts that user from pam_nologin, for the switchover before a scheduled shutdown.
+With the argument undo, the script removes all of that, and the keys of all members.
 Without --key, it takes your default key, or as root that of the service's user, and creates
 the key if there is none.
 
