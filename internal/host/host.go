@@ -59,4 +59,5 @@ type Command struct {
 
 	// onRemoteStart is set for ssh, and is called when it prints remoteStart. Earlier lines are then discarded.
 	onRemoteStart func()
+	outputLimit   int // outputLimit replaces maxOutput, unless it is 0.
 }

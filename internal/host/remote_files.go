@@ -24,15 +24,21 @@ const (
 	fileOpTimeout = 5 * time.Second // fileOpTimeout limits an operation on one file, not counting the connect.
 	// dirOpTimeout limits an operation on a whole directory. A lost connection is detected sooner.
 	dirOpTimeout = 10 * time.Minute
+	maxListing   = 256 << 20 // maxListing is in bytes. The directory of a database may have millions of files.
 )
 
 // runScript runs a script with the arguments $1, $2 and so on. Errors name the first argument.
 func (f remoteFiles) runScript(timeout time.Duration, stdin []byte, script string, args ...string) ([]byte, error) {
+	return f.runScriptUpTo(maxOutput, timeout, stdin, script, args...)
+}
+
+// runScriptUpTo is runScript for a script that may print limit bytes.
+func (f remoteFiles) runScriptUpTo(limit int, timeout time.Duration, stdin []byte, script string, args ...string) ([]byte, error) {
 	timeout += f.remote.config.ConnectTimeout
 	timeoutErr := fmt.Errorf("ssh %s: %w: no response within %v", f.remote, cluster.ErrHostUnreachable, timeout)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, timeoutErr)
 	defer cancel()
-	c := Command{Path: "sh", Args: append([]string{"-c", script, "pgherd"}, args...), Env: []string{"LC_ALL=C"}}
+	c := Command{Path: "sh", Args: append([]string{"-c", script, "pgherd"}, args...), Env: []string{"LC_ALL=C"}, outputLimit: limit}
 	if stdin != nil {
 		c.Stdin = bytes.NewReader(stdin)
 	}
@@ -115,7 +121,7 @@ func (f remoteFiles) Exists(path string) (bool, error) {
 }
 
 func (f remoteFiles) ReadDir(path string) ([]fs.DirEntry, error) {
-	out, err := f.runFileScript(`exec find "$1/" -mindepth 1 -maxdepth 1 -printf '%y%s/%f\0'`, path)
+	out, err := f.runScriptUpTo(maxListing, fileOpTimeout, nil, `exec find "$1/" -mindepth 1 -maxdepth 1 -printf '%y%s/%f\0'`, path)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,7 @@ var errOutputTooLarge = fmt.Errorf("the command printed more than %d bytes", max
 // Run sends SIGTERM to the command's process group when ctx ends, and SIGKILL if the command is still
 // running 5 s later. It returns after the command has exited.
 func (l *localHost) Run(ctx context.Context, c Command) ([]byte, error) {
-	stdout := &program.Output{Limit: maxOutput, OnFull: func() error { return errOutputTooLarge }}
+	stdout := &program.Output{Limit: cmp.Or(c.outputLimit, maxOutput), OnFull: func() error { return errOutputTooLarge }}
 	stderr := &lineWriter{emit: c.Stderr, onStart: c.onRemoteStart}
 	cmd := l.buildCommand(ctx, c)
 	cmd.Stdout, cmd.Stderr = stdout, stderr

@@ -43,6 +43,20 @@ func TestLocalAndSSHHosts(t *testing.T) {
 	}
 }
 
+// TestRemoteListsLargeDirectory lists more names than a command may print, as a database with many tables has.
+func TestRemoteListsLargeDirectory(t *testing.T) {
+	server := pgtest.SSHD(t)
+	const count = 5000
+	dir := filepath.Join(server.Dir, "large")
+	must(t, os.Mkdir(dir, 0o755))
+	for i := range count {
+		must(t, os.WriteFile(filepath.Join(dir, strings.Repeat("x", 240)+strconv.Itoa(i)), nil, 0o644))
+	}
+	if entries, err := server.Remote().ReadDir(dir); len(entries) != count || err != nil {
+		t.Errorf("got %d entries, %v", len(entries), err)
+	}
+}
+
 type hostTester struct {
 	*testing.T
 	host.Host
