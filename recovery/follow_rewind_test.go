@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -177,7 +178,7 @@ func (r *rig) diverge(end func(cluster.NodeID)) {
 
 func (r *rig) wantRewound() {
 	r.t.Helper()
-	if lost := r.engine.Jobs()[0].Lost; !strings.Contains(lost, "on timeline 1, with 2 committed transactions (") {
+	if lost := r.engine.Jobs()[0].Lost; !strings.Contains(lost, fmt.Sprintf("on timeline %d, with 2 committed transactions (", r.db.Shape.Timeline(0))) {
 		r.t.Errorf("lost: %q, want the 2 transactions", lost)
 	}
 	r.want(0, "SELECT (to_regclass('lost') IS NULL)::text", "true")
@@ -195,7 +196,7 @@ func newRewindRig(t *testing.T) *rig {
 }
 
 // TestRewindCrashedPrimary checks that the old primary's unarchived WAL is archived before the rewind
-// discards it, up to the first segment for which archive_command fails.
+// discards it, up to the first file for which archive_command fails.
 func TestRewindCrashedPrimary(t *testing.T) {
 	t.Parallel()
 	r := newRewindRig(t)
@@ -204,12 +205,16 @@ func TestRewindCrashedPrimary(t *testing.T) {
 	if err := os.Chmod(archive, 0o666); err != nil {
 		t.Fatal(err)
 	}
+	const orphan = "000000010000000000000000" // Only its status file is left.
+	first := r.queryText(0, "SELECT pg_walfile_name(pg_current_wal_insert_lsn())")
+	failing, later := first+".00000028.backup", first+".00000060.backup"
 	appendTo(t, r.db.ConfigFile(0, "postgresql.conf"),
-		"archive_mode = on\narchive_command = 'test %f != 000000010000000000000003 && echo %p %% >> "+archive+"'\n")
+		"archive_mode = on\narchive_command = 'test %f != "+failing+" && echo %p %% >> "+archive+"'\n")
 	r.diverge(r.db.Kill)
-	segments := []string{"000000010000000000000002", "000000010000000000000003", "000000010000000000000004"}
-	for _, name := range segments {
-		write(t, filepath.Join(r.db.Node(0).DataDirectory, "pg_wal", "archive_status", name+".ready"), "")
+	wal := filepath.Join(r.db.Node(0).DataDirectory, "pg_wal")
+	for _, name := range []string{failing, later, "archive_status/" + orphan + ".ready", "archive_status/" + first + ".ready",
+		"archive_status/" + failing + ".ready", "archive_status/" + later + ".ready"} {
+		write(t, filepath.Join(wal, name), "")
 	}
 	explained, err := r.engine.Explain(t.Context(), 0, DefaultOptions(Rewind))
 	if err != nil {
@@ -224,12 +229,12 @@ func TestRewindCrashedPrimary(t *testing.T) {
 	if lost := r.engine.Jobs()[0].Lost; explained.Loss != lost {
 		t.Errorf("explained the loss as %q, and it was %q", explained.Loss, lost)
 	}
-	if got, err := os.ReadFile(archive); err != nil || string(got) != "pg_wal/000000010000000000000002 %\n" {
+	if got, err := os.ReadFile(archive); err != nil || string(got) != "pg_wal/"+first+" %\n" {
 		t.Errorf("archived %q, %v", got, err)
 	}
 	all := strings.Join(messages, "\n")
-	if !strings.Contains(all, "archived 000000010000000000000002") || !strings.Contains(all, "could not archive the node's "+
-		"WAL: node 0: could not archive 000000010000000000000003") {
+	if !strings.Contains(all, "archived "+first) || !strings.Contains(all, "could not archive the node's "+
+		"WAL: node 0: could not archive "+failing) {
 		t.Errorf("progress messages: %q", messages)
 	}
 }
@@ -395,10 +400,11 @@ func TestRewindByTheArchive(t *testing.T) {
 	r := newRig(t, func(*Config) {}, pgtest.WithSetting("wal_log_hints", "on"), pgtest.WithSetting("wal_keep_size", "0"))
 	m, walDir := r.db.Instance(0).Host(), filepath.Join(r.db.Node(0).DataDirectory, "pg_wal")
 	r.engine.cfg.ArchiveDir = filepath.Join(r.db.Dir(), "the archive")
+	first := r.queryText(0, "SELECT pg_walfile_name(pg_current_wal_insert_lsn())")
 	r.divergeWithoutRetention()
 	r.copyWALToArchive(0)
 	r.db.Exec(0, "CHECKPOINT")
-	if there, err := m.Exists(filepath.Join(walDir, "000000010000000000000002")); err != nil || there {
+	if there, err := m.Exists(filepath.Join(walDir, first)); err != nil || there {
 		t.Fatalf("the WAL from before the divergence still exists: %v, %v", there, err)
 	}
 	r.db.Stop(0)

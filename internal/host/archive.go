@@ -3,7 +3,6 @@ package host
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -40,6 +39,12 @@ func (i *Instance) ArchivePendingWAL(ctx context.Context) (done []string, err er
 	}
 	status := i.file(filepath.Join("pg_wal", "archive_status"))
 	for _, name := range files {
+		switch exists, err := i.host.Exists(i.file(filepath.Join("pg_wal", name))); {
+		case err != nil:
+			return done, i.wrapError("could not archive "+name, err)
+		case !exists: // A crash can leave the status of a file that was archived and removed. The archiver skips it too.
+			continue
+		}
 		if err := i.archiveFile(ctx, command, name); err != nil {
 			return done, i.wrapError("could not archive "+name, err)
 		}
@@ -88,14 +93,7 @@ func (i *Instance) archiveCommand(ctx context.Context) (string, error) {
 }
 
 func (i *Instance) archiveFile(ctx context.Context, command, name string) error {
-	exists, err := i.host.Exists(i.file(filepath.Join("pg_wal", name)))
-	if err == nil && !exists {
-		err = fmt.Errorf("%s is not in pg_wal", name)
-	}
-	if err != nil {
-		return err
-	}
 	commandLine := strings.NewReplacer("%%", "%", "%p", "pg_wal/"+name, "%f", name).Replace(command)
-	_, err = i.host.Run(ctx, Command{Path: "/bin/sh", Args: []string{"-c", commandLine}, Dir: i.node.DataDirectory})
+	_, err := i.host.Run(ctx, Command{Path: "/bin/sh", Args: []string{"-c", commandLine}, Dir: i.node.DataDirectory})
 	return err
 }
