@@ -46,3 +46,19 @@ func TestDivergedTimelines(t *testing.T) {
 		}
 	}
 }
+
+// TestResumeAfterSecondRestore checks where streaming resumes if the server's history has descending positions.
+func TestResumeAfterSecondRestore(t *testing.T) {
+	ancestors, err := cluster.ParseHistory("1 0/580\n2 0/380\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		timeline, wantTimeline cluster.Timeline
+		start, want            cluster.LSN
+	}{{1, 1, 0x200, 0x200}, {1, 3, 0x300, 0x300}, {1, 3, 0x500, 0x300}, {2, 3, 0x700, 0x300}, {3, 3, 0x400, 0x400}} {
+		if timeline, start, err := positionInHistory(ancestors, 3, c.timeline, c.start, 0x100); timeline != c.wantTimeline || start != c.want || err != nil {
+			t.Errorf("%+v: got timeline %d at %s, %v", c, timeline, start, err)
+		}
+	}
+}

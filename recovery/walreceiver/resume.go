@@ -88,17 +88,19 @@ func (a *Archiver) adjustToHistory(ctx context.Context, id Identity, t cluster.T
 // start.
 func positionInHistory(ancestors []cluster.Ancestor, last, t cluster.Timeline, start cluster.LSN, size uint64) (cluster.Timeline, cluster.LSN, error) {
 	for i, a := range ancestors {
-		if a.Timeline != t {
-			continue
-		}
-		if start <= a.Switch {
-			return t, start, nil
-		}
-		next := last
+		next, lastSegment := last, segmentOf(0, a.Switch, size).start(size)
 		if i+1 < len(ancestors) {
 			next = ancestors[i+1].Timeline
 		}
-		return positionInHistory(ancestors, last, next, segmentOf(0, a.Switch, size).start(size), size)
+		switch {
+		case a.Overruled && a.Timeline < t && t < next: // A restore has abandoned t, and has returned to a.
+		case a.Timeline != t:
+			continue
+		case a.Overruled && start >= lastSegment: // The server would send the abandoned WAL after a.Switch too.
+		case start <= a.Switch:
+			return t, start, nil
+		}
+		return positionInHistory(ancestors, last, next, lastSegment, size)
 	}
 	if t == last {
 		return t, start, nil
