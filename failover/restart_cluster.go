@@ -249,11 +249,9 @@ func (w *standbyWait) checkReplay(ctx context.Context, c *pgx.Conn, id cluster.N
 		w.gains.Add(1)
 	}
 	if receiver.Status != "streaming" {
-		// A standby retries only after wal_retrieve_retry_interval, while synchronous commits wait for it.
-		// A reload ends that wait. If the role may not reload, the standby merely takes longer.
 		if receiver.Status == "" && time.Since(w.askedAt[id]) > reconnectInterval {
 			w.askedAt[id] = time.Now()
-			_, _ = c.Exec(ctx, sql.ReloadConfig)
+			_ = w.runner.wakeUnlessEdited(ctx, c, id) // After an error, the standby merely takes longer.
 		}
 		return fmt.Errorf("node %d does not stream", id), nil
 	}
