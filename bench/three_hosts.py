@@ -98,6 +98,14 @@ def blip(hosts: Hosts) -> Writer:
     return writer
 
 
+def switchover(hosts: Hosts) -> Writer:
+    """`PROMOTE NODE`"""
+    with Writer(VIRTUAL_IP) as writer:
+        out_of_step()
+        console(f"PROMOTE NODE {(NODES.index(primary()) + 1) % len(NODES)}")
+    return writer
+
+
 def measure(hosts: Hosts, events: list[Callable[[Hosts], Writer]], rounds: int) -> None:
     for host in hosts.values():
         host.run(f"echo '  virtual_ip: 10.0.0.{VIRTUAL_IP}/24' >>/etc/pgherd/pgherd.yaml")
@@ -162,7 +170,8 @@ def soak(hosts: Hosts, minutes: float) -> None:
 
 
 def main() -> None:
-    events = {event.__name__: event for event in (reboot, leader_off, primary_off, holder_stops, restart, blip)}
+    events = {event.__name__: event
+              for event in (reboot, leader_off, primary_off, holder_stops, restart, blip, switchover)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pgherd", default=str(SOURCE / "bin/pgherd"))
     parser.add_argument("--rounds", type=int, default=5)
