@@ -67,7 +67,7 @@ func TestDivergedStandbyWithNewTimeline(t *testing.T) {
 	r.db.Stop(2)
 	r.db.Stop(0)
 	segment := r.queryText(1, "SELECT pg_walfile_name(pg_current_wal_lsn())")
-	for _, name := range []string{"00000002.history", segment} {
+	for _, name := range []string{r.db.Shape.Timeline(1).HistoryFile(), segment} {
 		data, err := os.ReadFile(filepath.Join(r.db.Node(1).DataDirectory, "pg_wal", name))
 		if err == nil {
 			err = r.db.Instance(2).Host().WriteFile(filepath.Join(r.db.Node(2).DataDirectory, "pg_wal", name), data, 0o600)

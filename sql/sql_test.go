@@ -85,7 +85,7 @@ func TestProbeSeesThePromotion(t *testing.T) {
 	c := pgtest.Cluster(t, 1)
 	c.Kill(0)
 	c.Exec(1, "SELECT pg_promote()")
-	if p := probe(t, c.Conn(1)); p.InRecovery || p.Timeline != 2 || p.ReceiverStatus != "" {
+	if p := probe(t, c.Conn(1)); p.InRecovery || cluster.Timeline(p.Timeline) != c.Shape.Timeline(1) || p.ReceiverStatus != "" {
 		t.Errorf("after the promotion: %+v", p)
 	}
 }

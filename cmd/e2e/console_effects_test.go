@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestConsoleDoesNotPretend checks statements that could seem to have an effect which they lack.
 func TestConsoleDoesNotPretend(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, 1, "")
+	r := startRig(t, 1, "", pgtest.WithShape(pgtest.Managed())) // The test needs positions below 0/F0000000.
 	r.awaitStreaming()
 	says := func(sql, text string) bool {
 		out, _ := r.psql("pgpool", sql)

@@ -41,7 +41,7 @@ func TestReceivewal(t *testing.T) {
 	if err != nil || ctx.Err() != nil {
 		t.Fatal(err, ctx.Err())
 	}
-	if _, err := os.Stat(filepath.Join(dir, "00000002.history")); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, r.cluster.Shape.Timeline(1).HistoryFile())); err != nil {
 		t.Error(err)
 	}
 	var slots int

@@ -33,8 +33,9 @@ func TestWALEnd(t *testing.T) {
 	c.AwaitCaughtUp(0, 1)
 	c.Kill(0)
 	end := c.Position(1)
-	if e := walEnd(t, c.Instance(0)); e.Timeline != 1 || e.End <= before || e.End > end || len(e.History) != 0 {
-		t.Errorf("after the crash %+v, want more than %s and %s at most", e, before, end)
+	crashed := walEnd(t, c.Instance(0))
+	if crashed.Timeline != c.Shape.Timeline(0) || crashed.End <= before || crashed.End > end || (len(crashed.History) > 0) != c.Shape.Old {
+		t.Errorf("after the crash %+v, want more than %s and %s at most", crashed, before, end)
 	}
 	c.Exec(1, "SELECT pg_promote()")
 	c.Exec(1, "CHECKPOINT") // Otherwise the checkpoint of the promotion may write after the switch.
@@ -55,13 +56,13 @@ func TestWALEnd(t *testing.T) {
 	shutdown, err := c.Instance(1).ShutdownLSN(t.Context())
 	must(t, err)
 	e := walEnd(t, c.Instance(1))
-	if e.Timeline != 2 || e.End <= control(t, c.Instance(1)).CheckpointLSN || e.End > shutdown {
+	if e.Timeline != c.Shape.Timeline(1) || e.End <= control(t, c.Instance(1)).CheckpointLSN || e.End > shutdown {
 		t.Errorf("after the stop %+v, want %s or a little less", e, shutdown)
 	}
-	if fmt.Sprint(e.History) != fmt.Sprint([]cluster.Ancestor{{Timeline: 1, Switch: end}}) {
-		t.Errorf("history %v, want one switch at %s", e.History, end)
+	if fmt.Sprint(e.History) != fmt.Sprint(append(crashed.History, cluster.Ancestor{Timeline: crashed.Timeline, Switch: end})) {
+		t.Errorf("history %v, want one more switch at %s", e.History, end)
 	}
-	wal := filepath.Join(c.Node(1).DataDirectory, "pg_wal", "00000002.history")
+	wal := filepath.Join(c.Node(1).DataDirectory, "pg_wal", e.Timeline.HistoryFile())
 	must(t, os.Remove(wal))
 	if _, err := c.Instance(1).WALEnd(t.Context()); err == nil {
 		t.Error("a timeline without a history is accepted")

@@ -202,8 +202,8 @@ func TestSynchronousThroughAFailover(t *testing.T) {
 		return queryText(t, c, 1, "SELECT (flush_lsn >= '"+goal.String()+"')::text FROM pg_stat_replication WHERE application_name = 'witness'") == "true"
 	})
 	a.stop()
-	history := read(t, dir, "00000002.history")
-	if there := read(t, filepath.Join(c.Node(1).DataDirectory, "pg_wal"), "00000002.history"); !bytes.Equal(history, there) {
+	history := read(t, dir, c.Shape.Timeline(1).HistoryFile())
+	if there := read(t, filepath.Join(c.Node(1).DataDirectory, "pg_wal"), c.Shape.Timeline(1).HistoryFile()); !bytes.Equal(history, there) {
 		t.Errorf("history %q, the server has %q", history, there)
 	}
 	restoreFrom(t, c, dir, goal)

@@ -83,6 +83,8 @@ func Shapes() []Shape {
 		// This is the setup that pg_auto_failover produces.
 		{Name: "included", Standby: "standby_%d", Slot: "standby_%d", First: 1, Included: true},
 		{Name: "synchronous", MinStandbys: 2, Settings: map[string]string{"synchronous_standby_names": "ANY 1 (*)"}},
+		Old(),
+		DefaultTimers(),
 	}
 }
 
@@ -106,11 +108,25 @@ func shapeForTest(t testing.TB, standbys int) Shape {
 	return s
 }
 
+// laterShapes is the number of shapes at the end of Shapes that each take their share of the tests from the shapes
+// before them. Count a new shape here, so that all other tests keep theirs.
+const laterShapes = 2
+
 func pickShape(test string, seed uint64, standbys int) Shape {
 	fit := slices.DeleteFunc(Shapes(), func(s Shape) bool { return s.MinStandbys > standbys })
-	h := fnv.New64a()
-	_, _ = h.Write([]byte(test)) // Writing to a hash cannot fail.
-	return fit[(h.Sum64()%uint64(len(fit))+seed%uint64(len(fit)))%uint64(len(fit))]
+	hash := func(text string) uint64 {
+		h := fnv.New64a()
+		_, _ = h.Write([]byte(text)) // Writing to a hash cannot fail.
+		return h.Sum64()
+	}
+	count := uint64(len(fit))
+	first := (hash(test)%(count-laterShapes) + 1) % (count - laterShapes) // This is the shape for seed 1.
+	for i := count - laterShapes; i < count; i++ {
+		if hash(fit[i].Name+test)>>32%(i+1) == 0 {
+			first = i
+		}
+	}
+	return fit[(first+count-1+seed%count)%count]
 }
 
 // shapeByName returns the shape with the given name, or the first shape if the cluster has too few
