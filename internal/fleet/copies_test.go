@@ -130,3 +130,21 @@ func TestCopiesOfStoppedFleet(t *testing.T) {
 		r.waitUntil("the originals write", r.allWrite(0))
 	})
 }
+
+// TestCopyIsNotRecovered leaves only the original running, so that no other member objects.
+func TestCopyIsNotRecovered(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newTrio(t)
+		r.stop("b", "c")
+		copies, config := r.clone("a"), r.up["a"].Config
+		config.Dir, config.Members = filepath.Join(copies.dir, "a", "fleet"), copies.members
+		offline, err := OpenOfflineState(config)
+		r.must(err)
+		defer offline.Close()
+		if err := offline.CheckRecoverable(t.Context()); err == nil || !strings.Contains(err.Error(), "is a copy") {
+			t.Errorf("while the original runs: %v", err)
+		}
+		r.stop("a")
+		r.must(offline.CheckRecoverable(t.Context()))
+	})
+}

@@ -72,12 +72,16 @@ func (o *OfflineState) read() error {
 func (o *OfflineState) CheckRecoverable(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, max(o.Lease, introductionTimeout))
 	defer cancel()
-	return o.checkRecoverable(o.port.fetchIntroductions(ctx, o.agreed.without(o.Name)))
+	return o.checkRecoverable(o.port.fetchIntroductions(ctx, o.agreed))
 }
 
 func (o *OfflineState) checkRecoverable(others map[string]introduction) error {
 	if _, isMember := o.agreed[o.Name]; !isMember {
 		return &Error{o.Name + " is not a member of a fleet", sqlstate.NotInPrerequisiteState, "Start its pgherd and follow the advice in its log."}
+	}
+	if _, answered := others[o.Name]; answered { // The recovered fleet would make the original discard its state.
+		return &Error{fmt.Sprintf("this state_dir is a copy of that of member %s, which is running at %s", o.Name, o.agreed[o.Name]), sqlstate.NotInPrerequisiteState,
+			"For a separate fleet, empty state_dir and put a new secret into fleet.secret_file. To replace that member, stop it first."}
 	}
 	answering := []string{o.Name}
 	for name, c := range others {
