@@ -94,7 +94,7 @@ def switch_restart(hosts: Hosts) -> None:
     """No host reaches another for a while. The primary stops cleanly under load, and returns."""
     number = primary()
     host = hosts[number]
-    host.query("DROP TABLE IF EXISTS carts, bulk; CREATE UNLOGGED TABLE carts AS SELECT 1")
+    host.query("CREATE UNLOGGED TABLE carts AS SELECT 1")
     for seconds in 24, 29:  # After the second, TCP would not retransmit for another 20 s.
         with Writer(number) as writer:
             for each in hosts.values():
@@ -111,6 +111,7 @@ def switch_restart(hosts: Hosts) -> None:
             print(f"  after {seconds} s without a network, writes resumed in {time.monotonic() - began:.1f} s")
         assert primary() == number and host.query("TABLE carts") == "1", "the primary was replaced or has crashed"
         await_health()
+    host.query("DROP TABLE carts, bulk")
 
 
 def last_host(hosts: Hosts) -> None:
