@@ -58,6 +58,7 @@ def refused_restart(hosts: Hosts) -> None:
     number = primary()
     host = hosts[number]
     with Writer(number) as writer:
+        host.run("rm /run/pgherd/pgherd.pid")  # Release 0.5.0 does not write it.
         refuse_restart(host)
         refuse_restart(host)
         host.run("systemctl reload pgherd; systemctl restart pgherd")
