@@ -19,20 +19,24 @@ func check(d Deps) command {
 		help:    "report what harms clients, and why RELOAD, PROMOTE NODE or RECOVER NODE would be refused now",
 		columns: textColumns("subject", "result", "problem", "hint"),
 		parse: noArgs(func(ctx context.Context, _ func(string)) ([][]any, error) {
-			c := newChecker(d)
-			c.checkFiles(ctx)
-			if err := c.checkAll(ctx, true); err != nil {
-				return nil, err
-			}
-			rows := [][]any{verdictRow(c.worst())}
-			for _, f := range c.findings {
-				if f.result != "" {
-					rows = append(rows, []any{f.subject, f.result, nullIfZero(f.problem), nullIfZero(f.hint)})
-				}
-			}
-			return rows, nil
+			return checkRows(ctx, d)
 		}),
 	}
+}
+
+func checkRows(ctx context.Context, d Deps) ([][]any, error) {
+	c := newChecker(d)
+	c.checkFiles(ctx)
+	if err := c.checkAll(ctx, true); err != nil {
+		return nil, err
+	}
+	rows := [][]any{verdictRow(c.worst())}
+	for _, f := range c.findings {
+		if f.result != "" {
+			rows = append(rows, []any{f.subject, f.result, nullIfZero(f.problem), nullIfZero(f.hint)})
+		}
+	}
+	return rows, nil
 }
 
 // verdictRow returns the first row of CHECK. It uses the same results as the other rows, because scripts

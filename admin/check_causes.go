@@ -58,8 +58,9 @@ func groupByCause(all []finding) []finding {
 
 // explain rewrites a known cause in the finding, and returns what identifies that cause, or "".
 func (f *finding) explain() string {
+	own := withoutOutput(f.problem) // What a shell command has printed is secret, and is not about pgherd's connections.
 	for i, c := range knownCauses {
-		match := c.pattern.FindStringSubmatch(f.problem)
+		match := c.pattern.FindStringSubmatch(own)
 		switch {
 		case match == nil:
 			continue

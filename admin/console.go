@@ -256,7 +256,7 @@ func commands(d Deps, views []view) commandTable {
 		withAllMembers(d, "", resetCache(d)),
 		withAllMembers(d, "", set(d)), withAllMembers(d, "", reset(d)),
 		withAllMembers(d, "", logRotate(d.Process)), withAllMembers(d, "", reload(d.Process)),
-		addMember(d), removeMember(d),
+		dumpDiagnostics(d), addMember(d), removeMember(d),
 		withAllMembers(d, "", shutdown(d)),
 	)
 	t = append(t, upgradeCommands(d)...)
@@ -271,15 +271,19 @@ const shutdownWriteTimeout = 5 * time.Second
 
 // Serve answers one session's messages until the client disconnects or ctx ends. In the latter case the
 // client is sent SQLSTATE 57P01. Serve returns nil in both cases, even if the client disconnects
-// abruptly. It returns an error for a protocol violation or any other failed write. All of the
+// abruptly. It returns an error for a protocol violation or any other failed write, and after a panic. All of the
 // session's goroutines have ended when Serve returns.
 func (c *Console) Serve(ctx context.Context, s Session) error {
+	return catchPanic(c.log, func() error { return c.serve(ctx, s) })
+}
+
+func (c *Console) serve(ctx context.Context, s Session) error {
 	c.sessions.Add(1)
 	defer c.sessions.Add(-1)
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer setDeadlineOnShutdown(ctx, s.Conn)()
-	in := startInbox(s.Conn, func() { stop(errClientGone) })
+	in := startInbox(s.Conn, c.log, func() { stop(errClientGone) })
 	defer in.close()
 	session := newSession(c, s, in, ctx.Done())
 	defer session.account.Set(0)

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgproto3/v2"
 
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -20,6 +22,14 @@ var (
 // protocolViolation returns an error after which the message stream cannot be trusted.
 func protocolViolation(format string, args ...any) *wire.Error {
 	return wire.NewError(sqlstate.ProtocolViolation, format, args...)
+}
+
+// catchPanic returns the error of f, or an internal error if f panics.
+func catchPanic(log hclog.Logger, f func() error) (err error) {
+	if failure := crash.Catch(log, func() { err = f() }); failure != nil {
+		return wire.NewError(sqlstate.InternalError, "%s", failure)
+	}
+	return err
 }
 
 // asSQLError returns err as the client sees it, with its SQLSTATE and hint if it has them.

@@ -87,7 +87,11 @@ func (s *session) supervise(ctx context.Context, run runFunc) ([][]any, error) {
 	queue := newProgressQueue(time.Now())
 	done := make(chan commandResult, 1)
 	go func() {
-		rows, err := run(ctx, func(text string) { queue.add(text, time.Now()) })
+		var rows [][]any
+		err := catchPanic(s.log, func() (err error) {
+			rows, err = run(ctx, func(text string) { queue.add(text, time.Now()) })
+			return err
+		})
 		done <- commandResult{rows, err}
 	}()
 	for {

@@ -58,6 +58,8 @@ func helpEntries() map[string]helpEntry {
 		"PAUSE FAILOVER":          {topicNodes, ""},
 		"RESUME FAILOVER":         {topicNodes, ""},
 
+		"DUMP DIAGNOSTICS": {topicProcess, ""},
+
 		"BLOCK STATEMENT":   {topicStatements, "BLOCK STATEMENT " + id + " FOR '10min'"},
 		"LIMIT STATEMENT":   {topicStatements, "LIMIT STATEMENT " + id + " TO 2"},
 		"UNBLOCK STATEMENT": {topicStatements, "UNBLOCK STATEMENT " + id},

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgproto3/v2"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -34,26 +35,27 @@ type inbox struct {
 
 // startInbox starts the reading goroutine; close stops it and waits for it. That goroutine calls
 // onDisconnect once, when it stops reading.
-func startInbox(conn net.Conn, onDisconnect func()) *inbox {
+func startInbox(conn net.Conn, log hclog.Logger, onDisconnect func()) *inbox {
 	in := &inbox{messages: make(chan pgproto3.FrontendMessage, maxQueued), conn: conn, quit: make(chan struct{})}
-	go in.read(onDisconnect)
+	go func() {
+		defer close(in.messages)
+		defer onDisconnect()
+		in.err = catchPanic(log, in.read)
+	}()
 	return in
 }
 
-func (in *inbox) read(onDisconnect func()) {
-	defer close(in.messages)
-	defer onDisconnect()
+func (in *inbox) read() error {
 	r := bufio.NewReader(in.conn)
 	for {
 		m, err := readMessage(r)
 		if err != nil {
-			in.err = err
-			return
+			return err
 		}
 		select {
 		case in.messages <- m:
 		case <-in.quit:
-			return
+			return nil
 		}
 	}
 }

@@ -63,8 +63,10 @@ func (r *jobRunner) start(by Caller, stmt *statement) (*job, error) {
 	r.log.Info("job started", "job", row.ID, "user", by.User, "command", stmt.text)
 	r.group.Go(func() {
 		defer cancel()
-		_, err := stmt.run(context.WithValue(ctx, jobKey{}, j), j.report)
-		r.finish(j, record, err)
+		r.finish(j, record, catchPanic(r.log, func() error {
+			_, err := stmt.run(context.WithValue(ctx, jobKey{}, j), j.report)
+			return err
+		}))
 	})
 	return j, nil
 }

@@ -63,6 +63,7 @@ func visibleText(ctx context.Context, e cluster.Event) string {
 
 // commandFailure matches the error of a shell command up to the command's output. Other errors quote it, and so
 // do the reasons, findings, jobs and events that are made of those, including the ones that earlier versions saved.
+// It also matches the start of a quoted server log, which has statements and the output of restore_command.
 var commandFailure = func() *regexp.Regexp {
 	var keys []string
 	for _, d := range config.Declarations() {
@@ -70,16 +71,24 @@ var commandFailure = func() *regexp.Regexp {
 			keys = append(keys, regexp.QuoteMeta(d.Key))
 		}
 	}
-	return regexp.MustCompile(`(` + strings.Join(keys, "|") + `) failed: (signal: |interrupted: )?[^:]*: `)
+	return regexp.MustCompile(`(` + strings.Join(keys, "|") + `) failed: (signal: |interrupted: )?[^:]*: |last lines of [^:]*:\s`)
 }()
 
-// hideOutput masks the output of shell commands in a row. Output is arbitrary text, so nothing after it is shown.
+// withoutOutput masks the output of a shell command in text. Output is arbitrary, so nothing after it is shown.
+func withoutOutput(text string) string {
+	if strings.Contains(text, " failed: ") || strings.Contains(text, "last lines of ") { // This spares most texts the pattern.
+		if at := commandFailure.FindStringIndex(text); at != nil {
+			return text[:at[1]] + maskedValue
+		}
+	}
+	return text
+}
+
+// hideOutput applies withoutOutput to a row.
 func hideOutput(row []any) {
 	for i, value := range row {
-		if text, ok := value.(string); ok && strings.Contains(text, " failed: ") {
-			if at := commandFailure.FindStringIndex(text); at != nil {
-				row[i] = text[:at[1]] + maskedValue
-			}
+		if text, ok := value.(string); ok && withoutOutput(text) != text {
+			row[i] = withoutOutput(text)
 		}
 	}
 }

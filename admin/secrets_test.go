@@ -26,6 +26,7 @@ func TestShellCommandsAreHidden(t *testing.T) {
 		events.Add(cluster.Event{Kind: cluster.EventHook, Text: text})
 	}
 	for _, text := range []string{"aborted: failover.fence_command failed: exit status 1: a: b\n" + command,
+		"could not start the server: exit status 1\nlast lines of /log/a b.log:\nDETAIL: " + command,
 		"failed in step backup: recovery.copy_command failed: signal: killed: " + command + "; the node is stopped"} {
 		events.Add(cluster.Event{Kind: cluster.EventFailover, Text: text})
 	}
@@ -38,8 +39,8 @@ func TestShellCommandsAreHidden(t *testing.T) {
 		}
 		return strings.Join(printResult(results[0]), "\n")
 	}
-	for sql, secrets := range map[string]int{"SHOW POOL_SETTINGS": 9, "SHOW POOL_EVENTS": 5, "SHOW monitor.password_command": 1,
-		"SELECT setting FROM pool_settings WHERE setting LIKE '%hunter%'": 9, "SELECT upper(event), event FROM pool_events": 5} {
+	for sql, secrets := range map[string]int{"SHOW POOL_SETTINGS": 9, "SHOW POOL_EVENTS": 6, "SHOW monitor.password_command": 1,
+		"SELECT setting FROM pool_settings WHERE setting LIKE '%hunter%'": 9, "SELECT upper(event), event FROM pool_events": 6} {
 		for _, protocol := range []string{"simple", "extended"} {
 			if out := output("stats", protocol, sql); strings.Contains(strings.ToLower(out), "hunter2") {
 				t.Errorf("%s shows a stats user: %s", sql, out)
@@ -53,5 +54,15 @@ func TestShellCommandsAreHidden(t *testing.T) {
 		"failback_command failed after 1s: signal: killed: ***\nfailback_command finished after 2ms\n"
 	if out := output("stats", "simple", "SELECT event FROM pool_events"); !strings.Contains(out, want) {
 		t.Errorf("a stats user sees: %s", out)
+	}
+}
+
+// TestOutputIsNoKnownCause checks that a finding is not replaced by a part of a command's output, which would escape the mask.
+func TestOutputIsNoKnownCause(t *testing.T) {
+	for _, output := range []string{"dial tcp: lookup hunter2.example: no such host", "dial tcp hunter2:623: connect: refused"} {
+		found := groupByCause([]finding{{severity: severityWarning, problem: "failover.fence_command failed: exit status 1: " + output}})
+		if got := withoutOutput(found[0].problem); got != "failover.fence_command failed: exit status 1: ***" {
+			t.Errorf("a stats user sees %q", got)
+		}
 	}
 }

@@ -50,3 +50,19 @@ func TestConsoleQueriesWithPgx(t *testing.T) {
 		}
 	}
 }
+
+// TestPanicInAwaitEndsOneSession checks that the transaction of that session is rolled back, and that others continue.
+func TestPanicInAwaitEndsOneSession(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 0, trust)
+	failing, other := r.connect(), r.connect()
+	if _, err := failing.Exec(t.Context(), "BEGIN; SELECT pg_advisory_xact_lock(7)"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := failing.Exec(t.Context(), "pgpool show panic"); err == nil || !failing.IsClosed() {
+		t.Errorf("the session has survived its panic: %v", err)
+	}
+	if _, err := other.Exec(t.Context(), "SELECT pg_advisory_xact_lock(7)"); err != nil {
+		t.Error(err)
+	}
+}

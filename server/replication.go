@@ -60,7 +60,7 @@ func (l *login) startReplication() {
 		return
 	}
 	loop := s.worker.loop
-	l.cluster.replications.Start(s.id, conn, l.direct, loop.CallGuard, func() { loop.Post(s.closeDetached) })
+	l.cluster.replications.Start(s.id, conn, l.direct, loop.CallGuard, w.log, func() { loop.Post(s.closeDetached) })
 	if !l.cluster.topology.Current().IsPrimaryOrHeld(l.direct.Node()) { // The primary changed during the login.
 		l.cluster.replications.DisconnectNode(l.direct.Node())
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"os"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -70,6 +69,9 @@ func (fakeConsole) Describe(user, sql string) ([]byte, error) {
 }
 
 func (fakeConsole) Answer(_ context.Context, user, sql string) ([]byte, error) {
+	if strings.Contains(sql, "panic") {
+		panic("oops")
+	}
 	if strings.Contains(sql, "broken") {
 		return nil, errors.New("it is broken")
 	}
@@ -117,7 +119,7 @@ func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigCon
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Error, Output: testWriter{t}})
 	r.log = &logBuffer{}
 	log.RegisterSink(hclog.NewSinkAdapter(&hclog.LoggerOptions{Level: hclog.Info, Output: r.log}))
-	group, err := reactor.NewGroup(loops, reactor.Auto, Panicked(log, debug.Stack))
+	group, err := reactor.NewGroup(loops, reactor.Auto, Panicked(log))
 	if err != nil {
 		t.Fatal(err)
 	}

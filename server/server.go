@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/server/handover"
@@ -113,8 +113,8 @@ func newServer(name string, c Config, group *reactor.Group, d Deps, first *Serve
 }
 
 // Panicked returns a handler that logs a panic in a session. Pass it to reactor.NewGroup.
-func Panicked(log hclog.Logger, stack func() []byte) func(any) {
-	return func(r any) { log.Error("session panicked", "panic", fmt.Sprint(r), "stack", string(stack())) }
+func Panicked(log hclog.Logger) func(any) {
+	return func(cause any) { crash.Log(log, cause) }
 }
 
 // Run serves clients until the group is stopped, by Shutdown or otherwise.

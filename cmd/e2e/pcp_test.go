@@ -15,6 +15,14 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
+// pcpVersion returns the value of pcp.version for the installed programs.
+func pcpVersion(t *testing.T) config.PCPVersion {
+	if out, _ := exec.Command(pgtest.Program(t, "pcp_node_info"), "--version").CombinedOutput(); strings.Contains(string(out), " 4.3") {
+		return config.PCP43
+	}
+	return config.PCP44
+}
+
 // TestPCP checks that Pgpool-II's pcp programs can inspect and change the cluster.
 func TestPCP(t *testing.T) {
 	t.Parallel()
@@ -22,11 +30,7 @@ func TestPCP(t *testing.T) {
 	dir, port := t.TempDir(), strconv.Itoa(pgtest.FreePort(t))
 	// The hash is from "pg_md5 secret".
 	r.write(filepath.Join(dir, "pcp.conf"), "ann:5ebe2294ecd0e0f08eab7690d2a6ee69\n")
-	version := config.PCP44
-	if out, _ := exec.Command(pgtest.Program(t, "pcp_node_info"), "--version").CombinedOutput(); strings.Contains(string(out), " 4.3") {
-		version = config.PCP43
-	}
-	r.serve(r.writeConfig(fmt.Sprintf("pcp: {version: %q, listen: [%q, %q], users_file: %q}\n", version, "127.0.0.1:"+port, dir+":9898", filepath.Join(dir, "pcp.conf"))))
+	r.serve(r.writeConfig(fmt.Sprintf("pcp: {version: %q, listen: [%q, %q], users_file: %q}\n", pcpVersion(t), "127.0.0.1:"+port, dir+":9898", filepath.Join(dir, "pcp.conf"))))
 	r.awaitPrimary(cluster.NoNode)
 	r.awaitStreaming()
 	r.write(filepath.Join(dir, "pcppass"), "*:*:ann:secret\n")

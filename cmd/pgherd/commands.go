@@ -19,6 +19,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/ports"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -90,7 +91,11 @@ func witnessCommand(ctx context.Context, args []string, _ io.Writer) error {
 		return err
 	}
 	defer logs.ReopenOnHangup()()
-	return errors.Join(member.RunWitness(ctx, cfg, version, logging.New(cfg.Log, logs)), lock.Close())
+	log := logging.New(cfg.Log, logs)
+	stopRecording := crash.Record(cfg.StateDir, log)
+	err = member.RunWitness(ctx, cfg, version, log)
+	stopRecording()
+	return errors.Join(err, lock.Close())
 }
 
 func demoCommand(ctx context.Context, args []string, out io.Writer) error {

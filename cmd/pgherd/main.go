@@ -42,6 +42,7 @@ func commands() []command {
 	return []command{
 		{"serve", "[--config pgherd.yaml] [--log-format text|json] [--http HOST:PORT] [--cpu-profile FILE] [--takeover]", "serve clients in the foreground", serveHelp, serveCommand},
 		{"check", "[--config pgherd.yaml] [--connect]", "validate a configuration", checkHelp, checkCommand},
+		{"bugreport", bugreportUsage, "write an archive for a bug report", bugreportHelp, bugreportCommand},
 		{"demo", "[--dir DIR] [--port 9999] [--nodes 3] [--members 1] [--detach | --stop]", "run a local demo cluster behind pgherd", demoHelp, demoCommand},
 		{"fleet", "recover [--config pgherd.yaml] [--yes]", "recover a fleet that has lost its majority", fleetHelp, fleetCommand},
 		{"host", "[--key FILE] [--user postgres] [--unit NAME]", "print a script that prepares a database host for pgherd", hostHelp, hostCommand},

@@ -19,6 +19,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
+
+	"github.com/pgherd/pgherd/internal/crash"
 )
 
 const (
@@ -160,6 +162,7 @@ func (l *Listener) Close() (err error) {
 
 // Serve calls handle on a new goroutine for each connection, until Close. Then it cancels the
 // handlers' context and waits for them. A handler must close its connection or pass it on.
+// If it panics, only its connection ends.
 func (l *Listener) Serve(ctx context.Context, handle func(context.Context, net.Conn)) {
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
@@ -170,6 +173,10 @@ func (l *Listener) Serve(ctx context.Context, handle func(context.Context, net.C
 		if err != nil {
 			return
 		}
-		handlers.Go(func() { handle(ctx, conn) })
+		handlers.Go(func() {
+			if crash.Catch(l.log, func() { handle(ctx, conn) }) != nil {
+				conn.Close()
+			}
+		})
 	}
 }

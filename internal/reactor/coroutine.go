@@ -10,7 +10,7 @@ type coroutine struct {
 	yield func(struct{}) bool
 }
 
-// stopped is the panic value that unwinds a task when its loop stops.
+// stopped is the panic value that unwinds a task when its loop stops, or after a panic in Task.Await.
 type stopped struct{}
 
 // coroutinePool holds the coroutines of one loop.

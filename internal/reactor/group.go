@@ -34,7 +34,7 @@ type Group struct {
 // which the runtime derives from a container's CPU limit.
 var CPUs = min(runtime.NumCPU(), runtime.GOMAXPROCS(0))
 
-// NewGroup creates n loops. If a task panics, onPanic is called on its loop; the task ends and the loop
+// NewGroup creates n loops. If a task panics, onPanic is called on the goroutine that did; the task ends and the loop
 // continues. NewGroup raises GOMAXPROCS, because a busy loop keeps a P.
 func NewGroup(n int, method Method, onPanic func(any)) (*Group, error) {
 	rings, costs, err := newRings(n, method)

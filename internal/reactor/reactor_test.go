@@ -248,6 +248,15 @@ func testPanicEndsTheTaskOnly(t *testing.T, m Method) {
 	if seen.Load() != "oops" {
 		t.Errorf("saw %v", seen.Load())
 	}
+	continued := false
+	runOn(l, func(task *Task) {
+		task.Await(func() { panic("in Await") })
+		continued = true
+	})
+	runOn(l, func(task *Task) { task.Await(func() {}) })
+	if seen.Load() != "in Await" || continued {
+		t.Errorf("saw %v, and the task has continued: %v", seen.Load(), continued)
+	}
 }
 
 // testStopUnwinds checks that Stop unwinds a waiting task and runs its deferred calls.

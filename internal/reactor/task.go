@@ -118,23 +118,32 @@ func (t *Task) Yield() {
 }
 
 // Await runs f on an ordinary goroutine and returns when it is done. The loop
-// waits for f before it ends.
+// waits for f before it ends. A panic in f ends the task, as if the task had panicked itself.
 func (t *Task) Await(f func()) { t.Start(f)() }
 
 // Start is like Await but returns immediately, so that the task can do other work. The returned
 // function waits until f is done.
 func (t *Task) Start(f func()) (wait func()) {
-	done := false
+	done, panicked := false, false
 	t.loop.work.Go(func() {
 		defer t.loop.Post(func() {
 			done = true
 			t.Wake()
 		})
+		defer func() {
+			if r := recover(); r != nil {
+				t.loop.onPanic(r) // Only this goroutine has the stack.
+				panicked = true
+			}
+		}()
 		f()
 	})
 	return func() {
 		for !done {
 			t.Wait(time.Time{})
+		}
+		if panicked {
+			panic(stopped{})
 		}
 	}
 }

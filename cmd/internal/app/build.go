@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"runtime/debug"
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
@@ -122,7 +121,7 @@ func (a *App) buildDefaultCluster(cfg *config.Config, log hclog.Logger) (err err
 	if a.components, err = newComponents(config.DefaultCluster, cfg, store.Load(), log); err != nil {
 		return err
 	}
-	if a.group, err = reactor.NewGroup(wiring.Loops(cfg), wiring.IOMethod(cfg.IOMethod), server.Panicked(log, debug.Stack)); err != nil {
+	if a.group, err = reactor.NewGroup(wiring.Loops(cfg), wiring.IOMethod(cfg.IOMethod), server.Panicked(log)); err != nil {
 		return err
 	}
 	cfg = a.numberedConfig()

@@ -33,7 +33,9 @@ func (c clusterCommands) DetachGracefully(ctx context.Context, node cluster.Node
 		if err != nil || !slices.ContainsFunc(plan.Obstacles, func(o report.Finding) bool { return o.Transient }) {
 			return c.Engine.Detach(ctx, node)
 		}
-		sleep.For(ctx, detachPollInterval)
+		if !sleep.For(ctx, detachPollInterval) {
+			return fmt.Errorf("could not detach node %d: %w", node, context.Cause(ctx))
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/succession"
 	"github.com/pgherd/pgherd/cmd/internal/app/systemd"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/fleet"
 )
 
@@ -85,7 +86,10 @@ func (a *App) RunWithHangups(ctx context.Context, hangups <-chan os.Signal) erro
 	})
 	defer wg.Wait()
 	defer stop()
-	return a.Run(ctx)
+	stopRecording := crash.Record(a.Config().StateDir, a.log)
+	err := a.Run(ctx)
+	stopRecording()
+	return err
 }
 
 // handleHangup reloads the configuration and notifies the service manager. Reload logs the result.

@@ -9,7 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
@@ -41,7 +44,7 @@ func (s *Set) ReleaseNode() { close(s.held.Swap(nil).released) }
 
 // Start relays bytes on a new goroutine until either side closes, and then calls done. guard is called
 // before bytes are passed on, and reports whether it has made the relay wait.
-func (s *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, done func()) {
+func (s *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, log hclog.Logger, done func()) {
 	r := &relay{owner: s, guard: guard, sessionID: sessionID, client: client, server: server, interrupted: make(chan struct{})}
 	s.mu.Lock()
 	if s.open == nil {
@@ -51,7 +54,7 @@ func (s *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guar
 	s.mu.Unlock()
 	s.wg.Go(func() {
 		defer done()
-		r.run()
+		r.run(log)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.open, r)
@@ -169,14 +172,15 @@ func (r *relay) mayPass() bool {
 	return !waited || !r.isInterrupted()
 }
 
-// run copies bytes in both directions until either side closes.
-func (r *relay) run() {
+// run copies bytes in both directions until either side closes, or a panic ends one direction.
+func (r *relay) run(log hclog.Logger) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		_ = r.copyBytes(r.server.Conn, r.client, func([]byte) {})
+		_ = crash.Catch(log, func() { _ = r.copyBytes(r.server.Conn, r.client, func([]byte) {}) })
 		r.server.Conn.Close()
 	})
-	err := r.copyBytes(r.client, r.server.Conn, r.trackPhase)
+	var err error
+	_ = crash.Catch(log, func() { err = r.copyBytes(r.client, r.server.Conn, r.trackPhase) })
 	if errors.Is(err, os.ErrDeadlineExceeded) && r.frames.atBoundary() {
 		_, _ = r.client.Write(wire.AppendError(nil, pgerr.Shutdown()))
 	}

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/cmd/internal/ports/page"
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
@@ -90,6 +93,19 @@ type remoteCommand struct {
 	// AwaitNode asks the member to answer when none of its sessions holds a server connection to that node.
 	AwaitNode *cluster.NodeID `json:"AwaitNode,omitempty"`
 	walstore.Request
+}
+
+// commandFunc executes a command that a member has sent.
+type commandFunc = func(ctx context.Context, data json.RawMessage, progress func(string)) (any, error)
+
+// survivePanics makes a panic fail only its command. Otherwise one session's command could end every member.
+func survivePanics(log hclog.Logger, execute commandFunc) commandFunc {
+	return func(ctx context.Context, data json.RawMessage, progress func(string)) (result any, err error) {
+		if failure := crash.Catch(log, func() { result, err = execute(ctx, data, progress) }); failure != nil {
+			return nil, failure
+		}
+		return result, err
+	}
 }
 
 // executeMemberCommand decodes and executes a remoteCommand from another member.

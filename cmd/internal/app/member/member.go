@@ -116,8 +116,8 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 				return m.local.Server.AwaitTransactions(ctx, node)
 			},
 			Lead: m.lead, Follow: func(ctx context.Context) { m.local.Failover.Follow(ctx) },
-			LeaderCommand: m.executeLeaderCommand, Events: events, Address: wiring.VirtualIP(cfg.Fleet),
-			MemberCommand: m.executeMemberCommand, Observations: m.observations, ReportObservations: m.reportObservations, Log: log.Named("fleet")})
+			LeaderCommand: survivePanics(log, m.executeLeaderCommand), Events: events, Address: wiring.VirtualIP(cfg.Fleet),
+			MemberCommand: survivePanics(log, m.executeMemberCommand), Observations: m.observations, ReportObservations: m.reportObservations, Log: log.Named("fleet")})
 	if err != nil {
 		return nil, errors.Join(err, c.Socket.Close())
 	}
