@@ -19,7 +19,7 @@ func (ex *exchange) noteIndirectDDL(f *sqlparse.Facts, sql func() []byte) {
 	ddl := sqlparse.Redefinition{Anything: true}
 	switch {
 	case f.Kind == sqlparse.CommitPrepared:
-		ddl.Suspect = commitPrepared
+		ddl.Suspect, ddl.Unexplained = commitPrepared, true
 	case f.Kind == sqlparse.PrepareTransaction && ex.uncommittedDDL() != nil:
 		s.catalogEntry().Acquit(commitPrepared)
 		return
@@ -27,6 +27,7 @@ func (ex *exchange) noteIndirectDDL(f *sqlparse.Facts, sql func() []byte) {
 		return
 	case s.catalog().MayRunDDL(f, func() string { return string(sql()) + ex.bindText() }, ex.uncommittedDDL()):
 		ddl.Suspect, ddl.Effects = "statement "+f.ID(), s.catalog().SideEffects(f)
+		ddl.Unexplained = s.catalog().MissingName(f) != ""
 	default:
 		return
 	}

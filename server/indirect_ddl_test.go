@@ -132,3 +132,17 @@ func TestPreparedDDLCountsAtItsCommit(t *testing.T) {
 		t.Error("the catalog snapshot is still in use")
 	}
 }
+
+// TestCallOfFunctionFromElsewhere is about a function that was created directly on the primary. Its call may be DDL, but
+// must not pass for the reason why the catalog has changed.
+func TestCallOfFunctionFromElsewhere(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 2, helperSchema)
+	owner, other := r.raw(), r.raw()
+	r.cluster.Exec(0, "create function enter() returns text language sql as $$ select set_config('app.tenant', 'x', false) $$")
+	owner.firstValue("select enter()")
+	const look = "select coalesce(current_setting('app.tenant', true), '')"
+	if others, own := other.firstValue(look), owner.firstValue(look); others != "none" || own != "x" {
+		t.Errorf("the caller sees %q, and another session %q", own, others)
+	}
+}

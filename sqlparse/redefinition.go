@@ -26,6 +26,8 @@ type Redefinition struct {
 	Functions []string `json:"Functions,omitempty"`
 	// Helpers is set if one of the new functions may run DDL itself.
 	Helpers bool `json:"Helpers,omitempty"`
+	// Unexplained is set if the statements have used code that pgherd has not seen, so that Effects may be incomplete.
+	Unexplained bool `json:"Unexplained,omitempty"`
 	// Suspect identifies a statement that counts as DDL only because it may run some indirectly.
 	Suspect string `json:"-"`
 }
@@ -33,7 +35,8 @@ type Redefinition struct {
 // Merge adds other to r, and reports whether r has grown.
 func (r *Redefinition) Merge(other Redefinition) bool {
 	grew, before := r.Effects.Merge(other.Effects), len(r.Relations)+len(r.Functions)
-	grew = grew || (other.Helpers && !r.Helpers)
+	grew = grew || (other.Helpers && !r.Helpers) || (other.Unexplained && !r.Unexplained)
+	r.Unexplained = r.Unexplained || other.Unexplained
 	r.Helpers, r.Suspect = r.Helpers || other.Helpers, cmp.Or(r.Suspect, other.Suspect)
 	if r.Anything {
 		return grew

@@ -118,7 +118,7 @@ func (k *knowledge) snapshot() *routing.Catalog {
 	switch c, change := k.read.Catalog, k.change(); {
 	case c == nil:
 		return routing.PendingCatalog().Outdated(k.ddl.all.Effects)
-	case k.ddl.exists() && k.err == nil: // The DDL explains the change, and its text is known.
+	case k.ddl.explains(change) && k.err == nil:
 		return k.ddl.appliedTo(c)
 	case change == codeChanged, k.ddl.exists():
 		return c.WithUnknownCode().Outdated(k.ddl.all.Effects)

@@ -26,6 +26,11 @@ type endedDDL struct {
 
 func (u *unreadDDL) exists() bool { return len(u.list) > 0 }
 
+// explains reports whether there is DDL whose text accounts for what the checks have found.
+func (u *unreadDDL) explains(found change) bool {
+	return u.exists() && (!u.all.Unexplained || found < functionsChanged)
+}
+
 func (u *unreadDDL) endedAfter(t time.Time) bool {
 	return u.exists() && u.list[len(u.list)-1].at.After(t)
 }
