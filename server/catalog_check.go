@@ -6,6 +6,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/server/catalog"
 	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -53,12 +54,30 @@ func (s *session) invalidateCatalog(ddl sqlparse.Redefinition) {
 // checkRetryDelay is how often a session asks whether another session's check has ended.
 const checkRetryDelay = time.Millisecond
 
+func (s *session) confirmation(list *state.Unconfirmed) catalog.Confirmation {
+	return catalog.Confirmation{Entry: s.catalogEntry(), List: list, Node: s.server.Node(),
+		Primary: s.leasedNode.role == cluster.Primary, Residue: &s.server.Residue}
+}
+
+// checkCatalogBeforeMove runs the check that is due on a standby, after the rollback of a block that moves on. If every
+// transaction ends on the primary, the standby would otherwise never be checked, and be reset before each of them.
+func (ex *exchange) checkCatalogBeforeMove() error {
+	s := ex.session
+	list := s.OnServer.Unconfirmed()
+	if list == nil || s.leasedNode.role == cluster.Primary || !s.confirmation(list).DueBeforeMove() {
+		return nil
+	}
+	result := list.BeginCheck(time.Now())
+	_, err := ex.queries.roundTrip(s.appendTransaction(nil, sql.CatalogFingerprint), resetTimeout, result.AddRow)
+	s.confirmation(list).FinishMove()
+	return err
+}
+
 // confirmStatements takes the next step for the unconfirmed statements of a session that is between
 // transactions. It reports whether it has sent a query.
 func (ex *exchange) confirmStatements(list *state.Unconfirmed) bool {
 	s := ex.session
-	c := catalog.Confirmation{Entry: s.catalogEntry(), List: list, Node: s.server.Node(),
-		Primary: s.leasedNode.role == cluster.Primary, Residue: &s.server.Residue}
+	c := s.confirmation(list)
 	step := c.Next()
 	for ; step.Retry; step = c.Next() {
 		if s.terminateErr != nil {

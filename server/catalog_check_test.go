@@ -190,3 +190,20 @@ func TestQueuedReadFollowsCatalog(t *testing.T) {
 		plain.want(1, "T D:"+want+" C:SELECT_1 Z:I")
 	}
 }
+
+// TestMovingBlocksCheckTheStandby has only transactions that read on the standby and end on the primary. Without a
+// check there, each of them would begin with a reset.
+func TestMovingBlocksCheckTheStandby(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 1, 1, "create table moved (n int)")
+	clients, entry := []*rawClient{r.raw(), r.raw()}, r.server.cluster.catalogs.ForDatabase("bench")
+	await(t, func() bool {
+		for _, c := range clients {
+			c.do("begin", "C:BEGIN Z:T")
+			c.firstValue("select count(*) from moved")
+			c.do("insert into moved values (1)", "C:INSERT_0_1 Z:T")
+			c.do("commit", "C:COMMIT Z:I")
+		}
+		return entry.Trusted(1, time.Now())
+	})
+}

@@ -195,7 +195,8 @@ func (ex *exchange) leaveBlock() {
 		endAndRelease(s.detachServer(), wire.AppendQuery(nil, "ROLLBACK"))
 		return
 	}
-	if _, err := ex.queries.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil); err != nil {
+	_, err := ex.queries.roundTrip(wire.AppendQuery(nil, "ROLLBACK"), resetTimeout, nil)
+	if err != nil || ex.checkCatalogBeforeMove() != nil {
 		ex.output.DropUnscanned()
 		s.dropServer()
 		return

@@ -60,6 +60,16 @@ func (c Confirmation) Next() Step {
 	return Step{}
 }
 
+// DueBeforeMove reports whether a transaction block that leaves its standby must check the catalog there, and then call
+// FinishMove. Its statements stay unconfirmed until it ends.
+func (c Confirmation) DueBeforeMove() bool {
+	after := c.List.CheckAfter
+	return !after.IsZero() && c.Entry.BeginCheck(c.Node, after, time.Now(), OnlyReads) == RunCheck
+}
+
+// FinishMove passes on the result of that check.
+func (c Confirmation) FinishMove() { c.reportResult() }
+
 // inspectOrHold returns the step for a session that needs a read of the catalog, unless an inspection spares it that.
 func (c Confirmation) inspectOrHold(inspected bool) Step {
 	now := time.Now()
