@@ -85,12 +85,13 @@ func PrimaryPosition(withDatabases bool) string {
 //go:embed standby_position.sql
 var StandbyPosition string
 
+// SnapshotAndAssigned returns a primary's snapshot (text), and how many transaction IDs have been assigned from its xmax on
+// (int4). The row is missing in recovery. Together they cover RunningTransactions, at a fraction of the cost.
+const SnapshotAndAssigned = "SELECT pg_current_snapshot()::text, age(pg_snapshot_xmax(pg_current_snapshot())::xid) " +
+	"WHERE NOT pg_is_in_recovery()"
+
 // RunningTransactions lists a primary's transactions that have an ID and whose effects may not be
-// visible yet, even if they have committed. It returns one row, or none in recovery:
-//
-//	next     int8: a nearby full transaction ID (xid8), which supplies their epoch
-//	running  int8[]: their IDs, which may lack the epoch. Some may belong to subtransactions
-//
+// visible yet, even if they have committed. It returns one int8[] of IDs without their epoch, or no row in recovery.
 // A transaction that has left the list is visible to all transactions that begin afterwards.
 //
 //go:embed running.sql

@@ -65,7 +65,7 @@ func TestPollRate(t *testing.T) {
 		text string
 		idle int // idle is the maximum number of polls per second without load.
 	}{{0, sql.PrimaryPosition(true), 2}, {0, sql.PrimaryPosition(false), 2},
-		{1, sql.StandbyPosition, 2}, {0, sql.RunningTransactions, 0}, {1, sql.CommittedTransactions, 0}}
+		{1, sql.StandbyPosition, 2}, {0, sql.SnapshotAndAssigned, 0}, {1, sql.CommittedTransactions, 0}}
 	for _, busy := range []bool{false, true} {
 		began := time.Now()
 		before := make([]int, len(queries))

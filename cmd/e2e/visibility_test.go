@@ -151,7 +151,7 @@ func (r *rig) committing() int64 {
 	conn, err := r.cluster.Connect(r.Context(), 0, "bench")
 	if err == nil {
 		defer conn.Close(context.Background())
-		err = conn.QueryRow(r.Context(), sql.RunningTransactions).Scan(nil, &running)
+		err = conn.QueryRow(r.Context(), sql.RunningTransactions).Scan(&running)
 	}
 	if err != nil {
 		r.Fatal(err)

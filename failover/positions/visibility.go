@@ -185,15 +185,33 @@ func (t *visibilityTracker) applyAnswer(ctx context.Context, a standbyAnswer) {
 
 // runningXIDs returns the primary's running transactions.
 func (t *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) (xids []int64, err error) {
-	var near int64
-	err = t.query(ctx, &t.primary, id, func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, sql.RunningTransactions).Scan(&near, &xids)
+	err = t.query(ctx, &t.primary, id, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		var snapshot string
+		var assigned int64
+		if err := conn.QueryRow(ctx, sql.SnapshotAndAssigned).Scan(&snapshot, &assigned); err != nil {
+			return err
+		}
+		var near int64
+		if near, xids, err = parseSnapshot(snapshot); err != nil {
+			return err
+		}
+		if assigned <= maxListedXIDs {
+			for i := range assigned {
+				xids = append(xids, near+i)
+			}
+			return nil
+		}
+		err = conn.QueryRow(ctx, sql.RunningTransactions).Scan(&xids)
+		for i := range xids {
+			xids[i] = widenXID(xids[i], near)
+		}
+		return err
 	})
-	for i := range xids {
-		xids[i] = widenXID(xids[i], near)
-	}
 	return xids, err
 }
+
+// maxListedXIDs is how many IDs beyond a snapshot all count as running. More probably belong to subtransactions.
+const maxListedXIDs = 100
 
 // finishedXIDs asks a standby in service which of the given transactions it shows as finished. The
 // primary can stand in, so the timeout is short, but it leaves a distant standby the time for a login.

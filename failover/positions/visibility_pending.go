@@ -1,7 +1,10 @@
 package positions
 
 import (
+	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -51,6 +54,25 @@ func (d pendingXIDs) applyStandbyAnswer(finished []int64) (next pendingXIDs, unt
 		d = pendingXIDs{}
 	}
 	return d, until
+}
+
+// parseSnapshot returns xmax and the running transactions below it, from the text of a pg_snapshot.
+func parseSnapshot(text string) (xmax int64, running []int64, err error) {
+	parts := strings.Split(text, ":")
+	if len(parts) != 3 {
+		return 0, nil, fmt.Errorf("%q is not a snapshot", text)
+	}
+	if xmax, err = strconv.ParseInt(parts[1], 10, 64); err != nil || parts[2] == "" {
+		return xmax, nil, err
+	}
+	for word := range strings.SplitSeq(parts[2], ",") {
+		xid, err := strconv.ParseInt(word, 10, 64)
+		if err != nil {
+			return 0, nil, err
+		}
+		running = append(running, xid)
+	}
+	return xmax, running, nil
 }
 
 // widenXID extends a 32-bit transaction ID to 64 bits, using a full ID that is less than 2^31 away.

@@ -1,7 +1,9 @@
 package positions
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -59,5 +61,29 @@ func TestWidenXID(t *testing.T) {
 	}
 	if !slices.Equal(xids, want) {
 		t.Errorf("got %d, want %d", xids, want)
+	}
+}
+
+func FuzzParseSnapshot(f *testing.F) {
+	for _, text := range []string{"10:20:", "10:20:10,14,15", "4294967306:4294967316:4294967306", "", "1:2:,"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		xmax, running, err := parseSnapshot(text)
+		if err != nil {
+			return
+		}
+		list := strings.Trim(strings.ReplaceAll(fmt.Sprint(running), " ", ","), "[]")
+		again, same, err := parseSnapshot(fmt.Sprintf("0:%d:%s", xmax, list))
+		if err != nil || again != xmax || !slices.Equal(same, running) {
+			t.Errorf("%q gives %d and %v, but then %d, %v and %v", text, xmax, running, again, same, err)
+		}
+	})
+}
+
+func TestParseSnapshot(t *testing.T) {
+	xmax, running, err := parseSnapshot("4294967306:4294967316:4294967306,4294967309")
+	if err != nil || xmax != 1<<32+20 || !slices.Equal(running, []int64{1<<32 + 10, 1<<32 + 13}) {
+		t.Errorf("got %d, %v and %v", xmax, running, err)
 	}
 }
