@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -19,7 +20,9 @@ import (
 //
 //	start WORD...   begin again, with standbys=N, cores=N, the primary's weight=W, and the words of set
 //	set WORD...     change clients=N, lag=MS, a read's cost=MS, whether it varies=1, or the reads offered=N a second.
-//	                With offered=0, clients never pause.
+//	                With offered=0, clients never pause. With reads=N, a request is a transaction of so many reads and
+//	                then of writes=N at write=MS each. With poll=MS, the primary's position costs it time, and with
+//	                shared=1 each read needs a new one. With slice=MS, a node works at full speed until it has used the time of its cores.
 //	check NAME=MIN..MAX...   let 7 s pass, and measure 3 s: the rate, the mean latency in ms, the primary's percentage
 //	                of the reads, and the swing of that percentage between periods
 type capacitySimulation struct {
@@ -34,7 +37,12 @@ type capacitySimulation struct {
 	ms        int // ms is the time, and also the primary's WAL position.
 	clients   []*capacityClient
 
-	reads, onPrimary, latency float64
+	lastCommit, pollWanted int
+	pollBegan              int // pollBegan is 0 unless the primary is working on a poll.
+	pollWork               float64
+	quota                  [cluster.MaxNodes]float64 // quota is the time that a node has left in its slice.
+
+	requests, reads, onPrimary, latency float64
 }
 
 type capacityClient struct {
@@ -42,6 +50,8 @@ type capacityClient struct {
 	Timing
 	arrived, began int // These are 0 unless the client has a read, and that read a node.
 	work           float64
+	done           int  // done counts the finished statements of its transaction.
+	moved          bool // moved is set once the transaction is on the primary.
 }
 
 func TestCapacity(t *testing.T) {
@@ -55,7 +65,7 @@ func TestCapacity(t *testing.T) {
 	for i, line := range strings.Split(string(text), "\n") {
 		switch step, words, _ := strings.Cut(line, " "); step {
 		case "start":
-			s = newCapacitySimulation(t, random, wordsOf(strings.Fields("weight=1 "+words)))
+			s = newCapacitySimulation(t, random, wordsOf(strings.Fields("weight=1 reads=0 writes=0 slice=0 "+words)))
 		case "set":
 			maps.Copy(s.words, wordsOf(strings.Fields(words)))
 		case "check":
@@ -91,19 +101,19 @@ func (s *capacitySimulation) measure() map[string]float64 {
 	for range 7 * time.Second / BalancePeriod {
 		s.runPeriod()
 	}
-	var reads, onPrimary, latency float64
+	var requests, reads, onPrimary, latency float64
 	var shares []float64
 	for range 3 * time.Second / BalancePeriod {
 		s.runPeriod()
-		reads, onPrimary, latency = reads+s.reads, onPrimary+s.onPrimary, latency+s.latency
+		requests, reads, onPrimary, latency = requests+s.requests, reads+s.reads, onPrimary+s.onPrimary, latency+s.latency
 		shares = append(shares, 100*s.onPrimary/s.reads)
 	}
-	return map[string]float64{"rate": reads / 3, "latency": latency / reads, "primary": 100 * onPrimary / reads,
+	return map[string]float64{"rate": requests / 3, "latency": latency / reads, "primary": 100 * onPrimary / reads,
 		"swing": slices.Max(shares) - slices.Min(shares)}
 }
 
 func (s *capacitySimulation) runPeriod() {
-	s.reads, s.onPrimary, s.latency = 0, 0, 0
+	s.requests, s.reads, s.onPrimary, s.latency = 0, 0, 0, 0
 	lag, active, offered := number(s.words["lag"]), number(s.words["clients"]), fraction(s.words["offered"])
 	for range BalancePeriod / time.Millisecond {
 		s.ms++
@@ -111,10 +121,14 @@ func (s *capacitySimulation) runPeriod() {
 		s.work()
 		s.poll(lag)
 		for i, c := range s.clients {
-			if c.arrived == 0 && i < active && (offered == 0 || s.random.Float64()*1000*float64(active) < offered) {
+			if c.arrived == 0 && (c.done > 0 || (i < active && (offered == 0 || s.random.Float64()*1000*float64(active) < offered))) {
 				c.arrived = s.ms
 			}
-			if c.arrived != 0 && c.began == 0 && ((s.ms-c.arrived)%10 == 0 || s.ms-c.arrived >= lag) {
+			switch {
+			case c.arrived == 0 || c.began != 0:
+			case c.moved || s.isWrite(c):
+				s.run(c, uint64(i), 0)
+			case (s.ms-c.arrived)%10 == 0 || s.ms-c.arrived >= lag || s.words["poll"] != "":
 				s.route(c, uint64(i), lag)
 			}
 		}
@@ -123,65 +137,148 @@ func (s *capacitySimulation) runPeriod() {
 	s.standings, s.period.Timings = s.balancer.Step(s.period), nil
 }
 
+func (s *capacitySimulation) isWrite(c *capacityClient) bool {
+	return c.done >= max(1, number(s.words["reads"]))
+}
+
+func (s *capacitySimulation) at(ms int) time.Time { return start.Add(milliseconds(ms)) }
+
 func (s *capacitySimulation) poll(lag int) {
-	sample := cluster.Sample{Began: s.period.Now.Add(1), Epoch: 1, LSN: cluster.LSN(s.ms)}
-	sample.Flushed = cluster.Mark{Began: sample.Began, LSN: sample.LSN}
 	s.topology.NoteCommit(s.period.Now)
-	for _, n := range s.topology.Current().Nodes {
-		s.topology.RecordSample(n.ID, sample)
-		sample.LSN, sample.Lag, sample.UsualLag = cluster.LSN(s.ms-lag), milliseconds(lag), milliseconds(lag)
+	switch {
+	case s.words["poll"] == "":
+		s.recordPrimary(s.ms)
+	case s.pollBegan != 0 && s.pollWork <= 0:
+		s.recordPrimary(s.pollBegan)
+		s.pollBegan = 0
+	}
+	if s.pollBegan == 0 && !s.topology.LastPrimarySample().Began.After(s.at(s.pollWanted)) {
+		s.pollBegan, s.pollWork = s.ms, fraction(cmp.Or(s.words["poll"], "0"))
+	}
+	for _, n := range s.topology.Current().Nodes[1:] {
+		s.topology.RecordSample(n.ID, cluster.Sample{Began: s.period.Now.Add(1), Epoch: 1, LSN: cluster.LSN(s.ms - lag),
+			Lag: milliseconds(lag), UsualLag: milliseconds(lag), QuietSince: s.period.Now})
 	}
 }
 
+func (s *capacitySimulation) recordPrimary(began int) {
+	sample := cluster.Sample{Began: s.at(began).Add(1), Epoch: 1, LSN: cluster.LSN(began)}
+	sample.Flushed = cluster.Mark{Began: sample.Began, LSN: sample.LSN}
+	sample.SetLateness(s.topology.LastPrimarySample(), s.period.Now, milliseconds(max(0, s.ms-began-1)))
+	s.topology.RecordSample(0, sample)
+}
+
 func (s *capacitySimulation) route(c *capacityClient, id uint64, lag int) {
-	in := Input{Need: Read, Topology: s.topology, Standings: s.standings, Load: &s.load, BetweenTransactions: true,
-		Now: s.period.Now, CatchupWait: config.DefaultCatchupWait, Waited: milliseconds(s.ms - c.arrived),
-		Written: cluster.Token{Epoch: 1, LSN: cluster.LSN(c.arrived)}}
+	in := Input{Need: Read, Topology: s.topology, Standings: s.standings, Load: &s.load, BetweenTransactions: c.done == 0,
+		Now: s.period.Now, CatchupWait: config.DefaultCatchupWait, Waited: milliseconds(s.ms - c.arrived)}
+	mustSee := c.arrived
+	switch {
+	case s.words["poll"] == "":
+		in.Written = cluster.Token{Epoch: 1, LSN: cluster.LSN(mustSee)}
+	case s.ms > c.arrived:
+		mustSee = int(c.Token.LSN)
+	case s.words["shared"] != "":
+		in.LastWrite = s.at(mustSee)
+	default:
+		mustSee = s.lastCommit
+		in.LastWrite = s.at(mustSee)
+	}
+	if number(s.words["reads"]) > 0 {
+		in.Block = BlockReads
+	}
 	in.Roll, in.Rank = Place(id)
-	if len(s.standings.Trials) > 0 && AcceptsTrial(in, &c.Session, s.standings.Trials[0].Node) {
+	if c.done == 0 && len(s.standings.Trials) > 0 && AcceptsTrial(in, &c.Session, s.standings.Trials[0].Node) {
 		in.Trial = Preference{Target: config.TargetNode, Node: s.standings.Trials[0].Node}
 		s.standings.Trials = s.standings.Trials[1:]
 	}
 	route := Decide(in, &c.Session)
+	if c.PendingSince != 0 {
+		s.pollWanted = max(s.pollWanted, int(c.PendingSince.Time().Sub(start)/time.Millisecond))
+	}
 	if route.WorthWaiting {
 		return
 	}
-	if route.Node != 0 && s.ms-lag < c.arrived {
+	if route.Node != 0 && s.ms-lag < mustSee {
 		s.t.Fatalf("a read is stale: %+v", route)
 	}
-	others := int(s.load[route.Node].Add(1)) - 1
-	c.Timing = Timing{Statement: Statement{ID: "read"}, Session: id, Node: route.Node, Others: others}
+	s.run(c, id, route.Node)
+}
+
+func (s *capacitySimulation) run(c *capacityClient, id uint64, node cluster.NodeID) {
+	others := int(s.load[node].Add(1)) - 1
+	c.Timing = Timing{Statement: Statement{ID: "read"}, Session: id, Node: node, Others: others}
 	cost := fraction(s.words["cost"])
+	if s.isWrite(c) {
+		cost = fraction(s.words["write"])
+	}
 	if s.words["varies"] != "" {
 		cost *= s.random.ExpFloat64()
 	}
-	c.began, c.work = s.ms, c.work+cost // The rest of its last millisecond is not lost.
+	c.began, c.moved, c.work = s.ms, node == 0, c.work+cost
 }
 
-// work gives each running read its share of one millisecond.
+// share returns the part of this millisecond that each statement on a node gets.
+func (s *capacitySimulation) share(node cluster.NodeID) float64 {
+	cores, running := fraction(s.words["cores"]), s.load.On(node)
+	if node == 0 && s.pollWork > 0 {
+		running++
+	}
+	if slice := number(s.words["slice"]); slice > 0 {
+		if s.ms%slice == 5*int(node) {
+			s.quota[node] = min(s.quota[node], 0) + cores*float64(slice)
+		}
+		if s.quota[node] <= 0 {
+			return 0
+		}
+		cores = 1
+	}
+	return min(1, cores/float64(running))
+}
+
+// work gives each running statement its share of one millisecond.
 func (s *capacitySimulation) work() {
 	var shares []float64
 	for _, n := range s.topology.Current().Nodes {
-		shares = append(shares, min(1, fraction(s.words["cores"])/float64(s.load.On(n.ID))))
+		shares = append(shares, s.share(n.ID))
 	}
+	s.pollWork = s.spend(0, s.pollWork, shares[0])
 	for _, c := range s.clients {
 		if c.began == 0 {
 			continue
 		}
-		if c.work -= shares[c.Node]; c.work > 0 {
-			continue
+		if c.work = s.spend(c.Node, c.work, shares[c.Node]); c.work <= 0 && shares[c.Node] > 0 {
+			s.finish(c)
 		}
-		s.load[c.Node].Add(-1)
+	}
+}
+
+// spend returns what is left of some work. Without slices, the rest of its last millisecond serves the client's next statement.
+func (s *capacitySimulation) spend(node cluster.NodeID, work, share float64) float64 {
+	if s.words["slice"] != "0" {
+		share = min(share, work)
+		s.quota[node] -= share
+	}
+	return work - share
+}
+
+func (s *capacitySimulation) finish(c *capacityClient) {
+	s.load[c.Node].Add(-1)
+	if !s.isWrite(c) {
 		c.Took = milliseconds(s.ms - c.began)
 		s.period.Timings = append(s.period.Timings, c.Timing)
 		s.reads, s.latency = s.reads+1, s.latency+float64(s.ms-c.arrived)
-		c.arrived, c.began = 0, 0
-		if c.Node != 0 {
-			c.NoteRead(c.Node, s.period.Now, 1)
-			continue
+		if c.Node == 0 {
+			s.onPrimary++
 		}
-		s.onPrimary++
+	}
+	if c.Node == 0 {
 		c.LastStandbyRead = StandbyRead{}
 		c.Observe(s.period.Now, 1, false)
+	} else {
+		c.NoteRead(c.Node, s.period.Now, 1)
+	}
+	c.arrived, c.began, c.done = 0, 0, c.done+1
+	if c.done == max(1, number(s.words["reads"]))+number(s.words["writes"]) {
+		s.requests, s.lastCommit, c.done, c.moved = s.requests+1, s.ms, 0, false
 	}
 }

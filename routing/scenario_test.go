@@ -25,6 +25,7 @@ var start = time.Unix(1_000_000, 0)
 //	epoch N primary ID [hold] [switch ENDED LSN|complete] [lossless]   publish a snapshot
 //	forget ID MS                            the node's position becomes unknown
 //	sample ID MS LSN [epoch N] [lag MS] [usual MS] [complete MS] [snapshot TEXT] [flushed LSN] [receiver PID] [feedback off]   record a position poll that began at MS
+//	                                        "late MS" and "moved MS" set Lateness and QuietSince
 //	wrote MS | read MS                      the primary answered the session's write or read at MS
 //	wrote MS block                          like wrote, inside a transaction block
 //	seen MS                                 the session's standby answered a read at MS
@@ -300,6 +301,10 @@ func (s *scenario) sample(f []string) {
 			sample.CompleteAt = at(f[i+1])
 		case "usual":
 			sample.UsualLag = at(f[i+1]).Sub(start)
+		case "late":
+			sample.Lateness = at(f[i+1]).Sub(start)
+		case "moved":
+			sample.QuietSince = at(f[i+1])
 		case "receiver":
 			sample.Receiver = number(f[i+1])
 		case "feedback":

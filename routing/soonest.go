@@ -24,9 +24,14 @@ const (
 	quietTime = 50 * time.Millisecond
 )
 
-// queueDelay returns by how much the other requests on a node are expected to delay the read.
+// queueDelay returns by how much the other requests on a node are expected to delay the read. A primary that is busy with
+// writes may have no reads to show that, but it is late with its position.
 func (r *readRouter) queueDelay(id cluster.NodeID) time.Duration {
-	return r.Standings.Of(id).Friction * time.Duration(r.Load.On(id))
+	delay := r.Standings.Of(id).Friction * time.Duration(r.Load.On(id))
+	if id == r.snap.Primary {
+		return max(delay, r.Topology.Position(id).Load().Lateness)
+	}
+	return delay
 }
 
 // primaryCost returns how much time the read would lose on the primary, and make others lose there. A wait for replay
@@ -72,12 +77,19 @@ func (r *readRouter) pause() time.Duration {
 		return r.CatchupWait
 	}
 	const polls = 3 // The read may need a position from the primary, however far away that is.
-	return min(max(shortPause, r.primaryCost(), polls*r.Topology.LastPrimarySample().RoundTrip), r.CatchupWait)
+	poll := r.Topology.LastPrimarySample()
+	return min(max(shortPause, r.primaryCost(), polls*(poll.RoundTrip+poll.Lateness)), r.CatchupWait)
 }
 
-// patience returns the lag from which a standby is doing worse than expected.
+// patience returns the lag from which a standby is doing worse than expected. A read in a transaction block would take all
+// later ones along to the primary. If that is busy, the block therefore gives up only a standby that has stopped.
 func (r *readRouter) patience(standby *cluster.Sample) time.Duration {
-	return min(2*UsualLag(standby)+r.pause(), r.CatchupWait)
+	expected := min(2*UsualLag(standby)+r.pause(), r.CatchupWait)
+	awaitsPrimary := r.session.PendingSince != 0
+	if r.Block != NoBlock && (awaitsPrimary || standby.AdvancedSince(r.Now.Add(-expected))) && r.primaryCost() > 0 {
+		return r.CatchupWait
+	}
+	return expected
 }
 
 // waitLimit returns how long in all the read should wait for a standby. It is 0 if the standby is too far behind, or

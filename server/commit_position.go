@@ -84,9 +84,9 @@ func (ex *exchange) awaitCommitPosition() {
 	}
 }
 
-// unflushedPollInterval is how often the primary is polled while commits leave WAL unflushed. The poller flushes it if
-// nothing else does.
-const unflushedPollInterval = 10 * time.Millisecond
+// unflushedPollInterval is how often the primary is polled while commits leave WAL unflushed, as they do whenever
+// transactions overlap. The poller flushes it if nothing else does.
+const unflushedPollInterval = cluster.TailFlushInterval / 2
 
 // settleCommit records the position that followed a commit. The row is empty if the query has failed.
 func (p *positionTracker) settleCommit(ticket writes.Ticket, row positionRow) {

@@ -156,7 +156,8 @@ func (l *leaseSearch) awaitStandby() error {
 	return l.awaitTopology(now.Add(dialRetryDelay), nil)
 }
 
-// maxPositionWait is how long a read waits for the position of another session's commit before it polls instead.
+// maxPositionWait is how long a read waits for the position of another session's commit before it polls instead. If the
+// primary is late, a poll would be too, so the read waits that much longer.
 const maxPositionWait = 5 * time.Millisecond
 
 // awaitsCommitPositions reports whether a read waits for the positions of writes that were acknowledged just before it.
@@ -167,7 +168,7 @@ func (l *leaseSearch) awaitsCommitPositions() bool {
 		return false
 	}
 	l.broadcasts = s.cluster.changed.Broadcasts()
-	limit := min(maxPositionWait, s.config().Routing.CatchupWait/2)
+	limit := min(maxPositionWait+2*s.cluster.topology.LastPrimarySample().Lateness, s.config().Routing.CatchupWait/2)
 	if s.cluster.writes.Settled(l.arrived) || limit == 0 {
 		return false
 	}

@@ -150,7 +150,9 @@ func (p *poller) complete(s *cluster.Sample, target cluster.LSN) bool {
 	now := time.Now()
 	p.schedule, p.roundTrips = p.schedule.afterPoll(s.Began, s.LSN, target), p.roundTrips.after(now.Sub(s.Began))
 	s.RoundTrip, s.Distant = p.roundTrips.usual, p.roundTrips.quickest >= distantRoundTrip
-	s.SetQuietSince(p.shared.topology.Position(p.node.ID).Load(), now)
+	before := p.shared.topology.Position(p.node.ID).Load()
+	s.SetQuietSince(before, now)
+	s.SetLateness(before, now, now.Sub(s.Began)-p.roundTrips.quickest)
 	return p.shared.topology.Current().Epoch == s.Epoch
 }
 

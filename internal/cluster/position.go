@@ -42,6 +42,9 @@ type Sample struct {
 
 	// RoundTrip is how long the quicker ones of the node's recent polls took.
 	RoundTrip time.Duration
+	// Lateness is by how much a poll at a random recent moment has taken longer than the quickest ones.
+	Lateness time.Duration
+	ended    time.Time
 	// Distant is set if the network to the node takes far longer than a short query does.
 	Distant bool
 	WAL     WALSizes // WAL is set only for a primary.
@@ -99,6 +102,21 @@ func (s *Sample) SetQuietSince(before *Sample, now time.Time) {
 	default:
 		s.QuietSince = now
 	}
+}
+
+// SetLateness computes Lateness for a sample whose poll has ended at now, and has taken so much longer than the quickest.
+// Each poll counts for the time since the one before, or a series of quick polls would hide the pauses between them.
+func (s *Sample) SetLateness(before *Sample, now time.Time, excess time.Duration) {
+	const memory, mostOfOnePoll = 200 * time.Millisecond, 8
+	if s.ended = now; s.Epoch == before.Epoch {
+		part := min(now.Sub(before.ended), memory/mostOfOnePoll)
+		s.Lateness = before.Lateness + time.Duration(float64(excess-before.Lateness)*float64(part)/float64(memory))
+	}
+}
+
+// AdvancedSince reports whether a standby has shown since a time that it replays what it gets.
+func (s *Sample) AdvancedSince(at time.Time) bool {
+	return s.QuietSince.After(at) || (s.AwaitsFlush && s.Began.After(at))
 }
 
 // Covering returns a primary's position that includes every commit acknowledged before at. It prefers one
