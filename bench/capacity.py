@@ -1,29 +1,35 @@
 #!/usr/bin/env python3
 """Measures how much work standbys add to that of the primary, beside PgBouncer and Pgpool-II.
 
-    sudo bench/capacity.py [--standbys 1,2] [--lags 0,30] [--set-ups NAMES] [--tls]
-    bench/capacity.py --rate 400 --standbys 2 --lags 5
+    sudo bench/capacity.py [--work NAMES] [--standbys 1,2] [--lags 0,12] [--set-ups NAMES]
+    bench/capacity.py --rate 400 --work page --lags 5
 
-The backends of each node get a fixed part of a core, so that one host can stand for several. The result is the
-throughput relative to PgBouncer's on the primary. With --rate, the nodes have no limit, and the result is the latency.
-A client reads each of its writes back, and the script fails if pgherd returns an older value.
+The backends of each node get a fixed part of a core, so that one host can stand for several. The poolers, the clients and
+replication are outside that limit. The result is the throughput relative to that of PgBouncer on the primary, with the
+best of several pool sizes. With --rate, the nodes have no limit, and the result is the latency.
+
+As in the tutorial, a commit waits for one standby, clients use TLS, and one member of a fleet has all clients.
+Only one pooler runs at a time. The workloads are sysbench's, the path of a script for it, or "page". That one reads each
+of its writes back, and fails if pgherd returns an older value.
 """
 import argparse
 import concurrent.futures
 import contextlib
+import dataclasses
 import os
 import pathlib
 import re
 import secrets
+import shlex
 import statistics
 import sys
 import tempfile
 import time
 
-from servers import (PGHERD, Peer, address, free_port, make_certificate, pgbench, run, scratch, start_other,
-                     start_pgherd, start_postgres)
+from servers import (PASSWORD, PGHERD, USER, Peer, address, free_port, installed, make_certificate, old_pgbouncer, pgbench, run,
+                     scratch, start_other, start_pgherd, start_postgres)
 
-CLIENTS, POOL_SIZE, PERIOD_MICROSECONDS = 24, 20, 8000
+POOL_SIZE, PGBOUNCER_POOL_SIZES, PERIOD_MICROSECONDS = 15, (2, 4, 8, 20), 8000
 SET_UPS = {"pgpool": "Pgpool-II", "one": "One instance", "others": "`by: others`", "fleet": "Fleet of three"}
 # A page shows a document and a summary of its neighbors. One visitor in five edits the document.
 PAGE = r"""\set document random(1, 10000)
@@ -41,82 +47,135 @@ INSERT INTO stale_reads VALUES (:document);
 """
 
 
+@dataclasses.dataclass
+class Bench:
+    args: argparse.Namespace
+    base: str
+    nodes: list[Peer]
+
+
+@dataclasses.dataclass
+class Result:
+    rounds: list[float]
+    stale: int
+
+    def relative_to(self, baseline: float) -> str:
+        middle, low, high = (f(self.rounds) / baseline for f in (statistics.median, min, max))
+        return f"{middle:.2f} ({low:.2f} to {high:.2f})" + (f", {self.stale} stale" if self.stale else "")
+
+
 def main() -> None:
     args = arguments()
     rows = [row for standbys in args.standbys for row in measure_cluster(standbys, args)]
-    print(f"\n| Standbys | Lag | {' | '.join(SET_UPS[name] for name in args.set_ups)} |")
-    print("|---" * (2 + len(args.set_ups)) + "|", *rows, sep="\n")
+    print(f"\n| Workload | Standbys | Lag | PgBouncer | {' | '.join(SET_UPS[name] for name in args.set_ups)} |")
+    print("|---" * (4 + len(args.set_ups)) + "|", *rows, sep="\n")
 
 
 def measure_cluster(standbys: int, args: argparse.Namespace) -> list[str]:
     with contextlib.ExitStack() as stack:
         base = scratch(stack)
-        pathlib.Path(base, "page.sql").write_text(PAGE)
-        make_certificate(base)
         groups = [] if args.rate else [processor_share(stack, args.cores) for _ in range(1 + standbys)]
-        nodes = start_postgres(stack, base, standbys, fsync="on")
-        query(nodes[0], "CREATE TABLE stale_reads (document int)")
+        bench = Bench(args, base, start_postgres(stack, base, standbys, fsync="on"))
+        prepare(bench)
         for i, group in enumerate(groups):  # Only new backends join the group, so replication is not limited.
             postmaster = pathlib.Path(base, f"pg/data{i}/postmaster.pid").read_text().split()[0]
             (group / "cgroup.procs").write_text(postmaster)
-        poolers = {name: start(stack, base, nodes, name, args) for name in ["pgbouncer", *args.set_ups]}
         rows = []
         for lag in args.lags:
-            for node in nodes[1:]:
-                query(node, "ALTER SYSTEM SET hot_standby_feedback = on",
-                      f"ALTER SYSTEM SET recovery_min_apply_delay = '{lag}ms'", "SELECT pg_reload_conf()")
-            rows.append(f"| {standbys} | {lag} ms | {' | '.join(compare(base, nodes[0], poolers, args))} |")
+            for node in bench.nodes[1:]:
+                configure(node, hot_standby_feedback="on", recovery_min_apply_delay=f"{lag}ms")
+            for work in args.work:
+                rows.append(f"| `{pathlib.Path(work).stem}` | {standbys} | {lag} ms | {' | '.join(compare(bench, work))} |")
+                print(rows[-1], flush=True)
     return rows
 
 
-def compare(base: str, primary: Peer, poolers: dict[str, list[Peer]], args: argparse.Namespace) -> list[str]:
-    results: dict[str, list[float]] = {name: [] for name in poolers}
-    stale = dict.fromkeys(poolers, 0)
-    for _ in range(1 + args.rounds):
-        for name, members in poolers.items():
-            results[name].append(measure(base, members, args))
-            stale[name] += len(query(primary, "DELETE FROM stale_reads RETURNING 1").split())
-            if stale[name] and name != "pgpool":
-                sys.exit(f"{name}: {stale[name]} reads were stale")
-    medians = {name: statistics.median(values[1:]) for name, values in results.items()}  # The first round warms up.
-    print(", ".join(f"{name} {value:.1f}" for name, value in medians.items()), "ms" if args.rate else "pages a second")
-    return [f"{medians[name] / medians['pgbouncer']:.2f}" + (f" ({stale[name]} stale)" if stale[name] else "")
-            for name in args.set_ups]
+def prepare(bench: Bench) -> None:
+    primary = bench.nodes[0]
+    pathlib.Path(bench.base, "page.sql").write_text(PAGE)
+    make_certificate(bench.base)
+    query(primary, "CREATE TABLE stale_reads (document int)")
+    for script in {"oltp_common" if work.startswith("oltp_") else work for work in bench.args.work if work != "page"}:
+        sysbench(bench, primary, script, "prepare")
+    query(primary, "VACUUM ANALYZE", "CHECKPOINT")
+    configure(primary, synchronous_standby_names="ANY 1 (*)")
 
 
-def measure(base: str, members: list[Peer], args: argparse.Namespace) -> float:
-    """Returns the pages per second or, at a fixed rate, the milliseconds from a page's first statement to its end."""
-    options = ["-n", "-M", "extended", "-f", f"{base}/page.sql", f"-c{CLIENTS // len(members)}", f"-T{args.seconds}"]
-    if args.rate:
-        options.append(f"-R{args.rate / len(members)}")
-    with concurrent.futures.ThreadPoolExecutor() as threads:
-        reports = "".join(threads.map(run, [pgbench(member, *options) for member in members]))
+def compare(bench: Bench, work: str) -> list[str]:
+    size = best_pool_size(bench, work)
+    baseline = measure_set_up(bench, work, "pgbouncer", size)
+    middle = statistics.median(baseline.rounds)
+    cells = [f"{middle:.{2 if bench.args.rate else 0}f} ({min(baseline.rounds) / middle:.2f} to "
+             f"{max(baseline.rounds) / middle:.2f}), pool of {size}"]
+    for name in bench.args.set_ups:
+        result = measure_set_up(bench, work, name, bench.args.clients if name == "pgpool" else POOL_SIZE)
+        if result.stale and name != "pgpool":
+            sys.exit(f"{name}: {result.stale} reads were stale")
+        impossible = not bench.args.rate and statistics.median(result.rounds) > len(bench.nodes) * middle
+        cells.append(result.relative_to(middle) + (", INVALID: more than the nodes can do" if impossible else ""))
+    return cells
 
-    def total(label: str) -> float:
-        return sum(map(float, re.findall(label + r" ([\d.]+)", reports)))
 
-    return (total("latency average =") - total("lag: avg")) / len(members) if args.rate else total("tps =")
+def best_pool_size(bench: Bench, work: str) -> int:
+    if bench.args.rate or bench.args.pool_size:
+        return bench.args.pool_size or max(PGBOUNCER_POOL_SIZES)
+
+    def throughput(size: int) -> float:
+        with contextlib.ExitStack() as stack:
+            pooler = start(stack, bench, "pgbouncer", size)
+            measure(bench, pooler, work, 1)
+            return measure(bench, pooler, work, max(1, bench.args.seconds // 3))
+
+    return max(PGBOUNCER_POOL_SIZES, key=throughput)
 
 
-def start(stack: contextlib.ExitStack, base: str, nodes: list[Peer], name: str, args: argparse.Namespace) -> list[Peer]:
+def measure_set_up(bench: Bench, work: str, name: str, pool_size: int) -> Result:
+    with contextlib.ExitStack() as stack:
+        pooler = start(stack, bench, name, pool_size)
+        measure(bench, pooler, work, max(1, bench.args.seconds // 2))  # This warms it up.
+        rounds = [measure(bench, pooler, work, bench.args.seconds) for _ in range(bench.args.rounds)]
+    return Result(rounds, len(query(bench.nodes[0], "DELETE FROM stale_reads RETURNING 1").split()))
+
+
+def measure(bench: Bench, pooler: Peer, work: str, seconds: int) -> float:
+    """Returns the transactions per second or, at a fixed rate, the milliseconds from the first statement of one to its end."""
+    clients, rate = bench.args.clients, bench.args.rate
+
+    def figure(label: str) -> float:
+        return float(re.findall(label + r" *([\d.]+)", report)[0])
+
+    if work != "page":
+        report = sysbench(bench, pooler, work, f"--threads={clients}", f"--time={seconds}", f"--rate={rate}", "run")
+        return figure("avg:") if rate else figure(r"transactions: +\d+ +\(")
+    options = ["-n", "-M", "extended", "-f", f"{bench.base}/page.sql", f"-c{clients}", f"-T{seconds}"]
+    report = run(pgbench(pooler, *options, *([f"-R{rate}"] if rate else [])))
+    return figure("latency average =") - figure("lag: avg") if rate else figure("tps =")
+
+
+def sysbench(bench: Bench, peer: Peer, script: str, *more: str) -> str:
+    size = ["--table-size=50000", "--rand-type=uniform"] if script.startswith("oltp_") else shlex.split(bench.args.script_options)
+    return run([installed("sysbench"), script, "--db-driver=pgsql", "--pgsql-host=127.0.0.1", f"--pgsql-port={peer.port}",
+                f"--pgsql-user={USER}", f"--pgsql-password={PASSWORD}", "--pgsql-db=bench", *size, *more])
+
+
+def start(stack: contextlib.ExitStack, bench: Bench, name: str, pool_size: int) -> Peer:
     def pgherd(more: str) -> Peer:
-        home = tempfile.mkdtemp(dir=base)
+        home = tempfile.mkdtemp(dir=bench.base)
         make_certificate(home)
-        return start_pgherd(stack, home, nodes, args.tls, POOL_SIZE, args.pgherd, more=more)
+        return start_pgherd(stack, home, bench.nodes, True, pool_size, bench.args.pgherd, more=more)
 
     if name in ("pgbouncer", "pgpool"):
-        program = args.against if name == "pgbouncer" else name
-        return [start_other(stack, base, nodes, args.tls, POOL_SIZE, program, prepared=False)[1]]
+        return start_other(stack, bench.base, bench.nodes, True, pool_size, getattr(bench.args, name))[1]
     if name != "fleet":
-        return [pgherd("failover: {by: others}" if name == "others" else "failover: {auto: false}")]
-    key = pathlib.Path(base, "fleet.key")
+        return pgherd("failover: {by: others}" if name == "others" else "failover: {auto: false}")
+    key = pathlib.Path(bench.base, "fleet.key")
     key.touch(0o600)
     key.write_text(secrets.token_hex(32))
     members = ", ".join(f"{member}: '127.0.0.1:{free_port()}'" for member in "abc")
     files = [f"failover: {{auto: false}}\nfleet: {{name: {member}, members: {{{members}}}, secret_file: {key}}}"
              for member in "abc"]
     with concurrent.futures.ThreadPoolExecutor() as threads:  # A fleet forms only when all members run.
-        return list(threads.map(pgherd, files))
+        return list(threads.map(pgherd, files))[0]
 
 
 def processor_share(stack: contextlib.ExitStack, cores: float) -> pathlib.Path:
@@ -145,26 +204,39 @@ def query(node: Peer, *statements: str) -> str:
     return run(["psql", *address(node), "-d", "bench", "-XAtq", "-v", "ON_ERROR_STOP=1", *commands])
 
 
+def configure(node: Peer, **parameters: str) -> None:
+    query(node, *(f"ALTER SYSTEM SET {name} = '{value}'" for name, value in parameters.items()), "SELECT pg_reload_conf()")
+
+
 def arguments() -> argparse.Namespace:
     def numbers(text: str) -> list[int]:
         return [int(n) for n in text.split(",")]
 
+    def words(text: str) -> list[str]:
+        return text.split(",")
+
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    p.add_argument("--against", default="pgbouncer", help="the path of a PgBouncer binary")
-    p.add_argument("--standbys", type=numbers, default=[1, 2])
-    p.add_argument("--lags", type=numbers, default=[0, 30], help="milliseconds by which the standbys delay their replay")
-    p.add_argument("--set-ups", type=lambda s: s.split(","), default=list(SET_UPS), help=", ".join(SET_UPS))
-    p.add_argument("--tls", action="store_true", help="use TLS between the clients and the poolers")
+    p.add_argument("--work", type=words, default=["oltp_read_only", "oltp_read_write", "oltp_write_only", "page"])
+    p.add_argument("--script-options", default="", help="sysbench's options for a script that is given by its path")
+    p.add_argument("--standbys", type=numbers, default=[2])
+    p.add_argument("--lags", type=numbers, default=[0], help="milliseconds by which the standbys delay their replay")
+    p.add_argument("--set-ups", type=words, default=["pgpool", "one", "fleet"], help=", ".join(SET_UPS))
+    p.add_argument("--clients", type=int, default=24)
+    p.add_argument("--pool-size", type=int, help="PgBouncer's, instead of the best one")
     p.add_argument("--cores", type=float, default=0.25, help="the share of each node")
-    p.add_argument("--rate", type=int, help="pages per second")
-    p.add_argument("--seconds", type=int, default=3, help="duration of each measurement")
+    p.add_argument("--rate", type=int, default=0, help="transactions per second")
+    p.add_argument("--seconds", type=int, default=10, help="duration of each round")
     p.add_argument("--rounds", type=int, default=3)
+    p.add_argument("--pgbouncer", "--against", default="pgbouncer", help="the path of a PgBouncer binary")
+    p.add_argument("--pgpool", default="pgpool", help="the path of a Pgpool-II binary")
     p.add_argument("--pgherd", default=PGHERD)
     args = p.parse_args()
     if unknown := set(args.set_ups) - set(SET_UPS):
         p.error(f"no such set-up: {', '.join(unknown)}")
     if not args.rate and os.geteuid() != 0:
         p.error("only root can limit the nodes' processor time; use sudo, or --rate")
+    if old_pgbouncer(installed(args.pgbouncer)):
+        p.error("sysbench's prepared statements need PgBouncer 1.21 or later; name one with --pgbouncer")
     return args
 
 
