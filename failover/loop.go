@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // loop is the goroutine that holds the State.
@@ -49,6 +50,7 @@ func (l *loop) run(ctx context.Context) {
 		case look := <-l.engine.inspections:
 			look(&l.state)
 		case <-ticker.C:
+			ticker.Reset(sleep.Aligned(tickInterval))
 			l.step(ctx, decide.Tick{})
 		case <-l.hooks.ended:
 			l.hooks.busy = false

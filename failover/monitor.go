@@ -84,7 +84,11 @@ func (m *monitor) run(ctx context.Context) {
 			m.abandonLate()
 		}
 		m.timeout = probeTimeout(r.Outcome, failures, m.config.Load().HealthCheck)
-		m.wakeup.wait(ctx, probeDelay(r.Outcome, failures, m.config.Load().HealthCheck), m.waitOnConn)
+		delay := probeDelay(r.Outcome, failures, m.config.Load().HealthCheck)
+		if failures == 0 {
+			delay = sleep.Aligned(delay)
+		}
+		m.wakeup.wait(ctx, delay, m.waitOnConn)
 	}
 }
 

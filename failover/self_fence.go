@@ -41,7 +41,7 @@ type SelfFence struct {
 // Run guards the primary on this host until ctx ends.
 func (f *SelfFence) Run(ctx context.Context) {
 	f.load()
-	for sleep.For(ctx, selfFenceInterval) {
+	for sleep.Period(ctx, selfFenceInterval) {
 		f.step(ctx, time.Now())
 	}
 	f.leave()

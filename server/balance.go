@@ -51,7 +51,7 @@ type nodeTotals struct {
 func (s *Server) runBalancer(ctx context.Context) {
 	var balancer routing.Balancer
 	var totals []nodeTotals
-	for sleep.For(ctx, routing.BalancePeriod) {
+	for sleep.Period(ctx, routing.BalancePeriod) {
 		s.cluster.topology.LimitPollInterval(s.config().Policy.Delay.PollInterval())
 		var finished []stats.Reads
 		var p routing.Period

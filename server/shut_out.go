@@ -11,6 +11,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
@@ -102,14 +103,7 @@ type accountWatch struct {
 // watchAccounts runs until ctx ends.
 func (s *Server) watchAccounts(ctx context.Context) {
 	w := accountWatch{Server: s, passwords: map[identity]*passwordState{}}
-	tick := time.NewTicker(accountWatchPeriod)
-	defer tick.Stop()
-	for round := 0; ; round++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for round := 0; sleep.Period(ctx, accountWatchPeriod); round++ {
 		if s.auth.Users().LooksUpRoles() {
 			w.runRound(ctx, round)
 		} else {

@@ -68,7 +68,7 @@ func (m *Member) watchLeader(ctx context.Context, surveyed <-chan struct{}) {
 		case <-ctx.Done():
 		}
 	}
-	for n := m.raft(); sleep.For(ctx, m.timers().poll); {
+	for n := m.raft(); sleep.For(ctx, m.untilSuspicion()); {
 		contact := n.LastContact()
 		_, leader := n.LeaderWithID()
 		switch silence := time.Since(contact); {
@@ -78,6 +78,15 @@ func (m *Member) watchLeader(ctx context.Context, surveyed <-chan struct{}) {
 			m.campaign(ctx, string(leader), contact)
 		}
 	}
+}
+
+// untilSuspicion returns how long watchLeader has nothing to do.
+func (m *Member) untilSuspicion() time.Duration {
+	n, t := m.raft(), m.timers()
+	if n.State() == raft.Leader {
+		return sleep.Aligned(t.suspicion)
+	}
+	return max(t.poll, t.suspicion-time.Since(n.LastContact()))
 }
 
 // isLost reports whether a leader that has been silent since contact has stopped, has stepped down or has

@@ -127,7 +127,7 @@ func (l *leadership) exchangeHeartbeats(ctx context.Context, p *peer) error {
 		l.Events.Merge(a.NewEvents)
 		l.recordReply(p, a, b.Missed)
 		l.ReportObservations(p.name, sent, a.Observations)
-		pause := l.heartbeatInterval()
+		pause := sleep.Aligned(l.heartbeatInterval())
 		if round < 3 || l.quiesceWaiters.Load() > 0 || l.now() < time.Duration(l.fastUntil.Load()) {
 			pause = fastHeartbeatInterval
 		}

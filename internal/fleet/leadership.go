@@ -100,7 +100,7 @@ func (m *Member) lead(ctx context.Context, term uint64, followEnded <-chan struc
 
 // syncPeersLoop calls syncPeers periodically until ctx ends.
 func (l *leadership) syncPeersLoop(ctx context.Context, group *sync.WaitGroup) {
-	for sleep.For(ctx, l.heartbeatInterval()) {
+	for sleep.Period(ctx, l.heartbeatInterval()) {
 		l.syncPeers(ctx, group)
 	}
 }
@@ -239,7 +239,7 @@ func (l *leadership) adoptSnapshot() {
 func (l *leadership) renewLease(ctx context.Context) {
 	for {
 		l.extendOwnLease()
-		if !sleep.For(ctx, l.Lease()/20) {
+		if !sleep.Period(ctx, l.Lease()/20) {
 			return
 		}
 	}

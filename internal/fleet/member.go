@@ -19,6 +19,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Config holds a member's settings.
@@ -361,16 +362,18 @@ func (m *Member) elected() bool {
 	return m.raft().State() == raft.Leader && (!m.raft().entries.stalled() || m.Size() == 1)
 }
 
-// waitWhile blocks until condition returns false or ctx ends.
+// waitWhile blocks until condition returns false or ctx ends. After a second, it looks less often unless the leader changes.
 func (m *Member) waitWhile(ctx context.Context, condition func() bool) {
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for condition() {
+	for began := time.Now(); condition(); {
+		pause := 20 * time.Millisecond
+		if time.Since(began) > time.Second {
+			pause = sleep.Aligned(100 * time.Millisecond)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.raft().LeaderCh():
-		case <-ticker.C:
+		case <-time.After(pause):
 		}
 	}
 }

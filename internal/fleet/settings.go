@@ -108,7 +108,7 @@ func (l *leadership) establishSettings(ctx context.Context) bool {
 // followFiles changes the fleet's settings when the members' files agree on new ones, until ctx ends.
 func (l *leadership) followFiles(ctx context.Context) {
 	changed := l.now()
-	for sleep.For(ctx, 100*time.Millisecond) {
+	for sleep.Period(ctx, 100*time.Millisecond) {
 		current := l.records.settings.Load()
 		next := nextSettings(current, l.statuses())
 		if next == *current && l.now() > changed+2*current.Longest {

@@ -96,7 +96,7 @@ func (l *leadership) adoptLaterRecord(ctx context.Context) bool {
 
 // awaitLaterRecord returns when a member that has joined late has a record to adopt, or when ctx ends.
 func (l *leadership) awaitLaterRecord(ctx context.Context) {
-	for l.laterRecord() == nil && sleep.For(ctx, 100*time.Millisecond) {
+	for l.laterRecord() == nil && sleep.Period(ctx, 100*time.Millisecond) {
 	}
 }
 

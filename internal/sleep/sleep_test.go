@@ -23,3 +23,14 @@ func TestEveryKeepsItsPeriod(t *testing.T) {
 		}
 	})
 }
+
+func TestPausesEndTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(30 * time.Millisecond)
+		for asked, want := range map[time.Duration]time.Duration{20: 20, 100: 70, 125: 70, 500: 470, 570: 570} {
+			if got := Aligned(asked * time.Millisecond); got != want*time.Millisecond {
+				t.Errorf("a pause of %d ms takes %v, want %d ms", asked, got, want)
+			}
+		}
+	})
+}

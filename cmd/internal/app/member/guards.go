@@ -120,7 +120,7 @@ func (m *Member) executeGuardRequest(ctx context.Context, r guardRequest) (int, 
 
 // followRules keeps this member's rules equal to the fleet's until ctx ends.
 func (m *Member) followRules(ctx context.Context) {
-	for sleep.For(ctx, rulesPollInterval) {
+	for sleep.Period(ctx, rulesPollInterval) {
 		m.adoptRules(ctx)
 	}
 }

@@ -28,7 +28,7 @@ const (
 
 // reportBackends keeps fleet.Info.Backends current until ctx ends.
 func (m *Member) reportBackends(ctx context.Context) {
-	for sleep.For(ctx, backendsInterval) {
+	for sleep.Period(ctx, backendsInterval) {
 		// After an error, the list lacks only the backends of an old process.
 		r, _ := m.local.Server.AnswerSibling(ctx, server.SiblingRequest{Cluster: config.DefaultCluster, Backends: true})
 		var packed []byte
@@ -80,7 +80,7 @@ func (s *silences) orphaned(all []fleet.Status, epoch cluster.Epoch, lease time.
 // endOrphans watches the other members until ctx ends, and terminates their backends while this member leads.
 func (m *Member) endOrphans(ctx context.Context) {
 	s := silences{reports: map[string]lastReport{}}
-	for sleep.For(ctx, backendsInterval) {
+	for sleep.Period(ctx, backendsInterval) {
 		now := m.Topology.Current()
 		if now.PrimaryHidden { // A leader that is cut off does not know who has a lease.
 			continue
