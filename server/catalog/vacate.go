@@ -33,13 +33,32 @@ func (e *Entry) connectedContextLocked(ctx context.Context) context.Context {
 	return e.connected
 }
 
-// CloseKept closes the connections that wait for the next read, and blocks until their backends have exited.
+// CloseKept closes the connections that are kept between reads, and blocks until their backends have exited.
 func (c *Cache) CloseKept() {
 	for _, e := range c.entries() {
+		if e.pauseKeptReads() {
+			select {
+			case kept := <-e.idle:
+				kept.closeAndWait()
+			case <-time.After(vacantTime):
+			}
+			continue
+		}
 		select {
 		case kept := <-e.idle:
 			kept.closeAndWait()
 		default:
 		}
 	}
+}
+
+// pauseKeptReads briefly puts off the next read of a large catalog. It reports whether one is under way, whose
+// connection will be kept.
+func (e *Entry) pauseKeptReads() (reading bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if until := time.Now().Add(vacantTime / 4); e.known.read.Large && until.After(e.vacantUntil) {
+		e.vacantUntil = until
+	}
+	return e.known.read.Large && e.reading
 }
