@@ -60,7 +60,8 @@ class Result:
     stale: int
 
     def relative_to(self, baseline: float) -> str:
-        middle, low, high = (f(self.rounds) / baseline for f in (statistics.median, min, max))
+        ratios = [value / baseline for value in self.rounds]
+        middle, low, high = statistics.median(ratios), min(ratios), max(ratios)
         return f"{middle:.2f} ({low:.2f} to {high:.2f})" + (f", {self.stale} stale" if self.stale else "")
 
 
@@ -124,7 +125,8 @@ def best_pool_size(bench: Bench, work: str) -> int:
         with contextlib.ExitStack() as stack:
             pooler = start(stack, bench, "pgbouncer", size)
             measure(bench, pooler, work, 1)
-            return measure(bench, pooler, work, max(1, bench.args.seconds // 3))
+            result = measure(bench, pooler, work, max(1, bench.args.seconds // 3))
+        return result
 
     return max(PGBOUNCER_POOL_SIZES, key=throughput)
 
