@@ -47,6 +47,15 @@ def scheduled_shutdown(hosts: Hosts) -> None:
     host.power_on()
 
 
+def slow_shutdown(hosts: Hosts) -> None:
+    """A shutdown waits for a switchover that takes longer than systemd would wait for pgherd."""
+    host = hosts[primary()]
+    host.run("""pid=$(ps --user postgres --format pid,args | awk '/[c]heckpointer/ { print $1 }'); kill -STOP $pid
+                systemd-run --property DefaultDependencies=no sh -c "sleep 70; kill -CONT $pid" """)
+    expect_switchover(hosts, "systemctl poweroff")
+    host.power_on()
+
+
 def refuse_restart(host: Host) -> None:
     host.run(f"cp -a {CONFIG} /etc/pgherd/good; echo 'pol: 1' >>{CONFIG}; ! systemctl restart pgherd; mv /etc/pgherd/good {CONFIG}")
     wait_for("the unit", lambda: host.run("systemctl is-active pgherd"), 5)
@@ -242,8 +251,8 @@ def certificates(hosts: Hosts) -> None:
 
 
 def main() -> None:
-    repeatable = (scheduled_shutdown, refused_restart, update_during_recovery, switch_restart, last_host, two_hosts_return,
-                  minor_update, full_disk, certificates)
+    repeatable = (scheduled_shutdown, slow_shutdown, refused_restart, update_during_recovery, switch_restart, last_host,
+                  two_hosts_return, minor_update, full_disk, certificates)
     tests = {test.__name__: test for test in (*repeatable, replace_host, staging_copy, grow_and_move, removal)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--pgherd", default=str(SOURCE / "bin/pgherd"))

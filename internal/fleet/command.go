@@ -132,8 +132,12 @@ func (m *Member) send(ctx context.Context, name string, kind connKind, command j
 	if out.Encode(request{Command: command, To: name, Term: m.term()}) != nil {
 		return nil, errLeaderConnectionLost
 	}
-	// If this write fails, the other member sees the connection close.
-	defer context.AfterFunc(ctx, func() { _ = out.Encode(request{Cancel: true}) })()
+	defer context.AfterFunc(ctx, func() {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) { // A context may expire before its deadline.
+			_ = conn.SetDeadline(time.Now().Add(cancelReplyTimeout))
+		}
+		_ = out.Encode(request{Cancel: true}) // If this fails, the other member sees the connection close.
+	})()
 	for {
 		var r reply
 		switch err := in.Decode(&r); {

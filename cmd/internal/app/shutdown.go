@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/admin"
+	"github.com/pgherd/pgherd/cmd/internal/app/member"
 	"github.com/pgherd/pgherd/cmd/internal/app/succession"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sleep"
@@ -72,16 +73,21 @@ const addressDrainTimeout = time.Second
 // stopServing lets the sessions finish until drain ends. Sessions at the virtual IP need that address, and no other
 // member can accept clients there meanwhile. Its holder therefore serves as usual until the long transactions end.
 func (a *App) stopServing(drain context.Context) {
-	switch {
-	case a.fleet == nil || a.fleet.Replaced():
-	case !a.fleet.HasAddress():
+	isMember := a.fleet != nil && !a.fleet.Replaced()
+	hasAddress := isMember && a.fleet.HasAddress()
+	if isMember && !hasAddress {
 		a.fleet.RefuseAddress()
 		a.fleet.HandOver()
+	}
+	var cancel context.CancelFunc
+	if isMember && a.fleet.MustVacateHost() {
+		a.logNotifyError(a.manager.ExtendStop(member.VacateTimeout + 2*drainTimeout))
 		a.fleet.VacateHost()
-	default:
-		a.fleet.VacateHost()
+		drain, cancel = context.WithTimeout(context.Background(), drainTimeout) // The switchover may have used it up.
+		defer cancel()
+	}
+	if hasAddress {
 		a.awaitLongTransactions(drain)
-		var cancel context.CancelFunc
 		drain, cancel = context.WithTimeout(context.Background(), addressDrainTimeout)
 		defer cancel()
 	}

@@ -15,30 +15,55 @@ import (
 // This file has what a member does for a node that shares its host.
 
 const (
-	vacateTimeout = 20 * time.Second // vacateTimeout is how long a switchover may delay the shutdown of a host.
-	// vacateRetryTime is how long a member repeats its request. The leader may be busy, and the beginning of a
-	// shutdown ends the SSH sessions on the host.
-	vacateRetryTime = 8 * time.Second
+	// VacateTimeout is how long a switchover may delay the shutdown of a host. It is long, because a switchover that
+	// is canceled leaves the primary on that host, and the leader gives up one that stalls.
+	VacateTimeout = 5 * time.Minute
+	// vacateRetryTime is how long a member repeats its request after the first failure. The leader may be busy, and
+	// the beginning of a shutdown ends the SSH sessions on the host.
+	vacateRetryTime = 20 * time.Second
+	// vacateLeaseTime is how long a member waits without a lease. The other hosts may be shutting down too.
+	vacateLeaseTime = 10 * time.Second
 )
 
-// VacateHost moves the primary away from this host if the host is shutting down.
-func (m *Member) VacateHost() {
-	ctx, cancel := context.WithTimeout(context.Background(), vacateTimeout)
+// MustVacateHost reports whether this host has a node and is shutting down.
+func (m *Member) MustVacateHost() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), vacateRetryTime)
 	defer cancel()
-	own := m.local.Failover.OwnNodes()
-	if len(own) == 0 || !host.IsShuttingDown(ctx) {
-		return
-	}
-	m.hostStops.Store(true)
-	for began := time.Now(); len(own) > 0 && m.Leased(); {
-		err := leaderProxy{m}.execute(ctx, leaderCommand{Action: vacate, Node: own[0]}, nil)
-		if err == nil {
-			own = own[1:]
-		} else if time.Since(began) > vacateRetryTime || !sleep.For(ctx, 200*time.Millisecond) {
-			m.log.Warn("could not prepare the cluster for the shutdown of this host", "node", own[0], "error", err)
-			return
+	m.hostStops.Store(len(m.local.Failover.OwnNodes()) > 0 && host.IsShuttingDown(ctx))
+	return m.hostStops.Load()
+}
+
+// VacateHost tells the leader that this host is shutting down, and waits until it has moved the primary away.
+func (m *Member) VacateHost() {
+	ctx, cancel := context.WithTimeout(context.Background(), VacateTimeout)
+	defer cancel()
+	for _, node := range m.local.Failover.OwnNodes() {
+		if !m.Leased() && node != m.Store.Load().Primary {
+			continue
+		}
+		err := insist(ctx, m.Leased, func(ctx context.Context) error {
+			return leaderProxy{m}.execute(ctx, leaderCommand{Action: vacate, Node: node}, nil)
+		})
+		if err != nil {
+			m.log.Warn("could not prepare the cluster for the shutdown of this host", "node", node, "error", err)
 		}
 	}
+}
+
+// insist repeats a request until it succeeds, within vacateRetryTime and vacateLeaseTime.
+func insist(ctx context.Context, leased func() bool, request func(context.Context) error) error {
+	ctx, stop := sleep.WhileAdvancing(ctx, vacateLeaseTime, func(context.Context) string {
+		if !leased() {
+			return ""
+		}
+		return time.Now().String()
+	})
+	defer stop()
+	err := request(ctx)
+	for end := time.Now().Add(vacateRetryTime); err != nil && time.Now().Before(end) && sleep.For(ctx, 200*time.Millisecond); {
+		err = request(ctx)
+	}
+	return err
 }
 
 // guardOwnPrimary applies failover.self_fence until ctx ends.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -66,6 +67,11 @@ func (n Notifier) Detach() {
 // SetStatus changes only the displayed status. A shutdown uses it instead of STOPPING=1, which would
 // start TimeoutStopSec although SHUTDOWN may wait for clients indefinitely.
 func (n Notifier) SetStatus(status string) error { return n.send("STATUS=" + oneLine(status)) }
+
+// ExtendStop asks for d more before a service that is being stopped is killed.
+func (n Notifier) ExtendStop(d time.Duration) error {
+	return n.send(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", d.Microseconds()))
+}
 
 func (n Notifier) send(lines ...string) error {
 	if n.socket == "" || n.detached.Load() {

@@ -44,6 +44,7 @@ func TestServiceManager(t *testing.T) {
 	}{
 		{m.Ready("two\nlines"), "READY=1\nSTATUS=two; lines"},
 		{m.SetStatus("bye"), "STATUS=bye"},
+		{m.ExtendStop(time.Minute), "EXTEND_TIMEOUT_USEC=60000000"},
 		{m.Reloading(), "RELOADING=1\nMONOTONIC_USEC="},
 	} {
 		if c.err != nil {
