@@ -71,10 +71,7 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 	case decide.Checkpoint:
 		return r.checkpoint(ctx, a)
 	case decide.Flush:
-		return decide.Result{}, r.withNewConn(ctx, a.Node, func(c *pgx.Conn) error {
-			_, err := c.Exec(ctx, sql.FlushWAL)
-			return err
-		})
+		return decide.Result{}, r.flushWAL(ctx, a.Node)
 	case decide.PromoteNode:
 		return r.promote(ctx, a)
 	case decide.Repoint:
@@ -82,9 +79,7 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 	case decide.Wake:
 		return decide.Result{}, r.wake(ctx, a)
 	case decide.SetSyncNames:
-		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames})
-		})
+		return decide.Result{}, r.setSyncNames(ctx, a)
 	case decide.ResetSyncNames:
 		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
 			return r.resetSystem(ctx, c, a.Node, "synchronous_standby_names")

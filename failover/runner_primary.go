@@ -122,6 +122,30 @@ func (r *runner) explainPromotionWait(ctx context.Context, c *pgx.Conn, err erro
 	return fmt.Errorf("%w: %v", err, errRestoreHangs)
 }
 
+// setSyncNames changes the primary's synchronous_standby_names. PostgreSQL releases waiting commits only when a
+// listed standby replies, and one that already has all WAL does that after wal_receiver_status_interval. New WAL
+// makes it reply at once. The postmaster accepts the connection for that after it has passed the reload on.
+func (r *runner) setSyncNames(ctx context.Context, a decide.Action) error {
+	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
+		return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames})
+	})
+	if err != nil || a.SyncNames == "" {
+		return err
+	}
+	if err := r.flushWAL(ctx, a.Node); err != nil {
+		r.log.Debug("could not make the synchronous standbys reply", "node", a.Node, "error", err)
+	}
+	return nil
+}
+
+// flushWAL commits a transaction on a new connection to the primary, without waiting for standbys.
+func (r *runner) flushWAL(ctx context.Context, id cluster.NodeID) error {
+	return r.withNewConn(ctx, id, func(c *pgx.Conn) error {
+		_, err := c.Exec(ctx, sql.FlushWAL)
+		return err
+	})
+}
+
 // presetSyncNames sets synchronous_standby_names to a.SyncNames before the promotion, so that it applies
 // from the first commit. It returns a.SyncNames if the node was still in recovery afterwards, and otherwise
 // "". A failure stops the promotion, unless that is forced or pgherd may not manage the setting at all.

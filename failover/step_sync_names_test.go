@@ -75,6 +75,42 @@ func TestSynchronousIsManaged(t *testing.T) {
 	}
 }
 
+// TestNewSyncNamesReleaseCommits lists a standby that already has a waiting commit, and has no reason to reply again.
+func TestNewSyncNamesReleaseCommits(t *testing.T) {
+	t.Parallel()
+	pg := pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed()), pgtest.WithSetting("wal_receiver_status_interval", "1h"),
+		pgtest.WithSetting("wal_sender_timeout", "0"), pgtest.WithSetting("wal_receiver_timeout", "0"))
+	r := newRigOn(t, pg)
+	r.awaitPrimary()
+	set := func(names string) {
+		t.Helper()
+		if _, err := r.engine.runner.run(t.Context(), decide.Action{Kind: decide.SetSyncNames, SyncNames: names}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	watcher := pg.Conn(0)
+	holds := func(query string) func() bool {
+		return func() (ok bool) { return watcher.QueryRow(t.Context(), query).Scan(&ok) == nil && ok }
+	}
+	set("absent")
+	r.awaitReportedSyncNames(0, "absent")
+	writer, committed := pg.Conn(0), make(chan error, 1)
+	go func() {
+		_, err := writer.Exec(t.Context(), "CREATE TABLE waits ()")
+		committed <- err
+	}()
+	pgtest.Await(t, time.Minute, "a waiting commit that the standby has replayed", holds(`SELECT replay_lsn = pg_current_wal_flush_lsn()
+		FROM pg_stat_replication WHERE EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')`))
+	before := pg.Position(0)
+	set("*")
+	if pg.Position(0) == before { // The server writes WAL of its own every 15 s, which would release the commit too.
+		t.Error("no WAL was written that makes the standby reply")
+	}
+	if err := <-committed; err != nil {
+		t.Error(err)
+	}
+}
+
 // TestStrictPromotionNeedsItsSetting checks that a standby is not promoted in strict mode while its commits
 // cannot be made to wait.
 func TestStrictPromotionNeedsItsSetting(t *testing.T) {
