@@ -185,8 +185,10 @@ func (c *Cache) startDueReads(ctx context.Context, readers *sync.WaitGroup) time
 			continue
 		}
 		c.readerSlots <- struct{}{}
-		ctx, target := e.beginRead(ctx)
+		released := make(chan struct{})
+		ctx, target := e.beginRead(ctx, released)
 		readers.Go(func() {
+			defer close(released)
 			conn := e.read(ctx, target)
 			<-c.readerSlots
 			c.wakeUp()

@@ -42,6 +42,7 @@ type Entry struct {
 	connected    context.Context // connected is the context of the reads and their connections, or nil; see Vacate.
 	disconnect   context.CancelFunc
 	vacantUntil  time.Time
+	released     chan struct{} // released is closed once the last read has closed its connection, or passed it on.
 
 	readsMu sync.Mutex // readsMu guards reads.
 	reads   routing.ReadTally
@@ -299,10 +300,10 @@ func (e *Entry) untilRead(now time.Time, expire time.Duration) time.Duration {
 	return max(e.known.nextRead(expire).Sub(now), e.vacantUntil.Sub(now))
 }
 
-func (e *Entry) beginRead(ctx context.Context) (context.Context, Target) {
+func (e *Entry) beginRead(ctx context.Context, released chan struct{}) (context.Context, Target) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.reading = true
+	e.reading, e.released = true, released
 	e.used.Store(false)
 	e.target.Routine, e.target.OwnBackends = e.known.isRoutine(), e.cache.ownBackends
 	e.known.doubted = false

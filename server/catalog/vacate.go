@@ -36,29 +36,29 @@ func (e *Entry) connectedContextLocked(ctx context.Context) context.Context {
 // CloseKept closes the connections that are kept between reads, and blocks until their backends have exited.
 func (c *Cache) CloseKept() {
 	for _, e := range c.entries() {
-		if e.pauseKeptReads() {
-			select {
-			case kept := <-e.idle:
-				kept.closeAndWait()
-			case <-time.After(vacantTime):
-			}
+		released := e.pauseKeptReads()
+		if released == nil {
 			continue
 		}
 		select {
 		case kept := <-e.idle:
 			kept.closeAndWait()
-		default:
+		case <-released:
+		case <-time.After(vacantTime):
 		}
 	}
 }
 
-// pauseKeptReads briefly puts off the next read of a large catalog. It reports whether one is under way, whose
-// connection will be kept.
-func (e *Entry) pauseKeptReads() (reading bool) {
+// pauseKeptReads puts off the next read of a large catalog, but never the same one twice. It returns Entry.released, or nil
+// if the catalog's reads keep no connection.
+func (e *Entry) pauseKeptReads() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if until := time.Now().Add(vacantTime / 4); e.known.read.Large && until.After(e.vacantUntil) {
-		e.vacantUntil = until
+	if !e.known.read.Large {
+		return nil
 	}
-	return e.known.read.Large && e.reading
+	if e.known.readEnded.After(e.vacantUntil) {
+		e.vacantUntil = time.Now().Add(vacantTime)
+	}
+	return e.released
 }
