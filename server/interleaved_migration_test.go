@@ -52,7 +52,7 @@ func (w *twinWorld) buildIndexDuringReport(s *twinSession) {
 	await(w.T, func() bool { return !w.rig.catalog().Pending() })
 	w.query(s, "begin isolation level repeatable read, read only")
 	w.query(s, "select n from counter")
-	w.query(w.other, "update orders set paid = not paid where customer = 7")
+	w.query(w.other, "with gone as (delete from orders where customer = 7 returning customer) insert into orders select * from gone")
 	w.sendToBoth(w.other, "create index concurrently by_customer on orders (customer)", w.IntN(2) == 0)
 	w.awaitLockWaits(1)
 	// If pgherd does not wait, the index is soon valid on the standby.

@@ -20,6 +20,6 @@ create table events (id int generated always as identity (cache 20));
 create procedure in_steps(statement text) language plpgsql
 	as $$ begin execute statement; commit; end $$;
 
-create table orders (customer int, paid bool default false) with (fillfactor = 10, autovacuum_enabled = off);
+create table orders (customer int);
 insert into orders select id % 20 from generate_series(1, 200) id;
 create function folded(t text) returns text language sql immutable as 'select lower(t)';
