@@ -65,6 +65,8 @@ mkdir -p etc/ssh var/log/journal var/lib
 install -d -o postgres -g postgres etc/postgresql var/lib/postgresql
 systemd-id128 new >etc/machine-id
 echo 'UsePAM yes' >etc/ssh/sshd_config
+# All hosts share this machine's processors, and the default key exchange takes about 0.2 s of them for each login.
+echo 'KexAlgorithms curve25519-sha256' >>etc/ssh/sshd_config
 ssh-keygen -q -N '' -t ed25519 -f etc/ssh/ssh_host_ed25519_key
 SYSTEMCTL_SKIP_SYSV=1 systemctl -q --root=. enable ssh.service postgresql.service
 systemctl -q --root=. mask getty.target timers.target systemd-binfmt.service ldconfig.service
