@@ -165,15 +165,25 @@ type pgbench struct {
 
 func (r *rig) startPgbench(clients int) *pgbench {
 	r.Helper()
-	if out, err := exec.Command("pgbench", "-i", "-q", "-s", "2", r.dsn("bench", "")).CombinedOutput(); err != nil {
-		r.Fatalf("%v\n%s", err, out)
-	}
-	b := &pgbench{rig: r}
+	r.createPgbenchTables()
 	// The rate limit leaves CPU for the recoveries on a small host. Mode "prepared" would hang, because
 	// a pgbench thread waits for one client while its other clients hold all server connections to the
 	// primary.
-	b.cmd = exec.Command("pgbench", "-n", "-c", fmt.Sprint(clients), "-j", "2", "-T", "600", "-R", "150", "-M", "extended",
-		"-b", "tpcb-like@1", "-b", "select-only@3", r.dsn("bench", ""))
+	return r.runPgbench("-c", fmt.Sprint(clients), "-j", "2", "-R", "150", "-M", "extended", "-b", "tpcb-like@1", "-b", "select-only@3")
+}
+
+func (r *rig) createPgbenchTables() {
+	r.Helper()
+	if out, err := exec.Command("pgbench", "-i", "-q", "-s", "2", r.dsn("bench", "")).CombinedOutput(); err != nil {
+		r.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// runPgbench starts pgbench with the given options, on tables that exist.
+func (r *rig) runPgbench(options ...string) *pgbench {
+	r.Helper()
+	b := &pgbench{rig: r}
+	b.cmd = exec.Command("pgbench", append(options, "-n", "-T", "600", r.dsn("bench", ""))...)
 	b.cmd.Stdout, b.cmd.Stderr = &b.out, &b.out
 	r.must(b.cmd.Start())
 	r.Cleanup(func() {
@@ -223,8 +233,8 @@ func pgbenchPassed(t testing.TB, out string) bool {
 	return strings.Contains(out, summary) && !strings.Contains(out, "abort")
 }
 
-// end makes pgbench finish its run now, and asserts that no transaction failed.
-func (b *pgbench) end() {
+// end makes pgbench finish its run now, asserts that no transaction failed, and returns the number of transactions.
+func (b *pgbench) end() (transactions int) {
 	b.Helper()
 	b.signal(syscall.SIGALRM)
 	err := b.cmd.Wait()
@@ -233,8 +243,9 @@ func (b *pgbench) end() {
 		b.Errorf("pgbench: %v\n%s", err, out)
 	}
 	for line := range strings.Lines(out) {
-		if strings.HasPrefix(line, "number of transactions actually processed") {
+		if _, err := fmt.Sscanf(line, "number of transactions actually processed: %d", &transactions); err == nil {
 			b.Log(strings.TrimSpace(line))
 		}
 	}
+	return transactions
 }
