@@ -78,8 +78,8 @@ const (
 // block, which the batch itself may open. f is nil if the statement does not exist or is prepared by
 // the same batch.
 func (l *lookahead) statementNeed(f *sqlparse.Facts) routing.Need {
-	if l.session.inbox.Subscribed() && f != nil {
-		l.batch.usesChannels = l.batch.usesChannels || l.session.dependsOnChannels(f)
+	if f != nil && !l.batch.usesChannels {
+		l.batch.usesChannels = l.judge.usesSubscriptions(f)
 	}
 	if l.batch.firstStatement == nil && f != l.batch.begin && !l.isDeferrableBegin(f) {
 		l.batch.firstStatement = f
@@ -121,12 +121,16 @@ func (l *lookahead) isDeferrableBegin(f *sqlparse.Facts) bool {
 		return false
 	}
 	startsTransaction := s.Tx.Status() == wire.TxIdle && l.batch.firstStatement == nil
-	return startsTransaction && s.config().Routing.DeferBegin && !s.InSessionMode() && !s.inStatementMode()
+	return startsTransaction && l.policy.defersBegin()
+}
+
+func (s *session) defersBegin() bool {
+	return s.config().Routing.DeferBegin && !s.InSessionMode() && !s.inStatementMode()
 }
 
 // needOfBlock returns the kind of node on which a transaction block with these modes may begin. It sets
 // b.tiesBlock if the block must then stay on that node.
-func (s *session) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
+func (s *backendState) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
 	switch s.BlockScope(m) {
 	case state.ScopeAnyNode:
 		return routing.Read
@@ -142,7 +146,7 @@ func (s *session) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
 // caught up, so the session must have asked for a standby.
 func (l *lookahead) mayTieToStandby(m sqlparse.Modes) bool {
 	s := l.session
-	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || s.route.WantsStandby(l.routingInfo.hint))
+	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || l.route.WantsStandby(l.routingInfo.hint))
 }
 
 // needInBlock returns the kind of node that a statement needs in a transaction block with these modes

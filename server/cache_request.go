@@ -26,9 +26,9 @@ var noCacheComment = []byte("/*NO QUERY CACHE*/")
 // describeRead fills in the request for the scanned batch. ok is false unless the batch is a Query, or has
 // the form [Parse [Describe]] Bind [Describe] Execute Sync, where only Bind may name a statement. A BEGIN may
 // precede that form.
-func (l *lookahead) describeRead(r *cache.Request) (read soleRead, ok bool) {
+func (l *lookahead) describeRead(r *cache.Request, scope cache.Scope) (read soleRead, ok bool) {
 	s, b := l.session, l.input.Pending()[:l.batch.size]
-	r.Scope, r.Key, r.Types = s.cacheScope(), r.Key[:0], r.Types[:0]
+	r.Scope, r.Key, r.Types = scope, r.Key[:0], r.Types[:0]
 	if r.AfterBegin = l.batch.begin != nil; r.AfterBegin {
 		if read.begin = l.leadingBegin(b); read.begin == nil {
 			return read, false

@@ -32,7 +32,7 @@ func (ex *exchange) answerFromCache(need routing.Need) error {
 	var read soleRead
 	ok := ex.ahead.batch.size > 0 && ex.mayUseCache(need, ex.ahead.batch.begin)
 	if ok {
-		read, ok = ex.ahead.describeRead(&ex.read.Request)
+		read, ok = ex.ahead.describeRead(&ex.read.Request, ex.session.cacheScope())
 	}
 	if !ok {
 		if ex.ahead.batch.executes > 0 || ex.ahead.batch.isQuery {
@@ -132,7 +132,7 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 }
 
 func (ex *exchange) lookUpOnce(now time.Time) cache.Outcome {
-	in := ex.ahead.routingInput(routing.Read)
+	in := ex.routingInput(routing.Read)
 	h, ok := routing.HorizonOf(&in, &ex.session.route)
 	if !ok {
 		ex.read.Reset()

@@ -11,6 +11,20 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
+// statementJudge tells what a statement is and does, from its SQL and the catalog. A session is one.
+type statementJudge interface {
+	parse(sql []byte) *sqlparse.Facts
+	resolveFacts(f *sqlparse.Facts) *sqlparse.Facts
+	reach(f *sqlparse.Facts) routing.Reach
+	sideEffects(f *sqlparse.Facts) sqlparse.SideEffects
+	isHeavy(f *sqlparse.Facts) bool
+	usesSubscriptions(f *sqlparse.Facts) bool
+
+	catalog() *routing.Catalog
+	catalogVersion() uint64
+	catalogEntry() *catalog.Entry
+}
+
 // reach returns what a statement can reach in the session's database. Without a catalog.Reader, all
 // names in the statement are assumed to be plain tables.
 func (s *session) reach(f *sqlparse.Facts) routing.Reach {
@@ -36,8 +50,7 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 // awaitCatalogWithoutPrimary waits briefly for a pending catalog while no primary is writable. A read that only
 // the catalog can prove to be one would otherwise wait for a primary, which may be gone for a whole upgrade.
 func (l *lookahead) awaitCatalogWithoutPrimary() {
-	s := l.session
-	if s.cluster.topology.Current().WritableNode() == cluster.NoNode && s.catalog() != nil {
+	if l.topology.Current().WritableNode() == cluster.NoNode && l.judge.catalog() != nil {
 		l.awaitCatalog(false)
 	}
 }
@@ -45,7 +58,7 @@ func (l *lookahead) awaitCatalogWithoutPrimary() {
 // awaitCatalog waits briefly for a pending catalog, and reports whether there was one to wait for. See
 // catalog.Entry.Await for onlyBriefly.
 func (l *lookahead) awaitCatalog(onlyBriefly bool) bool {
-	entry := l.session.dbCatalog
+	entry := l.judge.catalogEntry()
 	if !entry.WorthAwaiting() || (onlyBriefly && entry.ReadIsFarOff()) {
 		return false
 	}

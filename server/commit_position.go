@@ -19,10 +19,10 @@ import (
 // askAfterCommit runs when a batch has been encoded, and sends the query behind it if the batch commits a write.
 func (p *positionTracker) askAfterCommit() {
 	s := p.session
-	if s.cluster.nodeCount() == 1 || s.leasedNode.role != cluster.Primary || !p.endsWithOnlyBatch() {
+	if len(p.topology.Current().Nodes) == 1 || s.leasedNode.role != cluster.Primary || !p.endsWithOnlyBatch() {
 		return
 	}
-	if e := p.pipeline.CurrentEffects(); p.commitsPlainWrite(e) && p.sparesPoll() && s.cluster.writes.WantsPosition() {
+	if e := p.pipeline.CurrentEffects(); p.commitsPlainWrite(e) && p.user.positionSparesPoll() && p.writes.WantsPosition() {
 		p.request.buf = wire.AppendFrame(p.appendQuery(p.request.buf, commitPositionName, sql.CommitPosition), wire.Sync, "")
 		p.query = positionQuery{on: s.server}
 	}
@@ -58,9 +58,8 @@ func (p *positionTracker) commitsPlainWrite(e *state.Effects) bool {
 	return false
 }
 
-// sparesPoll reports whether reads could use the position of the session's commit instead of a poll.
-func (p *positionTracker) sparesPoll() bool {
-	s := p.session
+// positionSparesPoll reports whether reads could use the position of the session's commit instead of a poll.
+func (s *session) positionSparesPoll() bool {
 	poll := s.cluster.topology.LastPrimarySample()
 	switch {
 	case s.InSessionMode(), s.inbox.Subscribed(), !poll.WAL.Known():
@@ -90,18 +89,18 @@ const unflushedPollInterval = cluster.TailFlushInterval / 2
 
 // settleCommit records the position that followed a commit. The row is empty if the query has failed.
 func (p *positionTracker) settleCommit(ticket writes.Ticket, row positionRow) {
-	s, c := p.session, p.session.cluster
+	s := p.session
 	var position cluster.Token
-	wal := c.topology.LastPrimarySample().WAL
-	if row.lsn != 0 && wal.Known() && c.topology.Current().Epoch == s.leasedNode.epoch {
+	wal := p.topology.LastPrimarySample().WAL
+	if row.lsn != 0 && wal.Known() && p.topology.Current().Epoch == s.leasedNode.epoch {
 		position = cluster.Token{Epoch: s.leasedNode.epoch, LSN: wal.RecordEnd(row.lsn)}
-		s.route.ResolveWrite(position)
+		p.route.ResolveWrite(position)
 	} else {
-		c.writes.Record(time.Now())
+		p.writes.Record(time.Now())
 	}
-	c.writes.Settle(ticket, position)
-	c.changed.Broadcast()
-	if position.LSN > row.flushed && time.Since(c.topology.LastPollRequest()) >= unflushedPollInterval {
-		c.topology.RequestPrimaryPoll(time.Now())
+	p.writes.Settle(ticket, position)
+	p.changed.Broadcast()
+	if position.LSN > row.flushed && time.Since(p.topology.LastPollRequest()) >= unflushedPollInterval {
+		p.topology.RequestPrimaryPoll(time.Now())
 	}
 }

@@ -62,4 +62,6 @@ func (w *worker) reconfigure() {
 
 func (s *session) config() *Config { return s.worker.config() }
 
+func (w *worker) maxPreparedStatements() int { return w.config().Pool.MaxPreparedStatements }
+
 func (w *worker) config() *Config { return w.currentConfig.Load() }

@@ -27,7 +27,7 @@ type describedRead struct {
 func (l *lookahead) needAtFlush(soFar routing.Need, described bool) routing.Need {
 	s, b := l.session, &l.batch
 	runsNothing := soFar == routing.Read && b.binds+b.executes == 0 && l.routingInfo.block == routing.NoBlock
-	describes := described || (b.describes && b.takesSnapshot() && s.cluster.nodeCount() > 1)
+	describes := described || (b.describes && b.takesSnapshot() && l.nodeCount() > 1)
 	// A block that can move would leave the locks behind. At a higher level, the Parse takes the snapshot of the read.
 	keepsLocks := b.tiesBlock || (s.Tx.Status() == wire.TxIdle && s.Settings.Isolation() == sqlparse.ReadCommitted)
 	if runsNothing && describes && keepsLocks {

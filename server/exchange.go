@@ -105,14 +105,17 @@ type replyState struct {
 // bind gives a cleared exchange to a session, and gives each part what it may use.
 func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.session, ex.task = s, t
-	ex.ahead.session, ex.ahead.task, ex.ahead.input, ex.ahead.progress = s, t, &ex.input, &ex.progress
-	ex.request.session, ex.request.pipeline = s, &ex.pipeline
+	backend, c := &s.backendState, s.cluster
+	l, r, p := &ex.ahead, &ex.request, &ex.positions
+	l.session, l.route, l.judge, l.policy, l.topology = backend, &s.route, s, s, c.topology
+	l.parser, l.task, l.input, l.progress = s.worker.parser, t, &ex.input, &ex.progress
+	r.session, r.pipeline, r.limits = backend, &ex.pipeline, s.worker
+	p.session, p.route, p.user, p.topology, p.writes, p.changed = backend, &s.route, s, c.topology, c.writes, c.changed
+	p.input, p.request, p.pipeline = &ex.input, r, &ex.pipeline
+	ex.isolation = isolator{session: backend, judge: s, ahead: l, request: r, pipeline: &ex.pipeline}
 	ex.queries = ownQueries{session: s, task: t, output: &ex.output, progress: &ex.progress}
 	ex.retry = retryBuffer{session: s, input: &ex.input, pipeline: &ex.pipeline}
 	ex.guards.session, ex.guards.input, ex.guards.pipeline = s, &ex.input, &ex.pipeline
-	ex.positions.session, ex.positions.input = s, &ex.input
-	ex.positions.request, ex.positions.pipeline = &ex.request, &ex.pipeline
-	ex.isolation = isolator{session: s, ahead: &ex.ahead, request: &ex.request, pipeline: &ex.pipeline}
 	ex.lostTx = lostTransaction{session: s, ahead: &ex.ahead, output: &ex.output, pipeline: &ex.pipeline}
 	ex.prepared = preparer{session: s, retry: &ex.retry, request: &ex.request, pipeline: &ex.pipeline}
 }

@@ -41,7 +41,7 @@ func (l *leaseSearch) avoidsQueue(p *pool.Pool) bool {
 		return false
 	}
 	own := p.Occupancy(l.task.Loop())
-	return (own == pool.Queueing || (own == pool.Full && !l.ahead.isQuick())) && l.changeNode()
+	return (own == pool.Queueing || (own == pool.Full && !l.isQuick())) && l.changeNode()
 }
 
 // leavesQueue reports whether a queued read changes its node now.
@@ -107,7 +107,7 @@ func (l *leaseSearch) changeNode() bool {
 	if !anyFree {
 		return false
 	}
-	in := l.ahead.routingInput(routing.Read)
+	in := l.routingInput(routing.Read)
 	in.Full, in.Queued = full, l.change.queued
 	if !routing.LeaveFullNode(in, &s.route) {
 		return false

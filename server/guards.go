@@ -167,7 +167,7 @@ func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 		return false
 	case typ == wire.Query:
 		ex.ahead.nextFacts(sql)
-		ex.request.refuseQuery(f, e)
+		ex.refuseQuery(f, e)
 	default:
 		ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
 	}

@@ -84,7 +84,7 @@ func (l *lookahead) acceptsProof() bool {
 	if l.takesSnapshotMidway() { // A Query that is split cannot be sent again if the proof fails.
 		return false
 	}
-	inOpenBlock := s.server != nil && s.Tx.Movable() && s.onStandby()
+	inOpenBlock := s.server != nil && s.Tx.Movable() && s.onStandbyIn(l.topology)
 	return !inOpenBlock || s.Tx.HasSnapshot() || l.batch.takesSnapshot()
 }
 
@@ -117,7 +117,7 @@ func (i *isolator) mayNeedHidden(f *sqlparse.Facts) bool {
 		return true
 	}
 	mayNameStatements := len(f.Executes) > 0 || f.Opaque() || f.State.Has(sqlparse.StateDynamic)
-	return (mayNameStatements && s.Statements.Count() > 0) || len(s.sideEffects(f).Prepared) > 0
+	return (mayNameStatements && s.Statements.Count() > 0) || len(i.judge.sideEffects(f).Prepared) > 0
 }
 
 // splitForHidden sends the leading statements of a Query by themselves, if a hidden statement may have to follow them

@@ -24,7 +24,8 @@ const discardPlans = "DISCARD PLANS"
 // isolator keeps a session from seeing the plans and sequence values that other sessions have left in its backend, and
 // records what the session leaves there.
 type isolator struct {
-	session  *session
+	session  *backendState
+	judge    statementJudge
 	ahead    *lookahead
 	request  *requestWriter
 	pipeline *pipeline.Queue
@@ -67,7 +68,7 @@ func (i *isolator) discardsPlansBeforeBegin() bool {
 // an error, the statement must be refused; that happens only to a Query with several statements.
 func (i *isolator) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 	s := i.session
-	version := s.catalogVersion()
+	version := i.judge.catalogVersion()
 	reach := i.ahead.reachOf(f)
 	if reach.Has(routing.ReachUnproven) && s.leasedNode.role == cluster.Primary {
 		i.pipeline.Open().AddUnproven()
@@ -103,7 +104,7 @@ func (i *isolator) isolate(f *sqlparse.Facts, simple bool) *wire.Error {
 // a user-defined type.
 func (i *isolator) noteParameterTypes(statement []byte) {
 	s := i.session
-	if !s.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() ||
+	if !i.judge.catalog().ReachOfTypes().Has(routing.ReachCode) || s.InSessionMode() ||
 		!message.HasUserTypes(s.bodyOf(statement)) {
 		return
 	}
@@ -167,7 +168,7 @@ func (i *isolator) changesSettings(f *sqlparse.Facts, reach routing.Reach) bool 
 		return true
 	}
 	return f.Traits.Has(sqlparse.MultiStatement) || f.State.Has(settings) || reach.Has(routing.ReachSettings) ||
-		(reach.Has(routing.ReachUnproven) && i.session.sideEffects(f).State.Has(settings))
+		(reach.Has(routing.ReachUnproven) && i.judge.sideEffects(f).State.Has(settings))
 }
 
 // noteBackendState records what an answered batch has left in the backend. After an error, a

@@ -52,7 +52,7 @@ func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 	if e == nil {
 		return false
 	}
-	ex.request.refuseQuery(fastPathCall, e)
+	ex.refuseQuery(fastPathCall, e)
 	ex.retry.disable()
 	ex.input.DropFrame(size)
 	return true
@@ -60,8 +60,10 @@ func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 
 // onStandby reports whether the session's server connection goes to a standby. Unlike !onPrimary, it is
 // false for a connection to a primary that pgherd may not use at the moment.
-func (s *session) onStandby() bool {
-	return s.leasedNode.role != cluster.Primary && !s.onPrimary()
+func (s *session) onStandby() bool { return s.onStandbyIn(s.cluster.topology) }
+
+func (s *backendState) onStandbyIn(topology *cluster.Topology) bool {
+	return s.leasedNode.role != cluster.Primary && !topology.Current().IsPrimaryOrHeld(s.server.Node())
 }
 
 // markInputFresh records that the session's node is fresh enough for all requests that have arrived.
@@ -73,7 +75,7 @@ func (ex *exchange) standbyIsFresh() bool {
 	if ex.input.Offset() < ex.freshUntil {
 		return true
 	}
-	if routing.Stay(ex.ahead.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby ||
+	if routing.Stay(ex.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby ||
 		s.reachesOldDatabase() {
 		return false
 	}
@@ -101,7 +103,7 @@ func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 	defer ex.stopWaiting()
 	ex.ahead.routingInfo.sawEarlierWrites = false
 	for s.canceled = false; ; {
-		reason := routing.Stay(ex.ahead.routingInput(routing.Read), &s.route, node)
+		reason := routing.Stay(ex.routingInput(routing.Read), &s.route, node)
 		ex.ahead.routingInfo.sawEarlierWrites = true
 		switch stall := topology.Position(node).Load().Stall; {
 		case reason == routing.KeptOnStandby:

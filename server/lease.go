@@ -41,7 +41,7 @@ func (l *leaseSearch) acquireConfigured(configure func(*exchange) error) error {
 		}
 		l.session.attachServer(server, l.route)
 		server.Socket.Attach(l.task)
-		if err = configure(l.exchange); err == nil || l.ahead.batchOverridesRejected(err) {
+		if err = configure(l.exchange); err == nil || l.batchOverridesRejected(err) {
 			return nil
 		}
 		if err = l.handleSettingsError(err); err != nil {
@@ -192,12 +192,12 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	}
 	l.firstRead = l.firstRead || s.route.HasSeenNothing()
 	l.presence.leave()
-	in := l.ahead.routingInputAfter(l.need, l.arrived)
+	in := l.routingInputAfter(l.need, l.arrived)
 	in.Tables, in.Full = l.read.Tables(), l.change.full
 	if r := &l.fallback.retries; r.last != nil {
 		in.Full = in.Full.Union(r.excluded(in.Topology.Current().Primary))
 	}
-	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.ahead.isQuickOnIdlePrimary()
+	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
 		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.ahead.batch.onlySetsParameters()
 		in.Waited, in.Queued = in.Now.Sub(cmp.Or(l.catchupBegan, in.Now)), l.change.queued

@@ -28,7 +28,7 @@ func isRepeatable(f *sqlparse.Facts, sql []byte) bool {
 // which node it needs.
 func (l *lookahead) precedesFirstRead() bool {
 	b, s := &l.batch, l.session
-	return b.setsLocally && !b.reads && !b.tiesBlock && !s.Tx.HasRead() && s.cluster.nodeCount() > 1
+	return b.setsLocally && !b.reads && !b.tiesBlock && !s.Tx.HasRead() && l.nodeCount() > 1
 }
 
 // beginsOnPrimary reports whether the scanned batch is such a one, and its block may go on to write.
@@ -40,8 +40,8 @@ func (l *lookahead) beginsOnPrimary() bool {
 	if begin := l.batch.begin; begin != nil {
 		modes = begin.Modes
 	}
-	onlyReads := s.Settings.IsReadOnly(modes) || s.route.WantsStandby(l.routingInfo.hint)
-	return !onlyReads && s.cluster.topology.Current().WritableNode() != cluster.NoNode
+	onlyReads := s.Settings.IsReadOnly(modes) || l.route.WantsStandby(l.routingInfo.hint)
+	return !onlyReads && l.topology.Current().WritableNode() != cluster.NoNode
 }
 
 // firstReadLeavesPrimary reports whether the scanned batch is the first read of such a block, and a standby

@@ -217,13 +217,13 @@ func (ex *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
 	batchBefore, before := ex.ahead.batch, ex.ahead.routingInfo
 	defer func() { ex.ahead.batch, ex.ahead.routingInfo = batchBefore, before }()
 	ex.ahead.batch, ex.ahead.routingInfo = batch{}, routingInfo{}
-	ex.ahead.routingInfo.add(f, ex.session)
+	ex.ahead.routingInfo.add(f, ex.session, ex.ahead.nodeCount())
 	need := ex.ahead.statementNeed(f)
 	if ex.session.PrimaryOnly() {
 		need = routing.Write
 	}
-	in := ex.ahead.routingInput(need)
-	in.Quick, in.CarriesProof = ex.ahead.isQuickOnIdlePrimary(), ex.mayCarryProof()
+	in := ex.routingInput(need)
+	in.Quick, in.CarriesProof = ex.isQuickOnIdlePrimary(), ex.mayCarryProof()
 	return in, ex.session.route
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
@@ -12,9 +13,14 @@ import (
 // lookahead scans the next batch, which starts after the consumed input, and answers questions about it. It consumes
 // no input and sends nothing.
 type lookahead struct {
-	session  *session
+	session  *backendState
+	route    *routing.Session
+	judge    statementJudge
+	policy   transactionPolicy
+	topology *cluster.Topology
+	parser   interface{ Parsed() uint64 }
 	task     *reactor.Task
-	input    *stream.Input
+	input    pendingInput
 	progress *waitState
 
 	// facts holds the facts of the batch's Query and Parse messages, in order, for the encoder.
@@ -26,12 +32,27 @@ type lookahead struct {
 	parsedAtYield uint64 // parsedAtYield is the parser's count of parsed queries when the exchange last yielded.
 }
 
+// pendingInput is the unconsumed part of a stream.Input.
+type pendingInput interface {
+	Pending() []byte
+	Reserve(n int)
+}
+
+// transactionPolicy is what the configuration and the nodes' parameters say about a session's transactions.
+type transactionPolicy interface {
+	followReload()
+	inStatementMode() bool
+	defersBegin() bool
+}
+
+func (l *lookahead) nodeCount() int { return len(l.topology.Current().Nodes) }
+
 // scanBatch looks ahead over the client's next batch and returns the kind of node that it needs. ok is
 // false while the batch is incomplete. A batch ends with Query, Sync, Flush or FunctionCall, or when
 // the client stops sending for a while. The facts of its statements are kept for encode.
 // described is set if the batch continues one that a standby has described.
 func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err error) {
-	l.session.followReload()
+	l.policy.followReload()
 	l.clearFacts()
 	l.unnamed = l.session.Statements.Unnamed.Facts()
 	l.routingInfo, l.batch, need = routingInfo{}, batch{}, routing.Read
@@ -134,7 +155,7 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 // current catalog, which only scanBatch uses.
 func (l *lookahead) classify(sql []byte) *sqlparse.Facts {
 	l.yieldIfParsing()
-	f := l.session.parse(sql)
+	f := l.judge.parse(sql)
 	l.facts = append(l.facts, f)
 	return l.noteRouting(f)
 }
@@ -146,7 +167,7 @@ const parsesPerYield = 4
 // yieldIfParsing yields to other sessions after parsesPerYield queries have been parsed. The parser has
 // a single counter, so parses on other loops count too.
 func (l *lookahead) yieldIfParsing() {
-	parsed := l.session.worker.parser.Parsed()
+	parsed := l.parser.Parsed()
 	if parsed-l.parsedAtYield >= parsesPerYield {
 		l.task.Yield()
 		l.parsedAtYield, l.progress.yielded = parsed, true
@@ -157,8 +178,8 @@ func (l *lookahead) yieldIfParsing() {
 // information, and returns them.
 func (l *lookahead) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
 	l.awaitCatalogWithoutPrimary()
-	f = l.session.resolveFacts(f)
-	l.routingInfo.add(f, l.session)
+	f = l.judge.resolveFacts(f)
+	l.routingInfo.add(f, l.judge, l.nodeCount())
 	return f
 }
 
@@ -167,7 +188,7 @@ func (l *lookahead) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
 func (l *lookahead) peekFacts(sql []byte) *sqlparse.Facts {
 	if len(l.facts) == 0 {
 		l.yieldIfParsing()
-		l.facts = append(l.facts, l.session.parse(sql))
+		l.facts = append(l.facts, l.judge.parse(sql))
 	}
 	return l.facts[0]
 }
@@ -203,9 +224,9 @@ type cachedReach struct {
 // reach returns the Reach of a statement. Parse and Bind need it several times in one exchange, so the
 // last result is cached for as long as the catalog snapshot stays the same.
 func (l *lookahead) reach(f *sqlparse.Facts) routing.Reach {
-	last, c := &l.lastReach, l.session.catalog()
+	last, c := &l.lastReach, l.judge.catalog()
 	if last.facts != f || last.catalog != c {
-		*last = cachedReach{f, c, l.session.reach(f)}
+		*last = cachedReach{f, c, l.judge.reach(f)}
 	}
 	return last.reach
 }
@@ -216,7 +237,7 @@ func (l *lookahead) reachOf(f *sqlparse.Facts) routing.Reach {
 	reach := l.reach(f)
 	for _, name := range f.Executes {
 		if inner := s.Statements.Get(name).Facts(); inner != nil {
-			reach |= s.reach(inner)
+			reach |= l.judge.reach(inner)
 		}
 	}
 	return reach
@@ -237,7 +258,7 @@ func (l *lookahead) scannedFacts() func([]byte) *sqlparse.Facts {
 // opensForbiddenBlock reports whether the batch opens a transaction block in statement pool mode, which
 // does not allow that.
 func (l *lookahead) opensForbiddenBlock() bool {
-	if !l.session.inStatementMode() {
+	if !l.policy.inStatementMode() {
 		return false
 	}
 	for _, f := range l.facts {

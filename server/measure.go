@@ -93,7 +93,11 @@ func (p *positionTracker) countStatement(f *sqlparse.Facts) {
 		p.query.uncounted = append(p.query.uncounted, f)
 		return
 	}
-	p.session.worker.stats.CountStatement(p.session.server.Node(), f)
+	p.user.countStatement(f)
+}
+
+func (s *session) countStatement(f *sqlparse.Facts) {
+	s.worker.stats.CountStatement(s.server.Node(), f)
 }
 
 // countProven counts what was sent behind a proof that has succeeded.

@@ -101,7 +101,7 @@ func (q *ownQueries) queryColumn(statements ...string) ([]string, error) {
 }
 
 // appendTransaction is appendInternal outside a transaction block.
-func (s *session) appendTransaction(b []byte, statements ...string) []byte {
+func (s *backendState) appendTransaction(b []byte, statements ...string) []byte {
 	if s.MayBeSerializable() {
 		statements = append([]string{sql.ReadCommitted}, statements...)
 	}
@@ -111,7 +111,7 @@ func (s *session) appendTransaction(b []byte, statements ...string) []byte {
 // appendInternal appends a batch of pgherd's own statements, which ends with one ReadyForQuery. A
 // simple Query would drop the unnamed statement on the server, so the extended protocol is used if that
 // statement was streamed.
-func (s *session) appendInternal(b []byte, statements ...string) []byte {
+func (s *backendState) appendInternal(b []byte, statements ...string) []byte {
 	if !s.Statements.Unnamed.StreamedOn(s.server) {
 		s.Statements.Unnamed.MarkUnparsed()
 		return wire.AppendQuery(b, strings.Join(statements, ";"))

@@ -206,25 +206,25 @@ func (ex *exchange) needsFreshConn(e *wire.Error) bool {
 
 // batchOverridesRejected reports whether the next batch is a single statement that sets or resets every
 // rejected setting. An example is RESET ROLE after the role was dropped.
-func (l *lookahead) batchOverridesRejected(err error) bool {
+func (ex *exchange) batchOverridesRejected(err error) bool {
 	var refused *rejectedSettingsError
-	typ, size := wire.Peek(l.input.Pending())
-	if !errors.As(err, &refused) || size <= wire.HeaderLen || size > len(l.input.Pending()) || len(l.facts) != 1 {
+	typ, size := wire.Peek(ex.input.Pending())
+	if !errors.As(err, &refused) || size <= wire.HeaderLen || size > len(ex.input.Pending()) || len(ex.ahead.facts) != 1 {
 		return false
 	}
-	body := l.input.Pending()[wire.HeaderLen:size]
+	body := ex.input.Pending()[wire.HeaderLen:size]
 	if typ == wire.Parse {
 		_, body, _ = wire.CString(body)
 	}
 	sql, _, _ := wire.CString(body)
-	f := l.facts[0]
+	f := ex.ahead.facts[0]
 	if f.Kind == sqlparse.Discard && f.Traits.Has(sqlparse.Prepares) { // DISCARD ALL
 		return true
 	}
 	if f.Kind != sqlparse.Set && f.Kind != sqlparse.Reset {
 		return false
 	}
-	d := l.session.details(f, func() []byte { return sql })
+	d := ex.session.details(f, func() []byte { return sql })
 	return d != nil && !slices.ContainsFunc(refused.steps, func(t pool.Step) bool {
 		return !slices.ContainsFunc(d.Settings, func(set sqlparse.Setting) bool {
 			return set.Name == t.Name || (set.ResetAll && t.Name != pool.Role && t.Name != pool.SessionAuthorization)

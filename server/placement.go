@@ -138,7 +138,7 @@ func (ex *exchange) continueLease() error {
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)
 	ex.output.Settle()
-	ex.positions.sendProof(ex.leasing.route)
+	ex.positions.sendProof(ex.leasing.route, ex.session.worker.loop.Now())
 	ex.countRoute()
 	ex.sendDeferredBegin()
 	if inBatch {

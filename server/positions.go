@@ -8,9 +8,9 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
-	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/server/internal/writes"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -23,12 +23,24 @@ import (
 
 // positionTracker sends these statements and records their answers.
 type positionTracker struct {
-	session  *session
-	input    *stream.Input
+	session  *backendState
+	route    *routing.Session
+	user     positionUser
+	topology *cluster.Topology
+	writes   *writes.Tracker
+	changed  interface{ Broadcast() } // changed wakes the reads that wait for a commit's position.
+	input    pendingInput
 	request  *requestWriter
 	pipeline *pipeline.Queue
 
 	query positionQuery
+}
+
+// positionUser is what a positionTracker asks of its session.
+type positionUser interface {
+	positionSparesPoll() bool
+	onReplacedStandby() bool
+	countStatement(f *sqlparse.Facts)
 }
 
 // positionQuery is the state of such a statement. The zero value means that none is under way.

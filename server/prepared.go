@@ -121,7 +121,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 }
 
 // sqlOf returns the SQL of a named or the unnamed statement.
-func (s *session) sqlOf(name []byte) []byte {
+func (s *backendState) sqlOf(name []byte) []byte {
 	if len(name) > 0 {
 		p, _ := s.Statements.Find(name)
 		return statementSQL(p.Statement())
@@ -131,7 +131,7 @@ func (s *session) sqlOf(name []byte) []byte {
 }
 
 // bodyOf returns the part of the Parse message of a named or the unnamed statement that follows the name.
-func (s *session) bodyOf(name []byte) string {
+func (s *backendState) bodyOf(name []byte) string {
 	if len(name) > 0 {
 		p, _ := s.Statements.Find(name)
 		return p.Statement().Body()
@@ -152,4 +152,4 @@ func (s *session) checkPreparedSize(name []byte, size int) *wire.Error {
 // usesClientNames reports whether statements have the client's names on the server connection. In that
 // case the server alone decides what a name refers to, and pgherd does not synchronize names. It still
 // tracks the facts of each statement.
-func (s *session) usesClientNames() bool { return s.InSessionMode() }
+func (s *backendState) usesClientNames() bool { return s.InSessionMode() }

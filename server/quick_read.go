@@ -18,8 +18,8 @@ const (
 
 // isQuickOnIdlePrimary returns routing.Input.Quick for the scanned batch.
 // With a distant primary, the time of a read does not show what it costs there.
-func (l *lookahead) isQuickOnIdlePrimary() bool {
-	return l.session.pollsAlone() && !l.session.cluster.topology.LastPrimarySample().Distant && l.isQuick()
+func (ex *exchange) isQuickOnIdlePrimary() bool {
+	return ex.session.pollsAlone() && !ex.session.cluster.topology.LastPrimarySample().Distant && ex.isQuick()
 }
 
 // pollsAlone reports whether a read needs a poll of its own, while the primary is nearly idle.
@@ -32,9 +32,9 @@ func (s *session) pollsAlone() bool {
 
 // isQuick reports whether the client has sent only one statement, whose recent executions took about as
 // long as a poll of the primary and the way to the standby.
-func (l *lookahead) isQuick() bool {
-	s, f := l.session, l.routingInfo.soleStatement()
-	if size := l.batch.size; f == nil || (size > 0 && len(l.input.Pending()) > size) {
+func (ex *exchange) isQuick() bool {
+	s, f := ex.session, ex.ahead.routingInfo.soleStatement()
+	if size := ex.ahead.batch.size; f == nil || (size > 0 && len(ex.input.Pending()) > size) {
 		return false
 	}
 	took, known := s.worker.recentTimes.Mean(s.group, f.Normalized())

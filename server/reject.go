@@ -29,15 +29,24 @@ func (r *requestWriter) rejectQuery(e *wire.Error, before *state.Unnamed) {
 
 // refuseQuery fails a Query without running any of its statements. If the Query starts with BEGIN, it leaves
 // a failed transaction block, so that the client's next statements are not committed one by one.
-func (r *requestWriter) refuseQuery(f *sqlparse.Facts, e *wire.Error) {
+func (ex *exchange) refuseQuery(f *sqlparse.Facts, e *wire.Error) {
+	var begin *sqlparse.Facts
+	if ex.session.opensBlock(f) {
+		begin = ex.session.worker.parser.Parse([]byte("BEGIN"))
+	}
+	ex.request.refuseQuery(e, begin)
+}
+
+// refuseQuery encodes such a refusal. begin holds the facts of BEGIN if a failed block must remain, and is otherwise nil.
+func (r *requestWriter) refuseQuery(e *wire.Error, begin *sqlparse.Facts) {
 	before := r.saveUnnamed()
 	r.session.Statements.Unnamed.ClearSQL()
-	if !r.session.opensBlock(f) {
+	if begin == nil {
 		r.rejectQuery(e, before)
 		return
 	}
 	r.buf = wire.AppendQuery(r.buf, rejectionInBlockSQL)
-	r.pipeline.Open().AddStatement(r.session.worker.parser.Parse([]byte("BEGIN")), nil)
+	r.pipeline.Open().AddStatement(begin, nil)
 	r.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, ReplacementErr: e,
 		UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	r.pipeline.FinishBatch()

@@ -11,8 +11,9 @@ import (
 // requestWriter collects the bytes for the session's server connection, and queues the replies that they will get.
 // It never waits.
 type requestWriter struct {
-	session  *session
+	session  *backendState
 	pipeline *pipeline.Queue
+	limits   interface{ maxPreparedStatements() int }
 
 	buf  []byte
 	sent int // sent is how many bytes of buf have been written. The buffer is emptied when all have.
@@ -116,8 +117,7 @@ func (r *requestWriter) sendBlockPrefix(sql string) {
 // registerStatement records a statement that the server is about to parse; see pool.Statements.Add. To
 // make room, it closes the least recently used statement or one that is no longer in use.
 func (r *requestWriter) registerStatement(name, statementID string, parsed uint64) {
-	evicted, evictedID := r.session.server.Statements.Add(name, statementID, parsed,
-		r.session.config().Pool.MaxPreparedStatements)
+	evicted, evictedID := r.session.server.Statements.Add(name, statementID, parsed, r.limits.maxPreparedStatements())
 	if evicted != "" {
 		r.closeStatement(evicted, evictedID)
 	}

@@ -14,7 +14,7 @@ import (
 // pool.Residue.NeedsReset decides that. The reset also runs for the same session if that session may have changed
 // the same state on another connection in the meantime.
 
-func (s *session) owner() pool.Owner {
+func (s *backendState) owner() pool.Owner {
 	return pool.Owner{Session: s.id, Changes: s.OnServer.Changes()}
 }
 
@@ -35,7 +35,7 @@ func (i *isolator) noteResidue(f *sqlparse.Facts, reach routing.Reach, version u
 }
 
 // noteCode records that the session may leave unknown state in its backend.
-func (s *session) noteCode() {
+func (s *backendState) noteCode() {
 	s.OnServer.CountChange()
 	s.server.Residue.RecordCode(s.owner())
 }

@@ -52,7 +52,7 @@ func (r *routingInfo) lostProof(c *routing.Catalog) bool {
 	return c.Pending() && (r.several || c.For(r.first).Pending())
 }
 
-func (r *routingInfo) add(f *sqlparse.Facts, s *session) {
+func (r *routingInfo) add(f *sqlparse.Facts, judge statementJudge, nodes int) {
 	if f == nil {
 		return
 	}
@@ -68,14 +68,14 @@ func (r *routingInfo) add(f *sqlparse.Facts, s *session) {
 	if f.Traits.Has(sqlparse.Begins) {
 		r.block, r.leavesBlockOpen = routing.BlockReads, !f.Traits.Has(sqlparse.Ends)
 	}
-	if r.provenBy == nil && !r.writes && s.cluster.nodeCount() > 1 && dependsOnCatalog(f) {
-		if c := s.catalog(); !c.For(f).Pending() {
+	if r.provenBy == nil && !r.writes && nodes > 1 && dependsOnCatalog(f) {
+		if c := judge.catalog(); !c.For(f).Pending() {
 			r.provenBy = c
 		}
 	}
-	r.heavy = r.heavy || (!r.writes && s.isHeavy(f))
+	r.heavy = r.heavy || (!r.writes && judge.isHeavy(f))
 	if r.hint.Target == config.TargetAny {
-		r.hint = preferenceFromHint(f.Hint, s.cluster.nodeCount())
+		r.hint = preferenceFromHint(f.Hint, nodes)
 	}
 }
 
@@ -116,13 +116,13 @@ func (l *lookahead) primaryReason() routing.Reason {
 }
 
 // routingInput returns the input of routing.Decide for the scanned batch.
-func (l *lookahead) routingInput(need routing.Need) routing.Input {
-	return l.routingInputAfter(need, l.session.cluster.writes.Newest())
+func (ex *exchange) routingInput(need routing.Need) routing.Input {
+	return ex.routingInputAfter(need, ex.session.cluster.writes.Newest())
 }
 
 // routingInputAfter is like routingInput, for a batch that arrived when the given ticket was the newest.
-func (l *lookahead) routingInputAfter(need routing.Need, arrived writes.Ticket) routing.Input {
-	s := l.session
+func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) routing.Input {
+	s, l := ex.session, &ex.ahead
 	w := s.worker
 	c := w.config()
 	in := routing.Input{Need: need, Hint: l.routingInfo.hint, Block: l.routingInfo.block, Policy: c.Policy,

@@ -52,7 +52,7 @@ func (i *isolator) mustDiscardSequences() bool {
 	switch {
 	case *values == pool.SequenceValues{}:
 	case values.Session == s.id && uint32(s.server.ID) == s.OnServer.LastWriteConn() && !values.Mixed:
-	case !s.server.Pool().KeepsSequences() && s.catalog().CachesSequences():
+	case !s.server.Pool().KeepsSequences() && i.judge.catalog().CachesSequences():
 		values.Mixed = true
 	default:
 		return true
@@ -79,7 +79,7 @@ func (i *isolator) guardSequences(f *sqlparse.Facts, simple bool) bool {
 	if !s.server.Sequences.Mixed || e.DiscardsSequences() {
 		return true
 	}
-	c := s.catalog()
+	c := i.judge.catalog()
 	switch {
 	case f.Traits.Has(sqlparse.Sequences):
 		s.server.Pool().KeepSequences()

@@ -25,7 +25,6 @@ import (
 // session is the state of one client. Only its worker's event loop may access it. Each part of the
 // state has its own type with its own methods.
 type session struct {
-	id       uint64 // id is unique among all sessions since startup.
 	worker   *worker
 	cluster  *pgCluster
 	conn     *reactor.Conn
@@ -33,7 +32,7 @@ type session struct {
 	exchange *exchange           // exchange is nil while the session is idle.
 
 	client
-	state.Session
+	backendState
 	inbox notify.Inbox
 
 	// These fields decide where statements may run: what the session has seen, and what its settings
@@ -41,10 +40,6 @@ type session struct {
 	route          routing.Session
 	dbCatalog      *catalog.Entry    // dbCatalog is nil until it is first needed.
 	cachedEncoding *charset.Encoding // cachedEncoding is the SQL encoding as of the last statement that was read.
-
-	// These fields describe the leased server connection.
-	server     *pool.Conn // server is nil if the session has no lease.
-	leasedNode chosenNode // leasedNode describes the connection's node at the time of routing.
 
 	// group is the client group of the session's account, of the console, or of the clients that are
 	// logging in. It is never nil.
@@ -66,6 +61,15 @@ type session struct {
 	terminateErr *wire.Error
 }
 
+// backendState is what a backend would keep for a session, and the server connection that stands in for that backend.
+// It refers to no worker, cluster or client socket.
+type backendState struct {
+	state.Session
+	id         uint64     // id is unique among all sessions since startup.
+	server     *pool.Conn // server is nil if the session has no lease.
+	leasedNode chosenNode // leasedNode describes the connection's node at the time of routing.
+}
+
 // client identifies the client of a session and records how far its login has got.
 type client struct {
 	profile *Profile // profile is nil for a console client.
@@ -81,8 +85,9 @@ type client struct {
 }
 
 func newSession(w *worker, c *pgCluster, conn *reactor.Conn) *session {
-	s := &session{worker: w, cluster: c, conn: conn, id: w.admission.lastSessionID.Add(1), clock: sessionTimes{connected: w.now()},
-		Session: state.New(), route: routing.NewSession(config.ConsistencySession)} // updateRouting sets the consistency at login.
+	s := &session{worker: w, cluster: c, conn: conn, clock: sessionTimes{connected: w.now()},
+		backendState: backendState{Session: state.New(), id: w.admission.lastSessionID.Add(1)},
+		route:        routing.NewSession(config.ConsistencySession)} // updateRouting sets the consistency at login.
 	s.route.Roll = rand.Uint32()
 	s.handler = s.run
 	s.joinGroup(w.stats.GroupOf(stats.Account{}))

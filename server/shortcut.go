@@ -55,9 +55,9 @@ func (ex *exchange) shortcutFor(c shortcutRequest) (shortcut, time.Duration) {
 		return answerClose, 0
 	case c.stage == onBatchScanned && ex.ahead.isBlockWithoutServer():
 		return answerBlock, 0
-	case c.stage == onBatchScanned && ex.ahead.deallocatedName() != "":
+	case c.stage == onBatchScanned && ex.deallocatedName() != "":
 		return answerDeallocate, 0
-	case c.stage == onPoolEmpty && ex.ahead.isKnownParse():
+	case c.stage == onPoolEmpty && ex.isKnownParse():
 		return answerParse, 0
 	case c.stage == onEncoding && c.typ == wire.Parse:
 		if age := ex.maxUnnamedAge(c.body, c.facts); age > 0 {
@@ -87,17 +87,17 @@ func (l *lookahead) isBlockWithoutServer() bool {
 // deallocatedName returns the name of the session's statement that the batch deallocates, if the batch
 // is a Query that does nothing else. PDO and DBD::Pg send such a Query after each use of a statement,
 // and it would otherwise have to run on the primary.
-func (l *lookahead) deallocatedName() string {
-	s, f := l.session, l.batch.soleStatement
-	if l.batch.progress != progressExecuted || f.Kind != sqlparse.Deallocate || f.Traits.Has(sqlparse.MultiStatement) ||
+func (ex *exchange) deallocatedName() string {
+	s, f := ex.session, ex.ahead.batch.soleStatement
+	if ex.ahead.batch.progress != progressExecuted || f.Kind != sqlparse.Deallocate || f.Traits.Has(sqlparse.MultiStatement) ||
 		s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
 		return ""
 	}
-	typ, size := wire.Peek(l.input.Pending())
+	typ, size := wire.Peek(ex.input.Pending())
 	if typ != wire.Query {
 		return ""
 	}
-	sql, _, _ := wire.CString(l.input.Pending()[wire.HeaderLen:size])
+	sql, _, _ := wire.CString(ex.input.Pending()[wire.HeaderLen:size])
 	d := s.details(f, func() []byte { return sql })
 	if d == nil || len(d.PrepareCommands) != 1 { // DEALLOCATE ALL
 		return ""
@@ -111,8 +111,8 @@ func (l *lookahead) deallocatedName() string {
 // isKnownParse reports whether the batch only prepares a statement that a server has accepted
 // before. A single-threaded program such as pgbench waits for that answer while its other
 // connections hold all server connections, so queueing would be a deadlock.
-func (l *lookahead) isKnownParse() bool {
-	s := l.session
+func (ex *exchange) isKnownParse() bool {
+	s, l := ex.session, &ex.ahead
 	name, body, ok := l.standaloneParse()
 	if !ok || len(l.facts) != 1 || s.usesClientNames() || s.Tx.Status() == wire.TxFailed {
 		return false

@@ -44,7 +44,7 @@ func (ex *exchange) answerClose(body []byte) {
 }
 
 func (ex *exchange) answerDeallocate() {
-	name := ex.ahead.deallocatedName()
+	name := ex.deallocatedName()
 	ex.session.Statements.DropUnnamed()
 	ex.session.Statements.Remove(name)
 	ex.output.AddCommandComplete("DEALLOCATE")

@@ -46,12 +46,12 @@ func (ex *exchange) mayCarryProof() bool {
 }
 
 // sendProof sends the proof that a route asks for, if any, ahead of the batch and of its deferred BEGIN.
-func (p *positionTracker) sendProof(route routing.Route) {
+func (p *positionTracker) sendProof(route routing.Route, now time.Time) {
 	if route.MustReplay == 0 {
 		return
 	}
 	p.request.buf = wire.AppendFrame(p.appendProof(p.request.buf, route), wire.Sync, "")
-	p.query = positionQuery{on: p.session.server, proves: route.MustReplay, sent: p.session.worker.loop.Now()}
+	p.query = positionQuery{on: p.session.server, proves: route.MustReplay, sent: now}
 	p.expectAnswer()
 }
 
@@ -69,7 +69,7 @@ func (p *positionTracker) recordProof(mustReplay cluster.LSN, answer positionRow
 	s := p.session
 	token := cluster.Token{Epoch: s.leasedNode.epoch, LSN: mustReplay}
 	proof := cluster.ReplayProof{Replayed: answer.lsn, Receiver: answer.receiver}
-	return !s.onReplacedStandby() && s.cluster.topology.Position(s.server.Node()).RecordProof(token, proof)
+	return !p.user.onReplacedStandby() && p.topology.Position(s.server.Node()).RecordProof(token, proof)
 }
 
 var errUnproven = errors.New("the standby has not replayed what the session must see")

@@ -201,9 +201,11 @@ func (ex *exchange) restoreChannels() {
 	s.OnServer.MarkUnknown(sqlparse.StateChannels)
 }
 
-// dependsOnChannels reports whether a statement may read or remove the channels of the server
-// connection.
-func (s *session) dependsOnChannels(f *sqlparse.Facts) bool {
+// usesSubscriptions reports whether the session listens on channels, and a statement may read or remove them.
+func (s *session) usesSubscriptions(f *sqlparse.Facts) bool {
+	if !s.inbox.Subscribed() {
+		return false
+	}
 	switch f.Kind {
 	case sqlparse.Unlisten, sqlparse.Discard, sqlparse.Unknown:
 		return true

@@ -132,7 +132,7 @@ func (ex *exchange) continueMovableBlock(need routing.Need) error {
 	ex.markInputFresh()
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)
-	ex.positions.sendProof(route)
+	ex.positions.sendProof(route, ex.session.worker.loop.Now())
 	return nil
 }
 
