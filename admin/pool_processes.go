@@ -19,18 +19,12 @@ func poolProcesses(d Deps) view {
 		return rows, err
 	}
 	return withColumns(v, fetch, []column[linkRow]{
-		{"pool_pid", typeInt8, "ID of the client's session, not of a process.",
-			func(l *linkRow) any { return l.client.ID }},
-		{"start_time", typeTime, "When the client connected.", func(l *linkRow) any { return l.client.Connected }},
-		{"client_connection_count", typeInt8, "Always 1.", always[linkRow](1)},
+		poolPIDColumn, startTimeColumn, connectionCountColumn,
 		{"database", typeText, "Name of the database.", func(l *linkRow) any { return l.client.Database }},
 		{"username", typeText, "Name of the user.", func(l *linkRow) any { return l.client.User }},
-		{"backend_connection_time", typeTime, "When the server connection was opened.",
-			func(l *linkRow) any { return l.server.Connected }},
-		{"pool_counter", typeInt8, "How often the server connection was assigned to a client.",
-			func(l *linkRow) any { return l.server.Leases }},
-		{"status", typeText, "State of the client, in Pgpool-II's words.",
-			func(l *linkRow) any { return processStatus(l.client) }},
+		backendTimeColumn,
+		poolCounterColumn,
+		processStatusColumn,
 	})
 }
 
@@ -39,6 +33,22 @@ type linkRow struct {
 	client report.Client
 	server report.Server
 }
+
+// These columns are in both pool_processes and pool_pools.
+var (
+	poolPIDColumn = column[linkRow]{"pool_pid", typeInt8, "ID of the client's session, not of a process.",
+		func(l *linkRow) any { return l.client.ID }}
+	startTimeColumn = column[linkRow]{"start_time", typeTime, "When the client connected.",
+		func(l *linkRow) any { return l.client.Connected }}
+	connectionCountColumn = column[linkRow]{"client_connection_count", typeInt8, "Always 1.", always[linkRow](1)}
+
+	backendTimeColumn = column[linkRow]{"backend_connection_time", typeTime, "When the server connection was opened.",
+		func(l *linkRow) any { return l.server.Connected }}
+	poolCounterColumn = column[linkRow]{"pool_counter", typeInt8, "How often the server connection was assigned to a client.",
+		func(l *linkRow) any { return l.server.Leases }}
+	processStatusColumn = column[linkRow]{"status", typeText, "State of the client, in Pgpool-II's words.",
+		func(l *linkRow) any { return processStatus(l.client) }}
+)
 
 // poolPools has the 21 columns of Pgpool-II 4.7, with one row for each server connection. The column
 // statement is always empty.
@@ -53,29 +63,23 @@ func poolPools(d Deps) view {
 		return rows, err
 	}
 	return withColumns(v, fetch, []column[linkRow]{
-		{"pool_pid", typeInt8, "ID of the client's session, not of a process.",
-			func(l *linkRow) any { return l.client.ID }},
-		{"start_time", typeTime, "When the client connected.", func(l *linkRow) any { return l.client.Connected }},
-		{"client_connection_count", typeInt8, "Always 1.", always[linkRow](1)},
+		poolPIDColumn, startTimeColumn, connectionCountColumn,
 		{"pool_id", typeInt4, "Always 0.", always[linkRow](0)},
 		{"backend_id", typeInt4, "Number of the node.", func(l *linkRow) any { return l.server.Node }},
 		{"database", typeText, "Name of the database.", func(l *linkRow) any { return l.server.Database }},
 		{"username", typeText, "Name of the user.", func(l *linkRow) any { return l.server.User }},
-		{"backend_connection_time", typeTime, "When the server connection was opened.",
-			func(l *linkRow) any { return l.server.Connected }},
+		backendTimeColumn,
 		{"client_connection_time", typeTime, "Same as `start_time`.",
 			func(l *linkRow) any { return l.client.Connected }},
 		{"client_disconnection_time", typeTime, "Always null.", always[linkRow](nil)},
 		{"client_idle_duration", typeInt8, "Always 0.", always[linkRow](0)},
 		{"majorversion", typeInt4, "Always 3.", always[linkRow](3)},
 		{"minorversion", typeInt4, "Always 0.", always[linkRow](0)},
-		{"pool_counter", typeInt8, "How often the server connection was assigned to a client.",
-			func(l *linkRow) any { return l.server.Leases }},
+		poolCounterColumn,
 		{"pool_backendpid", typeInt8, "Process ID of the backend.", func(l *linkRow) any { return l.server.PID }},
 		{"pool_connected", typeInt4, "1 if a client holds the connection.",
 			func(l *linkRow) any { return bit(l.server.Client != 0) }},
-		{"status", typeText, "State of the client, in Pgpool-II's words.",
-			func(l *linkRow) any { return processStatus(l.client) }},
+		processStatusColumn,
 		{"load_balance_node", typeInt4, "Always 0.", always[linkRow](0)},
 		{"client_host", typeText, "Address of the client.", func(l *linkRow) any { return l.client.Host }},
 		{"client_port", typeText, "Port of the client.", func(l *linkRow) any { return formatPort(l.client.Port) }},
