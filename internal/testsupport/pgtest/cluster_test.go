@@ -76,7 +76,7 @@ func TestLeakedProcessOutlivesServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = leaked.Wait() }) // The end of the test kills it.
-	killAll(leaked.Dir, serverProcessesIn)
+	killAll(leaked.Dir, c.serverGroupsIn)
 	if left := c.Processes(0); !slices.Equal(left, []int{leaked.Process.Pid}) {
 		t.Errorf("processes %v are left, want only %d", left, leaked.Process.Pid)
 	}

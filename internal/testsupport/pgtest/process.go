@@ -133,16 +133,17 @@ func processesIn(dir string) []int {
 	return pids
 }
 
-// serverProcessesIn lists PostgreSQL's processes in dir, each also as a process group (a negative number). The groups
+// serverGroupsIn lists PostgreSQL's processes in dir, each also as a process group (a negative number). The groups
 // hold the commands that PostgreSQL has started, such as archive_command.
-func serverProcessesIn(dir string) []int {
-	var pids []int
-	for _, pid := range processesIn(dir) {
-		if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil && string(name) == "postgres\n" {
-			pids = append(pids, pid, -pid)
-		}
+func (c *TestCluster) serverGroupsIn(dir string) (targets []int) {
+	pids, err := c.system.localHost.ServerProcesses(dir)
+	if err != nil {
+		c.t.Errorf("could not list the server processes in %s: %v", dir, err)
 	}
-	return pids
+	for _, pid := range pids {
+		targets = append(targets, pid, -pid)
+	}
+	return targets
 }
 
 // assertNoneLeft kills the processes that are still running in dir, and reports each as a test failure.

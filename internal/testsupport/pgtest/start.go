@@ -237,7 +237,7 @@ func countStreaming(ctx context.Context, q querier) int {
 // tearDown stops the nodes and removes their files.
 func (c *TestCluster) tearDown() {
 	for id, i := range c.instances {
-		killAll(c.nodes[id].DataDirectory, serverProcessesIn)
+		killAll(c.nodes[id].DataDirectory, c.serverGroupsIn)
 		if c.t.Failed() {
 			c.t.Logf("the server log of node %d ends with\n%s", id, i.LogTail(25))
 		}
