@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -111,8 +110,8 @@ func (c *cable) set(state string) {
 func (c *cable) routeNode(config *decide.Config, id cluster.NodeID) {
 	c.t.Helper()
 	n := &config.Nodes[id]
-	l := c.listen(n.Address())
-	n.Access, n.Host, n.Port = cluster.AccessNone, c.address, l.Addr().(*net.TCPAddr).Port
+	port := pgtest.Relay{Listener: c.listen(), Dial: pgtest.DialTCP(n.Address())}.Start(c.t)
+	n.Access, n.Host, n.Port = cluster.AccessNone, c.address, port
 	ctx := context.Background()
 	for _, standby := range config.Nodes {
 		if standby.ID == id {
@@ -129,8 +128,8 @@ func (c *cable) routeNode(config *decide.Config, id cluster.NodeID) {
 	}
 }
 
-// listen accepts connections in the namespace and forwards them to the given address.
-func (c *cable) listen(to string) net.Listener {
+// listen opens a port in the namespace.
+func (c *cable) listen() net.Listener {
 	c.t.Helper()
 	var l net.Listener
 	var err error
@@ -145,22 +144,6 @@ func (c *cable) listen(to string) net.Listener {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	var group sync.WaitGroup
-	ctx, stop := context.WithCancel(context.Background())
-	group.Go(func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			group.Go(func() { relay(ctx, conn, to) })
-		}
-	})
-	c.t.Cleanup(func() {
-		stop()
-		_ = l.Close()
-		group.Wait()
-	})
 	return l
 }
 
@@ -171,26 +154,4 @@ func enterNamespace(space string) error {
 	}
 	defer f.Close()
 	return unix.Setns(int(f.Fd()), unix.CLONE_NEWNET)
-}
-
-// relay passes bytes both ways until one side ends, or ctx does.
-func relay(ctx context.Context, conn net.Conn, to string) {
-	defer conn.Close()
-	server, err := net.Dial("tcp", to)
-	if err != nil {
-		return
-	}
-	defer server.Close()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	var group sync.WaitGroup
-	for _, pair := range [][2]net.Conn{{conn, server}, {server, conn}} {
-		group.Go(func() {
-			defer stop()
-			_, _ = io.Copy(pair[0], pair[1]) // It only matters that the copy has ended.
-		})
-	}
-	<-ctx.Done()
-	_, _ = conn.Close(), server.Close()
-	group.Wait()
 }

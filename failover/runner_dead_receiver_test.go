@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 	"testing"
 	"time"
 
@@ -14,27 +13,10 @@ import (
 
 // relayWithoutEnd forwards connections to an address, but does not tell the clients that the server has closed them.
 func relayWithoutEnd(t *testing.T, to string) (port int) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var group sync.WaitGroup
-	t.Cleanup(func() { _ = l.Close(); group.Wait() })
-	group.Go(func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			defer client.Close()
-			if server, err := net.Dial("tcp", to); err == nil {
-				defer server.Close()
-				group.Go(func() { _, _ = io.Copy(server, client) })
-				group.Go(func() { _, _ = io.Copy(client, server) })
-			}
-		}
-	})
-	return l.Addr().(*net.TCPAddr).Port
+	return pgtest.Relay{Dial: pgtest.DialTCP(to), ToClient: func(client, server net.Conn) {
+		_, _ = io.Copy(client, server)
+		<-t.Context().Done()
+	}}.Start(t)
 }
 
 // TestDeadReceiverIsEnded checks that only a WAL receiver that has outlived the primary's run is terminated.

@@ -2,13 +2,11 @@ package server
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -105,29 +103,5 @@ state_dir: %s/NAME
 
 // encryptTo returns an address whose connections go on to target with TLS, which a rawClient does not speak.
 func encryptTo(t *testing.T, target string) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var relays sync.WaitGroup
-	relay := func(to, from net.Conn) {
-		defer to.Close()
-		_, _ = io.Copy(to, from) // The client notices any failure.
-	}
-	relays.Go(func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			member, err := pgtest.DialTLS(target)
-			if err != nil {
-				t.Error(err, client.Close())
-				return
-			}
-			relays.Go(func() { relay(member, client) })
-			relays.Go(func() { relay(client, member) })
-		}
-	})
-	t.Cleanup(func() {
-		l.Close()
-		relays.Wait()
-	})
-	return l.Addr().String()
+	return fmt.Sprint("127.0.0.1:", pgtest.Relay{Dial: func() (net.Conn, error) { return pgtest.DialTLS(target) }}.Start(t))
 }

@@ -2,13 +2,9 @@ package server
 
 import (
 	"crypto/tls"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -122,41 +118,8 @@ func directTLSProxy(t *testing.T, a *pgtest.Authority, n cluster.Node, protocols
 	if err != nil {
 		t.Fatal(err)
 	}
-	behind := n.Address()
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			wg.Go(func() { relayConn(t, conn, behind) })
-		}
-	})
-	t.Cleanup(func() { l.Close(); wg.Wait() })
-	host, port, _ := net.SplitHostPort(l.Addr().String())
-	n.Host = host
-	n.Port, _ = strconv.Atoi(port)
+	n.Host, n.Port = "127.0.0.1", pgtest.Relay{Listener: l, Dial: pgtest.DialTCP(n.Address())}.Start(t)
 	return n
-}
-
-// relayConn copies bytes in both directions until either side closes.
-func relayConn(t *testing.T, conn net.Conn, address string) {
-	defer conn.Close()
-	node, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Error(err)
-		return
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_, _ = io.Copy(conn, node)
-		conn.Close()
-	}()
-	_, _ = io.Copy(node, conn)
-	node.Close()
-	<-done
 }
 
 // TestRevokedNodes checks that a node with a revoked certificate is refused once the revocation list is

@@ -46,47 +46,15 @@ func (d *fakeDNS) LookupNetIP(_ context.Context, _, name string) (all []netip.Ad
 	return all, nil
 }
 
-// acceptAt calls handle for each connection to 127.0.0.host, until the test ends.
-func acceptAt(t *testing.T, host byte, port int, handle func(net.Conn)) {
+// listenAt opens a port of 127.0.0.host.
+func listenAt(t *testing.T, host byte, port int) net.Listener {
 	t.Helper()
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.%d:%d", host, port))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var group sync.WaitGroup
-	ctx, stop := context.WithCancel(context.Background())
-	t.Cleanup(func() {
-		_ = l.Close()
-		stop()
-		group.Wait()
-	})
-	group.Go(func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			group.Go(func() {
-				defer conn.Close()
-				defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-				handle(conn)
-			})
-		}
-	})
+	return pgtest.Listen(t, fmt.Sprintf("127.0.0.%d:%d", host, port))
 }
 
 // exposeNode makes a node reachable at 127.0.0.host, because nodes from DNS all have the same port.
 func exposeNode(t *testing.T, n cluster.Node, host byte, port int) {
-	acceptAt(t, host, port, func(client net.Conn) {
-		node, err := net.Dial("tcp", n.Address())
-		if err != nil {
-			return
-		}
-		var up sync.WaitGroup
-		defer up.Wait()
-		up.Go(func() {
-			_, _ = io.Copy(node, client)
-			_ = node.Close()
-		})
-		_, _ = io.Copy(client, node)
-		_ = client.Close()
-	})
+	pgtest.Relay{Listener: listenAt(t, host, port), Dial: pgtest.DialTCP(n.Address())}.Start(t)
 }
 
 // serveText starts a pgherd whose configuration is text, followed by the keys that let bench log in.
@@ -200,7 +168,7 @@ func TestPeersForwardCancels(t *testing.T) {
 	t.Parallel()
 	c, dns, port := pgtest.Cluster(t, 0), &fakeDNS{}, pgtest.FreePort(t)
 	var received atomic.Int64
-	acceptAt(t, 3, port, func(conn net.Conn) {
+	pgtest.Serve(t, listenAt(t, 3, port), func(conn net.Conn) {
 		if _, err := conn.Read(make([]byte, 100)); err == nil {
 			received.Add(1)
 		}

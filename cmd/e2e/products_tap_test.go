@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -28,34 +29,21 @@ type tap struct {
 }
 
 func startTap(t *testing.T, dial func() (net.Conn, error)) *tap {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &tap{port: listener.Addr().(*net.TCPAddr).Port, writes: make(chan chan struct{})}
-	var relays sync.WaitGroup
-	relays.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
+	p := &tap{writes: make(chan chan struct{})}
+	p.port = pgtest.Relay{
+		Dial: func() (net.Conn, error) {
 			server, err := dial()
 			if err != nil {
-				t.Error(err, client.Close())
-				return
+				t.Error(err)
 			}
-			relays.Go(func() { relayMessages(client, server, p.onReply) })
-			relays.Go(func() {
-				relayStartup(server, client)
-				relayMessages(server, client, p.onRequest)
-			})
-		}
-	})
-	t.Cleanup(func() {
-		listener.Close()
-		relays.Wait()
-	})
+			return server, err
+		},
+		ToServer: func(server, client net.Conn) {
+			relayStartup(server, client)
+			relayMessages(server, client, p.onRequest)
+		},
+		ToClient: func(client, server net.Conn) { relayMessages(client, server, p.onReply) },
+	}.Start(t)
 	return p
 }
 
@@ -75,7 +63,6 @@ func relayStartup(server, client net.Conn) {
 
 // relayMessages passes on together the messages that have arrived together, until either side fails.
 func relayMessages(to, from net.Conn, inspect func(typ byte, body []byte)) {
-	defer to.Close()
 	in, out := bufio.NewReaderSize(from, 1<<16), bufio.NewWriterSize(to, 1<<16)
 	for {
 		head, err := in.Peek(wire.HeaderLen)

@@ -2,12 +2,10 @@ package e2e
 
 import (
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -19,37 +17,15 @@ import (
 
 // balancer passes connections to its first node, and to both in turn once spread is set.
 func balancer(t *testing.T, nodes [2]cluster.Node, spread *atomic.Bool) (port int) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var group sync.WaitGroup
-	group.Go(func() {
-		for next := 1; ; next++ {
-			client, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			to := nodes[0]
-			if spread.Load() {
-				to = nodes[next%2]
-			}
-			network, address := to.DialAddress()
-			server, err := net.Dial(network, address)
-			if err != nil {
-				client.Close()
-				continue
-			}
-			for _, way := range [][2]net.Conn{{client, server}, {server, client}} {
-				group.Go(func() {
-					_, _ = io.Copy(way[0], way[1]) // Either end closes both.
-					way[0].Close()
-				})
-			}
+	var connections atomic.Int32
+	return pgtest.Relay{Dial: func() (net.Conn, error) {
+		to := nodes[connections.Add(1)%2]
+		if !spread.Load() {
+			to = nodes[0]
 		}
-	})
-	t.Cleanup(func() { ln.Close(); group.Wait() })
-	return ln.Addr().(*net.TCPAddr).Port
+		network, address := to.DialAddress()
+		return net.Dial(network, address)
+	}}.Start(t)
 }
 
 // TestAddressOfTwoStandbys checks that a session reads its own writes when a node's address leads to

@@ -5,7 +5,6 @@ package importer
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -190,22 +189,7 @@ func (s *setup) forward(dir, port string, node cluster.Node) {
 	if err != nil || os.Chmod(path, 0o777) != nil {
 		s.Fatal(err)
 	}
-	s.Cleanup(func() { listener.Close() })
-	relay := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // An error ends the connection.
-		to.Close()
-	}
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			server, err := net.Dial("tcp", node.Address())
-			if err != nil {
-				client.Close()
-				continue
-			}
-			go relay(client, server)
-			go relay(server, client)
-		}
-	}()
+	pgtest.Relay{Listener: listener, Dial: pgtest.DialTCP(node.Address())}.Start(s)
 }
 
 // rewriteParameters returns the section [pgbouncer] with local addresses and files. An HBA file of the
