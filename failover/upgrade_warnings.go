@@ -6,25 +6,18 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
 // This file names what will prevent the rebuild of the standbys after a major upgrade.
 
-// droppedIn has the major version that has dropped each parameter. START UPGRADE needs it, because the new server
-// cannot be asked yet.
-var droppedIn = map[string]int{
-	"operator_precedence_warning": 14, "vacuum_cleanup_index_scale_factor": 14, "stats_temp_directory": 15,
-	"force_parallel_mode": 16, "promote_trigger_file": 16, "vacuum_defer_cleanup_age": 16,
-	"db_user_namespace": 17, "old_snapshot_threshold": 17, "trace_recovery_messages": 17,
-}
-
-// rebuildWarnings returns the warnings for START UPGRADE.
+// rebuildWarnings returns the warnings for START UPGRADE, when the new server cannot be asked yet.
 func rebuildWarnings(snap *cluster.Snapshot, nodes []report.NodeSettings) (warnings []string) {
 	var restoring []cluster.NodeID
 	for _, n := range nodes {
 		for _, p := range n.Parameters {
-			if major, dropped := droppedIn[p.Name]; dropped && p.Source == report.SourceFile {
+			if major := pgversion.RefusedSince(p.Name, p.Value); major != 0 && p.Source == report.SourceFile {
 				warnings = append(warnings, fmt.Sprintf("node %d sets %s, with which PostgreSQL %d and later do not start", n.Node, p.Name, major))
 			}
 		}

@@ -34,6 +34,7 @@ contents:
   - {src: sql/extension/*, dst: /usr/share/postgresql/17/extension, packager: deb}
   - {src: sql/extension/*, dst: /usr/share/postgresql/18/extension, packager: deb}
   - {src: sql/extension/*, dst: /usr/share/postgresql/19/extension, packager: deb}
+  - {src: sql/extension/*, dst: /usr/share/postgresql/20/extension, packager: deb}
   - {src: sql/extension/*, dst: /usr/pgsql-13/share/extension, packager: rpm}
   - {src: sql/extension/*, dst: /usr/pgsql-14/share/extension, packager: rpm}
   - {src: sql/extension/*, dst: /usr/pgsql-15/share/extension, packager: rpm}
@@ -41,4 +42,5 @@ contents:
   - {src: sql/extension/*, dst: /usr/pgsql-17/share/extension, packager: rpm}
   - {src: sql/extension/*, dst: /usr/pgsql-18/share/extension, packager: rpm}
   - {src: sql/extension/*, dst: /usr/pgsql-19/share/extension, packager: rpm}
+  - {src: sql/extension/*, dst: /usr/pgsql-20/share/extension, packager: rpm}
   - {src: sql/extension/*, dst: /usr/share/pgsql/extension, packager: rpm}

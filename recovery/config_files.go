@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/host"
@@ -31,10 +32,14 @@ var excludedFiles = regexp.MustCompile(`^(PG_VERSION|backup_label.*|backup_manif
 // and certificates, and the files that primary_conninfo names.
 var (
 	includePattern   = pathParameterPattern(`include|include_if_exists|include_dir`)
-	authFilePattern  = pathParameterPattern(`hba_file|ident_file`)
+	authFilePattern  = pathParameterPattern(`hba_file|ident_file|hosts_file`)
+	hostsFilePattern = pathParameterPattern(`hosts_file`)
 	serverKeyPattern = pathParameterPattern(`ssl_(?:cert|key|ca|crl|dh_params)_file|ssl_crl_dir|krb_server_keyfile`)
 	clientKeyPattern = regexp.MustCompile(`\b(?:sslcert|sslkey|sslrootcert|sslcrl|passfile)\s*=\s*'*()([^'\s]+)`)
 )
+
+// hostsFieldPattern matches the fields of a line of pg_hosts.conf after the host name, which name certificates and keys.
+var hostsFieldPattern = regexp.MustCompile(`[ \t](?:"([^"\n]+)"|([^"\s]+))`)
 
 func pathParameterPattern(parameters string) *regexp.Regexp {
 	return regexp.MustCompile(`(?mi)^\s*(?:` + parameters + `)(?:\s*=\s*|\s+)(?:'([^'\n]+)'|([^'\s#]+))`)
@@ -82,9 +87,30 @@ func (f configFiles) referencedPaths(dataDirectory string, outside []byte) (path
 			texts = append(texts, text)
 		}
 	}
+	hostsFiles := []string{"pg_hosts.conf"}
 	for _, text := range texts {
+		hostsFiles = append(hostsFiles, pathsInDataDir(dataDirectory, "", hostsFilePattern, text)...)
 		for _, pattern := range []*regexp.Regexp{authFilePattern, serverKeyPattern, clientKeyPattern} {
 			paths = append(paths, pathsInDataDir(dataDirectory, "", pattern, text)...)
+		}
+	}
+	return append(paths, f.hostKeyPaths(dataDirectory, hostsFiles)...)
+}
+
+// hostKeyPaths returns the paths in the data directory that the given hosts files name, directly or in the files
+// that they include.
+func (f configFiles) hostKeyPaths(dataDirectory string, hostsFiles []string) (paths []string) {
+	for i := 0; i < len(hostsFiles); i++ {
+		text := []byte(strings.Join(host.ActiveLines(f[hostsFiles[i]]), "\n"))
+		paths = append(paths, pathsInDataDir(dataDirectory, "", hostsFieldPattern, text)...)
+		unquoted := bytes.ReplaceAll(text, []byte(`"`), []byte("'")) // A hosts file has double quotes.
+		for _, included := range pathsInDataDir(dataDirectory, filepath.Dir(hostsFiles[i]), includePattern, unquoted) {
+			paths = append(paths, included)
+			for name := range f {
+				if (name == included || filepath.Dir(name) == included) && !slices.Contains(hostsFiles, name) {
+					hostsFiles = append(hostsFiles, name)
+				}
+			}
 		}
 	}
 	return paths

@@ -68,7 +68,7 @@ type Source struct {
 	MinSettings         map[string]int32 // MinSettings has the minimum values for a standby's settings.
 	Tablespaces         []Tablespace
 	ConfigOutside       bool     // ConfigOutside is set if postgresql.conf is not in the data directory.
-	FilesOutside        []string // FilesOutside lists hba_file and ident_file if they are outside the data directory.
+	FilesOutside        []string // FilesOutside lists hba_file, ident_file and hosts_file if they are outside the data directory.
 }
 
 // DirState classifies what is at the path of the node's data directory.

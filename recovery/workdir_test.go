@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -130,6 +131,25 @@ func TestReadConfigFiles(t *testing.T) {
 		t.Errorf("wrote %v", got)
 	}
 	checkMemoryConf(t, target)
+}
+
+// TestHostKeysArePreserved checks the certificates and keys that PostgreSQL 19 selects by the server's name.
+func TestHostKeysArePreserved(t *testing.T) {
+	t.Parallel()
+	h, dir := localHost(t), t.TempDir()
+	want := map[string]string{
+		"postgresql.conf": "hosts_file = '" + dir + "/etc/names'\n",
+		"etc/names":       "a.example tls/a.crt \"tls/a key\"\n# b.example tls/old.crt tls/old.key\ninclude_dir \"more\"\n",
+		"etc/more/c.conf": "* " + dir + "/tls/c.crt /etc/ssl/c.key\n",
+		"tls/a.crt":       "", "tls/a key": "", "tls/c.crt": "",
+	}
+	for name, text := range want {
+		write(t, filepath.Join(dir, name), text)
+	}
+	write(t, filepath.Join(dir, "tls/old.crt"), "")
+	if got := slices.Sorted(maps.Keys(readConfigFiles(h, dir, nil))); !slices.Equal(got, slices.Sorted(maps.Keys(want))) {
+		t.Errorf("preserved %q", got)
+	}
 }
 
 func checkMemoryConf(t *testing.T, target string) {

@@ -6,10 +6,10 @@ cd "$(dirname "$0")/../sql/extension"
 
 places() {
 	local config
-	for config in /usr/lib/postgresql/1[3-9]/bin/pg_config /usr/pgsql-1[3-9]/bin/pg_config "$(command -v pg_config || true)"; do
+	for config in /usr/lib/postgresql/{1[3-9],2[0-9]}/bin/pg_config /usr/pgsql-{1[3-9],2[0-9]}/bin/pg_config "$(command -v pg_config || true)"; do
 		[ -x "$config" ] && "$config" --sharedir
 	done
-	ls -d /usr/share/postgresql/1[3-9] /usr/pgsql-1[3-9]/share 2>/dev/null || true # servers without pg_config
+	ls -d /usr/share/postgresql/{1[3-9],2[0-9]} /usr/pgsql-{1[3-9],2[0-9]}/share 2>/dev/null || true # servers without pg_config
 }
 
 found=no

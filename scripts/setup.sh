@@ -36,7 +36,7 @@ has_module() { /usr/bin/python3 -c "import $1" 2>/dev/null; }
 
 has_server() {
 	local dir
-	for dir in "${PGHERD_TEST_BIN-}" /usr/lib/postgresql/1[3-9]/bin /usr/pgsql-1[3-9]/bin "$(pg_config --bindir 2>/dev/null || true)"; do
+	for dir in "${PGHERD_TEST_BIN-}" /usr/lib/postgresql/{1[3-9],2[0-9]}/bin /usr/pgsql-{1[3-9],2[0-9]}/bin "$(pg_config --bindir 2>/dev/null || true)"; do
 		[ -n "$dir" ] && [ -x "$dir/postgres" ] && [ -x "$dir/initdb" ] && [ -x "$dir/pgbench" ] && return 0
 	done
 	return 1
@@ -54,7 +54,7 @@ find_linters() {
 }
 
 find_test_tools() {
-	local newest
+	local major
 	has openssl || required+=(openssl)
 	has sshd || optional+=(openssh-server)
 	has ssh || optional+=(openssh-client)
@@ -65,9 +65,9 @@ find_test_tools() {
 	has slapd || optional+=(slapd) # an LDAP server
 	has_module psycopg2 || optional+=(python3-psycopg2)
 	has_module psycopg || optional+=(python3-psycopg)
-	# The tests use the newest PostgreSQL, and Pgpool-II's recovery extension for it.
-	newest=$(find /usr/lib/postgresql -path '*/bin/postgres' 2>/dev/null | cut -d/ -f5 | sort -n | tail -1 || true)
-	[ -z "$newest" ] || [ -f "/usr/share/postgresql/$newest/extension/pgpool_recovery.control" ] || optional+=("postgresql-$newest-pgpool2")
+	# The tests use PGHERD_TEST_BIN or the newest PostgreSQL, and Pgpool-II's recovery extension if that is Debian's build.
+	major=$(find "${PGHERD_TEST_BIN:-/usr/lib/postgresql}" -path '/usr/lib/postgresql/*/bin/postgres' 2>/dev/null | cut -d/ -f5 | sort -n | tail -1 || true)
+	[ -z "$major" ] || [ -f "/usr/share/postgresql/$major/extension/pgpool_recovery.control" ] || optional+=("postgresql-$major-pgpool2")
 }
 
 # find_missing fills the arrays required and optional with Debian's names of the missing packages.

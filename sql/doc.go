@@ -1,4 +1,4 @@
-// Package sql has every query that pgherd composes for PostgreSQL 13 to 18. Long ones are files that
+// Package sql has every query that pgherd composes for PostgreSQL. Long ones are files that
 // are compiled in. Outside this package there are only commands that look up no name, such as SET,
 // DISCARD and BEGIN.
 //

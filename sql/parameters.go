@@ -15,8 +15,12 @@ const (
 	// SettingIfDefined returns the value of parameter $1, or NULL.
 	SettingIfDefined = "SELECT current_setting($1, true)"
 
-	// AccessFiles returns an array with hba_file and ident_file, and the time of the last reload.
-	AccessFiles = `SELECT array(SELECT setting FROM pg_settings WHERE name IN ('hba_file', 'ident_file')), pg_conf_load_time()`
+	// AccessFiles returns an array with hba_file, ident_file and, if it is in use, hosts_file, and the time of the last reload.
+	AccessFiles = `SELECT array(SELECT setting FROM pg_settings WHERE name IN ('hba_file', 'ident_file')
+		OR (name = 'hosts_file' AND ` + usesHostsFile + `)), pg_conf_load_time()`
+
+	// usesHostsFile is true if hosts_file, which PostgreSQL 19 has added, may replace the parameters that name certificates.
+	usesHostsFile = `coalesce(current_setting('ssl_sni', true)::bool, false)`
 
 	// FileChangeTime returns when file $1 was last changed, in Unix seconds, or 0 if it is missing.
 	FileChangeTime = `SELECT coalesce(extract(epoch FROM (pg_stat_file($1, true)).modification)::int8, 0)`
@@ -24,9 +28,9 @@ const (
 	// SettingSources returns name, value and source file of the parameters in the array $1.
 	SettingSources = "SELECT name, setting, coalesce(sourcefile, '') FROM pg_settings WHERE name = ANY($1)"
 
-	// StartFiles returns hba_file, and an array with the files that the server needs for TLS.
+	// StartFiles returns hba_file, and an array with the files that the server is known to need for TLS.
 	StartFiles = `SELECT coalesce((SELECT setting FROM pg_settings WHERE name = 'hba_file'), ''), array(SELECT setting FROM pg_settings
-		WHERE name IN ('ssl_cert_file', 'ssl_key_file', 'ssl_ca_file') AND setting <> '' AND current_setting('ssl')::bool)`
+		WHERE name IN ('ssl_cert_file', 'ssl_key_file', 'ssl_ca_file') AND setting <> '' AND current_setting('ssl')::bool AND NOT ` + usesHostsFile + `)`
 
 	// HBAError returns the first error in the current text of pg_hba.conf, or an empty string. A line that has a type
 	// is valid even if it has an error, as a hostssl line does without TLS.

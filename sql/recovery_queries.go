@@ -74,7 +74,8 @@ SELECT pg_is_in_recovery(),
        current_setting('data_checksums') <> 'off',
        ` + socketInDataDirectory + `,
        ARRAY(SELECT f.name FROM pg_settings f, pg_settings d
-              WHERE f.name IN ('config_file', 'hba_file', 'ident_file') AND d.name = 'data_directory'
+              WHERE (f.name IN ('config_file', 'hba_file', 'ident_file') OR (f.name = 'hosts_file' AND ` + usesHostsFile + `))
+                AND d.name = 'data_directory'
                 AND NOT starts_with(f.setting, d.setting || '/') ORDER BY 1)`
 
 	// Tablespaces lists the tablespaces outside the data directory: OID, name, location and size.

@@ -190,6 +190,9 @@ func Reset(name string) string {
 	return "RESET " + parameterName(name) + ";"
 }
 
+// Show returns the value of a parameter, and fails with 42704 if the server does not have it.
+func Show(name string) string { return "SHOW " + parameterName(name) + ";" }
+
 // PrepareListener sets the application name and encoding of a connection that only listens, and turns
 // off the timeouts that would end it. It needs no privilege to read the catalog.
 func PrepareListener(applicationName, encoding string) string {

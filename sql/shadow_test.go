@@ -60,6 +60,7 @@ func composed() map[string][]string {
 		"CatalogSequences":    {sql.CatalogSequences},
 		"CatalogViews":        {sql.CatalogViews},
 		"CatalogFingerprint":  {sql.CatalogFingerprint},
+		"Show":                {sql.Show("work_mem")},
 		"Reset":               {sql.Reset("role"), sql.Reset("work_mem")},
 		"Set":                 {sql.Set("work_mem", "8MB"), sql.Set("temp_tablespaces", "")},
 		"SetRecording":        {sql.SetRecording(true, true), sql.SetRecording(false, true)},

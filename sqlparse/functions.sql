@@ -1,11 +1,9 @@
--- Generates functions.txt, the names of the built-in functions that only read. To regenerate it,
--- connect to a new, empty cluster of the newest available PostgreSQL version:
+-- Generates functions.txt, the names of the built-in functions that only read, and functions_primary.txt,
+-- which has all other callable names. Both keep the names that only older versions have. To add those of a new
+-- version, connect to a new, empty cluster of that version, and review the differences:
 --
---     psql -X -q -A -t -f functions.sql postgres | LC_ALL=C sort -u > functions.txt
---
--- functions_primary.txt has all other callable names:
---
---     psql -X -q -A -t -v others=1 -f functions.sql postgres | LC_ALL=C sort -u > functions_primary.txt
+--     psql -X -q -A -t -f functions.sql postgres | LC_ALL=C sort -u -o functions.txt - functions.txt
+--     psql -X -q -A -t -v others=1 -f functions.sql postgres | LC_ALL=C sort -u -o functions_primary.txt - functions_primary.txt
 --
 -- A name qualifies when every overload that SQL can call is immutable or stable. The
 -- lists refused and reviewed below are manually maintained exceptions.
@@ -38,12 +36,6 @@ WITH callable AS (
            ('pg_control_checkpoint'), ('pg_control_init'), ('pg_control_recovery'), ('pg_control_system'),
            ('pg_relation_size'), ('pg_table_size'), ('pg_indexes_size'), ('pg_total_relation_size'),
            ('pg_database_size'), ('pg_tablespace_size'), ('pg_partition_tree'), ('pg_partition_ancestors'),
-    -- These are immutable or stable, and were added after version 15.
-           ('any_value'), ('erf'), ('erfc'), ('gamma'), ('lgamma'), ('date_add'), ('date_subtract'),
-           ('pg_input_is_valid'), ('pg_input_error_info'), ('to_bin'), ('to_oct'), ('system_user'),
-           ('unicode_assigned'), ('unicode_version'), ('uuid_extract_timestamp'), ('uuid_extract_version'),
-           ('casefold'), ('crc32'), ('crc32c'), ('array_sort'), ('array_reverse'),
-           ('json_agg_strict'), ('jsonb_agg_strict'), ('pg_basetype'), ('to_regtypemod'), ('reverse'),
     -- These are syntax from version 17 on, which an older grammar parses as function calls.
            ('json'), ('json_exists'), ('json_query'), ('json_scalar'), ('json_serialize'), ('json_value')
 )

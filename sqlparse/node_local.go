@@ -16,6 +16,7 @@ func IsNodeLocal(name string) bool {
 		"pg_settings", "pg_show_all_settings", "pg_file_settings", "pg_hba_file_rules", "pg_ident_file_mappings",
 		"pg_locks", "pg_replication_slots", "pg_get_replication_slots", "pg_replication_origin_status",
 		"pg_backend_memory_contexts", "pg_shmem_allocations", "pg_shmem_allocations_numa", "pg_aios",
+		"pg_dsm_registry_allocations", "pg_numa_available",
 		"pg_control_checkpoint", "pg_control_init", "pg_control_recovery", "pg_control_system",
 		"pg_current_snapshot", "txid_current_snapshot", // A standby's snapshot lacks the transactions in progress.
 		"show_subscription_status", // This pglogical function shows whether the node's workers run.

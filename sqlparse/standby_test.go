@@ -3,6 +3,9 @@ package sqlparse
 import (
 	"context"
 	"errors"
+	"os"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,6 +33,7 @@ func TestStandbyRunsReads(t *testing.T) {
 		cluster.Exec(0, sql)
 	}
 	cluster.AwaitCaughtUp(0, 1)
+	t.Run("lists of functions", func(t *testing.T) { checkFunctionLists(t, cluster.Conn(0)) })
 	ran, failed := 0, 0
 	for _, s := range samples(t) {
 		if !New(16).Parse([]byte(s.sql)).ReadOnly() {
@@ -46,6 +50,24 @@ func TestStandbyRunsReads(t *testing.T) {
 	}
 	if ran < 60 || failed > ran/4 {
 		t.Errorf("%d of %d reads failed", failed, ran)
+	}
+}
+
+// checkFunctionLists checks that each of the server's functions is in the list that functions.sql selects for it.
+func checkFunctionLists(t *testing.T, c *pgx.Conn) {
+	script, err := os.ReadFile("functions.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for others, isListed := range map[string]func(string) bool{"false": OnlyReads, "true": RunsOnPrimary} {
+		rows, _ := c.Query(t.Context(), strings.ReplaceAll(string(script), ":{?others}", others))
+		names, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		if err != nil || len(names) == 0 {
+			t.Fatalf("found %d functions: %v", len(names), err)
+		}
+		if missing := slices.DeleteFunc(names, isListed); len(missing) > 0 {
+			t.Errorf("with others = %s, the list lacks %v; see functions.sql", others, missing)
+		}
 	}
 }
 

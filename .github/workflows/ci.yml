@@ -16,13 +16,13 @@ jobs:
     name: PostgreSQL ${{ matrix.postgres }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    continue-on-error: ${{ matrix.postgres == 19 }} # pgherd does not support this version yet.
     strategy:
       fail-fast: false
       matrix:
-        postgres: [13, 15, 18, 19] # 13 and 18 are the oldest and the newest supported version.
+        postgres: [13, 15, 18, 19] # The first and the last are the oldest and the newest supported version.
     env:
       POSTGRES: ${{ matrix.postgres }}
+      NEWEST: 19
       COMMAND: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && 'make test-full' || '.ci/run' }}
     steps:
       - uses: actions/checkout@v4
@@ -36,11 +36,11 @@ jobs:
           sudo apt-get purge -y 'postgresql-[0-9]*'
           sudo apt-get update
           sudo apt-get install -y postgresql-common
-          sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
+          sudo /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y -v "$NEWEST" # -v also finds a release candidate.
           sudo apt-get install -y "postgresql-$POSTGRES"
-          if [ "$POSTGRES" -lt 18 ]; then # One test upgrades to a later version.
-            sudo apt-get install -y postgresql-18 "postgresql-$POSTGRES-pgpool2"
-            echo PGHERD_TEST_NEW_BIN=/usr/lib/postgresql/18/bin >>"$GITHUB_ENV"
+          if [ "$POSTGRES" -lt "$NEWEST" ]; then # One test upgrades to a later version.
+            sudo apt-get install -y "postgresql-$NEWEST"
+            echo "PGHERD_TEST_NEW_BIN=/usr/lib/postgresql/$NEWEST/bin" >>"$GITHUB_ENV"
           fi
       - name: Run the checks and tests
         # The tests that cut the network need root for their network namespaces.

@@ -23,7 +23,6 @@ type cacheRig struct {
 }
 
 func startCacheRig(t *testing.T, standbys int, extra string, opts ...pgtest.Option) cacheRig {
-	pgtest.RequiresDecodableWAL(t)
 	r := cacheRig{rig: startRig(t, standbys, "cache: {size: 16MB}\n"+extra, append(opts, pgtest.WithShape(pgtest.Managed()))...)}
 	r.awaitStreaming()
 	r.mustPSQL("pgpool", "SET consistency = global")
@@ -348,7 +347,6 @@ func (r cacheRig) hitsOnce(c *pgx.Conn, query string) bool {
 // others, also in a pipeline.
 func TestRoutingByTable(t *testing.T) {
 	t.Parallel()
-	pgtest.RequiresDecodableWAL(t)
 	r := cacheRig{rig: startRig(t, 1, "routing: {by_table: true, catchup_wait: 1s}\n", pgtest.WithShape(pgtest.Managed()))}
 	r.awaitStreaming()
 	ctx, c := t.Context(), r.open("bench", "default_query_exec_mode=exec")
@@ -388,7 +386,6 @@ func TestRoutingByTable(t *testing.T) {
 // TestCacheVerify checks that cache.verify reports an answer that has changed without a trace in the WAL.
 func TestCacheVerify(t *testing.T) {
 	t.Parallel()
-	pgtest.RequiresDecodableWAL(t)
 	r := cacheRig{rig: startRig(t, 1, "cache: {size: 1MB, verify: 1}\n", pgtest.WithShape(pgtest.Managed()))}
 	r.awaitStreaming()
 	r.console = r.open("pgpool", "")

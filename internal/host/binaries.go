@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,13 +12,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/pgversion"
 )
 
-const (
-	oldestMajor     = 13
-	newestSupported = 18
-	newestMajor     = newestSupported + 1 // newestMajor is accepted too, so that it can be tested before it is supported.
-)
+// newestMajor is accepted, so that it can be tested before it is supported.
+const newestMajor = pgversion.Newest + 1
+
+// ErrNotInstalled means that no place that was searched has a postgres executable, of any version.
+var ErrNotInstalled = errors.New("install the server package")
 
 // FindBinaries returns the directory of the PostgreSQL programs for the major version of dataDirectory
 // (its PG_VERSION), or of the newest version if the directory is missing or empty. It tries the
@@ -31,9 +34,9 @@ func FindBinaries(ctx context.Context, h Host, dataDirectory string) (string, er
 	if err != nil {
 		return "", err
 	}
-	if major < oldestMajor || major > newestMajor {
+	if major < pgversion.Oldest || major > newestMajor {
 		return "", fmt.Errorf("data_directory %s was created by PostgreSQL %d, but only versions %d to %d are supported",
-			dataDirectory, major, oldestMajor, newestSupported)
+			dataDirectory, major, pgversion.Oldest, pgversion.Newest)
 	}
 	return findMajor(ctx, h, lastUsedBinDir(h, dataDirectory), major, fmt.Sprintf("PostgreSQL %d (the version of data_directory %s)", major, dataDirectory))
 }
@@ -52,12 +55,12 @@ func findMajor(ctx context.Context, h Host, preferred []string, major int, descr
 // server.
 func FindNewest(ctx context.Context, h Host) (string, error) {
 	var dirs []string
-	for major := newestMajor; major >= oldestMajor; major-- {
+	for major := newestMajor; major >= pgversion.Oldest; major-- {
 		dirs = append(dirs, debianHost(major)...)
 	}
 	dirs = append(dirs, binDirsFromPath(ctx, h)...)
-	return findBinDir(ctx, h, dirs, func(v int) bool { return v >= oldestMajor && v <= newestMajor },
-		fmt.Sprintf("PostgreSQL %d to %d", oldestMajor, newestSupported), "postgresql")
+	return findBinDir(ctx, h, dirs, func(v int) bool { return v >= pgversion.Oldest && v <= newestMajor },
+		fmt.Sprintf("PostgreSQL %d to %d", pgversion.Oldest, pgversion.Newest), "postgresql")
 }
 
 // lastUsedBinDir returns the directory from which the server of a data directory was last started, or
@@ -92,6 +95,7 @@ func binDirsFromPath(ctx context.Context, h Host) []string {
 // findBinDir returns the first directory that has a wanted server version and the required programs.
 func findBinDir(ctx context.Context, h Host, dirs []string, want func(major int) bool, description, packageName string) (string, error) {
 	var tried []string
+	remedy := ErrNotInstalled
 	for _, dir := range dirs {
 		major, err := serverMajor(ctx, h, dir)
 		if err == nil && want(major) {
@@ -102,10 +106,13 @@ func findBinDir(ctx context.Context, h Host, dirs []string, want func(major int)
 		if ctx.Err() != nil {
 			return "", ctx.Err()
 		}
+		if !errors.Is(err, errNoServer) {
+			remedy = errors.New("install or repair the server package")
+		}
 		tried = append(tried, dir+" ("+rejectionReason(major, err)+")")
 	}
-	return "", fmt.Errorf("could not find the programs of %s in %s or PATH: install the server package (%s on Debian)",
-		description, strings.Join(tried, ", "), packageName)
+	return "", fmt.Errorf("could not find the programs of %s in %s or PATH: %w (%s on Debian)",
+		description, strings.Join(tried, ", "), remedy, packageName)
 }
 
 // checkStopPrograms checks that dir has the programs needed to stop a server. Some builds ship only
@@ -120,14 +127,13 @@ func checkStopPrograms(h Host, dir string) error {
 }
 
 func rejectionReason(major int, err error) string {
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return "no postgres executable"
-	case err != nil:
+	if err != nil {
 		return err.Error()
 	}
 	return fmt.Sprintf("version %d", major)
 }
+
+var errNoServer = errors.New("no postgres executable")
 
 var versionNumber = regexp.MustCompile(`\) (\d+)`)
 
@@ -136,7 +142,7 @@ var versionNumber = regexp.MustCompile(`\) (\d+)`)
 func serverMajor(ctx context.Context, h Host, dir string) (int, error) {
 	path := filepath.Join(dir, "postgres")
 	if ok, err := h.Exists(path); err != nil || !ok {
-		return 0, errors.Join(err, fs.ErrNotExist)
+		return 0, cmp.Or(err, errNoServer)
 	}
 	out, err := h.Run(ctx, Command{Path: path, Args: []string{"--version"}})
 	if err != nil {

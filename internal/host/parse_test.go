@@ -3,6 +3,7 @@ package host
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pgversion"
 )
 
 func TestParseControl(t *testing.T) {
@@ -139,6 +141,27 @@ func FuzzParseRecordSize(f *testing.F) {
 	})
 }
 
+// TestBrokenInstallation checks that programs which do not run are not taken for missing ones.
+func TestBrokenInstallation(t *testing.T) {
+	t.Parallel()
+	l, dir := newLocalHost(t)
+	find := func() error {
+		_, err := findBinDir(t.Context(), l, []string{dir}, func(int) bool { return true }, "PostgreSQL", "postgresql")
+		return err
+	}
+	if err := find(); !errors.Is(err, ErrNotInstalled) {
+		t.Errorf("without programs: %v", err)
+	}
+	for _, script := range []string{"#!/missing/interpreter", "#!/bin/sh\nexit 127", "#!/bin/sh\necho '(PostgreSQL) 15.4'"} { // The last one lacks pg_ctl.
+		if err := l.WriteFile(filepath.Join(dir, "postgres"), []byte(script+"\n"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := find(); err == nil || errors.Is(err, ErrNotInstalled) {
+			t.Errorf("with %q: %v", script, err)
+		}
+	}
+}
+
 func TestFindBinaries(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -148,13 +171,13 @@ func TestFindBinaries(t *testing.T) {
 	newest, err := FindNewest(t.Context(), l)
 	skipWithoutPostgreSQL(t, err)
 	major, err := serverMajor(t.Context(), l, newest)
-	if err != nil || major < oldestMajor {
+	if err != nil || major < pgversion.Oldest {
 		t.Fatalf("%s: version %d, %v", newest, major, err)
 	}
 	if bin, err := FindBinaries(t.Context(), l, dir); bin != newest || err != nil {
 		t.Errorf("for an empty directory: %q, %v", bin, err)
 	}
-	for version, wantErr := range map[string]string{"9.6": "not a major version", "12": "13 to 18", "99": "13 to 18"} {
+	for version, wantErr := range map[string]string{"9.6": "not a major version", "12": "only versions 13 to", "99": "only versions 13 to"} {
 		if err := l.WriteFile(filepath.Join(dir, "PG_VERSION"), []byte(version+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -169,7 +192,7 @@ func TestFindBinaries(t *testing.T) {
 func TestFindLastUsed(t *testing.T) {
 	t.Parallel()
 	l, dir := newLocalHost(t)
-	major := oldestMajor // Find a major version that is not installed.
+	major := pgversion.Oldest // Find a major version that is not installed.
 	for _, err := FindMajor(t.Context(), l, major); err == nil; _, err = FindMajor(t.Context(), l, major) {
 		major++
 	}

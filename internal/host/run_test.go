@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/user"
 	"path/filepath"
 	"reflect"
 	"strconv"
@@ -34,8 +35,9 @@ func newLocalHost(t *testing.T) (*localHost, string) {
 // for PostgreSQL's user or programs.
 func skipWithoutPostgreSQL(t *testing.T, err error) {
 	t.Helper()
+	missing := errors.Is(err, ErrNotInstalled) || errors.As(err, new(user.UnknownUserError))
 	switch {
-	case err != nil && os.Getenv("CI") != "":
+	case err != nil && (!missing || os.Getenv("CI") != ""):
 		t.Fatal(err)
 	case err != nil:
 		t.Skipf("skipped because PostgreSQL is missing; install the package postgresql (%v)", err)

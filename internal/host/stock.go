@@ -21,7 +21,7 @@ var stockValues = map[string]string{
 	"max_connections": "100", "shared_buffers": "128MB", "max_wal_size": "1GB", "min_wal_size": "80MB", "autovacuum_worker_slots": "16",
 	"log_line_prefix": "%m [%p] %q%u@%d ", "dynamic_shared_memory_type": "posix", "password_encryption": "md5", "ssl": "",
 	"ssl_cert_file": "/etc/ssl/certs/ssl-cert-snakeoil.pem", "ssl_key_file": "/etc/ssl/private/ssl-cert-snakeoil.key",
-	"data_directory": "", "hba_file": "", "ident_file": "", "external_pid_file": "", "port": "", "unix_socket_directories": "",
+	"data_directory": "", "hba_file": "", "ident_file": "", "hosts_file": "", "external_pid_file": "", "port": "", "unix_socket_directories": "",
 	"cluster_name": "", "stats_temp_directory": "", "log_timezone": "", "timezone": "", "datestyle": "",
 	"lc_messages": "", "lc_monetary": "", "lc_numeric": "", "lc_time": "", "default_text_search_config": "",
 }

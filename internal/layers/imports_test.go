@@ -17,7 +17,7 @@ import (
 const module = "github.com/pgherd/pgherd/"
 
 // leaves are small packages that import no others of this module, and that any package may import.
-const leaves = "internal/(lex|sleep|sqlstate)"
+const leaves = "internal/(lex|pgversion|sleep|sqlstate)"
 
 // rules lists the forbidden imports. A package that matches from must not import one that matches to.
 // Go itself rejects cycles, and imports of another tree's internal packages. Tests are not restricted.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -163,6 +164,9 @@ func (s Settings) CannotFail(steps []Step) bool {
 	return !slices.ContainsFunc(steps, func(t Step) bool {
 		if t.Reset { // An ordinary role may not reset what a superuser has set.
 			return !isAlwaysSettable(t.Name) && !isIdentityParam(t.Name) && t.Name != "timezone"
+		}
+		if pgversion.RefusedSince(t.Name, t.Value) != 0 { // The other connection may have preceded a major upgrade.
+			return true
 		}
 		_, known := find(set, t.Name)
 		return !isAlwaysSettable(t.Name) && !(known && strings.Contains(t.Name, "."))

@@ -50,6 +50,11 @@ func TestSteps(t *testing.T) {
 			t.Errorf("%s on %v: CannotFail is %t", c.name, c.on.List(), got)
 		}
 	}
+	for value, cannotFail := range map[string]bool{"on": true, "off": false} {
+		if set().CannotFail(set().Steps(set("standard_conforming_strings", value))) != cannotFail {
+			t.Errorf("standard_conforming_strings = %s: CannotFail is %t", value, !cannotFail)
+		}
+	}
 	for name, cannotFail := range map[string]bool{"work_mem": true, "timezone": true, "role": true, "log_min_messages": false} {
 		if on := set(name, "x"); on.CannotFail(on.Steps(set())) != cannotFail {
 			t.Errorf("the reset of %s: CannotFail is %t", name, !cannotFail)

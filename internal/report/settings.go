@@ -69,7 +69,7 @@ func IsManagedParameter(name string) bool {
 // IdentifiesNode reports whether a parameter is a node's own address, name or path.
 func IdentifiesNode(name string) bool {
 	return slices.Contains([]string{"port", "listen_addresses", "unix_socket_directories", "cluster_name", "bonjour_name", "data_directory",
-		"config_file", "hba_file", "ident_file", "external_pid_file", "stats_temp_directory", "promote_trigger_file", "ssl_cert_file",
+		"config_file", "hba_file", "ident_file", "hosts_file", "external_pid_file", "stats_temp_directory", "promote_trigger_file", "ssl_cert_file",
 		"ssl_key_file", "pgpool.pg_ctl"}, name)
 }
 

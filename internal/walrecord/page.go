@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pgversion"
 )
 
 const (
@@ -13,7 +14,6 @@ const (
 
 	flagContinuation = 1 // XLP_FIRST_IS_CONTRECORD
 	flagLongHeader   = 2 // XLP_LONG_HEADER
-	flagOverwrite    = 8 // XLP_FIRST_IS_OVERWRITE_CONTRECORD
 )
 
 // Format holds the values from the header of a segment's first page.
@@ -44,6 +44,9 @@ func (f Format) PageStart(at cluster.LSN) cluster.LSN { return at &^ cluster.LSN
 // Continuation returns how many bytes of an earlier record follow a page header, on that page and on
 // later ones.
 func Continuation(pageHeader []byte) int { return int(binary.NativeEndian.Uint32(pageHeader[16:])) }
+
+// overwriteFlag returns XLP_FIRST_IS_OVERWRITE_CONTRECORD. Its value in newer versions means something else in older ones.
+func (f Format) overwriteFlag() uint16 { return pgversion.ClosestWAL(f.Magic).Overwrite }
 
 func (f Format) headerSize(page cluster.LSN) int {
 	if uint64(page)&(f.SegmentSize-1) == 0 {

@@ -1,5 +1,5 @@
 // Package walrecord splits PostgreSQL's WAL into records and verifies their checksums. It performs no
-// I/O, and knows only the parts of the format that all major versions share
+// I/O, and knows only the headers of pages and records
 // (src/include/access/xlog_internal.h and xlogrecord.h). The servers must have the byte order of this
 // host.
 package walrecord
@@ -37,6 +37,7 @@ type Record struct {
 // Scanner finds the records in WAL that it is given piece by piece.
 type Scanner struct {
 	format    Format
+	overwrite uint16 // overwrite is the format's overwriteFlag.
 	bodyLimit int
 	at        cluster.LSN // at is the LSN of the next byte of input.
 	skipTo    cluster.LSN // skipTo is the end of the padding after the last record.
@@ -59,7 +60,7 @@ type Scanner struct {
 // without checking it, the rest of a record that began earlier. It keeps at most bodyLimit bytes of
 // each record's body.
 func NewScanner(f Format, start cluster.LSN, bodyLimit int) *Scanner {
-	return &Scanner{format: f, bodyLimit: bodyLimit, at: start, origin: start, end: start}
+	return &Scanner{format: f, overwrite: f.overwriteFlag(), bodyLimit: bodyLimit, at: start, origin: start, end: start}
 }
 
 // Origin returns the LSN from which no record has been skipped. It is the start, until a record that
@@ -114,7 +115,7 @@ func (s *Scanner) readPageHeader(b []byte) (int, error) {
 	continues, first := flags&flagContinuation != 0, !s.started
 	s.started = true
 	switch {
-	case flags&flagOverwrite != 0: // A crash cut off the current record, and new WAL replaces its rest.
+	case flags&s.overwrite != 0: // A crash cut off the current record, and new WAL replaces its rest.
 		s.filled, s.headless = 0, false
 	case continues && first:
 		s.filled, s.remaining, s.headless = recordHeaderSize, remaining, true

@@ -34,7 +34,7 @@ func (b *builder) startPageIfFull(continuation int) {
 		flags |= flagContinuation
 	}
 	if b.overwrite {
-		flags, b.overwrite = flags|flagOverwrite, false
+		flags, b.overwrite = flags|tiny.overwriteFlag(), false
 	}
 	size := tiny.headerSize(b.lsn())
 	if size == LongPageHeaderSize {

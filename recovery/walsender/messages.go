@@ -90,15 +90,6 @@ func parseStatus(body []byte) (p clientStatus, requestReply, ok bool) {
 	return p, body[33] != 0, true
 }
 
-// versionFromMagic returns the server version whose WAL pages have this magic number (XLOG_PAGE_MAGIC).
-func versionFromMagic(magic uint16) string {
-	known := map[uint16]string{0xD106: "13", 0xD10D: "14", 0xD110: "15", 0xD113: "16", 0xD116: "17", 0xD118: "18"}
-	if v, ok := known[magic]; ok {
-		return v + ".0"
-	}
-	return "18.0" // Clients only check whether the server is newer than they are.
-}
-
 // formatSize formats a size as SHOW does.
 func formatSize(bytes uint64) string {
 	if bytes%(1<<30) == 0 {

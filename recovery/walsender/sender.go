@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/listener"
+	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -213,7 +215,13 @@ func (s *Sender) requireWAL() (AvailableWAL, walreceiver.Extent, error) {
 	return wal, x, err
 }
 
+// version returns the major version of the stored WAL, or the newest one while there is none. Clients only check
+// whether the server is newer than they are.
 func (s *Sender) version() string {
 	x, _ := s.dir.Extent()
-	return versionFromMagic(x.Magic)
+	major := pgversion.Newest
+	if x.Magic != 0 {
+		major = pgversion.ClosestWAL(x.Magic).Major
+	}
+	return fmt.Sprintf("%d.0", major)
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pgherd/pgherd/internal/pgversion"
 )
 
 // SkipIfShort skips a test that starts servers when go test runs with -short. Cluster and SSHD call it
@@ -42,19 +44,10 @@ func HasNonstandardStrings(t testing.TB) bool {
 	return Major(t) < 19
 }
 
-// HasDecodableWAL reports whether pgherd must be able to decode this version's WAL. The result cache and routing by
-// table stay off without that.
+// HasDecodableWAL reports whether pgherd must be able to decode this version's WAL.
 func HasDecodableWAL(t testing.TB) bool {
 	t.Helper()
-	return Major(t) <= 18
-}
-
-// RequiresDecodableWAL skips the test unless HasDecodableWAL.
-func RequiresDecodableWAL(t testing.TB) {
-	t.Helper()
-	if !HasDecodableWAL(t) {
-		t.Skipf("pgherd does not decode the WAL of PostgreSQL %d", Major(t))
-	}
+	return Major(t) <= pgversion.Newest
 }
 
 // Measured logs how long something took. The limit applies only in "make timing", which runs one test at a
@@ -119,25 +112,39 @@ func scratchDir() string {
 // as PostgreSQL, sshd and Go's net.Listen do. Until then, connections to the port are refused.
 func FreePort(t testing.TB) int {
 	t.Helper()
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = unix.Close(fd) }) // The socket was never connected.
-	port, err := bindAny(fd)
+	port, err := reservePort(t, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return port
 }
 
-// bindAny binds fd to a free port. The socket never listens, so another socket can listen on that port;
-// see socket(7).
-func bindAny(fd int) (port int, err error) {
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
+// FreePortPair is like FreePort, and also reserves the port after the one that it returns.
+func FreePortPair(t testing.TB) int {
+	t.Helper()
+	for range 100 {
+		port := FreePort(t)
+		if _, err := reservePort(t, port+1); err == nil {
+			return port
+		}
+	}
+	t.Fatal("could not find two consecutive free ports")
+	return 0
+}
+
+// reservePort binds a socket to the wanted port, or to any free one for 0. The socket never listens, so another
+// socket can listen on that port; see socket(7).
+func reservePort(t testing.TB, wanted int) (port int, err error) {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
 		return 0, err
 	}
-	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+	t.Cleanup(func() { _ = unix.Close(fd) }) // The socket was never connected.
+	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}, Port: wanted}); err != nil {
+		return 0, err
+	}
+	// With this option, the bind would have succeeded on a port that another test has reserved.
+	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
 		return 0, err
 	}
 	name, err := unix.Getsockname(fd)

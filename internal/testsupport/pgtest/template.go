@@ -31,14 +31,12 @@ type system struct {
 	old       bool // old selects the template of an old cluster.
 }
 
-var errNoPostgreSQL = errors.New("PostgreSQL is missing; install the package postgresql")
-
-// installed returns the installation, or ends the test.
+// installed returns the installation, or ends the test. Only a host without any PostgreSQL may skip it.
 func installed(t testing.TB) system {
 	t.Helper()
 	s, err := prepare()
-	if errors.Is(err, errNoPostgreSQL) {
-		Unavailable(t, "%v", err)
+	if errors.Is(err, host.ErrNotInstalled) {
+		Unavailable(t, "PostgreSQL is missing; install the package postgresql")
 	}
 	if err != nil {
 		t.Fatalf("could not prepare PostgreSQL for the tests: %v", err)
@@ -50,15 +48,16 @@ func installed(t testing.TB) system {
 var prepare = sync.OnceValues(func() (system, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	m, err := host.LocalUser("postgres")
-	if err != nil {
-		return system{}, fmt.Errorf("%w (%w)", errNoPostgreSQL, err)
-	}
 	bin := os.Getenv("PGHERD_TEST_BIN") // PGHERD_TEST_BIN is the directory of the PostgreSQL programs to test with.
 	if bin == "" {
-		if bin, err = host.FindNewest(ctx, m); err != nil {
-			return system{}, fmt.Errorf("%w (%w)", errNoPostgreSQL, err)
+		var err error
+		if bin, err = findNewest(ctx); err != nil {
+			return system{}, err
 		}
+	}
+	m, err := host.LocalUser("postgres")
+	if err != nil {
+		return system{}, err
 	}
 	// Debian's psql and pgbench in /usr/bin are wrapper scripts that search for the real programs on
 	// every call.
@@ -72,6 +71,17 @@ var prepare = sync.OnceValues(func() (system, error) {
 	}
 	return s, err
 })
+
+// findNewest is host.FindNewest, also on a host that lacks the user postgres.
+func findNewest(ctx context.Context) (string, error) {
+	h, err := host.LocalUser("postgres")
+	if err != nil {
+		if h, err = host.LocalUser("nobody"); err != nil {
+			return "", err
+		}
+	}
+	return host.FindNewest(ctx, h)
+}
 
 // findTemplate returns the template directory, and creates it unless another test process already has.
 // The name contains the user ID, the PostgreSQL version and a revision number. Increase that number

@@ -29,7 +29,6 @@ type rig struct {
 }
 
 func newRig(t *testing.T, standbys int) *rig {
-	pgtest.RequiresDecodableWAL(t)
 	c := pgtest.Cluster(t, standbys, pgtest.WithShape(pgtest.Shape{}), pgtest.WithSetting("max_prepared_transactions", "4"),
 		pgtest.WithSetting("autovacuum", "off"), pgtest.WithSetting("synchronous_commit", "local"))
 	r := &rig{TestCluster: c, t: t, topology: cluster.NewTopology(c.Nodes(), time.Now())}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/internal/walrecord"
 )
 
@@ -92,16 +93,16 @@ type Decoder struct {
 // New returns a Decoder for the WAL from the start of the page that contains from. It calls onCommit
 // for each commit, which is valid only during the call. New fails for a version that is not supported.
 func New(s Server, from cluster.LSN, onCommit func(*Commit)) (*Decoder, error) {
-	if !Supports(s.Major) {
+	v, known := pgversion.WALOf(s.Major)
+	if !known {
 		return nil, fmt.Errorf("the WAL format of PostgreSQL %d is not supported", s.Major)
 	}
-	v := versions[s.Major]
-	format := walrecord.Format{Magic: v.magic, SystemID: s.SystemID, SegmentSize: s.SegmentSize, PageSize: s.PageSize}
+	format := walrecord.Format{Magic: v.Magic, SystemID: s.SystemID, SegmentSize: s.SegmentSize, PageSize: s.PageSize}
 	if !format.Valid() {
 		return nil, fmt.Errorf("WAL cannot have segments of %d bytes with pages of %d bytes", s.SegmentSize, s.PageSize)
 	}
 	start := format.PageStart(from)
-	return &Decoder{version: v, pageSize: int(s.PageSize), scanner: walrecord.NewScanner(format, start, maxBody), next: start, onCommit: onCommit,
+	return &Decoder{version: version(v), pageSize: int(s.PageSize), scanner: walrecord.NewScanner(format, start, maxBody), next: start, onCommit: onCommit,
 		open: openWrites{byXID: map[uint32]*writeSet{}}}, nil
 }
 
@@ -230,27 +231,11 @@ func (d *Decoder) endTransaction(r *walrecord.Record) (xid uint32, o outcome, er
 	return xid, o, nil
 }
 
-// version holds what differs between the WAL formats of major versions.
-type version struct {
-	magic uint16 // magic is XLOG_PAGE_MAGIC.
-	// compressed has the flags of a block image that mean that it is compressed.
-	compressed uint8
-	// droppedStatSize is the size of xl_xact_stats_item, or 0 if commit records have no such items.
-	droppedStatSize int
-	// persistenceOffset is the offset of relpersistence in a row of pg_class.
-	persistenceOffset int
-}
-
-// versions lists the major versions that have passed TestAgainstWaldump. Before you add one, also
-// compare its rmgrlist.h, xlogrecord.h, heapam_xlog.h, xact.h and pg_class.h with the constants of this package.
-var versions = map[int]version{
-	13: {magic: 0xD106, compressed: 0x02, persistenceOffset: 114},
-	14: {magic: 0xD10D, compressed: 0x02, persistenceOffset: 114},
-	15: {magic: 0xD110, compressed: 0x1C, droppedStatSize: 12, persistenceOffset: 114},
-	16: {magic: 0xD113, compressed: 0x1C, droppedStatSize: 12, persistenceOffset: 114},
-	17: {magic: 0xD116, compressed: 0x1C, droppedStatSize: 12, persistenceOffset: 114},
-	18: {magic: 0xD118, compressed: 0x1C, droppedStatSize: 16, persistenceOffset: 118},
-}
+// version is the WAL format of a major version.
+type version pgversion.WAL
 
 // Supports reports whether the WAL of a major version of PostgreSQL can be decoded.
-func Supports(major int) bool { return versions[major].magic != 0 }
+func Supports(major int) bool {
+	_, known := pgversion.WALOf(major)
+	return known
+}

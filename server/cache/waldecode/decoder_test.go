@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/internal/walrecord"
 )
 
@@ -59,7 +60,7 @@ func TestUnknownWALIsAnError(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	for _, s := range []Server{{12, 0, 1 << 24, 8192}, {19, 0, 1 << 24, 8192}, {18, 0, 1 << 24, 0}} {
+	for _, s := range []Server{{12, 0, 1 << 24, 8192}, {pgversion.Newest + 1, 0, 1 << 24, 8192}, {18, 0, 1 << 24, 0}} {
 		if _, err := New(s, 0, nil); err == nil {
 			t.Errorf("%+v was accepted", s)
 		}
@@ -115,7 +116,7 @@ func FuzzRecord(f *testing.F) {
 		f.Add(uint8(5), r.Manager, r.Info, r.Body)
 	}
 	f.Fuzz(func(t *testing.T, major, manager, info uint8, body []byte) {
-		d := newDecoder(t, 13+int(major)%len(versions), func(c *Commit) {
+		d := newDecoder(t, pgversion.Oldest+int(major)%(pgversion.Newest-pgversion.Oldest+1), func(c *Commit) {
 			if c.XID == 9 && !c.Everything && !slices.Contains(c.Files, 20000) {
 				t.Errorf("the write is missing in %+v", c)
 			}

@@ -44,7 +44,7 @@ func (v version) parseOutcome(info uint8, data []byte) (o outcome, err error) {
 		c.array(12)
 	}
 	if flags&hasDroppedStats != 0 {
-		c.array(v.droppedStatSize)
+		c.array(v.DroppedStatSize)
 	}
 	if flags&hasInvalidations != 0 {
 		o.invalidations = c.array(invalidationSize)

@@ -124,7 +124,7 @@ func isTemporarySchema(name []byte) bool {
 
 // isTemporaryRelation checks a row of pg_class.
 func (v version) isTemporaryRelation(row []byte) bool {
-	return len(row) > v.persistenceOffset && row[v.persistenceOffset] == 't'
+	return len(row) > v.PersistenceOffset && row[v.PersistenceOffset] == 't'
 }
 
 // insertedRow returns the columns of the row that a record inserts into b, or nil if they

@@ -1,6 +1,7 @@
 package waldecode
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -87,6 +88,15 @@ var workload = [][2]string{
 	{"DROP ROLE r", "everything"},
 }
 
+// workloadSince19 is like workload, for the statements that PostgreSQL 19 has added.
+var workloadSince19 = [][2]string{
+	{"INSERT INTO a VALUES (1) ON CONFLICT (id) DO SELECT RETURNING id", "a"},
+	{"INSERT INTO a VALUES (1) ON CONFLICT (id) DO SELECT FOR UPDATE RETURNING id", ""},
+	{"REPACK a", "catalog"},
+	{"REPACK (CONCURRENTLY) a", "catalog"}, // This turns on logical decoding for a while.
+	{"DELETE FROM a", "a"},
+}
+
 // temporaryWorkload is like workload, but needs page images that are not compressed. "definitions" stands for
 // a write to the catalog that does not count as a change.
 var temporaryWorkload = [][2]string{
@@ -122,6 +132,9 @@ func TestAgainstWaldump(t *testing.T) {
 		pgtest.WithSetting("wal_keep_size", "1GB"), pgtest.WithSetting("wal_compression", "on"))
 	start := c.Position(0)
 	steps := runWorkload(t, c, "at_replica", workload)
+	if pgtest.Major(t) >= 19 {
+		steps = append(steps, runWorkload(t, c, "since_19", workloadSince19)...)
+	}
 	c.Exec(0, "ALTER SYSTEM SET wal_level = logical") // This level adds records, and fields to records.
 	c.Exec(0, "ALTER SYSTEM SET wal_compression = off")
 	c.Stop(0)
@@ -131,18 +144,8 @@ func TestAgainstWaldump(t *testing.T) {
 	steps = append(steps, step{statements: "CREATE DATABASE", want: "everything", end: c.Position(0)})
 	c.Exec(0, sql.FlushWAL)
 
-	var server Server
-	var timeline cluster.Timeline
-	var database uint32
-	conn := c.Conn(0)
-	if err := conn.QueryRow(t.Context(), "SELECT *, (SELECT oid FROM pg_database WHERE datname = current_database()) FROM ("+sql.WALSource+") s").
-		Scan(&server.Major, &server.SystemID, &timeline, &server.SegmentSize, &server.PageSize, &database); err != nil {
-		t.Fatal(err)
-	}
-	if !Supports(server.Major) {
-		pgtest.RequiresDecodableWAL(t)
-	}
-	wal := walFiles{t, filepath.Join(c.Node(0).DataDirectory, "pg_wal"), server, timeline, rand.New(rand.NewPCG(pgtest.Seed(t), 0))}
+	wal, database := openWALFiles(t, c)
+	server := wal.server
 	end := steps[len(steps)-1].end
 	commits := wal.decode(start, end)
 	got, want := describe(commits), waldump(t, c.BinDir(), wal.dir, start, end)
@@ -169,12 +172,36 @@ func TestAgainstWaldump(t *testing.T) {
 	}
 }
 
-// TestOtherVersions repeats TestAgainstWaldump with each directory of PostgreSQL programs in
+// TestRecordCutOffByCrash decodes the WAL that a server writes after a crash has lost the end of a record. The next page
+// then has a flag whose value depends on the version.
+func TestRecordCutOffByCrash(t *testing.T) {
+	t.Parallel()
+	c := pgtest.Cluster(t, 0, pgtest.WithSetting("autovacuum", "off"))
+	wal, _ := openWALFiles(t, c)
+	c.Exec(0, "SELECT pg_switch_wal()")
+	c.Exec(0, "CREATE TABLE t (id int)")
+	start := c.Position(0)
+	c.Exec(0, "SELECT pg_logical_emit_message(false, 'long', repeat('x', 100000))")
+	c.Exec(0, "INSERT INTO t VALUES (1)") // The commit flushes the message.
+	c.Kill(0)
+	size, page := wal.server.SegmentSize, wal.server.PageSize
+	segment := filepath.Join(wal.dir, wal.timeline.SegmentFile(start, size))
+	if err := errors.Join(os.Truncate(segment, int64((uint64(start)%size/page+3)*page)), os.Truncate(segment, int64(size))); err != nil {
+		t.Fatal(err)
+	}
+	c.Start(0)
+	c.Exec(0, "INSERT INTO t VALUES (2)")
+	if commits := wal.decode(start, c.Position(0)); len(commits) != 1 {
+		t.Errorf("found the commits %v, want only the one after the crash", describe(commits))
+	}
+}
+
+// TestOtherVersions repeats the tests above with each directory of PostgreSQL programs in
 // PGHERD_TEST_OTHER_BINS, a list that is separated by colons.
 func TestOtherVersions(t *testing.T) {
 	t.Parallel()
 	for _, bin := range filepath.SplitList(os.Getenv("PGHERD_TEST_OTHER_BINS")) {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestAgainstWaldump$", "-test.v")
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^Test(AgainstWaldump|RecordCutOffByCrash)$", "-test.v")
 		cmd.Env = append(os.Environ(), "PGHERD_TEST_BIN="+bin)
 		out, err := cmd.CombinedOutput()
 		t.Logf("%s:\n%s", bin, out)
@@ -239,6 +266,16 @@ type walFiles struct {
 	server   Server
 	timeline cluster.Timeline
 	random   *rand.Rand
+}
+
+// openWALFiles returns the primary's WAL, and the OID of the tests' database.
+func openWALFiles(t *testing.T, c *pgtest.TestCluster) (w walFiles, database uint32) {
+	w = walFiles{t: t, dir: filepath.Join(c.Node(0).DataDirectory, "pg_wal"), random: rand.New(rand.NewPCG(pgtest.Seed(t), 0))}
+	if err := c.Conn(0).QueryRow(t.Context(), "SELECT *, (SELECT oid FROM pg_database WHERE datname = current_database()) FROM ("+sql.WALSource+") s").
+		Scan(&w.server.Major, &w.server.SystemID, &w.timeline, &w.server.SegmentSize, &w.server.PageSize, &database); err != nil {
+		t.Fatal(err)
+	}
+	return w, database
 }
 
 // decode returns the commits from start to end. It feeds the WAL in pieces of random sizes.
