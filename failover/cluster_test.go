@@ -250,6 +250,30 @@ func TestPrimaryKilled(t *testing.T) {
 	}
 }
 
+// TestFailoverInShapes runs a failover in an old cluster, and in one with PostgreSQL's default timers.
+func TestFailoverInShapes(t *testing.T) {
+	t.Parallel()
+	for _, shape := range []pgtest.Shape{pgtest.Old(), pgtest.DefaultTimers()} {
+		t.Run(shape.Name, func(t *testing.T) {
+			t.Parallel()
+			r := newRigOn(t, pgtest.Cluster(t, 2, pgtest.WithShape(shape)))
+			r.write(0, 1, 2)
+			r.pg.Kill(0)
+			r.await("a new primary", func(s *cluster.Snapshot) bool { return s.WritableNode() > 0 })
+			primary := r.topology.Current().Primary
+			standby := 3 - primary
+			r.await("the other standby following", func(s *cluster.Snapshot) bool {
+				n := s.At(standby)
+				return n.ReplicationState == "streaming" && n.Status == cluster.Up && s.At(primary).Timeline == shape.Timeline(1)
+			})
+			r.write(primary, standby)
+			if s := r.topology.Current(); s.Epoch != 2 || len(s.Switches) != 1 || s.Switches[0].LSN == 0 {
+				t.Errorf("epoch %d, switches %+v", s.Epoch, s.Switches)
+			}
+		})
+	}
+}
+
 // TestPrimaryStopped checks that a primary that is shut down cleanly outside pgherd is replaced, and
 // that the failover is recorded as complete.
 func TestPrimaryStopped(t *testing.T) {

@@ -258,6 +258,29 @@ func TestDemoDetached(t *testing.T) {
 	r.wantStopped()
 }
 
+// TestDemoDetachedFleet checks that --detach leaves all members running, and that --stop ends them.
+func TestDemoDetachedFleet(t *testing.T) {
+	t.Parallel()
+	r := newDemoRig(t)
+	r.port = pgtest.FreePortPair(t)
+	if out := r.demo("--port", strconv.Itoa(r.port), "--nodes", "1", "--members", "2", "--detach"); !strings.Contains(out, "one of 2 members") {
+		t.Errorf("the output does not describe the fleet:\n%s", out)
+	}
+	r.wantRefused("is already running", "--detach")
+	second := *r
+	second.port++
+	r.query("demo", "CREATE TABLE kept AS SELECT 42 AS n")
+	if got := second.query("demo", "SELECT n FROM kept"); got != "42" {
+		t.Errorf("the second member reads %q, want 42", got)
+	}
+	pgtest.Await(t, 30*time.Second, "both members to be reachable", func() bool {
+		return second.query("pgpool", "SELECT count(*) FROM pool_fleet WHERE reachable") == "2"
+	})
+	r.demo("--stop")
+	r.wantStopped()
+	second.wantStopped()
+}
+
 func TestDemoForeground(t *testing.T) {
 	t.Parallel()
 	r := newDemoRig(t)

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"syscall"
-	"testing"
 
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -40,17 +39,16 @@ func (f *fleetRig) testDrivers() {
 	}
 }
 
-// TestPageBehindBalancer uses the page while each request reaches another member.
-func TestPageBehindBalancer(t *testing.T) {
-	pgtest.Long(t)
-	t.Parallel()
-	f := startTLSFleet(t)
+// testPageBehindBalancer uses the page while each request reaches another member.
+func (f *fleetRig) testPageBehindBalancer() {
 	var addresses []string
 	for _, p := range f.members {
 		addresses = append(addresses, regexp.MustCompile(`for HTTP: address=(\S+)`).FindStringSubmatch(p.log.String())[1])
 	}
 	f.members["b"].mustPSQL("pgpool", "DISABLE as_ann")
-	b := httpRig{rig: f.members["a"].rig, address: pgtest.HAProxy(f, "http", addresses...)}.browse()
+	r := *f.members["a"].rig
+	r.T = f.T
+	b := httpRig{rig: &r, address: pgtest.HAProxy(f, "http", addresses...)}.browse()
 	b.logIn("bench", "bench")
 	b.awaitText(".account", "bench on member")
 	b.click(".verdict", "is disabled", "Enable database")

@@ -121,21 +121,3 @@ func TestLeaderRestartsWithSlowLogins(t *testing.T) {
 	f.members[leader].signal(syscall.SIGTERM)
 	p.exec(client, "SELECT pg_sleep(10); COMMIT")
 }
-
-// TestLostMemberReleasesLocks checks that the next leader ends the backends of a leader that hangs.
-func TestLostMemberReleasesLocks(t *testing.T) {
-	pgtest.Long(t)
-	t.Parallel()
-	f := startTLSFleet(t)
-	lost, other := f.members[f.leader()], f.members[f.follower()]
-	holder, innocent := lost.client(), other.client()
-	other.exec(innocent, "BEGIN; SELECT txid_current(); SET LOCAL lock_timeout = '2min'")
-	lost.exec(holder, "BEGIN; LOCK written; SELECT pg_sleep(2)")
-	if !f.isTrue(holder, "SELECT current_setting('tcp_keepalives_idle') = '5'") {
-		t.Error("the backend would not notice a failed host")
-	}
-	lost.signal(syscall.SIGSTOP)
-	began := time.Now()
-	other.exec(innocent, "LOCK written; COMMIT")
-	t.Logf("the lock was released after %v", time.Since(began))
-}

@@ -83,17 +83,9 @@ func TestGuardsInFleet(t *testing.T) {
 	f.await("CANCEL STATEMENT to reach all members", func() bool { _, err := a.psql("pgpool", "CANCEL STATEMENT '"+id+"'"); return err == nil })
 	b.wantSQLState(<-ended, "57014")
 
-	// A command fails while the fleet changes its leader, which a busy host can cause at any time.
-	change := func(command, rules string) {
-		f.await(command, func() bool {
-			_, _ = a.psql("pgpool", command+" STATEMENT '"+id+"'")
-			out, err := b.psql("pgpool", "SELECT count(*) FROM pool_rules")
-			return err == nil && strings.TrimSpace(out) == rules
-		})
-	}
 	f.kill("c")
 	c.awaitExit()
-	change("BLOCK", "1")
+	f.changeRule(a, b, "BLOCK STATEMENT '"+id+"'", "1")
 	b.wantBlocked()
 	f.launch("c")
 	c.awaitAnswer("SELECT action FROM pool_rules", "block")
@@ -103,7 +95,18 @@ func TestGuardsInFleet(t *testing.T) {
 	b.awaitExit()
 	f.launch("b")
 	b.wantBlocked()
-	change("UNBLOCK", "0")
+	f.changeRule(a, b, "UNBLOCK STATEMENT '"+id+"'", "0")
 	c.awaitAnswer("SELECT count(*) FROM pool_rules", "0")
 	c.mustPSQL("bench", "SELECT pg_sleep(0)")
+}
+
+// changeRule repeats a command on one member until another has the given number of rules. A command fails while the
+// fleet changes its leader, which a busy host can cause at any time.
+func (f *fleetRig) changeRule(console, other *processRig, command, rules string) {
+	f.Helper()
+	f.await(command, func() bool {
+		_, _ = console.psql("pgpool", command)
+		out, err := other.psql("pgpool", "SELECT count(*) FROM pool_rules")
+		return err == nil && strings.TrimSpace(out) == rules
+	})
 }

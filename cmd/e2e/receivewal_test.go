@@ -54,7 +54,6 @@ func TestReceivewal(t *testing.T) {
 // TestReceivewalFromAnother checks that a receiver that streams from another receiver gets the same
 // files, including all remaining WAL when the first one is stopped.
 func TestReceivewalFromAnother(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 0), log: &logTail{}}
 	file, near, far := r.writeConfig(""), filepath.Join(r.cluster.Dir(), "near"), filepath.Join(r.cluster.Dir(), "far")

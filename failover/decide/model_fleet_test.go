@@ -578,7 +578,6 @@ func (f *fleetModel) run(schedule string) {
 // write after another node has done so in a later epoch. No synchronous commit is lost. When all faults
 // have ended, all members agree on one primary.
 func TestFleetModel(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	files, err := filepath.Glob("testdata/fleet/*.txt")
 	if err != nil {
@@ -594,9 +593,9 @@ func TestFleetModel(t *testing.T) {
 			newFleetModel(t, file, 3, 3, 1, access).run(string(text))
 		}
 	}
-	first, count := pgtest.Seed(t), 400
+	first, count := pgtest.Seed(t), pgtest.Rounds(32, 400)
 	if raceDetected() {
-		count = 20
+		count /= 20
 	}
 	for i := range count {
 		c := newScheduleGenerator(first, uint64(i))

@@ -76,14 +76,13 @@ var historyCases = map[string]string{
 // copy of such a commit, and no diverged standby is in service. In the end the administrator can
 // resolve what is left.
 func TestHistoryModel(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	seed := pgtest.Seed(t)
 	for name, schedule := range historyCases {
 		t.Run(name, func(t *testing.T) {
-			runs := 200
+			runs := pgtest.Rounds(4, 200)
 			if raceDetected() {
-				runs = 20
+				runs = max(runs/10, 1)
 			}
 			for i := 0; i < runs && !t.Failed(); i++ {
 				h := &historyModel{rand: rand.New(rand.NewPCG(seed, uint64(i))), copies: map[int]modelNode{}}

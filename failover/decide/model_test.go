@@ -22,12 +22,11 @@ import (
 // there is a primary, and no node is out of service without a reason. Commits may be lost only in a
 // forced switchover to a standby that has stopped receiving WAL.
 func TestModel(t *testing.T) {
-	pgtest.Long(t)
 	t.Parallel()
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // Each run leaves little live memory.
-	runs, share := 0, 1
+	runs, share := 0, pgtest.Rounds(199, 1)
 	if raceDetected() {
-		share = 20
+		share *= 20
 	}
 	for _, nodes := range []int{2, 3} {
 		for _, acks := range []int{0, 1} {
