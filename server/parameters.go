@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -55,7 +54,7 @@ func (ex *exchange) syncSettings() error {
 	steps := s.server.Settings.Steps(want)
 	switch hasCustom := slices.ContainsFunc(steps, pool.Step.IsCustom); {
 	case !s.server.Settings.CannotFail(steps), hasCustom && !ex.maySendGuarded():
-		return ex.dropExtensionSettings(ex.queries.applySettings(steps))
+		return ex.dropObsoleteSettings(ex.queries.applySettings(steps))
 	case hasCustom:
 		ex.request.sendGuarded(pool.StepsSQL(steps))
 	default:
@@ -120,33 +119,6 @@ func applySteps(settings pool.Settings, steps []pool.Step) pool.Settings {
 	}
 	return settings
 }
-
-// dropExtensionSettings removes from the session the settings that a backend rejects because it has
-// loaded the extension that owns them. Another backend accepted them as placeholders before loading the
-// extension, and PostgreSQL would have dropped them there on loading it. Any other error is returned
-// unchanged.
-func (ex *exchange) dropExtensionSettings(err error) error {
-	var refused *rejectedSettingsError
-	if !errors.As(err, &refused) {
-		return err
-	}
-	for _, t := range refused.steps {
-		var pgErr *wire.Error
-		if t.Reset || !strings.Contains(t.Name, ".") ||
-			!errors.As(ex.queries.execSQL(pool.StepsSQL([]pool.Step{t})), &pgErr) ||
-			!slices.Contains(extensionSettingErrors[:], pgErr.Code) {
-			return err
-		}
-	}
-	ex.session.Settings.Remove(refused.steps)
-	ex.session.updateRouting()
-	return ex.syncSettings() // The connection may still have another session's values.
-}
-
-// extensionSettingErrors are the SQLSTATEs for a parameter that an extension does not define, an
-// invalid value, and a parameter that the user may not set.
-var extensionSettingErrors = [...]string{sqlstate.InvalidName, sqlstate.InvalidParameterValue,
-	sqlstate.InsufficientPrivilege}
 
 // applyEachSetting runs the steps one at a time. It returns the rejected steps and the first error.
 func (q *ownQueries) applyEachSetting(steps []pool.Step) (rejected []pool.Step, first error) {

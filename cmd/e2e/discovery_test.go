@@ -133,12 +133,10 @@ databases: {second: {cluster: other, dbname: bench}}`, source, authority.CAFile(
 	}
 	run("CREATE TABLE discovered (n int)")
 	r.mustPSQL("second", "INSERT INTO discovered VALUES (1)")
-	if pgtest.HasDecodableWAL(t) {
-		pgtest.Await(t, 30*time.Second, "the cache's stream of WAL", func() bool {
-			out := r.mustPSQL("pgpool", "SELECT 'active: ' || count(*) FROM pool_cache_stats WHERE active")
-			return strings.Contains(out, "active: 1")
-		})
-	}
+	pgtest.Await(t, 30*time.Second, "the cache's stream of WAL", func() bool {
+		out := r.mustPSQL("pgpool", "SELECT 'active: ' || count(*) FROM pool_cache_stats WHERE active")
+		return strings.Contains(out, "active: 1")
+	})
 
 	// Each of the two clusters has finished one round with a failed lookup when a third one fails.
 	dns.set("db")

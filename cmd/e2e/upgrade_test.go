@@ -1,11 +1,11 @@
 package e2e
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -158,11 +159,17 @@ func TestMajorUpgradeInFleet(t *testing.T) {
 // laterPrograms returns the directory of a later major version's programs. scripts/setup.sh installs the default.
 func laterPrograms(t *testing.T) string {
 	t.Helper()
-	const newest = 18
-	if pgtest.Major(t) >= newest && os.Getenv("PGHERD_TEST_NEW_BIN") == "" {
+	const installed = 18
+	bin := os.Getenv("PGHERD_TEST_NEW_BIN")
+	switch major := pgtest.Major(t); {
+	case bin != "":
+	case major >= pgversion.Newest:
 		t.Skip("pgherd supports no later version to upgrade to")
+	case major >= installed:
+		pgtest.Unavailable(t, "it needs the programs of a later major version; set PGHERD_TEST_NEW_BIN to their directory")
+	default:
+		bin = fmt.Sprintf("/usr/local/lib/pgherd-tests/postgresql-%d/bin", installed)
 	}
-	bin := cmp.Or(os.Getenv("PGHERD_TEST_NEW_BIN"), fmt.Sprintf("/usr/local/lib/pgherd-tests/postgresql-%d/bin", newest))
 	if _, err := os.Stat(filepath.Join(bin, "pg_upgrade")); err != nil {
 		pgtest.Unavailable(t, "it needs the programs of a later major version; set PGHERD_TEST_NEW_BIN to their directory: %v", err)
 	}
@@ -179,7 +186,14 @@ func TestMajorUpgradeFinished(t *testing.T) {
 	r.file = r.writeConfig(patientHealthChecks + fmt.Sprintf("wal: {dir: %s, listen: '127.0.0.1:%d', synchronous: true}\n", store, pgtest.FreePort(t)))
 	r.serve(r.file)
 	r.awaitWALStore(0)
-	c := r.newUpgradeClient(0)
+	c, nonstandard := r.newUpgradeClient(0), r.client()
+	r.exec(c.conn, "SET escape_string_warning = off") // PostgreSQL 19 has dropped this parameter, and 16 the next.
+	if pgtest.Major(t) < 16 {
+		r.exec(c.conn, "SET force_parallel_mode = off")
+	}
+	r.exec(nonstandard, "SET standard_conforming_strings = off")
+	var oldParameters []string
+	r.must(c.conn.QueryRow(t.Context(), "SELECT array_agg(lower(name)) FROM pg_settings WHERE context <> 'internal'").Scan(&oldParameters))
 	c.beginWrite()()
 	r.startUpgrade()
 
@@ -208,6 +222,7 @@ func TestMajorUpgradeFinished(t *testing.T) {
 	finish := c.beginWrite()
 	r.mustPSQL("pgpool", "FINISH UPGRADE")
 	finish()
+	r.checkRefusedSettings(oldParameters, nonstandard)
 	r.awaitWALStore(0)
 	if aside, _ := filepath.Glob(filepath.Join(store, "before-upgrade-"+control.SystemIdentifier, "0000*")); len(aside) == 0 {
 		t.Error("the WAL store has not kept the old cluster's files")
@@ -219,6 +234,32 @@ func TestMajorUpgradeFinished(t *testing.T) {
 	r.mustPSQL("pgpool", "PROMOTE NODE 1")
 	c.beginWrite()()
 	r.wantMajor(1, bin)
+}
+
+// checkRefusedSettings compares pgversion.RefusedSince with the upgraded primary. The session nonstandard has turned
+// standard_conforming_strings off. If the new version refuses that, its statements must fail, not change their meaning.
+func (r *rig) checkRefusedSettings(oldParameters []string, nonstandard *pgx.Conn) {
+	r.Helper()
+	var major int
+	var missing []string
+	r.must(r.client().QueryRow(r.Context(), "SELECT current_setting('server_version_num')::int / 10000, "+
+		"array(SELECT name FROM unnest($1::text[]) name WHERE current_setting(name, true) IS NULL)", oldParameters).Scan(&major, &missing))
+	isRefused := func(name, value string) bool {
+		since := pgversion.RefusedSince(name, value)
+		return since != 0 && since <= major
+	}
+	for _, name := range oldParameters {
+		if debianOnly := name == "extension_destdir"; !debianOnly && isRefused(name, "") != slices.Contains(missing, name) {
+			r.Errorf("pgversion.RefusedSince is wrong about %s in PostgreSQL %d", name, major)
+		}
+	}
+	if _, err := nonstandard.Exec(r.Context(), "SELECT 1"); isRefused("standard_conforming_strings", "off") {
+		r.wantSQLState(err, "0A000")
+	} else {
+		r.must(err)
+	}
+	r.exec(nonstandard, "RESET standard_conforming_strings")
+	r.exec(nonstandard, "SELECT 1")
 }
 
 // wantMajor checks that a node runs the version of the programs in bin.

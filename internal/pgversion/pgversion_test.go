@@ -40,7 +40,7 @@ func TestRefusedSince(t *testing.T) {
 func TestOtherFilesAgree(t *testing.T) {
 	supported := fmt.Sprintf("PostgreSQL %d to %d", Oldest, Newest)
 	wanted := map[string][]string{
-		"docs/cache.md":            {supported},
+		"README.md": {supported}, "docs/installation.md": {supported}, "docs/cache.md": {supported},
 		".github/workflows/ci.yml": {fmt.Sprintf("postgres: [%d, ", Oldest), fmt.Sprintf(", %d]", Newest), fmt.Sprintf("NEWEST: %d", Newest)},
 	}
 	for major := Oldest; major <= Newest+1; major++ {

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/pgherd/pgherd/internal/pgversion"
 )
 
 // SkipIfShort skips a test that starts servers when go test runs with -short. Cluster and SSHD call it
@@ -42,12 +40,6 @@ func Requires(t testing.TB, major int, feature string) {
 func HasNonstandardStrings(t testing.TB) bool {
 	t.Helper()
 	return Major(t) < 19
-}
-
-// HasDecodableWAL reports whether pgherd must be able to decode this version's WAL.
-func HasDecodableWAL(t testing.TB) bool {
-	t.Helper()
-	return Major(t) <= pgversion.Newest
 }
 
 // Measured logs how long something took. The limit applies only in "make timing", which runs one test at a
