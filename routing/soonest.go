@@ -122,6 +122,9 @@ func (r *readRouter) overflows() bool {
 	if isOnStandby := r.session.LastStandbyRead.At != 0; isOnStandby {
 		bar = 2*bar + r.Standings.Tolerance
 	}
+	if r.Block != NoBlock { // The block's later reads would follow this one.
+		bar = max(bar, r.primaryCost())
+	}
 	if r.alwaysWaits() { // Whoever accepts such a wait for replay accepts it in a queue too.
 		bar += config.DefaultCatchupWait
 	}

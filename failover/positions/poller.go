@@ -102,7 +102,8 @@ func (p *poller) nextPollAt() time.Time {
 	topology := p.shared.topology
 	demand := pollDemand{latest: topology.LastPollRequest(), urgent: topology.LastUrgentPollRequest(),
 		standbys: topology.LastStandbyPollRequest(), refresh: topology.LastRefreshRequest(),
-		maxInterval: topology.MaxPollInterval(), usualLag: p.lag.usual()}
+		maxInterval: topology.MaxPollInterval(), usualLag: p.lag.usual(),
+		lateness: topology.Position(p.node.ID).Load().Lateness}
 	switch {
 	case isUpgraded(now, p.node.ID):
 		return p.schedule.primaryDue(demand)

@@ -12,6 +12,7 @@ const (
 	minPollInterval  = time.Millisecond       // minPollInterval paces the polls for which no statement waits.
 	slowPollInterval = 64 * time.Millisecond  // slowPollInterval applies to a standby that makes no progress.
 	demandWindow     = 500 * time.Millisecond // demandWindow is how long standbys are polled fast after the last demand.
+	busyPollInterval = 4 * time.Millisecond   // busyPollInterval is the most that pollDemand.spacing returns.
 	pollRetryDelay   = 250 * time.Millisecond // pollRetryDelay is the wait after an error.
 
 	// distantRoundTrip is the quickest poll of a primary that counts as cluster.Sample.Distant.
@@ -27,6 +28,16 @@ type pollDemand struct {
 	// maxInterval is 0 unless a limit on staleness needs more than a poll in idlePollInterval.
 	maxInterval time.Duration
 	usualLag    time.Duration // usualLag is that of the standby.
+	lateness    time.Duration // lateness is the node's cluster.Sample.Lateness.
+}
+
+// spacing returns how far apart the polls of a busy node begin, so that more reads share each of them. Those reads
+// would wait about as long for the node anyway.
+func (d pollDemand) spacing() time.Duration {
+	if d.lateness < minPollInterval {
+		return 0
+	}
+	return min(d.lateness, busyPollInterval)
 }
 
 func (d pollDemand) idleInterval() time.Duration {
@@ -42,15 +53,15 @@ type pollSchedule struct {
 }
 
 // primaryDue returns when to poll the primary. That is at once if a statement waits for a newer sample
-// than the last.
+// than the last, and the primary is not busy.
 func (p pollSchedule) primaryDue(d pollDemand) time.Time {
 	switch {
 	case p.failed:
 		return p.last.Add(pollRetryDelay)
 	case !d.urgent.Before(p.last):
-		return p.last
+		return p.last.Add(d.spacing())
 	case !d.latest.Before(p.last):
-		return p.last.Add(minPollInterval)
+		return p.last.Add(max(minPollInterval, d.spacing()))
 	}
 	return p.last.Add(d.idleInterval())
 }
@@ -64,7 +75,7 @@ func (p pollSchedule) standbyDue(target cluster.LSN, d pollDemand) time.Time {
 	case p.lsn >= target:
 	case d.standbys.Add(demandWindow).After(p.last):
 		const pollsPerLag = 12 // More would hardly shorten a wait.
-		return p.last.Add(min(max(minPollInterval<<min(p.unchanged/2, 16), d.usualLag/pollsPerLag), slowPollInterval))
+		return p.last.Add(min(max(minPollInterval<<min(p.unchanged/2, 16), d.usualLag/pollsPerLag, d.spacing()), slowPollInterval))
 	case d.refresh.After(p.last):
 		return p.last.Add(minPollInterval)
 	}

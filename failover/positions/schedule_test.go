@@ -27,6 +27,9 @@ func TestPrimaryDue(t *testing.T) {
 		{"a newer sample is needed", last, soon(time.Microsecond), minPollInterval},
 		{"a statement waits for a newer sample", last, urgently(time.Microsecond), 0},
 		{"a sample of the same instant is not newer", last, urgently(0), 0},
+		{"the primary is a little late", last, late(urgently(0), 900*time.Microsecond), 0},
+		{"the primary is busy", last, late(urgently(0), 2*time.Millisecond), 2 * time.Millisecond},
+		{"the primary has stalled", last, late(urgently(0), time.Second), busyPollInterval},
 		{"after an error", pollSchedule{last: at(0), failed: true}, urgently(time.Second), pollRetryDelay},
 	}
 	for _, c := range cases {
@@ -37,6 +40,11 @@ func TestPrimaryDue(t *testing.T) {
 }
 
 func urgently(d time.Duration) pollDemand { return pollDemand{latest: at(d), urgent: at(d)} }
+
+func late(d pollDemand, by time.Duration) pollDemand {
+	d.lateness = by
+	return d
+}
 
 func TestStandbyDue(t *testing.T) {
 	t.Parallel()
@@ -50,6 +58,9 @@ func TestStandbyDue(t *testing.T) {
 	}
 	if got := p.standbyDue(200, needed(-demandWindow)); !got.Equal(at(idlePollInterval)) {
 		t.Errorf("behind, without demand: due %v", got)
+	}
+	if got := p.standbyDue(200, late(needed(0), time.Second)); !got.Equal(at(busyPollInterval)) {
+		t.Errorf("behind and busy: due %v", got)
 	}
 	gaps := func(progress cluster.LSN) (ms []int64) {
 		for now, q := time.Duration(0), p; len(ms) < 15; {
