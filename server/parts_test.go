@@ -32,10 +32,10 @@ type parts struct {
 	positions positionTracker
 }
 
-const (
-	partsEpoch    cluster.Epoch = 1
-	partsReceiver               = 4711 // partsReceiver is the process ID of the standby's WAL receiver.
-)
+const partsEpoch cluster.Epoch = 1
+
+// partsReceiver is the process ID of the standby's WAL receiver.
+const partsReceiver = 4711
 
 // newParts returns parts whose session has leased a connection to a node, unless that is NoNode.
 func newParts(leased cluster.NodeID) *parts {
