@@ -80,6 +80,7 @@
 //   - node_load.go: counting the requests on each node
 //   - read_timing.go, balance.go: measuring the nodes' reads; the standbys' shares and trials
 //   - parameters.go: settings sent to the server, and parameters reported by it
+//   - obsolete_settings.go: settings that the server no longer knows after a major upgrade
 //   - encode.go, request.go, reject.go: the client's frames, and pgherd's own statements and rejections, to the server
 //   - hidden.go: where a statement of pgherd's may run among those of the client
 //   - own_queries.go: pgherd's own statements for whose results the exchange waits
