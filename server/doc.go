@@ -15,7 +15,7 @@
 // The exchange decides the order of these steps, and leaves separate concerns to its parts, such as lookahead,
 // requestWriter and preparer. A part reaches only its own state and what exchange.bind gives it. It must not use
 // session.exchange. Prefer a backendState and small interfaces to the whole session, so that the part can be tested
-// alone (parts_test.go). Put new code into the part that has its state, or into a new one.
+// alone. Put new code into the part that has its state, or into a new one.
 //
 // Caveats: only a session's own loop may access it. Other goroutines, such as that of a cancel request,
 // must use the loop's Post. An unexpected reply closes both connections, because a desynchronized
