@@ -81,9 +81,9 @@ func (r *readRouter) pause() time.Duration {
 	return min(max(shortPause, r.primaryCost(), polls*(poll.RoundTrip+poll.Lateness)), r.CatchupWait)
 }
 
-// patience returns the lag from which a standby is doing worse than expected. A read in a transaction block would take all
+// toleratedLag returns the lag from which a standby does worse than expected. A read in a transaction block would take all
 // later ones along to the primary. If that is busy, the block therefore gives up only a standby that has stopped.
-func (r *readRouter) patience(standby *cluster.Sample) time.Duration {
+func (r *readRouter) toleratedLag(standby *cluster.Sample) time.Duration {
 	expected := min(2*UsualLag(standby)+r.pause(), r.CatchupWait)
 	awaitsPrimary := r.session.PendingSince != 0
 	if r.Block != NoBlock && (awaitsPrimary || standby.AdvancedSince(r.Now.Add(-expected))) && r.primaryCost() > 0 {
@@ -96,7 +96,7 @@ func (r *readRouter) patience(standby *cluster.Sample) time.Duration {
 // if the primary is the better choice, in which case primaryIsSooner is set.
 func (r *readRouter) waitLimit(id cluster.NodeID) (limit time.Duration, primaryIsSooner bool) {
 	sample := r.Topology.Position(id).Load()
-	limit, wait := r.patience(sample), r.replayWait(sample)
+	limit, wait := r.toleratedLag(sample), r.replayWait(sample)
 	switch {
 	case sample.Epoch != r.snap.Epoch:
 		return 0, false

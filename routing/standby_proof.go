@@ -10,7 +10,7 @@ func (r *readRouter) mayProve(id cluster.NodeID, lsn cluster.LSN) bool {
 	position := r.Topology.Position(id)
 	sample := position.Load()
 	return r.CarriesProof && sample.IsFrom(r.snap.At(id), r.snap.Epoch) && position.MayProve(sample) &&
-		r.replayWait(sample) <= r.Waited && sample.NearlyCaughtUp(r.patience(sample), r.mayBeFlushed(lsn))
+		r.replayWait(sample) <= r.Waited && sample.NearlyCaughtUp(r.toleratedLag(sample), r.mayBeFlushed(lsn))
 }
 
 // mayBeFlushed reports whether the primary may have sent its WAL up to lsn. A position beyond the last poll comes

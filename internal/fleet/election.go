@@ -26,9 +26,9 @@ type timers struct {
 	stagger   time.Duration // stagger separates the candidates, so that they do not split the votes.
 	election  time.Duration // election is how long a member lets an election run before it prepares the next.
 	survey    time.Duration // survey is how long a candidate waits for the support of the other members.
-	// patience is how long the members wait for a silent leader. It exceeds the lease by the time between two
+	// leaderSilence is how long the members wait for a silent leader. It exceeds the lease by the time between two
 	// of Raft's messages.
-	patience time.Duration
+	leaderSilence time.Duration
 }
 
 // timersFor derives the timers from the lease, because a long lease is meant for slow hosts or networks. They
@@ -36,12 +36,13 @@ type timers struct {
 // crashed should be replaced within seconds however long it is.
 func timersFor(lease time.Duration) timers {
 	unit := min(max(lease, 2*time.Second), 10*time.Second)
-	return timers{suspicion: unit / 10, poll: unit / 40, stagger: unit / 10, election: unit / 4, survey: unit / 2, patience: lease + unit/20}
+	return timers{suspicion: unit / 10, poll: unit / 40, stagger: unit / 10, election: unit / 4, survey: unit / 2,
+		leaderSilence: lease + unit/20}
 }
 
 // raftTimeout returns the time after which Raft's leader steps down without a majority, and after which
 // its followers start elections of their own.
-func (t timers) raftTimeout() time.Duration { return t.patience + t.election }
+func (t timers) raftTimeout() time.Duration { return t.leaderSilence + t.election }
 
 func (m *Member) timers() timers { return timersFor(m.Lease()) }
 
@@ -90,9 +91,9 @@ func (m *Member) untilSuspicion() time.Duration {
 }
 
 // isLost reports whether a leader that has been silent since contact has stopped, has stepped down or has
-// used up the members' patience. It may wait until then.
+// been silent for too long. It may wait until then.
 func (m *Member) isLost(ctx context.Context, leader string, contact time.Time) bool {
-	ctx, cancel := context.WithDeadline(ctx, contact.Add(m.timers().patience))
+	ctx, cancel := context.WithDeadline(ctx, contact.Add(m.timers().leaderSilence))
 	defer cancel()
 	c, err := m.raft().port.fetchIntroduction(ctx, m.addresses()[leader])
 	return (err == nil && c.Leader != leader) || errors.Is(err, syscall.ECONNREFUSED) || ctx.Err() != nil

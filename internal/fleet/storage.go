@@ -38,7 +38,7 @@ func newStorage(c Config, log hclog.Logger) *storage {
 	}
 	timeout := timersFor(c.Lease).raftTimeout()
 	r.HeartbeatTimeout, r.ElectionTimeout, r.LeaderLeaseTimeout = timeout, timeout, timeout
-	r.CommitTimeout = 50 * time.Millisecond // An idle leader sends after one to two times this; see timers.patience.
+	r.CommitTimeout = 50 * time.Millisecond // An idle leader sends after one to two times this; see timers.leaderSilence.
 	r.SnapshotThreshold, r.TrailingLogs = 256, 64
 	return &storage{dir: c.Dir, path: filepath.Join(c.Dir, "raft.db"), log: log, config: r}
 }
