@@ -38,6 +38,9 @@ def staging_copy(hosts: Hosts) -> None:
             host.power_off()
         writer.await_writes()
     assert hosts[primary()].query("TABLE origin") == "production"
+    production.run("rm host-*.sh")  # The hosts share one home directory, in which staging has replaced the scripts.
+    for host in hosts.values():
+        host.run('pgherd host >"host-$(hostname).sh"')
 
 
 def node_id(number: int, member: int) -> str:

@@ -21,8 +21,10 @@ func (s *stepper) requestVacate(e Requested, n *nodeView) {
 		s.out.reply(e.Number, nil)
 	case !s.startupDone || s.op != nil || s.preflight != nil:
 		s.out.reply(e.Number, errBusy)
-	case n.ID != s.activePrimary():
+	case n.ID != s.primary || n.Status == cluster.Down:
 		s.out.reply(e.Number, nil)
+	case n.ID != s.activePrimary():
+		s.out.reply(e.Number, Refuse("Try again.", "node %d is not confirmed as the primary yet", n.ID))
 	default:
 		s.switchAwayFrom(n, e.Number)
 	}
