@@ -125,7 +125,7 @@ func (e *Engine) factsFromTopology(requested cluster.NodeID, opts Options) Facts
 // certain to report all WAL that the node had received from it.
 func (e *Engine) gatherFacts(ctx context.Context, p *jobPlan) (err error) {
 	if p.instance, err = e.openInstance(ctx, p.node.ID); err != nil {
-		return fmt.Errorf("node %d: %w", p.node.ID, err)
+		return err
 	}
 	p.node.DataDirectory = host.ResolveDataDir(ctx, p.instance.Host(), p.node.DataDirectory)
 	if err := e.loadProfile(ctx, p); err != nil {
