@@ -1,8 +1,8 @@
 """Tests that change the set of hosts, with the manual's recipes. maintenance_test.py runs them in this order."""
 import re
 
-from hosts import (CONFIG, LAB, MAJOR, SETTINGS, UNIT, Host, Writer, await_health, boot, console, follow, make_primary,
-                   manual_steps, primary, tutorial_steps, wait_for)
+from hosts import (CONFIG, LAB, MAJOR, SETTINGS, UNIT, Host, Writer, await_health, boot, console, expect_warnings, follow,
+                   make_primary, manual_steps, primary, tutorial_steps, wait_for)
 from hosts_test import Hosts, is_writable
 
 
@@ -15,7 +15,7 @@ def replace_host(hosts: Hosts) -> None:
         hosts |= boot([13])
         follow(hosts, manual_steps("operations.md", "Replacing a host"))
         await_health()
-        assert "warning" not in console("PROMOTE NODE 3")
+        expect_warnings("PROMOTE NODE 3")
         await_health()
     assert hosts[10].run("wc -l <~postgres/.ssh/authorized_keys") == "3", "the old host's key is still authorized"
 

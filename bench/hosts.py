@@ -258,6 +258,12 @@ def console(command: str, member: int = 10) -> str:
     return (done.stdout + done.stderr).strip()
 
 
+def expect_warnings(command: str, *expected: str) -> None:
+    """Runs a console command, which must give exactly these warnings."""
+    warnings = re.findall(r"warning: (.*?)(?: \([\d.]+ s\))?$", console(command), flags=re.M)
+    assert warnings == list(expected), f"{command} has warned: {warnings}"
+
+
 def primary(member: int = 10) -> int:
     address = console("SELECT hostname FROM pool_nodes WHERE role = 'primary' AND status = 'up'", member)
     if not address:
@@ -275,7 +281,7 @@ def others(number: int) -> list[int]:
 
 def make_primary(number: int) -> None:
     if primary() != number:
-        assert "warning" not in console(f"PROMOTE NODE {NODES.index(number)}")
+        expect_warnings(f"PROMOTE NODE {NODES.index(number)}")
         await_health()
 
 

@@ -5,8 +5,8 @@ import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from hosts import (DATA, MAJOR, NODES, SOURCE, UNIT, Host, Writer, await_health, console, isolate, leader, make_primary,
-                   others, primary, print_logs, tutorial, wait_for)
+from hosts import (DATA, MAJOR, NODES, SOURCE, UNIT, Host, Writer, await_health, console, expect_warnings, isolate,
+                   leader, make_primary, others, primary, print_logs, tutorial, wait_for)
 
 Hosts = dict[int, Host]
 
@@ -44,7 +44,7 @@ def permissions(hosts: Hosts) -> None:
     for arguments in "stop ssh.service", f"stop ssh.service {UNIT}", f"mask {UNIT}":
         expect(host.run(f"! runuser -u postgres -- sudo -n /usr/local/sbin/pgherd-systemctl {arguments}"), "only PostgreSQL's units")
     for _ in range(2):
-        assert "warning" not in console("RESTART NODE 2")
+        expect_warnings("RESTART NODE 2")
     expect_healthy(hosts)
     host.run("mv /usr/bin/pkaction.hidden /usr/bin/pkaction; sh host-host10.sh")
 
@@ -60,7 +60,7 @@ def other_units(hosts: Hosts) -> None:
         host.run(f"cat >/etc/systemd/system/{unit}; systemctl daemon-reload; systemctl start {unit}", typed=text)
         host.run("sh; sh host-host10.sh", typed=hosts[10].run(f"pgherd host {flag} 2>/dev/null"))
         wait_for("node 2", lambda: "node 2|ok" in console("CHECK"))
-        assert "warning" not in console("RESTART NODE 2")
+        expect_warnings("RESTART NODE 2")
         host.run(f"systemctl stop {unit}")
         for each in hosts.values():
             each.run("systemctl restart pgherd")
@@ -155,14 +155,16 @@ def backups(hosts: Hosts) -> None:
     assert "systemd" not in console("RESTART CLUSTER")
     hosts[old].run("runuser -u postgres -- pgbackrest --stanza=main backup")
     hosts[old].run("runuser -u postgres -- psql", typed="SELECT txid_current(); SELECT pg_switch_wal();" * 20)
-    for command in f"RESTART NODE {NODES.index(old)}", f"PROMOTE NODE {(NODES.index(old) + 1) % len(NODES)}":
+    node = NODES.index(old)
+    for command, *warnings in ((f"RESTART NODE {node}", f"writes wait while node {node}, the primary, restarts"),
+                               (f"PROMOTE NODE {(node + 1) % len(NODES)}",)):
         with Writer() as writer:
-            assert "warning" not in console(command)
+            expect_warnings(command, *warnings)
         assert writer.errors == 0, "a write failed"
         print(f"  {command} with a backlog: writes paused for {writer.pause():.1f} s")
-    console(f"DETACH NODE {NODES.index(old)}")
+    console(f"DETACH NODE {node}")
     hosts[old].run(f"systemctl stop {UNIT}; rm -r {DATA}")  # The host gets a new disk.
-    expect(console(f"RECOVER NODE {NODES.index(old)} REBUILD"), "rebuilt with recovery.copy_command")
+    expect(console(f"RECOVER NODE {node} REBUILD"), "rebuilt with recovery.copy_command")
 
 
 def access(hosts: Hosts) -> None:
