@@ -315,7 +315,8 @@ class Writer:
         self.thread = threading.Thread(target=self.write, daemon=True)
 
     def __enter__(self) -> "Writer":
-        wait_for("a connection", lambda: self.query("CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY); DELETE FROM ledger; SELECT 1"))
+        empty_ledger = "CREATE TABLE IF NOT EXISTS ledger (n int PRIMARY KEY); DELETE FROM ledger RETURNING n"
+        wait_for("a connection", lambda: self.query(empty_ledger) is not None)
         self.thread.start()
         self.await_writes()
         return self
