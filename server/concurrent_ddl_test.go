@@ -147,6 +147,7 @@ func TestReadsDuringIndexBuild(t *testing.T) {
 }
 
 // TestTransactionOutlivesDroppedIndex stops DROP INDEX CONCURRENTLY where the index exists and is no longer maintained.
+// The read is prepared, because PostgreSQL notices the change when it parses a statement.
 func TestTransactionOutlivesDroppedIndex(t *testing.T) {
 	t.Parallel()
 	r := ordersRig(t)
@@ -154,7 +155,8 @@ func TestTransactionOutlivesDroppedIndex(t *testing.T) {
 	const read = whereRead + ", count(*) from orders where id = 1000"
 	await(t, func() bool { return c.firstValue(read) == "standby" })
 	c.do("begin", "C:BEGIN Z:T")
-	c.do(read, "T D:standby,0 C:SELECT_1 Z:T")
+	c.send(concat(mParse("read", read), mRun("read"), mSync()))
+	c.want(1, "1 2 D:standby,0 C:SELECT_1 Z:T")
 	first.do("begin; lock orders in access share mode", "C:BEGIN C:LOCK_TABLE Z:T")
 	migration.send(mQuery("drop index concurrently by_id"))
 	r.awaitBlockedOnPrimary()
@@ -166,7 +168,8 @@ func TestTransactionOutlivesDroppedIndex(t *testing.T) {
 	})
 	r.raw().do("insert into orders values (1000)", "C:INSERT_0_1 Z:I")
 	r.awaitCaughtUp()
-	c.do(read, "T D:standby,1 C:SELECT_1 Z:T")
+	c.send(concat(mRun("read"), mSync()))
+	c.want(1, "2 D:standby,1 C:SELECT_1 Z:T")
 	c.do("commit", "C:COMMIT Z:I")
 	second.do("commit", "C:COMMIT Z:I")
 	migration.want(1, "C:DROP_INDEX Z:I")
