@@ -147,6 +147,10 @@ func (f *fleetRig) testConnectionLimit(a, b *processRig) {
 	a.mustPSQL("bench", "ALTER ROLE ann CONNECTION LIMIT 1")
 	for _, p := range []*processRig{a, b, a} {
 		p.mustPSQL("as_ann", "INSERT INTO written VALUES ('ann')")
+		f.await("the connection to be idle", func() bool { // pgherd may still use it after the client has its reply.
+			out, _ := p.psql("pgpool", "SELECT sum(sv_idle) FROM pools WHERE database = 'as_ann'")
+			return strings.TrimSpace(out) == "1"
+		})
 	}
 	b.mustPSQL("bench", "ALTER ROLE ann NOLOGIN")
 	if out, _ := a.psql("as_ann", "SELECT 1"); !strings.Contains(out, "log in") {
