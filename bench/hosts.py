@@ -260,7 +260,7 @@ def console(command: str, member: int = 10) -> str:
 
 def expect_warnings(command: str, *expected: str) -> None:
     """Runs a console command, which must give exactly these warnings."""
-    warnings = re.findall(r"warning: (.*?)(?: \([\d.]+ s\))?$", console(command), flags=re.M)
+    warnings = re.findall(r"warning(?:: )?(.*?)(?: \([\d.]+ s\))?$", console(command), flags=re.M)
     assert warnings == list(expected), f"{command} has warned: {warnings}"
 
 
