@@ -21,8 +21,9 @@ WITH callable AS (
      GROUP BY proname
     HAVING bool_and(provolatile IN ('i', 's'))
 ), refused(name) AS (
-    -- These are labeled stable, but assign a transaction ID or work only in event triggers and DDL.
-    VALUES ('txid_current'), ('pg_current_xact_id'),
+    -- These are labeled stable, but assign a transaction ID, describe a node's backup,
+    -- or work only in event triggers and DDL.
+    VALUES ('txid_current'), ('pg_current_xact_id'), ('pg_backup_start_time'),
            ('pg_event_trigger_ddl_commands'), ('pg_event_trigger_dropped_objects'),
            ('pg_event_trigger_table_rewrite_oid'), ('pg_event_trigger_table_rewrite_reason'),
            ('fmgr_c_validator'), ('fmgr_internal_validator'), ('fmgr_sql_validator')
@@ -36,6 +37,8 @@ WITH callable AS (
            ('pg_control_checkpoint'), ('pg_control_init'), ('pg_control_recovery'), ('pg_control_system'),
            ('pg_relation_size'), ('pg_table_size'), ('pg_indexes_size'), ('pg_total_relation_size'),
            ('pg_database_size'), ('pg_tablespace_size'), ('pg_partition_tree'), ('pg_partition_ancestors'),
+    -- Before version 15, one overload of AT TIME ZONE is volatile, because it reads the clock.
+           ('timezone'),
     -- These are syntax from version 17 on, which an older grammar parses as function calls.
            ('json'), ('json_exists'), ('json_query'), ('json_scalar'), ('json_serialize'), ('json_value')
 )
