@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 const ordersSchema = `
@@ -84,7 +85,8 @@ func TestConcurrentDDLWaitsForReports(t *testing.T) {
 		{"drop index concurrently by_customer", "orders", ofCustomer, "10"},
 		{"alter table months detach partition february concurrently", "months where n = 1", "select count(*) from months", "2"},
 	} {
-		if strings.Contains(x.ddl, "detach") && query[int](t, r.cluster.Conn(0), "select current_setting('server_version_num')::int") < 140000 {
+		needsVersion14 := strings.Contains(x.ddl, "detach") || strings.Contains(x.ddl, "(concurrently)")
+		if needsVersion14 && pgtest.Major(t) < 14 {
 			continue
 		}
 		reporter := r.beginReport(x.from)
