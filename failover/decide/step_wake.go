@@ -18,7 +18,7 @@ type wakeState struct {
 
 // noteSenderBeforeFreeze remembers which process of the primary serves n.
 func (s *stepper) noteSenderBeforeFreeze(n *nodeView) {
-	if l := n.Link; l.From == s.primary && l.Proven && l.Twins == 0 {
+	if l := n.Link; s.primary != cluster.NoNode && l.From == s.primary && l.Proven && l.Twins == 0 {
 		n.Wake.Sender, n.Wake.SenderRun = l.Sender, s.nodes[s.primary].Last.Started
 	}
 }
