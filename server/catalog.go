@@ -104,6 +104,7 @@ func (s *session) lookUpSideEffects(f *sqlparse.Facts,
 		// Such a statement can as well be judged after it has run; see state.Unconfirmed.Unjudged.
 		onlyBriefly := c.IsPlaceholder() && f != nil && !routing.CallsCode(f) && s.leasedNode.role == cluster.Primary
 		if s.exchange.ahead.awaitCatalog(onlyBriefly) {
+			s.exchange.timing.workEnded = s.now()
 			c = s.catalog()
 			l = lookUp(c)
 		}

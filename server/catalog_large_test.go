@@ -97,6 +97,30 @@ func TestLargeCatalog(t *testing.T) {
 	keepsTenant(two)
 }
 
+// TestCatalogWaitIsNotTheNodesTime checks that a quick read does not become a long one, which avoids some standbys,
+// because it has waited for the catalog. A read that is long on its node still does.
+func TestCatalogWaitIsNotTheNodesTime(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r.cluster.Exec(0, "create table orders (n int)")
+	r.awaitCaughtUp()
+	reader := &slowReader{Query: catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}}
+	reader.paused.Store(true)
+	defer reader.paused.Store(false)
+	r.reconfigure(func(c *rigConfig) { c.Catalogs = reader })
+	c := r.raw()
+	isHeavy := func(sql string) bool {
+		c.firstValue(sql)
+		return r.server.workers[0].balance.heavy.Has("bench", idOf(sql))
+	}
+	if isHeavy("select pg_sleep(0.1), count(*) from orders") {
+		t.Error("the wait for the catalog has made a quick read heavy")
+	}
+	if !isHeavy("select pg_sleep(1.1)") {
+		t.Error("a long read is not heavy")
+	}
+}
+
 // TestUnchangedLargeCatalog checks that routine checks read no system catalog, and that DDL past pgherd is still
 // noticed at the next one, although its backend has yet to publish its statistics.
 func TestUnchangedLargeCatalog(t *testing.T) {

@@ -65,5 +65,6 @@ func (s *session) parseUTF8(sql []byte) *sqlparse.Facts {
 
 func (s *session) parseOffLoop(sql []byte) (f *sqlparse.Facts) {
 	s.exchange.task.Await(func() { f = s.worker.parser.Parse(sql) })
+	s.exchange.timing.workEnded = s.now()
 	return f
 }

@@ -22,6 +22,8 @@ const heavyTime, heavyBytes = time.Second, 1 << 20
 type readTiming struct {
 	// waitEnded is when the request last got a server connection or ended a wait. Earlier time is not its node's.
 	waitEnded time.Duration
+	// workEnded is when pgherd last awaited work of its own, such as a read of the catalog. That is not a queue either.
+	workEnded time.Duration
 	index     int // index is the exchange's position in worker.exchanges.
 }
 
@@ -56,7 +58,7 @@ func (s *session) statementOf(f *sqlparse.Facts) routing.Statement {
 // timingOf describes the statement that the session's node is answering.
 func (ex *exchange) timingOf(f *sqlparse.Facts, outcome routing.Outcome) routing.Timing {
 	s := ex.session
-	began := max(s.clock.requested, ex.timing.waitEnded, ex.meter.LastAnswerAt())
+	began := max(s.clock.requested, ex.timing.waitEnded, ex.timing.workEnded, ex.meter.LastAnswerAt())
 	t := routing.Timing{Statement: s.statementOf(f), Node: s.leasedNode.node, Session: s.id, Took: s.now() - began,
 		Outcome: outcome, Others: ex.presence.others}
 	if began == ex.timing.waitEnded {
