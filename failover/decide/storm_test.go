@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config/sections"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -54,6 +55,18 @@ func newStorm(t *testing.T, seed uint64) *storm {
 	s := &storm{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 1)), now: epochStart, answers: map[uint64]int{}}
 	c := DefaultConfig()
 	c.Auto, c.HealthCheck.MaxRetries = seed%5 != 0, 1
+	switch seed % 7 {
+	case 1:
+		c.Synchronous = 1
+	case 2:
+		c.Synchronous, c.SynchronousStrict = 1, true
+	case 3:
+		c.By = sections.FailoverByOthers
+	case 4:
+		c = c.WithWALStores(fakeStores(""))
+	case 5:
+		c.Members = 3
+	}
 	for i := range 3 {
 		n := cluster.Node{ID: cluster.NodeID(i), Name: fmt.Sprint("node", i), Host: "h", Port: i, Access: cluster.AccessLocal}
 		c.Nodes = append(c.Nodes, n)
