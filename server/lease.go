@@ -68,6 +68,7 @@ type leaseSearch struct {
 	positionsDeadline time.Time // positionsDeadline ends the wait for those positions.
 	retried           bool      // retried is set if the batch has waited for a standby before this search.
 
+	routedIn       *cluster.Snapshot // routedIn is the topology from just before the latest routing decision.
 	change         nodeChange
 	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see lostCatalogProof.
 }
@@ -88,6 +89,10 @@ func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 		} else {
 			server, err = l.routeAndAcquire()
 		}
+		if server != nil && l.stoppedTakingWork(server.Node()) {
+			server.Pool().Release(server)
+			server = nil
+		}
 		if server != nil && l.lostCatalogProof() {
 			server.Pool().Release(server)
 			server, l.need, l.catalogChanged = nil, routing.Write, true
@@ -102,6 +107,17 @@ func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 		l.stopWaiting()
 	}
 	return server, err
+}
+
+// stoppedTakingWork reports whether a node may have ceased to take new work since the batch was routed to it. Quiesce waits
+// only for leased connections, so the batch must check this once it has one, and is then routed again.
+func (l *leaseSearch) stoppedTakingWork(node cluster.NodeID) bool {
+	now := l.session.cluster.topology.Current()
+	if now == l.routedIn || node == now.WritableNode() {
+		return false
+	}
+	n := now.At(node)
+	return node == now.Primary || !n.Status.InService() || n.Draining || n.Role != cluster.Standby
 }
 
 // lostCatalogProof reports whether the catalog has changed while a read waited for a standby. The read may now run code
@@ -192,6 +208,7 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	}
 	l.firstRead = l.firstRead || s.route.HasSeenNothing()
 	l.presence.leave()
+	l.routedIn = s.cluster.topology.Current()
 	in := l.routingInputAfter(l.need, l.arrived)
 	in.Tables, in.Full = l.read.Tables(), l.change.full
 	if r := &l.fallback.retries; r.last != nil {
