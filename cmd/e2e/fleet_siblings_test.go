@@ -147,9 +147,10 @@ func (f *fleetRig) testConnectionLimit(a, b *processRig) {
 	a.mustPSQL("bench", "ALTER ROLE ann CONNECTION LIMIT 1")
 	for _, p := range []*processRig{a, b, a} {
 		p.mustPSQL("as_ann", "INSERT INTO written VALUES ('ann')")
-		f.await("the connection to be idle", func() bool { // pgherd may still use it after the client has its reply.
-			out, _ := p.psql("pgpool", "SELECT sum(sv_idle) FROM pools WHERE database = 'as_ann'")
-			return strings.TrimSpace(out) == "1"
+		// pgherd may still use the connection after the client has its reply. It may also close it before it is seen idle.
+		f.await("the connection to be released", func() bool {
+			out, _ := p.psql("pgpool", "SELECT count(*) FROM pools WHERE database = 'as_ann' AND (sv_active > 0 OR sv_login > 0)")
+			return strings.TrimSpace(out) == "0"
 		})
 	}
 	b.mustPSQL("bench", "ALTER ROLE ann NOLOGIN")
