@@ -24,7 +24,7 @@ func TestQueuedWriteIsHeld(t *testing.T) {
 	queueWrite := func() {
 		holder.do("begin; insert into t values (0)", "C:BEGIN C:INSERT_0_1 Z:T")
 		writer.send(mQuery("insert into t values (1)"))
-		await(t, func() bool { return r.server.cluster.pools.Reports()[0].Waiting == 1 })
+		await(t, func() bool { return r.queued() == 1 })
 	}
 
 	queueWrite()
