@@ -325,9 +325,7 @@ func TestAuthQueryAnswersAreChecked(t *testing.T) {
 		}
 	}
 	r.publish(cluster.NoNode)
-	s := r.topology.Current().Clone()
-	s.Nodes[0].Status = cluster.Down
-	r.topology.Publish(s)
+	r.changeTopology(func(s *cluster.Snapshot) { s.Nodes[0].Status = cluster.Down })
 	if _, err := r.authQuery(defaultQuery).Secret(t.Context(), users.Scope{}, "bench"); err == nil || err.Error() != "no node is in service" {
 		t.Errorf("without nodes: %v", err)
 	}

@@ -119,9 +119,7 @@ func TestImmediateStop(t *testing.T) {
 	if err := syscall.Kill(r.cluster.Postmaster(1), syscall.SIGQUIT); err != nil {
 		t.Fatal(err)
 	}
-	down := r.topology.Current().Clone()
-	down.Nodes[1].Status = cluster.Down
-	r.topology.Publish(down)
+	r.changeTopology(func(s *cluster.Snapshot) { s.Nodes[1].Status = cluster.Down })
 	c.want(1, "T D:,stopped C:SELECT_1 Z:I")
 }
 

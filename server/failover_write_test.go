@@ -61,10 +61,10 @@ func writeDuringFailover(t *testing.T, primary cluster.NodeID) *rawClient {
 
 // failOver makes a node the primary. The node has none of the WAL of the epoch that ends.
 func (r *rig) failOver(to cluster.NodeID) {
-	s := r.topology.Current().Clone()
-	s.Switches = append(s.Switches, cluster.Switch{EndedEpoch: s.Epoch, LSN: 1})
-	s.Epoch++
-	s.Nodes[s.Primary].Role, s.Nodes[to].Role = cluster.Standby, cluster.Primary
-	s.Primary = to
-	r.topology.Publish(s)
+	r.changeTopology(func(s *cluster.Snapshot) {
+		s.Switches = append(s.Switches, cluster.Switch{EndedEpoch: s.Epoch, LSN: 1})
+		s.Epoch++
+		s.Nodes[s.Primary].Role, s.Nodes[to].Role = cluster.Standby, cluster.Primary
+		s.Primary = to
+	})
 }

@@ -38,11 +38,11 @@ CREATE USER fired IN ROLE staff, banned; CREATE USER guest IN ROLE bench`)
 	if admitted[true] != 3 || admitted[false] != 5 {
 		t.Errorf("the node admitted %d users and rejected %d", admitted[true], admitted[false])
 	}
-	s := r.topology.Current().Clone()
-	for i := range s.Nodes {
-		s.Nodes[i].Status = cluster.Down
-	}
-	r.topology.Publish(s)
+	r.changeTopology(func(s *cluster.Snapshot) {
+		for i := range s.Nodes {
+			s.Nodes[i].Status = cluster.Down
+		}
+	})
 	r.setLoginTimeout(2 * time.Second)
 	if got := r.tryLogin("somebody", ""); !strings.HasPrefix(got, "57P0") { // On a busy host, the login times out earlier.
 		t.Errorf("login while no node can look up roles: %s", got)

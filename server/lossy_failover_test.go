@@ -15,11 +15,11 @@ func (r *rig) failOverWithLoss() { r.failOverAt(cluster.Switch{LSN: 1}) }
 
 // failOverAt ends the current epoch with the given switch, and keeps the same primary.
 func (r *rig) failOverAt(w cluster.Switch) {
-	s := r.topology.Current().Clone()
-	w.EndedEpoch = s.Epoch
-	s.Switches = append(s.Switches, w)
-	s.Epoch++
-	r.topology.Publish(s)
+	r.changeTopology(func(s *cluster.Snapshot) {
+		w.EndedEpoch = s.Epoch
+		s.Switches = append(s.Switches, w)
+		s.Epoch++
+	})
 	r.awaitPositions()
 }
 

@@ -223,9 +223,7 @@ func TestLoginWithoutPrimary(t *testing.T) {
 	await(t, func() bool {
 		return strings.Contains(explainRoute(t, other, "select 1", pgx.QueryExecModeSimpleProtocol), "Reason: balanced")
 	})
-	snap := r.topology.Current().Clone()
-	snap.Primary, snap.Nodes[0].Status = cluster.NoNode, cluster.Down
-	r.topology.Publish(snap)
+	r.changeTopology(func(s *cluster.Snapshot) { s.Primary, s.Nodes[0].Status = cluster.NoNode, cluster.Down })
 	c := r.raw("work_mem", "5MB")
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I")
 }

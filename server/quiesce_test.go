@@ -1,11 +1,13 @@
 package server
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/report"
 )
 
 // TestQueuedWriteIsHeld checks that a write which was routed before the writes were held does not start afterward.
@@ -16,11 +18,6 @@ func TestQueuedWriteIsHeld(t *testing.T) {
 	r.cluster.Exec(0, "create table t (n int)")
 	direct := r.cluster.Conn(0)
 	holder, writer := r.raw(), r.raw()
-	publish := func(change func(*cluster.Snapshot)) {
-		s := r.topology.Current().Clone()
-		change(s)
-		r.topology.Publish(s)
-	}
 	queueWrite := func() {
 		holder.do("begin; insert into t values (0)", "C:BEGIN C:INSERT_0_1 Z:T")
 		writer.send(mQuery("insert into t values (1)"))
@@ -28,7 +25,7 @@ func TestQueuedWriteIsHeld(t *testing.T) {
 	}
 
 	queueWrite()
-	publish(func(s *cluster.Snapshot) { s.Hold = cluster.HoldWrites })
+	r.changeTopology(func(s *cluster.Snapshot) { s.Hold = cluster.HoldWrites })
 	holder.do("rollback", "C:ROLLBACK Z:I")
 	if err := r.server.Quiesce(t.Context(), 0); err != nil {
 		t.Fatal(err)
@@ -36,11 +33,39 @@ func TestQueuedWriteIsHeld(t *testing.T) {
 	if n := query[int](t, direct, "select count(*) from t"); n != 0 {
 		t.Error("the queued write has run while the writes were held")
 	}
-	publish(func(s *cluster.Snapshot) { s.Hold = cluster.HoldNone })
+	r.changeTopology(func(s *cluster.Snapshot) { s.Hold = cluster.HoldNone })
 	writer.want(1, "C:INSERT_0_1 Z:I")
 
 	queueWrite() // Another change of the topology does not hold it up.
-	publish(func(s *cluster.Snapshot) { s.FailoverPaused = true })
+	r.changeTopology(func(s *cluster.Snapshot) { s.FailoverPaused = true })
 	holder.do("rollback", "C:ROLLBACK Z:I")
 	writer.want(1, "C:INSERT_0_1 Z:I")
+}
+
+// TestQueuedReadAvoidsDrainingStandby checks that a read which was queued for a standby does not start there once the
+// standby is draining. Another change of the topology leaves the read on its standby.
+func TestQueuedReadAvoidsDrainingStandby(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	r.cluster.Exec(0, "create table t (n int)")
+	r.awaitCaughtUp()
+	holder, reader := r.raw(), r.raw()
+	const read = "/*pgherd: node=1*/ select pg_is_in_recovery(), count(*) from t"
+	queueRead := func(change func(*cluster.Snapshot)) {
+		holder.do("/*pgherd: node=1*/ begin read only", "C:BEGIN Z:T")
+		if holder.firstValue(read) != "t" {
+			t.Fatal("the transaction does not run on the standby")
+		}
+		reader.send(mQuery(read))
+		await(t, func() bool {
+			return slices.ContainsFunc(r.server.cluster.pools.Reports(), func(p report.Pool) bool { return p.Waiting == 1 })
+		})
+		r.changeTopology(change)
+		holder.do("rollback", "C:ROLLBACK Z:I")
+	}
+
+	queueRead(func(s *cluster.Snapshot) { s.FailoverPaused = true })
+	reader.want(1, "T D:t,0 C:SELECT_1 Z:I")
+	queueRead(func(s *cluster.Snapshot) { s.Nodes[1].Draining = true })
+	reader.want(1, "T D:f,0 C:SELECT_1 Z:I")
 }

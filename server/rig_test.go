@@ -203,6 +203,13 @@ func (r *rig) publish(primary cluster.NodeID) {
 	r.topology.Publish(s)
 }
 
+// changeTopology publishes a changed copy of the current topology.
+func (r *rig) changeTopology(change func(*cluster.Snapshot)) {
+	s := r.topology.Current().Clone()
+	change(s)
+	r.topology.Publish(s)
+}
+
 // syncLoops returns once every event loop can see the test's earlier writes. Production code makes
 // these changes before the loops start, so they have no synchronization of their own.
 func (r *rig) syncLoops() {

@@ -143,9 +143,7 @@ func TestLoginWithoutNode(t *testing.T) {
 	t.Parallel()
 	r := shutOutRig(t, time.Minute)
 	r.createRole("app", "scram-sha-256", "PASSWORD 'pw'")
-	down := r.topology.Current().Clone()
-	down.Primary, down.Nodes[0].Status = cluster.NoNode, cluster.Down
-	r.topology.Publish(down)
+	r.changeTopology(func(s *cluster.Snapshot) { s.Primary, s.Nodes[0].Status = cluster.NoNode, cluster.Down })
 	r.setLoginTimeout(testTimeout)
 	results := make(chan string, 2)
 	go func() { results <- r.tryLogin("app", "pw") }()

@@ -1,6 +1,10 @@
 package server
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+)
 
 // TestTransactionFinishesOnReplacedStandby checks that a transaction continues on its server when the
 // standby's name leads to another one.
@@ -8,10 +12,10 @@ func TestTransactionFinishesOnReplacedStandby(t *testing.T) {
 	t.Parallel()
 	r := standbyRig(t, 1, nil)
 	replace := func() {
-		s := r.topology.Current().Clone()
-		s.Nodes[1].PGUp = true
-		s.Nodes[1].Started++
-		r.topology.Publish(s)
+		r.changeTopology(func(s *cluster.Snapshot) {
+			s.Nodes[1].PGUp = true
+			s.Nodes[1].Started++
+		})
 	}
 	replace()
 	c := r.raw()
