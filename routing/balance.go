@@ -41,7 +41,7 @@ func (r *readRouter) drawsPrimary() bool {
 	primaryWeight := r.snap.Nodes[r.snap.Primary].Weight
 	total := primaryWeight
 	for i := range r.snap.Nodes {
-		if n := &r.snap.Nodes[i]; n.ID != r.snap.Primary && inUse(n) && r.preference.admits(n) && !r.Full.Has(n.ID) {
+		if n := &r.snap.Nodes[i]; n.ID != r.snap.Primary && n.IsStandbyInUse() && r.preference.admits(n) && !r.Full.Has(n.ID) {
 			total += n.Weight
 		}
 	}

@@ -39,12 +39,7 @@ func (r *readRouter) wantsPrimary() bool {
 
 // preferredNodeInUse reports whether the node that the preference names, if any, is in use.
 func (r *readRouter) preferredNodeInUse() bool {
-	return r.preference.Target != config.TargetNode || inUse(r.snap.At(r.preference.Node))
-}
-
-// inUse reports whether a node may serve reads, freshness and weight aside.
-func inUse(n *cluster.NodeState) bool {
-	return n.Role == cluster.Standby && n.Status.InService() && !n.Draining
+	return r.preference.Target != config.TargetNode || r.snap.At(r.preference.Node).IsStandbyInUse()
 }
 
 // Verdict says whether a standby may serve a read, or why not.
@@ -101,7 +96,7 @@ func (r *readRouter) verdict(id cluster.NodeID) Verdict {
 	switch {
 	case id == r.snap.Primary:
 		return IsPrimary
-	case !inUse(n):
+	case !n.IsStandbyInUse():
 		return OutOfService
 	case !r.preference.admits(n):
 		return NotPreferred
@@ -154,7 +149,7 @@ func (r *readRouter) routeToStandby() Route {
 	switch {
 	case r.awaitsCascade(to):
 		return r.fallback(Behind)
-	case to == cluster.NoNode && (current == cluster.NoNode || r.eventual() || inUse(&r.snap.Nodes[current])):
+	case to == cluster.NoNode && (current == cluster.NoNode || r.eventual() || r.snap.Nodes[current].IsStandbyInUse()):
 		return r.fallback(Behind)
 	case to != cluster.NoNode && (current == cluster.NoNode || to == current || r.eventual() || r.canSwitchStandby(current, to)):
 		return r.stickTo(to)
@@ -261,7 +256,7 @@ func (r *readRouter) routeAmongStandbys() Route {
 		return r.stickTo(to)
 	}
 	for i := range r.snap.Nodes { // Weights and preferences give way, because no primary can take over.
-		if n := &r.snap.Nodes[i]; inUse(n) {
+		if n := &r.snap.Nodes[i]; n.IsStandbyInUse() {
 			return r.stickTo(n.ID)
 		}
 	}

@@ -87,7 +87,7 @@ func AlternativesTo(failed cluster.NodeID, in Input, s *Session) Alternatives {
 		a.PrimaryAllowed = r.preference.Target == config.TargetAny && !r.snap.OnlyStandbys
 	}
 	for i := range r.snap.Nodes {
-		if n := &r.snap.Nodes[i]; n.ID != failed && inUse(n) && n.Weight > 0 && r.preference.admits(n) {
+		if n := &r.snap.Nodes[i]; n.ID != failed && n.IsStandbyInUse() && n.Weight > 0 && r.preference.admits(n) {
 			a.OtherStandbys.Add(n.ID)
 		}
 	}

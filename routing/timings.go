@@ -256,5 +256,5 @@ func (s *statementTimes) seemsSlow(t *Timing, primary cluster.NodeID) bool {
 
 // takesReads reports whether a node could take over reads from a standby.
 func takesReads(snap *cluster.Snapshot, id cluster.NodeID) bool {
-	return id != cluster.NoNode && snap.At(id).Weight > 0 && (id == snap.WritableNode() || inUse(snap.At(id)))
+	return id != cluster.NoNode && snap.At(id).Weight > 0 && (id == snap.WritableNode() || snap.At(id).IsStandbyInUse())
 }

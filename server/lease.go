@@ -116,8 +116,7 @@ func (l *leaseSearch) stoppedTakingWork(node cluster.NodeID) bool {
 	if now == l.routedIn || node == now.WritableNode() {
 		return false
 	}
-	n := now.At(node)
-	return node == now.Primary || !n.Status.InService() || n.Draining || n.Role != cluster.Standby
+	return node == now.Primary || !now.At(node).IsStandbyInUse()
 }
 
 // lostCatalogProof reports whether the catalog has changed while a read waited for a standby. The read may now run code

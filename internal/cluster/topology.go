@@ -56,6 +56,11 @@ type NodeState struct {
 	PeerPort int    `json:"PeerPort"`
 }
 
+// IsStandbyInUse reports whether the node is a standby on which new reads may start, freshness and weight aside.
+func (n *NodeState) IsStandbyInUse() bool {
+	return n.Role == Standby && n.Status.InService() && !n.Draining
+}
+
 // Switch records a change of primary: the epoch that ended, and the LSN at which the new primary took
 // over the old primary's WAL.
 type Switch struct {

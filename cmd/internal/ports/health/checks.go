@@ -50,11 +50,10 @@ func (f nodeFacts) isServingPrimary() bool { return f.primary && f.Status.InServ
 // isReadableStandby reports whether the node is a standby that may serve reads. A weight of 0
 // corresponds to Patroni's noloadbalance.
 func (f nodeFacts) isReadableStandby() bool {
-	runningStandby := !f.primary && f.Role == cluster.Standby && f.Status.InService() && f.PGUp
-	takesReads := !f.Draining && f.Weight > 0
+	runningStandby := !f.primary && f.IsStandbyInUse() && f.PGUp
 	withinMaxLag := !f.hasMaxLag || (f.lagKnown && f.lagBytes <= uint64(f.maxLag))
 	inWantedState := f.wantedState == "" || (f.wantedState == "streaming" && f.isStreaming())
-	return runningStandby && takesReads && withinMaxLag && inWantedState
+	return runningStandby && f.Weight > 0 && withinMaxLag && inWantedState
 }
 
 // isStreaming reports whether the standby's WAL receiver runs, which is what Patroni calls streaming.
