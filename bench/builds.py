@@ -14,10 +14,11 @@ import os
 import statistics
 import sys
 
-from compare import SERVERS, measure
+from compare import SERVERS, measure, write_scripts
 from servers import PGHERD, Peer, pgbench, run, scratch, start_pgherd, start_postgres
 
-TRIALS = [("select-prepared", 16), ("select-simple", 1), ("tpcb-prepared", 8)]
+TRIALS = [("select-prepared", 16), ("select-simple", 1), ("tpcb-prepared", 8),
+          ("app", 1), ("app", 16), ("tenant", 16), ("function", 16)]
 MIN_PAIRS = 5
 
 
@@ -26,12 +27,16 @@ def main() -> None:
     slower = []
     with contextlib.ExitStack() as stack:
         base = scratch(stack)
+        write_scripts(base)
         nodes = start_postgres(stack, base, 0)
-        old, new = (start_pgherd(stack, scratch(stack), nodes, False, SERVERS, program) for program in (args.old, args.pgherd))
-        for peer in (old, new) if args.warm else ():
+        # Two processes of the same build can differ by several percent, so each build runs twice.
+        programs = (args.old, args.pgherd, args.pgherd, args.old)
+        peers = [start_pgherd(stack, scratch(stack), nodes, False, SERVERS, program) for program in programs]
+        old_and_new = [(peers[0], peers[1]), (peers[3], peers[2])]
+        for peer in peers if args.warm else ():
             run(pgbench(peer, "-n", "-S", "-c", "16", "-T", str(args.warm)))
         for work, clients in TRIALS:
-            median, error = median_with_error(measure_pairs(base, old, new, work, clients, args))
+            median, error = median_with_error(measure_pairs(base, old_and_new, work, clients, args))
             print(f"{work:16} {clients:2} clients   x{median:.3f} +- {error:.3f}", flush=True)
             if median + 3 * error < 1:
                 slower.append(work)
@@ -55,10 +60,11 @@ def arguments() -> argparse.Namespace:
     return args
 
 
-def measure_pairs(base: str, old: Peer, new: Peer, work: str, clients: int, args: argparse.Namespace) -> list[float]:
+def measure_pairs(base: str, old_and_new: list[tuple[Peer, Peer]], work: str, clients: int, args: argparse.Namespace) -> list[float]:
     """Returns the throughput of new divided by that of old, for each pair."""
     ratios = []
     for pair in range(args.pairs):
+        old, new = old_and_new[pair // 2 % len(old_and_new)]
         order = (new, old) if pair % 2 else (old, new)
         tps = {peer: measure(base, peer, work, clients, args.seconds)[0] for peer in order}
         ratios.append(tps[new] / tps[old])
