@@ -49,7 +49,8 @@ func TestOverSSH(t *testing.T) {
 	r.awaitStreaming()
 	r.mustPSQL("pgpool", "DETACH NODE 1")
 	dir := r.cluster.Node(1).DataDirectory
-	if err := os.RemoveAll(filepath.Join(dir, "base")); err != nil {
+	// The node still runs and may create files, which would make a removal fail.
+	if err := os.Rename(filepath.Join(dir, "base"), filepath.Join(dir, "lost")); err != nil {
 		t.Fatal(err)
 	}
 	r.mustPSQL("pgpool", "RECOVER NODE 1 REBUILD")
