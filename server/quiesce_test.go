@@ -1,13 +1,11 @@
 package server
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/internal/report"
 )
 
 // TestQueuedWriteIsHeld checks that a write which was routed before the writes were held does not start afterward.
@@ -57,9 +55,7 @@ func TestQueuedReadAvoidsDrainingStandby(t *testing.T) {
 			t.Fatal("the transaction does not run on the standby")
 		}
 		reader.send(mQuery(read))
-		await(t, func() bool {
-			return slices.ContainsFunc(r.server.cluster.pools.Reports(), func(p report.Pool) bool { return p.Waiting == 1 })
-		})
+		await(t, func() bool { return r.queued() == 1 })
 		r.changeTopology(change)
 		holder.do("rollback", "C:ROLLBACK Z:I")
 	}

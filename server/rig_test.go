@@ -191,16 +191,16 @@ func (r *rig) serve(poll bool) {
 
 // publish starts a new epoch in which the given node is the primary. With NoNode there is no primary.
 func (r *rig) publish(primary cluster.NodeID) {
-	s := r.topology.Current().Clone()
-	s.Epoch++
-	s.Primary = primary
-	for i := range s.Nodes {
-		s.Nodes[i].Status, s.Nodes[i].Role = cluster.Up, cluster.Standby
-		if s.Nodes[i].ID == primary {
-			s.Nodes[i].Role = cluster.Primary
+	r.changeTopology(func(s *cluster.Snapshot) {
+		s.Epoch++
+		s.Primary = primary
+		for i := range s.Nodes {
+			s.Nodes[i].Status, s.Nodes[i].Role = cluster.Up, cluster.Standby
+			if s.Nodes[i].ID == primary {
+				s.Nodes[i].Role = cluster.Primary
+			}
 		}
-	}
-	r.topology.Publish(s)
+	})
 }
 
 // changeTopology publishes a changed copy of the current topology.
