@@ -22,9 +22,18 @@ run() {
 	"$go" run gotest.tools/gotestsum@v1.13.0 --format testname --hide-summary skipped --jsonfile "$json" -- \
 		-count=1 -vet=off -timeout 45m "$@" | tee "$output" && return
 	echo "The failures, without the logs:"
-	sed -n '/^=== FAIL: /,$p' "$output" | grep -E '^(=== FAIL: |panic: |WARNING: DATA RACE| +[a-z_]+\.go:[0-9]+: )' |
-		grep -vE '\.go:[0-9]+: ([0-9-]{10}T|the server log )' | cut -c1-400
+	sed -n '/^=== FAIL: /,$p' "$output" | messages | cut -c1-400
 	exit 1
+}
+
+# messages copies the first lines of each message of a failed test. Some errors name their cause only after the
+# first line.
+messages() {
+	awk '
+		/^(=== FAIL: |panic: |WARNING: DATA RACE)/ { print }
+		!/^        / { left = 0 }
+		/^ +[a-z_]+\.go:[0-9]+: / { left = /\.go:[0-9]+: ([0-9]+-[0-9]+-[0-9]+T|the server log )/ ? 0 : 4 }
+		left-- > 0'
 }
 
 # declared CONDITION prints the package and the name of each test whose declarations meet the condition, which is
