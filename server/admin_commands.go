@@ -91,8 +91,8 @@ func (s *session) end(reason *wire.Error) {
 	case s.closed:
 	case s.conn.Closed():
 		s.cluster.replications.DisconnectSession(s.id)
-	case s.pid == 0: // The client is still logging in.
-		if s.exchange != nil { // The client has authenticated, so it can be told why.
+	case s.pid == 0: // The client is still logging in, or its session is about to end.
+		if s.authenticated && !s.loggedIn { // Any other may be in the middle of a TLS handshake or a message.
 			s.logError("client terminated", reason)
 			s.sendFinalError(reason)
 		}

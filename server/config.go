@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/catalog"
@@ -48,12 +49,15 @@ func (w *worker) reconfigure() {
 		if s.profile == nil {
 			continue // The session has not logged in yet.
 		}
-		if e := s.checkCluster(); e != nil && !s.conn.Closed() { // A replication client keeps its node.
+		// Physical replication needs no database, and logical replication keeps its node once it has one.
+		replication := s.profile.Replication
+		keepsCluster := replication == wire.Physical || (replication == wire.Logical && s.loggedIn)
+		if e := s.checkCluster(); e != nil && !keepsCluster {
 			s.end(e)
 			continue
 		}
 		next := c.profileOf(s.Database, s.User)
-		next.Mode, next.User = s.profile.Mode, s.profile.User
+		next.Mode, next.User, next.Replication = s.profile.Mode, s.profile.User, replication
 		s.profile = w.profiles.intern(next)
 		s.updateRouting()
 		w.watchTimeouts(s)

@@ -167,7 +167,9 @@ func (l *login) identify() error {
 		if err := l.findCluster(); err != nil {
 			return err
 		}
-		l.profile = l.worker.profiles.intern(l.config().profileOf(l.Database, l.User))
+		profile := l.config().profileOf(l.Database, l.User)
+		profile.Replication = l.replication
+		l.profile = l.worker.profiles.intern(profile)
 		if l.profile.Mode == config.PoolSession {
 			l.UseSessionMode()
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // Profile holds the pool mode, limits and timeouts for the sessions of one user in one database. The
@@ -12,6 +13,8 @@ import (
 type Profile struct {
 	Mode config.PoolMode // Mode is fixed at login.
 	User string          // User is the user that logs in to the nodes; "" means the client's user.
+	// Replication is what the client has asked for. It is known before the login ends.
+	Replication wire.Replication
 	// Database is the database's name on the nodes; "" means the name that the client gave.
 	Database           string
 	Consistency        config.Consistency
@@ -49,6 +52,9 @@ func (ps profiles) intern(p Profile) *Profile {
 
 // shortestTimeout returns the shortest of the timeouts that the sweeper enforces, or 0 if none is set.
 func (p *Profile) shortestTimeout() (least time.Duration) {
+	if p.Replication != wire.NoReplication {
+		return 0 // The sweeper does not see the traffic of a replication client.
+	}
 	for _, t := range [...]time.Duration{p.QueryTimeout, p.TransactionTimeout, p.IdleTransactionTimeout, p.ClientIdleTimeout} {
 		if t > 0 && (least == 0 || t < least) {
 			least = t

@@ -54,7 +54,7 @@ func (s *session) identity() (identity, bool) {
 		return id, s.authenticated
 	}
 	id.database, id.serverUser = s.Database, s.serverUser()
-	return id, s.authenticated && !s.conn.Closed()
+	return id, s.authenticated && s.profile.Replication == wire.NoReplication
 }
 
 // passwordState is what accountWatch knows about the login of an identity.
@@ -76,7 +76,10 @@ type recentLogins struct {
 
 // noteLogin records that the session's password was valid when the connections that exist now were opened.
 func (s *session) noteLogin() {
-	id, _ := s.identity()
+	id, ok := s.identity()
+	if !ok {
+		return
+	}
 	r := &s.worker.gates.recentLogins
 	r.mu.Lock()
 	defer r.mu.Unlock()
