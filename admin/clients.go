@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -23,7 +24,8 @@ func connectionColumns() []column[socketRow] {
 			func(s *socketRow) any { return s.kind }},
 		{"user", typeText, "Name of the user.", func(s *socketRow) any { return s.User }},
 		{"database", typeText, "Name of the database.", func(s *socketRow) any { return s.Database }},
-		{"replication", typeText, "Always `none`.", always[socketRow]("none")},
+		{"replication", typeText, "`physical` or `logical` for a replication client; otherwise `none`.",
+			func(s *socketRow) any { return cmp.Or(s.Replication, "none") }},
 		{"state", typeText, "`idle` or `active`; also `login` or `waiting` for a client, and `being_canceled` for " +
 			"a server connection.",
 			func(s *socketRow) any { return s.state }},

@@ -189,7 +189,7 @@ func (e *fakeEngines) Clients(context.Context) ([]report.Client, error) {
 			Node: 1, Pin: "listen", Consistency: "session", Token: "0/3000100", TokenPending: true,
 			Activity: report.Executing, Statement: "update t set n=$1", PID: 99, WaitType: "Lock", WaitEvent: "tuple", BlockedBy: []uint32{7, 8}},
 		{ID: 2, Database: "app", User: "joe", State: report.ClientWaiting, Connected: at, Waited: 1500 * time.Millisecond, Node: -1, Consistency: "global"},
-		{ID: 3, Database: "app", User: "ann", State: report.ClientIdle, Host: "::1", Port: 4712, Connected: at, Prepared: 2, Node: -1, Consistency: "session"},
+		{ID: 3, Database: "app", User: "ann", Replication: "logical", State: report.ClientIdle, Host: "::1", Port: 4712, Connected: at, Prepared: 2, Node: -1, Consistency: "session"},
 	}, nil
 }
 

@@ -52,6 +52,7 @@ func (l *login) abort() {
 // goroutines copy bytes between the client and the primary.
 func (l *login) startReplication() {
 	s, w := l.session, l.worker
+	s.address = s.peer() // A detached socket has no address.
 	conn, err := s.conn.Detach()
 	if err != nil {
 		w.log.Error("could not start relaying a replication connection", "error", err)

@@ -93,14 +93,15 @@ func TestReplicationDuringLogin(t *testing.T) {
 	}
 }
 
-// TestReplicationIsNotIdle checks that client_idle_timeout spares a replication client, also after a reload.
+// TestReplicationIsNotIdle checks that client_idle_timeout spares a replication client, also after a reload,
+// and that the client is reported with its kind and address.
 func TestReplicationIsNotIdle(t *testing.T) {
 	t.Parallel()
 	r := profileRig(t, 1, Profile{ClientIdleTimeout: 200 * time.Millisecond})
 	c := r.replicate("true")
 	for range 2 {
 		r.wantEnd(r.connect(), "57P05") // This client is younger.
-		if clients, err := r.server.Clients(t.Context()); len(clients) != 1 {
+		if clients, err := r.server.Clients(t.Context()); len(clients) != 1 || clients[0].Replication != "physical" || clients[0].Host != "127.0.0.1" {
 			t.Fatalf("the clients are %+v: %v", clients, err)
 		}
 		r.reconfigure(func(*rigConfig) {})

@@ -55,12 +55,17 @@ func (s *Server) Servers(ctx context.Context) ([]report.Server, error) {
 // Pools returns a report for each pool.
 func (s *Server) Pools() []report.Pool { return s.cluster.pools.Reports() }
 
+var replicationNames = map[wire.Replication]string{wire.Physical: "physical", wire.Logical: "logical"}
+
 func (s *session) report() report.Client {
 	w := s.worker
 	name := s.Settings.ApplicationName()
 	r := report.Client{ID: s.id, Database: s.Database, User: s.User, State: s.reportState(), Transaction: s.Tx.Status() != wire.TxIdle,
 		Connected: w.wallTime(s.clock.connected), Request: w.wallTime(s.clock.requested), ApplicationName: name, Prepared: s.Statements.Count(),
 		Node: int(cluster.NoNode), Pin: s.pinReason(), Consistency: s.route.Consistency.String(), TokenPending: s.route.PendingSince != 0}
+	if s.profile != nil {
+		r.Replication = replicationNames[s.profile.Replication]
+	}
 	r.Host, r.Port = report.HostPort(s.peerAddr())
 	r.LocalHost, r.LocalPort = report.HostPort(s.conn.LocalAddr())
 	if s.server != nil {

@@ -24,6 +24,7 @@ func (s ClientState) String() string { return [...]string{"login", "idle", "acti
 type Client struct {
 	ID              uint64 // ID is unique while pgherd runs.
 	Database, User  string
+	Replication     string // Replication is "physical" or "logical", or "" for an ordinary client.
 	State           ClientState
 	Transaction     bool // Transaction is set while a transaction block is open.
 	Host            string
