@@ -176,7 +176,9 @@ func TestOwnConnectionsBlockNoDrop(t *testing.T) {
 	awaitKeptConn := func() {
 		await(t, func() bool {
 			inShop.do("insert into orders values (1)", "C:INSERT_0_1 Z:I")
-			return query[bool](t, direct, `select exists (select from pg_stat_activity where datname = 'shop'
+			// The connection is also idle while a read builds its snapshot.
+			hasBeenRead := !r.server.cluster.catalogs.ForDatabase("shop").Snapshot().Pending()
+			return hasBeenRead && query[bool](t, direct, `select exists (select from pg_stat_activity where datname = 'shop'
 				and application_name = 'pgherd catalog' and state = 'idle' and state_change < now() - interval '100 ms')`)
 		})
 	}
