@@ -26,8 +26,8 @@ type fakeNode struct {
 	failAfterReady *wire.Error   // failAfterReady is sent immediately after ReadyForQuery, if set.
 	hold           chan struct{} // A login blocks until hold is closed, if hold is set.
 	conns          []net.Conn
-	slots          chan struct{} // slots limits the number of open connections, if it is set; see takeSlot.
-	wasFull        bool          // wasFull is set once a login has found no free slot.
+	slots          chan struct{} // slots limits the number of open connections, if it is set.
+	exit           chan struct{} // A closed connection keeps its slot until exit is closed, if exit is set.
 	logins         int
 	cancels        int
 	checks         int    // checks counts the check queries (";").
@@ -79,14 +79,20 @@ func (f *fakeNode) serve(c net.Conn) {
 	}
 	f.mu.Lock()
 	f.logins++
-	refuse, hold, failAfterReady, slots := f.refuse, f.hold, f.failAfterReady, f.slots
+	refuse, hold, failAfterReady, slots, exit := f.refuse, f.hold, f.failAfterReady, f.slots, f.exit
 	f.mu.Unlock()
-	switch {
-	case slots == nil:
-	case f.takeSlot(slots):
-		defer func() { <-slots }()
+	select {
+	case slots <- struct{}{}:
+		defer func() {
+			if exit != nil {
+				<-exit
+			}
+			<-slots
+		}()
 	default:
-		refuse = wire.Fatalf("53300", "sorry, too many clients already")
+		if slots != nil {
+			refuse = wire.Fatalf("53300", "sorry, too many clients already")
+		}
 	}
 	if hold != nil {
 		<-hold
@@ -117,19 +123,6 @@ func (f *fakeNode) serve(c net.Conn) {
 		}
 		_, _ = c.Write(wire.AppendReady(answer, wire.TxIdle))
 	}
-}
-
-// takeSlot reports whether a login gets a connection slot. The first login that finds none is refused.
-// Later logins wait for a slot, because a closed connection may take any time to free its own.
-func (f *fakeNode) takeSlot(slots chan struct{}) bool {
-	f.mu.Lock()
-	refuse := len(slots) == cap(slots) && !f.wasFull
-	f.wasFull = f.wasFull || refuse
-	f.mu.Unlock()
-	if !refuse {
-		slots <- struct{}{}
-	}
-	return !refuse
 }
 
 // closeAll closes all connections.

@@ -100,6 +100,51 @@ func TestFullNode(t *testing.T) {
 	b.assertCountsAgree()
 }
 
+// TestSlowBackendExit checks that a login waits for the slot of a connection that was closed for it, but not
+// forever, and not at all if none was closed.
+func TestSlowBackendExit(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		idle             bool
+		exitAt, refusals int // The backend exits once exitAt logins have been refused.
+	}{
+		{"late exit", true, 2, 0},
+		{"no exit", true, 0, 6},
+		{"nothing to close", false, 0, 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			b, exited := newFixture(t, 5, 1), make(chan struct{})
+			exit := sync.OnceFunc(func() { close(exited) })
+			defer exit()
+			b.node.mu.Lock()
+			b.node.slots, b.node.exit = make(chan struct{}, 1), exited
+			b.node.mu.Unlock()
+			if held := b.awaitConn(b.startClientOf(b.poolOf("a"), 0)); c.idle {
+				b.release(held)
+			} else {
+				defer b.release(held)
+			}
+			result := make(chan error, 1)
+			go func() {
+				in, err := b.pools.login(t.Context(), Key{0, "db", "b"})
+				if err == nil {
+					in.close()
+				}
+				result <- err
+			}()
+			later := func() int { return b.node.count(&b.node.logins) - 1 }
+			if c.exitAt > 0 {
+				b.await("the refusals", func() bool { return later() >= c.exitAt })
+				exit()
+			}
+			if err := <-result; (err != nil) != (c.refusals > 0) || (err != nil && later() != c.refusals) {
+				t.Errorf("after %d logins: %v", later(), err)
+			}
+		})
+	}
+}
+
 // TestLimitIsFirstComeFirstServed checks that a freed slot goes to the client that has waited longest,
 // in whichever pool it waits.
 func TestLimitIsFirstComeFirstServed(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -78,8 +79,15 @@ type loginResult struct {
 
 func (r *loginResult) close() { unix.Close(r.fd) }
 
-// backendExitDelay is how long to wait for a backend to exit after its connection is closed.
-const backendExitDelay = 50 * time.Millisecond
+// A backend keeps its slot until it has exited, which can take long on a busy or distant node. The pauses between
+// the logins that wait for such a slot double from firstExitDelay to lastExitDelay.
+const firstExitDelay, lastExitDelay = 50 * time.Millisecond, 800 * time.Millisecond
+
+// leavesTimeToLogIn reports whether a login can follow a pause. One that timed out would make the node suspect.
+func leavesTimeToLogIn(ctx context.Context, pause time.Duration) bool {
+	deadline, limited := ctx.Deadline()
+	return !limited || time.Until(deadline) > 2*pause
+}
 
 // login opens a connection for a pool. If the node has no free connection slot, login closes idle
 // connections that compete for the slots and retries.
@@ -87,12 +95,15 @@ func (p *Pools) login(ctx context.Context, k Key) (_ *loginResult, err error) {
 	defer func() { p.dials.note(k, err) }()
 	options := p.config().limitsOf(k).Login
 	h, err := p.dialAndLogin(ctx, k, options)
+	var pause time.Duration // pause stays 0 until a connection has been closed.
 	for blocks := slotCompetitors(k, err); blocks != nil; blocks = slotCompetitors(k, err) {
 		p.nodeFullAt[k.Node].Store(max(p.ticks.Load(), 1))
-		if !p.evictIdle(blocks) && !p.evictElsewhere(ctx, k, err) {
+		if pause *= 2; p.evictIdle(blocks) || p.evictElsewhere(ctx, k, err) {
+			pause = firstExitDelay
+		}
+		if pause == 0 || pause > lastExitDelay || !leavesTimeToLogIn(ctx, pause) || !sleep.For(ctx, pause) {
 			break
 		}
-		time.Sleep(backendExitDelay)
 		h, err = p.dialAndLogin(ctx, k, options)
 	}
 	if err != nil {
