@@ -88,6 +88,9 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 			c.finishOnReplacedStandby(workers, n.ID)
 		} else if mustDisconnect(was, n, now) {
 			c.disconnectNode(workers, n.ID)
+			if was.Role == cluster.Primary {
+				c.catalogs.Disconnect()
+			}
 		} else if n.Moves != was.Moves { // The node's host name has lost an address.
 			c.pools.Retire(n.ID)
 		}

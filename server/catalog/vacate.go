@@ -19,13 +19,28 @@ func (c *Cache) Vacate(database string) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.vacantUntil = time.Now().Add(vacantTime); e.disconnect != nil {
+	e.vacantUntil = time.Now().Add(vacantTime)
+	e.disconnectLocked()
+}
+
+// Disconnect ends the connections that read the catalogs, because their node may never answer. An interrupted read
+// begins again when its catalog is next used. It does not wait.
+func (c *Cache) Disconnect() {
+	for _, e := range c.entries() {
+		e.mu.Lock()
+		e.disconnectLocked()
+		e.mu.Unlock()
+	}
+}
+
+func (e *Entry) disconnectLocked() {
+	if e.disconnect != nil {
 		e.disconnect()
 		e.connected, e.disconnect = nil, nil
 	}
 }
 
-// connectedContextLocked returns the context for the entry's connections, which ends with ctx or in Vacate.
+// connectedContextLocked returns the context for the entry's connections, which ends with ctx or in disconnectLocked.
 func (e *Entry) connectedContextLocked(ctx context.Context) context.Context {
 	if e.connected == nil {
 		e.connected, e.disconnect = context.WithCancel(ctx)
