@@ -104,8 +104,10 @@ func (s *storm) request(r Requested) Requested {
 }
 
 // awaitsEvent reports whether the operation waits for something else than the result of an action.
-func awaitsEvent(o *operation) bool {
-	return o.Kind == OpUpgrade && (o.Phase == phaseWait || o.Phase == phaseProbe)
+func awaitsEvent(s *State) bool {
+	o := s.op
+	awaitsMembers := o.Phase == phaseRejoin && s.config.Members > 1 // Their sessions get a fixed time.
+	return o.Kind == OpUpgrade && (o.Phase == phaseWait || o.Phase == phaseProbe || awaitsMembers)
 }
 
 func (s *storm) report(id cluster.NodeID) Report {
@@ -142,7 +144,7 @@ func (s *storm) step(e Event) {
 	before := s.state
 	after, actions := Step(before, e, s.now)
 	checkInvariants(s.t, before, after)
-	if after.op != nil && len(after.op.Pending) == 0 && !awaitsEvent(after.op) {
+	if after.op != nil && len(after.op.Pending) == 0 && !awaitsEvent(&after) {
 		s.t.Fatalf("seed %d: the %s waits for nothing in phase %s after %+v", s.seed, after.op.Kind, after.op.Phase, e)
 	}
 	if p := after.activePrimary(); p != cluster.NoNode && (after.nodes[p].Status != cluster.Up && after.nodes[p].Status != cluster.Waiting) {
