@@ -145,13 +145,25 @@ func (f *fleetRig) testDatabaseCommands(a, b *processRig) {
 // testConnectionLimit checks that one member's idle connection gives way to another member's first.
 func (f *fleetRig) testConnectionLimit(a, b *processRig) {
 	a.mustPSQL("bench", "ALTER ROLE ann CONNECTION LIMIT 1")
-	for _, p := range []*processRig{a, b, a} {
-		p.mustPSQL("as_ann", "INSERT INTO written VALUES ('ann')")
-		// pgherd may still use the connection after the client has its reply. It may also close it before it is seen idle.
-		f.await("the connection to be released", func() bool {
-			out, _ := p.psql("pgpool", "SELECT count(*) FROM pools WHERE database = 'as_ann' AND (sv_active > 0 OR sv_login > 0)")
-			return strings.TrimSpace(out) == "0"
+	has := func(p *processRig, connections string) bool {
+		out, err := p.psql("pgpool", "SELECT count(*) FROM pools WHERE database = 'as_ann' AND "+connections)
+		p.must(err)
+		return strings.TrimSpace(out) != "0"
+	}
+	p, other := a, b
+	for range 3 {
+		// A member that has found the node full soon closes its idle connections itself. As in PostgreSQL, a login
+		// is then refused until their backends have exited.
+		f.await("a connection for ann", func() bool {
+			out, err := p.psql("as_ann", "INSERT INTO written VALUES ('ann')")
+			if err != nil && (!strings.Contains(out, "too many connections") || has(other, "sv_idle > 0")) {
+				f.Fatalf("an idle connection has not given way: %s", out)
+			}
+			return err == nil
 		})
+		// pgherd may still use the connection after the client has its reply.
+		f.await("the connection to be released", func() bool { return !has(p, "(sv_active > 0 OR sv_login > 0)") })
+		p, other = other, p
 	}
 	b.mustPSQL("bench", "ALTER ROLE ann NOLOGIN")
 	if out, _ := a.psql("as_ann", "SELECT 1"); !strings.Contains(out, "log in") {
