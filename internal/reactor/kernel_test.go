@@ -11,7 +11,7 @@ import (
 // without io_uring.
 func TestOtherKernels(t *testing.T) {
 	pgtest.Long(t)
-	const tests = "^TestFailingKernel$|^TestLoops$/./Idle|Write|Await|Moves|Pause|Full|Detach"
+	const tests = "^TestFailingKernel$|^TestSocketEvents$|^TestLoops$/./Idle|Write|Await|Moves|Pause|Full|Detach"
 	for kernel, ring := range map[pgtest.Kernel]bool{pgtest.Linux61: true, pgtest.Container: false} {
 		out := pgtest.Rerun(t, kernel, tests)
 		if strings.Contains(out, "PASS: TestFailingKernel/io_uring") != ring || !strings.Contains(out, "PASS: TestFailingKernel/epoll") {

@@ -113,6 +113,7 @@ func (l *Loop) addConn(c *Conn) error {
 	}
 	l.conns[c.fd], c.loop = c, l
 	c.serial = l.nextSerial()
+	c.requestHangup()
 	if l.ring == nil || !c.readable { // Otherwise the Conn's buffered input must be read first.
 		if err := c.watchReadable(); err != nil {
 			return err

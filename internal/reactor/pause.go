@@ -27,6 +27,7 @@ func (c *Conn) Resume() {
 		return
 	}
 	c.paused = false
+	c.requestHangup()
 	err := c.rewatchReadable()
 	c.hungUp = c.hungUp || err != nil
 	if c.readable = c.hungUp || len(c.uring.unread) > 0; c.readable {

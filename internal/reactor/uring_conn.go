@@ -15,6 +15,7 @@ const (
 	purposeRecv
 	purposeSend
 	purposeWritable
+	purposeHangup
 )
 
 const (
@@ -37,6 +38,7 @@ type uringState struct {
 	errno           int32  // errno is a receive error, saved because the socket reports it only once.
 	recvState       recvState
 	pollingWritable bool // pollingWritable is set while the ring is polling the socket for POLLOUT.
+	pollingHangup   bool // pollingHangup is set while the ring is polling the socket for POLLRDHUP.
 	pendingWrite
 }
 
@@ -174,11 +176,35 @@ func (c *Conn) requestWritable() {
 	e.opcode, e.fd, e.opFlags, e.userData = opPollAdd, int32(c.fd), unix.POLLOUT, c.tag(purposeWritable)
 }
 
+// requestHangup asks the ring, if there is one, for an event when the peer hangs up. The receive request is not enough:
+// it may report a hangup that arrives together with input as input alone, and it is canceled while the reader is behind.
+func (c *Conn) requestHangup() {
+	if c.loop.ring == nil || c.uring.pollingHangup || c.hungUp {
+		return
+	}
+	c.uring.pollingHangup = true
+	e := c.loop.ring.nextSQE()
+	e.opcode, e.fd, e.opFlags, e.userData = opPollAdd, int32(c.fd), unix.POLLRDHUP, c.tag(purposeHangup)
+}
+
+// handleHangupCompletion ends the receive request, so that ordinary reads find the remaining input and the end of the
+// stream. A paused Conn ignores the event, and asks again in Resume.
+func (c *Conn) handleHangupCompletion(e cqe) {
+	c.uring.pollingHangup = false
+	if c.paused || c.hungUp || e.res < 0 {
+		return
+	}
+	c.handleOwnCompletions() // The request has usually ended by itself, which saves stopRecv its system call.
+	c.stopRecv()
+	c.hungUp, c.readable = true, true
+	c.wake()
+}
+
 // endRequests submits the queued write and ends c's active requests, which would otherwise keep the
 // socket open.
 func (c *Conn) endRequests() {
 	c.submitWrite()
-	if u := &c.uring; u.recvState != recvIdle || u.pollingWritable {
+	if u := &c.uring; u.recvState != recvIdle || u.pollingWritable || u.pollingHangup {
 		c.loop.submit() // Submit while the descriptor still belongs to c.
 		_ = unix.Shutdown(c.fd, unix.SHUT_RDWR)
 	}
@@ -189,6 +215,13 @@ func (c *Conn) endRequests() {
 // detachFromRing ends all of c's requests and leaves the socket usable. Unread input and unsent output
 // are copied from the ring's buffers to the heap.
 func (c *Conn) detachFromRing() {
+	if c.uring.pollingHangup {
+		c.uring.pollingHangup = false
+		c.loop.cancel(c.tag(purposeHangup))
+		if c.uring.recvState == recvIdle { // Otherwise stopRecv submits both cancellations at once.
+			c.loop.submit()
+		}
+	}
 	c.stopRecv()
 	c.submitWrite()
 	if c.uring.pollingWritable {

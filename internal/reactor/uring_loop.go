@@ -72,6 +72,10 @@ func (l *Loop) dispatchCompletion(e cqe) {
 		} else if e.flags&cqeBuffer != 0 {
 			l.ring.receive.put(int(e.flags >> cqeBufferShift))
 		}
+	case purposeHangup:
+		if c := l.owner(e.userData); c != nil {
+			c.handleHangupCompletion(e)
+		}
 	case purposeWritable:
 		if c := l.owner(e.userData); c != nil {
 			c.uring.pollingWritable = false
