@@ -11,15 +11,15 @@ func (r *readRouter) choosesPrimaryByWeight() bool {
 	if !r.sharesWithPrimary() {
 		return false
 	}
-	current := &r.session.Standby
-	if *current != cluster.NoNode && !r.Policy.StatementLevel {
-		return *current == r.snap.Primary
+	current := r.session.Freshness.Node()
+	if current != cluster.NoNode && !r.Policy.StatementLevel {
+		return current == r.snap.Primary
 	}
 	if !r.drawsPrimary() {
 		return false
 	}
 	if !r.Policy.StatementLevel {
-		*current = r.snap.Primary
+		r.session.Freshness.StickTo(r.snap.Primary)
 	}
 	return true
 }

@@ -119,7 +119,7 @@ type periodResult struct {
 
 // compare returns the results by node.
 func (b *Balancer) compare(p Period) []periodResult {
-	results, now := make([]periodResult, len(b.standbys)), momentOf(p.Now)
+	results, now := make([]periodResult, len(b.standbys)), cluster.MomentOf(p.Now)
 	reads := make([]Timing, 0, len(p.Timings))
 	for _, t := range p.Timings {
 		if t.Outcome == Unfinished {

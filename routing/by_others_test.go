@@ -34,12 +34,12 @@ func TestPendingWriteAfterOthersFailover(t *testing.T) {
 		}
 		publish(1, 0)
 		s := NewSession(config.ConsistencySession)
-		s.Observe(start.Add(time.Minute), 1, true)
+		s.Freshness.Observe(start.Add(time.Minute), 1, true)
 		b.RecordSample(0, cluster.Sample{Began: start.Add(time.Minute + c.polled), Epoch: 1, LSN: c.lsn})
 		publish(2, 1, cluster.Switch{EndedEpoch: 1, LSN: 100, Complete: c.clean, Presumed: c.clean})
 		b.RecordSample(1, cluster.Sample{Began: start.Add(2 * time.Minute), Epoch: 2, LSN: 200})
 		Decide(Input{Need: Write, Topology: b}, &s)
-		s.Observe(start.Add(3*time.Minute), 2, true)
+		s.Freshness.Observe(start.Add(3*time.Minute), 2, true)
 		if to := Decide(Input{Need: Read, Topology: b}, &s); (to.Reason == WritesLost) != c.lost {
 			t.Errorf("%s: %s", c.name, to.Reason)
 		}

@@ -176,7 +176,7 @@ func (s *capacitySimulation) route(c *capacityClient, id uint64, lag int) {
 	case s.words["poll"] == "":
 		in.Written = cluster.Token{Epoch: 1, LSN: cluster.LSN(mustSee)}
 	case s.ms > c.arrived:
-		mustSee = int(c.Token.LSN)
+		mustSee = int(c.Freshness.Token().LSN)
 	case s.words["shared"] != "":
 		in.LastWrite = s.at(mustSee)
 	default:
@@ -192,8 +192,8 @@ func (s *capacitySimulation) route(c *capacityClient, id uint64, lag int) {
 		s.standings.Trials = s.standings.Trials[1:]
 	}
 	route := Decide(in, &c.Session)
-	if c.PendingSince != 0 {
-		s.pollWanted = max(s.pollWanted, int(c.PendingSince.Time().Sub(start)/time.Millisecond))
+	if c.Freshness.Pending() {
+		s.pollWanted = max(s.pollWanted, int(c.Freshness.PendingSince().Sub(start)/time.Millisecond))
 	}
 	if route.WorthWaiting {
 		return
@@ -272,10 +272,10 @@ func (s *capacitySimulation) finish(c *capacityClient) {
 		}
 	}
 	if c.Node == 0 {
-		c.LastStandbyRead = StandbyRead{}
-		c.Observe(s.period.Now, 1, false)
+		c.Freshness.ReturnToPrimary()
+		c.Freshness.Observe(s.period.Now, 1, false)
 	} else {
-		c.NoteRead(c.Node, s.period.Now, 1)
+		c.Freshness.NoteStandbyReply(c.Node, s.period.Now, 1)
 	}
 	c.arrived, c.began, c.done = 0, 0, c.done+1
 	if c.done == max(1, number(s.words["reads"]))+number(s.words["writes"]) {

@@ -24,88 +24,6 @@ const (
 	BlockWrote
 )
 
-// WriteHistory says whether a session has written since it began.
-type WriteHistory uint8
-
-const (
-	NeverWrote        WriteHistory = iota
-	WroteOutsideBlock              // only outside transaction blocks
-	WroteInBlock
-)
-
-// Session is the part of a session's history and preferences that affects routing.
-type Session struct {
-	Consistency config.Consistency
-	QuickReads  bool  // QuickReads is set if the pending observation includes a read that chose the primary.
-	Round       uint8 // Round is Standings.Round as of when the session last reconsidered its node.
-	// Standby is the node that the session's reads stick to, or NoNode if none is chosen yet.
-	Standby    cluster.NodeID
-	Route      Preference // Route is the value of pgherd.route.
-	Preference Preference // Preference comes from the redirect preference lists.
-	// Roll is a random number that decides on which side of a preference's ratio the session falls.
-	Roll   uint32
-	Writes WriteHistory
-	// HasRead is set once a read has been routed that had to see all earlier writes; see
-	// MustSeeAllWrites.
-	HasRead bool
-
-	// OwnCommits is set if the session has itself chosen whether its commits wait for standbys.
-	OwnCommits bool
-	Wrote      bool          // Wrote is set if the pending observation includes a write by this session.
-	Epoch      cluster.Epoch // Epoch is the epoch of the last observation.
-	// PendingSince is the time of the last observation while its LSN is unknown, and zero otherwise.
-	PendingSince Moment
-	// Token is a WAL position at or after everything that the session saw before the pending
-	// observation.
-	Token            cluster.Token
-	LastStandbyReply Moment // LastStandbyReply is when the session last got a reply from Standby, or zero.
-	LastStandbyRead  StandbyRead
-}
-
-// NewSession returns the state of a session that has seen nothing yet.
-func NewSession(c config.Consistency) Session {
-	return Session{Consistency: c, Standby: cluster.NoNode}
-}
-
-// MustSeeAllWrites reports whether a read must see the earlier writes of all sessions. A session's
-// first read must, because an application that connects for each request made its writes on another
-// connection.
-func (s *Session) MustSeeAllWrites() bool {
-	return s.Consistency == config.ConsistencyGlobal || !s.HasRead
-}
-
-// HasSeenNothing reports whether the session has had no reply from any node, so that a failover cannot lose
-// anything that it knows of.
-func (s *Session) HasSeenNothing() bool {
-	return !s.HasRead && s.PendingSince == 0 && s.Token.LSN == 0 && s.LastStandbyRead.At == 0
-}
-
-// Observe records that the session has written, or has seen the primary's state, at the given time.
-func (s *Session) Observe(at time.Time, epoch cluster.Epoch, wrote bool) {
-	pending := s.Wrote && s.PendingSince != 0
-	if !pending { // Otherwise the epoch of the earlier write decides what must survive a failover.
-		s.Epoch = epoch
-	}
-	s.Wrote, s.PendingSince = wrote || pending, momentOf(at)
-}
-
-// ResetAfterLoss clears the session's token after the client has been told that a failover lost its
-// data.
-func (s *Session) ResetAfterLoss(epoch cluster.Epoch) {
-	s.Token, s.PendingSince, s.Wrote, s.Epoch = cluster.Token{Epoch: epoch}, 0, false, epoch
-}
-
-// NoteWrite records a write by the session.
-func (s *Session) NoteWrite(w WriteHistory) { s.Writes = max(s.Writes, w) }
-
-// NoteRead records a reply from a standby.
-func (s *Session) NoteRead(from cluster.NodeID, at time.Time, epoch cluster.Epoch) {
-	s.LastStandbyRead = StandbyRead{From: from, At: momentOf(at), Epoch: epoch}
-	if from == s.Standby {
-		s.LastStandbyReply = s.LastStandbyRead.At
-	}
-}
-
 // Input holds everything besides the session that Decide considers.
 type Input struct {
 	Need        Need
@@ -163,14 +81,14 @@ func (r *readRouter) decide() Route {
 	if r.snap.OnlyStandbys {
 		return r.routeAmongStandbys()
 	}
-	s.confirmPendingWrite(in.Topology, r.snap)
-	s.coverQuickReads(in.Topology, r.snap)
+	s.Freshness.ConfirmWrite(in.Topology, r.snap)
+	s.Freshness.ConfirmReads(in.Topology, r.snap)
 	// A write goes to the primary, regardless of preferences.
 	if in.Need == Write {
 		return r.routeToPrimary(in.WriteReason)
 	}
 	// A session never reads data older than what it has seen, on any node.
-	if !r.eventual() && !s.advanceEpoch(r.snap) {
+	if !r.eventual() && !s.Freshness.EnterEpoch(r.snap) {
 		return Route{Node: cluster.NoNode, Reason: WritesLost}
 	}
 	// Apply hints, settings and preferences.
@@ -190,8 +108,8 @@ func (r *readRouter) decide() Route {
 	if r.choosesPrimaryByWeight() {
 		return Route{Node: r.snap.Primary, Reason: PrimaryShare}
 	}
-	if in.ReadsNoData && r.keepsStandby(s.Standby) {
-		return r.stickTo(s.Standby)
+	if in.ReadsNoData && r.keepsStandby(s.Freshness.Node()) {
+		return r.stickTo(s.Freshness.Node())
 	}
 	if !r.eventual() {
 		s.updateToken(in, r.snap)
@@ -207,7 +125,7 @@ func (r *readRouter) decide() Route {
 	if r.eventual() {
 		return r.routeToStandby()
 	}
-	if s.PendingSince != 0 {
+	if s.Freshness.Pending() {
 		return r.fallback(TokenPending)
 	}
 	r.minLSN = r.requiredLSN()
@@ -216,20 +134,6 @@ func (r *readRouter) decide() Route {
 		return to
 	}
 	return r.withProof(to)
-}
-
-// updateToken makes the token cover what a read must see. If that needs another poll, PendingSince is set
-// afterward.
-func (s *Session) updateToken(in *Input, snap *cluster.Snapshot) {
-	if s.MustSeeAllWrites() && in.LastWrite.After(s.PendingSince.Time()) {
-		s.Observe(in.LastWrite, snap.Epoch, false)
-	}
-	if s.MustSeeAllWrites() && in.Written.Epoch == snap.Epoch {
-		s.Token.LSN = max(s.Token.LSN, in.Written.LSN)
-	}
-	s.HasRead = true
-	s.leaveRestartedStandby(in)
-	s.resolveToken(in.Topology, snap)
 }
 
 // preference returns where a read should go, and the source of that preference. The first source that
@@ -241,8 +145,8 @@ func (in *Input) preference(s *Session) (Preference, Reason) {
 		return primary, AfterWrite
 	case in.Hint.Target != config.TargetAny:
 		return in.Hint, Hinted
-	case s.Route.Target != config.TargetAny:
-		return s.Route, RouteSetting
+	case s.Requested.Target != config.TargetAny:
+		return s.Requested, RouteSetting
 	case in.Policy.AfterWrite == config.DisableAlways && s.Writes != NeverWrote,
 		in.Policy.AfterWrite == config.DisableInTransactions && s.Writes == WroteInBlock && in.Block != NoBlock:
 		return primary, AfterWrite
@@ -261,65 +165,4 @@ func (in *Input) preferenceRoll(s *Session) uint32 {
 		return in.Roll
 	}
 	return s.Roll
-}
-
-// advanceEpoch carries the session's token into the current epoch. It returns false if a failover may
-// have lost data that the session has written or seen.
-func (s *Session) advanceEpoch(snap *cluster.Snapshot) bool {
-	if s.Epoch == snap.Epoch && s.Token.Epoch == snap.Epoch {
-		return true
-	}
-	token, ok := snap.TranslateToken(s.Token, !s.OwnCommits)
-	if !ok {
-		return false
-	}
-	if s.PendingSince != 0 {
-		if _, ok := snap.TranslateToken(cluster.Token{Epoch: s.Epoch, LSN: cluster.MaxLSN}, !s.OwnCommits); s.Wrote && !ok {
-			return false
-		}
-	}
-	s.Token, s.Epoch = token, snap.Epoch
-	return true
-}
-
-// confirmPendingWrite gives a pending write the position of an early poll that covers it. pgherd often cannot
-// prove that a change of primary lost nothing at all, but it can prove that this write has survived. If the poll
-// shows WAL that was lost, it becomes the token, which advanceEpoch refuses.
-func (s *Session) confirmPendingWrite(b *cluster.Topology, snap *cluster.Snapshot) {
-	if !s.Wrote || !b.LastPrimarySample().Began.After(s.PendingSince.Time()) {
-		return
-	}
-	write, covered := b.LowestCovering(s.Epoch, s.PendingSince.Time())
-	if !covered {
-		return
-	}
-	if s.Epoch == snap.Epoch { // Further reads on the primary would keep the write pending forever.
-		s.ResolveWrite(write)
-	} else if _, survived := snap.TranslateToken(write, !s.OwnCommits); survived {
-		s.Wrote = false
-	} else {
-		s.Token = write
-	}
-}
-
-// leaveRestartedStandby drops the session's standby if it may have restarted since its last reply. How
-// much WAL it had replayed then is unknown, so the session needs a new token from the primary.
-func (s *Session) leaveRestartedStandby(in *Input) {
-	if s.Standby == cluster.NoNode || s.LastStandbyReply == 0 || !in.Topology.Position(s.Standby).ForgottenAfter(s.LastStandbyReply.Time()) {
-		return
-	}
-	s.Standby, s.LastStandbyReply = cluster.NoNode, 0
-	s.Observe(in.Now, in.Topology.Current().Epoch, false)
-}
-
-// resolveToken turns the time of the last observation into an LSN, using a poll of the primary that
-// began after that time. The poll counts even if the primary has failed since.
-func (s *Session) resolveToken(b *cluster.Topology, snap *cluster.Snapshot) {
-	if s.PendingSince == 0 {
-		return
-	}
-	poll := b.LastPrimarySample()
-	if lsn, ok := poll.Covering(s.PendingSince.Time()); ok && poll.Epoch == snap.Epoch {
-		s.resolveTo(cluster.Token{Epoch: snap.Epoch, LSN: lsn})
-	}
 }

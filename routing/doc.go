@@ -2,10 +2,8 @@
 // and the cluster snapshot it computes a Route with a Reason. It does no I/O, and takes the time and
 // random numbers as arguments.
 //
-// Session holds the relevant part of a session's history: the Token, a WAL position that its reads must
-// not fall behind, or the time since which that token has been unknown. Reads stay on one standby for
-// as long as it qualifies and keeps its share. Leaving that standby, or reading from the primary, requires a new token, so
-// that a session never sees older data than before.
+// Session holds a session's preferences, and what its reads must see. Package freshness explains the latter, and
+// the term token. Reads stay on one standby for as long as it qualifies and keeps its share.
 //
 // Decide applies the first of these rules that fits. A statement that may write goes to the primary. A
 // session whose data a failover may have lost gets no node. A read goes to the primary if an earlier write
@@ -24,9 +22,6 @@
 // delayed. A standby whose lag is unknown counts as over the delay threshold. A position is valid only for
 // the PostgreSQL instance that reported it, so a standby that has restarted serves no reads until it
 // streams again.
-//
-// A standby can show a commit before the primary does. Session.AheadOfPrimary reports whether the
-// session must wait for that before it uses the primary.
 //
 // A RetryBudget decides whether and where a failed statement runs again.
 //

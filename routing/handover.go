@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/routing/freshness"
 )
 
 // SessionRecord holds a session's routing history for a takeover. It is encoded with gob, so its field
@@ -25,26 +26,19 @@ type SessionRecord struct {
 	ShownBy    cluster.NodeID
 	ShownEpoch cluster.Epoch
 
-	OwnCommits bool // OwnCommits is Session.OwnCommits.
+	OwnCommits bool // OwnCommits is set if the session has set synchronous_commit.
 }
 
 // Record returns the session's routing history for a takeover.
 func (s *Session) Record() SessionRecord {
-	return SessionRecord{Luck: s.Roll, Writer: int(s.Writes), Token: s.Token, Epoch: s.Epoch, Seen: s.PendingSince != 0, Wrote: s.Wrote, Standby: s.Standby,
-		Shown: s.LastStandbyRead.At != 0, ShownBy: s.LastStandbyRead.From, ShownEpoch: s.LastStandbyRead.Epoch, OwnCommits: s.OwnCommits}
+	f := s.Freshness.Save()
+	return SessionRecord{Luck: s.Roll, Writer: int(s.Writes), Token: f.Token, Epoch: f.Epoch, Seen: f.Pending, Wrote: f.Wrote,
+		Standby: f.Node, Shown: f.Shown, ShownBy: f.ShownBy, ShownEpoch: f.ShownEpoch, OwnCommits: f.OwnCommits}
 }
 
 // Restore gives a new session the routing history from a takeover.
 func (s *Session) Restore(p SessionRecord, now time.Time) {
-	s.Roll, s.Writes, s.Token, s.Epoch, s.Wrote, s.Standby = p.Luck, WriteHistory(p.Writer), p.Token, p.Epoch, p.Wrote, p.Standby
-	s.OwnCommits = s.OwnCommits || p.OwnCommits
-	if p.Seen {
-		s.PendingSince = momentOf(now)
-	}
-	if p.Standby != cluster.NoNode {
-		s.LastStandbyReply = momentOf(now)
-	}
-	if p.Shown {
-		s.LastStandbyRead = StandbyRead{From: p.ShownBy, At: momentOf(now), Epoch: p.ShownEpoch}
-	}
+	s.Roll, s.Writes = p.Luck, WriteHistory(p.Writer)
+	s.Freshness.Restore(freshness.Saved{Token: p.Token, Epoch: p.Epoch, Pending: p.Seen, Wrote: p.Wrote, Node: p.Standby,
+		Shown: p.Shown, ShownBy: p.ShownBy, ShownEpoch: p.ShownEpoch, OwnCommits: p.OwnCommits}, now)
 }

@@ -1,8 +1,6 @@
 package routing
 
 import (
-	"time"
-
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 )
@@ -22,42 +20,28 @@ type Horizon struct {
 func HorizonOf(in *Input, s *Session) (h Horizon, ok bool) {
 	snap := in.Topology.Current()
 	h.Epoch = snap.Epoch
-	if snap.WritableNode() == cluster.NoNode || in.Hint.Target != config.TargetAny || s.Route.Target != config.TargetAny {
+	if snap.WritableNode() == cluster.NoNode || in.Hint.Target != config.TargetAny || s.Requested.Target != config.TargetAny {
 		return h, false
 	}
 	if h.Eventual = s.Consistency == config.ConsistencyEventual; h.Eventual {
 		return h, true
 	}
-	s.coverQuickReads(in.Topology, snap)
-	s.confirmPendingWrite(in.Topology, snap)
-	if !s.advanceEpoch(snap) {
+	s.Freshness.ConfirmReads(in.Topology, snap)
+	s.Freshness.ConfirmWrite(in.Topology, snap)
+	if !s.Freshness.EnterEpoch(snap) {
 		return h, false
 	}
 	s.updateToken(in, snap)
-	shown, known := s.shownByStandby(in.Topology, snap)
-	h.LSN, h.Pending = max(s.Token.LSN, shown), s.PendingSince != 0 || !known
+	shown, known := s.Freshness.ShownByNode(in.Topology, snap.Epoch)
+	h.LSN, h.Pending = max(s.Freshness.Token().LSN, shown), s.Freshness.Pending() || !known
 	return h, true
-}
-
-// shownByStandby returns a position at or after everything that the session's standby has shown it. The
-// token does not include that, because the session stays on its standby instead.
-func (s *Session) shownByStandby(b *cluster.Topology, snap *cluster.Snapshot) (lsn cluster.LSN, known bool) {
-	if s.Standby == cluster.NoNode || s.LastStandbyReply == 0 {
-		return 0, true
-	}
-	for _, poll := range [...]*cluster.Sample{b.Position(s.Standby).Load(), b.LastPrimarySample()} {
-		if poll.Epoch == snap.Epoch && poll.Began.After(s.LastStandbyReply.Time()) {
-			return poll.LSN, true
-		}
-	}
-	return 0, false
 }
 
 // NoteCachedRead records that the session has seen the commit that ends at lsn, in the epoch of its last
 // Horizon.
 func (s *Session) NoteCachedRead(lsn cluster.LSN) {
 	if s.Consistency != config.ConsistencyEventual {
-		s.Token.LSN = max(s.Token.LSN, lsn)
+		s.Freshness.Include(lsn)
 	}
 }
 
@@ -75,7 +59,7 @@ func (t Tables) known(snap *cluster.Snapshot) bool { return t.Decoded != 0 && t.
 // requiredLSN returns how far a standby must have replayed to serve the read. That is less than the token
 // if the WAL proves that the read's tables have not changed since an earlier position.
 func (r *readRouter) requiredLSN() cluster.LSN {
-	token := r.session.Token.LSN
+	token := r.session.Freshness.Token().LSN
 	if r.Tables.known(r.snap) && r.Tables.Decoded >= token {
 		return min(token, r.Tables.LastChange)
 	}
@@ -86,26 +70,4 @@ func (r *readRouter) requiredLSN() cluster.LSN {
 // serve the read as soon as the session's token is known and decoded, unless they change meanwhile.
 func (r *readRouter) hasTables(standby *cluster.Sample) bool {
 	return r.Tables.known(r.snap) && standby.LSN >= r.Tables.LastChange && r.CatchupWait > 0
-}
-
-// Moment is a time in a third of the size of a time.Time, to keep sessions small. The zero Moment is
-// the zero time.
-type Moment int64
-
-// momentOrigin is the time from which Moments are measured, on the monotonic clock.
-var momentOrigin = time.Now()
-
-func momentOf(t time.Time) Moment {
-	if t.IsZero() {
-		return 0
-	}
-	return Moment(t.Sub(momentOrigin))
-}
-
-// Time converts the Moment to a time.Time.
-func (m Moment) Time() time.Time {
-	if m == 0 {
-		return time.Time{}
-	}
-	return momentOrigin.Add(time.Duration(m))
 }

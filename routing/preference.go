@@ -42,7 +42,7 @@ func ParsePreference(text string, nodes int) (w Preference, ok bool) {
 // WantsStandby reports whether the session has asked for a standby or for a specific node. Statements
 // that describe their node should then run there. hint is the statement's routing hint.
 func (s *Session) WantsStandby(hint Preference) bool {
-	for _, w := range [...]Preference{hint, s.Route, s.Preference.applyRatio(s.Roll)} {
+	for _, w := range [...]Preference{hint, s.Requested, s.Preference.applyRatio(s.Roll)} {
 		if w.Target != config.TargetAny {
 			return w.Target == config.TargetStandby || w.Target == config.TargetNode
 		}

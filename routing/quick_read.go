@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 )
 
@@ -15,21 +14,4 @@ func (r *readRouter) runsQuicklyOnPrimary() bool {
 	wouldWait := r.Quick && r.session.Consistency == config.ConsistencyGlobal
 	freeChoice := r.Block == NoBlock && r.Full.Empty() && r.reason == Balanced
 	return wouldWait && freeChoice && r.snap.Nodes[r.snap.Primary].Weight > 0
-}
-
-// coverQuickReads gives a session that has made quick reads a token once their epoch has ended. It has not
-// waited for one, but must still learn if the failover has lost what it read.
-func (s *Session) coverQuickReads(b *cluster.Topology, snap *cluster.Snapshot) {
-	if !s.QuickReads || s.Token.Epoch == snap.Epoch {
-		return
-	}
-	end := cluster.MaxLSN
-	if poll := b.FinalPrimarySample(s.Token.Epoch); poll.LSN != 0 {
-		end = poll.LSN
-	}
-	read := cluster.Token{Epoch: s.Token.Epoch, LSN: end}
-	if _, survived := snap.TranslateToken(read, !s.OwnCommits); !survived {
-		s.Token = read
-	}
-	s.QuickReads = false
 }

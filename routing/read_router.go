@@ -141,7 +141,7 @@ func (r *readRouter) lagsTooLong(standby *cluster.Sample) bool {
 // routeToStandby chooses among the standbys that may serve the read. A switch to another standby must
 // not show the session older data than the previous one did.
 func (r *readRouter) routeToStandby() Route {
-	current := r.session.Standby
+	current := r.session.Freshness.Node()
 	if r.keepsStandby(current) {
 		return r.stickTo(current)
 	}
@@ -158,8 +158,7 @@ func (r *readRouter) routeToStandby() Route {
 	}
 	// No other standby is known to have replayed what the current one has shown, so a new token is
 	// needed.
-	r.session.Standby = cluster.NoNode
-	r.session.Observe(r.Now, r.snap.Epoch, false)
+	r.session.Freshness.Leave(r.Now, r.snap.Epoch)
 	return r.fallback(TokenPending)
 }
 
@@ -168,14 +167,12 @@ func (r *readRouter) stickTo(to cluster.NodeID) Route {
 	s := r.session
 	switch {
 	case r.preference.Target == config.TargetNode:
-	case s.Standby == to:
+	case s.Freshness.Node() == to:
 		r.reason = KeptOnStandby
 	default:
 		r.reason = Balanced
 	}
-	if s.Standby != to {
-		s.Standby, s.LastStandbyReply = to, 0
-	}
+	s.Freshness.StickTo(to)
 	return Route{Node: to, Reason: r.reason}
 }
 
@@ -184,15 +181,15 @@ func (r *readRouter) stickTo(to cluster.NodeID) Route {
 // its last reply. On success, that LSN becomes the session's token.
 func (r *readRouter) canSwitchStandby(current, to cluster.NodeID) bool {
 	s := r.session
-	shown, known := s.shownByStandby(r.Topology, r.snap)
-	if s.LastStandbyReply == 0 || !known || current == r.snap.Primary {
+	shown, known := s.Freshness.ShownByNode(r.Topology, r.snap.Epoch)
+	if !s.Freshness.NodeHasReplied() || !known || current == r.snap.Primary {
 		return false
 	}
-	token := max(s.Token.LSN, shown)
+	token := max(s.Freshness.Token().LSN, shown)
 	if !r.hasReplayed(to, token) && !r.mayProve(to, token) {
 		return false
 	}
-	s.Token = cluster.Token{Epoch: r.snap.Epoch, LSN: token}
+	s.Freshness.Include(shown)
 	return true
 }
 
@@ -249,7 +246,7 @@ func (r *readRouter) routeAmongStandbys() Route {
 		r.preference = Preference{}
 	}
 	r.followStandings()
-	if current := r.session.Standby; r.keepsStandby(current) {
+	if current := r.session.Freshness.Node(); r.keepsStandby(current) {
 		return r.stickTo(current)
 	}
 	if to := r.drawStandby(); to != cluster.NoNode {

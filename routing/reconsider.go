@@ -78,7 +78,7 @@ func (r *readRouter) keepsUp(id cluster.NodeID) bool {
 func (r *readRouter) reconsider() {
 	s := r.session
 	getsToken := r.eventual() || r.snap.WritableNode() != cluster.NoNode
-	if s.Standby == cluster.NoNode || r.Policy.StatementLevel || !getsToken {
+	if s.Freshness.Node() == cluster.NoNode || r.Policy.StatementLevel || !getsToken {
 		return
 	}
 	roll, to := r.Roll, r.snap.Primary
@@ -86,18 +86,19 @@ func (r *readRouter) reconsider() {
 		to = r.drawStandby()
 	}
 	r.Roll = roll
-	if to != s.Standby && to != cluster.NoNode && (to == r.snap.Primary || r.keepsUp(to)) {
+	if to != s.Freshness.Node() && to != cluster.NoNode && (to == r.snap.Primary || r.keepsUp(to)) {
 		r.leaveNode()
 	}
 }
 
 // leaveNode frees the session to choose a node again. Its token covers what the primary has shown, but not what a standby has.
 func (r *readRouter) leaveNode() {
-	s := r.session
-	if onlyPrimary := s.Standby == r.snap.Primary && s.LastStandbyReply == 0; s.Standby != cluster.NoNode && !onlyPrimary && !r.eventual() {
-		s.Observe(r.Now, r.snap.Epoch, false)
+	f := &r.session.Freshness
+	if onlyPrimary := f.Node() == r.snap.Primary && !f.NodeHasReplied(); f.Node() == cluster.NoNode || onlyPrimary || r.eventual() {
+		f.StickTo(cluster.NoNode)
+	} else {
+		f.Leave(r.Now, r.snap.Epoch)
 	}
-	s.Standby, s.LastStandbyReply = cluster.NoNode, 0
 }
 
 // awaitsCascade reports whether the read should wait for a poll of a standby that streams from another one. Such a standby

@@ -98,18 +98,18 @@ func (s *scenario) step(line int, f []string) {
 	case "forget":
 		s.topology.ForgetPosition(cluster.NodeID(number(f[1])), at(f[2]))
 	case "cover":
-		c := cluster.VisibilityProof{Epoch: s.topology.Current().Epoch, Until: at(f[2])}
+		c := cluster.Visibility{Epoch: s.topology.Current().Epoch, Until: at(f[2])}
 		if len(f) > 3 {
 			c.Epoch = cluster.Epoch(number(f[4]))
 		}
-		s.topology.SetVisibilityProof(cluster.NodeID(number(f[1])), c)
+		s.topology.SetVisibility(cluster.NodeID(number(f[1])), c)
 	case "wrote", "read":
-		s.session.Observe(at(f[1]), s.topology.Current().Epoch, f[0] == "wrote")
+		s.session.Freshness.Observe(at(f[1]), s.topology.Current().Epoch, f[0] == "wrote")
 		if f[0] == "wrote" {
 			s.session.NoteWrite([...]WriteHistory{WroteOutsideBlock, WroteInBlock}[len(f)-2])
 		}
 	case "seen":
-		s.session.NoteRead(s.session.Standby, at(f[1]), s.topology.Current().Epoch)
+		s.session.Freshness.NoteStandbyReply(s.session.Freshness.Node(), at(f[1]), s.topology.Current().Epoch)
 	case "policy", "prefer", "route", "hint", "block", "roll":
 		s.set(f)
 	case "quick":
@@ -137,11 +137,11 @@ func (s *scenario) step(line int, f []string) {
 	case "full":
 		s.full(line, f)
 	case "own-commits":
-		s.session.OwnCommits = true
+		s.session.Freshness.NoteOwnCommits()
 	case "others":
 		s.lastOtherWrite = at(f[1])
 	case "forgive":
-		s.session.ResetAfterLoss(s.topology.Current().Epoch)
+		s.session.Freshness.ResetAfterLoss(s.topology.Current().Epoch)
 	case "write", "select":
 		s.decide(line, f)
 	case "stay":
@@ -161,7 +161,7 @@ func (s *scenario) proof(line int, f []string) {
 	}
 	switch f[0] {
 	case "position":
-		s.session.ResolveWrite(token(f[1]))
+		s.session.Freshness.ResolveWrite(token(f[1]))
 	case "written":
 		s.in.Written = token(f[1])
 		if len(f) > 2 {
@@ -191,7 +191,7 @@ func (s *scenario) set(f []string) {
 		s.session.Preference, s.session.Roll = preference(s.t, f[1]), uint32(fraction(f[3])*(1<<32-1))
 		s.session.Preference.Ratio = float32(fraction(f[2]))
 	case "route":
-		s.session.Route = preference(s.t, f[1])
+		s.session.Requested = preference(s.t, f[1])
 	case "hint":
 		s.in.Hint = preference(s.t, f[1])
 	case "block":

@@ -143,7 +143,7 @@ func (s *loadSimulation) addPool(size int, p *simulatedPool) {
 	for range size {
 		s.sessions++
 		c := &simulatedSession{NewSession(config.ConsistencyEventual), s.sessions, p}
-		c.Route = preference(s.t, p.words["route"])
+		c.Requested = preference(s.t, p.words["route"])
 		p.idle = append(p.idle, c)
 	}
 	s.pools = append(s.pools, p)
@@ -204,9 +204,9 @@ func (s *loadSimulation) begin(c *simulatedSession) {
 		in.Trial = Preference{Target: config.TargetNode, Node: s.standings.Trials[i].Node}
 		s.standings.Trials = slices.Delete(s.standings.Trials, i, i+1)
 	}
-	before := c.Standby
+	before := c.Freshness.Node()
 	t := Timing{Statement: statement, Session: c.id, Node: Decide(in, &c.Session).Node}
-	if before != cluster.NoNode && before != c.Standby {
+	if before != cluster.NoNode && before != c.Freshness.Node() {
 		s.moves++
 	}
 	s.reads[t.Node]++

@@ -68,8 +68,12 @@ func (r *readRouter) replayWait(standby *cluster.Sample) time.Duration {
 	return lag
 }
 
-// alwaysWaits reports whether routing.catchup_wait has been raised, which asks for waits that spare the primary.
-func (r *readRouter) alwaysWaits() bool { return r.CatchupWait > config.DefaultCatchupWait }
+// longCatchupWait is the value of routing.catchup_wait above which reads wait although the primary has room. Users' files
+// rely on it, so it must not follow a change of that key's default.
+const longCatchupWait = 250 * time.Millisecond
+
+// alwaysWaits reports whether routing.catchup_wait asks for waits that spare the primary.
+func (r *readRouter) alwaysWaits() bool { return r.CatchupWait > longCatchupWait }
 
 // pause returns how long the read waits for a standby that is expected to be prompt.
 func (r *readRouter) pause() time.Duration {
@@ -85,7 +89,7 @@ func (r *readRouter) pause() time.Duration {
 // later ones along to the primary. If that is busy, the block therefore gives up only a standby that has stopped.
 func (r *readRouter) toleratedLag(standby *cluster.Sample) time.Duration {
 	expected := min(2*UsualLag(standby)+r.pause(), r.CatchupWait)
-	awaitsPrimary := r.session.PendingSince != 0
+	awaitsPrimary := r.session.Freshness.Pending()
 	if r.Block != NoBlock && (awaitsPrimary || standby.AdvancedSince(r.Now.Add(-expected))) && r.primaryCost() > 0 {
 		return r.CatchupWait
 	}
@@ -119,14 +123,14 @@ func (r *readRouter) overflows() bool {
 		return false
 	}
 	bar := r.queueDelay(r.snap.Primary)
-	if isOnStandby := r.session.LastStandbyRead.At != 0; isOnStandby {
+	if isOnStandby := r.session.Freshness.LastReadOnStandby(); isOnStandby {
 		bar = 2*bar + r.Standings.Tolerance
 	}
 	if r.Block != NoBlock { // The block's later reads would follow this one.
 		bar = max(bar, r.primaryCost())
 	}
 	if r.alwaysWaits() { // Whoever accepts such a wait for replay accepts it in a queue too.
-		bar += config.DefaultCatchupWait
+		bar += longCatchupWait
 	}
 	bar, found := max(bar, r.Standings.Tolerance), false
 	for i := range r.snap.Nodes {
@@ -145,7 +149,7 @@ func (r *readRouter) overflows() bool {
 // standbys lag under steady writes. One may have caught up just now, but the next commit would send the session back,
 // and each change of node costs a poll.
 func (r *readRouter) staysOnPrimary() (stays bool) {
-	if s := r.session; s.LastStandbyRead.At != 0 || s.Consistency != config.ConsistencyGlobal || !r.hasFreeChoice() {
+	if s := r.session; s.Freshness.LastReadOnStandby() || s.Consistency != config.ConsistencyGlobal || !r.hasFreeChoice() {
 		return false
 	}
 	for i := range r.snap.Nodes {
@@ -166,7 +170,9 @@ func (r *readRouter) hasFreeChoice() bool {
 
 // preferPrimary routes a read to the primary although a standby could serve it.
 func (r *readRouter) preferPrimary(why Reason) Route {
-	r.session.QuickReads = r.session.QuickReads || (r.session.PendingSince != 0 && !r.eventual())
+	if !r.eventual() {
+		r.session.Freshness.NoteSkippedWait()
+	}
 	return Route{Node: r.snap.Primary, Reason: why}
 }
 

@@ -84,7 +84,7 @@ func (w *simulation) write(snap *cluster.Snapshot) {
 	w.walEnd += 10
 	w.seen = max(w.seen, w.walEnd)
 	w.lastWriteAt, w.lastWriteLSN = w.now, w.walEnd
-	w.session.Observe(w.now, snap.Epoch, true)
+	w.session.Freshness.Observe(w.now, snap.Epoch, true)
 }
 
 func (w *simulation) read(snap *cluster.Snapshot) {
@@ -105,23 +105,23 @@ func (w *simulation) read(snap *cluster.Snapshot) {
 	r := Decide(in, &w.session)
 	switch {
 	case r.Reason == WritesLost:
-		w.session.ResetAfterLoss(snap.Epoch)
+		w.session.Freshness.ResetAfterLoss(snap.Epoch)
 		w.seen = 0
 	case r.Node == snap.Primary:
 		w.seen = max(w.seen, w.walEnd)
-		w.session.Observe(w.now, snap.Epoch, false)
+		w.session.Freshness.Observe(w.now, snap.Epoch, false)
 	case r.Node == cluster.NoNode:
 		w.t.Errorf("a read waits: %s", r.Reason)
 	default:
 		w.check(r.Node)
-		w.session.NoteRead(r.Node, w.now, snap.Epoch)
+		w.session.Freshness.NoteStandbyReply(r.Node, w.now, snap.Epoch)
 	}
 }
 
 func (w *simulation) check(node cluster.NodeID) {
 	sample := w.topology.Position(node).Load()
-	if sample.LSN < w.session.Token.LSN {
-		w.t.Errorf("node %d at %s serves token %s", node, sample.LSN, w.session.Token.LSN)
+	if sample.LSN < w.session.Freshness.Token().LSN {
+		w.t.Errorf("node %d at %s serves token %s", node, sample.LSN, w.session.Freshness.Token().LSN)
 	}
 	if w.replay[node] < w.seen {
 		w.t.Errorf("node %d at %s serves a session that has seen %s", node, w.replay[node], w.seen)

@@ -28,7 +28,7 @@ func (r *readRouter) hasReplayed(id cluster.NodeID, lsn cluster.LSN) bool {
 
 // withProof completes the route to a standby, which the session's token may have changed for.
 func (r *readRouter) withProof(to Route) Route {
-	token, required := r.session.Token.LSN, r.requiredLSN()
+	token, required := r.session.Freshness.Token().LSN, r.requiredLSN()
 	if required < token && !r.hasReplayed(to.Node, token) {
 		to.Reason = TablesUnchanged
 	}
@@ -36,19 +36,4 @@ func (r *readRouter) withProof(to Route) Route {
 		to.MustReplay, to.WaitLimit = required, max(0, min(r.pause(), r.CatchupWait-r.Waited))
 	}
 	return to
-}
-
-// ResolveWrite gives the session the primary's position from after its last commit, so that it needs no poll. A
-// session with a token of another epoch still does, because a failover may have lost what it saw.
-func (s *Session) ResolveWrite(position cluster.Token) {
-	hasNoToken := s.Token.LSN == 0 && !s.QuickReads
-	if s.Epoch == position.Epoch && (s.Token.Epoch == position.Epoch || hasNoToken) {
-		s.resolveTo(position)
-	}
-}
-
-// resolveTo ends the pending observation with a position that covers it.
-func (s *Session) resolveTo(position cluster.Token) {
-	s.Token = cluster.Token{Epoch: position.Epoch, LSN: max(position.LSN, s.Token.LSN)}
-	s.PendingSince, s.Wrote, s.QuickReads = 0, false, false
 }

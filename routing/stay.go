@@ -14,17 +14,17 @@ func Stay(in Input, s *Session, node cluster.NodeID) Reason {
 	if s.Consistency != config.ConsistencyGlobal || snap.OnlyStandbys || node == snap.Primary {
 		return KeptOnStandby
 	}
-	s.confirmPendingWrite(in.Topology, snap)
-	if !s.advanceEpoch(snap) {
+	s.Freshness.ConfirmWrite(in.Topology, snap)
+	if !s.Freshness.EnterEpoch(snap) {
 		return WritesLost
 	}
 	s.updateToken(&in, snap)
 	switch n, sample := snap.At(node), in.Topology.Position(node).Load(); {
-	case s.PendingSince == 0 && sample.IsFrom(n, snap.Epoch) && sample.LSN >= s.Token.LSN:
+	case !s.Freshness.Pending() && sample.IsFrom(n, snap.Epoch) && sample.LSN >= s.Freshness.Token().LSN:
 		return KeptOnStandby
 	case !n.Status.InService() || n.NoPositions:
 		return NoStandby
-	case s.PendingSince != 0:
+	case s.Freshness.Pending():
 		return TokenPending
 	}
 	return Behind

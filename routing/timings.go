@@ -68,15 +68,15 @@ type nodeTimes struct {
 }
 
 type datedTime struct {
-	at   Moment
+	at   cluster.Moment
 	took time.Duration
 }
 
-func (n *nodeTimes) age(now Moment) time.Duration {
+func (n *nodeTimes) age(now cluster.Moment) time.Duration {
 	return time.Duration(now - n.times[len(n.times)-1].at)
 }
 
-func (n *nodeTimes) summarize(now Moment) {
+func (n *nodeTimes) summarize(now cluster.Moment) {
 	recent := slices.IndexFunc(n.times, func(t datedTime) bool { return time.Duration(now-t.at) <= keptFor })
 	n.times = slices.Delete(n.times, 0, max(recent, len(n.times)-keptTimes))
 	sorted := make([]time.Duration, 0, keptTimes)
@@ -91,7 +91,7 @@ func (n *nodeTimes) summarize(now Moment) {
 type statementTimes struct {
 	key    Statement
 	nodes  []nodeTimes
-	seenAt Moment
+	seenAt cluster.Moment
 	usual  time.Duration // usual slowly follows the lowest ceiling. It is 0 until there is one.
 	// shortest is about the time on a node without load, or 0. It rises slowly, as the data grows.
 	shortest time.Duration
@@ -113,7 +113,7 @@ func (s *statementTimes) suffices(n *nodeTimes) bool {
 	return len(n.times) >= manyTimes || (len(n.times) >= fewTimes && s.key.ID != "")
 }
 
-func (s *statementTimes) add(t *Timing, now Moment) {
+func (s *statementTimes) add(t *Timing, now cluster.Moment) {
 	if t.Outcome == Answered && (s.shortest == 0 || t.Took < s.shortest) {
 		s.shortest = max(t.Took, 10*time.Microsecond)
 	}
@@ -126,7 +126,7 @@ func (s *statementTimes) add(t *Timing, now Moment) {
 	}
 }
 
-func (s *statementTimes) summarize(now Moment) {
+func (s *statementTimes) summarize(now cluster.Moment) {
 	s.nodes = slices.DeleteFunc(s.nodes, func(n nodeTimes) bool { return n.age(now) > keptFor })
 	lowest, known := failureTime, 0
 	for i := range s.nodes {
@@ -151,7 +151,7 @@ func (s *statementTimes) summarize(now Moment) {
 type timeTable map[Statement]*statementTimes
 
 // record adds a period's reads, and returns the entry of each.
-func (t timeTable) record(reads []Timing, now Moment) []*statementTimes {
+func (t timeTable) record(reads []Timing, now cluster.Moment) []*statementTimes {
 	entries := make([]*statementTimes, len(reads))
 	for i := range reads {
 		entries[i] = t.entryOf(reads[i].Statement, now)
@@ -181,7 +181,7 @@ func (t timeTable) costs() map[string]time.Duration {
 	return costs
 }
 
-func (t timeTable) entryOf(key Statement, now Moment) *statementTimes {
+func (t timeTable) entryOf(key Statement, now cluster.Moment) *statementTimes {
 	if s := t[key]; s != nil {
 		return s
 	}
@@ -208,7 +208,7 @@ type comparison struct {
 	hasPace bool
 }
 
-func (s *statementTimes) compare(t *Timing, snap *cluster.Snapshot, now Moment) (c comparison) {
+func (s *statementTimes) compare(t *Timing, snap *cluster.Snapshot, now cluster.Moment) (c comparison) {
 	quickest := failureTime
 	for i := range s.nodes {
 		n := &s.nodes[i]

@@ -142,7 +142,7 @@ func (l *leaseSearch) takeTrial(in *routing.Input) {
 	}
 	for i := range offers.taken {
 		t := &offers.standings.Trials[i]
-		suits := !offers.taken[i].Load() && t.Wants(s.statementOf(f)) && routing.AcceptsTrial(*in, &s.route, t.Node)
+		suits := !offers.taken[i].Load() && t.Wants(s.statementOf(f)) && routing.AcceptsTrial(*in, &s.routing, t.Node)
 		if suits && !offers.taken[i].Swap(true) {
 			l.ahead.routingInfo.trial = routing.Preference{Target: config.TargetNode, Node: t.Node, Ratio: 1}
 			return

@@ -146,7 +146,7 @@ func (s *backendState) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
 // caught up, so the session must have asked for a standby.
 func (l *lookahead) mayTieToStandby(m sqlparse.Modes) bool {
 	s := l.session
-	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || l.route.WantsStandby(l.routingInfo.hint))
+	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || l.routing.WantsStandby(l.routingInfo.hint))
 }
 
 // needInBlock returns the kind of node that a statement needs in a transaction block with these modes

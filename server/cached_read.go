@@ -49,7 +49,7 @@ func (ex *exchange) answerFromCache(need routing.Need) error {
 	}
 	if outcome == cache.Hit {
 		if messages, shows, ok := ex.read.Take(); ok {
-			s.route.NoteCachedRead(shows)
+			s.routing.NoteCachedRead(shows)
 			ex.answerWith(messages, read)
 			return errAnswered
 		}
@@ -111,7 +111,7 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 		waitLimit = min(waitLimit, 2*recheckInterval)
 	}
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
-	wait, now := batchWait{exchange: ex}, began
+	wait, now := ex.newWait(), began
 	defer ex.stopWaiting()
 	for asked := time.Now(); outcome == cache.Unconfirmed && now.Sub(began) < waitLimit; {
 		if s.cluster.topology.LastPrimarySample().Began.After(asked) { // Only an answered request is renewed.
@@ -133,7 +133,7 @@ func (ex *exchange) lookUp() (cache.Outcome, error) {
 
 func (ex *exchange) lookUpOnce(now time.Time) cache.Outcome {
 	in := ex.routingInput(routing.Read)
-	h, ok := routing.HorizonOf(&in, &ex.session.route)
+	h, ok := routing.HorizonOf(&in, &ex.session.routing)
 	if !ok {
 		ex.read.Reset()
 		return cache.Miss

@@ -43,7 +43,7 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 	if onlyPrimary && !f.Traits.Has(sqlparse.CatalogDecides) {
 		return f // The catalog could only add that the statement needs the primary.
 	}
-	standby := s.route.WantsStandby(preferenceFromHint(f.Hint, s.cluster.nodeCount()))
+	standby := s.routing.WantsStandby(preferenceFromHint(f.Hint, s.cluster.nodeCount()))
 	return s.config().Judge.Classify(f, s.catalog(), standby)
 }
 

@@ -201,7 +201,7 @@ func (s *session) onReplacedStandby() bool {
 func (c *pgCluster) finishOnReplacedStandby(workers []*worker, node cluster.NodeID) {
 	c.pools.Retire(node)
 	c.postToSessionsOn(workers, node, func(s *session) {
-		if s.route.Consistency == config.ConsistencyGlobal && !s.KeepsSnapshot() && !c.topology.Current().OnlyStandbys {
+		if s.routing.Consistency == config.ConsistencyGlobal && !s.KeepsSnapshot() && !c.topology.Current().OnlyStandbys {
 			s.server.Socket.Abandon()
 		}
 	})

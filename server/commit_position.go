@@ -64,7 +64,7 @@ func (s *session) positionSparesPoll() bool {
 	switch {
 	case s.InSessionMode(), s.inbox.Subscribed(), !poll.WAL.Known():
 		return false
-	case s.config().Shared && s.route.Consistency == config.ConsistencyGlobal: // Each read polls anyway.
+	case s.config().Shared && s.routing.Consistency == config.ConsistencyGlobal: // Each read polls anyway.
 		return false
 	case poll.Databases.Known() && poll.Databases.OIDs[s.nodeDatabase()] != s.server.DatabaseOID():
 		// See reachesOldDatabase.
@@ -94,7 +94,7 @@ func (p *positionTracker) settleCommit(ticket writes.Ticket, row positionRow) {
 	wal := p.topology.LastPrimarySample().WAL
 	if row.lsn != 0 && wal.Known() && p.topology.Current().Epoch == s.leasedNode.epoch {
 		position = cluster.Token{Epoch: s.leasedNode.epoch, LSN: wal.RecordEnd(row.lsn)}
-		p.route.ResolveWrite(position)
+		p.routing.Freshness.ResolveWrite(position)
 	} else {
 		p.writes.Record(time.Now())
 	}

@@ -67,7 +67,7 @@ func (ex *exchange) awaitStandbyReaders(f *sqlparse.Facts) *wire.Error {
 		ex.concurrent = statement
 		s.worker.loop.Go(func(t *reactor.Task) { s.renewAnnouncement(t, statement) })
 	}
-	c, wait, began := ex.concurrent, batchWait{exchange: ex}, time.Now()
+	c, wait, began := ex.concurrent, ex.newWait(), time.Now()
 	c.facts, s.canceled, ex.progress.yielded = f, false, true
 	defer func() { c.readers = nil; ex.stopWaiting() }()
 	var limit *waitLimit

@@ -60,7 +60,7 @@ func (ex *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
 	defer ex.stopWaiting()
 	s.canceled, ex.progress.yielded = false, true
-	wait, deadline := batchWait{exchange: ex}, time.Now().Add(departureTimeout)
+	wait, deadline := ex.newWait(), time.Now().Add(departureTimeout)
 	for _, database := range f.ExclusiveDatabases {
 		for !f.TerminatesSessions {
 			clients, err := s.otherClientsIn(ex.task, database)

@@ -88,13 +88,15 @@ func (ex *exchange) applyEffects(e *state.Effects, after wire.TxStatus) {
 	switch {
 	case !e.Wrote() || ex.current.failed:
 	case s.Tx.Status() != wire.TxIdle || e.Ends():
-		s.route.NoteWrite(routing.WroteInBlock)
+		s.routing.NoteWrite(routing.WroteInBlock)
 	default:
-		s.route.NoteWrite(routing.WroteOutsideBlock)
+		s.routing.NoteWrite(routing.WroteOutsideBlock)
 	}
 	c := s.Apply(e,
 		state.Outcome{Server: s.server, Encoding: s.currentEncoding(), Failed: ex.current.failed, After: after})
-	s.route.OwnCommits = s.route.OwnCommits || c.SetsCommitMode
+	if c.SetsCommitMode {
+		s.routing.Freshness.NoteOwnCommits()
+	}
 	if c.Defined != nil {
 		s.invalidateCatalog(*c.Defined)
 	}

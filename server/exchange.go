@@ -5,7 +5,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/cache"
@@ -57,8 +56,7 @@ type exchange struct {
 	unannounced *DDL                 // unannounced is DDL of which the siblings do not know yet, or nil.
 	concurrent  *concurrentStatement // concurrent is nil unless such DDL waits or runs.
 
-	leasing leaseSearch  // leasing is the search for the batch's server connection.
-	waiter  *pool.Waiter // waiter is the session's place in a pool's queue. It is kept for reuse in the next wait.
+	leasing leaseSearch // leasing is the search for the batch's server connection.
 
 	// freshUntil is an offset in the input. The session's node is known to be fresh enough for the
 	// messages that begin before it, because they had arrived when that was checked.
@@ -107,10 +105,10 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 	ex.session, ex.task = s, t
 	backend, c := &s.backendState, s.cluster
 	l, r, p := &ex.ahead, &ex.request, &ex.positions
-	l.session, l.route, l.judge, l.policy, l.topology = backend, &s.route, s, s, c.topology
+	l.session, l.routing, l.judge, l.policy, l.topology = backend, &s.routing, s, s, c.topology
 	l.parser, l.task, l.input, l.progress = s.worker.parser, t, &ex.input, &ex.progress
 	r.session, r.pipeline, r.limits = backend, &ex.pipeline, s.worker
-	p.session, p.route, p.user, p.topology, p.writes, p.changed = backend, &s.route, s, c.topology, c.writes, c.changed
+	p.session, p.routing, p.user, p.topology, p.writes, p.changed = backend, &s.routing, s, c.topology, c.writes, c.changed
 	p.input, p.request, p.pipeline = &ex.input, r, &ex.pipeline
 	ex.isolation = isolator{session: backend, judge: s, ahead: l, request: r, pipeline: &ex.pipeline}
 	ex.queries = ownQueries{session: s, task: t, output: &ex.output, progress: &ex.progress}
@@ -127,10 +125,10 @@ func (ex *exchange) clear() {
 	ex.read.Reset()
 	ex.dropHeldCancels()
 	input, output, request := ex.input.Emptied(), ex.output.Emptied(), stream.Emptied(ex.request.buf)
-	queue, facts, waiter, read := ex.pipeline.Emptied(), ex.ahead.facts, ex.waiter, ex.read
+	queue, facts, waiter, read := ex.pipeline.Emptied(), ex.ahead.facts, ex.leasing.waiter, ex.read
 	*ex = exchange{} // A literal with those values would be built on the stack and copied.
 	ex.input, ex.output, ex.request.buf = input, output, request
-	ex.pipeline, ex.ahead.facts, ex.waiter, ex.read = queue, facts, waiter, read
+	ex.pipeline, ex.ahead.facts, ex.leasing.waiter, ex.read = queue, facts, waiter, read
 }
 
 // serve is the life of a request. It repeats the following steps until every request is answered.

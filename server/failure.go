@@ -42,7 +42,7 @@ func (ex *exchange) failureOf(fault routing.Fault, err *wire.Error) failure {
 		Begun:        ex.current.begun,
 		Usual:        s.group.UsualTime(f.statement.Normalized()),
 		Canceled:     ex.fallback.retries.canceled || len(ex.heldCancels) > 0,
-		Alternatives: routing.AlternativesTo(s.leasedNode.node, ex.routingInput(routing.Read), &s.route),
+		Alternatives: routing.AlternativesTo(s.leasedNode.node, ex.routingInput(routing.Read), &s.routing),
 	}
 	return f
 }

@@ -30,7 +30,7 @@ type nodeChange struct {
 
 // mayChangeNode reports whether other nodes could serve the read as well as the chosen one.
 func (l *leaseSearch) mayChangeNode() bool {
-	return l.running && l.need == routing.Read && (l.route.Balances() || l.route.StandsIn()) &&
+	return !l.atLogin && l.need == routing.Read && (l.route.Balances() || l.route.StandsIn()) &&
 		l.session.cluster.nodeCount() > 1
 }
 
@@ -40,25 +40,25 @@ func (l *leaseSearch) avoidsQueue(p *pool.Pool) bool {
 	if l.change.tried || !l.route.Balances() || !l.mayChangeNode() {
 		return false
 	}
-	own := p.Occupancy(l.task.Loop())
-	return (own == pool.Queueing || (own == pool.Full && !l.isQuick())) && l.changeNode()
+	own := p.Occupancy(l.session.worker.loop)
+	return (own == pool.Queueing || (own == pool.Full && !l.batch.isQuick())) && l.changeNode()
 }
 
 // leavesQueue reports whether a queued read changes its node now.
 func (l *leaseSearch) leavesQueue() bool {
-	if l.change.recheckAt.IsZero() || l.task.Loop().Now().Before(l.change.recheckAt) || l.waiter.Done() {
+	if l.change.recheckAt.IsZero() || l.session.worker.loop.Now().Before(l.change.recheckAt) || l.waiter.Done() {
 		return false
 	}
 	l.scheduleRecheck()
-	return l.session.poolOn(l.route.Node).Occupancy(l.task.Loop()) != pool.Free && l.changeNode()
+	return l.session.poolOn(l.route.Node).Occupancy(l.session.worker.loop) != pool.Free && l.changeNode()
 }
 
 // scheduleRecheck sets when the read, which is queued, looks at the other nodes again.
 func (l *leaseSearch) scheduleRecheck() {
 	l.change = nodeChange{}
 	if l.mayChangeNode() {
-		l.change.queued = l.meter.Waited(l.session.now())
-		l.change.recheckAt = l.task.Loop().Now().Add(min(max(l.change.queued, minQueueRecheck), maxQueueRecheck))
+		l.change.queued = l.wait.meter.Waited(l.session.now())
+		l.change.recheckAt = l.session.worker.loop.Now().Add(min(max(l.change.queued, minQueueRecheck), maxQueueRecheck))
 	}
 }
 
@@ -66,7 +66,7 @@ func (l *leaseSearch) scheduleRecheck() {
 // the primary stands in, because a synchronous client could not even send its other sessions' writes meanwhile.
 func (l *leaseSearch) class() pool.Class {
 	b := &l.ahead.batch
-	runs := l.running && (b.isQuery || b.executes > 0)
+	runs := !l.atLogin && (b.isQuery || b.executes > 0)
 	if runs && l.route.StandsIn() && expectsStandbyReads(l.session.cluster.topology.Current()) {
 		return pool.StandIn
 	}
@@ -84,7 +84,7 @@ func expectsStandbyReads(now *cluster.Snapshot) bool {
 
 // queueDeadline returns when a queued exchange must wake up, or the zero time for never.
 func (l *leaseSearch) queueDeadline() time.Time {
-	if timeout, at := l.waitDeadline(), l.change.recheckAt; at.IsZero() || (!timeout.IsZero() && timeout.Before(at)) {
+	if timeout, at := l.wait.waitDeadline(), l.change.recheckAt; at.IsZero() || (!timeout.IsZero() && timeout.Before(at)) {
 		return timeout
 	}
 	return l.change.recheckAt
@@ -98,7 +98,7 @@ func (l *leaseSearch) changeNode() bool {
 	for i := range now.Nodes {
 		id := cluster.NodeID(i)
 		takesReads := now.Nodes[i].Status.InService() && (id != now.Primary || s.config().Policy.PrimaryByWeight)
-		if id != l.route.Node && takesReads && s.poolOn(id).Occupancy(l.task.Loop()) == pool.Free {
+		if id != l.route.Node && takesReads && s.poolOn(id).Occupancy(l.session.worker.loop) == pool.Free {
 			anyFree = true
 		} else {
 			full.Add(id)
@@ -107,9 +107,9 @@ func (l *leaseSearch) changeNode() bool {
 	if !anyFree {
 		return false
 	}
-	in := l.routingInput(routing.Read)
+	in := l.batch.routingInputAfter(routing.Read, s.cluster.writes.Newest())
 	in.Full, in.Queued = full, l.change.queued
-	if !routing.LeaveFullNode(in, &s.route) {
+	if !routing.LeaveFullNode(in, &s.routing) {
 		return false
 	}
 	l.change, l.catchupBegan = nodeChange{full: full, tried: true, queued: in.Queued}, time.Time{}

@@ -46,7 +46,7 @@ func (ex *exchange) admitBatch(typ byte) (bool, error) {
 // batch. The session has no server connection. In session mode it takes no slot yet, because it may have to
 // wait for a connection until another client leaves.
 func (ex *exchange) awaitAdmission() error {
-	wait := batchWait{exchange: ex}
+	wait := ex.newWait()
 	defer ex.stopWaiting()
 	for {
 		switch p := ex.guards.previewBatch(ex.ahead.scannedFacts()); {
@@ -55,7 +55,7 @@ func (ex *exchange) awaitAdmission() error {
 		case ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.guards.slots.Lacks):
 			return nil
 		default:
-			if err := wait.awaitSlots(p.limits); err != nil {
+			if err := wait.awaitSlots(&ex.guards.slots, p.limits); err != nil {
 				return err
 			}
 		}
@@ -85,16 +85,16 @@ func (ex *exchange) giveUpServerFor(p batchPreview) bool {
 }
 
 // awaitSlots takes a slot of each limit in turn, and waits if necessary.
-func (w *batchWait) awaitSlots(limits []*guard.Guard) error {
-	w.guards.slots.Release()
+func (w *batchWait) awaitSlots(slots *guard.Slots, limits []*guard.Guard) error {
+	slots.Release()
 	for _, g := range limits {
-		if w.guards.slots.Take(g, 1) {
+		if slots.Take(g, 1) {
 			continue
 		}
 		if !w.meter.Waiting() {
 			w.session.canceled = false // Any earlier cancel request was meant for a previous statement.
 		}
-		if err := w.awaitSlot(g); err != nil {
+		if err := w.awaitSlot(slots, g); err != nil {
 			return err
 		}
 	}
@@ -102,10 +102,10 @@ func (w *batchWait) awaitSlots(limits []*guard.Guard) error {
 }
 
 // awaitSlot waits in the queue of a limit until the session has a slot.
-func (w *batchWait) awaitSlot(g *guard.Guard) error {
+func (w *batchWait) awaitSlot(slots *guard.Slots, g *guard.Guard) error {
 	task, waiting := w.task, true
 	defer func() { waiting = false }()
-	place := w.guards.slots.Enqueue(g, func() {
+	place := slots.Enqueue(g, func() {
 		task.Loop().Post(func() {
 			if waiting {
 				task.Wake()
@@ -138,8 +138,8 @@ func (ex *exchange) leaveQueueForRules(rules *guard.Rules) bool {
 	if p.blocked == nil && (ex.session.InSessionMode() || !slices.ContainsFunc(p.limits, ex.guards.slots.Lacks)) {
 		return false
 	}
-	ex.waiter.Cancel()
-	ex.waiter, ex.leasing.inQueue = nil, false
+	ex.leasing.waiter.Cancel()
+	ex.leasing.waiter, ex.leasing.inQueue = nil, false
 	ex.stopWaiting()
 	ex.awaitResume()
 	return true

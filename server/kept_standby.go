@@ -75,7 +75,7 @@ func (ex *exchange) standbyIsFresh() bool {
 	if ex.input.Offset() < ex.freshUntil {
 		return true
 	}
-	if routing.Stay(ex.routingInput(routing.Read), &s.route, s.server.Node()) != routing.KeptOnStandby ||
+	if routing.Stay(ex.routingInput(routing.Read), &s.routing, s.server.Node()) != routing.KeptOnStandby ||
 		s.reachesOldDatabase() {
 		return false
 	}
@@ -99,18 +99,18 @@ func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 		return nil
 	}
 	node, topology := s.server.Node(), s.cluster.topology
-	wait := batchWait{exchange: ex}
+	wait := ex.newWait()
 	defer ex.stopWaiting()
 	ex.ahead.routingInfo.sawEarlierWrites = false
 	for s.canceled = false; ; {
-		reason := routing.Stay(ex.routingInput(routing.Read), &s.route, node)
+		reason := routing.Stay(ex.routingInput(routing.Read), &s.routing, node)
 		ex.ahead.routingInfo.sawEarlierWrites = true
 		switch stall := topology.Position(node).Load().Stall; {
 		case reason == routing.KeptOnStandby:
 			ex.markInputFresh()
 			return nil
 		case reason == routing.WritesLost:
-			s.route.ResetAfterLoss(topology.Current().Epoch)
+			s.routing.Freshness.ResetAfterLoss(topology.Current().Epoch)
 			return s.writesLostError()
 		case reason == routing.NoStandby:
 			return pgerr.StandbyBehind(node, "it is out of service")
@@ -120,7 +120,7 @@ func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 			return pgerr.Canceled()
 		}
 		if reason == routing.TokenPending {
-			topology.RequestPollNow(s.route.PendingSince.Time())
+			topology.RequestPollNow(s.routing.Freshness.PendingSince())
 		} else if time.Since(topology.LastStandbyPollRequest()) > renewPollInterval {
 			topology.RequestPoll(time.Now())
 		}

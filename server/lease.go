@@ -10,13 +10,14 @@ import (
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/writes"
 	"github.com/pgherd/pgherd/server/notify"
 )
 
 // errAnswered means that the batch was answered without a server connection, locally or with an error.
-var errAnswered = errors.New("answered with an error")
+var errAnswered = errors.New("answered without a server connection")
 
 // errParked means that the exchange is waiting in a pool's queue and gives up its coroutine. All
 // callers return, and serve is called again when the task is woken.
@@ -33,18 +34,21 @@ func ignoreAnswered(err error) error {
 const dialRetryDelay = 20 * time.Millisecond
 
 // acquireConfigured leases a server connection on which configure succeeds.
-func (l *leaseSearch) acquireConfigured(configure func(*exchange) error) error {
+func (ex *exchange) acquireConfigured(l *leaseSearch, configure func(*exchange) error) error {
 	for {
 		server, err := l.findServer()
+		if err != errParked {
+			ex.stopWaiting()
+		}
 		if err != nil {
 			return err
 		}
 		l.session.attachServer(server, l.route)
-		server.Socket.Attach(l.task)
-		if err = configure(l.exchange); err == nil || l.batchOverridesRejected(err) {
+		server.Socket.Attach(ex.task)
+		if err = configure(ex); err == nil || ex.batchOverridesRejected(err) {
 			return nil
 		}
-		if err = l.handleSettingsError(err); err != nil {
+		if err = ex.handleSettingsError(l, err); err != nil {
 			return err
 		}
 	}
@@ -52,15 +56,26 @@ func (l *leaseSearch) acquireConfigured(configure func(*exchange) error) error {
 
 // leaseSearch is the state of a search for a server connection. The deadlines are set only when the
 // session first has to wait, so the fast path does not read the clock.
+//
+// A route is the decision for one node. A proof is the query with which a standby shows that it is fresh.
 type leaseSearch struct {
-	batchWait
+	session  *session // session is nil if the exchange has not searched yet.
+	ahead    *lookahead
+	retries  *retries
+	presence *presence
+	read     *cache.Read // read is nil unless the exchange has consulted the result cache.
+	batch    leasingBatch
+	wait     batchWait
+	waiter   *pool.Waiter // waiter is the session's place in a pool's queue. It is kept for reuse in the next wait.
+
+	atLogin          bool // atLogin is set if there is no batch, and the search is for the settings of a login.
 	need             routing.Need
 	route            routing.Route // route is the latest routing decision.
 	loginDeadline    time.Time     // loginDeadline is when client_login_timeout expires. It is zero after the login.
 	catchupBegan     time.Time     // catchupBegan is when the read began to wait for a standby, or zero.
 	listenerDeadline time.Time     // listenerDeadline ends the wait for listening connections to reconnect.
 	losses           int           // losses counts the server connections that closed before they were used.
-	inQueue          bool          // inQueue is set while the exchange's waiter is in a pool's queue.
+	inQueue          bool          // inQueue is set while waiter is in a pool's queue.
 	firstRead        bool          // firstRead is set if the session had seen nothing when the search began.
 
 	// arrived is the newest write that the batch must see, of those that bring their position back.
@@ -70,18 +85,29 @@ type leaseSearch struct {
 
 	routedIn       *cluster.Snapshot // routedIn is the topology from just before the latest routing decision.
 	change         nodeChange
-	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see lostCatalogProof.
+	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see readMayHaveChanged.
+}
+
+// leasingBatch is what a leaseSearch asks its exchange about the scanned batch.
+type leasingBatch interface {
+	routingInputAfter(need routing.Need, arrived writes.Ticket) routing.Input
+	isQuick() bool
+	isQuickOnIdlePrimary() bool
+	mayCarryProof() bool
+	answerLocally(shortcutRequest) bool
 }
 
 func (ex *exchange) newLeaseSearch(need routing.Need) leaseSearch {
 	before := ex.fallback.wait
 	retried := !before.began.IsZero() || ex.fallback.retries.needStandby()
-	return leaseSearch{batchWait: batchWait{exchange: ex}, need: need, arrived: ex.session.cluster.writes.Newest(),
+	return leaseSearch{session: ex.session, ahead: &ex.ahead, retries: &ex.fallback.retries, presence: &ex.presence, read: ex.read,
+		batch: ex, wait: ex.newWait(), atLogin: !ex.running, need: need, arrived: ex.session.cluster.writes.Newest(),
 		catchupBegan: before.began, retried: retried, firstRead: before.firstRead}
 }
 
-// findServer returns a server connection, and waits for one if necessary. The statistics count the
-// session as waiting for that time.
+// findServer returns a server connection, and waits for one if necessary. It repeats one of two steps. A step that
+// returns neither a connection nor an error has waited once, or has changed what the batch needs. Two errors are not
+// failures: errParked suspends the search, and errAnswered means that the batch no longer needs a connection.
 func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 	for server == nil && err == nil {
 		if l.inQueue {
@@ -89,24 +115,27 @@ func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 		} else {
 			server, err = l.routeAndAcquire()
 		}
-		if server != nil && l.stoppedTakingWork(server.Node()) {
+		if server != nil && !l.confirmRoute(server.Node()) {
 			server.Pool().Release(server)
 			server = nil
 		}
-		if server != nil && l.lostCatalogProof() {
-			server.Pool().Release(server)
-			server, l.need, l.catalogChanged = nil, routing.Write, true
-			l.ahead.routingInfo.needPrimary(routing.NodeBound)
-		}
-		if server != nil && l.session.isExposedOn(server.Node()) && l.ahead.outlastsPlan() { // The DDL came later.
-			server.Pool().Release(server)
-			server = nil
-		}
-	}
-	if err != errParked {
-		l.stopWaiting()
 	}
 	return server, err
+}
+
+// confirmRoute reports whether the route still holds now that the batch has a connection to its node.
+func (l *leaseSearch) confirmRoute(node cluster.NodeID) bool {
+	switch {
+	case l.stoppedTakingWork(node):
+		return false
+	case l.readMayHaveChanged():
+		l.need, l.catalogChanged = routing.Write, true
+		l.ahead.routingInfo.needPrimary(routing.NodeBound)
+		return false
+	case l.session.isExposedOn(node) && l.ahead.outlastsPlan(): // The DDL came later.
+		return false
+	}
+	return true
 }
 
 // stoppedTakingWork reports whether a node may have ceased to take new work since the batch was routed to it. Quiesce waits
@@ -119,56 +148,62 @@ func (l *leaseSearch) stoppedTakingWork(node cluster.NodeID) bool {
 	return node == now.Primary || !now.At(node).IsStandbyInUse()
 }
 
-// lostCatalogProof reports whether the catalog has changed while a read waited for a standby. The read may now run code
+// readMayHaveChanged reports whether the catalog has changed while a read waited for a standby. The read may now run code
 // that leaves state, and the loss of the standby would then end the session. It needs the primary, as a new read would.
-func (l *leaseSearch) lostCatalogProof() bool {
+func (l *leaseSearch) readMayHaveChanged() bool {
 	s, info := l.session, &l.ahead.routingInfo
-	if l.route.Role != cluster.Standby || !info.lostProof(s.catalog()) {
+	if l.route.Role != cluster.Standby || !info.affectedByDDL(s.catalog()) {
 		return false
 	}
-	return !s.route.WantsStandby(info.hint) && s.cluster.topology.Current().WritableNode() != cluster.NoNode
+	return !s.routing.WantsStandby(info.hint) && s.cluster.topology.Current().WritableNode() != cluster.NoNode
 }
 
 // routeAndAcquire chooses a node and takes a connection from its pool, or waits once. After a wait it
 // returns nil, nil.
 func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 	if l.awaitsCommitPositions() {
-		return nil, l.awaitTopology(l.positionsDeadline, nil)
+		return nil, l.wait.awaitTopology(l.positionsDeadline, nil)
 	}
 	l.route = l.decideRoute()
 	switch route := &l.route; {
 	case route.Reason == routing.WritesLost:
-		l.session.route.ResetAfterLoss(route.Epoch)
-		if l.firstRead { // The token stood only for the writes of others, which this search was to wait for.
-			l.session.route.HasRead = false
-			return nil, nil
-		}
-		return nil, l.session.writesLostError()
-	case l.fallback.retries.needStandby() && (route.Role == cluster.Primary || route.Node == cluster.NoNode):
+		return nil, l.handleLostWrites()
+	case l.retries.needStandby() && (route.Role == cluster.Primary || route.Node == cluster.NoNode):
 		return nil, l.awaitStandby()
 	case route.Reason == routing.NoPrimary:
-		return nil, l.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
+		return nil, l.wait.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
 	case route.WorthWaiting:
-		return nil, l.awaitTopology(l.catchupDeadline(*route), nil)
+		return nil, l.wait.awaitTopology(l.catchupDeadline(*route), nil)
 	case l.abandonsChange():
 		return nil, nil
-	case route.Role == cluster.Primary && l.session.route.AheadOfPrimary(l.session.cluster.topology):
+	case route.Role == cluster.Primary && l.session.routing.AheadOfPrimary(l.session.cluster.topology):
 		return nil, l.awaitPrimaryVisibility()
 	case l.mustWaitForListeners():
-		return nil, l.awaitTopology(l.listenerDeadline, nil)
+		return nil, l.wait.awaitTopology(l.listenerDeadline, nil)
 	}
 	return l.acquire(l.route.Node)
 }
 
+// handleLostWrites returns the error for a session whose token a failover has lost, or nil if the client has seen
+// nothing yet.
+func (l *leaseSearch) handleLostWrites() error {
+	if l.firstRead {
+		l.session.routing.Freshness.RestartFirstRead(l.route.Epoch)
+		return nil
+	}
+	l.session.routing.Freshness.ResetAfterLoss(l.route.Epoch)
+	return l.session.writesLostError()
+}
+
 // awaitStandby waits once for a standby, for a retry that must not use the primary.
 func (l *leaseSearch) awaitStandby() error {
-	now, limit := time.Now(), l.waitDeadline()
-	timedOut := now.After(l.fallback.retries.deadline) || (!limit.IsZero() && now.After(limit))
+	now, limit := time.Now(), l.wait.waitDeadline()
+	timedOut := now.After(l.retries.deadline) || (!limit.IsZero() && now.After(limit))
 	if timedOut || l.need != routing.Read {
-		return l.fallback.retries.giveUp(l.session)
+		return l.retries.giveUp(l.session)
 	}
 	l.change.full = routing.NodeSet{}
-	return l.awaitTopology(now.Add(dialRetryDelay), nil)
+	return l.wait.awaitTopology(now.Add(dialRetryDelay), nil)
 }
 
 // maxPositionWait is how long a read waits for the position of another session's commit before it polls instead. If the
@@ -179,10 +214,10 @@ const maxPositionWait = 5 * time.Millisecond
 // They arrive sooner than a poll would.
 func (l *leaseSearch) awaitsCommitPositions() bool {
 	s := l.session
-	if l.need != routing.Read || s.route.Consistency == config.ConsistencyEventual || !s.route.MustSeeAllWrites() {
+	if l.need != routing.Read || s.routing.Consistency == config.ConsistencyEventual || !s.routing.MustSeeAllWrites() {
 		return false
 	}
-	l.broadcasts = s.cluster.changed.Broadcasts()
+	l.wait.broadcasts = s.cluster.changed.Broadcasts()
 	limit := min(maxPositionWait+2*s.cluster.topology.LastPrimarySample().Lateness, s.config().Routing.CatchupWait/2)
 	if s.cluster.writes.Settled(l.arrived) || limit == 0 {
 		return false
@@ -203,30 +238,30 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	s := l.session
 	if s.unobserved && s.cluster.nodeCount() > 1 { // A node was added since the session's last result.
 		s.unobserved = false
-		s.route.Observe(time.Now(), s.leasedNode.epoch, s.route.Writes != routing.NeverWrote)
+		s.routing.Freshness.Observe(time.Now(), s.leasedNode.epoch, s.routing.Writes != routing.NeverWrote)
 	}
-	l.firstRead = l.firstRead || s.route.HasSeenNothing()
+	l.firstRead = l.firstRead || s.routing.Freshness.HasSeenNothing()
 	l.presence.leave()
 	l.routedIn = s.cluster.topology.Current()
-	in := l.routingInputAfter(l.need, l.arrived)
+	in := l.batch.routingInputAfter(l.need, l.arrived)
 	in.Tables, in.Full = l.read.Tables(), l.change.full
-	if r := &l.fallback.retries; r.last != nil {
+	if r := l.retries; r.last != nil {
 		in.Full = in.Full.Union(r.excluded(in.Topology.Current().Primary))
 	}
-	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.isQuickOnIdlePrimary()
+	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.batch.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
-		in.CarriesProof, in.ReadsNoData = !l.retried && l.mayCarryProof(), l.ahead.batch.onlySetsParameters()
+		in.CarriesProof, in.ReadsNoData = !l.retried && l.batch.mayCarryProof(), l.ahead.batch.onlySetsParameters()
 		in.Waited, in.Queued = in.Now.Sub(cmp.Or(l.catchupBegan, in.Now)), l.change.queued
 		l.takeTrial(&in)
 		in.Trial = l.ahead.routingInfo.trial
 	}
-	l.broadcasts = s.cluster.changed.Broadcasts()
-	route := routing.Decide(in, &s.route)
-	if route.MustReplay != 0 && s.poolOn(route.Node).RefusesPositions(l.task.Loop().Now()) {
+	l.wait.broadcasts = s.cluster.changed.Broadcasts()
+	route := routing.Decide(in, &s.routing)
+	if route.MustReplay != 0 && s.poolOn(route.Node).RefusesPositions(l.session.worker.loop.Now()) {
 		in.CarriesProof = false
-		route = routing.Decide(in, &s.route)
+		route = routing.Decide(in, &s.routing)
 	}
-	if (route.Role == cluster.Standby || route.WorthWaiting) && s.route.Consistency != config.ConsistencyEventual {
+	if (route.Role == cluster.Standby || route.WorthWaiting) && s.routing.Consistency != config.ConsistencyEventual {
 		s.cluster.writes.NoteRead()
 	}
 	if s.cluster.hasChoice() {
@@ -239,9 +274,9 @@ func (l *leaseSearch) decideRoute() routing.Route {
 // awaitPrimaryVisibility waits until the data that the session has read on a standby is also visible on
 // the primary.
 func (l *leaseSearch) awaitPrimaryVisibility() error {
-	shown := l.session.route.LastStandbyRead
-	l.session.cluster.topology.RequestVisibilityProof(shown.From, shown.At.Time())
-	return l.awaitTopology(l.waitDeadline(), pgerr.PrimaryVisibilityTimeout(shown.From))
+	standby, at := l.session.routing.Freshness.LastStandbyReply()
+	l.session.cluster.topology.RequestVisibilityCheck(standby, at)
+	return l.wait.awaitTopology(l.wait.waitDeadline(), pgerr.PrimaryVisibilityTimeout(standby))
 }
 
 // nodeDeadline returns until when the session waits while no node is available.
@@ -249,7 +284,7 @@ func (l *leaseSearch) nodeDeadline() time.Time {
 	if !l.loginDeadline.IsZero() {
 		return l.loginDeadline
 	}
-	return l.waitDeadline()
+	return l.wait.waitDeadline()
 }
 
 // catchupDeadline returns when a read that waits for a standby must be routed again. The first call starts the wait.
@@ -274,13 +309,13 @@ func (l *leaseSearch) acquire(node cluster.NodeID) (*pool.Conn, error) {
 	if server := p.TryAcquireFor(s.worker.loop, s.id, l.class()); server != nil {
 		return server, nil
 	}
-	if l.answerLocally(shortcutRequest{stage: onPoolEmpty}) {
+	if l.batch.answerLocally(shortcutRequest{stage: onPoolEmpty}) {
 		return nil, errAnswered
 	}
 	if l.avoidsQueue(p) {
 		return nil, nil
 	}
-	l.waiter, l.inQueue = p.Enqueue(l.task, l.waiter, l.class()), true
+	l.waiter, l.inQueue = p.Enqueue(l.wait.task, l.waiter, l.class()), true
 	l.scheduleRecheck()
 	return l.waitInQueue()
 }
@@ -295,11 +330,11 @@ func (l *leaseSearch) waitInQueue() (*pool.Conn, error) {
 			return nil, l.handleAcquireError(err)
 		}
 		return server, nil
-	case l.running: // Only a running exchange can park, because a login cannot be resumed.
-		l.task.Park(l.beginWait(l.queueDeadline()))
+	case !l.atLogin: // A login cannot park, because it cannot be resumed.
+		l.wait.task.Park(l.wait.beginWait(l.queueDeadline()))
 		return nil, errParked
 	}
-	l.task.Wait(l.beginWait(l.waitDeadline()))
+	l.wait.task.Wait(l.wait.beginWait(l.wait.waitDeadline()))
 	return nil, nil
 }
 
@@ -307,8 +342,8 @@ func (l *leaseSearch) waitInQueue() (*pool.Conn, error) {
 // interrupted or has timed out, or if another node has a free connection.
 func (l *leaseSearch) resumeAfterQueueWait() (*pool.Conn, error) {
 	wakeAt := l.queueDeadline()
-	inTime := l.endWait(wakeAt) || !wakeAt.Equal(l.deadline)
-	err := l.checkInterrupted()
+	inTime := l.wait.endWait(wakeAt) || !wakeAt.Equal(l.wait.deadline)
+	err := l.wait.checkInterrupted()
 	if err == nil && !inTime && !l.waiter.Done() {
 		err = l.waitTimeoutError()
 	}
@@ -339,7 +374,7 @@ func (l *leaseSearch) handleAcquireError(err error) error {
 		}
 		return pgerr.AsClientError(err)
 	}
-	if l.fallback.retries.needStandby() {
+	if l.retries.needStandby() {
 		return l.awaitStandby()
 	}
 	if l.session.cluster.topology.Current().WritableNode() != cluster.NoNode && l.fallBackToPrimary() {
@@ -348,7 +383,7 @@ func (l *leaseSearch) handleAcquireError(err error) error {
 	if limit := l.nodeDeadline(); !limit.IsZero() && time.Now().After(limit) {
 		return pgerr.AsClientError(err)
 	}
-	return l.awaitTopology(time.Now().Add(dialRetryDelay), nil)
+	return l.wait.awaitTopology(time.Now().Add(dialRetryDelay), nil)
 }
 
 // mustWaitForListeners reports whether the batch is a write that should wait for a LISTEN connection to
@@ -359,7 +394,7 @@ func (l *leaseSearch) mustWaitForListeners() bool {
 	if l.need != routing.Write || !all.Reconnecting() {
 		return false
 	}
-	s.cluster.changed.Watch(l.task) // Register before checking, so that no change is missed.
+	s.cluster.changed.Watch(l.wait.task) // Register before checking, so that no change is missed.
 	if !all.ReconnectingIn(s.nodeDatabase()) {
 		return false
 	}

@@ -40,7 +40,7 @@ func (l *lookahead) beginsOnPrimary() bool {
 	if begin := l.batch.begin; begin != nil {
 		modes = begin.Modes
 	}
-	onlyReads := s.Settings.IsReadOnly(modes) || l.route.WantsStandby(l.routingInfo.hint)
+	onlyReads := s.Settings.IsReadOnly(modes) || l.routing.WantsStandby(l.routingInfo.hint)
 	return !onlyReads && l.topology.Current().WritableNode() != cluster.NoNode
 }
 

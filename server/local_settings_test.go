@@ -156,6 +156,6 @@ func TestWriteIgnoresFrozenStandby(t *testing.T) {
 // pausePolls stops the polls of the nodes' positions. Node 1 keeps its proof of visibility meanwhile.
 func (r *rig) pausePolls() (resume func()) {
 	r.polling.Lock()
-	r.topology.SetVisibilityProof(1, cluster.VisibilityProof{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
+	r.topology.SetVisibility(1, cluster.Visibility{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
 	return r.polling.Unlock
 }

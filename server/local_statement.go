@@ -224,7 +224,7 @@ func (ex *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
 	}
 	in := ex.routingInput(need)
 	in.Quick, in.CarriesProof = ex.isQuickOnIdlePrimary(), ex.mayCarryProof()
-	return in, ex.session.route
+	return in, ex.session.routing
 }
 
 // fixedRoute returns the route if the session is tied to its current server connection, and nil

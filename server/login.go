@@ -328,13 +328,14 @@ func (l *login) checkSettings() (pool.Settings, error) {
 		l.exchange = nil
 		l.worker.releaseExchange(ex)
 	}()
-	search := leaseSearch{batchWait: batchWait{exchange: ex}, need: routing.Write, loginDeadline: l.deadline}
+	search := ex.newLeaseSearch(routing.Write)
+	search.loginDeadline = l.deadline
 	if l.cluster.topology.Current().Primary == cluster.NoNode && !l.InSessionMode() {
 		search.need = routing.Read
-		defer func(before routing.Session) { l.route = before }(l.route) // A login reads no data.
-		l.route.Consistency = config.ConsistencyEventual
+		defer func(before routing.Session) { l.routing = before }(l.routing) // A login reads no data.
+		l.routing.Consistency = config.ConsistencyEventual
 	}
-	if err := search.acquireConfigured(l.applyLoginSettings); err != nil {
+	if err := ex.acquireConfigured(&search, l.applyLoginSettings); err != nil {
 		return pool.Settings{}, err
 	}
 	reported := l.server.Reported

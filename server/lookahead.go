@@ -14,7 +14,7 @@ import (
 // no input and sends nothing.
 type lookahead struct {
 	session  *backendState
-	route    *routing.Session
+	routing  *routing.Session
 	judge    statementJudge
 	policy   transactionPolicy
 	topology *cluster.Topology

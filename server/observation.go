@@ -9,9 +9,9 @@ import (
 	"github.com/pgherd/pgherd/server/internal/state"
 )
 
-// Read consistency rests on two records: what each session has seen, and when a write was last
-// acknowledged to any client. Both are updated before the client gets the reply. Inside a transaction
-// block that is tied to the primary, they are updated only when the block ends.
+// This file feeds package freshness with what each session has seen, and with the writes that are acknowledged
+// to any client. Both are recorded before the client gets the reply. Inside a transaction block that is tied to the
+// primary, they are recorded only when the block ends.
 
 // recordObservation records that the session has seen a reply from its node. wrote is true if the reply
 // may show that a write has committed. The node's role and epoch are those at the time of routing, because
@@ -27,23 +27,23 @@ func (ex *exchange) recordObservation(wrote bool) {
 	}
 	now := time.Now()
 	if s.leasedNode.role != cluster.Primary {
-		if s.route.MayWriteNext() && s.cluster.topology.LastPrimarySample().Distant { // See awaitPrimaryVisibility.
-			s.cluster.topology.RequestVisibilityProof(s.leasedNode.node, now)
+		if s.routing.MayWriteNext() && s.cluster.topology.LastPrimarySample().Distant { // See awaitPrimaryVisibility.
+			s.cluster.topology.RequestVisibilityCheck(s.leasedNode.node, now)
 		}
-		s.route.NoteRead(s.leasedNode.node, now, s.leasedNode.epoch)
+		s.routing.Freshness.NoteStandbyReply(s.leasedNode.node, now, s.leasedNode.epoch)
 		if s.onReplacedStandby() { // Only the primary's position bounds what that server has shown.
-			s.route.Observe(now, s.leasedNode.epoch, false)
+			s.routing.Freshness.Observe(now, s.leasedNode.epoch, false)
 		}
 		return
 	}
-	s.route.Observe(now, s.leasedNode.epoch, wrote)
+	s.routing.Freshness.Observe(now, s.leasedNode.epoch, wrote)
 	if wrote {
 		s.cluster.topology.NoteCommit(now)
 	}
 	if wrote && ex.positions.query.ticket == 0 {
 		s.cluster.writes.Record(now)
 		if s.cluster.topology.Current().ByOthers {
-			// The primary may be replaced without warning; see routing.Session.confirmPendingWrite.
+			// The primary may be replaced without warning; see freshness.State.ConfirmWrite.
 			s.cluster.topology.RequestPrimaryPoll(now)
 		}
 	}

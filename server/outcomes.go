@@ -288,7 +288,7 @@ func (s *session) countError(e *wire.Error) {
 		account = stats.Account{}
 	case s.server != nil:
 		node = s.server.Node()
-	case ex != nil && ex.leasing.exchange != nil:
+	case ex != nil && ex.leasing.session != nil:
 		node = ex.leasing.route.Node
 	}
 	fault := outcome.Classify(e, e.Code == sqlstate.ReadOnlyTransaction && s.onReadOnlyPrimary())

@@ -143,15 +143,15 @@ func (q *ownQueries) applyEachSetting(steps []pool.Step) (rejected []pool.Step, 
 // handleSettingsError gives up a server connection that did not accept the session's settings. It
 // returns nil if another connection is worth trying. A standby, for example, may not have replayed the
 // creation of an object that the settings name.
-func (l *leaseSearch) handleSettingsError(err error) error {
+func (ex *exchange) handleSettingsError(l *leaseSearch, err error) error {
 	s := l.session
 	var refused *rejectedSettingsError
 	if errors.As(err, &refused) && refused.needsFreshConn(s.server) {
 		s.dropServer()
-		return l.checkInterrupted()
+		return l.wait.checkInterrupted()
 	}
 	if errors.As(err, &refused) {
-		l.releaseServer()
+		ex.releaseServer()
 		if l.fallBackToPrimary() {
 			return nil
 		}
@@ -166,7 +166,7 @@ func (l *leaseSearch) handleSettingsError(err error) error {
 	if l.losses > maxAttempts {
 		return pgerr.AsClientError(err)
 	}
-	return l.checkInterrupted()
+	return l.wait.checkInterrupted()
 }
 
 // needsFreshConn reports whether the server rejected the client's SET because of how the connection was

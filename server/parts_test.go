@@ -21,7 +21,7 @@ import (
 // parts holds the parts of an exchange without a session, an event loop or a server. Node 0 is the primary.
 type parts struct {
 	backend  backendState
-	route    routing.Session
+	routing  routing.Session
 	topology *cluster.Topology
 	pipeline pipeline.Queue
 	fake     fakeSurroundings
@@ -39,7 +39,7 @@ const partsReceiver = 4711
 
 // newParts returns parts whose session has leased a connection to a node, unless that is NoNode.
 func newParts(leased cluster.NodeID) *parts {
-	p := &parts{backend: backendState{Session: state.New(), id: 1}, route: routing.NewSession(config.ConsistencySession),
+	p := &parts{backend: backendState{Session: state.New(), id: 1}, routing: routing.NewSession(config.ConsistencySession),
 		pipeline: pipeline.New(), fake: fakeSurroundings{parser: sqlparse.New(100), maxPrepared: 100}}
 	p.backend.Settings.FollowReload(0, "read committed")
 	p.topology = cluster.NewTopology([]cluster.Node{{ID: 0}, {ID: 1}}, time.Now())
@@ -51,11 +51,11 @@ func newParts(leased cluster.NodeID) *parts {
 	if leased != cluster.NoNode {
 		p.backend.server, p.backend.leasedNode = &pool.Conn{Key: pool.Key{Node: leased}}, chosenNode{partsEpoch, leased, roles[leased]}
 	}
-	p.ahead = lookahead{session: &p.backend, route: &p.route, judge: &p.fake, policy: &p.fake, topology: p.topology,
+	p.ahead = lookahead{session: &p.backend, routing: &p.routing, judge: &p.fake, policy: &p.fake, topology: p.topology,
 		parser: &p.fake, input: &p.fake, progress: &waitState{}}
 	p.request = requestWriter{session: &p.backend, pipeline: &p.pipeline, limits: &p.fake}
 	p.isolation = isolator{session: &p.backend, judge: &p.fake, ahead: &p.ahead, request: &p.request, pipeline: &p.pipeline}
-	p.positions = positionTracker{session: &p.backend, route: &p.route, user: &p.fake, topology: p.topology,
+	p.positions = positionTracker{session: &p.backend, routing: &p.routing, user: &p.fake, topology: p.topology,
 		writes: writes.NewTracker(time.Now().Add(-time.Hour)), changed: &p.fake, input: &p.fake, request: &p.request, pipeline: &p.pipeline}
 	return p
 }

@@ -96,8 +96,9 @@ func (ex *exchange) leaseServer(need routing.Need) error {
 	s := ex.session
 	s.canceled = false // Any earlier cancel request was meant for a previous statement.
 	ex.presence.end()
+	waiter := ex.leasing.waiter
 	ex.leasing = ex.newLeaseSearch(need)
-	ex.leasing.notifies = true
+	ex.leasing.waiter, ex.leasing.wait.notifies = waiter, true
 	refusal := ex.fallback.retries.refusal()
 	if ex.fallback.wait.canceled || (ex.fallback.retries.canceled && ex.fallback.retries.last != nil) {
 		refusal = pgerr.Canceled()
@@ -114,7 +115,7 @@ func (ex *exchange) leaseServer(need routing.Need) error {
 // continueLease continues the search for a server connection. After errParked it is called again.
 func (ex *exchange) continueLease() error {
 	s, need := ex.session, ex.leasing.need
-	err := ex.leasing.acquireConfigured((*exchange).configureServer)
+	err := ex.acquireConfigured(&ex.leasing, (*exchange).configureServer)
 	if err == errParked {
 		return err
 	}
@@ -209,24 +210,24 @@ func (l *leaseSearch) requestPositions(route routing.Route, tables routing.Table
 		if l.need == routing.Read && topology.Current().FinalWAL.LSN != 0 {
 			// The final position of an upgrade stands in for a poll.
 			l.ahead.routingInfo.sawEarlierWrites = true
-			if s.route.PendingSince != 0 {
+			if s.routing.Freshness.Pending() {
 				topology.RequestPoll(time.Now())
 			}
 		}
 	case routing.QuickRead, routing.StandbysBusy:
-		if now := l.task.Loop().Now(); now.Sub(topology.LastPollRequest()) >= quickReadPollInterval {
+		if now := l.session.worker.loop.Now(); now.Sub(topology.LastPollRequest()) >= quickReadPollInterval {
 			topology.RequestPrimaryPoll(now)
 		}
 	case routing.TokenPending, routing.Behind, routing.KeptUntilCaughtUp, routing.SoonerThanReplay:
 		l.ahead.routingInfo.sawEarlierWrites = true
 		switch {
 		case route.WorthWaiting && route.Reason == routing.TokenPending:
-			topology.RequestPollNow(s.route.PendingSince.Time())
+			topology.RequestPollNow(s.routing.Freshness.PendingSince())
 		case route.WorthWaiting && route.Lag == 0, route.Reason == routing.KeptUntilCaughtUp:
 			topology.RequestPoll(time.Now())
 		default:
 			topology.RequestRefresh(time.Now(), route.RefreshInterval(int(s.worker.balance.load.waiting.Load())))
 		}
-		l.read.AwaitDecoded(tables, s.route.Token.LSN)
+		l.read.AwaitDecoded(tables, s.routing.Freshness.Token().LSN)
 	}
 }

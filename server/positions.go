@@ -24,7 +24,7 @@ import (
 // positionTracker sends these statements and records their answers.
 type positionTracker struct {
 	session  *backendState
-	route    *routing.Session
+	routing  *routing.Session
 	user     positionUser
 	topology *cluster.Topology
 	writes   *writes.Tracker

@@ -39,7 +39,7 @@ func (r *positionRig) withoutPolls(f func(write func())) {
 	r.polling.Lock()
 	defer r.polling.Unlock()
 	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = 200 * time.Millisecond })
-	r.topology.SetVisibilityProof(1, cluster.VisibilityProof{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
+	r.topology.SetVisibility(1, cluster.Visibility{Epoch: r.topology.Current().Epoch, Until: time.Now().Add(time.Hour)})
 	f(func() {
 		r.value++
 		r.writer.do(fmt.Sprintf("update counter set n = %d", r.value), "C:UPDATE_1 Z:I")

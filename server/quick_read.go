@@ -24,7 +24,7 @@ func (ex *exchange) isQuickOnIdlePrimary() bool {
 
 // pollsAlone reports whether a read needs a poll of its own, while the primary is nearly idle.
 func (s *session) pollsAlone() bool {
-	if !s.config().Shared || s.route.Consistency != config.ConsistencyGlobal {
+	if !s.config().Shared || s.routing.Consistency != config.ConsistencyGlobal {
 		return false
 	}
 	return s.worker.balance.load.primaryIsIdle(s.cluster.topology.Current().Primary, s.now())
@@ -39,7 +39,7 @@ func (ex *exchange) isQuick() bool {
 	}
 	took, known := s.worker.recentTimes.Mean(s.group, f.Normalized())
 	return known &&
-		took < 2*s.cluster.topology.LastPrimarySample().RoundTrip+quickReadTime+min(s.detourTo(s.route.Standby), maxDetour)
+		took < 2*s.cluster.topology.LastPrimarySample().RoundTrip+quickReadTime+min(s.detourTo(s.routing.Freshness.Node()), maxDetour)
 }
 
 // detourTo returns how much longer the round trip to a node is than that to the primary, if the node is

@@ -62,7 +62,7 @@ func (s *session) report() report.Client {
 	name := s.Settings.ApplicationName()
 	r := report.Client{ID: s.id, Database: s.Database, User: s.User, State: s.reportState(), Transaction: s.Tx.Status() != wire.TxIdle,
 		Connected: w.wallTime(s.clock.connected), Request: w.wallTime(s.clock.requested), ApplicationName: name, Prepared: s.Statements.Count(),
-		Node: int(cluster.NoNode), Pin: s.pinReason(), Consistency: s.route.Consistency.String(), TokenPending: s.route.PendingSince != 0}
+		Node: int(cluster.NoNode), Pin: s.pinReason(), Consistency: s.routing.Consistency.String(), TokenPending: s.routing.Freshness.Pending()}
 	if s.profile != nil {
 		r.Replication = replicationNames[s.profile.Replication]
 	}
@@ -77,7 +77,7 @@ func (s *session) report() report.Client {
 		r.WaitType, r.WaitEvent = "pgherd", "StandbyReads"
 	}
 	r.Waited = s.waited()
-	if lsn := s.route.Token.LSN; lsn > 0 {
+	if lsn := s.routing.Freshness.Token().LSN; lsn > 0 {
 		r.Token = lsn.String()
 	}
 	if conn := s.conn.TLS(); conn != nil {

@@ -265,7 +265,7 @@ func (r *rig) poll(ctx context.Context, conns []*pgx.Conn) {
 			r.topology.RecordSample(cluster.NodeID(i), cluster.Sample{Began: began, Epoch: epoch, LSN: lsn, RoundTrip: time.Duration(r.roundTrip.Load() + detour), Distant: detour > 0,
 				Receiver: receiver, WAL: sizes[i]})
 			// Replication is asynchronous here.
-			r.topology.SetVisibilityProof(cluster.NodeID(i), cluster.VisibilityProof{Epoch: epoch, Until: began})
+			r.topology.SetVisibility(cluster.NodeID(i), cluster.Visibility{Epoch: epoch, Until: began})
 		}
 		r.polling.Unlock()
 		select {

@@ -43,9 +43,9 @@ func (r *routingInfo) soleStatement() *sqlparse.Facts {
 	return r.first
 }
 
-// lostProof reports whether DDL may have affected the batch since it was proven to only read. c is the current
+// affectedByDDL reports whether DDL may have affected the batch since it was proven to only read. c is the current
 // snapshot.
-func (r *routingInfo) lostProof(c *routing.Catalog) bool {
+func (r *routingInfo) affectedByDDL(c *routing.Catalog) bool {
 	if r.provenBy == nil || r.provenBy == c {
 		return false
 	}
@@ -145,13 +145,13 @@ func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 	}
 	switch {
 	case l.routingInfo.sawEarlierWrites:
-	case (c.Shared || s.cluster.otherProcesses.Load() > 0) && s.route.MustSeeAllWrites():
+	case (c.Shared || s.cluster.otherProcesses.Load() > 0) && s.routing.MustSeeAllWrites():
 		// Another pgherd may have acknowledged a write just now.
 		in.LastWrite = time.Now()
 	default:
 		in.Written, in.LastWrite = s.cluster.writes.Before(arrived)
 	}
-	if s.cluster.nodeCount() > 1 || s.route.Standby != cluster.NoNode {
+	if s.cluster.nodeCount() > 1 || s.routing.Freshness.Node() != cluster.NoNode {
 		in.Now, in.Load = time.Now(), &w.balance.load.onNodes
 		if f := l.batch.firstStatement; f != nil {
 			in.Cost = in.Standings.Costs[f.ID()]

@@ -27,28 +27,30 @@ func (s *session) updateRouting() {
 		return // Console clients are not routed.
 	}
 	application, consistency := "", s.profile.Consistency
-	s.route.Route = routing.Preference{}
+	s.routing.Requested = routing.Preference{}
 	for _, e := range s.Settings.Current().List() {
-		s.route.OwnCommits = s.route.OwnCommits || sqlparse.IsSynchronousCommit(e.Name)
+		if sqlparse.IsSynchronousCommit(e.Name) {
+			s.routing.Freshness.NoteOwnCommits()
+		}
 		switch e.Name {
 		case "application_name":
 			application = e.Value
 		case routeSetting:
-			s.route.Route, _ = routing.ParsePreference(e.Value, s.cluster.nodeCount())
+			s.routing.Requested, _ = routing.ParsePreference(e.Value, s.cluster.nodeCount())
 		case consistencySetting:
 			if c, ok := config.ParseConsistency(e.Value); ok {
 				consistency = c
 			}
 		}
 	}
-	s.route.Preference = s.config().Redirects.Match(application, s.Database, s.User)
-	s.route.Consistency = consistency
+	s.routing.Preference = s.config().Redirects.Match(application, s.Database, s.User)
+	s.routing.Consistency = consistency
 }
 
 // inHotStandby returns the value of in_hot_standby to report at login. The value is "on" only if the
 // client has asked for a standby and would get one, or if the configuration lists only standbys.
 func (s *session) inHotStandby() string {
-	w, route := s.worker, s.route // Decide modifies the session state, so it gets a copy.
+	w, route := s.worker, s.routing // Decide modifies the session state, so it gets a copy.
 	if s.cluster.topology.Current().OnlyStandbys {
 		return "on"
 	}

@@ -53,7 +53,7 @@ func (s *session) runningStatements() (all []*sqlparse.Facts) {
 // routeReason returns why the current statement runs on the session's node.
 func (ex *exchange) routeReason() routing.Reason {
 	switch s := ex.session; {
-	case ex.leasing.exchange != nil: // The server connection was leased in this exchange.
+	case ex.leasing.session != nil: // The server connection was leased in this exchange.
 		return ex.leasing.route.Reason
 	case s.InSessionMode():
 		return routing.SessionBound

@@ -37,7 +37,7 @@ type session struct {
 
 	// These fields decide where statements may run: what the session has seen, and what its settings
 	// imply.
-	route          routing.Session
+	routing        routing.Session
 	dbCatalog      *catalog.Entry    // dbCatalog is nil until it is first needed.
 	cachedEncoding *charset.Encoding // cachedEncoding is the SQL encoding as of the last statement that was read.
 
@@ -87,8 +87,8 @@ type client struct {
 func newSession(w *worker, c *pgCluster, conn *reactor.Conn) *session {
 	s := &session{worker: w, cluster: c, conn: conn, clock: sessionTimes{connected: w.now()},
 		backendState: backendState{Session: state.New(), id: w.admission.lastSessionID.Add(1)},
-		route:        routing.NewSession(config.ConsistencySession)} // updateRouting sets the consistency at login.
-	s.route.Roll = rand.Uint32()
+		routing:      routing.NewSession(config.ConsistencySession)} // updateRouting sets the consistency at login.
+	s.routing.Roll = rand.Uint32()
 	s.handler = s.run
 	s.joinGroup(w.stats.GroupOf(stats.Account{}))
 	s.Account = &s.group.Account

@@ -137,7 +137,7 @@ func withDatabaseInUseHint(e *wire.Error) *wire.Error {
 // fallBackToPrimary reroutes a read to the primary after a standby refused the login or could not be
 // reached, and reports whether it did. The standby may not have replayed the creation of the database or user yet.
 func (l *leaseSearch) fallBackToPrimary() bool {
-	if l.need != routing.Read || l.route.Role != cluster.Standby || l.fallback.retries.needStandby() {
+	if l.need != routing.Read || l.route.Role != cluster.Standby || l.retries.needStandby() {
 		return false
 	}
 	l.need = routing.Write

@@ -251,7 +251,7 @@ func (s subscriber) Observe(now time.Time, epoch cluster.Epoch) {
 		s.s.unobserved = true
 		return
 	}
-	s.s.route.Observe(now, epoch, false)
+	s.s.routing.Freshness.Observe(now, epoch, false)
 }
 
 func (s subscriber) TransferAt(marker string) {

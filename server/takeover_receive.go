@@ -81,7 +81,7 @@ func (s *session) restoreSession(c handover.Client) {
 	if w.config().Failover.ByOthers() { // The old process's epochs and node numbers mean nothing here, so get a new token.
 		c.Past.Token, c.Past.Epoch, c.Past.Seen, c.Past.Standby, c.Past.Shown = cluster.Token{}, 0, true, cluster.NoNode, false
 	}
-	s.route.Restore(c.Past, time.Now())
+	s.routing.Restore(c.Past, time.Now())
 	s.unobserved = c.Unobserved
 	s.Settings.Restore(c.Settings)
 	s.updateRouting()

@@ -69,7 +69,7 @@ func (s *session) closeAfterGrace(t *reactor.Task) {
 func (s *session) transfer(to *handover.Queue, marker string) {
 	c := handover.Client{ID: s.id, Cluster: s.cluster.name, Database: s.Database, User: s.User, ServerUser: s.profile.User, Singly: s.inStatementMode(), Address: s.address,
 		Key: s.pid, Secret: s.worker.admission.cancels.Secret(s.pid), Connected: s.worker.wallTime(s.clock.connected),
-		Settings: s.Settings.Record(), Statements: s.Statements.Record(), Past: s.route.Record(), Unobserved: s.unobserved,
+		Settings: s.Settings.Record(), Statements: s.Statements.Record(), Past: s.routing.Record(), Unobserved: s.unobserved,
 		Proof: s.worker.sessions[s]}
 	c.Channels = s.inbox.Record(marker)
 	fd, unread := s.conn.Release()

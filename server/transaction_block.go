@@ -150,8 +150,8 @@ func (ex *exchange) routeFromStandby() routing.Route {
 	s := ex.session
 	node := s.server.Node()
 	ordinary := ex.ahead.routingInfo.hint.Target == config.TargetAny && !ex.ahead.routingInfo.heavy
-	if s.route.Consistency != config.ConsistencyGlobal && ordinary && !s.Tx.HasOnlySet() {
-		if s.cluster.cache == nil || s.cluster.topology.Position(node).Load().LSN >= s.route.Token.LSN {
+	if s.routing.Consistency != config.ConsistencyGlobal && ordinary && !s.Tx.HasOnlySet() {
+		if s.cluster.cache == nil || s.cluster.topology.Position(node).Load().LSN >= s.routing.Freshness.Token().LSN {
 			return routing.Route{Node: node}
 		}
 		return routing.Route{Node: cluster.NoNode}
@@ -173,7 +173,7 @@ func (ex *exchange) routeFromStandby() routing.Route {
 			deadline = l.catchupDeadline(route)
 		}
 		ex.progress.yielded = true
-		if l.awaitTopology(deadline, nil) != nil { // The statement was canceled, or the session is ending.
+		if l.wait.awaitTopology(deadline, nil) != nil { // The statement was canceled, or the session is ending.
 			ex.fallback.wait.canceled = true
 			return routing.Route{Node: cluster.NoNode}
 		}

@@ -3,15 +3,21 @@ package server
 import (
 	"time"
 
+	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/stats"
 )
 
 // batchWait is the state of a batch that waits for something other than its server's reply: a server
-// connection, a standby, a slot of a statement limit or a proof for the cache. The statistics count the session as
+// connection, a standby, a slot of a statement limit or decoded WAL for the cache. The statistics count the session as
 // waiting from the first wait until stopWaiting. The clock is not read before that.
 type batchWait struct {
-	*exchange
+	session *session
+	task    *reactor.Task
+	meter   *stats.Meter
+	client  waitingClient
+
 	deadline   time.Time // deadline is when query_wait_timeout expires.
 	broadcasts uint64    // broadcasts is how many changes of the topology the batch has examined.
 
@@ -19,6 +25,19 @@ type batchWait struct {
 	notifies bool
 	notifyAt time.Time
 }
+
+// waitingClient is what a batchWait asks of its exchange.
+type waitingClient interface {
+	flush() (blocked bool, err error)
+	addWaitNotice()
+	awaitResume()
+}
+
+func (ex *exchange) newWait() batchWait {
+	return batchWait{session: ex.session, task: ex.task, meter: &ex.meter, client: ex}
+}
+
+func (ex *exchange) addWaitNotice() { ex.output.AddNotice(ex.leasing.waitNotice()) }
 
 // waitDeadline returns when query_wait_timeout expires, or the zero time if it is disabled. The first
 // call starts the timeout.
@@ -76,17 +95,17 @@ func (w *batchWait) endWait(deadline time.Time) (inTime bool) {
 	inTime = !w.task.Expired()
 	if !inTime && w.notifiesBefore(deadline) {
 		inTime, w.notifies = true, false
-		w.output.AddNotice(w.leasing.waitNotice())
+		w.client.addWaitNotice()
 		w.flushToClient()
 	}
-	w.awaitResume()
+	w.client.awaitResume()
 	return inTime
 }
 
 // flushToClient writes buffered output to the client. After a write error it wakes the task, so that
 // checkInterrupted notices the disconnect.
 func (w *batchWait) flushToClient() {
-	if _, err := w.flush(); err != nil {
+	if _, err := w.client.flush(); err != nil {
 		w.task.Wake()
 	}
 }

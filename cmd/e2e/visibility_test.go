@@ -133,7 +133,7 @@ func (r *rig) wantVisibleOnPrimary(id int, countOnPrimary func(context.Context, 
 		found <- finding{n, err}
 	}()
 	pgtest.Await(r, 10*time.Second, "the session to wait for the primary", func() bool {
-		return r.app.Topology().VisibilityProofPending(1, r.app.Topology().Current().Epoch)
+		return r.app.Topology().VisibilityPending(1, r.app.Topology().Current().Epoch)
 	})
 	r.cluster.ResumeReplay(2)
 	if f := <-found; f.err != nil || f.n != 1 {

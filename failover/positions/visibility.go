@@ -46,7 +46,7 @@ type standbyAnswer struct {
 	err      error
 }
 
-// TrackVisibility answers the requests for a cluster.VisibilityProof until ctx ends.
+// TrackVisibility answers the requests for a cluster.Visibility until ctx ends.
 func TrackVisibility(ctx context.Context, config *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) {
 	t := visibilityTracker{config: config, topology: topology, log: log, pending: make([]pendingXIDs, cluster.MaxNodes),
 		answers: make(chan standbyAnswer, cluster.MaxNodes)}
@@ -76,7 +76,7 @@ func (t *visibilityTracker) run(ctx context.Context) {
 
 func (t *visibilityTracker) needed() bool {
 	for id := range t.topology.Current().Nodes {
-		if t.topology.VisibilityProofPending(cluster.NodeID(id), t.epoch) {
+		if t.topology.VisibilityPending(cluster.NodeID(id), t.epoch) {
 			return true
 		}
 	}
@@ -90,7 +90,7 @@ func (t *visibilityTracker) hasNewDemand() bool {
 		return false
 	}
 	for i := range t.topology.Current().Nodes {
-		if id := cluster.NodeID(i); t.pollHelps(id) && t.topology.VisibilityProofPending(id, t.epoch) {
+		if id := cluster.NodeID(i); t.pollHelps(id) && t.topology.VisibilityPending(id, t.epoch) {
 			return true
 		}
 	}
@@ -108,7 +108,7 @@ func (t *visibilityTracker) awaitDemand(ctx context.Context, limit time.Duration
 	select {
 	case <-ctx.Done():
 	case <-timer.C:
-	case <-t.topology.VisibilityProofRequests():
+	case <-t.topology.VisibilityRequests():
 	case a := <-t.answers:
 		t.applyAnswer(ctx, a)
 	}
@@ -136,7 +136,7 @@ func (t *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
 
 // updateStandby applies one poll of the primary to one standby.
 func (t *visibilityTracker) updateStandby(ctx context.Context, id cluster.NodeID, began time.Time, running []int64) {
-	needed := t.topology.VisibilityProofPending(id, t.epoch)
+	needed := t.topology.VisibilityPending(id, t.epoch)
 	next, until := t.pending[id].observe(began, running)
 	if needed && next.shouldAskStandby() && !t.asking[id] {
 		t.asking[id] = true
@@ -151,7 +151,7 @@ func (t *visibilityTracker) updateStandby(ctx context.Context, id cluster.NodeID
 func (t *visibilityTracker) advance(id cluster.NodeID, next pendingXIDs, until time.Time) {
 	t.pending[id] = next
 	if !until.IsZero() {
-		t.topology.SetVisibilityProof(id, cluster.VisibilityProof{Epoch: t.epoch, Until: until})
+		t.topology.SetVisibility(id, cluster.Visibility{Epoch: t.epoch, Until: until})
 	}
 }
 

@@ -166,10 +166,10 @@ func (s *Sample) NearlyCaughtUp(maxLag time.Duration, flushed bool) bool {
 	return s.State == ReplayStreaming && (s.Lag < maxLag || (s.AwaitsFlush && flushed)) && s.Delay < maxLag
 }
 
-// Position holds a node's newest Sample and, for a standby, its VisibilityProof.
+// Position holds a node's newest Sample and, for a standby, its Visibility.
 type Position struct {
 	sample atomic.Pointer[Sample]
-	proof  atomic.Pointer[VisibilityProof]
+	proof  atomic.Pointer[Visibility]
 	// proofRequestedAt is in nanoseconds since Topology.createdAt. It is 0 if no proof was requested.
 	proofRequestedAt atomic.Int64
 	forgottenAt      atomic.Pointer[time.Time]

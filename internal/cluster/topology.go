@@ -226,7 +226,7 @@ type Topology struct {
 	pollRequests pollRequests
 	history      pollHistory
 
-	// proofRequests has one slot, which is full while a request for a VisibilityProof is pending.
+	// proofRequests has one slot, which is full while a request for a Visibility is pending.
 	proofRequests chan struct{}
 	createdAt     time.Time
 
@@ -273,7 +273,7 @@ func (t *Topology) Publish(s *Snapshot) {
 	t.notify()
 }
 
-// Watch registers f to be called whenever the current snapshot, a sample or a VisibilityProof is
+// Watch registers f to be called whenever the current snapshot, a sample or a Visibility is
 // stored.
 func (t *Topology) Watch(f func()) {
 	t.mu.Lock()

@@ -2,33 +2,33 @@ package cluster
 
 import "time"
 
-// VisibilityProof states that every commit that was visible on a standby before Until is also visible
+// Visibility states that every commit that was visible on a standby before Until is also visible
 // on the primary of Epoch.
 //
 // A commit can become visible on a standby first. The standby replays the commit record as soon as it
 // arrives, while the committing backend on the primary is still waiting to learn that the record was
 // flushed or replicated.
-type VisibilityProof struct {
+type Visibility struct {
 	Epoch Epoch
 	Until time.Time // Until is an exclusive bound.
 }
 
-// VisibilityProof returns the standby's latest proof, or the zero value if there is none.
-func (p *Position) VisibilityProof() VisibilityProof {
+// Visibility returns the standby's latest proof, or the zero value if there is none.
+func (p *Position) Visibility() Visibility {
 	if c := p.proof.Load(); c != nil {
 		return *c
 	}
-	return VisibilityProof{}
+	return Visibility{}
 }
 
-// SetVisibilityProof stores the proof for a standby and notifies the watchers.
-func (t *Topology) SetVisibilityProof(id NodeID, c VisibilityProof) {
+// SetVisibility stores the proof for a standby and notifies the watchers.
+func (t *Topology) SetVisibility(id NodeID, c Visibility) {
 	t.positions[id].proof.Store(&c)
 	t.notify()
 }
 
-// RequestVisibilityProof asks for a proof for a standby whose Until is later than at.
-func (t *Topology) RequestVisibilityProof(id NodeID, at time.Time) {
+// RequestVisibilityCheck asks for a proof for a standby whose Until is later than at.
+func (t *Topology) RequestVisibilityCheck(id NodeID, at time.Time) {
 	t.raise(&t.positions[id].proofRequestedAt, at)
 	select {
 	case t.proofRequests <- struct{}{}:
@@ -36,14 +36,14 @@ func (t *Topology) RequestVisibilityProof(id NodeID, at time.Time) {
 	}
 }
 
-// VisibilityProofPending reports whether a proof was requested for a standby and the stored proof does
+// VisibilityPending reports whether a proof was requested for a standby and the stored proof does
 // not satisfy that request in the given epoch.
-func (t *Topology) VisibilityProofPending(id NodeID, epoch Epoch) bool {
+func (t *Topology) VisibilityPending(id NodeID, epoch Epoch) bool {
 	n := t.positions[id].proofRequestedAt.Load()
-	c := t.positions[id].VisibilityProof()
+	c := t.positions[id].Visibility()
 	return n != 0 && (c.Epoch != epoch || int64(c.Until.Sub(t.createdAt)) <= n)
 }
 
-// VisibilityProofRequests returns a channel that is signalled by RequestVisibilityProof. The channel
+// VisibilityRequests returns a channel that is signalled by RequestVisibilityCheck. The channel
 // has one slot and is meant for one receiver.
-func (t *Topology) VisibilityProofRequests() <-chan struct{} { return t.proofRequests }
+func (t *Topology) VisibilityRequests() <-chan struct{} { return t.proofRequests }

@@ -144,8 +144,8 @@ func qualified(schema, name string) string {
 // sessionLines describes the session's routing settings and its consistency token.
 func sessionLines(s *routing.Session) []string {
 	lines := []string{"Session: consistency " + s.Consistency.String()}
-	if s.Route.Target != config.TargetAny {
-		lines = append(lines, "  pgherd.route: "+s.Route.String())
+	if s.Requested.Target != config.TargetAny {
+		lines = append(lines, "  pgherd.route: "+s.Requested.String())
 	}
 	if p := s.Preference; p.Target != config.TargetAny {
 		lines = append(lines, fmt.Sprintf("  Preference: %s (%v)", p, p.Ratio))
@@ -155,12 +155,12 @@ func sessionLines(s *routing.Session) []string {
 
 func tokenText(s *routing.Session) string {
 	switch {
-	case s.PendingSince != 0:
+	case s.Freshness.Pending():
 		return "not known yet: waiting for the primary's WAL position after the session's last write or read there"
-	case s.Token.LSN == 0:
+	case s.Freshness.Token().LSN == 0:
 		return "none"
 	}
-	return fmt.Sprintf("%s of epoch %d", s.Token.LSN, s.Token.Epoch)
+	return fmt.Sprintf("%s of epoch %d", s.Freshness.Token().LSN, s.Freshness.Token().Epoch)
 }
 
 func candidateLine(topology *cluster.Topology, c routing.Candidate, standing routing.Standing) string {
