@@ -29,13 +29,19 @@ func (c *Console) ExecuteMemberCommand(ctx context.Context, e MemberCommand, pro
 	if c = c.Cluster(cmp.Or(e.Cluster, config.DefaultCluster)); c == nil {
 		return wire.NewError(sqlstate.InvalidParameterValue, "cluster %q does not exist", e.Cluster)
 	}
-	if e.Undoes != "" {
-		c.undos.run(e.Undoes)
-		return nil
-	}
 	stmt, err := c.parseMemberCommand(e)
 	if err != nil {
 		return err
+	}
+	// A takeover waits for the whole command, because it cuts this process off from the other members.
+	if err := c.deps.takeover.enter(ctx, stmt); err != nil {
+		return err
+	}
+	defer c.deps.takeover.leave(stmt)
+	ctx = context.WithValue(ctx, allowTakeoverKey{}, nil)
+	if e.Undoes != "" {
+		c.undos.run(e.Undoes)
+		return nil
 	}
 	if e.ID != "" {
 		ctx = c.undos.collect(ctx, e.ID)

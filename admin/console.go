@@ -115,6 +115,7 @@ type Deps struct {
 
 	sessions *atomic.Int64 // sessions counts the open console sessions.
 	clusters *clusterSet
+	takeover *takeoverGate
 }
 
 // Session is one authenticated client of the console. Startup is complete: the client has been sent
@@ -135,6 +136,8 @@ type Session struct {
 	// one slot and must never be closed, and the sender must not block. A request that arrives while no
 	// command is running is ignored.
 	Cancels <-chan struct{}
+
+	singleQuery bool // singleQuery is set by RunSQL. A takeover does not end such a session.
 }
 
 // Console serves the virtual database. Its methods are safe for concurrent use.
@@ -167,9 +170,9 @@ type privilegedUsers struct{ admins, stats []string }
 // privileged users of their own, because a user of the same name in another cluster is another account.
 func New(d Deps, further ...Deps) *Console {
 	d.Name = config.DefaultCluster
-	sessions, clusters := new(atomic.Int64), &clusterSet{}
+	sessions, clusters, takeover := new(atomic.Int64), &clusterSet{}, newTakeoverGate()
 	for _, each := range append([]Deps{d}, further...) {
-		each.sessions, each.clusters = sessions, clusters
+		each.sessions, each.clusters, each.takeover = sessions, clusters, takeover
 		clusters.consoles = append(clusters.consoles, newConsole(each))
 	}
 	return clusters.consoles[0]

@@ -22,12 +22,18 @@ type commandResult struct {
 
 // run checks the user's privilege, executes a statement and waits for its result.
 func (s *session) run(ctx context.Context, stmt *statement, args []any) ([][]any, error) {
+	if s.isReplaced() {
+		return nil, errReplaced
+	}
 	if !s.privilege().covers(stmt.privilege) {
 		s.log.Warn("console command denied", "user", s.user, "command", stmt.text)
 		return nil, permissionDenied(stmt.command, s.user)
 	}
 	ctx = context.WithValue(withPrivilege(ctx, s.privilege()), callerKey{}, Caller{s.user, s.startup.Client})
 	run := stmt.bound(s.account, args)
+	if stmt.hasEffect() {
+		run = s.selected.deps.takeover.guard(stmt, run)
+	}
 	if stmt.query != nil {
 		maps.Copy(s.env.Settings, s.parameters.shown())
 		run = withTimeout(s.parameters.queryTimeout(), run)

@@ -127,6 +127,7 @@ func describeDatabase(database string) string {
 // awaitReleased waits until no client holds a server connection. A concurrent RESUME ends the wait with
 // an error.
 func awaitReleased(ctx context.Context, g Gates, database string) error {
+	allowTakeover(ctx)
 	err := g.AwaitReleased(ctx, database)
 	if err != nil && ctx.Err() == nil {
 		return wire.NewError(sqlstate.NotInPrerequisiteState, "%s: clients still hold server connections, and %v", describeDatabase(database), err)
@@ -210,6 +211,7 @@ func waitClose(d Deps) command {
 		tag:   "WAIT_CLOSE",
 		parse: withDatabaseArg(d, databaseOptional, func(ctx context.Context, database string, progress func(string)) error {
 			progress(serversInUse(d.Traffic, database))
+			allowTakeover(ctx)
 			return d.Gates.AwaitReconnected(ctx, database)
 		}),
 	}

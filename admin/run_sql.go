@@ -24,7 +24,7 @@ func (c *Console) RunSQL(ctx context.Context, by Caller, forceAdmin bool, sql st
 	defer clientEnd.Close()
 	serving.Go(func() {
 		defer consoleEnd.Close()
-		s := Session{Conn: consoleEnd, User: by.User, Client: by.Client, ForceAdmin: forceAdmin, Cancels: cancels}
+		s := Session{Conn: consoleEnd, User: by.User, Client: by.Client, ForceAdmin: forceAdmin, Cancels: cancels, singleQuery: true}
 		if err := c.Serve(ctx, s); err != nil {
 			c.log.Warn("console session failed", "user", by.User, "error", err)
 		}

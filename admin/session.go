@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgproto3/v2"
@@ -36,6 +37,7 @@ type session struct {
 	out          *outbox
 	cancels      <-chan struct{}
 	shutdown     <-chan struct{}
+	replaced     <-chan struct{} // replaced is closed when a takeover ends the session. It may be nil.
 
 	env            livesql.Env
 	parameters     parameterValues
@@ -55,6 +57,9 @@ func newSession(c *Console, s Session, in *inbox, shutdown <-chan struct{}) *ses
 		in: in, out: &outbox{w: timedWriter{s.Conn, shutdown}}, cancels: s.Cancels, shutdown: shutdown,
 		parameters: parameterValues{map[string]string{}, map[string]string{}, map[string]string{}},
 		tx:         'I', statements: map[string]*prepared{}, portals: map[string]*portal{},
+	}
+	if !s.singleQuery {
+		sess.replaced = c.deps.takeover.replaced
 	}
 	if s.ForceAdmin {
 		sess.privilege = func() privilege { return privilegeAdmin }
@@ -87,7 +92,8 @@ func (s *session) loop(ctx context.Context) error {
 // next waits for a message. Shutdown takes priority over messages. Cancel requests are discarded,
 // because no command is running.
 func (s *session) next() (pgproto3.FrontendMessage, error) {
-	idle := s.portalDeadline()
+	idle, replaced := s.portalDeadline(), s.replaced
+	var graceOver <-chan time.Time
 	for {
 		select {
 		case <-s.shutdown:
@@ -97,6 +103,10 @@ func (s *session) next() (pgproto3.FrontendMessage, error) {
 		select {
 		case <-s.shutdown:
 		case <-s.cancels:
+		case <-replaced:
+			replaced, graceOver = nil, time.After(replacedGrace)
+		case <-graceOver:
+			return nil, errReplaced
 		case <-idle:
 			return nil, errIdlePortal()
 		case m, ok := <-s.in.messages:
@@ -154,7 +164,7 @@ func (s *session) finishBatch(err error) error {
 
 // reportError sends err to the client. It returns only errors that end the session.
 func (s *session) reportError(err error) error {
-	if err == nil || errors.Is(err, errShutdown) {
+	if err == nil || errors.Is(err, errShutdown) || (errors.Is(err, errReplaced) && s.isReplaced()) {
 		return err
 	}
 	s.out.add(errorResponse("ERROR", asSQLError(err)))
@@ -178,6 +188,10 @@ func (s *session) terminate(err error) error {
 	switch {
 	case errors.Is(err, errShutdown):
 		s.out.add(errorResponse("FATAL", wire.NewError(sqlstate.AdminShutdown, "%s", errShutdown)))
+		s.out.flush()
+		return nil
+	case errors.Is(err, errReplaced):
+		s.out.add(errorResponse("FATAL", errReplaced))
 		s.out.flush()
 		return nil
 	case fatal != nil:

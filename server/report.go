@@ -156,8 +156,11 @@ func (s *Server) Alive(ctx context.Context) error {
 	return err
 }
 
-// Accepts reports whether new clients are accepted. It is false during a shutdown.
-func (a *admission) Accepts() bool { return !a.draining.Load() && !a.portsClosed.Load() }
+// Accepts reports whether new clients are accepted. It is false during a shutdown, but not after a takeover,
+// when the new process accepts them.
+func (a *admission) Accepts() bool {
+	return a.replaced.Load() || (!a.draining.Load() && !a.portsClosed.Load())
+}
 
 // CountedClients returns the number that pool.max_clients limits. It includes the console and all clusters.
 func (a *admission) CountedClients() int { return int(a.authenticatedClients.Load()) }

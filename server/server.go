@@ -46,11 +46,12 @@ type Server struct {
 
 // gates holds the state that decides which clients of one cluster may proceed.
 type gates struct {
-	suspended    admit.Databases // In suspended, "" means all databases.
-	disabled     admit.Databases
-	recentLogins recentLogins
-	clientCounts admit.Counts
-	accounts     lifetime.Register // accounts lists the accounts that have been let in.
+	suspended       admit.Databases // In suspended, "" means all databases.
+	onSuspensionEnd func()          // onSuspensionEnd may be nil.
+	disabled        admit.Databases
+	recentLogins    recentLogins
+	clientCounts    admit.Counts
+	accounts        lifetime.Register // accounts lists the accounts that have been let in.
 }
 
 // admission holds the listening sockets, the state that decides whether clients are admitted, and the
@@ -60,6 +61,7 @@ type admission struct {
 	sockets     *socket.Set
 	siblings    Siblings // siblings may be nil.
 	draining    atomic.Bool
+	replaced    atomic.Bool // replaced is set once another process has taken over the listening sockets.
 	portsClosed atomic.Bool // portsClosed is set once StopAccepting or AcceptOnlyConsole was called.
 	// lastAcceptErrorLog is when an accept failure was last logged. Only the first event loop uses it.
 	lastAcceptErrorLog   time.Time

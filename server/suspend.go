@@ -18,7 +18,8 @@ import (
 const suspendPollInterval = 10 * time.Millisecond
 
 var (
-	errSuspended    = errors.New("clients are already suspended")
+	// ErrSuspended is the error of Suspend if another call has suspended the same clients.
+	ErrSuspended    = errors.New("clients are already suspended")
 	errResumed      = errors.New("interrupted by RESUME")
 	errShuttingDown = errors.New("pgherd is shutting down")
 )
@@ -32,7 +33,7 @@ var (
 // already suspended.
 func (s *Server) Suspend(ctx context.Context, database string) (dropped int, err error) {
 	if !s.suspended.Set(database, true) {
-		return 0, errSuspended
+		return 0, ErrSuspended
 	}
 	s.updateAccepting()
 	if dropped, err = s.waitUntilSuspended(ctx, database, s.config().Pool.SuspendTimeout); err != nil {
@@ -52,7 +53,7 @@ func (s *Server) waitUntilSuspended(ctx context.Context, database string,
 		switch {
 		case err != nil:
 			return dropped, err
-		case s.draining.Load():
+		case s.draining.Load() && !s.replaced.Load():
 			return dropped, errShuttingDown
 		case !s.suspended.Contains(database):
 			return dropped, errResumed
@@ -202,12 +203,31 @@ func (ex *exchange) awaitResume() {
 	}
 }
 
-// resumeWithoutAdmin resumes all clients when the last administrator leaves the console, because a new
-// administrator could not connect to run RESUME.
-func (s *Server) resumeWithoutAdmin() {
+// Unsuspend undoes Suspend, but not Pause.
+func (s *Server) Unsuspend(database string) { s.unsuspend(database) }
+
+// OnSuspensionEnd registers f, which may block, to be called before the server ends all suspensions without a RESUME.
+// It must be called before Run.
+func (s *Server) OnSuspensionEnd(f func()) { s.onSuspensionEnd = f }
+
+// endSuspensions resumes the suspended clients of all clusters without a RESUME.
+func (s *Server) endSuspensions(reason string) {
 	for _, each := range s.servers {
-		if each.unsuspend("") {
-			each.log.Warn("resuming suspended clients: the last administrator left the console without RESUME")
+		if len(each.suspended.List()) == 0 {
+			continue
 		}
+		if each.onSuspensionEnd != nil {
+			each.onSuspensionEnd()
+		}
+		each.unsuspend("")
+		each.log.Warn("resuming suspended clients: " + reason)
+	}
+}
+
+// resumeWithoutAdmin resumes all clients when the last administrator leaves the console, because a new
+// administrator could not connect to run RESUME. After a takeover, the administrators are with the new process.
+func (s *Server) resumeWithoutAdmin() {
+	if !s.replaced.Load() {
+		s.endSuspensions("the last administrator left the console without RESUME")
 	}
 }

@@ -59,7 +59,7 @@ func TestSuspendHoldsAllClients(t *testing.T) {
 	for _, c := range []*rawClient{idle, inside, working, waiting, halfway} {
 		c.wantSilence()
 	}
-	if _, err := r.server.Suspend(t.Context(), ""); !errors.Is(err, errSuspended) {
+	if _, err := r.server.Suspend(t.Context(), ""); !errors.Is(err, ErrSuspended) {
 		t.Errorf("suspended twice: %v", err)
 	}
 	if !r.server.Resume("") {
@@ -220,7 +220,7 @@ func TestSuspendDatabase(t *testing.T) {
 	here.wantSilence()
 	later.wantSilence()
 	elsewhere.do("select 3", "T D:3 C:SELECT_1 Z:I")
-	if _, err := r.server.Suspend(t.Context(), "bench"); !errors.Is(err, errSuspended) {
+	if _, err := r.server.Suspend(t.Context(), "bench"); !errors.Is(err, ErrSuspended) {
 		t.Errorf("suspended twice: %v", err)
 	}
 	if _, err := r.server.Suspend(t.Context(), ""); err != nil {

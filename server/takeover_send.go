@@ -92,9 +92,6 @@ func (s *Server) TransferClients(ctx context.Context, to handover.Successor, inc
 		defer each.cluster.listeners.EndTransfer()
 	}
 	s.draining.Store(true)
-	for _, each := range s.servers {
-		each.unsuspend("")
-	}
 	return transfers.Run(ctx, to, incoming, func() (err error) {
 		for _, each := range s.servers {
 			err = cmp.Or(err, each.transferIdle(ctx, to))
@@ -141,5 +138,10 @@ func (s *Server) PauseAccepting(ctx context.Context) (lastID uint64, err error) 
 func (s *Server) ResumeAccepting() { s.updateAccepting() }
 
 // CloseListeners closes this process's descriptors for the listening sockets after PauseAccepting. The
-// successor keeps using the sockets, so their files are not removed.
-func (s *Server) CloseListeners() { s.group.Loops()[0].Post(func() { s.sockets.Close(true) }) }
+// successor keeps using the sockets, so their files are not removed. A suspension ends, as do the console
+// sessions that could have ended it.
+func (s *Server) CloseListeners() {
+	s.replaced.Store(true)
+	s.group.Loops()[0].Post(func() { s.sockets.Close(true) })
+	s.endSuspensions("a new process has taken over")
+}

@@ -1,14 +1,12 @@
 package fleet
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"os"
-	"syscall"
 
-	"golang.org/x/sys/unix"
+	"github.com/pgherd/pgherd/internal/listener"
 )
 
 // network carries the connections between members. Tests replace it, so that a fleet can run in virtual time.
@@ -33,16 +31,7 @@ func Bind(c Config, listen func(address string) (net.Listener, error)) (*os.File
 		return nil, fmt.Errorf("fleet: %w; correct fleet.members or set fleet.listen", err)
 	}
 	defer l.Close()
-	raw, err := l.(syscall.Conn).SyscallConn() // The listener's File method would make the socket block.
-	if err != nil {
-		return nil, err
-	}
-	var fd int
-	failed := raw.Control(func(own uintptr) { fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) })
-	if err = cmp.Or(failed, err); err != nil {
-		return nil, err
-	}
-	return os.NewFile(uintptr(fd), "fleet port"), nil
+	return listener.Duplicate(l)
 }
 
 func (tcpNetwork) dial(ctx context.Context, address string) (net.Conn, error) {

@@ -8,6 +8,7 @@
 package listener
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -15,6 +16,8 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -51,6 +54,7 @@ type Listener struct {
 
 	closed  chan struct{}
 	closing sync.Once
+	stopped atomic.Bool   // stopped is set by StopAccepting.
 	freed   chan struct{} // freed has one slot and signals that a connection has ended.
 
 	mu        sync.Mutex // mu guards the following fields and those of the connections.
@@ -70,6 +74,9 @@ func (l *Listener) Accept() (net.Conn, error) {
 	socket, err := l.Listener.Accept()
 	for ; err != nil; socket, err = l.Listener.Accept() {
 		if errors.Is(err, net.ErrClosed) {
+			if l.stopped.Load() {
+				<-l.closed
+			}
 			return nil, errors.Join(err, l.Close())
 		}
 		if !l.wait(err) {
@@ -147,6 +154,35 @@ func (l *Listener) Problem() error {
 		return err
 	}
 	return nil
+}
+
+// StopAccepting closes the socket, but lets Accept and Serve go on until Close, so that the open connections
+// are still served.
+func (l *Listener) StopAccepting() {
+	l.stopped.Store(true)
+	_ = l.Listener.Close() // It may be closed already.
+}
+
+// Connections returns the number of open connections.
+func (l *Listener) Connections() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.open
+}
+
+// Duplicate returns another descriptor of a listening socket. The File method of package net is unsuitable: Fd on its
+// result makes the socket blocking for all who share it, and Close then waits for the next connection.
+func Duplicate(socket net.Listener) (*os.File, error) {
+	raw, err := socket.(syscall.Conn).SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var fd int
+	failed := raw.Control(func(own uintptr) { fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) })
+	if err = cmp.Or(failed, err); err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), socket.Addr().String()), nil
 }
 
 // Close ends Accept and Serve. It may be called more than once.

@@ -83,7 +83,7 @@ func (a *App) build(cfg *config.Config, log hclog.Logger) (err error) {
 	for _, c := range a.further {
 		c.buildEngines(statedir.NewMemory(), walstore.Stores{})
 		c.server = a.server.AddCluster(c.name, c.serverConfig(c.numberedConfig()), c.serverDeps())
-		c.sessions = succession.NewSessions(c.process(a.version), a.predecessor)
+		c.sessions = succession.NewSessions(c.process(a.version), a.predecessor, a.newerProcesses)
 	}
 	a.server.ForwardCancels(server.ToInstances, a.peers.Forward)
 	if a.fleet != nil {
@@ -136,7 +136,7 @@ func (a *App) buildDefaultCluster(cfg *config.Config, log hclog.Logger) (err err
 	a.buildEngines(store, a.buildWALStore(cfg))
 	a.server = server.New(a.serverConfig(cfg), a.group, a.serverDeps())
 	a.clientsOfRecovery.Server = a.server
-	a.sessions = succession.NewSessions(a.components.process(a.version), a.predecessor)
+	a.sessions = succession.NewSessions(a.components.process(a.version), a.predecessor, a.newerProcesses)
 	return nil
 }
 
@@ -230,3 +230,5 @@ func (a *App) process() succession.Process {
 	}
 	return p
 }
+
+func (a *App) newerProcesses() *succession.Successors { return a.successors }

@@ -153,7 +153,7 @@ func (a *App) drainUntilInterrupted(ctx context.Context) (context.Context, conte
 
 // resources returns what the app gives up in a takeover.
 func (a *App) resources(stopWALStore context.CancelCauseFunc) succession.Resources {
-	return succession.Resources{StateDir: a.Config().StateDir, Lock: a.lock, Ports: a.ports,
+	return succession.Resources{StateDir: a.Config().StateDir, Lock: a.lock, Ports: a.ports, Console: a.console,
 		Busy: a.runningWork, SwitchEngineMode: a.switchEngineMode, Shutdown: func() { a.Shutdown(admin.ShutdownFast) },
 		Release: func() {
 			stopWALStore(walstore.ErrReplaced)

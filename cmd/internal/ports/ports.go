@@ -6,16 +6,20 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
 	"github.com/pgherd/pgherd/internal/listener"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // ListenFunc returns the listening socket for an address, as written in the configuration. use is "http"
@@ -82,17 +86,41 @@ type Socket struct {
 }
 
 // Duplicate returns the sockets for another process, without those that cannot be duplicated. The caller
-// must close their files. Closing a Unix-domain socket no longer removes its file afterward.
+// must close their files.
 func (s Set) Duplicate() (all []Socket) {
 	for _, p := range s {
-		if l, ok := p.socket.(interface{ File() (*os.File, error) }); ok {
-			p.setUnlinkOnClose(false)
-			if f, err := l.File(); err == nil {
-				all = append(all, Socket{p.use, p.address, f})
-			}
+		if f, err := listener.Duplicate(p.socket); err == nil {
+			all = append(all, Socket{p.use, p.address, f})
 		}
 	}
 	return all
+}
+
+// Release leaves the sockets, and their files, to the process that has taken over. Connections that have been
+// accepted are served until Close.
+func (s Set) Release() {
+	for _, p := range s {
+		p.setUnlinkOnClose(false)
+		p.listener.StopAccepting()
+		if web, ok := p.server.(*http.Server); ok {
+			web.SetKeepAlivesEnabled(false) // Its Shutdown method would drop the requests that it has yet to read.
+		}
+	}
+}
+
+const (
+	drainTimeout      = 10 * time.Second
+	drainPollInterval = 50 * time.Millisecond
+)
+
+// Drain closes the ports after Release, when their connections have ended, ctx ends, or drainTimeout has passed.
+func (s Set) Drain(ctx context.Context) {
+	defer s.Close()
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
+	defer cancel()
+	inUse := func(p *port) bool { return p.listener.Connections() > 0 }
+	for sleep.For(ctx, drainPollInterval) && slices.ContainsFunc(s, inUse) {
+	}
 }
 
 // Bind listens on host:port. For directory:port it creates a Unix-domain socket that is named as

@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sys/unix"
 
 	"github.com/pgherd/pgherd/internal/config"
 )
 
 // TestDuplicatedSocketKeepsItsFile checks that closing a PCP port removes its socket file, unless the
-// socket was duplicated for another process.
+// socket was passed to another process.
 func TestDuplicatedSocketKeepsItsFile(t *testing.T) {
 	t.Parallel()
 	for _, duplicate := range []bool{false, true} {
@@ -31,6 +32,10 @@ func TestDuplicatedSocketKeepsItsFile(t *testing.T) {
 				t.Fatalf("duplicated %+v", sockets)
 			}
 			defer sockets[0].File.Close()
+			if flags, err := unix.FcntlInt(sockets[0].File.Fd(), unix.F_GETFL, 0); err != nil || flags&unix.O_NONBLOCK == 0 {
+				t.Errorf("the shared socket has become blocking: flags %#x, %v", flags, err)
+			}
+			set.Release()
 		}
 		set.Close()
 		if _, err := os.Stat(filepath.Join(dir, ".s.PGSQL.9898")); (err == nil) != duplicate {

@@ -39,6 +39,10 @@ var (
 		dropped, err := p.Server.Suspend(ctx, c.Database)
 		return takeoverReply{Count: dropped}, err
 	})
+	callUnsuspend = declare("unsuspend", 0, func(_ context.Context, p Process, c takeoverCall) (takeoverReply, error) {
+		p.Server.Unsuspend(c.Database)
+		return takeoverReply{}, nil
+	})
 	callKill = declare("kill", mustReach, func(ctx context.Context, p Process, c takeoverCall) (takeoverReply, error) {
 		killed, err := p.Server.Kill(ctx, c.Database)
 		return takeoverReply{Count: killed}, err
@@ -163,6 +167,9 @@ func (s Sessions) forward(ctx context.Context, c takeoverCall) (takeoverReply, e
 	}
 	if c.Cluster = s.self.Cluster; !p.serves(c.Cluster) {
 		return takeoverReply{}, nil
+	}
+	if !p.state.Retires && (c.Do == callSuspend || c.Do == callUnsuspend) {
+		return takeoverReply{}, p.checkSuspend(ctx, c)
 	}
 	return p.call(ctx, c)
 }

@@ -49,7 +49,7 @@ func TestReleasedCalls(t *testing.T) {
 // process does not support calls.
 func TestOldProcessWithoutCalls(t *testing.T) {
 	t.Parallel()
-	s := NewSessions(Process{Cluster: config.DefaultCluster}, &Predecessor{state: &takeoverState{PID: 7}, exited: make(chan struct{})})
+	s := NewSessions(Process{Cluster: config.DefaultCluster}, &Predecessor{state: &takeoverState{PID: 7}, exited: make(chan struct{})}, nil)
 	for name, fails := range map[string]bool{callKill: true, callAwaitReleased: true, callSetRules: true, callClients: false, callPause: false} {
 		if _, err := s.forward(t.Context(), takeoverCall{Do: name}); (err != nil) != fails {
 			t.Errorf("%s: %v", name, err)

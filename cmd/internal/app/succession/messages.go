@@ -47,6 +47,7 @@ type greeting struct {
 	PID      int
 	Files    uint64 // Files is the new process's limit on open files.
 	Siblings bool   // Siblings is set if it accepts callSibling.
+	Pauses   bool   // Pauses is set if it accepts callPause and callResume.
 	Member   string // Member is its fleet.name.
 }
 
@@ -58,9 +59,11 @@ type takeoverState struct {
 	Obeys    bool   // Obeys is set if the old process accepts calls.
 	Siblings bool   // Siblings is set if those include callSibling and callCancelRequest.
 	Member   bool   // Member is set if the old process passes on its place in a fleet.
-	PID      int
-	Version  string
-	Sockets  []boundSocket
+	// Retires is set from release 0.7.0 on. older_releases.go deals with what earlier processes fail to do.
+	Retires bool
+	PID     int
+	Version string
+	Sockets []boundSocket
 	// Picture is a cluster.Snapshot in JSON.
 	Picture []byte
 	// Learned has the credentials that the old process has learned from logins.

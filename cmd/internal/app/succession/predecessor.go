@@ -56,7 +56,7 @@ func FindPredecessor(ctx context.Context, dir, version, member string, log hclog
 	var files unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // After an error the limit is 0, and the old process refuses.
 	m := message{Greeting: &greeting{Protocol: takeoverProtocol, Version: version, PID: os.Getpid(), Files: files.Cur,
-		Siblings: true, Member: member}}
+		Siblings: true, Pauses: true, Member: member}}
 	if err := link.Send(m); err != nil {
 		return nil, errors.Join(err, link.Close())
 	}
@@ -76,6 +76,9 @@ func FindPredecessor(ctx context.Context, dir, version, member string, log hclog
 	p.lock = statedir.InheritLock(link.Socket())
 	for _, s := range m.Estate.Sockets {
 		p.sockets[s] = link.Socket()
+	}
+	if !p.state.Retires {
+		p.unblockPorts(log)
 	}
 	return p, nil
 }
@@ -155,6 +158,9 @@ func (p *Predecessor) TakeControl(self Process) error {
 	}
 	self.Server.BeginAdoption(m.Yours.LastID)
 	self.Server.ForwardCancels(server.ToPredecessor, p.forwardCancel)
+	for _, each := range append([]Process{self}, self.Further...) {
+		each.Server.OnSuspensionEnd(func() { NewSessions(each, p, nil).notify(callUnsuspend, "") })
+	}
 	p.stopSharing = self.Server.ShareWrites()
 	if !p.IsMember() {
 		return nil
@@ -177,7 +183,7 @@ func (p *Predecessor) Serve(ctx context.Context, newer *Successors) {
 	defer context.AfterFunc(ctx, func() { _ = p.link.Close() })()
 	var sending sync.WaitGroup
 	sending.Go(func() { p.sendLoop(self.Topology, self.Member) })
-	clients, err := p.receive(ctx, self, newer.askNewer)
+	clients, err := p.receive(ctx, newer)
 	if errors.Is(err, io.EOF) || errors.Is(err, unix.ECONNRESET) { // After any other error, the old process may still serve.
 		p.stopSharing()
 	}
@@ -190,11 +196,15 @@ func (p *Predecessor) Serve(ctx context.Context, newer *Successors) {
 	self.Log.Info("the old process has exited", "process", p.state.PID, "clients taken over", clients)
 }
 
-func (p *Predecessor) receive(ctx context.Context, self Process, askNewer AskFunc) (clients int, err error) {
+func (p *Predecessor) receive(ctx context.Context, newer *Successors) (clients int, err error) {
+	self := newer.self
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	if !p.state.Retires {
+		calls.Go(func() { p.stopWhenEmpty(ctx) })
+	}
 	for {
 		var m message
 		if err := p.link.Receive(&m); err != nil {
@@ -206,7 +216,7 @@ func (p *Predecessor) receive(ctx context.Context, self Process, askNewer AskFun
 			self.Server.Adopt(*m.Client, p.link.Socket())
 		case m.Call != nil:
 			calls.Go(func() {
-				r, err := answerSibling(ctx, *m.Call, self.Server.AnswerSibling, askNewer)
+				r, err := newer.answerOlder(ctx, *m.Call)
 				sendReply(p.link, *m.Call, r, err)
 			})
 		case m.Reply != nil:

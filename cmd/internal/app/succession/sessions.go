@@ -2,6 +2,7 @@ package succession
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -16,12 +17,22 @@ const notifyTimeout = 5 * time.Second
 // Sessions is the server together with the clients that have stayed with the old process.
 type Sessions struct {
 	*server.Server
-	self Process
-	old  *Predecessor
+	self  Process
+	old   *Predecessor
+	newer func() *Successors
 }
 
-// NewSessions returns the sessions of self and of its predecessor old, which may be nil.
-func NewSessions(self Process, old *Predecessor) Sessions { return Sessions{self.Server, self, old} }
+// NewSessions returns the sessions of self and of its predecessor old, which may be nil. newer is not called before
+// the process serves clients.
+func NewSessions(self Process, old *Predecessor, newer func() *Successors) Sessions {
+	return Sessions{self.Server, self, old, newer}
+}
+
+// inCluster returns the sessions of the cluster with this name. s must be those of the default cluster.
+func (s Sessions) inCluster(name string) (_ Sessions, found bool) {
+	self, found := s.self.cluster(name)
+	return NewSessions(self, s.old, s.newer), found
+}
 
 // notify runs a command that cannot fail in both processes, and reports whether it changed this one.
 func (s Sessions) notify(do, database string) (changed bool) {
@@ -35,10 +46,24 @@ func (s Sessions) notify(do, database string) (changed bool) {
 }
 
 // Pause implements admin.Gates.
-func (s Sessions) Pause(database string) bool { return s.notify(callPause, database) }
+func (s Sessions) Pause(database string) bool { return s.changePause(callPause, database) }
 
 // Resume implements admin.Gates.
-func (s Sessions) Resume(database string) bool { return s.notify(callResume, database) }
+func (s Sessions) Resume(database string) bool { return s.changePause(callResume, database) }
+
+// changePause runs callPause or callResume in the newer processes too. They exist if a PAUSE that has waited
+// throughout a takeover is undone, and they have then inherited that pause.
+func (s Sessions) changePause(do, database string) (changed bool) {
+	changed = s.notify(do, database)
+	if next := s.newer().awaitTakeover(); next != nil && next.greeting.Pauses {
+		ctx, cancel := context.WithTimeout(context.Background(), notifyTimeout)
+		defer cancel()
+		if _, err := next.call(ctx, takeoverCall{Do: do, Cluster: s.self.Cluster, Database: database}); err != nil {
+			s.self.Log.Error("the new process did not confirm a command", "command", do, "error", err)
+		}
+	}
+	return changed
+}
 
 // Reconnect implements admin.Gates.
 func (s Sessions) Reconnect(database string) { s.notify(callReconnect, database) }
@@ -57,7 +82,13 @@ func (s Sessions) AwaitReconnected(ctx context.Context, database string) error {
 
 // Suspend implements admin.Gates.
 func (s Sessions) Suspend(ctx context.Context, database string) (int, error) {
+	if s.newer().awaitTakeover() != nil {
+		return 0, errors.New("pgherd has been restarted")
+	}
 	r, err := s.everywhere(ctx, takeoverCall{Do: callSuspend, Database: database})
+	if err != nil && !errors.Is(err, server.ErrSuspended) { // One of the processes may have succeeded.
+		s.notify(callUnsuspend, database)
+	}
 	return r.Count, err
 }
 

@@ -84,7 +84,7 @@ func (s *Successors) askNewer(ctx context.Context, r server.SiblingRequest) (rep
 			return reply, nil
 		}
 	}
-	if next := s.successor(); next != nil && next.answers { // It may have taken over in the meantime.
+	if next := s.successor(); next != nil && next.greeting.Siblings { // It may have taken over in the meantime.
 		return askThrough(next.call)(ctx, r)
 	}
 	return reply, err
@@ -95,6 +95,24 @@ func (s *Successors) successor() *Successor {
 	s.control.Lock()
 	defer s.control.Unlock()
 	return s.next
+}
+
+// awaitTakeover is like successor, but also waits while a new process is starting.
+func (s *Successors) awaitTakeover() *Successor {
+	s.takeover.Lock()
+	defer s.takeover.Unlock()
+	return s.successor()
+}
+
+// answerOlder executes a call of the old process.
+func (s *Successors) answerOlder(ctx context.Context, c takeoverCall) (takeoverReply, error) {
+	if c.Do != callPause && c.Do != callResume {
+		return answerSibling(ctx, c, s.self.Server.AnswerSibling, s.askNewer)
+	}
+	if sessions, found := s.sessions.inCluster(c.Cluster); found {
+		sessions.changePause(c.Do, c.Database)
+	}
+	return takeoverReply{}, nil
 }
 
 // call runs a call in the new process. It does nothing if that process has exited.

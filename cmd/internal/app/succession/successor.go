@@ -1,6 +1,7 @@
 package succession
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/ports"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
 	"github.com/pgherd/pgherd/internal/fleet"
@@ -26,6 +28,7 @@ type Successors struct {
 
 	lastRefusal atomic.Pointer[string] // lastRefusal is nil until a takeover has been refused.
 
+	takeover  sync.Mutex  // takeover is held while a new process starts from a copy of this one's state.
 	releasing atomic.Bool // releasing is set once a new process may serve clients.
 	control   sync.Mutex  // control guards next, and is held while control passes to it.
 	next      *Successor
@@ -36,6 +39,7 @@ type Resources struct {
 	StateDir string
 	Lock     *statedir.Lock // Lock is the lock on StateDir.
 	Ports    ports.Set
+	Console  *admin.Console
 
 	Busy func() string // Busy says which work prevents a takeover at the moment, or returns "".
 	// SwitchEngineMode toggles the engines between making decisions and only monitoring.
@@ -46,7 +50,9 @@ type Resources struct {
 
 // NewSuccessors returns the successors of self. old is its predecessor, or nil.
 func NewSuccessors(self Process, old *Predecessor) *Successors {
-	return &Successors{self: self, sessions: NewSessions(self, old), accepted: make(chan *Successor, 1)}
+	s := &Successors{self: self, accepted: make(chan *Successor, 1)}
+	s.sessions = NewSessions(self, old, func() *Successors { return s })
+	return s
 }
 
 // Accepted returns the channel that receives the successor that has taken control. The caller must pass
@@ -86,14 +92,18 @@ func (s *Successors) accept(ctx context.Context, port *takeoverPort, own Resourc
 	}
 }
 
-// greetingTimeout is how long a new process may take to send its greeting.
-const greetingTimeout = 10 * time.Second
+const (
+	greetingTimeout = 10 * time.Second // greetingTimeout is how long a new process may take to send its greeting.
+	commandTimeout  = 20 * time.Second // commandTimeout is how long a takeover waits for running console commands.
+	// startTimeout is how long a new process may take to get ready. Commands and failovers wait meanwhile.
+	startTimeout = time.Minute
+)
 
 // handleTakeover answers one takeover request. It returns true if the new process has taken control, or
 // if this process shuts down to make way for it.
 func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *greeting, own Resources) bool {
-	e := takeoverState{Obeys: true, Siblings: true, PID: os.Getpid(), Version: s.self.Version}
-	if e.Refused = s.refusal(to, own); e.Refused != "" {
+	e := takeoverState{Obeys: true, Siblings: true, Retires: true, PID: os.Getpid(), Version: s.self.Version}
+	if e.Refused = s.holdCommands(ctx, to, own); e.Refused != "" {
 		s.lastRefusal.Store(&e.Refused)
 		_ = link.Send(message{Estate: &e})
 		_ = link.Close()
@@ -101,17 +111,20 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 	}
 	if e.Member = s.self.Member != nil; (e.Member && to.Member != s.self.memberName()) || to.Protocol != takeoverProtocol {
 		e.Ends = true
+		own.Console.AbortTakeover()
 		s.links = append(s.links, link)
 		_ = link.Send(message{Estate: &e})
 		own.Shutdown()
 		return true
 	}
+	s.takeover.Lock()
+	defer s.takeover.Unlock()
 	s.self.Log.Info("handing over to a new process", "process", to.PID, "version", to.Version)
 	if !e.Member {
 		own.SwitchEngineMode(ctx)
 	}
-	next := &Successor{link: link, answers: to.Siblings, exited: make(chan struct{}), ready: map[uint64]func(){}}
-	err := s.handOverState(link, e, own)
+	next := &Successor{link: link, greeting: *to, ports: own.Ports, exited: make(chan struct{}), ready: map[uint64]func(){}}
+	err := s.handOverState(ctx, link, e, own)
 	if err == nil {
 		err = s.releaseControl(ctx, next, own)
 	}
@@ -121,11 +134,28 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 		if !e.Member {
 			own.SwitchEngineMode(ctx)
 		}
+		own.Console.AbortTakeover()
 		return false
 	}
 	own.Release()
 	s.accepted <- next
 	return true
+}
+
+// holdCommands begins the takeover in the console, or returns the reason why this process cannot hand over now.
+func (s *Successors) holdCommands(ctx context.Context, to *greeting, own Resources) (refusal string) {
+	if refusal = s.refusal(to, own); refusal != "" {
+		return refusal
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	if err := own.Console.BeginTakeover(ctx); err != nil {
+		return err.Error()
+	}
+	if refusal = own.Busy(); refusal != "" { // One of the last commands has started a job.
+		own.Console.AbortTakeover()
+	}
+	return refusal
 }
 
 // refusal returns the reason why this process cannot hand over now, or "" if it can.
@@ -142,7 +172,10 @@ func (s *Successors) refusal(to *greeting, own Resources) string {
 
 // handOverState gives the new process everything that only one process can own, such as the lock on
 // state_dir and the listening sockets. It returns nil when the new process is ready.
-func (s *Successors) handOverState(link *processLink, e takeoverState, own Resources) error {
+func (s *Successors) handOverState(ctx context.Context, link *processLink, e takeoverState, own Resources) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, startTimeout, fmt.Errorf("the new process was not ready within %v", startTimeout))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = link.Close() })()
 	descriptors := []int{own.Lock.Descriptor()}
 	add := func(use, address string, fd int) {
 		e.Sockets, descriptors = append(e.Sockets, boundSocket{use, address}), append(descriptors, fd)
@@ -169,7 +202,7 @@ func (s *Successors) handOverState(link *processLink, e takeoverState, own Resou
 	}
 	var m message
 	if err := link.Receive(&m); err != nil || !m.Reigns {
-		return errors.Join(errors.New("the new process has exited"), err)
+		return cmp.Or(context.Cause(ctx), errors.Join(errors.New("the new process has exited"), err))
 	}
 	return nil
 }
@@ -190,9 +223,13 @@ func (s *Successors) releaseControl(ctx context.Context, next *Successor, own Re
 		return err
 	}
 	s.next = next
+	own.Console.FinishTakeover()
+	own.Ports.Release()
 	s.self.Server.CloseListeners()
-	own.Ports.Close()
-	return own.Lock.Close()
+	if err := own.Lock.Close(); err != nil {
+		s.self.Log.Warn("could not close the lock file of state_dir", "error", err)
+	}
+	return nil
 }
 
 // sendRelease sends the message Yours. A member first leaves its place in the fleet, and returns to it after an error.
@@ -224,6 +261,9 @@ const clientHandoverTimeout = time.Hour
 func (s *Successors) HandOverClients(ctx context.Context, to *Successor) {
 	limit, cancel := context.WithTimeout(ctx, clientHandoverTimeout)
 	defer cancel()
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	requests.Go(func() { to.ports.Drain(limit) })
 	s.links = append(s.links, to.link)
 	s.receivers.Go(func() {
 		to.receiveLoop(s.self, s.sessions, cancel)
@@ -257,10 +297,11 @@ func (s *Successors) Close() {
 
 // Successor is the new process after it has taken control. It implements handover.Successor.
 type Successor struct {
-	link    *processLink
-	answers bool          // answers is set if the process accepts callSibling.
-	exited  chan struct{} // exited is closed when the link has ended.
-	calls   pendingCalls
+	link     *processLink
+	greeting greeting
+	ports    ports.Set     // ports are this process's ports, whose sockets the new process has.
+	exited   chan struct{} // exited is closed when the link has ended.
+	calls    pendingCalls
 
 	mu         sync.Mutex // mu guards the following fields.
 	lastNumber uint64     // lastNumber is the number of the last expectedSubscribers message.
@@ -313,7 +354,7 @@ func (s *Successor) receiveLoop(self Process, sessions Sessions, shutDown func()
 				defer cancel()
 				s.answerCall(ctx, sessions, *m.Call)
 			})
-		case m.Lease != nil:
+		case m.Lease != nil && self.Member != nil:
 			self.Member.AcceptLease(*m.Lease)
 		case m.ShuttingDown:
 			shutDown()
@@ -326,7 +367,9 @@ func (s *Successor) receiveLoop(self Process, sessions Sessions, shutDown func()
 			ready := s.ready[m.Listens]
 			delete(s.ready, m.Listens)
 			s.mu.Unlock()
-			ready()
+			if ready != nil {
+				ready()
+			}
 		}
 	}
 }
@@ -334,8 +377,8 @@ func (s *Successor) receiveLoop(self Process, sessions Sessions, shutDown func()
 func (s *Successor) answerCall(ctx context.Context, sessions Sessions, c takeoverCall) {
 	var r takeoverReply
 	var err error
-	if self, found := sessions.self.cluster(c.Cluster); found { // This process has no clients of any other cluster.
-		r, err = NewSessions(self, sessions.old).executeCall(ctx, c)
+	if sessions, found := sessions.inCluster(c.Cluster); found { // This process has no clients of any other cluster.
+		r, err = sessions.executeCall(ctx, c)
 	}
 	sendReply(s.link, c, r, err)
 }
