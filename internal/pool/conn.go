@@ -43,7 +43,10 @@ type Conn struct {
 	LastStatement string
 	// SingleQuery is set by a session whose lease must not serve a second query.
 	SingleQuery bool
+	// LastSession is the ID of the session that has leased the connection last.
+	LastSession uint64
 
+	ledger      ledger
 	canceling   atomic.Bool // canceling is set while pendingCancels is not 0.
 	permit      permit      // permit counts toward the host's concurrency limit while a session holds the connection.
 	pool        *Pool
@@ -84,6 +87,7 @@ func newConn(p *Pool, id uint64, conn *reactor.Conn, in *loginResult) *Conn {
 	c := &Conn{Socket: conn, ID: id, Key: p.key, PID: in.pid, pool: p, cancelKey: in.cancelKey, connectedAt: time.Now(), started: in.started}
 	c.databaseOID = in.databaseOID
 	conn.SetHoldGroup(p.holdGroup)
+	conn.SetTap(&reactor.Tap{Read: c.ledger.read, Written: c.ledger.written})
 	c.localHost, c.localPort = report.HostPort(conn.LocalAddr())
 	c.Reported = NewSettings(in.params).Reported()
 	c.Base = in.baseSettings()

@@ -77,7 +77,7 @@ func (p *Pools) ConfiguredDateStyle(k Key) (string, error) {
 	switch d, err := p.DialDirect(k, DateStyle, "default"); {
 	case err == nil:
 		known.value = d.Params["DateStyle"]
-		d.logOut()
+		d.LogOut()
 	case known.value == "":
 		return "", err
 	}

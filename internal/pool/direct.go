@@ -1,8 +1,12 @@
 package pool
 
 import (
+	"bufio"
+	"cmp"
 	"context"
+	"errors"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -43,8 +47,38 @@ func (p *Pools) DialDirect(k Key, params ...string) (*Direct, error) {
 		encryption: p.cancelEncryption(h.conn.tls), pid: h.result.pid, cancelKey: h.result.cancelKey}, nil
 }
 
-// logOut closes the connection.
-func (d *Direct) logOut() {
+// Query runs a simple query, which may leave a transaction open, and returns the rows of all its statements. After an
+// error, the connection must be closed.
+func (d *Direct) Query(deadline time.Time, sql string) (rows [][]string, err error) {
+	_ = d.Conn.SetDeadline(deadline) // If that fails, so does the write.
+	if _, err := d.Conn.Write(wire.AppendQuery(nil, sql)); err != nil {
+		return nil, err
+	}
+	for in := bufio.NewReader(d.Conn); ; {
+		switch typ, body, err := readFrame(in); {
+		case err != nil:
+			return nil, err
+		case typ == wire.ErrorResponse:
+			return nil, wire.ParseError(body)
+		case typ == wire.DataRow:
+			rows = append(rows, wire.ParseTextRow(body))
+		case typ == wire.ReadyForQuery:
+			return rows, nil
+		}
+	}
+}
+
+// Idle waits until a time. It returns an error as soon as the backend exits, or sends the message that precedes that.
+func (d *Direct) Idle(until time.Time) error {
+	_ = d.Conn.SetReadDeadline(until)
+	if _, err := d.Conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return cmp.Or(err, errors.New("the server is ending the connection"))
+	}
+	return nil
+}
+
+// LogOut closes the connection.
+func (d *Direct) LogOut() {
 	_, _ = d.Conn.Write(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.
 	_ = d.Conn.Close()
 }

@@ -35,7 +35,7 @@ func (p *Pools) Probe(k Key) NodeCondition {
 	for range 3 { // The reset after a crash may end the probe's own backend.
 		h, err := p.dialAndLogin(ctx, k, options)
 		if err == nil {
-			(&Direct{Conn: h.conn}).logOut()
+			(&Direct{Conn: h.conn}).LogOut()
 			return NodeAccepts
 		}
 		switch refusal, answered := errors.AsType[*wire.Error](err); {

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -31,6 +33,7 @@ type Pool struct {
 	makeRoom    func(*Pool)
 	reportLost  func(*Conn, error) // reportLost reports a connection that failed unexpectedly.
 	closeSocket func(*reactor.Conn)
+	log         hclog.Logger
 
 	terminations *terminations
 	dials        *dialResults
@@ -191,9 +194,13 @@ func (p *Pool) stealLocked() *Conn {
 // because the loop's tasks have ended too.
 func post(l *reactor.Loop, f func()) { _ = l.Post(f) }
 
-// Release returns a connection to the pool. The connection must be outside a transaction and have no
-// outstanding requests.
+// Release returns a connection to the pool. It closes one that is in a transaction or may still owe a reply.
 func (p *Pool) Release(c *Conn) {
+	if !c.ledger.settled() {
+		p.log.Warn("closing a server connection that may still owe a reply", "node", int(c.Node()), "backend_pid", c.PID)
+		p.Discard(c)
+		return
+	}
 	heldPermit := c.permit
 	defer heldPermit.release()
 	c.permit = permit{}
@@ -275,6 +282,20 @@ func (p *Pool) Discard(c *Conn) {
 	c.state = stateClosed
 	p.mu.Unlock()
 	p.closeConn(c)
+}
+
+// DiscardIdleOf closes the idle connections that a session has used last.
+func (p *Pools) DiscardIdleOf(session uint64) {
+	for _, pool := range p.all() {
+		pool.mu.Lock()
+		for _, c := range slices.Concat(pool.idle...) {
+			if c.LastSession == session {
+				pool.leaseIdleLocked(c)
+				post(c.Socket.Loop(), func() { pool.Discard(c) })
+			}
+		}
+		pool.mu.Unlock()
+	}
 }
 
 func (p *Pool) closeConn(c *Conn) {

@@ -164,6 +164,7 @@ func (p *Pools) newPool(k Key) *Pool {
 	pool := &Pool{key: k, limits: c.limitsOf(k), tick: p.ticks.Load, shared: &p.shared, makeRoom: p.makeRoom, reportLost: p.ReportLost, closeSocket: p.closeSocket,
 		limiters: p.hosts.limitersFor(c.Nodes[k.Node].Host, c.Loops), lastRequestAt: p.ticks.Load(), idle: make([][]*Conn, c.Loops), queues: make([]admissionQueue, c.Loops*int(numClasses)), paused: p.pausedLocked(k.Database)}
 	pool.terminations, pool.dials, pool.holdGroup = &p.accounts.terminations, &p.dials, p.HoldGroup(k.Node)
+	pool.log = p.log
 	pool.adaptive.Store(pool.limits.Adaptive)
 	pool.dial = func(l *reactor.Loop) {
 		generation := pool.generation

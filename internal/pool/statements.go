@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,6 +164,13 @@ type statementEntry struct {
 
 // Len returns the number of prepared statements.
 func (s *Statements) Len() int { return len(s.byName) }
+
+// ClientNames returns the names that clients have chosen, in no particular order.
+func (s *Statements) ClientNames() []string {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(s.byName)), func(name string) bool {
+		return strings.HasPrefix(name, SharedPrefix)
+	})
+}
 
 // NewName returns a name for a shared statement that has not been used on this connection.
 func (s *Statements) NewName() string {

@@ -66,6 +66,6 @@ func (p *Pools) TryLogin(k Key) error {
 	if err != nil {
 		return err
 	}
-	d.logOut()
+	d.LogOut()
 	return nil
 }

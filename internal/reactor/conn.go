@@ -30,7 +30,14 @@ type Conn struct {
 	abort *abortState // abort is nil unless MakeAbortive was called.
 
 	holdGroup *HoldGroup // holdGroup is nil unless SetHoldGroup was called.
+	tap       *Tap       // tap is nil unless SetTap was called.
 }
+
+// Tap receives a copy of a connection's traffic, without any encryption. The functions must not keep their argument.
+type Tap struct{ Read, Written func([]byte) }
+
+// SetTap shows all further traffic to t.
+func (c *Conn) SetTap(t *Tap) { c.tap = t }
 
 // NewConn takes ownership of fd, a connected stream socket, and registers it with the loop. It must be
 // called on the loop. On error, fd is closed.
@@ -63,7 +70,7 @@ func (c *Conn) Idle(handler func(*Task)) {
 
 // TryRead reads the available data without waiting. It returns 0, nil if there is none yet, and io.EOF
 // if the peer has closed its side or after Abandon.
-func (c *Conn) TryRead(b []byte) (int, error) {
+func (c *Conn) TryRead(b []byte) (n int, err error) {
 	if c.abandoned {
 		return 0, io.EOF
 	}
@@ -71,9 +78,14 @@ func (c *Conn) TryRead(b []byte) (int, error) {
 		return 0, nil
 	}
 	if c.tls != nil {
-		return c.readSecure(b)
+		n, err = c.readSecure(b)
+	} else {
+		n, err = c.recv(b)
 	}
-	return c.recv(b)
+	if n > 0 && c.tap != nil {
+		c.tap.Read(b[:n])
+	}
+	return n, err
 }
 
 // recv is TryRead for the socket itself, below any TLS layer.
@@ -121,14 +133,19 @@ func (c *Conn) markDrained() {
 
 // TryWrite writes as much of b as fits. A short count without an error means that the socket is full;
 // an event follows when it becomes writable.
-func (c *Conn) TryWrite(b []byte) (int, error) {
+func (c *Conn) TryWrite(b []byte) (n int, err error) {
 	if c.held() {
 		return 0, nil
 	}
 	if c.tls != nil {
-		return c.writeSecure(b)
+		n, err = c.writeSecure(b)
+	} else {
+		n, err = c.send(b)
 	}
-	return c.send(b)
+	if n > 0 && c.tap != nil {
+		c.tap.Written(b[:n])
+	}
+	return n, err
 }
 
 // send is TryWrite for the socket itself, below any TLS layer. With io_uring, writes are batched with
