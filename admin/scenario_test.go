@@ -14,6 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the actual output to the golden files")
@@ -21,7 +23,7 @@ var rewrite = flag.Bool("rewrite", false, "write the actual output to the golden
 // TestMain sets the time zone to UTC, so that the output is the same on every host.
 func TestMain(m *testing.M) {
 	time.Local = time.UTC
-	os.Exit(m.Run())
+	os.Exit(pgtest.Run(m))
 }
 
 // TestScenarios runs testdata/*.txt. Each block consists of a line with the protocol (simple, extended

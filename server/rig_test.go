@@ -70,7 +70,7 @@ func (fakeConsole) Describe(user, sql string) ([]byte, error) {
 
 func (fakeConsole) Answer(_ context.Context, user, sql string) ([]byte, error) {
 	if strings.Contains(sql, "panic") {
-		panic("oops")
+		panic(pgtest.ExpectedPanic)
 	}
 	if strings.Contains(sql, "broken") {
 		return nil, errors.New("it is broken")
@@ -118,6 +118,7 @@ func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigCon
 	pc.Loops = loops
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Error, Output: testWriter{t}})
 	r.log = &logBuffer{}
+	t.Cleanup(func() { pgtest.FailOnPanic(t, r.log.String()) })
 	log.RegisterSink(hclog.NewSinkAdapter(&hclog.LoggerOptions{Level: hclog.Info, Output: r.log}))
 	group, err := reactor.NewGroup(loops, reactor.Auto, Panicked(log))
 	if err != nil {

@@ -41,10 +41,19 @@ var survived struct {
 	traces []string
 }
 
+// Observer, if not nil, is told of each panic that Log sees. Tests set it before they start anything.
+var Observer func(cause any, stack string)
+
+// LogMessage begins the line that Log writes.
+const LogMessage = "session panicked"
+
 // Log logs a panic that a deferred function on the same goroutine has just recovered.
 func Log(log hclog.Logger, cause any) {
 	stack := string(debug.Stack())
-	log.Error("session panicked", "panic", fmt.Sprint(cause), "stack", stack)
+	if Observer != nil {
+		Observer(cause, stack)
+	}
+	log.Error(LogMessage, "panic", fmt.Sprint(cause), "stack", stack)
 	survived.Lock()
 	defer survived.Unlock()
 	if len(survived.traces) < maxSurvived {

@@ -12,7 +12,11 @@ import (
 // tests started are still running several seconds after the last test.
 func Run(m interface{ Run() int }) int {
 	spares.enabled = true
+	panicked := watchPanics()
 	code := run(m, 5*time.Second)
+	if panicked.Load() {
+		code = 1
+	}
 	if err := spares.removeAll(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
