@@ -37,9 +37,10 @@ func (d *dependents) addMentions(owner Object, words ...string) {
 
 // affected is the set of objects that DDL has changed, together with those that use them.
 type affected struct {
-	before  *Catalog // before still describes all other objects.
-	objects map[Object]Reach
-	fields  map[sqlparse.Field]bool
+	before   *Catalog // before still describes all other objects.
+	anyWrite bool     // anyWrite is set if every statement that may write is affected.
+	objects  map[Object]Reach
+	fields   map[sqlparse.Field]bool
 	// schemas has the relation names that are affected only in some schemas. "" stands for any.
 	schemas map[string][]string
 }
@@ -47,7 +48,7 @@ type affected struct {
 // After returns the catalog to use after DDL. It is Outdated, but only for the statements that the DDL may affect.
 func (c *Catalog) After(ddl sqlparse.Redefinition) *Catalog {
 	next := c.Outdated(ddl.Effects)
-	next.unreadHelpers = ddl.Helpers
+	next.unread = &ddl
 	if !ddl.Anything && !c.pending && !c.eventsRunDDL {
 		next.affected = c.findAffected(ddl)
 	}
@@ -71,7 +72,7 @@ func (c *Catalog) For(f *sqlparse.Facts) *Catalog {
 
 // findAffected returns nil if any statement may be affected.
 func (c *Catalog) findAffected(ddl sqlparse.Redefinition) *affected {
-	a := &affected{before: c, objects: map[Object]Reach{}, fields: map[sqlparse.Field]bool{},
+	a := &affected{before: c, anyWrite: ddl.AnyWrite, objects: map[Object]Reach{}, fields: map[sqlparse.Field]bool{},
 		schemas: map[string][]string{}}
 	g := &reachGraph{dependents: c.dependents, reach: a.objects, known: &c.reach}
 	for _, t := range ddl.Relations {
@@ -145,6 +146,8 @@ func (a *affected) includes(f *sqlparse.Facts) bool {
 	switch {
 	case f.Kind == sqlparse.Unknown, f.Opaque(), f.State.Has(sqlparse.StateDynamic), len(f.Words) > 0:
 		return true // Its names do not show what it uses.
+	case a.anyWrite && a.before.mayWrite(f):
+		return true
 	case f.Kind == sqlparse.DDL, f.Traits.Has(sqlparse.Redefines), a.before.MissingName(f) != "":
 		return true
 	}
@@ -162,4 +165,9 @@ func (a *affected) includesTable(t sqlparse.Table) bool {
 	}
 	schemas := a.schemas[t.Name]
 	return t.Schema == "" || schemas == nil || slices.Contains(schemas, "") || slices.Contains(schemas, t.Schema)
+}
+
+// mayWrite reports whether a statement may write to a relation, itself or through a function.
+func (c *Catalog) mayWrite(f *sqlparse.Facts) bool {
+	return c.Reach(f).Has(ReachWrite|ReachCode) || slices.ContainsFunc(f.Tables, func(t sqlparse.Table) bool { return t.Written })
 }

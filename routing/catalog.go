@@ -16,14 +16,14 @@ type Catalog struct {
 	readOnlyFunctions map[Name]struct{} // readOnlyFunctions holds the names under which all functions only read.
 	// shadowingFunctions holds the volatile functions that have the name of a built-in function.
 	shadowingFunctions map[Name]struct{}
-	primaryOnly        map[Name]struct{}     // primaryOnly holds the relations that can or should be read only on the primary.
-	keys               map[string][][]string // keys holds the columns of each unique key, by table name.
-	pending            bool                  // pending is set while the catalog has yet to be read or reread.
-	unknownCode        bool                  // See WithUnknownCode.
-	unknownRelations   bool                  // See WithUnknownRelations.
-	sameTables         bool                  // See WithUnknownFunctions.
-	unreadHelpers      bool                  // unreadHelpers is sqlparse.Redefinition.Helpers of the DDL since the last read.
-	eventsRunDDL       bool                  // eventsRunDDL is set if an event trigger may run further DDL.
+	primaryOnly        map[Name]struct{}      // primaryOnly holds the relations that can or should be read only on the primary.
+	keys               map[string][][]string  // keys holds the columns of each unique key, by table name.
+	pending            bool                   // pending is set while the catalog has yet to be read or reread.
+	unknownCode        bool                   // See WithUnknownCode.
+	unknownRelations   bool                   // See WithUnknownRelations.
+	sameTables         bool                   // See WithUnknownFunctions.
+	unread             *sqlparse.Redefinition // unread is the DDL since the last read, or nil.
+	eventsRunDDL       bool                   // eventsRunDDL is set if an event trigger may run further DDL.
 	reach              reachTable
 	causes             map[Object]*Cause
 	fields             map[sqlparse.Field]possibleCall // fields has those that may run code.
@@ -97,10 +97,10 @@ type Code struct {
 	SideEffects sqlparse.SideEffects
 	// Quoted holds the side effects that its string constants have if another function executes them.
 	Quoted   sqlparse.SideEffects
-	Mentions []string        // Mentions holds the words of the source, which may name objects that it uses.
-	Defines  bool            // Defines is set if those words include DDL; see sqlparse.DefiningWords.
-	Harmless *sqlparse.Facts // Harmless is the result of sqlparse.HarmlessBody.
-	Fields   []string        // Fields is the result of sqlparse.FieldNames for harmless code.
+	Mentions []string          // Mentions holds the words of the source, which may name objects that it uses.
+	DDL      sqlparse.DDLScope // DDL is the scope of the DDL among those words.
+	Harmless *sqlparse.Facts   // Harmless is the result of sqlparse.HarmlessBody.
+	Fields   []string          // Fields is the result of sqlparse.FieldNames for harmless code.
 }
 
 // CatalogView describes a view and the objects that it uses.

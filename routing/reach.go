@@ -33,14 +33,17 @@ const (
 	// ReachQueries is a function that reads tables. It plans that while its caller's snapshot is in use.
 	ReachQueries
 
-	reachDDL     // a function whose source has DDL
-	reachPrimary // a function uses an object whose state differs on a standby
-	reachNode    // the result describes the node, not the data
-	reachRoutine // a function that its owner can replace
-	reachChanged // DDL has changed the object or one that it uses; see findAffected
+	reachTableDDL // a function with DDL of the scope sqlparse.PlainTables
+	reachWriteDDL // the same for sqlparse.AnyWrite
+	reachAnyDDL   // the same for sqlparse.AnyStatement
+	reachPrimary  // a function uses an object whose state differs on a standby
+	reachNode     // the result describes the node, not the data
+	reachRoutine  // a function that its owner can replace
+	reachChanged  // DDL has changed the object or one that it uses; see findAffected
 	// withSideEffects occurs only in the mask of a reachEdge, and lets session side effects pass.
 	withSideEffects
 
+	reachDDL = reachTableDDL | reachWriteDDL | reachAnyDDL
 	// reachAnything is assumed for objects that the catalog does not describe.
 	reachAnything = ReachUnproven | ReachCode | ReachImmutable | ReachRule
 )

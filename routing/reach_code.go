@@ -82,9 +82,7 @@ func (g *reachGraph) linkCode(owner Object, code *Code, linked map[codeUse]bool)
 		return
 	}
 	g.blame(owner, ReachUnproven|ReachCode, "is not proven to only read")
-	if code.Defines {
-		g.mark(owner, reachDDL, nil)
-	}
+	g.addDDL(owner, code)
 	g.link(owner, anyOperator, everyBit)
 	for _, word := range code.Mentions {
 		if use := (codeUse{owner: owner, word: word}); !linked[use] {

@@ -9,8 +9,9 @@ type reachTable struct {
 	writes    map[string]Reach // writes holds the additional Reach of writing to a relation, if there is any.
 	implied   map[string]Reach // implied holds the operators and types whose Reach is not empty.
 	implicit  Reach
-	types     Reach // types is the Reach of all types together.
-	dynamic   Reach // dynamic is what dynamic SQL is assumed to reach.
+	types     Reach             // types is the Reach of all types together.
+	ddl       sqlparse.DDLScope // ddl is the scope of the DDL in all code together.
+	dynamic   Reach             // dynamic is what dynamic SQL is assumed to reach.
 }
 
 // reachGraph passes what is known about each object on to the objects that use it. One walk yields the Reach of

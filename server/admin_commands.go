@@ -83,24 +83,7 @@ func (s *Server) kill(ctx context.Context, match func(*session) bool) (int, erro
 }
 
 // kill ends the session immediately, by an administrator's command.
-func (s *session) kill() { s.end(pgerr.Shutdown()) }
-
-// end ends the session immediately, in whatever state it is, and tells the client why if possible.
-func (s *session) end(reason *wire.Error) {
-	switch {
-	case s.closed:
-	case s.conn.Closed():
-		s.cluster.replications.DisconnectSession(s.id)
-	case s.pid == 0: // The client is still logging in, or its session is about to end.
-		if s.authenticated && !s.loggedIn { // Any other may be in the middle of a TLS handshake or a message.
-			s.logError("client terminated", reason)
-			s.sendFinalError(reason)
-		}
-		s.conn.Shutdown()
-	default:
-		s.terminate(reason)
-	}
-}
+func (s *session) kill() { s.terminate(pgerr.Shutdown()) }
 
 // checkEnabled returns an error if the session's database is disabled for new clients.
 func (s *session) checkEnabled() *wire.Error {

@@ -96,7 +96,7 @@ func (l *login) invalidateStaleSecret() {
 
 // keepProof records what the session has authenticated with. The session itself has no room for that.
 func (s *session) keepProof(p auth.Proof) {
-	if !s.closed {
+	if !s.closed() {
 		s.worker.sessions[s] = p
 	}
 }

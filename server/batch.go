@@ -31,7 +31,7 @@ type batch struct {
 	hasQuery           bool // hasQuery is set if any statement takes a snapshot.
 	binds, executes    int
 	queries            int  // queries counts the statements that it runs, except for those that read no data.
-	plansLate          bool // plansLate is set if a function may read tables, or a Query has several statements.
+	plansLate          bool // plansLate is set if lookahead.plansLate is true for any statement.
 	describes          bool // describes is set if the batch has a Describe.
 	// onlyDescribes is set if the scan has ended at a Flush, and a standby may have what precedes it; see
 	// described_read.go.
@@ -85,9 +85,8 @@ func (l *lookahead) statementNeed(f *sqlparse.Facts) routing.Need {
 		l.batch.firstStatement = f
 	}
 	if f != nil {
-		reach, several := l.reach(f), f.Statements > 1 && !f.OnlySetsLocally
-		l.batch.unproven = l.batch.unproven || reach.Has(routing.ReachUnproven)
-		l.batch.plansLate = l.batch.plansLate || reach.Has(routing.ReachQueries|routing.ReachCode) || several
+		l.batch.unproven = l.batch.unproven || l.reach(f).Has(routing.ReachUnproven)
+		l.batch.plansLate = l.batch.plansLate || l.plansLate(f)
 	}
 	if f != nil && (isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)) {
 		l.batch.hasQuery = true

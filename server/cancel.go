@@ -47,7 +47,7 @@ func (l *login) handleCancelRequest() {
 // its node, and a waiting one leaves the queue.
 func (s *session) cancel(done func()) {
 	switch ex := s.exchange; {
-	case s.closed || ex == nil:
+	case s.ending() || ex == nil:
 		done()
 	case s.server == nil || ex.meter.Waiting():
 		s.canceled = true

@@ -116,12 +116,10 @@ func (s *session) awaitCatalog(list *state.Unconfirmed) {
 func (s *session) onCatalogRead(list *state.Unconfirmed) {
 	list.Notified, list.Unjudged = false, false
 	switch {
-	case s.closed || s.OnServer.Unconfirmed() != list:
+	case s.ending() || s.OnServer.Unconfirmed() != list:
 	case list.MayHaveRunUnknownCode(s.catalog()):
 		s.awaitCatalog(list)
-	case s.exchange != nil:
-		s.exchange.task.Wake()
 	default:
-		s.worker.loop.Go(s.handler)
+		s.wake()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
@@ -129,6 +130,12 @@ func TestReadsDuringIndexBuild(t *testing.T) {
 	r.awaitBlockedOnPrimary()
 	wantOn("standby", plain, whereRead+", twice(1)")
 	wantOn("primary", late, "/*pgherd: node=1*/ "+late, plain+"; select 1")
+	c.send(mQuery("copy (" + plain + ") to stdout")) // COPY takes its snapshot before its locks.
+	_, _, _ = c.frame()
+	if _, row, _ := c.frame(); string(row) != "primary\n" {
+		t.Errorf("COPY ran on the %s", row)
+	}
+	c.until('Z')
 	c.do("begin", "C:BEGIN Z:T")
 	wantOn("standby", plain, plain)
 	c.do("commit", "C:COMMIT Z:I")
@@ -188,11 +195,12 @@ func TestWaitOfConcurrentDDLEnds(t *testing.T) {
 	c.do("set lock_timeout = '50ms'", "C:SET Z:I")
 	c.do(build, "E:55P03 Z:I")
 	c.send(mStatements(build))
-	c.want(1, "1 E:55P03 Z:I")
+	c.want(1, "1 2 E:55P03 Z:I")
+	c.do("set lock_timeout = '1h'", "C:SET Z:I")
+	c.send(mQuery("select set_config('lock_timeout', '0.05s', false)"), mQuery("reindex table concurrently orders"))
+	c.want(2, "T D:50ms C:SELECT_1 Z:I E:55P03 Z:I")
 
-	r.cluster.Exec(0, "alter role bench set statement_timeout = '200ms'")
-	r.raw().do(build, "E:57014 Z:I")
-	r.cluster.Exec(0, "alter role bench reset statement_timeout")
+	r.raw("options", "-c statement_timeout=200").do(build, "E:57014 Z:I")
 
 	canceled, failed := r.connect(), make(chan error)
 	go func() {
@@ -216,15 +224,115 @@ func TestMissedConcurrentDDL(t *testing.T) {
 	t.Parallel()
 	r := ordersRig(t)
 	reporter := r.beginReport("place")
-	announce := func(stage DDLStage) string {
+	announce := func(id uint64, stage DDLStage) string {
 		reply, err := r.server.AnswerSibling(t.Context(), SiblingRequest{Cluster: r.server.name,
-			Concurrent: &ConcurrentDDL{Database: "bench", ID: 1, Stage: stage}})
+			Concurrent: &ConcurrentDDL{Database: "bench", ID: id, Stage: stage}})
 		return fmt.Sprint(len(reply.Backends), err)
 	}
-	if got := announce(ddlWaits) + ", " + announce(ddlRuns); got != "1 <nil>, 0 <nil>" {
+	if got := announce(1, ddlWaits) + ", " + announce(2, ddlRuns); got != "1 <nil>, 0 <nil>" {
 		t.Errorf("the replies were %s", got)
 	}
 	reporter.do("select count(*) from orders", "E:40001 Z:E")
-	announce(ddlEnded)
+	announce(1, ddlEnded)
+	announce(2, ddlEnded)
 	r.beginReport("place")
+}
+
+// TestConcurrentDDLWaitsOnlyAsOnPrimary runs DDL beside sessions on the standby for which PostgreSQL would not wait.
+func TestConcurrentDDLWaitsOnlyAsOnPrimary(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	migration := r.raw("options", "-c lock_timeout=30s")
+	const count = whereRead + ", count(*) from orders"
+	t.Run("report on another table", func(t *testing.T) {
+		reporter := r.beginReport("place")
+		migration.do("create index concurrently if not exists by_id on orders (id)", "C:CREATE_INDEX Z:I")
+		migration.do("create index concurrently on missing (id)", "E:42P01 Z:I")
+		migration.do("drop index concurrently if exists missing", "C:DROP_INDEX Z:I")
+		migration.do("begin; lock orders", "C:BEGIN C:LOCK_TABLE Z:T")
+		migration.send(mStatements("commit; drop index concurrently public.by_id"))
+		migration.want(1, "1 2 C:COMMIT 1 2 C:DROP_INDEX Z:I")
+		if pgtest.Major(t) >= 14 {
+			migration.do("alter table months detach partition february concurrently", "C:ALTER_TABLE Z:I")
+		}
+		reporter.do(count, "T D:standby,200 C:SELECT_1 Z:T")
+		reporter.do("commit", "C:COMMIT Z:I")
+	})
+	t.Run("idle after Describe", func(t *testing.T) {
+		c := r.beginReport("place")
+		c.do("commit", "C:COMMIT Z:I")
+		c.send(concat(mParse("find", "select one from place"), mDescribe('S', "find"), mFlush()))
+		c.until('T')
+		migration.do("create index concurrently on orders (customer)", "C:CREATE_INDEX Z:I")
+		c.send(concat(mRun("find"), mSync()))
+		c.want(1, "2 D:1 C:SELECT_1 Z:I")
+	})
+	t.Run("idle without a snapshot", func(t *testing.T) {
+		c := r.raw("options", "-c pgherd.route=standby")
+		await(t, func() bool {
+			c.firstValue("rollback")
+			c.firstValue("begin read only")
+			return c.firstValue(whereRead+", now() from orders limit 1") == "standby"
+		})
+		migration.do("create index concurrently on orders (paid)", "C:CREATE_INDEX Z:I")
+		c.do(count, "T D:standby,200 C:SELECT_1 Z:T")
+		r.server.cluster.concurrent.Record("bench", 1, time.Now().Add(time.Hour))
+		standbyReads{r.server}.Restrict(t.Context(), standbyReads{r.server}.Endangered(t.Context(), "bench"))
+		c.do("select count_orders()", "E:40001 Z:E")
+	})
+}
+
+// TestUnprotectedReportsFail has the cases in which DDL cannot go on waiting for a report.
+func TestUnprotectedReportsFail(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	migration := r.raw()
+	const build = "create index concurrently on orders (customer)"
+	t.Run("blocker terminated", func(t *testing.T) {
+		reporter := r.beginReport("place")
+		migration.send(mQuery(build))
+		r.awaitWaitingDDL()
+		r.cluster.Exec(0, "select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgherd standby reads'")
+		migration.want(1, "C:CREATE_INDEX Z:I")
+		await(t, func() bool { return strings.Contains(r.log.String(), "interrupted reads") })
+		reporter.do("select count(*) from orders", "E:40001 Z:E")
+	})
+	t.Run("deadlock across nodes", func(t *testing.T) {
+		reporter, locker := r.beginReport("place"), r.direct()
+		migration.send(mQuery(build))
+		r.awaitWaitingDDL()
+		locker.do("begin; lock months", "C:BEGIN C:LOCK_TABLE Z:T")
+		r.cluster.Exec(0, "update place set one = 1") // The commit takes the lock to the standby.
+		r.awaitCaughtUp()
+		locker.send(mQuery("lock orders; commit"))
+		reporter.do("table months", "E:40001 Z:E")
+		migration.want(1, "C:CREATE_INDEX Z:I")
+		locker.want(1, "C:LOCK_TABLE C:COMMIT Z:I")
+	})
+}
+
+// TestIndexBuildWithoutAnnouncements is about a build whose pgherd process has died.
+func TestIndexBuildWithoutAnnouncements(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	c, writer, migration, tracker := r.raw(), r.direct(), r.direct(), &r.server.cluster.concurrent
+	r.server.monitor = r.cluster.Credentials
+	const late = whereRead + ", count_orders()"
+	for name, learn := range map[string]func(){
+		"after a start":         func() { tracker.Doubt(time.Now()) },
+		"after a sibling's end": func() { tracker.Record("bench", 1, time.Now()) },
+	} {
+		writer.do("begin; update orders set paid = true where id = 1", "C:BEGIN C:UPDATE_1 Z:T")
+		migration.send(mQuery("create index concurrently on orders (customer)"))
+		r.awaitBlockedOnPrimary()
+		learn()
+		learned := time.Now()
+		await(t, func() bool { return !tracker.Overdue(learned) })
+		if _, ended := tracker.Exposed("bench", r.topology, time.Now()); ended || c.firstValue(late) != "primary" {
+			t.Errorf("%s, the build counts as finished", name)
+		}
+		writer.do("commit", "C:COMMIT Z:I")
+		migration.want(1, "C:CREATE_INDEX Z:I")
+		await(t, func() bool { return c.firstValue(late) == "standby" })
+	}
 }

@@ -53,7 +53,7 @@ func (w *worker) reconfigure() {
 		replication := s.profile.Replication
 		keepsCluster := replication == wire.Physical || (replication == wire.Logical && s.loggedIn)
 		if e := s.checkCluster(); e != nil && !keepsCluster {
-			s.end(e)
+			s.terminate(e)
 			continue
 		}
 		next := c.profileOf(s.Database, s.User)

@@ -83,7 +83,7 @@ func (s *session) detachToConsole(cancels <-chan struct{}) {
 
 // closeDetached replaces close for a session whose connection was passed to the console.
 func (s *session) closeDetached() {
-	s.closed = true
+	s.phase = phaseClosed
 	delete(s.worker.stopConsole, s)
 	s.logDisconnected()
 	s.unregister()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
@@ -90,7 +91,7 @@ func (ex *exchange) vacateDatabases(f *sqlparse.Facts) *wire.Error {
 func (s *session) followDepartures(t *reactor.Task, database string, answers uint32) {
 	for deadline := time.Now().Add(departureTimeout); time.Now().Before(deadline); {
 		t.Wait(time.Now().Add(departureInterval))
-		if s.closed || int32(s.activity.answers-answers) > 0 {
+		if s.closed() || int32(s.activity.answers-answers) > 0 {
 			return
 		}
 		s.closeIdleConnsIfUnused(t, database)
@@ -169,4 +170,13 @@ func (s *Server) countClientsIn(ctx context.Context, database string, except *se
 		return SiblingReply{}, err
 	}
 	return counted, nil
+}
+
+// queryOnNewConn returns the last row of a query that runs outside the pools, or nil after an error.
+func (ex *exchange) queryOnNewConn(key pool.Key, query string) (row []string) {
+	pools := ex.session.cluster.pools
+	ex.progress.yielded = true
+	ex.task.Await(func() { row, _ = pools.QueryOnNewConn(key, query) }) // The callers can do without the row.
+	ex.awaitResume()
+	return row
 }

@@ -107,7 +107,7 @@ func (ex *exchange) standbyMayContinue() bool {
 	}
 	var answer positionRow
 	ex.queryInOpenBatch(ex.positions.appendProof(nil, route), func(frame []byte) { answer = parsePositionRow(frame) })
-	return s.server != nil && ex.positions.recordProof(route.MustReplay, answer)
+	return s.server != nil && ex.positions.recordProof(route.MustReplay, answer) && !s.mustRenewLease()
 }
 
 // maxDescribedWait limits each wait for the standby of a described read.

@@ -49,7 +49,8 @@
 //   - local, explain: the statements that pgherd answers itself; the output of EXPLAIN ROUTE
 //   - catalog, notify, relay: catalog snapshots; LISTEN; replication clients
 //   - writes: what a read must see of the acknowledged writes
-//   - concurrent: the databases in which DDL runs CONCURRENTLY
+//   - concurrent: protecting reads from DDL that runs CONCURRENTLY
+//   - parselimit: limiting the memory of long parses
 //   - nodetree: the expression trees in PostgreSQL's catalogs
 //   - socket, admit: listening sockets; limits and cancel keys
 //   - guard: the rules for statements
@@ -60,6 +61,7 @@
 //
 // The server and its clients:
 //   - server.go, worker.go, session.go: the state of all clients, of those on one event loop, and of one
+//   - session_phase.go: who owns a session, and how it starts and ends an exchange
 //   - cluster.go, clusters.go: what belongs to one PostgreSQL cluster; one Server for each cluster
 //   - config.go, profile.go: configuration and reload; the limits and timeouts of a user in a database
 //   - accept.go, login.go, auth.go: from accept to the first ReadyForQuery
@@ -82,6 +84,7 @@
 //   - parameters.go: settings sent to the server, and parameters reported by it
 //   - obsolete_settings.go: settings that the server no longer knows after a major upgrade
 //   - encode.go, request.go, reject.go: the client's frames, and pgherd's own statements and rejections, to the server
+//   - streamed.go: frames that are too large to buffer
 //   - hidden.go: where a statement of pgherd's may run among those of the client
 //   - own_queries.go: pgherd's own statements for whose results the exchange waits
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch
@@ -121,7 +124,8 @@
 //   - catalog_check.go: noticing changes of the catalog that this process has not seen
 //   - isolation.go, sequences.go: keeping cached plans and sequence values apart between sessions
 //   - siblings.go, sibling_ddl.go: what concerns the clients of other fleet members, or of a takeover's other process
-//   - concurrent_ddl.go, exposed_reads.go: DDL that waits for older snapshots; the reads on standbys meanwhile
+//   - concurrent_ddl.go, exposed_reads.go: DDL that waits for older snapshots; the reads that begin meanwhile
+//   - endangered_reads.go: the reads that were running on standbys when such DDL began
 //   - database.go: databases that are renamed, dropped or copied
 //   - cancel.go, timeouts.go: cancel requests and timeouts
 //

@@ -52,6 +52,9 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 // The catalog snapshot does not have such objects.
 func (ex *exchange) noteTemporaryCode(definition string) {
 	l := ex.session.sideEffectsOfSQL(definition)
+	if ex.session.definesHelper(definition) {
+		l.State |= sqlparse.StateDynamic
+	}
 	if l.State &^= sqlparse.StateTemporary; l.State != 0 {
 		ex.session.OnServer.AddTemporaryCode(l)
 	}

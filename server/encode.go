@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -36,8 +35,19 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 	switch typ {
 	case wire.Query:
 		sql, _, _ := wire.CString(frame[wire.HeaderLen:])
-		if split, waits := ex.splitForHidden(sql); split || waits || ex.splitQuery(sql) {
-			return !waits, nil
+		f := ex.ahead.peekFacts(sql)
+		if ex.concurrentMustWait(f) {
+			ex.ahead.clearFacts()
+			ex.awaitAnswers()
+			return false, nil
+		}
+		if ex.mayHaveToSplit(f) {
+			if done := ex.splitForHidden(sql, true); done == sentFirstPart || done == awaitsReplies {
+				return done == sentFirstPart, nil
+			}
+		}
+		if ex.splitQuery(sql) {
+			return true, nil
 		}
 		ex.encodeQuery(frame)
 	case wire.Parse:
@@ -51,7 +61,8 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		}
 		ex.session.group.Counts().Binds++
 	case wire.Describe, wire.Close:
-		if err := ex.prepared.encodeDescribeOrClose(typ, frame); err != nil {
+		mayParse := ex.mayParseForDescribe(ex.input.Pending()[size:])
+		if err := ex.prepared.encodeDescribeOrClose(typ, frame, mayParse); err != nil {
 			return false, err
 		}
 	case wire.Execute:
@@ -81,50 +92,6 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 	}
 	ex.emitLocalIfSafe()
 	return true, nil
-}
-
-// encodeLarge streams a frame that is too large to buffer. Its contents are not analyzed, so its
-// effects are unknown.
-func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
-	if ex.refuseUnanalyzed(typ == wire.Query || typ == wire.FunctionCall, size) {
-		return true, nil
-	}
-	b := ex.input.Pending()
-	switch typ {
-	case wire.CopyData:
-	case wire.Query:
-		f := ex.session.worker.parser.OversizedFacts()
-		f.StartsWithoutSnapshot = true // It may, and it cannot be split.
-		ex.isolation.isolate(f, true)
-		before := ex.request.saveUnnamed()
-		ex.session.Statements.DropUnnamed()
-		ex.pipeline.Open().AddStreamedQuery()
-		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, UnnamedEffect: pipeline.ReplacesUnnamed,
-			PreviousUnnamed: before})
-		ex.pipeline.FinishBatch()
-	case wire.FunctionCall:
-		ex.encodeFunctionCall(nil)
-	default:
-		if len(b) < stream.BufferSize/2 { // Wait for the beginning of the frame, which has the names.
-			ex.input.Reserve(stream.BufferSize)
-			return false, nil
-		}
-		if ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, b); ex.progress.awaitingReplies {
-			return false, nil
-		}
-		if typ == wire.Bind && ex.guards.rules != nil && ex.refuseByRule(typ, b, size) {
-			return true, nil
-		}
-		if typ == wire.Bind {
-			return true, ex.encodeBind(b, size)
-		}
-		if err := ex.prepared.encodeLargeParse(b); err != nil {
-			return false, err
-		}
-	}
-	ex.retry.disable()
-	ex.input.StreamFrame(size)
-	return ex.passFrameBytes(), nil
 }
 
 func (ex *exchange) encodeQuery(frame []byte) {
@@ -168,38 +135,3 @@ func (ex *exchange) encodeFunctionCall(frame []byte) {
 
 // fastPathCall holds the facts of a FunctionCall message, which names its function by OID.
 var fastPathCall = &sqlparse.Facts{Kind: sqlparse.Unknown, Traits: sqlparse.Writes}
-
-// A Parse larger than stream.MaxBufferedFrame is streamed to the server, and pgherd keeps no copy. The
-// statement cannot be prepared on another connection, so the session keeps this one until the statement
-// is closed or replaced. The statement's effects are unknown: it runs on the primary, and the session's
-// state is queried once the statement is gone.
-
-// encodeLargeParse records the statement that a streamed Parse prepares. b is the beginning of the
-// frame. A named statement has the same name on the server as in the client.
-func (pr *preparer) encodeLargeParse(b []byte) error {
-	s := pr.session
-	text, _, ok := wire.CString(b[wire.HeaderLen:])
-	if !ok {
-		return wire.Violation("malformed Parse message")
-	}
-	name, f := string(text), s.worker.parser.OversizedFacts()
-	s.group.Counts().ClientParses++
-	e := pipeline.Reply{Request: pipeline.Parse, Facts: f}
-	switch {
-	case name == "":
-		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, pr.request.saveUnnamed()
-		s.SetStreamedUnnamed(f, s.server)
-	case s.usesClientNames():
-		e.ClientName, e.Previous = name, s.Statements.Lookup(name)
-		s.PutStatement(name, state.NewPrepared(pool.NewStreamedStatement(), f, 0))
-	case pr.request.serverWillReject(f): // The server reports the error.
-	case s.Statements.Has(name):
-		pr.preparePlaceholder(name)
-	default:
-		e.ClientName, e.ServerName = name, name
-		pr.freeName(name)
-		s.PutStreamed(name, f, s.server)
-	}
-	pr.pipeline.Expect(e)
-	return nil
-}

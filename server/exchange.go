@@ -81,7 +81,8 @@ type waitState struct {
 	awaitingClient bool
 	clientSilent   bool // clientSilent is set once midBatchTimeout has passed. The incomplete batch is then sent as it is.
 	// yielded is set if the exchange yielded in this step, so it must check for new input before it waits.
-	yielded bool
+	yielded     bool
+	leadingSize int // leadingSize is how much of a streamed Query must arrive before it is examined again.
 }
 
 // replyState is the state of the batch that is being answered.

@@ -1,13 +1,15 @@
 package server
 
 import (
-	"context"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -26,7 +28,8 @@ func (s *session) exposedNodes() (nodes routing.NodeSet) {
 	}
 	now := time.Now()
 	nodes, ended := c.concurrent.Exposed(s.nodeDatabase(), c.topology, now)
-	if ended && !nodes.Empty() {
+	lags := func(n cluster.NodeState) bool { return nodes.Has(n.ID) && n.IsStandbyInUse() }
+	if ended && slices.ContainsFunc(c.topology.Current().Nodes, lags) {
 		c.topology.RequestRefresh(now, exposedPollInterval)
 	}
 	return nodes
@@ -42,10 +45,31 @@ func (s *session) mustRenewLease() bool {
 	return s.server.SingleQuery || s.isExposedOn(s.server.Node())
 }
 
-// isStuckOnExposedStandby reports whether a later request has to use such a lease, because the session cannot leave it.
-func (ex *exchange) isStuckOnExposedStandby() bool {
-	s, isLater := ex.session, ex.input.Offset() >= ex.freshUntil
-	return s.server.SingleQuery && isLater && s.Tie() != state.NotTied && s.isExposedOn(s.server.Node())
+// admitOnRestrictedLease is for a further statement on such a lease, which a session cannot leave. The statement fails
+// unless it is safe by itself, or the standby is no longer exposed.
+func (ex *exchange) admitOnRestrictedLease(f *sqlparse.Facts) *wire.Error {
+	s := ex.session
+	if !s.server.SingleQuery || s.Tie() == state.NotTied || !s.onStandby() {
+		return nil
+	}
+	exposed := s.isExposedOn(s.server.Node())
+	unsafe := ex.ahead.plansLate(f) || s.MayKeepSnapshot() || ex.pipeline.AnyBatch((*state.Effects).RaisesIsolation)
+	if exposed && unsafe {
+		return pgerr.StandbyExposed(s.server.Node())
+	}
+	typ, _ := wire.Peek(ex.input.Pending())
+	if !ex.request.runHiddenBefore(sql.AcceptInvalidations, f, typ != wire.Bind) {
+		return pgerr.StandbyExposed(s.server.Node())
+	}
+	s.server.SingleQuery = exposed
+	return nil
+}
+
+// plansLate reports whether a statement may plan a query after it has taken a snapshot. Functions do that, and so do
+// COPY, EXPLAIN, DECLARE and EXECUTE, which may wait for a lock in between.
+func (l *lookahead) plansLate(f *sqlparse.Facts) bool {
+	singleSelect := f.Kind == sqlparse.Select && f.Statements == 1
+	return l.reach(f).Has(routing.ReachQueries|routing.ReachCode) || !(singleSelect || f.OnlySetsLocally || readsNoData(f))
 }
 
 // outlastsPlan reports whether the scanned batch may plan a query after it has taken a snapshot or a lock.
@@ -53,39 +77,4 @@ func (l *lookahead) outlastsPlan() bool {
 	b, info := &l.batch, &l.routingInfo
 	staysInBlock := b.tiesBlock || (info.leavesBlockOpen && b.begin == nil)
 	return staysInBlock || b.plansLate || b.queries > 1 || l.session.Settings.Isolation() != sqlparse.ReadCommitted
-}
-
-// applyConcurrentDDL records an announcement, and returns the backends for which the DDL must wait. If it runs already,
-// this process has missed its start. The reads then lose their connections, and are retried or fail.
-func (s *Server) applyConcurrentDDL(ctx context.Context, d ConcurrentDDL) ([]uint32, error) {
-	until := time.Now()
-	if d.Stage != ddlEnded {
-		until = until.Add(announcementLifetime)
-	}
-	s.cluster.concurrent.Record(d.Database, d.ID, until, time.Now())
-	if d.Stage == ddlEnded {
-		return nil, nil
-	}
-	var readers []uint32
-	err := s.eachSession(ctx, func(c *session) {
-		switch {
-		case c.server == nil || !c.onStandby() || c.nodeDatabase() != d.Database:
-		case !c.holdsUpDDL():
-			c.server.SingleQuery = true
-		case d.Stage == ddlWaits:
-			readers = append(readers, c.server.PID)
-		default:
-			c.server.Socket.Abandon()
-		}
-	})
-	if err != nil {
-		return nil, err // An event loop may still be appending to readers.
-	}
-	return readers, nil
-}
-
-// holdsUpDDL reports whether the session has work on its standby that may outlast its plan.
-func (s *session) holdsUpDDL() bool {
-	mayGoOn := s.Tx.Status() != wire.TxFailed || s.KeepsSnapshot()
-	return (s.Tx.Tied() && mayGoOn) || (s.exchange != nil && !s.server.SingleQuery)
 }

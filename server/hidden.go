@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -27,6 +29,7 @@ type hiddenSite struct {
 	idle        bool // idle is set if the server is certain to be outside a transaction.
 	failed      bool // failed is set if it is certain to be in a failed one.
 	hasSnapshot bool // hasSnapshot is set if its transaction is certain to have taken a snapshot.
+	shared      bool // shared is set if the statement is certain not to have its transaction to itself.
 	simple      bool // simple is set if the statement comes in a Query or a FunctionCall, and so has its own batch.
 }
 
@@ -37,7 +40,7 @@ func (at hiddenSite) placeBefore(f *sqlparse.Facts) hiddenPlace {
 	switch {
 	case at.idle:
 		return inOwnTransaction
-	case at.failed, f.StartsWithoutSnapshot && !at.hasSnapshot, mustBeAlone && !at.simple:
+	case at.failed, f.StartsWithoutSnapshot && !at.hasSnapshot, mustBeAlone && !at.simple && !at.shared:
 		return nowhere
 	}
 	return inClientTransaction
@@ -47,8 +50,11 @@ func (at hiddenSite) placeBefore(f *sqlparse.Facts) hiddenPlace {
 func (r *requestWriter) site(simple bool) hiddenSite {
 	tx, q := &r.session.Tx, r.pipeline
 	current := q.Unanswered() == 0 && q.Open().Facts() == nil // Otherwise the transaction may have ended.
+	inBlock := q.Open().Begins() || (q.Unanswered() == 0 && tx.Status() == wire.TxActive)
+	followsSelect := q.Open().Facts() != nil && q.Open().Facts().Kind == sqlparse.Select
 	return hiddenSite{idle: r.betweenTransactions(), failed: current && tx.Status() == wire.TxFailed,
-		hasSnapshot: current && tx.Status() == wire.TxActive && tx.HasSnapshot(), simple: simple}
+		hasSnapshot: current && tx.Status() == wire.TxActive && tx.HasSnapshot(), simple: simple,
+		shared: (inBlock && !q.Open().Ends()) || followsSelect}
 }
 
 func (r *requestWriter) betweenTransactions() bool {
@@ -120,30 +126,68 @@ func (i *isolator) mayNeedHidden(f *sqlparse.Facts) bool {
 	return (mayNameStatements && s.Statements.Count() > 0) || len(i.judge.sideEffects(f).Prepared) > 0
 }
 
-// splitForHidden sends the leading statements of a Query by themselves, if a hidden statement may have to follow them
-// and must not precede them. It reports whether it has done that, or has to wait for the earlier batches first.
-func (ex *exchange) splitForHidden(sql []byte) (split, waits bool) {
-	s, f := ex.session, ex.ahead.peekFacts(sql)
-	if !mayTakeSnapshotMidway(f) || ex.request.site(true).placeBefore(f) != nowhere || !ex.isolation.mayNeedHidden(f) {
-		return false, false
-	}
+// mayHaveToSplit reports whether a hidden statement may have to follow the leading statements of a Query, and must not
+// precede them.
+func (ex *exchange) mayHaveToSplit(f *sqlparse.Facts) bool {
+	return mayTakeSnapshotMidway(f) && ex.request.site(true).placeBefore(f) == nowhere && ex.isolation.mayNeedHidden(f)
+}
+
+// splitResult is what splitForHidden has done with a Query.
+type splitResult uint8
+
+const (
+	leftWhole      splitResult = iota // It cannot be split, or its first statement takes the snapshot.
+	noSnapshotSeen                    // None of the statements that have arrived takes a snapshot.
+	awaitsReplies                     // It must wait for the earlier batches.
+	sentFirstPart
+)
+
+// splitForHidden sends the leading statements of such a Query by themselves. If whole is false, sql is only its beginning.
+func (ex *exchange) splitForHidden(sql []byte, whole bool) splitResult {
+	s := ex.session
 	if ex.pipeline.Unanswered() > 0 {
 		ex.ahead.clearFacts()
 		ex.awaitAnswers()
-		return false, true
+		return awaitsReplies
 	}
 	if s.Tx.Status() == wire.TxIdle && !ex.pipeline.Open().Begins() { // The split would commit the open batch.
-		return false, false
+		return leftWhole
 	}
-	n, encoding := 0, s.currentEncoding()
+	n, found, encoding := 0, false, s.currentEncoding()
 	ex.progress.yielded = true
-	ex.task.Await(func() { n = encoding.SplitBeforeSnapshot(sql) })
-	if n == 0 || s.server == nil {
-		return false, false
+	ex.task.Await(func() { n, found = encoding.FindFirstSnapshot(sql, whole) })
+	switch {
+	case !found:
+		return noSnapshotSeen
+	case n == 0:
+		return leftWhole
 	}
 	ex.retry.disable()
 	ex.sendFirstPart(n)
-	return true, false
+	return sentFirstPart
+}
+
+// mayParseForDescribe reports whether a hidden Parse may precede the client's Describe, which is followed by next. A Parse
+// takes the transaction's snapshot and a Describe does not. That is harmless in Describe, Bind, Execute.
+func (ex *exchange) mayParseForDescribe(next []byte) bool {
+	s := ex.session
+	if !s.AwaitsSnapshot(ex.pipeline.AllBatches) {
+		return true
+	}
+	if typ, size := wire.Peek(next); typ != wire.Bind || size <= 0 {
+		return false
+	}
+	_, rest, _ := wire.CString(next[wire.HeaderLen:])
+	name, _, _ := wire.CString(rest)
+	f := s.Statements.FactsOf(name)
+	return f == nil || !f.StartsWithoutSnapshot
+}
+
+// parsesSince reports whether a statement that takes a snapshot is prepared after the first n outstanding requests.
+func (r *requestWriter) parsesSince(n int) bool {
+	return slices.ContainsFunc(r.pipeline.Outstanding()[n:], func(e pipeline.Reply) bool {
+		return e.Request == pipeline.Parse && (e.Facts == nil || !e.Facts.StartsWithoutSnapshot)
+	})
 }
 
 // sendHidden queues statements for the server whose results the client does not see. The server must be outside a

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -86,4 +87,70 @@ func encodeEach(statements []string, encode func(string) []byte) (batches [][]by
 		batches = append(batches, encode(s))
 	}
 	return batches
+}
+
+// TestNoForeignPlansOrNames has statements before which a hidden one is hard to place. Another session has just used the
+// backend for another tenant.
+func TestNoForeignPlansOrNames(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 1, tenantSchema)
+	c, other := r.raw("options", "-c app.tenant=a"), r.raw("options", "-c app.tenant=a")
+	other.do("prepare theirs as select 'theirs'", "C:PREPARE Z:I")
+	padding := "/*" + strings.Repeat("x", 1200_000) + "*/"
+	const read, early = "select cached_tenant()", "set transaction not deferrable; "
+	for name, x := range map[string]struct {
+		request []byte
+		want    string
+	}{
+		"long":             {mQuery(read + padding), "T D:b C:SELECT_1 Z:T"},
+		"long comment":     {mQuery(padding + read), "T D:b C:SELECT_1 Z:T"},
+		"long script":      {mQuery("lock t; " + early + read + padding), "C:LOCK_TABLE C:SET T D:b C:SELECT_1 Z:T"},
+		"long beginning":   {mQuery("lock t; " + padding + early + read + padding + padding), "C:LOCK_TABLE C:SET T D:b C:SELECT_1 Z:T"},
+		"failed beginning": {mQuery("lock missing; " + read + padding), "E:42P01 Z:E"},
+		"endless comments": {mQuery(strings.Repeat(padding, 60) + read), "E:54000 Z:E"},
+		"foreign name":     {mQuery("execute theirs" + padding), "E:26000 Z:E"},
+		"long Parse":       {concat(mUnnamed(read+padding), mSync()), "1 2 D:b C:SELECT_1 Z:T"},
+		"extended DDL":     {mStatements("create table copy as " + read + "; table copy"), "1 2 C:SELECT_1 1 2 D:b C:SELECT_1 Z:T"},
+	} {
+		await(t, func() bool { return !r.catalog().Pending() })
+		other.do("execute theirs", "T D:theirs C:SELECT_1 Z:I")
+		other.do(read, "T D:a C:SELECT_1 Z:I")
+		c.do("begin isolation level repeatable read", "C:BEGIN Z:T")
+		c.do("set local app.tenant = 'b'", "C:SET Z:T")
+		c.send(x.request)
+		if got := c.until('Z'); got != x.want {
+			t.Errorf("%s: got %s, want %s", name, got, x.want)
+		}
+		c.do("rollback", "C:ROLLBACK Z:I")
+	}
+}
+
+// TestDescribeTakesNoSnapshot describes a statement that the transaction's server connection lacks.
+func TestDescribeTakesNoSnapshot(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 1, tenantSchema)
+	c, describe := r.raw(), mDescribe('S', "read")
+	c.send(concat(mParse("read", "table t"), describe, mSync()))
+	c.want(1, "1 t T Z:I")
+	for _, x := range []struct {
+		begin string
+		rest  []byte
+		want  string
+	}{
+		{"begin", nil, "t T Z:T"},
+		{"begin isolation level repeatable read", mRun("read"), "t T 2 C:SELECT_0 Z:T"},
+		{"begin isolation level repeatable read | delete from t", nil, "t T Z:T"},
+		{"begin isolation level serializable | lock t", nil, "E:40001 Z:E"},
+		{"begin isolation level repeatable read", nil, "E:40001 Z:E"},
+	} {
+		r.pools.Pool(pool.Key{Database: "bench", User: "bench"}).Reconnect()
+		for sql := range strings.SplitSeq(x.begin, " | ") {
+			c.firstValue(sql)
+		}
+		c.send(concat(describe, x.rest, mSync()))
+		c.want(1, x.want)
+		c.do("rollback", "C:ROLLBACK Z:I")
+	}
+	c.send(concat(mQuery("begin isolation level repeatable read"), describe, mSync(), mQuery("set transaction not deferrable")))
+	c.want(3, "C:BEGIN Z:T t T Z:T C:SET Z:T") // The retry succeeds.
 }

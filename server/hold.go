@@ -52,7 +52,7 @@ func (s *Server) terminateIdle(ctx context.Context, seen idleSessions, limit tim
 	now := time.Now()
 	return s.eachWorker(ctx, func(w *worker) {
 		for c := range w.sessions {
-			if c.closed || !c.isIdleOnServer() {
+			if c.ending() || !c.isIdleOnServer() {
 				delete(seen, c.id)
 				continue
 			}

@@ -1,39 +1,78 @@
 package server
 
 import (
+	"bytes"
+	"strings"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// commitPrepared is the sqlparse.Redefinition.Suspect of every COMMIT PREPARED.
-const commitPrepared = "COMMIT PREPARED"
-
 // noteIndirectDDL makes a statement count as DDL if it may change the catalog in a way that its text does not show.
+// sql returns nothing for a statement that is streamed.
 func (ex *exchange) noteIndirectDDL(f *sqlparse.Facts, sql func() []byte) {
 	s := ex.session
-	if s.config().Catalogs == nil || s.leasedNode.role != cluster.Primary {
-		return
-	}
-	ddl := sqlparse.Redefinition{Anything: true}
 	switch {
+	case s.config().Catalogs == nil || s.leasedNode.role != cluster.Primary:
+	case f.Kind == sqlparse.PrepareTransaction && f.Statements == 1:
+		id := preparedTransactionID(sql())
+		s.catalogEntry().NotePrepared(id, id == "" || ex.uncommittedDDL() != nil)
+	case f.Kind == sqlparse.RollbackPrepared:
+		s.catalogEntry().EndPrepared(preparedTransactionID(sql()))
 	case f.Kind == sqlparse.CommitPrepared:
-		ddl.Suspect, ddl.Unexplained = commitPrepared, true
-	case f.Kind == sqlparse.PrepareTransaction && ex.uncommittedDDL() != nil:
-		s.catalogEntry().Acquit(commitPrepared)
-		return
-	case f.Kind != sqlparse.DDL && !ex.ahead.reach(f).Has(routing.ReachCode):
-		return
-	case s.catalog().MayRunDDL(f, func() string { return string(sql()) + ex.bindText() }, ex.uncommittedDDL()):
-		ddl.Suspect, ddl.Effects = "statement "+f.ID(), s.catalog().SideEffects(f)
-		ddl.Unexplained = s.catalog().MissingName(f) != ""
-	default:
-		return
+		if s.catalogEntry().EndPrepared(preparedTransactionID(sql())) {
+			ex.pipeline.Open().Redefine(sqlparse.Redefinition{Anything: true, Unexplained: true})
+		}
+	case f.Kind == sqlparse.Unknown && len(sql()) == 0:
+		ex.noteHelper(f, s.catalog().HelperScope())
+	case f.Kind == sqlparse.DDL || ex.ahead.reach(f).Has(routing.ReachCode):
+		text := func() string { return string(sql()) + ex.bindText() }
+		ex.noteHelper(f, s.catalog().IndirectDDL(f,
+			routing.Caller{Text: text, Uncommitted: ex.uncommittedDDL(), IsUnseenHelper: ex.isUnseenHelper}))
 	}
-	if s.catalogEntry().Suspect(ddl.Suspect) {
-		ex.pipeline.Open().Redefine(ddl)
+}
+
+// noteHelper records that a statement may run DDL of the given scope.
+func (ex *exchange) noteHelper(f *sqlparse.Facts, scope sqlparse.DDLScope) {
+	s := ex.session
+	switch c := s.catalog(); scope {
+	case sqlparse.PlainTables:
+		s.catalogEntry().Doubt()
+	case sqlparse.AnyWrite, sqlparse.AnyStatement:
+		ex.pipeline.Open().Redefine(sqlparse.Redefinition{Anything: scope == sqlparse.AnyStatement,
+			AnyWrite: scope == sqlparse.AnyWrite, Effects: c.SideEffects(f), Unexplained: c.MissingName(f) != ""})
 	}
+}
+
+// isUnseenHelper is routing.Caller.IsUnseenHelper.
+func (ex *exchange) isUnseenHelper(called sqlparse.Function) bool {
+	s := ex.session
+	if called.Schema == "pg_temp" { // See noteTemporaryCode.
+		code := s.OnServer.TemporaryCode()
+		return code != nil && code.State.Has(sqlparse.StateDynamic)
+	}
+	// The function's definition has bypassed pgherd, unless known DDL explains it or a check has failed to find it.
+	return !s.catalog().Pending() && ex.uncommittedDDL() == nil && !s.catalogEntry().WasMissing(called.Name)
+}
+
+// definesHelper reports whether DDL may define a temporary function that has DDL itself, or calls a function that has.
+func (s *session) definesHelper(definition string) bool {
+	_, rest, found := strings.Cut(strings.ToLower(definition), "pg_temp")
+	return found && (sqlparse.MayDefine(rest) || s.catalog().NamesHelper(definition))
+}
+
+// maxTransactionIDSize is twice PostgreSQL's limit, because quotes are doubled.
+const maxTransactionIDSize = 400
+
+// preparedTransactionID returns the quoted part of a command of two-phase commit, or "".
+func preparedTransactionID(sql []byte) string {
+	first, last := bytes.IndexByte(sql, '\''), bytes.LastIndexByte(sql, '\'')
+	if first < 0 || last-first > maxTransactionIDSize {
+		return ""
+	}
+	return string(sql[first:last])
 }
 
 // bindText returns the client's next message as far as it has arrived, unless that is a Query.
@@ -53,7 +92,7 @@ func (ex *exchange) uncommittedDDL() *sqlparse.Redefinition {
 		if all == nil {
 			all = new(sqlparse.Redefinition)
 		}
-		all.Merge(sqlparse.Redefinition{Effects: ddl.Effects, Helpers: ddl.Helpers})
+		all.Merge(sqlparse.Redefinition{Effects: ddl.Effects, Helpers: ddl.Helpers, Functions: ddl.Functions})
 	}
 	if ddl := ex.session.Tx.Defined(); ddl != nil {
 		add(ddl)

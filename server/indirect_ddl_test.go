@@ -30,6 +30,16 @@ const helperSchema = `
 	create function on_request() returns trigger language plpgsql as 'begin perform track(new.t); return null; end';
 	create trigger g after insert on requests for each row execute function on_request();
 	create function add_partition() returns void language plpgsql as $$ begin create table if not exists template (); end $$;
+	create function track_once(t regclass) returns void language plpgsql as $$ begin
+		if not exists (select from pg_trigger where tgrelid = t) then perform track(t); end if; end $$;
+	create function add_column(t regclass, definition text) returns void language plpgsql as $$ begin
+		execute format('alter table %s add %s', t, definition); end $$;
+	create function stamp(t regclass) returns void language plpgsql as $$ begin
+		execute format('alter table %s alter column v set default remember(''x'')', t); end $$;
+	create function secure(t regclass) returns void language plpgsql as $$ begin
+		execute format('alter table %s enable row level security', t); end $$;
+	create function gross(int) returns numeric stable language sql as 'select $1 * 1.2';
+	create table unrelated ();
 	create schema old`
 
 // TestEveryWayToAttachCode changes a table so that writing it sets a parameter, and writes it at once in another
@@ -40,6 +50,16 @@ func TestEveryWayToAttachCode(t *testing.T) {
 	ways := []struct{ before, ddl, write string }{
 		{ddl: "select track('@')"},
 		{ddl: "select track_twice('@')"},
+		{ddl: strings.Repeat("select track_once('requests') | select pg_sleep(0.02) | ", 5) + "select track_once('@')"},
+		{ddl: "select add_column('@', 'w text default remember(''x'')')"},
+		{ddl: "select add_column('@', 'w noted')"},
+		{ddl: "select stamp('@')"},
+		{ddl: "create table r@ as select track('@')::text"},
+		{ddl: "create table r@ (); insert into requests values ('@')"},
+		{ddl: "begin | create function w@() returns void language sql as $$ select track('@') $$ | select w@() | commit"},
+		{ddl: "create function pg_temp.f() returns void language sql as $$ select track('@') $$ | select pg_sleep(0.1) | " +
+			"select pg_temp.f() | discard temp"},
+		{ddl: "select track('@') /*" + strings.Repeat(" ", 1<<20) + "*/"},
 		{ddl: "call migrate('@')"},
 		{ddl: "do 'begin perform track(''@''); end'"},
 		{ddl: "select run('" + trigger + "')"},
@@ -110,7 +130,9 @@ func TestHarmlessCallsLeaveTheCatalogValid(t *testing.T) {
 		}
 		return n
 	}
-	for sql, want := range map[string]int{"select add_partition()": 3, "select run('select 1')": 0, "select remember('create')": 0} {
+	c.do("create function pg_temp.one() returns int language sql as 'select 1'", "C:CREATE_FUNCTION Z:I")
+	for sql, want := range map[string]int{"select add_partition()": 0, "select run('select 1')": 0, "select remember('create')": 0,
+		"select pg_temp.one()": 0, "select mistyped()": 1, "select track_once('requests')": 10} {
 		if got := invalidations(sql); got != want {
 			t.Errorf("%s invalidated the catalog %d times in 10 calls, want %d", sql, got, want)
 		}
@@ -120,14 +142,23 @@ func TestHarmlessCallsLeaveTheCatalogValid(t *testing.T) {
 func TestPreparedDDLCountsAtItsCommit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust },
-		pgtest.WithSetting("max_prepared_transactions", "1"))
+		pgtest.WithSetting("max_prepared_transactions", "2"))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})
 	c, entry := r.raw(), r.server.cluster.catalogs.ForDatabase("bench")
-	c.do("begin; create view v as select; prepare transaction 'p'", "C:BEGIN C:CREATE_VIEW C:PREPARE_TRANSACTION Z:I")
+	c.do("begin; create view v as select", "C:BEGIN C:CREATE_VIEW Z:T")
+	c.do("prepare transaction 'p'", "C:PREPARE_TRANSACTION Z:I")
 	await(t, func() bool { return !r.catalog().Pending() })
 	before := entry.Version()
+	for range 5 {
+		c.do("begin", "C:BEGIN Z:T")
+		c.do("prepare transaction 'ordinary'", "C:PREPARE_TRANSACTION Z:I")
+		c.do("commit prepared 'ordinary'", "C:COMMIT_PREPARED Z:I")
+	}
+	if entry.Version() != before {
+		t.Error("a transaction without DDL has invalidated the catalog snapshot")
+	}
 	if c.do("commit prepared 'p'", "C:COMMIT_PREPARED Z:I"); entry.Version() == before {
 		t.Error("the catalog snapshot is still in use")
 	}
@@ -144,5 +175,31 @@ func TestCallOfFunctionFromElsewhere(t *testing.T) {
 	const look = "select coalesce(current_setting('app.tenant', true), '')"
 	if others, own := other.firstValue(look), owner.firstValue(look); others != "none" || own != "x" {
 		t.Errorf("the caller sees %q, and another session %q", own, others)
+	}
+}
+
+// TestHelpersSpareUnrelatedReads checks whether a read of another table must wait for the catalog after a statement.
+func TestHelpersSpareUnrelatedReads(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, 0, 2, helperSchema)
+	c, read := r.raw(), r.server.parser.Parse([]byte("select from unrelated"))
+	for sql, want := range map[string]bool{
+		"create table staging as select gross(1)": false, "select add_partition()": false, "select track('template')": false,
+		"select add_column('template', 'w int')": false, "select secure('template')": true,
+		"select run('create view v as select')": true,
+	} {
+		await(t, func() bool { return !r.catalog().Pending() })
+		before, affected := r.catalog(), false
+		c.do("begin", "C:BEGIN Z:T")
+		c.firstValue(sql)
+		err := r.server.eachSession(t.Context(), func(s *session) {
+			if ddl := s.Tx.Defined(); ddl != nil {
+				affected = before.After(*ddl).For(read).Pending()
+			}
+		})
+		if affected != want || err != nil {
+			t.Errorf("%s: affected is %t (%v)", sql, affected, err)
+		}
+		c.do("rollback", "C:ROLLBACK Z:I")
 	}
 }

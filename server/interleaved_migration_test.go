@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"strings"
 	"time"
 )
@@ -10,10 +11,10 @@ import (
 // sendToBoth sends a request whose reply may have to wait.
 func (w *twinWorld) sendToBoth(s *twinSession, sql string, extended bool) {
 	request := mQuery(sql)
-	if extended {
+	if extended && len(sql) < len(longPadding) {
 		request = mStatements(sql)
 	}
-	w.log = append(w.log, s.name+": "+sql)
+	w.log = append(w.log, fmt.Sprintf("%s: %.200s", s.name, sql))
 	s.direct.send(request)
 	s.pooled.send(request)
 }
@@ -40,7 +41,7 @@ func (w *twinWorld) lockBeforeSnapshot(s *twinSession) {
 		w.query(s, "set local lock_timeout = '1min'")
 	}
 	w.sendToBoth(s, w.pick([]string{"", "set local app.tenant = 'm'; ", "savepoint a; "})+
-		"lock counter; select n, folded('B') from counter", w.IntN(4) == 0)
+		"lock counter; select n, folded('B') from counter"+w.pick([]string{"", longPadding}), w.IntN(4) == 0)
 	w.awaitLockWaits(2)
 	w.query(w.other, "commit")
 	w.compareReplies(s)
@@ -64,5 +65,21 @@ func (w *twinWorld) buildIndexDuringReport(s *twinSession) {
 	w.query(s, "select count(*) from orders where customer = 7")
 	w.query(s, "commit")
 	w.compareReplies(w.other)
+	w.query(w.other, "drop index concurrently by_customer")
+}
+
+// buildIndexBehindCommit sends COMMIT and the DDL in one batch, as JDBC does. A read waits for a lock of that transaction.
+func (w *twinWorld) buildIndexBehindCommit() {
+	await(w.T, func() bool { return !w.rig.catalog().Pending() })
+	reader := w.connect("reader", "-c pgherd.route=standby", interleavedEncodings[0])
+	w.query(w.other, "begin; lock orders")
+	mustExec(w.T, w.serializable, "select pg_logical_emit_message(true, '', '')") // This takes the lock to the standby.
+	w.rig.awaitCaughtUp()
+	w.sendToBoth(reader, "select count(*) from orders", w.IntN(2) == 0)
+	const waiting = "select count(*) from pg_locks where not granted"
+	await(w.T, func() bool { return query[int](w.T, w.standby, waiting)+query[int](w.T, w.serializable, waiting) == 2 })
+	w.sendToBoth(w.other, "commit; create index concurrently by_customer on orders (customer)", true)
+	w.compareReplies(w.other)
+	w.compareReplies(reader)
 	w.query(w.other, "drop index concurrently by_customer")
 }

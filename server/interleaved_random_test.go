@@ -18,6 +18,7 @@ import (
 
 // TestRandomInterleavings sends the same messages through pgherd and to a twin database, and compares the replies. Wherever
 // a client waits for a reply, another session may commit, read or run a migration, and the standby may fall behind.
+// A reply that the twin gives and pgherd does not give within testTimeout is a difference like any other.
 // PGHERD_TWIN is how long to go on with further seeds.
 func TestRandomInterleavings(t *testing.T) {
 	t.Parallel()
@@ -93,6 +94,8 @@ func (w *twinWorld) play(t *testing.T, seed uint64) {
 	w.migrateAfterDescribe(sessions[w.IntN(len(sessions))])
 	w.lockBeforeSnapshot(sessions[w.IntN(len(sessions))])
 	w.buildIndexDuringReport(sessions[w.IntN(len(sessions))])
+	w.longStatementOfTenant()
+	w.buildIndexBehindCommit()
 	w.terminateRead(sessions[w.IntN(len(sessions))])
 }
 
@@ -182,6 +185,8 @@ func (w *twinWorld) interfere(mayOvertake bool) {
 	switch n := w.IntN(20); {
 	case n < 6:
 		w.query(w.other, "update counter set n = n + 1")
+	case n < 8:
+		w.leaveMidway()
 	case n < 12:
 		w.query(w.other, "select n, coalesce(current_setting('app.tenant', true), '') from notes")
 	case n < 15:
@@ -193,6 +198,33 @@ func (w *twinWorld) interfere(mayOvertake bool) {
 		w.log = append(w.log, "a serializable transaction begins")
 		mustExec(w.T, w.serializable, "begin isolation level serializable; select 1")
 	}
+}
+
+// leaveMidway has a client send a part of its requests and leave. The twin needs no such client, because it changes no data.
+func (w *twinWorld) leaveMidway() {
+	c := (&rig{T: w.T, addr: w.rig.addr}).raw()
+	defer c.conn.Close()
+	first := w.pick([]string{"select enter('gone')", "begin", "select pg_advisory_lock_shared(1)", "set app.tenant = 'gone'"})
+	request := concat(mQuery(first), mStatements("select 'gone'; select enter('gone')"), mTerminate())
+	sent := min(len(request), w.IntN(2*len(request)))
+	w.log = append(w.log, fmt.Sprintf("a client leaves after %q", request[:sent]))
+	c.send(request[:sent])
+}
+
+// longPadding makes a message too long to be buffered.
+var longPadding = " /*" + strings.Repeat("x", 1100_000) + "*/"
+
+// longStatementOfTenant runs such a message where another tenant has left a plan.
+func (w *twinWorld) longStatementOfTenant() {
+	const read = "/*pgherd: primary*/ select planned_tenant()"
+	await(w.T, func() bool { return !w.rig.catalog().Pending() })
+	s := w.connect("tenant", "", interleavedEncodings[0])
+	w.query(w.other, read)
+	w.query(s, w.pick([]string{"begin", "begin read write", "begin isolation level repeatable read"}))
+	w.query(s, "set local app.tenant = 'long'")
+	sql := w.pick([]string{"", "lock notes; "}) + read
+	w.compare(s, []scriptMessage{{"long " + sql, mQuery(sql + longPadding)}})
+	w.query(s, "commit")
 }
 
 func (w *twinWorld) migrate(mayOvertake bool) {

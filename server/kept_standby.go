@@ -24,18 +24,17 @@ func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	case !s.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return ex.vacateDatabases(f)
 	case !s.onStandby() && f.Concurrent:
-		return ex.awaitStandbyReaders(f)
+		ex.beginConcurrent(f)
+		return nil
 	case !s.onStandby():
 		ex.closeKeptConnsFor(f)
 		return nil
 	case readsNoData(f) || ex.request.cannotRun(f):
 		return nil
-	case ex.isStuckOnExposedStandby():
-		return pgerr.StandbyExposed(s.server.Node())
 	case ex.ahead.reachOf(f).Has(routing.ReachAdvisoryLock):
 		return pgerr.AdvisoryLockOnStandby(s.cluster.topology.Current(), s.server.Node())
 	}
-	e := ex.awaitFreshStandby(f)
+	e := ex.admitOnKeptStandby(f)
 	if e == nil && s.Tie() != state.NotTied && s.reachesOldDatabase() {
 		return pgerr.OldDatabase(s.nodeDatabase(), s.server.Node())
 	}
@@ -48,14 +47,19 @@ func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 	if !applies {
 		return false
 	}
-	e := ex.awaitFreshStandby(fastPathCall)
-	if e == nil {
-		return false
+	e := ex.admitOnKeptStandby(fastPathCall)
+	if e != nil {
+		ex.dropRefused(e, size)
 	}
-	ex.refuseQuery(fastPathCall, e)
-	ex.retry.disable()
-	ex.input.DropFrame(size)
-	return true
+	return e != nil
+}
+
+// admitOnKeptStandby makes sure that the session's standby, if it is on one, gives a statement the primary's answer.
+func (ex *exchange) admitOnKeptStandby(f *sqlparse.Facts) *wire.Error {
+	if e := ex.awaitFreshStandby(f); e != nil {
+		return e
+	}
+	return ex.admitOnRestrictedLease(f)
 }
 
 // onStandby reports whether the session's server connection goes to a standby. Unlike !onPrimary, it is

@@ -21,6 +21,7 @@ import (
 // start is the handler of a new connection. It runs until the client has logged in or been refused, or
 // until the connection turns out to be a cancel request.
 func (s *session) start(t *reactor.Task, proxied bool) {
+	s.phase = phaseLoggingIn
 	s.conn.Attach(t)
 	w := s.worker
 	l := &login{session: s, task: t, proxied: proxied, deadline: time.Now().Add(w.config().Pool.ClientLoginTimeout)}
@@ -41,12 +42,12 @@ func (s *session) start(t *reactor.Task, proxied bool) {
 			}
 			s.sendFinalError(e)
 		}
-	case s.closed:
+	case s.closed():
 	case l.console:
-		ready = true
+		ready, s.phase = true, phaseDetached
 		s.detachToConsole(l.cancels)
 	case l.direct != nil:
-		ready = true
+		ready, s.phase = true, phaseDetached
 		l.startReplication()
 	default:
 		ready = true
@@ -324,10 +325,7 @@ func (l *login) needsSettingsCheck() bool {
 func (l *login) checkSettings() (pool.Settings, error) {
 	ex := l.worker.acquireExchange(l.session, l.task)
 	l.exchange = ex
-	defer func() {
-		l.exchange = nil
-		l.worker.releaseExchange(ex)
-	}()
+	defer l.returnExchange()
 	search := ex.newLeaseSearch(routing.Write)
 	search.loginDeadline = l.deadline
 	if l.cluster.topology.Current().Primary == cluster.NoNode && !l.InSessionMode() {

@@ -174,7 +174,7 @@ func (s *Server) troubledClients(ctx context.Context, tallies []outcome.Tally) (
 	}
 	longest, queued := map[stats.Account]outcome.Client{}, map[stats.Account]int{}
 	err := s.eachSession(ctx, func(c *session) {
-		if waited := c.waited(); waited > 0 && c.exchange.concurrent == nil {
+		if waited := c.waited(); waited > 0 {
 			queued[*c.Account]++
 			if waited >= max(outcome.Slow, longest[*c.Account].Waited) {
 				longest[*c.Account] = c.outcomeClient()

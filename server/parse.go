@@ -1,6 +1,9 @@
 package server
 
 import (
+	"context"
+	"time"
+
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/server/internal/charset"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -63,8 +66,27 @@ func (s *session) parseUTF8(sql []byte) *sqlparse.Facts {
 	return s.parseOffLoop(sql)
 }
 
-func (s *session) parseOffLoop(sql []byte) (f *sqlparse.Facts) {
-	s.exchange.task.Await(func() { f = s.worker.parser.Parse(sql) })
-	s.exchange.timing.workEnded = s.now()
+// parseOffLoop may have to wait for other long statements. If the statement is canceled or the session is terminated
+// meanwhile, it stays unparsed.
+func (s *session) parseOffLoop(sql []byte) *sqlparse.Facts {
+	ex := s.exchange
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	var f *sqlparse.Facts
+	awaitResult := ex.task.Start(func() {
+		defer stop()
+		f = s.worker.admission.longParses.Parse(ctx, sql)
+	})
+	for s.canceled = false; ctx.Err() == nil; ex.task.Wait(time.Time{}) {
+		if s.canceled || len(ex.heldCancels) > 0 || s.terminateErr != nil {
+			stop()
+		}
+	}
+	awaitResult()
+	ex.timing.workEnded = s.now()
+	ex.fallback.wait.canceled = ex.fallback.wait.canceled || s.canceled
+	if f == nil {
+		return s.worker.parser.UnparsedFacts(sql)
+	}
 	return f
 }

@@ -67,7 +67,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		return wire.Violation("malformed Bind")
 	}
 	if f := ex.session.Statements.FactsOf(name); f != nil {
-		if ex.isolation.mustKnowTransaction(f) {
+		if ex.isolation.mustKnowTransaction(f) || ex.concurrentMustWait(f) {
 			return errAwaitingDescribe
 		}
 		if e := ex.admitStatement(f); e != nil {

@@ -171,8 +171,9 @@ func (pr *preparer) reparseUnnamed() error {
 	return pr.verifyUnnamed(columns)
 }
 
-// encodeDescribeOrClose encodes a Describe or Close message for a statement or a portal.
-func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte) error {
+// encodeDescribeOrClose encodes a Describe or Close message for a statement or a portal. Unless mayParse is set, a
+// Describe fails if its statement must be prepared first. The retry then finds the statement on this connection.
+func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, mayParse bool) error {
 	kind, name, ok := message.ParseTarget(frame[wire.HeaderLen:])
 	if !ok {
 		return wire.Violation("malformed Describe or Close")
@@ -183,11 +184,18 @@ func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte) error {
 	case kind == 'P':
 		pr.request.forward(frame, pipeline.Reply{Request: pipeline.Close})
 	case typ == wire.Describe:
+		before := len(pr.pipeline.Outstanding())
 		server, p, err := pr.resolveStatement(name)
+		if err == nil {
+			pr.prepareExecuteTargets(p.Facts()) // Describe looks up the target of an EXECUTE again.
+		}
+		if !mayParse && pr.request.parsesSince(before) {
+			pr.pipeline.Expect(pr.request.rejectParse(message.HiddenName, pgerr.DescribeBeforeSnapshot()))
+			return nil
+		}
 		if err != nil {
 			return err
 		}
-		pr.prepareExecuteTargets(p.Facts()) // Describe looks up the target of an EXECUTE again.
 		pr.request.buf = message.AppendForStatement(pr.request.buf, wire.Describe, server)
 		pr.pipeline.Expect(pr.expectUse(pipeline.DescribeStatement, p, name, server))
 	case len(name) == 0:

@@ -54,10 +54,13 @@ func (r *retryBuffer) consumeInput(n int) {
 	}
 }
 
-// consumeQuery removes the remainder of a split Query from the input.
+// consumeQuery consumes the client's next message, which is a Query, or drops it as it arrives.
 func (r *retryBuffer) consumeQuery() {
-	_, size := wire.Peek(r.input.Pending())
-	r.consumeInput(size)
+	if _, size := wire.Peek(r.input.Pending()); size > len(r.input.Pending()) {
+		r.input.DropFrame(size)
+	} else {
+		r.consumeInput(size)
+	}
 }
 
 // disable gives up retrying the batch and discards the consumed input.

@@ -16,7 +16,9 @@ import (
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/internal/admit"
+	"github.com/pgherd/pgherd/server/internal/concurrent"
 	"github.com/pgherd/pgherd/server/internal/lifetime"
+	"github.com/pgherd/pgherd/server/internal/parselimit"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/server/socket"
@@ -25,6 +27,9 @@ import (
 
 // Server accepts clients and runs their sessions on one PostgreSQL cluster.
 type Server struct {
+	blockers *concurrent.Blockers
+	monitor  func() cluster.Credentials // monitor is Deps.Monitor.
+
 	*stats.Collector
 	gates
 
@@ -60,6 +65,7 @@ type admission struct {
 	servers     []*Server // servers begins with the default cluster's Server.
 	sockets     *socket.Set
 	siblings    Siblings // siblings may be nil.
+	longParses  *parselimit.Limiter
 	draining    atomic.Bool
 	replaced    atomic.Bool // replaced is set once another process has taken over the listening sockets.
 	portsClosed atomic.Bool // portsClosed is set once StopAccepting or AcceptOnlyConsole was called.
@@ -98,6 +104,7 @@ func newServer(name string, c Config, group *reactor.Group, d Deps, first *Serve
 		s.admission, s.parser, s.uptime = first.admission, first.parser, first.uptime
 	} else {
 		s.admission, s.parser, s.uptime = &admission{}, sqlparse.New(20000), uptime{time.Now()}
+		s.longParses = parselimit.New(s.parser)
 		s.sockets = socket.NewSet(group.Loops()[0], s.accept, s.onAcceptError, s.log)
 	}
 	s.servers = append(s.servers, s)
@@ -111,6 +118,11 @@ func newServer(name string, c Config, group *reactor.Group, d Deps, first *Serve
 		s.workers = append(s.workers, s.newWorker(l, counts[i]))
 	}
 	s.cluster = s.newCluster(d.Topology, d.Pools)
+	s.blockers = &concurrent.Blockers{Tracker: &s.cluster.concurrent, Sessions: standbyReads{s}, Topology: d.Topology,
+		Pools: d.Pools, Log: d.Log}
+	if s.monitor = d.Monitor; s.monitor != nil { // An index build may have outlived the previous process.
+		s.cluster.concurrent.Doubt(time.Now())
+	}
 	return s
 }
 
@@ -146,6 +158,7 @@ func (s *Server) runBackground(ctx context.Context) {
 	all.Go(func() { s.RecordHistory(ctx, s.cluster.topology, s.Pools) })
 	all.Go(func() { s.RunPeriods(ctx) })
 	all.Go(func() { s.runBalancer(ctx) })
+	all.Go(func() { s.watchConcurrentDDL(ctx) })
 	all.Go(func() { s.forgetAccounts(ctx) })
 	if c := s.cluster.cache; c != nil {
 		all.Go(func() { c.Run(ctx) })

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"math/rand/v2"
 
 	"github.com/pgherd/pgherd/internal/auth"
@@ -15,7 +14,6 @@ import (
 	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/catalog"
 	"github.com/pgherd/pgherd/server/internal/charset"
-	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/server/notify"
@@ -50,7 +48,7 @@ type session struct {
 	timers   *sessionTimers // timers is nil if the session has no timeouts.
 	activity activityCounters
 
-	closed bool
+	phase phase
 	// unobserved is set if the session has seen data while the cluster had only one node, when routing
 	// records no observations.
 	unobserved bool
@@ -98,111 +96,17 @@ func newSession(w *worker, c *pgCluster, conn *reactor.Conn) *session {
 }
 
 // idle reports whether the session can be closed without interrupting any work.
-func (s *session) idle() bool {
-	return s.exchange == nil && s.pid != 0 && s.atRest() && !s.inConsole && !s.conn.Closed()
-}
+func (s *session) idle() bool { return s.phase == phaseIdle && s.atRest() }
 
 // atRest reports whether the session has neither a server connection nor a transaction that could
 // continue on one.
 func (s *session) atRest() bool { return s.server == nil && !s.Tx.Movable() }
-
-// run starts an exchange, or resumes one that was parked in a pool's queue. It is the handler of the
-// client's socket, and of the server connection while the session keeps one between exchanges.
-func (s *session) run(t *reactor.Task) {
-	if s.exchange == nil {
-		s.beginExchange(t)
-	} else {
-		s.worker.replyBuffers.Lend(&s.exchange.output)
-	}
-	ex := s.exchange
-	defer s.endExchange(ex)
-	ex.running, ex.err = true, nil
-	ex.err = ex.serve()
-	ex.running = false
-}
-
-func (s *session) beginExchange(t *reactor.Task) {
-	s.conn.Attach(t)
-	if s.server != nil {
-		s.server.Socket.Attach(t)
-	}
-	ex := s.worker.acquireExchange(s, t)
-	ex.output.Add(s.inbox.TakeUnsent())
-	s.exchange = ex
-	s.activity.inputs++
-	ex.beginRequest()
-}
-
-// endExchange cleans up after serve, even if serve panicked.
-func (s *session) endExchange(ex *exchange) {
-	if ex.err == errParked {
-		ex.output.MoveScannedToLocal()
-		s.worker.replyBuffers.Reclaim(&ex.output)
-		return
-	}
-	s.exchange = nil
-	if s.closed || ex.err != nil || ex.running {
-		s.closeAfterExchange(ex)
-		return
-	}
-	s.worker.releaseExchange(ex)
-	s.park()
-}
-
-// park makes the session wait for its next input without a coroutine.
-func (s *session) park() {
-	if s.worker.admission.draining.Load() && s.atRest() && s.transferOrClose() {
-		return
-	}
-	if s.server != nil {
-		s.reportPin()
-		s.server.Socket.Idle(s.handler)
-	}
-	s.conn.Idle(s.handler)
-	s.deliverNotifications()
-}
-
-// closeAfterExchange closes the session because of the error or panic that ended its exchange.
-func (s *session) closeAfterExchange(ex *exchange) {
-	s.timers = nil
-	s.dropCancelKey() // The next session on this server connection may get the same process ID.
-	if s.server != nil {
-		s.server.Socket.Resume() // If the connection is suspended, nothing else will resume it.
-	}
-	ex.stopWaiting() // A panic may have left the session in the wait list.
-	ex.cancelAbandonedQuery()
-	if e := pgerr.AsFatal(ex.err); e != nil && !s.closed {
-		if !errors.Is(ex.err, s.terminateErr) { // terminate has logged its reason.
-			s.logError("client terminated", e)
-		}
-		if ex.flushToFrameBoundary() {
-			s.sendFinalError(e)
-		}
-	}
-	if !ex.running {
-		ex.recycleServer()
-	}
-	s.close()
-	s.worker.releaseExchange(ex)
-}
 
 // flushToFrameBoundary writes the pending output and reports whether a final error can follow. In the
 // middle of a message, the client would take the error for part of that message.
 func (ex *exchange) flushToFrameBoundary() bool {
 	blocked, err := ex.flush()
 	return err == nil && !blocked && !ex.output.Streaming()
-}
-
-// close ends the session and releases everything that it holds.
-func (s *session) close() {
-	if s.closed {
-		return
-	}
-	s.closed = true
-	s.logDisconnected()
-	s.dropServer()
-	s.conn.Close()
-	s.unregister()
 }
 
 // dropCancelKey unregisters the session's cancel key, so that cancel requests no longer reach the
@@ -242,7 +146,9 @@ func (s *session) inStatementMode() bool { return s.profile.Mode == config.PoolS
 // attachServer records that the session has leased a server connection.
 func (s *session) attachServer(server *pool.Conn, route routing.Route) {
 	s.server, s.leasedNode = server, chosenNode{route.Epoch, server.Node(), route.Role}
-	server.SingleQuery = s.isExposedOn(server.Node())
+	server.LastSession = s.id
+	// If DDL has been announced just now, the batch is among the endangered reads instead.
+	server.SingleQuery = s.isExposedOn(server.Node()) && !s.exchange.ahead.outlastsPlan()
 	s.group.AddActive(1)
 }
 
@@ -251,6 +157,7 @@ func (s *session) detachServer() *pool.Conn {
 	server := s.server
 	s.server, server.LastStatement = nil, ""
 	if s.exchange != nil {
+		s.exchange.endConcurrent(false) // The backend of a lost connection may go on.
 		s.exchange.read.Reset()
 		s.exchange.dropHeldCancels()
 		s.exchange.described.open = false

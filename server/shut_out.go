@@ -185,7 +185,7 @@ func (w *accountWatch) serveOutdated(ctx context.Context, present map[identity]b
 			return
 		}
 		if ex.meter.Waited(s.now()) >= maxOutdatedWait && s.poolOn(ex.leasing.route.Node).CannotGrow() {
-			s.end(reasons[id])
+			s.terminate(reasons[id])
 		}
 	})
 }
@@ -292,7 +292,7 @@ func (w *accountWatch) endSessions(ctx context.Context, closed, outdated map[ide
 			s.logError("client terminated", reason)
 			s.worker.stopConsole[s]()
 		case closed[id] != nil, s.exchange == nil && s.Tx.Status() == wire.TxIdle:
-			s.end(reason)
+			s.terminate(reason)
 		default:
 			s.worker.outdated[s] = reason
 		}

@@ -66,4 +66,5 @@ func (s *Server) applyDDL(d DDL) {
 func (s *Server) AssumeDDL() {
 	s.cluster.noteDDL(time.Since(s.started))
 	s.cluster.catalogs.InvalidateAll()
+	s.cluster.concurrent.Doubt(time.Now())
 }

@@ -31,9 +31,9 @@ func (c *pgCluster) dispatchStalls(workers []*worker, now *cluster.Snapshot) {
 func (s *session) leaveStalled(stall *cluster.Stall) {
 	switch {
 	case !s.Unpinned():
-	case s.exchange == nil && s.Tx.Movable() && slices.Contains(stall.Holders, s.server.PID):
+	case s.phase == phaseIdle && s.Tx.Movable() && slices.Contains(stall.Holders, s.server.PID):
 		s.dropServer()
-	case s.exchange != nil && slices.Contains(stall.Waiters, s.server.PID):
+	case s.phase == phaseServing && slices.Contains(stall.Waiters, s.server.PID):
 		s.exchange.fallback.stalledOn = s.server
 		s.exchange.task.Wake()
 	}

@@ -225,13 +225,13 @@ func (s *session) encoding() string {
 // deliverNotifications writes the queued notifications to a client that is idle between transactions.
 // Any other client gets them with its next ReadyForQuery.
 func (s *session) deliverNotifications() {
-	if !s.inbox.HasQueued() || s.closed || s.exchange != nil || s.Tx.Status() != wire.TxIdle || s.suspended() {
+	if !s.inbox.HasQueued() || s.phase != phaseIdle || s.Tx.Status() != wire.TxIdle || s.suspended() {
 		return
 	}
 	n, blocked := s.inbox.WriteQueued(s.conn)
 	s.group.Counts().Sent += uint64(n)
 	if blocked { // Start an exchange, which waits until the socket is writable.
-		s.worker.loop.Go(s.handler)
+		s.wake()
 	}
 }
 
@@ -243,7 +243,7 @@ func (s subscriber) Deliver()                      { s.s.deliverNotifications() 
 func (s subscriber) Terminate(e *wire.Error)       { s.s.terminate(e) }
 func (s subscriber) Terminating() bool             { return s.s.terminateErr != nil }
 func (s subscriber) HungUp() bool                  { return s.s.conn.HungUp() }
-func (s subscriber) Closed() bool                  { return s.s.closed }
+func (s subscriber) Closed() bool                  { return s.s.closed() }
 
 // Observe makes the client's next read see the commits that it is about to learn of.
 func (s subscriber) Observe(now time.Time, epoch cluster.Epoch) {

@@ -146,7 +146,7 @@ func (s *session) pauseIfSuspended() {
 // quiescent.
 func (s *session) suspend() bool {
 	switch {
-	case s.closed || s.conn.Closed():
+	case s.closed() || s.conn.Closed():
 		return true
 	case s.pid == 0: // The client is logging in, or its session is about to end.
 		return false

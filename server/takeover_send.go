@@ -20,11 +20,11 @@ import (
 // transactions, have no state on a server connection, not use TLS, and have no unsent data.
 func (s *session) isTransferable() bool {
 	switch {
-	case s.closed || s.terminateErr != nil || s.conn.Closed(): // The session is ending.
+	case s.phase != phaseIdle || s.terminateErr != nil:
 		return false
-	case s.pid == 0 || s.inConsole || s.conn.TLS() != nil: // Its connection cannot move.
+	case s.conn.TLS() != nil: // Its connection cannot move.
 		return false
-	case s.exchange != nil || !s.atRest() || !s.MayRelease(): // It is busy or has state on a server connection.
+	case !s.atRest() || !s.MayRelease(): // It has state on a server connection.
 		return false
 	}
 	return !s.inbox.Holds() && s.conn.Flush()
@@ -37,6 +37,7 @@ func (s *session) transferOrClose() bool {
 	transfers := s.worker.admission.transfers.Load()
 	if transfers == nil {
 		loop := s.worker.loop
+		s.phase = phaseClosing
 		loop.Post(func() { loop.Go(s.closeAfterGrace) })
 		return true
 	}
@@ -51,17 +52,13 @@ func (s *session) transferOrClose() bool {
 // Clients that get both at once, such as psql, show the error as if the statement had failed.
 const shutdownGrace = 100 * time.Millisecond
 
-// closeAfterGrace ends an idle session after shutdownGrace, or as soon as its client sends anything.
+// closeAfterGrace ends a session after shutdownGrace, or as soon as its client sends anything.
 func (s *session) closeAfterGrace(t *reactor.Task) {
-	if !s.closed {
-		s.conn.Attach(t)
-		t.Wait(time.Now().Add(shutdownGrace))
-	}
-	if !s.closed {
-		s.logError("client terminated", pgerr.Shutdown())
-		s.sendFinalError(pgerr.Shutdown())
-		s.close()
-	}
+	defer s.close()
+	s.conn.Attach(t)
+	t.Wait(time.Now().Add(shutdownGrace))
+	s.logError("client terminated", pgerr.Shutdown())
+	s.sendFinalError(pgerr.Shutdown())
 }
 
 // transfer removes the session from its event loop and queues it for the new process. marker is empty
@@ -74,7 +71,7 @@ func (s *session) transfer(to *handover.Queue, marker string) {
 	c.Channels = s.inbox.Record(marker)
 	fd, unread := s.conn.Release()
 	c.Unread = unread
-	s.closed = true
+	s.phase = phaseClosed
 	s.unregister()
 	to.Add(c, fd)
 }

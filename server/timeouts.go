@@ -97,7 +97,7 @@ func (w *worker) runSweeper(t *reactor.Task) {
 // none is needed.
 func (w *worker) sweep(now time.Time) (next time.Duration) {
 	for s := range w.sessions {
-		if s.timers == nil || s.closed {
+		if s.timers == nil || s.ending() {
 			continue
 		}
 		if p := max(s.profile.shortestTimeout()/sweepsPerTimeout, minSweepInterval); next == 0 || p < next {
@@ -151,19 +151,6 @@ func (s *session) onQueryTimeout(w *sessionTimers) {
 	w.queryState = canceled
 	s.logError("statement canceled", pgerr.QueryTimeout())
 	s.cancel(func() {})
-}
-
-// terminate ends the session with a final error. If an exchange is running, that exchange sends the
-// error and closes the session.
-func (s *session) terminate(e *wire.Error) {
-	s.logError("client terminated", e)
-	if s.exchange == nil {
-		s.sendFinalError(e)
-		s.close()
-		return
-	}
-	s.terminateErr = e
-	s.exchange.task.Wake()
 }
 
 // queryTimeoutError returns the error that replaces the node's cancellation error if pgherd canceled

@@ -157,7 +157,7 @@ func (s *Server) eachWorker(ctx context.Context, f func(*worker)) error {
 func (s *Server) eachSession(ctx context.Context, f func(*session)) error {
 	for _, w := range s.workers {
 		err := loops.Visit(ctx, w.loop, func() []*session { return slices.Collect(maps.Keys(w.sessions)) }, func(c *session) {
-			if !c.closed {
+			if !c.closed() {
 				f(c)
 			}
 		})

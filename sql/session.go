@@ -225,18 +225,6 @@ func Signal(terminate bool, pid uint32) string {
 	return fmt.Sprintf("SELECT pg_catalog.pg_cancel_backend(%d)", pid)
 }
 
-// Timeouts returns statement_timeout and lock_timeout in seconds. It first sets those that are not "".
-func Timeouts(statement, lock string) string {
-	seconds := func(name, value string) string {
-		setting := "pg_catalog.current_setting('" + name + "')"
-		if value != "" {
-			setting = "pg_catalog.set_config('" + name + "', " + Literal(value) + ", true)"
-		}
-		return "pg_catalog.date_part('epoch', " + setting + "::pg_catalog.interval)::pg_catalog.numeric"
-	}
-	return "SELECT " + seconds("statement_timeout", statement) + ", " + seconds("lock_timeout", lock)
-}
-
 // ForcedDrop returns no row unless the current role may drop a database. The row says whether the database has a
 // backend that this role may not terminate.
 func ForcedDrop(database string) string {

@@ -65,7 +65,7 @@ func composed() map[string][]string {
 		"Set":                 {sql.Set("work_mem", "8MB"), sql.Set("temp_tablespaces", "")},
 		"SetRecording":        {sql.SetRecording(true, true), sql.SetRecording(false, true)},
 		"SetWithoutSnapshot":  {sql.SetWithoutSnapshot("work_mem", "8MB"), sql.SetWithoutSnapshot("search_path", `public, "A"`)},
-		"Timeouts":            {sql.Timeouts("", ""), sql.Timeouts("1min", "1s")},
+		"AcceptInvalidations": {sql.AcceptInvalidations},
 		"Signal":              {sql.Signal(true, 0), sql.Signal(false, 0)},
 		"PrimaryPosition":     {sql.PrimaryPosition(true), sql.PrimaryPosition(false)},
 		"StandbyProgress":     {sql.StandbyProgress},

@@ -2,6 +2,7 @@ package sqlparse
 
 import (
 	"hash/maphash"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -136,6 +137,7 @@ func (p *Parser) bypass(sql []byte, h Hint) *Facts {
 	f := unknownFacts()
 	f.Hint, f.StartsWithoutSnapshot = h, startsWithoutSnapshot(sql)
 	f.Concurrent = mayBeConcurrent(sql)
+	f.AwaitsLockers = f.Concurrent && slices.Contains([]string{"drop", "alter"}, leadingWord(sql))
 	return f
 }
 

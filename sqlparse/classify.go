@@ -18,6 +18,7 @@ type stmtFacts struct {
 	exclusiveDatabase  string
 	terminatesSessions bool
 	concurrent         bool
+	awaitsLockers      bool
 	executes           string // executes is the statement name in EXECUTE.
 	modes              Modes
 	advisory           Advisory
@@ -58,6 +59,7 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 	first := stmts[0]
 	f := &Facts{Statements: len(stmts), Kind: first.kind, Tag: first.tag, Advisory: first.advisory, LookupColumns: first.lookupColumns, InsertsValues: first.insertsValues, shared: new(sharedState)}
 	f.Concurrent = first.concurrent && len(stmts) == 1
+	f.AwaitsLockers = f.Concurrent && first.awaitsLockers
 	var tables orderedSet[Table]
 	var functions orderedSet[Function]
 	var indirectCalls orderedSet[IndirectCall]
@@ -106,7 +108,7 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 func classifyStmt(stmt *pg.Node) stmtFacts {
 	s := analyze(stmt)
 	v := s.classifyStmt(stmt)
-	v.concurrent = isConcurrent(stmt)
+	v.concurrent, v.awaitsLockers = isConcurrent(stmt), awaitsLockers(stmt)
 	v.advisory, v.pids = advisoryOf(stmt), pidColumns(stmt.GetSelectStmt())
 	v.lookupColumns, v.insertsValues = s.lookupColumns(stmt), s.insertsValues(stmt)
 	v.createsTable, v.setsLocally = s.createsTable, onlySetsLocally(stmt)

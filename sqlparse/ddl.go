@@ -67,6 +67,13 @@ func isConcurrent(stmt *pg.Node) bool {
 	return false
 }
 
+// awaitsLockers returns Facts.AwaitsLockers.
+func awaitsLockers(stmt *pg.Node) bool {
+	return stmt.GetDropStmt().GetConcurrent() || slices.ContainsFunc(stmt.GetAlterTableStmt().GetCmds(), func(c *pg.Node) bool {
+		return c.GetAlterTableCmd().GetDef().GetPartitionCmd().GetConcurrent()
+	})
+}
+
 // mayBeConcurrent is isConcurrent for a query that was not parsed. No such statement is long.
 func mayBeConcurrent(sql []byte) bool {
 	isDDL := slices.Contains([]string{"create", "drop", "alter", "reindex", "repack"}, leadingWord(sql))

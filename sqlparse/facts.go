@@ -38,6 +38,9 @@ type Facts struct {
 	// Concurrent is set for a single statement that waits for the server's other transactions instead of locking them
 	// out, as CREATE INDEX CONCURRENTLY does.
 	Concurrent bool
+	// AwaitsLockers is set if such a statement waits only for the transactions that have locked the first of its Tables,
+	// or the table of that index. The others wait for older snapshots.
+	AwaitsLockers bool
 
 	Executes      []string       // Executes lists the prepared statements that EXECUTE names, in order.
 	Tables        []Table        // Tables lists each named relation once. It excludes the names of WITH queries.

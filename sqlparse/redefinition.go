@@ -20,6 +20,8 @@ type Redefinition struct {
 	Effects SideEffects `json:"Effects"`
 	// Anything is set if the text does not show which objects change. The lists are then empty.
 	Anything bool `json:"Anything,omitempty"`
+	// AnyWrite is set if a write to any relation may run other code than before.
+	AnyWrite bool `json:"AnyWrite,omitempty"`
 	// Relations lists the relations and types that change. Written is set if that cannot affect reads.
 	Relations []Table `json:"Relations,omitempty"`
 	// Functions lists the names of the functions that change, without their schemas.
@@ -28,7 +30,7 @@ type Redefinition struct {
 	Helpers bool `json:"Helpers,omitempty"`
 	// Unexplained is set if the statements have used code that pgherd has not seen, so that Effects may be incomplete.
 	Unexplained bool `json:"Unexplained,omitempty"`
-	// Suspect identifies a statement that counts as DDL only because it may run some indirectly.
+	// Suspect is a label for the caller. Merge keeps the first.
 	Suspect string `json:"-"`
 }
 
@@ -41,6 +43,8 @@ func (r *Redefinition) Merge(other Redefinition) bool {
 	if r.Anything {
 		return grew
 	}
+	grew = grew || (other.AnyWrite && !r.AnyWrite)
+	r.AnyWrite = r.AnyWrite || other.AnyWrite
 	r.Relations, r.Functions = appendNew(r.Relations, other.Relations), appendNew(r.Functions, other.Functions)
 	names := len(r.Relations) + len(r.Functions)
 	if other.Anything || names > maxRedefinedNames {
@@ -52,29 +56,41 @@ func (r *Redefinition) Merge(other Redefinition) bool {
 // maxRedefinitionLength is the length in bytes of the longest query that is parsed for its Redefinition.
 const maxRedefinitionLength = 64 << 10
 
-// redefinitionOf returns the objects that a query changes.
-func redefinitionOf(sql string) (all Redefinition) {
+// redefinitionOf returns the objects that a query changes. It leaves out the DDL of the existing functions that the query
+// calls, because only the catalog shows that.
+func redefinitionOf(sql string) Redefinition {
+	all, calls := readRedefinition(sql)
+	all.Merge(Redefinition{Anything: calls && len(all.Functions) > 0})
+	return all
+}
+
+// readRedefinition also reports whether the statements run a user-defined function.
+func readRedefinition(sql string) (all Redefinition, calls bool) {
 	if len(sql) > maxRedefinitionLength || !utf8.ValidString(sql) {
-		return Redefinition{Anything: true}
+		return Redefinition{Anything: true}, false
 	}
 	tree, err := parseChecked(sql)
 	if err != nil {
-		return Redefinition{Anything: true}
+		return Redefinition{Anything: true}, false
 	}
 	for _, s := range tree.Stmts {
 		var one Redefinition
-		one.addStatement(s.Stmt)
+		switch s.Stmt.GetNode().(type) {
+		case *pg.Node_SelectStmt, *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_CreateTableAsStmt:
+			one.addQuery(s.Stmt)
+			calls = calls || callsUserFunction(s.Stmt)
+		default:
+			one.addStatement(s.Stmt)
+		}
 		all.Merge(one)
 	}
-	return all
+	return all, calls
 }
 
 // addStatement has the allow-list of the statements whose changes are known.
 func (r *Redefinition) addStatement(stmt *pg.Node) {
 	switch n := stmt.GetNode().(type) {
 	case *pg.Node_TransactionStmt, *pg.Node_VariableSetStmt, *pg.Node_LockStmt:
-	case *pg.Node_SelectStmt, *pg.Node_InsertStmt, *pg.Node_UpdateStmt, *pg.Node_DeleteStmt, *pg.Node_CreateTableAsStmt:
-		r.addQuery(stmt)
 	case *pg.Node_DoStmt:
 		r.addBlock(n.DoStmt.Args)
 	case *pg.Node_CreateDomainStmt:
@@ -116,10 +132,10 @@ func (r *Redefinition) addStatement(stmt *pg.Node) {
 	}
 }
 
-// addQuery adds the table that a query creates, if any. The functions that it calls may do anything.
+// addQuery adds the table that a query creates, if any.
 func (r *Redefinition) addQuery(stmt *pg.Node) {
 	f := classifyStmt(stmt)
-	r.Anything = f.executes != "" || f.state.Has(StateDynamic) || callsUserFunction(stmt)
+	r.Anything = f.executes != "" || f.state.Has(StateDynamic)
 	eachMessage(stmt.ProtoReflect(), func(part any) {
 		if into, ok := part.(*pg.IntoClause); ok {
 			r.addRelation(into.Rel, false)
@@ -134,34 +150,6 @@ func isHelper(options []*pg.Node) bool {
 	return words.Found() || effects.State.Has(StateDynamic)
 }
 
-// DefiningWords looks for DDL among the words of code. The zero value is ready to use.
-type DefiningWords struct {
-	previous string
-	found    bool
-}
-
-// Add takes the next word, in lower case.
-func (d *DefiningWords) Add(word string) {
-	switch word {
-	case "temp", "temporary", "local", "global", "sequence":
-	default:
-		d.found = d.Found() || (d.previous == "import" && word == "foreign")
-	}
-	d.previous = word
-}
-
-// Found reports whether the code may create or alter a permanent object other than a sequence.
-func (d *DefiningWords) Found() bool {
-	return d.found || d.previous == "create" || d.previous == "alter"
-}
-
-// MayDefine applies DefiningWords to a text, including its string constants.
-func MayDefine(text string) bool {
-	var words DefiningWords
-	SideEffectsOf(text, words.Add)
-	return words.Found()
-}
-
 // addBlock adds the statements of DO.
 func (r *Redefinition) addBlock(options []*pg.Node) {
 	b := splitBlock(tokenize(sourceOf(options)))
@@ -170,7 +158,9 @@ func (r *Redefinition) addBlock(options []*pg.Node) {
 		r.Anything = true
 		return
 	}
-	*r = redefinitionOf(strings.Join(b.statements, "\n;"))
+	inner, calls := readRedefinition(strings.Join(b.statements, "\n;"))
+	*r = inner
+	r.Merge(Redefinition{Anything: calls}) // The facts of DO do not list those functions.
 }
 
 // addType adds a type and its array type.

@@ -22,12 +22,21 @@ func startsWithoutSnapshot(sql []byte) bool {
 
 // leadingWord returns the first word of a query in lower case.
 func leadingWord(sql []byte) string {
+	word, _ := cutWord(sql)
+	return word
+}
+
+// cutWord skips comments, white space and semicolons, and returns the next word in lower case and what follows it.
+func cutWord(sql []byte) (word string, rest []byte) {
 	for len(sql) > 0 {
 		size := lex.CommentSize(sql)
 		if charClasses[sql[0]] == classSpace || sql[0] == ';' {
 			size = 1
 		}
-		if size <= 0 {
+		if size == lex.Unterminated {
+			return "", nil
+		}
+		if size == 0 {
 			break
 		}
 		sql = sql[size:]
@@ -36,27 +45,46 @@ func leadingWord(sql []byte) string {
 	for end < len(sql) && end <= maxNameLength && isIdentChar(sql[end]) {
 		end++
 	}
-	return strings.ToLower(string(sql[:end]))
+	return strings.ToLower(string(sql[:end])), sql[end:]
 }
 
-// SplitBeforeSnapshot returns the offset after the leading statements of sql that run without a snapshot, or after
-// the first of them that ends its transaction or is RESET, which pgherd completes at the end of a query. It returns 0 if there are none, or if no other statement follows.
+// SplitBeforeSnapshot returns the offset after the leading statements of sql that run without a snapshot. It stops after
+// one that ends its transaction, or after RESET, which pgherd completes at the end of a query. It returns 0 if there are
+// no such statements, if no other statement follows, or if sql has an unterminated token.
 func SplitBeforeSnapshot(sql string) (n int) {
-	ended := false
-	for code := tokenize(sql).skipAny(";"); !code.empty(); code = code.skipAny(";") {
-		if !slices.Contains(snapshotlessWords, code.word(0)) {
-			return n
+	text := []byte(sql)
+	if n, _ = FindFirstSnapshot(text); n > 0 && len(text) <= MaxQueryLength {
+		var s scanner
+		if s.scan(text); s.certainty == scanFailed {
+			return 0
 		}
-		statement, rest, found := code.cut(";")
-		if found == "" {
-			break
-		}
-		if !ended {
-			n = code.list[len(statement.list)].start + 1
-		}
-		toSavepoint := statement.word(1) == "to" || statement.word(2) == "to"
-		ended = ended || statement.word(0) == "reset" || (slices.Contains(endingWords, statement.word(0)) && !toSavepoint)
-		code = rest
 	}
-	return 0
+	return n
+}
+
+// FindFirstSnapshot is SplitBeforeSnapshot for the beginning of a query, which must not end within a word. found is false
+// if that beginning has no statement that takes a snapshot.
+func FindFirstSnapshot(sql []byte) (n int, found bool) {
+	for s, ended := (scanner{in: sql}), false; ; {
+		verb, rest := cutWord(sql[s.at:])
+		switch {
+		case verb == "" && len(rest) == 0:
+			return 0, false
+		case !slices.Contains(snapshotlessWords, verb):
+			return n, true
+		}
+		start := len(sql) - len(rest)
+		for s.at = start; s.at < len(sql) && sql[s.at] != ';' && s.certainty != scanFailed; {
+			s.scanToken()
+		}
+		if s.at >= len(sql) || s.certainty == scanFailed {
+			return 0, false
+		}
+		second, rest := cutWord(sql[start:s.at])
+		toSavepoint := second == "to" || leadingWord(rest) == "to"
+		if s.scanToken(); !ended {
+			n = s.at
+		}
+		ended = ended || verb == "reset" || (slices.Contains(endingWords, verb) && !toSavepoint)
+	}
 }

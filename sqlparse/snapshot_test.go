@@ -57,3 +57,13 @@ func TestConcurrentStatements(t *testing.T) {
 		}
 	}
 }
+
+func TestFindFirstSnapshot(t *testing.T) {
+	for marked, want := range map[string]bool{"^insert into t values ('cut ": true, "lock t;^ select 'cut ": true, "^(": true,
+		"^/* cut ": false, "^lock t; -- cut ": false, "^set x = 'a; select ": false, "^lock t; ": false} {
+		n, found := FindFirstSnapshot([]byte(strings.Replace(marked, "^", "", 1)))
+		if n != strings.Index(marked, "^") || found != want {
+			t.Errorf("%s: got %d, %t", marked, n, found)
+		}
+	}
+}

@@ -70,7 +70,7 @@ func analyze(key codeKey, prove bool) *routing.Code {
 	for name := range strings.FieldsSeq(key.parameters) {
 		code.SideEffects.Merge(sqlparse.SideEffectsOf("SET LOCAL "+name, nil))
 	}
-	code.Defines = ddl.Found()
+	code.DDL = ddl.Scope()
 	code.Quoted = sqlparse.SideEffectsOf(key.source, nil)
 	if prove {
 		code.Harmless = sqlparse.HarmlessBody(key.language, key.source)

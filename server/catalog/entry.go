@@ -38,6 +38,7 @@ type Entry struct {
 	reading      bool
 	waiters      []func()
 	missing      map[string]bool // missing has the names that have caused a check since the last read.
+	withoutDDL   map[string]bool // withoutDDL has the prepared transactions that are known to have no DDL.
 	inspections  map[string]inspection
 	connected    context.Context // connected is the context of the reads and their connections, or nil; see Vacate.
 	disconnect   context.CancelFunc
@@ -65,7 +66,7 @@ func newEntry(c *Cache, database string) *Entry {
 	e := &Entry{database: database, cache: c, created: time.Now(), idle: idle,
 		readState: ReadState{helperSlots: c.helperSlots, idle: idle},
 		missing:   map[string]bool{}, target: Target{Database: database},
-		known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}, falseAlarms: falseAlarms{}}}
+		known: knowledge{nodes: map[cluster.NodeID]nodeChecks{}}}
 	e.publishLocked(true)
 	return e
 }
@@ -132,6 +133,20 @@ func (e *Entry) IsNewName(name string) bool {
 	}
 	e.missing[name] = true
 	return true
+}
+
+// WasMissing reports whether IsNewName has seen a name since the catalog last changed.
+func (e *Entry) WasMissing(name string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.missing[name]
+}
+
+// Doubt records that a session may have changed the catalog in a way that leaves the snapshot safe to use.
+func (e *Entry) Doubt() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.known.doubted = true
 }
 
 // BeginCheck decides whether a session checks the fingerprint on a node, whose transaction has run unconfirmed

@@ -62,8 +62,7 @@ type knowledge struct {
 	nodes     map[cluster.NodeID]nodeChecks
 	checkTook time.Duration // checkTook is the duration of the fastest check since the last read.
 
-	ddl         unreadDDL
-	falseAlarms falseAlarms
+	ddl unreadDDL
 	// busyUntil is when the recent reads will have taken no more than one part in checkRest of the time.
 	busyUntil time.Time
 	// requested is when a session last asked for a read, and refused is when the budget last prevented that.
@@ -152,7 +151,7 @@ func (k *knowledge) addCheck(c Check) (isNew bool) {
 	}
 	if c.Primary && c.Fingerprint == k.read.Check.Fingerprint && k.read.Catalog != nil {
 		// The DDL was rolled back, or concerned only temporary objects.
-		k.falseAlarms.judge(k.ddl.clearBefore(c.Sent), false, c.Sent)
+		k.ddl.clearBefore(c.Sent)
 	}
 	return isNew
 }
@@ -175,7 +174,7 @@ func (k *knowledge) addRead(r Reading, err error, began, ended time.Time) {
 	if r.Check.Fingerprint == k.read.Check.Fingerprint && r.Position.Epoch == k.read.Position.Epoch {
 		r.Position = k.read.Position
 	}
-	k.falseAlarms.judge(k.ddl.clearBefore(r.Check.Sent), r.Check.Fingerprint != k.read.Check.Fingerprint, began)
+	k.ddl.clearBefore(r.Check.Sent)
 	k.read, k.retry, k.checkTook, k.expired = r, 0, took, false
 	k.addCheck(r.Check)
 }

@@ -49,18 +49,12 @@ func (u *unreadDDL) add(now time.Time, ddl sqlparse.Redefinition) (grew bool) {
 	return grew
 }
 
-// clearBefore forgets the transactions that ended before a time, and returns the suspects among their statements.
-func (u *unreadDDL) clearBefore(t time.Time) (suspects []string) {
-	for _, e := range u.list {
-		if id := e.ddl.Suspect; id != "" && e.at.Before(t) && !slices.Contains(suspects, id) {
-			suspects = append(suspects, id)
-		}
-	}
+// clearBefore forgets the transactions that ended before a time.
+func (u *unreadDDL) clearBefore(t time.Time) {
 	*u = unreadDDL{list: slices.DeleteFunc(u.list, func(e endedDDL) bool { return e.at.Before(t) })}
 	for _, e := range u.list {
 		u.all.Merge(e.ddl)
 	}
-	return suspects
 }
 
 // appliedTo returns what remains known of a snapshot.

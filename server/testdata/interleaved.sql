@@ -23,3 +23,7 @@ create procedure in_steps(statement text) language plpgsql
 create table orders (customer int);
 insert into orders select id % 20 from generate_series(1, 200) id;
 create function folded(t text) returns text language sql immutable as 'select lower(t)';
+
+-- PL/pgSQL keeps the result of tenant in its plan.
+create function tenant() returns text language sql immutable as $$ select setting('tenant') $$;
+create function planned_tenant() returns text language plpgsql as 'begin return tenant(); end';

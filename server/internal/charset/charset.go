@@ -171,13 +171,22 @@ func (e *Encoding) SplitAfterTransactionEnd(sql []byte) (n int, first bool) {
 	return len(e.Encode(string(decoded[:n]))), first
 }
 
-// SplitBeforeSnapshot is sqlparse.SplitBeforeSnapshot for SQL in this encoding.
-func (e *Encoding) SplitBeforeSnapshot(sql []byte) int {
-	decoded, readable := e.Decode(e.WithoutEscapes(sql))
-	if !readable {
-		return 0
+// FindFirstSnapshot is sqlparse.FindFirstSnapshot for SQL in this encoding. If whole is false, sql may end anywhere.
+func (e *Encoding) FindFirstSnapshot(sql []byte, whole bool) (n int, found bool) {
+	for !whole && len(sql) > 0 && sql[len(sql)-1] > ')' { // No encoding uses the lower bytes within a character.
+		sql = sql[:len(sql)-1]
 	}
-	return len(e.Encode(string(decoded[:sqlparse.SplitBeforeSnapshot(string(decoded))])))
+	sql = e.WithoutEscapes(sql)
+	decoded, readable := e.Decode(sql)
+	if !readable { // The leading statements are almost always in ASCII.
+		return sqlparse.FindFirstSnapshot(sql)
+	}
+	if whole {
+		n = sqlparse.SplitBeforeSnapshot(string(decoded))
+	} else {
+		n, found = sqlparse.FindFirstSnapshot(decoded)
+	}
+	return len(e.Encode(string(decoded[:n]))), found || n > 0
 }
 
 var escapedQuotes = strings.NewReplacer(`\\`, "__", `\'`, "''")

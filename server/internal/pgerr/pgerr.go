@@ -253,20 +253,18 @@ func StandbyBehind(node cluster.NodeID, why string) *wire.Error {
 		WithHint("Retry the transaction. " + UsePrimaryHint)
 }
 
-// StatementTimeout and LockTimeout are PostgreSQL's errors, for a wait that takes place in pgherd.
-func StatementTimeout() *wire.Error {
-	return wire.Errorf(sqlstate.QueryCanceled, "canceling statement due to statement timeout")
+// DescribeBeforeSnapshot is for a Describe that would make its transaction take the snapshot too early.
+func DescribeBeforeSnapshot() *wire.Error {
+	return wire.Errorf(sqlstate.SerializationFailure,
+		"could not describe the prepared statement without taking the transaction's snapshot").
+		WithHint("Retry the transaction, or describe the statement before BEGIN.")
 }
 
-func LockTimeout() *wire.Error {
-	return wire.Errorf(sqlstate.LockNotAvailable, "canceling statement due to lock timeout")
-}
-
-// WaitingForStandbys adds to the error of a timeout for which backends of the standbys the statement has waited.
-func WaitingForStandbys(timeout *wire.Error, pids []uint32) *wire.Error {
-	e := timeout.WithHint("The statement has not started. SHOW POOL_SESSIONS lists these processes under backend_pid.")
-	e.Detail = fmt.Sprintf("It waited for the reads of the processes %v on the standbys.", pids)
-	return e
+// LeadingPartTooLong is for a query in which the first statement that takes a snapshot comes too late.
+func LeadingPartTooLong(limit int) *wire.Error {
+	return wire.Errorf(sqlstate.ProgramLimitExceeded,
+		"the query begins with more than %d MB of comments and commands such as SET and LOCK", limit>>20).
+		WithHint("Send its statements separately.")
 }
 
 // StandbyExposed is for a session that cannot leave a standby during concurrent DDL.

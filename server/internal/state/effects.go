@@ -70,6 +70,7 @@ type blockEffects struct {
 	ends   bool           // ends is set if the batch has COMMIT or ROLLBACK.
 	// isolation is the level that the batch gives its last transaction, if any. In doubt it is READ COMMITTED.
 	isolation     sqlparse.Isolation
+	maySerialize  bool // maySerialize is set if the batch may choose SERIALIZABLE.
 	takesSnapshot bool // takesSnapshot is set if the batch is certain to read in that transaction.
 }
 
@@ -82,13 +83,26 @@ func (b *blockEffects) noteSnapshot(f *sqlparse.Facts) {
 	case begins, f.Isolation != sqlparse.RepeatableRead, f.Traits&(sqlparse.SessionState|sqlparse.MultiStatement) == 0: // SET SESSION CHARACTERISTICS has modes too.
 		b.isolation = cmp.Or(f.Isolation, b.isolation)
 	}
-	b.takesSnapshot = !ends && (b.takesSnapshot || f.Kind == sqlparse.Select || f.Kind == sqlparse.Declare || f.Kind == sqlparse.CopyTo)
+	b.maySerialize = b.maySerialize || f.Traits.Has(sqlparse.Serializable)
+	b.takesSnapshot = !ends && (b.takesSnapshot || isPlannable(f) || f.Kind == sqlparse.Declare || f.Kind == sqlparse.CopyTo)
 }
 
-// NoteParse records a Parse that reaches the server. That of a SELECT takes the snapshot.
+// NoteParse records a Parse that reaches the server.
 func (b *blockEffects) NoteParse(f *sqlparse.Facts) {
-	b.takesSnapshot = b.takesSnapshot || f.Kind == sqlparse.Select
+	b.takesSnapshot = b.takesSnapshot || isPlannable(f)
 }
+
+// isPlannable reports whether even the Parse of a statement takes a snapshot.
+func isPlannable(f *sqlparse.Facts) bool {
+	switch f.Kind {
+	case sqlparse.Select, sqlparse.Insert, sqlparse.Update, sqlparse.Delete, sqlparse.Merge:
+		return true
+	}
+	return false
+}
+
+// RaisesIsolation reports whether the batch chooses REPEATABLE READ.
+func (b *blockEffects) RaisesIsolation() bool { return b.isolation == sqlparse.RepeatableRead }
 
 func (b *blockEffects) Begins() bool { return b.begins }
 func (b *blockEffects) Ends() bool   { return b.ends }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"iter"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -57,7 +58,9 @@ type block struct {
 	hasSnapshot bool
 	hasLocals   bool // hasLocals is set if the block has LocalSettings.
 	hasRead     bool // hasRead is set if a server has run other statements of the movable block.
-	modes       sqlparse.Modes
+	// maySerialize is set if the block may be SERIALIZABLE, although modes has READ COMMITTED; see blockEffects.isolation.
+	maySerialize bool
+	modes        sqlparse.Modes
 }
 
 // lossState says whether the transaction was lost, and whether the client has been told.
@@ -154,7 +157,7 @@ func (t *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 
 // tie updates the block after a batch that leaves it tied to its server connection.
 func (b *block) tie(e *Effects, status wire.TxStatus) {
-	b.movable = false
+	b.movable, b.maySerialize = false, b.maySerialize || e.maySerialize
 	if e.ends || !b.hasSnapshot {
 		if refused := status == wire.TxFailed && !e.begins && e.isolation == sqlparse.RepeatableRead; !refused {
 			b.modes.Isolation = cmp.Or(e.isolation, b.modes.Isolation)
@@ -174,6 +177,24 @@ func (s *Session) KeepsSnapshotAfter(e *Effects) bool {
 	next := Session{Settings: s.Settings, Tx: s.Tx}
 	next.Tx.block.tie(e, s.Tx.status)
 	return next.KeepsSnapshot()
+}
+
+// AwaitsSnapshot reports whether the session, after batches that have not been answered, is in a transaction block
+// that may have yet to take the snapshot for all its statements.
+func (s *Session) AwaitsSnapshot(batches iter.Seq[*Effects]) bool {
+	b, open := s.Tx.block, s.Tx.status == wire.TxActive
+	for e := range batches {
+		b.tie(e, wire.TxActive)
+		open = e.begins || (open && !e.ends)
+	}
+	return open && !b.hasSnapshot && b.mayKeepSnapshot(s.Settings.isolation)
+}
+
+// MayKeepSnapshot reports whether the session's transaction may be at a level above READ COMMITTED.
+func (s *Session) MayKeepSnapshot() bool { return s.Tx.block.mayKeepSnapshot(s.Settings.isolation) }
+
+func (b *block) mayKeepSnapshot(byDefault sqlparse.Isolation) bool {
+	return b.maySerialize || cmp.Or(b.modes.Isolation, byDefault) > sqlparse.ReadCommitted
 }
 
 // BlockChange is what the current batch does to its transaction block.

@@ -1,0 +1,146 @@
+package server
+
+import (
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/server/internal/stream"
+)
+
+// encodeLarge streams a frame that is too large to buffer. Its contents are not analyzed, so its
+// effects are unknown.
+func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
+	if ex.refuseUnanalyzed(typ == wire.Query || typ == wire.FunctionCall, size) {
+		return true, nil
+	}
+	b := ex.input.Pending()
+	switch typ {
+	case wire.CopyData:
+	case wire.Query:
+		return ex.encodeLargeQuery(size), nil
+	case wire.FunctionCall:
+		ex.encodeFunctionCall(nil)
+	default:
+		if len(b) < stream.BufferSize/2 { // Wait for the beginning of the frame, which has the names.
+			ex.input.Reserve(stream.BufferSize)
+			return false, nil
+		}
+		if ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, b); ex.progress.awaitingReplies {
+			return false, nil
+		}
+		if typ == wire.Bind && ex.guards.rules != nil && ex.refuseByRule(typ, b, size) {
+			return true, nil
+		}
+		if typ == wire.Bind {
+			return true, ex.encodeBind(b, size)
+		}
+		if err := ex.prepared.encodeLargeParse(b); err != nil {
+			return false, err
+		}
+	}
+	return ex.streamFrame(size), nil
+}
+
+// maxLeadingSize is how much of a streamed Query is buffered to find its first statement that takes a snapshot.
+const maxLeadingSize = 16 << 20
+
+// encodeLargeQuery is encodeLarge for a Query. Its beginning shows where a hidden statement can go; see hidden.go.
+func (ex *exchange) encodeLargeQuery(size int) bool {
+	f := ex.session.worker.parser.OversizedFacts()
+	f.StartsWithoutSnapshot = true // It may.
+	if b := ex.input.Pending(); ex.mayHaveToSplit(f) {
+		if len(b) < ex.progress.leadingSize {
+			ex.input.Reserve(ex.progress.leadingSize)
+			return false
+		}
+		ex.progress.leadingSize = 0
+		switch done := ex.splitForHidden(b[wire.HeaderLen:], false); {
+		case done == leftWhole:
+			f.StartsWithoutSnapshot = false
+		case done != noSnapshotSeen:
+			return done == sentFirstPart
+		case len(b) < maxLeadingSize: // Doubling the size keeps the time for all attempts linear.
+			ex.progress.leadingSize = min(2*len(b), size)
+			ex.input.Reserve(ex.progress.leadingSize)
+			return false
+		default:
+			ex.dropRefused(pgerr.LeadingPartTooLong(maxLeadingSize), size)
+			return true
+		}
+	}
+	ex.isolation.isolate(f, true)
+	ex.noteIndirectDDL(f, func() []byte { return nil })
+	outstanding := len(ex.pipeline.Outstanding())
+	ex.prepared.freeForeignNames()
+	ex.request.syncSilently(outstanding)
+	before := ex.request.saveUnnamed()
+	ex.session.Statements.DropUnnamed()
+	ex.pipeline.Open().AddStreamedQuery()
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Query, UnnamedEffect: pipeline.ReplacesUnnamed,
+		PreviousUnnamed: before})
+	ex.pipeline.FinishBatch()
+	return ex.streamFrame(size)
+}
+
+func (ex *exchange) streamFrame(size int) bool {
+	ex.retry.disable()
+	ex.input.StreamFrame(size)
+	return ex.passFrameBytes()
+}
+
+// dropRefused fails a Query or a FunctionCall that need not have arrived completely.
+func (ex *exchange) dropRefused(e *wire.Error, size int) {
+	ex.refuseQuery(fastPathCall, e)
+	ex.retry.disable()
+	ex.input.DropFrame(size)
+}
+
+// freeForeignNames closes the statements that other sessions have left under names of their own, because streamed SQL
+// may execute any name.
+func (pr *preparer) freeForeignNames() {
+	s := pr.session
+	for _, name := range s.server.Statements.ClientNames() {
+		if id, _ := s.server.Statements.Lookup(name); id != s.Statements.Get(name).Statement().Name {
+			pr.freeName(name)
+		}
+	}
+}
+
+// A Parse larger than stream.MaxBufferedFrame is streamed to the server, and pgherd keeps no copy. The
+// statement cannot be prepared on another connection, so the session keeps this one until the statement
+// is closed or replaced. The statement's effects are unknown: it runs on the primary, and the session's
+// state is queried once the statement is gone.
+
+// encodeLargeParse records the statement that a streamed Parse prepares. b is the beginning of the
+// frame. A named statement has the same name on the server as in the client.
+func (pr *preparer) encodeLargeParse(b []byte) error {
+	s := pr.session
+	text, sql, ok := wire.CString(b[wire.HeaderLen:])
+	if !ok {
+		return wire.Violation("malformed Parse message")
+	}
+	name, f := string(text), s.worker.parser.OversizedFacts()
+	f.StartsWithoutSnapshot = s.worker.parser.UnparsedFacts(sql).StartsWithoutSnapshot
+	pr.freeForeignNames()
+	s.group.Counts().ClientParses++
+	e := pipeline.Reply{Request: pipeline.Parse, Facts: f}
+	switch {
+	case name == "":
+		e.UnnamedEffect, e.PreviousUnnamed = pipeline.ReplacesUnnamed, pr.request.saveUnnamed()
+		s.SetStreamedUnnamed(f, s.server)
+	case s.usesClientNames():
+		e.ClientName, e.Previous = name, s.Statements.Lookup(name)
+		s.PutStatement(name, state.NewPrepared(pool.NewStreamedStatement(), f, 0))
+	case pr.request.serverWillReject(f): // The server reports the error.
+	case s.Statements.Has(name):
+		pr.preparePlaceholder(name)
+	default:
+		e.ClientName, e.ServerName = name, name
+		pr.freeName(name)
+		s.PutStreamed(name, f, s.server)
+	}
+	pr.pipeline.Expect(e)
+	return nil
+}
