@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 )
 
@@ -97,7 +98,7 @@ func servers(d Deps) view {
 }
 
 func serverRow(d Deps, s report.Server) socketRow {
-	node := d.Topology.Current().Nodes[s.Node]
+	node := d.Topology.Current().At(cluster.NodeID(s.Node))
 	return socketRow{kind: "S", state: s.State.String(), ptr: pointer("s", s.ID), link: pointer("c", s.Client),
 		remotePID: s.PID, closeNeeded: s.CloseNeeded,
 		Client: report.Client{ID: s.ID, User: s.User, Database: s.Database, Host: node.Host, Port: node.Port,

@@ -41,7 +41,7 @@ func memberRows(d Deps, local view) source[memberRow] {
 				all = append(all, memberRow{member: member, values: row})
 			}
 		}
-		_, own, err := read(ctx, d.clusters.find(d.Name).shownViews, local.name)
+		_, own, err := read(ctx, d.Log, d.clusters.find(d.Name).shownViews, local.name)
 		if err != nil || d.fleet() == nil {
 			add("", own)
 			return all, err

@@ -63,7 +63,7 @@ func (c *Console) AnswerMember(ctx context.Context, q MemberQuestion) (a MemberA
 	case c == nil: // This member has no clients of that cluster.
 	case q.View != "":
 		var rows [][]any
-		if a.Columns, rows, err = read(ctx, c.shownViews, q.View); err == nil {
+		if a.Columns, rows, err = read(ctx, c.log, c.shownViews, q.View); err == nil {
 			a.Rows, err = json.Marshal(rows)
 		}
 	case q.Findings:

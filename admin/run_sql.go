@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/jackc/pgproto3/v2"
 
 	"github.com/pgherd/pgherd/internal/wire"
@@ -50,10 +51,10 @@ func (c *Console) RunSQL(ctx context.Context, by Caller, forceAdmin bool, sql st
 
 // Read returns the rows that a view has in the console's own cluster to other parts of pgherd, without a privilege check.
 func (c *Console) Read(ctx context.Context, name string) (columns []string, rows [][]any, err error) {
-	return read(ctx, c.views, name)
+	return read(ctx, c.log, c.views, name)
 }
 
-func read(ctx context.Context, views []view, name string) (columns []string, rows [][]any, err error) {
+func read(ctx context.Context, log hclog.Logger, views []view, name string) (columns []string, rows [][]any, err error) {
 	i := slices.IndexFunc(views, func(v view) bool { return v.name == name })
 	if i < 0 {
 		return nil, nil, fmt.Errorf("view %q does not exist", name)
@@ -61,7 +62,10 @@ func read(ctx context.Context, views []view, name string) (columns []string, row
 	for _, column := range views[i].columns {
 		columns = append(columns, column.Name)
 	}
-	rows, err = views[i].rows(ctx)
+	err = catchPanic(log, func() (err error) {
+		rows, err = views[i].rows(ctx)
+		return err
+	})
 	return columns, rows, err
 }
 
@@ -70,5 +74,5 @@ type AllClusters struct{ *Console }
 
 // Read is like Console.Read.
 func (c AllClusters) Read(ctx context.Context, name string) (columns []string, rows [][]any, err error) {
-	return read(ctx, c.shownViews, name)
+	return read(ctx, c.log, c.shownViews, name)
 }

@@ -15,10 +15,15 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
+// readSessions is eachSession for a function that changes nothing; see loops.Read.
+func (s *Server) readSessions(ctx context.Context, f func(*session)) error {
+	return loops.Read(ctx, s.log, s.eachSession, f)
+}
+
 // Clients returns all clients except those of the console.
 func (s *Server) Clients(ctx context.Context) ([]report.Client, error) {
 	all, round := make([]report.Client, 0, s.ClientCount()), s.outcomes.latest.Load()
-	err := s.eachSession(ctx, func(c *session) {
+	err := s.readSessions(ctx, func(c *session) {
 		if !c.inConsole {
 			all = append(all, c.report())
 			round.addWait(&all[len(all)-1])
@@ -34,7 +39,7 @@ func (s *Server) Clients(ctx context.Context) ([]report.Client, error) {
 // Servers returns all server connections.
 func (s *Server) Servers(ctx context.Context) ([]report.Server, error) {
 	all := s.cluster.pools.ReportIdle()
-	err := s.eachSession(ctx, func(c *session) {
+	err := s.readSessions(ctx, func(c *session) {
 		if c.server != nil {
 			r := c.server.Report()
 			r.Client, r.Request = c.id, s.wallTime(c.clock.leased)
@@ -44,7 +49,7 @@ func (s *Server) Servers(ctx context.Context) ([]report.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.eachWorker(ctx, func(w *worker) { all = append(all, s.cluster.listeners.Report(w.loop)...) }); err != nil {
+	if err := loops.Read(ctx, s.log, s.eachWorker, func(w *worker) { all = append(all, s.cluster.listeners.Report(w.loop)...) }); err != nil {
 		return nil, err
 	}
 	all = append(all, s.cluster.pools.ReportIdle()...) // Include the connections that were released in the meantime.

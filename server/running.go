@@ -16,7 +16,7 @@ import (
 // time.
 func (s *Server) Statements(ctx context.Context) ([]report.Statement, error) {
 	var running []stats.Execution
-	err := s.eachSession(ctx, func(c *session) {
+	err := s.readSessions(ctx, func(c *session) {
 		for _, f := range c.runningStatements() {
 			running = append(running, stats.Execution{Account: *c.Account, Text: f.Normalized(), ID: f.ID(),
 				Reason: c.exchange.routeReason(), Age: c.now() - c.clock.requested})

@@ -1,10 +1,13 @@
 package server
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/server/internal/loops"
 )
 
@@ -34,4 +37,26 @@ func TestClientsAreVisitedInChunks(t *testing.T) {
 		t.Errorf("%d of %d clients were killed: %v", n, clients, err)
 	}
 	await(t, func() bool { return r.server.clients.Load() == 0 })
+}
+
+// TestPanicWhileListingClients checks that a session that cannot be described fails only the listing.
+func TestPanicWhileListingClients(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r.raw()
+	var conn *reactor.Conn
+	swapConn := func() {
+		if err := r.server.eachSession(t.Context(), func(c *session) { c.conn, conn = conn, c.conn }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	swapConn()
+	_, err := r.server.Clients(t.Context())
+	swapConn()
+	if !errors.Is(err, crash.ErrPanic) {
+		t.Errorf("with a damaged session: %v", err)
+	}
+	if all, err := r.server.Clients(t.Context()); err != nil || len(all) != 1 {
+		t.Errorf("afterward, %d clients are reported: %v", len(all), err)
+	}
 }

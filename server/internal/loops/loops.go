@@ -8,6 +8,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/reactor"
 )
 
@@ -47,6 +50,21 @@ func Visit[T any](ctx context.Context, l *reactor.Loop, list func() []T, f func(
 		}
 	}
 	return nil
+}
+
+// Read calls each, which runs f on event loops, for an f that changes nothing there. A panic in such a function leaves
+// the loop intact, so it becomes the error instead of ending the process.
+func Read[T any](ctx context.Context, log hclog.Logger, each func(context.Context, func(T)) error, f func(T)) error {
+	var failure error
+	err := each(ctx, func(x T) {
+		if failure == nil {
+			failure = crash.Catch(log, func() { f(x) })
+		}
+	})
+	if err != nil {
+		return err // An event loop may still be setting failure.
+	}
+	return failure
 }
 
 // Signal wakes the tasks, on any event loop, that wait for an event.

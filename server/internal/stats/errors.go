@@ -26,7 +26,7 @@ func (c errorCounts) add(code string) {
 // ErrorCounts returns the number of errors sent to clients since startup, by SQLSTATE.
 func (coll *Collector) ErrorCounts(ctx context.Context) ([]report.ErrorCount, error) {
 	total := map[string]uint64{}
-	err := coll.eachLoop(ctx, func(w *Loop) {
+	err := coll.readLoops(ctx, func(w *Loop) {
 		for code, n := range w.errorCounts {
 			total[code] += n
 		}

@@ -9,7 +9,7 @@ import (
 // AccountsInUse returns the accounts that have sessions.
 func (coll *Collector) AccountsInUse(ctx context.Context) (map[Account]bool, error) {
 	all := map[Account]bool{}
-	err := coll.eachLoop(ctx, func(w *Loop) {
+	err := coll.readLoops(ctx, func(w *Loop) {
 		for a := range w.groups {
 			all[a] = true
 		}

@@ -96,7 +96,7 @@ func (coll *Collector) ClientGroups(ctx context.Context) ([]report.ClientGroup, 
 		state report.ClientState
 	}
 	groups := map[key]report.ClientGroup{}
-	err := coll.eachLoop(ctx, func(w *Loop) {
+	err := coll.readLoops(ctx, func(w *Loop) {
 		for _, c := range w.groups {
 			for _, r := range c.report(time.Since(coll.started)) {
 				sum := groups[key{c.Account, r.State}]

@@ -78,7 +78,7 @@ func (coll *Collector) collectTotals(ctx context.Context) (*totals, error) {
 	for node := range x.reads {
 		x.reads[node] = coll.selects[node].Load()
 	}
-	err := coll.eachLoop(ctx, func(w *Loop) {
+	err := coll.readLoops(ctx, func(w *Loop) {
 		for _, c := range w.groups {
 			x.clients += c.clients
 			x.active += c.active

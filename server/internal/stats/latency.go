@@ -155,7 +155,7 @@ func (coll *Collector) Latencies(ctx context.Context) ([]*report.Latency, error)
 		sum[k].Server.Add(&l.server)
 		sum[k].Total.Add(&l.total)
 	}
-	err := coll.eachLoop(ctx, func(w *Loop) {
+	err := coll.readLoops(ctx, func(w *Loop) {
 		for a, u := range w.latencies {
 			for node, l := range u {
 				if l != nil {

@@ -57,7 +57,7 @@ func (coll *Collector) Selects(node cluster.NodeID) uint64 { return coll.selects
 // NodeStats returns the statement and error counts since startup, indexed by node ID.
 func (coll *Collector) NodeStats(ctx context.Context) ([]report.NodeStats, error) {
 	sum := make([]report.NodeStats, cluster.MaxNodes)
-	err := coll.eachLoop(ctx, func(w *Loop) {
+	err := coll.readLoops(ctx, func(w *Loop) {
 		for i, done := range w.nodeStats {
 			sum[i].Add(done)
 		}

@@ -108,7 +108,7 @@ func (m statementStatsMap) evict(n int) {
 // time. They are ordered by descending total time, to which the running executions count.
 func (coll *Collector) StatementsWith(ctx context.Context, running []Execution) ([]report.Statement, error) {
 	totals := statementTotals{}
-	if err := coll.eachLoop(ctx, totals.addLoop); err != nil {
+	if err := coll.readLoops(ctx, totals.addLoop); err != nil {
 		return nil, err // An event loop may still be writing to totals.
 	}
 	for _, e := range running {

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/report"
@@ -18,6 +20,7 @@ import (
 
 // Collector adds up the statistics of all event loops. Its methods may be called from any goroutine.
 type Collector struct {
+	log     hclog.Logger
 	loops   []*Loop
 	started time.Time                       // started is the origin of the times that the loops record.
 	selects [cluster.MaxNodes]atomic.Uint64 // selects counts the reads sent to each node.
@@ -50,8 +53,8 @@ type Loop struct {
 
 // New returns a Collector, and the statistics of each event loop. All times that are passed to them are
 // durations since started.
-func New(all []*reactor.Loop, started time.Time) (*Collector, []*Loop) {
-	s := &Collector{started: started}
+func New(all []*reactor.Loop, started time.Time, log hclog.Logger) (*Collector, []*Loop) {
+	s := &Collector{log: log, started: started}
 	s.slots.held, s.slots.wanted = map[Account]time.Time{}, map[Account]bool{}
 	for _, l := range all {
 		w := &Loop{collector: s, loop: l, counters: map[string]*report.Counts{}, accounts: map[Account]*Account{},
@@ -71,4 +74,9 @@ func (coll *Collector) eachLoop(ctx context.Context, f func(*Loop)) error {
 		}
 	}
 	return nil
+}
+
+// readLoops is eachLoop for a function that changes nothing; see loops.Read.
+func (coll *Collector) readLoops(ctx context.Context, f func(*Loop)) error {
+	return loops.Read(ctx, coll.log, coll.eachLoop, f)
 }

@@ -26,7 +26,7 @@ func (l *Loop) countersOf(database string) *report.Counts {
 func (coll *Collector) sumCounts(ctx context.Context) (map[string]report.Counts, error) {
 	sum := map[string]report.Counts{}
 	var forgotten report.Counts
-	err := coll.eachLoop(ctx, func(w *Loop) {
+	err := coll.readLoops(ctx, func(w *Loop) {
 		forgotten.Add(w.forgotten)
 		for database, t := range w.counters {
 			c := sum[database]
