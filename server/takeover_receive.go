@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/server/handover"
@@ -19,7 +19,8 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// Adopt takes over a client, and its socket, that the old process has transferred.
+// Adopt takes over a client, and its socket, that the old process has transferred. c must have this process's node
+// numbers and epochs.
 func (s *Server) Adopt(c handover.Client, fd int) {
 	to, _ := s.serverFor(s.config(), c.Database)
 	if to == nil || to.name != cmp.Or(c.Cluster, config.DefaultCluster) {
@@ -51,7 +52,10 @@ func (w *worker) adoptTransferred(on *pgCluster, c handover.Client, fd int) {
 		return
 	}
 	s := newSession(w, on, conn)
-	s.restoreSession(c)
+	if crash.Catch(w.log, func() { s.restoreSession(c) }) != nil { // A bad record costs only its own client.
+		s.close()
+		return
+	}
 	s.pauseIfSuspended()
 	if len(c.Channels.Names) > 0 {
 		l, login := s.listener(c.Channels.Encoding)
@@ -78,9 +82,6 @@ func (s *session) restoreSession(c handover.Client) {
 	defer s.holdAccount()()
 	s.joinGroup(s.worker.stats.GroupOf(*s.Account))
 	s.clock.connected = c.Connected.Sub(w.started)
-	if w.config().Failover.ByOthers() { // The old process's epochs and node numbers mean nothing here, so get a new token.
-		c.Past.Token, c.Past.Epoch, c.Past.Seen, c.Past.Standby, c.Past.Shown = cluster.Token{}, 0, true, cluster.NoNode, false
-	}
 	s.routing.Restore(c.Past, time.Now())
 	s.unobserved = c.Unobserved
 	s.Settings.Restore(c.Settings)

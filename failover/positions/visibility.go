@@ -3,6 +3,7 @@ package positions
 import (
 	"context"
 	"errors"
+	"iter"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,10 +33,26 @@ type visibilityTracker struct {
 	lastPoll time.Time
 	interval time.Duration // interval is the time between two polls. It is 0 unless they make no progress.
 
-	asking    [cluster.MaxNodes]bool // asking is set while a question to the node is under way, which owns its connection.
+	asking    [trackedNodes]bool // asking is set while a question to the node is under way, which owns its connection.
 	questions sync.WaitGroup
 	answers   chan standbyAnswer // answers has room for one of each node.
 	primary   node.KeptConn
+}
+
+const trackedNodes = cluster.FormerNode + 1
+
+// nodesOf yields the nodes of a snapshot, and cluster.FormerNode if a session waits for it.
+func (t *visibilityTracker) nodesOf(snap *cluster.Snapshot) iter.Seq[cluster.NodeID] {
+	return func(yield func(cluster.NodeID) bool) {
+		for id := range cluster.NodeID(len(snap.Nodes)) {
+			if !yield(id) {
+				return
+			}
+		}
+		if t.topology.VisibilityPending(cluster.FormerNode, t.epoch) {
+			yield(cluster.FormerNode)
+		}
+	}
 }
 
 // standbyAnswer says which of the transactions that were pending at a poll a standby shows as finished.
@@ -48,8 +65,8 @@ type standbyAnswer struct {
 
 // TrackVisibility answers the requests for a cluster.Visibility until ctx ends.
 func TrackVisibility(ctx context.Context, config *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) {
-	t := visibilityTracker{config: config, topology: topology, log: log, pending: make([]pendingXIDs, cluster.MaxNodes),
-		answers: make(chan standbyAnswer, cluster.MaxNodes)}
+	t := visibilityTracker{config: config, topology: topology, log: log, pending: make([]pendingXIDs, trackedNodes),
+		answers: make(chan standbyAnswer, trackedNodes)}
 	t.run(ctx)
 }
 
@@ -75,8 +92,8 @@ func (t *visibilityTracker) run(ctx context.Context) {
 }
 
 func (t *visibilityTracker) needed() bool {
-	for id := range t.topology.Current().Nodes {
-		if t.topology.VisibilityPending(cluster.NodeID(id), t.epoch) {
+	for id := range t.nodesOf(t.topology.Current()) {
+		if t.topology.VisibilityPending(id, t.epoch) {
 			return true
 		}
 	}
@@ -89,8 +106,8 @@ func (t *visibilityTracker) hasNewDemand() bool {
 	if t.interval == pollRetryDelay { // The last query has failed.
 		return false
 	}
-	for i := range t.topology.Current().Nodes {
-		if id := cluster.NodeID(i); t.pollHelps(id) && t.topology.VisibilityPending(id, t.epoch) {
+	for id := range t.nodesOf(t.topology.Current()) {
+		if t.pollHelps(id) && t.topology.VisibilityPending(id, t.epoch) {
 			return true
 		}
 	}
@@ -127,8 +144,8 @@ func (t *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
 		return
 	}
 	t.interval = min(max(2*t.interval, minPollInterval), slowPollInterval)
-	for i := range now.Nodes {
-		if id := cluster.NodeID(i); id != now.Primary && t.topology.Current().Epoch == t.epoch {
+	for id := range t.nodesOf(now) {
+		if id != now.Primary && t.topology.Current().Epoch == t.epoch {
 			t.updateStandby(ctx, id, began, running)
 		}
 	}
@@ -216,7 +233,7 @@ const maxListedXIDs = 100
 // finishedXIDs asks a standby in service which of the given transactions it shows as finished. The
 // primary can stand in, so the timeout is short, but it leaves a distant standby the time for a login.
 func (t *visibilityTracker) finishedXIDs(ctx context.Context, id cluster.NodeID, of []int64) (xids []int64, err error) {
-	if !t.topology.Current().Nodes[id].Status.InService() {
+	if id == cluster.FormerNode || !t.topology.Current().Nodes[id].Status.InService() {
 		return nil, errors.New("the node is out of service")
 	}
 	const loginRoundTrips = 10

@@ -219,7 +219,7 @@ func (s *Snapshot) TranslateToken(t Token, syncCommitsOnly bool) (Token, bool) {
 // must return quickly.
 type Topology struct {
 	current      atomic.Pointer[Snapshot]
-	positions    [MaxNodes]Position
+	positions    [FormerNode + 1]Position
 	lastPrimary  atomic.Pointer[Sample] // lastPrimary is the newest sample of a primary.
 	endedPrimary atomic.Pointer[Sample] // endedPrimary is the last sample of the primary before that of lastPrimary.
 	receivers    atomic.Pointer[Receivers]

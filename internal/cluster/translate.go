@@ -25,6 +25,7 @@ func (s *Snapshot) RenumberByAddress(nodes []Node, reason string) *Snapshot {
 	for i := range next.Nodes {
 		next.Nodes[i].Upstream = idMap.mapID(next.Nodes[i].Upstream)
 	}
+	next.Switches = idMap.mapSwitches(next.Switches)
 	return next
 }
 

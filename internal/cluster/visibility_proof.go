@@ -13,6 +13,10 @@ type Visibility struct {
 	Until time.Time // Until is an exclusive bound.
 }
 
+// FormerNode stands for a standby that a session has read from in another process, and that this process does not
+// have. It is in no snapshot. It has only a Visibility, which is found as for a standby that is down.
+const FormerNode NodeID = MaxNodes
+
 // Visibility returns the standby's latest proof, or the zero value if there is none.
 func (p *Position) Visibility() Visibility {
 	if c := p.proof.Load(); c != nil {

@@ -134,7 +134,9 @@ func (s Sessions) executeCall(ctx context.Context, c takeoverCall) (takeoverRepl
 		return takeoverReply{}, fmt.Errorf("pgherd %s does not support the takeover call %q", s.self.Version, c.Do)
 	}
 	c.node = s.self.Topology.Current().NodeAt(c.Node)
-	return s.everywhere(ctx, c)
+	r, err := s.everywhere(ctx, c)
+	r.Nodes = addressesOf(s.self.Topology.Current())
+	return r, err
 }
 
 // everywhere runs a command in this process and in the old one, and adds up the results.
@@ -171,7 +173,11 @@ func (s Sessions) forward(ctx context.Context, c takeoverCall) (takeoverReply, e
 	if !p.state.Retires && (c.Do == callSuspend || c.Do == callUnsuspend) {
 		return takeoverReply{}, p.checkSuspend(ctx, c)
 	}
-	return p.call(ctx, c)
+	r, err := p.call(ctx, c)
+	if len(r.Clients)+len(r.Servers) > 0 {
+		p.translation(s.self, r.Nodes).reply(&r)
+	}
+	return r, err
 }
 
 // serves reports whether the old process has the cluster. A version with only one cluster would apply the
@@ -211,6 +217,7 @@ type takeoverReply struct {
 	Count   int
 	Clients []report.Client
 	Servers []report.Server
+	Nodes   nodeAddresses // Nodes gives meaning to the node numbers in Clients and Servers.
 
 	Statements []report.Statement
 	Sibling    server.SiblingReply

@@ -5,7 +5,7 @@
 //
 //	new process (predecessor.go)         old process (successor.go)
 //	checks its files
-//	Greeting ──────────────────────────▶ its engines stop making decisions
+//	Greeting ──────────────────────────▶ holds back console commands; its engines stop making decisions
 //	         ◀────────────────────────── Estate, with the state_dir lock and the listening sockets
 //	reads its files, builds its components
 //	Reigns ────────────────────────────▶ stops accepting; releases the lock, sockets and WAL store
@@ -16,6 +16,9 @@
 //	Call ──────────────────────────────▶ for the same clients (calls.go)
 //
 // If the new process exits before it sends Reigns, the old process continues as before.
+//
+// With Yours, the old process ends its console sessions (admin/takeover.go). It still answers the HTTP and PCP requests
+// that it has accepted. node_numbers.go translates what either process says about a node.
 //
 // A fleet member takes part in its fleet until Reigns, and shares the new process's lease from then on.
 //

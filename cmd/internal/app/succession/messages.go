@@ -15,7 +15,7 @@ const takeoverProtocol = 1
 
 var errUnexpectedMessage = errors.New("received an unexpected message")
 
-// message is a message between the old and the new process. Each message has one field set. gob
+// message is a message between the old and the new process. Most messages have one field set. gob
 // matches fields by name, so the fields of this type and of the types in it must not be renamed.
 type message struct {
 	// Greeting requests a takeover.
@@ -29,6 +29,7 @@ type message struct {
 
 	// Client is a client that is handed over. Its socket comes with the message.
 	Client *handover.Client
+	Nodes  nodeAddresses // Nodes comes with Client, and gives meaning to its node numbers.
 	// Audience asks the new process to LISTEN for clients that are about to move.
 	Audience     *expectedSubscribers
 	Listens      uint64 // Listens confirms the Audience message with this number.

@@ -37,6 +37,16 @@ func TestMemberMessageFormats(t *testing.T) {
 	})
 }
 
+// TestNodeMessageFormats does the same for the fields that came with release 0.7.0.
+func TestNodeMessageFormats(t *testing.T) {
+	t.Parallel()
+	nodes := nodeAddresses{"a:5432", "", "c:5432"}
+	expectMessages(t, "testdata/takeover_nodes.gob", []message{
+		{Greeting: &greeting{Pauses: true}}, {Estate: &takeoverState{Retires: true}}, {Call: &takeoverCall{Do: callUnsuspend}},
+		{Client: &handover.Client{ID: 7}, Nodes: nodes}, {Reply: &takeoverReply{Nodes: nodes}},
+	})
+}
+
 func expectMessages(t *testing.T, path string, all []message) {
 	file, err := os.Open(path)
 	if err != nil {

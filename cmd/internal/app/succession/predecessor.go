@@ -31,6 +31,8 @@ type Predecessor struct {
 	outbox  chan message        // outbox queues messages for the old process.
 	exited  chan struct{}       // exited is closed when the old process has exited.
 	calls   pendingCalls
+	// firstNodes has the nodes of the default cluster when the takeover began.
+	firstNodes nodeAddresses
 	// stopSharing ends server.Server.ShareWrites, which TakeControl begins.
 	stopSharing func()
 }
@@ -73,6 +75,7 @@ func FindPredecessor(ctx context.Context, dir, version, member string, log hclog
 		return nil, errors.Join(ctx.Err(), link.Close())
 	}
 	log.Info("taking over", "process", m.Estate.PID, "version", m.Estate.Version)
+	p.firstNodes = addressesIn(m.Estate.Picture)
 	p.lock = statedir.InheritLock(link.Socket())
 	for _, s := range m.Estate.Sockets {
 		p.sockets[s] = link.Socket()
@@ -168,6 +171,7 @@ func (p *Predecessor) TakeControl(self Process) error {
 	if err := self.publishSnapshot(m.Yours.Snapshot, false); err != nil {
 		return err
 	}
+	p.translation(self, addressesIn(m.Yours.Snapshot)).member(&m.Yours.MemberState)
 	return self.Member.ResumeFrom(m.Yours.MemberState)
 }
 
@@ -213,6 +217,8 @@ func (p *Predecessor) receive(ctx context.Context, newer *Successors) (clients i
 		switch {
 		case m.Client != nil:
 			clients++
+			to, _ := self.cluster(m.Client.Cluster) // Adopt refuses a client of an unknown cluster.
+			p.translation(to, m.Nodes).session(&m.Client.Past)
 			self.Server.Adopt(*m.Client, p.link.Socket())
 		case m.Call != nil:
 			calls.Go(func() {

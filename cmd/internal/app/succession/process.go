@@ -67,8 +67,8 @@ func (p Process) publishSnapshot(data []byte, isPredecessor bool) error {
 	if p.Followed {
 		return nil
 	}
-	next := &cluster.Snapshot{}
-	if err := json.Unmarshal(data, next); err != nil {
+	next, err := decodeSnapshot(data)
+	if err != nil {
 		return err
 	}
 	var failed error

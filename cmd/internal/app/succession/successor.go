@@ -13,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/ports"
 	"github.com/pgherd/pgherd/internal/cluster/statedir"
+	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/notify"
@@ -123,7 +124,7 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 	if !e.Member {
 		own.SwitchEngineMode(ctx)
 	}
-	next := &Successor{link: link, greeting: *to, ports: own.Ports, exited: make(chan struct{}), ready: map[uint64]func(){}}
+	next := &Successor{self: s.self, link: link, greeting: *to, ports: own.Ports, exited: make(chan struct{}), ready: map[uint64]func(){}}
 	err := s.handOverState(ctx, link, e, own)
 	if err == nil {
 		err = s.releaseControl(ctx, next, own)
@@ -266,7 +267,7 @@ func (s *Successors) HandOverClients(ctx context.Context, to *Successor) {
 	requests.Go(func() { to.ports.Drain(limit) })
 	s.links = append(s.links, to.link)
 	s.receivers.Go(func() {
-		to.receiveLoop(s.self, s.sessions, cancel)
+		to.receiveLoop(s.sessions, cancel)
 		if s.self.Member != nil { // A process that starts afresh would not answer for this one.
 			s.self.Member.AcceptLease(fleet.SharedLease{Revoked: true})
 		}
@@ -297,6 +298,7 @@ func (s *Successors) Close() {
 
 // Successor is the new process after it has taken control. It implements handover.Successor.
 type Successor struct {
+	self     Process
 	link     *processLink
 	greeting greeting
 	ports    ports.Set     // ports are this process's ports, whose sockets the new process has.
@@ -310,7 +312,8 @@ type Successor struct {
 
 // TakeClient implements handover.Successor.
 func (s *Successor) TakeClient(c handover.Client, fd int) error {
-	return s.link.Send(message{Client: &c}, fd)
+	from, _ := s.self.cluster(c.Cluster)
+	return s.link.Send(message{Client: &c, Nodes: addressesOf(from.Topology.Current())}, fd)
 }
 
 // Listen implements handover.Successor.
@@ -325,7 +328,8 @@ func (s *Successor) Listen(cluster string, to notify.Subscribers, ready func()) 
 
 // receiveLoop handles the new process's snapshots, calls, cancel requests and LISTEN confirmations
 // until either process closes the link.
-func (s *Successor) receiveLoop(self Process, sessions Sessions, shutDown func()) {
+func (s *Successor) receiveLoop(sessions Sessions, shutDown func()) {
+	self := s.self
 	defer close(s.exited)
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -378,7 +382,9 @@ func (s *Successor) answerCall(ctx context.Context, sessions Sessions, c takeove
 	var r takeoverReply
 	var err error
 	if sessions, found := sessions.inCluster(c.Cluster); found { // This process has no clients of any other cluster.
-		r, err = sessions.executeCall(ctx, c)
+		if failure := crash.Catch(s.self.Log, func() { r, err = sessions.executeCall(ctx, c) }); failure != nil {
+			err = failure
+		}
 	}
 	sendReply(s.link, c, r, err)
 }
