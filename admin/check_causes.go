@@ -66,6 +66,8 @@ func (f *finding) explain() string {
 			continue
 		case c.sentence == "":
 			return strings.TrimSpace(match[1])
+		case mayQuoteData(own) && !strings.Contains(own, "(SQLSTATE 08"): // The match is a part of the data.
+			continue
 		}
 		sentence := c.pattern.ReplaceAllString(match[0], c.sentence)
 		if f.result == "failed" || f.severity < severityWarning { // The rest of the finding says more than the cause.

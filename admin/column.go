@@ -52,8 +52,8 @@ func withColumns[R any](v view, fetch source[R], columns []column[R]) view {
 		rows := make([][]any, len(list))
 		for i := range list {
 			rows[i] = rowOf(&list[i], columns)
-			if !v.costly && !seesSecrets(ctx) { // Users share the rows of a costly view, which lists only connections.
-				hideOutput(rows[i])
+			if !v.costly && !seesSecrets(ctx) { // A costly view lists only connections or statements.
+				hideSecrets(rows[i])
 			}
 		}
 		return rows, nil

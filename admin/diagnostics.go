@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"runtime/pprof"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pgherd/pgherd/admin/internal/livesql"
@@ -44,13 +45,14 @@ func dumpDiagnostics(d Deps) command {
 		help:    "return the files of a bug report in base64; pgherd bugreport saves them as an archive",
 		columns: textColumns("file", "contents", "error"),
 		parse: noArgs(func(ctx context.Context, _ func(string)) ([][]any, error) {
-			// The report is for strangers, so it has only what a stats user may see.
-			return makeFiles(withPrivilege(ctx, privilegeStats), d, diagnosticFiles(d), diagnosticsTimeout), ctx.Err()
+			// The report is for strangers, so it has at most what a stats user may see.
+			ctx = withPrivilege(ctx, privilegeStats)
+			return makeFiles(ctx, d, diagnosticFiles(ctx, d), diagnosticsTimeout), ctx.Err()
 		}),
 	}
 }
 
-func diagnosticFiles(d Deps) map[string]fileMaker {
+func diagnosticFiles(ctx context.Context, d Deps) map[string]fileMaker {
 	stacks := crash.Stacks() // The goroutines of the report would only add noise.
 	files := map[string]fileMaker{
 		"stacks.txt":  func(context.Context) ([]byte, error) { return []byte(stacks), nil },
@@ -64,22 +66,19 @@ func diagnosticFiles(d Deps) map[string]fileMaker {
 		"cpu.pprof":  cpuProfile,
 	}
 	for _, c := range d.clusters.consoles {
-		dir := ""
+		dir, filter := "", sync.OnceValue(func() reportFilter { return newReportFilter(ctx, c.deps) })
 		if c.deps.Name != config.DefaultCluster {
 			dir = "clusters/" + c.deps.Name + "/"
 		}
 		files[dir+"check.csv"] = func(ctx context.Context) ([]byte, error) {
 			rows, err := checkRows(ctx, c.deps)
-			for _, row := range rows {
-				hideOutput(row)
-			}
-			return formatCSV("check", check(d).columns, rows), err
+			return filter().formatCSV("check", check(d).columns, rows), err
 		}
 		for _, v := range c.views {
 			if slices.Contains(reportedViews, v.name) {
 				files[dir+"views/"+v.name+".csv"] = func(ctx context.Context) ([]byte, error) {
 					rows, err := v.rows(ctx)
-					return formatCSV(v.name, v.columns, rows), err
+					return filter().formatCSV(v.name, v.columns, rows), err
 				}
 			}
 		}
@@ -118,8 +117,7 @@ func makeFiles(ctx context.Context, d Deps, files map[string]fileMaker, timeout 
 			}
 		}
 		if r.err != nil {
-			rows = append(rows, []any{name, nil, r.err.Error()})
-			hideOutput(rows[len(rows)-1])
+			rows = append(rows, []any{name, nil, reportFilter{}.apply("error", r.err.Error())})
 		} else if len(r.data) > 0 {
 			rows = append(rows, []any{name, base64.StdEncoding.EncodeToString(r.data), nil})
 		}
@@ -154,7 +152,7 @@ func cpuProfile(ctx context.Context) ([]byte, error) {
 }
 
 // formatCSV formats the rows of the named view, with a header and without the omittedColumns.
-func formatCSV(view string, columns []livesql.Column, rows [][]any) []byte {
+func (f reportFilter) formatCSV(view string, columns []livesql.Column, rows [][]any) []byte {
 	records := make([][]string, len(rows)+1)
 	for i, c := range columns {
 		if slices.Contains(omittedColumns, view+"."+c.Name) {
@@ -165,6 +163,9 @@ func formatCSV(view string, columns []livesql.Column, rows [][]any) []byte {
 			var text []byte
 			if value := livesql.NormalizeValue(row[i]); value != nil {
 				text = livesql.AppendText(nil, value, c)
+			}
+			if c.Type == livesql.Text {
+				text = []byte(f.apply(c.Name, string(text)))
 			}
 			records[r+1] = append(records[r+1], string(text))
 		}

@@ -16,7 +16,15 @@ import (
 func poolSessions(d Deps) view {
 	v := view{name: "pool_sessions", privilege: privilegeStats, costly: true,
 		help: "client sessions, with their node, pin reason, read consistency and current statement"}
-	fetch := func(ctx context.Context) ([]report.Client, error) { return d.Traffic.Clients(ctx) }
+	fetch := func(ctx context.Context) ([]report.Client, error) {
+		all, err := d.Traffic.Clients(ctx)
+		for i := range all {
+			if c := &all[i]; strings.HasSuffix(c.Activity, "(aborted)") {
+				c.Statement = visibleStatement(ctx, c.Statement)
+			}
+		}
+		return all, err
+	}
 	return withColumns(v, fetch, []column[report.Client]{
 		{"id", typeInt8, "ID of the client, for `KILL CLIENT`.", func(c *report.Client) any { return c.ID }},
 		{"database", typeText, "Name of the database.", func(c *report.Client) any { return c.Database }},

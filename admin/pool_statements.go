@@ -13,7 +13,15 @@ func poolStatements(d Deps) view {
 		help: "statistics by normalized statement, highest total time first",
 		notes: "It has one row for each statement, user and database. Each event loop keeps the 1000 statements " +
 			"that are called most often. The percentiles may be up to 9% too high."}
-	fetch := func(ctx context.Context) ([]report.Statement, error) { return d.Traffic.Statements(ctx) }
+	fetch := func(ctx context.Context) ([]report.Statement, error) {
+		all, err := d.Traffic.Statements(ctx)
+		for i := range all {
+			if s := &all[i]; s.Errors > 0 && s.Errors == s.Times.Count {
+				s.Text = visibleStatement(ctx, s.Text)
+			}
+		}
+		return all, err
+	}
 	return withColumns(v, fetch, []column[report.Statement]{
 		{"database", typeText, "Name of the database.", func(s *report.Statement) any { return s.Database }},
 		{"username", typeText, "Name of the user.", func(s *report.Statement) any { return s.User }},

@@ -3,14 +3,20 @@ package admin
 import (
 	"context"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 
+	"github.com/pgherd/pgherd/admin/internal/ownwords"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // Shell commands in the configuration may contain tokens and passwords, and may print them. Only
-// administrators see these commands and their output.
+// administrators see these commands and their output. The same goes for the errors of statements, which may quote the
+// applications' data, and for mistyped statements, whose constants cannot be told from names.
 
 // adminKey marks the context of a statement that an administrator runs.
 type adminKey struct{}
@@ -84,11 +90,50 @@ func withoutOutput(text string) string {
 	return text
 }
 
-// hideOutput applies withoutOutput to a row.
-func hideOutput(row []any) {
+// quotedError matches a text that quotes an error with a SQLSTATE. Where that error begins is unknown, so the first
+// group ends at the first colon. The second group is the code.
+var quotedError = regexp.MustCompile(`(?s)^(.*?: )?.*\(SQLSTATE (\w{5})\)`)
+
+// withoutErrorMessage leaves only the SQLSTATE of a quoted error.
+func withoutErrorMessage(text string) string {
+	return quotedError.ReplaceAllString(text, "${1}"+maskedValue+" (SQLSTATE ${2})")
+}
+
+// mayQuoteData reports whether text has the error of a statement, as opposed to that of a login or a connection. A
+// client's own code can raise any SQLSTATE.
+func mayQuoteData(text string) bool {
+	if !strings.Contains(text, "(SQLSTATE ") { // This spares most texts the pattern.
+		return false
+	}
+	connectionClasses := []string{"08", "28", "3D", "53", "57"}
+	m := quotedError.FindStringSubmatch(text)
+	return m != nil && (strings.Contains(text, report.HaveFailed) || !slices.Contains(connectionClasses, m[2][:2]))
+}
+
+// hideSecrets masks the output of commands and the errors of statements in a row.
+func hideSecrets(row []any) {
+	afterClientError := false
 	for i, value := range row {
-		if text, ok := value.(string); ok && withoutOutput(text) != text {
-			row[i] = withoutOutput(text)
+		text, _ := value.(string)
+		shown := withoutOutput(text)
+		if afterClientError { // The hint of a finding may be that of the error.
+			shown = ownwords.Filter(nil).Apply(shown)
+		}
+		if mayQuoteData(shown) {
+			shown, afterClientError = withoutErrorMessage(shown), strings.Contains(shown, report.HaveFailed)
+		}
+		if shown != text {
+			row[i] = shown
 		}
 	}
+}
+
+var failedStatements = sync.OnceValue(func() *sqlparse.Parser { return sqlparse.New(1000) })
+
+// visibleStatement returns a normalized statement that no server has accepted, as the console's user may see it.
+func visibleStatement(ctx context.Context, text string) string {
+	if text == "" || seesSecrets(ctx) || failedStatements().Parse([]byte(text)).Kind != sqlparse.Unknown {
+		return text
+	}
+	return maskedValue
 }

@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"cmp"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -63,6 +65,23 @@ func TestOutputIsNoKnownCause(t *testing.T) {
 		found := groupByCause([]finding{{severity: severityWarning, problem: "failover.fence_command failed: exit status 1: " + output}})
 		if got := withoutOutput(found[0].problem); got != "failover.fence_command failed: exit status 1: ***" {
 			t.Errorf("a stats user sees %q", got)
+		}
+	}
+}
+
+// TestErrorMessagesAreMasked checks what a stats user sees of a finding and its hint.
+func TestErrorMessagesAreMasked(t *testing.T) {
+	const failed = "9 of 9 writes have failed in the last 5s: "
+	for text, want := range map[string]string{
+		failed + `bad input: "hunter2" (SQLSTATE 22P02)|see the log`:                   failed + "*** (SQLSTATE 22P02)|see the log",
+		failed + "a (SQLSTATE 08006)\ntoken 1234 (SQLSTATE 28000)|not hunter2":         failed + "*** (SQLSTATE 28000)|not ***",
+		`connect_query failed: ERROR: near "hunter2" (SQLSTATE 42601); retrying|db1`:   "connect_query failed: *** (SQLSTATE 42601); retrying|db1",
+		`cannot log in: FATAL: too many connections for "web" (SQLSTATE 53300)|on db1`: "",
+	} {
+		problem, hint, _ := strings.Cut(text, "|")
+		row := []any{problem, hint}
+		if hideSecrets(row); fmt.Sprintf("%s|%s", row...) != cmp.Or(want, text) {
+			t.Errorf("%s became %q", text, row)
 		}
 	}
 }

@@ -77,12 +77,18 @@ func (v view) command() command {
 	}
 }
 
-// shareIfCostly wraps fetch so that concurrent callers share one result if the view is costly.
+// shareIfCostly wraps fetch so that concurrent callers with the same rights share one result if the view is costly.
 func (v view) shareIfCostly(fetch rowsFunc) rowsFunc {
-	if v.costly {
-		return shareRows(fetch)
+	if !v.costly {
+		return fetch
 	}
-	return fetch
+	forAdmins, forOthers := shareRows(fetch), shareRows(fetch)
+	return func(ctx context.Context) ([][]any, error) {
+		if seesSecrets(ctx) {
+			return forAdmins(ctx)
+		}
+		return forOthers(ctx)
+	}
 }
 
 func (v view) shownRows(ctx context.Context) ([][]any, error) {

@@ -64,6 +64,14 @@ fleet: {name: a, secret_file: fleet.key, members: {a: "127.0.0.1:%[7]d"}, on_lea
 			t.Errorf("a client of %s got %v: %s", database, err, out)
 		}
 	}
+	for _, mistyped := range []string{"ALTER ROLE marked PASSWORD " + marker, `ALTER ROLE marked PASSWORD "` + marker + `"`} {
+		session := p.open("bench", "") // It stays in pool_sessions with its last statement.
+		p.exec(session, "BEGIN")
+		if _, err := session.Exec(t.Context(), mistyped); err == nil {
+			t.Errorf("%s has succeeded", mistyped)
+		}
+	}
+	p.awaitConsole("SELECT query FROM pool_statements", "password "+marker)
 	p.expectConsoleError("WAIT JOB "+p.startJob("RECOVER NODE 1 REBUILD FORCE WITH (background)"), marker)
 	p.wantNoMarker(httpAddress, pcpPort)
 	p.mustPSQL("pgpool", "RECOVER NODE 1 FOLLOW")
@@ -84,6 +92,40 @@ fleet: {name: a, secret_file: fleet.key, members: {a: "127.0.0.1:%[7]d"}, on_lea
 	for _, login := range [][]string{{"PGPASSWORD=watcher", "PGUSER=watcher"}, {"PGPASSWORD=wrong"}} {
 		if out, path, err := p.runBugReport(login); err == nil || !strings.Contains(out, "console.admin_users") || fileExists(path) {
 			t.Errorf("with %s, pgherd bugreport returned %v: %s", login, err, out)
+		}
+	}
+}
+
+// TestBugReportAsInPod runs the command without the service's variables, with the password on its standard input. The
+// statements have the marker where only a server can tell that it is no name.
+func TestBugReportAsInPod(t *testing.T) {
+	t.Parallel()
+	p := startProcess(t)
+	p.mustPSQL("bench", "SELECT relnatts FROM pg_class LIMIT 1")
+	p.mustPSQL("bench", "SET app.token = "+marker)
+	p.expectConsoleError("ALTER SYSTEM SET work_mem = "+marker, marker)
+	if _, err := p.psql("bench", `SELECT 1 WHERE 'a' = "`+marker+`"`); err == nil {
+		t.Error("a constant in double quotes was accepted")
+	}
+	p.change("password: bench,", `password: "${PGHERD_TEST_UNSET}",`)
+	if err := runProgram(t.Context(), "serve", []string{"--config", p.config}, io.Discard); !strings.Contains(fmt.Sprint(err), "is not set") {
+		t.Errorf("serve has returned %v", err)
+	}
+	run := func(input string) ([]byte, error) {
+		cmd := exec.Command(p.program, "bugreport", "--config", p.config, "--port", p.port, "--output", "-", "--timeout", "1m")
+		cmd.Env, cmd.Stdin = []string{}, strings.NewReader(input)
+		return cmd.Output()
+	}
+	for _, input := range []string{"", "wrong\n"} {
+		if out, err := run(input); err == nil || len(out) > 0 {
+			t.Errorf("with the password %q: %d bytes, %v", input, len(out), err)
+		}
+	}
+	files := p.unpackBugReport(run("bench\n"))
+	for name, want := range map[string]string{"stacks.txt": "goroutine ", "missing.txt": "configuration.txt", "configuration.txt": "pool.size: 20",
+		"views/pool_statements.csv": "select relnatts from pg_class", "views/pool_events.csv": "ALTER SYSTEM SET"} {
+		if !strings.Contains(files[name], want) {
+			t.Errorf("%s lacks %q: %s", name, want, files[name])
 		}
 	}
 }
@@ -188,6 +230,11 @@ func (p *processRig) bugReport(env string, flags ...string) map[string]string {
 	if err != nil {
 		p.Fatalf("pgherd bugreport: %v: %s", err, out)
 	}
+	return p.unpackBugReport(os.ReadFile(path))
+}
+
+func (p *processRig) unpackBugReport(packed []byte, err error) map[string]string {
+	p.Helper()
 	decompress := func(data []byte, err error) []byte {
 		p.must(err)
 		if r, err := gzip.NewReader(bytes.NewReader(data)); err == nil {
@@ -197,7 +244,7 @@ func (p *processRig) bugReport(env string, flags ...string) map[string]string {
 		return data
 	}
 	files := map[string]string{}
-	for archive := tar.NewReader(bytes.NewReader(decompress(os.ReadFile(path)))); ; {
+	for archive := tar.NewReader(bytes.NewReader(decompress(packed, err))); ; {
 		header, err := archive.Next()
 		if err == io.EOF {
 			return files

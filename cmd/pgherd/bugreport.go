@@ -17,15 +17,16 @@ main views, recent events, the traces of crashes, the stacks, and heap and CPU p
 no passwords, shell commands or constants of statements, and pgherd keeps running.
 
 It logs in to the console as --user, PGUSER or the first of console.admin_users, with the
-password from PGPASSWORD or ~/.pgpass. If the console does not answer within --timeout, it saves
-what it finds in state_dir, and the stacks. For that, run it as root or as pgherd's user.
+password from PGPASSWORD, from ~/.pgpass, or else from a pipe on the standard input. If the
+console does not answer within --timeout, it saves what it finds in state_dir, and the stacks.
+For that, run it as root or as pgherd's user.
 
   pgherd bugreport --config /etc/pgherd/pgherd.yaml
   pgherd bugreport --host 10.0.0.5 --port 9999 --user admin --output report.tar.gz`
 
 func bugreportCommand(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("bugreport", flag.ContinueOnError)
-	o := bugreport.Options{Version: version}
+	o := bugreport.Options{Version: version, Input: os.Stdin}
 	flags.StringVar(&o.Config, "config", "pgherd.yaml", "configuration `file`")
 	flags.StringVar(&o.Output, "output", "", "`file` to create, or - for the standard output; by default, its name has the time")
 	flags.StringVar(&o.User, "user", "", "`name` of an administrator of the console")

@@ -33,6 +33,24 @@ func LoadWithWarnings(path string) (c *Config, warnings []*Error, err error) {
 	return loadFile(path, (*report).parse)
 }
 
+// LoadPartly is like Load, for a diagnosis outside the service's environment. It fails only if the file cannot be read as
+// YAML. invalid lists the keys that have errors, such as a variable that is not set. The result is not validated,
+// lacks the further clusters, and must not be used to serve clients.
+func LoadPartly(path string) (c *Config, invalid []string, err error) {
+	c, _, err = loadFile(path, func(r *report, data []byte, env environment) (*Config, error) {
+		c, _, err := r.decode(data, env)
+		if err != nil {
+			return nil, err
+		}
+		resolver{r, env}.resolveConfig(c)
+		for _, e := range r.errs {
+			invalid = append(invalid, e.Key)
+		}
+		return c, nil
+	})
+	return c, invalid, err
+}
+
 func loadFile(path string, parse func(*report, []byte, environment) (*Config, error)) (c *Config, warnings []*Error, err error) {
 	data, err := text.Read(path)
 	if err != nil {

@@ -282,3 +282,7 @@ type Sender struct {
 
 // ClientIDRange is the distance between the numbers at which the members of a fleet may begin their client IDs.
 const ClientIDRange = 1_000_000_000
+
+// HaveFailed is part of every Incident that quotes an error that a client has got. The console recognizes such
+// incidents by it, also those from members of earlier releases, and shows the message only to administrators.
+const HaveFailed = "have failed in the last"

@@ -1,6 +1,7 @@
 package bugreport
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/base64"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -27,7 +29,7 @@ const dumpTimeout = 40 * time.Second
 type refusedError struct{ error }
 
 func (e refusedError) Error() string {
-	return e.error.Error() + "\nname one of console.admin_users with --user, and give its password in PGPASSWORD or ~/.pgpass"
+	return e.error.Error() + "\nname one of console.admin_users with --user, and give its password in PGPASSWORD, in ~/.pgpass or through a pipe"
 }
 
 // asRefusal marks an error that denies the login or the command.
@@ -41,7 +43,48 @@ func asRefusal(err error) error {
 
 // askConsole adds the files that the running pgherd makes.
 func (r *report) askConsole(ctx context.Context, cfg *config.Config, o Options) error {
-	conn, err := connect(ctx, cfg, o)
+	password := ""
+	err := r.dump(ctx, cfg, o, password)
+	if errors.As(err, new(refusedError)) {
+		if password = readPassword(ctx, o); password != "" {
+			err = r.dump(ctx, cfg, o, password)
+		}
+	}
+	if sqlstate.Of(err) == sqlstate.AdminShutdown { // After a takeover, the new process answers.
+		err = r.dump(ctx, cfg, o, password)
+	}
+	return err
+}
+
+// readPassword returns the first line of a pipe or a file on o.Input, or "" if none arrives in time. That is the only
+// way to give a password through kubectl exec.
+func readPassword(ctx context.Context, o Options) string {
+	if info, err := o.Input.Stat(); err != nil || info.Mode()&os.ModeCharDevice != 0 { // A terminal would show the password.
+		return ""
+	}
+	lines := make(chan string, 1)
+	go func() { // The read cannot be interrupted, so it may last until the command exits.
+		in := bufio.NewScanner(o.Input)
+		in.Scan()
+		lines <- in.Text()
+	}()
+	select {
+	case line := <-lines:
+		return line
+	case <-time.After(o.Timeout):
+	case <-ctx.Done():
+	}
+	return ""
+}
+
+// user returns the administrator's name, or "" if none is known.
+func (o Options) user(cfg *config.Config) string {
+	return cmp.Or(append([]string{o.User, os.Getenv("PGUSER")}, cfg.Console.AdminUsers...)...)
+}
+
+// dump adds the result of DUMP DIAGNOSTICS.
+func (r *report) dump(ctx context.Context, cfg *config.Config, o Options, password string) error {
+	conn, err := connect(ctx, cfg, o, password)
 	if err != nil {
 		return err
 	}
@@ -68,19 +111,20 @@ func (r *report) askConsole(ctx context.Context, cfg *config.Config, o Options) 
 }
 
 // connect logs in to the console at the first address that admits the user. libpq's environment variables supply the
-// password and the TLS settings.
-func connect(ctx context.Context, cfg *config.Config, o Options) (_ *pgconn.PgConn, failure error) {
-	addresses, user := cfg.Listen, cmp.Or(o.User, os.Getenv("PGUSER"))
+// TLS settings, and the password if it is "".
+func connect(ctx context.Context, cfg *config.Config, o Options, password string) (_ *pgconn.PgConn, failure error) {
+	addresses, user := cfg.Listen, o.user(cfg)
 	if o.Host != "" || o.Port != "" {
 		addresses = []string{net.JoinHostPort(o.Host, cmp.Or(o.Port, "9999"))}
 	} else if len(cfg.Console.AdminUsers) == 0 {
 		return nil, errors.New("console.admin_users is empty")
 	}
-	if user == "" && len(cfg.Console.AdminUsers) > 0 {
-		user = cfg.Console.AdminUsers[0]
-	}
+	failure = errors.New("pgherd's address is not known; name it with --host and --port")
 	for _, address := range addresses {
-		host, port, _ := net.SplitHostPort(address) // The addresses have been validated.
+		host, port, err := net.SplitHostPort(address)
+		if err != nil {
+			continue
+		}
 		if ip := net.ParseIP(host); host == "" || ip.IsUnspecified() {
 			host = "localhost"
 		}
@@ -89,7 +133,7 @@ func connect(ctx context.Context, cfg *config.Config, o Options) (_ *pgconn.PgCo
 			settings = append(settings, cluster.Parameter{Key: "user", Value: user})
 		}
 		attempt, cancel := context.WithTimeout(ctx, o.Timeout)
-		conn, err := node.Dial(attempt, settings.String(), nil)
+		conn, err := node.Dial(attempt, settings.String(), func(c *pgx.ConnConfig) { c.Password = cmp.Or(password, c.Password) })
 		cancel()
 		if err == nil {
 			return conn.PgConn(), nil

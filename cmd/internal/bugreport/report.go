@@ -33,6 +33,7 @@ type Options struct {
 	Port    string
 	User    string // User is "" for PGUSER, or else the first of console.admin_users.
 	Version string
+	Input   *os.File      // Input supplies the password if the console refuses a login without it.
 	Timeout time.Duration // Timeout limits the login, and the wait for the stacks of a process that hangs.
 }
 
@@ -40,6 +41,8 @@ type Options struct {
 type report struct {
 	files   map[string][]byte
 	missing []string // missing says what could not be collected, and why.
+	// incomplete is set if the configuration has errors.
+	incomplete bool
 }
 
 func (r *report) miss(what string, why any) {
@@ -49,7 +52,7 @@ func (r *report) miss(what string, why any) {
 // Run writes the archive. It lists on messages what is missing from it.
 func Run(ctx context.Context, o Options, out, messages io.Writer) error {
 	r := &report{files: map[string][]byte{"host.txt": describeHost(o.Version)}}
-	cfg, err := config.Load(o.Config)
+	cfg, err := r.loadConfig(o.Config, messages)
 	switch {
 	case err == nil:
 		r.files["configuration.txt"] = describeConfig(cfg)
@@ -60,7 +63,9 @@ func Run(ctx context.Context, o Options, out, messages io.Writer) error {
 		cfg.StateDir = ""
 	}
 	if err := r.askConsole(ctx, cfg, o); err != nil {
-		if errors.As(err, new(refusedError)) || ctx.Err() != nil {
+		// With an incomplete configuration, a refusal may be due to a guessed user.
+		guessed := r.incomplete && o.user(cfg) == ""
+		if (errors.As(err, new(refusedError)) && !guessed) || ctx.Err() != nil {
 			return err
 		}
 		r.miss("the files from the console", err)
@@ -85,6 +90,28 @@ func Run(ctx context.Context, o Options, out, messages io.Writer) error {
 	}
 	fmt.Fprintf(out, "Wrote %s. It names hosts, users, databases and tables, so read it before you publish it.\n", path)
 	return nil
+}
+
+// loadConfig reads as much of the file as it can, because the caller often lacks the service's environment variables.
+func (r *report) loadConfig(path string, messages io.Writer) (*config.Config, error) {
+	cfg, problems := config.Load(path)
+	if problems == nil {
+		return cfg, nil
+	}
+	cfg, invalid, err := config.LoadPartly(path)
+	if err != nil {
+		return nil, err
+	}
+	fmt.Fprintln(messages, "WARNING:", problems) // These may quote the file, so they stay out of the archive.
+	r.miss("a part of configuration.txt", "the file has errors, or refers to variables or files that this command lacks")
+	if slices.Contains(invalid, "state_dir") {
+		cfg.StateDir = ""
+	}
+	if slices.ContainsFunc(invalid, func(key string) bool { return strings.HasPrefix(key, "listen") }) {
+		cfg.Listen = nil // The password must not go to a guessed address.
+	}
+	r.incomplete = true
+	return cfg, nil
 }
 
 func describeHost(version string) []byte {

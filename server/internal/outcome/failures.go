@@ -115,9 +115,9 @@ func (j *Judge) describeFailures(p Pool, k kind, period time.Duration, present T
 	all, _ := j.whole.split(j.now.Add(-period))
 	stopped := j.collapsed(p, period, failed) || (f.Fault == NoWrites && all.Writes == 0)
 	s := symptom{accounts: []Pool{p}, rank: rankErrors, Incident: report.Incident{Subject: "errors", Outage: stopped && failed >= manyFailures,
-		Problem: fmt.Sprintf("%d of %d %s of %s have failed in the last %v", failed, present.total(), k, p.account(), period)}}
+		Problem: fmt.Sprintf("%d of %d %s of %s %s %v", failed, present.total(), k, p.account(), report.HaveFailed, period)}}
 	if p.User == "" {
-		s.Problem = fmt.Sprintf("%d logins have failed in the last %v", failed, period)
+		s.Problem = fmt.Sprintf("%d logins %s %v", failed, report.HaveFailed, period)
 	}
 	if f.Node != cluster.NoNode {
 		where = f.Node.Label()
