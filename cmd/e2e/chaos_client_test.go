@@ -25,7 +25,6 @@ type chaosClient struct {
 	seen   [busyClients]int64 // seen has the highest value of each counter that this session has seen.
 	n      int64              // n is the last value that the client tried to write.
 
-	acked  int64      // acked is the last acknowledged value of the client's counter.
 	rows   []chaosRow // rows has the inserts acknowledged since the last verification.
 	rounds atomic.Int64
 }
@@ -140,7 +139,8 @@ func (c *chaosClient) write(ctx context.Context) error {
 	if tag.RowsAffected() != 1 {
 		c.Errorf("client %d wrote %d: %s", c.id, c.n, tag)
 	}
-	c.acked, c.seen[c.id] = c.n, c.n
+	c.seen[c.id] = c.n
+	c.acked[c.id].Store(c.n)
 	return nil
 }
 
@@ -168,8 +168,12 @@ func (c *chaosClient) read(ctx context.Context) error {
 		key = c.id
 	}
 	var n int64
+	acked := c.acked[key].Load()
 	if err := c.conn.QueryRow(ctx, "SELECT n FROM counter WHERE id = $1", key).Scan(&n); err != nil {
 		return err
+	}
+	if n < acked && !c.kind.asynchronous { // An asynchronous commit may have been lost.
+		c.Errorf("client %d read %d of counter %d after %d was acknowledged", c.id, n, key, acked)
 	}
 	c.checkMonotonic(key, n)
 	return nil

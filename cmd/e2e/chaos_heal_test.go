@@ -127,8 +127,8 @@ func (c *chaos) wantAcknowledgedRows(primary cluster.NodeID) {
 		x.rows = nil
 		var n int64
 		c.must(conn.QueryRow(c.Context(), "SELECT n FROM counter WHERE id = $1", x.id).Scan(&n))
-		if n < x.acked {
-			c.Errorf("counter %d is %d, %d was acknowledged", x.id, n, x.acked)
+		if acked := c.acked[x.id].Load(); n < acked {
+			c.Errorf("counter %d is %d, %d was acknowledged", x.id, n, acked)
 		}
 	}
 	for r := range c.verified {

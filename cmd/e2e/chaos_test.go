@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -28,8 +29,9 @@ type chaos struct {
 	random        *rand.Rand
 	began         time.Time
 	clients       []*chaosClient
-	gate          sync.RWMutex // gate is held shared by a client for a round, and exclusively by verify.
-	shortSessions atomic.Int64 // shortSessions counts the short sessions that ended normally.
+	gate          sync.RWMutex              // gate is held shared by a client for a round, and exclusively by verify.
+	acked         [busyClients]atomic.Int64 // acked has the last acknowledged value of each counter.
+	shortSessions atomic.Int64              // shortSessions counts the short sessions that ended normally.
 
 	commands sync.WaitGroup
 	mu       sync.Mutex // mu guards the fields below.
@@ -72,37 +74,40 @@ var chaosFaults = [...]fault{
 	{"kill -9 pgherd", 2, (*chaos).killPgherd},
 }
 
-// TestChaos injects random faults into the nodes and pgherd. It checks that no acknowledged write is
-// lost, that no session reads older data than it has seen or written, that RECOVER brings every node
-// back, and that nothing is left behind.
+// TestChaos injects random faults into the nodes and pgherd, in each of chaosKinds. It checks that no session reads
+// older data than it has seen or written, that RECOVER brings every node back, and that nothing is left behind. With
+// synchronous replication, no acknowledged write may be lost or missed by a read.
 //
-// PGHERD_SEED varies the random choices (see pgtest.Seed). PGHERD_CHAOS is the total duration, which is
-// divided among all cluster shapes. Each shape has its own seed, which is the name of its subtest.
+// PGHERD_SEED varies the faults (see pgtest.Seed). PGHERD_CHAOS is the total duration, which is divided among all
+// cluster shapes. Each subtest has its own seed.
 func TestChaos(t *testing.T) {
 	pgtest.Long(t)
 	pgtest.Race(t)
-	text := os.Getenv("PGHERD_CHAOS")
-	if text == "" {
-		runChaos(t, 0, 3)
-		return
+	first, length, runs, maxFaults := pgtest.Seed(t), chaosDuration(t), len(chaosKinds), 3
+	if length > 0 {
+		runs, maxFaults = len(pgtest.Shapes()), 14
 	}
-	length, err := time.ParseDuration(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	first, shapes := pgtest.Seed(t), pgtest.Shapes()
-	for i := range shapes {
-		seed := strconv.FormatUint(first+uint64(i), 10)
+	for i := range runs {
+		seed, kind := strconv.FormatUint(first+uint64(i), 10), chaosKinds[i%len(chaosKinds)]
 		t.Run(seed, func(t *testing.T) {
 			t.Setenv("PGHERD_SEED", seed)
-			runChaos(t, length/time.Duration(len(shapes)), 14)
+			runChaos(t, kind, length/time.Duration(runs), maxFaults)
 		})
 	}
 }
 
+// chaosDuration returns the value of PGHERD_CHAOS, or 0.
+func chaosDuration(t *testing.T) time.Duration {
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("PGHERD_CHAOS"), "0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return length
+}
+
 // runChaos runs rounds of up to maxFaults faults for the given duration, and at least one round.
-func runChaos(t *testing.T, length time.Duration, maxFaults int) {
-	c := newChaos(t)
+func runChaos(t *testing.T, kind chaosKind, length time.Duration, maxFaults int) {
+	c := newChaosOf(t, kind)
 	c.launch()
 	c.heal()
 	c.createTables()
@@ -124,8 +129,6 @@ func runChaos(t *testing.T, length time.Duration, maxFaults int) {
 	t.Logf("%s, %+v: %v; %d short sessions", c.cluster.Shape.Name, c.kind, c.tally, c.shortSessions.Load())
 }
 
-func newChaos(t *testing.T) *chaos { return newChaosOf(t, kindOf(pgtest.Seed(t))) }
-
 func newChaosOf(t *testing.T, kind chaosKind) *chaos {
 	seed := pgtest.Seed(t)
 	p := newProcess(t, 2, kind.extra(), kind.settings()...)
@@ -143,10 +146,10 @@ func newChaosOf(t *testing.T, kind chaosKind) *chaos {
 	return c
 }
 
-// chaosKind holds the configuration options that a seed selects.
-type chaosKind struct{ asynchronous, autoRecover, global bool }
+// chaosKind holds the options of the configuration that change what pgherd promises.
+type chaosKind struct{ asynchronous, autoRecover bool }
 
-func kindOf(seed uint64) chaosKind { return chaosKind{seed&1 != 0, seed&2 != 0, seed&4 != 0} }
+var chaosKinds = []chaosKind{{}, {asynchronous: true}, {autoRecover: true}, {asynchronous: true, autoRecover: true}}
 
 func (k chaosKind) settings() []pgtest.Option {
 	if k.asynchronous {
@@ -158,9 +161,6 @@ func (k chaosKind) settings() []pgtest.Option {
 func (k chaosKind) extra() (text string) {
 	if k.autoRecover {
 		text += "failover: {auto_recover: rebuild}\n"
-	}
-	if k.global {
-		text += "databases: {bench: {consistency: global}}\n"
 	}
 	return text
 }

@@ -149,11 +149,6 @@ func startCostRig(t *testing.T, standbys int) *costRig {
 		pgtest.WithSetting("autovacuum", "off"), pgtest.WithSetting("shared_preload_libraries", "pg_stat_statements"))}}
 	r.cluster.Exec(0, ordinarySchema)
 	path := r.writeConfig("routing: {catchup_wait: 5s}") // On a busy host, standbys lag.
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.write(path, strings.Replace(string(text), "consistency: session\n", "", 1))
 	r.write(filepath.Join(filepath.Dir(path), "users.txt"), `"bench" "bench"`+"\n"+`"app" "bench"`+"\n")
 	r.serve(path)
 	r.awaitPrimary(cluster.NoNode)

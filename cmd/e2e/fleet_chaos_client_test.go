@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,8 +24,9 @@ type fleetClient struct {
 	session int
 	random  *rand.Rand
 	conn    *pgx.Conn
-	version int64 // version is the last value that the client tried to write.
-	acked   int64
+	version int64        // version is the last value that the client tried to write.
+	acked   []int64      // acked has the values whose commits were acknowledged.
+	commits atomic.Int64 // commits counts them, for other goroutines.
 }
 
 func (c *fleetChaos) startClients() (stop func()) {
@@ -110,13 +112,15 @@ func (x *fleetClient) record(o history.Op) {
 func (x *fleetClient) write(ctx context.Context) error {
 	x.version++
 	o := history.Op{Kind: history.Write, Key: x.key, Version: x.version, Call: time.Since(x.began), Return: math.MaxInt64}
-	// A frozen server may still execute an older UPDATE, hence the condition on n.
-	tag, err := x.conn.Exec(ctx, "UPDATE counter SET n = $2 WHERE id = $1 AND n < $2", x.key, x.version)
+	// A frozen server may still execute an older UPDATE, hence the condition on n. The next UPDATE would hide the
+	// loss of this one, hence the row in acked.
+	tag, err := x.conn.Exec(ctx, "WITH noted AS (INSERT INTO acked VALUES ($1, $2)) UPDATE counter SET n = $2 WHERE id = $1 AND n < $2", x.key, x.version)
 	if err == nil {
 		if tag.RowsAffected() != 1 {
 			x.Errorf("client of %s wrote %d: %s", x.member, x.version, tag)
 		}
-		o.Client, o.Return, x.acked = x.session, time.Since(x.began), x.version
+		o.Client, o.Return, x.acked = x.session, time.Since(x.began), append(x.acked, x.version)
+		x.commits.Add(1)
 	}
 	x.record(o)
 	return err
@@ -132,6 +136,20 @@ func (x *fleetClient) read(ctx context.Context) error {
 	return err
 }
 
+// awaitCommits waits until each client of a running member has committed a few more writes.
+func (c *fleetChaos) awaitCommits() {
+	c.Helper()
+	goals := map[*fleetClient]int64{}
+	for _, x := range c.writers {
+		if c.members[x.member] != nil {
+			goals[x] = x.commits.Load() + 5
+		}
+	}
+	c.await("commits of all clients", func() bool {
+		return !slices.ContainsFunc(c.writers, func(x *fleetClient) bool { return x.commits.Load() < goals[x] })
+	})
+}
+
 // verify checks the history since the last call, and that the primary has every acknowledged write. It
 // disconnects the clients, so that the next history starts with new sessions, and returns the number of
 // operations.
@@ -139,18 +157,16 @@ func (c *fleetChaos) verify() int {
 	c.Helper()
 	c.gate.Lock()
 	defer c.gate.Unlock()
-	found := history.Guarantees(c.ops)
-	if c.global {
-		found = append(found, history.Stale(c.ops)...)
-	}
+	found := append(history.Guarantees(c.ops), history.Stale(c.ops)...)
 	for _, v := range found[:min(len(found), 10)] {
 		c.Error(v)
 	}
 	conn := c.cluster.Conn(c.primary())
 	for _, x := range c.writers {
-		var n int64
-		if err := conn.QueryRow(c.Context(), "SELECT n FROM counter WHERE id = $1", x.key).Scan(&n); err != nil || n < x.acked {
-			c.Errorf("counter %d is %d, %d was acknowledged; %v", x.key, n, x.acked, err)
+		var lost []int64
+		const query = "SELECT array(SELECT unnest($2::bigint[]) EXCEPT SELECT n FROM acked WHERE id = $1 ORDER BY 1)"
+		if err := conn.QueryRow(c.Context(), query, x.key, x.acked).Scan(&lost); err != nil || len(lost) > 0 {
+			c.Errorf("the acknowledged commits %d of counter %d are lost; %v", lost, x.key, err)
 		}
 		x.disconnect()
 	}

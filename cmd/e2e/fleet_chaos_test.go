@@ -29,9 +29,9 @@ type fleetChaos struct {
 	writers []*fleetClient
 	gate    sync.RWMutex // gate is held shared by a client for a statement, and exclusively by verify.
 	began   time.Time
-	global  bool           // global is set for global consistency, which holds across members.
-	group   sync.WaitGroup // group tracks the commands that run in the background.
-	wiped   bool           // wiped is set if a member has lost its state since the fleet was last healthy.
+	fronts  map[string]*rig // fronts has the address of each member.
+	group   sync.WaitGroup  // group tracks the commands that run in the background.
+	wiped   bool            // wiped is set if a member has lost its state since the fleet was last healthy.
 
 	mu       sync.Mutex // mu guards the fields below.
 	ops      []history.Op
@@ -81,32 +81,15 @@ var fleetFaults = [...]struct {
 }
 
 // TestFleetChaos injects random faults into members, nodes and the network. It checks that no write
-// acknowledged through any member is lost, and that no session reads older data than it has seen.
+// acknowledged through any member is lost, and that no read through any member misses one.
 // PGHERD_CHAOS is the duration; by default the test runs one round.
 func TestFleetChaos(t *testing.T) {
 	pgtest.Long(t)
 	pgtest.Race(t)
-	length := time.Second
-	if text := os.Getenv("PGHERD_CHAOS"); text != "" {
-		var err error
-		if length, err = time.ParseDuration(text); err != nil {
-			t.Fatal(err)
-		}
-	}
-	seed := pgtest.Seed(t)
-	global, extra := seed%2 == 0, ""
-	if global {
-		extra = "databases: {bench: {consistency: global}}\n"
-	}
-	f, l := startOnLAN(t, 2, []string{"a", "b", "c"}, extra+clientTLS(t), pgtest.WithSetting("synchronous_standby_names", "ANY 1 (*)"))
-	f.cluster.Exec(0, "CREATE TABLE counter AS SELECT i AS id, 0::bigint AS n FROM generate_series(0, 8) i")
-	c := &fleetChaos{fleetRig: f, lan: l, files: f.files(), random: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), global: global, tally: map[string]int{}}
-	t.Cleanup(func() {
-		t.Logf("consistency global is %v", global)
-		if t.Failed() {
-			t.Log(strings.Join(c.eventLog[max(0, len(c.eventLog)-150):], "\n"))
-		}
-	})
+	length := max(chaosDuration(t), time.Second)
+	f, l := startOnLAN(t, 2, []string{"a", "b", "c"}, clientTLS(t), pgtest.WithSetting("synchronous_standby_names", "ANY 1 (*)"))
+	c := newFleetChaos(f)
+	c.lan, c.files = l, f.files()
 	c.heal()
 	stop := c.startClients()
 	defer stop()
@@ -122,6 +105,21 @@ func TestFleetChaos(t *testing.T) {
 		t.Logf("%d faults, %d operations: %v", faults, ops, c.tally)
 		c.mu.Unlock()
 	}
+}
+
+// newFleetChaos creates the clients' tables. The members must keep their addresses when they are restarted.
+func newFleetChaos(f *fleetRig) *fleetChaos {
+	f.cluster.Exec(0, "CREATE TABLE counter AS SELECT i AS id, 0::bigint AS n FROM generate_series(0, 8) i; CREATE TABLE acked (id int, n bigint)")
+	c := &fleetChaos{fleetRig: f, random: rand.New(rand.NewPCG(pgtest.Seed(f), 0)), began: time.Now(), tally: map[string]int{}, fronts: map[string]*rig{}}
+	for name, p := range f.all {
+		c.fronts[name] = &rig{host: p.host, port: p.port}
+	}
+	f.Cleanup(func() {
+		if f.Failed() {
+			f.Log(strings.Join(c.eventLog[max(0, len(c.eventLog)-150):], "\n"))
+		}
+	})
+	return c
 }
 
 func (c *fleetChaos) logEvent(format string, args ...any) {
@@ -174,7 +172,8 @@ func (c *fleetChaos) stopMember(name string, s syscall.Signal) {
 
 func (c *fleetChaos) startMember(name string) {
 	if c.members[name] == nil {
-		c.lan.launch(c.fleetRig, name)
+		c.launch(name)
+		c.all[name].host, c.all[name].port = c.at(name).host, c.at(name).port
 	}
 }
 
@@ -224,7 +223,7 @@ func (c *fleetChaos) startNode(id cluster.NodeID) {
 }
 
 // at returns a member's address, which other goroutines may use while the member is restarted.
-func (c *fleetChaos) at(member string) *rig { return &rig{host: c.lan.hosts[member], port: "9999"} }
+func (c *fleetChaos) at(member string) *rig { return c.fronts[member] }
 
 // startCommand runs a console command on a member in the background.
 func (c *fleetChaos) startCommand(member, command string) {

@@ -57,6 +57,7 @@ func (f *fleetRig) testMigration(migration, worker *pgx.Conn) {
 			"'BEGIN RETURN "+result+"; END'")
 	}
 	define("false")
+	r.exec(worker, "SET pgherd.consistency = session") // Otherwise a member may prefer the primary for so quick a call.
 	f.await("a call to go to the standby", func() bool {
 		var route string
 		r.must(worker.QueryRow(f.Context(), "EXPLAIN ROUTE SELECT may_run()").Scan(&route))

@@ -180,7 +180,7 @@ func TestRemoveNode(t *testing.T) {
 	g.reload("nodes.1: added", "nodes.2: added")
 	g.awaitUp(1)
 	g.awaitUp(2)
-	reader := g.client()
+	reader := g.open("bench", "pgherd.consistency=session") // A removed node cannot prove that it has the writes of others.
 	g.awaitReadOn(reader, 1)
 	tx, err := reader.BeginTx(t.Context(), pgx.TxOptions{AccessMode: pgx.ReadOnly})
 	if err != nil {

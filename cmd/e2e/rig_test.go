@@ -67,7 +67,6 @@ nodes:
 ` + nodes.String() + `monitor: {user: bench, password: bench, database: postgres}
 auth: {type: scram-sha-256, users_file: users.txt, scram_iterations: 1}
 pool: {mode: transaction, size: 20, max_clients: 5000}
-consistency: session
 state_dir: ` + r.state + `
 console: {database: pgpool, admin_users: [bench]}
 ` + extra

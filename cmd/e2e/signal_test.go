@@ -164,7 +164,7 @@ func TestHangupReloads(t *testing.T) {
 	}
 
 	p.write(filepath.Join(filepath.Dir(p.config), "users.txt"), "\"bench\" \"bench\"\n\"new\" \"secret\"\n")
-	p.change("consistency: session", "consistency: global\nloops: 3\nhealth_check: {period: 250ms}\nlog: {level: debug}")
+	p.change("state_dir:", "consistency: session\nloops: 3\nhealth_check: {period: 250ms}\nlog: {level: debug}\nstate_dir:")
 	p.signal(syscall.SIGHUP)
 	p.awaitLog(`reloaded the configuration: changed="?pool\.max_clients, consistency, health_check\.period, loops, log\.level`)
 	p.awaitLog(`need a restart: keys=loops`)

@@ -94,7 +94,7 @@ func (r *rig) primaryCounter() (n int) {
 
 // testPaused checks that standbys with paused replay serve only sessions that need no newer data.
 func (r *rig) testPaused() {
-	writer, reader := r.client(), r.client()
+	writer, reader := r.client(), r.open("bench", "pgherd.consistency=session")
 	var old int
 	pgtest.Await(r.T, 30*time.Second, "a read on a standby", func() bool {
 		return r.countStandbyReads(func() { old = r.counter(reader) }) == 1
