@@ -5,9 +5,10 @@
 #
 # Usage: scripts/explore.sh [DURATION]    (default 1m)
 set -euo pipefail
-random='Random|^TestStorm$|NeverStale|AnyOrder|SessionsAreFollowed|SessionModeIsDirect|Churn|Consistency|Chaos|PgxSuite'
+cd "$(dirname "$0")/.."
+random=$(scripts/random-tests.sh)
 shapes='^Test(Follow|Rewind|Rebuild|Switchover|PrimaryKilled|PrimaryStopped|StandbyWasAway)'
-packages=(routing failover failover/decide recovery internal/reactor server cmd/e2e)
+mapfile -t packages < <(printf '%s\n' "$random" recovery | cut -d' ' -f1 | sort -u)
 first=$(od -An -N6 -tu8 /dev/urandom)
 
 dir=$(mktemp -d)
@@ -29,8 +30,8 @@ explore() {
 
 for ((round = 1; ; round++)); do
 	for package in "${packages[@]}"; do
-		[ "$package" = internal/reactor ] && tests=. || tests="$random|$shapes" # In reactor, all tests run.
-		explore "$package" "$tests"
+		tests=$(sed -n "s|^$package ||p" <<<"$random" | paste -sd'|')
+		explore "$package" "^($tests)\$|$shapes"
 	done
 	echo "explore: round $round passed"
 	kill -0 $clock 2>/dev/null || break

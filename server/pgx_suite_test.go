@@ -16,8 +16,8 @@ import (
 )
 
 // TestPgxSuite checks that every test of pgx's suite that passes on PostgreSQL also passes through
-// pgherd with three nodes. It uses transaction mode, and also session mode with a seed other than the
-// default (make explore). The exceptions are listed in testdata with their reasons. Failures are
+// pgherd with three nodes, in transaction mode and in session mode.
+// The exceptions are listed in testdata with their reasons. Failures are
 // summarized after the long output, one line per test.
 func TestPgxSuite(t *testing.T) {
 	pgtest.Long(t)
@@ -46,10 +46,7 @@ func tryPgxSuite(t *testing.T) (problems []string) {
 	on.Exec(0, `create user " tricky, ' } "" \ test user " superuser password 'secret'`)
 	makePgxDatabase(t, on, "direct")
 	direct := fmt.Sprintf("host=%s port=%d user=bench password=bench dbname=direct sslmode=disable", on.Node(0).Host, on.Node(0).Port)
-	trials := []*trial{newTrial(t, on, "transaction")}
-	if pgtest.Seed(t) != 1 {
-		trials = append(trials, newTrial(t, on, "session"))
-	}
+	trials := []*trial{newTrial(t, on, "transaction"), newTrial(t, on, "session")}
 	suite.awaitCompiled(t)
 	var wg sync.WaitGroup
 	for _, tr := range trials {

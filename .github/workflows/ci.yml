@@ -52,6 +52,24 @@ jobs:
           name: test-results-${{ matrix.postgres }}
           path: bin/test-results
 
+  random:
+    name: make ${{ matrix.target }} with new seeds
+    if: ${{ github.event_name == 'schedule' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [explore, chaos, fuzz]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - run: sudo --preserve-env=CI env "PATH=$PATH" make ${{ matrix.target }} CHAOS=10m FUZZTIME=30s
+
   products:
     name: Whole products
     if: ${{ github.event_name == 'schedule' || github.ref_type == 'tag' }}

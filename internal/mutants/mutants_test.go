@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -102,7 +101,7 @@ func TestFaultsAreCaught(t *testing.T) {
 			}
 			passes[name] = true
 		}
-		switch out := m.runTest("-overlay", writeOverlay(t, m.file, source)); {
+		switch out := m.runTest("-overlay=" + writeOverlay(t, m.file, source)); {
 		case strings.Contains(out, "[build failed]"):
 			t.Fatalf("%s does not compile with the fault, so the patch must be rewritten:\n%s", m.file, out)
 		case !strings.Contains(out, "\n--- FAIL: "+m.test+" "):
@@ -112,9 +111,12 @@ func TestFaultsAreCaught(t *testing.T) {
 	})
 }
 
-// runTest runs the mutant's test with further flags of go test, and returns the output.
+// runTest runs the mutant's test with further flags of go test, and returns the output. The flags also apply
+// if the test builds pgherd.
 func (m mutant) runTest(flags ...string) string {
-	cmd := exec.Command("go", slices.Concat([]string{"test", "-v", "-count=1", "-vet=off", "-failfast", "-run", "^" + m.test + "$"}, flags, []string{m.pkg})...)
+	cmd := exec.Command("go", "test", "-v", "-count=1", "-vet=off", "-failfast", "-run", "^"+m.test+"$", m.pkg)
+	usual, _ := exec.Command("go", "env", "GOFLAGS").Output() // If go is broken, the test says so.
+	cmd.Env = append(os.Environ(), "GOFLAGS="+strings.Join(append(strings.Fields(string(usual)), flags...), " "))
 	cmd.Dir = root
 	out, err := cmd.CombinedOutput()
 	return fmt.Sprintf("%s\ngo test returned %v", out, err)
@@ -122,6 +124,10 @@ func (m mutant) runTest(flags ...string) string {
 
 // writeOverlay returns the file with which go test -overlay replaces the text of one source file.
 func writeOverlay(t *testing.T, file, source string) string {
+	file, err := filepath.Abs(filepath.Join(root, file))
+	if err != nil {
+		t.Fatal(err)
+	}
 	dir := t.TempDir()
 	replacement, overlay := filepath.Join(dir, "mutant.go"), filepath.Join(dir, "overlay.json")
 	text, _ := json.Marshal(map[string]any{"Replace": map[string]string{file: replacement}}) // Strings cannot fail.
