@@ -62,7 +62,7 @@ def add_host(hosts: Hosts, number: int) -> None:
     follow(hosts, [([number], manual_steps("operations.md", "Replacing a host")[2][1])])
     console(f"ADD MEMBER {name} '{address}:9998'", member)
     console("RELOAD ON ALL MEMBERS", member)
-    wait_for("the new node", lambda: console(f"RECOVER NODE {node_id(number, member)} REBUILD", member))
+    console(f"RECOVER NODE {node_id(number, member)} REBUILD", member)
 
 
 def remove_host(hosts: Hosts, number: int) -> None:

@@ -11,6 +11,7 @@ import (
 	"github.com/pgherd/pgherd/internal/abortive"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // actionConn holds the connection on which actions query a node, one at a time. It stays open because a
@@ -22,7 +23,11 @@ type actionConn chan *pgx.Conn
 const (
 	// actionConnWait is how long to wait for a busy connection before opening another.
 	actionConnWait = 100 * time.Millisecond
-	pingTimeout    = 300 * time.Millisecond // pingTimeout is how long to wait for a ping before reconnecting.
+	// pingTimeout is how long to wait for a ping before reconnecting. A node whose login was slow gets as long as
+	// that took, up to slowPingTimeout.
+	pingTimeout     = 300 * time.Millisecond
+	slowPingTimeout = time.Second
+	loginTimeKey    = "login time" // loginTimeKey is the key of that duration in the connection's CustomData.
 )
 
 // forActions sends keepalives, which keep firewalls from dropping a connection that is idle for days, and
@@ -74,20 +79,27 @@ func (r *runner) preconnect(ctx context.Context, id cluster.NodeID) {
 // ensureConn returns conn if it still answers and matches the configured address and user. Otherwise it
 // opens a new connection. A renewed password does not close conn, which may hold the advisory locks.
 func (r *runner) ensureConn(ctx context.Context, id cluster.NodeID, conn *pgx.Conn) (*pgx.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, decide.ConnectTimeout)
 	defer cancel()
 	n, login := r.node(id), r.config.Load().Monitor
 	if conn != nil {
 		if node.SameTarget(conn, n, login, forActions) && pingOK(ctx, conn) {
+			sleep.NoteAnswer(ctx)
 			return conn, nil
 		}
 		node.Close(conn)
 	}
-	return connectFor(ctx, n, login, forActions)
+	began := time.Now()
+	conn, err := connectFor(ctx, n, login, forActions)
+	if err == nil {
+		conn.PgConn().CustomData()[loginTimeKey] = time.Since(began)
+	}
+	return conn, err
 }
 
 func pingOK(ctx context.Context, conn *pgx.Conn) bool {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	loginTime, _ := conn.PgConn().CustomData()[loginTimeKey].(time.Duration)
+	ctx, cancel := context.WithTimeout(ctx, min(max(pingTimeout, loginTime), slowPingTimeout))
 	defer cancel()
 	return conn.Ping(ctx) == nil
 }
@@ -114,6 +126,7 @@ func (c actionConn) close() {
 // closeConns closes all long-lived connections, which also releases their advisory locks. No action may
 // be running.
 func (r *runner) closeConns() {
+	r.background.Wait()
 	for _, p := range r.conns {
 		p.close()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/privilege"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -64,7 +65,7 @@ func standbysFirst(snap *cluster.Snapshot) []cluster.NodeState {
 // reloadNode reloads as the monitor role, because an administrator who was granted ALTER SYSTEM on a parameter
 // need not be allowed to reload. If that role may not do it either, exec is tried.
 func (e *Engine) reloadNode(ctx context.Context, id cluster.NodeID, exec func(cluster.NodeID, string) error) error {
-	ctx, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, decide.ConnectTimeout)
 	defer cancel()
 	err := e.runner.withNewConn(ctx, id, func(c *pgx.Conn) error {
 		_, err := c.Exec(ctx, sql.ReloadConfig)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
@@ -55,7 +56,7 @@ type Examination struct {
 	clocks    map[cluster.NodeID]clockOffset
 }
 
-// examineTimeout limits each stage of the examination of one node.
+// examineTimeout ends a stage of the examination if no node has answered for so long.
 const examineTimeout = 10 * time.Second
 
 // Run executes all checks and returns the problems found, and the checks that could not finish. An
@@ -83,7 +84,7 @@ func (e *Examination) Run(ctx context.Context) []report.Finding {
 
 // forEachNode runs the checks concurrently for all nodes that are up and have not failed to answer.
 func (e *Examination) forEachNode(ctx context.Context, checks ...func(context.Context, cluster.NodeState)) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.timeout, examineTimeout))
+	ctx, cancel := sleep.WhileAnswered(ctx, cmp.Or(e.timeout, examineTimeout))
 	defer cancel()
 	var group sync.WaitGroup
 	earlier := slices.Clone(e.found)

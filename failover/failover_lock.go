@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
@@ -31,13 +32,20 @@ type failoverLocks struct {
 
 const (
 	failoverLockKey     = 0x706768657264         // The key is "pgherd" in ASCII.
-	failoverLockTimeout = 500 * time.Millisecond // failoverLockTimeout limits the wait for one standby, which is then skipped.
+	failoverLockTimeout = 500 * time.Millisecond // failoverLockTimeout is how long a standby may be silent before it is skipped.
 )
 
 func (l *failoverLocks) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.op, l.nodes, l.err = 0, nil, nil
+}
+
+// hasSkipped reports whether lockStandbys has waited in vain for the node of an action.
+func (l *failoverLocks) hasSkipped(a decide.Action) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return a.Op != 0 && l.op == a.Op && !slices.Contains(l.nodes, a.Node)
 }
 
 // lockStandbys takes the locks once per operation. All actions of the operation get the same result.
@@ -72,7 +80,7 @@ func (r *runner) lockStandbys(ctx context.Context, a decide.Action) error {
 }
 
 func (r *runner) lockStandby(ctx context.Context, id cluster.NodeID, acquired *bool) error {
-	ctx, cancel := context.WithTimeout(ctx, failoverLockTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, failoverLockTimeout)
 	defer cancel()
 	return r.withActionConn(ctx, id, func(conn *pgx.Conn) error {
 		if _, err := conn.Exec(ctx, sql.ShortKeepalives); err != nil {
@@ -93,10 +101,12 @@ func (r *runner) releaseLocks(ctx context.Context, op uint64) {
 
 func (r *runner) releaseLocksLocked(ctx context.Context) {
 	for _, id := range r.locks.nodes {
+		ctx, cancel := sleep.WhileAnswered(ctx, freezeTimeout)
 		err := r.withActionConn(ctx, id, func(conn *pgx.Conn) error {
 			_, err := conn.Exec(ctx, sql.Unlock)
 			return err
 		})
+		cancel()
 		if err != nil { // The connection has ended, which also releases the lock.
 			r.log.Debug("could not release failover lock; it ends with its connection", "node", id, "error", err)
 		}

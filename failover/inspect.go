@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -32,14 +33,15 @@ func (e *Engine) Changes(ctx context.Context) (list []report.Change, err error) 
 
 // Explain returns what Promote would do, based on the last reports. It changes nothing.
 func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.Mode) (x report.Plan, err error) {
-	err = e.inspect(ctx, func(s *decide.State) { x = s.Explain(node, mode, time.Now()) })
+	var laggards []decide.Laggard
+	err = e.inspect(ctx, func(s *decide.State) { x, laggards = s.Explain(node, mode, time.Now()), s.Laggards(node) })
 	if err == nil && e.config.Load().ByOthers() {
 		x.Outlook = new(report.FailoverOutlook) // pgherd makes no failovers, but it does examine the nodes.
 	}
 	if x.Outlook != nil {
 		x.Outlook.Concerns = e.withLogicalWaits(ctx, e.lastConcerns())
 	} else {
-		x.Warnings = append(x.Warnings, e.harmToClusterRestart()...)
+		x.Warnings = slices.Concat(x.Warnings, e.runner.harmToLaggards(ctx, node, laggards), e.harmToClusterRestart())
 	}
 	return x, err
 }

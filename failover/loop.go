@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -117,7 +118,12 @@ func (l *loop) perform(ctx context.Context, actions []decide.Action) {
 			l.engine.watch(l.state.Snapshot().Nodes[a.Node].Node)
 		case decide.Unwatch:
 			l.engine.forget(a.Node)
-			l.group.Go(l.engine.runner.conns[a.Node].close)
+			removed := l.state.Snapshot().Nodes[a.Node].Node
+			l.group.Go(func() {
+				if l.engine.runner.conns[a.Node].close(); slices.Contains(a.Slots, cluster.RetentionSlot) {
+					l.engine.runner.dropRetentionSlot(ctx, removed)
+				}
+			})
 		case decide.Yield:
 			l.group.Go(func() { l.engine.fleet.Yield(a.Member) })
 		case decide.Interrupt:

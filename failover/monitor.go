@@ -34,11 +34,12 @@ type monitor struct {
 	wakeup         wakeup
 	overdue        chan struct{} // overdue signals to a waiting receiver that a probe takes unusually long.
 	newLeader      chan struct{} // newLeader has one slot, and signals a call of probeForNewLeader.
+	answered       chan struct{} // answered has one slot, and signals that an attempt has completed a round trip.
 	outage         decide.Outage
 	dns            *dns.Name
 	conn           *pgx.Conn
 	late           *attempt      // late is an attempt that timed out but may still be answered, or nil.
-	timeout        time.Duration // timeout limits the next probe.
+	timeout        time.Duration // timeout limits each round trip of the next probe.
 	health         healthStats
 	privileges     privilegeCache // privileges is the result of the last privilege check.
 	timelines      timelineCache
@@ -51,13 +52,14 @@ type monitor struct {
 	outOfResources bool        // outOfResources is set while pgherd lacks a resource that it needs to probe.
 	shuttingDown   bool        // shuttingDown is set if the server announced a shutdown and has not answered since.
 	immediate      bool        // immediate is set if that shutdown is an immediate one.
+	crashed        atomic.Bool // crashed is set if the server has reported a crash and has not answered since.
 	shutdownNotice atomic.Bool // shutdownNotice is set by the notice that an immediate shutdown sends.
 }
 
 func newMonitor(n cluster.Node, c *atomic.Pointer[decide.Config], report func(context.Context, cluster.NodeID, decide.Report), onConnLost func(cluster.NodeID)) *monitor {
 	return &monitor{node: n, config: c, report: report, onConnLost: onConnLost, timeout: probeTimeout(decide.Alive, 0, c.Load().HealthCheck),
 		newestTimeline: func() cluster.Timeline { return 0 }, dns: dns.Watch(n.Host), overdue: make(chan struct{}),
-		newLeader: make(chan struct{}, 1)}
+		newLeader: make(chan struct{}, 1), answered: make(chan struct{}, 1)}
 }
 
 func (m *monitor) run(ctx context.Context) {
@@ -172,6 +174,9 @@ func (m *monitor) waitOnConn(ctx context.Context) {
 
 // noteShutdown records whether the server announced a shutdown before the connection ended with err.
 func (m *monitor) noteShutdown(err error) {
+	if isCrashError(err) {
+		m.crashed.Store(true)
+	}
 	m.immediate = m.shutdownNotice.Swap(false) || (m.shuttingDown && m.immediate)
 	m.shuttingDown = m.shuttingDown || m.immediate || isShutdownError(err)
 }
@@ -202,6 +207,9 @@ func (m *monitor) probe(ctx context.Context) decide.Report {
 	}
 	if err != nil {
 		r.Outcome, r.Detail, r.Damaged = classifyError(err), errorDetail(err), isStorageError(err)
+		r.Crashed = m.crashed.Load()
+	} else {
+		m.crashed.Store(false)
 	}
 	m.shuttingDown = err != nil && (m.shuttingDown || isShutdownError(err))
 	r.ShuttingDown, r.Immediate, r.Moves = m.shuttingDown, m.shuttingDown && m.immediate, m.dns.Moves()

@@ -8,6 +8,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -40,7 +41,7 @@ func (m *monitor) checkNewConn(ctx context.Context) {
 		return
 	}
 	e.last = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, m.config.Load().HealthCheck.Timeout/retryProbeDivisor)
+	ctx, cancel := sleep.WhileAnswered(ctx, m.config.Load().HealthCheck.Timeout/retryProbeDivisor)
 	defer cancel()
 	var started cluster.ServerStart
 	conn, err := m.connect(ctx)

@@ -8,6 +8,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Move changes the primary's address. The new address must lead to the same server. Move holds writes
@@ -37,7 +38,7 @@ func (e *Engine) Move(ctx context.Context, to cluster.Node, announce func()) err
 // probeMoveTarget identifies the server at the primary's new address, and checks whether the old
 // address leads to the same server.
 func (r *runner) probeMoveTarget(ctx context.Context, to cluster.Node) (x decide.MoveTarget, err error) {
-	ctx, cancel := context.WithTimeout(ctx, r.config.Load().HealthCheck.Timeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, r.config.Load().HealthCheck.Timeout)
 	defer cancel()
 	var before decide.Report
 	var oldErr error

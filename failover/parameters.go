@@ -16,6 +16,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -67,7 +68,7 @@ func (e *Engine) RecentSettings(ctx context.Context) []report.NodeSettings {
 	if !renew {
 		return old
 	}
-	ctx, cancel := context.WithTimeout(ctx, recentSettingsTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, recentSettingsTimeout)
 	defer cancel()
 	return e.Settings(ctx)
 }
@@ -81,7 +82,7 @@ func (e *Engine) expireSettings() {
 
 // readSettings reads a node's parameters. It uses a new connection, which has seen every reload.
 func (r *runner) readSettings(ctx context.Context, id cluster.NodeID) (s report.NodeSettings) {
-	ctx, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, decide.ConnectTimeout)
 	defer cancel()
 	err := r.withNewConn(ctx, id, func(c *pgx.Conn) (err error) {
 		s, err = querySettings(ctx, c)

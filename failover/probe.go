@@ -95,6 +95,12 @@ func isShutdownError(err error) bool {
 	return errors.As(err, &pg) && pg.Code == sqlstate.AdminShutdown && !strings.HasPrefix(pg.Routine, "secure_")
 }
 
+// isCrashError reports whether err is the last message of a backend that has crashed, or whose postmaster has.
+func isCrashError(err error) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (pg.SeverityUnlocalized == "PANIC" || (pg.Code == sqlstate.AdminShutdown && !isShutdownError(err)))
+}
+
 // errorDetail formats err as one line for a node's reason.
 func errorDetail(err error) string {
 	var pg *pgconn.PgError

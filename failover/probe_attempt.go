@@ -12,6 +12,7 @@ import (
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/privilege"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 )
 
@@ -32,7 +33,12 @@ type attempt struct {
 func (m *monitor) startAttempt(ctx context.Context) *attempt {
 	a := &attempt{basics: make(chan decide.Report, 1), done: make(chan struct{}), conn: m.conn, privileges: m.privileges, timelines: m.timelines, refusal: m.refusal, r: decide.Report{Began: time.Now(), Outcome: decide.Alive}}
 	m.conn = nil
-	ctx, a.stop = context.WithCancel(ctx)
+	ctx, a.stop = context.WithCancel(sleep.OnAnswer(ctx, func() {
+		select {
+		case m.answered <- struct{}{}:
+		default:
+		}
+	}))
 	go func() {
 		defer close(a.done)
 		a.err = a.run(ctx, m)
@@ -83,8 +89,11 @@ func (m *monitor) connect(ctx context.Context) (*pgx.Conn, error) {
 	login := m.config.Load().Monitor
 	conn, err := connectFor(ctx, m.node, login, node.Purpose{Application: applicationName, Configure: func(config *pgx.ConnConfig) {
 		config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-			if n.Code == sqlstate.AdminShutdown {
+			switch n.Code {
+			case sqlstate.AdminShutdown:
 				m.shutdownNotice.Store(true)
+			case sqlstate.CrashShutdown:
+				m.crashed.Store(true)
 			}
 		}
 	}})
@@ -100,7 +109,7 @@ func (a *attempt) abandon() {
 	}
 }
 
-// probeOnce runs one attempt for up to m.timeout. An attempt that has not answered by then keeps
+// probeOnce runs one attempt, until the node has been silent for m.timeout. The attempt then keeps
 // running, because a node under load answers late and one answer on any connection proves that it is
 // alive.
 func (m *monitor) probeOnce(ctx context.Context) (decide.Report, error) {
@@ -113,6 +122,10 @@ func (m *monitor) probeOnce(ctx context.Context) (decide.Report, error) {
 			select {
 			case m.overdue <- struct{}{}:
 			default:
+			}
+		case <-m.answered:
+			if len(a.basics) == 0 {
+				timer.Reset(m.timeout)
 			}
 		case <-m.newLeader:
 			if m.outage.Failures > 0 {

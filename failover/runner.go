@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -36,9 +37,10 @@ type runner struct {
 	ranWith   [cluster.MaxNodes]atomic.Pointer[runningValues]
 	// upgradeInventory describes the data of a single node before its upgrade, or is nil.
 	upgradeInventory atomic.Pointer[inventory]
-	databasesRead    atomic.Uint64 // databasesRead counts the lists of tables that upgrades have read.
-	operation        atomic.Uint64 // operation is the ID of the operation in progress, or 0.
-	syncSlotsMu      sync.Mutex    // syncSlotsMu serializes changes of synchronized_standby_slots.
+	databasesRead    atomic.Uint64  // databasesRead counts the lists of tables that upgrades have read.
+	operation        atomic.Uint64  // operation is the ID of the operation in progress, or 0.
+	background       sync.WaitGroup // background tracks the work that an action does not wait for.
+	syncSlotsMu      sync.Mutex     // syncSlotsMu serializes changes of synchronized_standby_slots.
 }
 
 const (
@@ -66,6 +68,8 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{}, r.unfreeze(ctx, a)
 	case decide.Collect:
 		return r.collect(ctx, a)
+	case decide.Fetch:
+		return r.fetchFromStandby(ctx, a)
 	case decide.AwaitReplay:
 		return r.awaitReplay(ctx, a)
 	case decide.Checkpoint:
@@ -75,7 +79,10 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 	case decide.PromoteNode:
 		return r.promote(ctx, a)
 	case decide.Repoint:
-		return decide.Result{}, r.repoint(ctx, a)
+		if err := r.repoint(ctx, a); !errors.Is(err, errReplayWaits) {
+			return decide.Result{}, err
+		}
+		return decide.Result{ReplayWaits: true}, nil
 	case decide.Wake:
 		return decide.Result{}, r.wake(ctx, a)
 	case decide.SetSyncNames:
@@ -99,6 +106,8 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{}, r.setStandbySlots(ctx, a)
 	case decide.ReleaseRewindSlot:
 		return decide.Result{}, r.releaseRewindSlot(ctx, a)
+	case decide.RetainWAL:
+		return r.retainWAL(ctx, a), nil
 	case decide.Fence:
 		return r.fence(ctx, a)
 	case decide.FenceByCommand:
@@ -127,7 +136,7 @@ func (r *runner) withNewConn(ctx context.Context, id cluster.NodeID, f func(*pgx
 }
 
 func (r *runner) withNewConnAs(ctx context.Context, id cluster.NodeID, creds cluster.Credentials, f func(*pgx.Conn) error) error {
-	dial, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
+	dial, cancel := sleep.WhileAnswered(ctx, decide.ConnectTimeout)
 	defer cancel()
 	conn, err := connect(dial, r.node(id), creds)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // The configured data directory may belong to another server or to none. It may be an old copy, for
@@ -16,7 +17,7 @@ import (
 // stop nothing, or the wrong server. The functions in this file therefore ask the servers where they
 // run.
 
-// dataDirCheckTimeout limits these checks for one node.
+// dataDirCheckTimeout is how long these checks wait for each answer.
 const dataDirCheckTimeout = 2 * time.Second
 
 // checkDataDir returns an error unless node id's server runs in i's data directory.
@@ -43,7 +44,7 @@ func (r *runner) checkNoOtherNode(ctx context.Context, i Instance, id cluster.No
 			continue
 		}
 		var works bool
-		checkCtx, cancel := context.WithTimeout(ctx, dataDirCheckTimeout)
+		checkCtx, cancel := sleep.WhileAnswered(ctx, dataDirCheckTimeout)
 		_ = r.withActionConn(checkCtx, n.ID, func(c *pgx.Conn) (err error) { // A node that does not answer is assumed to run elsewhere.
 			works, err = i.OwnsBackend(checkCtx, c)
 			return err
@@ -59,7 +60,7 @@ func (r *runner) checkNoOtherNode(ctx context.Context, i Instance, id cluster.No
 
 // checkStopped returns an error if node id still answers after its server was stopped.
 func (r *runner) checkStopped(ctx context.Context, id cluster.NodeID) error {
-	ctx, cancel := context.WithTimeout(ctx, dataDirCheckTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, dataDirCheckTimeout)
 	defer cancel()
 	if classifyError(r.withNewConn(ctx, id, func(*pgx.Conn) error { return nil })) != decide.Alive {
 		return nil

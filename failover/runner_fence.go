@@ -87,7 +87,7 @@ func awaitPort(ctx context.Context, n cluster.Node, limit time.Duration) bool {
 
 // answersAsPrimary reports whether a node passes the first query of a health check in time.
 func (r *runner) answersAsPrimary(ctx context.Context, id cluster.NodeID, limit time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := sleep.WhileAnswered(ctx, limit)
 	defer cancel()
 	var found decide.Report
 	err := r.withNewConn(ctx, id, func(c *pgx.Conn) error { return queryBasics(ctx, c, &found) })

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -97,9 +98,9 @@ func (r *runner) awaitNearlyCaughtUp(parent context.Context, a decide.Action) er
 	limit := r.config.Load().CatchupTimeout
 	ctx, cancel := sleep.WhileAdvancing(parent, limit, r.lowestLag(a))
 	defer cancel()
-	for {
+	for replay := r.newReplayWatch(a.To); ; {
 		var goal, at cluster.LSN
-		began := time.Now()
+		var began time.Time // began is the time of the first answer, so that the distance of the nodes does not count.
 		err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
 			goal, err = queryLSN(ctx, c, sql.FlushLSN)
 			return err
@@ -107,11 +108,12 @@ func (r *runner) awaitNearlyCaughtUp(parent context.Context, a decide.Action) er
 		if err == nil {
 			err = r.withActionConn(ctx, a.To, func(c *pgx.Conn) error {
 				return waitUntil(ctx, "waiting for replay up to "+goal.String(), func() (bool, error) {
-					now, _, err := replayProgress(ctx, c)
-					at = max(at, now)
-					if time.Since(began) > time.Second {
-						r.terminateReplayBlockers(ctx, c, a.To)
+					poll := replayProgress
+					if !began.IsZero() && time.Since(began) > time.Second-replayStallDelay {
+						poll = replay.poll
 					}
+					now, _, err := poll(ctx, c)
+					at, began = max(at, now), cmp.Or(began, time.Now())
 					return at >= goal, err
 				})
 			})

@@ -35,8 +35,8 @@ func (r *runner) promoteOnce(ctx context.Context, a decide.Action) (decide.Resul
 			return err
 		}
 		if len(a.Slots) > 0 {
-			if _, err := slots.Reconcile(ctx, c, slots.Want{Present: a.Slots}); err != nil {
-				r.log.Warn("could not retain WAL for the rewind of the old primary", "node", a.Node, "error", err)
+			if err := createPromotionSlots(ctx, c, a.Slots); err != nil {
+				r.log.Warn("could not retain WAL for the rewind of the old primary, or for an absent standby", "node", a.Node, "error", err)
 			}
 		}
 		if err := r.leaveRecovery(ctx, c, a.Node); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
@@ -43,29 +42,21 @@ func (r *runner) watchReplay(ctx context.Context, a decide.Action) (decide.Resul
 			}
 		}
 		if a.Store != nil {
-			if err := r.fetchFromStore(ctx, c, a.Node, a.Store); err != nil {
+			if err := r.fetchFromStore(ctx, c, a); err != nil {
 				return err
 			}
 			a.LSN = max(a.LSN, a.Store.End)
 		}
-		idle, moved, last := 0, time.Now(), ""
+		idle, replay, last := 0, r.newReplayWatch(a.Node), ""
 		err := waitUntil(ctx, "waiting for replay up to "+a.LSN.String(), func() (bool, error) {
-			at, event, err := replayProgress(ctx, c)
+			at, event, err := replay.poll(ctx, c)
 			if err != nil {
 				return false, err
 			}
 			last = event
-			waiting := event == retryWaitEvent || event == "RecoveryWalStream"
 			idle++
-			if !waiting || at != f.Replayed {
+			if !awaitsWAL(event) || at != f.Replayed {
 				idle = 0
-			}
-			if at != f.Replayed || waiting {
-				moved = time.Now()
-			}
-			if time.Since(moved) > replayStallDelay {
-				r.terminateReplayBlockers(ctx, c, a.Node)
-				moved = time.Now()
 			}
 			f.Replayed = at
 			if at >= a.LSN || (a.ReplayAll && idle >= idlePollsAtEnd) {
@@ -150,25 +141,4 @@ func replayProgress(ctx context.Context, c *pgx.Conn) (at cluster.LSN, event str
 	}
 	at, err = cluster.ParseLSN(text)
 	return at, event, err
-}
-
-// replayStallDelay is how long replay may stall before pgherd looks for the cause.
-const replayStallDelay = 300 * time.Millisecond
-
-// terminateReplayBlockers terminates the backends that block replay. PostgreSQL would wait for them for
-// max_standby_streaming_delay, possibly forever, even during a promotion.
-func (r *runner) terminateReplayBlockers(ctx context.Context, c *pgx.Conn, id cluster.NodeID) {
-	var pids []int
-	if err := c.QueryRow(ctx, sql.ReplayBlockers).Scan(&pids); err != nil || len(pids) == 0 {
-		return // The caller tries again later.
-	}
-	slices.Sort(pids)
-	r.log.Warn("terminating backends that block replay", "node", id, "processes", pids)
-	for _, pid := range pids {
-		_, err := c.Exec(ctx, sql.Terminate, pid)
-		err = r.fallBackToHost(id, err, func(i Instance) error { return i.EndSession(ctx, pid) })
-		if err != nil {
-			r.log.Warn("could not terminate backend that blocks replay", "node", id, "process", pid, "error", err)
-		}
-	}
 }

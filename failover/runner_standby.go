@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +20,11 @@ import (
 	"github.com/pgherd/pgherd/internal/node/slots"
 )
 
-var errOperationEnded = errors.New("the operation has ended")
+var (
+	errOperationEnded = errors.New("the operation has ended")
+	errNoProgress     = errors.New("the standby makes no progress")
+	errReplayWaits    = errors.New("replay is delayed, paused or waiting for a query")
+)
 
 // hasEnded reports whether the operation of an action is over.
 func (r *runner) hasEnded(a decide.Action) bool { return a.Op != r.operation.Load() }
@@ -26,7 +32,7 @@ func (r *runner) hasEnded(a decide.Action) bool { return a.Op != r.operation.Loa
 // uninterrupted returns the context for a change of a standby's settings. A statement that was canceled might
 // still take effect after those of the next action.
 func uninterrupted(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), decide.ConnectTimeout)
+	return sleep.WhileAnswered(context.WithoutCancel(ctx), decide.ConnectTimeout)
 }
 
 // freeze stops a standby's WAL receiver by emptying primary_conninfo.
@@ -35,6 +41,12 @@ func (r *runner) freeze(ctx context.Context, a decide.Action) (decide.Result, er
 	if err := r.lockStandbys(ctx, a); err != nil {
 		return f, err
 	}
+	limit := freezeTimeout
+	if r.locks.hasSkipped(a) {
+		limit -= failoverLockTimeout
+	}
+	ctx, cancel := sleep.WhileAnswered(ctx, limit)
+	defer cancel()
 	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
 		if f.Conninfo, err = currentConninfo(ctx, c); err != nil {
 			return err
@@ -45,23 +57,51 @@ func (r *runner) freeze(ctx context.Context, a decide.Action) (decide.Result, er
 		if err := r.alterSystem(ctx, c, a.Node, map[string]string{"primary_conninfo": ""}); err != nil {
 			return err
 		}
-		return awaitReceiverStopped(ctx, c)
+		return r.awaitReceiverStopped(ctx, c, a)
 	})
 	return f, err
 }
 
 // awaitReceiverStopped waits until a standby with an empty primary_conninfo has no WAL receiver. The
 // startup process applies the setting asynchronously, so two consecutive polls must agree.
-func awaitReceiverStopped(ctx context.Context, c *pgx.Conn) error {
-	stoppedPolls := 0
+//
+// It does so only when it needs more WAL, or the next segment. If the primary is silent, the receiver therefore stays
+// for as long as replay is blocked, delayed or busy, unless pgherd can terminate it on the host.
+func (r *runner) awaitReceiverStopped(ctx context.Context, c *pgx.Conn, a decide.Action) error {
+	stoppedPolls, replay, terminateAt := 0, r.newReplayWatch(a.Node), time.Now().Add(wakeInterval)
 	return waitUntil(ctx, "waiting for the WAL receiver to stop", func() (bool, error) {
-		var stopped bool
-		err := c.QueryRow(ctx, sql.ReceiverStopped).Scan(&stopped)
-		stoppedPolls++
-		if !stopped {
-			stoppedPolls = 0
+		var emptied bool
+		var receiver int
+		if err := c.QueryRow(ctx, sql.FrozenReceiver).Scan(&emptied, &receiver); err != nil || (emptied && receiver == 0) {
+			stoppedPolls++
+			return stoppedPolls >= 2, err
 		}
-		return stoppedPolls >= 2, err
+		switch stoppedPolls = 0; {
+		case r.hasEnded(a):
+			return false, errOperationEnded
+		case time.Since(replay.movedAt) > freezeTimeout:
+			return false, errNoProgress
+		case !emptied:
+			return false, nil
+		case time.Now().After(terminateAt) && r.node(a.Node).Access.HasHostAccess():
+			terminateAt = time.Now().Add(time.Second)
+			r.terminateReceiver(ctx, a.Node, receiver)
+		}
+		_, _, err := replay.poll(ctx, c)
+		return false, err
+	})
+}
+
+// terminateReceiver works in the background, because the host may be slower than the other ways to stop the receiver.
+func (r *runner) terminateReceiver(ctx context.Context, id cluster.NodeID, pid int) {
+	r.background.Go(func() {
+		i, err := r.instances(id)
+		if err == nil {
+			err = i.EndSession(ctx, pid)
+		}
+		if err != nil && ctx.Err() == nil {
+			r.log.Warn("could not terminate WAL receiver", "node", id, "process", pid, "error", err)
+		}
 	})
 }
 
@@ -181,8 +221,25 @@ func (r *runner) repoint(ctx context.Context, a decide.Action) error {
 	return r.awaitStreaming(ctx, a, to)
 }
 
-// pollsPerReload is the number of polls after which a standby is told to reload again.
-const pollsPerReload = 30
+// wakeTimer says when a standby that should connect is told to reload again. The interval grows with the wait.
+type wakeTimer struct{ began, last time.Time }
+
+func newWakeTimer() *wakeTimer { return &wakeTimer{time.Now(), time.Now()} }
+
+func (t *wakeTimer) isDue() bool {
+	due := time.Since(t.last) > min(max(wakeInterval, time.Since(t.began)/2), time.Second)
+	if due {
+		t.last = time.Now()
+	}
+	return due
+}
+
+// isHeldUp reports whether a wait event of the startup process means a delay, a pause or, if that counts, a conflict
+// with a query.
+func isHeldUp(event string, countsConflict bool) bool {
+	conflict := strings.HasPrefix(event, "RecoveryConflict") || slices.Contains([]string{"relation", "BufferPin", "BufferCleanup"}, event)
+	return event == "RecoveryApplyDelay" || event == "RecoveryPause" || (conflict && countsConflict)
+}
 
 // awaitStreaming waits until a.Node streams from to. A standby tries its archive first, so a hanging
 // restore_command is handled here too.
@@ -194,19 +251,30 @@ func (r *runner) awaitStreaming(ctx context.Context, a decide.Action, to cluster
 }
 
 func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, to cluster.Node) error {
-	polls, archive := 0, r.watchRestore(a)
+	wake, archive, poll := newWakeTimer(), r.watchRestore(a), replayProgress
+	if a.Urgent {
+		poll = r.newReplayWatch(a.Node).poll
+	}
 	err := waitUntil(ctx, fmt.Sprintf("waiting for streaming from node %d", a.To), func() (bool, error) {
-		polls++
-		if polls%pollsPerReload == 0 {
+		heldUp := false
+		if wake.isDue() {
 			if err := endRetryWait(ctx, c); err != nil {
 				return false, err
 			}
-			if at, event, err := replayProgress(ctx, c); err == nil && archive.hangs(time.Now(), at, event) {
+			switch at, event, err := poll(ctx, c); {
+			case err != nil:
+			case archive.hangs(time.Now(), at, event):
 				return false, errRestoreHangs
+			default: // A standby that lacks settings is paused until it is restarted.
+				heldUp = a.Kind == decide.Repoint && len(a.Settings) == 0 && isHeldUp(event, !a.Urgent)
 			}
 		}
 		now, err := queryReceiver(ctx, c)
-		return now.Status == "streaming" && now.Host == to.Host && now.Port == to.Port, err
+		streams := now.Status == "streaming" && now.Host == to.Host && now.Port == to.Port
+		if err == nil && !streams && heldUp && time.Since(wake.began) > time.Second {
+			err = errReplayWaits
+		}
+		return streams, err
 	})
 	if err != nil {
 		return err

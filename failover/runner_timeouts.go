@@ -13,12 +13,13 @@ import (
 )
 
 // Replay, checkpoints, shutdowns, crash recovery and the comparison of tables take longer in a larger database,
-// so they time out only when they stall. The other actions run a few small queries or commands. The wait for a
-// standby to stream has a fixed limit too: its operation blocks other commands and cannot be canceled, and a standby
+// so they time out only when they stall. The other actions run a few small queries or commands, and those with
+// short limits get them for each round trip, because the node may be far away. The wait for a
+// standby to stream has a fixed limit: its operation blocks other commands and cannot be canceled, and a standby
 // that needs longer returns to service by itself.
 
 const (
-	freezeTimeout = 2 * time.Second  // freezeTimeout is how long one standby may delay a failover.
+	freezeTimeout = 2 * time.Second  // freezeTimeout is how long a standby that makes no progress may delay a failover.
 	fenceTimeout  = 10 * time.Second // fenceTimeout is how long fencing may delay a failover.
 )
 
@@ -26,13 +27,13 @@ const (
 func (r *runner) actionTimeout(a decide.Action) time.Duration {
 	c := r.config.Load()
 	switch a.Kind {
-	case decide.Seal, decide.Freeze, decide.Collect:
+	case decide.Seal, decide.Collect:
 		if a.ReplayAll {
 			return c.CatchupTimeout
 		}
 		return min(decide.ConnectTimeout, freezeTimeout)
 	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush,
-		decide.FindOldestWAL, decide.Wake, decide.ResetRestoreCommand:
+		decide.FindOldestWAL, decide.Wake, decide.ResetRestoreCommand, decide.RetainWAL:
 		return decide.ConnectTimeout
 	case decide.Fence:
 		return min(c.SwitchoverTimeout, fenceTimeout) + a.Spare
@@ -59,7 +60,15 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 func (r *runner) limit(ctx context.Context, a decide.Action) (context.Context, func()) {
 	var sample func(context.Context) string
 	switch a.Kind {
+	case decide.Freeze, decide.Fetch: // These limit each of their parts.
+		return context.WithCancel(ctx)
+	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush,
+		decide.FindOldestWAL, decide.ResetRestoreCommand, decide.RetainWAL:
+		return sleep.WhileAnswered(ctx, r.actionTimeout(a))
 	case decide.AwaitReplay, decide.Collect:
+		if a.Kind == decide.Collect && !a.ReplayAll {
+			return sleep.WhileAnswered(ctx, r.actionTimeout(a))
+		}
 		sample = func(ctx context.Context) string { return r.replayed(ctx, a.Node) }
 	case decide.Checkpoint, decide.PromoteNode, decide.Stop, decide.Start, decide.Restart, decide.Launch,
 		decide.Revert, decide.Verify:

@@ -2,20 +2,14 @@ package failover
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/node/privilege"
-	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -83,10 +77,11 @@ func (r *runner) wakeUnlessEdited(ctx context.Context, c *pgx.Conn, id cluster.N
 	if _, event, err := replayProgress(ctx, c); err != nil || event != retryWaitEvent {
 		return err
 	}
-	edited, err := editedParameter(ctx, c)
-	if err == nil && edited == "" {
-		edited, err = r.editedAccessFile(ctx, c, id)
-	}
+	var edited string
+	err := r.withNewConn(ctx, id, func(c *pgx.Conn) (err error) {
+		edited, err = r.pendingEdit(ctx, c, id)
+		return err
+	})
 	switch {
 	case err != nil:
 		return fmt.Errorf("could not check whether a reload would change the configuration: %w", err)
@@ -94,75 +89,4 @@ func (r *runner) wakeUnlessEdited(ctx context.Context, c *pgx.Conn, id cluster.N
 		return fmt.Errorf("the standby reconnects only after wal_retrieve_retry_interval, because a reload would apply an edit of %s", edited)
 	}
 	return endRetryWait(ctx, c)
-}
-
-// editedParameter returns a parameter that a reload would change, or "".
-func editedParameter(ctx context.Context, c *pgx.Conn) (string, error) {
-	rows, _ := c.Query(ctx, sql.Parameters) // The rows carry the error.
-	running, err1 := pgx.CollectRows(rows, pgx.RowToStructByPos[parameterRow])
-	rows, _ = c.Query(ctx, sql.FileParameters)
-	files, err2 := pgx.CollectRows(rows, pgx.RowToStructByPos[fileRow])
-	if err := errors.Join(err1, err2); err != nil {
-		return "", err
-	}
-	inFiles := map[string]string{}
-	for _, f := range files {
-		inFiles[f.Name] = f.Value // The last entry counts.
-	}
-	for _, p := range running {
-		value, inFile := inFiles[strings.ToLower(p.Name)]
-		delete(inFiles, strings.ToLower(p.Name))
-		switch {
-		case p.NeedsRestart, p.belongsToSession(), p.Source == report.SourceCommandLine, p.Source == "override":
-		case inFile && !p.hasValue(value), !inFile && p.Source == report.SourceFile:
-			return p.Name, nil
-		}
-	}
-	for name, value := range inFiles { // pg_settings does not list custom parameters.
-		var current *string
-		if err := c.QueryRow(ctx, sql.SettingIfDefined, name).Scan(&current); err != nil || current == nil || *current != value {
-			return name, err
-		}
-	}
-	return "", nil
-}
-
-// hasValue reports whether text from a configuration file means the parameter's current value.
-func (p parameterRow) hasValue(text string) bool {
-	switch {
-	case p.Name == "DateStyle", p.Name == "default_text_search_config", strings.HasSuffix(strings.ToLower(p.Name), "timezone"):
-		return strings.Contains(strings.ToLower(p.Value), strings.ToLower(text)) // The server completes these values.
-	case p.Type == "enum" && slices.Contains([]string{"true", "yes", "1", "false", "no", "0"}, strings.ToLower(text)):
-		p.Type = "bool"
-		return p.format(text) == p.Value
-	}
-	return p.format(text) == p.format(p.Value)
-}
-
-// editedAccessFile returns pg_hba.conf or pg_ident.conf if the file has changed since the last reload, or "". The
-// server shows no file outside its data directory, so those are checked on the host, if pgherd has access to it.
-func (r *runner) editedAccessFile(ctx context.Context, c *pgx.Conn, id cluster.NodeID) (string, error) {
-	var files []string
-	var loaded time.Time
-	if err := c.QueryRow(ctx, sql.AccessFiles).Scan(&files, &loaded); err != nil {
-		return "", err
-	}
-	for _, file := range files {
-		var changed int64
-		err := c.QueryRow(ctx, sql.FileChangeTime, file).Scan(&changed)
-		err = r.fallBackToHost(id, err, func(i Instance) error {
-			out, err := i.Host().Run(ctx, host.Command{Path: "stat", Args: []string{"-L", "-c", "%Y", "--", file}})
-			if err == nil {
-				changed, err = strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
-			}
-			return err
-		})
-		if err != nil && !privilege.IsDenied(err) {
-			return "", err
-		}
-		if changed > loaded.Unix() {
-			return file, nil
-		}
-	}
-	return "", nil
 }

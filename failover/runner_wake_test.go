@@ -32,7 +32,7 @@ func TestPendingEditsAreFound(t *testing.T) {
 	t.Parallel()
 	for _, layout := range []pgtest.Layout{pgtest.Inside, pgtest.Outside} {
 		pg := pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Shape{Name: "edited", Layout: layout}))
-		r, conn, conf := newRigOn(t, pg).engine.runner, pg.Conn(1), pg.ConfigFile(1, "postgresql.conf")
+		r, conf := newRigOn(t, pg).engine.runner, pg.ConfigFile(1, "postgresql.conf")
 		pg.Exec(0, "CREATE ROLE watcher IN ROLE pg_monitor; GRANT SELECT ON pg_file_settings TO watcher; "+
 			"GRANT EXECUTE ON FUNCTION pg_show_all_file_settings, pg_stat_file(text, boolean) TO watcher")
 		pg.AwaitCaughtUp(0, 1)
@@ -44,11 +44,28 @@ func TestPendingEditsAreFound(t *testing.T) {
 			}
 		}
 		must(err)
+		expect := func(what, want string) {
+			t.Helper()
+			conn := pg.Conn(1)
+			_, err := conn.Exec(t.Context(), "SET ROLE watcher")
+			must(err)
+			if got, err := r.pendingEdit(t.Context(), conn, 1); got != want || err != nil {
+				t.Errorf("%q: got %q, %v; want %q", what, got, err, want)
+			}
+		}
+		const aliases = "wal_compression = yes\nlog_min_messages = debug\narchive_command = 'true'\nlog_timezone = 'europe/berlin'\n"
+		must(os.WriteFile(conf, append(original, aliases...), 0o600))
+		pg.Reload(1)
+		expect(aliases, "")
+		must(os.WriteFile(conf, append(original, "wal_compression = no\n"...), 0o600))
+		pg.Reload(1)
+		expect("another spelling of off", "")
+		must(os.WriteFile(conf, append(original, "wal_compression = on\n"...), 0o600))
+		expect("an edit of the same line", "wal_compression")
+
 		const applied = "work_mem = 8192\nlog_file_mode = 0640\nsynchronous_commit = true\ndatestyle = iso\nrandom_page_cost = 1.10\napp.color = Red\n"
 		must(os.WriteFile(conf, append(original, applied...), 0o600))
 		pg.Reload(1)
-		_, err = conn.Exec(t.Context(), "SET ROLE watcher")
-		must(err)
 		for lines, want := range map[string]string{
 			applied:                                      "",
 			applied + "shared_buffers = 20MB\n":          "",
@@ -57,17 +74,11 @@ func TestPendingEditsAreFound(t *testing.T) {
 			strings.Replace(applied, "work_mem", "#", 1): "work_mem",
 		} {
 			must(os.WriteFile(conf, append(original, lines...), 0o600))
-			if got, err := editedParameter(t.Context(), conn); got != want || err != nil {
-				t.Errorf("%q: got %q, %v; want %q", lines, got, err, want)
-			}
+			expect(lines, want)
 		}
 		hba := pg.ConfigFile(1, "pg_hba.conf")
-		for _, want := range []string{"", hba} {
-			if got, err := r.editedAccessFile(t.Context(), conn, 1); got != want || err != nil {
-				t.Errorf("got %q, %v; want %q", got, err, want)
-			}
-			must(os.Chtimes(hba, time.Time{}, time.Now().Add(time.Minute)))
-		}
+		must(os.Chtimes(hba, time.Time{}, time.Now().Add(-time.Hour))) // A copy may keep the time of its original.
+		expect("a new pg_hba.conf", hba)
 	}
 }
 

@@ -71,8 +71,12 @@ func (f *SelfFence) step(ctx context.Context, now time.Time) {
 	var order decide.Order
 	f.own, order = f.own.Step(v, now)
 	f.hold.Timeline, f.hold.Held, f.hold.BootID = f.own.Timeline, f.own.Held, host.BootID()
-	if pid := m.localPID.Load(); pid != 0 && v.Reports[f.own.Node].Outcome == decide.Alive {
+	answers, pid := v.Reports[f.own.Node].Outcome == decide.Alive, m.localPID.Load()
+	if answers && pid != 0 {
 		f.hold.Unit = cmp.Or(host.LocalUnit(int(pid)), f.hold.Unit)
+	}
+	if order == decide.StopOwn || order == decide.StartOwn || (answers && pid == 0) {
+		order = f.onlyOnOwnHost(ctx, m, order)
 	}
 	// A node that rejects the health check may have been made a standby.
 	if order == decide.ReleaseOwn || (order == decide.StopOwn && f.isStandbyOnDisk()) {
@@ -86,6 +90,27 @@ func (f *SelfFence) step(ctx context.Context, now time.Time) {
 	case decide.StartOwn:
 		f.execute(ctx, decide.Action{Kind: decide.Launch, Role: cluster.Primary, History: v.Record.HighWaterMark}, f.start)
 	}
+}
+
+// onlyOnOwnHost returns order if the guarded node is on this host. The file that names it may come from another one.
+func (f *SelfFence) onlyOnOwnHost(ctx context.Context, m *monitor, order decide.Order) decide.Order {
+	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)
+	defer cancel()
+	own := m.node.UsesUnixSocket()
+	i, err := f.Engine.runner.instances(f.own.Node)
+	if err == nil && !own {
+		own, err = host.IsOwn(ctx, i.Host())
+	}
+	switch {
+	case err != nil:
+		f.failed("self_fence could not stop or start the primary on this host", err)
+		return decide.KeepOwn
+	case !own:
+		f.Engine.log.Warn("self_fence leaves a node alone that is on another host; state_dir may be a copy", "node", f.own.Node)
+		m.localPID.Store(0)
+		return decide.ReleaseOwn
+	}
+	return order
 }
 
 func (f *SelfFence) view() decide.MemberView {

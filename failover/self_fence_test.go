@@ -2,12 +2,14 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -94,5 +96,41 @@ func TestNewLeaderKeepsItsMonitors(t *testing.T) {
 	})
 	if now := r.engine.monitor(0).localPID.Load(); now != backend || now == 0 {
 		t.Errorf("the monitor's backend was %d, and is %d", backend, now)
+	}
+}
+
+// otherHost is an instance whose commands do not see the sockets of this process.
+type otherHost struct{ Instance }
+
+func (o otherHost) Host() host.Host { return withoutSockets{o.Instance.Host()} }
+
+type withoutSockets struct{ host.Host }
+
+func (w withoutSockets) Run(ctx context.Context, c host.Command) ([]byte, error) {
+	if i := slices.Index(c.Args, "/proc/net/unix"); i >= 0 {
+		c.Args[i] = "/dev/null"
+	}
+	return w.Host.Run(ctx, c)
+}
+
+// TestCloneLeavesPrimaryAlone gives a member the file of the primary's host, and no proof.
+func TestCloneLeavesPrimaryAlone(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, func(c *decide.Config) { c.SelfFence = true })
+	r.pg.Kill(1)
+	r.await("the loss of the standby", func(s *cluster.Snapshot) bool { return !s.Nodes[1].PGUp })
+	defer r.engine.KeepWatching()()
+	r.stop()
+	r.engine.runner.instances = func(id cluster.NodeID) (Instance, error) { return otherHost{r.pg.Instance(id)}, nil }
+	f := SelfFence{Engine: r.engine, StateDir: t.TempDir(), Leased: func() bool { return false }, hold: hold{Address: r.pg.Node(0).Address()},
+		Record: func() cluster.Record {
+			return cluster.Record{Epoch: 1, SystemIdentifier: r.topology.Current().SystemID}
+		}}
+	for ago := time.Minute; ago > 0; ago -= time.Second {
+		f.step(t.Context(), time.Now().Add(-ago))
+	}
+	r.write(0)
+	if h := readHold(f.StateDir); h != (hold{}) {
+		t.Errorf("the clone still guards %+v", h)
 	}
 }

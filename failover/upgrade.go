@@ -13,12 +13,13 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
 // Upgrade executes one command of a major upgrade; see step_upgrade.go in package decide.
 func (e *Engine) Upgrade(ctx context.Context, step report.UpgradeStep, mode decide.Mode, progress func(string)) error {
-	applied, cancel := context.WithTimeout(ctx, decide.ConnectTimeout)
+	applied, cancel := sleep.WhileAnswered(ctx, decide.ConnectTimeout)
 	defer cancel()
 	err := waitUntil(applied, "waiting for the new data_directory to take effect", func() (bool, error) {
 		now := e.topology.Current()

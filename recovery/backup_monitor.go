@@ -11,7 +11,7 @@ import (
 
 // backupAppName returns the application_name of the node's base backup. It differs from the node's own
 // name, because synchronous commits may wait for that one.
-func (r *jobRunner) backupAppName() string { return r.node.SlotName() + "_copy" }
+func (r *jobRunner) backupAppName() string { return r.node.BackupAppName() }
 
 // monitorBackup reports each phase of a base backup until ctx ends. pg_basebackup itself prints nothing
 // while the server runs its checkpoint or sends the remaining WAL. If the source is the primary,

@@ -20,6 +20,9 @@ import (
 
 // Config holds the settings of the Engine.
 type Config struct {
+	// LogIn connects to a node's host before a job inspects it, and allows for a slow login. It may be nil.
+	LogIn func(context.Context, cluster.NodeID) error
+
 	Monitor cluster.Credentials // Monitor must be allowed to replicate and to create slots.
 	// Timeout is how long the node may make no progress while it stops, starts or catches
 	// up (Pgpool-II's recovery_timeout). The base backup has no time limit.

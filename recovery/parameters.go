@@ -17,6 +17,7 @@ import (
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/host/durable"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -160,7 +161,7 @@ func (e *Engine) RememberParameters(ctx context.Context) {
 
 // readPrimaryValues reads the primary's files, and remembers their values.
 func (e *Engine) readPrimaryValues(ctx context.Context, primary cluster.Node) (v fileValues, err error) {
-	ctx, cancel := context.WithTimeout(ctx, forRecovery.ConnectTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, forRecovery.ConnectTimeout)
 	defer cancel()
 	err = e.withConn(ctx, primary, func(conn *pgx.Conn) (err error) {
 		v, err = queryFileValues(ctx, conn)

@@ -18,6 +18,7 @@ import (
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // jobPlan is the result of the preflight. All facts have been gathered, and nothing has been changed
@@ -272,7 +273,7 @@ func (e *Engine) serverRunsIn(ctx context.Context, n cluster.NodeState, i Instan
 	if !n.PGUp {
 		return false, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := sleep.WhileAnswered(ctx, time.Second)
 	defer cancel()
 	err := e.withConn(ctx, n.Node, func(conn *pgx.Conn) (err error) {
 		runsThere, err = i.OwnsBackend(ctx, conn)

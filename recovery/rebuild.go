@@ -14,6 +14,7 @@ import (
 // takeBaseBackup makes the copy and verifies it.
 func (r *jobRunner) takeBaseBackup(ctx context.Context) error {
 	r.markForRebuild()
+	r.saveServerLogs(ctx)
 	if err := r.setUpNewNode(ctx); err != nil {
 		return err
 	}

@@ -40,7 +40,12 @@ func (e *Engine) openInstance(ctx context.Context, node cluster.NodeID) (Instanc
 	} else {
 		e.jobs.Go(func() {
 			var err error
-			i, err = e.instances(node)
+			if e.cfg.LogIn != nil {
+				err = e.cfg.LogIn(ctx, node)
+			}
+			if err == nil {
+				i, err = e.instances(node)
+			}
 			opened <- err
 		})
 	}

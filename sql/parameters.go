@@ -12,9 +12,6 @@ const (
 	FileParameters = `SELECT lower(name), coalesce(setting, ''), error IS NOT NULL FROM pg_file_settings
 		WHERE name IS NOT NULL ORDER BY seqno`
 
-	// SettingIfDefined returns the value of parameter $1, or NULL.
-	SettingIfDefined = "SELECT current_setting($1, true)"
-
 	// AccessFiles returns an array with hba_file, ident_file and, if it is in use, hosts_file, and the time of the last reload.
 	AccessFiles = `SELECT array(SELECT setting FROM pg_settings WHERE name IN ('hba_file', 'ident_file')
 		OR (name = 'hosts_file' AND ` + usesHostsFile + `)), pg_conf_load_time()`
@@ -22,8 +19,24 @@ const (
 	// usesHostsFile is true if hosts_file, which PostgreSQL 19 has added, may replace the parameters that name certificates.
 	usesHostsFile = `coalesce(current_setting('ssl_sni', true)::bool, false)`
 
-	// FileChangeTime returns when file $1 was last changed, in Unix seconds, or 0 if it is missing.
-	FileChangeTime = `SELECT coalesce(extract(epoch FROM (pg_stat_file($1, true)).modification)::int8, 0)`
+	// FileChangeTime returns when file $1 was last changed or replaced, or the year 1970 if it is missing.
+	FileChangeTime = `SELECT coalesce((pg_stat_file($1, true)).change, 'epoch')`
+
+	// DifferingParameters lists the parameters that a reload can change, and whose last line in the files is missing or
+	// has another text than the server shows. The columns are name, value, source, type and unit; the line's text and
+	// file; whether the value came from that line; and whether the session may set the parameter.
+	DifferingParameters = `SELECT coalesce(s.name, f.name), coalesce(value, ''), coalesce(source, ''), coalesce(vartype, ''), coalesce(unit, ''),
+			coalesce(f.setting, ''), coalesce(f.sourcefile, ''), (f.sourcefile = s.sourcefile AND f.sourceline = s.sourceline) IS TRUE,
+			(context = 'user' OR (context = 'superuser' AND current_setting('is_superuser')::bool)) IS TRUE
+		FROM pg_settings AS s
+		FULL JOIN (SELECT DISTINCT ON (1) lower(name) AS name, setting, sourcefile, sourceline FROM pg_file_settings
+			WHERE name IS NOT NULL ORDER BY 1, seqno DESC) AS f ON f.name = lower(s.name)
+		CROSS JOIN current_setting(coalesce(s.name, f.name), true) AS value
+		WHERE context IS DISTINCT FROM 'postmaster' AND f.setting IS DISTINCT FROM value
+			AND (f.name IS NOT NULL OR source = 'configuration file')`
+
+	// ValueOfText returns what parameter $1 shows when it is set to $2. The setting ends with the statement.
+	ValueOfText = "SELECT set_config($1, $2, true)"
 
 	// SettingSources returns name, value and source file of the parameters in the array $1.
 	SettingSources = "SELECT name, setting, coalesce(sourcefile, '') FROM pg_settings WHERE name = ANY($1)"

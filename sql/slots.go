@@ -15,17 +15,31 @@ const (
 		WHERE slot_name = $1 AND NOT active AND (pg_is_in_recovery() OR NOT $2)`
 
 	// UnusedSlots returns an array with the inactive slots that retain more than two WAL segments. It leaves out
-	// cluster.RewindSlot, which pgherd limits and drops by itself.
+	// cluster.RewindSlot and cluster.RetentionSlot, which pgherd limits and drops by itself.
 	UnusedSlots = `SELECT array(SELECT slot_name::text FROM ` + unsyncedSlots + ` AND NOT active AND restart_lsn IS NOT NULL
-		AND slot_name <> 'pgherd_rewind'
-		AND pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)
+		AND slot_name NOT IN ('pgherd_rewind', 'pgherd_retain')
+		AND pg_wal_lsn_diff(` + walEnd + `, restart_lsn)
 		    > 2 * pg_size_bytes(current_setting('wal_segment_size')) ORDER BY 1)`
 
 	// SlotExceedsLimit returns whether slot $1 of a primary retains more WAL than max_slot_wal_keep_size, or than
 	// max_wal_size if that sets no limit.
 	SlotExceedsLimit = `SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1 AND (wal_status = 'lost'
-		OR pg_current_wal_lsn() - restart_lsn > pg_size_bytes(coalesce(nullif(current_setting('max_slot_wal_keep_size'), '-1'),
-			current_setting('max_wal_size')))))`
+		OR pg_current_wal_lsn() - restart_lsn > ` + slotLimit + `))`
+
+	// RetentionLimits returns the earliest position that is within that limit, and whether slot $1 exists or would
+	// leave $2 slots free.
+	RetentionLimits = `SELECT greatest(` + walEnd + ` - '0/0' - ` + slotLimit + `, 0)::int8,
+		count(*) FILTER (WHERE slot_name = $1) > 0 OR count(*) + $2 < current_setting('max_replication_slots')::int
+		FROM pg_replication_slots`
+
+	// AdvanceSlotTo moves slot $1 forward to the position $2, or as far as the node has replayed.
+	AdvanceSlotTo = `SELECT pg_replication_slot_advance(slot_name, $2::text::pg_lsn) FROM pg_replication_slots
+		WHERE slot_name = $1 AND NOT active AND restart_lsn < least($2::text::pg_lsn, ` + walEnd + `)`
+
+	// WALKeptAfterPromotion returns where a standby's WAL would begin after a checkpoint, as a number.
+	WALKeptAfterPromotion = `SELECT greatest((` + OldestWAL + `), kept - kept % pg_size_bytes(current_setting('wal_segment_size')))
+		FROM (SELECT least(min(restart_lsn - '0/0'), ` + walEnd + ` - '0/0' - pg_size_bytes(current_setting('wal_keep_size')))::int8 AS kept
+			FROM pg_replication_slots) AS s`
 
 	// ShutdownMayRemoveUnsentWAL returns whether the node is a primary that archives its WAL, and retains none for
 	// one of its replication clients.
@@ -56,6 +70,12 @@ SELECT pg_replication_slot_advance(s.slot_name, r.write_lsn)
  WHERE s.slot_name = $1 AND NOT s.active AND r.application_name = $2 AND r.state = 'streaming'
    AND r.write_lsn - s.restart_lsn > 16777216`
 )
+
+// walEnd is the position from which a node measures what its slots retain.
+const walEnd = `CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END`
+
+// slotLimit is how many bytes pgherd's own slots may retain.
+const slotLimit = `pg_size_bytes(coalesce(nullif(current_setting('max_slot_wal_keep_size'), '-1'), current_setting('max_wal_size')))`
 
 // isSyncedSlot is true for a slot (alias s) that a standby synchronizes with the primary's slot of the
 // same name (sync_replication_slots, PostgreSQL 17).

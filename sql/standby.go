@@ -23,12 +23,11 @@ const (
 	// PrimarySlotName returns primary_slot_name.
 	PrimarySlotName = "SELECT current_setting('primary_slot_name')"
 
-	// ClientAddressAndSlot returns the address at which the node sees pgherd, and primary_slot_name.
-	ClientAddressAndSlot = `SELECT coalesce(host(inet_client_addr()), '127.0.0.1'), current_setting('primary_slot_name')`
+	// ClientAddress returns the address at which the node sees pgherd.
+	ClientAddress = `SELECT coalesce(host(inet_client_addr()), '127.0.0.1')`
 
-	// ReceiverStopped returns whether primary_conninfo is empty and the WAL receiver has ended.
-	ReceiverStopped = `SELECT current_setting('primary_conninfo') = ''
-			AND NOT EXISTS (SELECT FROM pg_stat_wal_receiver)`
+	// FrozenReceiver returns whether primary_conninfo is empty, and the process ID of the WAL receiver, or 0.
+	FrozenReceiver = `SELECT current_setting('primary_conninfo') = '', (SELECT coalesce(max(pid), 0) FROM pg_stat_wal_receiver)`
 
 	// Uptime returns the seconds since the server started.
 	Uptime = "SELECT extract(epoch FROM clock_timestamp() - pg_postmaster_start_time())::float8"
@@ -54,13 +53,6 @@ const (
 	// ReplayProgress returns the replay position as text, and the wait event of the startup process.
 	ReplayProgress = `SELECT coalesce(pg_last_wal_replay_lsn(), '0/0')::text,
 		coalesce((SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'), '')`
-
-	// ReplayBlockers returns an array with the backends in a transaction, if replay waits for a conflict to
-	// end.
-	ReplayBlockers = `SELECT array(SELECT pid::int8 FROM pg_stat_activity
-	WHERE backend_type = 'client backend' AND xact_start IS NOT NULL AND pid <> pg_backend_pid()
-	AND EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-		AND (wait_event LIKE 'RecoveryConflict%' OR wait_event_type IN ('Lock', 'BufferPin') OR wait_event = 'BufferCleanup')))`
 
 	// RestoreCommand returns restore_command.
 	RestoreCommand = "SELECT current_setting('restore_command')"

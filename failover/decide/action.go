@@ -30,6 +30,7 @@ const (
 	Freeze         // Freeze stops the WAL receiver of standby Node and keeps it stopped.
 	Unfreeze       // Unfreeze lets standby Node stream from To again.
 	Collect        // Collect reads the WAL position of a frozen standby, or checks that a new primary is alive.
+	Fetch          // Fetch makes the frozen Node get the WAL up to LSN from standby To if it can, and then is like Collect.
 	AwaitReplay    // AwaitReplay waits until Node has replayed up to LSN, or all of its WAL.
 	Fence          // Fence makes sure that no server runs in Node's data directory.
 	FenceByCommand // FenceByCommand runs Command, which must keep Node from accepting writes.
@@ -52,6 +53,7 @@ const (
 	ResetRestoreCommand // ResetRestoreCommand replaces a temporary restore_command with the node's own.
 	// ReleaseRewindSlot drops cluster.RewindSlot on Node if it retains too much WAL, or with Force in any case.
 	ReleaseRewindSlot
+	RetainWAL       // RetainWAL makes cluster.RetentionSlot on Node retain the WAL from the positions Needed, or drops it.
 	SetStandbySlots // SetStandbySlots sets synchronized_standby_slots on the primary Node to Slots.
 	// Demote makes the primary Node read-only by default, terminates its sessions and finds the end of
 	// its WAL.
@@ -65,10 +67,10 @@ const (
 
 func (k ActionKind) String() string {
 	return [...]string{"publish", "probe", "reply", "progress", "note", "hook", "save", "watch", "unwatch", "yield",
-		"interrupt", "seal", "freeze", "unfreeze", "collect", "await-replay", "fence", "fence-command",
+		"interrupt", "seal", "freeze", "unfreeze", "collect", "fetch", "await-replay", "fence", "fence-command",
 		"checkpoint", "flush", "quiesce", "stop",
 		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal",
-		"reset-restore-command", "release-rewind-slot",
+		"reset-restore-command", "release-rewind-slot", "retain-wal",
 		"standby-slots", "demote", "reopen", "promote", "repoint", "rejoin", "wake"}[k]
 }
 
@@ -80,6 +82,7 @@ type Action struct {
 	To        cluster.NodeID
 	LSN       cluster.LSN
 	Force     bool // Force makes Stop fall back to an immediate shutdown.
+	Urgent    bool // Urgent makes Repoint terminate the queries that block the replay of Node.
 	CheckHost bool // CheckHost makes Checkpoint first verify that Node can be stopped.
 	Handover  bool // Handover tells Checkpoint that To will be promoted. To must first catch up, unless Force is set.
 	// Restarts makes Checkpoint verify that a restart of Node would stop no standby, and Quiesce find the end of
@@ -108,14 +111,15 @@ type Action struct {
 	Store *StoredWAL
 	// Settings are the values that Node needs to replay, for AwaitReplay, Collect, Repoint and Rejoin.
 	Settings map[string]string
-	// Conninfo is primary_conninfo from before Freeze, for Unfreeze and Repoint. It is "" if unknown.
+	// Conninfo is primary_conninfo from before Freeze, for Unfreeze, Fetch and Repoint. It is "" if unknown.
 	Conninfo string
 	// Standbys lists all standbys of the failover for Freeze, those whose timeline Launch checks, and those whose
 	// slots Repoint leaves on Node.
 	Standbys []cluster.NodeID
 	Senders  []int // Senders holds the PIDs of WAL senders that Stop, Restart and Wake may terminate.
-	// Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin drops.
+	// Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin and Unwatch drop.
 	Slots     []string
+	Needed    []cluster.LSN
 	Request   uint64
 	Text      string // Text is the message of Progress and Note.
 	SyncNames string // SyncNames is the synchronous_standby_names that SetSyncNames, PromoteNode and Verify set.
@@ -147,6 +151,8 @@ func (a Action) String() string {
 		return fmt.Sprintf("hook %s %d: %s", a.Hook, a.Node, a.Command)
 	case Unfreeze, Repoint, Rejoin:
 		return fmt.Sprintf("%s %d to %d", a.Kind, a.Node, a.To)
+	case Fetch:
+		return fmt.Sprintf("%s %d up to %s from %d", a.Kind, a.Node, a.LSN, a.To)
 	case Wake:
 		if len(a.Senders) > 0 {
 			return fmt.Sprintf("%s %d after the end of sender %d", a.Kind, a.Node, a.Senders[0])
@@ -159,6 +165,8 @@ func (a Action) String() string {
 		if !a.Force {
 			return fmt.Sprintf("%s %d if it is too large", a.Kind, a.Node)
 		}
+	case RetainWAL:
+		return fmt.Sprintf("%s %d %s", a.Kind, a.Node, a.Needed)
 	case CreateSlots:
 		return fmt.Sprintf("keep %d %v", a.Node, a.Slots)
 	case AwaitReplay:

@@ -98,7 +98,11 @@ type Result struct {
 	// recovery, or "".
 	SyncNames string
 
-	OldestWAL cluster.LSN // OldestWAL is the result of FindOldestWAL, or 0 if it is unknown.
+	// ReplayWaits is set by Repoint if the standby will connect only after a delay, a pause or a query has ended.
+	ReplayWaits bool
+
+	NotRetained string      // NotRetained is why RetainWAL has left out a position, or "".
+	OldestWAL   cluster.LSN // OldestWAL is the result of FindOldestWAL, or 0 if it is unknown.
 
 	// TakenBack is why a server that runs again has not started with its new parameters, or nil.
 	TakenBack error

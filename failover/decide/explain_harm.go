@@ -34,6 +34,9 @@ func (s *State) ExplainNode(id cluster.NodeID, command report.NodeCommand, now t
 	case command == report.RestartNode && n.Last.Outcome == Alive:
 		x.Warnings = []string{fmt.Sprintf("writes wait while node %d, the primary, restarts", id)}
 	}
+	if command == report.RestartNode || (command == report.RecoverNode && id != s.primary) {
+		x.Warnings = append(x.Warnings, s.nodes.endedBackups(n)...)
+	}
 	return x
 }
 
@@ -154,6 +157,10 @@ func (s *stepper) harmOfPromotion(node cluster.NodeID, mode Mode) (warnings []st
 				warnings = append(warnings, "FORCE overrides this obstacle, and may lose commits: "+o.problem)
 			}
 		}
+	}
+	warnings = append(warnings, s.nodes.endedBackups(&s.nodes[node])...)
+	if !s.lacksPrimary() && !s.nodes.unstoppable(s.primary) {
+		warnings = append(warnings, s.nodes.endedBackups(&s.nodes[s.primary])...)
 	}
 	standbys := 0 // standbys counts those that the new primary will have in service.
 	for _, n := range s.candidates() {

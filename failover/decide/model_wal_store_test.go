@@ -91,3 +91,11 @@ func (w *world) fetchFromStore(n *modelNode, from *StoredWAL) (Result, error) {
 	}
 	return n.result(), nil
 }
+
+// fetchFromStandby is like fetchFromStore. A standby that gets nothing still reports its position.
+func (w *world) fetchFromStandby(n, from *modelNode) Result {
+	if from.running && len(from.wal) >= len(n.wal) && slices.Equal(n.wal, from.wal[:len(n.wal)]) {
+		n.wal, n.backlog = slices.Clone(from.wal), 0
+	}
+	return n.result()
+}

@@ -340,6 +340,8 @@ func (w *world) perform(a Action) (Result, error) {
 		f.Conninfo, n.follows = "host=h", cluster.NoNode
 	case Unfreeze:
 		n.follows = a.To
+	case Fetch:
+		return w.fetchFromStandby(n, w.nodes[a.To]), nil
 	case AwaitReplay:
 		if lsn(n) < a.LSN && !a.ReplayAll {
 			return f, errNoAnswer

@@ -75,13 +75,16 @@ func (s *stepper) removeNode(n *nodeView) {
 	if n.isRemoved() {
 		return
 	}
-	drains := n.Drains
+	drains, unwatch := n.Drains, Action{Kind: Unwatch, Node: n.ID}
+	if _, has := cluster.FindSlot(n.Last.Slots, cluster.RetentionSlot); (has || n.Retention.Wanted) && !s.config.ByOthers() {
+		unwatch.Slots = []string{cluster.RetentionSlot}
+	}
 	*n = removedNode(n.Node, s.now)
 	n.Drains = drains
 	s.addresses[n.ID] = ""
 	s.sync.set, s.sync.reported = s.sync.set.Without(n.ID), s.sync.reported.Without(n.ID)
 	s.syncNames.change.Set = s.syncNames.change.Set.Without(n.ID)
-	s.out.emit(Action{Kind: Unwatch, Node: n.ID})
+	s.out.emit(unwatch)
 }
 
 func (s *stepper) addNode(n cluster.Node) {

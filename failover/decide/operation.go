@@ -71,6 +71,7 @@ type operation struct {
 	// pgherd.
 	Unproven      bool
 	FromStaysDown bool // FromStaysDown is set if From is made a standby without being started.
+	Fetched       bool // Fetched is set once a standby has been told to fetch WAL from another.
 	RejoinFailed  bool // RejoinFailed is set if a node could not follow To.
 	Canceled      bool // Canceled is set if the caller has canceled. The rollback starts when the phase ends.
 }
@@ -117,7 +118,9 @@ func (o *operation) controlsNode(node cluster.NodeID) bool {
 
 // awaitsReplayOf reports whether o waits for a standby to replay WAL.
 func (o *operation) awaitsReplayOf(id cluster.NodeID) bool {
-	return slices.Contains(o.Pending, task{AwaitReplay, id}) || slices.Contains(o.Pending, task{Collect, id})
+	return slices.ContainsFunc([]ActionKind{Freeze, Collect, Fetch, AwaitReplay}, func(k ActionKind) bool {
+		return slices.Contains(o.Pending, task{k, id})
+	})
 }
 
 // finishTask removes t from Pending and reports whether it was there.

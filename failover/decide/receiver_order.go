@@ -3,6 +3,7 @@ package decide
 import (
 	"cmp"
 	"errors"
+	"slices"
 )
 
 // Actions finish in any order, and outlive an operation that is aborted. Those that change where a standby
@@ -20,7 +21,7 @@ type receiverWork struct {
 
 // ChangesReceiver reports whether a changes the primary_conninfo of a running standby.
 func (a Action) ChangesReceiver() bool {
-	return a.Kind == Freeze || a.Kind == Unfreeze || a.Kind == Repoint || (a.Kind == AwaitReplay && a.Store != nil)
+	return slices.Contains([]ActionKind{Freeze, Unfreeze, Fetch, Repoint}, a.Kind) || (a.Kind == AwaitReplay && a.Store != nil)
 }
 
 // orderReceiverActions withholds the actions of this step that must wait for an earlier one, and releases those

@@ -48,7 +48,7 @@ func (o Outage) After(r Report, now time.Time) Outage {
 	return o
 }
 
-// Report is the result of one probe. Unless the outcome is Alive, only the first seven fields, Received
+// Report is the result of one probe. Unless the outcome is Alive, only the first eight fields, Received
 // and Damaged are set.
 type Report struct {
 	Began        time.Time
@@ -56,6 +56,7 @@ type Report struct {
 	Detail       string // Detail is the error text, if the probe failed.
 	ShuttingDown bool   // ShuttingDown is set if the server has told a connection that it is shutting down.
 	Immediate    bool   // Immediate is set, with ShuttingDown, if the shutdown is an immediate one.
+	Crashed      bool   // Crashed is set if the outage has begun with a crash, so that Starting means crash recovery.
 	Held         bool   // Held is explained at OwnPrimary.
 	Earlier      Outage // Earlier has the failures just before this probe, which a new leader has not seen.
 	SystemID     string

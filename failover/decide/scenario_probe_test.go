@@ -86,6 +86,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 		}
 	}
 	r.Earlier = Outage{args.number("earlier", 0), sc.now.Add(-2 * time.Second), sc.now.Add(-time.Second)}
+	_, r.Crashed = args["crashed"]
 	_, r.Immediate = args["immediate"]
 	if _, ok := args["outside"]; ok { // The standby streams from a server that is not a node.
 		r.Receiver = Receiver{Status: "streaming", PID: 77, Started: epochStart, Slot: "outside", Host: "elsewhere", Port: 5432}

@@ -51,7 +51,7 @@ func (nodes nodeList) externalSlots(from cluster.NodeID) (names []string) {
 		return nil
 	}
 	for _, slot := range nodes[from].Last.Slots {
-		if !slot.Logical && slot.Active && !slices.ContainsFunc(nodes, func(n nodeView) bool {
+		if !slot.Logical && slot.Active && slot.Name != cluster.RetentionSlot && !slices.ContainsFunc(nodes, func(n nodeView) bool {
 			return !n.isRemoved() && (n.SlotName() == slot.Name || n.ReceiverSlot == slot.Name)
 		}) {
 			names = append(names, slot.Name)

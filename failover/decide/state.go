@@ -169,11 +169,12 @@ type nodeView struct {
 	NextRepointAt   time.Time // NextRepointAt is the earliest time to retry repointing the node.
 
 	HasAnswered  bool // HasAnswered is set if the node has answered since pgherd started.
-	ShuttingDown bool // ShuttingDown is set if the node does not answer and has reported a shutdown or a startup.
+	ShuttingDown bool // ShuttingDown is set if the node does not answer and seems to be restarted on purpose.
 	// StartingSince is when the node was first seen starting or shutting down since it last answered.
 	StartingSince time.Time
 	LeavingUntil  time.Time // LeavingUntil is when the announcement of a shutdown of its host expires.
 	Launch        launchState
+	Retention     retention
 	Stall         stall
 	Receiver      receiverWork
 	Wake          wakeState
@@ -425,7 +426,7 @@ func (n *nodeView) applyReport(r Report, now time.Time) {
 		n.FirstFailureBegan, n.FirstFailureEnded = r.Began, now
 	}
 	n.Failures++
-	n.ShuttingDown = !good && (n.ShuttingDown || r.ShuttingDown || r.Outcome == Starting)
+	n.ShuttingDown = !good && (n.ShuttingDown || r.ShuttingDown || (r.Outcome == Starting && !r.Crashed))
 	if good {
 		n.Failures, n.HasAnswered, n.StartingSince = 0, true, time.Time{}
 	} else if r.Outcome == Starting && n.StartingSince.IsZero() {

@@ -242,6 +242,9 @@ func (s *stepper) onCollectDone(e Done) {
 		s.abort(err)
 		return
 	}
+	if s.startFetch(best) {
+		return
+	}
 	s.op.To, s.op.Phase = best.Node, phaseCatchup
 	s.progress("failover: selected node %d, which has WAL up to %s", best.Node, best.Received)
 	a := Action{Kind: AwaitReplay, Node: best.Node, LSN: best.Received, ReplayAll: true, Store: best.bestStore()}

@@ -43,6 +43,7 @@ func (s *stepper) onProbed(e Probed) {
 	s.releaseRewindSlot(n)
 	s.syncKeeper().resetSyncNames(n)
 	s.updateChangedStreams(before, n.ID)
+	s.updateRetention()
 	s.syncKeeper().identifyUnknownSenders()
 	if n.ID == s.primary && n.claimsPrimary() && n.Fault.Kind == faultNone && !n.Last.Partial {
 		s.primaryRun.readOnly = n.Last.ReadOnly && !n.Demoted

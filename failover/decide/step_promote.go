@@ -23,6 +23,9 @@ func (s *stepper) onDone(e Done) {
 	case Wake:
 		s.nodes[e.Node].Wake.Running = false
 		return
+	case RetainWAL:
+		s.onRetentionUpdated(e)
+		return
 	case FindOldestWAL:
 		s.onOldestWAL(e)
 		return
@@ -114,7 +117,8 @@ func (s *stepper) promote() {
 	if names != "" {
 		s.syncKeeper().recordSyncNames(names)
 	}
-	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, SyncNames: names, Force: s.op.Force, Slots: s.slotsForRewind(),
+	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, SyncNames: names, Force: s.op.Force,
+		Slots:        append(s.slotsForRewind(), s.slotsForRetention()...),
 		MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted})
 }
 
@@ -220,7 +224,7 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 		s.keepCascade(n, relay)
 	case n.isLiveStandby() && !s.isForeign(n):
 		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo,
-			Settings: s.settingsToFollow(n.ID, op.To),
+			Settings: s.settingsToFollow(n.ID, op.To), Urgent: op.Kind == OpFailover || s.sync.set.Acks > 0,
 			Standbys: s.stayingWith(n.ID)})
 	case n.Status.InService():
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("did not answer when node %d became the primary", op.To))
@@ -276,6 +280,10 @@ func (s *stepper) onRejoinDone(e Done) {
 		why := s.rejoinFailureReason(&s.nodes[e.Node])
 		s.setStatus(e.Node, cluster.Down, why)
 		s.progress("warning: node %d does not follow node %d: %v; it %s", e.Node, s.op.To, e.Err, why)
+	} else if e.Result.ReplayWaits {
+		s.nodes[e.Node].NeedsRepoint = false
+		s.progress("node %d will follow node %d when it has replayed the WAL that it has; its replay is delayed, paused or "+
+			"waiting for a query", e.Node, s.op.To)
 	} else if e.Kind == Rejoin && s.op.FromStaysDown {
 		s.progress("node %d will follow node %d when its host has booted", e.Node, s.op.To)
 	} else {

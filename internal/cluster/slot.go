@@ -6,6 +6,12 @@ import "slices"
 // a planned shutdown, it also retains the last WAL of a primary for standbys that have no slot.
 const RewindSlot = "pgherd_rewind"
 
+// RetentionSlot is the slot by which the other nodes retain the WAL of standbys that are absent or far behind.
+const RetentionSlot = "pgherd_retain"
+
+// BackupAppName returns the application_name of the base backup with which pgherd rebuilds the node.
+func (n Node) BackupAppName() string { return n.SlotName() + "_copy" }
+
 // Slot is a replication slot that outlives its connection.
 type Slot struct {
 	Name       string

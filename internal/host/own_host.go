@@ -2,6 +2,8 @@ package host
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -25,6 +27,22 @@ func LocalBackend(conn *pgconn.PgConn) int {
 		return 0
 	}
 	return pid
+}
+
+// IsOwn reports whether h runs its commands on this host. A clone has the same files, IDs and keys as its original, so
+// h must show a socket that this process has just opened.
+func IsOwn(ctx context.Context, h Host) (bool, error) {
+	name := "@pgherd-" + rand.Text()
+	socket, err := net.Listen("unix", name)
+	if err != nil {
+		return false, err
+	}
+	defer socket.Close()
+	_, err = h.Run(ctx, Command{Path: "grep", Args: []string{"-qF", name, "/proc/net/unix"}})
+	if exit, ok := errors.AsType[*ExitError](err); ok && exit.Code == 1 && ctx.Err() == nil {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // LocalUnit returns the systemd service of a process on this host, or "".

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 //go:embed remote.sh
@@ -109,7 +110,7 @@ func (r *Remote) run(ctx context.Context, c Command, disconnectDelay time.Durati
 	wg.Go(func() { writeStdin(ctx, stdinWriter, head, c.Stdin, done) })
 	wg.Go(func() { disconnectLater(ctx, disconnect, disconnectDelay, done) })
 	out, err = r.local.Run(sshCtx, Command{Path: "ssh", Args: r.arguments("--", r.config.Host, commandLine(c)), Stdin: in, Stderr: c.Stderr,
-		onRemoteStart: func() { finishLogin(nil) }, outputLimit: c.outputLimit})
+		onRemoteStart: func() { finishLogin(nil); sleep.NoteAnswer(ctx) }, outputLimit: c.outputLimit})
 	_ = in.Close() // Closing the read end unblocks the writer.
 	close(done)
 	wg.Wait()

@@ -3,8 +3,11 @@ package host
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"regexp"
 	"sync"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -49,3 +52,25 @@ func (r *Remote) awaitLogin(ctx context.Context, c Command) (finish func(error),
 	}
 	return finish, err
 }
+
+// slowLoginTimeout is how long LogIn waits for a host that accepts connections.
+const slowLoginTimeout = time.Minute
+
+// LogIn opens the shared connection for work that is in no hurry. The usual limits are meant for a failover, and a host
+// that has just booted may need longer for its first login. A host that is off still fails after ConnectTimeout.
+func (r *Remote) LogIn(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, slowLoginTimeout,
+		fmt.Errorf("ssh %s: %w: the login has not finished within %v", r, cluster.ErrHostUnreachable, slowLoginTimeout))
+	defer cancel()
+	_, err := r.run(ctx, Command{Path: "true"}, 0)
+	if err == nil || ctx.Err() != nil || !slowLogin.MatchString(err.Error()) {
+		return err
+	}
+	patient := &Remote{config: r.config, local: r.local}
+	patient.config.ConnectTimeout = max(r.config.ConnectTimeout, slowLoginTimeout/4)
+	_, err = patient.run(ctx, Command{Path: "true"}, 0)
+	return err
+}
+
+// slowLogin matches ssh's errors for a host that has accepted the connection, and has then been silent for too long.
+var slowLogin = regexp.MustCompile(`during banner exchange|Connection to \S+ port \d+ timed out|not responding|from master failed`)

@@ -21,6 +21,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/dns"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Purpose describes how one kind of connection differs from the others.
@@ -73,6 +74,7 @@ func Connect(ctx context.Context, n cluster.Node, login cluster.Credentials, p P
 		Close(conn)
 		return nil, err
 	}
+	sleep.NoteAnswer(ctx)
 	if p.Unlogged {
 		DisableStatementLogging(ctx, conn)
 	}
@@ -90,7 +92,7 @@ func Dial(ctx context.Context, conninfo string, configure func(*pgx.ConnConfig))
 	if configure != nil {
 		configure(config)
 	}
-	return pgx.ConnectConfig(ctx, config)
+	return connectNotingAnswers(ctx, config)
 }
 
 // SameTarget reports whether Connect would now use the parameters with which it opened conn, apart from

@@ -13,15 +13,12 @@ const samplesPerLimit = 5
 // for the last call.
 func WhileAdvancing(parent context.Context, limit time.Duration, sample func(context.Context) string) (
 	_ context.Context, stop func()) {
-	inner, cancel := context.WithCancelCause(parent)
-	timer := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
-	ctx, sampled := &expiring{inner, make(chan struct{})}, make(chan struct{})
-	context.AfterFunc(inner, func() { close(ctx.done) })
+	ctx, timer, cancel := newExpiring(parent, limit)
+	sampled := make(chan struct{})
 	go func() {
 		defer close(sampled)
-		defer timer.Stop()
-		for last := ""; For(inner, limit/samplesPerLimit); {
-			if now := sample(inner); now != "" && now != last {
+		for last := ""; For(ctx, limit/samplesPerLimit); {
+			if now := sample(ctx); now != "" && now != last {
 				if last != "" {
 					timer.Reset(limit)
 				}
@@ -30,7 +27,7 @@ func WhileAdvancing(parent context.Context, limit time.Duration, sample func(con
 		}
 	}()
 	return ctx, func() {
-		cancel(nil)
+		cancel()
 		<-sampled
 	}
 }
@@ -40,6 +37,18 @@ func WhileAdvancing(parent context.Context, limit time.Duration, sample func(con
 type expiring struct {
 	context.Context
 	done chan struct{}
+}
+
+// newExpiring returns a context that ends when the timer fires.
+func newExpiring(parent context.Context, limit time.Duration) (context.Context, *time.Timer, context.CancelFunc) {
+	inner, cancel := context.WithCancelCause(parent)
+	timer := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
+	ctx := &expiring{inner, make(chan struct{})}
+	context.AfterFunc(inner, func() {
+		timer.Stop()
+		close(ctx.done)
+	})
+	return ctx, timer, func() { cancel(nil) }
 }
 
 func (e *expiring) Done() <-chan struct{} { return e.done }

@@ -102,7 +102,7 @@ func (s *Service) cleanSlots(ctx context.Context, names slotNames, nodes []clust
 	clean = true
 	var found []report.Finding
 	for _, n := range nodes {
-		ctx, cancel := context.WithTimeout(ctx, slotTimeout)
+		ctx, cancel := sleep.WhileAnswered(ctx, slotTimeout)
 		var unknown []string
 		changes, err := failover.ChangeSlots(ctx, s.withSSL(n.Node), s.monitor, func(actual []cluster.Slot) (drop slots.Want) {
 			drop, unknown = names.classify(actual, n.ID == primary)

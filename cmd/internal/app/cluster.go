@@ -111,7 +111,7 @@ func (comp *components) buildEngines(store recordStore, stores walstore.Stores) 
 	comp.failover = failover.New(comp.fleet.WithSettings(wiring.Failover(cfg, nodes)), d)
 	observer.engine = comp.failover
 	c := wiring.Recovery(cfg)
-	c.TablespaceMapping = comp.hosts.Tablespaces
+	c.TablespaceMapping, c.LogIn = comp.hosts.Tablespaces, comp.hosts.LogIn
 	c.Scripts.Clients, c.WALStore = &comp.clientsOfRecovery, stores.ForRecovery()
 	comp.recovery = recovery.New(c, comp.topology, instanceAs[recovery.Instance](comp.instances.Reopen), comp.failover, comp.log.Named("recovery"))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/node/privilege"
 	"github.com/pgherd/pgherd/internal/password"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -109,7 +110,7 @@ func (c *nodeCheck) queryNode(ctx context.Context, login cluster.Credentials) er
 	if failure, ok := errors.AsType[*password.Error](login.AwaitPassword(ctx, c.Node)); ok {
 		return errors.New(strings.TrimSpace("monitor." + failure.Summary + "\n" + failure.Detail))
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, checkTimeout)
 	defer cancel()
 	conn, err := node.Connect(ctx, c.Node, login, node.Purpose{})
 	var pgErr *pgconn.PgError

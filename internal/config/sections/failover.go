@@ -21,7 +21,7 @@ import (
 // are.
 type HealthCheck struct {
 	Period time.Duration `yaml:"period" pgpool:"health_check_period"` // Period is the time between probes. It is positive.
-	// Timeout limits one probe, including connecting. It is positive, and a login must fit in a quarter of it.
+	// Timeout is positive. Its parts start again with each answer, so only a round trip must fit in a quarter of it.
 	Timeout time.Duration `yaml:"timeout" pgpool:"health_check_timeout"`
 	// MaxRetries is how many consecutive failed probes are tolerated.
 	MaxRetries int           `yaml:"max_retries" pgpool:"health_check_max_retries"`
@@ -87,6 +87,9 @@ type Failover struct {
 	// SynchronousStrict makes commits wait while no standby is available, instead of continuing without one.
 	SynchronousStrict bool `yaml:"synchronous_strict"`
 
+	// RetainWAL makes all nodes retain the WAL of a standby that is absent or far behind.
+	RetainWAL bool `yaml:"retain_wal"`
+
 	// AutoFailback attaches a standby that was down once it streams again.
 	AutoFailback bool `yaml:"auto_failback" pgpool:"="`
 	// AutoFailbackInterval is the minimum time between a standby going down and being attached
@@ -123,6 +126,7 @@ func DefaultFailover() Failover {
 		StallTimeout:       20 * time.Second,
 		RestartGrace:       15 * time.Second,
 		MaximumLag:         1 << 20,
+		RetainWAL:          true,
 		AutoFailback:       true,
 		DetachFalsePrimary: true,
 		CommandTimeout:     60 * time.Second,

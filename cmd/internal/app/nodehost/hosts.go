@@ -1,6 +1,7 @@
 package nodehost
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -39,6 +40,17 @@ func (h *Hosts) Open(id cluster.NodeID) (host.Host, error) {
 		return nil, errors.New("the node has access: sql, so pgherd can manage it only through functions and scripts on the servers")
 	}
 	return nil, errors.New("no access to the node's host is configured; set access and data_directory in its entry under nodes")
+}
+
+// LogIn is host.Remote.LogIn for a node with access ssh, and does nothing for others.
+func (h *Hosts) LogIn(ctx context.Context, id cluster.NodeID) error {
+	opened, _ := h.Open(id) // Opening the instance reports an error.
+	if remote, ok := opened.(*host.Remote); ok {
+		if err := remote.LogIn(ctx); err != nil {
+			return fmt.Errorf("node %d: %w", id, err)
+		}
+	}
+	return nil
 }
 
 func (h *Hosts) node(id cluster.NodeID) config.Node {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Instances opens each node's data directory on first use, because a node may be reachable only by SQL
@@ -107,7 +108,7 @@ func (i *Instances) openNode(id cluster.NodeID, o *instanceEntry) (err error) {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := sleep.WhileAnswered(context.Background(), 10*time.Second)
 	defer cancel()
 	bin, major, err := i.binaries(ctx, o.host, id)
 	if err != nil {

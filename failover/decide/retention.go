@@ -1,0 +1,160 @@
+package decide
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+)
+
+// A standby's slot exists only on the primary, so a change of primary would lose the WAL that it retains. While a
+// standby with a slot is absent or far behind, all other nodes therefore retain that WAL too, in cluster.RetentionSlot.
+// The primary has one as well, because it drops its standbys' slots in a switchover, and may be promoted again.
+//
+// Nothing streams from that slot, so it has no xmin and cannot hold back vacuum. A healthy cluster does not have it. A
+// new slot begins at the node's last checkpoint, which is early enough for a standby that kept up until a moment ago.
+
+// retentionInterval is the time between two updates of a node's cluster.RetentionSlot.
+const retentionInterval = 2 * time.Second
+
+// retention tracks the updates of one node's cluster.RetentionSlot.
+type retention struct {
+	Running bool
+	Wanted  bool // Wanted is set if a standby needed WAL at the last update.
+	NextAt  time.Time
+	Problem string // Problem is the last warning, which is not repeated.
+}
+
+// updateRetention has the slot created, advanced or dropped on each node where that is due.
+func (s *stepper) updateRetention() {
+	p := &s.nodes[s.primary]
+	if s.op != nil || s.activePrimary() == cluster.NoNode || !p.claimsPrimary() || p.Last.Presumed || p.Last.Partial {
+		return
+	}
+	for i := range s.nodes {
+		n := &s.nodes[i]
+		if n.isRemoved() || n.Last.Outcome != Alive || n.Retention.Running || s.isForeign(n) {
+			continue
+		}
+		needed := s.positionsToRetain(n)
+		_, exists := cluster.FindSlot(n.Last.Slots, cluster.RetentionSlot)
+		wanted := len(needed) > 0
+		if due := !s.now.Before(n.Retention.NextAt); wanted != n.Retention.Wanted || (due && (wanted || exists)) {
+			n.Retention.Running, n.Retention.Wanted, n.Retention.NextAt = true, wanted, s.now.Add(retentionInterval)
+			s.out.emit(Action{Kind: RetainWAL, Node: n.ID, Needed: needed})
+		}
+	}
+}
+
+func (s *stepper) onRetentionUpdated(e Done) {
+	r := &s.nodes[e.Node].Retention
+	if problem := e.Result.NotRetained; problem != "" && problem != r.Problem {
+		s.out.note("node %d does not retain the WAL of a standby that is absent or behind: %s", e.Node, problem)
+	}
+	r.Running, r.Problem = false, e.Result.NotRetained
+}
+
+// positionsToRetain returns from where the other standbys would need WAL if holder were the primary.
+func (s *stepper) positionsToRetain(holder *nodeView) (needed []cluster.LSN) {
+	if !s.config.RetainWAL || s.nodes.listedCount() < 3 || holder.Diverged || holder.Forked {
+		return nil
+	}
+	for i := range s.nodes {
+		if n := &s.nodes[i]; n.ID != holder.ID && s.isBehind(n) {
+			if from := s.retainedFor(n); from != 0 {
+				needed = append(needed, from)
+			}
+		}
+	}
+	return needed
+}
+
+// isBehind reports whether n is a standby that could follow the primary, but does not keep up with it.
+func (s *State) isBehind(n *nodeView) bool {
+	otherHistory := n.Diverged || n.Forked || (n.Last.SystemID != "" && s.isForeign(n))
+	if n.ID == s.primary || n.isRemoved() || otherHistory {
+		return false
+	}
+	return !s.nodes.streamsFrom(n, s.primary) || s.nodes[s.primary].RecentEnds[1].lsn.Sub(n.Last.Received) > readyMargin
+}
+
+// retainedFor returns from where the primary's slots retain WAL for n, or 0. An administrator who drops a standby's
+// slot thus frees its WAL on all nodes.
+func (s *State) retainedFor(n *nodeView) (from cluster.LSN) {
+	slots, name := s.nodes[s.primary].Last.Slots, cmp.Or(n.Last.SlotName, n.SlotName())
+	_, nameKnown := cluster.FindSlot(slots, name)
+	nameKnown = nameKnown || n.Last.SystemID != ""
+	for _, slot := range slots {
+		serves := slot.Name == name || (!nameKnown && !slot.Active && slot.Name != cluster.RewindSlot)
+		if slot.Name == cluster.RetentionSlot { // It stands in for the slot on the previous primary.
+			serves = n.NeedsRepoint
+		}
+		if serves && !slot.Logical && !slot.Lost && slot.RestartLSN != 0 {
+			from = min(cmp.Or(from, slot.RestartLSN), slot.RestartLSN)
+		}
+	}
+	if from != 0 && n.isLiveStandby() && !n.Last.EndUnknown && !n.Last.Presumed {
+		return n.Last.Received // A new slot is ahead of its standby until that connects.
+	}
+	return from
+}
+
+// slotsForRetention returns the slot to create on the candidate before its promotion, for a standby that has failed
+// together with the primary, or that will connect late.
+func (s *stepper) slotsForRetention() []string {
+	for _, n := range s.nodes {
+		other := n.ID != s.op.From && n.ID != s.op.To && !n.isRemoved() && !n.Diverged && !n.Forked
+		late := !n.isLiveStandby() || n.Last.Delay > 0 || n.Last.Paused
+		if s.config.RetainWAL && other && late && n.Last.SlotName != "" {
+			return []string{cluster.RetentionSlot}
+		}
+	}
+	return nil
+}
+
+// Laggard is a standby that is absent or far behind.
+type Laggard struct {
+	Node  cluster.NodeID
+	Needs cluster.LSN // Needs is the end of its WAL, or 0 if that is not known.
+}
+
+// Laggards returns the standbys that may need old WAL from a node after its promotion.
+func (s *State) Laggards(promoted cluster.NodeID) (all []Laggard) {
+	if s.primary == cluster.NoNode || s.config.ByOthers() {
+		return nil
+	}
+	for i := range s.nodes {
+		if n := &s.nodes[i]; n.ID != promoted && s.isBehind(n) && n.Status != cluster.Recovering {
+			all = append(all, Laggard{n.ID, cmp.Or(s.retainedFor(n), n.Last.Received)})
+		}
+	}
+	return all
+}
+
+// Warning says what becomes of the standby if the new primary keeps its WAL from the given position, or returns "".
+// A position of 0 is unknown.
+func (l Laggard) Warning(promoted cluster.NodeID, kept cluster.LSN) string {
+	switch {
+	case l.Needs == 0 || kept == 0:
+		return fmt.Sprintf("node %d may need a rebuild, because node %d is not known to have the WAL that it has missed", l.Node, promoted)
+	case l.Needs < kept:
+		return fmt.Sprintf("node %d will need a rebuild, unless an archive has its WAL: it needs WAL from %s, but node %d retains WAL only from %s",
+			l.Node, l.Needs, promoted, kept)
+	}
+	return ""
+}
+
+// endedBackups returns a warning for each base backup that ends when n is stopped or promoted. The console warns of
+// pgherd's own.
+func (nodes nodeList) endedBackups(n *nodeView) (warnings []string) {
+	for _, f := range n.Last.Followers {
+		own := slices.ContainsFunc(nodes, func(other nodeView) bool { return f.Name == other.BackupAppName() })
+		if f.State == "backup" && n.Last.Outcome == Alive && !own {
+			warnings = append(warnings, fmt.Sprintf("the running base backup of node %d (application %q, user %q) fails, and must be started again",
+				n.ID, f.Name, f.User))
+		}
+	}
+	return warnings
+}
