@@ -88,7 +88,7 @@ churn: setup compiler
 # Injects random faults while clients write and read: into the nodes and pgherd, in clusters of
 # every shape, and into a fleet's members, nodes and network. Also runs repeated takeovers.
 chaos: setup compiler
-	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(CHAOS) $(GO) test -count=1 -timeout 2h -run '^Test(Fleet|Takeover)?Chaos$$|^TestFleetCut$$|^TestFleetStoresWAL$$' -v ./cmd/e2e
+	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(CHAOS) $(GO) test -count=1 -timeout 2h -run 'Chaos$$|^TestFleetCut$$|^TestFleetStoresWAL$$' -v ./cmd/e2e
 
 # Checks how long writes pause when members of a fleet fail or change. It needs an idle host.
 timing: setup compiler

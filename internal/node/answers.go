@@ -23,7 +23,9 @@ func connectNotingAnswers(ctx context.Context, config *pgx.ConnConfig) (*pgx.Con
 		stream.noteAnswer() // The host has accepted the connection.
 		return build(stream, stream)
 	}
-	config.Tracer = answerTracer{}
+	if config.Tracer == nil {
+		config.Tracer = answerTracer{}
+	}
 	return pgx.ConnectConfig(ctx, config)
 }
 
