@@ -157,7 +157,7 @@ func (s *session) otherClientsIn(t *reactor.Task, database string) (clients Sibl
 // countClientsIn counts the clients of a database on all event loops. except may be nil.
 func (s *Server) countClientsIn(ctx context.Context, database string, except *session) (SiblingReply, error) {
 	var counted SiblingReply // After an error, an event loop may still change it.
-	err := s.eachSession(ctx, func(c *session) {
+	err := s.readSessions(ctx, func(c *session) {
 		if c == except || !c.counted || c.profile == nil || c.nodeDatabase() != database {
 			return
 		}

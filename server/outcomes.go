@@ -173,7 +173,7 @@ func (s *Server) troubledClients(ctx context.Context, tallies []outcome.Tally) (
 		}
 	}
 	longest, queued := map[stats.Account]outcome.Client{}, map[stats.Account]int{}
-	err := s.eachSession(ctx, func(c *session) {
+	err := s.readSessions(ctx, func(c *session) {
 		if waited := c.waited(); waited > 0 {
 			queued[*c.Account]++
 			if waited >= max(outcome.Slow, longest[*c.Account].Waited) {
@@ -187,7 +187,7 @@ func (s *Server) troubledClients(ctx context.Context, tallies []outcome.Tally) (
 		return nil, nil, err
 	}
 	var all []outcome.Client
-	err = s.eachSession(ctx, func(c *session) {
+	err = s.readSessions(ctx, func(c *session) {
 		if c.server != nil {
 			all = append(all, c.outcomeClient())
 		}

@@ -103,7 +103,8 @@ func (w *worker) sweep(now time.Time) (next time.Duration) {
 		if p := max(s.profile.shortestTimeout()/sweepsPerTimeout, minSweepInterval); next == 0 || p < next {
 			next = p
 		}
-		if !s.suspended() {
+		// A login has only client_login_timeout, and the activity of a replication client cannot be seen from here.
+		if onLoop := s.phase == phaseIdle || s.phase == phaseServing; onLoop && !s.suspended() {
 			s.checkTimeouts(now)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
@@ -280,5 +282,44 @@ func TestOverridesReachSessions(t *testing.T) {
 		QueryWaitTimeout: 2 * time.Minute, QueryTimeout: 7 * time.Second, TransactionTimeout: 2 * time.Second}
 	if got := c.profileOf("app", "alice"); got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+// TestIdleTimeoutAfterReload checks that client_idle_timeout spares a login in progress and a replication client.
+func TestIdleTimeoutAfterReload(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	replica := r.raw("replication", "database")
+	setTimeout := func(d time.Duration) {
+		r.reconfigure(func(c *rigConfig) { c.setProfile(Profile{ClientIdleTimeout: d}) })
+		r.syncLoops()
+	}
+	r.server.Pause("postgres") // The first login to a database needs a server connection.
+	loggedIn := make(chan error, 1)
+	go func() {
+		c, err := pgx.Connect(t.Context(), r.dsn("dbname=postgres"))
+		if err == nil {
+			err = c.Close(t.Context())
+		}
+		loggedIn <- err
+	}()
+	await(t, func() bool { return r.server.CountedClients() == 2 })
+	setTimeout(50 * time.Millisecond)
+	for range 2 { // The second idle client ends well after the others would have.
+		if got := r.raw().next(); !strings.Contains(got, "57P05") {
+			t.Errorf("an idle client got %s", got)
+		}
+	}
+	setTimeout(0)
+	if n := len(loggedIn); n > 0 {
+		t.Error("the login has not waited")
+	}
+	r.server.Resume("postgres")
+	if err := <-loggedIn; err != nil {
+		t.Error(err)
+	}
+	replica.send(mQuery("IDENTIFY_SYSTEM"))
+	if got := replica.until('Z'); !strings.Contains(got, "IDENTIFY_SYSTEM") {
+		t.Errorf("the replication client got %s", got)
 	}
 }

@@ -132,7 +132,11 @@ func NoPrimary(snap *cluster.Snapshot) *wire.Error {
 }
 
 func PrimaryVisibilityTimeout(standby cluster.NodeID) *wire.Error {
-	return wire.Errorf(sqlstate.ConnectionException, "data that this session read on node %d did not become visible on the primary within query_wait_timeout", standby).
+	where := standby.Label()
+	if standby == cluster.FormerNode {
+		where = "a removed node"
+	}
+	return wire.Errorf(sqlstate.ConnectionException, "data that this session read on %s did not become visible on the primary within query_wait_timeout", where).
 		WithHint("Check whether a transaction is waiting for synchronous standbys (wait_event SyncRep in pg_stat_activity), " +
 			"and whether the primary responds.")
 }
