@@ -210,7 +210,11 @@ func (r *portsRig) pageLogin(c credentials) (query func(string) error, err error
 }
 
 func (r *portsRig) pcpLogin(c credentials) error {
-	conn, err := net.Dial("tcp", r.address("pcp.listen"))
+	return pcpLoginAt(r.address("pcp.listen"), c)
+}
+
+func pcpLoginAt(address string, c credentials) error {
+	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		return err
 	}

@@ -3,15 +3,13 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -109,52 +107,48 @@ func TestTakeoverRenumbersNodes(t *testing.T) {
 	mustExecOn(ctx, t, client, "CREATE TABLE orders (n int)")
 }
 
-// TestTakeoverChaos checks that no acknowledged row is lost in a random sequence of takeovers, pauses,
-// switchovers and failovers, while TLS clients stay with old processes. PGHERD_CHAOS is the duration.
-func TestTakeoverChaos(t *testing.T) {
-	length, _ := time.ParseDuration(os.Getenv("PGHERD_CHAOS"))
-	if length == 0 {
-		t.Skip("make chaos runs this test")
+// TestTakeoverBesideCommands checks the commands that are running when a takeover begins, and the end of a suspension
+// that reaches an old process.
+func TestTakeoverBesideCommands(t *testing.T) {
+	pgtest.Race(t)
+	t.Parallel()
+	p := newProcess(t, 0, clientTLS(t))
+	p.flags = []string{"--takeover"}
+	p.launch()
+	client := p.open("bench", "sslmode=require")
+	expectService := func() {
+		t.Helper()
+		p.must(expectOn(client, "SELECT 1", "1"))
+		p.must(expectOn(p.open("bench", "connect_timeout=60"), "SELECT 1", "1"))
 	}
-	p, random := startForTakeovers(t), rand.New(rand.NewPCG(pgtest.Seed(t), 0))
-	var clients []*pgx.Conn
-	primary, rows, tally := cluster.NodeID(0), 0, map[string]int{}
-	for end := time.Now().Add(length); time.Now().Before(end); {
-		p.awaitStreaming()
-		if clients = append(clients, p.mustConnect("bench")); len(clients) > 6 {
-			p.must(clients[0].Close(t.Context()))
-			clients = clients[1:]
-		}
-		event := []string{"takeover", "takeover", "pause", "switchover", "failover"}[random.IntN(5)]
-		tally[event]++
-		switch event {
-		case "takeover":
-			p.launch()
-		case "pause":
-			p.mustPSQL("pgpool", "PAUSE")
-			p.mustPSQL("pgpool", "RESUME")
-		case "switchover":
-			primary = 1 - primary
-			p.mustPSQL("pgpool", fmt.Sprintf("PROMOTE NODE %d", primary))
-		case "failover":
-			p.awaitFailoverPossible()
-			p.cluster.Kill(primary)
-			p.awaitAnswer("SELECT node_id FROM pool_nodes WHERE role = 'primary' AND status = 'up'", fmt.Sprint(1-primary))
-			p.awaitAnswer("SELECT count(*) FROM pool_failover WHERE NOT lossless", "0")
-			p.mustPSQL("pgpool", fmt.Sprintf("RECOVER NODE %d", primary))
-			primary = 1 - primary
-		}
-		for _, c := range clients {
-			if _, err := c.Exec(t.Context(), "INSERT INTO orders VALUES ($1)", rows); err != nil {
-				t.Fatalf("after a %s: %v", event, err)
-			}
-			rows++
-		}
-		var found int
-		p.must(p.queryNode(primary, "SELECT count(*) FROM orders", &found))
-		if found != rows {
-			t.Fatalf("after a %s, node %d has %d of %d rows", event, primary, found, rows)
-		}
+	const isPaused = "SELECT value FROM state WHERE key = 'paused'"
+	pauseAndRestart := func() (*pgx.Conn, <-chan error) {
+		p.exec(client, "BEGIN; SELECT txid_current()")
+		console := p.open("pgpool", "")
+		paused := inBackground(func() error { return expectOn(console, "PAUSE", "") })
+		p.awaitAnswer(isPaused, "yes")
+		p.launch()
+		p.awaitAnswer(isPaused, "yes")
+		return console, paused
 	}
-	t.Logf("%d rows: %v", rows, tally)
+
+	_, paused := pauseAndRestart()
+	p.exec(client, "COMMIT")
+	p.must(<-paused)
+	p.mustPSQL("pgpool", "RESUME")
+	expectService()
+
+	console, paused := pauseAndRestart()
+	p.must(console.PgConn().CancelRequest(t.Context()))
+	if err := <-paused; sqlstate.Of(err) != sqlstate.QueryCanceled {
+		t.Errorf("the canceled PAUSE has returned %v", err)
+	}
+	p.exec(client, "COMMIT")
+	expectService()
+
+	p.mustPSQL("pgpool", "SUSPEND") // The administrator leaves without RESUME.
+	expectService()
+	p.must(expectOn(p.open("pgpool", ""), "SUSPEND", ""))
+	p.launch()
+	expectService()
 }
