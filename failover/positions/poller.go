@@ -44,6 +44,7 @@ type poller struct {
 
 func (p *poller) run(ctx context.Context) {
 	defer p.kept.Close()
+	defer context.AfterFunc(ctx, func() { p.shared.topology.WakePoller(p.node.ID) })() // See listen.
 	for p.awaitNextPoll(ctx) {
 		now := p.shared.topology.Current()
 		if !isPolled(now.At(p.node.ID)) || isUpgraded(now, p.node.ID) {
@@ -67,10 +68,17 @@ func isUpgraded(s *cluster.Snapshot, id cluster.NodeID) bool {
 
 // awaitNextPoll waits until the next poll is due. It returns false if ctx has ended.
 func (p *poller) awaitNextPoll(ctx context.Context) bool {
-	for {
-		wait := time.Until(p.nextPollAt())
+	for ctx.Err() == nil {
+		now, due := p.shared.topology.Current(), p.nextPollAt()
+		wait := time.Until(due)
 		if wait <= 0 {
-			return ctx.Err() == nil
+			return true
+		}
+		if p.shouldListen(now) {
+			if err := p.listen(ctx, now, due); err != nil {
+				p.fail(ctx, p.schedule.last, err)
+			}
+			continue
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -79,10 +87,8 @@ func (p *poller) awaitNextPoll(ctx context.Context) bool {
 		case <-p.shared.topology.PollerWakeups(p.node.ID):
 		}
 		timer.Stop()
-		if ctx.Err() != nil {
-			return false
-		}
 	}
+	return false
 }
 
 func (p *poller) nextPollAt() time.Time {
@@ -135,11 +141,16 @@ func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 	if err == nil {
 		return
 	}
-	p.kept.Close()
-	p.schedule = p.schedule.afterFailure(began)
+	p.fail(ctx, began, err)
 	if !isPrimary {
 		p.shared.topology.ForgetPosition(p.node.ID, time.Now()) // A standby that has restarted may be further behind.
 	}
+}
+
+// fail gives up the connection after a poll has failed.
+func (p *poller) fail(ctx context.Context, began time.Time, err error) {
+	p.kept.Close()
+	p.schedule = p.schedule.afterFailure(began)
 	if ctx.Err() == nil {
 		p.log.Debug("could not read WAL position", "error", err)
 	}
