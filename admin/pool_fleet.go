@@ -21,6 +21,9 @@ type Member struct {
 	Address    string // Address is the address that the other members connect to.
 	WALFailure string // WALFailure is the reason why the member's WAL store is not storing WAL, or "".
 
+	AsksBecause string // AsksBecause says why the member's reads ask the primary for its position, or is "" if they do not.
+	QuietReads  uint64 // QuietReads counts the reads that did not have to.
+
 	WrongKey bool // WrongKey is set if the member answers with a different secret.
 	// Problems has the results of the member's self-checks, and the differences between its
 	// configuration file and the fleet's.
@@ -67,7 +70,18 @@ func poolFleet(d Deps) view {
 		{"clients", typeInt4, "Number of its clients, or null for a witness.",
 			func(m *Member) any { return m.ifReported(nullUnless(m.Port != 0, m.Clients)) }},
 		{"address", typeText, "Address that the other members connect to.", func(m *Member) any { return m.Address }},
+		{"asks_primary", typeBool, "Whether each of its fresh reads [asks the primary](fleet.md#reads) for its WAL position.",
+			func(m *Member) any { return m.ifServing(m.AsksBecause != "") }},
+		{"asks_because", typeText, "Why they do, such as `b writes`.",
+			func(m *Member) any { return m.ifServing(nullIfZero(m.AsksBecause)) }},
+		{"quiet_reads", typeInt8, "Reads since its start that found all other members quiet.",
+			func(m *Member) any { return m.ifServing(m.QuietReads) }},
 	})
+}
+
+// ifServing returns NULL instead of a detail for a witness, and for a member that does not answer.
+func (m *Member) ifServing(detail any) any {
+	return m.ifReported(nullUnless(m.Reachable && m.Role != "witness", detail))
 }
 
 // ifReported returns NULL instead of a detail until the member has reported its details.

@@ -13,21 +13,19 @@ Only one pooler runs at a time. The workloads are sysbench's, the path of a scri
 of its writes back, and fails if pgherd returns an older value.
 """
 import argparse
-import concurrent.futures
 import contextlib
 import dataclasses
 import os
 import pathlib
 import re
-import secrets
 import shlex
 import statistics
 import sys
 import tempfile
 import time
 
-from servers import (PASSWORD, PGHERD, USER, Peer, address, free_port, installed, make_certificate, old_pgbouncer, pgbench, run,
-                     scratch, start_other, start_pgherd, start_postgres)
+from servers import (PASSWORD, PGHERD, USER, Peer, address, installed, make_certificate, old_pgbouncer, pgbench, run,
+                     scratch, start_fleet, start_other, start_pgherd, start_postgres)
 
 POOL_SIZE, PGBOUNCER_POOL_SIZES, PERIOD_MICROSECONDS = 15, (2, 4, 8, 20), 8000
 SET_UPS = {"pgpool": "Pgpool-II", "one": "One instance", "others": "`by: others`", "fleet": "Fleet of three"}
@@ -170,14 +168,7 @@ def start(stack: contextlib.ExitStack, bench: Bench, name: str, pool_size: int) 
         return start_other(stack, bench.base, bench.nodes, True, pool_size, getattr(bench.args, name))[1]
     if name != "fleet":
         return pgherd("failover: {by: others}" if name == "others" else "failover: {auto: false}")
-    key = pathlib.Path(bench.base, "fleet.key")
-    key.touch(0o600)
-    key.write_text(secrets.token_hex(32))
-    members = ", ".join(f"{member}: '127.0.0.1:{free_port()}'" for member in "abc")
-    files = [f"failover: {{auto: false}}\nfleet: {{name: {member}, members: {{{members}}}, secret_file: {key}}}"
-             for member in "abc"]
-    with concurrent.futures.ThreadPoolExecutor() as threads:  # A fleet forms only when all members run.
-        return list(threads.map(pgherd, files))[0]
+    return start_fleet(bench.base, pgherd)[0]
 
 
 def processor_share(stack: contextlib.ExitStack, cores: float) -> pathlib.Path:

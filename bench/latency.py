@@ -15,7 +15,8 @@ import tempfile
 
 from compare import DOCUMENT, FUNCTION, TENANT, TRIGGER
 from network import Network
-from servers import PASSWORD, PGHERD, USER, Peer, address, environment, pgbench, run, scratch, start_other, start_pgherd, start_postgres
+from servers import (PASSWORD, PGHERD, USER, Peer, address, environment, pgbench, run, scratch, start_fleet, start_other, start_pgherd,
+                     start_postgres)
 
 LOOKUP = "SELECT revision FROM documents WHERE id = :key;\n"
 WORK = {
@@ -25,7 +26,7 @@ WORK = {
     "in-block": f"{DOCUMENT}BEGIN;\n{LOOKUP}COMMIT;\n",
     "tenant": TENANT,
 }
-SET_UPS = {"One instance": "failover: {auto: false}", "`by: others`": "failover: {by: others}"}
+SET_UPS = ["One instance", "Fleet of three", "`by: others`"]
 ZONES = ["Beside the primary", "Beside a standby"]  # The index is the number of the node.
 POOL_SIZE = 20
 
@@ -43,8 +44,10 @@ def main() -> None:
             herds = [start_pgherd(stack, tempfile.mkdtemp(dir=base), [*nodes[:i], near[i], *nodes[i + 1:]], False, POOL_SIZE, args.pgherd,
                                   more="failover: {by: others}", zone=i) for i in range(len(ZONES))]
         else:
-            herds = [start_pgherd(stack, tempfile.mkdtemp(dir=base), nodes, False, POOL_SIZE, args.pgherd, more=more)
-                     for more in SET_UPS.values()]
+            def start(more: str) -> Peer:
+                return start_pgherd(stack, tempfile.mkdtemp(dir=base), nodes, False, POOL_SIZE, args.pgherd, more=more)
+
+            herds = [start("failover: {auto: false}"), start_fleet(base, start)[0], start("failover: {by: others}")]
         print(f"\n| Workload | PgBouncer | {' | '.join(ZONES if args.zones else SET_UPS)} |\n|---|---|{'---|' * len(herds)}")
         for work in args.work:
             print(f"| {work} | {' | '.join(measure_row(base, work, other, herds, args))} |", flush=True)

@@ -4,7 +4,7 @@
     bench/primary_work.py [--against PATH] [--rates 200,900] [--seconds 4] [--rounds 3]
 
 The workload app runs at fixed rates. The result is the CPU time of all the primary's processes per transaction, relative to
-that with PgBouncer in front of the primary. Two instances each get half of the clients.
+that with PgBouncer in front of the primary. Several instances share the clients equally.
 """
 import argparse
 import concurrent.futures
@@ -12,15 +12,18 @@ import contextlib
 import pathlib
 import re
 import statistics
-import tempfile
+from collections.abc import Callable
 
 from compare import APP
-from servers import PGHERD, Peer, pgbench, run, scratch, start_other, start_pgherd, start_postgres, stat
+from servers import PGHERD, Peer, pgbench, run, scratch, start_fleet, start_other, start_pgherd, start_postgres, stat
 
-SET_UPS = {
-    "One instance": ["failover: {auto: false}"],
-    "`by: others`": ["failover: {by: others}"],
-    "Two instances, `by: others`": ["failover: {by: others}"] * 2,
+# A set-up gets the directory and a function that starts one instance, and returns the instances that have clients.
+SET_UPS: dict[str, Callable[[str, Callable[[str], Peer]], list[Peer]]] = {
+    "One instance": lambda _, start: [start("failover: {auto: false}")],
+    "Fleet, clients on one member": lambda base, start: start_fleet(base, start)[:1],
+    "Fleet, clients on all three": start_fleet,
+    "`by: others`": lambda _, start: [start("failover: {by: others}")],
+    "Two instances, `by: others`": lambda _, start: [start("failover: {by: others}") for _ in range(2)],
 }
 CLIENTS, POOL_SIZE = 8, 20
 
@@ -33,9 +36,9 @@ def main() -> None:
         nodes = start_postgres(stack, base, 2)
         _, other = start_other(stack, base, nodes, False, POOL_SIZE, args.against, prepared=False)
         print(f"\n| Set-up | {' | '.join(f'{rate} a second' for rate in args.rates)} |\n|---|{'---|' * len(args.rates)}")
-        for name, files in SET_UPS.items():
+        for name, set_up in SET_UPS.items():
             with contextlib.ExitStack() as row:  # The health checks of the other rows' instances must not count.
-                herds = [start_pgherd(row, tempfile.mkdtemp(dir=base), nodes, False, POOL_SIZE, args.pgherd, more=more) for more in files]
+                herds = set_up(base, lambda more: start_pgherd(row, scratch(row), nodes, False, POOL_SIZE, args.pgherd, more=more))
                 for poolers in herds, [other]:
                     measure(base, poolers, max(args.rates), 2)
                 ratios = [statistics.median(measure(base, herds, rate, args.seconds) / measure(base, [other], rate, args.seconds)

@@ -1,4 +1,5 @@
 """Starts temporary PostgreSQL servers and poolers for the benchmarks, on free ports of 127.0.0.1."""
+import concurrent.futures
 import contextlib
 import functools
 import os
@@ -6,12 +7,14 @@ import pathlib
 import pwd
 import re
 import resource
+import secrets
 import shutil
 import socket
 import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 
 TICKS = os.sysconf("SC_CLK_TCK")
 USER, PASSWORD = "bench", "bench"
@@ -249,6 +252,18 @@ console: {{admin_users: [{USER}]}}
 {more}
 {encryption if tls else ""}""")
     return spawn(stack, [program, "serve", "--config", f"{base}/pgherd.yaml"], port)
+
+
+def start_fleet(base: str, start_member: Callable[[str], Peer]) -> list[Peer]:
+    """Starts three members with the tutorial's routing. start_member gets the lines for a member's file."""
+    key = pathlib.Path(base, "fleet.key")
+    key.touch(0o600)
+    key.write_text(secrets.token_hex(32))
+    members = ", ".join(f"{member}: '127.0.0.1:{free_port()}'" for member in "abc")
+    files = ["failover: {auto: false}\nrouting: {see_outside_writes: false}\n"
+             f"fleet: {{name: {member}, members: {{{members}}}, secret_file: {key}}}" for member in "abc"]
+    with concurrent.futures.ThreadPoolExecutor() as threads:  # A fleet forms only when all members run.
+        return list(threads.map(start_member, files))
 
 
 def make_certificate(base):

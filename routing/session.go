@@ -20,6 +20,7 @@ type Session struct {
 	Consistency config.Consistency
 	Round       uint8 // Round is Standings.Round as of when the session last reconsidered its node.
 	Writes      WriteHistory
+	Writing     bool // Writing is set while a fleet counts the session as one that has a write under way.
 	// Roll is a random number that decides on which side of a preference's ratio the session falls.
 	Roll       uint32
 	Requested  Preference // Requested is the value of pgherd.route.

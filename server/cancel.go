@@ -53,7 +53,7 @@ func (s *session) cancel(done func()) {
 		s.canceled = true
 		ex.task.Wake()
 		done()
-	case ex.pipeline.Empty(), ex.pipeline.OwnBatchFirst(), ex.fallback.wait != earlierWait{}:
+	case ex.pipeline.Empty(), ex.pipeline.OwnBatchFirst(), ex.fallback.wait != earlierWait{}, ex.progress.warning:
 		ex.heldCancels = append(ex.heldCancels, done)
 		ex.task.Wake()
 	default:

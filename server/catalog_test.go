@@ -26,7 +26,7 @@ func catalogRig(t *testing.T) *rig {
 }
 
 func (r *rig) reconfigure(change func(*rigConfig)) {
-	c := rigConfig{*r.server.config(), r.server.auth.Policy()}
+	c := rigConfig{Config: *r.server.config(), Policy: r.server.auth.Policy()}
 	change(&c)
 	r.server.Configure(c.Config)
 	r.server.auth.Reload(c.Policy)

@@ -37,6 +37,7 @@ type pgCluster struct {
 	writes     *writes.Tracker
 	// otherProcesses counts the other processes of a takeover that may acknowledge writes.
 	otherProcesses atomic.Int32
+	promises       Promises // promises is nil unless a fleet manages the cluster.
 
 	reloads reloadTracker
 	parses  parseTracker

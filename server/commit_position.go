@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/state"
@@ -64,7 +63,7 @@ func (s *session) positionSparesPoll() bool {
 	switch {
 	case s.InSessionMode(), s.inbox.Subscribed(), !poll.WAL.Known():
 		return false
-	case s.config().Shared && s.routing.Consistency == config.ConsistencyGlobal: // Each read polls anyway.
+	case s.pollsForEachRead():
 		return false
 	case poll.Databases.Known() && poll.Databases.OIDs[s.nodeDatabase()] != s.server.DatabaseOID():
 		// See reachesOldDatabase.

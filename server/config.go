@@ -2,6 +2,7 @@ package server
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/reactor"
@@ -19,8 +20,7 @@ type Config struct {
 	Proxies          []netip.Prefix // Proxies may speak the PROXY protocol.
 	ConsoleDatabases []string
 	ResultCache      cache.Config // ResultCache is read only when the Server is created.
-	// Shared is set if other pgherd instances also acknowledge writes, which sessions with global
-	// consistency must see.
+	// Shared is set if reads must see writes that have not passed through this process; see other_writers.go.
 	Shared    bool
 	Policy    routing.Policy
 	Redirects routing.Redirects
@@ -35,6 +35,9 @@ func (s *Server) config() *Config { return s.currentConfig.Load() }
 // Configure applies a new configuration. Timeouts take effect at once. The pool mode and the server
 // user change only for new sessions.
 func (s *Server) Configure(c Config) {
+	if s.config().Shared && !c.Shared { // Reads must still see what was written elsewhere until now.
+		s.cluster.writes.Record(time.Now())
+	}
 	s.currentConfig.Store(&c)
 	s.group.Loops()[0].Post(func() { s.sockets.Configure(reactor.TCP(c.TCP)) })
 	for _, w := range s.workers {

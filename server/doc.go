@@ -89,6 +89,7 @@
 //   - own_queries.go: pgherd's own statements for whose results the exchange waits
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch
 //   - observation.go: recording what a session has seen and committed, for read consistency
+//   - other_writers.go: the writes of other processes; warning the other fleet members of a write
 //   - positions.go, commit_position.go, standby_proof.go: WAL positions that travel with commits and reads
 //   - release.go: returning the server connection to its pool; server_reset_query
 //

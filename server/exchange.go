@@ -82,7 +82,8 @@ type waitState struct {
 	clientSilent   bool // clientSilent is set once midBatchTimeout has passed. The incomplete batch is then sent as it is.
 	// yielded is set if the exchange yielded in this step, so it must check for new input before it waits.
 	yielded     bool
-	leadingSize int // leadingSize is how much of a streamed Query must arrive before it is examined again.
+	warning     bool // warning is set while a write is held back; see announceWrite.
+	leadingSize int  // leadingSize is how much of a streamed Query must arrive before it is examined again.
 }
 
 // replyState is the state of the batch that is being answered.
@@ -256,6 +257,9 @@ func (ex *exchange) receive() (bool, error) {
 
 // send writes pending request bytes to the server connection.
 func (ex *exchange) send() (bool, error) {
+	if err := ex.announceWrite(); err != nil {
+		return false, err
+	}
 	if ex.request.empty() || ex.session.server == nil || ex.session.server.Canceling() {
 		return false, nil
 	}

@@ -115,17 +115,3 @@ func (ex *exchange) recordLostPrimary() {
 		ex.recordObservation(false)
 	}
 }
-
-// ShareWrites tells the Servers of all clusters that the other process of a takeover may acknowledge writes
-// from now on, until stop is called. Reads then treat that process like another pgherd instance.
-func (s *Server) ShareWrites() (stop func()) {
-	for _, each := range s.servers {
-		each.cluster.otherProcesses.Add(1)
-	}
-	return func() {
-		for _, each := range s.servers {
-			each.cluster.writes.Record(time.Now())
-			each.cluster.otherProcesses.Add(-1)
-		}
-	}
-}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
 )
 
 // This file finds out whether a read is quick and the primary is nearly idle; see routing.Input.Quick.
@@ -24,7 +23,7 @@ func (ex *exchange) isQuickOnIdlePrimary() bool {
 
 // pollsAlone reports whether a read needs a poll of its own, while the primary is nearly idle.
 func (s *session) pollsAlone() bool {
-	if !s.config().Shared || s.routing.Consistency != config.ConsistencyGlobal {
+	if !s.pollsForEachRead() {
 		return false
 	}
 	return s.worker.balance.load.primaryIsIdle(s.cluster.topology.Current().Primary, s.now())

@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
@@ -11,6 +12,9 @@ func (l *login) dialReplication() error {
 	node := l.cluster.topology.Current().WritableNode()
 	if node == cluster.NoNode {
 		return pgerr.NoPrimary(l.cluster.topology.Current())
+	}
+	if l.profile.Replication == wire.Logical && l.beginWrite() { // It can run SQL, and it reports commits.
+		l.task.Await(l.cluster.promises.Warn)
 	}
 	var params []string
 	for name, value := range l.startup.Params {

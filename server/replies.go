@@ -405,6 +405,7 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 	}
 	if status == wire.TxIdle {
 		s.Tx.ForgetWrites() // recordObservation has recorded the write, so later reads will see it.
+		ex.endWriteIfDone()
 	}
 	ex.emitLocalIfSafe()
 	return nil

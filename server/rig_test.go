@@ -51,6 +51,7 @@ type rig struct {
 type rigConfig struct {
 	Config
 	auth.Policy
+	promises Promises
 }
 
 // fakeConsole is a console that returns fixed answers.
@@ -129,6 +130,7 @@ func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigCon
 	r.topology = cluster.NewTopology(r.cluster.Nodes(), time.Now())
 	r.pools = pool.New(pc, directory, suspectRecorder{make(chan cluster.NodeID, 100)}, log)
 	r.server = New(sc.Config, group, Deps{Auth: auth.New(sc.Policy, directory, log), Topology: r.topology, Pools: r.pools, Console: fakeConsole{}, Log: log})
+	r.server.SetPromises(sc.promises)
 	for _, address := range []string{"127.0.0.1:0", "[::1]:0", socketDir(t) + ":9999"} {
 		if err := r.server.Listen(address); err != nil {
 			t.Fatal(err)

@@ -24,6 +24,7 @@ type routingInfo struct {
 	// sawEarlierWrites is set once the session's token, known or pending, covers the writes that all sessions
 	// made before the batch. The batch need not see later ones, and would never catch up with them.
 	sawEarlierWrites   bool
+	noted              bool // noted is set once Promises.NoteRead has been called for the batch.
 	readsSequenceValue bool // readsSequenceValue is set if a statement calls currval or lastval.
 	// leavesBlockOpen is set if a query begins a transaction block and does not end it.
 	leavesBlockOpen bool
@@ -143,13 +144,8 @@ func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 	if c.Policy.StatementLevel {
 		in.Roll = rand.Uint32()
 	}
-	switch {
-	case l.routingInfo.sawEarlierWrites:
-	case (c.Shared || s.cluster.otherProcesses.Load() > 0) && s.routing.MustSeeAllWrites():
-		// Another pgherd may have acknowledged a write just now.
-		in.LastWrite = time.Now()
-	default:
-		in.Written, in.LastWrite = s.cluster.writes.Before(arrived)
+	if !l.routingInfo.sawEarlierWrites && s.routing.Consistency != config.ConsistencyEventual && s.routing.MustSeeAllWrites() {
+		in.Written, in.LastWrite = ex.earlierWrites(arrived)
 	}
 	if s.cluster.nodeCount() > 1 || s.routing.Freshness.Node() != cluster.NoNode {
 		in.Now, in.Load = time.Now(), &w.balance.load.onNodes

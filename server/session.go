@@ -120,6 +120,7 @@ func (s *session) dropCancelKey() {
 func (s *session) unregister() {
 	s.dropCancelKey()
 	s.inbox.UnsubscribeAll()
+	s.endWrite()
 	delete(s.worker.sessions, s)
 	s.group.Leave(s.server != nil)
 	if s.counted {
@@ -163,6 +164,7 @@ func (s *session) detachServer() *pool.Conn {
 		s.exchange.described.open = false
 	}
 	s.Detach()
+	s.endWrite()
 	s.group.AddActive(-1)
 	return server
 }

@@ -271,11 +271,11 @@ $$;
 CREATE VIEW pgherd.pool_jobs AS SELECT * FROM pgherd.read_pool_jobs();
 COMMENT ON VIEW pgherd.pool_jobs IS 'commands in the background, running and finished';
 
-CREATE FUNCTION pgherd.read_pool_fleet() RETURNS TABLE ("name" text, "role" text, "host" text, "port" integer, "pid" integer, "since" timestamp with time zone, "reachable" boolean, "behind" bigint, "version" text, "clients" integer, "address" text)
+CREATE FUNCTION pgherd.read_pool_fleet() RETURNS TABLE ("name" text, "role" text, "host" text, "port" integer, "pid" integer, "since" timestamp with time zone, "reachable" boolean, "behind" bigint, "version" text, "clients" integer, "address" text, "asks_primary" boolean, "asks_because" text, "quiet_reads" bigint)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$
-    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "name", "role", "host", "port", "pid", "since", "reachable", "behind", "version", "clients", "address" FROM pool_fleet'::text)
-        AS t ("name" text, "role" text, "host" text, "port" integer, "pid" integer, "since" timestamp with time zone, "reachable" boolean, "behind" bigint, "version" text, "clients" integer, "address" text)
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "name", "role", "host", "port", "pid", "since", "reachable", "behind", "version", "clients", "address", "asks_primary", "asks_because", "quiet_reads" FROM pool_fleet'::text)
+        AS t ("name" text, "role" text, "host" text, "port" integer, "pid" integer, "since" timestamp with time zone, "reachable" boolean, "behind" bigint, "version" text, "clients" integer, "address" text, "asks_primary" boolean, "asks_because" text, "quiet_reads" bigint)
 $$;
 CREATE VIEW pgherd.pool_fleet AS SELECT * FROM pgherd.read_pool_fleet();
 COMMENT ON VIEW pgherd.pool_fleet IS 'members of the fleet (several pgherd instances that act as one)';

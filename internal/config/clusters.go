@@ -90,6 +90,9 @@ func (c *Config) followedCopy() *Config {
 	result.Fleet, result.WAL, result.PCP, result.Recovery = defaults.Fleet, defaults.WAL, defaults.PCP, defaults.Recovery
 	result.Failover = defaults.Failover
 	result.Failover.By, result.Failover.Auto = FailoverByOthers, false
+	if c.Fleet.Name != "" { // The members tell each other only of their writes to the default cluster.
+		result.Routing.SeeOutsideWrites = nil
+	}
 	// These lists name the default cluster's node numbers.
 	result.Routing.DatabasePreferences, result.Routing.AppNamePreferences, result.Routing.UserPreferences = "", "", ""
 	return &result

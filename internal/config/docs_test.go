@@ -77,7 +77,7 @@ func TestExampleUncommented(t *testing.T) {
 
 func TestExampleHasEveryKey(t *testing.T) {
 	r := &report{file: examplePath, lines: make(map[string]int)}
-	text := regexp.MustCompile(`(?m)^( +)# (password\w*:)`).ReplaceAllString(readText(t, examplePath), "$1$2")
+	text := regexp.MustCompile(`(?m)^( +)# (password\w*:|see_outside_writes:)`).ReplaceAllString(readText(t, examplePath), "$1$2")
 	root, ok := r.parseYAML([]byte(text))
 	if !ok {
 		t.Fatal(r.err())

@@ -15,6 +15,9 @@ type Routing struct {
 	DeferBegin bool `yaml:"defer_begin"`
 	// ByTable lets a lagging standby serve a read whose tables have not changed since its replay position.
 	ByTable bool `yaml:"by_table" is:"restart"`
+	// SeeOutsideWrites says whether reads must see the writes that bypass this instance and its fleet. It is nil if the
+	// file leaves that open; see Config.SeesOutsideWrites.
+	SeeOutsideWrites *bool `yaml:"see_outside_writes"`
 
 	// LoadBalanceMode allows reads on standbys. If it is false, everything goes to the primary.
 	LoadBalanceMode bool         `yaml:"load_balance_mode" pgpool:"="`
@@ -48,6 +51,14 @@ type Routing struct {
 	CheckUnloggedTable bool `yaml:"check_unlogged_table" pgpool:"="`
 	// RelcacheExpire is how long a database's catalog is cached; 0 means that it never expires.
 	RelcacheExpire time.Duration `yaml:"relcache_expire" pgpool:"="`
+}
+
+// SeesOutsideWrites returns routing.see_outside_writes. By default, it is on wherever there may be several instances.
+func (c *Config) SeesOutsideWrites() bool {
+	if set := c.Routing.SeeOutsideWrites; set != nil {
+		return *set
+	}
+	return c.Fleet.Name != "" || c.Failover.ByOthers() || len(c.Peers) > 0
 }
 
 // PrimaryReads determines when the primary serves reads that could run on a standby.

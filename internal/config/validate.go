@@ -21,6 +21,9 @@ func (v validator) checkConfig(c *Config) {
 	v.checkProxyProtocol(c.Proxy, c.Listen)
 	v.checkNodeSource(c)
 	v.checkPeers(c.Peers)
+	if len(c.Peers) > 0 && !c.SeesOutsideWrites() {
+		v.failf("routing.see_outside_writes", "cannot be false together with peers, because reads would miss the writes of those instances; remove one of the keys")
+	}
 	v.checkMonitor(c.Monitor)
 	v.checkAuth(c.Auth)
 	v.checkTLS(c)

@@ -215,6 +215,9 @@ func (m *Member) answer(ctx context.Context, r request) (any, error) {
 	if err := m.checkRecipient(r); err != nil {
 		return nil, err
 	}
+	if r.Promise != nil {
+		return m.Promises.answer(*r.Promise), nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
 	if r.Missed != nil {

@@ -22,6 +22,8 @@ type request struct {
 	Term uint64 `json:"Term,omitempty"`
 	// Missed tells the leader, in place of a command, which members have not confirmed an announcement.
 	Missed []string `json:"Missed,omitempty"`
+	// Promise is sent in place of a command. Earlier releases answer with an error.
+	Promise *promiseRequest `json:"Promise,omitempty"`
 }
 
 // reply is a progress message or the result of a command. The last reply has Done or NotLeader set.

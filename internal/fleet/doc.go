@@ -18,7 +18,8 @@
 // only when every member has either confirmed a newer snapshot or can no longer hold a lease. All times
 // are durations on a member's own monotonic clock, and the clocks of two members are never compared.
 //
-// Members also ask each other questions (ask.go), announce news (announce.go) and move to new processes (takeover.go).
+// Members also ask each other questions (ask.go), announce news (announce.go), promise to be quiet (promises.go)
+// and move to new processes (takeover.go).
 //
 // Caveats:
 //

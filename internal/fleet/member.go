@@ -129,6 +129,8 @@ type Info struct {
 
 	// AddressError says why the member could not hold the virtual IP.
 	AddressError string `json:"AddressError,omitempty"`
+
+	Promises *PromiseInfo `json:"Promises,omitempty"` // Promises is nil for earlier releases.
 }
 
 // WALInfo describes a member's WAL store.
@@ -142,6 +144,8 @@ type WALInfo struct {
 type Member struct {
 	Config
 	Deps
+	Promises *Promises
+
 	node    atomic.Pointer[raftNode] // node is replaced when the member discards its state.
 	records *recordFSM
 	saved   chan struct{} // saved has one slot and signals that the record has changed.
@@ -190,7 +194,7 @@ type Member struct {
 // info returns what this member reports about itself.
 func (m *Member) info() Info {
 	i := m.Info()
-	i.Upgrades, i.Answers = true, true
+	i.Upgrades, i.Answers, i.Promises = true, true, m.Promises.info()
 	if i.Settings == nil {
 		i.Settings = &Settings{}
 	}
@@ -229,6 +233,7 @@ func Open(c Config, d Deps) (*Member, error) {
 func Prepare(c Config, d Deps) (_ *Member, err error) {
 	m := &Member{Config: c.withDefaults(), Deps: d, clock: newClock(timeAsleep), saved: make(chan struct{}, 1), process: rand.Text()}
 	m.records = &recordFSM{changed: m.noteSaved, settingsChanged: d.SettingsChanged, record: cluster.Record{Primary: cluster.NoNode}}
+	m.Promises = newPromises(m)
 	m.tls, err = newTLSConfig(c.Secret)
 	m.Topology.HidePrimary(leaseExpiredReason)
 	m.Topology.Watch(m.topologyChanged)
@@ -270,9 +275,9 @@ func (m *Member) Run(ctx context.Context) error {
 }
 
 // runRaft takes part in the fleet until ctx ends or the member's state turns out to be obsolete.
-func (m *Member) runRaft(ctx context.Context) error {
+func (m *Member) runRaft(process context.Context) error {
 	n := m.raft()
-	ctx, end := context.WithCancel(ctx)
+	ctx, end := context.WithCancel(process)
 	defer end()
 	defer context.AfterFunc(n.obsolete, end)()
 	if m.rejoinFormerFleet(ctx) {
@@ -293,9 +298,13 @@ func (m *Member) runRaft(ctx context.Context) error {
 	group.Go(func() { m.syncStateFile(serving) })
 	group.Go(func() { m.findFleet(serving, sync.OnceFunc(func() { close(surveyed) })) })
 	group.Go(func() { m.watchLeader(ctx, surveyed) })
+	group.Go(func() { m.Promises.collect(ctx) })
 	m.leadOrFollow(ctx)
 	if n.obsolete.Err() == nil && !m.Replaced() {
 		m.HandOver()
+	}
+	if process.Err() != nil {
+		m.Promises.withdraw()
 	}
 	stop()
 	err := n.close()

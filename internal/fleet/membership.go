@@ -102,6 +102,8 @@ func (m *Member) Add(ctx context.Context, name, address string, progress func(st
 			return err
 		}
 	}
+	defer m.Promises.Suspend()() // The new member may write before a reader has heard of it.
+	m.Promises.Warn()
 	if err := m.raft().AddVoter(raft.ServerID(name), raft.ServerAddress(address), 0, membershipChangeTimeout).Error(); err != nil {
 		return wrapCommitError(err)
 	}

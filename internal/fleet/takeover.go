@@ -71,6 +71,7 @@ func (m *Member) ResumeFrom(s TakeoverState) error {
 		return err
 	}
 	m.replaced.Store(false)
+	m.Promises.takeOver()
 	m.resumesLead.Store(s.Leads)
 	if s.Leads { // resumeLead cannot wait for a survey.
 		m.reachedAt.Store(new(m.agreedMembers()[m.Name]))

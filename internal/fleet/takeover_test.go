@@ -16,15 +16,7 @@ func TestTakeoverOfLeader(t *testing.T) {
 		}
 		r.waitUntil("a member has the address", func() bool { return r.vip.currentHolders() != "" })
 		old := r.leader()
-		next := r.startWith(old.Name, func(c Config, d Deps) (*Member, error) {
-			m, err := Prepare(c, d)
-			if err != nil {
-				return nil, err
-			}
-			state := old.StopForTakeover(old.shutdown)
-			d.Topology.Publish(old.topology.Published().Clone())
-			return m, m.ResumeFrom(state)
-		})
+		next := r.takeOver(old)
 		for end := time.Now().Add(2 * r.lease); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			if holders := r.vip.currentHolders(); holders != old.Name || !next.hasLease() {
 				t.Fatalf("%q has the address instead of %s; lease: %v", holders, old.Name, next.hasLease())

@@ -290,6 +290,7 @@ func (comp *components) applyConfig(r loadedConfig) {
 	effective.Nodes = comp.reloads.roster.Nodes
 	if comp.fleet != nil {
 		comp.fleet.SetFileSettings(effective)
+		comp.fleet.Promises.Allow(!effective.SeesOutsideWrites())
 	}
 	comp.failover.Configure(context.Background(), comp.fleet.WithSettings(wiring.Failover(effective, nil)))
 	comp.failover.SetWeights(context.Background(), wiring.Weights(effective))

@@ -50,6 +50,8 @@ state_dir: {{.State}}
 
 # A fleet is several pgherd instances that act as one; see docs/fleet.md.
 fleet: {name: {{.Name}}, secret_file: fleet.key, members: { {{- .Fleet -}} }}
+# All writes go through the fleet, so a read need not always ask the primary.
+routing: {see_outside_writes: false}
 {{- end}}
 
 # The admin console: psql -d pgpool. These users can run commands; other users

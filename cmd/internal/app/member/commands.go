@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,6 +54,7 @@ func (c fleetConsole) Members() (all []admin.Member) {
 		}
 		all = append(all, admin.Member{Name: s.Name, Role: s.Role, Host: s.Host, Port: s.Port, PID: s.PID, Since: s.Started,
 			Reachable: s.Reachable, Behind: s.Behind, Version: s.Version, Clients: s.Clients, Address: s.Address, WALFailure: s.WALFailure,
+			AsksBecause: s.AsksBecause(statuses), QuietReads: cmp.Or(s.Promises, &fleet.PromiseInfo{}).Reads,
 			WrongKey: s.WrongKey, Problems: append(problems, differencesFromLeader(s, statuses)...)})
 	}
 	return all

@@ -121,6 +121,7 @@ func Open(cfg *config.Config, fileNodes []config.Node, version string, topology 
 	if err != nil {
 		return nil, errors.Join(err, c.Socket.Close())
 	}
+	m.Promises.Allow(!cfg.SeesOutsideWrites())
 	return m, nil
 }
 
@@ -133,7 +134,10 @@ func (m *Member) ResumeFrom(s fleet.TakeoverState) error {
 
 // Connect gives the member the components of its process, which depend on the member and are therefore
 // built after it.
-func (m *Member) Connect(local Local) { m.local = local }
+func (m *Member) Connect(local Local) {
+	m.local = local
+	local.Server.SetPromises(m.Promises)
+}
 
 func (m *Member) info() fleet.Info {
 	i := fleet.Info{Host: m.host, PID: os.Getpid(), Version: m.version, Started: m.started, Clients: int(m.clients.Load()), TestsAccess: true,

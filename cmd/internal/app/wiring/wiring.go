@@ -47,7 +47,7 @@ func Server(cfg *config.Config, topology *cluster.Topology) server.Config {
 		databases = append(databases, "pgbouncer") // PgBouncer users expect the console under this name.
 	}
 	return server.Config{Config: *cfg, Proxies: cfg.Proxy.Networks(), ConsoleDatabases: databases, ResultCache: cacheOf(cfg),
-		Shared: cfg.Fleet.Name != "" || cfg.Failover.ByOthers() || len(cfg.Peers) > 0,
+		Shared: cfg.Fleet.Name != "" || cfg.SeesOutsideWrites(),
 		Policy: routing.PolicyOf(cfg), Redirects: routing.RedirectsOf(cfg.Routing, len(cfg.Nodes)), Judge: judgeOf(cfg.Routing),
 		Catalogs: catalog.Query{Credentials: Monitor(cfg), Topology: topology, Unlogged: cfg.Routing.CheckUnloggedTable}}
 }
