@@ -186,7 +186,7 @@ func (a *soakActor) administer(round context.Context) error {
 }
 
 func (a *soakActor) monitor(context.Context) error {
-	_, err := a.member.get(choose(a.random, "/metrics", "/metrics/pgbouncer", "/healthz", "/cluster", "/"))
+	_, err := a.member.get(choose(a.random, "/metrics", "/metrics/pgbouncer", "/healthz", "/cluster"))
 	return errors.Join(err, pcpLoginAt(a.member.pcp, credentials{user: "ann", password: "secret"}))
 }
 

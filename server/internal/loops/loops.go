@@ -18,7 +18,7 @@ import (
 func Call(ctx context.Context, l *reactor.Loop, f func()) error {
 	done := make(chan struct{})
 	if !l.Post(func() { f(); close(done) }) {
-		return errors.New("event loop has stopped")
+		return errors.New("event loop has stopped") // The new process of a takeover recognizes this text.
 	}
 	select {
 	case <-done:

@@ -290,6 +290,9 @@ func (p *Predecessor) running() bool {
 	}
 }
 
+// loopsStopped is the error of a process that is about to exit, in all releases. It has no clients left.
+const loopsStopped = "event loop has stopped"
+
 // call runs a command in the old process. It does nothing if there is no old process, or if that
 // process's version does not support calls.
 func (p *Predecessor) call(ctx context.Context, c takeoverCall) (takeoverReply, error) {
@@ -303,7 +306,7 @@ func (p *Predecessor) call(ctx context.Context, c takeoverCall) (takeoverReply, 
 		select {
 		case outbox <- message{Call: &c}:
 		case r := <-replied:
-			if r.Error != "" {
+			if r.Error != "" && r.Error != loopsStopped {
 				return r, fmt.Errorf("old process %d: %s", p.state.PID, r.Error)
 			}
 			return r, nil

@@ -28,6 +28,12 @@ func TestCalls(t *testing.T) {
 	if c := (<-p.outbox).Call; c.Do != callCancel || c.Number != 2 {
 		t.Errorf("the old process received %+v", c)
 	}
+	go func() {
+		p.calls.finish(takeoverReply{Number: (<-p.outbox).Call.Number, Error: "event loop has stopped"})
+	}()
+	if _, err := p.call(t.Context(), takeoverCall{Do: "kill"}); err != nil {
+		t.Errorf("a call just before the exit: %v", err)
+	}
 	close(p.exited)
 	if _, err := p.call(t.Context(), takeoverCall{Do: "kill"}); err != nil || len(p.outbox) > 0 {
 		t.Errorf("a call after the exit: %v, %d messages", err, len(p.outbox))
