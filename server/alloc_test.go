@@ -5,6 +5,7 @@ package server
 import (
 	"io"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 	"unsafe"
@@ -15,7 +16,7 @@ import (
 )
 
 // These tests count the allocations of the whole process. Those of its timers grow with the time that a test
-// takes, so the tests need an idle host.
+// takes, so the tests use the median of many short samples.
 
 // Ensure that the steady relay path allocates nothing per statement.
 func TestRelayAllocates(t *testing.T) {
@@ -103,12 +104,18 @@ func allocationsPerRun(n int, round func()) float64 {
 		round()
 	}
 	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range n {
-		round()
+	const roundsPerSample = 20
+	samples := make([]uint64, n/roundsPerSample)
+	for i := range samples {
+		runtime.ReadMemStats(&before)
+		for range roundsPerSample {
+			round()
+		}
+		runtime.ReadMemStats(&after)
+		samples[i] = after.Mallocs - before.Mallocs
 	}
-	runtime.ReadMemStats(&after)
-	return float64(after.Mallocs-before.Mallocs) / float64(n)
+	slices.Sort(samples)
+	return float64(samples[len(samples)/2]) / roundsPerSample
 }
 
 func countQueries(b []byte) (n int) {

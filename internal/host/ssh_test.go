@@ -305,8 +305,9 @@ func TestSSHHangsLater(t *testing.T) {
 	server := pgtest.SSHD(t)
 	server.ConnectTimeout = 2 * time.Second
 	m := server.Remote()
-	// patient shares m's connection and keepalive interval, but allows enough time for a login.
-	server.Options = append(server.Options, "ConnectTimeout=60")
+	// patient shares m's connection and keepalive interval, but allows enough time for a login. The limit of a file
+	// operation depends on the field ConnectTimeout, not on the option.
+	server.ConnectTimeout, server.Options = time.Minute, append(server.Options, "ServerAliveInterval=2")
 	patient := server.Remote()
 	freeze(t, server, patient)
 	began := time.Now()
