@@ -9,6 +9,8 @@ DEMO   ?=
 CONSISTENCY ?= 30s
 # Minimum duration of each chaos test in make chaos.
 CHAOS ?= 1m
+# Minimum duration of each layout in make soak.
+SOAK ?= 5m
 # Minimum duration of make explore.
 EXPLORE ?= 1m
 # Minimum duration of make twin.
@@ -22,7 +24,7 @@ PRODUCTS_DIR ?= /usr/local/lib/pgherd-tests/products
 # that. -trimpath keeps paths out of the build cache, so that all checkouts can share it.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 
-.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos timing explore twin fuzz corpus consistency products hosts patroni helm import-check install package clean setup compiler
+.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos soak timing explore twin fuzz corpus consistency products hosts patroni helm import-check install package clean setup compiler
 .DEFAULT_GOAL := build
 .NOTPARALLEL:
 
@@ -86,9 +88,13 @@ churn: setup compiler
 	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHURN=60s $(GO) test -run Churn -v ./server
 
 # Injects random faults while clients write and read: into the nodes and pgherd, in clusters of
-# every shape, and into a fleet's members, nodes and network. Also runs repeated takeovers.
+# every shape, and into a fleet's members, nodes and network.
 chaos: setup compiler
 	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(CHAOS) $(GO) test -count=1 -timeout 2h -run 'Chaos$$|^TestFleetCut$$|^TestFleetStoresWAL$$' -v ./cmd/e2e
+
+# Lets every kind of client meet every console command and restart, alone and as a fleet.
+soak: setup compiler
+	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(SOAK) $(GO) test -count=1 -timeout 0 -run '^TestLongSoak$$' -v ./cmd/e2e
 
 # Checks how long writes pause when members of a fleet fail or change. It needs an idle host.
 timing: setup compiler
