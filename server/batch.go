@@ -217,14 +217,7 @@ func (b *batch) countQuery(f *sqlparse.Facts) {
 
 // takesSnapshot reports whether the batch begins with a statement that takes a snapshot.
 func (b *batch) takesSnapshot() bool {
-	if b.firstStatement == nil {
-		return false
-	}
-	switch b.firstStatement.Kind {
-	case sqlparse.Select, sqlparse.Insert, sqlparse.Update, sqlparse.Delete, sqlparse.Merge:
-		return true
-	}
-	return false
+	return b.firstStatement != nil && state.IsPlannable(b.firstStatement)
 }
 
 // failsInFailedBlock reports whether the batch is certain to fail before it has done anything, if the server is in a

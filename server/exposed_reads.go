@@ -68,8 +68,8 @@ func (ex *exchange) admitOnRestrictedLease(f *sqlparse.Facts) *wire.Error {
 // plansLate reports whether a statement may plan a query after it has taken a snapshot. Functions do that, and so do
 // COPY, EXPLAIN, DECLARE and EXECUTE, which may wait for a lock in between.
 func (l *lookahead) plansLate(f *sqlparse.Facts) bool {
-	singleSelect := f.Kind == sqlparse.Select && f.Statements == 1
-	return l.reach(f).Has(routing.ReachQueries|routing.ReachCode) || !(singleSelect || f.OnlySetsLocally || readsNoData(f))
+	plansFirst := state.IsPlannable(f) && f.Statements == 1
+	return l.reach(f).Has(routing.ReachQueries|routing.ReachCode) || !(plansFirst || f.OnlySetsLocally || readsNoData(f))
 }
 
 // outlastsPlan reports whether the scanned batch may plan a query after it has taken a snapshot or a lock.

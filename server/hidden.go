@@ -35,12 +35,13 @@ type hiddenSite struct {
 
 // placeBefore returns where a hidden statement may run before the client's statement f.
 func (at hiddenSite) placeBefore(f *sqlparse.Facts) hiddenPlace {
-	mustBeAlone := (f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences)) || f.Kind == sqlparse.Vacuum ||
-		f.Kind == sqlparse.Utility
+	// Some DDL cannot run in a transaction block. Other DDL, such as CREATE TABLE AS, can call functions.
+	ddlMayBeAlone := f.Kind == sqlparse.DDL && !f.Traits.Has(sqlparse.Sequences) && !at.shared
+	mustBeAlone := ddlMayBeAlone || f.Kind == sqlparse.Vacuum || f.Kind == sqlparse.Utility
 	switch {
 	case at.idle:
 		return inOwnTransaction
-	case at.failed, f.StartsWithoutSnapshot && !at.hasSnapshot, mustBeAlone && !at.simple && !at.shared:
+	case at.failed, f.StartsWithoutSnapshot && !at.hasSnapshot, mustBeAlone && !at.simple:
 		return nowhere
 	}
 	return inClientTransaction

@@ -84,16 +84,16 @@ func (b *blockEffects) noteSnapshot(f *sqlparse.Facts) {
 		b.isolation = cmp.Or(f.Isolation, b.isolation)
 	}
 	b.maySerialize = b.maySerialize || f.Traits.Has(sqlparse.Serializable)
-	b.takesSnapshot = !ends && (b.takesSnapshot || isPlannable(f) || f.Kind == sqlparse.Declare || f.Kind == sqlparse.CopyTo)
+	b.takesSnapshot = !ends && (b.takesSnapshot || IsPlannable(f) || f.Kind == sqlparse.Declare || f.Kind == sqlparse.CopyTo)
 }
 
 // NoteParse records a Parse that reaches the server.
 func (b *blockEffects) NoteParse(f *sqlparse.Facts) {
-	b.takesSnapshot = b.takesSnapshot || isPlannable(f)
+	b.takesSnapshot = b.takesSnapshot || IsPlannable(f)
 }
 
-// isPlannable reports whether even the Parse of a statement takes a snapshot.
-func isPlannable(f *sqlparse.Facts) bool {
+// IsPlannable reports whether a statement is SELECT or DML. Even its Parse takes a snapshot.
+func IsPlannable(f *sqlparse.Facts) bool {
 	switch f.Kind {
 	case sqlparse.Select, sqlparse.Insert, sqlparse.Update, sqlparse.Delete, sqlparse.Merge:
 		return true
