@@ -85,7 +85,7 @@ func (s *Server) findConcurrentDDL(ctx context.Context, primary cluster.Node) ([
 		return nil, err
 	}
 	defer conn.Close(ctx)
-	rows, _ := conn.Query(ctx, sql.ConcurrentDDLDatabases, sql.ConcurrentDDLPattern)
+	rows, _ := conn.Query(ctx, sql.ConcurrentDDLDatabases)
 	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 

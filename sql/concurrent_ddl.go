@@ -55,16 +55,13 @@ SELECT pid, backend_xmin IS NOT NULL,
   FROM pg_stat_activity WHERE datname = current_database()`
 }
 
-// ConcurrentDDLDatabases returns the databases in which concurrent DDL may be running. $1 is ConcurrentDDLPattern, which
-// would match the query itself. If a backend's statement is hidden or truncated, its locks decide.
+// ConcurrentDDLDatabases returns the databases in which concurrent DDL may be running. The brackets keep the
+// pattern from matching this query. If a backend's statement is hidden or truncated, its locks decide.
 const ConcurrentDDLDatabases = `SELECT DISTINCT datname::text FROM pg_stat_activity
  WHERE usesysid IS NOT NULL AND datname IS NOT NULL AND CASE
        WHEN state LIKE 'idle%' THEN false
-       WHEN query ~* $1 THEN true
+       WHEN query ~* '[[:<:]](index|reindex|detach|repack)[[:>:]].*[[:<:]](concurrentl[y]|finaliz[e])[[:>:]]' THEN true
        WHEN state = 'active' AND octet_length(query) < pg_size_bytes(current_setting('track_activity_query_size')) - 4
        THEN false
        ELSE pid IN (SELECT pid FROM pg_locks WHERE mode = 'ShareUpdateExclusiveLock')
         AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum UNION ALL SELECT pid FROM pg_stat_progress_analyze) END`
-
-// ConcurrentDDLPattern is a regular expression for such a statement.
-const ConcurrentDDLPattern = `\m(index|reindex|detach|repack)\M.*\m(concurrently|finalize)\M`

@@ -79,6 +79,7 @@ func (p *processRig) launchInto(read func(stderr io.ReadCloser, log *logTail)) {
 	p.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		<-ended
+		pgtest.FailOnPanic(p, log.String())
 		if p.Failed() {
 			p.Log(log.String())
 		}

@@ -43,7 +43,8 @@ func TestAffectedStatements(t *testing.T) {
 	check("alter domain positive set default 1", "+delete from typed, +select 1::nested, -delete from plain")
 	check("do 'begin if true then alter table b.t set unlogged; end if; end'", "+table b.t, -table plain")
 	check("do $$begin execute 'alter table b.t set unlogged'; end$$", "+table plain")
-	check("create view v as select 1; select writes()", "+table plain")
+	check("create view v as select 1; select writes()", "-table plain") // Catalog.IndirectDDL judges that call.
+	check("create function g() returns int language sql as 'select 1'; select g()", "+table plain")
 	check("create extension citext", "+table plain")
 
 	catalog = catalogAfter(t, c, "create function sets(text) returns text language sql as $$select set_config($1, '', false)$$")
