@@ -75,6 +75,7 @@ type leaseSearch struct {
 	catchupBegan     time.Time     // catchupBegan is when the read began to wait for a standby, or zero.
 	listenerDeadline time.Time     // listenerDeadline ends the wait for listening connections to reconnect.
 	losses           int           // losses counts the server connections that closed before they were used.
+	rechecked        bool          // rechecked is set once handleRefusedLogin has checked the password.
 	inQueue          bool          // inQueue is set while waiter is in a pool's queue.
 	firstRead        bool          // firstRead is set if the session had seen nothing when the search began.
 
@@ -372,7 +373,7 @@ func (l *leaseSearch) handleAcquireError(err error) error {
 		if l.fallBackToPrimary() {
 			return nil
 		}
-		return pgerr.AsClientError(err)
+		return l.handleRefusedLogin(err)
 	}
 	if l.retries.needStandby() {
 		return l.awaitStandby()

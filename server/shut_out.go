@@ -15,6 +15,7 @@ import (
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
 // An administrator shuts a user out with NOLOGIN or a new password, followed by pg_terminate_backend on the
@@ -316,6 +317,28 @@ func (ex *exchange) outdatedLogin(need routing.Need) error {
 	return nil
 }
 
+// handleRefusedLogin is handleAcquireError for a node that has answered. If pgherd lacks the key for a new password, a
+// session that has the old one ends, because all its statements would fail. Any other tries once more: the key may have
+// arrived with its own login, or with this lookup.
+func (l *leaseSearch) handleRefusedLogin(err error) error {
+	s := l.session
+	if !pool.LacksKey(err) || l.rechecked || s.serverUser() != s.User {
+		return pgerr.AsClientError(err)
+	}
+	l.rechecked = true
+	user, database, proof, replaced := s.User, s.Database, s.worker.sessions[s], false
+	l.ahead.progress.yielded = true
+	l.wait.task.Await(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), recheckTimeout)
+		defer cancel()
+		replaced, _ = s.worker.auth.PasswordReplaced(ctx, user, database, proof) // After an error, it is false.
+	})
+	if replaced {
+		return errPasswordReplaced(user)
+	}
+	return l.wait.checkInterrupted()
+}
+
 // RoleLookupFailure returns the error of the last lookup of roles, or nil, and since when the lookups fail.
 func (s *Server) RoleLookupFailure() (since time.Time, err error) {
 	return s.auth.Users().RoleLookupFailure()
@@ -327,5 +350,6 @@ func errRoleClosed(role string) *wire.Error {
 
 func errPasswordReplaced(role string) *wire.Error {
 	return wire.Fatalf(sqlstate.AdminShutdown, "terminating connection because the password of role %q has changed", role).
-		WithHint("Connect again with the new password.")
+		WithHint("Connect again with the new password. Setting the same password again counts as a change, " +
+			"unless pgherd has it in auth.passwords_dir (the Helm chart's users.passwordSecrets).")
 }

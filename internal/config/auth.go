@@ -19,6 +19,9 @@ func (v validator) checkAuth(a Auth) {
 	}
 	checkRange(v, "auth.scram_iterations", a.ScramIterations, 1, 10_000_000)
 	v.checkAuthQuery(a)
+	if a.PasswordsDir != "" && a.QueryUser == "" && !v.hasAuthUser() {
+		v.failf("auth.passwords_dir", "applies only to users that are looked up; set auth.query_user")
+	}
 }
 
 // hasAuthUser reports whether the file sets auth_user for a database.
@@ -75,6 +78,8 @@ type Auth struct {
 	// Database is the database in which Query runs (PgBouncer's auth_dbname), or ClientDatabase.
 	Database string        `yaml:"database" is:"restart" pgbouncer:"auth_dbname"`
 	QueryTTL time.Duration `yaml:"query_ttl" is:"restart"` // QueryTTL is how long the results of Query are cached.
+	// PasswordsDir is the absolute path of a directory with passwords of the users that Query finds, or "".
+	PasswordsDir string `yaml:"passwords_dir" is:"restart"`
 }
 
 // ClientDatabase is the value of auth.database that stands for the database that the client asks for.

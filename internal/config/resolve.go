@@ -32,6 +32,7 @@ func (r resolver) resolveConfig(c *Config) {
 	c.PCP.UsersFile = r.absPath(c.PCP.UsersFile)
 	c.HTTP.CertFile, c.HTTP.KeyFile = r.absPath(c.HTTP.CertFile), r.absPath(c.HTTP.KeyFile)
 	c.Auth.UsersFile = r.absPath(c.Auth.UsersFile)
+	c.Auth.PasswordsDir = r.absPath(c.Auth.PasswordsDir)
 	c.Auth.HBAFile = r.absPath(c.Auth.HBAFile)
 	c.Auth.IdentFile = r.absPath(c.Auth.IdentFile)
 	r.resolveTLS(c)

@@ -204,7 +204,7 @@ type rejection struct {
 // cachedRejectionLocked returns the error with which a client fails immediately, or nil. That happens
 // if the node has just rejected a login and the pool has no open connection to wait for.
 func (p *Pool) cachedRejectionLocked() error {
-	if p.rejection.err != nil && p.open == 0 && p.tick() < p.rejection.until {
+	if p.rejection.err != nil && p.open == 0 && p.tick() < p.rejection.until && !LacksKey(p.rejection.err) {
 		return p.rejection.err
 	}
 	return nil

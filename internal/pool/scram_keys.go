@@ -2,6 +2,7 @@ package pool
 
 import (
 	"crypto/sha256"
+	"errors"
 	"sync"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -11,6 +12,17 @@ import (
 // loginFailed returns an authentication error, which does not suggest that the node is down.
 func loginFailed(format string, args ...any) *wire.Error {
 	return wire.Fatalf(sqlstate.InvalidPassword, format, args...)
+}
+
+// noKeyError is a login that pgherd could not even try. Any client's next login may bring the key.
+type noKeyError struct{ error }
+
+func (e noKeyError) Unwrap() error { return e.error }
+
+// LacksKey reports whether a login has failed because pgherd has no SCRAM key for the node's salt.
+func LacksKey(err error) bool {
+	_, lacks := errors.AsType[noKeyError](err)
+	return lacks
 }
 
 // isPrivateLink reports whether l is safe from eavesdropping: it uses TLS or a Unix-domain socket.
@@ -29,10 +41,11 @@ func (h *handshake) scramKeys(secret string, ok bool) deriver {
 		if keys, ok := h.secrets.KeysFor(h.secretsDatabase(), h.key.User, salt, n); ok {
 			return keys, nil
 		}
-		return wire.ClientKeys{}, loginFailed("the node requires SCRAM authentication, but pgherd has no password or matching "+
+		e := loginFailed("the node requires SCRAM authentication, but pgherd has no password or matching "+
 			"SCRAM key for user %q", h.key.User).
 			WithHint("A SCRAM secret in auth.users_file must be identical to the node's (pg_authid.rolpassword), and the user " +
 				"must have logged in with SCRAM since pgherd started.")
+		return wire.ClientKeys{}, noKeyError{e}
 	}
 }
 

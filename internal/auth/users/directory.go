@@ -176,6 +176,9 @@ func (d *Directory) ServerSecret(user string) (string, bool) {
 		return password, true
 	}
 	s := d.secretForNode(user)
+	if s != nil && s.password != "" {
+		return s.password, true
+	}
 	if s == nil || s.kind == SCRAM {
 		return d.RememberedPassword(user)
 	}

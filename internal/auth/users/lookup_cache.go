@@ -35,6 +35,7 @@ type lookupKey struct {
 type lookupCache struct {
 	lookup Lookup
 	ttl    time.Duration
+	known  PasswordSource // known may be nil.
 
 	mu      sync.Mutex // mu guards entries and unknown.
 	entries map[lookupKey]*cacheEntry
@@ -110,7 +111,7 @@ func (l *lookupCache) run(ctx context.Context, key lookupKey, a *cacheEntry, bef
 	found, err := l.lookup.Secret(ctx, key.scope, key.user)
 	a.secret, a.err = before, err
 	if err == nil {
-		a.secret = found.toSecret(before)
+		a.secret = l.toSecret(key.user, found, before)
 	}
 	l.mu.Lock()
 	a.fetchedAt = time.Now()
@@ -123,19 +124,6 @@ func (l *lookupCache) run(ctx context.Context, key lookupKey, a *cacheEntry, bef
 	close(a.done)
 }
 
-// toSecret converts the result to a Secret. It returns before if the secret has not changed, because
-// before may hold a remembered key.
-func (r LookupResult) toSecret(before *Secret) *Secret {
-	if before != nil && before.text == r.Secret && before.NoLogin == r.NoLogin {
-		return before
-	}
-	s := newSecret(r.Secret)
-	if s != nil {
-		s.NoLogin = r.NoLogin
-	}
-	return s
-}
-
 // refresh looks up a user without making other logins wait for the result, so that its short deadline
 // cannot fail them.
 func (l *lookupCache) refresh(ctx context.Context, key lookupKey) (*Secret, error) {
@@ -143,16 +131,33 @@ func (l *lookupCache) refresh(ctx context.Context, key lookupKey) (*Secret, erro
 	if err != nil {
 		return nil, err
 	}
+	secret := l.toSecret(key.user, found, l.last(key))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	known := l.entries[key]
-	if known == nil || known.pending() {
-		return found.toSecret(nil), nil
+	switch known := l.entries[key]; {
+	case known == nil || known.pending():
+		return secret, nil
+	case secret.isSame(known.secret): // Another lookup was faster, and a login may have left its key there.
+		secret = known.secret
 	}
-	a := &cacheEntry{secret: found.toSecret(known.secret), fetchedAt: time.Now(), done: make(chan struct{})}
+	a := &cacheEntry{secret: secret, fetchedAt: time.Now(), done: make(chan struct{})}
 	close(a.done)
 	l.entries[key] = a
 	return a.secret, nil
+}
+
+// last returns the secret that the last finished lookup has found, or nil.
+func (l *lookupCache) last(key lookupKey) *Secret {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch a := l.entries[key]; {
+	case a == nil:
+		return nil
+	case a.pending():
+		return a.previous
+	default:
+		return a.secret
+	}
 }
 
 // invalidateUnlessRecent makes the next login look the user up again, unless the result is younger than

@@ -28,6 +28,10 @@ type Secret struct {
 	text     string                        // text is the secret as it was configured or looked up.
 	verifier atomic.Pointer[wire.Verifier] // verifier is set for SCRAM, and for Plain after derive.
 	key      atomic.Pointer[[]byte]        // key is the SCRAM client key, once a login has revealed it.
+
+	// password is the known password of a SCRAM secret, or "". digest then stands for that password with any salt.
+	password string
+	digest   [sha256.Size]byte
 }
 
 // newSecret parses a secret in one of the formats of users_file and pg_authid. For an empty string it
@@ -132,5 +136,10 @@ func (s *Secret) Check(user, password string) bool {
 // Equal reports whether both secrets exist and stand for the same stored password.
 func (s *Secret) Equal(other *Secret) bool { return s != nil && other != nil && s.text == other.text }
 
-// Digest returns a hash of s, which is equal for equal secrets.
-func (s *Secret) Digest() [sha256.Size]byte { return sha256.Sum256([]byte(s.text)) }
+// Digest returns a hash of s, which is equal for secrets that are known to have the same password.
+func (s *Secret) Digest() [sha256.Size]byte {
+	if s.password != "" {
+		return s.digest
+	}
+	return sha256.Sum256([]byte(s.text))
+}

@@ -118,6 +118,9 @@ func (f *Files) NewAuthQuery(c config.Auth, topology *cluster.Topology, log hclo
 	q := users.NewAuthQuery(c.Query, f.queryLogin, topology, log)
 	q.SetOtherLogins(func(user string) (cluster.Credentials, error) { return queryCredentials(user, f.users, f.monitor) })
 	f.users.ConfigureLookup(q, c)
+	if c.PasswordsDir != "" {
+		f.users.SetKnownPasswords(passwordsDir(c.PasswordsDir).passwordsOf)
+	}
 	return q
 }
 

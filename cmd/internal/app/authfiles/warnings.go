@@ -15,7 +15,8 @@ import (
 // Warnings describes authentication settings that are valid but probably unintended, because they let
 // clients in without a password or lock users out.
 func (f *Files) Warnings(cfg *config.Config) []string {
-	return slices.Concat(f.trustWarnings(cfg), f.md5HashWarnings(cfg), f.authUserWarnings(cfg))
+	return slices.Concat(f.trustWarnings(cfg), f.md5HashWarnings(cfg), f.authUserWarnings(cfg),
+		passwordsDir(cfg.Auth.PasswordsDir).warnings())
 }
 
 // authUserWarnings reports databases whose auth_user cannot log in, or whose other keys for the lookup
