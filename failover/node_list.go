@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -44,4 +45,9 @@ func (e *Engine) monitor(node cluster.NodeID) *monitor {
 		return nil
 	}
 	return e.monitors[node].Load()
+}
+
+// NoteLookup passes on the result of a lookup of nodes.dns.
+func (e *Engine) NoteLookup(ctx context.Context, began time.Time, hosts []string) {
+	e.post(ctx, decide.LookedUp{Began: began, Hosts: hosts})
 }

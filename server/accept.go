@@ -77,6 +77,9 @@ func (s *Server) StopAccepting() {
 	})
 }
 
+// RefuseClients admits only clients of the console and cancel requests. Connected clients are not affected.
+func (s *Server) RefuseClients() { s.portsClosed.Store(true) }
+
 // AcceptOnlyConsole closes the TCP ports, and admits only clients of the console on the Unix-domain sockets. Connected
 // clients are not affected.
 func (s *Server) AcceptOnlyConsole() {

@@ -83,6 +83,9 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 			if was.Status != cluster.Unused {
 				c.pools.Retire(n.ID)
 			}
+			if now.Primary != before.Primary && now.Primary != cluster.NoNode {
+				c.postToSessionsOn(workers, n.ID, (*session).leaveFormerPrimary)
+			}
 			continue
 		}
 		if standbyWasReplaced(was, n) {
@@ -92,6 +95,8 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 			if was.Role == cluster.Primary {
 				c.catalogs.Disconnect()
 			}
+		} else if n.Stopping && was.Status.InService() {
+			c.letFinish(workers, n)
 		} else if n.Moves != was.Moves { // The node's host name has lost an address.
 			c.pools.Retire(n.ID)
 		}
@@ -111,7 +116,7 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 
 // mustDisconnect reports whether the change of a node from was to n ends its server connections.
 func mustDisconnect(was *cluster.NodeState, n cluster.NodeState, now *cluster.Snapshot) bool {
-	leftService := was.Status.InService() && !n.Status.InService()
+	leftService := (was.Status.InService() || was.Stopping) && !n.Status.InService() && !n.Stopping
 	replaced := was.Role == cluster.Primary && n.Role != cluster.Primary && now.HeldPrimary() != n.ID
 	return leftService || replaced || n.Started.Differs(was.Started)
 }

@@ -115,6 +115,7 @@
 //
 // Failures and safeguards:
 //   - conn_lost.go, lost_transaction.go: the server connection is lost
+//   - stopping_node.go: transactions on a node that is shutting down or has been removed
 //   - held_primary.go: a fleet member has no lease, and holds the traffic to and from the primary
 //   - standby_refusal.go, stall.go: a standby refuses a statement, or its WAL replay waits for a lock
 //   - failure.go, retry.go: the facts that decide whether a failed batch is sent again; sending it again

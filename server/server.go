@@ -68,7 +68,7 @@ type admission struct {
 	longParses  *parselimit.Limiter
 	draining    atomic.Bool
 	replaced    atomic.Bool // replaced is set once another process has taken over the listening sockets.
-	portsClosed atomic.Bool // portsClosed is set once StopAccepting or AcceptOnlyConsole was called.
+	portsClosed atomic.Bool // portsClosed is set once new clients are refused because of a shutdown.
 	// lastAcceptErrorLog is when an accept failure was last logged. Only the first event loop uses it.
 	lastAcceptErrorLog   time.Time
 	clients              atomic.Int64

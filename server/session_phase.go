@@ -133,6 +133,7 @@ func (s *session) park() {
 	}
 	if s.server != nil {
 		s.reportPin()
+		s.leaveStoppingNode()
 		s.server.Socket.Idle(s.handler)
 	}
 	s.conn.Idle(s.handler)

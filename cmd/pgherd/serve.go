@@ -22,6 +22,7 @@ func serveCommand(ctx context.Context, args []string, _ io.Writer) error {
 	format := flags.String("log-format", "", "text or json; overrides the file's log.format")
 	monitoring := flags.String("http", "", "serve metrics and health checks at `host:port`; overrides the file's http.listen")
 	takeover := flags.Bool("takeover", false, "take over the clients of a running pgherd that has the same state_dir, if there is one")
+	clientWait := flags.Duration("wait-for-clients", 0, "after SIGTERM, serve the connected clients until they have gone, for at most `duration`")
 	profile := flags.String("cpu-profile", "", "write a CPU profile of the whole run to `file`")
 	if err := parseFlags(flags, args); err != nil {
 		return err
@@ -50,7 +51,8 @@ func serveCommand(ctx context.Context, args []string, _ io.Writer) error {
 	defer logs.Close()
 	log := logging.New(logConfig, logs)
 	logs.ReportDrops(log)
-	return app.Serve(ctx, cfg, app.Options{File: *file, Version: version, HTTPListen: *monitoring, Log: log, LogFile: logs}, *takeover, hangups)
+	return app.Serve(ctx, cfg, app.Options{File: *file, Version: version, HTTPListen: *monitoring, Log: log, LogFile: logs,
+		ClientWait: *clientWait}, *takeover, hangups)
 }
 
 // startProfile writes a CPU profile to file until stop is called. It does nothing if file is "".

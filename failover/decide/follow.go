@@ -19,6 +19,8 @@ type followState struct {
 	walEnd    cluster.LSN      // walEnd is how far its WAL is known to reach.
 	stoppedAt time.Time        // stoppedAt is when it announced a clean shutdown, or zero.
 	servedAt  time.Time        // servedAt is when it was last in service.
+
+	listing listing
 }
 
 // follow is the part of Step for a cluster that another tool manages.
@@ -30,6 +32,8 @@ func (s *stepper) follow(e Event) {
 		s.out.reply(e.Number, s.followRequest(e))
 	case WeightsChanged:
 		s.nodes.setWeights(e.Weights)
+	case LookedUp:
+		s.followed.listing.last = &e
 	case Configured:
 		s.config = e.Config
 	case Tick:

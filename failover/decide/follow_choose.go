@@ -40,6 +40,10 @@ func (s *stepper) claims() claims {
 func (s *stepper) identifyCluster() {
 	id := s.claims().successorSystemID()
 	if id == "" || id == s.systemID {
+		s.followed.listing.candidate = ""
+		return
+	}
+	if !s.followed.listing.confirms(id, s.systemID != "", s.nodes, s.now) {
 		return
 	}
 	if s.systemID != "" {

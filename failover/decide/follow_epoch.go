@@ -73,7 +73,8 @@ func (s *stepper) followPrimary(p *nodeView) {
 		s.beginFollowedEpoch(p)
 	}
 	s.raiseHighWater(p)
-	s.followed = followState{id: p.ID, syncNodes: s.nodes.withAllCommits(p), walEnd: p.Last.Received, servedAt: s.now}
+	s.followed = followState{id: p.ID, syncNodes: s.nodes.withAllCommits(p), walEnd: p.Last.Received, servedAt: s.now,
+		listing: s.followed.listing}
 	s.lastNote.general = ""
 }
 
@@ -104,6 +105,11 @@ func (s *stepper) switchTo(p *nodeView) cluster.Switch {
 	case mark.Timeline == 0 || p.Last.Timeline == 0:
 	case p.Last.Timeline == mark.Timeline && !p.Last.history().Lacks(mark): // The server has a new address.
 		w.LSN, w.Complete = mark.End, p.Last.Started == mark.Started
+		if !w.Complete && p.Last.Resumed == 0 {
+			// It has started without recovery, so its files are from the end of a run. A snapshot of the running
+			// server would have needed recovery, and a copy from an earlier run would lack WAL.
+			w.LSN, w.Complete, w.Presumed = p.Last.Received, true, true
+		}
 	case promoted && p.Last.Timeline == mark.Timeline+1:
 		// A server that was promoted in this run still reports where its replay ended.
 		w.LSN = p.Last.Resumed

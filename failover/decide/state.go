@@ -323,6 +323,7 @@ func (s *State) nodeState(n nodeView) cluster.NodeState {
 		Foreign:     n.Last.SystemID != "" && s.isForeign(&n),
 		NoPositions: n.Last.NoPositions || (s.primary != cluster.NoNode && s.nodes[s.primary].Last.NoPositions),
 	}
+	p.Stopping = n.Last.Outcome == Starting && !n.Status.InService() && !n.Detached && s.op == nil
 	if n.Status == cluster.Waiting && n.Last.Outcome != Alive {
 		p.LastError = n.Last.Detail
 	}

@@ -24,6 +24,9 @@ type NodeState struct {
 
 	// LastError is why the last health check of a node with the status Waiting has failed, or "".
 	LastError string `json:"LastError,omitempty"`
+	// Stopping is set if the node is out of service because it refuses new connections, as in a smart shutdown. Its
+	// running transactions may finish. The flag is cleared when a failover begins.
+	Stopping bool `json:"Stopping,omitempty"`
 	// Major is the node's major version, or 0 if it has not answered.
 	Major int `json:"Major,omitempty"`
 	// Started identifies the server that the health check has examined. Other connections must reach the same one.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/pgherd/pgherd/admin"
 	"github.com/pgherd/pgherd/cmd/internal/app/logging"
@@ -32,6 +33,7 @@ type App struct {
 	group            *reactor.Group
 	logs             *logging.File            // logs is nil if the app's creator manages the log output.
 	walUsers         atomic.Pointer[[]string] // walUsers is wal.users as last loaded.
+	clientWait       time.Duration            // clientWait is how long a signal acts as SHUTDOWN WAIT_FOR_CLIENTS.
 	shutdownRequests chan admin.ShutdownMode  // shutdownRequests has one slot and receives SHUTDOWN commands.
 	lock             *statedir.Lock           // lock is the lock on state_dir, held for the life of the app, or nil.
 	manager          systemd.Notifier

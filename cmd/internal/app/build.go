@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -39,6 +40,7 @@ type Options struct {
 	Log        hclog.Logger
 	LogFile    *logging.File      // LogFile is the destination of Log, or nil if the caller manages it.
 	Resolver   discovery.Resolver // Resolver looks up nodes.dns and peers. If it is nil, the system's is used.
+	ClientWait time.Duration      // ClientWait is the flag --wait-for-clients.
 
 	predecessor *succession.Predecessor // predecessor is set by Serve in a takeover.
 }

@@ -25,10 +25,12 @@ func (comp *components) discoverNodes(ctx context.Context, resolver discovery.Re
 	name := discovery.NewName(source.DNS, resolver, comp.log)
 	var waiting []string
 	discovery.Repeat(ctx, func() {
+		began := time.Now()
 		hosts, ok := name.Refresh(ctx)
 		if !ok {
 			hosts = nil
 		}
+		comp.failover.NoteLookup(ctx, began, hosts)
 		change, err := comp.followAddresses(ctx, hosts)
 		if err != nil && ctx.Err() == nil {
 			comp.log.Warn("could not change the node list; trying again", "name", source.DNS, "error", err)

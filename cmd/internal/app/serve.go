@@ -44,6 +44,7 @@ func Serve(ctx context.Context, cfg *config.Config, o Options, takeover bool, ha
 	if err := o.predecessor.TakeControl(a.process()); err != nil {
 		return err
 	}
+	a.clientWait = o.ClientWait
 	if err := a.RunWithHangups(ctx, hangups); err != nil {
 		return err
 	}

@@ -33,20 +33,16 @@ func (a *App) Shutdown(mode admin.ShutdownMode) {
 // awaitStop waits for a reason to stop: a signal, which ends ctx, a SHUTDOWN command or a completed
 // takeover. Sessions may continue until drain ends. ok is false if the server has stopped by itself.
 func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain context.Context, cancel context.CancelFunc, ok bool) {
-	var poll <-chan time.Time
+	var poll, limit <-chan time.Time
+	signaled := ctx.Done()
 	for {
 		select {
 		case mode := <-a.shutdownRequests:
 			a.log.Info("shutdown requested", "command", mode.String())
 			switch mode {
 			case admin.WaitForClients:
-				if a.fleet != nil && !a.fleet.HasAddress() {
-					a.fleet.RefuseAddress()
-				}
+				poll = a.waitForClients()
 				a.server.AcceptOnlyConsole()
-				ticker := time.NewTicker(clientPollInterval)
-				defer ticker.Stop()
-				poll = ticker.C
 				continue
 			case admin.WaitForServers:
 				drain, cancel = a.drainUntilInterrupted(ctx)
@@ -55,16 +51,31 @@ func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain cont
 		case next := <-a.successors.Accepted():
 			a.successors.HandOverClients(ctx, next)
 		case <-poll:
-			if a.hasClients(ctx) {
+			if a.hasClients() {
 				continue
 			}
-		case <-ctx.Done():
+		case <-signaled:
+			if a.clientWait > 0 { // The ports stay open, because the remaining clients may send cancel requests.
+				poll, limit, signaled = a.waitForClients(), time.After(a.clientWait), nil
+				a.log.Info("waiting for the clients to disconnect", "limit", a.clientWait)
+				continue
+			}
+		case <-limit:
 		case <-served:
 			return nil, nil, false
 		}
 		drain, cancel = context.WithTimeout(context.Background(), drainTimeout)
 		return drain, cancel, true
 	}
+}
+
+// waitForClients refuses new clients, and returns the times at which to look for the remaining ones.
+func (a *App) waitForClients() <-chan time.Time {
+	if a.fleet != nil && !a.fleet.HasAddress() {
+		a.fleet.RefuseAddress()
+	}
+	a.server.RefuseClients()
+	return time.Tick(clientPollInterval)
 }
 
 // addressDrainTimeout is how long the holder of the virtual IP refuses clients before it gives the address up.
@@ -120,7 +131,9 @@ func (a *App) awaitLongTransactions(ctx context.Context) {
 }
 
 // hasClients reports whether any cluster may still have clients other than those of the console.
-func (a *App) hasClients(ctx context.Context) bool {
+func (a *App) hasClients() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
 	return slices.ContainsFunc(a.clusters(), func(c *components) bool {
 		clients, err := c.sessions.Clients(ctx)
 		return err != nil || len(clients) > 0

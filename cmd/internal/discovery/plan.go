@@ -38,7 +38,8 @@ func Plan(hosts []string, f Facts) (c Change) {
 		return c
 	}
 	for _, n := range f.Nodes {
-		if !n.Removed && !slices.Contains(hosts, n.Host) && !f.isOnlyPrimary(n.ID, hosts) {
+		stays := f.isOnlyPrimary(n.ID, hosts) || f.Snapshot.At(n.ID).Stopping // Transactions may still be finishing there.
+		if !n.Removed && !slices.Contains(hosts, n.Host) && !stays {
 			c.Leave = append(c.Leave, n.ID)
 		}
 	}
