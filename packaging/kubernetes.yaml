@@ -12,7 +12,7 @@ spec:
     metadata: {labels: {app: pgherd}}
     spec:
       terminationGracePeriodSeconds: 60 # Sessions have 30 s to finish their transactions.
-      securityContext: {runAsNonRoot: true, fsGroup: 65532}
+      securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: pgherd
           image: pgherd:0.6.0 # With the tag latest, or none, Kubernetes would always pull the image.

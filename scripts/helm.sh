@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests the Helm chart and packaging/kubernetes.yaml against a Kubernetes API server on 127.0.0.1.
-# It uses no other cluster, and runs no Pod.
+# It runs Pods only in a cluster that PGHERD_KUBECONFIG and PGHERD_KUBE_CONTEXT name; see CONTRIBUTING.md.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -21,4 +21,4 @@ elif [ ${#missing[@]} -gt 0 ]; then
 	exit 1
 fi
 
-PGHERD_HELM=1 "${GO:-go}" test -count=1 -timeout 15m -run '^TestHelm' -v ./cmd/e2e
+PGHERD_HELM=1 "${GO:-go}" test -count=1 -timeout 60m -run '^TestHelm' -v ./cmd/e2e

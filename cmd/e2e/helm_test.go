@@ -39,10 +39,36 @@ func TestHelmChart(t *testing.T) {
 	}
 	t.Run("authentication", func(t *testing.T) {
 		for set, want := range map[string]bool{"replicas=2": true, "users.existingSecret=u": true, "users.existingSecret=u,users.lookup=false": false,
-			"config.auth.type=passthrough": false} {
+			"config.auth.type=passthrough,tls.client.existingSecret=t": false} {
 			out, err := k.helm("template", chartDir, "--set", "nodes.dns=db,monitor.existingSecret=s,"+set)
 			if err != nil || strings.Contains(out, "type: md5") != want {
 				t.Errorf("%s: %v\n%s", set, err, out)
+			}
+		}
+	})
+	t.Run("numbers and nulls", func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "values.yaml")
+		for values, want := range map[string]string{
+			"replicas: null":                           "spec:\n  minReadySeconds",
+			"replicas: 0":                              "replicas: 0\n",
+			"image: {tag: 20261231}":                   `"pgherd:20261231"`,
+			"image: {tag: 0}":                          `"pgherd:0"`,
+			"nodes: {selector: {day: 20261231}}":       `"day": "20261231"`,
+			"podDisruptionBudget: {maxUnavailable: 0}": "maxUnavailable: 0\n",
+			"waitForClientsSeconds: 2000000":           "--wait-for-clients=2000000s",
+			"stopDelaySeconds: 0":                      "terminationGracePeriodSeconds: 40\n",
+			"image: {tag: 1.10}":                       "schema",
+			"stopDelaySeconds: null":                   "schema",
+			"nodes: {port: null}":                      "schema",
+			"users: {lookup: null}":                    "schema",
+			"serviceAccount: {automountToken: null}":   "schema",
+			"podLabels: {version: 2}":                  "schema",
+			"config: {auth: {type: passthrough}}":      "would refuse every client",
+			"config: {auth: {type: passthrough, allow_plain_password: true}}": "allow_plain_password: true",
+		} {
+			(&rig{T: t}).write(file, values)
+			if out, _ := k.helm("template", chartDir, "-f", chartDir+"/examples/cloudnative-pg.yaml", "-f", file); !strings.Contains(out, want) {
+				t.Errorf("%s: the output lacks %q:\n%s", values, want, out)
 			}
 		}
 	})
@@ -73,21 +99,14 @@ type podTemplate struct {
 	Metadata struct{ Labels, Annotations map[string]string }
 	Spec     struct {
 		Containers []struct {
-			Args      []string
-			Startup   probe `yaml:"startupProbe"`
-			Readiness probe `yaml:"readinessProbe"`
-			Liveness  probe `yaml:"livenessProbe"`
-			Mounts    []struct {
+			Args   []string
+			Mounts []struct {
 				Name string
 				Path string `yaml:"mountPath"`
 			} `yaml:"volumeMounts"`
 		}
 		Volumes []podVolume
 	}
-}
-
-type probe struct {
-	Get struct{ Path string } `yaml:"httpGet"`
 }
 
 type podVolume struct {
@@ -150,7 +169,7 @@ func testRelease(t *testing.T, k *apiServer, namespace, values string) {
 func checkPodConfig(t *testing.T, k *apiServer, core string, pod podTemplate) *config.Config {
 	root, container, r := t.TempDir(), pod.Spec.Containers[0], &rig{T: t}
 	files := pgtest.NewAuthority(t).Issue("pgherd", "pgherd")
-	secrets := map[string]string{"password": "secret", "users.txt": `"app" "secret"`,
+	secrets := map[string]string{"username": "app", "password": "secret", "users.txt": `"app" "secret"`,
 		"ca.crt": string(mustRead(t, files.CA)), "tls.crt": string(mustRead(t, files.Cert)), "tls.key": string(mustRead(t, files.Key))}
 	for _, mount := range container.Mounts {
 		dir := filepath.Join(root, mount.Path)

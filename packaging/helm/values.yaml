@@ -1,10 +1,10 @@
 # docs/kubernetes.md describes this chart. The directory examples has values for two operators.
 
-replicas: 2
+replicas: 2 # Set it to null if an autoscaler decides.
 
 image:
   repository: pgherd # Build packaging/Dockerfile, and push the image to your registry.
-  tag: "" # The default is the chart's appVersion.
+  tag: "" # The default is the chart's appVersion. Quote a tag that looks like a number, such as "1.0".
   pullPolicy: IfNotPresent
   pullSecrets: [] # Names of Secrets.
 
@@ -24,6 +24,9 @@ users:
   existingSecret: "" # A Secret with a users file (auth.users_file), for example with the console's administrator.
   lookup: true # The monitor role looks up the passwords of all other users in PostgreSQL.
   key: users.txt
+  # The operator's Secrets for the applications' users, with the keys username and password. The sessions of
+  # other users end when the operator sets their passwords again, as CloudNativePG does in each switchover.
+  passwordSecrets: []
 
 tls:
   client: # Connections from clients.
@@ -56,6 +59,9 @@ service:
 
 # Seconds for which a stopping Pod still accepts clients, while the Service stops sending them.
 stopDelaySeconds: 5
+# Seconds for which it then serves its connected clients, unless they go sooner. Make this longer than the
+# lifetime of a connection in the applications' pools.
+waitForClientsSeconds: 0
 
 podDisruptionBudget:
   enabled: true

@@ -31,3 +31,4 @@ extraContainers:
   - name: token
     image: token:1
     securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+waitForClientsSeconds: 600

@@ -5,6 +5,8 @@ nodes:
     cnpg.io/podRole: instance
 monitor:
   existingSecret: pgherd-monitor
+users:
+  passwordSecrets: [db-app] # Add the passwordSecret of each managed role.
 tls:
   server:
     sslmode: verify-full

@@ -6,6 +6,8 @@ nodes:
 monitor:
   # The operator creates this Secret if the cluster's manifest lists pgherd under users.
   existingSecret: pgherd.db.credentials.postgresql.acid.zalan.do
+users:
+  passwordSecrets: [app.db.credentials.postgresql.acid.zalan.do] # List one for each user, here app.
 tls:
   server:
     sslmode: require # Spilo refuses unencrypted connections, and signs its certificate itself.

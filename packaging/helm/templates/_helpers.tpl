@@ -15,6 +15,11 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{/* A value as text. Helm reads every number in a file as a float, and would print 20261231 as 2.0261231e+07. */}}
+{{- define "pgherd.text" -}}
+{{- if kindIs "float64" . }}{{ int64 . }}{{ else if not (kindIs "invalid" .) }}{{ . }}{{ end }}
+{{- end }}
+
 {{/* What follows the name of a Service in DNS. The final dot avoids the search list. */}}
 {{- define "pgherd.domain" -}}
 {{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}.
@@ -59,6 +64,9 @@ auth:
   {{- if and .Values.users.lookup (ne (dig "auth" "type" "" .Values.config) "passthrough") }}
   type: md5 # This admits the roles that have MD5 passwords. All others still use SCRAM.
   query_user: {{ dig "monitor" "user" .Values.monitor.user .Values.config | quote }}
+  {{- if .Values.users.passwordSecrets }}
+  passwords_dir: /etc/pgherd/passwords
+  {{- end }}
   {{- end }}
 tls:
   {{- if .Values.tls.client.existingSecret }}
@@ -81,5 +89,11 @@ tls:
 {{- if or (ne (dig "failover" "by" "others" .Values.config) "others") (hasKey .Values.config "fleet") }}
 {{- fail "this chart runs pgherd with failover.by: others and without lasting state; see docs/kubernetes.md for a pgherd that manages failover" }}
 {{- end }}
-{{- mergeOverwrite (include "pgherd.baseConfig" . | fromYaml) (deepCopy .Values.config) | toYaml }}
+{{- $config := mergeOverwrite (include "pgherd.baseConfig" . | fromYaml) (deepCopy .Values.config) }}
+{{- $auth := $config.auth | default dict }}
+{{- $asksForPassword := and (has $auth.type (list "passthrough" "password")) (not $auth.allow_plain_password) }}
+{{- if and $asksForPassword (eq (dig "tls" "client" "sslmode" "disable" $config) "disable") }}
+{{- fail (printf "config.auth.type: %s would refuse every client without TLS; set tls.client.existingSecret, or config.auth.allow_plain_password if the network is encrypted" $auth.type) }}
+{{- end }}
+{{- toYaml $config }}
 {{- end }}

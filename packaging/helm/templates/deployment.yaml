@@ -4,7 +4,9 @@ metadata:
   name: {{ include "pgherd.name" . }}
   labels: {{- include "pgherd.labels" . | nindent 4 }}
 spec:
+  {{- if not (kindIs "invalid" .Values.replicas) }}
   replicas: {{ int .Values.replicas }}
+  {{- end }}
   minReadySeconds: 5
   strategy:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
@@ -29,8 +31,8 @@ spec:
       {{- end }}
       automountServiceAccountToken: {{ .Values.serviceAccount.automountToken }}
       enableServiceLinks: false
-      # After the delay, sessions have 30 s to finish their transactions.
-      terminationGracePeriodSeconds: {{ add (int .Values.stopDelaySeconds) 40 }}
+      # After the delay and the wait, sessions have 30 s to finish their transactions.
+      terminationGracePeriodSeconds: {{ add (int .Values.stopDelaySeconds) (int .Values.waitForClientsSeconds) 40 }}
       securityContext: {{ toJson .Values.podSecurityContext }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
@@ -58,9 +60,9 @@ spec:
       {{- end }}
       containers:
         - name: pgherd
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ .Values.image.repository }}:{{ include "pgherd.text" .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [serve, --config, /etc/pgherd/config/pgherd.yaml]
+          args: [serve, {{ with int .Values.waitForClientsSeconds }}--wait-for-clients={{ . }}s, {{ end }}--config, /etc/pgherd/config/pgherd.yaml]
           {{- with .Values.extraEnv }}
           env: {{- toYaml . | nindent 12 }}
           {{- end }}
@@ -102,6 +104,9 @@ spec:
             {{- if .Values.users.existingSecret }}
             - {name: users, mountPath: /etc/pgherd/users, readOnly: true}
             {{- end }}
+            {{- range $i, $secret := .Values.users.passwordSecrets }}
+            - {name: password-{{ $i }}, mountPath: {{ printf "/etc/pgherd/passwords/%s" $secret | quote }}, readOnly: true}
+            {{- end }}
             {{- if .Values.tls.client.existingSecret }}
             - {name: client-tls, mountPath: /etc/pgherd/client-tls, readOnly: true}
             {{- end }}
@@ -130,6 +135,14 @@ spec:
             secretName: {{ quote . }}
             defaultMode: 288
             items: [{key: {{ quote $.Values.users.key }}, path: users.txt}]
+        {{- end }}
+        {{- range $i, $secret := .Values.users.passwordSecrets }}
+        - name: password-{{ $i }}
+          secret:
+            secretName: {{ quote $secret }}
+            optional: true # A user that is removed must not keep the Pods from starting.
+            defaultMode: 288
+            items: [{key: username, path: username}, {key: password, path: password}]
         {{- end }}
         {{- with .Values.tls.client.existingSecret }}
         - name: client-tls

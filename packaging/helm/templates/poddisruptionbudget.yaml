@@ -5,7 +5,7 @@ metadata:
   name: {{ include "pgherd.name" . }}
   labels: {{- include "pgherd.labels" . | nindent 4 }}
 spec:
-  maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
+  maxUnavailable: {{ include "pgherd.text" .Values.podDisruptionBudget.maxUnavailable }}
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "pgherd.selector" . | nindent 6 }}

@@ -37,7 +37,7 @@ spec:
   publishNotReadyAddresses: true
   selector:
     {{- range $label, $value := . }}
-    {{ quote $label }}: {{ quote $value }}
+    {{ quote $label }}: {{ include "pgherd.text" $value | quote }}
     {{- end }}
   ports: [{name: postgres, port: {{ int $.Values.nodes.port }}}]
 {{- end }}
