@@ -140,7 +140,8 @@ func queryBasics(ctx context.Context, conn *pgx.Conn, r *decide.Report) error {
 	var received, replayed string
 	var from decide.Receiver
 	err := conn.QueryRow(ctx, sql.Probe).Scan(&inRecovery, &r.SystemID, &timeline, &received, &replayed,
-		&from.Status, &from.Host, &from.Port, &version, &r.Paused, &r.Started, &r.EndUnknown, &resumed, &flushed, &wal.Block, &wal.Segment)
+		&from.Status, &from.Host, &from.Port, &version, &r.Paused, &r.Started, &r.EndUnknown, &resumed, &flushed, &wal.Block, &wal.Segment,
+		&r.CleanStart)
 	if err != nil {
 		return err
 	}

@@ -28,6 +28,7 @@ type probeRow struct {
 	Open                        bool
 	Resumed, Flushed, BlockSize int64
 	SegmentSize                 int64
+	CleanStart                  bool
 }
 
 func probe(t *testing.T, conn *pgx.Conn) probeRow {

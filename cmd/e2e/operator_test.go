@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -83,10 +82,14 @@ func (r *rig) beginSmartShutdown() {
 	pgtest.Await(r, time.Minute, "the shutdown to be noticed", func() bool { return r.app.Topology().Current().At(0).Stopping })
 }
 
-func (r *rig) awaitExit(id cluster.NodeID) {
-	pgtest.Await(r, time.Minute, "the server's exit", func() bool {
-		_, err := os.Stat(filepath.Join(r.cluster.Node(id).DataDirectory, "postmaster.pid"))
-		return os.IsNotExist(err)
+// awaitOnlyConnection waits until nothing but conn keeps its server from stopping.
+func (r *rig) awaitOnlyConnection(conn *pgx.Conn) {
+	var others []string
+	defer func() { r.Logf("other connections: %q", others) }()
+	pgtest.Await(r, 15*time.Second, "pgherd to close its connections", func() bool {
+		r.must(conn.QueryRow(r.Context(), `SELECT array_agg(application_name || ': ' || left(query, 100)) FROM pg_stat_activity
+			WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()`).Scan(&others))
+		return len(others) == 0
 	})
 }
 
@@ -94,7 +97,7 @@ func TestSmartShutdownLetsTransactionsFinish(t *testing.T) {
 	t.Parallel()
 	pg := newFollowedCluster(t, "")
 	r := startFollower(t, pg, 0, 1)
-	early, late, pinned := r.client(), r.client(), r.client()
+	early, late, pinned, observer := r.client(), r.client(), r.client(), pg.Conn(0)
 	r.execOn(pinned, "SELECT pg_advisory_lock(1)")
 	r.execOn(early, "BEGIN;"+insertRow)
 	r.execOn(late, "BEGIN;"+insertRow)
@@ -109,7 +112,7 @@ func TestSmartShutdownLetsTransactionsFinish(t *testing.T) {
 	pgtest.Await(t, time.Minute, "the end of the idle session that kept a connection", func() bool { return pinned.Ping(t.Context()) != nil })
 
 	pg.Exec(1, "SELECT pg_promote(wait_seconds => 600)")
-	r.awaitExit(0) // The remaining transaction does not hold it up.
+	r.awaitOnlyConnection(observer)
 	_, err := late.Exec(t.Context(), "COMMIT")
 	r.wantSQLState(err, "40001")
 }
@@ -167,12 +170,15 @@ func TestSignalWaitsForClients(t *testing.T) {
 		p.flags = []string{"--wait-for-clients", limit}
 		p.launch()
 		c := p.client()
+		var ended <-chan error
+		if leaves {
+			_, ended = p.startRunaway(c)
+		}
 		p.must(p.cmd.Process.Signal(syscall.SIGTERM))
 		p.awaitLog("waiting for the clients to disconnect")
 		if leaves {
 			_, err := p.connect(t.Context(), "bench", "")
 			p.wantSQLState(err, "57P03")
-			_, ended := p.startRunaway(c)
 			p.must(c.PgConn().CancelRequest(t.Context()))
 			p.wantSQLState(<-ended, "57014")
 			p.execOn(c, "SELECT 1")

@@ -105,7 +105,7 @@ func (s *stepper) switchTo(p *nodeView) cluster.Switch {
 	case mark.Timeline == 0 || p.Last.Timeline == 0:
 	case p.Last.Timeline == mark.Timeline && !p.Last.history().Lacks(mark): // The server has a new address.
 		w.LSN, w.Complete = mark.End, p.Last.Started == mark.Started
-		if !w.Complete && p.Last.Resumed == 0 {
+		if !w.Complete && p.Last.CleanStart {
 			// It has started without recovery, so its files are from the end of a run. A snapshot of the running
 			// server would have needed recovery, and a copy from an earlier run would lack WAL.
 			w.LSN, w.Complete, w.Presumed = p.Last.Received, true, true
