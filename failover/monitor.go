@@ -242,6 +242,12 @@ func (w *wakeup) signal(reconnect bool) {
 	}
 }
 
+func (w *wakeup) isSignaled() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.signaled
+}
+
 // takeReconnect returns and clears the reconnect flag.
 func (w *wakeup) takeReconnect() bool {
 	w.mu.Lock()

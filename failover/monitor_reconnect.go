@@ -41,8 +41,14 @@ func (m *monitor) checkNewConn(ctx context.Context) {
 		return
 	}
 	e.last = time.Now()
-	ctx, cancel := sleep.WhileAnswered(ctx, m.config.Load().HealthCheck.Timeout/retryProbeDivisor)
+	began, limit := e.last, m.config.Load().HealthCheck.Timeout/retryProbeDivisor
+	ctx, cancel := sleep.WhileAnswered(ctx, limit)
 	defer cancel()
+	ctx = sleep.OnAnswer(ctx, func() {
+		if time.Since(began) > limit && m.wakeup.isSignaled() { // A slow login must not delay a probe that is awaited.
+			cancel()
+		}
+	})
 	var started cluster.ServerStart
 	conn, err := m.connect(ctx)
 	if err == nil {

@@ -68,7 +68,7 @@ func (e *Engine) RecentSettings(ctx context.Context) []report.NodeSettings {
 	if !renew {
 		return old
 	}
-	ctx, cancel := sleep.WhileAnswered(ctx, recentSettingsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, recentSettingsTimeout)
 	defer cancel()
 	return e.Settings(ctx)
 }

@@ -22,17 +22,18 @@ const (
 
 // replayWatch follows the replay of a standby for which an operation waits.
 type replayWatch struct {
-	runner  *runner
-	node    cluster.NodeID
-	at      cluster.LSN
-	movedAt time.Time // movedAt is when replay last advanced, or a backend that blocked it was terminated.
-	checkAt time.Time // checkAt is the earliest time to look for such backends.
-	guesses int       // guesses counts the attempts to find the snapshot that blocks replay.
-	ended   map[int]bool
+	runner      *runner
+	node        cluster.NodeID
+	at          cluster.LSN
+	movedAt     time.Time // movedAt is when replay last advanced, or unblockedAt if that is later.
+	unblockedAt time.Time // unblockedAt is when the watch began, or last terminated a backend.
+	checkAt     time.Time // checkAt is the earliest time to look for such backends.
+	guesses     int       // guesses counts the attempts to find the snapshot that blocks replay.
+	ended       map[int]bool
 }
 
 func (r *runner) newReplayWatch(id cluster.NodeID) *replayWatch {
-	return &replayWatch{runner: r, node: id, movedAt: time.Now(), ended: map[int]bool{}}
+	return &replayWatch{runner: r, node: id, movedAt: time.Now(), unblockedAt: time.Now(), ended: map[int]bool{}}
 }
 
 // poll is replayProgress. If replay has stalled, it also terminates the backends that block it.
@@ -66,7 +67,7 @@ func (w *replayWatch) terminateBlockers(ctx context.Context, c *pgx.Conn) {
 		if err = r.fallBackToHost(w.node, err, func(i Instance) error { return i.EndSession(ctx, pid) }); err != nil {
 			r.log.Warn("could not terminate backend that blocks replay", "node", w.node, "process", pid, "error", err)
 		} else if !w.ended[pid] {
-			w.ended[pid], w.movedAt = true, time.Now()
+			w.ended[pid], w.movedAt, w.unblockedAt = true, time.Now(), time.Now()
 		}
 	}
 	if guessed {

@@ -79,8 +79,8 @@ func (r *runner) awaitReceiverStopped(ctx context.Context, c *pgx.Conn, a decide
 		switch stoppedPolls = 0; {
 		case r.hasEnded(a):
 			return false, errOperationEnded
-		case time.Since(replay.movedAt) > freezeTimeout:
-			return false, errNoProgress
+		case time.Since(replay.movedAt) > freezeTimeout, !a.Patient && time.Since(replay.unblockedAt) > freezeTimeout:
+			return false, decide.ErrStillReceiving
 		case !emptied:
 			return false, nil
 		case time.Now().After(terminateAt) && r.node(a.Node).Access.HasHostAccess():

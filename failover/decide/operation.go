@@ -55,6 +55,8 @@ type operation struct {
 	Pending         []task           // Pending lists the actions that have not finished.
 	FreezeTargets   []cluster.NodeID // FreezeTargets lists the standbys whose WAL receivers are to be stopped.
 	Frozen          []cluster.NodeID // Frozen lists the standbys whose WAL receivers have stopped.
+	Unfrozen        []cluster.NodeID // Unfrozen lists the standbys that answer, but whose WAL receivers have not stopped.
+	Sources         []candidate      // Sources has their positions, which prove nothing. Others may fetch their WAL.
 	Candidates      []candidate      // Candidates holds the frozen standbys' WAL positions in a failover.
 	ReplayRequested []cluster.NodeID // ReplayRequested lists the standbys that must not be asked again to replay all their WAL.
 	Stores          []StoredWAL      // Stores is what the sealed WAL stores hold in a failover.
@@ -97,6 +99,7 @@ func (o *operation) clone() *operation {
 	c := *o
 	c.Pending = slices.Clone(o.Pending)
 	c.FreezeTargets = slices.Clone(o.FreezeTargets)
+	c.Unfrozen, c.Sources = slices.Clone(o.Unfrozen), slices.Clone(o.Sources)
 	c.Frozen = slices.Clone(o.Frozen)
 	c.ReplayRequested = slices.Clone(o.ReplayRequested)
 	c.Candidates = slices.Clone(o.Candidates)

@@ -439,6 +439,8 @@ func (sc *scenario) done(plain []string, args arguments) {
 		d.Err = ErrPrimaryReturned
 	case "deadline":
 		d.Err = context.DeadlineExceeded
+	case "receiving":
+		d.Err = ErrStillReceiving
 	case "concurrent":
 		d.Err = ErrConcurrentFailover
 	default:

@@ -141,7 +141,8 @@ func (s *stepper) freeze() {
 	s.op.Phase = phaseFreeze
 	for _, id := range s.op.FreezeTargets {
 		s.noteSenderBeforeFreeze(&s.nodes[id])
-		s.startAction(Action{Kind: Freeze, Node: id, Standbys: s.op.FreezeTargets})
+		needed := slices.Contains(s.sync.set.Members, id) || id == s.op.To || slices.Equal(s.failoverTargets(), []cluster.NodeID{id})
+		s.startAction(Action{Kind: Freeze, Node: id, Standbys: s.op.FreezeTargets, Patient: needed && s.nodes[id].Last.Delay == 0})
 	}
 	switch {
 	case len(s.op.Pending) == 0:
@@ -159,6 +160,9 @@ func (s *stepper) onFreezeDone(e Done) {
 		s.op.FreezeTargets = nil // The other pgherd instance is responsible for these standbys.
 	case e.Err != nil:
 		s.out.note("could not stop the WAL receiver of node %d: %v", e.Node, e.Err)
+		if errors.Is(e.Err, ErrStillReceiving) {
+			s.op.Unfrozen = append(s.op.Unfrozen, e.Node)
+		}
 	default:
 		s.op.Frozen = append(s.op.Frozen, e.Node)
 	}
@@ -170,7 +174,7 @@ func (s *stepper) onFreezeDone(e Done) {
 		return
 	}
 	s.op.Phase = phaseCollect
-	for _, id := range s.op.Frozen {
+	for _, id := range slices.Concat(s.op.Frozen, s.op.Unfrozen) {
 		s.startAction(Action{Kind: Collect, Node: id})
 	}
 	switch {
@@ -204,6 +208,10 @@ func (s *stepper) addCandidate(e Done) {
 	case !s.op.Force && e.Result.Timeline <= s.wal.highWater.Timeline && (e.Result.Received > fork || !exact):
 		s.out.note("node %d is not a failover candidate: its WAL is not known to be part of timeline %d",
 			e.Node, s.wal.highWater.Timeline)
+		return
+	case slices.Contains(s.op.Unfrozen, e.Node):
+		c.ProofOnly = true
+		s.op.Sources = append(s.op.Sources, c)
 		return
 	case c.ProofOnly:
 	case e.Result.Paused && len(s.settingsToRaise(e.Node, s.op.From)) > 0 && !n.Access.HasHostAccess():
@@ -247,7 +255,7 @@ func (s *stepper) onCollectDone(e Done) {
 	}
 	s.op.To, s.op.Phase = best.Node, phaseCatchup
 	s.progress("failover: selected node %d, which has WAL up to %s", best.Node, best.Received)
-	a := Action{Kind: AwaitReplay, Node: best.Node, LSN: best.Received, ReplayAll: true, Store: best.bestStore()}
+	a := Action{Kind: AwaitReplay, Node: best.Node, LSN: best.Received, ReplayAll: true, Store: best.bestStore(), Patient: true}
 	if best.Paused {
 		a.Settings = s.settingsToRaise(best.Node, s.op.From)
 	}

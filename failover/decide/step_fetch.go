@@ -1,14 +1,20 @@
 package decide
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
 
 // The standby with the most WAL is not always the one to promote: it may have a backlog, a delay or
 // failover_priority 0. A better standby then fetches the rest from it, and reports its position again. The election
 // uses only reported positions, so after a fetch that has failed, it ends as it would have without one.
 
+// ErrStillReceiving is the result of a Freeze if the standby answers, but keeps its WAL receiver.
+var ErrStillReceiving = errors.New("replay is delayed, blocked or busy, and has not applied the change")
+
 // usefulFetch returns a standby that should fetch WAL, and the one that has it. best is the winner without that.
 func (e election) usefulFetch(best candidate) (taker, giver candidate, useful bool) {
-	known := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool {
+	known := slices.DeleteFunc(slices.Concat(e.op.Candidates, e.op.Sources), func(c candidate) bool {
 		return c.EndUnknown || c.Timeline != best.Timeline
 	})
 	if e.op.Fetched || e.op.Request != 0 || len(known) < 2 {
@@ -42,7 +48,7 @@ func (s *stepper) startFetch(best candidate) bool {
 				c.ProofOnly = true
 			}
 		}
-		s.startAction(Action{Kind: Fetch, Node: taker.Node, To: giver.Node, LSN: giver.Received,
+		s.startAction(Action{Kind: Fetch, Node: taker.Node, To: giver.Node, LSN: giver.Received, Patient: true,
 			Conninfo: s.nodes[taker.Node].SavedConninfo})
 	}
 	return useful

@@ -11,6 +11,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -169,7 +170,7 @@ func (p *poller) complete(s *cluster.Sample, target cluster.LSN) bool {
 }
 
 func (p *poller) pollStandby(ctx context.Context, now *cluster.Snapshot) error {
-	ctx, cancel := context.WithTimeout(ctx, p.config.Load().HealthCheck.Timeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, p.config.Load().HealthCheck.Timeout)
 	defer cancel()
 	s, target := cluster.Sample{Began: time.Now(), Epoch: now.Epoch}, p.shared.primaryLSN(now.Epoch)
 	if err := p.ensureConn(ctx, now.At(p.node.ID), false); err != nil {

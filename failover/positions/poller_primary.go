@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/sql"
 )
 
@@ -69,7 +70,7 @@ func (p *poller) preparePolls(ctx context.Context, now *cluster.Snapshot) (*prim
 	if request := p.preparedRequest(now); request != nil {
 		return &primaryPolls{conn: p.kept.Conn.PgConn(), request: request}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.config.Load().HealthCheck.Timeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, p.config.Load().HealthCheck.Timeout)
 	defer cancel()
 	if err := p.ensureConn(ctx, now.At(p.node.ID), true); err != nil {
 		return nil, err
