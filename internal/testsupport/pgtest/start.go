@@ -219,6 +219,7 @@ func (c *TestCluster) write(path, text string) {
 func (c *TestCluster) awaitStreaming(primary cluster.NodeID, standbys int) {
 	c.t.Helper()
 	conn := c.Conn(primary)
+	defer conn.Close(c.t.Context()) // It would hold up a smart shutdown.
 	Await(c.t, 20*time.Second, "the standbys to stream", func() bool {
 		return countStreaming(c.t.Context(), conn) == standbys
 	})
