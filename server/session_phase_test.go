@@ -73,7 +73,10 @@ func holdsServer(s *session) bool { return s.exchange != nil && s.server != nil 
 func isWaiting(s *session) bool   { return s.exchange != nil && s.exchange.meter.Waiting() }
 func isClosing(s *session) bool   { return s.pid == 0 }
 
-const anyWrite = "update t set id = id"
+const (
+	anyWrite   = "update t set id = id"
+	forThePool = "for the pool" // At this point, the bystander has a transaction open.
+)
 
 var waitPoints = map[string]func(*waitingSession){
 	"idle":              func(w *waitingSession) { w.run("select") },
@@ -105,7 +108,7 @@ var waitPoints = map[string]func(*waitingSession){
 		w.rawClient, w.id = w.dialRaw(), w.id+1
 		w.sendUntil(wire.AppendStartup(nil, "user", "bench", "database", "bench", "app.n", fmt.Sprint(w.id)), holdsServer)
 	},
-	"for the pool": func(w *waitingSession) {
+	forThePool: func(w *waitingSession) {
 		w.bystander.firstValue("begin; " + anyWrite)
 		w.sendUntil(mQuery(anyWrite), isWaiting)
 	},
@@ -221,10 +224,15 @@ func (w *waitingSession) play(point string, events []string) {
 			outsideEvents[event](w)
 		}
 		w.syncLoops()
-		w.bystander.send(mQuery("rollback"), mQuery(fmt.Sprint("/*pgherd: primary*/ select ", w.id)))
+		if point == forThePool {
+			w.bystander.send(mQuery("rollback"))
+			w.bystander.until('Z')
+		}
+		w.bystander.send(mQuery(fmt.Sprint("/*pgherd: primary*/ select ", w.id)))
+		w.syncLoops() // In one round, the loop notices the request. By the next, it has leased a connection if it can.
+		w.syncLoops()
 		w.conn.Close()
 	}()
-	w.bystander.until('Z')
 	w.bystander.want(1, fmt.Sprintf("T D:%d C:SELECT_1 Z:I", w.id))
 	w.bystander.do(fmt.Sprint("/*pgherd: standby*/ select -", w.id), fmt.Sprintf("T D:-%d C:SELECT_1 Z:I", w.id))
 	await(w.T, func() bool { return w.server.ClientCount() == 1 })

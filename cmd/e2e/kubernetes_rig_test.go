@@ -139,7 +139,9 @@ func (s *kubeSession) run(sql string) (output, code string) {
 		if code, found := strings.CutPrefix(s.out.Text(), "state "); found {
 			return output, code
 		}
-		output += s.out.Text()
+		if !strings.HasPrefix(s.out.Text(), "NOTICE:") { // pgherd announces long waits.
+			output += s.out.Text()
+		}
 	}
 	return output, sessionEnded
 }

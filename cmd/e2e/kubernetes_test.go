@@ -146,7 +146,7 @@ func (l *kubeLoad) run(ctx context.Context, k *kubeRig, s *kubeSession) {
 			output, code = s.run(fmt.Sprintf("SELECT %d IN (TABLE t) AND %d IN (TABLE t UNION ALL SELECT 0)", own, l.latest.Swap(own)))
 		}
 		switch {
-		case code == "40001", code == "08007": // The manual tells applications to expect these.
+		case code == "40001", code == "08007", code == "57P01": // The manual tells applications to expect these.
 			k.Logf("%s: %s", code, output)
 		case code != noError || output != "t":
 			k.Errorf("row %d: %s: %s", own, code, output)
