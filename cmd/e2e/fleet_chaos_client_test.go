@@ -71,7 +71,7 @@ func (x *fleetClient) round() {
 		}
 		x.newSession()
 	}
-	if x.random.IntN(2) == 0 {
+	if x.random.IntN(2) == 0 && x.mayWrite() {
 		err = x.write(ctx)
 	} else {
 		err = x.read(ctx)
@@ -132,16 +132,17 @@ func (x *fleetClient) read(ctx context.Context) error {
 	if err == nil {
 		o.Return = time.Since(x.began)
 		x.record(o)
+		x.reads.Add(1)
 	}
 	return err
 }
 
-// awaitCommits waits until each client of a running member has committed a few more writes.
+// awaitCommits waits until each writing client of a running member has committed a few more writes.
 func (c *fleetChaos) awaitCommits() {
 	c.Helper()
 	goals := map[*fleetClient]int64{}
 	for _, x := range c.writers {
-		if c.members[x.member] != nil {
+		if c.members[x.member] != nil && x.mayWrite() {
 			goals[x] = x.commits.Load() + 5
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -32,6 +33,9 @@ type fleetChaos struct {
 	fronts  map[string]*rig // fronts has the address of each member.
 	group   sync.WaitGroup  // group tracks the commands that run in the background.
 	wiped   bool            // wiped is set if a member has lost its state since the fleet was last healthy.
+
+	onlyWriter atomic.Pointer[string] // onlyWriter names the member whose clients write, or is nil if all do.
+	reads      atomic.Int64
 
 	mu       sync.Mutex // mu guards the fields below.
 	ops      []history.Op

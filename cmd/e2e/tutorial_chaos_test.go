@@ -16,7 +16,8 @@ import (
 // tutorialChaos injects one fault at a time into the tutorial's cluster, while its standbys have ordinary troubles.
 type tutorialChaos struct {
 	*fleetChaos
-	link *pgtest.Link
+	link       *pgtest.Link
+	quietReads map[int]int // quietReads has the last value of that column of pool_fleet for each process ID.
 }
 
 // tutorialRound names an entry of tutorialFaults, and one of standbyTroubles for each standby.
@@ -60,7 +61,8 @@ var firstRounds = []tutorialRound{
 func TestTutorialChaos(t *testing.T) {
 	t.Parallel()
 	f, link := startTutorialFleet(t)
-	c := &tutorialChaos{newFleetChaos(f), link}
+	c := &tutorialChaos{newFleetChaos(f), link, map[int]int{}}
+	defer c.reportQuietReads()
 	c.cluster.Exec(0, "CREATE TABLE staging (n int); CREATE TABLE bulk (n int)")
 	c.awaitHealing()
 	defer c.startClients()()
@@ -102,13 +104,20 @@ func (c *tutorialChaos) disturb(round tutorialRound) time.Duration {
 		slices.Reverse(standbys)
 	}
 	c.logEvent("%s: primary %d, standbys %d", round, primary, standbys)
+	if c.moveWriters(primary, standbys); c.random.IntN(2) == 0 { // Otherwise the fault finds two members quiet.
+		c.onlyWriter.Store(nil)
+	}
 	for i, name := range round.troubles {
 		defer standbyTroubles[name].begin(c, primary, standbys[i])()
 		c.awaitCommits()
 	}
+	for _, name := range c.names { // The fault may end the process.
+		c.countQuietReads(name)
+	}
 	c.logEvent("%s", round.fault)
 	began := time.Now()
 	tutorialFaults[round.fault](c, primary, standbys[0])
+	c.onlyWriter.Store(nil)
 	defer c.cluster.Thaw(primary)
 	// The limit must stay below wal_receiver_timeout, after which PostgreSQL removes some obstacles itself.
 	pgtest.Await(c, 12*time.Second, fmt.Sprintf("a new primary after %s", round), func() bool { return c.savedRecord().Primary != primary })
