@@ -119,8 +119,12 @@ func (c *tutorialChaos) disturb(round tutorialRound) time.Duration {
 	tutorialFaults[round.fault](c, primary, standbys[0])
 	c.onlyWriter.Store(nil)
 	defer c.cluster.Thaw(primary)
+	crashed := len(c.cluster.Processes(primary)) == 0
 	// The limit must stay below wal_receiver_timeout, after which PostgreSQL removes some obstacles itself.
-	pgtest.Await(c, 12*time.Second, fmt.Sprintf("a new primary after %s", round), func() bool { return c.savedRecord().Primary != primary })
+	pgtest.Await(c, 12*time.Second, fmt.Sprintf("a primary after %s", round), func() bool {
+		restarted := crashed && len(c.cluster.Processes(primary)) > 0 // A new leader may start it instead of replacing it.
+		return restarted || c.savedRecord().Primary != primary
+	})
 	c.awaitCommits()
 	return time.Since(began)
 }
