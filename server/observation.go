@@ -34,6 +34,10 @@ func (ex *exchange) recordObservation(wrote bool) {
 		if s.onReplacedStandby() { // Only the primary's position bounds what that server has shown.
 			s.routing.Freshness.Observe(now, s.leasedNode.epoch, false)
 		}
+		if s.onPromotedStandby() {
+			s.routing.Freshness.Observe(now, s.cluster.topology.Current().Epoch, wrote)
+			s.cluster.writes.Record(now)
+		}
 		return
 	}
 	s.routing.Freshness.Observe(now, s.leasedNode.epoch, wrote)
@@ -47,6 +51,12 @@ func (ex *exchange) recordObservation(wrote bool) {
 			s.cluster.topology.RequestPrimaryPoll(now)
 		}
 	}
+}
+
+// onPromotedStandby reports whether the session has kept its connection to a standby that is now the primary. pgherd
+// relies on a standby to refuse hidden writes, so any statement there counts as a write.
+func (s *session) onPromotedStandby() bool {
+	return s.leasedNode.role == cluster.Standby && s.cluster.topology.Current().IsPrimaryOrHeld(s.leasedNode.node)
 }
 
 // commitSigns is what the replies to a batch have shown of its transactions so far. ReadyForQuery alone
@@ -93,7 +103,9 @@ func (ex *exchange) recordEarlyCommit() {
 		return
 	}
 	ex.current.commits.committed = false
-	if s.leasedNode.role == cluster.Primary && (s.Tx.Wrote() || ex.pipeline.CurrentEffects().MayCommit()) {
+	if s.onPromotedStandby() {
+		ex.recordObservation(false)
+	} else if s.leasedNode.role == cluster.Primary && (s.Tx.Wrote() || ex.pipeline.CurrentEffects().MayCommit()) {
 		ex.recordObservation(true)
 	}
 }
@@ -103,6 +115,9 @@ func (ex *exchange) recordEarlyCommit() {
 // does not count as the session's own, because it was never acknowledged and so a failover may lose it.
 func (ex *exchange) recordLostPrimary() {
 	s := ex.session
+	if s.onPromotedStandby() {
+		ex.recordObservation(false)
+	}
 	if s.leasedNode.role != cluster.Primary {
 		return
 	}

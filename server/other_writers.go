@@ -71,7 +71,7 @@ func (ex *exchange) announceWrite() error {
 	if s.cluster.promises == nil || s.routing.Writing || s.server == nil || ex.request.empty() {
 		return nil
 	}
-	if s.onStandby() || !ex.pipeline.AnyBatch((*state.Effects).MayCommit) || !s.beginWrite() {
+	if !ex.mayCommit() || !s.beginWrite() {
 		return nil
 	}
 	ex.progress.warning = true
@@ -84,6 +84,14 @@ func (ex *exchange) announceWrite() error {
 	return nil
 }
 
+// mayCommit reports whether a batch that is not answered yet may write on the primary.
+func (ex *exchange) mayCommit() bool {
+	if ex.session.onPromotedStandby() {
+		return !ex.pipeline.Idle()
+	}
+	return ex.session.leasedNode.role == cluster.Primary && ex.pipeline.AnyBatch((*state.Effects).MayCommit)
+}
+
 // beginWrite counts the session as a writer until endWrite.
 func (s *session) beginWrite() (mustWarn bool) {
 	s.routing.Writing = s.cluster.promises != nil
@@ -93,7 +101,7 @@ func (s *session) beginWrite() (mustWarn bool) {
 // endWriteIfDone runs between transactions, so that a session that keeps its server connection does not keep its member
 // from being quiet.
 func (ex *exchange) endWriteIfDone() {
-	if ex.session.routing.Writing && !ex.pipeline.AnyBatch((*state.Effects).MayCommit) {
+	if ex.session.routing.Writing && !ex.mayCommit() {
 		ex.session.endWrite()
 	}
 }

@@ -99,3 +99,25 @@ func TestWriteWaitsForWarning(t *testing.T) {
 	p.since.Store(new(time.Now()))
 	reader.do("select count(*) from t", "T D:3 C:SELECT_1 Z:I")
 }
+
+// TestWriteOnPromotedStandby checks that other sessions and members learn of a write on a server connection that was leased
+// while its node was a standby.
+func TestWriteOnPromotedStandby(t *testing.T) {
+	t.Parallel()
+	p := &fakePromises{}
+	p.since.Store(new(time.Now()))
+	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.promises = config.AuthTrust, p })
+	r.cluster.Exec(0, "create table t (n int)")
+	r.awaitCaughtUp()
+	c := r.raw("pgherd.route", "standby", "pgherd.consistency", "eventual")
+	c.do("begin read only", "C:BEGIN Z:T")
+	c.do("savepoint a", "C:SAVEPOINT Z:T")
+	c.do("select pg_is_in_recovery()", "T D:t C:SELECT_1 Z:T")
+	r.cluster.Exec(1, "select pg_promote()")
+	r.publish(1)
+	began, tracker := time.Now(), r.server.cluster.writes
+	c.do("commit; insert into t values (1)", "C:COMMIT C:INSERT_0_1 Z:I")
+	if _, pollAfter := tracker.Before(tracker.Newest()); pollAfter.Before(began) || p.writes.Load() == 0 {
+		t.Errorf("reads need a poll after %v instead of %v; the fleet knows of %d writes", pollAfter, began, p.writes.Load())
+	}
+}
