@@ -43,6 +43,7 @@ type Engine struct {
 	inspections  chan func(*decide.State)
 	nodesChanged chan struct{} // nodesChanged signals that Relist was called. Its capacity is 1.
 	currentRun   atomic.Pointer[runState]
+	finalState   atomic.Pointer[decide.State]  // finalState is nil until a run has ended.
 	hasAnswered  [cluster.MaxNodes]atomic.Bool // hasAnswered is set for each node that has answered since pgherd started.
 	observations [cluster.MaxNodes]atomic.Pointer[decide.Observation]
 	// demotionProbedAt is when suspectDemotion last probed the nodes.
@@ -119,6 +120,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		}
 	}
 	l.run(ctx)
+	e.finalState.Store(&l.state)
 	return ctx.Err()
 }
 

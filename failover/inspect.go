@@ -25,16 +25,27 @@ func (e *Engine) inspect(ctx context.Context, f func(*decide.State)) error {
 	}
 }
 
+// inspectLatest is like inspect, but falls back on the state in which the last run has ended. Monitors thus get their
+// answers while a new process takes over. In a fleet, the next leader has to answer instead.
+func (e *Engine) inspectLatest(ctx context.Context, f func(*decide.State)) error {
+	err := e.inspect(ctx, f)
+	if last := e.finalState.Load(); err == ErrStopped && last != nil && e.fleet == nil {
+		f(last)
+		return nil
+	}
+	return err
+}
+
 // Changes lists the recorded changes of primary, oldest first, followed by any operation in progress.
 func (e *Engine) Changes(ctx context.Context) (list []report.Change, err error) {
-	err = e.inspect(ctx, func(s *decide.State) { list = s.Changes() })
+	err = e.inspectLatest(ctx, func(s *decide.State) { list = s.Changes() })
 	return list, err
 }
 
 // Explain returns what Promote would do, based on the last reports. It changes nothing.
 func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.Mode) (x report.Plan, err error) {
 	var laggards []decide.Laggard
-	err = e.inspect(ctx, func(s *decide.State) { x, laggards = s.Explain(node, mode, time.Now()), s.Laggards(node) })
+	err = e.inspectLatest(ctx, func(s *decide.State) { x, laggards = s.Explain(node, mode, time.Now()), s.Laggards(node) })
 	if err == nil && e.config.Load().ByOthers() {
 		x.Outlook = new(report.FailoverOutlook) // pgherd makes no failovers, but it does examine the nodes.
 	}
@@ -48,7 +59,7 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.M
 
 // ExplainNode returns what a command would do to a node, based on the last reports. It changes nothing.
 func (e *Engine) ExplainNode(ctx context.Context, node cluster.NodeID, command report.NodeCommand) (x report.Plan, err error) {
-	err = e.inspect(ctx, func(s *decide.State) { x = s.ExplainNode(node, command, time.Now()) })
+	err = e.inspectLatest(ctx, func(s *decide.State) { x = s.ExplainNode(node, command, time.Now()) })
 	if command != report.AttachNode {
 		x.Warnings = append(x.Warnings, e.harmToClusterRestart()...)
 	}

@@ -1,14 +1,30 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
+// awaitFirstChecks waits while the primary is unknown because nodes have yet to be checked, as just after a restart.
+func (l *login) awaitFirstChecks() {
+	unchecked := func(n cluster.NodeState) bool { return n.Status == cluster.Waiting }
+	for seen := l.cluster.changed.Broadcasts(); !l.conn.HungUp(); {
+		if snap := l.cluster.topology.Current(); snap.Primary != cluster.NoNode || !slices.ContainsFunc(snap.Nodes, unchecked) {
+			return
+		}
+		if seen = l.cluster.changed.WatchSince(l.task, seen); !l.task.Wait(l.deadline) {
+			return
+		}
+	}
+}
+
 // dialReplication opens a dedicated connection to the primary for a replication client.
 func (l *login) dialReplication() error {
+	l.awaitFirstChecks()
 	node := l.cluster.topology.Current().WritableNode()
 	if node == cluster.NoNode {
 		return pgerr.NoPrimary(l.cluster.topology.Current())

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -200,4 +201,25 @@ func TestReplicationDrain(t *testing.T) {
 		t.Errorf("the stream ended with %s", got)
 	}
 	<-done
+}
+
+// TestReplicationAwaitsFirstChecks checks a login just after a restart, when the primary is not known yet.
+func TestReplicationAwaitsFirstChecks(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r.changeTopology(func(s *cluster.Snapshot) { s.Primary, s.Nodes[0].Status = cluster.NoNode, cluster.Waiting })
+	result := make(chan error, 1)
+	go func() {
+		c, err := pgconn.Connect(t.Context(), r.dsn("replication=true"))
+		if err == nil {
+			err = c.Close(t.Context())
+		}
+		result <- err
+	}()
+	await(t, func() bool { return r.server.CountedClients() == 1 || len(result) > 0 })
+	r.syncLoops()
+	r.changeTopology(func(s *cluster.Snapshot) { s.Primary, s.Nodes[0].Status = 0, cluster.Up })
+	if err := <-result; err != nil {
+		t.Error(err)
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -185,10 +186,13 @@ func (s *soakRig) restart(meanwhile func()) {
 
 // restartBesideMonitor connects to a port that no actor uses, because a further connection could hide a hang.
 func (s *soakRig) restartBesideMonitor() {
-	address := s.at.quietPCP
+	member := s.at
 	s.restart(func() {
-		if err := pcpLoginAt(address, credentials{user: "ann", password: "secret"}); err != nil {
+		if err := pcpLoginAt(member.quietPCP, credentials{user: "ann", password: "secret"}); err != nil {
 			s.Errorf("a PCP login during the restart: %v", err)
+		}
+		if _, err := member.ask("SHOW POOL_FAILOVER"); err != nil && sqlstate.Of(err) != sqlstate.AdminShutdown {
+			s.Errorf("a view during the restart: %v", err)
 		}
 	})
 }

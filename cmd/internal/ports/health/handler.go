@@ -14,6 +14,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/config/sections"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Process reports the health of pgherd itself.
@@ -72,8 +73,24 @@ func (h *handler) alive(w http.ResponseWriter, r *http.Request) {
 	writeText(w, http.StatusOK, "ok")
 }
 
+// firstCheckGrace is how long an answer may wait for a node's first health check.
+const firstCheckGrace, firstCheckPollInterval = 2 * time.Second, 10 * time.Millisecond
+
+// awaitFirstChecks keeps a restart from looking like an outage. The new process has no primary until it has checked the nodes.
+func (h *handler) awaitFirstChecks(ctx context.Context) {
+	unchecked := func(n cluster.NodeState) bool {
+		return n.Status == cluster.Waiting && time.Since(n.Since).Abs() < firstCheckGrace
+	}
+	starting := func(s *cluster.Snapshot) bool {
+		return s.Primary == cluster.NoNode && slices.ContainsFunc(s.Nodes, unchecked)
+	}
+	for starting(h.topology.Current()) && sleep.For(ctx, firstCheckPollInterval) {
+	}
+}
+
 // ready succeeds if pgherd accepts clients and at least one node can serve them.
-func (h *handler) ready(w http.ResponseWriter, _ *http.Request) {
+func (h *handler) ready(w http.ResponseWriter, r *http.Request) {
+	h.awaitFirstChecks(r.Context())
 	switch {
 	case !h.process.Accepts():
 		writeText(w, http.StatusServiceUnavailable, "shutting down")
@@ -103,6 +120,7 @@ func (h *handler) check(w http.ResponseWriter, r *http.Request, passes func(node
 		writeText(w, http.StatusBadRequest, err.Error())
 		return
 	}
+	h.awaitFirstChecks(r.Context())
 	snap := h.topology.Current()
 	nodes, err := h.targetNodes(r, snap)
 	if err != nil {
