@@ -6,6 +6,7 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -172,7 +173,11 @@ func (ex *exchange) splitForHidden(sql []byte, whole bool) splitResult {
 // takes the transaction's snapshot and a Describe does not. That is harmless in Describe, Bind, Execute.
 func (ex *exchange) mayParseForDescribe(next []byte) bool {
 	s := ex.session
-	if !s.AwaitsSnapshot(ex.pipeline.AllBatches) {
+	batches := make([]*state.Effects, 0, 16) // Passing the iterator itself would allocate.
+	for e := range ex.pipeline.AllBatches {
+		batches = append(batches, e)
+	}
+	if !s.AwaitsSnapshot(batches) {
 		return true
 	}
 	if typ, size := wire.Peek(next); typ != wire.Bind || size <= 0 {

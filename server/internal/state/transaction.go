@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"iter"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -181,9 +180,9 @@ func (s *Session) KeepsSnapshotAfter(e *Effects) bool {
 
 // AwaitsSnapshot reports whether the session, after batches that have not been answered, is in a transaction block
 // that may have yet to take the snapshot for all its statements.
-func (s *Session) AwaitsSnapshot(batches iter.Seq[*Effects]) bool {
+func (s *Session) AwaitsSnapshot(batches []*Effects) bool {
 	b, open := s.Tx.block, s.Tx.status == wire.TxActive
-	for e := range batches {
+	for _, e := range batches {
 		b.tie(e, wire.TxActive)
 		open = e.begins || (open && !e.ends)
 	}
