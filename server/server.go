@@ -113,7 +113,7 @@ func newServer(name string, c Config, group *reactor.Group, d Deps, first *Serve
 	s.console, s.onAdminExit = d.Console, s.resumeWithoutAdmin
 	s.consoleCtx, s.stopConsoles = context.WithCancel(context.Background())
 	var counts []*stats.Loop
-	s.Collector, counts = stats.New(group.Loops(), s.started)
+	s.Collector, counts = stats.New(group.Loops(), s.started, s.log)
 	for i, l := range group.Loops() {
 		s.workers = append(s.workers, s.newWorker(l, counts[i]))
 	}

@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -112,7 +113,7 @@ func TestTakeoverRenumbersNodes(t *testing.T) {
 func TestTakeoverBesideCommands(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
-	p := newProcess(t, 0, clientTLS(t))
+	p := newProcess(t, 0, clientTLS(t)+patientHealthChecks)
 	p.flags = []string{"--takeover"}
 	p.launch()
 	client := p.open("bench", "sslmode=require")
@@ -151,4 +152,40 @@ func TestTakeoverBesideCommands(t *testing.T) {
 	p.must(expectOn(p.open("pgpool", ""), "SUSPEND", ""))
 	p.launch()
 	expectService()
+}
+
+// TestLastReleaseBusyRestart checks the upgrade of a process that has lost a node, and has a monitor and an open console.
+func TestLastReleaseBusyRestart(t *testing.T) {
+	pgtest.Long(t)
+	t.Parallel()
+	web := fmt.Sprint("127.0.0.1:", pgtest.FreePort(t))
+	p := newProcess(t, 2, clientTLS(t)+patientHealthChecks+"http.listen: "+web+"\n")
+	p.program, p.flags = releasedProgram(t), []string{"--takeover"}
+	p.launch()
+	p.awaitStreaming()
+	p.mustPSQL("bench", createPort)
+	moving, staying, console := p.open("bench", "sslmode=disable"), p.open("bench", "sslmode=require"), p.open("pgpool", "")
+	pgtest.Await(t, 20*time.Second, "a read on node 2", func() bool {
+		return expectOn(moving, "/*pgherd: node=2*/ SELECT port()", fmt.Sprint(p.cluster.Node(2).Port)) == nil
+	})
+	p.change(fmt.Sprintf("- {host: %s, port: %d,", p.cluster.Node(1).Host, p.cluster.Node(1).Port), "#")
+	s := &soakRig{T: t, at: &soakMember{processRig: p, front: new(*p.rig), http: web}}
+	p.program = program(t)
+	s.restart(func() {
+		if conn, err := net.Dial("tcp", web); err == nil {
+			conn.Close()
+		}
+	})
+	p.must(expectOn(moving, "CREATE TABLE orders (n int)", ""))
+	s.ask("SHOW SERVERS; SUSPEND postgres; RESUME postgres")
+	admin := p.open("pgpool", "")
+	if expectOn(admin, "SUSPEND bench", "") == nil { // Release 0.6.0 cannot do it. Then no client may be held.
+		p.must(expectOn(admin, "RESUME bench", ""))
+	}
+	p.must(expectOn(moving, "SELECT 1", "1"))
+	p.must(expectOn(staying, "SELECT 1", "1"))
+	p.must(staying.Close(t.Context()))
+	if code := s.replaced[0].awaitExit(); code != 0 || expectOn(console, "PAUSE", "") == nil {
+		t.Errorf("the old process has exited with status %d, or its console session has survived", code)
+	}
 }

@@ -53,8 +53,8 @@ type Loop struct {
 
 // New returns a Collector, and the statistics of each event loop. All times that are passed to them are
 // durations since started.
-func New(all []*reactor.Loop, started time.Time) (*Collector, []*Loop) {
-	s := &Collector{log: hclog.Default(), started: started}
+func New(all []*reactor.Loop, started time.Time, log hclog.Logger) (*Collector, []*Loop) {
+	s := &Collector{log: log, started: started}
 	s.slots.held, s.slots.wanted = map[Account]time.Time{}, map[Account]bool{}
 	for _, l := range all {
 		w := &Loop{collector: s, loop: l, counters: map[string]*report.Counts{}, accounts: map[Account]*Account{},

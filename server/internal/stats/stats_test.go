@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/pgherd/pgherd/internal/reactor"
 )
 
@@ -38,7 +40,7 @@ func TestErrorCountsAreBounded(t *testing.T) {
 // TestAccountsComeAndGo follows the statistics of more accounts than there are latency slots.
 func TestAccountsComeAndGo(t *testing.T) {
 	t.Parallel()
-	s, all := New([]*reactor.Loop{nil}, time.Now())
+	s, all := New([]*reactor.Loop{nil}, time.Now(), hclog.NewNullLogger())
 	w, now := all[0], time.Now()
 	account := func(i int) Account { return Account{"db" + strconv.Itoa(i), "user"} }
 	run := func(g *Group) {

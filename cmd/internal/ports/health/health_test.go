@@ -157,3 +157,22 @@ func TestClosingProcessFailsChecks(t *testing.T) {
 		}
 	}
 }
+
+// TestChecksAwaitRestart checks that an answer waits for the first health checks, but not for a node that stays silent.
+func TestChecksAwaitRestart(t *testing.T) {
+	for age, want := range map[time.Duration]int{0: http.StatusOK, time.Minute: http.StatusServiceUnavailable} {
+		for _, path := range []string{"/readyz", "/primary"} {
+			b := testTopology()
+			checked, starting := b.Current().Clone(), b.Current().Clone()
+			starting.Primary = cluster.NoNode
+			for i := range starting.Nodes {
+				starting.Nodes[i] = cluster.NodeState{Node: checked.Nodes[i].Node, Status: cluster.Waiting, Since: time.Now().Add(-age)}
+			}
+			b.Publish(starting)
+			defer time.AfterFunc(age+20*time.Millisecond, func() { b.Publish(checked) }).Stop()
+			if got, text := request(b, &process{}, "GET", path, "10.0.0.9"); got != want {
+				t.Errorf("%s after %v: %d %s", path, age, got, text)
+			}
+		}
+	}
+}
