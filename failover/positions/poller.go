@@ -45,7 +45,6 @@ type poller struct {
 
 func (p *poller) run(ctx context.Context) {
 	defer p.kept.Close()
-	defer context.AfterFunc(ctx, func() { p.shared.topology.WakePoller(p.node.ID) })() // See listen.
 	for p.awaitNextPoll(ctx) {
 		now := p.shared.topology.Current()
 		if !isPolled(now.At(p.node.ID)) || isUpgraded(now, p.node.ID) {
@@ -69,17 +68,10 @@ func isUpgraded(s *cluster.Snapshot, id cluster.NodeID) bool {
 
 // awaitNextPoll waits until the next poll is due. It returns false if ctx has ended.
 func (p *poller) awaitNextPoll(ctx context.Context) bool {
-	for ctx.Err() == nil {
-		now, due := p.shared.topology.Current(), p.nextPollAt()
-		wait := time.Until(due)
+	for {
+		wait := time.Until(p.nextPollAt())
 		if wait <= 0 {
-			return true
-		}
-		if p.shouldListen(now) {
-			if err := p.listen(ctx, now, due); err != nil {
-				p.fail(ctx, p.schedule.last, err)
-			}
-			continue
+			return ctx.Err() == nil
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -88,8 +80,10 @@ func (p *poller) awaitNextPoll(ctx context.Context) bool {
 		case <-p.shared.topology.PollerWakeups(p.node.ID):
 		}
 		timer.Stop()
+		if ctx.Err() != nil {
+			return false
+		}
 	}
-	return false
 }
 
 func (p *poller) nextPollAt() time.Time {
@@ -142,16 +136,11 @@ func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
 	if err == nil {
 		return
 	}
-	p.fail(ctx, began, err)
+	p.kept.Close()
+	p.schedule = p.schedule.afterFailure(began)
 	if !isPrimary {
 		p.shared.topology.ForgetPosition(p.node.ID, time.Now()) // A standby that has restarted may be further behind.
 	}
-}
-
-// fail gives up the connection after a poll has failed.
-func (p *poller) fail(ctx context.Context, began time.Time, err error) {
-	p.kept.Close()
-	p.schedule = p.schedule.afterFailure(began)
 	if ctx.Err() == nil {
 		p.log.Debug("could not read WAL position", "error", err)
 	}

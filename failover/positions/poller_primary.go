@@ -27,11 +27,6 @@ func (p *poller) pollPrimary(ctx context.Context, now *cluster.Snapshot) error {
 		defer sender.Wait()
 		defer stop()
 	}
-	return p.recordSeries(ctx, polls, now)
-}
-
-// recordSeries receives the outstanding polls.
-func (p *poller) recordSeries(ctx context.Context, polls *primaryPolls, now *cluster.Snapshot) error {
 	flush := false
 	for polls.outstanding() {
 		s, flushed, err := p.receiveSample(ctx, polls, now)
@@ -53,21 +48,13 @@ func (p *poller) recordSeries(ctx context.Context, polls *primaryPolls, now *clu
 	return nil
 }
 
-func (p *poller) pollsDatabases() bool {
-	return p.databases.list.Known() && (p.databases.oftenOutdated() || p.shared.topology.LastPrimarySample().Distant)
-}
-
-// preparedRequest returns the messages of the next poll, or nil if the connection is not ready for it.
-func (p *poller) preparedRequest(now *cluster.Snapshot) []byte {
-	if p.kept.Conn == nil || p.timeline == 0 || p.kept.IsStale(now.At(p.node.ID)) {
-		return nil
-	}
-	return p.requests[p.pollsDatabases()]
-}
-
 // preparePolls returns a new series. Reads wait for it, so the usual case does no more than that.
 func (p *poller) preparePolls(ctx context.Context, now *cluster.Snapshot) (*primaryPolls, error) {
-	if request := p.preparedRequest(now); request != nil {
+	withDatabases := func() bool {
+		return p.databases.list.Known() && (p.databases.oftenOutdated() || p.shared.topology.LastPrimarySample().Distant)
+	}
+	connected := p.kept.Conn != nil && p.timeline != 0 && !p.kept.IsStale(now.At(p.node.ID))
+	if request := p.requests[withDatabases()]; connected && request != nil {
 		return &primaryPolls{conn: p.kept.Conn.PgConn(), request: request}, nil
 	}
 	ctx, cancel := sleep.WhileAnswered(ctx, p.config.Load().HealthCheck.Timeout)
@@ -75,7 +62,7 @@ func (p *poller) preparePolls(ctx context.Context, now *cluster.Snapshot) (*prim
 	if err := p.ensureConn(ctx, now.At(p.node.ID), true); err != nil {
 		return nil, err
 	}
-	with := p.pollsDatabases()
+	with := withDatabases()
 	polls, err := newPrimaryPolls(ctx, p.kept.Conn, sql.PrimaryPosition(with))
 	if err == nil {
 		p.requests[with] = polls.request

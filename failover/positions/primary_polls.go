@@ -44,7 +44,6 @@ func newPrimaryPolls(ctx context.Context, conn *pgx.Conn, query string) (*primar
 }
 
 // send sends a poll unless the series is closed or full, and returns when it began. After a failed write, receive fails too.
-// It cannot block, because the socket has room for maxOverlapping polls.
 func (p *primaryPolls) send() (began time.Time, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,10 +76,10 @@ var errNoRow = errors.New("the query for the WAL position returned no row")
 
 // receive returns the row of the oldest outstanding poll, and when that began.
 func (p *primaryPolls) receive(ctx context.Context, timeout time.Duration) (row []string, began time.Time, err error) {
-	if err := p.conn.Conn().SetReadDeadline(time.Now().Add(timeout)); err != nil {
+	if err := p.conn.Conn().SetDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, began, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = p.conn.Conn().SetReadDeadline(time.Now()) })
+	stop := context.AfterFunc(ctx, func() { _ = p.conn.Conn().SetDeadline(time.Now()) })
 	defer stop()
 	for {
 		reply, err := p.conn.ReceiveMessage(context.Background()) // A context would be watched again for each message.
@@ -90,7 +89,6 @@ func (p *primaryPolls) receive(ctx context.Context, timeout time.Duration) (row 
 		case *pgproto3.ErrorResponse:
 			return nil, began, pgconn.ErrorResponseToPgError(reply)
 		case *pgproto3.DataRow:
-			row = make([]string, 0, len(reply.Values))
 			for _, value := range reply.Values {
 				row = append(row, string(value))
 			}
@@ -98,7 +96,7 @@ func (p *primaryPolls) receive(ctx context.Context, timeout time.Duration) (row 
 			if row == nil {
 				return nil, began, errNoRow
 			}
-			return row, p.takeOldest(), p.conn.Conn().SetReadDeadline(time.Time{})
+			return row, p.takeOldest(), p.conn.Conn().SetDeadline(time.Time{})
 		}
 	}
 }

@@ -62,44 +62,6 @@ func TestPollsOverlap(t *testing.T) {
 	}
 }
 
-// TestWakingReadSendsPoll checks the ways in which the wait on the connection ends, and that each leaves it usable.
-func TestWakingReadSendsPoll(t *testing.T) {
-	t.Parallel()
-	c := pgtest.Cluster(t, 0)
-	conn, topology := c.Conn(0), cluster.NewTopology(c.Nodes(), time.Now())
-	for round, answers := 0, 0; answers < 20; round++ {
-		if round == 10_000 {
-			t.Fatal("hardly any wakeup has sent a poll")
-		}
-		polls, err := newPrimaryPolls(t.Context(), conn, "SELECT 'answer'")
-		if err != nil {
-			t.Fatal(err)
-		}
-		asked, needed, due := time.Now(), round%3 != 0, time.Now().Add(time.Hour)
-		if round%2 == 0 { // The deadline races with the wakeup.
-			due = asked.Add(50 * time.Microsecond)
-		}
-		var waker sync.WaitGroup
-		waker.Go(func() { topology.WakePoller(0) })
-		err = polls.awaitWakeup(topology, 0, due, func() bool { return needed })
-		sent := polls.outstanding()
-		waker.Wait()
-		if err != nil || (sent && !needed) || sent != polls.outstanding() {
-			t.Fatalf("round %d: needed %v, sent %v: %v", round, needed, sent, err)
-		}
-		if sent {
-			row, began, err := polls.receive(t.Context(), time.Minute)
-			if answers++; err != nil || row[0] != "answer" || began.Before(asked) {
-				t.Fatalf("round %d: %q, %v", round, row, err)
-			}
-		}
-		var n int
-		if err := conn.QueryRow(t.Context(), "SELECT $1::int", round).Scan(&n); err != nil || n != round {
-			t.Fatalf("after round %d, the connection returned %d: %v", round, n, err)
-		}
-	}
-}
-
 // TestBusyHostIsNotDistant checks that a run of slow polls does not change the estimate of the network's round trip much.
 func TestBusyHostIsNotDistant(t *testing.T) {
 	t.Parallel()

@@ -15,7 +15,6 @@ type pollRequests struct {
 	refresh, commit, measuredCommit atomic.Int64
 	maxInterval                     atomic.Int64            // maxInterval is the argument of LimitPollInterval.
 	wake                            [MaxNodes]chan struct{} // wake has a channel with one slot for each node's poller.
-	onWakeup                        [MaxNodes]atomic.Pointer[func()]
 }
 
 func (p *pollRequests) init() {
@@ -141,13 +140,7 @@ func (t *Topology) WakePoller(id NodeID) {
 	case t.pollRequests.wake[id] <- struct{}{}:
 	default:
 	}
-	if f := t.pollRequests.onWakeup[id].Swap(nil); f != nil {
-		(*f)()
-	}
 }
-
-// OnNextWakeup has the next WakePoller for a node call f, after it has signaled the channel. f must not block.
-func (t *Topology) OnNextWakeup(id NodeID, f func()) { t.pollRequests.onWakeup[id].Store(&f) }
 
 // WakePollers calls WakePoller for all nodes.
 func (t *Topology) WakePollers() {
