@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what io_uring and pool.adaptive gain, in front of one PostgreSQL server.
 
-    bench/switches.py [--clients 1,16,64] [--pairs 10] [--seconds 2]
+    bench/switches.py [--clients 1,16,64] [--pairs 10] [--seconds 6]
 
 Two instances differ in one key, and take turns. The ratios are of the instance with the feature to the one without it.
 """
@@ -46,7 +46,7 @@ def arguments() -> argparse.Namespace:
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument("--clients", type=lambda s: [int(n) for n in s.split(",")], default=[1, 16, 64])
     p.add_argument("--pairs", type=int, default=10)
-    p.add_argument("--seconds", type=int, default=2, help="duration of each measurement")
+    p.add_argument("--seconds", type=int, default=6, help="duration of each measurement, including the logins")
     p.add_argument("--pgherd", default=PGHERD)
     return p.parse_args()
 
