@@ -255,7 +255,7 @@ func (e *Engine) finishJob(j *job, err error) error {
 	case j.needless:
 	case err == nil:
 		e.log.Info("recovery done", "node", row.Node, "procedure", row.Procedure, "took", row.Ended.Sub(row.Since))
-	case j.opts.Limit != Undecided && previous != nil && text.WithoutLocalPorts(previous.Error()) == text.WithoutLocalPorts(err.Error()):
+	case j.opts.automatic() && previous != nil && text.WithoutLocalPorts(previous.Error()) == text.WithoutLocalPorts(err.Error()):
 		e.log.Debug("automatic recovery failed again", "node", row.Node, "step", row.Step)
 	default:
 		e.log.Error("recovery failed", "node", row.Node, "step", row.Step, "error", err)

@@ -44,13 +44,13 @@ func (r *jobRunner) reuseDirectory(ctx context.Context) *StepError {
 // mayFallBack reports whether the options allow a more invasive procedure than the current one.
 func (r *jobRunner) mayFallBack() bool {
 	opts := r.facts.Options
-	return opts.Procedure == Undecided && (opts.Limit == Undecided || opts.Limit > r.procedure)
+	return opts.Procedure == Undecided && (!opts.automatic() || opts.Limit > r.procedure)
 }
 
 // mayRebuild reports whether the job may fall back to a rebuild after another procedure has failed.
 func (r *jobRunner) mayRebuild() bool {
 	opts := r.facts.Options
-	return r.mayFallBack() && (opts.Limit == Undecided || opts.Limit >= Rebuild) && !opts.noFallbackRebuild && len(rebuildObstacles(r.facts)) == 0
+	return r.mayFallBack() && (!opts.automatic() || opts.Limit >= Rebuild) && !opts.noFallbackRebuild && len(rebuildObstacles(r.facts)) == 0
 }
 
 // exitTimeout is how long a server may take to exit after it has closed its connections.

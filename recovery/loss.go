@@ -42,7 +42,7 @@ const maxClockSkew = time.Second
 func dataLossObstacles(f Facts) []report.Finding {
 	t, n := f.Target, f.Node.ID
 	hint := fmt.Sprintf("EXPLAIN RECOVER NODE %d shows what would be lost, and RECOVER NODE %d discards it", n, n)
-	if f.Options.Limit == Undecided || t.WAL == nil || t.Incomplete == reasonRewinding { // A rewind mixes the WAL of both nodes.
+	if !f.Options.automatic() || t.WAL == nil || t.Incomplete == reasonRewinding { // A rewind mixes the WAL of both nodes.
 		return nil
 	}
 	if t.Forked {

@@ -202,7 +202,7 @@ func chooseProcedure(f Facts) (Procedure, []report.Finding) {
 	best, reason := f.diagnose()
 	wanted := f.Options.Procedure
 	switch {
-	case f.Options.Limit != Undecided && best > f.Options.Limit:
+	case f.Options.automatic() && best > f.Options.Limit:
 		return Undecided, oneObstacle(fmt.Sprintf("node %d needs a %s, but automatic recovery is limited to %s: %s", f.Node.ID, best, f.Options.Limit, reason),
 			fmt.Sprintf("run RECOVER NODE %d", f.Node.ID))
 	case wanted == Undecided && f.Target.Incomplete == reasonRestored:
@@ -236,7 +236,7 @@ func topologyObstacles(f Facts) []report.Finding {
 	case n.Host == f.Primary.Host && n.DataDirectory == f.Primary.DataDirectory:
 		return oneObstacle(fmt.Sprintf("node %d and the primary, node %d, are configured with the same data_directory", n.ID, f.Primary.ID),
 			"correct data_directory in the configuration")
-	case f.Options.Limit != Undecided && (n.Detached || f.Paused): // This may have begun during the preflight.
+	case f.Options.automatic() && (n.Detached || f.Paused): // This may have begun during the preflight.
 		return oneObstacle(fmt.Sprintf("node %d is detached, or failover is paused", n.ID), fmt.Sprintf("run RECOVER NODE %d", n.ID))
 	case len(f.CopiedBy) > 0:
 		return beingCopiedObstacle(n.ID, f.CopiedBy[0])
@@ -281,7 +281,7 @@ func targetObstacles(f Facts) (obstacles []report.Finding) {
 		"correct data_directory, or move the files away")
 	add(t.Directory == DirLink, fmt.Sprintf("%s of node %d is a symbolic link", n.DataDirectory, n.ID),
 		"set data_directory to the target of the link")
-	add(t.Directory == DirOutdated && f.Options.Limit != Undecided, fmt.Sprintf("node %d has the data from before the major upgrade", n.ID),
+	add(t.Directory == DirOutdated && f.Options.automatic(), fmt.Sprintf("node %d has the data from before the major upgrade", n.ID),
 		fmt.Sprintf("run RECOVER NODE %d REBUILD", n.ID))
 	add(t.Directory == DirOutdated && strings.HasPrefix(t.ConfigFile, fmt.Sprintf("/etc/postgresql/%d/", t.Major)),
 		fmt.Sprintf("node %d belongs to a Debian cluster of PostgreSQL %d, whose service could not start PostgreSQL %d", n.ID, t.Major, s.Major),

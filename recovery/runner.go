@@ -66,7 +66,7 @@ func (r *jobRunner) run(ctx context.Context) *StepError {
 func (r *jobRunner) runSteps(ctx context.Context) *StepError {
 	err := r.runStages(ctx, stage{StepStop, r.stopNode}, stage{StepSlot, r.prepareSlotAndWAL})
 	if err == nil {
-		err = r.reuseDirectory(ctx)
+		err = r.reuseDirectory(ctx) // This follows or rewinds. If that proves impossible, it may change r.procedure to Rebuild.
 	}
 	if err == nil && r.procedure == Rebuild {
 		err = r.runStages(ctx, append([]stage{{StepBackup, r.takeBaseBackup}, {StepSwap, r.swapDirectories}}, r.startupStages()...)...)

@@ -57,7 +57,7 @@ type Clients interface {
 // configured and no other procedure was requested. An automatic recovery never uses scripts.
 func (e *Engine) preferScripts(node cluster.NodeID, opts Options) Options {
 	f := e.factsFromTopology(node, opts)
-	if opts.Procedure == Undecided && opts.Limit == Undecided && e.cfg.Scripts.FirstStage != "" && !f.Node.Access.HasHostAccess() {
+	if opts.Procedure == Undecided && !opts.automatic() && e.cfg.Scripts.FirstStage != "" && !f.Node.Access.HasHostAccess() {
 		opts.Procedure = TwoStage
 	}
 	return opts

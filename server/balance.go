@@ -133,7 +133,9 @@ func (s *Server) NodeLoad(node cluster.NodeID) report.NodeLoad {
 	return report.NodeLoad{}
 }
 
-// takeTrial lets the read take on a trial that is on offer for its statement.
+// takeTrial may send the read to a node that it would not go to otherwise. A standby that is avoided gets no reads, so
+// nothing would show that it has recovered. Load balancing therefore asks for single test reads (routing.Trial). The
+// first session with a suitable statement claims each of them, whichever event loop it is on.
 func (l *leaseSearch) takeTrial(in *routing.Input) {
 	s, f := l.session, l.ahead.batch.firstStatement
 	offers := s.worker.balance.latest.Load()

@@ -23,8 +23,8 @@ type batch struct {
 	unnamed       unnamedUse
 	size          int // size is the batch's length in bytes, including its last frame, or 0 if that is unknown.
 
-	// setsLocally is set if a statement only sets parameters for a block that can move, and reads if one does anything
-	// else than that or BEGIN.
+	// A transaction block can change nodes after statements such as SET LOCAL, because pgherd can repeat them. The
+	// batch "BEGIN; SET LOCAL a = 1" has only setsLocally, and "SET LOCAL a = 1; SELECT 1" has reads too.
 	setsLocally, reads bool
 	maySetRole         bool // maySetRole is set unless the parameters that it sets are known not to include the role.
 	isQuery            bool // isQuery is set if the batch ends with a simple Query.

@@ -20,6 +20,19 @@ type soleRead struct {
 	named     state.Prepared // named is set if the batch binds a named statement.
 }
 
+// Two requests have the same key only if they must get the same replies. The key of a Query is the byte Q and its SQL.
+// The key of another batch has these parts:
+//
+//  1. A byte for its messages: B if it begins with Bind, P with Parse, and D with Parse and Describe.
+//  2. The statement with its parameter types, and with its result columns if an earlier batch has prepared it.
+//  3. The row limit of the Execute, and the formats and values of the Bind.
+const (
+	keyDescribesPortal = 0x80 // This bit of the first byte is set if the batch describes its portal.
+	keyLimitInBlock    = 0x20 // This one is set if it has a row limit within a transaction block.
+
+	keyEarlierUnnamed = 1 // This byte begins the second part if an earlier batch has parsed the unnamed statement.
+)
+
 // noCacheComment is the comment with which Pgpool-II's users keep a statement from the cache.
 var noCacheComment = []byte("/*NO QUERY CACHE*/")
 
@@ -67,11 +80,11 @@ func (l *lookahead) describeRead(r *cache.Request, scope cache.Scope) (read sole
 		}
 		r.Bind = values
 		if described {
-			r.Key[0] |= 0x80
+			r.Key[0] |= keyDescribesPortal
 		}
 		r.Key = append(append(r.Key, limit...), values...)
 		if r.InBlock && binary.BigEndian.Uint32(limit) != 0 { // Only outside a block may an answer end at its row limit.
-			r.Key[0] |= 0x20
+			r.Key[0] |= keyLimitInBlock
 		}
 	}
 	read.facts = l.batch.firstStatement
@@ -135,7 +148,7 @@ func (l *lookahead) describeStatement(r *cache.Request, read *soleRead, name []b
 		return false
 	case body == nil:
 		body = unnamed.Body()
-		r.Key = append(binary.BigEndian.AppendUint32(append(r.Key, 1), uint32(len(unnamed.Description()))),
+		r.Key = append(binary.BigEndian.AppendUint32(append(r.Key, keyEarlierUnnamed), uint32(len(unnamed.Description()))),
 			unnamed.Description()...)
 	}
 	r.Key = append(r.Key, 0)

@@ -28,7 +28,13 @@ func (q *Queue) earlierBatchHas(affects func(*Reply) bool) bool {
 }
 
 // UnnamedUncertain reports whether the unnamed statement that the open batch inherits depends on the
-// outcome of earlier batches.
+// outcome of earlier batches. In this pipeline, the last Bind refers to B if the first batch succeeds. If its Execute
+// fails, the server skips Parse B, and the unnamed statement remains A:
+//
+//	Parse A, Bind, Execute, Parse B, Sync
+//	Bind, Execute, Sync
+//
+// The server can likewise skip a Parse with which pgherd restores the statement on another connection.
 func (q *Queue) UnnamedUncertain() bool {
 	if q.unnamedChanges == 0 {
 		return false

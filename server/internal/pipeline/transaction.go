@@ -29,8 +29,13 @@ func (q *Queue) NoteExecute(portal []byte) {
 // NoteHiddenExecute records a statement that pgherd executes within the client's batch.
 func (q *Queue) NoteHiddenExecute() { q.implicit.hidden = true }
 
-// OnlyHiddenInTransaction reports whether the server's transaction is certain to consist of such statements. idle says
-// whether the last answered batch has left the session outside a transaction block.
+// OnlyHiddenInTransaction reports whether the server's implicit transaction has run a statement of pgherd's, and
+// certainly none of the client's. With pgherd's statement in brackets, that is so at the dots in these two batches:
+//
+//	[SET] ...
+//	UPDATE, COMMIT, [SET] ...
+//
+// idle says whether the last answered batch has left the session outside a transaction block.
 func (q *Queue) OnlyHiddenInTransaction(idle bool) bool {
 	first := idle && q.Unanswered() == 0 && !q.implicit.used && !q.openBatch.Begins()
 	return q.implicit.hidden && (first || q.implicit.ended)
