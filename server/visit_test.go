@@ -8,6 +8,7 @@ import (
 	"github.com/pgherd/pgherd/internal/crash"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/internal/loops"
 )
 
@@ -42,6 +43,7 @@ func TestClientsAreVisitedInChunks(t *testing.T) {
 // TestPanicWhileListingClients checks that a session that cannot be described fails only the listing.
 func TestPanicWhileListingClients(t *testing.T) {
 	t.Parallel()
+	pgtest.ExpectPanicIn(t, "server.(*session).report")
 	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
 	r.raw()
 	var conn *reactor.Conn
