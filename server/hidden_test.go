@@ -123,6 +123,7 @@ func TestNoForeignPlansOrNames(t *testing.T) {
 		}
 		c.do("rollback", "C:ROLLBACK Z:I")
 	}
+	other.do(read, "T D:a C:SELECT_1 Z:I") // Whichever request came last, it has not left the only connection pinned.
 }
 
 // TestDescribeTakesNoSnapshot describes a statement that the transaction's server connection lacks.

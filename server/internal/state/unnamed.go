@@ -64,7 +64,7 @@ func (u *Unnamed) MarkParsed(server *pool.Conn, reused bool) { u.server, u.reuse
 func (u *Unnamed) MarkUnparsed() { u.server = nil }
 
 // ClearSQL forgets the statement, which a simple Query drops.
-func (u *Unnamed) ClearSQL() { u.body, u.facts, u.described, u.changed = nil, nil, 0, false }
+func (u *Unnamed) ClearSQL() { *u = Unnamed{server: u.server, reported: u.reported, reused: u.reused} }
 
 // Description returns what a server has told the client of the statement: the body of the ParameterDescription, followed by
 // the signature of the columns. It is empty if the client has not asked.
