@@ -40,7 +40,7 @@ func main() {
 
 func commands() []command {
 	return []command{
-		{"serve", "[--config pgherd.yaml] [--log-format text|json] [--http HOST:PORT] [--cpu-profile FILE] [--takeover]", "serve clients in the foreground", serveHelp, serveCommand},
+		{"serve", "[--config pgherd.yaml] [--log-format text|json] [--http HOST:PORT] [--cpu-profile FILE] [--takeover] [--wait-for-clients DURATION]", "serve clients in the foreground", serveHelp, serveCommand},
 		{"check", "[--config pgherd.yaml] [--connect]", "validate a configuration", checkHelp, checkCommand},
 		{"bugreport", bugreportUsage, "write an archive for a bug report", bugreportHelp, bugreportCommand},
 		{"demo", "[--dir DIR] [--port 9999] [--nodes 3] [--members 1] [--detach | --stop]", "run a local demo cluster behind pgherd", demoHelp, demoCommand},
