@@ -190,17 +190,7 @@ func (a *soakActor) monitor(context.Context) error {
 	return errors.Join(err, pcpLoginAt(a.member.pcp, credentials{user: "ann", password: "secret"}))
 }
 
-// get repeats a scrape that has run into pgherd's own time limit, which a busy host can exceed, for soakPatience.
 func (m *soakMember) get(path string) (string, error) {
-	for began := time.Now(); ; {
-		body, err := m.getOnce(path)
-		if err == nil || !strings.Contains(err.Error(), "Exceeded configured timeout") || time.Since(began) > soakPatience {
-			return body, err
-		}
-	}
-}
-
-func (m *soakMember) getOnce(path string) (string, error) {
 	client := http.Client{Timeout: soakPatience, Transport: &http.Transport{DisableKeepAlives: true}}
 	response, err := client.Get("http://" + m.http + path)
 	if err != nil {
