@@ -122,3 +122,19 @@ func TestDistantStandby(t *testing.T) {
 		t.Errorf("events: %v", r.events.List())
 	}
 }
+
+// TestOnlyStandbyMayPause suspends the only standby for longer than freezeTimeout, but within health_check.timeout.
+func TestOnlyStandbyMayPause(t *testing.T) {
+	t.Parallel()
+	r := newRigOn(t, pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), func(c *decide.Config) { c.HealthCheck.Timeout = 20 * time.Second })
+	r.write(0, 1)
+	r.pg.Freeze(1)
+	r.pg.Kill(0)
+	r.await("the start of the failover", func(s *cluster.Snapshot) bool { return s.Primary == cluster.NoNode })
+	time.Sleep(freezeTimeout + time.Second)
+	r.pg.Thaw(1)
+	r.await("the promotion", func(s *cluster.Snapshot) bool { return s.WritableNode() == 1 })
+	if r.hasEvent("timed out") || r.hasEvent("given up") {
+		t.Errorf("events: %v", r.events.List())
+	}
+}

@@ -41,7 +41,7 @@ func (r *runner) freeze(ctx context.Context, a decide.Action) (decide.Result, er
 	if err := r.lockStandbys(ctx, a); err != nil {
 		return f, err
 	}
-	limit := freezeTimeout
+	limit := r.standbySilence(a)
 	if r.locks.hasSkipped(a) {
 		limit -= failoverLockTimeout
 	}
@@ -79,7 +79,7 @@ func (r *runner) awaitReceiverStopped(ctx context.Context, c *pgx.Conn, a decide
 		switch stoppedPolls = 0; {
 		case r.hasEnded(a):
 			return false, errOperationEnded
-		case time.Since(replay.movedAt) > freezeTimeout, !a.Patient && time.Since(replay.unblockedAt) > freezeTimeout:
+		case time.Since(replay.movedAt) > r.standbySilence(a), !a.Patient && time.Since(replay.unblockedAt) > freezeTimeout:
 			return false, decide.ErrStillReceiving
 		case !emptied:
 			return false, nil

@@ -23,6 +23,15 @@ const (
 	fenceTimeout  = 10 * time.Second // fenceTimeout is how long fencing may delay a failover.
 )
 
+// standbySilence returns how long a standby may make no progress during a failover. One that the failover needs gets
+// as long as a health check would give it.
+func (r *runner) standbySilence(a decide.Action) time.Duration {
+	if a.Patient {
+		return max(freezeTimeout, r.config.Load().HealthCheck.Timeout)
+	}
+	return freezeTimeout
+}
+
 // actionTimeout returns how long an action may take without progress.
 func (r *runner) actionTimeout(a decide.Action) time.Duration {
 	c := r.config.Load()
@@ -31,7 +40,7 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 		if a.ReplayAll {
 			return c.CatchupTimeout
 		}
-		return min(decide.ConnectTimeout, freezeTimeout)
+		return r.standbySilence(a)
 	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush,
 		decide.FindOldestWAL, decide.Wake, decide.ResetRestoreCommand, decide.RetainWAL:
 		return decide.ConnectTimeout

@@ -83,7 +83,7 @@ type Action struct {
 	LSN       cluster.LSN
 	Force     bool // Force makes Stop fall back to an immediate shutdown.
 	Urgent    bool // Urgent makes Repoint terminate the queries that block the replay of Node.
-	Patient   bool // Patient makes Freeze, Fetch and AwaitReplay wait for a WAL receiver to stop while replay advances.
+	Patient   bool // Patient says that the failover needs Node, so the action waits for as long as Node makes progress.
 	CheckHost bool // CheckHost makes Checkpoint first verify that Node can be stopped.
 	Handover  bool // Handover tells Checkpoint that To will be promoted. To must first catch up, unless Force is set.
 	// Restarts makes Checkpoint verify that a restart of Node would stop no standby, and Quiesce find the end of

@@ -135,14 +135,19 @@ func (s *stepper) beginFailover(o operation) {
 	s.saveJournal(phaseIntent)
 }
 
+// isWorthWaitingFor reports whether the failover needs a standby, and no replay delay keeps that from becoming ready.
+func (s *stepper) isWorthWaitingFor(id cluster.NodeID) bool {
+	needed := slices.Contains(s.sync.set.Members, id) || id == s.op.To || slices.Equal(s.failoverTargets(), []cluster.NodeID{id})
+	return needed && s.nodes[id].Last.Delay == 0
+}
+
 // freeze stops all WAL receivers and seals the WAL stores, because positions can only be compared once
 // they have stopped moving.
 func (s *stepper) freeze() {
 	s.op.Phase = phaseFreeze
 	for _, id := range s.op.FreezeTargets {
 		s.noteSenderBeforeFreeze(&s.nodes[id])
-		needed := slices.Contains(s.sync.set.Members, id) || id == s.op.To || slices.Equal(s.failoverTargets(), []cluster.NodeID{id})
-		s.startAction(Action{Kind: Freeze, Node: id, Standbys: s.op.FreezeTargets, Patient: needed && s.nodes[id].Last.Delay == 0})
+		s.startAction(Action{Kind: Freeze, Node: id, Standbys: s.op.FreezeTargets, Patient: s.isWorthWaitingFor(id)})
 	}
 	switch {
 	case len(s.op.Pending) == 0:
@@ -175,7 +180,7 @@ func (s *stepper) onFreezeDone(e Done) {
 	}
 	s.op.Phase = phaseCollect
 	for _, id := range slices.Concat(s.op.Frozen, s.op.Unfrozen) {
-		s.startAction(Action{Kind: Collect, Node: id})
+		s.startAction(Action{Kind: Collect, Node: id, Patient: s.isWorthWaitingFor(id)})
 	}
 	switch {
 	case len(s.op.Frozen) > 0:
