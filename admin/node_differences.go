@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // differencesTimeout limits how long a node that hangs can delay a command that lists differences.
@@ -20,7 +21,7 @@ func differencesFromPrimary(ctx context.Context, d Deps, id cluster.NodeID) (lin
 	if d.Parameters == nil || primary == cluster.NoNode || primary == id {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, differencesTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, differencesTimeout)
 	defer cancel()
 	pair := slices.DeleteFunc(slices.Clone(d.Parameters.Settings(ctx)), func(n report.NodeSettings) bool { return n.Node != id && n.Node != primary })
 	for _, name := range report.DifferingParameters(pair) {

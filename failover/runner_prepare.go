@@ -153,7 +153,8 @@ const unloggedTimeout = 2 * time.Second
 // unloggedTables lists some of a node's unlogged tables, in the databases that the monitor's role can
 // connect to.
 func (r *runner) unloggedTables(ctx context.Context, id cluster.NodeID) (tables []string) {
-	ctx, cancel := context.WithTimeout(ctx, unloggedTimeout)
+	const roundTrips = 40 // That allows for a few databases on a distant node.
+	ctx, cancel := context.WithTimeout(ctx, unloggedTimeout+roundTrips*r.topology.Position(id).Load().RoundTrip)
 	defer cancel()
 	creds := r.config.Load().Monitor
 	var databases []string

@@ -98,7 +98,7 @@ func (s *Server) judgeOutcomes(ctx context.Context, check bool) error {
 		}
 	}
 
-	limited, cancel := context.WithTimeout(ctx, outcomeTimeout)
+	limited, cancel := sleep.WhileAnswered(ctx, outcomeTimeout)
 	defer cancel()
 	due := judge.DueTests(check)
 	tests := make([]outcome.Test, len(due))
@@ -257,7 +257,7 @@ func (s *Server) TerminateBackend(ctx context.Context, node cluster.NodeID, pid 
 	return s.outcomes.exclusively(ctx, func() error {
 		err := activity.ErrGone
 		if b, found := s.outcomes.judge.Holder(node, pid); found {
-			limited, cancel := context.WithTimeout(ctx, outcomeTimeout)
+			limited, cancel := sleep.WhileAnswered(ctx, outcomeTimeout)
 			defer cancel()
 			err = s.outcomes.nodes.Terminate(limited, s.cluster.topology.Current().At(node), b)
 		}

@@ -99,7 +99,7 @@ func (p *poller) readDatabases(ctx context.Context, polls *primaryPolls) error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, timeout)
 	defer cancel()
 	return p.databases.poll(ctx, p.kept.Conn)
 }

@@ -266,7 +266,7 @@ func (t *visibilityTracker) committingXIDs(ctx context.Context, pending pendingX
 
 // query calls run with a connection to the node. After an error it closes the connection.
 func (t *visibilityTracker) query(ctx context.Context, kept *node.KeptConn, id cluster.NodeID, run func(context.Context, *pgx.Conn) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, t.config.Load().HealthCheck.Timeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, t.config.Load().HealthCheck.Timeout)
 	defer cancel()
 	if _, err = kept.Open(ctx, t.topology.Current().At(id), t.config.Load().Monitor, node.Purpose{Application: ApplicationName}); err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/recovery/walreceiver"
 	"github.com/pgherd/pgherd/recovery/walsender"
 	"github.com/pgherd/pgherd/sql"
@@ -54,7 +55,7 @@ func FindPrimary(ctx context.Context, nodes []cluster.Node, monitor cluster.Cred
 
 func queryNodeRole(ctx context.Context, n cluster.Node, monitor cluster.Credentials) (s nodeRole) {
 	_ = monitor.AwaitPassword(ctx, n) // Without a password, the refusal reports the cause.
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := sleep.WhileAnswered(ctx, 5*time.Second)
 	defer cancel()
 	s.node = n
 	conn, err := node.Connect(ctx, n, monitor, node.Purpose{})

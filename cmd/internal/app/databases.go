@@ -11,6 +11,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -32,7 +33,7 @@ func (comp *components) hasDatabase(ctx context.Context, name string) (bool, err
 	if id == cluster.NoNode {
 		return false, errors.New("no node is in service")
 	}
-	ctx, cancel := context.WithTimeout(ctx, databaseLookupTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, databaseLookupTimeout)
 	defer cancel()
 	conn, err := node.Connect(ctx, snap.At(id).Node, wiring.Monitor(comp.Config()), node.Purpose{Application: "pgherd console"})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // Role is what the nodes say about the role with a user's name. It is zero if there is no such role.
@@ -286,7 +287,7 @@ func (d *Directory) runRoleLookup(ctx context.Context) {
 	b.began, t.running, t.next = time.Now(), b, nil
 	t.mu.Unlock()
 	defer close(b.done)
-	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, roleTimeout)
 	defer cancel()
 	users := slices.Collect(maps.Keys(b.users))
 	b.request.Users, b.request.Memberships = users, memberships

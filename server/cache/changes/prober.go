@@ -75,7 +75,7 @@ func (p *prober) probe(ctx context.Context, b backlog) error {
 	if err := p.view.check(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, p.view.timeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, p.view.timeout)
 	defer cancel()
 	if b.needsLocks {
 		open, err := p.primary.openTransactions(ctx)

@@ -96,7 +96,7 @@ func (m *Member) endOrphans(ctx context.Context) {
 
 // terminate ends the backends of a report, and reports whether that is settled.
 func (m *Member) terminate(ctx context.Context, primary cluster.Node, name string, r lastReport) bool {
-	ctx, cancel := context.WithTimeout(ctx, terminateTimeout)
+	ctx, cancel := sleep.WhileAnswered(ctx, terminateTimeout)
 	defer cancel()
 	pids := make([]int32, len(r.backends)/4)
 	for i := range pids {
