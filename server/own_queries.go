@@ -24,7 +24,7 @@ type ownQueries struct {
 	output   *stream.Output
 	progress *waitState
 
-	resetting bool // resetting is set while the server runs server_reset_query.
+	running bool // running is set during a round trip, whose time limit would expire if SUSPEND paused it.
 }
 
 // roundTrip sends a request on an otherwise idle server connection and reads the replies up to
@@ -37,6 +37,8 @@ func (q *ownQueries) roundTrip(request []byte, timeout time.Duration, row func(f
 // roundTripUntil is roundTrip for a reply that ends with ReadyForQuery or CommandComplete.
 func (q *ownQueries) roundTripUntil(last byte, request []byte, timeout time.Duration,
 	row func(frame []byte)) (wire.TxStatus, error) {
+	q.running = true
+	defer func() { q.running = false }()
 	deadline := time.Now().Add(timeout)
 	if err := q.awaitCancelDelivered(deadline); err != nil {
 		return 0, err

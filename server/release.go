@@ -128,8 +128,6 @@ func (ex *exchange) resetAndRelease(query string) {
 // runResetQuery runs query and waits for the result. It sends each statement separately, because
 // DISCARD ALL cannot be part of a multi-statement query.
 func (q *ownQueries) runResetQuery(query string) error {
-	q.resetting = true
-	defer func() { q.resetting = false }()
 	q.output.MoveScannedToLocal() // Preserve the replies that the client has not received yet.
 	if query == "" || len(q.output.Unscanned()) > 0 {
 		return errNotReusable

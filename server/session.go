@@ -156,6 +156,7 @@ func (s *session) attachServer(server *pool.Conn, route routing.Route) {
 // detachServer removes the leased server connection from the session and returns it.
 func (s *session) detachServer() *pool.Conn {
 	server := s.server
+	server.Socket.Resume() // RESUME reaches only the connections that a session has.
 	s.server, server.LastStatement = nil, ""
 	if s.exchange != nil {
 		s.exchange.endConcurrent(false) // The backend of a lost connection may go on.

@@ -20,7 +20,7 @@ type phase uint8
 
 const (
 	phaseIdle      phase = iota // The event loop owns the session, so any callback may act on it, but must not wait.
-	phaseLoggingIn              // The task that runs start owns it.
+	phaseLoggingIn              // The task that runs start owns it, or its adoption after a takeover.
 	phaseServing                // The task of its exchange owns it, also while that is parked in a pool's queue.
 	phaseDetached               // A goroutine of the console or of a replication relay owns it.
 	phaseClosing                // A task is ending it, and may wait for a reset. Nothing starts work on it.
@@ -124,7 +124,7 @@ func (s *session) returnExchange() {
 
 // park passes the session to the event loop, where it waits for its next input without a coroutine.
 func (s *session) park() {
-	if s.ending() || s.exchange != nil { // After a takeover, a notification can start an exchange first.
+	if s.ending() {
 		return
 	}
 	s.phase = phaseIdle

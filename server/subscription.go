@@ -166,6 +166,7 @@ func (ex *exchange) prepareForBatch(need routing.Need) {
 	s.inbox.SetRestored(false)
 	if need == routing.Write || s.Tx.Movable() || ex.ahead.batch.begin != nil {
 		s.inbox.Sync(ex.task)
+		ex.awaitResume()
 		s.inbox.SetOwnConn(s.server)
 	}
 	if s.Tx.Status() == wire.TxIdle { // UNLISTEN does not discard notifications that arrived before it.

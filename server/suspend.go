@@ -167,7 +167,7 @@ func (s *session) suspend() bool {
 // quiescent reports whether the exchange has no data in transit. It then waits either for a connection,
 // which can be paused, or for an event after which it calls awaitResume.
 func (ex *exchange) quiescent() bool {
-	return ex.output.Flushed() && ex.request.empty() && !ex.queries.resetting
+	return ex.output.Flushed() && ex.request.empty() && !ex.queries.running && !ex.current.readyDeferred
 }
 
 func (s *session) resume() {

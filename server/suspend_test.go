@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/certs"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+	"github.com/pgherd/pgherd/server/notify"
 )
 
 // wantSilence checks that the client receives nothing for a moment.
@@ -254,4 +256,29 @@ func TestResumeDatabase(t *testing.T) {
 	if got := c.until('Z'); got != "T D:1 C:SELECT_1 Z:I" {
 		t.Error(got)
 	}
+}
+
+// TestSuspendWhileReplyAwaitsListener suspends a session between the server's reply and the release of its connection.
+// That connection must work afterwards.
+func TestSuspendWhileReplyAwaitsListener(t *testing.T) {
+	t.Parallel()
+	r := suspendRig(t, time.Minute)
+	c := r.raw()
+	c.do("listen news", "C:LISTEN Z:I")
+	c.do("begin; select 1", "C:BEGIN T D:1 C:SELECT_1 Z:T")
+	listener := query[int](t, r.cluster.Conn(0), "select pid from pg_stat_activity where application_name = $1", notify.ApplicationName)
+	if err := syscall.Kill(listener, syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	c.send(mQuery("commit"))
+	c.until('C')
+	dropped, err := r.server.Suspend(t.Context(), "")
+	if err = errors.Join(err, syscall.Kill(listener, syscall.SIGCONT)); err != nil || dropped > 0 {
+		t.Fatalf("%d dropped, %v", dropped, err)
+	}
+	if got := c.until('Z'); got != "Z:I" {
+		t.Fatal(got)
+	}
+	r.server.Resume("")
+	c.do("select 2", "T D:2 C:SELECT_1 Z:I")
 }

@@ -58,6 +58,7 @@ func (w *worker) adoptTransferred(on *pgCluster, c handover.Client, fd int) {
 	}
 	s.pauseIfSuspended()
 	if len(c.Channels.Names) > 0 {
+		s.phase = phaseLoggingIn // A further takeover must not move the session before it has its channels.
 		l, login := s.listener(c.Channels.Encoding)
 		s.inbox.Resume(w.loop, subscriber{s}, l, login, c.Channels, s.park)
 		return
