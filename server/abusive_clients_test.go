@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/admit"
@@ -21,8 +20,8 @@ import (
 // out, whatever they have sent, and that their number is limited.
 func TestStalledLogins(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, n *int) {
-		s.Auth, s.Pool.MaxClients, s.Pool.ClientLoginTimeout, *n = config.AuthScramSHA256, 4, 20*time.Second, 2
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.Pool.MaxClients, s.Pool.ClientLoginTimeout, s.loops = config.AuthScramSHA256, 4, 20*time.Second, 2
 	})
 	var clients []*rawClient
 	for i := range 3 * admit.MinLoginLimit {
@@ -58,8 +57,8 @@ func TestLoginStorm(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
 	const maxClients = 10
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, n *int) {
-		s.Auth, s.AllowPlainPassword, s.Pool.MaxClients, *n = config.AuthPassword, true, maxClients, 2
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.AllowPlainPassword, s.Pool.MaxClients, s.loops = config.AuthPassword, true, maxClients, 2
 	})
 	var clients []*rawClient
 	for range 3 * admit.MinLoginLimit {
@@ -87,7 +86,7 @@ func TestLoginStorm(t *testing.T) {
 func TestEndlessPipeline(t *testing.T) {
 	pgtest.Long(t)
 	const frames = 1_000_000
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	var before, during runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
@@ -135,7 +134,7 @@ func TestEndlessPipeline(t *testing.T) {
 // authentication, so that an unauthenticated client causes no work and gets no error about them.
 func TestOptionsAreCheckedAfterAuthentication(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	for password, want := range map[string]string{"wrong": "28P01", "bench": "0A000"} {
 		if _, err := pgx.Connect(t.Context(), r.dsn("options=-x", "password="+password)); code(err) != want {
 			t.Errorf("password %s: %v, want %s", password, err, want)

@@ -14,7 +14,7 @@ const plainRoles = "create role plain login password 'bench'; create role hasty 
 // connections.
 func TestConnectionLimitZero(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 0, 2)
+	r := accountRig(t, withPoolSize(2))
 	r.cluster.Exec(0, plainRoles)
 	before := r.rawAs("plain")
 	for _, object := range []string{"role plain", "database bench"} {
@@ -37,7 +37,7 @@ func TestConnectionLimitZero(t *testing.T) {
 // suitable current role.
 func TestSignalPrivileges(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 0, 3)
+	r := accountRig(t, withPoolSize(3))
 	r.cluster.Exec(0, plainRoles+"; create role weak; grant weak to plain")
 	target, caller, super := r.rawAs("plain"), r.rawAs("plain"), r.raw()
 	bare := fmt.Sprintf("select pg_cancel_backend(%d)", target.pid)
@@ -65,7 +65,7 @@ func TestSignalPrivileges(t *testing.T) {
 // permanently when the role may no longer log in.
 func TestListenersOfTwoUsers(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 0, 2)
+	r := accountRig(t, withPoolSize(2))
 	r.cluster.Exec(0, plainRoles)
 	plain, hasty := r.rawAs("plain"), r.rawAs("hasty")
 	plain.do("listen news", "C:LISTEN Z:I")

@@ -14,8 +14,8 @@ import (
 )
 
 // accountRig returns a rig whose pools query the primary for changes to roles and databases.
-func accountRig(t *testing.T, standbys, size int) *rig {
-	r := newRig(t, standbys, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, size })
+func accountRig(t *testing.T, options ...rigOption) *rig {
+	r := newRig(t, trust, withAll(options))
 	r.pools.WatchAccounts(patientAccounts{r.server.auth.Users()})
 	r.lookUpRoles()
 	r.syncLoops()
@@ -67,7 +67,7 @@ func (r *rig) alterAccounts(sql string) {
 // settings.
 func TestAccountSettingsChange(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 1, 4)
+	r := accountRig(t, withStandbys(1), withPoolSize(4))
 	r.cluster.Exec(0, "create role owner; create role plain login password 'bench' in role owner")
 	const look = "select concat_ws(' ', current_user, current_setting('timezone'), current_setting('statement_timeout')," +
 		" current_setting('search_path'), coalesce(nullif(current_setting('app.tenant', true), ''), '-'), current_setting('work_mem'))"
@@ -106,7 +106,7 @@ func TestAccountSettingsChange(t *testing.T) {
 // existing sessions continue, and that restoring the right takes effect at once.
 func TestAccountLosesLoginRights(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 0, 2)
+	r := accountRig(t, withPoolSize(2))
 	r.cluster.Exec(0, "create role plain login password 'bench'")
 	for _, c := range []struct{ change, back, want string }{
 		{"alter role plain nologin", "alter role plain login", "E:28000"},
@@ -135,7 +135,7 @@ func TestAccountLosesLoginRights(t *testing.T) {
 // on standbys.
 func TestRecreatedRole(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 1, 3)
+	r := accountRig(t, withStandbys(1), withPoolSize(3))
 	for range 5 {
 		r.alterAccounts("create role plain login password 'bench'")
 		for range 3 {
@@ -152,7 +152,7 @@ func TestRecreatedRole(t *testing.T) {
 // that the timeout applies.
 func TestRoleWithTinyStatementTimeout(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 0, 2)
+	r := accountRig(t, withPoolSize(2))
 	r.cluster.Exec(0, "create role hasty login password 'bench'; alter role hasty set statement_timeout = 1")
 	for range 20 {
 		c := r.rawAs("hasty")
@@ -168,7 +168,7 @@ func TestRoleWithTinyStatementTimeout(t *testing.T) {
 // shared servers, can log in, keeps its settings and receives notifications.
 func TestUnreadableCatalogs(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create role plain login password 'bench'; revoke all on pg_roles, pg_user, pg_database, pg_db_role_setting,"+
 		" pg_auth_members, pg_tablespace, pg_settings, pg_locks, pg_cursors, pg_prepared_statements from public")
 	c := r.rawAs("plain")

@@ -25,7 +25,7 @@ func (r *rig) queued() (n int) {
 // no client gets an error.
 func TestPauseHoldsClients(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	inside, outside := r.raw(), r.raw()
 	inside.do("begin; create temp table x (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
 	r.server.Pause("bench")
@@ -54,7 +54,7 @@ func TestPauseHoldsClients(t *testing.T) {
 // statement and queued.
 func TestKill(t *testing.T) {
 	t.Parallel()
-	r := profileRig(t, 2, Profile{})
+	r := profileRig(t, Profile{}, withPoolSize(2))
 	idle, inside, working, waiting := r.raw(), r.raw(), r.raw(), r.raw()
 	inside.do("begin; create temp table x (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
 	working.send(mQuery("select 'killed', pg_sleep(30)"))
@@ -81,7 +81,7 @@ func TestKill(t *testing.T) {
 
 func TestKillClient(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	victim, other := r.raw(), r.raw()
 	all, err := r.server.Clients(t.Context())
 	if err != nil || len(all) != 2 {
@@ -101,7 +101,7 @@ func TestKillClient(t *testing.T) {
 // TestDisable checks that DISABLE refuses new clients and leaves existing sessions alone.
 func TestDisable(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	inside := r.raw()
 	if !r.server.Disable("bench") || r.server.Disable("bench") {
 		t.Error("only the first DISABLE should report a change")
@@ -121,7 +121,7 @@ func TestDisable(t *testing.T) {
 // TestReconnectKeepsSessions checks that a session's settings survive RECONNECT.
 func TestReconnectKeepsSessions(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	c := r.connect()
 	before := query[int](t, c, "select pg_backend_pid() + 0")
 	if _, err := c.Exec(t.Context(), "set search_path = pg_catalog"); err != nil {
@@ -145,7 +145,7 @@ func TestReconnectKeepsSessions(t *testing.T) {
 // statistics or pool behind.
 func TestUnknownDatabaseIsForgotten(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	r.raw()
 	for range 3 {
 		c := r.dialRaw()

@@ -15,7 +15,7 @@ import (
 // lock.
 func TestAdvisoryLocksAreCounted(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.cluster.Exec(0, "create function lock_it() returns void language sql as 'select pg_advisory_lock(9)'")
 	r.cluster.Exec(0, "alter role bench set log_statement = 'all'")
 	r.reconfigure(func(c *rigConfig) {

@@ -11,7 +11,6 @@ import (
 	"unsafe"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -39,7 +38,7 @@ func TestRelayAllocates(t *testing.T) {
 		{"simple, with a standby", config.PoolTransaction, 1, nil, mQuery("select 1")},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t, c.standbys, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Pool.Mode = config.AuthTrust, c.mode })
+			r := newRig(t, withStandbys(c.standbys), func(s *rigConfig) { s.Auth, s.Pool.Mode = config.AuthTrust, c.mode })
 			client := r.raw()
 			if c.setup != nil {
 				client.send(c.setup)
@@ -60,7 +59,7 @@ func TestTimeoutsAllocate(t *testing.T) {
 	pgtest.Long(t)
 	pgtest.Timed(t)
 	minute := time.Minute
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) {
+	r := newRig(t, func(s *rigConfig) {
 		s.Auth = config.AuthTrust
 		// The shortest timeout sets the interval of the sweeps. It cannot expire outside a transaction.
 		s.setProfile(Profile{QueryTimeout: minute, TransactionTimeout: minute, IdleTransactionTimeout: time.Second, ClientIdleTimeout: minute})
@@ -143,7 +142,7 @@ func TestTemplatesAllocate(t *testing.T) {
 func TestWaitingAllocates(t *testing.T) {
 	pgtest.Long(t)
 	pgtest.Timed(t)
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, loops *int) { s.Auth, p.Size, *loops = config.AuthTrust, 1, 1 })
+	r := newRig(t, func(s *rigConfig) { s.Auth, s.pools.Size, s.loops = config.AuthTrust, 1, 1 })
 	clients := []*rawClient{r.raw(), r.raw(), r.raw(), r.raw()}
 	question, answer := mQuery("select 1"), make([]byte, 66)
 	n := allocationsPerRun(2000, func() {

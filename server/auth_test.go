@@ -18,13 +18,12 @@ import (
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // authRig returns a rig whose HBA file has the given lines. Its node accepts md5 or SCRAM, depending on
 // the user's secret.
-func authRig(t *testing.T, lines string, change func(*rigConfig, *pool.Config)) *rig {
+func authRig(t *testing.T, lines string, options ...rigOption) *rig {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "pg_hba.conf")
 	if err := os.WriteFile(path, []byte(lines), 0o600); err != nil {
@@ -34,12 +33,9 @@ func authRig(t *testing.T, lines string, change func(*rigConfig, *pool.Config)) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+	r := newRig(t, func(s *rigConfig) {
 		s.Auth, s.HBA = config.AuthHBA, rules
-		if change != nil {
-			change(s, p)
-		}
-	})
+	}, withAll(options))
 	r.setNodeHBA("host all all all md5") // The method md5 uses SCRAM for users with a SCRAM secret.
 	return r
 }
@@ -105,7 +101,7 @@ func describeError(err error) string {
 func TestMethodsAndSecrets(t *testing.T) {
 	t.Parallel()
 	r := authRig(t, "host all /^password_ all password\nhost all /^md5_ all md5\nhost all /^scram_ all scram-sha-256\n",
-		func(s *rigConfig, _ *pool.Config) { s.AllowPlainPassword = true })
+		func(s *rigConfig) { s.AllowPlainPassword = true })
 	secrets := map[string]config.Secret{}
 	names := []string{}
 	for _, method := range []string{"password", "md5", "scram"} {
@@ -148,7 +144,7 @@ func TestMethodsAndSecrets(t *testing.T) {
 
 func TestHBADecides(t *testing.T) {
 	t.Parallel()
-	r := authRig(t, "host bench bench 127.0.0.0/8 trust\nhost all mallory all reject\nhostssl all all all cert\nhost all plain all password\n", nil)
+	r := authRig(t, "host bench bench 127.0.0.0/8 trust\nhost all mallory all reject\nhostssl all all all cert\nhost all plain all password\n")
 	host := `host "127.0.0.1", user `
 	for user, want := range map[string]string{
 		"bench":   "ok",
@@ -166,7 +162,7 @@ func TestHBADecides(t *testing.T) {
 // messages and the error are the same, and the salt is stable.
 func TestUnknownUsersLookAlike(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	type view struct{ frames, salt, code string }
 	observe := func(user string) view {
 		c := r.dialRaw()
@@ -201,7 +197,7 @@ func TestUnknownUsersLookAlike(t *testing.T) {
 // and that the client gets a clear error if there is no matching key.
 func TestScramPassThrough(t *testing.T) {
 	t.Parallel()
-	r := authRig(t, "host all careless all trust\nhost all all all scram-sha-256\n", nil)
+	r := authRig(t, "host all careless all trust\nhost all all all scram-sha-256\n")
 	own := r.createRole("own", "scram-sha-256", "PASSWORD 'pw'")
 	r.createRole("other", "scram-sha-256", "PASSWORD 'pw'")
 	careless := r.createRole("careless", "scram-sha-256", "PASSWORD 'pw'")
@@ -235,7 +231,7 @@ func TestScramPassThrough(t *testing.T) {
 func TestPlainPasswordToNodes(t *testing.T) {
 	t.Parallel()
 	for _, allow := range []bool{false, true} {
-		r := authRig(t, "host all all all scram-sha-256\n", func(_ *rigConfig, p *pool.Config) { p.AllowPlainPassword = allow })
+		r := authRig(t, "host all all all scram-sha-256\n", func(s *rigConfig) { s.pools.AllowPlainPassword = allow })
 		r.createRole("open", "scram-sha-256", "PASSWORD 'pw'")
 		r.setNodeHBA("host all all all password")
 		r.server.auth.Users().Replace(map[string]config.Secret{"open": config.NewSecret("pw")})
@@ -261,7 +257,7 @@ const defaultQuery = "SELECT rolname, CASE WHEN rolvaliduntil < pg_catalog.now()
 
 func TestAuthQuery(t *testing.T) {
 	t.Parallel()
-	r := authRig(t, "host all /^md5 all md5\nhost all all all scram-sha-256\n", nil)
+	r := authRig(t, "host all /^md5 all md5\nhost all all all scram-sha-256\n")
 	// The query must not read a table that shadows the system catalog.
 	r.cluster.Exec(0, "CREATE TABLE public.pg_authid AS SELECT * FROM pg_catalog.pg_authid LIMIT 0; ALTER ROLE bench SET search_path = public, pg_catalog")
 	r.server.auth.Users().SetLookup(r.authQuery(defaultQuery), time.Hour)
@@ -294,7 +290,7 @@ func TestAuthQuery(t *testing.T) {
 // invalidated.
 func TestAuthQuerySeesNewPasswords(t *testing.T) {
 	t.Parallel()
-	r := authRig(t, "host all all all scram-sha-256\n", nil)
+	r := authRig(t, "host all all all scram-sha-256\n")
 	r.server.auth.Users().SetLookup(r.authQuery(defaultQuery), time.Hour)
 	r.syncLoops()
 	r.createRole("app", "scram-sha-256", "PASSWORD 'old'")
@@ -310,7 +306,7 @@ func TestAuthQuerySeesNewPasswords(t *testing.T) {
 
 func TestAuthQueryAnswersAreChecked(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	for query, want := range map[string]string{
 		"SELECT $1::text":                                                  "auth.query returned 1 columns, expected two: the user name and the secret",
 		"SELECT 'bench', 'x' WHERE $1::text <> ''":                         "auth.query returned a different user than the one requested",
@@ -335,7 +331,7 @@ func TestAuthQueryAnswersAreChecked(t *testing.T) {
 // protocol violation error.
 func TestMalformedLogins(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	start := wire.AppendStartup(nil, "user", "bench", "database", "bench")
 	scram := func(first string) []byte { return wire.AppendSASLInitial(nil, wire.ScramSHA256, []byte(first)) }
 	for name, bytes := range map[string][]byte{

@@ -12,7 +12,7 @@ import (
 // has sent ahead of it. The request must hit the client's statement.
 func TestCancelWaitsForOwnStatement(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	a, b := r.raw(), r.raw()
 	a.do("set app.tenant = 'a'", "C:SET Z:I")
 	b.do("set app.tenant = 'b'", "C:SET Z:I")

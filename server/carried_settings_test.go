@@ -17,10 +17,10 @@ func oneRow(value string) string { return "T D:" + value + " C:SELECT_1 Z:I" }
 // same name is no call.
 func TestCallAsField(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, `create table people as select 'ann' as name, 1 as enter; create table shops as select 7 as n;
+	r := schemaRig(t, `create table people as select 'ann' as name, 1 as enter; create table shops as select 7 as n;
 		create function enter(text) returns text language sql as $$ select set_config('app.tenant', $1, false) $$;
 		create function enter_any(anyelement) returns text language sql as $$ select enter($1::text) $$;
-		create function enter_shop(shops) returns text language sql as $$ select enter($1.n::text) $$`)
+		create function enter_shop(shops) returns text language sql as $$ select enter($1.n::text) $$`, withStandbys(1), withPoolSize(1))
 	c, other := r.raw(), r.raw()
 	for sql, tenant := range map[string]string{
 		"select ('a'::text).enter":                    "a",
@@ -48,8 +48,8 @@ func TestCallAsField(t *testing.T) {
 // TestSettingsAreReadBack checks settings that a function changes although its source does not name them.
 func TestSettingsAreReadBack(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, `create function forget(name text) returns int language plpgsql as $$ begin execute format('reset app.%I', name); return 1; end $$;
-		create function assign(text, text, boolean) returns text language internal as 'set_config_by_name'`)
+	r := schemaRig(t, `create function forget(name text) returns int language plpgsql as $$ begin execute format('reset app.%I', name); return 1; end $$;
+		create function assign(text, text, boolean) returns text language internal as 'set_config_by_name'`, withPoolSize(1))
 	c, other := r.raw("application_name", "first"), r.raw()
 	for _, step := range [][3]string{
 		{"select forget('tenant')", showTenant, ""},
@@ -67,7 +67,7 @@ func TestSettingsAreReadBack(t *testing.T) {
 // TestParametersOfExtensions checks parameters that are placeholders until another session loads their extension.
 func TestParametersOfExtensions(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, "create extension pg_trgm; alter database bench set app.tenant = 'public'")
+	r := schemaRig(t, "create extension pg_trgm; alter database bench set app.tenant = 'public'", withPoolSize(1))
 	const threshold = "pg_trgm.similarity_threshold"
 	var sessions []*rawClient
 	for _, sql := range []string{
@@ -92,7 +92,7 @@ func TestParametersOfExtensions(t *testing.T) {
 // TestOwnStatementsDoNotDefer checks a session whose default transactions wait for all serializable writers.
 func TestOwnStatementsDoNotDefer(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(1))
 	other := r.raw("search_path", "public, elsewhere")
 	c := r.raw("default_transaction_isolation", "serializable", "default_transaction_read_only", "on", "default_transaction_deferrable", "on")
 	observer := r.cluster.Conn(0)
@@ -122,7 +122,7 @@ func TestWordsPinNobody(t *testing.T) {
 		t.Skip("this PostgreSQL cannot turn standard_conforming_strings off")
 	}
 	t.Parallel()
-	r := schemaRig(t, 0, 4, priceList)
+	r := schemaRig(t, priceList, withPoolSize(4))
 	c, migration := r.raw("standard_conforming_strings", "off"), r.raw()
 	migration.do("create function export() returns int language plpgsql as 'begin if false then perform dblink_connect(1); end if; return 1; end'", "C:CREATE_FUNCTION Z:I")
 	c.do("select price from prices", oneRow("100"))
@@ -151,7 +151,7 @@ func TestWordsPinNobody(t *testing.T) {
 // TestFatalIsLogged checks an error with which pgherd itself ends a session.
 func TestFatalIsLogged(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	c.send(wire.AppendFrame(nil, '?', ""))
 	if got := c.until(0); got != "E:08P01 closed" || strings.Count(r.log.String(), "code=08P01") != 1 {
@@ -162,9 +162,9 @@ func TestFatalIsLogged(t *testing.T) {
 // TestNewerSyntaxReachesItsNames checks what the catalog says of statements that the parser rejects.
 func TestNewerSyntaxReachesItsNames(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, priceList+`;
+	r := schemaRig(t, priceList+`;
 		create function enter(text) returns text language sql as $$ select set_config('app.tenant', $1, false) $$;
-		create view entrance as select enter('a')`)
+		create view entrance as select enter('a')`, withPoolSize(1))
 	for from, runsCode := range map[string]bool{
 		"prices": false, "prices, lower('enter(1)')": false,
 		"prices, entrance": true, "enter('a')": true, "prices, not_known_yet()": true, "not_known_yet": true,

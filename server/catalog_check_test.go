@@ -31,7 +31,7 @@ const leftovers = `select coalesce(current_setting('my.hidden', true), '') || (s
 // the reset keeps that session's own settings and survives the failure of its batch.
 func TestResetIsolates(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, misleadingSchema)
+	r := schemaRig(t, misleadingSchema, withPoolSize(1))
 	one, other := r.raw(), r.raw()
 	pid := func() string {
 		other.send(mQuery("select pid from pg_stat_activity where pid = pg_backend_pid()"))
@@ -61,8 +61,8 @@ func TestResetIsolates(t *testing.T) {
 // TestFailedResetRunsNothing checks that no statement runs on a backend whose reset has failed.
 func TestFailedResetRunsNothing(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, misleadingSchema+`; create role plain login password 'bench'; create table seen (value text);
-		grant all on commands, seen to plain; revoke execute on function pg_advisory_unlock_all from public`)
+	r := schemaRig(t, misleadingSchema+`; create role plain login password 'bench'; create table seen (value text);
+		grant all on commands, seen to plain; revoke execute on function pg_advisory_unlock_all from public`, withPoolSize(1))
 	one, other := r.rawAs("plain"), r.rawAs("plain")
 	const insert = "insert into seen values (current_setting('my.hidden', true))"
 	for _, batch := range [][]byte{mQuery(insert), mStatements(insert)} {
@@ -77,7 +77,7 @@ func TestFailedResetRunsNothing(t *testing.T) {
 // and gives it up without another statement once pgherd can.
 func TestUnknownCodePins(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.cluster.Exec(0, "create function enter(t text) returns text language sql as $$ select set_config('app.tenant', t, false) $$")
 	reader := r.countReads()
 	reader.fails.Store(true)
@@ -103,7 +103,7 @@ func TestUnknownCodePins(t *testing.T) {
 // them.
 func TestFingerprint(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	conn := r.cluster.Conn(0)
 	mustExec(t, conn, "create table a (id int primary key); create function f() returns trigger language plpgsql as 'begin return new; end'")
 	fingerprint := func() catalog.Fingerprint {
@@ -144,7 +144,7 @@ func TestFingerprint(t *testing.T) {
 // causes no read of the catalog.
 func TestTemporaryFunctions(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	reader := r.countReads()
 	r.awaitFirstCatalog()
 	one, other := r.raw(), r.raw()
@@ -163,10 +163,10 @@ func TestTemporaryFunctions(t *testing.T) {
 // catalog still proves it harmless, or a hint asks for it. Its session would otherwise end with the loss of that standby.
 func TestQueuedReadFollowsCatalog(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(1))
 	catalogs := r.countReads()
 	r.cluster.Set(1, "test.node", "standby")
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	const read = "select coalesce(current_setting('test.node', true), 'primary') from prices"
 	plain, hinted, onStandby, onPrimary := r.raw(), r.raw(), r.raw(), r.raw()
 	for _, want := range []string{"standby", "primary"} {
@@ -195,7 +195,7 @@ func TestQueuedReadFollowsCatalog(t *testing.T) {
 // check there, each of them would begin with a reset.
 func TestMovingBlocksCheckTheStandby(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, "create table moved (n int)")
+	r := schemaRig(t, "create table moved (n int)", withStandbys(1), withPoolSize(1))
 	clients, entry := []*rawClient{r.raw(), r.raw()}, r.server.cluster.catalogs.ForDatabase("bench")
 	await(t, func() bool {
 		for _, c := range clients {

@@ -32,7 +32,7 @@ func (h *hangingReader) ReadCatalog(ctx context.Context, target catalog.Target,
 // goes on when a standby is.
 func TestCatalogReadOnLostPrimary(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, nil)
+	r := newRig(t, withStandbys(1))
 	r.cluster.Exec(0, "create table orders (n int)")
 	reader := &hangingReader{Query: catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology},
 		hanging: make(chan context.Context, 1)}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -39,9 +38,9 @@ func (s *slowReader) ReadCatalog(ctx context.Context, target catalog.Target,
 // that a session still keeps what new code has set.
 func TestLargeCatalog(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size = config.AuthTrust, 1
-		waitForStandby(s, nil, nil)
+	r := newRig(t, withStandbys(1), func(s *rigConfig) {
+		s.Auth, s.pools.Size = config.AuthTrust, 1
+		waitForStandby(s)
 	})
 	r.cluster.Exec(0, largeSchema)
 	r.cluster.Set(1, "test.node", "standby")
@@ -101,7 +100,7 @@ func TestLargeCatalog(t *testing.T) {
 // because it has waited for the catalog. A read that is long on its node still does.
 func TestCatalogWaitIsNotTheNodesTime(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table orders (n int)")
 	r.awaitCaughtUp()
 	reader := &slowReader{Query: catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}}
@@ -125,7 +124,7 @@ func TestCatalogWaitIsNotTheNodesTime(t *testing.T) {
 // noticed at the next one, although its backend has yet to publish its statistics.
 func TestUnchangedLargeCatalog(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, largeSchema)
+	r := schemaRig(t, largeSchema, withPoolSize(1))
 	direct := r.cluster.Conn(0)
 	if query[int](t, direct, "select current_setting('server_version_num')::int") < 150000 {
 		t.Skip("the statistics of this version may be late")
@@ -166,7 +165,7 @@ func (c *comparingReader) ReadCatalog(ctx context.Context, target catalog.Target
 // pgherd has connections of other roles there.
 func TestOwnConnectionsBlockNoDrop(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 2, "create table t ()")
+	r := schemaRig(t, "create table t ()", withPoolSize(2))
 	r.cluster.Exec(0, "create role plain login password 'bench'; create role hasty login password 'bench'")
 	r.cluster.Exec(0, "create database shop owner plain")
 	owner, inShop := r.rawIn("postgres", "plain"), r.rawIn("shop", "plain")

@@ -18,7 +18,7 @@ import (
 
 // catalogRig returns a rig with one standby and with catalog reading enabled.
 func catalogRig(t *testing.T) *rig {
-	r := newRig(t, 1, nil)
+	r := newRig(t, withStandbys(1))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}
 	})
@@ -211,7 +211,7 @@ func (r *rig) countReads() *countingReader {
 func TestCatalogExpires(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "in_hot_standby")
-	r := newRig(t, 1, nil)
+	r := newRig(t, withStandbys(1))
 	c := r.connect()
 	r.execAll(c, "create function here()"+standbyProbeBody)
 	r.awaitCaughtUp()

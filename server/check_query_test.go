@@ -14,9 +14,9 @@ func TestCheckQuery(t *testing.T) {
 	t.Parallel()
 	on := pgtest.Cluster(t, 0)
 	for query, same := range map[string]bool{"select 1, 'of any size'": true, ";": true, "set timezone to 'Europe/Lisbon'": true, "begin": false, "select 1/0": false} {
-		r := newRigOn(t, on, func(s *rigConfig, p *pool.Config, _ *int) {
+		r := newRigOn(t, on, func(s *rigConfig) {
 			s.Auth = config.AuthTrust
-			p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 1, CheckQuery: query} }
+			s.pools.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 1, CheckQuery: query} }
 		})
 		c := r.raw()
 		pids := map[string]bool{}

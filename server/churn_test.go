@@ -16,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -47,9 +46,9 @@ func TestChurn(t *testing.T) {
 	pgtest.Long(t)
 	pgtest.Race(t)
 	const size = 10
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) {
+	r := newRig(t, func(s *rigConfig) {
 		// MaxClients leaves room for clients that are still being disconnected.
-		s.Auth, s.Pool.MaxClients, p.Size, *n = config.AuthTrust, 3*churnClients(), size, 2
+		s.Auth, s.Pool.MaxClients, s.pools.Size, s.loops = config.AuthTrust, 3*churnClients(), size, 2
 	})
 	r.cluster.Exec(0, "create table t (a text)")
 	mustExec(t, r.connect(), "select 1")
@@ -248,7 +247,7 @@ func TestCancelStorm(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
 	const workers, requests = 16, 1000
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) { p.Size, *n = 6, 2 })
+	r := newRig(t, func(s *rigConfig) { s.pools.Size, s.loops = 6, 2 })
 	ctx, stop := context.WithTimeout(context.Background(), 60*time.Second)
 	defer stop()
 	var wg sync.WaitGroup

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -22,8 +21,8 @@ func (r *rig) switchProfile(p Profile) {
 // client is refused, times out in the queue or is terminated.
 func TestClientErrorsAreLogged(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.Pool.MaxClients, p.Size = config.AuthTrust, 2, 1
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.Pool.MaxClients, s.pools.Size = config.AuthTrust, 2, 1
 	})
 	holds, waits := r.raw(), r.raw()
 	refused := r.dialRaw()
@@ -49,7 +48,7 @@ func TestClientErrorsAreLogged(t *testing.T) {
 // disconnects when it is asked for a password.
 func TestHealthChecksAreNotLogged(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	c := r.dialRaw()
 	c.send(wire.AppendStartup(nil, "user", "check"))
 	if typ, _, err := c.frame(); typ != wire.Authentication || err != nil {

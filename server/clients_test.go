@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -18,7 +17,7 @@ func TestPythonClients(t *testing.T) {
 	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"session": config.PoolSession, "transaction": config.PoolTransaction} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) { s.Pool.Mode, p.Size, *n = mode, 3, 2 })
+			r := newRig(t, func(s *rigConfig) { s.Pool.Mode, s.pools.Size, s.loops = mode, 3, 2 })
 			for _, script := range []string{"psycopg2_client.py", "psycopg_client.py"} {
 				ctx, stop := context.WithTimeout(t.Context(), 4*time.Minute)
 				defer stop()
@@ -35,7 +34,7 @@ func TestPythonClients(t *testing.T) {
 // meta-commands.
 func TestPsqlScript(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 2 })
+	r := newRig(t, withPoolSize(2))
 	cmd := exec.Command("psql", r.dsn(), "-X", "-At", "-q", "-v", "ON_ERROR_STOP=1", "-f", "testdata/clients/psql.sql")
 	out, err := cmd.CombinedOutput()
 	const want = "3\n2\n1|one\n2|two\nb\nyes\n42\n10\n11\n12\nx|text\ny|integer\n"

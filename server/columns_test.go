@@ -12,7 +12,7 @@ import (
 // the columns change, even on a server connection that never saw the old columns.
 func TestCachedColumnsChange(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	other, hold := r.raw(), r.raw()
 	for _, target := range []byte{'S', 'P'} {
 		c := r.raw()
@@ -60,7 +60,7 @@ func (c *rawClient) readFailure() (code, routine string) {
 // that it got at login.
 func TestOwnNotifications(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	first, c, other := r.raw(), r.raw(), r.raw()
 	first.do("select 1", "T D:1 C:SELECT_1 Z:I")
 	c.do("listen news", "C:LISTEN Z:I")
@@ -93,7 +93,7 @@ func (c *rawClient) notifierPID() uint32 {
 // the statement later, or in another database, are unaffected.
 func TestSupersededColumns(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.cluster.Exec(0, "create database twin")
 	bind, run := mBind("", "s"), concat(mExecute("", 0), mSync())
 	parse := mParse("s", "select a from changing")

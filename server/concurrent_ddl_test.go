@@ -29,9 +29,9 @@ const ordersSchema = `
 const whereRead = "select coalesce(current_setting('test.node', true), 'primary')"
 
 func ordersRig(t *testing.T) *rig {
-	r := schemaRig(t, 1, 4, ordersSchema)
+	r := schemaRig(t, ordersSchema, withStandbys(1), withPoolSize(4))
 	r.cluster.Set(1, "test.node", "standby")
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	return r
 }
 

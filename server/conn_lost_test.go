@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -15,7 +14,7 @@ import (
 func TestBackendExitReasonReachesClient(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "idle_session_timeout")
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
+	r := newRig(t, withStandbys(1), trust, withPoolSize(3))
 	r.cluster.Exec(0, "create table t (a text)")
 	r.awaitCaughtUp()
 	for _, c := range []struct{ name, limit, sql, begun, want string }{
@@ -48,7 +47,7 @@ func TestBackendExitReasonReachesClient(t *testing.T) {
 func TestNodeStopsDuringTransactions(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
-	r := singleNodeRig(t, 1, 3)
+	r := singleNodeRig(t, withPoolSize(3))
 	for _, end := range []func(){func() { r.cluster.Stop(0) }, func() { r.cluster.Kill(0) }} {
 		open, busy, write := r.raw(), r.raw(), r.raw()
 		open.do("begin; insert into t values ('x')", "C:BEGIN C:INSERT_0_1 Z:T")
@@ -75,7 +74,7 @@ func TestNodeStopsDuringTransactions(t *testing.T) {
 // success.
 func TestCommitAfterConnectionLoss(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 3)
+	r := singleNodeRig(t, withPoolSize(3))
 	c, admin := r.raw(), r.cluster.Conn(0)
 	for _, x := range []struct {
 		statement string
@@ -112,7 +111,7 @@ func (r *rig) leased() (n int) {
 // stopped in immediate mode.
 func TestImmediateStop(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	c := r.raw()
 	c.send(mQuery("select pg_sleep(600 * standby::int), 'stopped' from place")) // Only the standby sleeps.
 	r.awaitOnStandby(t, "%stopped%")
@@ -126,8 +125,8 @@ func TestImmediateStop(t *testing.T) {
 // TestDisconnectOnLostTransaction checks that on_lost_transaction ends only the sessions that have lost something.
 func TestDisconnectOnLostTransaction(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.OnLostTransaction = config.AuthTrust, 4, config.LossDisconnect
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.OnLostTransaction = config.AuthTrust, 4, config.LossDisconnect
 	})
 	r.cluster.Exec(0, "create table t (a text)")
 	idle, reader, open, write := r.raw(), r.raw(), r.raw(), r.raw()

@@ -10,7 +10,7 @@ import (
 // session. Results and errors arrive in pipeline order, in both protocols.
 func TestConsoleQueries(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	c := r.raw()
 	ask := func(sql string) []byte {
 		return concat(mParse("q", sql), mDescribe('S', "q"), mBind("", "q"), mDescribe('P', ""), mExecute("", 0))
@@ -40,7 +40,7 @@ func TestConsoleQueries(t *testing.T) {
 // TestConsoleQueriesWithPgx checks that console commands work in pgx's query execution modes.
 func TestConsoleQueriesWithPgx(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	c := r.connect()
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeExec,
 		pgx.QueryExecModeDescribeExec, pgx.QueryExecModeCacheStatement, pgx.QueryExecModeCacheStatement} {
@@ -54,7 +54,7 @@ func TestConsoleQueriesWithPgx(t *testing.T) {
 // TestPanicInAwaitEndsOneSession checks that the transaction of that session is rolled back, and that others continue.
 func TestPanicInAwaitEndsOneSession(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	failing, other := r.connect(), r.connect()
 	if _, err := failing.Exec(t.Context(), "BEGIN; SELECT pg_advisory_xact_lock(7)"); err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func copyMessages(order string) (all []byte) {
 func TestCopyOrders(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
-	r := singleNodeRig(t, 2, 2)
+	r := singleNodeRig(t, withLoops(2), withPoolSize(2))
 	for _, sql := range []string{"create table numbers (i int)", "create view ones as select 1 as i", "create table guarded (i int)",
 		"create function refuse() returns trigger language plpgsql as $$ begin perform pg_sleep(0.01); raise 'refused'; end $$",
 		"create trigger guard before insert on guarded for each statement execute function refuse()",
@@ -72,7 +72,7 @@ func TestCopyOrders(t *testing.T) {
 // statement, even before the database's catalog has been read.
 func TestCopyTwice(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})
@@ -97,7 +97,7 @@ func TestCopyTwice(t *testing.T) {
 // rest.
 func TestCopyDataArrivesEarly(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	c, other := r.raw(), r.raw()
 	c.do("create table early (a text)", "C:CREATE_TABLE Z:I")
 	// This state prevents a retry of the COPY.
@@ -138,7 +138,7 @@ func (r *rig) received() (n uint64) {
 // sends them. The server connection is released if the client disconnects during such a COPY.
 func TestCopyWithoutSync(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	begun := concat(mParse("", "select * from t"), mDescribe('S', ""), mFlush(), mQuery("copy t from stdin"))
 	w := newClientPair(r, "bench", nil)
 	w.step(t, "copy", concat(begun, copyMessages("dc")))

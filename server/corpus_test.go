@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -40,7 +39,7 @@ func TestScriptsLookTheSame(t *testing.T) {
 	more, _ := filepath.Glob(filepath.Join(os.Getenv("PGHERD_CORPUS"), "*.sql"))
 	settings := []pgtest.Option{pgtest.WithShape(pgtest.Managed()), pgtest.WithSetting("max_prepared_transactions", "5")}
 	direct := pgtest.Cluster(t, 0, settings...)
-	r := newRigOn(t, pgtest.Cluster(t, 1, settings...), func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 20 })
+	r := newRigOn(t, pgtest.Cluster(t, 1, settings...), withPoolSize(20))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}
 	})

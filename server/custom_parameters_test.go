@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -14,7 +12,7 @@ import (
 // empty once a session has used it, on every server connection, as in PostgreSQL.
 func TestCustomParametersStayDefined(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	for i, c := range []string{
 		"begin | set local NAME = 'x' | commit",
 		"begin; set local NAME = 'x'; commit",
@@ -54,7 +52,7 @@ func TestCustomParametersStayDefined(t *testing.T) {
 // role, its database or the configuration file, on every server connection.
 func TestCustomParametersResetToDefaults(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 }, pgtest.WithSetting("app.file", "f"))
+	r := newRig(t, trust, withPoolSize(3), withCluster(pgtest.WithSetting("app.file", "f")))
 	r.cluster.Exec(0, "alter role bench set app.role = 'r'; alter database bench set app.database = 'd'")
 	const look = "select concat_ws(' ', current_setting('app.role'), current_setting('app.database'), current_setting('app.file'))"
 	for _, reset := range []string{"reset app.role; reset app.database; reset app.file", "reset all", "discard all", "begin; reset all; commit"} {

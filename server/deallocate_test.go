@@ -7,7 +7,7 @@ import "testing"
 // connections.
 func TestDeallocateKeepsTheStandby(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	c := r.raw()
 	for range 3 {
 		c.do("begin", "C:BEGIN Z:T")

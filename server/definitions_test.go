@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/server/catalog"
 )
 
@@ -20,7 +19,7 @@ func TestNewDefinitionsApplyAtOnce(t *testing.T) {
 
 // testNewDefinitions runs the steps, encoding each one with message.
 func testNewDefinitions(t *testing.T, message func(sql string) []byte) {
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})
@@ -49,7 +48,7 @@ func testNewDefinitions(t *testing.T, message func(sql string) []byte) {
 // standby does not pin the session to that standby.
 func TestFailedTransactionDoesNotPin(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	c := r.raw()
 	c.do("begin", "C:BEGIN Z:T")
 	c.do("/*pgherd: standby*/ select 1/0", "E:22012 Z:E")
@@ -62,7 +61,7 @@ func TestFailedTransactionDoesNotPin(t *testing.T) {
 // views change without a user-defined function.
 func TestSideEffectsOfExpressions(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	for name, definition := range map[string]string{
 		"default":    "create table %s (a int, b text default set_config('my.own', 'default', false))",
 		"constraint": "create table %s (a int check (set_config('my.own', 'constraint', false) <> ''))",
@@ -96,7 +95,7 @@ func TestSideEffectsOfExpressions(t *testing.T) {
 // their names are, also when other functions call them.
 func TestSideEffectsOfFunctionsWithAnyName(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	names := []string{`plain`, `"SetTenant"`, `"set tenant"`, `"définir"`}
 	for i, name := range names {
 		r.cluster.Exec(0, fmt.Sprintf("create function %s(t text) returns void language plpgsql as $$ begin perform set_config('app.n%d', t, false); end $$", name, i))

@@ -14,7 +14,7 @@ func (r *rig) describeOnStandby(c *rawClient, name, sql string) {
 	r.Helper()
 	await(r.T, func() bool { return !r.catalog().Pending() })
 	r.awaitCaughtUp()
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	c.send(mParse(name, sql), mDescribe('S', name), mFlush())
 	c.until('T')
 	if locks := query[int](r.T, r.cluster.Conn(1), "select count(*) from pg_locks where relation = 'prices'::regclass"); locks == 0 {
@@ -26,7 +26,7 @@ func (r *rig) describeOnStandby(c *rawClient, name, sql string) {
 // TestMigrationAfterFlush checks that a read gets current rows of the described types, or an error.
 func TestMigrationAfterFlush(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 2, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(2))
 	c, other := r.raw(), r.raw()
 	for migration, want := range map[string]string{"alter price type numeric(5, 1)": "E:0A000 Z:I",
 		"rename price to cost": "E:42703 Z:I", "add note text": "2 D:100,1 C:SELECT_1 Z:I"} {
@@ -44,7 +44,7 @@ func TestMigrationAfterFlush(t *testing.T) {
 // TestStandbyFailsAfterFlush checks that a described read neither waits for a standby that falls behind, nor fails with it.
 func TestStandbyFailsAfterFlush(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(1))
 	c, other := r.raw(), r.raw()
 	r.describeOnStandby(c, "", "select price from prices")
 	r.cluster.PauseReplay(1)
@@ -62,7 +62,7 @@ func TestStandbyFailsAfterFlush(t *testing.T) {
 // TestMigrationAfterSync checks a driver that describes its unnamed statement in a batch of its own, as lib/pq does.
 func TestMigrationAfterSync(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(1))
 	c, other := r.raw(), r.raw()
 	for sql, tag := range map[string]string{"select price from prices": "SELECT", "update prices set price = price returning price": "UPDATE"} {
 		c.send(mParse("", sql), mDescribe('S', ""), mSync())
@@ -79,9 +79,9 @@ func TestMigrationAfterSync(t *testing.T) {
 // its snapshot, however it got that level.
 func TestSnapshotNeedsNoReplay(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 2, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(2))
 	c, other := r.raw("options", "-c pgherd.route=standby"), r.raw()
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	c.do("begin", begun)
 	c.do("set transaction isolation level repeatable read, read only", "C:SET Z:T")
 	r.describeOnStandby(c, "", "select price from prices")
@@ -95,7 +95,7 @@ func TestSnapshotNeedsNoReplay(t *testing.T) {
 // TestWriteLostAfterFlush checks that a client learns of the loss of a write that was answered, but not committed.
 func TestWriteLostAfterFlush(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	for before, want := range map[string]string{"": "E:57P01 Z:I", "begin": "E:57P01 Z:E"} {
 		c := r.raw()
 		c.send(mQuery(before), mUnnamed("insert into t values ('x')"), mFlush())

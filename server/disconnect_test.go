@@ -13,7 +13,7 @@ import (
 func TestDisconnectIsPassedOn(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "client_connection_check_interval")
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	watch := r.cluster.Conn(0)
 	for _, reset := range []bool{false, true} {
 		for interval, rows := range map[string]int{"0": 1, "20": 0} {
@@ -61,7 +61,7 @@ func (r *rig) forwardedDisconnects() (count int) {
 func TestIdleSessionTimeoutIsRemoved(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "idle_session_timeout")
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	a := r.raw()
 	a.do("set idle_session_timeout = '1h'", "C:SET Z:I")
 	a.do("show idle_session_timeout", "T D:1h C:SHOW Z:I")
@@ -78,7 +78,7 @@ func TestIdleSessionTimeoutOfRole(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
 	pgtest.Requires(t, 14, "idle_session_timeout")
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	watch := r.cluster.Conn(0)
 	mustExec(t, watch, "alter role bench set idle_session_timeout = '20ms'")
 	c := r.raw()
@@ -103,7 +103,7 @@ func TestTimeoutsCoverUnfinishedRequests(t *testing.T) {
 		"25P03": {IdleTransactionTimeout: 200 * time.Millisecond},
 		"25P04": {TransactionTimeout: 200 * time.Millisecond},
 	} {
-		r := profileRig(t, 1, p)
+		r := profileRig(t, p, withPoolSize(1))
 		r.cluster.Exec(0, "create table if not exists t (a text)")
 		for name, request := range map[string][]byte{
 			"Flush":                concat(update, mFlush()),
@@ -126,7 +126,7 @@ func TestTimeoutsCoverUnfinishedRequests(t *testing.T) {
 // to the primary.
 func TestRetryKeepsTheConnection(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	c := r.raw()
 	backend := func() string {
 		var answer string

@@ -6,15 +6,11 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
-// singleNodeRig returns a rig with one node, trust authentication and a pool of size server
-// connections.
-func singleNodeRig(t *testing.T, loops, size int) *rig {
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Auth, p.Size, *n = config.AuthTrust, size, loops
-	})
+// singleNodeRig returns a rig with one node, trust authentication and the table t.
+func singleNodeRig(t *testing.T, options ...rigOption) *rig {
+	r := newRig(t, trust, withAll(options))
 	r.cluster.Exec(0, "create table t (a text)")
 	return r
 }
@@ -172,7 +168,7 @@ func (x protocolCase) run(c *rawClient, send func(*rawClient, []byte)) {
 func TestExchanges(t *testing.T) {
 	t.Parallel()
 	for _, loops := range []int{1, 2} {
-		r := singleNodeRig(t, loops, 1)
+		r := singleNodeRig(t, withLoops(loops), withPoolSize(1))
 		other := r.raw()
 		for _, x := range protocolCases {
 			t.Run(fmt.Sprint(x.name, ", loops ", loops), func(t *testing.T) {
@@ -202,7 +198,7 @@ func sendBytewise(c *rawClient, b []byte) {
 // itself.
 func TestExchangesOnDirectConnection(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.addr = r.cluster.Node(0).Address()
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
 	for _, x := range protocolCases {
@@ -220,7 +216,7 @@ func TestExchangesOnDirectConnection(t *testing.T) {
 func TestStatementsFollowTheirClient(t *testing.T) {
 	t.Parallel()
 	for _, loops := range []int{1, 2} {
-		r := singleNodeRig(t, loops, 1)
+		r := singleNodeRig(t, withLoops(loops), withPoolSize(1))
 		a, b := r.raw(), r.raw()
 		a.send(concat(mParse("", "select 'a', $1"), mParse("n", "select 'n', $1"), mSync()))
 		a.want(1, "1 1 Z:I")
@@ -240,8 +236,8 @@ func TestStatementsFollowTheirClient(t *testing.T) {
 // errors and with more statements than the limit allows.
 func TestStatementsBeyondTheLimit(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 3
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 3
 	})
 	clients := []*rawClient{r.raw(), r.raw()}
 	for i := range 60 {

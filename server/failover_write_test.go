@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -27,7 +26,7 @@ func TestWriteAnsweredAfterFailover(t *testing.T) {
 
 // writeDuringFailover returns a client whose write node 0 has answered just before a new epoch began.
 func writeDuringFailover(t *testing.T, primary cluster.NodeID) *rawClient {
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table t (n int)")
 	r.cluster.AwaitCaughtUp(0, 1)
 	// Two connections are needed, because pg_stat_activity does not change within a transaction.

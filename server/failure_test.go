@@ -14,7 +14,7 @@ import (
 // TestCrashStaysOnStandby checks that a read whose backend crashes runs once more, and never on the primary.
 func TestCrashStaysOnStandby(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, waitForStandby)
+	r := standbyRig(t, waitForStandby)
 	c := r.raw()
 	c.send(mQuery("select pg_sleep(600 * standby::int) as hungry from place")) // The primary would answer at once.
 	for last, crashes := 0, 0; crashes < 2; crashes++ {
@@ -46,7 +46,7 @@ func TestCrashStaysOnStandby(t *testing.T) {
 // the session allows that.
 func TestShortageOnStandby(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, waitForStandby)
+	r := standbyRig(t, waitForStandby)
 	r.cluster.Exec(0, `create function fill() returns int language plpgsql
 		as $$ begin if pg_is_in_recovery() then raise disk_full; end if; return 1; end $$;
 		create view report as select fill()`)

@@ -9,7 +9,7 @@ import (
 // they are parsed, whether they arrive in many batches or in one.
 func TestParsingYields(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	const texts = 200
 	var queries, parses []byte

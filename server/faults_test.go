@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -22,7 +21,7 @@ func TestClientDisconnectsAnywhere(t *testing.T) {
 	t.Parallel()
 	half := wire.AppendQuery(nil, "select '"+strings.Repeat("x", 3<<20)+"'")[:1<<20+5000]
 	for _, loops := range []int{1, 2} {
-		r := singleNodeRig(t, loops, 1)
+		r := singleNodeRig(t, withLoops(loops), withPoolSize(1))
 		for _, c := range []struct {
 			name   string
 			before []byte
@@ -64,7 +63,7 @@ func TestClientDisconnectsAnywhere(t *testing.T) {
 func TestConnectionResetStopsStatement(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "client_connection_check_interval")
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw("options", "-c client_connection_check_interval=50")
 	c.send(mQuery("select pg_sleep(60)"))
 	watch := r.cluster.Conn(0)
@@ -82,7 +81,7 @@ func TestConnectionResetStopsStatement(t *testing.T) {
 // TestHalfClosedClient checks that a client that has shut down its sending side still gets its replies.
 func TestHalfClosedClient(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I") // The pool has an idle connection after this.
 	c.send(concat(mQuery("select pg_sleep(0.1), 2"), mQuery("select repeat('x', 3000000), 3"), mQuery("select 4")))
@@ -99,7 +98,7 @@ func TestHalfClosedClient(t *testing.T) {
 // TestMalformedMessages checks that malformed input is rejected without affecting other clients.
 func TestMalformedMessages(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	long := binary.BigEndian.AppendUint32(nil, 10001)
 	for _, c := range []struct {
 		name string
@@ -151,7 +150,7 @@ func TestMalformedMessages(t *testing.T) {
 // arrives byte by byte.
 func TestStartup(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 2, 1)
+	r := singleNodeRig(t, withLoops(2), withPoolSize(1))
 	for _, c := range []struct {
 		version uint32
 		options []string
@@ -179,7 +178,7 @@ func TestStartup(t *testing.T) {
 
 func TestCancelWithWrongKey(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 2, 1)
+	r := singleNodeRig(t, withLoops(2), withPoolSize(1))
 	c := r.raw()
 	c.send(mQuery("select pg_sleep(0.3), 1"))
 	for _, secret := range [][]byte{{1, 2, 3, 4}, append(bytes.Clone(c.secret), 0), c.secret[:3]} {
@@ -197,7 +196,7 @@ func TestCancelWithWrongKey(t *testing.T) {
 
 // Ensure that values of any size pass, in bounded memory.
 func TestLargeValues(t *testing.T) {
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	big := strings.Repeat("x", 20<<20)
 	batch := concat(mParse("", "select length($1)"), mBind("", "", big), mExecute("", 0), mSync())
@@ -258,7 +257,7 @@ func (r prefixedConn) Read(b []byte) (int, error) {
 // reported once, and that the session continues where possible.
 func TestBackendTerminated(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 2, 2)
+	r := singleNodeRig(t, withLoops(2), withPoolSize(2))
 	kill := func(t *testing.T, like string) {
 		conn := r.cluster.Conn(0)
 		await(t, func() bool {
@@ -314,8 +313,8 @@ func TestBackendTerminated(t *testing.T) {
 // on it.
 func TestSessionMode(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Auth, s.Pool.Mode, p.Size, *n = config.AuthTrust, config.PoolSession, 1, 2
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.Pool.Mode, s.pools.Size, s.loops = config.AuthTrust, config.PoolSession, 1, 2
 	})
 	c := r.raw()
 	c.do("create temp table mine ()", "C:CREATE_TABLE Z:I")
@@ -328,7 +327,7 @@ func TestSessionMode(t *testing.T) {
 func TestPipelineOverNodes(t *testing.T) {
 	t.Parallel()
 	for _, loops := range []int{1, 2} {
-		r := newRig(t, 1, func(s *rigConfig, p *pool.Config, n *int) { s.Auth, p.Size, *n = config.AuthTrust, 2, loops })
+		r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth, s.pools.Size, s.loops = config.AuthTrust, 2, loops })
 		r.cluster.Exec(0, "create table counter (n int)")
 		r.cluster.Exec(0, "insert into counter values (0)")
 		r.cluster.AwaitCaughtUp(0, 1)
@@ -356,7 +355,7 @@ func TestPipelineOverNodes(t *testing.T) {
 // TestPinsAreOnThePrimary checks that a pin does not tie a session to a standby.
 func TestPinsAreOnThePrimary(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table t (a text)")
 	r.cluster.AwaitCaughtUp(0, 1)
 	c := r.raw()
@@ -373,7 +372,7 @@ func TestPinsAreOnThePrimary(t *testing.T) {
 // TestFloodIsHeldBack checks that a client that sends requests and never reads gets backpressure
 // instead of unbounded buffering.
 func TestFloodIsHeldBack(t *testing.T) {
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	flood := bytes.Repeat(mSync(), 10000)
 	var before, after runtime.MemStats

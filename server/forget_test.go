@@ -44,7 +44,7 @@ func (r *rig) keptFor(database, user string) (kept []string) {
 // for it, and nothing else.
 func TestDroppedAccountsAreForgotten(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 0, 4)
+	r := accountRig(t, withPoolSize(4))
 	r.cluster.Exec(0, "create role plain login password 'bench'; create role hasty login password 'bench'")
 	r.cluster.Exec(0, "create database scratch")
 	const everything = "[pool state parameters statements latencies database]"

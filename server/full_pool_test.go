@@ -8,15 +8,14 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // TestReadLeavesFullPool checks that a session's read runs on the other standby if its own has no free
 // connection, also if it has already joined the queue.
 func TestReadLeavesFullPool(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.Routing.CatchupWait, p.Size = config.AuthTrust, testTimeout, 1
+	r := newRig(t, withStandbys(2), func(s *rigConfig) {
+		s.Auth, s.Routing.CatchupWait, s.pools.Size = config.AuthTrust, testTimeout, 1
 	})
 	reader := r.connect()
 	r.awaitReadOn(reader, "/*pgherd: node=1*/ select", 1)

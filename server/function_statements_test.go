@@ -4,8 +4,6 @@ import (
 	"os"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -15,7 +13,7 @@ import (
 func TestFunctionsUseStatements(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "SQL-standard function bodies")
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
+	r := newRig(t, trust, withPoolSize(3))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})

@@ -22,7 +22,7 @@ func idOf(sql string) string { return sqlparse.New(1).Parse([]byte(sql)).ID() }
 
 func TestBlockStatement(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	const bad = "select 'bad'::text"
 	c := r.raw()
 	c.do("create table guarded (n int)", "C:CREATE_TABLE Z:I")
@@ -146,9 +146,9 @@ func (r guardRig) cancelRequest(c *rawClient) {
 
 func TestLimitStatement(t *testing.T) {
 	t.Parallel()
-	base := newRig(t, 0, func(s *rigConfig, c *pool.Config, loops *int) {
-		s.Auth, c.Size, *loops = config.AuthTrust, 3, 2
-		c.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 3} }
+	base := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.loops = config.AuthTrust, 3, 2
+		s.pools.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 3} }
 		s.Pool.QueryWaitTimeout = 0
 		s.Users = map[string]config.User{"plain": {Override: config.Override{PoolMode: new(config.PoolSession)}}}
 	})

@@ -21,7 +21,7 @@ host samerole all localhost trust
 host all +staff .nowhere.invalid trust
 host all +staff localhost trust
 `
-	r := authRig(t, lines, nil)
+	r := authRig(t, lines)
 	r.setNodeHBA(lines)
 	r.cluster.Exec(0, `CREATE ROLE staff; CREATE ROLE team NOINHERIT IN ROLE staff; CREATE ROLE banned;
 CREATE USER direct IN ROLE staff; CREATE USER distant NOINHERIT IN ROLE team; CREATE USER boss SUPERUSER; CREATE USER other;

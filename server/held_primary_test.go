@@ -44,7 +44,7 @@ func (r *rig) heldRows() string {
 func TestHeldTransactionsContinue(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	delivered, held := r.holdWithCommits()
 	r.topology.UnhidePrimary()
 	if first, second := <-delivered, <-held; first != nil || second != nil || r.heldRows() != "1 2" {
@@ -66,7 +66,7 @@ func TestHeldTrafficIsDiscarded(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 0, nil)
+			r := newRig(t)
 			delivered, held := r.holdWithCommits()
 			end(r)
 			r.topology.UnhidePrimary()

@@ -15,11 +15,11 @@ import (
 // there is a snapshot. All replies must be those of a direct connection.
 func TestHiddenStatementsTakeNoSnapshot(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, tenantSchema+`;
+	r := schemaRig(t, tenantSchema+`;
 		create function folded(t text) returns text immutable language sql as 'select lower(t)';
 		create table people (id int generated always as identity (cache 20), name text);
 		create index on people (folded(name));
-		create procedure nothing() language sql as 'select folded(''a'')'`)
+		create procedure nothing() language sql as 'select folded(''a'')'`, withStandbys(1), withPoolSize(1))
 	openers := []string{"lock people in access share mode", "set local work_mem = '5MB'", "reset search_path",
 		"reset all", "show work_mem", "savepoint a", "listen news", "unlisten news", "notify news",
 		"set constraints all deferred", "fetch from nowhere", "checkpoint", "select folded('A')", "select from people limit 0",
@@ -93,7 +93,7 @@ func encodeEach(statements []string, encode func(string) []byte) (batches [][]by
 // backend for another tenant.
 func TestNoForeignPlansOrNames(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, tenantSchema)
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
 	c, other := r.raw("options", "-c app.tenant=a"), r.raw("options", "-c app.tenant=a")
 	other.do("prepare theirs as select 'theirs'", "C:PREPARE Z:I")
 	padding := "/*" + strings.Repeat("x", 1200_000) + "*/"
@@ -129,7 +129,7 @@ func TestNoForeignPlansOrNames(t *testing.T) {
 // TestDescribeTakesNoSnapshot describes a statement that the transaction's server connection lacks.
 func TestDescribeTakesNoSnapshot(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, tenantSchema)
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
 	c, describe := r.raw(), mDescribe('S', "read")
 	c.send(concat(mParse("read", "table t"), describe, mSync()))
 	c.want(1, "1 t T Z:I")

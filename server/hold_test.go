@@ -11,7 +11,7 @@ import (
 // only briefly for idle pinned sessions, and not for movable blocks.
 func TestQuiesceWaitsForTransactions(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 3)
+	r := singleNodeRig(t, withPoolSize(3))
 	c := r.raw()
 	quiesce := func(limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)

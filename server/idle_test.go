@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -47,7 +46,7 @@ func dialDescriptor(t *testing.T, address string) fdConn {
 func TestIdleClients(t *testing.T) {
 	pgtest.Long(t)
 	const clients, maxBytes = 4000, 1536
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.MaxClients = clients + 10 })
+	r := newRig(t, func(s *rigConfig) { s.Pool.MaxClients = clients + 10 })
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
 	var keys *wire.ClientKeys
 	derive := func(salt []byte, n int) (wire.ClientKeys, error) { // The keys are the same for all clients.

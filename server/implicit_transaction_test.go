@@ -6,10 +6,10 @@ import "testing"
 // PostgreSQL, while pgherd has to discard another session's state before them. PostgreSQL 18 is the strictest.
 func TestHiddenStatementsLeaveNoTransaction(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, `create table events (id int generated always as identity (cache 20));
+	r := schemaRig(t, `create table events (id int generated always as identity (cache 20));
 		create function one() returns int immutable language plpgsql as $$ begin return 1; end $$;
 		create procedure step(statement text) language plpgsql
-		as $$ begin perform one(); execute statement; commit; end $$`)
+		as $$ begin perform one(); execute statement; commit; end $$`, withPoolSize(1))
 	other := r.raw("options", "-c work_mem=5MB")
 	p := newClientPairOn(r, r.cluster.Node(0), "bench", "bench", nil)
 	compare := func(what string, batches int, request ...[]byte) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -88,7 +87,7 @@ func TestEveryWayToAttachCode(t *testing.T) {
 	for i, way := range ways {
 		schema += strings.ReplaceAll("; create table @ (v text); "+way.before, "@", fmt.Sprint("t", i))
 	}
-	r := schemaRig(t, 0, 2, schema)
+	r := schemaRig(t, schema, withPoolSize(2))
 	const look = "select coalesce(current_setting('app.last', true), '')"
 	for i, way := range ways {
 		named := strings.NewReplacer("@", fmt.Sprint("t", i)).Replace
@@ -118,7 +117,7 @@ func TestEveryWayToAttachCode(t *testing.T) {
 // TestHarmlessCallsLeaveTheCatalogValid is about a function that has DDL and never changes anything.
 func TestHarmlessCallsLeaveTheCatalogValid(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 2, helperSchema)
+	r := schemaRig(t, helperSchema, withPoolSize(2))
 	c, entry := r.raw(), r.server.cluster.catalogs.ForDatabase("bench")
 	invalidations := func(sql string) (n int) {
 		for range 10 {
@@ -141,8 +140,7 @@ func TestHarmlessCallsLeaveTheCatalogValid(t *testing.T) {
 
 func TestPreparedDDLCountsAtItsCommit(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust },
-		pgtest.WithSetting("max_prepared_transactions", "2"))
+	r := newRig(t, func(s *rigConfig) { s.Auth = config.AuthTrust }, withCluster(pgtest.WithSetting("max_prepared_transactions", "2")))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})
@@ -168,7 +166,7 @@ func TestPreparedDDLCountsAtItsCommit(t *testing.T) {
 // must not pass for the reason why the catalog has changed.
 func TestCallOfFunctionFromElsewhere(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 2, helperSchema)
+	r := schemaRig(t, helperSchema, withPoolSize(2))
 	owner, other := r.raw(), r.raw()
 	r.cluster.Exec(0, "create function enter() returns text language sql as $$ select set_config('app.tenant', 'x', false) $$")
 	owner.firstValue("select enter()")
@@ -181,7 +179,7 @@ func TestCallOfFunctionFromElsewhere(t *testing.T) {
 // TestHelpersSpareUnrelatedReads checks whether a read of another table must wait for the catalog after a statement.
 func TestHelpersSpareUnrelatedReads(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 2, helperSchema)
+	r := schemaRig(t, helperSchema, withPoolSize(2))
 	c, read := r.raw(), r.server.parser.Parse([]byte("select from unrelated"))
 	for sql, want := range map[string]bool{
 		"create table staging as select gross(1)": false, "select add_partition()": false, "select track('template')": false,

@@ -24,7 +24,7 @@ func TestRandomInterleavingsInFleet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := schemaRig(t, 1, 3, string(schema))
+	r := schemaRig(t, string(schema), withStandbys(1), withPoolSize(3))
 	r.cluster.Exec(0, "create database twin")
 	members := startMembers(t, r.cluster)
 	var consoles []*pgx.Conn

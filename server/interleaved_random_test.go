@@ -26,7 +26,7 @@ func TestRandomInterleavings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := schemaRig(t, 1, 3, string(schema))
+	r := schemaRig(t, string(schema), withStandbys(1), withPoolSize(3))
 	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = 20 * time.Millisecond })
 	r.cluster.Exec(0, "create database twin")
 	w := &twinWorld{rig: r, standby: r.cluster.Conn(1), serializable: r.cluster.Conn(0)}

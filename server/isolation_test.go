@@ -5,16 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/catalog"
 )
 
 // schemaRig returns a rig that has created the schema and read its catalog.
-func schemaRig(t *testing.T, standbys, size int, schema string) *rig {
-	r := newRig(t, standbys, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, size })
+func schemaRig(t *testing.T, schema string, options ...rigOption) *rig {
+	r := newRig(t, trust, withAll(options))
 	r.cluster.Exec(0, schema)
 	r.awaitCaughtUp()
 	r.reconfigure(func(c *rigConfig) {
@@ -44,7 +42,7 @@ const tenantSchema = `
 // used with other settings.
 func TestPlansFollowSettings(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, tenantSchema)
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
 	a, b := r.raw(), r.raw()
 	for _, c := range []*rawClient{a, b} {
 		c.do("set app.tenant = 'nobody'", "C:SET Z:I")
@@ -75,7 +73,7 @@ func TestPlansFollowSettings(t *testing.T) {
 // proves that the settings cannot matter.
 func TestPlainPlansAreShared(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, tenantSchema)
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
 	// The planner of the backend reports each plan that it makes.
 	plansMade := func(sql string) (count int) {
 		var clients []*rawClient
@@ -118,7 +116,7 @@ func (c *rawClient) countNotices(message string) (count int) {
 // the constants of a shared statement for other sessions.
 func TestConstantsStayWithTheirSession(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	a, b := r.raw("TimeZone", "UTC"), r.raw("TimeZone", "UTC")
 	for _, c := range []*rawClient{b, a} {
 		c.send(mParse("p", "select extract(epoch from '1970-01-02'::timestamptz)::int, count(*) from t"), mSync())
@@ -135,7 +133,7 @@ func TestConstantsStayWithTheirSession(t *testing.T) {
 // TestDiscardInFailedTransaction checks a hidden DISCARD that is pipelined behind an error.
 func TestDiscardInFailedTransaction(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, tenantSchema)
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
 	c := r.raw("app.tenant", "a")
 	c.do("begin; select cached_tenant()", "C:BEGIN T D:a C:SELECT_1 Z:T")
 	c.send(concat(mQuery("select 1/0"), mQuery("rollback; select cached_tenant()::int")))

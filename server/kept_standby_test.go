@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // awaitExchange waits until cond is true for the exchange of a session.
@@ -26,8 +25,8 @@ func (r *rig) awaitExchange(cond func(*exchange) bool) {
 // commits writes that the standby has not replayed.
 func TestKeptStandby(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, func(s *rigConfig, p *pool.Config, n *int) {
-		waitForStandby(s, p, n)
+	r := standbyRig(t, func(s *rigConfig) {
+		waitForStandby(s)
 		s.Consistency = config.ConsistencyGlobal
 	})
 	writer, standby := r.raw(), r.cluster.Conn(1)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -18,8 +17,8 @@ import (
 // keyLookupRig returns a rig with one server connection, and a client whose lookups in the table "one"
 // already run as a prepared statement.
 func keyLookupRig(t *testing.T) (*rig, *rawClient) {
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.ReuseKeyLookups = config.AuthTrust, 1, time.Hour
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.ReuseKeyLookups = config.AuthTrust, 1, time.Hour
 	})
 	r.cluster.Exec(0, "create table one (id int primary key, a int, name text unique, token uuid unique)")
 	r.cluster.Exec(0, "insert into one values (1, 1, 'it''s')")
@@ -126,7 +125,7 @@ func TestKeyLookupsAnswerTheSame(t *testing.T) {
 // where queries must not be rewritten.
 func TestAuditedDatabases(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create role audited")
 	for i, c := range []struct {
 		sql        string

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -28,7 +27,7 @@ func TestLDAP(t *testing.T) {
 	t.Parallel()
 	port, _ := pgtest.OpenLDAP(t, pgtest.NewAuthority(t), ldapPeople, true)
 	line := fmt.Sprintf("host all ann all ldap ldapserver=127.0.0.1 ldapport=%d ldapbasedn=\"dc=example\"\n", port)
-	r := authRig(t, line, func(s *rigConfig, p *pool.Config) { s.AllowPlainPassword, p.AllowPlainPassword = true, true })
+	r := authRig(t, line, func(s *rigConfig) { s.AllowPlainPassword, s.pools.AllowPlainPassword = true, true })
 	r.createRole("ann", "scram-sha-256", "PASSWORD 'ann''s'")
 	for _, method := range []string{"scram-sha-256", strings.Fields(line)[4] + line[strings.Index(line, " ldapserver"):]} {
 		r.setNodeHBA("host all all all " + method)

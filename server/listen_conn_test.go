@@ -8,8 +8,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/notify"
@@ -53,7 +51,7 @@ func (c *rawClient) wantNotifications(want ...string) {
 // reports and blocks no other operation.
 func TestListeningConnection(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(c *rigConfig, p *pool.Config, _ *int) { c.Auth, p.Size = config.AuthTrust, 2 })
+	r := newRig(t, withStandbys(1), trust, withPoolSize(2))
 	cases := []struct {
 		name string
 		run  func(t *testing.T, writer *pgx.Conn)

@@ -4,16 +4,13 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
-
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // TestParseWithExhaustedPool checks that pgherd answers the Parse of a known statement while all server
 // connections are taken, and that the server parses the statement when it is first used.
 func TestParseWithExhaustedPool(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	r := newRig(t, trust, withPoolSize(1))
 	one, two, three := r.raw(), r.raw(), r.raw()
 	prepare := func(name string) []byte { return concat(mParse(name, "select count(*) from promised"), mSync()) }
 	one.do("create table promised (i int)", "C:CREATE_TABLE Z:I")
@@ -42,7 +39,7 @@ func TestParseWithExhaustedPool(t *testing.T) {
 // pool does not deadlock when it prepares statements inside transactions.
 func TestPgbenchPreparesWithSmallPool(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
+	r := newRig(t, trust, withPoolSize(3))
 	for _, run := range [][]string{{"-i", "-q"}, {"-n", "-c", "12", "-j", "1", "-t", "20", "-M", "prepared"}} {
 		out, err := exec.CommandContext(t.Context(), "pgbench", append(run, r.dsn())...).CombinedOutput()
 		if err != nil || (run[0] == "-n" && !strings.Contains(string(out), "processed: 240/240")) {

@@ -19,8 +19,8 @@ const tenantRows = `
 // after it has moved to the primary.
 func TestLocalSettingsMove(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 2, tenantRows)
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r := schemaRig(t, tenantRows, withStandbys(1), withPoolSize(2))
+	r.reconfigure(waitForStandby)
 	c, other := r.raw(), r.raw()
 	for name, enter := range map[string][]byte{
 		"simple":   mQuery("select set_config('app.user', 'ann', true); set local role visitor"),
@@ -53,7 +53,7 @@ func TestLocalSettingsMove(t *testing.T) {
 // TestRepeatedSettingFails checks that no statement runs without the settings of its transaction.
 func TestRepeatedSettingFails(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, tenantRows+"; create role leaving; grant leaving to bench")
+	r := schemaRig(t, tenantRows+"; create role leaving; grant leaving to bench", withStandbys(1), withPoolSize(1))
 	c := r.raw()
 	c.do("begin read only", begun)
 	c.do("set local role leaving", "C:SET Z:T")
@@ -66,8 +66,8 @@ func TestRepeatedSettingFails(t *testing.T) {
 // TestDescribeBeforeRead checks a driver that sends Parse, Describe and Flush, and the rest after the answer.
 func TestDescribeBeforeRead(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, tenantRows)
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r := schemaRig(t, tenantRows, withStandbys(1), withPoolSize(1))
+	r.reconfigure(waitForStandby)
 	c := r.raw()
 	describe := func(sql string) {
 		c.send(mParse("", sql), mDescribe('S', ""), mFlush())
@@ -98,7 +98,7 @@ func TestDescribeBeforeRead(t *testing.T) {
 // TestLeadingSettingChangesNothing checks the statements that follow a transaction's first SET LOCAL.
 func TestLeadingSettingChangesNothing(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 2, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(2))
 	c, other := r.raw("client_encoding", "LATIN1"), r.raw()
 	begin := func(modes string) {
 		c.send(mQuery("select n from visits"), mQuery("begin "+modes))
@@ -117,7 +117,7 @@ func TestLeadingSettingChangesNothing(t *testing.T) {
 	c.do("show app.a", "T D:caf\xe9 C:SHOW Z:T")
 	c.do("commit", committed)
 
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	await(t, func() bool { // Only the commit below may keep the other client from the standby.
 		before := r.server.Selects(1)
 		other.do("select n from visits", "T D:0 C:SELECT_1 Z:I")
@@ -137,8 +137,8 @@ func TestLeadingSettingChangesNothing(t *testing.T) {
 // TestWriteIgnoresFrozenStandby checks that a transaction with SET LOCAL and a write never uses the session's standby.
 func TestWriteIgnoresFrozenStandby(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 2, priceList)
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(2))
+	r.reconfigure(waitForStandby)
 	c := r.raw()
 	c.do("select n from visits", "T D:0 C:SELECT_1 Z:I")
 	defer r.pausePolls()()

@@ -13,10 +13,9 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
-func trust(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust }
+func trust(s *rigConfig) { s.Auth = config.AuthTrust }
 
 // explainRoute runs EXPLAIN ROUTE and returns its output.
 func explainRoute(t *testing.T, c *pgx.Conn, sql string, mode pgx.QueryExecMode) string {
@@ -45,7 +44,7 @@ func wantContains(t *testing.T, text string, parts ...string) {
 // protocol mode, also inside transactions, and that it has no side effects.
 func TestExplainRoute(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2, trust)
+	r := newRig(t, withStandbys(2), trust)
 	ctx := context.Background()
 	c := r.connect()
 	await(t, func() bool { // A new session must see the writes from before the start.
@@ -89,7 +88,7 @@ func TestExplainRoute(t *testing.T) {
 // that an error in it skips the rest of the batch up to Sync.
 func TestExplainRouteInPipelines(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	client := r.raw()
 	ask := func(sql string) []byte {
 		return concat(mParse("q", sql), mDescribe('S', "q"), mBind("", "q"), mDescribe('P', ""), mExecute("", 0))
@@ -132,7 +131,7 @@ func TestExplainRouteInPipelines(t *testing.T) {
 // which a newer PostgreSQL may accept.
 func TestExplainRouteUnparsed(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, trust)
+	r := newRig(t, withStandbys(1), trust)
 	c := r.connect()
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeExec} {
 		wantContains(t, explainRoute(t, c, "/* ä */ selec 1", mode), "Route: node 0", "Reason: not understood, so it may write",
@@ -149,7 +148,7 @@ func TestExplainRouteUnparsed(t *testing.T) {
 // needed most.
 func TestExplainRouteWithoutPrimary(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, trust)
+	r := newRig(t, withStandbys(1), trust)
 	c := r.connect()
 	for r.topology.Position(1).Load().Epoch == 0 {
 		runtime.Gosched()
@@ -162,7 +161,7 @@ func TestExplainRouteWithoutPrimary(t *testing.T) {
 // process ID from its login, in every protocol mode, and that other users cannot.
 func TestSignals(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, trust)
+	r := newRig(t, withStandbys(1), trust)
 	ctx, c := context.Background(), r.connect()
 	for _, mode := range []pgx.QueryExecMode{pgx.QueryExecModeSimpleProtocol, pgx.QueryExecModeExec,
 		pgx.QueryExecModeDescribeExec, pgx.QueryExecModeCacheStatement, pgx.QueryExecModeCacheStatement} {

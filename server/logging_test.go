@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -14,7 +13,7 @@ import (
 // without secrets, and that the nodes see the client's address.
 func TestClientActivityIsLogged(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(c *rigConfig, _ *pool.Config, _ *int) {
+	r := newRig(t, func(c *rigConfig) {
 		c.Auth, c.Pool.AddHost = config.AuthTrust, true
 		c.Log = config.Log{Connections: true, Disconnections: true, MinDuration: 0, Parameters: true}
 	})

@@ -5,8 +5,8 @@ import "testing"
 // TestPartialStartupValues compares the meaning of startup values with that on a direct connection.
 func TestPartialStartupValues(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, `create schema a; create text search configuration a.own (copy = simple);
-		create schema b; create text search configuration b.own (copy = english)`)
+	r := schemaRig(t, `create schema a; create text search configuration a.own (copy = simple);
+		create schema b; create text search configuration b.own (copy = english)`, withPoolSize(1))
 	r.cluster.Set(0, "datestyle", "SQL, DMY")
 	r.cluster.Exec(0, "create database other template template0")
 	r.cluster.Exec(0, "alter database other set datestyle = 'Postgres, YMD'")

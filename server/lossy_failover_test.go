@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -28,7 +27,7 @@ func (r *rig) failOverAt(w cluster.Switch) {
 // never refuses, still takes effect.
 func TestStatementNamesAfterLossyFailover(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	c := r.raw()
 	c.do("create table t (n int)", "C:CREATE_TABLE Z:I")
 	for range 2 {
@@ -49,7 +48,7 @@ func TestStatementNamesAfterLossyFailover(t *testing.T) {
 // weakened synchronous_commit get an error about possibly lost commits.
 func TestLosslessFailover(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	c := r.raw()
 	c.do("create table t (n int)", "C:CREATE_TABLE Z:I")
 	read := func(want string) {
@@ -71,7 +70,7 @@ func TestLosslessFailover(t *testing.T) {
 // no primary is served after a failover that has lost WAL. It has seen nothing that could be lost.
 func TestFirstReadDuringLossyFailover(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	writer := r.raw()
 	r.cluster.PauseReplay(1)
 	writer.do("create table t (n int)", "C:CREATE_TABLE Z:I")

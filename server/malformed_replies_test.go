@@ -14,7 +14,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -128,9 +127,9 @@ func (l *faultyNode) answer(sql string) (reply []byte, more bool) {
 // connection. Unexpected messages reach no client, and cause neither a hang nor unbounded memory use.
 func TestNodeViolatesProtocol(t *testing.T) {
 	l := newFaultyNode(t)
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+	r := newRig(t, func(s *rigConfig) {
 		s.Auth = config.AuthTrust
-		p.Nodes = []cluster.Node{{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port}}
+		s.changeNodes = func(nodes []cluster.Node) { nodes[0] = cluster.Node{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port} }
 	})
 	for i, bad := range malformedReplies {
 		c := r.raw()

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -33,8 +32,8 @@ func TestClientBurst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.Pool.MaxClients, p.Size, s.Pool.QueryWaitTimeout = config.AuthTrust, 2*size, 10, time.Minute
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.Pool.MaxClients, s.pools.Size, s.Pool.QueryWaitTimeout = config.AuthTrust, 2*size, 10, time.Minute
 	})
 	mustExec(t, r.connect(), "select 1")
 	descriptors, memory := openFiles(t), memoryInUse()

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -59,8 +58,8 @@ func (c *rawClient) readNotifications() (all payloads, err error) {
 func TestThousandListeners(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
-	r := newRig(t, 1, func(c *rigConfig, p *pool.Config, loops *int) {
-		c.Auth, c.Pool.MaxClients, p.Size, *loops = config.AuthTrust, 2*manyListeners, 10, 2
+	r := newRig(t, withStandbys(1), func(c *rigConfig) {
+		c.Auth, c.Pool.MaxClients, c.pools.Size, c.loops = config.AuthTrust, 2*manyListeners, 10, 2
 	})
 	received, failures := make([]payloads, manyListeners), make([]error, manyListeners)
 	var listeners sync.WaitGroup

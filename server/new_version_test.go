@@ -11,7 +11,7 @@ import (
 // upgrade. It must keep a setting whose value is rejected, because it could otherwise run as another role.
 func TestDroppedParameter(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, priceList)
+	r := schemaRig(t, priceList, withPoolSize(1))
 	c := r.raw()
 	inherit := func(name, value string) {
 		await(t, func() bool {
@@ -41,7 +41,7 @@ func TestDroppedParameter(t *testing.T) {
 func TestStatementsOfPostgreSQL19(t *testing.T) {
 	pgtest.Requires(t, 19, "WAIT FOR")
 	t.Parallel()
-	r := schemaRig(t, 1, 1, priceList)
+	r := schemaRig(t, priceList, withStandbys(1), withPoolSize(1))
 	c, other := r.raw(), r.raw()
 	c.do("wait for lsn '0/1'", "E:55000 Z:I")
 	c.do("wait for lsn '0/1' with (no_throw)", "T D:not in recovery C:WAIT Z:I")

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -38,7 +36,7 @@ func TestRandomNotifications(t *testing.T) {
 	t.Parallel()
 	const sessions = 4
 	steps := pgtest.Rounds(500, 2000)
-	r := newRig(t, 0, func(c *rigConfig, p *pool.Config, _ *int) { c.Auth, p.Size = config.AuthTrust, sessions })
+	r := newRig(t, trust, withPoolSize(sessions))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})

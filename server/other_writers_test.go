@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/server/catalog"
 )
 
@@ -35,7 +34,7 @@ func TestWriteWaitsForWarning(t *testing.T) {
 	p := &fakePromises{confirmed: make(chan struct{})}
 	defer close(p.confirmed)
 	p.since.Store(new(time.Now()))
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) {
+	r := newRig(t, withStandbys(1), func(s *rigConfig) {
 		s.Auth, s.Shared, s.promises, s.Routing.CatchupWait = config.AuthTrust, true, p, 100*time.Millisecond
 	})
 	r.cluster.Exec(0, "create table t (n int)")
@@ -106,7 +105,7 @@ func TestWriteOnPromotedStandby(t *testing.T) {
 	t.Parallel()
 	p := &fakePromises{}
 	p.since.Store(new(time.Now()))
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.promises = config.AuthTrust, p })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth, s.promises = config.AuthTrust, p })
 	r.cluster.Exec(0, "create table t (n int)")
 	r.awaitCaughtUp()
 	c := r.raw("pgherd.route", "standby", "pgherd.consistency", "eventual")

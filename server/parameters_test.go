@@ -31,7 +31,7 @@ func (r *rig) holdConns(count int) (all []*rawClient) {
 // connection, even if they depend on each other, on the role or on a privilege.
 func TestInterdependentSettings(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 4 })
+	r := newRig(t, withStandbys(1), trust, withPoolSize(4))
 	r.cluster.Exec(0, "create role owner superuser; create role clerk; grant owner, clerk to bench; create schema clerk authorization clerk; "+
 		"create text search configuration clerk.shop (copy = simple); create schema tenant; grant usage on schema tenant to public; "+
 		"create text search configuration tenant.shop (copy = simple)")
@@ -69,7 +69,7 @@ func TestInterdependentSettings(t *testing.T) {
 // settings, until the session changes that setting. No statement runs without it.
 func TestRefusedSetting(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	r.cluster.Exec(0, "create role brief; grant brief to bench")
 	for _, fix := range []string{"reset role", "set role none", "discard all"} {
 		c := r.raw()
@@ -97,7 +97,7 @@ func TestRefusedSetting(t *testing.T) {
 func TestSettingsOfExtensions(t *testing.T) {
 	t.Parallel()
 	for _, set := range []string{"set plpgsql.no_such = 'x'", "set plpgsql.extra_errors = 'no such'", "set plpgsql.variable_conflict = 'use_column'"} {
-		r := singleNodeRig(t, 1, 2)
+		r := singleNodeRig(t, withPoolSize(2))
 		r.cluster.Exec(0, "create role plain login password 'bench'")
 		c, holder, loader := r.rawAs("plain"), r.rawAs("plain"), r.rawAs("plain")
 		c.do("set my.own = 'kept'", "C:SET Z:I")
@@ -114,7 +114,7 @@ func TestSettingsOfExtensions(t *testing.T) {
 // does not affect other sessions, which lack the privilege to reset it.
 func TestSettingsOfSuperusers(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.cluster.Exec(0, "create role owner superuser; create role plain login password 'bench' in role owner")
 	c, other := r.rawAs("plain"), r.rawAs("plain")
 	c.do("set role owner", "C:SET Z:I")
@@ -128,7 +128,7 @@ func TestSettingsOfSuperusers(t *testing.T) {
 // same server connection.
 func TestShortTimeouts(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	impatient, other := r.raw(), r.raw()
 	for i := range 200 {
 		impatient.send(mQuery("set statement_timeout to '1ms'"))
@@ -141,7 +141,7 @@ func TestShortTimeouts(t *testing.T) {
 // succeeds, and that a login with an unchangeable or unknown parameter fails.
 func TestStartupOnlySettings(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw("options", "-c log_disconnections=on -c work_mem=3MB", "log_connections", "on")
 	c.do("show work_mem", "T D:3MB C:SHOW Z:I")
 	c.do("reset work_mem", "C:RESET Z:I")
@@ -159,10 +159,10 @@ func TestStartupOnlySettings(t *testing.T) {
 // query, on old and new server connections, whatever other sessions have changed.
 func TestSettingsMadeAtLogin(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+	r := newRig(t, func(s *rigConfig) {
 		s.Auth = config.AuthTrust
 		login := pool.LoginOptions{Query: "set work_mem to '7MB'; select set_config('app.tenant', 'acme', false)"}
-		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, Login: login} }
+		s.pools.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, Login: login} }
 	})
 	const look = "select current_setting('work_mem') || coalesce(current_setting('app.tenant', true), '')"
 	first := r.raw()
@@ -186,7 +186,7 @@ func TestSettingsMadeAtLogin(t *testing.T) {
 // settings from its login.
 func TestSessionsFollowConfigFiles(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 1, 4)
+	r := accountRig(t, withStandbys(1), withPoolSize(4))
 	follower, own := r.raw(), r.raw()
 	own.do("set timezone to 'Asia/Tokyo'", "C:SET Z:I")
 	follower.do("show intervalstyle", "T D:postgres C:SHOW Z:I")
@@ -217,7 +217,7 @@ func TestSessionsFollowConfigFiles(t *testing.T) {
 // no primary.
 func TestLoginWithoutPrimary(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	// A poll of the primary must cover the writes from before the start, and the standby must have them.
 	other := r.connect()
 	await(t, func() bool {

@@ -9,7 +9,7 @@ import (
 // connection after the session changes its client encoding.
 func TestPreparedTextKeepsItsEncoding(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	c, other := r.raw(), r.raw()
 	execute := func(name, want string) {
 		t.Helper()
@@ -43,7 +43,7 @@ func TestPreparedTextKeepsItsEncoding(t *testing.T) {
 // TestRouteInTheClientsEncoding checks that EXPLAIN ROUTE returns names in the client's encoding.
 func TestRouteInTheClientsEncoding(t *testing.T) {
 	t.Parallel()
-	c := singleNodeRig(t, 1, 1).raw()
+	c := singleNodeRig(t, withPoolSize(1)).raw()
 	c.do("set client_encoding = 'LATIN1'", "C:SET Z:I")
 	c.send(mQuery("explain route select * from \"Gr\xf6\xdfe\""))
 	if got := c.until('Z'); !strings.Contains(got, "Tables: Gr\xf6\xdfe ") {

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -64,8 +63,8 @@ func newTrial(t *testing.T, on *pgtest.TestCluster, name string) *trial {
 	makePgxDatabase(t, on, name)
 	tr := &trial{name: name, reasons: readReasons(t, "testdata/pgx-"+name+".txt")}
 	mode := map[string]config.PoolMode{"session": config.PoolSession, "transaction": config.PoolTransaction}[name]
-	tr.rig = newRigOn(t, on, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Pool.Mode, p.Size, *n = mode, 60, 2
+	tr.rig = newRigOn(t, on, func(s *rigConfig) {
+		s.Pool.Mode, s.pools.Size, s.loops = mode, 60, 2
 		s.Consistency = config.ConsistencyGlobal // database/sql reads and writes on different connections.
 	})
 	tr.rig.reconfigure(func(c *rigConfig) {

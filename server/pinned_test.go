@@ -17,9 +17,9 @@ import (
 // and that a client that times out in the queue is told which sessions are pinned.
 func TestPinnedSessionsLeaveRoom(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(c *rigConfig, p *pool.Config, _ *int) {
+	r := newRig(t, func(c *rigConfig) {
 		c.Auth, c.Pool.QueryWaitNotify = config.AuthTrust, 100*time.Millisecond
-		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, MaxPinned: 2} }
+		c.pools.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, MaxPinned: 2} }
 	})
 	writer := r.connect()
 	for i := range 4 {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -66,8 +65,8 @@ func TestRandomNames(t *testing.T) {
 		"reuse":       {config.PoolTransaction, time.Hour, " -- $1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-				s.Auth, s.Pool.Mode, p.Size, s.Pool.MaxPreparedStatements, s.Pool.ReuseUnnamedStatements, s.Pool.ReuseSimpleQueries = config.AuthTrust, c.mode, 2, 2, c.reuse, c.reuse
+			r := newRig(t, func(s *rigConfig) {
+				s.Auth, s.Pool.Mode, s.pools.Size, s.Pool.MaxPreparedStatements, s.Pool.ReuseUnnamedStatements, s.Pool.ReuseSimpleQueries = config.AuthTrust, c.mode, 2, 2, c.reuse, c.reuse
 			})
 			seed := pgtest.Seed(t)
 			d := &nameBatchGenerator{Rand: rand.New(rand.NewPCG(seed, 0)), comment: c.comment}

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -18,7 +17,7 @@ func TestSkippedNames(t *testing.T) {
 	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"transaction": config.PoolTransaction, "session": config.PoolSession} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, s.Pool.Mode, p.Size = config.AuthTrust, mode, 1 })
+			r := newRig(t, func(s *rigConfig) { s.Auth, s.Pool.Mode, s.pools.Size = config.AuthTrust, mode, 1 })
 			for _, c := range append(skippedUnnamed(), skippedNamed()...) {
 				compareSteps(t, c.name, newClientPair(r, "bench", nil), c.steps)
 			}
@@ -135,8 +134,8 @@ func skippedNamed() []scenario {
 // earlier batch, because the server may skip that Parse.
 func TestSkippedHiddenParse(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
 	})
 	c, other := r.raw(), r.raw()
 	c.send(concat(mParse("a", "select 'a'"), mParse("", "select 'unnamed'"), mSync()))
@@ -167,8 +166,8 @@ func TestSkippedHiddenParse(t *testing.T) {
 // and a later batch evicted it.
 func TestSkippedCloseBeforeAnEviction(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 1
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 1
 	})
 	c := r.raw()
 	c.do("prepare a as select 1", "C:PREPARE Z:I")
@@ -213,14 +212,14 @@ func countBatches(b []byte) (n int) {
 // TestAnsweredBatchIsNotRepeated checks that a standby's refusal of a batch does not repeat the batch before it.
 func TestAnsweredBatchIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 2, priceList+`;
+	r := schemaRig(t, priceList+`;
 		create function on_primary() returns bool stable language plpgsql as $$
 		begin
 			if current_setting('test.disk', true) = 'full' then raise io_error; end if;
 			return true;
-		end $$`)
+		end $$`, withStandbys(1), withPoolSize(2))
 	r.cluster.Set(1, "test.disk", "full")
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	for range 20 { // Both replies must arrive in one read.
 		c := r.raw()
 		c.send(mParse("begin", "begin isolation level repeatable read, read only"), mRun("begin"), mSync(), mQuery("select nothing from prices"))

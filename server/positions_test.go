@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // positionRig has a standby, one connection in each pool, and polls that the test can stop.
@@ -20,7 +19,7 @@ type positionRig struct {
 const readCounter = "select n, standby from counter, place"
 
 func newPositionRig(t *testing.T) *positionRig {
-	r := &positionRig{rig: standbyRig(t, 1, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 1 })}
+	r := &positionRig{rig: standbyRig(t, withPoolSize(1))}
 	r.cluster.Exec(0, "create table counter as select 0 as n")
 	r.writer = r.raw()
 	return r
@@ -28,7 +27,7 @@ func newPositionRig(t *testing.T) *positionRig {
 
 // withoutPolls runs f while the standby's last poll shows that it has caught up, and no further one is made.
 func (r *positionRig) withoutPolls(f func(write func())) {
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	r.writer.do(fmt.Sprintf("update counter set n = %d", r.value), "C:UPDATE_1 Z:I")
 	r.awaitCaughtUp()
 	caughtUp := time.Now()
@@ -200,7 +199,7 @@ func TestChainedCommit(t *testing.T) {
 func TestRoleWithoutPositions(t *testing.T) {
 	t.Parallel()
 	r := newPositionRig(t)
-	r.reconfigure(func(c *rigConfig) { waitForStandby(c, nil, nil) })
+	r.reconfigure(waitForStandby)
 	r.cluster.Exec(0, `create role plain login password 'bench'; grant all on counter, place to plain;
 		revoke execute on function pg_current_wal_insert_lsn(), pg_stat_get_wal_receiver() from public`)
 	r.awaitCaughtUp()

@@ -12,7 +12,7 @@ import (
 // client got at login.
 func TestOwnProcessID(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	r.cluster.Exec(0, "insert into t values ('x')")
 	c := r.raw()
 	for sql, want := range map[string]string{
@@ -41,7 +41,7 @@ func TestOwnProcessID(t *testing.T) {
 func TestSignalSpellings(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "pg_terminate_backend with a timeout")
-	r := schemaRig(t, 0, 2, `create function kick(p int) returns bool language sql as 'select pg_terminate_backend(p)'`)
+	r := schemaRig(t, `create function kick(p int) returns bool language sql as 'select pg_terminate_backend(p)'`, withPoolSize(2))
 	admin := r.raw()
 	start := func() *rawClient {
 		c := r.raw()

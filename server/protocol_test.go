@@ -93,7 +93,7 @@ func rareProtocolCases() []protocolCase {
 // through pgherd and on a direct connection.
 func TestRareProtocolCases(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 2, 1)
+	r := singleNodeRig(t, withLoops(2), withPoolSize(1))
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
 	direct := &rig{T: t, addr: r.cluster.Node(0).Address()}
 	for _, x := range rareProtocolCases() {
@@ -115,7 +115,7 @@ func TestRareProtocolCases(t *testing.T) {
 // exactly one NegotiateProtocolVersion.
 func TestNegotiation(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	for _, c := range []struct {
 		name    string
 		version uint32
@@ -153,7 +153,7 @@ func TestNegotiation(t *testing.T) {
 // stays small.
 func TestHugeValue(t *testing.T) {
 	const size = 200 << 20
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I")
 	peak := watchHeap(t)
@@ -234,7 +234,7 @@ func watchHeap(t *testing.T) func() uint64 {
 func TestBigBatch(t *testing.T) {
 	t.Parallel()
 	const n = 3000
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	value := strings.Repeat("v", 4000)
 	for _, b := range []struct {
 		name      string
@@ -275,7 +275,7 @@ func TestBigBatch(t *testing.T) {
 // sent neither Sync nor Flush, and that the batch ends at its Sync.
 func TestErrorsArriveBeforeSync(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	long := bytes.Repeat([]byte("x"), 5<<10)
 	for _, c := range []struct {
 		name   string
@@ -313,7 +313,7 @@ func TestErrorsArriveBeforeSync(t *testing.T) {
 // the preceding messages, as in PostgreSQL before 18. The next client gets a clean server connection.
 func TestQueryWithinBatch(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	insert := mUnnamed("insert into t values ('x')")
 	for _, c := range []struct {
 		send []byte

@@ -9,7 +9,6 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -17,7 +16,7 @@ import (
 // its bytes are lost. Untrusted proxies and connections without a valid header get an error.
 func TestProxyProtocol(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(c *rigConfig, _ *pool.Config, _ *int) {
+	r := newRig(t, func(c *rigConfig) {
 		c.Auth, c.Proxies, c.Pool.AddHost = config.AuthTrust, []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, true
 	})
 	proxied := &rig{T: t, addr: r.server.Addresses()[3]}
@@ -69,7 +68,7 @@ func TestProxyProtocol(t *testing.T) {
 // reads its earlier writes.
 func TestFirstReadShowsWritesOfOthers(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, nil)
+	r := newRig(t, withStandbys(1))
 	mustExec(t, r.connect(), "create table t (n int)")
 	r.cluster.AwaitCaughtUp(0, 1)
 	r.cluster.PauseReplay(1)

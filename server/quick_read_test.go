@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/routing"
 )
 
@@ -17,7 +16,7 @@ import (
 // the read takes no longer than a proof that the standby is fresh.
 func TestQuickReads(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) {
+	r := newRig(t, withStandbys(1), func(s *rigConfig) {
 		s.Auth, s.Shared, s.Routing.CatchupWait = config.AuthTrust, true, testTimeout
 	})
 	const read = "select count(*) from generate_series(1, 20000)" // It takes more than a millisecond.

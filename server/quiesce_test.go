@@ -4,15 +4,13 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // TestQueuedWriteIsHeld checks that a write which was routed before the writes were held does not start afterward.
 // Quiesce may already have returned by then, and the primary would be stopped under that write.
 func TestQueuedWriteIsHeld(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	r := newRig(t, trust, withPoolSize(1))
 	r.cluster.Exec(0, "create table t (n int)")
 	direct := r.cluster.Conn(0)
 	holder, writer := r.raw(), r.raw()
@@ -44,7 +42,7 @@ func TestQueuedWriteIsHeld(t *testing.T) {
 // standby is draining. Another change of the topology leaves the read on its standby.
 func TestQueuedReadAvoidsDrainingStandby(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	r := newRig(t, withStandbys(1), trust, withPoolSize(1))
 	r.cluster.Exec(0, "create table t (n int)")
 	r.awaitCaughtUp()
 	holder, reader := r.raw(), r.raw()

@@ -66,7 +66,7 @@ const reachSchema = `
 // other statements can reach.
 func TestReach(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, reachSchema)
+	r := schemaRig(t, reachSchema, withPoolSize(1))
 	const unproven, immutable, code = routing.ReachUnproven, routing.ReachImmutable, routing.ReachUnproven | routing.ReachCode
 	for sql, want := range map[string]routing.Reach{
 		"select 1 + 1": 0,
@@ -110,12 +110,12 @@ func TestReach(t *testing.T) {
 // all functions that are not proven harmless, and for every statement if SQL syntax can call it implicitly.
 func TestReachOfOperators(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, `
+	r := schemaRig(t, `
 	create function both_ints(int, int) returns bool language sql immutable as 'select true';
 	create operator ### (leftarg = int, rightarg = int, function = both_ints);
 	create view with_operator as select 1 ### 2;
 	create function any_function() returns int language sql as 'analyze; select 1';
-	create table t (id int)`)
+	create table t (id int)`, withPoolSize(1))
 	reaches := func(sql string) bool {
 		return r.catalog().Reach(r.server.parser.Parse([]byte(sql))).Has(routing.ReachImmutable)
 	}
@@ -135,7 +135,7 @@ func TestReachOfOperators(t *testing.T) {
 // only if the catalog proves that the read is plain.
 func TestOnlyPlainReadsLeaveThePrimary(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 2, reachSchema)
+	r := schemaRig(t, reachSchema, withStandbys(1), withPoolSize(2))
 	c := r.raw()
 	onStandby := func(batch []byte) bool {
 		before := r.server.Selects(1)
@@ -168,10 +168,10 @@ func TestOnlyPlainReadsLeaveThePrimary(t *testing.T) {
 // when its server connection is lost.
 func TestUnprovenReadIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, `
+	r := schemaRig(t, `
 		create sequence calls;
 		create function die() returns bool language sql as $$ select nextval('calls') > 1 or pg_terminate_backend(pg_backend_pid()) $$;
-		create view dying as select die(), pg_sleep(0.1)::text`)
+		create view dying as select die(), pg_sleep(0.1)::text`, withPoolSize(1))
 	c := r.raw()
 	c.send(mQuery("select * from dying"))
 	if got := c.until('Z'); !strings.HasSuffix(got, "E:57P01 Z:I") {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -18,10 +17,10 @@ import (
 // termination of a standby's backend, and that the client gets the error otherwise.
 func TestRecoveryConflicts(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size = config.AuthTrust, 3
+	r := newRig(t, withStandbys(1), func(s *rigConfig) {
+		s.Auth, s.pools.Size = config.AuthTrust, 3
 		s.Routing.CatchupWait = 20 * time.Second // Every read has to start on the standby.
-	}, pgtest.WithSetting("max_standby_streaming_delay", "0"))
+	}, withCluster(pgtest.WithSetting("max_standby_streaming_delay", "0")))
 	r.cluster.Exec(0, "create table seen (a int)")
 	r.cluster.Exec(0, "insert into seen values (1)")
 	r.cluster.Exec(0, "create view place as select pg_is_in_recovery() as standby")

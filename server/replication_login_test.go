@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -37,8 +36,8 @@ func startSlowReplicationLogin(t *testing.T) *slowReplicationLogin {
 		_, _ = io.Copy(to, io.MultiReader(bytes.NewReader(startup[:n]), from))
 	}}.Start(t)
 	l := &slowReplicationLogin{release: sync.OnceFunc(func() { close(released) }), result: make(chan error, 1)}
-	l.rig = newRigOn(t, nodes, func(_ *rigConfig, p *pool.Config, _ *int) {
-		p.Nodes = []cluster.Node{{Host: "127.0.0.1", Port: port}}
+	l.rig = newRigOn(t, nodes, func(s *rigConfig) {
+		s.changeNodes = func(nodes []cluster.Node) { nodes[0] = cluster.Node{Host: "127.0.0.1", Port: port} }
 	})
 	t.Cleanup(l.release)
 	l.lookUpRoles()
@@ -97,7 +96,7 @@ func TestReplicationDuringLogin(t *testing.T) {
 // and that the client is reported with its kind and address.
 func TestReplicationIsNotIdle(t *testing.T) {
 	t.Parallel()
-	r := profileRig(t, 1, Profile{ClientIdleTimeout: 200 * time.Millisecond})
+	r := profileRig(t, Profile{ClientIdleTimeout: 200 * time.Millisecond}, withPoolSize(1))
 	c := r.replicate("true")
 	for range 2 {
 		r.wantEnd(r.connect(), "57P05") // This client is younger.

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -30,7 +29,7 @@ func (r *rig) replicationDSN() string { return r.dsn("dbname=replication") }
 // TestBaseBackup checks that a base backup taken through pgherd passes pg_verifybackup.
 func TestBaseBackup(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	c := r.connect()
 	mustExec(t, c, "create table t as select generate_series(1, 100000) as a")
 	for _, method := range []string{"stream", "fetch"} {
@@ -50,7 +49,7 @@ func TestBaseBackup(t *testing.T) {
 // cleanly when its node is no longer the primary.
 func TestReceiveWAL(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	r.cluster.Exec(0, "select pg_create_physical_replication_slot('wal', true)")
 	dir := t.TempDir()
 	cmd := r.program("pg_receivewal", "-d", r.replicationDSN()+" application_name=archive", "-D", dir, "-S", "wal", "--synchronous", "--no-loop", "-v")
@@ -82,7 +81,7 @@ func TestReceiveWAL(t *testing.T) {
 // Ensure that logical decoding works: SQL and streaming on one connection.
 func TestReceiveLogical(t *testing.T) {
 	t.Parallel()
-	r := newRigOn(t, pgtest.Cluster(t, 0, pgtest.WithSetting("wal_level", "logical")), nil)
+	r := newRigOn(t, pgtest.Cluster(t, 0, pgtest.WithSetting("wal_level", "logical")))
 	c := r.connect()
 	mustExec(t, c, "create table t (a int)")
 	if out, err := r.program("pg_recvlogical", "-d", r.dsn(), "-S", "logical", "-P", "test_decoding", "--create-slot").CombinedOutput(); err != nil {
@@ -109,7 +108,7 @@ func (r *rig) replicate(kind string) *pgconn.PgConn {
 
 func TestReplicationCommands(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.MaxClients = 2 })
+	r := newRig(t, func(s *rigConfig) { s.Pool.MaxClients = 2 })
 	ctx := context.Background()
 	c := r.replicate("database")
 	results, err := c.Exec(ctx, "IDENTIFY_SYSTEM").ReadAll()
@@ -138,7 +137,7 @@ func TestReplicationCommands(t *testing.T) {
 // parameter replication is parsed as in PostgreSQL.
 func TestReplicationRefused(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	r.cluster.Exec(0, "create role plain login password 'bench'")
 	for _, c := range []struct{ option, code string }{
 		{"replication=true user=plain", "42501"},
@@ -167,7 +166,7 @@ func TestReplicationRefused(t *testing.T) {
 // Ensure that a shutdown waits for commands but not for streams.
 func TestReplicationDrain(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	c := r.replicate("database")
 	stream := r.replicate("true")
 	position, err := stream.Exec(context.Background(), "IDENTIFY_SYSTEM").ReadAll()
@@ -206,7 +205,7 @@ func TestReplicationDrain(t *testing.T) {
 // TestReplicationAwaitsFirstChecks checks a login just after a restart, when the primary is not known yet.
 func TestReplicationAwaitsFirstChecks(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.changeTopology(func(s *cluster.Snapshot) { s.Primary, s.Nodes[0].Status = cluster.NoNode, cluster.Waiting })
 	result := make(chan error, 1)
 	go func() {

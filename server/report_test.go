@@ -11,7 +11,7 @@ import (
 // which node. The test waits, because pgherd queries the server for pins after it has sent the reply.
 func TestReportShowsPins(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	free, inside, locking := r.raw(), r.raw(), r.raw()
 	free.do("select 1", "T D:1 C:SELECT_1 Z:I")
 	inside.do("begin; create table t (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
@@ -38,7 +38,7 @@ func TestReportShowsPins(t *testing.T) {
 // found in the system's socket list and in pg_stat_activity.
 func TestReportHasBothEnds(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	c := r.raw()
 	c.do("begin; create table t (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
 	clients, err := r.server.Clients(t.Context())

@@ -3,16 +3,13 @@ package server
 import (
 	"strings"
 	"testing"
-
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // TestResetInABatch checks that RESET restores the value from the startup packet and that a later SET
 // takes effect, whether or not the resulting values are evident from the batch's SQL.
 func TestResetInABatch(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
+	r := newRig(t, trust, withPoolSize(2))
 	for _, reset := range []string{"reset datestyle", "reset all", "set datestyle to default"} {
 		for _, batch := range [][2]string{{"set datestyle = german", reset}, {"set datestyle = 'sql, dmy'", reset}, {reset, "set datestyle = 'iso, mdy'"}} {
 			w := newClientPair(r, "bench", []string{"DateStyle", "German"})
@@ -28,7 +25,7 @@ func TestResetInABatch(t *testing.T) {
 // that changes a setting.
 func TestResetAfterExecute(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
+	r := newRig(t, trust, withPoolSize(2))
 	w := newClientPair(r, "bench", []string{"TimeZone", "Asia/Tokyo"})
 	w.step(t, "prepare", concat(mParse("p", "set time zone 'Europe/Vienna'"), mSync()))
 	w.step(t, "pipeline", concat(mUnnamed("execute p"), mUnnamed("set timezone to default"), mSync()))
@@ -39,7 +36,7 @@ func TestResetAfterExecute(t *testing.T) {
 // statement that the same batch prepared.
 func TestExecuteInThePreparingBatch(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	r := newRig(t, trust, withPoolSize(1))
 	c, other := r.raw(), r.raw()
 	const prepare, execute, show = "prepare p as select set_config('my.own', 'kept', false)", "execute p", "select coalesce(current_setting('my.own', true), '')"
 	for _, send := range [][]byte{concat(mUnnamed(prepare), mUnnamed(execute), mSync()), mQuery("deallocate p; set my.own = ''"), mQuery("prepare p as select 1; deallocate p; " + prepare + "; " + execute)} {

@@ -24,9 +24,9 @@ import sys
 time.sleep = lambda _: print(sys.exc_info()[1].sqlstate)
 with psycopg.connect(sys.argv[1], autocommit=True) as conn:
     run_once(conn, "first", lambda c: c.execute(f"set constraints all {sys.argv[2]}; insert into orders default values"))`
-	r := schemaRig(t, 0, 2, `create table requests (id text primary key); create table orders ();
+	r := schemaRig(t, `create table requests (id text primary key); create table orders ();
 		create function hold() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(1); return null; end';
-		create constraint trigger hold after insert on orders deferrable for each row execute function hold()`)
+		create constraint trigger hold after insert on orders deferrable for each row execute function hold()`, withPoolSize(2))
 	direct := r.cluster.Conn(0)
 	for timing, code := range map[string]string{"immediate": "40001", "deferred": "08007"} {
 		t.Run(code, func(t *testing.T) {

@@ -6,15 +6,14 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/catalog"
 )
 
 func reusingRig(t *testing.T) *rig {
-	return newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.ReuseUnnamedStatements, s.Pool.ReuseSimpleQueries = config.AuthTrust, 1, time.Hour, time.Hour
+	return newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.ReuseUnnamedStatements, s.Pool.ReuseSimpleQueries = config.AuthTrust, 1, time.Hour, time.Hour
 	})
 }
 
@@ -166,7 +165,7 @@ func TestPreparedConstantsIgnoreOtherSessions(t *testing.T) {
 // settings is the first to use the statement on a server connection.
 func TestConstantsOnAnotherServer(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
+	r := newRig(t, trust, withPoolSize(2))
 	holder, one, two := r.raw(), r.raw(), r.raw()
 	holder.do("begin", "C:BEGIN Z:T")
 	holder.do("select 1 for update", "T D:1 C:SELECT_1 Z:T")
@@ -190,8 +189,8 @@ func TestConstantsOnAnotherServer(t *testing.T) {
 // transaction fail.
 func TestKeyLookupIsReused(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.ReuseKeyLookups = config.AuthTrust, 1, time.Hour
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.ReuseKeyLookups = config.AuthTrust, 1, time.Hour
 	})
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}

@@ -47,13 +47,6 @@ type rig struct {
 	polling   sync.Mutex   // polling is held during each round of polls.
 }
 
-// rigConfig has the settings of a rig's server and of its authenticator.
-type rigConfig struct {
-	Config
-	auth.Policy
-	promises Promises
-}
-
 // fakeConsole is a console that returns fixed answers.
 type fakeConsole struct{}
 
@@ -91,23 +84,25 @@ func (s suspectRecorder) Suspect(node cluster.NodeID, _ error) {
 	}
 }
 
-func newRig(t *testing.T, standbys int, change func(*rigConfig, *pool.Config, *int), options ...pgtest.Option) *rig {
+// newRig starts a cluster and a server in front of it. newRigConfig has the defaults.
+func newRig(t *testing.T, options ...rigOption) *rig {
 	t.Helper()
-	return newRigOn(t, pgtest.Cluster(t, standbys, options...), change)
+	c := newRigConfig(options)
+	return startRig(t, pgtest.Cluster(t, c.standbys, c.clusterOptions...), c)
 }
 
 // newRigOn returns a rig in front of an existing cluster.
-func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigConfig, *pool.Config, *int)) *rig {
+func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, options ...rigOption) *rig {
 	t.Helper()
-	r := &rig{T: t, cluster: testCluster}
-	loops := 1
-	pc := pool.Config{Nodes: r.cluster.Nodes(), Size: 5, ConnectTimeout: 20 * time.Second, IdleTimeout: time.Minute}
-	sc := rigConfig{Config: Config{Config: *config.Defaults(), ConsoleDatabases: []string{"pgpool"}}}
-	sc.Pool.MaxClients, sc.Pool.MaxPreparedStatements = 200, 50
-	// On a busy host, standbys lag, and a notice about a long wait would surprise tests that expect exact replies.
-	sc.Routing.CatchupWait, sc.Pool.QueryWaitNotify, sc.Pool.QueryWaitTimeout = 2*time.Second, 0, time.Minute
-	if change != nil {
-		change(&sc, &pc, &loops)
+	return startRig(t, testCluster, newRigConfig(options))
+}
+
+func startRig(t *testing.T, testCluster *pgtest.TestCluster, sc rigConfig) *rig {
+	t.Helper()
+	r, pc := &rig{T: t, cluster: testCluster}, sc.pools
+	pc.Nodes, pc.Loops = r.cluster.Nodes(), sc.loops
+	if sc.changeNodes != nil {
+		sc.changeNodes(pc.Nodes)
 	}
 	if verify, err := strconv.ParseFloat(os.Getenv("PGHERD_TEST_CACHE"), 64); err == nil {
 		sc.ResultCache = cache.Config{Size: 64 << 20, Verify: verify, ByTable: true, AdmitAll: true, Monitor: r.cluster.Credentials}
@@ -116,12 +111,11 @@ func newRigOn(t *testing.T, testCluster *pgtest.TestCluster, change func(*rigCon
 	if pc.Limits == nil {
 		pc.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: pc.Size, Adaptive: true} }
 	}
-	pc.Loops = loops
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Error, Output: testWriter{t}})
 	r.log = &logBuffer{}
 	t.Cleanup(func() { pgtest.FailOnPanic(t, r.log.String()) })
 	log.RegisterSink(hclog.NewSinkAdapter(&hclog.LoggerOptions{Level: hclog.Info, Output: r.log}))
-	group, err := reactor.NewGroup(loops, reactor.Auto, Panicked(log))
+	group, err := reactor.NewGroup(sc.loops, reactor.Auto, Panicked(log))
 	if err != nil {
 		t.Fatal(err)
 	}

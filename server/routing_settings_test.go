@@ -12,7 +12,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/routing"
 )
@@ -43,7 +42,7 @@ func (r *rig) exec(c *pgx.Conn, sql string) {
 // are counted.
 func TestRouteSettingAndHints(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 2, func(s *rigConfig, _ *pool.Config, _ *int) {
+	r := newRig(t, withStandbys(2), func(s *rigConfig) {
 		s.Auth = config.AuthTrust
 		s.Redirects = routing.RedirectsOf(config.Routing{AppNamePreferences: "^batch$:2"}, 3)
 	})
@@ -89,7 +88,7 @@ func TestRouteSettingAndHints(t *testing.T) {
 // or because its request has not ended, is counted under a reason of its own.
 func TestReadsAreNotCountedAsWrites(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, trust)
+	r := newRig(t, withStandbys(1), trust)
 	c, client := r.connect(), r.raw()
 	wantCounted := func(want routing.Reason, run func()) {
 		t.Helper()
@@ -126,7 +125,7 @@ func TestReadsAreNotCountedAsWrites(t *testing.T) {
 // standard_conforming_strings. Rails and Sequel set it in every session.
 func TestStandardConformingStringsOnStandbys(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, trust)
+	r := newRig(t, withStandbys(1), trust)
 	c := r.connect()
 	r.exec(c, "set standard_conforming_strings = on")
 	r.awaitReadOn(c, "select", 1)
@@ -140,7 +139,7 @@ func TestStandardConformingStringsOnStandbys(t *testing.T) {
 // protocol, and that they abort the transaction.
 func TestInvalidRoutingSettings(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	ctx := context.Background()
 	c := r.connect()
 	for sql, code := range map[string]string{

@@ -3,9 +3,6 @@ package server
 import (
 	"strings"
 	"testing"
-
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // migrations are schema changes that affect prepared statements. Each has an initial schema, a
@@ -37,7 +34,7 @@ type migration struct{ name, before, sql, value, change string }
 // as from the node, on every server connection, whether or not the change went through pgherd.
 func TestMigrations(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
+	r := newRig(t, trust, withPoolSize(2))
 	const path = "first, public"
 	hold, admin := r.raw(), r.raw("search_path", path)
 	exchange := func(w *clientPair, sql, value string) (got, want string) {
@@ -97,7 +94,7 @@ func TestMigrations(t *testing.T) {
 // that another session prepared earlier with the same name and SQL.
 func TestMigrationsWithSQLPrepare(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 2 })
+	r := newRig(t, trust, withPoolSize(2))
 	const path = "first, public"
 	hold, admin := r.raw(), r.raw("search_path", path)
 	later := []string{"search_path", path, "timezone", "UTC"}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // TestSequenceValuesArePerSession checks that lastval and currval never return another session's value.
@@ -16,8 +15,8 @@ import (
 // connections.
 func TestSequenceValuesArePerSession(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Auth, p.Size, *n = config.AuthTrust, 4, 2
+	r := newRig(t, withStandbys(1), func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.loops = config.AuthTrust, 4, 2
 		s.Routing.CatchupWait = 20 * time.Second // The read with a hint has to run on the standby.
 	})
 	r.cluster.Exec(0, "create table orders (id serial primary key, client int); create table other (id serial)")
@@ -77,7 +76,7 @@ const sequenceSchema = `
 // function or column default cannot get another session's.
 func TestSequenceValuesHaveNoTimer(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 1, sequenceSchema)
+	r := schemaRig(t, sequenceSchema, withStandbys(1), withPoolSize(1))
 	a, b := r.raw(), r.raw()
 	const insert = "insert into orders default values"
 	a.do("begin", begun)
@@ -97,7 +96,7 @@ func TestSequenceValuesHaveNoTimer(t *testing.T) {
 // pgherd forget that lastval follows them.
 func TestOnlyTheWriteExpectsLastval(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, sequenceSchema)
+	r := schemaRig(t, sequenceSchema, withPoolSize(1))
 	const insert = "insert into orders default values"
 	c := r.raw()
 	c.do(insert, "C:INSERT_0_1 Z:I")
@@ -113,7 +112,7 @@ func TestOnlyTheWriteExpectsLastval(t *testing.T) {
 // client calls lastval.
 func TestCachedSequenceIsNotUsedUp(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 0, 1, "create table orders (id int generated always as identity (cache 1000))")
+	r := schemaRig(t, "create table orders (id int generated always as identity (cache 1000))", withPoolSize(1))
 	a, b := r.raw(), r.raw()
 	const insert = "insert into orders default values returning id"
 	for i, c := range []*rawClient{a, b, a, b} {

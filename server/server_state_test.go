@@ -12,7 +12,7 @@ import (
 // its server connection, while other reasons for a pin come and go.
 func TestStatementPinsSession(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})
@@ -53,7 +53,7 @@ func TestStatementPinsSession(t *testing.T) {
 // and ends with it.
 func TestBackendStatePinsSession(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})
@@ -87,7 +87,7 @@ create function started() returns bool language sql security definer as 'select 
 // runs it afterwards.
 func TestStatementOfFunctionInFailedTransaction(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	w, other := newClientPair(r, "bench", nil), r.raw()
 	w.step(t, "prepare", mQuery("do $$ begin execute 'prepare p as select 7'; end $$"))
 	other.do("begin", "C:BEGIN Z:T")
@@ -104,7 +104,7 @@ func TestStatementOfFunctionInFailedTransaction(t *testing.T) {
 // request describes a prepared statement.
 func TestConnectionLostDuringInternalRequest(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	c, other := r.raw(), r.raw()
 	c.do("create table locked (a int)", "C:CREATE_TABLE Z:I")
 	run := concat(mBind("", "s"), mExecute("", 0), mSync())

@@ -13,14 +13,13 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // TestProtocols checks that queries work in every query execution mode of pgx.
 func TestProtocols(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	for _, mode := range []string{"simple_protocol", "exec", "describe_exec", "cache_describe", "cache_statement"} {
 		t.Run(mode, func(t *testing.T) {
 			c := r.connect("default_query_exec_mode=" + mode)
@@ -42,7 +41,7 @@ func TestProtocols(t *testing.T) {
 
 func TestTransactionsAndCopy(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	ctx := context.Background()
 	c := r.connect()
 	mustExec(t, c, "create table t (a int primary key, b text)")
@@ -84,7 +83,7 @@ func TestManyClientsShareServers(t *testing.T) {
 	t.Parallel()
 	for _, loops := range []int{1, 2} {
 		t.Run(fmt.Sprint(loops, " loops"), func(t *testing.T) {
-			r := newRig(t, 0, func(_ *rigConfig, p *pool.Config, n *int) { p.Size, *n = 3, loops })
+			r := newRig(t, func(s *rigConfig) { s.pools.Size, s.loops = 3, loops })
 			var wg sync.WaitGroup
 			pids := sync.Map{}
 			for i := range 20 {
@@ -116,7 +115,7 @@ func TestManyClientsShareServers(t *testing.T) {
 // batches run, as in PostgreSQL.
 func TestPipelineErrors(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	ctx := context.Background()
 	c := r.connect().PgConn()
 	p := c.StartPipeline(ctx)
@@ -162,7 +161,7 @@ func TestPipelineErrors(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 1 })
+	r := newRig(t, withPoolSize(1))
 	ctx := context.Background()
 	busy, waiting := r.connect(), r.connect()
 	errs := make(chan error, 2)
@@ -197,7 +196,7 @@ func TestCancel(t *testing.T) {
 // connection is closed, so that it cannot cancel a later statement of the transaction.
 func TestCancelCompletesBeforeClose(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 1 })
+	r := newRig(t, withPoolSize(1))
 	ctx := context.Background()
 	c := r.connect()
 	mustExec(t, c, "begin")
@@ -222,7 +221,7 @@ func TestCancelCompletesBeforeClose(t *testing.T) {
 
 func TestLoginRefusals(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.MaxClients = 2 })
+	r := newRig(t, func(s *rigConfig) { s.Pool.MaxClients = 2 })
 	for _, c := range []struct{ option, code, says string }{
 		{"password=wrong", "28P01", `password authentication failed for user "bench"`},
 		{"user=nobody", "28P01", `password authentication failed for user "nobody"`},
@@ -246,7 +245,7 @@ func TestLoginRefusals(t *testing.T) {
 // TestPins checks that session state that cannot be moved keeps its server connection.
 func TestPins(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 4 })
+	r := newRig(t, withPoolSize(4))
 	ctx := context.Background()
 	c, other := r.connect(), r.connect()
 	mustExec(t, c, "create temp table mine (a int)")
@@ -276,7 +275,7 @@ func TestPins(t *testing.T) {
 func TestReadsAreFresh(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
-	r := newRig(t, 2, nil)
+	r := newRig(t, withStandbys(2))
 	setup := r.connect()
 	mustExec(t, setup, "create table counter (id int primary key, n int)")
 	const clients, rounds = 8, 60
@@ -316,7 +315,7 @@ func TestReadsAreFresh(t *testing.T) {
 // the primary.
 func TestStandbyRefusalIsRetried(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, nil)
+	r := newRig(t, withStandbys(1))
 	c := r.connect()
 	mustExec(t, c, "create unlogged table u (a int)")
 	mustExec(t, c, "insert into u values (7)")
@@ -335,7 +334,7 @@ func TestStandbyRefusalIsRetried(t *testing.T) {
 // their sessions continue on the new primary.
 func TestPrimaryLost(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, nil)
+	r := newRig(t, withStandbys(1))
 	ctx := context.Background()
 	idle, inTx, busy := r.connect(), r.connect(), r.connect()
 	mustExec(t, idle, "create table t (a int)")
@@ -386,7 +385,7 @@ func TestPrimaryLost(t *testing.T) {
 func TestStandardClients(t *testing.T) {
 	t.Parallel()
 	// pgbench prepares statements synchronously, and would deadlock with a smaller pool.
-	r := newRig(t, 1, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 8 })
+	r := newRig(t, withStandbys(1), withPoolSize(8))
 	out, err := exec.Command("psql", r.dsn(), "-X", "-At", "-c", "create table p (a int)", "-c", `\d p`, "-c", "select 1", "-c", "select 0 where false; select 2").CombinedOutput()
 	if err != nil || !strings.HasSuffix(string(out), "a|integer|||\n1\n2\n") {
 		t.Errorf("psql: %v\n%s", err, out)

@@ -8,19 +8,15 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // sessionModeRig returns a rig in which each client has a dedicated server connection.
-func sessionModeRig(t *testing.T, change func(*rigConfig, *pool.Config)) *rig {
-	return newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+func sessionModeRig(t *testing.T, options ...rigOption) *rig {
+	return newRig(t, func(s *rigConfig) {
 		s.Auth, s.Pool.Mode = config.AuthTrust, config.PoolSession
-		if change != nil {
-			change(s, p)
-		}
-	})
+	}, withAll(options))
 }
 
 // verbatim returns the exact bytes of every frame up to the nth ReadyForQuery, except for
@@ -47,7 +43,7 @@ const everyStatement = "select name, statement, parameter_types, from_sql from p
 // replies, including errors, equal those on a direct connection.
 func TestSessionModeKeepsNames(t *testing.T) {
 	t.Parallel()
-	r := sessionModeRig(t, nil)
+	r := sessionModeRig(t)
 	const wide = "select * from wide union all select * from wide" // The UNION hides the table's OID.
 	run := concat(mBind("", "s"), mExecute("", 0))
 	w := newClientPair(r, "bench", nil)
@@ -102,7 +98,7 @@ func TestSessionModeKeepsNames(t *testing.T) {
 func TestSessionModeIsDirect(t *testing.T) {
 	t.Parallel()
 	const steps = 600
-	r := sessionModeRig(t, nil)
+	r := sessionModeRig(t)
 	createVocabularySchema(r)
 	seed := pgtest.Seed(t)
 	b := newSQLGenerator(seed, vocabulary)
@@ -117,7 +113,7 @@ func TestSessionModeIsDirect(t *testing.T) {
 // own names, and that the next session on the server connection sees none of them.
 func TestSessionModeEndsClean(t *testing.T) {
 	t.Parallel()
-	r := sessionModeRig(t, func(_ *rigConfig, p *pool.Config) { p.Size = 1 })
+	r := sessionModeRig(t, withPoolSize(1))
 	ctx := context.Background()
 	const left = `select string_agg(name, ',' order by name) from pg_prepared_statements`
 	for range 2 {
@@ -160,7 +156,7 @@ func TestResetQuery(t *testing.T) {
 		{"begin", false, "4MB"},
 	} {
 		t.Run(c.query, func(t *testing.T) {
-			r := sessionModeRig(t, func(s *rigConfig, p *pool.Config) { p.Size, s.Pool.ServerResetQuery = 1, c.query })
+			r := sessionModeRig(t, func(s *rigConfig) { s.pools.Size, s.Pool.ServerResetQuery = 1, c.query })
 			first := r.raw()
 			first.do("set work_mem = '5MB'", "C:SET Z:I")
 			first.send(mTerminate())
@@ -177,8 +173,8 @@ func TestResetQuery(t *testing.T) {
 // and that sessions keep their own settings and statements.
 func TestResetQueryAlways(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, s.Pool.ServerResetQueryAlways, p.Size = config.AuthTrust, true, 1
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.Pool.ServerResetQueryAlways, s.pools.Size = config.AuthTrust, true, 1
 	})
 	r.cluster.Exec(0, `create function public.sly() returns text language plpgsql as $$ begin perform set_config('work_mem', '9MB', false); return 'set'; end $$`)
 	a, b := r.raw(), r.raw()

@@ -191,7 +191,7 @@ var outsideEvents = map[string]func(*waitingSession){
 func TestRandomEventsWhileWaiting(t *testing.T) {
 	t.Parallel()
 	pgtest.Race(t)
-	r := schemaRig(t, 1, 1, "create table t (id int)")
+	r := schemaRig(t, "create table t (id int)", withStandbys(1), withPoolSize(1))
 	random, events := rand.New(rand.NewPCG(pgtest.Seed(t), 0)), slices.Sorted(maps.Keys(outsideEvents))
 	bystander := r.raw()
 	for _, point := range slices.Sorted(maps.Keys(waitPoints)) {
@@ -246,7 +246,7 @@ func (w *waitingSession) play(point string, events []string) {
 // TestPoolRefusesOwedReply releases a connection behind the back of a session whose statement is running.
 func TestPoolRefusesOwedReply(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	w := &waitingSession{rig: r, rawClient: r.raw(), id: 1}
 	w.sendUntil(mQuery("select 'foreign', pg_sleep(0.3)"), holdsServer)
 	w.inspect(func(s *session) {
@@ -262,7 +262,7 @@ func TestPoolRefusesOwedReply(t *testing.T) {
 // TestPanicClosesTouchedConnections checks that a session's last connection is closed, and no other.
 func TestPanicClosesTouchedConnections(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	c, other := r.raw(), r.raw()
 	const backend = "select pid from pg_stat_activity where query like '%marker' and state = 'active' -- marker"
 	clean, touched := other.firstValue("begin; "+backend), c.firstValue(backend)

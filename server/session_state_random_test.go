@@ -10,8 +10,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/charset"
@@ -228,7 +226,7 @@ func TestSessionsAreFollowed(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
 	const sessions, size, steps = 4, 2, 1500
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, size })
+	r := newRig(t, trust, withPoolSize(size))
 	createVocabularySchema(r)
 	seed := pgtest.Seed(t)
 	b := newSQLGenerator(seed, vocabulary)

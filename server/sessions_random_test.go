@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -146,8 +145,8 @@ func TestRandomSessions(t *testing.T) {
 	pgtest.Requires(t, 14, "BEGIN ATOMIC")
 	const sessions, steps = 4, 300
 	seed := pgtest.Seed(t)
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.ReuseSimpleQueries = config.AuthTrust, sessions, time.Duration(seed%2)*time.Hour
+	r := newRig(t, withStandbys(1), func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.ReuseSimpleQueries = config.AuthTrust, sessions, time.Duration(seed%2)*time.Hour
 	})
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}

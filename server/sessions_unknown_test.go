@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -47,7 +45,7 @@ func TestRandomSessionsWithoutKnowledge(t *testing.T) {
 	for _, condition := range []string{"unreadable", "monitor_refused", "bypassed", "two_instances"} {
 		t.Run(condition, func(t *testing.T) {
 			instance := func() *rig {
-				r := newRigOn(t, nodes, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, sessions })
+				r := newRigOn(t, nodes, trust, withPoolSize(sessions))
 				reader := catalog.Query{Credentials: nodes.Credentials(), Topology: r.topology}
 				switch condition {
 				case "unreadable":

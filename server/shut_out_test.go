@@ -18,10 +18,10 @@ import (
 
 // shutOutRig returns a rig that looks up secrets and roles. Its database "reports" has the forced user bench.
 func shutOutRig(t *testing.T, idleTimeout time.Duration) *rig {
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.IdleTimeout = config.AuthScramSHA256, idleTimeout
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.IdleTimeout = config.AuthScramSHA256, idleTimeout
 		s.Databases = map[string]config.Database{"reports": {User: "bench", DBName: "bench"}}
-		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 5, Login: pool.LoginOptions{Database: "bench"}} }
+		s.pools.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 5, Login: pool.LoginOptions{Database: "bench"}} }
 	})
 	r.pools.WatchAccounts(patientAccounts{r.server.auth.Users()})
 	r.server.auth.Users().SetLookup(r.authQuery(defaultQuery), time.Hour)
@@ -115,7 +115,7 @@ func TestRotation(t *testing.T) {
 // up correctly and do not fail the lookup of other names.
 func TestNamesInOtherEncodings(t *testing.T) {
 	t.Parallel()
-	r := accountRig(t, 0, 2)
+	r := accountRig(t, withPoolSize(2))
 	long := strings.Repeat("x", 63)
 	r.cluster.Exec(0, `CREATE ROLE "café" CONNECTION LIMIT 0; CREATE ROLE "a\b" CONNECTION LIMIT 0; CREATE ROLE `+long+` CONNECTION LIMIT 0 VALID UNTIL 'infinity'`)
 	names := []string{"caf\xe9", "café", `a\b`, long + "y", "bench"}

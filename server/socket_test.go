@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/auth/certs"
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -45,12 +46,11 @@ func TestUnixSockets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+	r := newRig(t, func(s *rigConfig) {
 		s.TLS, s.SocketMode = clients, 0o750
-		p.Nodes[0].Host = dir
-		p.TLS = pool.TLS{Modes: []certs.Mode{certs.Require}, Certs: nodes}
-	}, pgtest.WithSetting("unix_socket_directories", dir),
-		pgtest.WithFile("pg_hba.conf", "local all all scram-sha-256\nhost all all all scram-sha-256\n"))
+		s.changeNodes = func(nodes []cluster.Node) { nodes[0].Host = dir }
+		s.pools.TLS = pool.TLS{Modes: []certs.Mode{certs.Require}, Certs: nodes}
+	}, withCluster(pgtest.WithSetting("unix_socket_directories", dir), pgtest.WithFile("pg_hba.conf", "local all all scram-sha-256\nhost all all all scram-sha-256\n")))
 	dsn := "host=" + filepath.Dir(r.socket) + " port=9999 user=bench password=bench dbname=bench "
 	out, err := exec.Command("psql", dsn+"sslmode=prefer", "-X", "-At", "-c", "select client_addr is null from pg_stat_activity where pid = pg_backend_pid()").CombinedOutput()
 	if err != nil || strings.TrimSpace(string(out)) != "t" {
@@ -85,7 +85,7 @@ func TestUnixSockets(t *testing.T) {
 
 func TestIPv6(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	_, port, err := net.SplitHostPort(r.server.Addresses()[1])
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ const repeatable = "begin isolation level repeatable read, read only"
 // the primary.
 func TestSplitBatch(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, waitForStandby)
+	r := standbyRig(t, waitForStandby)
 	r.cluster.Exec(0, "create table parted (n int primary key)")
 	r.awaitCaughtUp()
 	const write = "insert into parted values (1)"
@@ -76,7 +76,7 @@ func (r *rig) tiedToStandby(t *testing.T) *rawClient {
 // TestSplitKeepsErrorPositions checks that an error's position refers to the SQL that the client sent.
 func TestSplitKeepsErrorPositions(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	position := func(conn *pgconn.PgConn) int32 {
 		for _, sql := range []string{repeatable, "select standby from place"} {
 			if _, err := conn.Exec(t.Context(), sql).ReadAll(); err != nil {
@@ -99,7 +99,7 @@ func TestSplitKeepsErrorPositions(t *testing.T) {
 // server connection was lost.
 func TestSplitAfterLostTransaction(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	lost := func() *rawClient {
 		c := r.raw()
 		c.do("begin", begun)

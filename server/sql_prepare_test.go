@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -15,8 +14,8 @@ import (
 // own statement, even if other sessions use the same name on the same server connection.
 func TestDescribeExecute(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
 	})
 	one, two, none := r.raw(), r.raw(), r.raw()
 	one.do("prepare s as select 1", "C:PREPARE Z:I")
@@ -53,8 +52,8 @@ func TestDescribeExecute(t *testing.T) {
 // own statement, whichever sessions used the server connection in between.
 func TestDescribeExecuteInAnyOrder(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, 1, 2
 	})
 	seed := pgtest.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

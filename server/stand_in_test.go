@@ -9,7 +9,7 @@ import (
 // those which wait return to a standby that has caught up.
 func TestWritesKeepTheirShare(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, 1, 4, "create table t (a int); create table slow as select 1 as a")
+	r := schemaRig(t, "create table t (a int); create table slow as select 1 as a", withStandbys(1), withPoolSize(4))
 	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = time.Millisecond })
 	r.cluster.PauseReplay(1)
 	writer, admin := r.raw(), r.cluster.Conn(0)

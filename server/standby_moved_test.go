@@ -10,7 +10,7 @@ import (
 // standby's name leads to another one.
 func TestTransactionFinishesOnReplacedStandby(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	replace := func() {
 		r.changeTopology(func(s *cluster.Snapshot) {
 			s.Nodes[1].PGUp = true

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -100,7 +99,7 @@ func (d *refusalGenerator) batch() (all []byte) {
 // read.
 func TestRandomRefusals(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, n *int) { s.Auth, p.Size, *n = config.AuthTrust, 3, 2 })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth, s.pools.Size, s.loops = config.AuthTrust, 3, 2 })
 	mustExec(t, r.cluster.Conn(0), refusedSchema)
 	r.awaitCaughtUp()
 	seed := pgtest.Seed(t)

@@ -11,8 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -44,11 +42,8 @@ insert into u values (7);
 `
 
 // refusalRig returns a rig whose standby refuses the operators of refusedSchema.
-func refusalRig(t *testing.T, size int) *rig {
-	r := newRig(t, 1, func(s *rigConfig, p *pool.Config, loops *int) {
-		waitForStandby(s, p, loops)
-		s.Auth, p.Size = config.AuthTrust, size
-	})
+func refusalRig(t *testing.T, options ...rigOption) *rig {
+	r := newRig(t, withStandbys(1), waitForStandby, trust, withAll(options))
 	mustExec(t, r.cluster.Conn(0), refusedSchema)
 	r.awaitCaughtUp()
 	return r
@@ -58,7 +53,7 @@ func refusalRig(t *testing.T, size int) *rig {
 // for every reason and protocol mode, and that it is not sent to the standby again.
 func TestRefusedOnStandby(t *testing.T) {
 	t.Parallel()
-	r := refusalRig(t, 2)
+	r := refusalRig(t, withPoolSize(2))
 	t.Run("reasons", func(t *testing.T) { testReasonsForRefusal(t, r) })
 	t.Run("batch", func(t *testing.T) { testRefusedInBatch(t, r) })
 	t.Run("pipeline", func(t *testing.T) { testRefusedInPipeline(t, r) })
@@ -71,7 +66,7 @@ func TestRefusedOnStandby(t *testing.T) {
 // describe a statement.
 func TestRefusedBetweenDescribes(t *testing.T) {
 	t.Parallel()
-	r := refusalRig(t, 2)
+	r := refusalRig(t, withPoolSize(2))
 	c := r.raw()
 	c.do("begin; insert into log values (0)", "C:BEGIN C:INSERT_0_1 Z:T") // The statements are prepared on the primary.
 	c.send(concat(mParse("a", "select 1 <~> 2"), mDescribe('S', "a"), mParse("b", "select 3"), mDescribe('S', "b"), mSync()))
@@ -272,7 +267,7 @@ func TestLibraryMissingOnStandby(t *testing.T) {
 // creation.
 func TestDatabaseNewToStandby(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, nil)
+	r := newRig(t, withStandbys(1))
 	r.awaitCaughtUp()
 	r.cluster.Exec(1, "select pg_wal_replay_pause()")
 	r.cluster.Exec(0, "create database fresh")
@@ -331,7 +326,7 @@ func TestTableNewToStandby(t *testing.T) {
 // While clients are connected to it, the error has a hint about those connections.
 func TestDatabaseInUse(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 2, 2)
+	r := singleNodeRig(t, withLoops(2), withPoolSize(2))
 	r.cluster.Exec(0, "create database idle")
 	used := func() *pgx.Conn {
 		c := r.connect("dbname=idle")

@@ -6,7 +6,7 @@ import "testing"
 // reported to the client.
 func TestApplicationNameInOptions(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	for options, want := range map[string]string{
 		`options='-c application_name=worker'`:                        "worker",
 		`options='-c application_name=one' application_name=two`:      "two",

@@ -8,14 +8,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 )
 
 // TestPinsEnd checks that a session releases its server connection when the reason for its pin is gone,
 // so that the only connection can serve another session.
 func TestPinsEnd(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	holder, other := r.raw(), r.raw()
 	for _, c := range []struct{ begin, end string }{
 		{"create temp table mine (a int)", "drop table mine"},
@@ -48,7 +47,7 @@ func TestPinsEnd(t *testing.T) {
 // it again.
 func TestResultTypeChanges(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	old, fresh := r.raw(), r.raw()
 	run := concat(mBind("", "s"), mExecute("", 0), mSync())
 	old.do("create table wide (a int)", "C:CREATE_TABLE Z:I")
@@ -80,7 +79,7 @@ func TestResultTypeChanges(t *testing.T) {
 // PostgreSQL's error.
 func TestResultTypeChangesInBlocks(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	old, fresh, piped := r.raw(), r.raw(), r.raw()
 	run := concat(mBind("", "s"), mExecute("", 0))
 	old.do("create table wide (a int)", "C:CREATE_TABLE Z:I")
@@ -120,7 +119,7 @@ func TestResultTypeChangesInBlocks(t *testing.T) {
 // changed gets an error.
 func TestOldResultTypeIsAnError(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	c.do("create table wide (a int)", "C:CREATE_TABLE Z:I")
 	run := concat(mBind("", "s"), mExecute("", 0), mSync())
@@ -136,7 +135,7 @@ func TestOldResultTypeIsAnError(t *testing.T) {
 // Ensure that statements that a function has deallocated are prepared again.
 func TestStatementGoneFromServer(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	run := concat(mBind("", "s"), mExecute("", 0), mSync())
 	c.send(concat(mParse("s", "select 7"), run))
@@ -150,7 +149,7 @@ func TestStatementGoneFromServer(t *testing.T) {
 // that terminating that backend ends the session.
 func TestSessionModeProcessID(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Pool.Mode = config.AuthTrust, config.PoolSession })
+	r := newRig(t, func(s *rigConfig) { s.Auth, s.Pool.Mode = config.AuthTrust, config.PoolSession })
 	c := r.raw("search_path", "pg_catalog")
 	c.do("select pg_backend_pid()", fmt.Sprintf("T D:%d C:SELECT_1 Z:I", c.pid))
 	c.do("set search_path = public", "C:SET Z:I")
@@ -171,7 +170,7 @@ func TestSessionModeProcessID(t *testing.T) {
 // changing server connections, inside and outside transactions.
 func TestPreparedEverywhere(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { p.Size, s.Pool.MaxPreparedStatements = 2, 5 })
+	r := newRig(t, func(s *rigConfig) { s.pools.Size, s.Pool.MaxPreparedStatements = 2, 5 })
 	var all []*pgx.Conn
 	for _, mode := range []string{"simple_protocol", "exec", "describe_exec", "cache_describe", "cache_statement"} {
 		all = append(all, r.connect("default_query_exec_mode="+mode))
@@ -195,7 +194,7 @@ func TestPreparedEverywhere(t *testing.T) {
 // statement.
 func TestUnnamedSurvivesStateQueries(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	r := newRig(t, trust, withPoolSize(1))
 	c := r.raw("options", "-c work_mem=1MB")
 	c.do("listen x", "C:LISTEN Z:I")
 	c.send(concat(mParse("", "select pg_advisory_lock(1)"), mRun(""), mSync()))
@@ -214,7 +213,7 @@ func TestUnnamedSurvivesStateQueries(t *testing.T) {
 // default for the setting role.
 func TestSetRoleNone(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 3 })
+	r := newRig(t, trust, withPoolSize(3))
 	r.cluster.Exec(0, "create role reader")
 	r.cluster.Exec(0, "alter role bench set role = 'reader'")
 	client, others := r.raw(), []*rawClient{r.raw(), r.raw()}
@@ -231,7 +230,7 @@ func TestSetRoleNone(t *testing.T) {
 // role, and that RESET ROLE returns to that role.
 func TestRoleOfStartupPacket(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	r.cluster.Exec(0, "create role reader; create role writer")
 	c := r.raw("options", "-c role=reader")
 	for _, step := range []struct{ sql, tag, user string }{

@@ -15,7 +15,7 @@ import (
 // times. This holds for both protocols and for each statement of a pipeline.
 func TestStatementStats(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	began := time.Now()
 	c := r.raw()
 	c.do("select generate_series(1, 3)", "T D:1 D:2 D:3 C:SELECT_3 Z:I")

@@ -6,8 +6,8 @@ import "testing"
 // session has moved to another process.
 func TestPreparedSignalSurvivesTakeover(t *testing.T) {
 	t.Parallel()
-	old := newRig(t, 0, nil)
-	next := newRigOn(t, old.cluster, nil)
+	old := newRig(t)
+	next := newRigOn(t, old.cluster)
 	c := old.connect()
 	if _, err := c.Prepare(t.Context(), "terminate", "SELECT pg_terminate_backend($1)"); err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
@@ -19,7 +18,7 @@ import (
 // pinned while the statement exists.
 func TestLargeParse(t *testing.T) {
 	const size, blockSize = 50<<20 + 77, 1 << 20
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c, other := r.raw(), r.raw()
 	peak := watchHeap(t)
 	head := append(wire.AppendFrame(nil, wire.Parse, "\x00select length('"), bytes.Repeat([]byte("x"), size%blockSize)...)
@@ -61,8 +60,8 @@ func TestLargeStatements(t *testing.T) {
 	t.Parallel()
 	for name, mode := range map[string]config.PoolMode{"transaction": config.PoolTransaction, "session": config.PoolSession} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-				s.Auth, s.Pool.Mode, p.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, mode, 1, 2
+			r := newRig(t, func(s *rigConfig) {
+				s.Auth, s.Pool.Mode, s.pools.Size, s.Pool.MaxPreparedStatements = config.AuthTrust, mode, 1, 2
 			})
 			for _, c := range slices.Concat(largeUnnamed(), largeNamed(), largeWithInternalQueries()) {
 				compareSteps(t, c.name, newClientPair(r, "bench", []string{"options", "-c work_mem=3MB"}), c.steps)
@@ -230,7 +229,7 @@ func (r *rig) pins() string {
 // messages, without buffering them.
 func TestLargeAfterLoss(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	c.send(concat(mQuery("begin"), mQuery("insert into t values ('lost')")))
 	c.want(2, "C:BEGIN Z:T C:INSERT_0_1 Z:T")
@@ -252,7 +251,7 @@ func TestLargeAfterLoss(t *testing.T) {
 // does not prevent later writes.
 func TestLargeOnStandby(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 1, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, withStandbys(1), func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.cluster.Exec(0, "create table t (a int)")
 	c := r.raw()
 	for i := range 2 {
@@ -278,7 +277,7 @@ func TestLargeOnStandby(t *testing.T) {
 func TestUnparsedState(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", sqlparse.MaxDetailLength)
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	for _, sql := range []string{
 		"prepare long as select length('" + long + "')",
 		"select 1; prepare long as select length('" + long + "')",

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/catalog"
@@ -99,7 +97,7 @@ create trigger tell after insert on watched for each row execute function tell()
 // notifications as from PostgreSQL.
 func TestNotificationsAsInPostgreSQL(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(c *rigConfig, p *pool.Config, _ *int) { c.Auth, p.Size = config.AuthTrust, 3 })
+	r := newRig(t, trust, withPoolSize(3))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})
@@ -120,7 +118,7 @@ func TestNotificationsAsInPostgreSQL(t *testing.T) {
 // LISTEN arrives exactly once, even if the listening connection is established later.
 func TestNotificationBeforeListenIsAnswered(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(c *rigConfig, p *pool.Config, _ *int) { c.Auth, p.Size = config.AuthTrust, 3 })
+	r := newRig(t, trust, withPoolSize(3))
 	a, b, node := r.raw(), r.connect(), r.cluster.Conn(0)
 	// BEGIN is sent alone, because several statements in one Query may be DDL and make pgherd check
 	// logins again.

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/auth/certs"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/notify"
 )
@@ -27,9 +26,9 @@ func (c *rawClient) wantSilence() {
 
 // suspendRig returns a rig with two event loops and two server connections.
 func suspendRig(t *testing.T, timeout time.Duration) *rig {
-	return newRig(t, 0, func(c *rigConfig, p *pool.Config, loops *int) {
-		trust(c, p, loops)
-		p.Size, c.Pool.SuspendTimeout, *loops = 2, timeout, 2
+	return newRig(t, func(c *rigConfig) {
+		trust(c)
+		c.pools.Size, c.Pool.SuspendTimeout, c.loops = 2, timeout, 2
 	})
 }
 

@@ -82,8 +82,8 @@ func (h *slowSuccessor) notify() {
 // the new process has not yet received a notification that the old process already delivered.
 func TestTakeoverWithLaggingListenConn(t *testing.T) {
 	t.Parallel()
-	old := newRig(t, 0, nil)
-	next := newRigOn(t, old.cluster, nil)
+	old := newRig(t)
+	next := newRigOn(t, old.cluster)
 	config, err := pgx.ParseConfig(old.dsn())
 	if err != nil {
 		t.Fatal(err)

@@ -73,8 +73,8 @@ func (r *rig) transferClientsVia(successor handover.Successor, to *rig, left int
 // other sessions run statements, and that a listener gets every notification once and in order.
 func TestTakeoverTransfersSessions(t *testing.T) {
 	t.Parallel()
-	old := newRig(t, 1, nil)
-	next := newRigOn(t, old.cluster, nil)
+	old := newRig(t, withStandbys(1))
+	next := newRigOn(t, old.cluster)
 	ctx := t.Context()
 
 	c := old.connect("application_name=mover", "options='-c work_mem=7MB'")

@@ -9,8 +9,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -19,7 +17,7 @@ import (
 func TestTemplatesAnswerTheSame(t *testing.T) {
 	t.Parallel()
 	r := reusingRig(t)
-	plain := newRigOn(t, r.cluster, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	plain := newRigOn(t, r.cluster, trust, withPoolSize(1))
 	clients := map[string]*rawClient{"a": r.raw(), "b": plain.raw()}
 	for schema, c := range clients {
 		r.cluster.Exec(0, "create schema "+schema)

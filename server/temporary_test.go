@@ -7,7 +7,7 @@ import "testing"
 // connection use.
 func TestPreparedOverTemporaryTable(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	other, own := r.raw(), r.raw()
 	run := concat(mBind("", "s"), mExecute("", 0))
 	prepare := concat(mClose('S', "s"), mParse("s", "select * from foo"), run)
@@ -50,7 +50,7 @@ func TestPreparedOverTemporaryTable(t *testing.T) {
 // on the server connections. A backend accepts the setting only before its first use of one.
 func TestTempBuffers(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	useTempTables := func() {
 		for _, c := range []*rawClient{r.raw(), r.raw()} {
 			defer c.conn.Close()

@@ -14,14 +14,10 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// profileRig returns a rig with trust authentication, one profile for all sessions and a pool of the
-// given size.
-func profileRig(t *testing.T, size int, p Profile) *rig {
+// profileRig returns a rig with trust authentication and one profile for all sessions.
+func profileRig(t *testing.T, p Profile, options ...rigOption) *rig {
 	t.Helper()
-	return newRig(t, 0, func(s *rigConfig, c *pool.Config, _ *int) {
-		s.Auth, c.Size = config.AuthTrust, size
-		s.setProfile(p)
-	})
+	return newRig(t, trust, func(c *rigConfig) { c.setProfile(p) }, withAll(options))
 }
 
 // setProfile gives all sessions the pool mode and the timeouts of p.
@@ -44,7 +40,7 @@ func (r *rig) busyBackends(marker string) int {
 // query_timeout, and that its session and transaction remain usable.
 func TestQueryTimeout(t *testing.T) {
 	t.Parallel()
-	r := profileRig(t, 2, Profile{QueryTimeout: 2500 * time.Millisecond})
+	r := profileRig(t, Profile{QueryTimeout: 2500 * time.Millisecond}, withPoolSize(2))
 	c, other := r.raw(), r.raw()
 	c.send(mQuery("select 'long', pg_sleep(30)"))
 	for range 16 { // The timeout applies to each statement, not to their sum.
@@ -78,7 +74,7 @@ func TestQueryTimeout(t *testing.T) {
 // that its statement stops on the node.
 func TestTransactionTimeout(t *testing.T) {
 	t.Parallel()
-	r := profileRig(t, 1, Profile{TransactionTimeout: 800 * time.Millisecond})
+	r := profileRig(t, Profile{TransactionTimeout: 800 * time.Millisecond}, withPoolSize(1))
 	for _, before := range []string{"", "begin; "} {
 		c := r.raw()
 		c.send(mQuery(before + "select 'marked', pg_sleep(30)"))
@@ -102,7 +98,7 @@ func TestTransactionTimeout(t *testing.T) {
 func TestIdleTimeouts(t *testing.T) {
 	t.Parallel()
 	short, long := time.Second, time.Minute
-	r := profileRig(t, 2, Profile{IdleTransactionTimeout: short, ClientIdleTimeout: long})
+	r := profileRig(t, Profile{IdleTransactionTimeout: short, ClientIdleTimeout: long}, withPoolSize(2))
 	quiet := r.raw()
 	c := r.raw()
 	c.do("create table silence (a int)", "C:CREATE_TABLE Z:I")
@@ -111,7 +107,7 @@ func TestIdleTimeouts(t *testing.T) {
 	quiet.do("select count(*) from silence", "T D:0 C:SELECT_1 Z:I")
 
 	// The short timeout begins only when the sessions that must survive it are no longer idle.
-	r = profileRig(t, 2, Profile{})
+	r = profileRig(t, Profile{}, withPoolSize(2))
 	inside, busy := r.raw(), r.raw()
 	inside.do("begin", "C:BEGIN Z:T")
 	busy.send(mQuery("select pg_sleep(1.5)"))
@@ -124,7 +120,7 @@ func TestIdleTimeouts(t *testing.T) {
 // TestTimeoutsFollowReload checks that timeouts from a reload apply to existing sessions.
 func TestTimeoutsFollowReload(t *testing.T) {
 	t.Parallel()
-	r := profileRig(t, 1, Profile{})
+	r := profileRig(t, Profile{}, withPoolSize(1))
 	c := r.raw()
 	c.do("select 1", "T D:1 C:SELECT_1 Z:I")
 	next := *r.server.config()
@@ -136,8 +132,8 @@ func TestTimeoutsFollowReload(t *testing.T) {
 // TestQueryWaitNotify checks that a queued client gets one notice about the wait, and then its result.
 func TestQueryWaitNotify(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.Auth, p.Size, s.Pool.QueryWaitNotify = config.AuthTrust, 1, 500*time.Millisecond
+	r := newRig(t, func(s *rigConfig) {
+		s.Auth, s.pools.Size, s.Pool.QueryWaitNotify = config.AuthTrust, 1, 500*time.Millisecond
 	})
 	holder, waiter := r.raw(), r.raw()
 	holder.do("begin", "C:BEGIN Z:T")
@@ -165,7 +161,7 @@ func TestQueryWaitNotify(t *testing.T) {
 // Ensure that a login that takes too long ends.
 func TestLoginTimeout(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Pool.ClientLoginTimeout = 500 * time.Millisecond })
+	r := newRig(t, func(s *rigConfig) { s.Pool.ClientLoginTimeout = 500 * time.Millisecond })
 	silent, slow := r.dialRaw(), r.dialRaw()
 	slow.send([]byte{0, 0, 0})
 	slow.want(1, "E:57P05 closed")
@@ -176,7 +172,7 @@ func TestLoginTimeout(t *testing.T) {
 // and that disconnecting frees a slot.
 func TestClientLimits(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) {
+	r := newRig(t, func(s *rigConfig) {
 		s.Auth, s.Pool.MaxClients, s.Console.AdminUsers = config.AuthTrust, 3, []string{"bench"}
 		s.Databases = map[string]config.Database{"bench": {Override: config.Override{MaxClientConnections: new(2)}}}
 		s.Users = map[string]config.User{"bench": {Override: config.Override{MaxClientConnections: new(3)}}}
@@ -211,7 +207,7 @@ func TestClientLimits(t *testing.T) {
 // opened, and nothing else.
 func TestStatementMode(t *testing.T) {
 	t.Parallel()
-	r := profileRig(t, 1, Profile{Mode: config.PoolStatement})
+	r := profileRig(t, Profile{Mode: config.PoolStatement}, withPoolSize(1))
 	c := r.raw()
 	c.do("begin", "E:0A000 Z:I")
 	c.do("start transaction read only", "E:0A000 Z:I")
@@ -240,7 +236,7 @@ func TestStatementMode(t *testing.T) {
 func TestDisconnectStopsTransaction(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "client_connection_check_interval")
-	r := profileRig(t, 1, Profile{})
+	r := profileRig(t, Profile{}, withPoolSize(1))
 	other := r.raw()
 	other.do("create table vanished (a int)", "C:CREATE_TABLE Z:I")
 	c := r.raw()
@@ -257,10 +253,10 @@ func TestDisconnectStopsTransaction(t *testing.T) {
 func TestDatabaseAlias(t *testing.T) {
 	t.Parallel()
 	login := pool.LoginOptions{Database: "postgres", Query: "set work_mem to '7MB'", Params: []string{"timezone", "Asia/Tokyo"}}
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
+	r := newRig(t, func(s *rigConfig) {
 		s.Auth = config.AuthTrust
 		s.Databases = map[string]config.Database{"*": {User: "bench"}}
-		p.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, Login: login} }
+		s.pools.Limits = func(pool.Key) pool.Limits { return pool.Limits{Size: 2, Login: login} }
 	})
 	c := r.raw("user", "somebody", "database", "alias")
 	c.do("select current_database(), current_user, current_setting('work_mem'), current_setting('timezone')",
@@ -288,7 +284,7 @@ func TestOverridesReachSessions(t *testing.T) {
 // TestIdleTimeoutAfterReload checks that client_idle_timeout spares a login in progress and a replication client.
 func TestIdleTimeoutAfterReload(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, func(s *rigConfig) { s.Auth = config.AuthTrust })
 	replica := r.raw("replication", "database")
 	setTimeout := func(d time.Duration) {
 		r.reconfigure(func(c *rigConfig) { c.setProfile(Profile{ClientIdleTimeout: d}) })

@@ -30,7 +30,7 @@ func TestRevokedCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &tlsRig{newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.TLS = clients }), a, clients}
+	r := &tlsRig{newRig(t, func(s *rigConfig) { s.TLS = clients }), a, clients}
 	check := func(f certs.Files, want bool) {
 		t.Helper()
 		out, err := r.psql(r.secureDSN("sslcert='"+f.Cert+"'", "sslkey='"+f.Key+"'"), "-c", "select 'in'")
@@ -68,7 +68,7 @@ func TestCiphers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.TLS = clients })
+	r := newRig(t, func(s *rigConfig) { s.TLS = clients })
 	for suite, want := range map[uint16]bool{listed: true, other: false} {
 		conn, err := tls.Dial("tcp", r.addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"postgresql"},
 			MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}})
@@ -91,9 +91,9 @@ func TestDirectTLSToNodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := newRig(t, 0, func(_ *rigConfig, p *pool.Config, _ *int) {
-			p.Nodes = []cluster.Node{directTLSProxy(t, a, p.Nodes[0], protocols)}
-			p.TLS = pool.TLS{Modes: []certs.Mode{certs.VerifyFull}, Certs: nodes, Direct: true}
+		r := newRig(t, func(s *rigConfig) {
+			s.changeNodes = func(nodes []cluster.Node) { nodes[0] = directTLSProxy(t, a, nodes[0], protocols) }
+			s.pools.TLS = pool.TLS{Modes: []certs.Mode{certs.VerifyFull}, Certs: nodes, Direct: true}
 		})
 		if protocols != nil {
 			r.checkCancel(r.connect().PgConn())
@@ -136,8 +136,8 @@ func TestRevokedNodes(t *testing.T) {
 	for _, mode := range []certs.Mode{certs.VerifyCA, certs.VerifyFull} {
 		a.Revoke(time.Now().Add(time.Hour))
 		reload(t, nodes)
-		r := newRigOn(t, on, func(_ *rigConfig, p *pool.Config, _ *int) {
-			p.TLS = pool.TLS{Modes: []certs.Mode{mode}, Certs: nodes}
+		r := newRigOn(t, on, func(s *rigConfig) {
+			s.pools.TLS = pool.TLS{Modes: []certs.Mode{mode}, Certs: nodes}
 		})
 		out, err := (&tlsRig{rig: r}).psql(r.dsn(), "-c", "select ssl from pg_stat_ssl where pid = pg_backend_pid()")
 		if err != nil || out != "t" {

@@ -44,10 +44,10 @@ func newTLSRig(t *testing.T, client, node certs.Mode, more ...func(*pgtest.Autho
 	for _, option := range more {
 		options = append(options, option(a))
 	}
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) {
-		s.TLS, p.TLS = clients, pool.TLS{Modes: []certs.Mode{node}, Certs: nodes}
-		p.ConnectTimeout = time.Minute
-	}, options...)
+	r := newRig(t, func(s *rigConfig) {
+		s.TLS, s.pools.TLS = clients, pool.TLS{Modes: []certs.Mode{node}, Certs: nodes}
+		s.pools.ConnectTimeout = time.Minute
+	}, withCluster(options...))
 	return &tlsRig{r, a, clients}
 }
 
@@ -155,7 +155,7 @@ func TestClientSSLModes(t *testing.T) {
 
 func TestTLSIsDeclinedWithoutCertificate(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, nil)
+	r := newRig(t)
 	out, err := exec.Command("psql", r.dsn("sslmode=require"), "-c", "select 1").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "server does not support SSL") {
 		t.Errorf("%v\n%s", err, out)

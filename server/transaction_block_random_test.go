@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -14,7 +13,7 @@ import (
 // PostgreSQL.
 func TestRandomBlocks(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 2, func(_ *rigConfig, p *pool.Config, n *int) { p.Size, *n = 3, 2 })
+	r := standbyRig(t, withStandbys(2), func(s *rigConfig) { s.pools.Size, s.loops = 3, 2 })
 	for _, name := range []string{"here", "there"} {
 		r.cluster.Exec(0, "create table "+name+" (n int primary key, v int)")
 		r.cluster.Exec(0, "insert into "+name+" select i, 0 from generate_series(1, 5) i")

@@ -27,7 +27,7 @@ const (
 
 func TestBlockRouting(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, waitForStandby)
+	r := standbyRig(t, waitForStandby)
 	t.Run("where", func(t *testing.T) { testWhereBlocksRun(t, r) })
 	t.Run("warnings", func(t *testing.T) { testBlockWarnings(t, r) })
 	t.Run("never stale", func(t *testing.T) { testBlocksAreNeverStale(t, r) })
@@ -125,7 +125,7 @@ func testBlockWarnings(t *testing.T, r *rig) {
 // holds no server connection.
 func TestShutdownWaitsForBlock(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	c := r.raw()
 	c.do("begin", begun)
 	c.do("select 1", "T D:1 C:SELECT_1 Z:T")
@@ -153,7 +153,7 @@ func (r *rig) openOnStandby() int {
 // configured in PostgreSQL.
 func TestDefaultIsolationOfDatabase(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, nil)
+	r := standbyRig(t)
 	r.cluster.Exec(0, "alter database bench set default_transaction_isolation = 'repeatable read'")
 	r.awaitCaughtUp()
 	c := r.raw()
@@ -170,7 +170,7 @@ func TestDefaultIsolationOfDatabase(t *testing.T) {
 // without trying a standby first. It reads on standbys after it sets another level.
 func TestSerializableByDefault(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, waitForStandby)
+	r := standbyRig(t, waitForStandby)
 	r.cluster.Exec(0, "create role plain login password 'bench'; alter role plain set default_transaction_isolation = 'serializable'; grant select on place to plain")
 	r.awaitCaughtUp()
 	c := r.rawIn("bench", "plain")
@@ -185,7 +185,7 @@ func TestSerializableByDefault(t *testing.T) {
 // TestDeferBegin checks that BEGIN is deferred until the first statement, unless DeferBegin is off.
 func TestDeferBegin(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	holder, c := r.raw(), r.raw()
 	holder.do("begin; select 1", "C:BEGIN T D:1 C:SELECT_1 Z:T")
 	c.do("begin", begun) // Another session holds the only server connection.
@@ -196,8 +196,8 @@ func TestDeferBegin(t *testing.T) {
 	c.want(1, "T D:1 C:SELECT_1 Z:T")
 	c.do("commit", committed)
 
-	eager := standbyRig(t, 1, func(s *rigConfig, p *pool.Config, loops *int) {
-		waitForStandby(s, p, loops)
+	eager := standbyRig(t, func(s *rigConfig) {
+		waitForStandby(s)
 		s.Routing.DeferBegin = false
 	})
 	c = eager.raw()
@@ -215,7 +215,7 @@ func TestDeferBegin(t *testing.T) {
 // get one, and that the idle transaction timeout applies to such a block.
 func TestBlockWithoutServer(t *testing.T) {
 	t.Parallel()
-	r := profileRig(t, 1, Profile{})
+	r := profileRig(t, Profile{}, withPoolSize(1))
 	c := r.raw()
 	r.switchProfile(Profile{QueryWaitTimeout: time.Second})
 	r.publish(cluster.NoNode)
@@ -244,7 +244,7 @@ func TestBlockWithoutServer(t *testing.T) {
 // that a block tied to the connection fails.
 func TestBlockLosesStandby(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 1, waitForStandby)
+	r := standbyRig(t, waitForStandby)
 	kill := func() { r.terminateBackends(1) }
 	c := r.raw()
 	c.do("begin", begun)
@@ -304,7 +304,7 @@ func testBlocksAreNeverStale(t *testing.T, r *rig) {
 // queued.
 func TestShutdownNotifiesRemainingClients(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 1)
+	r := singleNodeRig(t, withPoolSize(1))
 	busy, open := r.raw(), r.raw()
 	open.do("begin", begun)
 	busy.send(mQuery("select pg_sleep(60)"))

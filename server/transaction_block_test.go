@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -172,14 +170,9 @@ var blockCases = []protocolCase{
 		{mQuery("prepare transaction 'x'"), "C:ROLLBACK Z:I"}}},
 }
 
-// standbyRig returns a rig whose standbys have replayed a small test schema.
-func standbyRig(t *testing.T, standbys int, change func(*rigConfig, *pool.Config, *int)) *rig {
-	r := newRig(t, standbys, func(s *rigConfig, p *pool.Config, n *int) {
-		s.Auth = config.AuthTrust
-		if change != nil {
-			change(s, p, n)
-		}
-	})
+// standbyRig returns a rig whose standbys have replayed a small test schema. By default it has one.
+func standbyRig(t *testing.T, options ...rigOption) *rig {
+	r := newRig(t, withStandbys(1), trust, withAll(options))
 	r.cluster.Exec(0, "create table t (a text)")
 	r.cluster.Exec(0, "create view place as select pg_is_in_recovery() as standby")
 	r.cluster.Exec(0, "create function fool() returns int stable language sql as $$ insert into t values ('fool'); select 1 $$")
@@ -191,7 +184,7 @@ func standbyRig(t *testing.T, standbys int, change func(*rigConfig, *pool.Config
 
 // waitForStandby makes a read wait for a lagging standby instead of running on the primary. A standby
 // can lag for many seconds, because the primary is slow to flush WAL that no commit follows.
-func waitForStandby(s *rigConfig, _ *pool.Config, _ *int) {
+func waitForStandby(s *rigConfig) {
 	s.Routing.CatchupWait = testTimeout * 3 / 4
 }
 
@@ -205,7 +198,7 @@ func (r *rig) awaitCaughtUp() {
 // without standbys.
 func TestBlocks(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 2, nil)
+	r := standbyRig(t, withStandbys(2))
 	for _, x := range blockCases {
 		t.Run(x.name, func(t *testing.T) {
 			for _, send := range []func(*rawClient, []byte){sendWhole, sendBytewise} {
@@ -245,7 +238,7 @@ func (r *rig) direct() *rawClient {
 // loses its server connection, also on the primary.
 func TestReadingBlockNeedsNoServer(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 0, nil)
+	r := standbyRig(t, withStandbys(0))
 	r.cluster.Exec(0, "insert into t values ('1')")
 	c := r.raw()
 	loseServers := func() {
@@ -277,7 +270,7 @@ func TestReadingBlockNeedsNoServer(t *testing.T) {
 // deallocated pgherd's prepared BEGIN.
 func TestBeginAfterHiddenDeallocate(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 0, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 1 })
+	r := standbyRig(t, withStandbys(0), withPoolSize(1))
 	r.cluster.Exec(0, "create function forget() returns text language plpgsql as $$ begin execute 'deallocate all'; return 'done'; end $$")
 	c := r.raw()
 	for range 2 {
@@ -292,7 +285,7 @@ func TestBeginAfterHiddenDeallocate(t *testing.T) {
 // other sessions after the block ends.
 func TestReadingBlockLeavesNothing(t *testing.T) {
 	t.Parallel()
-	r := standbyRig(t, 0, func(_ *rigConfig, p *pool.Config, _ *int) { p.Size = 1 })
+	r := standbyRig(t, withStandbys(0), withPoolSize(1))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})

@@ -6,7 +6,7 @@ import "testing"
 // and that the client gets the server's reply.
 func TestTransactionEndReachesTheServer(t *testing.T) {
 	t.Parallel()
-	r := singleNodeRig(t, 1, 2)
+	r := singleNodeRig(t, withPoolSize(2))
 	r.cluster.Exec(0, `
 		create table jobs (n int unique deferrable initially deferred);
 		create function add_job() returns int language sql as 'insert into jobs values (1) returning n';

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 )
@@ -49,7 +48,7 @@ func TestRandomTransactions(t *testing.T) {
 	for _, standbys := range []int{0, 2} {
 		t.Run(fmt.Sprint(standbys, " standbys"), func(t *testing.T) {
 			t.Parallel()
-			r, reference := newRig(t, standbys, withDefaults), pgtest.Cluster(t, 0)
+			r, reference := newRig(t, withStandbys(standbys), withDefaults), pgtest.Cluster(t, 0)
 			r.cluster.Exec(0, "create role tenant")
 			reference.Exec(0, "create role tenant")
 			everything := writingVocabulary + tenantVocabulary + sequenceVocabulary + directSequenceVocabulary
@@ -80,8 +79,8 @@ func TestRandomTransactions(t *testing.T) {
 }
 
 // withDefaults gives the settings that control shortcuts the values of an empty configuration file.
-func withDefaults(s *rigConfig, p *pool.Config, _ *int) {
-	s.Auth, p.Size, s.Routing.CatchupWait = config.AuthTrust, tenants, time.Millisecond
+func withDefaults(s *rigConfig) {
+	s.Auth, s.pools.Size, s.Routing.CatchupWait = config.AuthTrust, tenants, time.Millisecond
 	s.Consistency = config.Defaults().Consistency
 }
 

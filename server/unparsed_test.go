@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/catalog"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -17,7 +15,7 @@ import (
 func TestHiddenStateIsTracked(t *testing.T) {
 	t.Parallel()
 	pgtest.Requires(t, 14, "SQL-standard function bodies")
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 4 })
+	r := newRig(t, trust, withPoolSize(4))
 	r.reconfigure(func(c *rigConfig) {
 		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
 	})

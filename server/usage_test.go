@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -16,7 +14,7 @@ import (
 // the node or from pgherd.
 func TestErrorCounts(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	c := r.raw()
 	c.do("select 1/0", "E:22012 Z:I")
 	c.do("begin; select 1/0", "C:BEGIN E:22012 Z:E")
@@ -34,7 +32,7 @@ func TestErrorCounts(t *testing.T) {
 // counts.
 func TestClientCounts(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	r.raw().do("begin; create table t (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
 	r.raw()
 	r.raw()
@@ -57,7 +55,7 @@ func TestClientCounts(t *testing.T) {
 // TestLatencies checks that queue time and server time are measured separately.
 func TestLatencies(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, func(s *rigConfig, p *pool.Config, _ *int) { s.Auth, p.Size = config.AuthTrust, 1 })
+	r := newRig(t, trust, withPoolSize(1))
 	first, second := r.raw(), r.raw()
 	first.do("begin; create table latencies (a int)", "C:BEGIN C:CREATE_TABLE Z:T")
 	second.send(mQuery("select pg_sleep(0.1)"))
@@ -82,7 +80,7 @@ func TestLatencies(t *testing.T) {
 // canceled wait does not count for the next request.
 func TestWaitForPrimaryIsQueueTime(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 0, trust)
+	r := newRig(t, trust)
 	c := r.raw()
 	waits := func(least time.Duration) func() bool {
 		return func() bool {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/crash"
-	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/server/internal/loops"
@@ -17,7 +16,7 @@ import (
 func TestClientsAreVisitedInChunks(t *testing.T) {
 	t.Parallel()
 	const clients = 2*loops.ChunkSize + 10
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth, s.Pool.MaxClients = config.AuthTrust, clients })
+	r := newRig(t, func(s *rigConfig) { s.Auth, s.Pool.MaxClients = config.AuthTrust, clients })
 	for range clients {
 		r.raw()
 	}
@@ -44,7 +43,7 @@ func TestClientsAreVisitedInChunks(t *testing.T) {
 func TestPanicWhileListingClients(t *testing.T) {
 	t.Parallel()
 	pgtest.ExpectPanicIn(t, "server.(*session).report")
-	r := newRig(t, 0, func(s *rigConfig, _ *pool.Config, _ *int) { s.Auth = config.AuthTrust })
+	r := newRig(t, func(s *rigConfig) { s.Auth = config.AuthTrust })
 	r.raw()
 	var conn *reactor.Conn
 	swapConn := func() {
