@@ -40,14 +40,14 @@ func readArchive(ctx context.Context, h host.Host, dir string) (a Archive) {
 }
 
 // primaryLacksWAL reports whether the primary has removed the WAL that the node needs next.
-func primaryLacksWAL(s *Source, l *WALState) bool {
+func primaryLacksWAL(s *ServerFacts, l *WALState) bool {
 	return l.End-l.End%cluster.LSN(l.SegmentSize) < s.OldestWAL
 }
 
 // firstMissing returns the first file that the archive lacks, from the node's last segment up to the
 // primary's oldest one, or "" if it lacks none. The timeline history file is required too. Without it,
 // the node would replay the archived WAL of an old timeline beyond the switch point.
-func (a Archive) firstMissing(s *Source, l *WALState) string {
+func (a Archive) firstMissing(s *ServerFacts, l *WALState) string {
 	if history := s.Timeline.HistoryFile(); s.Timeline != l.Timeline && !a.Files[history] {
 		return history
 	}
@@ -61,7 +61,7 @@ func (a Archive) firstMissing(s *Source, l *WALState) string {
 
 // segmentName returns the file that a standby requests for segment n on its way to the source's
 // timeline. It is the file of the newest timeline that has WAL in that segment.
-func segmentName(s *Source, n, size uint64) string {
+func segmentName(s *ServerFacts, n, size uint64) string {
 	timeline := s.Timeline
 	for i := len(s.History) - 1; i >= 0 && n < uint64(s.History[i].Switch)/size; i-- {
 		timeline = s.History[i].Timeline
@@ -71,11 +71,11 @@ func segmentName(s *Source, n, size uint64) string {
 
 // archiveReason explains why neither the WAL store nor the archive can supply the missing WAL. The text
 // is appended to the reason for a rebuild.
-func archiveReason(s *Source, t *Target) string {
+func archiveReason(s *ServerFacts, t *Target) string {
 	return t.WALStore.describeGap("the WAL store", s, t.WAL) + t.Archive.describeGap("the archive", s, t.WAL)
 }
 
-func (a Archive) describeGap(name string, s *Source, l *WALState) string {
+func (a Archive) describeGap(name string, s *ServerFacts, l *WALState) string {
 	switch {
 	case a.Error != "":
 		return "; " + a.Error
@@ -93,7 +93,7 @@ func restoreCommand(dir string) string {
 }
 
 // canRestoreAfterRewind reports whether a rewound node may get WAL that the primary has removed.
-func (t *Target) canRestoreAfterRewind(s *Source) bool {
+func (t *Target) canRestoreAfterRewind(s *ServerFacts) bool {
 	return t.OwnArchive || (t.Archive.Files != nil && t.Archive.firstMissing(s, t.WAL.afterRewind(s)) == "")
 }
 
@@ -106,7 +106,7 @@ func (r *jobRunner) enableArchiveRestore(ctx context.Context) error {
 	if r.procedure == Rebuild || r.needsWALStore() {
 		return nil
 	}
-	s, t, l := r.facts.Source, r.facts.Target, r.facts.Target.WAL
+	s, t, l := r.facts.PrimaryServer, r.facts.Target, r.facts.Target.WAL
 	if r.procedure == Rewind {
 		l = l.afterRewind(s)
 	}

@@ -134,7 +134,7 @@ func TestPlanWithLimit(t *testing.T) {
 	} {
 		f := brokenStandby()
 		f.Options.Limit, f.Switches = c.limit, []cluster.Switch{{LSN: 0x500, Timeline: 1, Cause: cluster.Cause{Kind: "failover"}}}
-		f.Source.Timeline, f.Source.Position, f.Source.History = 2, 0x900, []cluster.Ancestor{{Timeline: 1, Switch: 0x500}}
+		f.PrimaryServer.Timeline, f.PrimaryServer.Position, f.PrimaryServer.History = 2, 0x900, []cluster.Ancestor{{Timeline: 1, Switch: 0x500}}
 		f.Target.WAL = &WALState{Timeline: 1, End: c.end, SegmentSize: 0x100, HintsLogged: true, WasStandby: true, CleanShutdown: true}
 		got, found := Plan(f)
 		if got != c.want || (got == Undecided) != (len(found) == 1) {

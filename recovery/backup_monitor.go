@@ -17,7 +17,7 @@ func (r *jobRunner) backupAppName() string { return r.node.BackupAppName() }
 // while the server runs its checkpoint or sends the remaining WAL. If the source is the primary,
 // monitorBackup also advances the node's slot past the WAL that the backup has received.
 func (r *jobRunner) monitorBackup(ctx context.Context) {
-	_ = r.engine.withConn(ctx, r.origin, func(conn *pgx.Conn) error { // The backup itself reports any problem.
+	_ = r.engine.withConn(ctx, r.source, func(conn *pgx.Conn) error { // The backup itself reports any problem.
 		reported, advanceSlot := "", r.copiesPrimary()
 		return poll(ctx, func() (bool, error) {
 			var phase string

@@ -48,12 +48,12 @@ func (e *Engine) claimNodes(j *job, p jobPlan) []report.Finding {
 		case other == j || copied == cluster.NoNode:
 		case copied == p.node.ID:
 			return beingCopiedObstacle(p.node.ID, id)
-		case id == p.origin.ID:
+		case id == p.source.ID:
 			return oneObstacle(fmt.Sprintf("source node %d is being recovered", id), "choose another standby as the source, or "+
 				"omit source to copy the primary")
 		}
 	}
-	j.setPlan(p.procedure, p.primary.ID, p.origin.ID)
+	j.setPlan(p.procedure, p.primary.ID, p.source.ID)
 	return nil
 }
 

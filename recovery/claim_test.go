@@ -48,8 +48,8 @@ func TestForceOnASource(t *testing.T) {
 func TestClaimNodes(t *testing.T) {
 	t.Parallel()
 	of := func(id cluster.NodeID) *job { return newJob(id, DefaultOptions(Rebuild), nil, nil, time.Unix(0, 0)) }
-	prepare := func(id, origin cluster.NodeID) (p jobPlan) {
-		p.node.ID, p.origin.ID = id, origin
+	prepare := func(id, source cluster.NodeID) (p jobPlan) {
+		p.node.ID, p.source.ID = id, source
 		return p
 	}
 	copier, source, other := of(1), of(2), of(3)

@@ -42,7 +42,7 @@ type copyError struct {
 func (e *copyError) Unwrap() error { return e.error }
 
 func (r *jobRunner) copyByCommand(ctx context.Context) error {
-	c := host.CopyCommand{Line: r.engine.cfg.CopyCommand, Major: r.facts.Source.Major, Target: r.work.path,
+	c := host.CopyCommand{Line: r.engine.cfg.CopyCommand, Major: r.facts.PrimaryServer.Major, Target: r.work.path,
 		Tablespaces: map[uint32]string{}, WALDirectory: walDirectory(r.work.tablespaces)}
 	for _, sw := range r.work.tablespaces {
 		if sw.OID != walOID {
@@ -58,7 +58,7 @@ func (r *jobRunner) copyByCommand(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	primary, err := r.engine.querySource(ctx, r.primary, r.profile.slotName(r.node)) // The copy may have taken hours.
+	primary, err := r.engine.queryServer(ctx, r.primary, r.profile.slotName(r.node)) // The copy may have taken hours.
 	if err != nil {
 		return err
 	}
@@ -79,14 +79,14 @@ func (r *jobRunner) measureCopy(ctx context.Context) {
 	for wait := progressInterval; sleep.For(ctx, wait); {
 		began := time.Now()
 		if size, err := r.instance.Host().DirSize(r.work.path); err == nil {
-			r.job.reportProgress(int64(size), r.facts.Source.Bytes)
+			r.job.reportProgress(int64(size), r.facts.PrimaryServer.Bytes)
 		}
 		wait = max(progressInterval, 10*time.Since(began))
 	}
 }
 
 // checkCopyHistory returns an error unless the copy is an earlier state of the primary.
-func checkCopyHistory(c cluster.History, primary *Source) error {
+func checkCopyHistory(c cluster.History, primary *ServerFacts) error {
 	const foreign = "the copy does not belong to the primary's history: "
 	fork, _ := cluster.Fork(c, cluster.History{Timeline: primary.Timeline, Ancestors: primary.History})
 	isAncestor := slices.ContainsFunc(primary.History, func(a cluster.Ancestor) bool { return a.Timeline == c.Timeline })
@@ -131,7 +131,7 @@ func (r *jobRunner) checkCopyTablespaces(ctx context.Context, c host.CopyCommand
 }
 
 // missingWAL returns the first and the last segment that the copy needs and that neither it nor the primary has.
-func missingWAL(c host.Copy, primary *Source) []string {
+func missingWAL(c host.Copy, primary *ServerFacts) []string {
 	oldest := uint64(primary.OldestWAL) / c.SegmentSize
 	for n := uint64(c.Start) / c.SegmentSize; n < oldest; n++ {
 		// Files beyond the end of the copy's WAL are only preallocated.
@@ -144,7 +144,7 @@ func missingWAL(c host.Copy, primary *Source) []string {
 
 // chooseRestoreCommand returns a restore_command for the WAL since the copy, or "" if the node needs no other
 // than its own.
-func (r *jobRunner) chooseRestoreCommand(ctx context.Context, c host.Copy, primary *Source) (string, error) {
+func (r *jobRunner) chooseRestoreCommand(ctx context.Context, c host.Copy, primary *ServerFacts) (string, error) {
 	own, _ := r.instance.RestoreCommand(ctx) // A node whose configuration is unreadable has no archive.
 	values, err := r.engine.querySettingValues(ctx, &r.jobPlan, "restore_command")
 	if err != nil {
@@ -174,7 +174,7 @@ func (r *jobRunner) chooseRestoreCommand(ctx context.Context, c host.Copy, prima
 
 // copyHistoryFiles gives the copy the primary's timeline history. Without it, the server might replay archived
 // WAL of its own timeline beyond the point at which the primary left that.
-func (r *jobRunner) copyHistoryFiles(ctx context.Context, from cluster.Timeline, primary *Source) error {
+func (r *jobRunner) copyHistoryFiles(ctx context.Context, from cluster.Timeline, primary *ServerFacts) error {
 	purpose := forRecovery
 	purpose.Replication = node.PhysicalReplication
 	conn, err := node.Connect(ctx, r.primary, r.engine.cfg.Monitor, purpose)

@@ -127,7 +127,7 @@ func TestPgBackRest(t *testing.T) {
 
 func TestCopyHistory(t *testing.T) {
 	t.Parallel()
-	primary := &Source{SystemIdentifier: "7", Timeline: 4, Position: 900, History: []cluster.Ancestor{{Timeline: 1, Switch: 100}, {Timeline: 3, Switch: 500}}}
+	primary := &ServerFacts{SystemIdentifier: "7", Timeline: 4, Position: 900, History: []cluster.Ancestor{{Timeline: 1, Switch: 100}, {Timeline: 3, Switch: 500}}}
 	for _, c := range []struct {
 		copied cluster.History
 		want   string

@@ -38,7 +38,7 @@ func TestDataLossObstacles(t *testing.T) {
 	} {
 		f := brokenStandby()
 		f.Options.Limit = Rebuild
-		f.Source.Timeline, f.Source.Position, f.Source.History = 2, 900, []cluster.Ancestor{{Timeline: 1, Switch: 500}}
+		f.PrimaryServer.Timeline, f.PrimaryServer.Position, f.PrimaryServer.History = 2, 900, []cluster.Ancestor{{Timeline: 1, Switch: 500}}
 		f.Target.WAL, f.Target.LastCommit = &WALState{Timeline: 1, End: 600, SegmentSize: 16 << 20}, at
 		f.Switches = []cluster.Switch{{LSN: 500, Timeline: 1, Cause: cluster.Cause{Kind: "failover", At: at}}}
 		c.change(&f)
@@ -64,7 +64,7 @@ func TestLateCommitsAreSetAside(t *testing.T) {
 	} {
 		f := brokenStandby()
 		f.Options = newAutoScheduler().options(f.Node.ID, c.limit)
-		f.Source.Timeline, f.Source.Position, f.Source.History = 2, 900, []cluster.Ancestor{{Timeline: 1, Switch: 500}}
+		f.PrimaryServer.Timeline, f.PrimaryServer.Position, f.PrimaryServer.History = 2, 900, []cluster.Ancestor{{Timeline: 1, Switch: 500}}
 		f.Target.WAL, f.Target.LastCommit = &WALState{Timeline: 1, End: 600, SegmentSize: 16 << 20, HintsLogged: true}, at.Add(c.after)
 		f.Switches = []cluster.Switch{{LSN: 500, Timeline: 1, Lossless: c.lossless, Cause: cluster.Cause{Kind: "failover", At: at}}}
 		if got, found := Plan(f); got != c.want {

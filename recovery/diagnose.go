@@ -27,19 +27,19 @@ func (w *WALState) history() cluster.History {
 }
 
 // afterRewind returns w without the WAL that a rewind discards.
-func (w WALState) afterRewind(s *Source) *WALState {
+func (w WALState) afterRewind(s *ServerFacts) *WALState {
 	w.End = findDivergence(s, &w).lsn
 	return &w
 }
 
-func (s *Source) history() cluster.History {
+func (s *ServerFacts) history() cluster.History {
 	return cluster.History{Timeline: s.Timeline, Ancestors: s.History, End: s.Position}
 }
 
 // Diagnose returns the cheapest procedure that can recover the node, and the reason for it. The main
 // question is whether the node's WAL is a prefix of the source's. Plan checks for other obstacles, such
 // as a lack of disk space.
-func Diagnose(s *Source, t *Target) (Procedure, string) {
+func Diagnose(s *ServerFacts, t *Target) (Procedure, string) {
 	switch {
 	case t.Directory == DirOutdated:
 		return Rebuild, "the node has the data from before the major upgrade"
@@ -95,7 +95,7 @@ func sharesOverruled(history, other []cluster.Ancestor) bool {
 }
 
 // rewindSourceProblem returns the reason why s cannot be the source of a rewind, or "" if it can.
-func rewindSourceProblem(s *Source, l *WALState) string {
+func rewindSourceProblem(s *ServerFacts, l *WALState) string {
 	switch {
 	case s.Checksums && !l.Checksums:
 		return "pg_rewind would leave pages without checksums in a data directory that has checksums enabled"
@@ -107,7 +107,7 @@ func rewindSourceProblem(s *Source, l *WALState) string {
 
 // chooseRewindOrRebuild returns Rewind if pg_rewind can work. Otherwise it returns Rebuild and appends
 // the cause to reason.
-func chooseRewindOrRebuild(s *Source, t *Target, reason string) (Procedure, string) {
+func chooseRewindOrRebuild(s *ServerFacts, t *Target, reason string) (Procedure, string) {
 	l := t.WAL
 	switch rewound := l.afterRewind(s); {
 	case !l.HintsLogged:

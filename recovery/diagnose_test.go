@@ -27,13 +27,13 @@ func TestPlanScenarios(t *testing.T) {
 			parts := strings.Split(rest, "|")
 			source, node := parseSide(t, parts[0]), parseSide(t, parts[1])
 			f := brokenStandby()
-			f.Source.Timeline, f.Source.Position, f.Source.History, f.Source.OldestWAL = source.Timeline, source.End, source.History, source.oldest
-			f.Source.Checksums, f.Source.SocketInDataDir = source.Checksums, source.socket
+			f.PrimaryServer.Timeline, f.PrimaryServer.Position, f.PrimaryServer.History, f.PrimaryServer.OldestWAL = source.Timeline, source.End, source.History, source.oldest
+			f.PrimaryServer.Checksums, f.PrimaryServer.SocketInDataDir = source.Checksums, source.socket
 			node.SegmentSize = 0x100
 			f.Target.WAL, f.Target.Archive, f.Target.WALStore = &node.WALState, node.archive, node.walStore
 			f.Target.OwnArchive = node.ownArchive
 			want, reason, _ := strings.Cut(strings.TrimSpace(parts[2]), " ")
-			got, why := Diagnose(f.Source, f.Target)
+			got, why := Diagnose(f.PrimaryServer, f.Target)
 			if got.String() != want || !strings.Contains(why, reason) {
 				t.Errorf("%v: %s; want %s: %s", got, why, want, reason)
 			}
@@ -143,11 +143,11 @@ func TestPlanOfUnusableDirectories(t *testing.T) {
 		{"unreadable WAL", func(t *Target) { t.WAL, t.WALError = nil, "torn" }, Rebuild, "torn"},
 	} {
 		f := brokenStandby()
-		f.Source.Timeline, f.Source.Position = 1, 0x500
+		f.PrimaryServer.Timeline, f.PrimaryServer.Position = 1, 0x500
 		wal := good
 		f.Target.WAL = &wal
 		c.change(f.Target)
-		if got, why := Diagnose(f.Source, f.Target); got != c.want || !strings.Contains(why, c.why) {
+		if got, why := Diagnose(f.PrimaryServer, f.Target); got != c.want || !strings.Contains(why, c.why) {
 			t.Errorf("%s: %v, %s", c.name, got, why)
 		}
 	}
@@ -172,7 +172,7 @@ func TestPlanWithRequestedProcedure(t *testing.T) {
 	} {
 		f := brokenStandby()
 		f.Options = DefaultOptions(c.asked)
-		f.Source.Timeline, f.Source.Position, f.Source.History = 2, 0x900, []cluster.Ancestor{{Timeline: 1, Switch: 0x500}}
+		f.PrimaryServer.Timeline, f.PrimaryServer.Position, f.PrimaryServer.History = 2, 0x900, []cluster.Ancestor{{Timeline: 1, Switch: 0x500}}
 		f.Target.WAL = &WALState{Timeline: 1, End: c.end, SegmentSize: 0x100, HintsLogged: true, WasStandby: true, CleanShutdown: true}
 		got, found := Plan(f)
 		if got != c.want || (c.refuse != "") != (len(found) == 1) || c.refuse != "" && !strings.Contains(found[0].Problem, c.refuse) {
@@ -180,7 +180,7 @@ func TestPlanWithRequestedProcedure(t *testing.T) {
 		}
 	}
 	f := brokenStandby() // Obstacles to a base backup do not affect Follow.
-	f.Source.Timeline, f.Source.Position, f.Source.FreeSenders, f.Target.Volume.free = 1, 0x500, 1, 0
+	f.PrimaryServer.Timeline, f.PrimaryServer.Position, f.PrimaryServer.FreeSenders, f.Target.Volume.free = 1, 0x500, 1, 0
 	f.Target.WAL = &WALState{Timeline: 1, End: 0x400, SegmentSize: 0x100, WasStandby: true}
 	if got, found := Plan(f); got != Follow || len(found) > 0 {
 		t.Errorf("without space: %v %v", got, found)

@@ -27,7 +27,7 @@ type Config struct {
 	// Timeout is how long the node may make no progress while it stops, starts or catches
 	// up (Pgpool-II's recovery_timeout). The base backup has no time limit.
 	Timeout time.Duration
-	// TablespaceMapping returns a node's tablespace paths, keyed by their paths on the origin. It may
+	// TablespaceMapping returns a node's tablespace paths, keyed by their paths on the source. It may
 	// be nil.
 	TablespaceMapping func(cluster.NodeID) map[string]string
 	// MaxRate is pg_basebackup's --max-rate (kB/s, or with the suffix k or M), or "" for no limit.
@@ -189,6 +189,10 @@ func (e *Engine) run(ctx context.Context, j *job) error {
 		return e.runScripts(ctx, j)
 	}
 	p, err := e.preflight(ctx, j)
+	if err != nil && j.opts.automatic() && isHealthy(*e.topology.Current().At(j.row.Node)) {
+		j.needless = true // The node has come back during the inspection, as after a slow switchover.
+		return errYielded
+	}
 	if err != nil {
 		return err
 	}

@@ -80,10 +80,10 @@ func reasonToLeaveRunning(f Facts, e Evidence) string {
 // have archived yet: the current segment, and the one before.
 func awaitsArchive(f Facts) bool {
 	l := f.Target.WAL
-	if !f.Target.OwnArchive || l == nil || f.Target.Forked || findDivergence(f.Source, l).bytes > 0 {
+	if !f.Target.OwnArchive || l == nil || f.Target.Forked || findDivergence(f.PrimaryServer, l).bytes > 0 {
 		return false
 	}
-	return uint64(f.Source.Position)/l.SegmentSize <= uint64(l.End)/l.SegmentSize+1
+	return uint64(f.PrimaryServer.Position)/l.SegmentSize <= uint64(l.End)/l.SegmentSize+1
 }
 
 // reasonNotIntact describes the damage of a data directory, or returns "". A restore in progress looks
@@ -150,7 +150,7 @@ func (e *Engine) hadData(p *jobPlan) bool {
 	saved, _ := e.profiles.load(n.Node) // loadProfile has logged any error.
 	wasPrimary := slices.ContainsFunc(p.facts.Switches, func(w cluster.Switch) bool { return w.Cause.Kind != "" && w.Cause.From == n.ID })
 	answered := n.Major != 0 && !n.Foreign
-	return answered || wasPrimary || saved.hasConfig() || p.facts.Source.HasSlot
+	return answered || wasPrimary || saved.hasConfig() || p.facts.PrimaryServer.HasSlot
 }
 
 // absentVolume returns a mount point above the data directory, or a tablespace, that is not there, or "".

@@ -37,7 +37,7 @@ func TestReasonToWait(t *testing.T) {
 		"not stuck":                {func(f *Facts, e *Evidence) { stuck(f, e); f.Node.Stuck = false }, "not known to be stuck"},
 		"in its restore_command":   {func(f *Facts, e *Evidence) { stuck(f, e); e.WaitsForWAL = false }, "still replaying"},
 		"between two segments":     {func(f *Facts, e *Evidence) { stuck(f, e); f.Target.OwnArchive = true }, "from its archive"},
-		"far behind its archive":   {func(f *Facts, e *Evidence) { stuck(f, e); f.Target.OwnArchive, f.Source.Position = true, 0x900 }, ""},
+		"far behind its archive":   {func(f *Facts, e *Evidence) { stuck(f, e); f.Target.OwnArchive, f.PrimaryServer.Position = true, 0x900 }, ""},
 		"in crash recovery":        {func(f *Facts, _ *Evidence) { f.Target.Running = true }, "still replaying"},
 		"never consistent":         {func(f *Facts, e *Evidence) { f.Target.Running, e.WaitsForWAL = true, true }, ""},
 		"a running former primary": {func(f *Facts, e *Evidence) { primary(f, e); f.Target.Running = true }, ""},
@@ -48,7 +48,7 @@ func TestReasonToWait(t *testing.T) {
 		"an interrupted copy":      {func(f *Facts, e *Evidence) { missing(f, e); e.HadData, e.CopyBegun = true, true }, ""},
 	} {
 		f, e := brokenStandby(), Evidence{Start: host.StartMode{Standby: true}}
-		f.Source.Timeline, f.Source.Position = 1, 0x510
+		f.PrimaryServer.Timeline, f.PrimaryServer.Position = 1, 0x510
 		f.Target.WAL = &WALState{Timeline: 1, End: 0x500, SegmentSize: 0x100, WasStandby: true}
 		c.change(&f, &e)
 		if got := reasonToWait(f, e); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
@@ -97,7 +97,7 @@ func TestAutomaticRebuildKeepsOwnCommits(t *testing.T) {
 	t.Parallel()
 	r := newRewindRig(t)
 	r.diverge(r.db.Stop)
-	p := jobPlan{node: r.db.Node(0), primary: r.db.Node(1), origin: r.db.Node(1),
+	p := jobPlan{node: r.db.Node(0), primary: r.db.Node(1), source: r.db.Node(1),
 		facts: r.engine.factsFromTopology(0, newAutoScheduler().options(0, Rebuild))}
 	if err := r.engine.gatherFacts(t.Context(), &p); err != nil {
 		t.Fatal(err)

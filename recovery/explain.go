@@ -34,7 +34,7 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, opts Options)
 	}
 	p, err := e.preflight(ctx, j)
 	x := Explanation{byCommand: p.facts.ByCommand}
-	if p.facts.Source != nil && p.facts.Target != nil {
+	if p.facts.PrimaryServer != nil && p.facts.Target != nil {
 		_, x.Reason = p.facts.diagnose()
 	}
 	if refused, ok := errors.AsType[*RefusedError](err); ok {

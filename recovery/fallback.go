@@ -11,34 +11,23 @@ import (
 // job continues with the next procedure that is allowed. It does not after a failure that another
 // procedure would meet too, such as an invalid configuration or a rejected login.
 
-// reuseDirectory runs a follow or a rewind, up to a node that has caught up. It returns nil early if the
-// job has fallen back to Rebuild.
-func (r *jobRunner) reuseDirectory(ctx context.Context) *StepError {
-	for r.procedure != Rebuild {
-		if r.procedure == Rewind {
-			if failed := r.rewindOrFallBack(ctx); failed != nil || r.procedure == Rebuild {
-				return failed
-			}
-		}
-		failed := r.runStages(ctx, r.startupStages()...)
-		if failed == nil || !r.mayFallBack() {
-			return failed
-		}
-		exited := r.serverExited(ctx, failed)
-		if exited { // The server may have been killed, which says nothing about its data.
-			if failed = r.runStages(ctx, r.startupStages()...); failed == nil {
-				return nil
-			}
-			exited = r.serverExited(ctx, failed)
-		}
-		if !exited && !r.cannotReplay(ctx, failed) {
-			return failed
-		}
-		if failed = r.fallBack(ctx, failed); failed != nil {
-			return failed
-		}
+// retryOrFallBack handles a failure in the startupStages of a follow or a rewind. caughtUp is set if a second start has
+// worked. Without that and without an error, the job has switched to the next procedure.
+func (r *jobRunner) retryOrFallBack(ctx context.Context, failed *StepError) (caughtUp bool, _ *StepError) {
+	if !r.mayFallBack() {
+		return false, failed
 	}
-	return nil
+	exited := r.serverExited(ctx, failed)
+	if exited { // The server may have been killed, which says nothing about its data.
+		if failed = r.runStages(ctx, r.startupStages()...); failed == nil {
+			return true, nil
+		}
+		exited = r.serverExited(ctx, failed)
+	}
+	if !exited && !r.cannotReplay(ctx, failed) {
+		return false, failed
+	}
+	return false, r.fallBack(ctx, failed)
 }
 
 // mayFallBack reports whether the options allow a more invasive procedure than the current one.
@@ -118,5 +107,5 @@ func (r *jobRunner) fallBack(ctx context.Context, failed *StepError) *StepError 
 func (r *jobRunner) switchTo(next Procedure, cause error) {
 	r.warn(fmt.Sprintf("the %s failed, so the node will be %s: %v", r.procedure, map[Procedure]string{Rewind: "rewound", Rebuild: "rebuilt"}[next], cause))
 	r.procedure = next
-	r.job.setPlan(next, r.primary.ID, r.origin.ID)
+	r.job.setPlan(next, r.primary.ID, r.source.ID)
 }

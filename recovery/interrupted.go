@@ -51,7 +51,7 @@ func (r *jobRunner) resumesRebuild(restoredFrom string) bool {
 func (r *jobRunner) markForRebuild() {
 	h, dir := r.instance.Host(), r.node.DataDirectory
 	state, err := classifyDir(h, dir)
-	if state == DirDamaged {
+	if state == dirUnread {
 		err = host.MarkForRebuild(h, dir)
 	}
 	if err != nil {

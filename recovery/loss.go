@@ -21,7 +21,7 @@ type divergence struct {
 }
 
 // findDivergence returns the point up to which both histories are the same.
-func findDivergence(s *Source, l *WALState) divergence {
+func findDivergence(s *ServerFacts, l *WALState) divergence {
 	at, exact := cluster.Fork(s.history(), l.history())
 	if !exact {
 		at = 0
@@ -48,8 +48,8 @@ func dataLossObstacles(f Facts) []report.Finding {
 	if t.Forked {
 		return oneObstacle(fmt.Sprintf("node %d has different WAL than the primary on the same timeline", n), hint)
 	}
-	diverged := findDivergence(f.Source, t.WAL)
-	if diverged.bytes == 0 && (t.WAL.WasStandby || t.WAL.Timeline != f.Source.Timeline) {
+	diverged := findDivergence(f.PrimaryServer, t.WAL)
+	if diverged.bytes == 0 && (t.WAL.WasStandby || t.WAL.Timeline != f.PrimaryServer.Timeline) {
 		return nil
 	}
 	w, abandoned := cluster.FindAbandoningSwitch(f.Switches, t.WAL.Timeline, diverged.lsn)
@@ -78,7 +78,7 @@ func setsAsideLateCommits(f Facts) bool {
 	if f.Options.Limit != Rebuild || t.WAL == nil {
 		return false
 	}
-	w, abandoned := cluster.FindAbandoningSwitch(f.Switches, t.WAL.Timeline, findDivergence(f.Source, t.WAL).lsn)
+	w, abandoned := cluster.FindAbandoningSwitch(f.Switches, t.WAL.Timeline, findDivergence(f.PrimaryServer, t.WAL).lsn)
 	return abandoned && w.Lossless && t.committedAfter(w)
 }
 
@@ -88,9 +88,9 @@ func (p *jobPlan) readOwnCommits(ctx context.Context) {
 	if t.WAL == nil || !p.facts.Options.automatic() {
 		return
 	}
-	f := findDivergence(p.facts.Source, t.WAL)
+	f := findDivergence(p.facts.PrimaryServer, t.WAL)
 	if f.bytes == 0 {
-		t.NoOwnCommits = !t.Forked && (t.WAL.WasStandby || t.WAL.Timeline != p.facts.Source.Timeline)
+		t.NoOwnCommits = !t.Forked && (t.WAL.WasStandby || t.WAL.Timeline != p.facts.PrimaryServer.Timeline)
 		return
 	}
 	commits, err := p.instance.Commits(ctx, t.WAL.Timeline, f.timelineStart, t.WAL.End)
@@ -115,7 +115,7 @@ func (p jobPlan) describeLoss(ctx context.Context) string {
 	if l == nil || p.procedure == Follow {
 		return ""
 	}
-	f := findDivergence(p.facts.Source, l)
+	f := findDivergence(p.facts.PrimaryServer, l)
 	if p.facts.Target.Forked {
 		return fmt.Sprintf("an unknown part of the WAL up to %s, which differs from the primary's on the same timeline", l.End)
 	}
@@ -128,7 +128,7 @@ func (p jobPlan) describeLoss(ctx context.Context) string {
 
 // examineLoss returns the change of primary that replaced the node, and what the node's WAL proves about it.
 func (p jobPlan) examineLoss(ctx context.Context) (cluster.Epoch, cluster.Loss) {
-	t, history := p.facts.Target, p.facts.Source.History
+	t, history := p.facts.Target, p.facts.PrimaryServer.History
 	if t.WAL == nil || t.WAL.WasStandby || t.Forked || t.Incomplete != "" {
 		return 0, cluster.LossUnknown // The directory is not as the old primary left it.
 	}

@@ -32,7 +32,7 @@ func TestFindDivergence(t *testing.T) {
 		{"one number, two branches", at(1, 0x300, 2, 0x900), at(1, 0x400, 2, 0x600), 0x300, 0x400, 0x300},
 	} {
 		last, end := c.theirs[len(c.theirs)-1], c.own[len(c.own)-1]
-		s := &Source{Timeline: last.Timeline, Position: last.Switch, History: c.theirs[:len(c.theirs)-1]}
+		s := &ServerFacts{Timeline: last.Timeline, Position: last.Switch, History: c.theirs[:len(c.theirs)-1]}
 		l := &WALState{Timeline: end.Timeline, End: end.Switch, History: c.own[:len(c.own)-1]}
 		if got := findDivergence(s, l); got != (divergence{c.fork, c.ownFrom, c.bytes}) {
 			t.Errorf("%s: %+v", c.name, got)
@@ -84,7 +84,7 @@ func TestExamineLoss(t *testing.T) {
 	}
 	for fork, want := range map[cluster.LSN]cluster.Loss{beforeCommit: cluster.LostCommits, beforePrepare: cluster.LossUnknown,
 		beforeCheckpoint: cluster.LostNothing, end: cluster.LostNothing, end + 8: cluster.LossUnknown} {
-		p.facts.Source = &Source{Timeline: l.Timeline + 1, History: []cluster.Ancestor{{Timeline: l.Timeline, Switch: fork}}}
+		p.facts.PrimaryServer = &ServerFacts{Timeline: l.Timeline + 1, History: []cluster.Ancestor{{Timeline: l.Timeline, Switch: fork}}}
 		p.facts.Switches = []cluster.Switch{{EndedEpoch: 4, LSN: fork, Timeline: l.Timeline, Cause: cluster.Cause{Kind: "failover", To: 1}}}
 		if epoch, got := p.examineLoss(t.Context()); got != want || epoch != 4 {
 			t.Errorf("a failover at %s, with WAL up to %s: got %q in epoch %d, want %q", fork, end, got, epoch, want)

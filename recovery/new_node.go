@@ -43,7 +43,7 @@ func (s Setup) describe() (text string) {
 // inspectNewNode finds out whether the node has only what the packages have created.
 func (e *Engine) inspectNewNode(ctx context.Context, p *jobPlan) (err error) {
 	t, h := p.facts.Target, p.instance.Host()
-	if t.Directory == DirReadable && t.SystemIdentifier != p.facts.Source.SystemIdentifier {
+	if t.Directory == DirReadable && t.SystemIdentifier != p.facts.PrimaryServer.SystemIdentifier {
 		if t.Unused, err = p.instance.IsUnused(ctx); t.Unused {
 			t.WAL = nil
 		}
@@ -60,7 +60,7 @@ func (e *Engine) inspectNewNode(ctx context.Context, p *jobPlan) (err error) {
 	case p.profile.Config != "":
 		rules, _ := h.ReadFile(own["hba_file"]) // A file that cannot be read is not the stock one.
 		t.Setup = Setup{Settings: host.AreStockSettings(own), HBA: host.IsStockHBA(rules) && p.primary.Access.HasHostAccess()}
-	case t.Unused && host.AreStockSettings(own) && !p.facts.Source.ConfigOutside:
+	case t.Unused && host.AreStockSettings(own) && !p.facts.PrimaryServer.ConfigOutside:
 		p.profile, t.HasConfig = profile{}, false // The copy brings the primary's files.
 	case !p.profile.hasConfig() && host.IsDebianConfig(primary["config_file"]) && host.CanCreateDebianCluster(h):
 		t.Setup = Setup{Cluster: true, Settings: true, HBA: p.primary.Access.HasHostAccess()}
@@ -89,7 +89,7 @@ func (r *jobRunner) setUpNewNode(ctx context.Context) error {
 		return nil
 	}
 	if setup.Cluster {
-		if err := r.instance.CreateDebianCluster(ctx, r.facts.Source.Major); err != nil {
+		if err := r.instance.CreateDebianCluster(ctx, r.facts.PrimaryServer.Major); err != nil {
 			return err
 		}
 		r.profile = readProfile(ctx, r.instance, r.node.DataDirectory).withAutoConf()
@@ -162,7 +162,7 @@ func (e *Engine) findForeignHistory(ctx context.Context, p *jobPlan) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.Timeout)
 	defer cancel()
-	if name := (p.facts.Source.Timeline + 1).HistoryFile(); command != "" && p.instance.ArchiveHas(ctx, command, name) {
+	if name := (p.facts.PrimaryServer.Timeline + 1).HistoryFile(); command != "" && p.instance.ArchiveHas(ctx, command, name) {
 		return name
 	}
 	return ""

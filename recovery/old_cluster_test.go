@@ -50,7 +50,7 @@ func TestDiagnoseAfterSecondRestore(t *testing.T) {
 		return ancestors
 	}
 	const restored = "1 0/500\n2 0/300\n"
-	source := &Source{Timeline: 4, Position: 0x900, History: parse(restored + "3 0/700")}
+	source := &ServerFacts{Timeline: 4, Position: 0x900, History: parse(restored + "3 0/700")}
 	for what, c := range map[string]struct {
 		wal  WALState
 		want Procedure

@@ -24,27 +24,27 @@ func (p Procedure) String() string {
 	return [...]string{"undecided", "follow", "rewind", "rebuild", "two_stage"}[p]
 }
 
-// Facts are the input of Plan. Source and Target are nil until the nodes have been inspected. The
+// Facts are the input of Plan. The servers and Target are nil until the nodes have been inspected. The
 // topology snapshot alone can already rule out a recovery.
 type Facts struct {
 	RequestedNode cluster.NodeID // RequestedNode is the node ID that the operator gave.
 	Options       Options
 	NodeCount     int  // NodeCount is the number of configured nodes.
 	Paused        bool // Paused is set while failover is paused.
-	ByCommand     bool // ByCommand is set if a rebuild would run Config.CopyCommand instead of copying Origin.
+	ByCommand     bool // ByCommand is set if a rebuild would run Config.CopyCommand instead of copying Source.
 	Node          cluster.NodeState
 	Primary       cluster.NodeState // Primary.ID is cluster.NoNode while there is no primary.
-	Origin        cluster.NodeState // Origin is the node to copy from, by default the primary.
+	Source        cluster.NodeState // Source is the node to copy from, by default the primary.
 	CopiedBy      []cluster.NodeID  // CopiedBy lists the nodes whose recoveries are copying Node.
 	SameHost      []cluster.NodeID  // SameHost lists the other nodes on the host of Node.
 	Switches      []cluster.Switch  // Switches is the history of primary changes.
-	Source        *Source           // Source has the facts about the primary.
-	OriginSource  *Source           // OriginSource has the facts about Origin. It equals Source if Origin is the primary.
+	PrimaryServer *ServerFacts      // PrimaryServer is what the primary reports about itself.
+	SourceServer  *ServerFacts      // SourceServer is what Source reports. It equals PrimaryServer if Source is the primary.
 	Target        *Target
 }
 
-// Source holds the facts that the primary, or another node to copy from, reports about itself.
-type Source struct {
+// ServerFacts holds the facts that the primary, or another node to copy from, reports about itself.
+type ServerFacts struct {
 	InRecovery       bool
 	Major            int    // Major is the major version from server_version_num.
 	SystemIdentifier string // SystemIdentifier comes from IDENTIFY_SYSTEM.
@@ -81,6 +81,7 @@ const (
 	DirOther                    // DirOther has files, but is not a data directory.
 	DirLink                     // DirLink is a symbolic link, which a rename would replace.
 	DirOutdated                 // DirOutdated is a data directory of a cluster that a major upgrade has replaced.
+	dirUnread                   // dirUnread is a data directory whose control file has yet to be read.
 )
 
 // Target holds the facts about the data directory and the host of the node to recover.
@@ -98,7 +99,7 @@ type Target struct {
 	ForeignHistory string
 	// Leftovers lists the old data directories of earlier recoveries.
 	Leftovers []string
-	// TablespaceDirs has an entry for each of OriginSource.Tablespaces, in the same order, and possibly
+	// TablespaceDirs has an entry for each of SourceServer.Tablespaces, in the same order, and possibly
 	// a last one for pg_wal.
 	TablespaceDirs []TablespaceDir
 	Links          map[uint32]string // Links maps the OIDs of the node's tablespaces to their paths.
@@ -134,15 +135,15 @@ type Target struct {
 func Plan(f Facts) (Procedure, []report.Finding) {
 	obstacles := topologyObstacles(f)
 	if len(obstacles) == 0 {
-		obstacles = append(obstacles, originObstacles(f)...)
-	}
-	if len(obstacles) == 0 && f.Source != nil {
 		obstacles = append(obstacles, sourceObstacles(f)...)
+	}
+	if len(obstacles) == 0 && f.PrimaryServer != nil {
+		obstacles = append(obstacles, primaryObstacles(f)...)
 	}
 	if len(obstacles) == 0 && f.Target != nil {
 		obstacles = append(obstacles, targetObstacles(f)...)
 	}
-	if len(obstacles) > 0 || f.Source == nil || f.Target == nil {
+	if len(obstacles) > 0 || f.PrimaryServer == nil || f.Target == nil {
 		return Undecided, obstacles
 	}
 	procedure, obstacles := chooseProcedure(f)
@@ -164,7 +165,7 @@ func Plan(f Facts) (Procedure, []report.Finding) {
 // diagnose is Diagnose, except that it avoids a rewind that would discard commits which must be kept, and
 // that only an operator may reuse a directory which was to be replaced.
 func (f Facts) diagnose() (Procedure, string) {
-	best, reason := Diagnose(f.Source, f.Target)
+	best, reason := Diagnose(f.PrimaryServer, f.Target)
 	if best != Rebuild && f.Target.RebuildBegun && f.Options.automatic() {
 		return Rebuild, "a rebuild of the node has not finished, and its old data directory may be damaged"
 	}
@@ -251,8 +252,8 @@ func isHealthy(n cluster.NodeState) bool {
 	return n.Status.InService() && n.PGUp && n.ReplicationState == "streaming"
 }
 
-func sourceObstacles(f Facts) (obstacles []report.Finding) {
-	s, p := f.Source, f.Primary.ID
+func primaryObstacles(f Facts) (obstacles []report.Finding) {
+	s, p := f.PrimaryServer, f.Primary.ID
 	add := func(bad bool, problem, hint string) {
 		if bad {
 			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
@@ -270,7 +271,7 @@ func sourceObstacles(f Facts) (obstacles []report.Finding) {
 }
 
 func targetObstacles(f Facts) (obstacles []report.Finding) {
-	s, t, n := f.Source, f.Target, f.Node
+	s, t, n := f.PrimaryServer, f.Target, f.Node
 	add := func(bad bool, problem, hint string) {
 		if bad {
 			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})
@@ -300,7 +301,7 @@ const hintMoreSenders = "raise max_wal_senders (needs a restart) or end unused r
 
 // rebuildObstacles returns the obstacles that apply only to a rebuild.
 func rebuildObstacles(f Facts) (obstacles []report.Finding) {
-	s, t, n, p := f.OriginSource, f.Target, f.Node, f.Origin.ID
+	s, t, n, p := f.SourceServer, f.Target, f.Node, f.Source.ID
 	add := func(bad bool, problem, hint string) {
 		if bad {
 			obstacles = append(obstacles, report.Finding{Problem: problem, Hint: hint})

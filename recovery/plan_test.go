@@ -14,20 +14,20 @@ func brokenStandby() Facts {
 	}
 	f := Facts{
 		RequestedNode: 1, NodeCount: 2, Options: DefaultOptions(Undecided),
-		Node:    cluster.NodeState{Node: node(1), Status: cluster.Down},
-		Primary: cluster.NodeState{Node: node(0), Status: cluster.Up, Role: cluster.Primary, PGUp: true},
-		Source:  &Source{Major: 15, SystemIdentifier: "7", Bytes: 1000, FreeSenders: 2, FreeSlots: 1},
-		Target:  &Target{Directory: DirReadable, Major: 15, SystemIdentifier: "7", Volume: volume{free: 1100}, HasConfig: true},
+		Node:          cluster.NodeState{Node: node(1), Status: cluster.Down},
+		Primary:       cluster.NodeState{Node: node(0), Status: cluster.Up, Role: cluster.Primary, PGUp: true},
+		PrimaryServer: &ServerFacts{Major: 15, SystemIdentifier: "7", Bytes: 1000, FreeSenders: 2, FreeSlots: 1},
+		Target:        &Target{Directory: DirReadable, Major: 15, SystemIdentifier: "7", Volume: volume{free: 1100}, HasConfig: true},
 	}
-	f.Origin, f.OriginSource = f.Primary, f.Source
+	f.Source, f.SourceServer = f.Primary, f.PrimaryServer
 	return f
 }
 
 // fromStandby makes node 2, a healthy standby, the source.
 func fromStandby(f *Facts) {
 	f.NodeCount, f.Options.Source = 3, 2
-	f.Origin = cluster.NodeState{Node: cluster.Node{ID: 2}, Status: cluster.Up, PGUp: true, ReplicationState: "streaming"}
-	f.OriginSource = &Source{Major: 15, Bytes: 1000, FreeSenders: 2, InRecovery: true}
+	f.Source = cluster.NodeState{Node: cluster.Node{ID: 2}, Status: cluster.Up, PGUp: true, ReplicationState: "streaming"}
+	f.SourceServer = &ServerFacts{Major: 15, Bytes: 1000, FreeSenders: 2, InRecovery: true}
 }
 
 // planCase is a change to brokenStandby and the expected result of Plan.
@@ -63,27 +63,27 @@ func TestPlan(t *testing.T) {
 		{"healthy, by force", func(f *Facts) { setStreaming(f, cluster.Up); f.Options.Force = true }, ""},
 		{"being copied", func(f *Facts) { setStreaming(f, cluster.Up); f.Options.Force, f.CopiedBy = true, []cluster.NodeID{2} }, "for the recovery of node 2"},
 		{"from a standby", fromStandby, ""},
-		{"from a standby, the primary's senders are taken", func(f *Facts) { fromStandby(f); f.Source.FreeSenders = 1 }, ""},
-		{"from a standby without senders", func(f *Facts) { fromStandby(f); f.OriginSource.FreeSenders = 1 }, "node 2 has 1 free WAL senders"},
-		{"from a standby without replication", func(f *Facts) { fromStandby(f); f.OriginSource.ReplicationError = "no entry" }, "node 2 refused a replication connection"},
-		{"from one that is down", func(f *Facts) { fromStandby(f); f.Origin.Status = cluster.Down }, "source node 2 is down"},
-		{"unreadable files", func(f *Facts) { f.Source.Unreadable = []string{"a.bak", "lost+found"} }, "cannot read a.bak, lost+found " +
+		{"from a standby, the primary's senders are taken", func(f *Facts) { fromStandby(f); f.PrimaryServer.FreeSenders = 1 }, ""},
+		{"from a standby without senders", func(f *Facts) { fromStandby(f); f.SourceServer.FreeSenders = 1 }, "node 2 has 1 free WAL senders"},
+		{"from a standby without replication", func(f *Facts) { fromStandby(f); f.SourceServer.ReplicationError = "no entry" }, "node 2 refused a replication connection"},
+		{"from one that is down", func(f *Facts) { fromStandby(f); f.Source.Status = cluster.Down }, "source node 2 is down"},
+		{"unreadable files", func(f *Facts) { f.PrimaryServer.Unreadable = []string{"a.bak", "lost+found"} }, "cannot read a.bak, lost+found " +
 			"in its data directory"},
 		{"restored from a backup", func(f *Facts) { f.Target.Incomplete = reasonRestored }, "its server has not been started since"},
 		{"restored, but a copy is wanted", func(f *Facts) { f.Target.Incomplete, f.Options.Procedure = reasonRestored, Rebuild }, ""},
-		{"from itself", func(f *Facts) { f.Origin = f.Node }, "its own source"},
-		{"from an unknown node", func(f *Facts) { f.Origin.ID = 7 }, "source node 7 does not exist"},
+		{"from itself", func(f *Facts) { f.Source = f.Node }, "its own source"},
+		{"from an unknown node", func(f *Facts) { f.Source.ID = 7 }, "source node 7 does not exist"},
 		{"without a right", func(f *Facts) {
-			f.Source.MissingRights, f.Source.ReplicationError = oneObstacle("no REPLICATION", "grant it"), "denied"
+			f.PrimaryServer.MissingRights, f.PrimaryServer.ReplicationError = oneObstacle("no REPLICATION", "grant it"), "denied"
 		}, "no REPLICATION"},
-		{"without the rights to rewind", func(f *Facts) { f.Source.MissingRewindRights = oneObstacle("no pg_ls_dir", "grant it") }, ""},
+		{"without the rights to rewind", func(f *Facts) { f.PrimaryServer.MissingRewindRights = oneObstacle("no pg_ls_dir", "grant it") }, ""},
 		{"streaming but detached", func(f *Facts) { setStreaming(f, cluster.Down) }, ""},
 		{"up but not streaming", func(f *Facts) { f.Node.Status, f.Node.PGUp = cluster.Up, true }, ""},
-		{"source in recovery", func(f *Facts) { f.Source.InRecovery = true }, "node 0 is in recovery"},
-		{"no replication", func(f *Facts) { f.Source.ReplicationError = "no pg_hba.conf entry" }, "no pg_hba.conf entry"},
-		{"one walsender", func(f *Facts) { f.Source.FreeSenders = 1 }, "1 free WAL senders"},
-		{"no slot free", func(f *Facts) { f.Source.FreeSlots = 0 }, "no free replication slot"},
-		{"its own slot is there", func(f *Facts) { f.Source.FreeSlots, f.Source.HasSlot = 0, true }, ""},
+		{"source in recovery", func(f *Facts) { f.PrimaryServer.InRecovery = true }, "node 0 is in recovery"},
+		{"no replication", func(f *Facts) { f.PrimaryServer.ReplicationError = "no pg_hba.conf entry" }, "no pg_hba.conf entry"},
+		{"one walsender", func(f *Facts) { f.PrimaryServer.FreeSenders = 1 }, "1 free WAL senders"},
+		{"no slot free", func(f *Facts) { f.PrimaryServer.FreeSlots = 0 }, "no free replication slot"},
+		{"its own slot is there", func(f *Facts) { f.PrimaryServer.FreeSlots, f.PrimaryServer.HasSlot = 0, true }, ""},
 		{"other major version", func(f *Facts) { f.Target.Major = 14 }, "has PostgreSQL 14, but the primary has PostgreSQL 15"},
 		{"foreign cluster", func(f *Facts) { f.Target.SystemIdentifier = "8" }, "belongs to another cluster"},
 		{"missing directory", func(f *Facts) { *f.Target = Target{Volume: volume{free: 1100}} }, ""},
@@ -92,8 +92,8 @@ func TestPlan(t *testing.T) {
 		{"symbolic link", func(f *Facts) { *f.Target = Target{Directory: DirLink, Volume: volume{free: 1100}} }, "symbolic link"},
 		{"another server's directory", func(f *Facts) { f.Target.DirMismatch = "the server of node 0 is running in /d/n1" }, "the server of node 0 is running in"},
 		{"a byte short", func(f *Facts) { f.Target.Volume.free = 1099 }, "the copy needs 1100 bytes"},
-		{"no configuration anywhere", func(f *Facts) { f.Target.HasConfig, f.Source.ConfigOutside = false, true }, "no postgresql.conf"},
-		{"its own configuration", func(f *Facts) { f.Source.ConfigOutside = true }, ""},
+		{"no configuration anywhere", func(f *Facts) { f.Target.HasConfig, f.PrimaryServer.ConfigOutside = false, true }, "no postgresql.conf"},
+		{"its own configuration", func(f *Facts) { f.PrimaryServer.ConfigOutside = true }, ""},
 	})
 }
 
@@ -154,7 +154,7 @@ func addTablespaceOnOwnDisk(f *Facts, bytes, free int64) {
 func TestPlanWithTopologyFactsOnly(t *testing.T) {
 	t.Parallel()
 	f := brokenStandby()
-	f.Source, f.Target = nil, nil
+	f.PrimaryServer, f.Target = nil, nil
 	if procedure, found := Plan(f); procedure != Undecided || len(found) > 0 {
 		t.Errorf("got %v %v, want nothing yet", procedure, found)
 	}
@@ -180,7 +180,7 @@ func checkPlan(t *testing.T, f Facts, want string) {
 func TestPlanListsAllObstaclesOfTheSource(t *testing.T) {
 	t.Parallel()
 	f := brokenStandby()
-	f.Source.FreeSenders, f.Source.FreeSlots = 0, 0
+	f.PrimaryServer.FreeSenders, f.PrimaryServer.FreeSlots = 0, 0
 	_, found := Plan(f)
 	if len(found) != 2 {
 		t.Fatalf("got %v, want both the senders and the slots", found)

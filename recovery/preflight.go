@@ -25,7 +25,7 @@ import (
 // yet.
 type jobPlan struct {
 	node, primary cluster.Node // primary is the node that the recovered node will follow.
-	origin        cluster.Node // origin is the node whose files are copied.
+	source        cluster.Node // source is the node whose files are copied.
 	instance      Instance
 	facts         Facts
 	profile       profile
@@ -42,7 +42,7 @@ func (e *Engine) preflight(ctx context.Context, j *job) (jobPlan, error) {
 		return jobPlan{}, &RefusedError{j.row.Node, obstacles}
 	}
 	facts.Node.DataDirectory = filepath.Clean(facts.Node.DataDirectory)
-	p := jobPlan{node: facts.Node.Node, primary: facts.Primary.Node, origin: facts.Origin.Node, facts: facts}
+	p := jobPlan{node: facts.Node.Node, primary: facts.Primary.Node, source: facts.Source.Node, facts: facts}
 	if err := e.gatherFacts(ctx, &p); err != nil {
 		return p, &preflightError{p.node.ID, err}
 	}
@@ -83,15 +83,15 @@ func (p jobPlan) announcement() string {
 	case p.procedure == Follow:
 		return fmt.Sprintf("node %d will follow node %d: %s", p.node.ID, p.primary.ID, reason)
 	case p.procedure == Rewind:
-		return fmt.Sprintf("node %d will be rewound to node %d: %s", p.node.ID, p.origin.ID, reason) + p.describeTablespaces()
+		return fmt.Sprintf("node %d will be rewound to node %d: %s", p.node.ID, p.source.ID, reason) + p.describeTablespaces()
 	case p.facts.Options.Procedure == Rebuild:
 		reason = "as requested"
 	}
-	how := "from " + p.origin.ID.Label()
+	how := "from " + p.source.ID.Label()
 	if p.facts.ByCommand {
 		how = "with recovery.copy_command"
 	}
-	return fmt.Sprintf("node %d will be rebuilt %s (%s): %s", p.node.ID, how, report.FormatSize(p.facts.OriginSource.Bytes), reason) + p.describeTablespaces()
+	return fmt.Sprintf("node %d will be rebuilt %s (%s): %s", p.node.ID, how, report.FormatSize(p.facts.SourceServer.Bytes), reason) + p.describeTablespaces()
 }
 
 // describeTablespaces describes where the procedure puts the tablespaces that it copies to the node, and how it
@@ -117,7 +117,7 @@ func (e *Engine) factsFromTopology(requested cluster.NodeID, opts Options) Facts
 	if s.Primary != cluster.NoNode {
 		f.Primary = s.Nodes[s.Primary]
 	}
-	f.Origin = originState(s, f.Primary, opts.Source)
+	f.Source = sourceState(s, f.Primary, opts.Source)
 	f.CopiedBy, f.SameHost = e.nodesCopyingFrom(requested), nodesOnSameHost(s, f.Node.Node)
 	return f
 }
@@ -142,7 +142,7 @@ func (e *Engine) gatherFacts(ctx context.Context, p *jobPlan) (err error) {
 	p.facts.Target.Archive = readArchive(ctx, p.instance.Host(), e.cfg.ArchiveDir)
 	restoreCommand, _ := p.instance.RestoreCommand(ctx) // A node whose configuration is unreadable has no archive.
 	p.facts.Target.OwnArchive = restoreCommand != ""
-	if p.facts.Source, err = e.querySource(ctx, p.primary, p.profile.slotName(p.node)); err != nil {
+	if p.facts.PrimaryServer, err = e.queryServer(ctx, p.primary, p.profile.slotName(p.node)); err != nil {
 		return err
 	}
 	if err := e.inspectNewNode(ctx, p); err != nil {
@@ -150,11 +150,11 @@ func (e *Engine) gatherFacts(ctx context.Context, p *jobPlan) (err error) {
 	}
 	p.facts.Target.ForeignHistory = e.findForeignHistory(ctx, p)
 	p.readOwnCommits(ctx)
-	p.facts.Target.WALStore = readWALStore(e.cfg.WALStore, p.facts.Source.SystemIdentifier)
+	p.facts.Target.WALStore = readWALStore(e.cfg.WALStore, p.facts.PrimaryServer.SystemIdentifier)
 	if err := e.findDamagedFiles(ctx, p); err != nil {
 		return err
 	}
-	if err := e.queryOrigin(ctx, p); err != nil {
+	if err := e.querySource(ctx, p); err != nil {
 		return err
 	}
 	return e.planTablespaceDirs(ctx, p)
@@ -177,7 +177,7 @@ func inspectDataDir(ctx context.Context, i Instance, dir string, switches []clus
 	if t.Leftovers, err = host.PathsWithSuffix(h, dir, oldSuffix); err != nil {
 		return nil, err
 	}
-	if t.Directory, err = classifyDir(h, dir); err != nil || t.Directory != DirDamaged {
+	if t.Directory, err = classifyDir(h, dir); err != nil || t.Directory != dirUnread {
 		return t, err
 	}
 	t.Major = majorVersion(h, dir)
@@ -189,7 +189,9 @@ func inspectDataDir(ctx context.Context, i Instance, dir string, switches []clus
 	}
 	if systemID, _ := i.SystemIdentifier(); cluster.WasUpgraded(switches, systemID) { // After an error, Control fails too.
 		t.Directory = DirOutdated
-	} else if c, err := i.Control(ctx); err == nil {
+	} else if c, err := i.Control(ctx); err != nil {
+		t.Directory = DirDamaged
+	} else {
 		t.Directory, t.SystemIdentifier = DirReadable, c.SystemIdentifier
 		if err := inspectWAL(ctx, i, dir, t); err != nil {
 			return t, err
@@ -198,9 +200,7 @@ func inspectDataDir(ctx context.Context, i Instance, dir string, switches []clus
 	return t, ctx.Err()
 }
 
-// classifyDir recognizes a data directory by the entries that initdb always creates. It returns
-// DirDamaged for every data directory, and the caller changes that to DirReadable once it has read the
-// control file.
+// classifyDir recognizes a data directory by the entries that initdb always creates.
 func classifyDir(h host.Host, dir string) (DirState, error) {
 	if link, err := isLink(h, dir); link || err != nil {
 		return DirLink, err
@@ -215,7 +215,7 @@ func classifyDir(h host.Host, dir string) (DirState, error) {
 	for _, name := range names {
 		switch name {
 		case "PG_VERSION", "global", "base", "pg_wal":
-			return DirDamaged, nil
+			return dirUnread, nil
 		}
 	}
 	return DirOther, nil
@@ -283,7 +283,7 @@ func (e *Engine) serverRunsIn(ctx context.Context, n cluster.NodeState, i Instan
 }
 
 // queryRights finds the privileges that the monitor user lacks on the node to copy from.
-func (e *Engine) queryRights(ctx context.Context, conn *pgx.Conn, n cluster.Node, s *Source) error {
+func (e *Engine) queryRights(ctx context.Context, conn *pgx.Conn, n cluster.Node, s *ServerFacts) error {
 	missing, err := node.MissingPrivileges(ctx, conn)
 	if err != nil {
 		return err

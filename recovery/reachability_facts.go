@@ -53,7 +53,7 @@ func (e *Engine) findReachObstacles(ctx context.Context, p *jobPlan) ([]report.F
 		}
 	}
 	if !p.profile.hasConfig() || setup.HBA {
-		return obstacles, listenErr // The node gets the pg_hba.conf of the origin, which admits everybody already.
+		return obstacles, listenErr // The node gets the pg_hba.conf of the source, which admits everybody already.
 	}
 	f, err := e.gatherLoginFacts(ctx, p, settings)
 	if err == nil {
@@ -80,16 +80,16 @@ type nextSetting struct {
 const autoConfFile = "postgresql.auto.conf"
 
 // readNextSettings returns the parameters that decide who can connect to the recovered node. A node without a
-// configuration gets that of the origin.
+// configuration gets that of the source.
 func (e *Engine) readNextSettings(ctx context.Context, p *jobPlan) (map[string]nextSetting, error) {
 	names := []string{"listen_addresses", "port", "hba_file", "ssl"}
 	settings := map[string]nextSetting{}
 	if !p.profile.hasConfig() {
-		err := e.withConn(ctx, p.origin, func(conn *pgx.Conn) error {
+		err := e.withConn(ctx, p.source, func(conn *pgx.Conn) error {
 			var name, value, file string
 			rows, _ := conn.Query(ctx, sql.SettingSources, names) // The rows carry the error.
 			_, err := pgx.ForEachRow(rows, []any{&name, &value, &file}, func() error {
-				settings[name] = nextSetting{value, fmt.Sprintf("the configuration of node %d, from which the node gets the value", p.origin.ID)}
+				settings[name] = nextSetting{value, fmt.Sprintf("the configuration of node %d, from which the node gets the value", p.source.ID)}
 				return nil
 			})
 			return err
@@ -159,7 +159,7 @@ func (e *Engine) gatherLoginFacts(ctx context.Context, p *jobPlan, settings map[
 	}
 	err = e.withConn(ctx, p.primary, func(conn *pgx.Conn) error {
 		f.hasPassword = conn.Config().Password != "" || e.cfg.Monitor.PasswordFor(p.node) != ""
-		if f.sources, err = querySources(ctx, conn, p); err != nil {
+		if f.sources, err = queryServers(ctx, conn, p); err != nil {
 			return err
 		}
 		return f.queryAccounts(ctx, conn)
@@ -171,9 +171,9 @@ func (e *Engine) gatherLoginFacts(ctx context.Context, p *jobPlan, settings map[
 	return f, err
 }
 
-// querySources returns the addresses from which the node will see pgherd and the other members of its fleet
+// queryServers returns the addresses from which the node will see pgherd and the other members of its fleet
 // connect. conn leads to the primary.
-func querySources(ctx context.Context, conn *pgx.Conn, p *jobPlan) ([]netip.Addr, error) {
+func queryServers(ctx context.Context, conn *pgx.Conn, p *jobPlan) ([]netip.Addr, error) {
 	if p.node.UsesUnixSocket() {
 		return []netip.Addr{{}}, nil
 	}

@@ -29,7 +29,7 @@ func (r *jobRunner) takeBaseBackup(ctx context.Context) error {
 	}
 	return r.withBackupMonitor(ctx, func(ctx context.Context) error {
 		return r.instance.BaseBackup(ctx, host.BaseBackup{
-			Source: r.origin, Credentials: r.engine.cfg.Monitor, ApplicationName: r.backupAppName(),
+			Source: r.source, Credentials: r.engine.cfg.Monitor, ApplicationName: r.backupAppName(),
 			Target: r.work.path, Tablespaces: tablespaceMappings(dirs, r.work.tablespaces), WALDirectory: walDirectory(r.work.tablespaces), NoSlot: r.copiesPrimary(), MaxRate: cmp.Or(r.facts.Options.MaxRate, r.engine.cfg.MaxRate),
 			Progress: r.job.reportProgress,
 		})

@@ -99,7 +99,7 @@ func (e *Engine) addDamagedFiles(ctx context.Context, p *jobPlan, files []catalo
 			doubtful = append(doubtful, f.Name)
 		}
 	}
-	shared := min(t.WAL.RedoLSN, findDivergence(p.facts.Source, t.WAL).lsn)
+	shared := min(t.WAL.RedoLSN, findDivergence(p.facts.PrimaryServer, t.WAL).lsn)
 	return e.withConn(ctx, p.primary, func(conn *pgx.Conn) error {
 		short, err := queryTruncatedFiles(ctx, conn, doubtful, sizes, shared)
 		for _, path := range short {

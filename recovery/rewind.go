@@ -36,7 +36,7 @@ func (r *jobRunner) rewind(ctx context.Context) error {
 	if err := r.checkpoint(ctx); err != nil {
 		return err
 	}
-	if !r.facts.Target.canRestoreAfterRewind(r.facts.Source) { // The checkpoint may have removed the WAL that the node needs afterwards.
+	if !r.facts.Target.canRestoreAfterRewind(r.facts.PrimaryServer) { // The checkpoint may have removed the WAL that the node needs afterwards.
 		if err := r.checkWALRemoved(ctx, 0, nil); err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (r *jobRunner) rewind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = r.instance.Rewind(ctx, host.Rewind{Source: r.origin, Credentials: r.engine.cfg.Monitor, Restore: restore, Progress: r.job.reportProgress})
+	err = r.instance.Rewind(ctx, host.Rewind{Source: r.source, Credentials: r.engine.cfg.Monitor, Restore: restore, Progress: r.job.reportProgress})
 	if err != nil {
 		return err
 	}

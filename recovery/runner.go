@@ -65,11 +65,8 @@ func (r *jobRunner) run(ctx context.Context) *StepError {
 
 func (r *jobRunner) runSteps(ctx context.Context) *StepError {
 	err := r.runStages(ctx, stage{StepStop, r.stopNode}, stage{StepSlot, r.prepareSlotAndWAL})
-	if err == nil {
-		err = r.reuseDirectory(ctx) // This follows or rewinds. If that proves impossible, it may change r.procedure to Rebuild.
-	}
-	if err == nil && r.procedure == Rebuild {
-		err = r.runStages(ctx, append([]stage{{StepBackup, r.takeBaseBackup}, {StepSwap, r.swapDirectories}}, r.startupStages()...)...)
+	for caughtUp := false; err == nil && !caughtUp; {
+		caughtUp, err = r.runProcedure(ctx)
 	}
 	if err == nil {
 		err = r.runStages(ctx, stage{StepAttach, r.attach})
@@ -82,6 +79,25 @@ func (r *jobRunner) runSteps(ctx context.Context) *StepError {
 	}
 	r.job.enterStep(StepDone, fmt.Sprintf("node %d is attached", r.node.ID))
 	return nil
+}
+
+// runProcedure follows, rewinds or rebuilds, up to a node that has caught up. If it returns neither that nor an error,
+// the diagnosis was wrong, and r.procedure is the next one to try.
+func (r *jobRunner) runProcedure(ctx context.Context) (caughtUp bool, failed *StepError) {
+	switch r.procedure {
+	case Rebuild:
+		failed = r.runStages(ctx, append([]stage{{StepBackup, r.takeBaseBackup}, {StepSwap, r.swapDirectories}}, r.startupStages()...)...)
+		return failed == nil, failed
+	case Rewind:
+		if failed = r.rewindOrFallBack(ctx); failed != nil || r.procedure != Rewind {
+			return false, failed
+		}
+	case Follow: // The data directory stays as it is.
+	}
+	if failed = r.runStages(ctx, r.startupStages()...); failed != nil {
+		return r.retryOrFallBack(ctx, failed)
+	}
+	return true, nil
 }
 
 // startupStages returns the stages that lead from a usable data directory to a node that has caught up.
@@ -219,7 +235,7 @@ func (r *jobRunner) replan(ctx context.Context) error {
 		return &RefusedError{r.node.ID, obstacles}
 	}
 	r.procedure = procedure
-	r.job.setPlan(procedure, r.primary.ID, r.origin.ID)
+	r.job.setPlan(procedure, r.primary.ID, r.source.ID)
 	r.job.reportMessage("stopped; " + r.announcement())
 	return nil
 }
@@ -253,7 +269,7 @@ func (r *jobRunner) reserveWAL(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.awaitOrigin(ctx)
+	return r.awaitSource(ctx)
 }
 
 // configure adapts the data directory to this node and sets it up to follow the primary.
@@ -305,7 +321,7 @@ func (r *jobRunner) primaryConninfo(ctx context.Context) (string, error) {
 	node := r.node
 	if r.profile.Conninfo == "" {
 		name, _ := r.instance.ClusterName(ctx) // The start reports any error in the configuration.
-		node.Name = node.ReceiverName(r.facts.Source.SyncStandbyNames, name)
+		node.Name = node.ReceiverName(r.facts.PrimaryServer.SyncStandbyNames, name)
 	}
 	return r.profile.conninfoFor(host.ForPeers(ctx, r.facts.Primary), node, r.engine.cfg.Monitor)
 }
@@ -328,7 +344,7 @@ func (r *jobRunner) tryReplication(ctx context.Context) error {
 // raiseSettings raises the settings that are lower than the primary's, because a standby does not start
 // with lower values.
 func (r *jobRunner) raiseSettings(ctx context.Context) error {
-	minimums := maps.Clone(r.facts.Source.MinSettings)
+	minimums := maps.Clone(r.facts.PrimaryServer.MinSettings)
 	// The WAL to replay may date from before the primary lowered them.
 	if c, err := r.instance.Control(ctx); err == nil && minimums != nil {
 		for name, value := range c.MinSettings {
@@ -344,10 +360,10 @@ func (r *jobRunner) raiseSettings(ctx context.Context) error {
 
 // explainConfiguration tells the operator that the node's configuration is not its own.
 func (r *jobRunner) explainConfiguration() {
-	r.job.reportMessage("the configuration was copied from node " + strconv.Itoa(int(r.origin.ID)) + ", with only the port changed")
-	if s := r.facts.OriginSource; len(s.FilesOutside) > 0 {
+	r.job.reportMessage("the configuration was copied from node " + strconv.Itoa(int(r.source.ID)) + ", with only the port changed")
+	if s := r.facts.SourceServer; len(s.FilesOutside) > 0 {
 		r.warn(fmt.Sprintf("%s of node %d is outside its data directory and was not copied: check the file on the recovered node",
-			strings.Join(s.FilesOutside, ", "), r.origin.ID))
+			strings.Join(s.FilesOutside, ", "), r.source.ID))
 	}
 }
 

@@ -34,7 +34,7 @@ func (e *Engine) prepareScripts(ctx context.Context, j *job) (*scriptRunner, err
 		return nil, &RefusedError{j.row.Node, obstacles}
 	}
 	s := &scriptRunner{Scripts: e.cfg.Scripts, jobRunner: jobRunner{engine: e, job: j,
-		jobPlan: jobPlan{node: f.Node.Node, primary: f.Primary.Node, origin: f.Primary.Node, facts: f, procedure: TwoStage}}}
+		jobPlan: jobPlan{node: f.Node.Node, primary: f.Primary.Node, source: f.Primary.Node, facts: f, procedure: TwoStage}}}
 	if err := s.checkAndCommit(ctx); err != nil {
 		if s.conn != nil {
 			closeWithTimeout(ctx, s.close)

@@ -52,10 +52,10 @@ func (r *jobRunner) whileStarting(ctx context.Context, i Instance, wait func(con
 // primaryPosition returns the last known end of the primary's WAL.
 func (r *jobRunner) primaryPosition() cluster.LSN {
 	polled := r.engine.topology.Position(r.primary.ID).Load().LSN
-	if r.facts.Source == nil { // A recovery by scripts gathers no facts.
+	if r.facts.PrimaryServer == nil { // A recovery by scripts gathers no facts.
 		return polled
 	}
-	return max(r.facts.Source.Position, polled)
+	return max(r.facts.PrimaryServer.Position, polled)
 }
 
 // reportReplay reports how much WAL remains up to goal, and how long that will take.

@@ -33,7 +33,7 @@ const (
 	OtherFiles                    // OtherFiles means that the files may belong to another server.
 )
 
-// TablespaceDir is the directory on the node for one of the origin's tablespaces.
+// TablespaceDir is the directory on the node for one of the source's tablespaces.
 type TablespaceDir struct {
 	Tablespace
 	Path       string
@@ -59,8 +59,8 @@ func queryTablespaces(ctx context.Context, conn *pgx.Conn) ([]Tablespace, error)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[Tablespace])
 }
 
-// planTablespaceDirs chooses a directory for each of the origin's tablespaces. It prefers the
-// configured mapping, then the node's existing directory, and then the origin's own path.
+// planTablespaceDirs chooses a directory for each of the source's tablespaces. It prefers the
+// configured mapping, then the node's existing directory, and then the source's own path.
 func (e *Engine) planTablespaceDirs(ctx context.Context, p *jobPlan) error {
 	t, h := p.facts.Target, p.instance.Host()
 	links, err := tablespaceLinks(ctx, h, p.node.DataDirectory)
@@ -73,7 +73,7 @@ func (e *Engine) planTablespaceDirs(ctx context.Context, p *jobPlan) error {
 	if t.Directory == DirMissing && links[walOID] == "" && p.profile.WAL != "" { // The link was lost with the data directory.
 		links[walOID] = p.profile.WAL
 	}
-	for _, s := range p.facts.OriginSource.Tablespaces {
+	for _, s := range p.facts.SourceServer.Tablespaces {
 		tablespaceDir, err := inspectTablespaceDir(ctx, h, e.chooseTablespaceDir(p.node.ID, s, links), links)
 		if err != nil {
 			return fmt.Errorf("node %d: tablespace %s: %w", p.node.ID, s.Name, err)

@@ -42,11 +42,11 @@ func tablespaceObstacles(f Facts, dirs []TablespaceDir) (obstacles []report.Find
 }
 
 // mayBelongToOtherNode reports whether another node on the same host may be using the directory. That
-// is the case if the directory has files that this node does not link to, or if the origin is on this
+// is the case if the directory has files that this node does not link to, or if the source is on this
 // host and has the tablespace at that path.
 func mayBelongToOtherNode(f Facts, p TablespaceDir) bool {
 	for _, id := range f.SameHost {
-		if p.Contents == OtherFiles || (id == f.Origin.ID && p.Path == p.Location) {
+		if p.Contents == OtherFiles || (id == f.Source.ID && p.Path == p.Location) {
 			return true
 		}
 	}
@@ -93,7 +93,7 @@ func orphanedTablespaces(t *Target, p Procedure) (paths []string) {
 
 // spaceObstacles compares the required space with the free space on each file system.
 func spaceObstacles(f Facts) (obstacles []report.Finding) {
-	t, rest := f.Target, f.OriginSource.Bytes
+	t, rest := f.Target, f.SourceServer.Bytes
 	demand := map[string]int64{}
 	for _, p := range t.TablespaceDirs {
 		rest -= p.Bytes

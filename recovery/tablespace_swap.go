@@ -186,7 +186,7 @@ func (r *jobRunner) reportOrphans() {
 }
 
 // createNewTablespaceDirs creates and links the directories of tablespaces that were created after the
-// node diverged. pg_rewind would otherwise use the paths that they have on the origin.
+// node diverged. pg_rewind would otherwise use the paths that they have on the source.
 func (r *jobRunner) createNewTablespaceDirs(ctx context.Context) error {
 	h := r.instance.Host()
 	for _, p := range unlinkedDirs(r.facts.Target.TablespaceDirs) {

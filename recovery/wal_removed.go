@@ -45,14 +45,14 @@ func (r *jobRunner) checkWALRemoved(ctx context.Context, at cluster.LSN, cause e
 	if r.procedure == Rebuild || r.facts.Target.WAL == nil {
 		return cause
 	}
-	primary := *r.facts.Source
+	primary := *r.facts.PrimaryServer
 	err := r.engine.withConn(ctx, r.primary, func(conn *pgx.Conn) (err error) {
 		primary.OldestWAL, err = queryOldestWAL(ctx, conn)
 		return err
 	})
 	l := *r.facts.Target.WAL
 	if r.procedure == Rewind {
-		l = *l.afterRewind(r.facts.Source)
+		l = *l.afterRewind(r.facts.PrimaryServer)
 	}
 	l.End = max(l.End, at)
 	if err != nil || !primaryLacksWAL(&primary, &l) {

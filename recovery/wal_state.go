@@ -20,7 +20,7 @@ import (
 
 // queryHistory opens a replication connection and reads the system identifier, the timeline and its
 // history (PostgreSQL documentation, "Streaming Replication Protocol").
-func (e *Engine) queryHistory(ctx context.Context, source cluster.Node, s *Source) error {
+func (e *Engine) queryHistory(ctx context.Context, source cluster.Node, s *ServerFacts) error {
 	purpose := forRecovery
 	purpose.Replication = node.PhysicalReplication
 	conn, err := node.Connect(ctx, source, e.cfg.Monitor, purpose)

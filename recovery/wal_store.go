@@ -36,7 +36,7 @@ func readWALStore(store WALStore, system string) Archive {
 // removed the WAL that it needs next.
 func (r *jobRunner) needsWALStore() bool {
 	t := r.facts.Target
-	return r.procedure == Follow && primaryLacksWAL(r.facts.Source, t.WAL) && t.WALStore.firstMissing(r.facts.Source, t.WAL) == ""
+	return r.procedure == Follow && primaryLacksWAL(r.facts.PrimaryServer, t.WAL) && t.WALStore.firstMissing(r.facts.PrimaryServer, t.WAL) == ""
 }
 
 // followWALStore configures the node to stream from the WAL store.

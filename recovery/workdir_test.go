@@ -86,7 +86,7 @@ func TestClassifyDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]DirState{
-		"cluster": DirDamaged, "half": DirDamaged, "home": DirOther, "empty": DirMissing, "none": DirMissing, "link": DirLink,
+		"cluster": dirUnread, "half": dirUnread, "home": DirOther, "empty": DirMissing, "none": DirMissing, "link": DirLink,
 	} {
 		if got, err := classifyDir(m, filepath.Join(dir, name)); err != nil || got != want {
 			t.Errorf("%s: got %v, %v, want %v", name, got, err, want)

@@ -46,3 +46,24 @@ func TestInspectionYields(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestNodeReturnsDuringInspection checks that an automatic recovery reports a failure only if its node is still down.
+func TestNodeReturnsDuringInspection(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, func(*Config) {})
+	for _, returns := range []bool{true, false} {
+		r.setPrimary(0)
+		r.engine.instances = func(id cluster.NodeID) (Instance, error) {
+			if returns {
+				next := r.topology.Current().Clone()
+				next.Nodes[id].Status, next.Nodes[id].PGUp, next.Nodes[id].ReplicationState = cluster.Up, true, "streaming"
+				r.topology.Publish(next)
+			}
+			return nil, cluster.ErrHostUnreachable
+		}
+		err := r.engine.RecoverWith(t.Context(), 1, Options{Source: cluster.NoNode, Limit: Rewind}, nil)
+		if jobs := r.engine.Jobs(); errors.Is(err, errYielded) != returns || (len(jobs) == 0) != returns {
+			t.Errorf("returns=%v: the attempt ended with %v, and the jobs are %v", returns, err, jobs)
+		}
+	}
+}

@@ -68,7 +68,7 @@ func fleetCommand(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return member.Recover(ctx, cfg, *yes, out)
+	return member.RecoverFleet(ctx, cfg, *yes, out)
 }
 
 func witnessCommand(ctx context.Context, args []string, _ io.Writer) error {

@@ -19,9 +19,9 @@ import (
 	"github.com/pgherd/pgherd/internal/host"
 )
 
-// Recover makes the stopped member that cfg describes the only member of its fleet. It asks for
+// RecoverFleet makes the stopped member that cfg describes the only member of its fleet. It asks for
 // confirmation on the terminal unless yes is set.
-func Recover(ctx context.Context, cfg *config.Config, yes bool, out io.Writer) error {
+func RecoverFleet(ctx context.Context, cfg *config.Config, yes bool, out io.Writer) error {
 	// The operator may be root for systemctl, but pgherd.service runs as another user.
 	if err := host.BecomeOwner(cfg.StateDir); err != nil {
 		return fmt.Errorf("state_dir: %w", err)
