@@ -11,15 +11,11 @@ import (
 func TestFleetOperations(t *testing.T) {
 	t.Parallel()
 	f := startTLSFleet(t, patientHealthChecks)
-	t.Run("page", func(t *testing.T) { // A host without a browser skips only this step.
-		own := *f
-		own.T = t
-		own.testPageBehindBalancer()
-	})
-	f.testRules()
-	f.testUpgrade()
-	f.testJobs()
-	f.testLostMemberReleasesLocks()
+	f.subtest("page", (*fleetRig).testPageBehindBalancer)
+	f.subtest("rules", (*fleetRig).testRules)
+	f.subtest("upgrade", (*fleetRig).testUpgrade)
+	f.subtest("jobs", (*fleetRig).testJobs)
+	f.subtest("lost member", (*fleetRig).testLostMemberReleasesLocks)
 }
 
 // followers returns the two members that do not lead.

@@ -31,14 +31,16 @@ func TestFleetActsAsOne(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
 	f := startTLSFleet(t)
-	a, b := f.members["a"], f.members["b"]
-	f.testMigration(a.client(), b.client())
-	f.testLateCancel(a, b.client())
-	f.testSignals(a.client(), b.client())
-	f.testDatabaseCommands(a, b)
-	f.testConnectionLimit(a, b)
-	f.testDrivers()
-	f.testConsole(a, b)
+	step := func(name string, run func(f *fleetRig, a, b *processRig)) {
+		f.subtest(name, func(f *fleetRig) { run(f, f.members["a"], f.members["b"]) })
+	}
+	step("migration", func(f *fleetRig, a, b *processRig) { f.testMigration(a.client(), b.client()) })
+	step("late cancel", func(f *fleetRig, a, b *processRig) { f.testLateCancel(a, b.client()) })
+	step("signals", func(f *fleetRig, a, b *processRig) { f.testSignals(a.client(), b.client()) })
+	step("database commands", (*fleetRig).testDatabaseCommands)
+	step("connection limit", (*fleetRig).testConnectionLimit)
+	f.subtest("drivers", (*fleetRig).testDrivers)
+	step("console", (*fleetRig).testConsole)
 }
 
 func (f *fleetRig) isTrue(c *pgx.Conn, query string, args ...any) (is bool) {

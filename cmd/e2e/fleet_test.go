@@ -28,6 +28,22 @@ type fleetRig struct {
 	removed string // removed is the member that was removed and added again.
 }
 
+// subtest runs a step with a copy of the rig. Later steps do not learn of members that it starts or stops.
+func (f *fleetRig) subtest(name string, step func(*fleetRig)) {
+	f.Run(name, func(t *testing.T) {
+		own := *f
+		own.T, own.members, own.all = t, map[string]*processRig{}, map[string]*processRig{}
+		for name, p := range f.all {
+			member := *p
+			member.rig, own.all[name] = p.on(t), &member
+			if f.members[name] != nil {
+				own.members[name] = &member
+			}
+		}
+		step(&own)
+	})
+}
+
 func startFleet(t *testing.T, standbys int, access string, names ...string) *fleetRig {
 	t.Helper()
 	return serveFleet(t, pgtest.Cluster(t, standbys), access, func(string) string { return "" }, names...)
