@@ -131,8 +131,9 @@ products: compiler
 # Runs the manual's commands on hosts that boot systemd, and reboots and powers off each host. It needs root.
 hosts: build
 	@scripts/setup.sh hosts
-	bench/hosts_test.py
-	bench/maintenance_test.py
+	cmd/e2e/hosts/tutorial_test.py
+	cmd/e2e/hosts/hosts_test.py
+	cmd/e2e/hosts/maintenance_test.py
 	bench/three_hosts.py --rounds 1 --only holder_stops restart
 
 # Switches over and kills a Patroni cluster under load, through two pgherd instances.

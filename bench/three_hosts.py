@@ -4,14 +4,17 @@ import argparse
 import contextlib
 import random
 import statistics
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Callable
 
 import psycopg2  # type: ignore
 
-from hosts import (NODES, SOURCE, UNIT, Host, Writer, await_health, console, isolate, leader, others, primary,
+sys.path.append(str(Path(__file__).resolve().parents[1] / "cmd/e2e/hosts"))
+from hosts import (NODES, SOURCE, UNIT, Host, Writer, await_health, console, isolate, leader, others, primary,  # noqa: E402
                    print_logs, tutorial, wait_for)
 
 Hosts = dict[int, Host]

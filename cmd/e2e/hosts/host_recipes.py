@@ -1,7 +1,7 @@
 """Tests that change the set of hosts, with the manual's recipes. maintenance_test.py runs them in this order."""
 import re
 
-from hosts import (CONFIG, LAB, MAJOR, SETTINGS, UNIT, Host, Writer, await_health, boot, console, expect_warnings, follow,
+from hosts import (CONFIG, MAJOR, SETTINGS, UNIT, Host, Writer, await_health, boot, console, expect_warnings, follow,
                    make_primary, manual_steps, primary, tutorial_steps, wait_for)
 from hosts_test import Hosts, is_writable
 
@@ -11,7 +11,6 @@ def replace_host(hosts: Hosts) -> None:
     make_primary(12)
     with Writer(10, 11):
         hosts.pop(12).power_off()
-        (LAB / "home/host-host12.sh").unlink()
         hosts |= boot([13])
         follow(hosts, manual_steps("operations.md", "Replacing a host"))
         await_health()
@@ -38,9 +37,6 @@ def staging_copy(hosts: Hosts) -> None:
             host.power_off()
         writer.await_writes()
     assert hosts[primary()].query("TABLE origin") == "production"
-    production.run("rm host-*.sh")  # The hosts share one home directory, in which staging has replaced the scripts.
-    for host in hosts.values():
-        host.run('pgherd host >"host-$(hostname).sh"')
 
 
 def node_id(number: int, member: int) -> str:
@@ -54,12 +50,13 @@ def add_host(hosts: Hosts, number: int) -> None:
     follow(hosts, [([number], manual_steps("operations.md", "Replacing a host")[0][1].replace(
         "10.0.0.10 10.0.0.11 10.0.0.13", " ".join(f"10.0.0.{n}" for n in hosts)))])
     for host in old.values():
-        host.run(f"""ssh-keyscan -t ed25519 {address} >>~pgherd/.ssh/known_hosts; sh host-host{number}.sh
+        host.run(f"""ssh-keyscan -t ed25519 {address} >>~pgherd/.ssh/known_hosts
+            scp {address}:host-host{number}.sh .; sh host-host{number}.sh
             echo 'host all,replication all {address}/32 scram-sha-256' >>{SETTINGS}/pg_hba.conf; systemctl reload {UNIT}
             sed -i -e '/^monitor:/i\\  - {{host: {address}, data_directory: /var/lib/postgresql/{MAJOR}/main, access: ssh}}' \\
                 -e '/members:/s/}}/, {name}: {address}:9998}}/' {CONFIG}
             tar -C /etc -cf config.tar pgherd""")
-    follow(hosts, [([number], manual_steps("operations.md", "Replacing a host")[2][1])])
+    follow(hosts, [([number], manual_steps("operations.md", "Replacing a host")[2][1].replace("10.0.0.10", f"10.0.0.{member}"))])
     console(f"ADD MEMBER {name} '{address}:9998'", member)
     console("RELOAD ON ALL MEMBERS", member)
     console(f"RECOVER NODE {node_id(number, member)} REBUILD", member)
@@ -68,13 +65,12 @@ def add_host(hosts: Hosts, number: int) -> None:
 def remove_host(hosts: Hosts, number: int) -> None:
     name = console(f"SELECT name FROM pool_fleet WHERE host = '10.0.0.{number}'", number)
     hosts.pop(number).shut_down()
-    (LAB / f"home/host-host{number}.sh").unlink()
     member = min(hosts)
     wait_for("a primary", lambda: primary(member) != number)
     slot = "pgherd_" + node_id(number, member)
     console(f"REMOVE MEMBER {name}", member)
     for host in hosts.values():
-        host.run(f"sed -i -e '/host: 10.0.0.{number},/d' -e 's/{name}: 10.0.0.{number}:9998, //' {CONFIG}")
+        host.run(f"rm host-host{number}.sh; sed -i -e '/host: 10.0.0.{number},/d' -e 's/{name}: 10.0.0.{number}:9998, //' {CONFIG}")
     console("RELOAD ON ALL MEMBERS", member)
     hosts[primary(member)].query(f"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '{slot}'")
 

@@ -210,22 +210,22 @@ def certificates(hosts: Hosts) -> None:
 
     def issue(authority: str) -> None:
         for number, host in hosts.items():
-            host.run(f"""{key} -CA {authority}.crt -CAkey {authority}.key -subj /CN={host.name} -keyout own.key -out own.crt \\
-                             -addext subjectAltName=IP:10.0.0.{number} -addext basicConstraints=CA:FALSE
+            host.run(f"""{key} -CA /shared/{authority}.crt -CAkey /shared/{authority}.key -subj /CN={host.name} \\
+                             -keyout own.key -out own.crt -addext subjectAltName=IP:10.0.0.{number} -addext basicConstraints=CA:FALSE
                          install -g pgherd -m 640 own.key own.crt /etc/pgherd; install -o postgres -m 600 own.key own.crt {SETTINGS}
                          systemctl reload {UNIT}""")
 
     def trust(*authorities: str) -> None:
         for host in hosts.values():
-            host.run("cat >/etc/pgherd/ca.crt " + " ".join(f"{name}.crt" for name in authorities))
+            host.run("cat >/etc/pgherd/ca.crt " + " ".join(f"/shared/{name}.crt" for name in authorities))
 
     def serves(authority: str) -> bool:
         for number in hosts:
-            psycopg2.connect(Writer(number).target, sslmode="verify-full", sslrootcert=str(LAB / f"home/{authority}.crt")).close()
+            psycopg2.connect(Writer(number).target, sslmode="verify-full", sslrootcert=str(LAB / f"shared/{authority}.crt")).close()
         return True
 
     for name in "first", "second":
-        hosts[10].run(f"{key} -subj /CN={name} -keyout {name}.key -out {name}.crt")
+        hosts[10].run(f"cd /shared; {key} -subj /CN={name} -keyout {name}.key -out {name}.crt")
     for host in hosts.values():
         host.run(f"cat >>{SETTINGS}/postgresql.conf",
                  typed=f"ssl = on\nssl_cert_file = '{SETTINGS}/own.crt'\nssl_key_file = '{SETTINGS}/own.key'\n")

@@ -22,7 +22,7 @@ import psycopg2  # type: ignore
 
 T = TypeVar("T")
 
-SOURCE = Path(__file__).resolve().parent.parent
+SOURCE = Path(__file__).resolve().parents[3]
 LAB = Path("/run/lab")
 PASSWORD = "PASSWORD"  # This is the manual's placeholder. Every role gets it.
 NODES = (10, 11, 12)
@@ -34,7 +34,7 @@ CONFIG = "/etc/pgherd/pgherd.yaml"
 
 # The hosts have the packages' files already and no mirror, so their apt only configures the packages.
 APT = f"""#!/bin/sh -e
-cd /root/package
+cd /shared/package
 for package; do
     case $1:$package in
     install:./pgherd_*.deb)
@@ -67,6 +67,11 @@ systemd-id128 new >etc/machine-id
 echo 'UsePAM yes' >etc/ssh/sshd_config
 # All hosts share this machine's processors, and the default key exchange takes about 0.2 s of them for each login.
 echo 'KexAlgorithms curve25519-sha256' >>etc/ssh/sshd_config
+echo 'Subsystem sftp internal-sftp' >>etc/ssh/sshd_config
+# The manual's commands use scp as root.
+install -D -m 600 ../../root_key root/.ssh/id_ed25519
+cp ../../root_key.pub root/.ssh/authorized_keys
+printf '%s\\n' 'StrictHostKeyChecking accept-new' 'LogLevel error' >root/.ssh/config
 ssh-keygen -q -N '' -t ed25519 -f etc/ssh/ssh_host_ed25519_key
 SYSTEMCTL_SKIP_SYSV=1 systemctl -q --root=. enable ssh.service postgresql.service
 systemctl -q --root=. mask getty.target timers.target systemd-binfmt.service ldconfig.service
@@ -118,10 +123,11 @@ def isolate(pgherd: str) -> None:
           ip link add switch address 02:aa:00:00:00:01 up type bridge
           ip address add 10.0.0.1/24 dev switch""")
     build_package(pgherd)
+    sh("ssh-keygen -q -N '' -t ed25519 -f root_key", LAB)
 
 
 def build_package(pgherd: str) -> None:
-    package = LAB / "home/package"  # All hosts share root's home directory, which stands for copying files between them.
+    package = LAB / "shared/package"  # All hosts see this directory in /shared.
     subprocess.run([str(SOURCE / "scripts/install.sh"), os.path.abspath(pgherd), str(package), "/usr"], check=True)
     for file in *SOURCE.glob("packaging/p*.sh"), SOURCE / "cmd/pgherd/packaged.yaml":
         shutil.copy(file, package)
@@ -144,7 +150,7 @@ class Host:
     def copy_disk(self, target: Path) -> None:
         (self.group / "cgroup.freeze").write_text("1")
         wait_for("the snapshot", lambda: "frozen 1" in (self.group / "cgroup.events").read_text())
-        sh(f"mkdir {target}/root; cp -a *.changes {target}; cp -a root/var {target}/root", self.disk)
+        sh(f"mkdir {target}/root; cp -a *.changes {target}; cp -a root/var root/root {target}/root", self.disk)
         (self.group / "cgroup.freeze").write_text("0")
 
     def power_on(self, connected: bool = True) -> None:
@@ -157,7 +163,7 @@ class Host:
             export SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1
             exec systemd-nspawn --quiet --boot --directory=root --machine={name} --keep-unit --register=no --link-journal=no \
                 --capability=CAP_NET_ADMIN \
-                --resolv-conf=off --bind={LAB}/home:/root --network-namespace-path=/run/netns/{name} </dev/null >console""",
+                --resolv-conf=off --bind={LAB}/shared:/shared --network-namespace-path=/run/netns/{name} </dev/null >console""",
                                           shell=True, cwd=self.disk)
         wait_for(f"{name} to boot", lambda: self.run("systemctl is-active multi-user.target"))
 
@@ -210,19 +216,30 @@ def boot(numbers: Iterable[int]) -> dict[int, Host]:
         return {host.number: host for host in pool.map(Host, numbers)}
 
 
-def manual_steps(page: str, heading: str) -> list[tuple[list[int], str]]:
-    """Returns the hosts and the commands of each numbered step in a section of the manual."""
+def manual_section(page: str, heading: str) -> str:
+    """Returns a section of the manual, for the installed version of PostgreSQL."""
     section = (SOURCE / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    steps = []
-    for step in re.split(r"^\d+\. ", section, flags=re.M)[1:]:
-        found = re.match(r"On ((?:[\d., ]|and)+), .*?```sh\n(.*?) *```", step, flags=re.S)
-        if not found:
-            raise ValueError(f"a step of {page} must begin with its hosts, and have commands: {step}")
-        steps.append(([int(n) for n in re.findall(r"10\.0\.0\.(\d+)", found[1])], re.sub(r"\b15\b", str(MAJOR), textwrap.dedent(found[2]))))
+    return re.sub(r"\b15\b", str(MAJOR), section)
+
+
+def code_blocks(text: str, language: str) -> list[str]:
+    return [textwrap.dedent(block) for block in re.findall(rf"```{language}\n(.*?) *```", text, flags=re.S)]
+
+
+def manual_steps(page: str, heading: str) -> list[tuple[list[int], str]]:
+    """Returns the hosts and the commands of each step in a section of the manual. A step is a paragraph that begins with its hosts."""
+    section = manual_section(page, heading)
+    parts = re.split(r"^(?:\d+\. )?On (10\.(?:[\d., ]|and)+), ", section, flags=re.M)
+    steps = [([int(n) for n in re.findall(r"10\.0\.0\.(\d+)", hosts)], code_blocks(text, "sh")[0])
+             for hosts, text in zip(parts[1::2], parts[2::2])]
+    if len(steps) != len(code_blocks(section, "sh")):
+        raise ValueError(f"each step of '{heading}' in {page} must begin with its hosts, and have one block of commands")
     return steps
 
 
-def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
+def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> list[str]:
+    """Runs steps, and returns the output of each on its first host."""
+    outputs = []
     for numbers, script in steps:
         if "-p 9999" in script:
             wait_for("the fleet to form", lambda: primary(numbers[0]), 45)
@@ -230,17 +247,26 @@ def follow(hosts: dict[int, Host], steps: list[tuple[list[int], str]]) -> None:
             output = hosts[number].run(script, typed=f"{PASSWORD}\n" * 4)
             if re.search(r"ERROR: |FATAL: |NOTICE: .*warning: ", output):
                 raise RuntimeError(f"on host {number}:\n{script}\n{output}")
+            if number == numbers[0]:
+                outputs.append(output)
+    return outputs
 
 
 def tutorial_steps() -> list[tuple[list[int], str]]:
     return manual_steps("getting-started.md", "From one server to three nodes")
 
 
-def tutorial() -> dict[int, Host]:
-    """Boots the tutorial's hosts, and runs its commands."""
-    hosts = boot(NODES)
+def boot_with_server(numbers: Iterable[int]) -> dict[int, Host]:
+    """Boots hosts, and gives host 10 what the tutorial begins with."""
+    hosts = boot(numbers)
     hosts[10].run(f"apt install postgresql-{MAJOR}; runuser -u postgres -- psql",
                   typed=f"CREATE USER app PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app")
+    return hosts
+
+
+def tutorial() -> dict[int, Host]:
+    """Boots the tutorial's hosts, and runs its commands."""
+    hosts = boot_with_server(NODES)
     try:
         follow(hosts, tutorial_steps())
     except Exception:

@@ -142,11 +142,11 @@ def self_fence(hosts: Hosts) -> None:
 
 def backups(hosts: Hosts) -> None:
     """With the manual's pgBackRest commands, the archive survives a restart and a switchover with a backlog, and rebuilds a node."""
-    page = (SOURCE / "docs/backups.md").read_text().replace("/15/", f"/{MAJOR}/").replace("/backup/pgbackrest", "/root/repository")
+    page = (SOURCE / "docs/backups.md").read_text().replace("/15/", f"/{MAJOR}/").replace("/backup/pgbackrest", "/shared/repository")
     tool, parameters = re.findall(r"```ini\n(.*?)```", page.split("## pgBackRest")[1], flags=re.S)[:2]
     old = primary()
     for number in NODES:
-        hosts[number].run("cat >/etc/pgbackrest.conf; install -d -o postgres /root/repository /var/log/pgbackrest", typed=tool)
+        hosts[number].run("cat >/etc/pgbackrest.conf; install -d -o postgres /shared/repository /var/log/pgbackrest", typed=tool)
         hosts[number].run(f"cat >>/etc/postgresql/{MAJOR}/main/postgresql.conf; systemctl reload {UNIT}",
                           typed="archive_mode = on\nwal_keep_size = 0\n" + parameters.replace("= 'pgbackrest", "= 'sleep 1; pgbackrest"))
         hosts[number].run("cat >>/etc/pgherd/pgherd.yaml; systemctl restart pgherd",
