@@ -8,7 +8,7 @@ The backends of each node get a fixed part of a core, so that one host can stand
 replication are outside that limit. The result is the throughput relative to that of PgBouncer on the primary, with the
 best of several pool sizes. With --rate, the nodes have no limit, and the result is the latency.
 
-As in the tutorial, a commit waits for one standby, clients use TLS, and one member of a fleet has all clients.
+As in the tutorial, a commit waits for one standby, and one member of a fleet has all clients. The clients use TLS.
 Only one pooler runs at a time. The workloads are sysbench's, the path of a script for it, or "page". That one reads each
 of its writes back, and fails if pgherd returns an older value.
 """
@@ -24,6 +24,7 @@ import sys
 import tempfile
 import time
 
+from rounds import steady_rounds
 from servers import (PASSWORD, PGHERD, USER, Peer, address, installed, make_certificate, old_pgbouncer, pgbench, run,
                      scratch, start_fleet, start_other, start_pgherd, start_postgres)
 
@@ -133,7 +134,8 @@ def measure_set_up(bench: Bench, work: str, name: str, pool_size: int) -> Result
     with contextlib.ExitStack() as stack:
         pooler = start(stack, bench, name, pool_size)
         measure(bench, pooler, work, max(1, bench.args.seconds // 2))  # This warms it up.
-        rounds = [measure(bench, pooler, work, bench.args.seconds) for _ in range(bench.args.rounds)]
+        rounds = steady_rounds(bench.args.rounds, lambda: measure(bench, pooler, work, bench.args.seconds),
+                               baseline=lambda value: value if name == "pgbouncer" else 1)
     return Result(rounds, len(query(bench.nodes[0], "DELETE FROM stale_reads RETURNING 1").split()))
 
 

@@ -24,6 +24,7 @@ import statistics
 import sys
 
 from idle import idle
+from rounds import steady_rounds
 from servers import PGHERD, make_certificate, pgbench, run, scratch, start_other, start_pgherd, start_postgres
 
 SERVERS = 70
@@ -152,10 +153,9 @@ def measure(base, peer, work, clients, seconds):
 
 def compare(base, peers, work, clients, args):
     """Measures and prints one workload. Returns the throughput of each peer relative to the first."""
-    got = {name: [] for name in peers}
-    for _ in range(args.rounds):
-        for name, peer in peers.items():
-            got[name].append(measure(base, peer, work, clients, args.seconds))
+    results = steady_rounds(args.rounds, lambda: [measure(base, peer, work, clients, args.seconds) for peer in peers.values()],
+                            baseline=lambda each: each[0][0])
+    got = dict(zip(peers, zip(*results)))
     print(f"\n{work}, {clients} clients")
     first, ratios = None, {}
     for name, rounds in got.items():

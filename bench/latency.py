@@ -15,6 +15,7 @@ import tempfile
 
 from compare import DOCUMENT, FUNCTION, TENANT, TRIGGER
 from network import Network
+from rounds import steady_rounds
 from servers import (PASSWORD, PGHERD, USER, Peer, address, environment, pgbench, run, scratch, start_fleet, start_other, start_pgherd,
                      start_postgres)
 
@@ -69,7 +70,8 @@ def measure_row(base: str, work: str, other: Peer, herds: list[Peer], args: argp
     for peer in peers:
         measure(base, work, peer, 2)
     before = [primary_selects(herd) for herd in herds]
-    by_peer = list(zip(*([measure(base, work, peer, args.seconds) for peer in peers] for _ in range(args.rounds))))
+    by_peer = list(zip(*steady_rounds(args.rounds, lambda: [measure(base, work, peer, args.seconds) for peer in peers],
+                                      baseline=lambda each: each[0][0])))
     latencies = [statistics.median(ms for ms, _ in rounds) for rounds in by_peer]
     cells = [f"{latencies[0]:.1f} ms"]
     for herd, earlier, ms, rounds in zip(herds, before, latencies[1:], by_peer[1:]):

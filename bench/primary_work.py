@@ -15,6 +15,7 @@ import statistics
 from collections.abc import Callable
 
 from compare import APP
+from rounds import steady_rounds
 from servers import PGHERD, Peer, pgbench, run, scratch, start_fleet, start_other, start_pgherd, start_postgres, stat
 
 # A set-up gets the directory and a function that starts one instance, and returns the instances that have clients.
@@ -41,9 +42,14 @@ def main() -> None:
                 herds = set_up(base, lambda more: start_pgherd(row, scratch(row), nodes, False, POOL_SIZE, args.pgherd, more=more))
                 for poolers in herds, [other]:
                     measure(base, poolers, max(args.rates), 2)
-                ratios = [statistics.median(measure(base, herds, rate, args.seconds) / measure(base, [other], rate, args.seconds)
-                                            for _ in range(args.rounds)) for rate in args.rates]
+                ratios = [measure_ratio(base, herds, other, rate, args) for rate in args.rates]
             print(f"| {name} | {' | '.join(f'{ratio:.2f}' for ratio in ratios)} |", flush=True)
+
+
+def measure_ratio(base: str, herds: list[Peer], other: Peer, rate: int, args: argparse.Namespace) -> float:
+    pairs = steady_rounds(args.rounds, lambda: [measure(base, poolers, rate, args.seconds) for poolers in ([other], herds)],
+                          baseline=lambda pair: pair[0])
+    return statistics.median(ours / theirs for theirs, ours in pairs)
 
 
 def measure(base: str, poolers: list[Peer], rate: int, seconds: int) -> float:

@@ -19,10 +19,12 @@ import tempfile
 
 from compare import WORK, compare, write_scripts
 from network import Network
-from servers import PGHERD, Peer, pgbench, run, scratch, start_other, start_pgherd, start_postgres
+from servers import PGHERD, Peer, pgbench, run, scratch, start_fleet, start_other, start_pgherd, start_postgres
 
 FOLLOWED = "failover: {by: others}"
 CACHE = "cache: {size: 256MB}"
+FLEET = "fleet"  # The variant of this name has three members, of which one has the clients.
+LAYOUTS = {"pgherd": "failover: {auto: false}", FLEET: "", "by: others": FOLLOWED}
 # STATEMENTS has the average numbers of reads and of other statements in a transaction of each workload.
 STATEMENTS = {"select-prepared": (1, 0), "app": (3, 0.4), "disk-bound": (1, 0.1), "hot": (1, 0), "hot-in-block": (1, 0)}
 
@@ -40,9 +42,8 @@ class Row:
 
 
 ROWS = {
-    "followed-select": Row("Two standbys, `by: others`", 2, "select-prepared", {"pgherd": FOLLOWED}),
-    "followed-app": Row("Two standbys, `by: others`", 2, "app", {"pgherd": FOLLOWED}),
-    "standbys-app": Row("Two standbys, one instance", 2, "app", {"pgherd": ""}),
+    "standbys-select": Row("Two standbys", 2, "select-prepared", LAYOUTS),
+    "standbys-app": Row("Two standbys", 2, "app", LAYOUTS),
     "disk-bound": Row("Two standbys, pools of 4", 2, "disk-bound", {"pgherd": "", "weight": "routing: {primary_reads: weight}"},
                       clients=(12, 48), pool_size=4),
     "cache-block": Row("Cache, one node", 0, "hot-in-block", {"pgherd": CACHE}),
@@ -75,9 +76,12 @@ def measure_row(row: Row, args: argparse.Namespace) -> dict[str, list[float]]:
         nodes = network.nodes if network else nodes
         name, other = start_other(stack, base, nodes, False, row.pool_size, args.against, prepared=row.work == "select-prepared")
         peers = {name: other}
+
+        def start(more: str) -> Peer:
+            return start_pgherd(stack, tempfile.mkdtemp(dir=base), nodes, False, row.pool_size, args.pgherd, more=more)
+
         for variant, more in row.variants.items():
-            directory = tempfile.mkdtemp(dir=base)
-            peers[variant] = start_pgherd(stack, directory, nodes, False, row.pool_size, args.pgherd, more=f"consistency: global\n{more}")
+            peers[variant] = start_fleet(base, start)[0] if variant == FLEET else start(more)
         for peer in peers.values():
             warm_up(peer, max(row.clients), args.warm)
         results = []

@@ -14,6 +14,7 @@ import statistics
 import time
 from typing import Any, Callable
 
+from rounds import steady_rounds
 from servers import PGHERD, environment, scratch, start_other, start_pgherd, start_postgres
 
 ROWS, POOL_SIZE = 10000, 20
@@ -70,7 +71,8 @@ def main() -> None:
                            f"INSERT INTO item SELECT generate_series(1, {ROWS}); ANALYZE item; CREATE TABLE visit (id int, day date)")
         print("\n| Statement | Ratio |\n|---|---|")
         for name, generate in WORKLOADS.items():
-            rounds = [[mean_time(cursor, generate, args.seconds) for cursor in cursors] for _ in range(args.rounds)]
+            rounds = steady_rounds(args.rounds, lambda: [mean_time(cursor, generate, args.seconds) for cursor in cursors],
+                                   baseline=lambda pair: pair[0])
             print(f"| {name} | {statistics.median(theirs / ours for theirs, ours in rounds):.2f} |", flush=True)
 
 
