@@ -254,9 +254,9 @@ func (h *historyModel) checkStandby(s *cluster.Snapshot, state cluster.NodeState
 
 func (h *historyModel) mayRecover(s *cluster.Snapshot, state cluster.NodeState, n, p *modelNode) bool {
 	state.DataDirectory = "/data"
-	source := &recovery.Source{SystemIdentifier: "7", Timeline: p.tl, History: p.ancestors, Position: lsn(p), FreeSenders: 9, FreeSlots: 9}
+	source := &recovery.ServerFacts{SystemIdentifier: "7", Timeline: p.tl, History: p.ancestors, Position: lsn(p), FreeSenders: 9, FreeSlots: 9}
 	f := recovery.Facts{RequestedNode: state.ID, Options: recovery.Options{Source: cluster.NoNode, Limit: recovery.Rebuild}, NodeCount: len(s.Nodes),
-		Node: state, Primary: s.Nodes[s.Primary], Origin: s.Nodes[s.Primary], Source: source, OriginSource: source,
+		Node: state, Primary: s.Nodes[s.Primary], Source: s.Nodes[s.Primary], PrimaryServer: source, SourceServer: source,
 		Target: &recovery.Target{Directory: recovery.DirReadable, SystemIdentifier: "7", HasConfig: true,
 			WAL: &recovery.WALState{Timeline: n.tl, History: n.ancestors, End: lsn(n), WasStandby: !n.primary, HintsLogged: true, SegmentSize: 16 << 20}}}
 	addHistory(&f, s)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -12,6 +13,10 @@ import (
 // PreflightTimeout is how long a promotion waits for transient obstacles. A standby that was just
 // restarted streams again within this time.
 const PreflightTimeout = 2 * time.Second
+
+// slowProbeAllowance is how much longer it waits for probes that are still under way. The probe of a silent node ends
+// by itself, but that of a distant one may need many round trips.
+const slowProbeAllowance = 8 * time.Second
 
 // preflight is a PROMOTE request that waits for probes that began after it.
 type preflight struct {
@@ -74,6 +79,7 @@ func (s *stepper) advancePreflight() {
 	list := s.obstacles(w)
 	switch {
 	case s.now.Before(w.Until) && worthWaiting(list):
+	case s.now.Before(w.Until.Add(slowProbeAllowance)) && slices.ContainsFunc(list, func(o obstacle) bool { return o.kind == undetermined }):
 	case len(list) > 0:
 		s.preflight = nil
 		s.out.reply(w.Request, cannotPromote(w.Node, list))
@@ -214,7 +220,7 @@ func (c *promotionCheck) checkAnswers(n *nodeView, name string) bool {
 	}
 	switch {
 	case n.Last.Began.Before(c.w.Since):
-		c.add(undetermined, hint, "%s did not answer within %v", name, PreflightTimeout)
+		c.add(undetermined, hint, "%s did not answer within %v", name, PreflightTimeout+slowProbeAllowance)
 	case n.Last.Outcome != Alive:
 		c.add(transient, hint, "%s does not answer (%s)", name, n.Last.describeOutcome())
 	default:
