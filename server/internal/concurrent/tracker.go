@@ -14,7 +14,7 @@ import (
 // unknownLag is how long a standby without WAL positions is assumed to need for the end of the DDL.
 const unknownLag = time.Minute
 
-// RecheckInterval is how often the primary is asked about a statement that nobody announces any more.
+// RecheckInterval is how often the primary is asked about a statement that is no longer announced.
 const RecheckInterval = time.Second
 
 // Doubt records a statement with the ID unannounced in anyDatabase.
