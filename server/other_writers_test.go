@@ -88,15 +88,23 @@ func TestWriteWaitsForWarning(t *testing.T) {
 	r.awaitExchange(func(ex *exchange) bool { return ex.session.terminateErr != nil })
 	p.confirmed <- struct{}{}
 	wantWriters(0)
+}
 
-	// Another member has written just before it became quiet.
-	reader := r.raw()
-	r.awaitCaughtUp()
-	r.cluster.PauseReplay(1)
-	reader.do("select count(*) from t", "T D:2 C:SELECT_1 Z:I")
-	query[int](t, direct, "insert into t values (4) returning n")
+// TestReadAfterOthersBecameQuiet checks that a read relies on no poll from before the other members' last write.
+func TestReadAfterOthersBecameQuiet(t *testing.T) {
+	t.Parallel()
+	p := &fakePromises{}
+	r := standbyRig(t, func(s *rigConfig) { s.Shared, s.promises, s.Routing.CatchupWait = true, p, 100*time.Millisecond })
 	p.since.Store(new(time.Now()))
-	reader.do("select count(*) from t", "T D:3 C:SELECT_1 Z:I")
+	const read = "/*pgherd: standby*/ select count(*) from t"
+	before, after, direct := r.connect(), r.raw(), r.cluster.Conn(0)
+	await(t, func() bool { return query[bool](t, before, "/*pgherd: standby*/ select standby from place") })
+	r.polling.Lock() // A poll that happened to follow the write would hide the fault.
+	defer r.polling.Unlock()
+	r.cluster.PauseReplay(1)
+	mustExec(t, direct, "insert into t values ('late')")
+	p.since.Store(new(time.Now()))
+	after.do(read, "T D:1 C:SELECT_1 Z:I")
 }
 
 // TestWriteOnPromotedStandby checks that other sessions and members learn of a write on a server connection that was leased
