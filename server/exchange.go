@@ -83,6 +83,7 @@ type waitState struct {
 	// yielded is set if the exchange yielded in this step, so it must check for new input before it waits.
 	yielded     bool
 	warning     bool // warning is set while a write is held back; see announceWrite.
+	suspended   bool // suspended is set while the exchange waits in awaitResume.
 	leadingSize int  // leadingSize is how much of a streamed Query must arrive before it is examined again.
 }
 

@@ -153,6 +153,9 @@ func (s *session) suspend() bool {
 	}
 	s.conn.Pause()
 	if !s.conn.Sent() || (s.exchange != nil && !s.exchange.quiescent()) {
+		if s.server != nil {
+			s.server.Socket.Resume() // The session may have had more to do since an earlier call paused it.
+		}
 		return false
 	}
 	if s.server == nil {
@@ -167,6 +170,9 @@ func (s *session) suspend() bool {
 // quiescent reports whether the exchange has no data in transit. It then waits either for a connection,
 // which can be paused, or for an event after which it calls awaitResume.
 func (ex *exchange) quiescent() bool {
+	if ex.progress.suspended { // It keeps its data until RESUME, so more time would not help.
+		return true
+	}
 	return ex.output.Flushed() && ex.request.empty() && !ex.queries.running && !ex.current.readyDeferred
 }
 
@@ -199,7 +205,9 @@ func (s *session) forceDisconnect() {
 // awaitResume waits while the session is suspended, unless the session is being terminated.
 func (ex *exchange) awaitResume() {
 	for ex.running && ex.session.suspended() && ex.session.terminateErr == nil {
+		ex.progress.suspended = true
 		ex.task.Wait(time.Time{})
+		ex.progress.suspended, ex.progress.yielded = false, true
 	}
 }
 

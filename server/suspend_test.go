@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -280,4 +281,31 @@ func TestSuspendWhileReplyAwaitsListener(t *testing.T) {
 	}
 	r.server.Resume("")
 	c.do("select 2", "T D:2 C:SELECT_1 Z:I")
+}
+
+// TestSuspendWithUnsentRequest suspends a session that pgherd itself holds back. SUSPEND must not take it for a client
+// that does not read.
+func TestSuspendWithUnsentRequest(t *testing.T) {
+	t.Parallel()
+	p := &fakePromises{confirmed: make(chan struct{})}
+	p.since.Store(new(time.Now()))
+	r := singleNodeRig(t, func(c *rigConfig) { c.promises = p })
+	c := r.raw()
+	p.bound.Store(true)
+	c.send(mQuery("insert into t values ('held')"))
+	r.awaitExchange(func(ex *exchange) bool { return ex.progress.warning })
+	var suspending sync.WaitGroup
+	suspending.Go(func() {
+		if dropped, err := r.server.Suspend(t.Context(), ""); dropped > 0 || err != nil {
+			t.Errorf("%d dropped, %v", dropped, err)
+		}
+	})
+	await(t, func() bool { return r.server.Gate("").Suspended })
+	close(p.confirmed)
+	suspending.Wait()
+	if n := query[int](t, r.cluster.Conn(0), "select count(*) from t"); n != 0 {
+		t.Error("the write has run during SUSPEND")
+	}
+	r.server.Resume("")
+	c.want(1, "C:INSERT_0_1 Z:I")
 }
