@@ -33,6 +33,8 @@ func (s *session) run(ctx context.Context, stmt *statement, args []any) ([][]any
 	run := stmt.bound(s.account, args)
 	if stmt.hasEffect() {
 		run = s.selected.deps.takeover.guard(stmt, run)
+	} else if s.selected.deps.fleet() != nil {
+		run = s.discardIfReplaced(run)
 	}
 	if stmt.query != nil {
 		maps.Copy(s.env.Settings, s.parameters.shown())

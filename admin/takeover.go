@@ -143,6 +143,18 @@ func (s *session) isReplaced() bool {
 	}
 }
 
+// discardIfReplaced wraps a statement that only reads. A process that has handed its place in the fleet over no longer
+// hears from the other members, so its CHECK, for example, would report a fleet without a leader.
+func (s *session) discardIfReplaced(run runFunc) runFunc {
+	return func(ctx context.Context, progress func(string)) ([][]any, error) {
+		rows, err := run(ctx, progress)
+		if s.isReplaced() {
+			return nil, errReplaced
+		}
+		return rows, err
+	}
+}
+
 // replacedGrace is how long such a session waits for the Sync that belongs to its last statement. The pause also
 // keeps psql from showing the final error as a failure of that statement.
 const replacedGrace = 100 * time.Millisecond

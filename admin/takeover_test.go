@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -56,4 +57,29 @@ func TestTakeoverAndCommands(t *testing.T) {
 	holdCommand()
 	console.FinishTakeover()
 	expect(<-results, "FATAL: terminating connection because pgherd has been restarted (SQLSTATE 57P01)")
+}
+
+// leavingFleet is a fleet whose member is replaced while a statement asks for the members.
+type leavingFleet struct {
+	*fakeFleet
+	leave func()
+}
+
+func (f leavingFleet) Members() []Member {
+	f.leave()
+	return nil
+}
+
+// TestQueryDuringTakeoverOfMember checks that the old process does not report what it sees after it has left the fleet.
+func TestQueryDuringTakeoverOfMember(t *testing.T) {
+	t.Parallel()
+	for _, sql := range []string{"CHECK", "SHOW POOL_FLEET"} {
+		deps, fleet := testConsole(&fakeEngines{}).deps, &fakeFleet{}
+		deps.Fleet = leavingFleet{fleet, sync.OnceFunc(func() { fleet.console.FinishTakeover() })}
+		fleet.console = New(deps)
+		conn := serve(t, fleet.console).connect(t, "admin", func(*pgconn.Notice) {})
+		if rows, err := exec(t.Context(), conn, "extended", sql); !strings.Contains(fmt.Sprint(err), "57P01") {
+			t.Errorf("%s has returned %v, %v", sql, rows, err)
+		}
+	}
 }
