@@ -3,12 +3,14 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -120,4 +122,32 @@ func TestLeaderRestartsWithSlowLogins(t *testing.T) {
 	p.exec(client, "SELECT pg_sleep(10)")
 	f.members[leader].signal(syscall.SIGTERM)
 	p.exec(client, "SELECT pg_sleep(10); COMMIT")
+}
+
+// TestQueriesDuringRestartOfLeader checks that a follower's console gets its answers from the leader's new process.
+func TestQueriesDuringRestartOfLeader(t *testing.T) {
+	t.Parallel()
+	f := serveFleet(t, pgtest.Cluster(t, 1), "local", func(string) string { return patientHealthChecks }, "a", "b", "c")
+	f.awaitHealthy()
+	leader, follower := f.members[f.leader()], f.members[f.follower()]
+	ctx, stop := context.WithCancel(t.Context())
+	var askers sync.WaitGroup
+	defer askers.Wait()
+	defer stop()
+	for _, query := range []string{"SHOW POOL_FAILOVER", "EXPLAIN PROMOTE NODE 1", "CHECK"} {
+		console := follower.open("pgpool", "").PgConn()
+		askers.Go(func() {
+			for sleep.For(ctx, 5*time.Millisecond) {
+				if _, err := askOn(console, query); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	leader.flags = []string{"--takeover"}
+	for range pgtest.Rounds(2, 20) {
+		leader.launch()
+		f.awaitHealthy()
+	}
 }

@@ -54,7 +54,7 @@ func (m *Member) CallLeader(ctx context.Context, command any, progress func(stri
 	}
 	for deadline := time.Now().Add(leaderWaitTimeout); ; {
 		result, err := m.tryCallLeader(ctx, data, progress)
-		if !errors.Is(err, errNotLeader) {
+		if !errors.Is(err, ErrNotLeader) {
 			return result, err
 		}
 		if time.Now().After(deadline) {
@@ -66,16 +66,16 @@ func (m *Member) CallLeader(ctx context.Context, command any, progress func(stri
 	}
 }
 
-// tryCallLeader makes one attempt to execute a command. It returns errNotLeader if no leader has
+// tryCallLeader makes one attempt to execute a command. It returns ErrNotLeader if no leader has
 // received the command.
 func (m *Member) tryCallLeader(ctx context.Context, command json.RawMessage, progress func(string)) (json.RawMessage, error) {
 	_, id := m.raft().LeaderWithID()
 	switch {
 	case id == "":
-		return nil, errNotLeader
+		return nil, ErrNotLeader
 	case id == raft.ServerID(m.Name):
 		if !m.isActiveLeader() {
-			return nil, errNotLeader
+			return nil, ErrNotLeader
 		}
 		result, err := m.LeaderCommand(ctx, command, progress)
 		if err != nil {
@@ -85,7 +85,7 @@ func (m *Member) tryCallLeader(ctx context.Context, command json.RawMessage, pro
 	}
 	result, err := m.send(ctx, string(id), forLeaderCommands, command, progress)
 	if errors.Is(err, errMemberUnreachable) { // The leader is down, and Raft has not noticed yet.
-		err = errNotLeader
+		err = ErrNotLeader
 	}
 	return result, err
 }
@@ -111,14 +111,14 @@ func (m *Member) CallMember(ctx context.Context, name string, command any, progr
 		return json.Marshal(result)
 	}
 	result, err := m.send(ctx, name, forMemberCommands, data, progress)
-	if errors.Is(err, errLeaderConnectionLost) {
+	if errors.Is(err, ErrLeaderConnectionLost) {
 		err = errMemberConnectionLost
 	}
 	return result, err
 }
 
 // send runs a command on the named member. It returns errMemberUnreachable if the command was not
-// delivered, and errLeaderConnectionLost if its outcome is unknown.
+// delivered, and ErrLeaderConnectionLost if its outcome is unknown.
 func (m *Member) send(ctx context.Context, name string, kind connKind, command json.RawMessage, progress func(string)) (json.RawMessage, error) {
 	dialing, cancel := context.WithTimeout(ctx, m.Lease())
 	defer cancel()
@@ -132,7 +132,7 @@ func (m *Member) send(ctx context.Context, name string, kind connKind, command j
 		_ = conn.SetDeadline(end.Add(cancelReplyTimeout))
 	}
 	if out.Encode(request{Command: command, To: name, Term: m.term()}) != nil {
-		return nil, errLeaderConnectionLost
+		return nil, ErrLeaderConnectionLost
 	}
 	defer context.AfterFunc(ctx, func() {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) { // A context may expire before its deadline.
@@ -144,9 +144,9 @@ func (m *Member) send(ctx context.Context, name string, kind connKind, command j
 		var r reply
 		switch err := in.Decode(&r); {
 		case err != nil:
-			return nil, errLeaderConnectionLost
+			return nil, ErrLeaderConnectionLost
 		case r.NotLeader:
-			return nil, errNotLeader
+			return nil, ErrNotLeader
 		case r.Error != nil:
 			return nil, r.Error
 		case r.Done:
@@ -172,10 +172,10 @@ func (m *Member) isActiveLeader() bool {
 	return r.ready
 }
 
-// executeIfLeader executes a leader command, or returns errNotLeader.
+// executeIfLeader executes a leader command, or returns ErrNotLeader.
 func (m *Member) executeIfLeader(ctx context.Context, command json.RawMessage, progress func(string)) (any, error) {
 	if !m.isActiveLeader() {
-		return nil, errNotLeader
+		return nil, ErrNotLeader
 	}
 	return m.LeaderCommand(ctx, command, progress)
 }
@@ -209,7 +209,7 @@ func (m *Member) serveCommand(ctx context.Context, conn net.Conn, serve func(con
 		_ = in.Decode(&more) // This returns on a Cancel request or when the connection closes.
 	})
 	result, err := serve(ctx, first.Command, func(text string) { send(reply{Progress: text}) })
-	if errors.Is(err, errNotLeader) {
+	if errors.Is(err, ErrNotLeader) {
 		send(reply{NotLeader: true})
 		return
 	}

@@ -37,7 +37,8 @@ var (
 		"A majority of the members must be running and able to reach each other. SHOW POOL_FLEET shows which members are reachable."}
 	errMemberUnreachable    = &Error{"could not connect to the fleet member", sqlstate.ConnectionFailure, "Start the member, or remove it with REMOVE MEMBER."}
 	errMemberConnectionLost = &Error{"lost the connection to the fleet member during the command", sqlstate.ConnectionFailure, ""}
-	errLeaderConnectionLost = &Error{"lost the connection to the fleet leader during the command", sqlstate.NotInPrerequisiteState,
+	// ErrLeaderConnectionLost means that the outcome of a command is unknown.
+	ErrLeaderConnectionLost = &Error{"lost the connection to the fleet leader during the command", sqlstate.NotInPrerequisiteState,
 		"Check the outcome with SHOW POOL_FAILOVER and SHOW POOL_RECOVERY, then retry if necessary."}
 )
 

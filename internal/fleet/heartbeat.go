@@ -397,6 +397,6 @@ func (m *Member) Statuses() []Status {
 }
 
 var (
-	errNotLeader = errors.New("not the leader")
+	ErrNotLeader = errors.New("not the leader")
 	errOtherTerm = errors.New("the member is a leader itself or follows another leader")
 )

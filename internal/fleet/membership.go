@@ -63,12 +63,12 @@ func (m *Member) Size() int { return len(m.agreedMembers()) }
 const membershipChangeTimeout = 5 * time.Second
 
 // Add adds the running pgherd with this name to the fleet and waits for the change to commit. For an
-// existing member, it changes the address. On a follower it returns errNotLeader, which makes
+// existing member, it changes the address. On a follower it returns ErrNotLeader, which makes
 // CallLeader retry on the leader.
 func (m *Member) Add(ctx context.Context, name, address string, progress func(string)) error {
 	r := m.leadership.Load()
 	if r == nil {
-		return errNotLeader
+		return ErrNotLeader
 	}
 	if name != m.Name && m.isDisplaced(m.agreedMembers()) {
 		m.survey(ctx, false) // It commits the leader's own address, at which the new member will look for it.
@@ -127,11 +127,11 @@ func (l *leadership) fetchCandidate(ctx context.Context, name, address string) (
 }
 
 // Remove removes a member from the fleet. When it succeeds, that member can no longer write. Only the
-// leader can remove members. To remove itself, it transfers the leadership and returns errNotLeader.
+// leader can remove members. To remove itself, it transfers the leadership and returns ErrNotLeader.
 func (m *Member) Remove(ctx context.Context, name string) error {
 	r := m.leadership.Load()
 	if r == nil {
-		return errNotLeader
+		return ErrNotLeader
 	}
 	r.changingMembers.Lock()
 	defer r.changingMembers.Unlock()
@@ -146,7 +146,7 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 		if err := m.transferLeadership(); err != nil {
 			return &Error{fmt.Sprintf("cannot remove the leader %s: could not transfer the leadership: %v", name, err), sqlstate.NotInPrerequisiteState, "Try again."}
 		}
-		return errNotLeader
+		return ErrNotLeader
 	}
 	return r.remove(ctx, name)
 }
@@ -163,7 +163,7 @@ func (m *Member) transferLeadership() (err error) {
 }
 
 // remove removes another member. It first waits for that member's lease to expire. If the leadership ends
-// before then, it returns errNotLeader, because only the next leader knows who answers and who holds a lease.
+// before then, it returns ErrNotLeader, because only the next leader knows who answers and who holds a lease.
 func (l *leadership) remove(ctx context.Context, name string) error {
 	rest := l.agreedMembers().without(name)
 	var unreachable []string
@@ -222,13 +222,13 @@ func (l *leadership) mayHoldLease(name string) bool {
 	return !l.leases.Expired(name, l.now())
 }
 
-// waitAsLeader blocks until condition returns false. It returns errNotLeader if the leadership has ended by then.
+// waitAsLeader blocks until condition returns false. It returns ErrNotLeader if the leadership has ended by then.
 func (l *leadership) waitAsLeader(ctx context.Context, condition func() bool) error {
 	for {
 		waiting := condition()
 		select {
 		case <-l.done:
-			return errNotLeader
+			return ErrNotLeader
 		default:
 		}
 		if !waiting {

@@ -23,7 +23,7 @@ func (r *testFleet) onLeader(do func(*Member) error) error {
 			return false
 		}
 		err = do(lead.Member)
-		return !errors.Is(err, errNotLeader)
+		return !errors.Is(err, ErrNotLeader)
 	})
 	return err
 }
@@ -144,7 +144,7 @@ func TestRemoveOutlivesLeadership(t *testing.T) {
 		former := first.leadership.Load()
 		first.Yield(next)
 		r.waitUntil("the former leader has heard from nobody", func() bool { return len(former.unreachableMembers(roster(r.members))) == 2 })
-		if err := former.remove(t.Context(), next); !errors.Is(err, errNotLeader) {
+		if err := former.remove(t.Context(), next); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("got %v", err)
 		}
 		r.must(r.onLeader(func(m *Member) error { return m.Remove(t.Context(), next) }))

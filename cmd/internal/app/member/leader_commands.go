@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/pgherd/pgherd/cmd/internal/app/wiring"
 	"github.com/pgherd/pgherd/failover"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/fleet"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/recovery/walstore"
 )
@@ -68,7 +70,7 @@ var (
 	restartCluster = declare("restart cluster", func(ctx context.Context, e *execution) error {
 		return e.cluster.RestartCluster(ctx, e.Restart, e.progress)
 	})
-	explainRestart = declare("explain restart", func(ctx context.Context, e *execution) (err error) {
+	explainRestart = declareQuery("explain restart", func(ctx context.Context, e *execution) (err error) {
 		e.result.Plan, err = e.cluster.ExplainRestart(ctx, e.Restart)
 		return err
 	})
@@ -78,19 +80,19 @@ var (
 	resumeFailover = declare("resume failover", func(ctx context.Context, e *execution) error {
 		return e.cluster.ResumeFailover(ctx)
 	})
-	examine = declare("examine", func(ctx context.Context, e *execution) error {
+	examine = declareQuery("examine", func(ctx context.Context, e *execution) error {
 		e.result.Concerns = slices.Concat(e.cluster.Examine(ctx), e.leader.unguardedNodes())
 		return nil
 	})
-	explainPromote = declare("explain promote", func(ctx context.Context, e *execution) (err error) {
+	explainPromote = declareQuery("explain promote", func(ctx context.Context, e *execution) (err error) {
 		e.result.Plan, err = e.cluster.Explain(ctx, e.Node, e.Mode)
 		return err
 	})
-	explainNode = declare("explain node", func(ctx context.Context, e *execution) (err error) {
+	explainNode = declareQuery("explain node", func(ctx context.Context, e *execution) (err error) {
 		e.result.Plan, err = e.cluster.ExplainNode(ctx, e.Node, e.Command)
 		return err
 	})
-	listChanges = declare("changes", func(ctx context.Context, e *execution) (err error) {
+	listChanges = declareQuery("changes", func(ctx context.Context, e *execution) (err error) {
 		e.result.Changes, err = e.cluster.Changes(ctx)
 		return err
 	})
@@ -100,14 +102,14 @@ var (
 	killRecovery = declare("kill recovery", func(ctx context.Context, e *execution) error {
 		return e.recovery.KillRecovery(ctx, e.Node)
 	})
-	explainRecover = declare("explain recover", func(ctx context.Context, e *execution) (err error) {
+	explainRecover = declareQuery("explain recover", func(ctx context.Context, e *execution) (err error) {
 		e.result.Plan, err = e.recovery.ExplainRecover(ctx, e.Node, e.Options)
 		return err
 	})
-	checkRecovery = declare("check recovery", func(ctx context.Context, e *execution) error {
+	checkRecovery = declareQuery("check recovery", func(ctx context.Context, e *execution) error {
 		return e.recovery.Check(ctx, e.Node)
 	})
-	listJobs = declare("jobs", func(_ context.Context, e *execution) error {
+	listJobs = declareQuery("jobs", func(_ context.Context, e *execution) error {
 		e.result.Jobs = e.recovery.RecoveryJobs()
 		return nil
 	})
@@ -118,7 +120,7 @@ var (
 	upgrade = declare("upgrade", func(ctx context.Context, e *execution) error {
 		return e.leader.local.Upgrades.Upgrade(ctx, e.Step, e.Mode, e.progress)
 	})
-	explainUpgrade = declare("explain upgrade", func(ctx context.Context, e *execution) (err error) {
+	explainUpgrade = declareQuery("explain upgrade", func(ctx context.Context, e *execution) (err error) {
 		e.result.Plan, err = e.leader.local.Upgrades.ExplainUpgrade(ctx)
 		return err
 	})
@@ -146,6 +148,14 @@ func declare(name action, run func(context.Context, *execution) error) action {
 	return name
 }
 
+// queries has the commands that change nothing. If the leader goes away during one, the next leader answers it.
+var queries = map[action]bool{}
+
+func declareQuery(name action, run func(context.Context, *execution) error) action {
+	queries[name] = true
+	return declare(name, run)
+}
+
 // execution is a command while the leader executes it.
 type execution struct {
 	leaderCommand
@@ -167,6 +177,9 @@ func (m *Member) executeLeaderCommand(ctx context.Context, data json.RawMessage,
 		return nil, fmt.Errorf("the fleet leader runs pgherd %s, which does not support the command %q", m.version, e.Action)
 	}
 	err := run(ctx, &e)
+	if queries[e.Action] && (errors.Is(err, failover.ErrStopped) || m.Replaced()) {
+		return nil, fleet.ErrNotLeader
+	}
 	return e.result, err
 }
 
@@ -179,6 +192,9 @@ func (p leaderProxy) Health(node cluster.NodeID) report.Health { return p.m.loca
 
 func (p leaderProxy) call(ctx context.Context, o leaderCommand, progress func(string)) (x leaderResult, err error) {
 	data, err := p.m.CallLeader(ctx, o, progress)
+	if queries[o.Action] && errors.Is(err, fleet.ErrLeaderConnectionLost) && ctx.Err() == nil {
+		data, err = p.m.CallLeader(ctx, o, progress)
+	}
 	if err == nil {
 		err = json.Unmarshal(data, &x)
 	}
