@@ -162,7 +162,8 @@ func (s *Server) countClientsIn(ctx context.Context, database string, except *se
 			return
 		}
 		counted.Count++
-		if (c.Tx.Status() != wire.TxIdle && !c.Tx.IsLost()) || (c.server != nil && !c.isIdleOnServer()) {
+		inBlock := c.Tx.Status() != wire.TxIdle && !c.Tx.IsLost()
+		if inBatch := c.server != nil && (!c.isIdleOnServer() || c.awaitsSync()); inBlock || inBatch {
 			counted.InTransaction++
 		}
 	})

@@ -34,6 +34,21 @@ func TestQuiesceWaitsForTransactions(t *testing.T) {
 	if err := quiesce(20 * time.Second); err != nil {
 		t.Errorf("with a transaction that has only read: %v", err)
 	}
+	piped := r.raw()
+	piped.send(mParse("", "insert into t values ('prepared')"), mDescribe('S', ""), mFlush())
+	piped.until('n')
+	if err := quiesce(20 * time.Second); err != nil {
+		t.Errorf("with a batch that has only prepared a statement: %v", err)
+	}
+	for sql, lastReply := range map[string]byte{"insert into t values ('piped')": 'C', "select generate_series(1, 9)": 's'} {
+		piped.send(mParse("", sql), mBind("", ""), mExecute("", 2), mFlush())
+		piped.until(lastReply)
+		if err := quiesce(100 * time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("before the Sync of %q: %v", sql, err)
+		}
+		piped.send(mSync())
+		piped.until('Z')
+	}
 	c.do("begin", "C:BEGIN Z:T")
 	if err := quiesce(100 * time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("with a transaction: %v", err)

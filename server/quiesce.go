@@ -71,7 +71,7 @@ func (s *session) runsRepeatableRead() bool {
 // needsNode reports whether a Quiesce that began at the given time still waits for the session.
 func (s *session) needsNode(began time.Time) bool {
 	switch {
-	case !s.isIdleOnServer(), s.Tx.Tied():
+	case !s.isIdleOnServer(), s.Tx.Tied(), s.awaitsSync():
 		return true
 	case s.Tie() == state.NotTied:
 		return false
@@ -81,4 +81,12 @@ func (s *session) needsNode(began time.Time) bool {
 		return time.Since(began) < newPinGrace
 	}
 	return s.now()-max(s.clock.requested, s.clock.leased) < pinGrace && time.Since(began) < pinGrace
+}
+
+// awaitsSync reports whether a statement has run in a batch that the client has not ended, as after Execute and Flush.
+// Its transaction is then open, although no ReadyForQuery has said so. A batch that has only prepared a statement does
+// not count: it can continue elsewhere, and some drivers leave it open indefinitely.
+func (s *session) awaitsSync() bool {
+	ex := s.exchange
+	return ex != nil && !ex.pipeline.AtBoundary() && ex.pipeline.Open().Facts() != nil
 }

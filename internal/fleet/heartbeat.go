@@ -397,6 +397,7 @@ func (m *Member) Statuses() []Status {
 }
 
 var (
+	// ErrNotLeader means that a member has not executed a command, so that CallLeader may send it to the next leader.
 	ErrNotLeader = errors.New("not the leader")
 	errOtherTerm = errors.New("the member is a leader itself or follows another leader")
 )
