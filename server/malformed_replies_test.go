@@ -129,7 +129,9 @@ func TestNodeViolatesProtocol(t *testing.T) {
 	l := newFaultyNode(t)
 	r := newRig(t, func(s *rigConfig) {
 		s.Auth = config.AuthTrust
-		s.changeNodes = func(nodes []cluster.Node) { nodes[0] = cluster.Node{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port} }
+		s.changeNodes = func(nodes []cluster.Node) {
+			nodes[0] = cluster.Node{Host: "127.0.0.1", Port: l.Addr().(*net.TCPAddr).Port}
+		}
 	})
 	for i, bad := range malformedReplies {
 		c := r.raw()
