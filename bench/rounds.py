@@ -2,13 +2,13 @@
 import statistics
 import sys
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 MAX_SPREAD, ATTEMPTS = 0.25, 3
 
 
-def steady_rounds(count: int, measure: Callable[[], T], baseline: Callable[[T], float]) -> list[T]:
+def steady_rounds(count: int, measure: Callable[[], T], baseline: Callable[[Any], float]) -> list[T]:
     """Returns the results of so many rounds. It starts again if their baseline varies by more than a quarter of its median."""
     for attempt in range(1, ATTEMPTS + 1):
         rounds = [measure() for _ in range(count)]
