@@ -25,6 +25,7 @@ func TestPendingWriteAfterOthersFailover(t *testing.T) {
 		{"not polled since", -time.Second, 50, false, true},
 		{"not polled since, clean shutdown", -time.Second, 50, true, false},
 		{"beyond the switch point, clean shutdown", time.Second, 101, true, true},
+		{"not polled since, and no checkpoint of a shutdown", -time.Second, 100, true, true},
 	} {
 		b := cluster.NewTopology([]cluster.Node{{ID: 0}, {ID: 1}}, start)
 		publish := func(epoch cluster.Epoch, primary cluster.NodeID, switches ...cluster.Switch) {

@@ -36,11 +36,16 @@ func (s *State) survives(position cluster.Token, snap *cluster.Snapshot) bool {
 // prove that a change of primary lost nothing at all, but it can prove that this write has survived. If the poll
 // shows WAL that was lost, it becomes the token, which EnterEpoch refuses.
 func (s *State) ConfirmWrite(t *cluster.Topology, snap *cluster.Snapshot) {
-	if !s.wrote || !t.LastPrimarySample().Began.After(s.PendingSince()) {
+	if !s.wrote || (s.epoch == snap.Epoch && !t.LastPrimarySample().Began.After(s.PendingSince())) {
 		return
 	}
 	switch write, covered := t.LowestCovering(s.epoch, s.PendingSince()); {
 	case !covered:
+		// A clean shutdown writes a checkpoint after the last poll. A standby with no more WAL than that poll has missed
+		// the shutdown, whatever its health checks have suggested.
+		if beyond := (cluster.Token{Epoch: s.epoch, LSN: t.FinalPrimarySample(s.epoch).LSN + 1}); !s.survives(beyond, snap) {
+			s.token = beyond
+		}
 	case s.epoch == snap.Epoch: // Further reads on the primary would keep the write pending forever.
 		s.ResolveWrite(write)
 	case s.survives(write, snap):
