@@ -53,7 +53,7 @@ func (e *Engine) findReachObstacles(ctx context.Context, p *jobPlan) ([]report.F
 		}
 	}
 	if !p.profile.hasConfig() || setup.HBA {
-		return obstacles, listenErr // The node gets the pg_hba.conf of the source, which admits everybody already.
+		return obstacles, listenErr // The node gets the pg_hba.conf of the source, which already admits all clients.
 	}
 	f, err := e.gatherLoginFacts(ctx, p, settings)
 	if err == nil {
