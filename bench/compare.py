@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares pgherd with PgBouncer, Odyssey or Pgpool-II on the same temporary PostgreSQL cluster.
 
-    bench/compare.py [--against pgpool|PATH] [--standbys 2] [--tls] [--seconds 3] [--rounds 3] [--warm 10]
+    bench/compare.py [--against pgpool|PATH] [--standbys 2] [--tls] [--seconds 5] [--rounds 3] [--warm 10]
                      [--work NAMES] [--clients 1,16,64] [--idle 4000]
 
 Starts PostgreSQL (with two standbys for Pgpool-II), the other pooler and pgherd
@@ -115,7 +115,7 @@ def arguments():
     p.add_argument("--standbys", type=int, help="number of standbys (default: 2 with pgpool, else 0); only pgherd and Pgpool-II use them")
     p.add_argument("--tls", action="store_true", help="use TLS between clients and poolers")
     p.add_argument("--cache", action="store_true", help="turn on the caches of pgherd and of Pgpool-II")
-    p.add_argument("--seconds", type=int, default=3, help="duration of each measurement")
+    p.add_argument("--seconds", type=int, default=5, help="duration of each measurement")
     p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--warm", type=int, default=10, help="seconds of warm-up through each pooler, because new backends are slower")
     p.add_argument("--work", type=lambda s: s.split(","), default=list(WORK), help=", ".join(WORK))

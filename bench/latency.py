@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how long fresh reads take if the nodes are a network away and the primary keeps committing.
 
-    bench/latency.py [--against PATH] [--delay 2] [--work NAMES] [--seconds 3] [--rounds 3] [--zones]
+    bench/latency.py [--against PATH] [--delay 2] [--work NAMES] [--seconds 5] [--rounds 3] [--zones]
 
 The result is a table of mean latencies, relative to PgBouncer in front of the primary.
 """
@@ -101,7 +101,7 @@ def arguments() -> argparse.Namespace:
     p.add_argument("--against", default="pgbouncer", help="the path of a PgBouncer binary")
     p.add_argument("--delay", type=float, default=2, metavar="MS", help="delay of each round trip to a node")
     p.add_argument("--work", type=lambda s: s.split(","), default=list(WORK), help=", ".join(WORK))
-    p.add_argument("--seconds", type=int, default=3, help="duration of each measurement")
+    p.add_argument("--seconds", type=int, default=5, help="duration of each measurement")
     p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--zones", action="store_true", help="measure instances with by: others that reach one node without the delay")
     p.add_argument("--pgherd", default=PGHERD)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how much work two standbys leave to the primary.
 
-    bench/primary_work.py [--against PATH] [--rates 200,900] [--seconds 4] [--rounds 3]
+    bench/primary_work.py [--against PATH] [--rates 200,900] [--seconds 5] [--rounds 3]
 
 The workload app runs at fixed rates. The result is the CPU time of all the primary's processes per transaction, relative to
 that with PgBouncer in front of the primary. Several instances share the clients equally.
@@ -77,7 +77,7 @@ def arguments() -> argparse.Namespace:
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument("--against", default="pgbouncer", help="the path of a PgBouncer binary")
     p.add_argument("--rates", type=lambda s: [int(n) for n in s.split(",")], default=[200, 900], help="transactions per second")
-    p.add_argument("--seconds", type=int, default=4, help="duration of each measurement")
+    p.add_argument("--seconds", type=int, default=5, help="duration of each measurement")
     p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--pgherd", default=PGHERD)
     return p.parse_args()

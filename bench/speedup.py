@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what standbys and the result cache gain or cost, relative to PgBouncer in front of the primary.
 
-    bench/speedup.py [--against PATH] [--rows NAMES] [--seconds 3] [--rounds 3] [--warm 5] [--quick] [--delay MS]
+    bench/speedup.py [--against PATH] [--rows NAMES] [--seconds 5] [--rounds 3] [--warm 5] [--quick] [--delay MS]
 
 Each row has its own set-up of pgherd, with consistency: global, and its own workload. Each round runs pgbench
 through PgBouncer and then through each pgherd of the row. The script prints the medians of each measurement,
@@ -113,7 +113,7 @@ def arguments() -> argparse.Namespace:
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument("--against", default="pgbouncer", help="the path of a PgBouncer binary")
     p.add_argument("--rows", type=lambda s: s.split(","), default=list(ROWS), help=", ".join(ROWS))
-    p.add_argument("--seconds", type=int, default=3, help="duration of each measurement")
+    p.add_argument("--seconds", type=int, default=5, help="duration of each measurement")
     p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--warm", type=int, default=5, help="seconds of warm-up through each pooler, because new backends are slower")
     p.add_argument("--quick", action="store_true", help="one round of one second, after one second of warm-up")

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Measures long statements that hardly ever repeat, as frameworks send them.
 
-    bench/unseen.py [--against PATH] [--seconds 1] [--rounds 5]
+    bench/unseen.py [--against PATH] [--seconds 5] [--rounds 3]
 
 One client uses both poolers in turn. The result is pgherd's speed relative to PgBouncer's. It needs
 Debian's python3-psycopg2.
@@ -89,8 +89,8 @@ def mean_time(cursor: Any, generate: Callable[[], str], seconds: float) -> float
 def arguments() -> argparse.Namespace:
     p = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     p.add_argument("--against", default="pgbouncer", help="the path of a PgBouncer binary")
-    p.add_argument("--seconds", type=float, default=1, help="duration of each measurement")
-    p.add_argument("--rounds", type=int, default=5)
+    p.add_argument("--seconds", type=float, default=5, help="duration of each measurement")
+    p.add_argument("--rounds", type=int, default=3)
     p.add_argument("--pgherd", default=PGHERD)
     return p.parse_args()
 
