@@ -6,10 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgherd/pgherd/internal/config/sections"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config/sections"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sleep"
 )
@@ -86,7 +87,8 @@ func (r *examinationResult) covers(now *cluster.Snapshot) bool {
 func (e *Engine) checkHost(ctx context.Context, id cluster.NodeID) error {
 	i, err := e.runner.instances(id)
 	if err == nil {
-		err = e.runner.checkDataDir(ctx, i, id)
+		// A slow host must not occupy the connection for actions, which Run closes before it returns.
+		err = e.runner.withNewConn(ctx, id, func(c *pgx.Conn) error { return e.runner.checkDataDir(ctx, c, i, id) })
 	}
 	if err == nil {
 		err = i.CheckRestartable(ctx)

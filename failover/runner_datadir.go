@@ -20,17 +20,15 @@ import (
 // dataDirCheckTimeout is how long these checks wait for each answer.
 const dataDirCheckTimeout = 2 * time.Second
 
-// checkDataDir returns an error unless node id's server runs in i's data directory.
-func (r *runner) checkDataDir(ctx context.Context, i Instance, id cluster.NodeID) error {
-	return r.withActionConn(ctx, id, func(c *pgx.Conn) error {
-		works, err := i.OwnsBackend(ctx, c)
-		if err == nil && !works {
-			err = decide.Refuse(fmt.Sprintf("Correct the data_directory or access setting of node %d.", id),
-				"the server at %s is not running in %s on the host that the access setting of node %d refers to",
-				r.node(id).Address(), r.node(id).DataDirectory, id)
-		}
-		return err
-	})
+// checkDataDir returns an error unless node id's server, to which c is connected, runs in i's data directory.
+func (r *runner) checkDataDir(ctx context.Context, c *pgx.Conn, i Instance, id cluster.NodeID) error {
+	works, err := i.OwnsBackend(ctx, c)
+	if err == nil && !works {
+		err = decide.Refuse(fmt.Sprintf("Correct the data_directory or access setting of node %d.", id),
+			"the server at %s is not running in %s on the host that the access setting of node %d refers to",
+			r.node(id).Address(), r.node(id).DataDirectory, id)
+	}
+	return err
 }
 
 // checkNoOtherNode returns an error if the server in i's data directory belongs to a node other than

@@ -65,7 +65,7 @@ func (r *runner) checkHost(ctx context.Context, a decide.Action) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkDataDir(ctx, i, a.Node); err != nil {
+	if err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error { return r.checkDataDir(ctx, c, i, a.Node) }); err != nil {
 		return err
 	}
 	if err := i.CheckRestartable(ctx); err != nil {
