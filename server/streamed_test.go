@@ -234,7 +234,10 @@ func TestLargeAfterLoss(t *testing.T) {
 	c.send(concat(mQuery("begin"), mQuery("insert into t values ('lost')")))
 	c.want(2, "C:BEGIN Z:T C:INSERT_0_1 Z:T")
 	r.cluster.Exec(0, "select pg_terminate_backend(pid) from pg_stat_activity where datname = 'bench' and pid <> pg_backend_pid()")
-	await(t, func() bool { return r.server.Pools()[0].Active == 0 }) // pgherd has noticed the loss.
+	await(t, func() bool { // pgherd has noticed the loss, and may have removed the empty pool.
+		pools := r.server.Pools()
+		return len(pools) == 0 || pools[0].Active == 0
+	})
 	call := mCall(1257, strings.Repeat("x", 2<<20))
 	c.send(concat(mParse("", "select "+largeLiteral()), mRun(""), mSync(), mQuery("select "+largeLiteral()), call, mQuery("rollback")))
 	c.want(4, "E:57P01 Z:E E:25P02 Z:E E:25P02 Z:E C:ROLLBACK Z:I")

@@ -105,8 +105,11 @@ func (s *SSHServer) TrustWrongKey() { s.trust(s.IdentityFile + ".pub") }
 // Pid returns the PID of the listening sshd process.
 func (s *SSHServer) Pid() int {
 	s.t.Helper()
-	text, err := s.localHost.ReadFile(s.file("pid"))
-	s.must(err)
+	var text []byte
+	Await(s.t, 10*time.Second, "sshd to write its PID file", func() bool { // It listens before it does that.
+		text, _ = s.localHost.ReadFile(s.file("pid"))
+		return len(text) > 0
+	})
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	s.must(err)
 	return pid
