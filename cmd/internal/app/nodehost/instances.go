@@ -108,9 +108,7 @@ func (i *Instances) openNode(id cluster.NodeID, o *instanceEntry) (err error) {
 			return err
 		}
 	}
-	ctx, cancel := sleep.WhileAnswered(context.Background(), 10*time.Second)
-	defer cancel()
-	bin, major, err := i.binaries(ctx, o.host, id)
+	bin, major, err := i.binaries(o.host, id)
 	if err != nil {
 		return err
 	}
@@ -119,14 +117,20 @@ func (i *Instances) openNode(id cluster.NodeID, o *instanceEntry) (err error) {
 	return nil
 }
 
+// searchTimeout limits each command of the search for programs.
+const searchTimeout = 10 * time.Second
+
 // binaries finds the programs for a node's data directory. A directory from before a major upgrade counts as
 // empty, because only its server will be stopped, which the programs of any version can do.
-func (i *Instances) binaries(ctx context.Context, m host.Host, id cluster.NodeID) (bin string, major int, err error) {
+func (i *Instances) binaries(m host.Host, id cluster.NodeID) (bin string, major int, err error) {
 	dir, now := i.node(id).DataDirectory, i.topology.Current()
 	major, err = host.MajorVersion(m, dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", 0, err
 	}
+	// The limit starts only here, because the first command may include a login, which has its own timeout.
+	ctx, cancel := sleep.WhileAnswered(context.Background(), searchTimeout)
+	defer cancel()
 	if wanted := now.At(now.Primary).Major; major < wanted && (err != nil || now.LastUpgrade() != 0) {
 		var preferred []string
 		if known, ok := i.binDirs.Load(wanted); ok {
