@@ -142,6 +142,7 @@ func (s *SSHServer) serve(bin string) {
 	}
 	config := fmt.Sprintf("ListenAddress %s\nPort %d\nHostKey %s\nAuthorizedKeysFile %s\n"+
 		"StrictModes no\nUsePAM %s\nPidFile %s\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n"+
+		"KexAlgorithms curve25519-sha256\n"+ // The default of OpenSSH 9 takes much more CPU time.
 		"SetEnv \"PATH=/usr/bin:/bin:%s\"\n",
 		s.Host, s.Port, s.file("host_key"), s.file("authorized_keys"), pam, s.file("pid"), bin)
 	s.must(s.localHost.WriteFile(s.file("sshd_config"), []byte(config), 0o600))
