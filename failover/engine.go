@@ -105,8 +105,8 @@ func (e *Engine) Run(ctx context.Context) error {
 	defer e.KeepWatching()()
 	var group sync.WaitGroup
 	defer group.Wait()
-	// A former leader gets no lease until Run returns, so it does not wait for the examination. That changes
-	// nothing, and its commands on a slow host can take many seconds to end.
+	// A former leader gets no lease until Run returns, so it does not wait for the examination. The examination
+	// only reads, and its commands on a slow host can take many seconds to end.
 	e.watchers.group.Go(func() { e.examinePeriodically(ctx) })
 	l := loop{engine: e, group: &group, waiting: map[uint64]*waiter{}, hooks: hookQueue{ended: make(chan struct{}, 1)}}
 	config := *e.config.Load()
