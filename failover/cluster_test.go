@@ -144,6 +144,14 @@ func (r *rig) awaitIdle() {
 	})
 }
 
+// awaitFollower waits until a repointed standby has replayed the new primary's WAL. The standby may already stream
+// when the operation restarts it to raise a parameter, so the operation must end first.
+func (r *rig) awaitFollower(primary, standby cluster.NodeID) {
+	r.t.Helper()
+	r.awaitIdle()
+	r.pg.AwaitCaughtUp(primary, standby)
+}
+
 // configure changes the configuration of the running engine.
 func (r *rig) configure(change func(*decide.Config)) {
 	change(&r.config)
@@ -233,7 +241,7 @@ func TestPrimaryKilled(t *testing.T) {
 		return s.Nodes[1].ReplicationState == "streaming" && s.Nodes[1].Status == cluster.Up
 	})
 	followed := time.Since(began)
-	r.pg.AwaitCaughtUp(2, 1)
+	r.awaitFollower(2, 1)
 	t.Logf("kill took %v, writes open after %v, standby follows after %v", killed, open, followed)
 
 	s := r.topology.Current()
@@ -293,7 +301,7 @@ func TestPrimaryStopped(t *testing.T) {
 	other = 3 - primary
 	r.write(primary)
 	r.await("the other to follow", func(s *cluster.Snapshot) bool { return s.Nodes[other].ReplicationState == "streaming" })
-	r.pg.AwaitCaughtUp(primary, other)
+	r.awaitFollower(primary, other)
 	if s := r.topology.Current(); len(s.Switches) != 1 || !s.Switches[0].Complete {
 		t.Errorf("switches %+v, want a complete one", s.Switches)
 	}

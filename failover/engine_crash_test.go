@@ -78,7 +78,7 @@ func killAt(t *testing.T, record int64, written bool, standbys int) {
 	if standbys > 1 {
 		holder = 3 - p
 		r.await("the other following", func(s *cluster.Snapshot) bool { return r.streaming(s, holder) })
-		r.pg.AwaitCaughtUp(p, holder)
+		r.awaitFollower(p, holder)
 	}
 	var rows int
 	if err := r.pg.Conn(holder).QueryRow(t.Context(), "SELECT count(*) FROM t").Scan(&rows); err != nil || rows != 2 {

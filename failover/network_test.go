@@ -44,7 +44,7 @@ func TestNetworkCut(t *testing.T) {
 		return s.Nodes[0].Status == cluster.Down && strings.Contains(s.Nodes[0].Reason, "claims to be primary")
 	})
 	r.write(p)
-	r.pg.AwaitCaughtUp(p, 3-p)
+	r.awaitFollower(p, 3-p)
 	if s := r.topology.Current(); s.WritableNode() != p || s.Epoch != 2 || r.countRows(3-p) != 3 {
 		t.Errorf("%d rows, %s", r.countRows(3-p), describeSnapshot(s))
 	}

@@ -54,7 +54,7 @@ func TestTwoNodesKilled(t *testing.T) {
 	r.await("node 1 following", func(s *cluster.Snapshot) bool { return r.streaming(s, 1) })
 	r.startFormerPrimary(0)
 	r.await("node 0 refused", func(s *cluster.Snapshot) bool { return s.Nodes[0].PGUp && s.Nodes[0].Status == cluster.Down })
-	r.pg.AwaitCaughtUp(2, 1)
+	r.awaitFollower(2, 1)
 	if s := r.topology.Current(); s.WritableNode() != 2 || s.Epoch != 2 || r.countRows(1) != 2 {
 		t.Errorf("%d rows, %s", r.countRows(1), describeSnapshot(s))
 	}

@@ -24,7 +24,7 @@ func TestStandbyWasAwayDuringAFailover(t *testing.T) {
 	r.start()
 	r.pg.Start(2)
 	r.await("node 2 to follow node 1", func(s *cluster.Snapshot) bool { return s.WritableNode() == 1 && r.streaming(s, 2) })
-	r.pg.AwaitCaughtUp(1, 2)
+	r.awaitFollower(1, 2)
 	var rows int
 	if err := r.pg.Conn(2).QueryRow(t.Context(), "SELECT count(*) FROM t").Scan(&rows); err != nil || rows != 2 {
 		t.Errorf("%d rows, %v; want 2", rows, err)
