@@ -353,12 +353,15 @@ class Writer:
         self.ending.set()
         if not failure:
             self.thread.join()
-            if lost := self.confirmed.keys() - wait_for("the rows", lambda: self.query("SELECT n FROM ledger")):
+            # The first transaction block after a promotion runs on the primary, and CHECK warns if most reads do.
+            if lost := self.confirmed.keys() - wait_for("the rows", lambda: self.query("SELECT n FROM ledger", autocommit=True)):
                 raise AssertionError(f"{len(lost)} confirmed rows are lost")
 
-    def query(self, statement: str) -> set[int]:
-        with contextlib.closing(psycopg2.connect(self.target)) as connection, connection, connection.cursor() as cursor:
+    def query(self, statement: str, autocommit: bool = False) -> set[int]:
+        with contextlib.closing(psycopg2.connect(self.target)) as connection, connection.cursor() as cursor:
+            connection.autocommit = autocommit
             cursor.execute(statement)
+            connection.commit()
             return {n for n, in cursor}
 
     def await_writes(self) -> None:
