@@ -63,7 +63,7 @@ func AppendWithoutComments(dst, sql []byte) []byte {
 		if !isComment && bytes.IndexByte(text, '\\') >= 0 {
 			break
 		}
-		plainComment := isComment && s.certainty != scanFailed && isASCII(text) && !bytes.HasPrefix(text, []byte("/*+"))
+		plainComment := isComment && s.certainty != scanFailed && isASCIIText(text) && !bytes.HasPrefix(text, []byte("/*+"))
 		if plainComment && !(afterString && mayContinueString(sql[s.at:])) {
 			dst, copied = append(append(dst, sql[copied:start]...), ' '), s.at
 		}
@@ -71,8 +71,9 @@ func AppendWithoutComments(dst, sql []byte) []byte {
 	return append(dst, sql[copied:]...)
 }
 
-func isASCII(text []byte) bool {
-	return !bytes.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+// isASCIIText reports whether text is ASCII and has no zero byte, at which PostgreSQL would end the query.
+func isASCIIText(text []byte) bool {
+	return !bytes.ContainsFunc(text, func(r rune) bool { return r == 0 || r >= utf8.RuneSelf })
 }
 
 // mayContinueString reports whether a quote or another comment comes next.

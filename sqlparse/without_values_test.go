@@ -10,6 +10,7 @@ var commentSamples = map[string]string{
 	"SELECT 'a' /* b */\n'c'":          "SELECT 'a' /* b */\n'c'",
 	`/* a */ SELECT 'b\' /* c */ ' --`: `  SELECT 'b\' /* c */ ' --`,
 	"SELECT 1 /* é */":                 "SELECT 1 /* é */",
+	"SELECT 1 /*\x00*/":                "SELECT 1 /*\x00*/",
 	"SELECT 1 /* a":                    "SELECT 1 /* a",
 }
 
