@@ -126,7 +126,7 @@ func appendFields(b []byte, e *Error) []byte {
 }
 
 // ParseError parses the body of an ErrorResponse. Every field is optional, because a server may omit
-// any of them. A missing SQLSTATE becomes XX000.
+// any of them. An empty field counts as missing, and a missing SQLSTATE becomes XX000.
 func ParseError(body []byte) *Error {
 	e := &Error{Severity: SeverityError, Code: sqlstate.InternalError}
 	for len(body) > 1 && body[0] != 0 {
@@ -134,7 +134,9 @@ func ParseError(body []byte) *Error {
 		if !ok {
 			break
 		}
-		e.set(body[0], string(value))
+		if len(value) > 0 {
+			e.set(body[0], string(value))
+		}
 		body = rest
 	}
 	return e

@@ -183,6 +183,7 @@ func FuzzParseStartup(f *testing.F) {
 
 func FuzzParseError(f *testing.F) {
 	f.Add(AppendError(nil, Errorf("XX000", "x"))[HeaderLen:])
+	f.Add([]byte("S\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if e := ParseError(b); e.Error() == "" {
 			t.Error("no text")
