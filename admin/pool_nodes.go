@@ -20,7 +20,7 @@ func poolNodes(d Deps) view {
 		roleColumn,
 		{"pg_role", typeText, "Role that the last health check found.",
 			func(n *nodeRow) any { return pgRole(n.NodeState) }},
-		{"select_cnt", typeInt8, "Reads sent to the node, except those that needed the primary. `pool_backend_stats` counts every `SELECT`.",
+		{"select_cnt", typeInt8, "Reads sent to the node, except those that needed the primary. `pool_backend_stats` counts those too.",
 			func(n *nodeRow) any { return d.Counters.Selects(n.ID) }},
 		{"load_balance_node", typeBool, "Always false.", always[nodeRow](false)},
 		{"replication_delay", typeInt8, "Lag in bytes. It **is also 0 if the lag is unknown**; `pool_node_states` " +
