@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/ddlproof"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/catalog"
@@ -33,8 +35,12 @@ type pgCluster struct {
 	cache        *cache.Cache // cache is nil unless the result cache or routing by table is on.
 	guards       guard.Set    // guards holds the rules of BLOCK STATEMENT and LIMIT STATEMENT.
 
-	concurrent concurrent.Tracker
-	writes     *writes.Tracker
+	concurrent   concurrent.Tracker
+	proofs       ddlproof.Log
+	proven       *loops.Signal // proven wakes the sessions that wait in awaitProof.
+	processToken uint32        // processToken is a random number that stands for this process in ConcurrentDDL.Ready.
+
+	writes *writes.Tracker
 	// otherProcesses counts the other processes of a takeover that may acknowledge writes.
 	otherProcesses atomic.Int32
 	promises       Promises // promises is nil unless a fleet manages the cluster.
@@ -52,6 +58,7 @@ type pgCluster struct {
 // newCluster returns the state of a cluster, and starts to follow its topology.
 func (s *Server) newCluster(topology *cluster.Topology, pools *pool.Pools) *pgCluster {
 	c := &pgCluster{name: s.name, topology: topology, pools: pools, changed: loops.NewSignal(s.group.Loops()), writes: writes.NewTracker(time.Now())}
+	c.proven, c.processToken = loops.NewSignal(s.group.Loops()), rand.Uint32()
 	c.listeners = notify.NewHub(s.group.Loops(), topology, c.changed, pools)
 	c.catalogs = catalog.NewCache(func() (catalog.Reader, time.Duration) {
 		config := s.config()

@@ -4,11 +4,15 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -21,15 +25,23 @@ type ConcurrentDDL struct {
 	Database string   `json:"Database"` // Database is the name on the nodes.
 	ID       uint64   `json:"ID"`       // ID is a random number.
 	Stage    DDLStage `json:"Stage"`
-	Schema   string   `json:"Schema,omitempty"` // Schema and Relation are those of concurrent.Statement.
-	Relation string   `json:"Relation,omitempty"`
+	// Schema and Relation name the table or index as the statement does, if it waits for the lockers of one.
+	Schema   string `json:"Schema,omitempty"`
+	Relation string `json:"Relation,omitempty"`
+	// Backend, Table and ReplacesIndexes are those of concurrent.Statement.
+	Backend         uint32 `json:"Backend,omitempty"`
+	Table           uint32 `json:"Table,omitempty"`
+	ReplacesIndexes bool   `json:"ReplacesIndexes,omitempty"`
+	// Ready has the replies to ddlBegins that had arrived before the statement was sent.
+	Ready []uint32 `json:"Ready,omitempty"`
 }
 
 // DDLStage says how far a ConcurrentDDL has got.
 type DDLStage string
 
 const (
-	ddlBegins DDLStage = "begins" // Version 0.6.0 takes this for ddlRuns.
+	// ddlBegins is answered with a number that stands for the process. Version 0.6.0 takes it for ddlRuns.
+	ddlBegins DDLStage = "begins"
 	// ddlRuns interrupts the endangered reads of a process that has missed ddlBegins. The reply lists the backends for
 	// which the statement waits.
 	ddlRuns  DDLStage = "runs"
@@ -40,6 +52,7 @@ const (
 
 const (
 	announcementLifetime = 15 * time.Second
+	resolveTimeout       = 30 * time.Second
 	// The interval doubles, so that the console soon shows what a statement waits for.
 	minAnnouncementInterval, maxAnnouncementInterval = 50 * time.Millisecond, time.Second
 )
@@ -48,6 +61,7 @@ const (
 type concurrentStatement struct {
 	ConcurrentDDL
 	facts   *sqlparse.Facts
+	account pool.Key
 	readers []uint32 // readers has the process IDs of the standbys' backends for which it waits.
 
 	renewer *reactor.Task
@@ -55,37 +69,81 @@ type concurrentStatement struct {
 	unknown bool // unknown is set if its backend may still run it then. The announcement is left to become overdue.
 }
 
-// concurrentMustWait reports whether f is such a statement, and the server has yet to finish the client's earlier ones. In
+// concurrentMustWait reports whether f is such a statement, and the server has yet to finish earlier ones. In
 // COMMIT; DROP INDEX CONCURRENTLY, the COMMIT must release its locks before anything waits.
 func (ex *exchange) concurrentMustWait(f *sqlparse.Facts) bool {
 	if !f.Concurrent || ex.session.cluster.nodeCount() == 1 || ex.pipeline.AwaitingCopyData() {
 		return false
+	}
+	if f.AwaitsLockers && !ex.isInBlock() { // resolveTable needs the connection for itself.
+		return !ex.pipeline.Empty() || !ex.request.empty()
 	}
 	return ex.pipeline.Unanswered() > 0 || slices.ContainsFunc(ex.pipeline.Outstanding(), func(e pipeline.Reply) bool {
 		return e.Request == pipeline.Execute && e.Visibility == pipeline.Shown
 	})
 }
 
-// beginConcurrent runs before a statement with Facts.Concurrent is sent. It never waits for a read.
-func (ex *exchange) beginConcurrent(f *sqlparse.Facts) {
+// beginConcurrent runs before a statement with Facts.Concurrent is sent. It never waits for a read. If it returns an
+// error, the statement fails with that.
+func (ex *exchange) beginConcurrent(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
-	refusedInBlock := s.Tx.Status() != wire.TxIdle && !ex.pipeline.Open().Ends()
-	if s.cluster.nodeCount() == 1 || refusedInBlock {
-		return
+	if s.cluster.nodeCount() == 1 || ex.isInBlock() { // PostgreSQL refuses the statement in a block.
+		return nil
 	}
 	ex.endConcurrent(true)
-	c := &concurrentStatement{ConcurrentDDL: ConcurrentDDL{Database: s.nodeDatabase(), ID: rand.Uint64()}, facts: f}
+	ex.progress.yielded = true
+	c := &concurrentStatement{facts: f, account: s.server.Key, ConcurrentDDL: ConcurrentDDL{Database: s.nodeDatabase(),
+		ID: rand.Uint64(), Backend: s.server.PID, ReplacesIndexes: f.ReplacesIndexes}}
 	stage := ddlBegins
 	switch {
-	case f.AwaitsLockers && len(f.Tables) == 0: // The statement is in an encoding that pgherd cannot read.
+	case !f.AwaitsLockers:
+	case len(f.Tables) == 0, !ex.mayResolveTable(): // Tables is empty in an encoding that pgherd cannot read.
 		stage = ddlRuns
-	case f.AwaitsLockers:
-		c.Schema, c.Relation = f.Tables[0].Schema, f.Tables[0].Name
+	default:
+		table, err := ex.resolveTable(f.Tables[0])
+		if table == 0 { // The statement will change nothing that a standby can read.
+			return err
+		}
+		c.Schema, c.Relation, c.Table = f.Tables[0].Schema, f.Tables[0].Name, table
 	}
-	ex.progress.yielded = true
-	s.announce(ex.task, c, stage)
+	c.Ready = s.announce(ex.task, c, stage)
 	ex.concurrent = c
 	s.worker.loop.Go(func(t *reactor.Task) { s.renewAnnouncement(t, c) })
+	return nil
+}
+
+// isInBlock reports whether the next statement is in a transaction block, once the earlier batches have been answered.
+func (ex *exchange) isInBlock() bool {
+	batch := ex.pipeline.Open()
+	return (ex.session.Tx.Status() != wire.TxIdle || batch.Begins()) && !batch.Ends()
+}
+
+// mayResolveTable reports whether a Sync of pgherd's would commit nothing. Otherwise the batch has run other statements in
+// its implicit transaction, and PostgreSQL will most likely refuse the DDL.
+func (ex *exchange) mayResolveTable() bool {
+	previous := ex.pipeline.Open().Facts()
+	committed := previous == nil || previous.Concurrent || previous.Traits.Has(sqlparse.Ends)
+	return committed && ex.pipeline.Empty() && ex.request.empty()
+}
+
+// resolveTable asks the session's own backend which table a name stands for. It returns 0 if there is none.
+func (ex *exchange) resolveTable(name sqlparse.Table) (oid uint32, refusal *wire.Error) {
+	ex.output.MoveScannedToLocal()
+	values, err := ex.queries.readColumn(appendExtended(nil, sql.TableOf(name.Schema, name.Name)), resolveTimeout)
+	if pgerr.IsConnFatal(err) {
+		ex.session.server.Socket.Abandon()
+	}
+	if err != nil {
+		return 0, pgerr.AsClientError(err)
+	}
+	if len(values) == 0 {
+		return 0, nil
+	}
+	number, err := strconv.ParseUint(values[0], 10, 32)
+	if err != nil {
+		return 0, pgerr.AsClientError(err)
+	}
+	return uint32(number), nil
 }
 
 // endConcurrent runs when the exchange's statements have been answered, or else when the exchange ends.
@@ -114,6 +172,6 @@ func (s *session) announce(t *reactor.Task, c *concurrentStatement, stage DDLSta
 	d.Stage = stage
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel() // An event loop that stops unwinds its tasks, and then waits for their goroutines.
-	t.Await(func() { readers = server.applyConcurrentDDL(ctx, d) })
+	t.Await(func() { readers = server.applyConcurrentDDL(ctx, d, c.account) })
 	return slices.Concat(readers, s.askSiblings(t, SiblingRequest{Concurrent: &d}).Backends)
 }

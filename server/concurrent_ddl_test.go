@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 const ordersSchema = `
@@ -238,6 +239,25 @@ func TestMissedConcurrentDDL(t *testing.T) {
 	r.beginReport("place")
 }
 
+// TestLateAnnouncement is about a process that was frozen, so that its blocker begins after the statement has ended.
+func TestLateAnnouncement(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	for id, inTime := range []bool{true, false} {
+		reporter := r.beginReport("place")
+		d := ConcurrentDDL{Database: "bench", ID: uint64(id + 1), Stage: ddlBegins, Backend: 1}
+		reply, _ := r.server.AnswerSibling(t.Context(), SiblingRequest{Cluster: r.server.name, Concurrent: &d})
+		want := "E:40001 Z:E"
+		if inTime {
+			d.Ready, want = reply.Backends, "T D:200 C:SELECT_1 Z:T"
+		}
+		d.Stage = ddlEnded
+		_, _ = r.server.AnswerSibling(t.Context(), SiblingRequest{Cluster: r.server.name, Concurrent: &d})
+		reporter.do("select count(*) from orders", want)
+		reporter.do("rollback", "C:ROLLBACK Z:I")
+	}
+}
+
 // TestConcurrentDDLWaitsOnlyAsOnPrimary runs DDL beside sessions on the standby for which PostgreSQL would not wait.
 func TestConcurrentDDLWaitsOnlyAsOnPrimary(t *testing.T) {
 	t.Parallel()
@@ -277,7 +297,8 @@ func TestConcurrentDDLWaitsOnlyAsOnPrimary(t *testing.T) {
 		migration.do("create index concurrently on orders (paid)", "C:CREATE_INDEX Z:I")
 		c.do(count, "T D:standby,200 C:SELECT_1 Z:T")
 		r.server.cluster.concurrent.Record("bench", 1, time.Now().Add(time.Hour))
-		standbyReads{r.server}.Restrict(t.Context(), standbyReads{r.server}.Endangered(t.Context(), "bench"))
+		r.server.cluster.proofs.Add("bench")
+		standbyReads{r.server}.Restrict(t.Context(), standbyReads{r.server}.Reads(t.Context(), "bench"))
 		c.do("select count_orders()", "E:40001 Z:E")
 	})
 }
@@ -294,8 +315,11 @@ func TestUnprotectedReportsFail(t *testing.T) {
 		r.awaitWaitingDDL()
 		r.cluster.Exec(0, "select pg_terminate_backend(pid) from pg_stat_activity where application_name = 'pgherd standby reads'")
 		migration.want(1, "C:CREATE_INDEX Z:I")
-		await(t, func() bool { return strings.Contains(r.log.String(), "interrupted reads") })
-		reporter.do("select count(*) from orders", "E:40001 Z:E")
+		reporter.send(mQuery("select count(*) from orders"))
+		if _, body, _ := reporter.frame(); !strings.Contains(wire.ParseError(body).Message, "CONCURRENTLY could not wait") {
+			t.Errorf("the report got %q", body)
+		}
+		reporter.want(1, "Z:E")
 	})
 	t.Run("deadlock across nodes", func(t *testing.T) {
 		reporter, locker := r.beginReport("place"), r.direct()

@@ -27,10 +27,15 @@ func (ex *exchange) handleConnLost(err error) error {
 	}
 	node, serverErr := int(s.server.Node()), pgerr.ServerFatalError(err)
 	loss := connectionLoss{err: err, key: s.server.Key, leased: s.leasedNode, abandoned: s.server.Socket.Abandoned()}
+	if cause := s.server.Gate.Refusal(); cause != nil {
+		loss.interrupted = true
+		serverErr = pgerr.ReadInterrupted(s.server.Node(), cause)
+	} else {
+		s.cluster.pools.ReportLost(s.server, err)
+	}
 	f := ex.failureOf(routing.ConnectionUnusable, serverErr)
 	f.Leftover = ex.fallback.retries.noteLoss(s.server)
 	f.Begun = f.Begun || (serverErr != nil && serverErr.Position > 0) // It was waiting for a table's lock.
-	s.cluster.pools.ReportLost(s.server, err)
 	s.dropServer()
 	ex.request.discard()
 	ex.current.delayedTag = nil
@@ -65,17 +70,18 @@ func (ex *exchange) handleConnLost(err error) error {
 		ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
 		ex.pipeline.Abandon(ex.pipeline.Skipping())
 	}
+	// An interrupted block may have only parsed so far, but that has taken its snapshot.
+	blockGoesOn := s.Tx.Movable() && !pgerr.IsTransactionTimeout(serverErr) && !loss.interrupted
 	switch {
 	case ex.output.Streaming(): // An error cannot be sent in the middle of a frame.
-		return pgerr.ReadLost(node)
+		return cmp.Or(serverErr, pgerr.ReadLost(node))
 	case serverErr != nil && !s.Unpinned():
 		return pgerr.AsFatal(serverErr)
 	case s.OnServer.Pin() != sqlparse.PinNone:
 		return pgerr.PinLost(node, s.OnServer.Pin().String())
 	case s.OnServer.Unknown() != 0:
 		return pgerr.PinLost(node, sqlparse.PinSessionSet.String())
-	case ex.pipeline.Empty() && s.Tx.Movable() && !pgerr.IsTransactionTimeout(serverErr):
-		// The transaction block continues on another connection.
+	case ex.pipeline.Empty() && blockGoesOn: // It continues on another connection.
 		return nil
 	case s.disconnectsOnLoss() && (!ex.pipeline.Empty() || s.Tx.Status() != wire.TxIdle):
 		return pgerr.AsFatal(cmp.Or(serverErr, ex.outcomeError(node)))

@@ -49,6 +49,7 @@ func (ex *exchange) noteFlush() {
 		ex.retry.disable() // The rest of the batch may write.
 	case ex.session.Tx.Status() == wire.TxIdle:
 		ex.described.open = true
+		ex.session.server.Gate.NoteQuery()
 	}
 	ex.emitLocal()
 }

@@ -30,7 +30,7 @@ func (ex *exchange) dispatchFrames() (moved bool, err error) {
 // dispatchFrame answers, drops or encodes the client's next frame. It returns false if the frame is
 // incomplete or has to wait.
 func (ex *exchange) dispatchFrame() (bool, error) {
-	ex.progress.awaitingReplies = false
+	ex.progress.awaitingReplies, ex.progress.keepsServer = false, false
 	switch {
 	case ex.input.FrameRemaining() > 0:
 		return ex.passFrameBytes(), nil

@@ -86,6 +86,7 @@
 //   - encode.go, request.go, reject.go: the client's frames, and pgherd's own statements and rejections, to the server
 //   - streamed.go: frames that are too large to buffer
 //   - hidden.go: where a statement of pgherd's may run among those of the client
+//   - early_snapshot.go: a transaction whose snapshot such a statement has taken
 //   - own_queries.go: pgherd's own statements for whose results the exchange waits
 //   - replies.go, effects.go: replies to the client; the effects of an answered batch
 //   - observation.go: recording what a session has seen and committed, for read consistency
@@ -128,6 +129,7 @@
 //   - siblings.go, sibling_ddl.go: what concerns the clients of other fleet members, or of a takeover's other process
 //   - concurrent_ddl.go, exposed_reads.go: DDL that waits for older snapshots; the reads that begin meanwhile
 //   - endangered_reads.go: the reads that were running on standbys when such DDL began
+//   - unproven_replies.go: holding back or refusing the replies that such DDL could have changed
 //   - database.go: databases that are renamed, dropped or copied
 //   - cancel.go, timeouts.go: cancel requests and timeouts
 //

@@ -38,6 +38,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		f := ex.ahead.peekFacts(sql)
 		if ex.concurrentMustWait(f) {
 			ex.ahead.clearFacts()
+			ex.progress.keepsServer = true
 			ex.awaitAnswers()
 			return false, nil
 		}
@@ -61,8 +62,10 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		}
 		ex.session.group.Counts().Binds++
 	case wire.Describe, wire.Close:
-		mayParse := ex.mayParseForDescribe(ex.input.Pending()[size:])
-		if err := ex.prepared.encodeDescribeOrClose(typ, frame, mayParse); err != nil {
+		if typ == wire.Describe && size > wire.HeaderLen && frame[wire.HeaderLen] == 'S' {
+			ex.noteParseOnStandby()
+		}
+		if err := ex.prepared.encodeDescribeOrClose(typ, frame, ex.awaitsSnapshot()); err != nil {
 			return false, err
 		}
 	case wire.Execute:

@@ -9,9 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/ddlproof"
 	"github.com/pgherd/pgherd/internal/node"
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sleep"
-	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/concurrent"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -22,26 +23,49 @@ import (
 // protectTimeout leaves time to interrupt the reads before the announcing process stops waiting.
 const protectTimeout = siblingTimeout - time.Second
 
-var errDDLBegan = errors.New("the statement is already running")
+var (
+	errDDLBegan     = errors.New("this pgherd process could not prepare for the DDL before it began")
+	errUnknownTable = errors.New("the table that the DDL changes is not known")
+)
 
-// applyConcurrentDDL records an announcement, and returns the backends for the reply.
-func (s *Server) applyConcurrentDDL(ctx context.Context, d ConcurrentDDL) (backends []uint32) {
-	if d.Stage == ddlEnded {
-		s.cluster.concurrent.End(d.Database, d.ID, time.Now())
-		return nil
-	}
-	statement := concurrent.Statement{Database: d.Database, ID: d.ID, Schema: d.Schema, Relation: d.Relation}
-	switch known := s.cluster.concurrent.Record(d.Database, d.ID, time.Now().Add(announcementLifetime)); {
+// applyConcurrentDDL records an announcement, and returns the backends for the reply. account is that of the
+// statement's session, or zero if another process has it.
+func (s *Server) applyConcurrentDDL(ctx context.Context, d ConcurrentDDL, account pool.Key) (backends []uint32) {
+	statement := concurrent.Statement{Database: d.Database, ID: d.ID, Backend: d.Backend, Account: account, Table: d.Table,
+		ReplacesIndexes: d.ReplacesIndexes}
+	known := s.cluster.concurrent.Record(d.Database, d.ID, time.Now().Add(announcementLifetime))
+	switch {
+	case d.Stage == ddlWaits:
+		return s.awaitedByOldVersion(ctx, d.Database)
+	case d.Stage == ddlBegins && d.Relation != "" && d.Table == 0:
+		s.blockers.Unprotected(ctx, d.Database, errUnknownTable)
 	case d.Stage == ddlBegins:
 		s.blockers.Protect(ctx, statement, protectTimeout)
-	case d.Stage == ddlWaits:
-		for _, r := range s.blockers.Sessions.Endangered(ctx, d.Database) {
+		backends = []uint32{s.cluster.processToken}
+	case !known:
+		s.blockers.Unprotected(ctx, d.Database, errDDLBegan)
+	default:
+		backends = s.blockers.Awaited(statement)
+	}
+	// Version 0.7.0 sends neither Backend nor Ready.
+	if account != (pool.Key{}) || d.Backend == 0 || slices.Contains(d.Ready, s.cluster.processToken) {
+		s.blockers.InTime(statement)
+	}
+	if d.Stage == ddlEnded {
+		s.cluster.concurrent.End(d.Database, d.ID, time.Now())
+	}
+	return backends
+}
+
+// awaitedByOldVersion returns the reply to ddlWaits. The statement is sent once that is empty.
+func (s *Server) awaitedByOldVersion(ctx context.Context, database string) (backends []uint32) {
+	for _, r := range s.blockers.Sessions.Reads(ctx, database) {
+		if r.Unsafe {
 			backends = append(backends, r.PID)
 		}
-	case known:
-		backends = s.blockers.Awaited(statement)
-	default:
-		s.blockers.InterruptAll(ctx, d.Database, errDDLBegan)
+	}
+	if backends == nil {
+		s.blockers.Unprotected(ctx, database, errDDLBegan)
 	}
 	return backends
 }
@@ -67,7 +91,7 @@ func (s *Server) watchConcurrentDDL(ctx context.Context) {
 			continue
 		}
 		for _, database := range tracker.Settle(busy, asked, time.Now()) {
-			s.blockers.InterruptAll(ctx, database, errDDLBegan)
+			s.blockers.Unprotected(ctx, database, errDDLBegan)
 		}
 		topology.RequestRefresh(time.Now(), 0)
 	}
@@ -93,25 +117,43 @@ func (s *Server) findConcurrentDDL(ctx context.Context, primary cluster.Node) ([
 type standbyReads struct{ server *Server }
 
 // each calls f for the sessions that have a connection to a standby. After an error, f may still run.
-func (r standbyReads) each(ctx context.Context, f func(*session, concurrent.Read)) error {
+func (r standbyReads) each(ctx context.Context, f func(*session)) error {
 	return r.server.eachSession(ctx, func(s *session) {
 		if s.server != nil && s.onStandby() && !s.server.Socket.Abandoned() {
-			f(s, concurrent.Read{Key: s.server.Key, PID: s.server.PID, Idle: s.awaitsClient(), Inputs: s.activity.inputs})
+			f(s)
 		}
 	})
 }
 
-// Endangered also restricts the other leases on standbys, so that they cannot become endangered.
-func (r standbyReads) Endangered(ctx context.Context, database string) []concurrent.Read {
+// eachOf calls f for the sessions that still have the lease of one of the reads.
+func (r standbyReads) eachOf(ctx context.Context, reads []concurrent.Read, f func(*session, concurrent.Read)) {
+	if len(reads) == 0 {
+		return
+	}
+	byLease := map[concurrent.Lease]concurrent.Read{}
+	for _, read := range reads {
+		byLease[read.Lease] = read
+	}
+	_ = r.each(ctx, func(s *session) {
+		if read, found := byLease[s.lease()]; found {
+			f(s, read)
+		}
+	})
+}
+
+func (s *session) lease() concurrent.Lease {
+	return concurrent.Lease{Key: s.server.Key, PID: s.server.PID, Number: s.server.Gate.Lease()}
+}
+
+// Reads leaves out the idle sessions that will take a new lease for their next query.
+func (r standbyReads) Reads(ctx context.Context, database string) []concurrent.Read {
 	var reads []concurrent.Read
-	err := r.each(ctx, func(s *session, read concurrent.Read) {
-		mayGoOn := s.Tx.Status() != wire.TxFailed || s.KeepsSnapshot()
-		switch {
-		case s.nodeDatabase() != database || s.server.SingleQuery:
-		case !read.Idle, s.Tx.Tied() && mayGoOn:
-			reads = append(reads, read)
-		default:
-			s.server.SingleQuery = true
+	err := r.each(ctx, func(s *session) {
+		gate := &s.server.Gate
+		if s.nodeDatabase() == database && (gate.Unsafe() || s.Tx.Tied() || !s.awaitsClient()) {
+			gate.Advance()
+			reads = append(reads, concurrent.Read{Lease: s.lease(), Idle: s.awaitsClient(), Inputs: s.activity.inputs,
+				Unsafe: gate.Unsafe(), Needs: gate.Needs()})
 		}
 	})
 	if err != nil {
@@ -121,21 +163,27 @@ func (r standbyReads) Endangered(ctx context.Context, database string) []concurr
 }
 
 func (r standbyReads) Restrict(ctx context.Context, reads []concurrent.Read) {
-	if len(reads) > 0 {
-		_ = r.each(ctx, func(s *session, now concurrent.Read) {
-			s.server.SingleQuery = s.server.SingleQuery || (now.Idle && slices.Contains(reads, now))
-		})
-	}
-}
-
-func (r standbyReads) Interrupt(ctx context.Context, reads []concurrent.Read) {
-	_ = r.each(ctx, func(s *session, now concurrent.Read) {
-		if slices.ContainsFunc(reads, func(read concurrent.Read) bool { return read.Key == now.Key && read.PID == now.PID }) {
-			s.cluster.pools.Cancel(s.server) // The backend would not notice that its client has gone.
-			s.server.Socket.Abandon()
+	r.eachOf(ctx, reads, func(s *session, before concurrent.Read) {
+		if before.Idle && s.awaitsClient() && s.activity.inputs == before.Inputs {
+			s.server.Gate.MarkSafe()
 		}
 	})
 }
+
+func (r standbyReads) Exempt(ctx context.Context, reads []concurrent.Read, proof *ddlproof.Proof) {
+	r.eachOf(ctx, reads, func(s *session, _ concurrent.Read) { s.server.Gate.Exempt(proof) })
+	r.Wake()
+}
+
+func (r standbyReads) Interrupt(ctx context.Context, reads []concurrent.Read, cause error) {
+	r.eachOf(ctx, reads, func(s *session, _ concurrent.Read) { s.interruptRead(cause) })
+}
+
+func (r standbyReads) InterruptUnproven(ctx context.Context) {
+	_ = r.each(ctx, (*session).interruptIfUnproven) // Their gates refuse the replies in any case.
+}
+
+func (r standbyReads) Wake() { r.server.cluster.proven.Broadcast() }
 
 // awaitsClient reports whether the session has answered all that its client has sent, which may be part of a batch.
 func (s *session) awaitsClient() bool {

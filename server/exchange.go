@@ -76,6 +76,8 @@ type exchange struct {
 // waitState says what the exchange is waiting for.
 type waitState struct {
 	awaitingReplies bool // awaitingReplies is set if the next message must wait for earlier replies; see mustWaitForNames.
+	// keepsServer is set if the next message waits for replies, and must then have the same server connection.
+	keepsServer bool
 	// awaitingClient is set if no progress is possible until the client sends more or midBatchTimeout
 	// passes.
 	awaitingClient bool
@@ -296,6 +298,11 @@ func (ex *exchange) relay() (moved bool, err error) {
 			return moved, nil
 		}
 		moved = true
+		if ex.session.needsProof() {
+			if err := ex.awaitProof(); err != nil {
+				return true, ex.handleConnLost(err)
+			}
+		}
 		err = ex.scanReplies()
 		ex.recordEarlyCommit()
 		ex.announceDDL()

@@ -42,27 +42,76 @@ func (s *session) isExposedOn(node cluster.NodeID) bool {
 
 // mustRenewLease reports whether the session's standby connection must not run another query.
 func (s *session) mustRenewLease() bool {
-	return s.server.SingleQuery || s.isExposedOn(s.server.Node())
+	return s.server.Gate.Overlaps() || s.isExposedOn(s.server.Node())
 }
 
-// admitOnRestrictedLease is for a further statement on such a lease, which a session cannot leave. The statement fails
-// unless it is safe by itself, or the standby is no longer exposed.
-func (ex *exchange) admitOnRestrictedLease(f *sqlparse.Facts) *wire.Error {
-	s := ex.session
-	if !s.server.SingleQuery || s.Tie() == state.NotTied || !s.onStandby() {
+// openGate begins to check the replies of the session's standby connection, as if the lease were new.
+func (s *session) openGate() {
+	newest := s.cluster.proofs.Newest()
+	s.server.Gate.Open(s.nodeDatabase(), newest, s.isExposedOn(s.server.Node()))
+}
+
+// markUnsafe records that the session's server connection is about to get something that is not of a safe kind.
+func (s *session) markUnsafe() {
+	s.server.Gate.MarkUnsafe()
+	s.interruptIfUnproven()
+}
+
+// admitBesideDDL tells the gate of a statement that is about to run on a standby. A session that cannot leave that
+// standby, and for which concurrent DDL has not waited, may run only statements of a safe kind.
+func (ex *exchange) admitBesideDDL(f *sqlparse.Facts) *wire.Error {
+	s, gate := ex.session, &ex.session.server.Gate
+	if gate.Unsafe() || f.OnlySetsLocally || !s.onStandby() {
 		return nil
 	}
+	safe := !ex.ahead.plansLate(f) && !ex.mayKeepSnapshot()
+	tied := s.Tie() != state.NotTied
+	if tied && gate.Overlaps() {
+		return ex.admitOnRestrictedLease(f, safe)
+	}
+	if !safe || tied || gate.Queried() {
+		s.markUnsafe()
+	}
+	gate.NoteQuery()
+	return nil
+}
+
+func (ex *exchange) admitOnRestrictedLease(f *sqlparse.Facts, safe bool) *wire.Error {
+	s := ex.session
+	newest := s.cluster.proofs.Newest()
 	exposed := s.isExposedOn(s.server.Node())
-	unsafe := ex.ahead.plansLate(f) || s.MayKeepSnapshot() || ex.pipeline.AnyBatch((*state.Effects).RaisesIsolation)
-	if exposed && unsafe {
+	if exposed && !safe {
 		return pgerr.StandbyExposed(s.server.Node())
 	}
 	typ, _ := wire.Peek(ex.input.Pending())
-	if !ex.request.runHiddenBefore(sql.AcceptInvalidations, f, typ != wire.Bind) {
+	accepts := ex.request.runHiddenBefore(sql.AcceptInvalidations, f, typ != wire.Bind)
+	if !accepts {
 		return pgerr.StandbyExposed(s.server.Node())
 	}
-	s.server.SingleQuery = exposed
+	if !exposed {
+		s.server.Gate.Open(s.nodeDatabase(), newest, false)
+		s.markUnsafe()
+	}
 	return nil
+}
+
+// noteParseOnStandby tells the gate of a Parse or a Describe, either of which may take the transaction's snapshot.
+func (ex *exchange) noteParseOnStandby() {
+	if s := ex.session; !s.server.Gate.Unsafe() && s.onStandby() && ex.mayKeepSnapshot() {
+		s.markUnsafe()
+	}
+}
+
+// mayKeepSnapshot reports whether the next statement may run at a level above READ COMMITTED.
+func (ex *exchange) mayKeepSnapshot() bool {
+	return ex.session.MayKeepSnapshot() || ex.pipeline.AnyBatch((*state.Effects).RaisesIsolation)
+}
+
+// noteBatchAnswered tells the gate if the backend has kept nothing that a later query of the session could use.
+func (ex *exchange) noteBatchAnswered() {
+	if s := ex.session; s.server.Gate.Unsafe() && ex.pipeline.Idle() && s.Tie() == state.NotTied {
+		s.server.Gate.MarkSafe()
+	}
 }
 
 // plansLate reports whether a statement may plan a query after it has taken a snapshot. Functions do that, and so do

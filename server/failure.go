@@ -131,6 +131,8 @@ type connectionLoss struct {
 	key       pool.Key
 	leased    chosenNode
 	abandoned bool // abandoned is set if pgherd itself has ended the connection.
+	// interrupted is set if it has done so because of concurrent DDL.
+	interrupted bool
 }
 
 // fault finds the cause of the loss. PostgreSQL sends the same error for a shutdown and a termination, and a crashed
@@ -141,6 +143,8 @@ func (l connectionLoss) fault(c *pgCluster) routing.Fault {
 	e, hasMessage := errors.AsType[*wire.Error](l.err)
 	crash := routing.BackendCrashed
 	switch {
+	case l.interrupted:
+		return routing.Conflict
 	case l.abandoned:
 		return routing.NodeStopped
 	case !hasMessage, e.Severity == "PANIC":

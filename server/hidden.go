@@ -169,24 +169,14 @@ func (ex *exchange) splitForHidden(sql []byte, whole bool) splitResult {
 	return sentFirstPart
 }
 
-// mayParseForDescribe reports whether a hidden Parse may precede the client's Describe, which is followed by next. A Parse
-// takes the transaction's snapshot and a Describe does not. That is harmless in Describe, Bind, Execute.
-func (ex *exchange) mayParseForDescribe(next []byte) bool {
-	s := ex.session
+// awaitsSnapshot reports whether the next message belongs to a transaction that may have yet to take the snapshot for
+// all its statements.
+func (ex *exchange) awaitsSnapshot() bool {
 	batches := make([]*state.Effects, 0, 16) // Passing the iterator itself would allocate.
 	for e := range ex.pipeline.AllBatches {
 		batches = append(batches, e)
 	}
-	if !s.AwaitsSnapshot(batches) {
-		return true
-	}
-	if typ, size := wire.Peek(next); typ != wire.Bind || size <= 0 {
-		return false
-	}
-	_, rest, _ := wire.CString(next[wire.HeaderLen:])
-	name, _, _ := wire.CString(rest)
-	f := s.Statements.FactsOf(name)
-	return f == nil || !f.StartsWithoutSnapshot
+	return ex.session.AwaitsSnapshot(batches)
 }
 
 // parsesSince reports whether a statement that takes a snapshot is prepared after the first n outstanding requests.

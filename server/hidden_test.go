@@ -126,32 +126,40 @@ func TestNoForeignPlansOrNames(t *testing.T) {
 	other.do(read, "T D:a C:SELECT_1 Z:I") // Whichever request came last, it has not left the only connection pinned.
 }
 
-// TestDescribeTakesNoSnapshot describes a statement that the transaction's server connection lacks.
-func TestDescribeTakesNoSnapshot(t *testing.T) {
+// TestDescribeBeforeSnapshot describes a statement that the transaction's server connection lacks.
+func TestDescribeBeforeSnapshot(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, tenantSchema, withPoolSize(1))
 	c, describe := r.raw(), mDescribe('S', "read")
 	c.send(concat(mParse("read", "table t"), describe, mSync()))
 	c.want(1, "1 t T Z:I")
-	for _, x := range []struct {
-		begin string
-		rest  []byte
-		want  string
-	}{
-		{"begin", nil, "t T Z:T"},
-		{"begin isolation level repeatable read", mRun("read"), "t T 2 C:SELECT_0 Z:T"},
-		{"begin isolation level repeatable read | delete from t", nil, "t T Z:T"},
-		{"begin isolation level serializable | lock t", nil, "E:40001 Z:E"},
-		{"begin isolation level repeatable read", nil, "E:40001 Z:E"},
+	const repeatable, locked = "begin isolation level repeatable read", "C:LOCK_TABLE Z:T"
+	for _, x := range []struct{ before, after, want string }{
+		{"begin", "lock t", locked},
+		{repeatable, "table t | lock t", "T C:SELECT_0 Z:T " + locked},
+		{repeatable + " | delete from t", "lock t", locked},
+		{repeatable, "commit and chain | lock t", "C:COMMIT Z:T " + locked},
+		{repeatable, "savepoint a | set local work_mem = '5MB' | delete from t", "C:SAVEPOINT Z:T C:SET Z:T C:DELETE_0 Z:T"},
+		{"begin isolation level serializable | lock t", "delete from t", "C:DELETE_0 Z:T"},
+		{repeatable, "set local work_mem = '5MB' | lock t", "C:SET Z:T E:40001 Z:E"},
+		{repeatable, "set local work_mem = '5MB'; lock t", "E:40001 Z:E"},
+		{repeatable, "lock t" + longPadding, "E:40001 Z:E"},
+		{repeatable, "set transaction isolation level serializable", "E:40001 Z:E"},
+		{repeatable, "set transaction not deferrable", "E:40001 Z:E"},
 	} {
 		r.pools.Pool(pool.Key{Database: "bench", User: "bench"}).Reconnect()
-		for sql := range strings.SplitSeq(x.begin, " | ") {
+		for sql := range strings.SplitSeq(x.before, " | ") {
 			c.firstValue(sql)
 		}
-		c.send(concat(describe, x.rest, mSync()))
-		c.want(1, x.want)
+		c.send(concat(describe, mSync()))
+		c.want(1, "t T Z:T")
+		after := strings.Split(x.after, " | ")
+		c.send(encodeEach(after, mQuery)...)
+		if got := c.replies(len(after)); got != x.want {
+			t.Errorf("%s, Describe, %.80s: got %s, want %s", x.before, x.after, got, x.want)
+		}
 		c.do("rollback", "C:ROLLBACK Z:I")
 	}
-	c.send(concat(mQuery("begin isolation level repeatable read"), describe, mSync(), mQuery("set transaction not deferrable")))
+	c.send(concat(mQuery(repeatable), describe, mSync(), mQuery("set transaction not deferrable")))
 	c.want(3, "C:BEGIN Z:T t T Z:T C:SET Z:T") // The retry succeeds.
 }

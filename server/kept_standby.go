@@ -20,12 +20,14 @@ import (
 // returns the error that the statement gets instead.
 func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
+	if e := s.admitAfterEarlySnapshot(f); e != nil {
+		return e
+	}
 	switch {
 	case !s.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return ex.vacateDatabases(f)
 	case !s.onStandby() && f.Concurrent:
-		ex.beginConcurrent(f)
-		return nil
+		return ex.beginConcurrent(f)
 	case !s.onStandby():
 		ex.closeKeptConnsFor(f)
 		return nil
@@ -59,7 +61,7 @@ func (ex *exchange) admitOnKeptStandby(f *sqlparse.Facts) *wire.Error {
 	if e := ex.awaitFreshStandby(f); e != nil {
 		return e
 	}
-	return ex.admitOnRestrictedLease(f)
+	return ex.admitBesideDDL(f)
 }
 
 // onStandby reports whether the session's server connection goes to a standby. Unlike !onPrimary, it is

@@ -118,6 +118,11 @@ func (s *backendState) appendInternal(b []byte, statements ...string) []byte {
 		s.Statements.Unnamed.MarkUnparsed()
 		return wire.AppendQuery(b, strings.Join(statements, ";"))
 	}
+	return appendExtended(b, statements...)
+}
+
+// appendExtended is appendInternal in the extended protocol, which leaves the unnamed statement alone.
+func appendExtended(b []byte, statements ...string) []byte {
 	for _, text := range statements {
 		for _, one := range sqlparse.SplitStatements(text) {
 			b = message.AppendHidden(message.AppendForStatement(b, wire.Close, message.HiddenName), one)

@@ -33,6 +33,12 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
+	if !readsNoData(f) {
+		ex.noteParseOnStandby()
+	}
+	if state.IsPlannable(f) { // The client itself takes the snapshot now.
+		s.server.EarlySnapshot = false
+	}
 	ex.isolation.isolateEarly(f)
 	if len(name) == 0 {
 		ex.parseUnnamed(frame, body, f)
@@ -67,7 +73,8 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		return wire.Violation("malformed Bind")
 	}
 	if f := ex.session.Statements.FactsOf(name); f != nil {
-		if ex.isolation.mustKnowTransaction(f) || ex.concurrentMustWait(f) {
+		ex.progress.keepsServer = ex.concurrentMustWait(f)
+		if ex.progress.keepsServer || ex.isolation.mustKnowTransaction(f) {
 			return errAwaitingDescribe
 		}
 		if e := ex.admitStatement(f); e != nil {

@@ -171,9 +171,9 @@ func (pr *preparer) reparseUnnamed() error {
 	return pr.verifyUnnamed(columns)
 }
 
-// encodeDescribeOrClose encodes a Describe or Close message for a statement or a portal. Unless mayParse is set, a
-// Describe fails if its statement must be prepared first. The retry then finds the statement on this connection.
-func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, mayParse bool) error {
+// encodeDescribeOrClose encodes a Describe or Close message for a statement or a portal. awaitsSnapshot is set if
+// preparing the statement would take the snapshot of the transaction; see early_snapshot.go.
+func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, awaitsSnapshot bool) error {
 	kind, name, ok := message.ParseTarget(frame[wire.HeaderLen:])
 	if !ok {
 		return wire.Violation("malformed Describe or Close")
@@ -189,9 +189,8 @@ func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, mayParse bool)
 		if err == nil {
 			pr.prepareExecuteTargets(p.Facts()) // Describe looks up the target of an EXECUTE again.
 		}
-		if !mayParse && pr.request.parsesSince(before) {
-			pr.pipeline.Expect(pr.request.rejectParse(message.HiddenName, pgerr.DescribeBeforeSnapshot()))
-			return nil
+		if awaitsSnapshot && pr.request.parsesSince(before) {
+			pr.session.server.EarlySnapshot = true
 		}
 		if err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 func (ex *exchange) releaseIfDone() bool {
 	s := ex.session
 	inTransit := ex.input.FrameRemaining() > 0 || ex.output.Streaming() || !ex.request.empty()
-	unanswered := !ex.pipeline.Empty() || ex.pipeline.Skipping() || ex.current.readyDeferred
+	unanswered := !ex.pipeline.Empty() || ex.pipeline.Skipping() || ex.current.readyDeferred || ex.progress.keepsServer
 	if inTransit || unanswered || (s.server != nil && !ex.pipeline.AtBoundary()) || ex.isolation.awaitsSequenceCall() {
 		return false
 	}

@@ -327,7 +327,7 @@ func (ex *exchange) chooseReplacementError(e *wire.Error) {
 		ex.current.replacementErr = replacement
 	case ex.current.replacementErr == nil:
 		ex.current.replacementErr = cmp.Or(ex.withStandbyHint(e), ex.pipeline.WithClientName(e),
-			withDatabaseInUseHint(e), ex.pipeline.WithoutPosition(e))
+			withDatabaseInUseHint(e), ex.session.explainEarlySnapshot(e), ex.pipeline.WithoutPosition(e))
 	}
 }
 
@@ -393,6 +393,7 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 	ex.updateBlock(status, &done)
 	s.Tx.Advance(status, done.MayCommit())
 	ex.markBatchAnswered(done.End())
+	ex.noteBatchAnswered()
 	s.recordReady(status)
 	ex.recordAnswer(status)
 	ex.awaitCommitPosition()

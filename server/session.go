@@ -148,8 +148,9 @@ func (s *session) inStatementMode() bool { return s.profile.Mode == config.PoolS
 func (s *session) attachServer(server *pool.Conn, route routing.Route) {
 	s.server, s.leasedNode = server, chosenNode{route.Epoch, server.Node(), route.Role}
 	server.LastSession = s.id
-	// If DDL has been announced just now, the batch is among the endangered reads instead.
-	server.SingleQuery = s.isExposedOn(server.Node()) && !s.exchange.ahead.outlastsPlan()
+	if route.Role != cluster.Primary {
+		s.openGate()
+	}
 	s.group.AddActive(1)
 }
 
@@ -158,6 +159,8 @@ func (s *session) detachServer() *pool.Conn {
 	server := s.server
 	server.Socket.Resume() // RESUME reaches only the connections that a session has.
 	s.server, server.LastStatement = nil, ""
+	server.EarlySnapshot = false
+	server.Gate.Close()
 	if s.exchange != nil {
 		s.exchange.endConcurrent(false) // The backend of a lost connection may go on.
 		s.exchange.read.Reset()

@@ -93,7 +93,7 @@ func (s *Server) AnswerSibling(ctx context.Context, r SiblingRequest) (reply Sib
 	case r.CloseKept:
 		s.cluster.catalogs.CloseKept()
 	case r.Concurrent != nil:
-		reply.Backends = s.applyConcurrentDDL(context.WithoutCancel(ctx), *r.Concurrent) // The statement is sent anyway.
+		reply.Backends = s.applyConcurrentDDL(context.WithoutCancel(ctx), *r.Concurrent, pool.Key{}) // The statement is sent anyway.
 	case r.Backends:
 		reply.Backends = s.cluster.pools.Backends(s.cluster.topology.Published().Primary)
 	case r.FreeSlot != nil:

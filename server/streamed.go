@@ -48,7 +48,15 @@ const maxLeadingSize = 16 << 20
 
 // encodeLargeQuery is encodeLarge for a Query. Its beginning shows where a hidden statement can go; see hidden.go.
 func (ex *exchange) encodeLargeQuery(size int) bool {
-	f := ex.session.worker.parser.OversizedFacts()
+	s := ex.session
+	if s.server.EarlySnapshot {
+		beginning := s.worker.parser.UnparsedFacts(ex.input.Pending()[wire.HeaderLen:])
+		if e := s.admitAfterEarlySnapshot(beginning); e != nil {
+			ex.dropRefused(e, size)
+			return true
+		}
+	}
+	f := s.worker.parser.OversizedFacts()
 	f.StartsWithoutSnapshot = true // It may.
 	if b := ex.input.Pending(); ex.mayHaveToSplit(f) {
 		if len(b) < ex.progress.leadingSize {

@@ -54,6 +54,9 @@ func (ex *exchange) sendDeferredBegin() {
 // noteBlockTie records whether the batch ties its transaction block to the session's server connection,
 // or leaves the block free to continue elsewhere.
 func (ex *exchange) noteBlockTie(need routing.Need) {
+	if ex.session.onStandby() && ex.ahead.outlastsPlan() {
+		ex.session.markUnsafe()
+	}
 	// The session's channels are restored on this connection.
 	listens := ex.session.inbox.Subscribed() && ex.session.onPrimary()
 	ex.blockChange.BindsServer = ex.ahead.batch.tiesBlock || need == routing.Write || listens
@@ -129,6 +132,7 @@ func (ex *exchange) continueMovableBlock(need routing.Need) error {
 		ex.leaveBlock()
 		return ex.leaseServer(need)
 	}
+	s.server.Gate.NoteQuery() // The block may have locks from its earlier batches.
 	ex.markInputFresh()
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)

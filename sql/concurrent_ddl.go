@@ -9,34 +9,59 @@ import "fmt"
 // them whenever it resolves the name of a relation, but not when it runs a prepared statement.
 const AcceptInvalidations = "SELECT FROM pg_catalog.pg_am LIMIT 0"
 
-// NoTransactionTimeout also works before PostgreSQL 17, which has added that parameter.
-const NoTransactionTimeout = "SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'transaction_timeout'"
+// NoIdleTimeouts also works in the versions of PostgreSQL that lack those parameters.
+const NoIdleTimeouts = "SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('transaction_timeout', 'idle_session_timeout')"
 
-// HoldSnapshot begins a transaction that has a snapshot and no lock. It returns one row.
+// HoldSnapshot begins a transaction that has a snapshot and no lock on a table.
 const HoldSnapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1"
 
-// HoldTables begins a transaction that has no snapshot, and an ACCESS SHARE lock on up to limit tables that have a name, or
-// an index of that name. An empty schema stands for any. It returns a row for each table. table_to_xmlschema keeps that lock,
-// and unlike LOCK it needs no access to the table or its schema.
-func HoldTables(schema, name string, limit int) string {
-	return fmt.Sprintf(`BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY;
-SELECT table_to_xmlschema(coalesce(i.indrelid, c.oid), false, false, '') IS NULL
-  FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_index i ON i.indexrelid = c.oid
- WHERE c.relname = %s AND %s IN (n.nspname, '') AND c.relkind IN ('i', 'p') AND c.relpersistence = 'p' LIMIT %d`,
-		Literal(name), Literal(schema), limit)
+// HoldNothing begins a transaction that keeps no snapshot.
+const HoldNothing = "BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY"
+
+// LockCommands returns the OID of a table, and the commands that take an ACCESS SHARE lock on it. It does the same for
+// each table that a backend is changing concurrently. Either argument may be 0. Unlike LOCK, PREPARE needs no access to
+// the table, and accepts a materialized view. A role without access to the schema cannot name the table at all, and the
+// only function that keeps a lock for it needs libxml.
+func LockCommands(table, backend uint32) string {
+	return fmt.Sprintf(`SELECT oid, CASE WHEN has_schema_privilege(relnamespace, 'USAGE')
+       THEN format('PREPARE hold AS SELECT FROM ONLY %%s; DEALLOCATE hold', oid::regclass)
+       ELSE format('SELECT table_to_xmlschema(%%s, false, false, %%L) IS NULL', oid, '') END
+  FROM pg_class WHERE relkind IN ('r', 'p', 'm') AND oid = ANY (%d::oid || ARRAY(
+       SELECT relation FROM pg_locks WHERE %[2]d <> 0 AND pid = %[2]d AND granted AND mode = 'ShareUpdateExclusiveLock'))`,
+		table, backend)
 }
 
-// Waiters returns whether a backend waits for the end of this transaction, the array of this transaction's tables that
-// such a backend is changing, and whether any backend waits for a lock on one of this transaction's tables.
-const Waiters = `WITH locks AS MATERIALIZED (SELECT * FROM pg_locks),
-own AS (SELECT * FROM locks WHERE pid = pg_backend_pid()),
-on_own AS (SELECT * FROM locks WHERE (database, relation) IN (SELECT database, relation FROM own)),
-waiters AS (SELECT pid FROM locks WHERE NOT granted AND virtualxid IN (SELECT virtualxid FROM own))
-SELECT EXISTS (TABLE waiters),
-       ARRAY(SELECT relation FROM on_own WHERE pid IN (TABLE waiters) AND mode = 'ShareUpdateExclusiveLock'
-             UNION SELECT inhparent FROM pg_inherits i
-              WHERE inhparent IN (SELECT relation FROM own) AND to_jsonb(i) @> '{"inhdetachpending": true}'),
-       EXISTS (SELECT FROM on_own WHERE NOT granted AND mode = 'AccessExclusiveLock')`
+// ShowsSnapshot returns a row if a backend of this database has a snapshot.
+func ShowsSnapshot(backend uint32) string {
+	return fmt.Sprintf(`SELECT pid FROM pg_stat_get_activity(%d)
+ WHERE backend_xmin IS NOT NULL AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())`, backend)
+}
+
+// ShowsLock returns a row if a backend has a lock on a table, or is in the queue for one.
+func ShowsLock(backend, table uint32) string {
+	return fmt.Sprintf("SELECT pid FROM pg_locks WHERE pid = %d AND relation = %d LIMIT 1", backend, table)
+}
+
+// Waits describes the locks around the transaction of the backend holder, and the DDL of the backend ddl, which may be
+// 0. All columns come from one reading of pg_locks. They say whether:
+//
+//  1. the DDL waits for the end of that transaction
+//  2. another backend does
+//  3. a backend waits for one of the transaction's tables, and would not have to wait for the DDL anyway
+//  4. the transaction waits for a lock
+//  5. the DDL waits for the lock on its table, and so has not begun
+func Waits(holder, ddl uint32) string {
+	return fmt.Sprintf(`WITH locks AS MATERIALIZED (SELECT * FROM pg_locks),
+own AS (SELECT * FROM locks WHERE pid = %[1]d),
+waiters AS (SELECT pid FROM locks WHERE NOT granted AND virtualxid IN (SELECT virtualxid FROM own WHERE granted)),
+only_own AS (SELECT database, relation FROM own WHERE granted
+             EXCEPT SELECT database, relation FROM locks WHERE pid = %[2]d AND granted)
+SELECT EXISTS (SELECT FROM waiters WHERE pid = %[2]d),
+       EXISTS (SELECT FROM waiters WHERE pid <> %[2]d),
+       EXISTS (SELECT FROM locks WHERE NOT granted AND mode = 'AccessExclusiveLock' AND (database, relation) IN (TABLE only_own)),
+       EXISTS (SELECT FROM own WHERE NOT granted),
+       EXISTS (SELECT FROM locks WHERE pid = %[2]d AND NOT granted AND mode = 'ShareUpdateExclusiveLock')`, holder, ddl)
+}
 
 // TablesVersion returns a value that changes with each step of concurrent DDL on the tables in an array of OIDs.
 func TablesVersion(tables string) string {

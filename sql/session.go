@@ -249,3 +249,17 @@ const AwaitReplay = `SELECT pg_catalog.pg_last_wal_replay_lsn(), (pg_catalog.pg_
 
 // WriteTemporaryFile fails if a node has no room for a temporary file of about 1 MB.
 const WriteTemporaryFile = "SET work_mem = '64kB'; SELECT FROM pg_catalog.generate_series(1, 75000) LIMIT 1"
+
+// TableOf resolves the name of an index or a partitioned table as the session's next statement will, and returns the OID
+// of the table. It returns no row if the standbys cannot read such a table. The names are in UTF-8, and schema may be "".
+func TableOf(schema, name string) string {
+	qualified := identifier(name)
+	if schema != "" {
+		qualified = identifier(schema) + "." + qualified
+	}
+	relation := fmt.Sprintf("pg_catalog.to_regclass(pg_catalog.convert_from(pg_catalog.decode('%x', 'hex'), 'UTF8'))", qualified)
+	return "SELECT coalesce(i.indrelid, c.oid) FROM pg_catalog.pg_class c" +
+		" LEFT JOIN pg_catalog.pg_index i ON i.indexrelid" + equals + "c.oid" +
+		" WHERE c.oid" + equals + relation + "::pg_catalog.oid AND c.relpersistence" + equals + "'p'" +
+		" AND (c.relkind" + equals + "'i' OR c.relkind" + equals + "'p')"
+}

@@ -138,6 +138,7 @@ func (p *Parser) bypass(sql []byte, h Hint) *Facts {
 	f.Hint, f.StartsWithoutSnapshot = h, startsWithoutSnapshot(sql)
 	f.Concurrent = mayBeConcurrent(sql)
 	f.AwaitsLockers = f.Concurrent && slices.Contains([]string{"drop", "alter"}, leadingWord(sql))
+	f.ReplacesIndexes = f.Concurrent && replacesIndexes(sql)
 	return f
 }
 
@@ -145,6 +146,7 @@ func (p *Parser) bypass(sql []byte, h Hint) *Facts {
 func (s *scanner) identify(f *Facts) *Facts {
 	f.Hint, f.StartsWithoutSnapshot = s.hint, startsWithoutSnapshot(s.in)
 	f.Concurrent = f.Concurrent || (f.Kind == Unknown && mayBeConcurrent(s.in))
+	f.ReplacesIndexes = f.Concurrent && replacesIndexes(s.in)
 	if s.certainty != scanFailed {
 		statements, shown := s.statements(), s.out
 		if len(s.doBlocks) > 0 {

@@ -80,6 +80,11 @@ func mayBeConcurrent(sql []byte) bool {
 	return isDDL && len(sql) <= MaxDetailLength && bytes.Contains(bytes.ToLower(sql), []byte("concurrently"))
 }
 
+// replacesIndexes returns Facts.ReplacesIndexes for a statement that has Facts.Concurrent.
+func replacesIndexes(sql []byte) bool {
+	return slices.Contains([]string{"reindex", "repack"}, leadingWord(sql))
+}
+
 // optionOf returns the string value of an option, or "" if it is missing.
 func optionOf(options []*pg.Node, name string) string {
 	for _, o := range options {

@@ -41,6 +41,8 @@ type Facts struct {
 	// AwaitsLockers is set if such a statement waits only for the transactions that have locked the first of its Tables,
 	// or the table of that index. The others wait for older snapshots.
 	AwaitsLockers bool
+	// ReplacesIndexes is set if such a statement waits for older snapshots, and then drops indexes, as REINDEX does.
+	ReplacesIndexes bool
 
 	Executes      []string       // Executes lists the prepared statements that EXECUTE names, in order.
 	Tables        []Table        // Tables lists each named relation once. It excludes the names of WITH queries.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/ddlproof"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -41,8 +42,10 @@ type Conn struct {
 	Residue    Residue
 	// LastStatement is the normalized statement that the current session has run last, or "".
 	LastStatement string
-	// SingleQuery is set by a session whose lease must not serve a second query.
-	SingleQuery bool
+	// Gate decides which replies of the current lease are safe from concurrent DDL.
+	Gate ddlproof.Gate
+	// EarlySnapshot is set while only a statement of pgherd's has taken the snapshot of the session's transaction.
+	EarlySnapshot bool
 	// LastSession is the ID of the session that has leased the connection last.
 	LastSession uint64
 

@@ -83,6 +83,9 @@ func (d *Direct) LogOut() {
 	_ = d.Conn.Close()
 }
 
+// PID returns the process ID of the backend.
+func (d *Direct) PID() uint32 { return d.pid }
+
 // Node returns the node that d is connected to.
 func (d *Direct) Node() cluster.NodeID { return d.key.Node }
 

@@ -10,47 +10,69 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/ddlproof"
 	"github.com/pgherd/pgherd/internal/pool"
 )
 
-// Read is an endangered statement or transaction on a standby.
-type Read struct {
-	Key    pool.Key // Key and PID identify its server connection.
+// Lease identifies one lease of a server connection.
+type Lease struct {
+	Key    pool.Key
 	PID    uint32
+	Number uint32
+}
+
+// Read is a running statement on a standby, or a transaction that cannot leave it.
+type Read struct {
+	Lease
 	Idle   bool   // Idle is set if it waits for its client.
 	Inputs uint32 // Inputs changes whenever that client sends something.
+	Unsafe bool   // Unsafe is set unless it is of a safe kind.
+	// Needs has the proofs of the statements that endanger it.
+	Needs []*ddlproof.Proof
 }
 
 // Sessions gives access to the clients of this process. Its methods do nothing once ctx has ended or pgherd has stopped.
 type Sessions interface {
-	Endangered(ctx context.Context, database string) []Read
-	// Restrict limits the transactions that have been idle since Endangered to safe statements. They are then no
+	Reads(ctx context.Context, database string) []Read
+	// Restrict limits the transactions that have been idle since Reads to safe statements. They are then no
 	// longer endangered.
 	Restrict(context.Context, []Read)
-	Interrupt(context.Context, []Read)
+	// Exempt calls ddlproof.Gate.Exempt for the reads.
+	Exempt(context.Context, []Read, *ddlproof.Proof)
+	// Interrupt ends the reads, which are then retried or fail with the cause.
+	Interrupt(ctx context.Context, reads []Read, cause error)
+	// InterruptUnproven does the same for the reads whose next reply would be refused.
+	InterruptUnproven(context.Context)
+	// Wake makes the sessions that wait for a proof check again.
+	Wake()
 }
 
 // Statement describes a statement that is about to be sent.
 type Statement struct {
 	Database string
 	ID       uint64
-	// Relation is the table or index whose lockers it waits for, or "" if it waits for older snapshots. Schema may be "".
-	Schema, Relation string
+	Backend  uint32   // Backend is its process ID on the primary.
+	Account  pool.Key // Account is that of its session, or zero in other processes.
+	// Table is the OID of the table whose lockers it waits for, or 0 if it waits for older snapshots.
+	Table uint32
+	// ReplacesIndexes is set if it waits for older snapshots, and then for the lockers of each table that it changes.
+	ReplacesIndexes bool
 }
 
-func (s Statement) awaitsLockers() bool { return s.Relation != "" }
-
-// key identifies the statement's blocker. One snapshot serves all statements of a database.
-func (s Statement) key() Statement {
-	if s.awaitsLockers() {
-		return s
-	}
-	return Statement{Database: s.Database}
+// blockerKey identifies a blocker. With the statement 0, it is the one that keeps a snapshot for all statements of a
+// database. Any other locks the tables of one statement.
+type blockerKey struct {
+	database  string
+	statement uint64
 }
+
+func (s Statement) snapshotKey() blockerKey { return blockerKey{database: s.Database} }
+func (s Statement) tableKey() blockerKey    { return blockerKey{s.Database, s.ID} }
 
 // Blockers owns the transactions that stand in for reads on the primary, and their goroutines.
 type Blockers struct {
 	Tracker  *Tracker
+	Proofs   *ddlproof.Log
 	Sessions Sessions
 	Topology *cluster.Topology
 	Pools    *pool.Pools
@@ -58,74 +80,138 @@ type Blockers struct {
 
 	running sync.WaitGroup
 	mu      sync.Mutex // mu guards the fields below, and those of a blocker that say so.
-	all     map[Statement]*blocker
+	all     map[blockerKey]*blocker
 	closed  bool
 }
 
-// Protect returns when the running reads are safe from a statement, which the Tracker must have recorded. If that takes
-// longer than limit, it interrupts them. ctx may end only if the statement will not be sent.
+var (
+	errNotAwaited = errors.New("the DDL does not wait for this read")
+	errLate       = errors.New("could not open a transaction on the primary in time")
+)
+
+// Protect returns when a statement, which the Tracker must have recorded, will wait for the running reads. If that takes
+// longer than limit, it interrupts the endangered ones. ctx may end only if the statement will not be sent. The replies
+// of those reads then wait for InTime.
 func (bs *Blockers) Protect(ctx context.Context, s Statement, limit time.Duration) {
 	timeout := time.After(limit)
-	reads := bs.Sessions.Endangered(ctx, s.Database)
-	if len(reads) == 0 {
-		return
+	proof := bs.Proofs.Add(s.Database)
+	reads := bs.Sessions.Reads(ctx, s.Database)
+	var joined []*blocker
+	switch {
+	case s.Table != 0:
+		joined = append(joined, bs.join(s.tableKey(), s, proof))
+	case len(needing(reads, proof)) > 0:
+		joined = append(joined, bs.join(s.snapshotKey(), s, proof))
+	default:
+		proof.End(errNotAwaited)
 	}
-	select {
-	case <-bs.join(s, reads[0].Key):
-	case <-ctx.Done():
-	case <-timeout:
-		bs.InterruptAll(ctx, s.Database, errors.New("could not open a transaction on the primary in time"))
+	if s.ReplacesIndexes {
+		joined = append(joined, bs.join(s.tableKey(), s, nil))
+	}
+	for _, b := range joined {
+		select {
+		case <-b.ready:
+		case <-ctx.Done():
+		case <-timeout:
+			if !isClosed(joined[0].ready) {
+				bs.giveUp(ctx, errLate, proof)
+			}
+			return
+		}
 	}
 }
 
-// join adds a statement to its blocker, which it may have to start. The channel is closed when that blocker is ready.
-func (bs *Blockers) join(s Statement, account pool.Key) <-chan struct{} {
+// needing returns the reads that need any of the proofs.
+func needing(reads []Read, proofs ...*ddlproof.Proof) (endangered []Read) {
+	for _, r := range reads {
+		if r.needsAny(proofs) {
+			endangered = append(endangered, r)
+		}
+	}
+	return endangered
+}
+
+func (r Read) needsAny(proofs []*ddlproof.Proof) bool {
+	return slices.ContainsFunc(r.Needs, func(p *ddlproof.Proof) bool { return slices.Contains(proofs, p) })
+}
+
+// join hands a statement's proof, which may be nil, to a blocker, which it may have to start.
+func (bs *Blockers) join(key blockerKey, s Statement, proof *ddlproof.Proof) *blocker {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	b := bs.all[s.key()]
+	b := bs.all[key]
 	if b == nil {
-		b = &blocker{Blockers: bs, ddl: s.key(), account: account, ready: make(chan struct{})}
+		b = newBlocker(bs, key, s)
 		if bs.closed {
 			close(b.ready)
-			return b.ready
+			return b
 		}
 		if bs.all == nil {
-			bs.all = map[Statement]*blocker{}
+			bs.all = map[blockerKey]*blocker{}
 		}
-		bs.all[s.key()] = b
+		bs.all[key] = b
 		bs.running.Go(b.run)
 	}
-	b.statements, b.joined = append(b.statements, s.ID), true
-	return b.ready
-}
-
-// InterruptAll interrupts the endangered reads of a database.
-func (bs *Blockers) InterruptAll(ctx context.Context, database string, why error) {
-	bs.interrupt(ctx, database, bs.Sessions.Endangered(ctx, database), why)
-}
-
-func (bs *Blockers) interrupt(ctx context.Context, database string, reads []Read, why error) {
-	if len(reads) > 0 {
-		bs.Sessions.Interrupt(ctx, reads)
-		bs.Log.Warn("interrupted reads on standbys, because concurrent DDL could not wait for them",
-			"database", database, "reads", len(reads), "error", why)
+	if proof != nil {
+		proof.RequestFrom(b.wanted)
+		b.proofs[s.ID] = proof
 	}
+	return b
+}
+
+// InTime records that a statement was not sent before Protect had returned.
+func (bs *Blockers) InTime(s Statement) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	for _, b := range bs.ofLocked(s) {
+		if proof := b.proofs[s.ID]; proof != nil {
+			proof.InTime()
+			b.wake()
+		}
+	}
+}
+
+// Unprotected interrupts the endangered reads of a database in which a statement runs without Protect.
+func (bs *Blockers) Unprotected(ctx context.Context, database string, cause error) {
+	bs.giveUp(ctx, cause, bs.Proofs.Add(database))
+}
+
+func (bs *Blockers) giveUp(ctx context.Context, cause error, proofs ...*ddlproof.Proof) {
+	for _, proof := range proofs {
+		proof.End(cause)
+	}
+	bs.Sessions.InterruptUnproven(ctx)
+	bs.Sessions.Wake()
 }
 
 // Awaited returns the process IDs of the reads for which a statement waits.
-func (bs *Blockers) Awaited(s Statement) []uint32 {
+func (bs *Blockers) Awaited(s Statement) (backends []uint32) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	if b := bs.all[s.key()]; b != nil {
-		return slices.Clone(b.awaited)
+	for _, b := range bs.ofLocked(s) {
+		backends = append(backends, b.awaited...)
 	}
-	return nil
+	return backends
 }
 
-// Close waits for the blockers, which end because no read is left. The event loops must have stopped.
+// ofLocked returns the blockers of a statement.
+func (bs *Blockers) ofLocked(s Statement) (list []*blocker) {
+	if b := bs.all[s.snapshotKey()]; b != nil && b.proofs[s.ID] != nil {
+		list = append(list, b)
+	}
+	if b := bs.all[s.tableKey()]; b != nil {
+		list = append(list, b)
+	}
+	return list
+}
+
+// Close ends the blockers and waits for them. The event loops must have stopped.
 func (bs *Blockers) Close() {
 	bs.mu.Lock()
 	bs.closed = true
+	for _, b := range bs.all {
+		b.wake()
+	}
 	bs.mu.Unlock()
 	bs.running.Wait()
 }

@@ -1,27 +1,41 @@
 package concurrent
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
 
-func TestJudge(t *testing.T) {
+func TestVerdicts(t *testing.T) {
+	idle, onTable := backend{listed: true}, backend{listed: true, locksTable: true}
+	elsewhere := backend{listed: true, hasSnapshot: true}
+	report := backend{listed: true, hasSnapshot: true, locksTable: true}
+	waiting := func(b backend, d time.Duration) backend {
+		b.lockWait = d
+		return b
+	}
 	for name, x := range map[string]struct {
-		holder
-		build, drop verdict
+		backend
+		replayWait time.Duration
+		want       string // want has the verdicts for CREATE INDEX, for DROP INDEX, and for DROP INDEX and a safe read.
 	}{
-		"idle elsewhere":           {holder{}, restrict, ignore},
-		"idle on the table":        {holder{locksTable: true}, restrict, await},
-		"report elsewhere":         {holder{hasSnapshot: true}, await, ignore},
-		"short wait for a lock":    {holder{hasSnapshot: true, locksTable: true, lockWait: time.Second}, await, await},
-		"long wait for a lock":     {holder{hasSnapshot: true, locksTable: true, lockWait: time.Minute}, interrupt, interrupt},
-		"long wait elsewhere":      {holder{hasSnapshot: true, lockWait: time.Minute}, interrupt, ignore},
-		"standby lags":             {holder{hasSnapshot: true, replayWait: time.Second}, await, await},
-		"standby stuck":            {holder{hasSnapshot: true, replayWait: time.Minute}, await, interrupt},
-		"standby stuck, the table": {holder{hasSnapshot: true, locksTable: true, replayWait: time.Minute}, await, await},
+		"idle elsewhere":           {idle, 0, "restrict exempt ignore"},
+		"idle on the table":        {onTable, 0, "restrict await await"},
+		"report elsewhere":         {elsewhere, 0, "await exempt ignore"},
+		"unknown to the standby":   {backend{}, 0, "await await ignore"},
+		"short wait for a lock":    {waiting(report, time.Second), 0, "await await await"},
+		"long wait for a lock":     {waiting(report, time.Minute), 0, "deadlocked deadlocked ignore"},
+		"long wait elsewhere":      {waiting(elsewhere, time.Minute), 0, "deadlocked exempt ignore"},
+		"standby lags":             {elsewhere, time.Second, "await await ignore"},
+		"standby stuck":            {elsewhere, time.Minute, "await behind ignore"},
+		"standby stuck, the table": {report, time.Minute, "await await await"},
 	} {
-		if build, drop := judge(x.holder, false), judge(x.holder, true); build != x.build || drop != x.drop {
-			t.Errorf("%s: CREATE INDEX gets %s, and DROP INDEX %s", name, build, drop)
+		got := fmt.Sprintf("%s %s %s", judgeSnapshot(x.backend), judgeEndangered(x.backend, x.replayWait), judgeSafe(x.backend, true))
+		if got != x.want {
+			t.Errorf("%s: got %s, want %s", name, got, x.want)
 		}
+	}
+	if got := judgeSafe(report, false); got != ignore {
+		t.Errorf("a read that has locked the table later gets %s", got)
 	}
 }

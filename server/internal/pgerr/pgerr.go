@@ -257,11 +257,11 @@ func StandbyBehind(node cluster.NodeID, why string) *wire.Error {
 		WithHint("Retry the transaction. " + UsePrimaryHint)
 }
 
-// DescribeBeforeSnapshot is for a Describe that would make its transaction take the snapshot too early.
-func DescribeBeforeSnapshot() *wire.Error {
+// SnapshotTakenEarly is for a statement that must precede the snapshot, after a Describe for which pgherd has taken it.
+func SnapshotTakenEarly() *wire.Error {
 	return wire.Errorf(sqlstate.SerializationFailure,
-		"could not describe the prepared statement without taking the transaction's snapshot").
-		WithHint("Retry the transaction, or describe the statement before BEGIN.")
+		"cannot run this statement, because describing a prepared statement has taken the transaction's snapshot").
+		WithHint("Retry the transaction, or run LOCK and SET TRANSACTION before any statement is described.")
 }
 
 // LeadingPartTooLong is for a query in which the first statement that takes a snapshot comes too late.
@@ -269,6 +269,14 @@ func LeadingPartTooLong(limit int) *wire.Error {
 	return wire.Errorf(sqlstate.ProgramLimitExceeded,
 		"the query begins with more than %d MB of comments and commands such as SET and LOCK", limit>>20).
 		WithHint("Send its statements separately.")
+}
+
+// ReadInterrupted is for a read on a standby whose result concurrent DDL may change.
+func ReadInterrupted(node cluster.NodeID, cause error) *wire.Error {
+	e := wire.Errorf(sqlstate.SerializationFailure,
+		"canceling the read on node %d, because DDL that runs CONCURRENTLY could not wait for it", node)
+	e.Detail = fmt.Sprintf("Cause: %v.", cause)
+	return e.WithHint("Retry the transaction.")
 }
 
 // StandbyExposed is for a session that cannot leave a standby during concurrent DDL.

@@ -1,0 +1,38 @@
+package server
+
+import (
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// If a client describes a statement that its server connection lacks, pgherd must parse it first. That takes the
+// snapshot of a REPEATABLE READ transaction, as PostgreSQL's own Describe does only after a change of the schema. Most
+// transactions go on with a statement that would have taken it anyway. Those that must precede the snapshot fail.
+
+// admitAfterEarlySnapshot is admitStatement for such a transaction.
+func (s *session) admitAfterEarlySnapshot(f *sqlparse.Facts) *wire.Error {
+	if !s.server.EarlySnapshot {
+		return nil
+	}
+	endsFirst := f.Kind == sqlparse.Commit || f.Kind == sqlparse.Rollback
+	switch {
+	case f.Kind == sqlparse.Empty:
+	case endsFirst || !f.StartsWithoutSnapshot:
+		s.server.EarlySnapshot = false
+	case f.Traits.Has(sqlparse.Locks), f.Kind == sqlparse.Unknown: // The snapshot would miss what LOCK has waited for.
+		return pgerr.SnapshotTakenEarly()
+	case f.Traits.Has(sqlparse.Ends):
+		s.server.EarlySnapshot = false
+	}
+	return nil
+}
+
+// explainEarlySnapshot returns the error that replaces the server's refusal of SET TRANSACTION in such a transaction, or nil.
+func (s *session) explainEarlySnapshot(e *wire.Error) *wire.Error {
+	if s.server.EarlySnapshot && e.Code == sqlstate.ActiveTransaction {
+		return pgerr.SnapshotTakenEarly()
+	}
+	return nil
+}
