@@ -47,7 +47,19 @@ func Describe(a, b *Config, key string) string {
 	if v := reflect.ValueOf(a.Value(key)); v.Kind() == reflect.Map || (v.Kind() == reflect.Slice && isSection(v.Type().Elem())) {
 		return key + ": changed"
 	}
-	return fmt.Sprintf("%s: %v -> %v", key, a.Value(key), b.Value(key))
+	return fmt.Sprintf("%s: %v -> %v", key, shown(a.Value(key)), shown(b.Value(key)))
+}
+
+// shown returns what an optional value points to.
+func shown(value any) any {
+	v := reflect.ValueOf(value)
+	switch {
+	case v.Kind() != reflect.Pointer:
+		return value
+	case v.IsNil():
+		return "not set"
+	}
+	return v.Elem().Interface()
 }
 
 // Value returns the value of a key that is not inside a list or a map.

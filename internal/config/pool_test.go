@@ -57,6 +57,10 @@ func TestDiff(t *testing.T) {
 	if got := NeedRestart(Diff(a, b), a, b); !slices.Equal(got, []string{"listen", "nodes"}) {
 		t.Errorf("need a restart: %v", got)
 	}
+	b.Routing.SeeOutsideWrites = new(false)
+	if got := Describe(a, b, "routing.see_outside_writes"); got != "routing.see_outside_writes: not set -> false" {
+		t.Errorf("got %q", got)
+	}
 	if got := Describe(a, b, "log.level"); got != "log.level: info -> debug" {
 		t.Error(got)
 	}
