@@ -38,6 +38,7 @@ func (m *Member) extendLease(until time.Duration) {
 	if !m.revoked && until > m.now() {
 		if !m.hasLease() {
 			m.noteMissedNews()
+			m.Promises.noteLease()
 		}
 		m.leaseUntil.Store(max(m.leaseUntil.Load(), int64(until)))
 		m.Topology.UnhidePrimary()

@@ -12,6 +12,7 @@ import (
 func TestGuard(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		m := &Member{Deps: Deps{Topology: cluster.NewTopology(nil, time.Now())}, clock: newClock(timeAsleep)}
+		m.Promises = newPromises(m)
 		m.Topology.Publish(&cluster.Snapshot{Primary: 1})
 		expect := func(when string, wait time.Duration, primary, held cluster.NodeID) {
 			t.Helper()

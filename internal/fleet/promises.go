@@ -115,7 +115,8 @@ func (p *Promises) Suspend() (resume func()) {
 	return func() { p.change((*quiet.State).Resume) }
 }
 
-// Warn returns when no member relies on a promise of this one, which takes quiet.Term at most. The caller must be
+// Warn returns when no member relies on a promise of this one, which takes quiet.Term at most, or a lease longer
+// just after the start. The caller must be
 // between BeginWrite and EndWrite, or in a suspension.
 func (p *Promises) Warn() {
 	p.warning.Lock()
@@ -143,7 +144,7 @@ func (p *Promises) warnHolders(ctx context.Context) bool {
 	// A member that was lately seen with an earlier release is not settled yet, even if it has been upgraded.
 	holders := slices.DeleteFunc(members.without(m.Name).names(), func(name string) bool {
 		s := m.lastStatus(name)
-		return s.Reachable && s.Promises == nil
+		return s.Role == "witness" || (s.Reachable && s.Promises == nil)
 	})
 	p.change(func(s *quiet.State, now time.Duration) { holders = s.Holders(now, holders) })
 	return members[m.Name] != "" && len(p.send(ctx, doWarn, members, holders)) == 0
@@ -181,7 +182,7 @@ func (p *Promises) answer(r promiseRequest) (agreed bool) {
 		case doAsk:
 			agreed = sameMembers && p.allowed.Load() && s.Promise(from, now, m.LongestLease())
 		case doWarn:
-			s.Distrust()
+			s.Warned(r.From, now)
 			agreed = sameMembers
 		case doRelease:
 			s.Release(from)
@@ -213,13 +214,17 @@ func (p *Promises) askAll(ctx context.Context) {
 	var round quiet.Round
 	var settled bool
 	p.change(func(s *quiet.State, now time.Duration) { round, settled = s.Ask(now, m.LongestLease()) })
-	if !settled || !p.allowed.Load() || !m.hasLease() || len(obstacles(m.Name, m.Statuses())) > 0 {
+	if !settled || !p.allowed.Load() || !m.hasLease() {
+		return
+	}
+	statuses := m.Statuses() // They must not be older than that lease.
+	if len(obstacles(m.Name, statuses)) > 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, quiet.Term)
 	defer cancel()
 	members := m.agreedMembers()
-	missing := p.send(ctx, doAsk, members, members.without(m.Name).names())
+	missing := p.send(ctx, doAsk, members, p.withoutWitnesses(members.without(m.Name).names(), statuses))
 	p.change(func(s *quiet.State, now time.Duration) {
 		if p.missing = missing; len(missing) > 0 || members[m.Name] == "" {
 			return
@@ -230,6 +235,22 @@ func (p *Promises) askAll(ctx context.Context) {
 		}
 		p.trust.Store(&trust{since, s.TrustedUntil()})
 	})
+}
+
+// withoutWitnesses returns the members whose promises a round needs.
+func (p *Promises) withoutWitnesses(names []string, statuses []Status) []string {
+	p.change(func(s *quiet.State, now time.Duration) {
+		for _, status := range statuses {
+			if status.Role == "witness" && s.MayOmit(status.Name, now, p.member.LongestLease()) {
+				names = slices.DeleteFunc(names, func(name string) bool { return name == status.Name })
+			}
+		}
+	})
+	return names
+}
+
+func (p *Promises) noteLease() {
+	p.change(func(s *quiet.State, now time.Duration) { s.NoteLease(now, p.member.LongestLease()) })
 }
 
 // withdraw ends the member's part before its process stops or is replaced. The next process may then be of an earlier
@@ -249,7 +270,7 @@ func (p *Promises) withdraw() {
 
 // takeOver continues after the withdrawal of the last process, which is this one if a takeover has failed.
 func (p *Promises) takeOver() {
-	p.unbind()
+	p.change(func(s *quiet.State, _ time.Duration) { s.TakeOver() })
 	if p.rejoin != nil {
 		p.rejoin()
 		p.rejoin = nil

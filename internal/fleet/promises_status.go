@@ -32,6 +32,7 @@ func (p *Promises) info() *PromiseInfo {
 func obstacles(reader string, all []Status) (found []string) {
 	for _, s := range all {
 		switch {
+		case s.Role == "witness":
 		case !s.Reachable:
 			found = append(found, s.Name+" does not answer")
 		case s.Promises == nil:

@@ -80,6 +80,42 @@ func TestFirstWriteOfQuietMember(t *testing.T) {
 	}
 }
 
+// TestAbsentWitness checks that reads need no promise of a witness, and that a member that replaces the witness ends
+// their trust before it writes, even if it cannot reach the reader.
+func TestAbsentWitness(t *testing.T) {
+	t.Parallel()
+	for _, reachesReader := range []bool{true, false} {
+		inVirtualTime(t, func(t *testing.T) {
+			r := newTestFleet(t, "a", "b", "w")
+			r.witness = "w"
+			a, b, w := r.start("a"), r.start("b"), r.start("w")
+			r.allowPromises()
+			r.waitUntil("both trust", func() bool { return a.read() && b.read() })
+			reader := a
+			if a.elected() {
+				reader = b
+			}
+			if !reachesReader {
+				r.separate(reader, w)
+			}
+			r.stop("w")
+			time.Sleep(5 * time.Second)
+			r.waitUntil("the reader trusts without the witness", reader.read)
+			r.witness = ""
+			replacement := r.start("w")
+			r.waitUntil("the replacement has a lease", replacement.Leased)
+			replacement.write(func() {
+				for range 100 {
+					if reader.read() {
+						t.Fatalf("the reader trusts during the write; the replacement reaches it: %t", reachesReader)
+					}
+					time.Sleep(quiet.Term / 20)
+				}
+			})
+		})
+	}
+}
+
 // TestSharedClientsCostNoWarnings checks that no write waits while two members read and write, not even the rare write of
 // the third.
 func TestSharedClientsCostNoWarnings(t *testing.T) {

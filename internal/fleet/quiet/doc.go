@@ -17,6 +17,9 @@
 //  7. A member neither promises nor trusts while a process that it does not speak for may write, nor for a lease
 //     afterward. That covers its own start, a takeover, and the leader's addition of a member.
 //  8. A promise or a confirmation counts only between members that have the same list of members.
+//  9. A reader needs no promise from a member that the leader reports as a witness, unless that member has warned it
+//     within the last lease. Any new process may have replaced a witness. It therefore counts as having promised until
+//     the reports from before its first lease have run out.
 //
 // Rule 6 bounds a write's wait without a leader, which matters because the member that crashes with the clients is often
 // the leader. Like the leases, it relies on clocks that run at nearly the same speed. It also means that a member that is

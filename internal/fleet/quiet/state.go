@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// Term is how long a promise lasts, and so the longest wait of a write. It is part of the protocol: a later release
+	// Term is how long a promise lasts, and so the longest wait of a write, except just after a start. It is part of the protocol: a later release
 	// must not change it.
 	Term = 750 * time.Millisecond
 	// binding is Term for the member that promises. It allows for clocks whose speeds differ by 1%.
@@ -31,13 +31,32 @@ type State struct {
 	given     map[Holder]time.Duration // given says when each promise expires.
 	inherited time.Duration            // inherited is when the promises of the last process expire.
 
+	leased bool // leased is set once the process, or one that it has taken over from, has had a lease.
+
+	warnedAt map[string]time.Duration // warnedAt has the time of each member's last warning.
+
 	warnings     uint64 // warnings counts the calls of Distrust.
 	trustedUntil time.Duration
 }
 
 // New returns the state of a process that starts now.
 func New(now time.Duration) *State {
-	return &State{resumed: now, inherited: now + binding, given: map[Holder]time.Duration{}}
+	return &State{resumed: now, inherited: now + binding, given: map[Holder]time.Duration{},
+		warnedAt: map[string]time.Duration{}}
+}
+
+// NoteLease is called before the process gets a lease. lease is the longest that any process may hold.
+func (s *State) NoteLease(now, lease time.Duration) {
+	if !s.leased {
+		s.inherited = max(s.inherited, now+lease+lease/8+binding)
+	}
+	s.leased = true
+}
+
+// TakeOver is called when the last process has handed over its lease, and is bound by no promise.
+func (s *State) TakeOver() {
+	s.leased = true
+	s.Unbind()
 }
 
 // BeginWrite counts a session that is about to write. It must wait until Bound is 0.
@@ -127,6 +146,18 @@ func (s *State) Accept(r Round, now time.Duration) (needsPoll bool) {
 
 // Distrust is called before a warning is confirmed.
 func (s *State) Distrust() { s.warnings, s.trustedUntil = s.warnings+1, 0 }
+
+// Warned is Distrust for the warning of another member.
+func (s *State) Warned(by string, now time.Duration) {
+	s.warnedAt[by] = now
+	s.Distrust()
+}
+
+// MayOmit reports whether a round may leave out a member that the leader reports as a witness.
+func (s *State) MayOmit(witness string, now, lease time.Duration) bool {
+	at, warned := s.warnedAt[witness]
+	return !warned || now >= at+lease+lease/8
+}
 
 // TrustedUntil returns the time before which no other member writes without a call of Distrust.
 func (s *State) TrustedUntil() time.Duration { return s.trustedUntil }
