@@ -46,7 +46,7 @@ type Input struct {
 	Quick bool
 	// CarriesProof is set if the read can be sent behind a proof, and be sent again if that fails.
 	CarriesProof bool
-	// ReadsNoData is set if the statement only sets parameters, so that it needs no fresh standby.
+	// ReadsNoData is set if the statement only sets parameters or clears the session's state, so that it needs no fresh standby.
 	ReadsNoData bool
 	Full        NodeSet // Full has the nodes that the read avoids because it would queue there; see LeaveFullNode.
 	// Exposed has the standbys on which DDL that runs CONCURRENTLY could change the read's answer.
@@ -89,6 +89,9 @@ func (r *readRouter) decide() Route {
 	}
 	// A session never reads data older than what it has seen, on any node.
 	if !r.eventual() && !s.Freshness.EnterEpoch(r.snap) {
+		if in.ReadsNoData { // The error is for the application, and not for its pool.
+			return r.routeToPrimary(Behind)
+		}
 		return Route{Node: cluster.NoNode, Reason: WritesLost}
 	}
 	// Apply hints, settings and preferences.

@@ -21,6 +21,7 @@ type batch struct {
 	soleStatement *sqlparse.Facts
 	progress      batchProgress
 	unnamed       unnamedUse
+	portal        portalUse
 	size          int // size is the batch's length in bytes, including its last frame, or 0 if that is unknown.
 
 	// A transaction block can change nodes after statements such as SET LOCAL, because pgherd can repeat them. The
@@ -32,6 +33,7 @@ type batch struct {
 	binds, executes    int
 	queries            int  // queries counts the statements that it runs, except for those that read no data.
 	plansLate          bool // plansLate is set if lookahead.plansLate is true for any statement.
+	changesOrReads     bool // changesOrReads is set if a statement lacks Facts.OnlyClearsSession.
 	describes          bool // describes is set if the batch has a Describe.
 	// onlyDescribes is set if the scan has ended at a Flush, and a standby may have what precedes it; see
 	// described_read.go.
@@ -87,6 +89,7 @@ func (l *lookahead) statementNeed(f *sqlparse.Facts) routing.Need {
 	if f != nil {
 		l.batch.unproven = l.batch.unproven || l.reach(f).Has(routing.ReachUnproven)
 		l.batch.plansLate = l.batch.plansLate || l.plansLate(f)
+		l.batch.changesOrReads = l.batch.changesOrReads || (!f.OnlyClearsSession && !l.isDeferrableBegin(f) && f != l.batch.begin)
 	}
 	if f != nil && (isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)) {
 		l.batch.hasQuery = true
@@ -191,14 +194,11 @@ func isStandbyCursorCommand(f *sqlparse.Facts) bool {
 }
 
 // needIfTying returns the kind of node that a message needs in a movable transaction block. ties is
-// true if the message ties the block to its server connection, because it may leave a portal open or
+// true if the message ties the block to its server connection, because it opens a named portal or
 // contains a value such as 'now'. Such a message needs the primary unless mayTieToStandby is true.
 func (l *lookahead) needIfTying(ties bool) routing.Need {
-	s, m := l.session, l.session.Tx.Modes()
-	switch {
-	case l.batch.begin != nil:
-		m = l.batch.begin.Modes
-	case !s.Tx.Movable():
+	m, movable := l.blockModes()
+	if !movable {
 		return routing.Read
 	}
 	l.batch.tiesBlock = l.batch.tiesBlock || ties
@@ -208,11 +208,24 @@ func (l *lookahead) needIfTying(ties bool) routing.Need {
 	return routing.Read
 }
 
+// blockModes returns the modes of the movable transaction block that the batch opens or continues, if there is one.
+func (l *lookahead) blockModes() (m sqlparse.Modes, movable bool) {
+	if l.batch.begin != nil {
+		return l.batch.begin.Modes, true
+	}
+	return l.session.Tx.Modes(), l.session.Tx.Movable()
+}
+
 // countQuery counts a statement that the batch runs. f is nil if the batch itself prepares it.
 func (b *batch) countQuery(f *sqlparse.Facts) {
 	if f == nil || (!readsNoData(f) && !f.OnlySetsLocally) {
 		b.queries++
 	}
+}
+
+// onlyClearsSession reports whether all statements of the batch, apart from its BEGIN, have Facts.OnlyClearsSession.
+func (b *batch) onlyClearsSession() bool {
+	return b.firstStatement != nil && !b.changesOrReads && !b.tiesBlock
 }
 
 // takesSnapshot reports whether the batch begins with a statement that takes a snapshot.

@@ -43,6 +43,9 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 	if onlyPrimary && !f.Traits.Has(sqlparse.CatalogDecides) {
 		return f // The catalog could only add that the statement needs the primary.
 	}
+	if !s.inbox.Subscribed() { // A session with any other state there keeps its connection.
+		f = f.ForStatelessSession()
+	}
 	standby := s.routing.WantsStandby(preferenceFromHint(f.Hint, s.cluster.nodeCount()))
 	return s.config().Judge.Classify(f, s.catalog(), standby)
 }

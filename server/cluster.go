@@ -59,7 +59,7 @@ type pgCluster struct {
 func (s *Server) newCluster(topology *cluster.Topology, pools *pool.Pools) *pgCluster {
 	c := &pgCluster{name: s.name, topology: topology, pools: pools, changed: loops.NewSignal(s.group.Loops()), writes: writes.NewTracker(time.Now())}
 	c.proven, c.processToken = loops.NewSignal(s.group.Loops()), rand.Uint32()
-	c.listeners = notify.NewHub(s.group.Loops(), topology, c.changed, pools)
+	c.listeners = notify.NewHub(s.group.Loops(), topology, c.changed, pools, c.noteNotification)
 	c.catalogs = catalog.NewCache(func() (catalog.Reader, time.Duration) {
 		config := s.config()
 		return config.Catalogs, config.Routing.RelcacheExpire

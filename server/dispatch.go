@@ -5,6 +5,7 @@ import (
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/stream"
 )
 
@@ -102,6 +103,9 @@ func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 	where, need, err := ex.examineBatch()
 	if err == nil {
 		err = ex.outdatedLogin(need)
+	}
+	if where == placementOpen && s.Tx.Portal() != state.NoPortal {
+		need = ex.keepPortal(need)
 	}
 	switch {
 	case err != nil, where == placementWaits:

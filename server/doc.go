@@ -103,6 +103,7 @@
 // Special batches:
 //   - transaction_block.go: transaction blocks that may continue on another node
 //   - local_settings.go: SET LOCAL in such a block
+//   - open_portal.go: a portal that such a block has left open on a standby
 //   - described_read.go: a read that a standby has described before a Flush
 //   - default_isolation.go: running a transaction at the isolation level that pgherd assumes
 //   - kept_standby.go: statements of a session that cannot leave its standby

@@ -14,6 +14,12 @@ import (
 // encode translates one frame of the client for the server. It returns false if the frame has to wait,
 // for its remaining bytes or for earlier replies.
 func (ex *exchange) encode(typ byte, size int) (bool, error) {
+	if ex.session.Tx.Portal() != state.NoPortal {
+		frame := ex.input.Pending()[:min(size, len(ex.input.Pending()))]
+		if ex.divertsToPortal(typ, frame[wire.HeaderLen:]) && len(frame) == size {
+			return ex.answerFromPortal(frame)
+		}
+	}
 	if size > stream.MaxBufferedFrame && size > len(ex.input.Pending()) && message.MayBeLarge(typ) {
 		return ex.encodeLarge(typ, size)
 	}
@@ -131,7 +137,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 // encodeFunctionCall forwards a FunctionCall message. frame is nil if the caller streams it.
 func (ex *exchange) encodeFunctionCall(frame []byte) {
 	ex.isolation.isolate(fastPathCall, true)
-	ex.pipeline.Open().AddFunctionCall()
+	ex.pipeline.Open().AddUnknownWrite()
 	ex.request.forward(frame, pipeline.Reply{Request: pipeline.Call})
 	ex.pipeline.FinishBatch()
 }

@@ -90,6 +90,8 @@ func (w *twinWorld) play(t *testing.T, seed uint64) {
 	}
 	for _, s := range sessions {
 		w.query(s, "select '01/02/03'::text::date")
+		w.query(s, "discard all")
+		w.resumePortal(s)
 	}
 	w.migrateAfterDescribe(sessions[w.IntN(len(sessions))])
 	w.lockBeforeSnapshot(sessions[w.IntN(len(sessions))])
@@ -177,6 +179,45 @@ func (w *twinWorld) migrateAfterDescribe(s *twinSession) {
 	w.migrate(true)
 	w.compare(s, []scriptMessage{{"Bind", mBind("", "")}, {"Execute", mExecute("", 0)}, {"Sync", mSync()}})
 	w.finishMigration()
+}
+
+// resumePortal leaves the unnamed portal suspended, and goes on with it after other statements of its transaction.
+func (w *twinWorld) resumePortal(s *twinSession) {
+	batch := func(messages ...scriptMessage) {
+		w.compare(s, append(messages, scriptMessage{"Sync", mSync()}))
+	}
+	execute := func(limit int) scriptMessage {
+		return scriptMessage{fmt.Sprint("Execute ", limit), mExecute("", uint32(limit))}
+	}
+	await(w.T, func() bool { return !w.rig.catalog().Pending() })
+	w.keepsSchema = true
+	w.query(s, w.pick([]string{"begin", "begin", "begin read only"}))
+	read := w.pick([]string{"select id, n from prices, counter order by id", "select id, 6 / (3 - id) from prices",
+		"select id, setting('tenant'), repeat('x', 30000 * id) from prices order by id"})
+	opening := []scriptMessage{{"Parse " + read, mParse("", read)}, {"Bind", mBind("", "")}, execute(1)}
+	batch(opening[:3-w.IntN(5)/4]...)
+	for range 1 + w.IntN(3) {
+		sql := w.pick([]string{"update counter set n = n + 1", "select n from counter", "savepoint a", "rollback to a", "select 1/0"})
+		named := []scriptMessage{{"Parse " + sql, mParse("", sql)}, {"Bind p", mBind("p", "")}, {"Execute p", mExecute("p", 0)},
+			{"Close p", mClose('P', "p")}}
+		switch w.IntN(7) {
+		case 0:
+			w.query(w.other, "update notes set n = n + 1")
+		case 1:
+			batch(named[0])
+		case 2:
+			batch(append(named, scriptMessage{"Describe portal", mDescribe('P', "")}, execute(1))...)
+		default:
+			batch(named...)
+		}
+		if s.status == 'T' {
+			batch(execute(w.IntN(3)))
+		}
+		if s.status != 'T' {
+			break
+		}
+	}
+	w.query(s, "commit")
 }
 
 // interfere does something beside the session that runs a script. If mayOvertake is set, a migration is tried through
@@ -309,7 +350,8 @@ func (c *rawClient) exchangeWith(messages []scriptMessage, skipping bool, unbloc
 		request = append(request, m.bytes...)
 	}
 	c.send(request)
-	lastReplies := map[byte]string{wire.Query: "Z", wire.Sync: "Z", wire.Parse: "1E", wire.Bind: "2E", wire.Describe: "TnE", wire.Execute: "CsE"}
+	lastReplies := map[byte]string{wire.Query: "Z", wire.Sync: "Z", wire.Parse: "1E", wire.Bind: "2E", wire.Describe: "TnE", wire.Execute: "CsIE",
+		wire.Close: "3E"}
 	var all []string
 	for _, m := range messages {
 		for done := m.is(wire.Flush) || (skipping && !m.is(wire.Sync)); !done; {

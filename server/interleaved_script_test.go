@@ -29,6 +29,23 @@ select enter('f?') | select ('x?'::text).enter | select t.enter from unnest(arra
 select ('01/02/200?'::text::date)::text | select current_setting('datestyle') | set datestyle = sql | set datestyle = ymd
 insert into events default values | call in_steps('select ?') | do $$ begin execute 'select ' || ?; commit; end $$
 savepoint a | rollback to a | release a | select 1/0 | select nothing from prices | commit; update notes set author = '@?'`
+	// interleavedResets has what pools send between requests, and other statements that change only the session.
+	interleavedResets = `
+select pg_advisory_unlock_all(); close all; unlisten *; reset all | discard all | reset all | deallocate all | select pg_advisory_unlock_all()
+set session authorization default; reset all; close all; unlisten *; select pg_advisory_unlock_all(); discard sequences; discard temp
+; | -- ping | close all | unlisten * | discard temp | discard plans | discard sequences | reset all; select n from counter | reset all; select 1/0
+select set_config('timezone', 'Etc/GMT+?', false) | select set_config('timezone', 'nowhere', false) | select set_config('app.tenant', 'g?', false)
+set app.tenant = 'm?'; reset all | reset all; set app.tenant = 'm?' | select set_config('work_mem', '?MB', false); reset work_mem | reset nothing
+set role tenant | reset role | set work_mem = '?MB'; set datestyle = sql; select 1 | set session characteristics as transaction isolation level read committed`
+	// interleavedPins leaves state on the primary. A transaction that runs on a standby could not.
+	interleavedPins = `
+select pg_advisory_lock_shared(?) | create temp table scratch (n int) | declare held cursor with hold for select 1 | listen news
+prepare kept as select 1`
+	// interleavedProbes shows what a session has.
+	interleavedProbes = `
+select count(*) from pg_locks where locktype = 'advisory' and pid = pg_backend_pid() | table pg_temp.scratch | move held | execute kept
+select pg_listening_channels()
+select current_user, current_setting('timezone'), current_setting('work_mem'), current_setting('datestyle'), setting('tenant')`
 )
 
 // interleavedDefaults are the options with which sessions log in.
@@ -84,6 +101,14 @@ func (w *scriptWriter) statements() (list []string) {
 		}
 	}
 	for first := true; first || w.IntN(3) == 0; first = false {
+		switch n := w.IntN(8); {
+		case n < 2:
+			list = append(list, w.choose(interleavedResets))
+		case n == 2 && !inBlock:
+			list = append(list, w.choose(interleavedPins), w.choose(interleavedResets), w.choose(interleavedProbes))
+		case n == 3 && !inBlock:
+			list = append(list, w.choose(interleavedProbes))
+		}
 		list = append(list, w.choose(interleavedWork))
 		if inBlock && w.IntN(6) == 0 {
 			list = append(list, w.choose(interleavedSetUp))
@@ -100,7 +125,7 @@ func (w *scriptWriter) next(letter string) []scriptMessage {
 	w.script = nil
 	for _, sql := range w.statements() {
 		sql = strings.ReplaceAll(sql, "@", letter)
-		if (strings.Contains(sql, ";") && !strings.HasPrefix(sql, "do ")) || w.IntN(3) == 0 {
+		if (strings.Contains(sql, "; ") && !strings.HasPrefix(sql, "do ")) || w.IntN(3) == 0 {
 			w.endBatch()
 			sql = strings.ReplaceAll(sql, "$1", "1")
 			w.add(fmt.Sprintf("Query %+q", sql), mQuery(sql))

@@ -251,7 +251,8 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	}
 	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.batch.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
-		in.CarriesProof, in.ReadsNoData = !l.retried && l.batch.mayCarryProof(), l.ahead.batch.onlySetsParameters()
+		in.CarriesProof = !l.retried && l.batch.mayCarryProof()
+		in.ReadsNoData = l.ahead.batch.onlySetsParameters() || l.ahead.batch.onlyClearsSession()
 		in.Waited, in.Queued = in.Now.Sub(cmp.Or(l.catchupBegan, in.Now)), l.change.queued
 		l.takeTrial(&in)
 		in.Trial = l.ahead.routingInfo.trial

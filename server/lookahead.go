@@ -5,7 +5,6 @@ import (
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -77,6 +76,7 @@ func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err e
 		if l.session.Tx.Movable() || l.batch.begin != nil {
 			frameNeed = min(frameNeed, l.needIfTying(sqlparse.NamesTransactionTime(b[wire.HeaderLen:size])))
 		}
+		l.batch.portal.note(typ, b[wire.HeaderLen:size])
 		if l.batch.setsLocally {
 			l.noteRoleSetting(typ, b[wire.HeaderLen:size])
 		}
@@ -90,6 +90,7 @@ func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err e
 			if b := &l.batch; b.setsLocally && b.binds != b.executes { // It is unclear which settings take effect.
 				need = routing.Write
 			}
+			l.batch.tiesBlock = l.batch.tiesBlock || l.tiesPortalToStandby()
 			l.batch.size = seen + size
 			return need, true, nil
 		}
@@ -148,7 +149,13 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 		}
 	}
 	l.batch.trackProgress(typ, body, nil)
-	return l.needIfTying(typ == wire.Execute && message.HasRowLimit(body)), typ == wire.Sync || typ == wire.Terminate
+	return routing.Read, typ == wire.Sync || typ == wire.Terminate
+}
+
+// tiesPortalToStandby reports whether the batch may leave the unnamed portal open in a block that will never need the primary.
+func (l *lookahead) tiesPortalToStandby() bool {
+	modes, movable := l.blockModes()
+	return l.batch.portal.open && movable && (l.mayTieToStandby(modes) || l.topology.Current().OnlyStandbys)
 }
 
 // classify parses a query and keeps its facts for encode. It returns the facts as corrected by the

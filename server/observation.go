@@ -79,8 +79,13 @@ func (ex *exchange) noteCommandTag(tag []byte) {
 		signs.status = wire.TxActive
 	case "COMMIT":
 		signs.status, signs.committed = wire.TxIdle, true
+		ex.pipeline.CurrentEffects().NoteEnd(true)
 	case "ROLLBACK", "PREPARE TRANSACTION":
 		signs.status = wire.TxIdle
+		ex.pipeline.CurrentEffects().NoteEnd(string(tag) != "ROLLBACK")
+	case discardSequences:
+		ex.session.OnServer.ForgetSequences()
+		signs.noteOutcome(ex.session.Tx.Status())
 	default:
 		if isDDLTag(tag) {
 			ex.session.Tx.NoteDDLTag()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/writes"
 )
@@ -82,6 +83,20 @@ func (ex *exchange) announceWrite() error {
 		return s.terminateErr
 	}
 	return nil
+}
+
+// noteNotification runs before a client gets a notification, which tells of a commit whose writer may not have its reply
+// yet. It counts as a write of this process, and may wait like announceWrite.
+func (c *pgCluster) noteNotification(t *reactor.Task) {
+	c.writes.Record(time.Now())
+	if c.promises == nil {
+		return
+	}
+	defer c.promises.EndWrite()
+	mustWarn := c.promises.BeginWrite()
+	if mustWarn {
+		t.Await(c.promises.Warn)
+	}
 }
 
 // mayCommit reports whether a batch that is not answered yet may write on the primary.

@@ -67,6 +67,8 @@ func (q *ownQueries) roundTripUntil(last byte, request []byte, timeout time.Dura
 				row(frame)
 			}
 		case wire.NotificationResponse: // Notifications are for the client, even during pgherd's own requests.
+			q.session.cluster.noteNotification(q.task)
+			q.progress.yielded = true
 			if q.session.inbox.Intercept(frame, q.session.server.PID, q.session.pid) {
 				q.output.Add(frame)
 			}

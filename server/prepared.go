@@ -111,6 +111,8 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 			text, types, _ := strings.Cut(ex.session.bodyOf(name), "\x00")
 			ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: text, Types: types, Values: string(rest)})
 		}
+	} else if ex.session.usesClientNames() { // A function may have prepared it.
+		ex.pipeline.Open().AddUnknownWrite()
 	}
 	ex.pipeline.NoteBind(portal, p.Facts())
 	ex.noteBound(portal, name, rest)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"slices"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
@@ -81,7 +82,11 @@ func (l *login) startReplication() {
 		return
 	}
 	loop := s.worker.loop
-	l.cluster.replications.Start(s.id, conn, l.direct, loop.CallGuard, w.log, func() { loop.Post(s.closeDetached) })
+	onCommit := func() {}
+	if writes := l.cluster.writes; l.profile.Replication == wire.Logical { // It can run SQL, and it reports commits.
+		onCommit = func() { writes.Record(time.Now()) }
+	}
+	l.cluster.replications.Start(s.id, conn, l.direct, loop.CallGuard, onCommit, w.log, func() { loop.Post(s.closeDetached) })
 	if !l.cluster.topology.Current().IsPrimaryOrHeld(l.direct.Node()) { // The primary changed during the login.
 		l.cluster.replications.DisconnectNode(l.direct.Node())
 	}

@@ -222,3 +222,40 @@ func TestReplicationAwaitsFirstChecks(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestLogicalClientLearnsOfCommits checks that reads must see what such a client has written or received.
+func TestLogicalClientLearnsOfCommits(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, trust, withStandbys(1), withCluster(pgtest.WithSetting("wal_level", "logical")))
+	r.cluster.Exec(0, "create table t (n int)")
+	c, before := r.raw("replication", "database"), r.newestWrite()
+	c.do("create publication changes for table t", "C:CREATE_PUBLICATION Z:I")
+	if r.newestWrite() == before {
+		t.Error("its SQL was not recorded as a write")
+	}
+	c.firstValue("CREATE_REPLICATION_SLOT s TEMPORARY LOGICAL pgoutput NOEXPORT_SNAPSHOT")
+	c.send(mQuery("START_REPLICATION SLOT s LOGICAL 0/0 (proto_version '1', publication_names 'changes')"))
+	c.until('W')
+	awaitCopyData := func(kind byte) {
+		for {
+			_, body, err := c.frame()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if body[0] == kind {
+				return
+			}
+		}
+	}
+	before = r.newestWrite()
+	c.send(mData("r" + strings.Repeat("\x00", 32) + "\x01")) // This status update asks for a keepalive.
+	awaitCopyData('k')
+	if r.newestWrite() != before {
+		t.Error("a keepalive was recorded as a write")
+	}
+	r.cluster.Exec(0, "insert into t values (1)")
+	awaitCopyData('w')
+	if r.newestWrite() == before {
+		t.Error("a change was not recorded as a write")
+	}
+}

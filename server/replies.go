@@ -96,6 +96,8 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 	}
 	switch typ {
 	case wire.NotificationResponse: // Notifications are for the client, even during pgherd's own requests.
+		ex.session.cluster.noteNotification(ex.task)
+		ex.progress.yielded = true
 		ex.output.ConsumeFrame(frame, ex.session.inbox.Intercept(frame, ex.session.server.PID, ex.session.pid))
 		return nil
 	case wire.NoticeResponse:

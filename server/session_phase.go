@@ -128,6 +128,7 @@ func (s *session) park() {
 		return
 	}
 	s.phase = phaseIdle
+	s.releasePortalIfDropped()
 	if s.worker.admission.draining.Load() && s.atRest() && s.transferOrClose() {
 		return
 	}
@@ -189,6 +190,7 @@ func (s *session) close() {
 	s.phase = phaseClosed
 	s.logDisconnected()
 	s.dropServer()
+	s.releasePortalIfDropped()
 	s.conn.Close()
 	s.unregister()
 }

@@ -66,6 +66,10 @@ func (ex *exchange) noteBlockTie(need routing.Need) {
 		// The block has no need to move, so its settings are not kept.
 		ex.blockChange.BindsServer = true
 	}
+	ex.blockChange.Leaves = ex.ahead.batch.portalLeftBy()
+	if ex.blockChange.Leaves != state.NoPortal && !ex.session.onStandby() { // The primary can run whatever follows.
+		ex.blockChange.BindsServer = true
+	}
 	if !ex.blockChange.BindsServer {
 		ex.blockChange.Begin = ex.ahead.batch.begin
 	}

@@ -39,6 +39,8 @@ type worker struct {
 	stats       *stats.Loop
 	sessions    map[*session]auth.Proof
 	stopConsole map[*session]context.CancelFunc // stopConsole ends the sessions that are in the console.
+	// asidePortals has the second connections of the few sessions that need one; see open_portal.go.
+	asidePortals map[*session]*asidePortal
 	// outdated has the sessions that end after their transaction, with the reason.
 	outdated      map[*session]*wire.Error
 	logins        *admit.Pending

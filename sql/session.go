@@ -107,9 +107,7 @@ func LoginSettings(connectQuery string) string {
 // pg_settings, the given unlisted ones, and session_authorization and role unless they have the given
 // values. Values are in the database's encoding, in bytea's escape format.
 func AllSettings(user, role string, unlisted []string) string {
-	query := sessionSettings + `
- UNION ALL SELECT 'session_authorization', SESSION_USER::pg_catalog.text WHERE SESSION_USER` + notEquals + Literal(user) + `
- UNION ALL ` + roleUnless + Literal(role)
+	query := sessionSettings + "\n UNION ALL " + identity(user, role)
 	if len(unlisted) > 0 {
 		query += " UNION ALL " + namedSettings(unlisted)
 	}
@@ -118,6 +116,14 @@ func AllSettings(user, role string, unlisted []string) string {
 
 // NamedSettings is like AllSettings for the given parameters only, and takes a tenth of the time.
 func NamedSettings(names []string) string { return encoded(namedSettings(names)) }
+
+// Identity is like AllSettings for session_authorization and role only.
+func Identity(user, role string) string { return encoded(identity(user, role)) }
+
+func identity(user, role string) string {
+	return `SELECT 'session_authorization', SESSION_USER::pg_catalog.text WHERE SESSION_USER` + notEquals + Literal(user) + `
+ UNION ALL ` + roleUnless + Literal(role)
+}
 
 func namedSettings(names []string) string {
 	return `SELECT n, pg_catalog.current_setting(n, true) FROM pg_catalog.unnest(` + textArray(slices.Compact(slices.Sorted(slices.Values(names)))) +

@@ -38,6 +38,7 @@ func composed() map[string][]string {
 		"ForcedDrop":          {sql.ForcedDrop("postgres")},
 		"HasPrivilege":        {"SELECT " + sql.HasPrivilege("table", "pg_roles", "SELECT"), "SELECT " + sql.HasPrivilege("function", "now()", "EXECUTE")},
 		"HoldsStatements":     {sql.HoldsStatements("pgherd_")},
+		"Identity":            {sql.Identity("ann", "none")},
 		"IsOn":                {"SELECT " + sql.IsOn("fsync")},
 		"Listen":              {sql.Listen("a")},
 		"Literal":             {"SELECT " + sql.Literal(`\`)},

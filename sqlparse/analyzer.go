@@ -14,6 +14,7 @@ type analyzer struct {
 	state              State // state combines the state of all pins.
 	sessionOnly        bool  // sessionOnly is set if the statement names an object in pg_temp.
 	callsUserFunctions bool  // callsUserFunctions is set if the statement calls functions that are not built in.
+	changesSession     bool  // changesSession is set if it has a call for which changesOnlySession is true.
 	selects            int   // selects counts the SELECTs, including subqueries.
 	createsTable       bool  // createsTable is set for SELECT INTO.
 	hasWith            bool
@@ -29,8 +30,11 @@ func (a *analyzer) classifyQuery(kind Kind, base Traits) stmtFacts {
 	if a.pin != PinNone {
 		v.traits |= SessionState
 	}
-	if a.callsUserFunctions && !v.traits.Has(Writes) {
-		v.traits |= Writes | CatalogDecides
+	if a.callsUserFunctions {
+		v.traits = v.traits.join(Writes | CatalogDecides)
+	}
+	if a.changesSession {
+		v.traits = v.traits.join(sessionOnAnyNode)
 	}
 	return v
 }
@@ -148,6 +152,9 @@ func (a *analyzer) visitCall(n *pg.FuncCall) {
 	case name == "set_config" && len(n.Args) == 3 && isTrue(n.Args[2]): // This acts like SET LOCAL.
 		a.traits |= TransactionBound
 		a.state |= StateLocalSettings
+	case changesOnlySession(name, n.Args):
+		a.changesSession = true
+		a.recordSessionEffects(name)
 	default:
 		a.traits |= Writes
 		a.recordSessionEffects(name)

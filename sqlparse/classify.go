@@ -26,6 +26,7 @@ type stmtFacts struct {
 	insertsValues      bool
 	createsTable       bool
 	setsLocally        bool
+	clearsSession      bool
 	pids               []PIDColumn
 
 	tables        []Table
@@ -49,7 +50,7 @@ func classify(sql string) *Facts {
 		}
 	}
 	if len(stmts) == 0 {
-		return &Facts{Kind: Empty, shared: new(sharedState)}
+		return &Facts{Kind: Empty, OnlyClearsSession: true, shared: new(sharedState)}
 	}
 	return mergeStmtFacts(stmts)
 }
@@ -64,6 +65,7 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 	var functions orderedSet[Function]
 	var indirectCalls orderedSet[IndirectCall]
 	f.OnlySetsLocally = !slices.ContainsFunc(stmts, func(v stmtFacts) bool { return !v.setsLocally })
+	f.OnlyClearsSession = !slices.ContainsFunc(stmts, func(v stmtFacts) bool { return !v.clearsSession })
 	for i, v := range stmts {
 		for _, c := range v.pids {
 			c.Statement = i
@@ -112,6 +114,7 @@ func classifyStmt(stmt *pg.Node) stmtFacts {
 	v.advisory, v.pids = advisoryOf(stmt), pidColumns(stmt.GetSelectStmt())
 	v.lookupColumns, v.insertsValues = s.lookupColumns(stmt), s.insertsValues(stmt)
 	v.createsTable, v.setsLocally = s.createsTable, onlySetsLocally(stmt)
+	v.clearsSession = onlyClearsSession(stmt, v)
 	v.tables, v.functions, v.indirectCalls, v.fields = s.tables, s.functions, s.indirectCalls, s.fields
 	return v
 }
@@ -153,7 +156,7 @@ func (a *analyzer) classifyStmt(stmt *pg.Node) stmtFacts {
 func classifyUtility(stmt *pg.Node) stmtFacts {
 	switch stmt.GetNode().(type) {
 	case *pg.Node_PrepareStmt:
-		return stmtFacts{kind: Prepare, traits: Writes | SessionState | Prepares}
+		return stmtFacts{kind: Prepare, traits: sessionOnPrimary | SessionState | Prepares}
 	case *pg.Node_ListenStmt:
 		return stmtFacts{kind: Listen, traits: Writes | SessionState, pin: PinListen}
 	case *pg.Node_LoadStmt:
@@ -161,15 +164,15 @@ func classifyUtility(stmt *pg.Node) stmtFacts {
 	case *pg.Node_ExecuteStmt:
 		return stmtFacts{kind: Execute, traits: Writes, executes: stmt.GetExecuteStmt().Name}
 	case *pg.Node_DeallocateStmt:
-		return stmtFacts{kind: Deallocate, traits: Writes | SessionState | Prepares}
+		return stmtFacts{kind: Deallocate, traits: sessionOnAnyNode | SessionState | Prepares}
 	case *pg.Node_DiscardStmt:
 		return classifyDiscard(stmt.GetDiscardStmt())
 	case *pg.Node_UnlistenStmt:
-		return stmtFacts{kind: Unlisten, traits: Writes | SessionState | Releases}
+		return stmtFacts{kind: Unlisten, traits: sessionOnAnyNode | SessionState | Releases}
 	case *pg.Node_FetchStmt:
 		return stmtFacts{kind: Fetch, traits: Writes | Cursors}
 	case *pg.Node_ClosePortalStmt:
-		return stmtFacts{kind: Close, traits: Writes | Releases | Cursors}
+		return stmtFacts{kind: Close, traits: sessionOnAnyNode | Releases | Cursors}
 	case *pg.Node_NotifyStmt:
 		return stmtFacts{kind: Notify, traits: Writes}
 	case *pg.Node_LockStmt:
@@ -187,7 +190,7 @@ func classifyUtility(stmt *pg.Node) stmtFacts {
 
 // classifyDiscard classifies DISCARD. Only DISCARD ALL drops prepared statements and settings.
 func classifyDiscard(n *pg.DiscardStmt) stmtFacts {
-	v := stmtFacts{kind: Discard, traits: Writes | SessionState | Releases}
+	v := stmtFacts{kind: Discard, traits: sessionOnAnyNode | SessionState | Releases}
 	if n.Target == pg.DiscardMode_DISCARD_ALL {
 		v.traits |= Prepares
 	}

@@ -12,7 +12,9 @@ import (
 type Details struct {
 	Settings []Setting // Settings has every SET and RESET in the query.
 	// Trackable is set if the query has only SET and RESET, and Settings has their exact values.
-	Trackable           bool
+	Trackable bool
+	// Inexact has the names of the Settings whose resulting values only the server knows.
+	Inexact             []string
 	SetConfig           SetConfigCalls
 	PrepareCommands     []PrepareCommand
 	SideEffects         SideEffects // SideEffects comes from a keyword scan.
@@ -104,13 +106,11 @@ func (d *Details) read(sql string, configures bool) {
 	}
 	d.Trackable = len(tree.Stmts) > 0
 	for _, s := range tree.Stmts {
-		tracked := false
 		if n := s.Stmt.GetVariableSetStmt(); n != nil {
-			var one Setting
-			one, tracked = parseSetting(n)
-			d.Settings = append(d.Settings, one)
+			d.addSetting(n)
+		} else {
+			d.Trackable = false
 		}
-		d.Trackable = d.Trackable && tracked
 		if n := s.Stmt.GetPrepareStmt(); n != nil {
 			text, inner := textOf(s, sql), mergeStmtFacts([]stmtFacts{classifyStmt(n.Query)})
 			inner.identify(preparedStatement(text), false)
@@ -129,6 +129,19 @@ func (d *Details) read(sql string, configures bool) {
 	}
 }
 
+func (d *Details) addSetting(n *pg.VariableSetStmt) {
+	if strings.EqualFold(n.Name, "session characteristics") {
+		d.Settings = append(d.Settings, sessionCharacteristics(n)...)
+		return
+	}
+	set, exact := parseSetting(n)
+	d.Settings = append(d.Settings, set)
+	if !exact {
+		d.Trackable = false
+		d.Inexact = append(d.Inexact, set.Name)
+	}
+}
+
 // textOf returns the SQL of one statement. A StmtLen of 0 means the rest of the string.
 func textOf(s *pg.RawStmt, sql string) string {
 	text := sql[s.StmtLocation:]
@@ -144,8 +157,8 @@ func (c *SetConfigCalls) add(call *pg.FuncCall) {
 		return
 	}
 	switch arg := withoutCasts(call.Args[0]); {
-	case arg.GetAConst().GetSval() != nil:
-		c.Names = append(c.Names, arg.GetAConst().GetSval().Sval)
+	case arg.GetAConst() != nil: // The call fails unless that is a string.
+		c.Names = append(c.Names, arg.GetAConst().GetSval().GetSval())
 	case arg.GetParamRef().GetNumber() > 0:
 		c.ParamNumbers = append(c.ParamNumbers, int(arg.GetParamRef().Number))
 	default:

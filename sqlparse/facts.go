@@ -24,6 +24,9 @@ type Facts struct {
 	// OnlySetsLocally is set if the query does nothing but set parameters for its transaction, to values that it
 	// contains. Running it again in another transaction has the same effect.
 	OnlySetsLocally bool
+	// OnlyClearsSession is set if the query is empty, or only removes state from its session, as the reset of a
+	// connection pool does. Its result does not depend on any data.
+	OnlyClearsSession bool
 	// StartsWithoutSnapshot is set if the first statement takes no snapshot, as LOCK and SET do not.
 	StartsWithoutSnapshot bool
 
@@ -85,6 +88,10 @@ func (f *Facts) ReadOnly() bool {
 	return !f.Traits.Has(Writes) && !f.Traits.Has(Serializable) && !f.Traits.Has(PrimaryOnly) && !f.StandbyRefused()
 }
 
+// MayCommit reports whether the query may leave something that other sessions must see once it has committed. That
+// includes the locks by which they learn of a commit.
+func (f *Facts) MayCommit() bool { return f.Traits.Has(Writes) && !f.Traits.Has(NoCommit) }
+
 // Traits is a set of properties of a query.
 type Traits uint32
 
@@ -117,13 +124,19 @@ const (
 	// or pg_is_in_recovery.
 	NodeLocal
 	Sequences // Sequences calls currval or lastval.
+	// NoCommit means that Writes is set only because of the session's state or the transaction's mode, as for PREPARE
+	// and BEGIN READ WRITE. See Facts.MayCommit.
+	NoCommit
+	// SessionOnly implies NoCommit, and means that any node can run the query for a session that has no state on the
+	// primary, as for DISCARD ALL. See Facts.ForStatelessSession.
+	SessionOnly
 )
 
 // join combines t with the traits of another part of the query. If either part definitely has Writes or
-// PrimaryOnly, the result loses the qualifier CatalogDecides or NodeLocal.
+// PrimaryOnly, the result loses its qualifiers, such as CatalogDecides or NodeLocal.
 func (t Traits) join(other Traits) Traits {
 	all := t | other
-	for _, pair := range [...]struct{ trait, only Traits }{{Writes, CatalogDecides}, {PrimaryOnly, NodeLocal}} {
+	for _, pair := range [...]struct{ trait, only Traits }{{Writes, CatalogDecides}, {Writes, NoCommit}, {Writes, SessionOnly}, {PrimaryOnly, NodeLocal}} {
 		definite := func(t Traits) bool { return t.Has(pair.trait) && !t.Has(pair.only) }
 		if definite(t) || definite(other) {
 			all &^= pair.only
@@ -135,7 +148,8 @@ func (t Traits) join(other Traits) Traits {
 // Has reports whether all traits in want are set.
 func (t Traits) Has(want Traits) bool { return t&want == want }
 
-// String lists the traits that are set, joined by "+".
+// String lists the traits that are set, joined by "+". It omits NoCommit and SessionOnly, so that EXPLAIN ROUTE keeps
+// its values.
 func (t Traits) String() string {
 	names := [...]string{"writes", "begins", "ends", "read-only-tx", "serializable", "locks", "session-state", "multi", "primary-only", "configures", "releases", "prepares",
 		"catalog-decides", "transaction-bound", "cursors", "savepoints", "redefines", "whereabouts", "sequences"}

@@ -1,11 +1,9 @@
 package sqlparse
 
 import (
-	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
-	"google.golang.org/protobuf/proto"
 )
 
 // onlySetsLocally returns Facts.OnlySetsLocally for one statement: a SET LOCAL, or a SELECT that only calls
@@ -17,20 +15,16 @@ func onlySetsLocally(stmt *pg.Node) bool {
 		isSpecial := strings.HasPrefix(name, "transaction") || strings.HasPrefix(name, "pgherd.") || name == "seed" || name == "session characteristics"
 		return set.IsLocal && !isSpecial
 	}
-	s := stmt.GetSelectStmt()
-	if len(s.GetTargetList()) == 0 || slices.ContainsFunc(s.TargetList, isOtherTarget) {
-		return false
-	}
-	return proto.Equal(s, &pg.SelectStmt{TargetList: s.TargetList, LimitOption: s.LimitOption, Op: s.Op})
+	return selectsOnly(stmt.GetSelectStmt(), isLocalSetConfig)
 }
 
-// isOtherTarget reports whether a result column is anything but set_config(name, value, true) with given values.
-func isOtherTarget(target *pg.Node) bool {
+// isLocalSetConfig reports whether a result column is set_config(name, value, true) with given values.
+func isLocalSetConfig(target *pg.Node) bool {
 	function, arguments := builtInCall(target.GetResTarget().GetVal())
 	if function != "set_config" || len(arguments) != 3 {
-		return true
+		return false
 	}
-	return !isGiven(arguments[0]) || !isGiven(arguments[1]) || !isTrue(arguments[2])
+	return isGiven(arguments[0]) && isGiven(arguments[1]) && isTrue(arguments[2])
 }
 
 // isGiven reports whether an expression consists only of constants and parameters, which it may cast or concatenate.

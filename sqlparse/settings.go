@@ -59,6 +59,19 @@ func parseSetting(n *pg.VariableSetStmt) (Setting, bool) {
 	return s, false
 }
 
+// sessionCharacteristics returns the parameters that SET SESSION CHARACTERISTICS sets.
+func sessionCharacteristics(n *pg.VariableSetStmt) (list []Setting) {
+	for _, option := range n.Args {
+		constant := option.GetDefElem().GetArg().GetAConst()
+		value := constant.GetSval().GetSval()
+		if constant.GetSval() == nil {
+			value = map[bool]string{true: "on", false: "off"}[constant.GetIval().GetIval() != 0]
+		}
+		list = append(list, Setting{Name: "default_" + option.GetDefElem().GetDefname(), Value: value, Local: n.IsLocal})
+	}
+	return list
+}
+
 // completedByServer reports whether PostgreSQL extends the value that a statement gives a parameter. A
 // partial DateStyle keeps the other part, and a text search configuration gets its schema from the
 // search path.

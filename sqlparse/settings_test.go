@@ -43,8 +43,9 @@ func TestSettings(t *testing.T) {
 		`set app.path = 'c:\x'`:          `app.path=c:\x`,
 		`set datestyle to iso, dmy`:      ``,
 		`set a = ''`:                     `a=`,
-		`set search_path = "$user", "select", name, ''`:        `search_path="$user", "select", name, ""`,
-		`set session characteristics as transaction read only`: "",
+		`set search_path = "$user", "select", name, ''`: `search_path="$user", "select", name, ""`,
+		`set session characteristics as transaction read only, isolation level read committed, not deferrable`: "default_transaction_read_only=on; " +
+			"default_transaction_isolation=read committed; default_transaction_deferrable=off",
 		`set role x`:                        "",
 		`set session authorization default`: "",
 		`reset role`:                        "",

@@ -57,7 +57,7 @@ func traitsOfModes(options []*pg.Node) Traits {
 			if value.GetIval().GetIval() != 0 {
 				t |= ReadOnlyTx
 			} else {
-				t |= Writes
+				t |= sessionOnPrimary
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func classifySet(n *pg.VariableSetStmt) stmtFacts {
 	case "transaction_isolation":
 		return stmtFacts{kind: setKind(n), traits: Serializable}
 	case "transaction_read_only", "transaction_deferrable":
-		return stmtFacts{kind: setKind(n), traits: Writes}
+		return stmtFacts{kind: setKind(n), traits: sessionOnPrimary}
 	}
 	v := stmtFacts{kind: setKind(n)}
 	if n.IsLocal {

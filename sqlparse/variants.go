@@ -13,7 +13,7 @@ type sharedState struct {
 	id              string                    // See ID.
 	ruleIDs         []string                  // See RuleIDs.
 
-	read, write, primary, anywhere atomic.Pointer[Facts] // These cache the variants, so that each is created once.
+	read, write, primary, anywhere, stateless atomic.Pointer[Facts] // These cache the variants, so that each is created once.
 }
 
 // refusalLifetime is how long a refusal is remembered. Its cause may have been one node, or a definition that has changed since.
@@ -59,7 +59,15 @@ func (f *Facts) AsRead() *Facts {
 
 // AsWrite returns the variant of f for a query that is known to write.
 func (f *Facts) AsWrite() *Facts {
-	return f.variant(func(s *sharedState) *atomic.Pointer[Facts] { return &s.write }, f.Traits&^CatalogDecides|Writes)
+	return f.variant(func(s *sharedState) *atomic.Pointer[Facts] { return &s.write }, f.Traits.join(Writes))
+}
+
+// ForStatelessSession returns the variant of f for a session that has no state on the primary.
+func (f *Facts) ForStatelessSession() *Facts {
+	if !f.Traits.Has(SessionOnly) {
+		return f
+	}
+	return f.variant(func(s *sharedState) *atomic.Pointer[Facts] { return &s.stateless }, f.Traits&^sessionOnAnyNode)
 }
 
 // OnPrimary returns the variant of f for a query that must run on the primary even though it may not

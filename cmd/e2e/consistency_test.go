@@ -78,6 +78,7 @@ func runTrials(t *testing.T, count int, instances []*rig) {
 	r := instances[0]
 	r.mustPSQL("bench", "CREATE TABLE counter (id int PRIMARY KEY, n bigint)")
 	r.mustPSQL("bench", createPort)
+	r.mustPSQL("bench", createNotifier)
 	levels, scenarios := []config.Consistency{config.ConsistencySession, config.ConsistencyGlobal}, trials[:]
 	if len(instances) > 1 {
 		scenarios = append([]trial{fewClients}, scenarios...)
@@ -141,6 +142,7 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 	for id := range cmp.Or(scenario.clients, busyClients) {
 		wg.Go(func() {
 			c := &counterClient{rig: instances[id%len(instances)], level: level, id: id, began: began, until: began.Add(length), random: rand.New(rand.NewPCG(seed, uint64(id)))}
+			c.listenOn = instances[(id+1)%len(instances)]
 			if err := c.run(); err != nil {
 				r.Errorf("client %d: %v", id, err)
 			}

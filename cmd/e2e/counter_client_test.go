@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"time"
@@ -15,6 +16,10 @@ import (
 const (
 	writeCounter = "UPDATE counter SET n = $2 WHERE id = $1"
 	readCounter  = "SELECT n, port() FROM counter WHERE id = $1"
+
+	// The notification reaches a listener well before the writer has its reply.
+	createNotifier = `CREATE PROCEDURE write_and_notify(key int, version bigint) LANGUAGE plpgsql AS $$BEGIN
+		UPDATE counter SET n = version WHERE id = key; PERFORM pg_notify('counter' || key, ''); COMMIT; PERFORM pg_sleep(0.02); END$$`
 
 	// pgherd treats a setting whose name is not a constant as an application setting, which any node
 	// may report.
@@ -32,6 +37,10 @@ type counterClient struct {
 	conn   *pgx.Conn
 	n      int64 // n is the last version written.
 	ops    []history.Op
+
+	// listenOn is the instance on which the client listens, and writer and listener are its further connections.
+	listenOn         *rig
+	writer, listener *pgx.Conn
 }
 
 // protocols pairs each of pgx's query execution modes with the function that runs a round.
@@ -44,6 +53,7 @@ var protocols = [...]struct {
 	{"cache_statement", (*counterClient).single}, // This uses named statements.
 	{"cache_statement", (*counterClient).pipelined},
 	{"cache_describe", (*counterClient).transaction},
+	{"cache_statement", (*counterClient).notified},
 }
 
 func (c *counterClient) run() (err error) {
@@ -53,6 +63,7 @@ func (c *counterClient) run() (err error) {
 		return err
 	}
 	defer c.conn.Close(ctx)
+	defer c.stopListening(ctx)
 	for time.Now().Before(c.until) {
 		if err := p.round(c, ctx); err != nil {
 			return fmt.Errorf("%s: %w", p.mode, err)
@@ -84,6 +95,53 @@ func (c *counterClient) single(ctx context.Context) error {
 	}
 	c.record(history.Write, c.id, c.n, call, 0)
 	return c.read(ctx, 1+c.random.IntN(6))
+}
+
+// notified has another connection write, and reads as soon as a third has the notification. Only global consistency
+// covers that.
+func (c *counterClient) notified(ctx context.Context) error {
+	if c.level != config.ConsistencyGlobal {
+		return c.single(ctx)
+	}
+	if err := c.listen(ctx); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	call, written := c.now(), make(chan error, 1)
+	c.n++
+	go func() {
+		_, err := c.writer.Exec(ctx, "CALL write_and_notify($1, $2)", c.id, c.n)
+		written <- err
+	}()
+	_, err := c.listener.WaitForNotification(ctx)
+	if err == nil {
+		c.record(history.Write, c.id, c.n, call, 0)
+		err = c.read(ctx, 2)
+	}
+	return errors.Join(err, <-written)
+}
+
+func (c *counterClient) listen(ctx context.Context) (err error) {
+	if c.listener != nil {
+		return nil
+	}
+	if c.writer, err = c.rig.connect(ctx, "bench", ""); err != nil {
+		return err
+	}
+	if c.listener, err = c.listenOn.connect(ctx, "bench", ""); err != nil {
+		return err
+	}
+	_, err = c.listener.Exec(ctx, fmt.Sprint("LISTEN counter", c.id))
+	return err
+}
+
+func (c *counterClient) stopListening(ctx context.Context) {
+	for _, conn := range []*pgx.Conn{c.writer, c.listener} {
+		if conn != nil {
+			_ = conn.Close(ctx)
+		}
+	}
 }
 
 func (c *counterClient) read(ctx context.Context, times int) error {

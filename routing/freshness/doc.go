@@ -17,6 +17,23 @@
 // A standby's position also has two sources: its polls, and a proof, which is a query that runs just ahead of the
 // read (server/standby_proof.go). If the proof fails, pgherd discards the read's reply and routes it again.
 //
+// # How a client learns of a commit
+//
+// Each of these counts as an acknowledged write, which all sessions with global consistency must then see. pgherd
+// records it before the client gets the message, and in a fleet it first ends the member's promise to be quiet.
+//
+//   - A reply to a batch that may commit: its command tag, or a notice or an error that may follow the commit
+//     (server/observation.go). Whatever pgherd cannot judge may commit, such as a statement that it has not seen prepared.
+//   - The loss of the connection on which such a batch ran.
+//   - A lock or a LISTEN that has been granted, because the client may have waited for a writer. Its transaction counts
+//     as one that commits.
+//   - A notification, from the shared listening connection or the session's own (pgCluster.noteNotification).
+//   - Any message on a logical replication connection other than a keepalive, which covers both its SQL and the
+//     changes that it streams (server/internal/relay).
+//
+// A client can also read a commit whose writer has no reply yet. That binds only the session that has read it, by its
+// token. A statement that only changes its session, such as DISCARD ALL, tells of no commit.
+//
 // # Example
 //
 // Session A has global consistency. Node 0 is the primary. TestExample follows these steps.

@@ -69,6 +69,7 @@ func (l *Listener) dispatchNotifications() {
 	received := l.received
 	l.received = nil
 	if len(received) > 0 {
+		l.hub.beforeDelivery(l.task)
 		l.incoming.bufferNotifications(received)
 		l.runOnSubscribedLoops(func(a *subscribers) { l.dispatchTo(a, received) })
 	}

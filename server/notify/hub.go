@@ -23,6 +23,8 @@ type Hub struct {
 	changed  *loops.Signal
 	pools    *pool.Pools
 	scratch  [][]byte // scratch holds the buffer of WriteQueued for each event loop.
+	// beforeDelivery is called before clients get notifications. It may wait.
+	beforeDelivery func(*reactor.Task)
 
 	reconnecting atomic.Int32            // reconnecting counts the connections that are being replaced.
 	markers      atomic.Pointer[markers] // markers is nil unless sessions are being transferred.
@@ -33,8 +35,10 @@ type Hub struct {
 
 // NewHub returns a Hub for sessions on these event loops. The caller must broadcast changed when the
 // topology changes. The Hub broadcasts it too, when writes need no longer wait; see ReconnectingIn.
-func NewHub(all []*reactor.Loop, topology *cluster.Topology, changed *loops.Signal, pools *pool.Pools) *Hub {
-	return &Hub{loops: all, topology: topology, changed: changed, pools: pools, scratch: make([][]byte, len(all)), all: map[listenerKey]*Listener{}}
+func NewHub(all []*reactor.Loop, topology *cluster.Topology, changed *loops.Signal, pools *pool.Pools,
+	beforeDelivery func(*reactor.Task)) *Hub {
+	return &Hub{loops: all, topology: topology, changed: changed, pools: pools, beforeDelivery: beforeDelivery,
+		scratch: make([][]byte, len(all)), all: map[listenerKey]*Listener{}}
 }
 
 // Listener returns the Listener for a user and client_encoding in a database, as they are named on the

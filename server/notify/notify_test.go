@@ -39,7 +39,7 @@ func subscribed(l *Listener, channels ...string) *fakeClient {
 }
 
 func newListener() *Listener {
-	return NewHub([]*reactor.Loop{{}}, nil, nil, nil).Listener("db", "user", "UTF8")
+	return NewHub([]*reactor.Loop{{}}, nil, nil, nil, func(*reactor.Task) {}).Listener("db", "user", "UTF8")
 }
 
 func notificationOn(channel, payload string) notification {

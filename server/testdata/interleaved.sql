@@ -27,3 +27,5 @@ create function folded(t text) returns text language sql immutable as 'select lo
 -- PL/pgSQL keeps the result of tenant in its plan.
 create function tenant() returns text language sql immutable as $$ select setting('tenant') $$;
 create function planned_tenant() returns text language plpgsql as 'begin return tenant(); end';
+
+do $$ begin create role tenant superuser; exception when duplicate_object then end $$;

@@ -279,6 +279,12 @@ func ReadInterrupted(node cluster.NodeID, cause error) *wire.Error {
 	return e.WithHint("Retry the transaction.")
 }
 
+// PortalLost is for a portal that a transaction has left open on a standby, after the loss of that connection.
+func PortalLost() *wire.Error {
+	return wire.Errorf(sqlstate.SerializationFailure, "the open portal was lost with its connection to a standby").
+		WithHint("Retry the transaction.")
+}
+
 // StandbyExposed is for a session that cannot leave a standby during concurrent DDL.
 func StandbyExposed(node cluster.NodeID) *wire.Error {
 	return wire.Errorf(sqlstate.SerializationFailure,

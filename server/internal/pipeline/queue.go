@@ -227,7 +227,7 @@ func (q *Queue) HasMidBatchQuery() bool { return q.midBatchCount > 0 }
 
 // FinishBatch ends the batch that is being encoded. Its effects are applied at its ReadyForQuery.
 func (q *Queue) FinishBatch() {
-	q.openBatch.AbandonLockPortal()
+	q.openBatch.AbandonPortal()
 	q.closeOpenBatch()
 	q.skipping = false
 }

@@ -43,9 +43,11 @@ func (s *Set) HoldNode(node cluster.NodeID) { s.held.Store(&hold{node, make(chan
 func (s *Set) ReleaseNode() { close(s.held.Swap(nil).released) }
 
 // Start relays bytes on a new goroutine until either side closes, and then calls done. guard is called
-// before bytes are passed on, and reports whether it has made the relay wait.
-func (s *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, log hclog.Logger, done func()) {
-	r := &relay{owner: s, guard: guard, sessionID: sessionID, client: client, server: server, interrupted: make(chan struct{})}
+// before bytes are passed on, and reports whether it has made the relay wait. onCommit is called before the client gets
+// a message that may tell of a commit.
+func (s *Set) Start(sessionID uint64, client net.Conn, server *pool.Direct, guard func() bool, onCommit func(), log hclog.Logger, done func()) {
+	r := &relay{owner: s, guard: guard, onCommit: onCommit, sessionID: sessionID, client: client, server: server,
+		interrupted: make(chan struct{})}
 	s.mu.Lock()
 	if s.open == nil {
 		s.open = map[*relay]struct{}{}
@@ -129,9 +131,10 @@ type relay struct {
 	client      net.Conn
 	server      *pool.Direct
 	guard       func() bool
+	onCommit    func()
 	interrupted chan struct{} // interrupted is closed by interrupt.
 	frames      frameReader   // frames tracks the message boundaries in the server's output.
-	phase       phase         // phase is guarded by owner.mu.
+	phase       phase         // phase is changed only by run, with owner.mu held.
 }
 
 type phase int
@@ -180,7 +183,7 @@ func (r *relay) run(log hclog.Logger) {
 		r.server.Conn.Close()
 	})
 	var err error
-	_ = crash.Catch(log, func() { err = r.copyBytes(r.client, r.server.Conn, r.trackPhase) })
+	_ = crash.Catch(log, func() { err = r.copyBytes(r.client, r.server.Conn, r.inspectReplies) })
 	if errors.Is(err, os.ErrDeadlineExceeded) && r.frames.atBoundary() {
 		_, _ = r.client.Write(wire.AppendError(nil, pgerr.Shutdown()))
 	}
@@ -189,9 +192,15 @@ func (r *relay) run(log hclog.Logger) {
 	wg.Wait()
 }
 
-// trackPhase updates the phase from the server's messages.
-func (r *relay) trackPhase(b []byte) {
+// keepaliveSize is the length of the body of a CopyData message with a primary keepalive. One with WAL data is longer.
+const keepaliveSize = 18
+
+// inspectReplies updates the phase from the server's messages, and calls onCommit for any but keepalives.
+func (r *relay) inspectReplies(b []byte) {
+	mayTellOfCommit := false
 	r.frames.read(b, func(typ byte) {
+		isKeepalive := typ == wire.CopyData && r.phase == phaseStreaming && r.frames.bodyLeft == keepaliveSize
+		mayTellOfCommit = mayTellOfCommit || !isKeepalive
 		switch typ {
 		case wire.CopyBothResponse:
 			r.owner.setPhase(r, phaseStreaming)
@@ -199,6 +208,9 @@ func (r *relay) trackPhase(b []byte) {
 			r.owner.setPhase(r, phaseCommand)
 		}
 	})
+	if mayTellOfCommit {
+		r.onCommit()
+	}
 }
 
 // copyBytes copies from one connection to another until an error occurs. It calls inspect with each

@@ -38,7 +38,7 @@ func TestGuardHoldsReplies(t *testing.T) {
 	defer node.Close()
 	var all Set
 	defer all.Close()
-	all.Start(1, clientSide, &pool.Direct{Conn: nodeSide}, func() bool { all.DisconnectSession(1); return true }, hclog.NewNullLogger(), func() {})
+	all.Start(1, clientSide, &pool.Direct{Conn: nodeSide}, func() bool { all.DisconnectSession(1); return true }, func() {}, hclog.NewNullLogger(), func() {})
 	if _, err := node.Write(wire.AppendFrame(nil, wire.CommandComplete, "COMMIT")); err != nil {
 		t.Fatal(err)
 	}

@@ -28,9 +28,8 @@ type Consequences struct {
 	Defined *sqlparse.Redefinition
 }
 
-// Apply applies the effects of an answered batch to the session. Settings are tracked directly
-// only outside transaction blocks. For changes inside a block, the server is queried when the block
-// ends.
+// Apply applies the effects of an answered batch to the session. setting_changes.go says how its
+// settings are tracked.
 func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	after := o.After
 	if e.unparsed != nil {
@@ -42,7 +41,6 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	}
 	c.SetsCommitMode = e.maySetByName(sqlparse.IsSynchronousCommit)
 	s.Tx.constantsDiffer = (s.Tx.constantsDiffer || e.ChangesConstants()) && after != wire.TxIdle
-	e.settings = slices.DeleteFunc(e.settings, func(set sqlparse.Setting) bool { return set.Local })
 	if e.unparsed != nil && e.unparsed.redefines {
 		e.Redefine(sqlparse.Redefinition{Effects: e.unparsed.sideEffects, Anything: true})
 	}
@@ -51,25 +49,7 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	if after == wire.TxIdle || e.ends {
 		c.EndedDDL, s.Tx.ddlTag = s.Tx.ddlTag, s.Tx.ddlTag && e.mayBeDDL && after != wire.TxIdle
 	}
-	if len(e.settings) > 0 && (e.ends || s.Tx.status != wire.TxIdle || after != wire.TxIdle || !o.Encoding.ValuesAreExact(e.settings)) {
-		e.unknown |= unknownSettings
-		e.uncertain = append(e.uncertain, e.settings...)
-	} else if !o.Failed {
-		for _, set := range e.settings {
-			s.applySetting(set, o.Server)
-			c.SettingsChanged = true
-		}
-	}
-	for _, set := range e.uncertain {
-		if set.Local {
-			e.mentioned = append(e.mentioned, set.Name)
-		} else {
-			e.customNames = append(e.customNames, set.Name)
-		}
-	}
-	if e.unknown.Has(sqlparse.StateNamedSettings) && (e.ends || o.Failed || s.Tx.status != wire.TxIdle || after != wire.TxIdle) {
-		e.unknown |= unknownSettings // The change may have been rolled back.
-	}
+	c.SettingsChanged = s.applySettings(e, o)
 	s.checkMentioned(e, after)
 	s.noteUnknown(e)
 	settled := after == wire.TxIdle && !s.OnServer.unknown.Has(unknownSettings|sqlparse.StateNamedSettings) && !s.InSessionMode()
@@ -190,7 +170,7 @@ func (s *Session) noteUnknown(e *Effects) {
 	if s.InSessionMode() || e.unknown == 0 {
 		return
 	}
-	s.OnServer.MarkUnknown(e.unknown&(unknownSettings|sqlparse.StateNamedSettings|unknownPins), e.customNames...)
+	s.OnServer.MarkUnknown(e.unknown & (unknownSettings | unknownPins))
 	s.OnServer.queryNames().statements = append(s.OnServer.queryNames().statements, e.preparedForFunctions...)
 }
 
@@ -225,7 +205,6 @@ func (s *Session) OnTag(tag string, e *Effects, server *pool.Conn) (settingsChan
 	case strings.HasPrefix(tag, "DEALLOCATE ALL"):
 		server.Statements.Clear()
 		s.Statements.removeAll()
-		s.Statements.DropUnnamed()
 	}
 	return tag == "DISCARD ALL"
 }
@@ -247,7 +226,7 @@ func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
 		return s.initial.List()
 	}
 	var reset pool.Settings
-	for _, set := range slices.Concat(e.settings, e.uncertain) {
+	for _, set := range e.settings {
 		value, given := s.initial.Lookup(set.Name)
 		switch {
 		case set.ResetAll:

@@ -16,8 +16,8 @@ import (
 // SetEnd records the offset in the exchange's input at which the batch ends so far.
 func (e *Effects) SetEnd(offset int) { e.end = offset }
 
-// AddFunctionCall records a FunctionCall message, which may write.
-func (e *Effects) AddFunctionCall() { e.wrote = true }
+// AddUnknownWrite records a FunctionCall message, or a statement that pgherd has not seen prepared. Either may write.
+func (e *Effects) AddUnknownWrite() { e.wrote = true }
 
 // AddUnproven records a statement on the primary that is not proven to be a plain read.
 func (e *Effects) AddUnproven() { e.mayWrite = true }
@@ -133,14 +133,13 @@ func (e *Effects) MayCommit() bool { return e.wrote || e.mayWrite }
 // MaySet reports whether the batch may have set or reset a parameter for which kind returns true.
 func (e *Effects) MaySet(kind func(name string) bool) bool {
 	all := func(set sqlparse.Setting) bool { return set.ResetAll }
-	return slices.ContainsFunc(e.settings, all) || slices.ContainsFunc(e.uncertain, all) || e.maySetByName(kind)
+	return slices.ContainsFunc(e.settings, all) || e.maySetByName(kind)
 }
 
 // maySetByName is like MaySet, but ignores RESET ALL.
 func (e *Effects) maySetByName(kind func(name string) bool) bool {
 	sets := func(set sqlparse.Setting) bool { return kind(set.Name) }
-	return slices.ContainsFunc(e.settings, sets) || slices.ContainsFunc(e.uncertain, sets) ||
-		slices.ContainsFunc(e.customNames, kind) || slices.ContainsFunc(e.mentioned, kind)
+	return slices.ContainsFunc(e.settings, sets) || slices.ContainsFunc(e.customNames, kind) || slices.ContainsFunc(e.mentioned, kind)
 }
 
 // ChangesRole reports whether the batch may change the session's current role.

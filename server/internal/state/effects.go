@@ -39,9 +39,8 @@ type Effects struct {
 	// preparedForFunctions lists the statements that were prepared on the server because a function may
 	// use them.
 	preparedForFunctions []string
-	// lockPortalPending is set while a portal that acquires or releases advisory locks is bound but not
-	// executed.
-	lockPortalPending bool
+	// unexecuted is the statement of the last portal while that is bound but not executed.
+	unexecuted *sqlparse.Facts
 	// nameChanges lists the batch's PREPARE and DEALLOCATE statements in order.
 	nameChanges []nameChange
 	facts       *sqlparse.Facts // facts belongs to the batch's last statement.
@@ -109,11 +108,14 @@ func (b *blockEffects) Ends() bool   { return b.ends }
 
 // settingEffects describes what a batch does to the session's settings.
 type settingEffects struct {
-	settings    []sqlparse.Setting // settings lists the changes whose resulting values are known.
-	uncertain   []sqlparse.Setting // uncertain lists the changes whose results the server must report.
-	customNames []string           // customNames lists the extension or application settings that the batch may have set.
-	mentioned   []string           // mentioned lists such settings that it set for the transaction only.
+	settings    []sqlparse.Setting // settings lists each SET and RESET.
+	inexact     []string           // inexact names those whose results the server must report.
+	customNames []string           // customNames lists the parameters that the batch may have set with set_config or in code.
+	mentioned   []string           // mentioned lists the custom parameters that it set for the transaction only.
 	locals      []LocalSetting
+
+	committed, rolledBack bool // These are set by the command tags. A rollback to a savepoint counts.
+	abandonedSetting      bool // abandonedSetting is set if such a statement was bound and not executed.
 }
 
 // nameChange is the effect of one PREPARE or DEALLOCATE, which is applied when its command tag arrives.
@@ -129,8 +131,8 @@ func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 	if f.Traits.Has(sqlparse.Writes) && slices.ContainsFunc(f.Tables, func(t sqlparse.Table) bool { return t.Written }) {
 		e.lastWrite = f
 	}
-	e.wrote = e.wrote || f.Traits.Has(sqlparse.Writes)
-	e.mayBeDDL = e.mayBeDDL || f.Kind == sqlparse.DDL || f.Traits.Has(sqlparse.MultiStatement|sqlparse.Writes)
+	e.wrote = e.wrote || f.MayCommit()
+	e.mayBeDDL = e.mayBeDDL || f.Kind == sqlparse.DDL || (f.Traits.Has(sqlparse.MultiStatement) && f.MayCommit())
 	if f.Traits.Has(sqlparse.Ends) {
 		e.ends, e.modes = true, sqlparse.Modes{}
 	}
@@ -247,12 +249,14 @@ func (e *Effects) noteSettings(f *sqlparse.Facts, d *sqlparse.Details) {
 	case d.Unparsed:
 		e.AddSideEffects(assumedSideEffects(d))
 		return
-	case sets && d.Trackable && len(e.uncertain) == 0:
-		e.addSettings(&e.settings, d.Settings)
-	case sets:
-		e.unknown |= unknownSettings
-		// Once one change is uncertain, all later ones are, because their order matters.
-		e.addSettings(&e.uncertain, d.Settings)
+	}
+	e.settings = append(e.settings, d.Settings...)
+	e.inexact = append(e.inexact, d.Inexact...)
+	for _, set := range d.Settings {
+		e.resets = e.resets || set.Reset || set.ResetAll
+		if set.Local {
+			e.mentioned = append(e.mentioned, set.Name)
+		}
 	}
 	if configures {
 		e.unknown |= sqlparse.StateNamedSettings
@@ -260,13 +264,6 @@ func (e *Effects) noteSettings(f *sqlparse.Facts, d *sqlparse.Details) {
 	}
 	if d.SetConfig.Computed {
 		e.pin = sqlparse.PinSessionSet
-	}
-}
-
-func (e *Effects) addSettings(to *[]sqlparse.Setting, list []sqlparse.Setting) {
-	*to = append(*to, list...)
-	for _, set := range list {
-		e.resets = e.resets || set.Reset || set.ResetAll
 	}
 }
 

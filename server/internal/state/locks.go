@@ -42,24 +42,28 @@ func (e *Effects) AddTrackingLocks(f *sqlparse.Facts, d *sqlparse.Details) {
 	}
 }
 
-// NoteBoundPortal records a Bind. A lock is counted only if its portal is executed in the same batch,
+// NoteBoundPortal records a Bind. A lock or a setting is tracked only if its portal is executed in the same batch,
 // before another portal is bound.
 func (e *Effects) NoteBoundPortal(f *sqlparse.Facts) {
-	e.AbandonLockPortal()
-	e.lockPortalPending = f.Advisory != sqlparse.AdvisoryNone
+	e.AbandonPortal()
+	e.unexecuted = f
 }
 
-// AbandonLockPortal schedules a state query for locks if a portal that may lock was bound but not
-// executed.
-func (e *Effects) AbandonLockPortal() {
-	if e.lockPortalPending {
+// AbandonPortal schedules a state query if a portal that may lock or set a parameter was bound but not executed.
+func (e *Effects) AbandonPortal() {
+	f := e.unexecuted
+	e.unexecuted = nil
+	switch {
+	case f == nil:
+	case f.Advisory != sqlparse.AdvisoryNone:
 		e.unknown |= sqlparse.StateLocks
+	case f.Traits.Has(sqlparse.SessionState):
+		e.abandonedSetting = true
 	}
-	e.lockPortalPending = false
 }
 
 // NoteExecute records an Execute, which is assumed to run the portal that was bound last.
-func (e *Effects) NoteExecute() { e.lockPortalPending = false }
+func (e *Effects) NoteExecute() { e.unexecuted = nil }
 
 // CountLock updates the lock count from the result row of a statement that locks or unlocks.
 func (s *Session) CountLock(op sqlparse.Advisory, frame []byte, server *pool.Conn) {

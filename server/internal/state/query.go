@@ -66,11 +66,15 @@ func (s *Session) BeginStateQuery(server *pool.Conn, user string) (string, Query
 	r.settings, r.prepared = map[string]string{}, map[string]struct{}{}
 	r.names = slices.Concat(r.names, s.OnServer.queryNames().settings, s.OnServer.queryNames().defaults)
 	var parts []string
+	usualUser, usualRole := s.omittedValue(server, pool.SessionAuthorization, user), s.omittedValue(server, pool.Role, "none")
 	switch {
 	case r.asked.Has(unknownSettings):
-		parts = append(parts, sql.AllSettings(s.omittedValue(server, pool.SessionAuthorization, user), s.omittedValue(server, pool.Role, "none"), s.customSettingNames(r.names)))
+		parts = append(parts, sql.AllSettings(usualUser, usualRole, s.customSettingNames(r.names)))
 	case r.asked.Has(sqlparse.StateNamedSettings):
-		parts = append(parts, sql.NamedSettings(r.names))
+		parts = append(parts, sql.NamedSettings(slices.DeleteFunc(slices.Clone(r.names), sqlparse.SetsRole)))
+		if slices.ContainsFunc(r.names, sqlparse.SetsRole) {
+			parts = append(parts, sql.Identity(usualUser, usualRole))
+		}
 	}
 	for i := range heldQueries {
 		if r.asked.Has(heldQueries[i].pin.State()) {
@@ -199,6 +203,10 @@ func (s *Session) ApplyStateQuery(answer QueryResult, server *pool.Conn, parser 
 		server.Settings, s.Settings.current = found, found.Over(s.Settings.initial)
 		s.Settings.deriveTransactionDefaults()
 	case asked.Has(sqlparse.StateNamedSettings):
+		if slices.ContainsFunc(answer.names, sqlparse.SetsRole) { // The answer omits their usual values.
+			server.Settings = server.Settings.Without(pool.Role).Without(pool.SessionAuthorization)
+			s.Settings.current = s.Settings.current.Without(pool.Role).Without(pool.SessionAuthorization)
+		}
 		server.Settings, s.Settings.current = found.Over(server.Settings), found.Over(s.Settings.current)
 		s.Settings.deriveTransactionDefaults()
 	}

@@ -44,6 +44,7 @@ type namesToQuery struct {
 	statements []string       // statements lists prepared statements that functions may have used or changed.
 	mentioned  []string       // mentioned lists the custom parameters that the open transaction has defined.
 	locals     []LocalSetting // locals is valid only while block.hasLocals is set.
+	pending    pendingSettings
 
 	unconfirmed   *Unconfirmed
 	temporaryCode *sqlparse.SideEffects
@@ -165,6 +166,9 @@ func (s *Session) PinForStreamed(server *pool.Conn, idleOnStandby bool) {
 func (s *ServerState) RecordWrite(server *pool.Conn, f *sqlparse.Facts) {
 	s.lastWriteConn, s.lastWrite = uint32(server.ID), cmp.Or(f, s.lastWrite)
 }
+
+// ForgetSequences records DISCARD SEQUENCES, which may have run on another connection than the session's last write.
+func (s *ServerState) ForgetSequences() { s.lastWriteConn, s.lastWrite = 0, nil }
 
 // ForgetLastWrite records that the currval or lastval call for the last write has come.
 func (s *ServerState) ForgetLastWrite() { s.lastWrite = nil }

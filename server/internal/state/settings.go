@@ -190,6 +190,7 @@ func (s *Session) BlockScope(m sqlparse.Modes) BlockScope {
 // MayBeSerializable reports whether a transaction without modes may run as SERIALIZABLE on the session's server connection.
 func (s *Session) MayBeSerializable() bool {
 	level, k := s.Settings.isolation, &s.OnServer
-	mayHaveChanged := k.unknown.Has(unknownSettings) || isPermanentPin(k.pin) || (k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation))
+	isAsked := k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation)
+	mayHaveChanged := k.unknown.Has(unknownSettings) || isPermanentPin(k.pin) || k.hasPendingSettings() || isAsked
 	return mayHaveChanged || level == sqlparse.SerializableLevel || s.Settings.IsolationUnknown()
 }

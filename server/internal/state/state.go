@@ -73,7 +73,7 @@ func (s *Session) InSessionMode() bool { return s.Settings.sessionMode }
 func (s *Session) Detach() {
 	s.Statements.Unnamed.server, s.OnServer.listens = nil, false
 	if q := s.OnServer.toQuery; q != nil {
-		q.unconfirmed, q.temporaryCode = nil, nil
+		q.unconfirmed, q.temporaryCode, q.pending = nil, nil, pendingSettings{}
 		if len(q.settings)+len(q.statements)+len(q.mentioned)+len(q.locals) == 0 {
 			s.OnServer.toQuery = nil
 		}

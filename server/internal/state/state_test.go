@@ -1,6 +1,7 @@
 package state
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/pool"
@@ -47,24 +48,77 @@ func TestTies(t *testing.T) {
 	}
 }
 
-// TestSetIsTrackedOutsideBlocks checks that SET is applied at once outside a transaction block, and is
-// left to the state query inside one. A failed state query pins the session.
-func TestSetIsTrackedOutsideBlocks(t *testing.T) {
+// TestFailedStateQueryPins is about a session whose settings cannot be read back.
+func TestFailedStateQueryPins(t *testing.T) {
 	t.Parallel()
 	s := New()
-	if c := run(&s, "set application_name = 'one'", wire.TxIdle); !c.SettingsChanged || s.Settings.ApplicationName() != "one" || !s.MayRelease() {
-		t.Errorf("got %q, %+v", s.Settings.ApplicationName(), c)
-	}
-	run(&s, "begin", wire.TxActive)
-	run(&s, "set application_name = 'two'", wire.TxActive)
-	run(&s, "rollback", wire.TxIdle)
-	if s.Settings.ApplicationName() != "one" || s.Tie() != tiedByUnknownState {
-		t.Errorf("got %q, tie %d", s.Settings.ApplicationName(), s.Tie())
-	}
+	run(&s, "set datestyle = sql", wire.TxIdle)
 	_, result := s.BeginStateQuery(&pool.Conn{}, "bench")
 	result.Fail()
 	s.ApplyStateQuery(result, &pool.Conn{}, nil)
 	if s.Tie() != TiedByPin {
 		t.Errorf("after a failed state query: tie %d", s.Tie())
+	}
+}
+
+// TestSettingChanges checks what is known after batches, and how the server is asked for the rest. ! marks a failure.
+func TestSettingChanges(t *testing.T) {
+	t.Parallel()
+	for batches, want := range map[string]string{
+		"set a = 1":           "a=1",
+		"set a = 1; select 1": "a=1",
+		"set a = 1 | close all; unlisten *; reset all":        "",
+		"set a = 1 | reset all; set b = 2":                    "b=2",
+		"set a = 1; select 1/0 !":                             "",
+		"begin | set a = 1 | commit":                          "a=1",
+		"begin | set a = 1 | rollback":                        "",
+		"begin | set a = 1 | select 1/0 ! | rollback":         "",
+		"set a = 1 | begin | reset all | rollback":            "a=1",
+		"begin | set local a = 1 | set b = 2 | commit":        "b=2",
+		"begin | set app.tenant = 1 | rollback":               "by name",
+		"set datestyle = sql":                                 "by name",
+		"set datestyle = sql; reset all":                      "by name",
+		"select set_config('a', '1', false)":                  "by name",
+		"begin | select set_config('a', '1', false) | commit": "by name",
+		"set session authorization default; reset all":        "by name",
+		"begin | set role x | commit":                         "by name",
+		"select set_config('a', '1', false); reset a":         "scan",
+		"begin | set a = 1 | rollback to s | commit":          "scan",
+		"begin | set a = 1 | commit and chain | rollback":     "scan",
+	} {
+		s, parser, server := New(), sqlparse.New(10), &pool.Conn{}
+		for sql := range strings.SplitSeq(batches, " | ") {
+			sql, failed := strings.CutSuffix(sql, " !")
+			f := parser.Parse([]byte(sql))
+			var e Effects
+			e.AddStatement(f, parser.Details(f, []byte(sql)))
+			if f.Kind == sqlparse.Commit || f.Kind == sqlparse.Rollback || f.Kind == sqlparse.RollbackTo {
+				e.NoteEnd(f.Kind == sqlparse.Commit)
+			}
+			after := s.Tx.Status()
+			switch {
+			case f.Traits.Has(sqlparse.Begins):
+				after = wire.TxActive
+			case f.Traits.Has(sqlparse.Ends):
+				after = wire.TxIdle
+			case failed && after == wire.TxActive:
+				after = wire.TxFailed
+			}
+			s.Apply(&e, Outcome{Server: server, Encoding: charset.New(pool.Settings{}), Failed: failed, After: after})
+			s.Tx.Advance(after, false)
+		}
+		var got []string
+		for _, set := range s.Settings.Current().List() {
+			got = append(got, set.Name+"="+set.Value)
+		}
+		switch query, _ := s.BeginStateQuery(server, "bench"); {
+		case strings.Contains(query, "pg_settings"):
+			got = append(got, "scan")
+		case query != "":
+			got = append(got, "by name")
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %q, want %q", batches, got, want)
+		}
 	}
 }

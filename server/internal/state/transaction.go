@@ -59,8 +59,24 @@ type block struct {
 	hasRead     bool // hasRead is set if a server has run other statements of the movable block.
 	// maySerialize is set if the block may be SERIALIZABLE, although modes has READ COMMITTED; see blockEffects.isolation.
 	maySerialize bool
+	portal       Portal
 	modes        sqlparse.Modes
 }
+
+// Portal says whether a block has left the unnamed portal open on a standby while it could move.
+type Portal uint8
+
+const (
+	NoPortal        Portal = iota
+	PlainPortal            // PlainPortal has planned all its queries.
+	PortalPlansLate        // PortalPlansLate calls functions that read tables.
+)
+
+// Portal returns the state of that portal.
+func (t *Transaction) Portal() Portal { return t.block.portal }
+
+// DropPortal records that the client has replaced or closed it.
+func (t *Transaction) DropPortal() { t.block.portal = NoPortal }
 
 // lossState says whether the transaction was lost, and whether the client has been told.
 type lossState uint8
@@ -147,9 +163,10 @@ func (t *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 	case status == wire.TxFailed || j.BindsServer || (j.Begin == nil && !t.block.movable):
 		t.block.tie(e, status)
 	case j.Begin != nil:
-		t.block = block{movable: true, hasSnapshot: j.TakesSnapshot, modes: j.Begin.Modes}
+		t.block = block{movable: true, hasSnapshot: j.TakesSnapshot, modes: j.Begin.Modes, portal: j.Leaves}
 	default:
 		t.block.hasSnapshot = t.block.hasSnapshot || j.TakesSnapshot
+		t.block.portal = j.Leaves
 	}
 	return j.BindsServer
 }
@@ -157,6 +174,9 @@ func (t *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 // tie updates the block after a batch that leaves it tied to its server connection.
 func (b *block) tie(e *Effects, status wire.TxStatus) {
 	b.movable, b.maySerialize = false, b.maySerialize || e.maySerialize
+	if e.ends {
+		b.portal = NoPortal
+	}
 	if e.ends || !b.hasSnapshot {
 		if refused := status == wire.TxFailed && !e.begins && e.isolation == sqlparse.RepeatableRead; !refused {
 			b.modes.Isolation = cmp.Or(e.isolation, b.modes.Isolation)
@@ -198,9 +218,10 @@ func (b *block) mayKeepSnapshot(byDefault sqlparse.Isolation) bool {
 
 // BlockChange is what the current batch does to its transaction block.
 type BlockChange struct {
-	BindsServer   bool // BindsServer is set if the batch ties the block to its server connection.
-	TakesSnapshot bool // TakesSnapshot is set if the batch takes a snapshot.
-	Reads         bool // Reads is set unless the batch only begins the block and sets parameters.
+	BindsServer   bool   // BindsServer is set if the batch ties the block to its server connection.
+	TakesSnapshot bool   // TakesSnapshot is set if the batch takes a snapshot.
+	Reads         bool   // Reads is set unless the batch only begins the block and sets parameters.
+	Leaves        Portal // Leaves is what the batch leaves of the unnamed portal.
 	// Begin is the batch's BEGIN, if it opens a block that can still move to another connection.
 	Begin *sqlparse.Facts
 }

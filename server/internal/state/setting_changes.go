@@ -1,0 +1,142 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/charset"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// The changes of a session's parameters take effect when their transaction ends. There are three ways to learn the result:
+//
+//  1. The SQL shows it. That is so for most SET and RESET in a transaction that has committed or rolled back as a whole.
+//  2. The server is asked for a parameter by name, if only its value is unknown.
+//  3. The server lists all parameters that the session has set. That takes ten times as long, but only pg_settings shows
+//     whether a change that may have been rolled back, or whose order is unknown, has left a parameter at its default.
+
+// settingChange is one change of a parameter for the session.
+type settingChange struct {
+	sqlparse.Setting
+	exact bool // exact is set if Setting shows the result.
+}
+
+// pendingSettings holds the changes of a transaction that has not ended.
+type pendingSettings struct {
+	changes []settingChange
+	inDoubt bool // inDoubt is set if some of them may not be in effect even if the transaction commits.
+}
+
+// maxPendingChanges limits the memory for a long transaction. Beyond that, the server is asked.
+const maxPendingChanges = 256
+
+// changes returns the batch's changes in order. Those by set_config, whose order is unknown, come last.
+func (e *settingEffects) changes(encoding *charset.Encoding) (list []settingChange) {
+	for _, set := range e.settings {
+		if !set.Local && !belongsToTransaction(set.Name) {
+			exact := !slices.Contains(e.inexact, set.Name) && encoding.ValuesAreExact([]sqlparse.Setting{set})
+			list = append(list, settingChange{set, exact})
+		}
+	}
+	for _, name := range e.customNames {
+		list = append(list, settingChange{Setting: sqlparse.Setting{Name: strings.ToLower(name)}})
+	}
+	return list
+}
+
+func belongsToTransaction(name string) bool {
+	return slices.Contains([]string{"transaction", "transaction snapshot", "transaction_isolation", "transaction_read_only",
+		"transaction_deferrable", "seed"}, name)
+}
+
+// applySettings records the changes of an answered batch, and reports whether the tracked settings have changed.
+func (s *Session) applySettings(e *Effects, o Outcome) (changed bool) {
+	var pending pendingSettings
+	if q := s.OnServer.toQuery; q != nil {
+		pending, q.pending = q.pending, pendingSettings{}
+	}
+	ofBatch := e.changes(o.Encoding)
+	pending.changes = append(pending.changes, ofBatch...)
+	if len(pending.changes) == 0 {
+		return false
+	}
+	unordered := e.resets && len(e.customNames) > 0
+	pending.inDoubt = pending.inDoubt || o.Failed || e.rolledBack || e.abandonedSetting || unordered
+	blockRolledBack := e.rolledBack && !e.committed && !o.Failed && len(ofBatch) == 0
+	// A procedure can commit before it fails.
+	batchRolledBack := o.Failed && s.Tx.status == wire.TxIdle && !e.ends && len(e.customNames) == 0
+	switch {
+	case o.After != wire.TxIdle && !e.ends && len(pending.changes) <= maxPendingChanges:
+		s.OnServer.queryNames().pending = pending
+	case o.After == wire.TxIdle && (blockRolledBack || batchRolledBack):
+		e.mentioned = append(e.mentioned, namesOf(pending.changes)...)
+	case o.After == wire.TxIdle && !pending.inDoubt:
+		for _, change := range pending.changes {
+			s.applyChange(change, o.Server)
+		}
+		return true
+	default:
+		s.askServer(unknownSettings, namesOf(pending.changes)...)
+	}
+	return false
+}
+
+func namesOf(changes []settingChange) (names []string) {
+	for _, change := range changes {
+		names = append(names, change.Name)
+	}
+	return names
+}
+
+// applyChange applies a change that has committed.
+func (s *Session) applyChange(c settingChange, server *pool.Conn) {
+	switch {
+	case sqlparse.SetsRole(c.Name), !c.exact && !c.Reset:
+		s.askServer(sqlparse.StateNamedSettings, c.Name)
+	case !c.exact:
+		s.askServer(unknownSettings, c.Name)
+	case c.Reset || c.ResetAll:
+		s.cancelQuestions(c.Setting)
+		s.applySetting(c.Setting, server)
+	default:
+		s.applySetting(c.Setting, server)
+	}
+}
+
+// askServer adds to the next state query. In session mode there is none, because the session keeps its connection anyway.
+func (s *Session) askServer(kinds sqlparse.State, names ...string) {
+	if !s.InSessionMode() {
+		s.OnServer.MarkUnknown(kinds, names...)
+	}
+}
+
+// cancelQuestions keeps the state query from taking the default of a parameter that has been reset for the session's value.
+func (s *Session) cancelQuestions(reset sqlparse.Setting) {
+	q := s.OnServer.toQuery
+	if q == nil {
+		return
+	}
+	asked := q.settings
+	q.settings = nil
+	for _, name := range asked {
+		switch isReset := name == reset.Name || (reset.ResetAll && !sqlparse.SetsRole(name)); {
+		case !isReset:
+			q.settings = append(q.settings, name)
+		case strings.Contains(name, "."):
+			s.markDefaultUnknown(name)
+		}
+	}
+}
+
+// hasPendingSettings reports whether the open transaction has changed a parameter for the session.
+func (s *ServerState) hasPendingSettings() bool {
+	return s.toQuery != nil && len(s.toQuery.pending.changes) > 0
+}
+
+// NoteEnd records a command tag that ends a transaction, or a part of it.
+func (e *Effects) NoteEnd(committed bool) {
+	e.committed = e.committed || committed
+	e.rolledBack = e.rolledBack || !committed
+}
