@@ -84,6 +84,7 @@ func newRigOn(t *testing.T, pg *pgtest.TestCluster, change ...func(*decide.Confi
 	}
 	r.start()
 	t.Cleanup(func() { r.stop() })
+	pgtest.OnFailure(t, func() string { return "The topology: " + describeSnapshot(r.topology.Current()) })
 	r.await("all nodes up", func(s *cluster.Snapshot) bool { return r.allUp(s) && s.Primary == 0 })
 	return r
 }

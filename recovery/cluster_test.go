@@ -296,7 +296,7 @@ func TestRefused(t *testing.T) {
 		{"foreign", 1, r.makeForeign, "belongs to another cluster"},
 	}
 	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) {
+		pgtest.Step(t, c.name, func(t *testing.T) {
 			start := r.topology.Current().Clone()
 			defer r.topology.Publish(start) // Publish assigns a new number, so it needs a clone.
 			c.setUp()

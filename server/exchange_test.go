@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // singleNodeRig returns a rig with one node, trust authentication and the table t.
@@ -171,7 +172,7 @@ func TestExchanges(t *testing.T) {
 		r := singleNodeRig(t, withLoops(loops), withPoolSize(1))
 		other := r.raw()
 		for _, x := range protocolCases {
-			t.Run(fmt.Sprint(x.name, ", loops ", loops), func(t *testing.T) {
+			pgtest.Step(t, fmt.Sprint(x.name, ", loops ", loops), func(t *testing.T) {
 				other.t = t
 				for _, send := range []func(*rawClient, []byte){sendWhole, sendBytewise} {
 					c := r.raw()
@@ -202,7 +203,7 @@ func TestExchangesOnDirectConnection(t *testing.T) {
 	r.addr = r.cluster.Node(0).Address()
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
 	for _, x := range protocolCases {
-		t.Run(x.name, func(t *testing.T) {
+		pgtest.Step(t, x.name, func(t *testing.T) {
 			c := r.dialRaw()
 			c.t = t
 			c.login("bench", secret, "bench")

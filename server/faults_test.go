@@ -40,7 +40,7 @@ func TestClientDisconnectsAnywhere(t *testing.T) {
 			{"in a frame", nil, 0, mQuery("select 1")[:7]},
 			{"in a large result", nil, 0, mQuery("select repeat('x', 1000000) from generate_series(1, 20)")},
 		} {
-			t.Run(fmt.Sprint(c.name, ", loops ", loops), func(t *testing.T) {
+			pgtest.Step(t, fmt.Sprint(c.name, ", loops ", loops), func(t *testing.T) {
 				client := r.raw()
 				client.send(c.before)
 				if c.await != 0 {
@@ -279,7 +279,7 @@ func TestBackendTerminated(t *testing.T) {
 		{"in a transaction", "begin", "insert into t select pg_sleep(20) || 'busy2'", "%busy2%", "E:57P01 Z:E", "E:25P02 Z:E"},
 		{"pinned", "create temp table mark ()", "", "%temporary table%", "", "E:57P01 closed"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		pgtest.Step(t, c.name, func(t *testing.T) {
 			client := r.raw()
 			client.t = t
 			client.send(mQuery("select 'mark'"))

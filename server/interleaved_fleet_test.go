@@ -41,7 +41,7 @@ func TestRandomInterleavingsInFleet(t *testing.T) {
 	first, end := pgtest.Seed(t), time.Now().Add(duration)
 	for seed := first; seed < first+twinRounds || time.Now().Before(end); seed++ {
 		mustExec(t, consoles[0], "RECONNECT ON ALL MEMBERS")
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { w.play(t, seed) })
+		pgtest.Step(t, fmt.Sprint("seed ", seed), func(t *testing.T) { w.play(t, seed) })
 	}
 	for i, c := range consoles {
 		if query[int](t, c, "SELECT select_cnt::int FROM pool_nodes WHERE node_id = 1") == 0 {

@@ -38,7 +38,7 @@ func TestRandomInterleavings(t *testing.T) {
 	rounds := uint64(pgtest.Rounds(4, twinRounds))
 	first, end := pgtest.Seed(t), time.Now().Add(duration)
 	for seed := first; seed < first+rounds || time.Now().Before(end); seed++ {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { w.play(t, seed) })
+		pgtest.Step(t, fmt.Sprint("seed ", seed), func(t *testing.T) { w.play(t, seed) })
 	}
 	if reads := r.server.Selects(1); uint64(reads) < rounds {
 		t.Errorf("only %d reads ran on the standby", reads)

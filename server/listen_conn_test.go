@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/pgherd/pgherd/internal/report"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/notify"
 )
@@ -136,7 +137,7 @@ func TestListeningConnection(t *testing.T) {
 		}},
 	}
 	for _, c := range cases {
-		t.Run(c.name, func(t *testing.T) { c.run(t, r.connect()) })
+		pgtest.Step(t, c.name, func(t *testing.T) { c.run(t, r.connect()) })
 	}
 	await(t, func() bool { return r.server.Gate("bench").Paused == false })
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 )
@@ -97,7 +98,7 @@ func TestRareProtocolCases(t *testing.T) {
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
 	direct := &rig{T: t, addr: r.cluster.Node(0).Address()}
 	for _, x := range rareProtocolCases() {
-		t.Run(x.name, func(t *testing.T) {
+		pgtest.Step(t, x.name, func(t *testing.T) {
 			c := direct.dialRaw()
 			c.t = t
 			c.login("bench", secret, "bench")

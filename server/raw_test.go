@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -35,7 +36,10 @@ func (r *rig) dialRaw() *rawClient {
 	if err != nil {
 		r.Fatal(err)
 	}
-	r.Cleanup(func() { c.Close() })
+	r.Cleanup(func() {
+		pgtest.ExplainFailure(r)
+		c.Close()
+	})
 	return &rawClient{t: r.T, conn: c, params: map[string]string{}}
 }
 

@@ -25,11 +25,11 @@ func TestRecoveryConflicts(t *testing.T) {
 	r.cluster.Exec(0, "insert into seen values (1)")
 	r.cluster.Exec(0, "create view place as select pg_is_in_recovery() as standby")
 	r.awaitCaughtUp()
-	t.Run("statement", func(t *testing.T) { testConflictOfStatement(t, r) })
-	t.Run("pipeline", func(t *testing.T) { testConflictInPipeline(t, r) })
-	t.Run("rows", func(t *testing.T) { testConflictAfterRows(t, r) })
-	t.Run("block", func(t *testing.T) { testConflictInBlock(t, r) })
-	t.Run("terminated", func(t *testing.T) { testReadTerminated(t, r) })
+	pgtest.Step(t, "statement", func(t *testing.T) { testConflictOfStatement(t, r) })
+	pgtest.Step(t, "pipeline", func(t *testing.T) { testConflictInPipeline(t, r) })
+	pgtest.Step(t, "rows", func(t *testing.T) { testConflictAfterRows(t, r) })
+	pgtest.Step(t, "block", func(t *testing.T) { testConflictInBlock(t, r) })
+	pgtest.Step(t, "terminated", func(t *testing.T) { testReadTerminated(t, r) })
 }
 
 // slowOnStandby reads the table seen, and sleeps for a minute if it runs on a standby.

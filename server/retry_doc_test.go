@@ -29,7 +29,7 @@ with psycopg.connect(sys.argv[1], autocommit=True) as conn:
 		create constraint trigger hold after insert on orders deferrable for each row execute function hold()`, withPoolSize(2))
 	direct := r.cluster.Conn(0)
 	for timing, code := range map[string]string{"immediate": "40001", "deferred": "08007"} {
-		t.Run(code, func(t *testing.T) {
+		pgtest.Step(t, code, func(t *testing.T) {
 			var out strings.Builder
 			cmd := exec.CommandContext(t.Context(), pgtest.Python(t, "psycopg"), "-c", loop+caller, r.dsn(), timing)
 			cmd.Stdout, cmd.Stderr = &out, &out

@@ -113,7 +113,7 @@ func startRig(t *testing.T, testCluster *pgtest.TestCluster, sc rigConfig) *rig 
 	}
 	log := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Error, Output: testWriter{t}})
 	r.log = &logBuffer{}
-	t.Cleanup(func() { pgtest.FailOnPanic(t, r.log.String()) })
+	t.Cleanup(r.checkLog)
 	log.RegisterSink(hclog.NewSinkAdapter(&hclog.LoggerOptions{Level: hclog.Info, Output: r.log}))
 	group, err := reactor.NewGroup(sc.loops, reactor.Auto, Panicked(log))
 	if err != nil {
@@ -180,6 +180,7 @@ func (r *rig) serve(poll bool) {
 		stop()
 		poller.Wait()
 	})
+	pgtest.OnFailure(r, r.describeSessions)
 	if poll {
 		conns := r.connectPoller()
 		poller.Go(func() { r.poll(ctx, conns) })
@@ -288,6 +289,7 @@ func (r *rig) connect(options ...string) *pgx.Conn {
 		r.Fatal(err)
 	}
 	r.Cleanup(func() {
+		pgtest.ExplainFailure(r)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		_ = c.Close(ctx)
@@ -355,12 +357,13 @@ func execOrError(t *testing.T, c *pgx.Conn, sql string) {
 	}
 }
 
-// await waits until cond holds, and ends the test after testTimeout.
+// await waits until cond holds, and ends the test after testTimeout. The message quotes the source text of the call.
 func await(t *testing.T, cond func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(testTimeout); !cond(); {
 		if time.Now().After(deadline) {
-			t.Fatal("timed out waiting for a condition")
+			defer pgtest.ExplainFailure(t)
+			t.Fatalf("after %v still waiting at: %s", testTimeout, callerSource())
 		}
 		time.Sleep(5 * time.Millisecond)
 	}

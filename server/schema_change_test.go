@@ -3,6 +3,8 @@ package server
 import (
 	"strings"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // migrations are schema changes that affect prepared statements. Each has an initial schema, a
@@ -48,7 +50,7 @@ func TestMigrations(t *testing.T) {
 		return got, w.direct.until('Z')
 	}
 	for _, m := range migrations {
-		t.Run(m.name, func(t *testing.T) {
+		pgtest.Step(t, m.name, func(t *testing.T) {
 			admin.send(mQuery("drop schema if exists first cascade; drop schema public cascade; create schema first; create schema public; " + m.before))
 			if got := admin.until('Z'); strings.Contains(got, "E:") {
 				t.Fatal(got)

@@ -22,7 +22,7 @@ func TestStatementPinsSession(t *testing.T) {
 		"by a function":    {string(mQuery("select run('prepare s as select 7')")), "D:7"},
 		"by a dynamic one": {string(mQuery("do $$ begin execute 'prepare s as select 7'; end $$")), "D:7"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		pgtest.Step(t, name, func(t *testing.T) {
 			owner, others := r.raw(), []*rawClient{r.raw(), r.raw()}
 			owner.t = t
 			owner.send([]byte(c.prepare))

@@ -21,7 +21,7 @@ func TestProtocols(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	for _, mode := range []string{"simple_protocol", "exec", "describe_exec", "cache_describe", "cache_statement"} {
-		t.Run(mode, func(t *testing.T) {
+		pgtest.Step(t, mode, func(t *testing.T) {
 			c := r.connect("default_query_exec_mode=" + mode)
 			for i := range 20 {
 				if got := query[int](t, c, "select $1::int + 1", i); got != i+1 {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 const repeatable = "begin isolation level repeatable read, read only"
@@ -17,35 +19,35 @@ func TestSplitBatch(t *testing.T) {
 	r.cluster.Exec(0, "create table parted (n int primary key)")
 	r.awaitCaughtUp()
 	const write = "insert into parted values (1)"
-	t.Run("text", func(t *testing.T) {
+	pgtest.Step(t, "text", func(t *testing.T) {
 		c := r.tiedToStandby(t)
 		c.do("commit; "+write+"; select 1/0", "C:COMMIT C:INSERT_0_1 E:22012 Z:I")
 		c.do(repeatable, begun)
 		c.do("commit; "+write, "C:COMMIT C:INSERT_0_1 Z:I")
 		c.do("delete from parted", "C:DELETE_1 Z:I")
 	})
-	t.Run("messages", func(t *testing.T) {
+	pgtest.Step(t, "messages", func(t *testing.T) {
 		c := r.tiedToStandby(t)
 		c.send(mUnnamed("commit"), mUnnamed(write), mUnnamed("delete from parted"), mSync(), mQuery("select 'next'"))
 		c.want(2, "1 2 C:COMMIT 1 2 C:INSERT_0_1 1 2 C:DELETE_1 Z:I T D:next C:SELECT_1 Z:I")
 	})
-	t.Run("after another batch", func(t *testing.T) {
+	pgtest.Step(t, "after another batch", func(t *testing.T) {
 		c := r.tiedToStandby(t)
 		c.send(mQuery(whichNode), mQuery("commit; "+write), mQuery("delete from parted"))
 		c.want(3, onStandbyInBlock+" C:COMMIT C:INSERT_0_1 Z:I C:DELETE_1 Z:I")
 	})
-	t.Run("a read that tells nodes apart", func(t *testing.T) {
+	pgtest.Step(t, "a read that tells nodes apart", func(t *testing.T) {
 		c := r.tiedToStandby(t)
 		c.send(mUnnamed("rollback"), mUnnamed("show transaction_read_only"), mSync())
 		c.want(1, "1 2 C:ROLLBACK 1 2 D:off C:SHOW Z:I")
 	})
-	t.Run("a failed first part", func(t *testing.T) {
+	pgtest.Step(t, "a failed first part", func(t *testing.T) {
 		c := r.tiedToStandby(t)
 		c.do("select 1/0; commit; "+write, "E:22012 Z:E")
 		c.send(mUnnamed("select 1"), mUnnamed("commit"), mUnnamed(write), mSync(), mQuery("rollback; select 'next'"))
 		c.want(2, "E:25P02 Z:E C:ROLLBACK T D:next C:SELECT_1 Z:I")
 	})
-	t.Run("a lost first part", func(t *testing.T) {
+	pgtest.Step(t, "a lost first part", func(t *testing.T) {
 		lose := func(c *rawClient) {
 			r.awaitOnStandby(t, "%pg_sleep(100)%")
 			r.terminateBackends(1)

@@ -54,12 +54,12 @@ func refusalRig(t *testing.T, options ...rigOption) *rig {
 func TestRefusedOnStandby(t *testing.T) {
 	t.Parallel()
 	r := refusalRig(t, withPoolSize(2))
-	t.Run("reasons", func(t *testing.T) { testReasonsForRefusal(t, r) })
-	t.Run("batch", func(t *testing.T) { testRefusedInBatch(t, r) })
-	t.Run("pipeline", func(t *testing.T) { testRefusedInPipeline(t, r) })
-	t.Run("block", func(t *testing.T) { testRefusedInBlock(t, r) })
-	t.Run("not cached", func(t *testing.T) { testRefusedUncached(t, r) })
-	t.Run("pool", func(t *testing.T) { testPoolAfterRefusals(t, r) })
+	pgtest.Step(t, "reasons", func(t *testing.T) { testReasonsForRefusal(t, r) })
+	pgtest.Step(t, "batch", func(t *testing.T) { testRefusedInBatch(t, r) })
+	pgtest.Step(t, "pipeline", func(t *testing.T) { testRefusedInPipeline(t, r) })
+	pgtest.Step(t, "block", func(t *testing.T) { testRefusedInBlock(t, r) })
+	pgtest.Step(t, "not cached", func(t *testing.T) { testRefusedUncached(t, r) })
+	pgtest.Step(t, "pool", func(t *testing.T) { testPoolAfterRefusals(t, r) })
 }
 
 // TestRefusedBetweenDescribes checks that a batch is retried if both it and the next batch have waited for the standby to

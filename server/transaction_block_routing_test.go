@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 )
@@ -28,10 +29,10 @@ const (
 func TestBlockRouting(t *testing.T) {
 	t.Parallel()
 	r := standbyRig(t, waitForStandby)
-	t.Run("where", func(t *testing.T) { testWhereBlocksRun(t, r) })
-	t.Run("warnings", func(t *testing.T) { testBlockWarnings(t, r) })
-	t.Run("never stale", func(t *testing.T) { testBlocksAreNeverStale(t, r) })
-	t.Run("commits", func(t *testing.T) { testCommitsAreRecorded(t, r) })
+	pgtest.Step(t, "where", func(t *testing.T) { testWhereBlocksRun(t, r) })
+	pgtest.Step(t, "warnings", func(t *testing.T) { testBlockWarnings(t, r) })
+	pgtest.Step(t, "never stale", func(t *testing.T) { testBlocksAreNeverStale(t, r) })
+	pgtest.Step(t, "commits", func(t *testing.T) { testCommitsAreRecorded(t, r) })
 }
 
 // testWhereBlocksRun checks on which node the statements of a block run.

@@ -200,7 +200,7 @@ func TestBlocks(t *testing.T) {
 	t.Parallel()
 	r := standbyRig(t, withStandbys(2))
 	for _, x := range blockCases {
-		t.Run(x.name, func(t *testing.T) {
+		pgtest.Step(t, x.name, func(t *testing.T) {
 			for _, send := range []func(*rawClient, []byte){sendWhole, sendBytewise} {
 				if x.name == "a large statement" {
 					send = sendWhole
@@ -212,7 +212,7 @@ func TestBlocks(t *testing.T) {
 			}
 		})
 	}
-	t.Run("on one node, directly", func(t *testing.T) {
+	pgtest.Step(t, "on one node, directly", func(t *testing.T) {
 		for _, x := range blockCases {
 			c := r.direct()
 			c.t = t

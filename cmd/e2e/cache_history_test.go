@@ -57,7 +57,7 @@ func TestCacheOfSeveralInstances(t *testing.T) {
 			return []*rig{startFollowerWith(t, pg, config, 0, 1), startFollowerWith(t, pg, config, 0, 1)}
 		},
 		"fleet": func(t *testing.T, pg *pgtest.TestCluster) []*rig {
-			f := serveFleet(t, pg, "local", func(string) string { return config + patientHealthCheck }, "a", "b", "c")
+			f := serveFleet(t, pg, "local", func(string) string { return config }, "a", "b", "c")
 			return []*rig{f.members["a"].rig, f.members["b"].rig}
 		},
 	} {

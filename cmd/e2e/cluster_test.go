@@ -25,14 +25,10 @@ const busyClients = 16
 // servers of CPU on a small host.
 const busyPause = 40 * time.Millisecond
 
-// patientHealthCheck is for tests in which no node fails. With the default timeout, a health check that
-// takes a second on a busy host changes what pgherd reports about a node.
-const patientHealthCheck = "health_check: {timeout: 1m}\n"
-
 // TestConsole checks the console commands that the README shows, using psql.
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, 2, patientHealthCheck)
+	r := startRig(t, 2, "")
 	r.awaitStreaming()
 	if n := r.node(0); len(n) != 14 || n[0] != "0" || n[3] != "up" || n[6] != "primary" || n[7] != "primary" {
 		t.Errorf("SHOW POOL_NODES, node 0: %q", n)
@@ -158,7 +154,7 @@ func TestCrashOfThePrimary(t *testing.T) {
 	pgtest.Timed(t)
 	t.Parallel()
 	// In other shapes, synchronous writes would also wait for the other standby.
-	r := startRig(t, 2, "", pgtest.WithShape(pgtest.Managed()))
+	r := startRig(t, 2, realHealthCheck, pgtest.WithShape(pgtest.Managed()))
 	r.awaitStreaming()
 	l := r.startLoad()
 	defer l.end()
@@ -305,7 +301,7 @@ func TestRestart(t *testing.T) {
 	t.Parallel()
 	c := pgtest.Cluster(t, 1)
 	path := (&rig{T: t, cluster: c}).writeConfigIn(t.TempDir(), "")
-	t.Run("first run", func(t *testing.T) {
+	pgtest.Step(t, "first run", func(t *testing.T) {
 		r := &rig{T: t, cluster: c, log: &logTail{}}
 		r.serve(path)
 		if err := runProgram(t.Context(), "serve", []string{"--config", path}, io.Discard); err == nil || !strings.Contains(err.Error(), "another pgherd") {
@@ -317,7 +313,7 @@ func TestRestart(t *testing.T) {
 		r.awaitPrimary(0)
 	})
 	c.Start(0) // Node 0 comes back as a second primary.
-	t.Run("second run", func(t *testing.T) {
+	pgtest.Step(t, "second run", func(t *testing.T) {
 		r := &rig{T: t, cluster: c, log: &logTail{}}
 		r.serve(path)
 		if p := r.awaitPrimary(cluster.NoNode); p != 1 {

@@ -16,7 +16,7 @@ import (
 // TestCommands runs the console commands with psql and checks their effects.
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, 1, patientHealthCheck)
+	r := startRig(t, 1, "")
 	r.awaitStreaming()
 	c, err := r.connect(t.Context(), "postgres", "application_name=shop")
 	if err != nil {

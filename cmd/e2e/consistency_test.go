@@ -50,7 +50,7 @@ func TestConsistency(t *testing.T) {
 	count := pgtest.Rounds(2, len(trials)+1)
 	t.Run("one instance", func(t *testing.T) {
 		t.Parallel()
-		runTrials(t, count, []*rig{startRig(t, 2, patientHealthCheck)})
+		runTrials(t, count, []*rig{startRig(t, 2, "")})
 	})
 	t.Run("two followed instances", func(t *testing.T) {
 		t.Parallel()
@@ -64,7 +64,7 @@ func TestConsistency(t *testing.T) {
 	})
 	t.Run("fleet", func(t *testing.T) {
 		t.Parallel()
-		f := serveFleet(t, pgtest.Cluster(t, 2), "local", func(string) string { return patientHealthCheck }, "a", "b", "c")
+		f := startFleet(t, 2, "local", "a", "b", "c")
 		runTrials(t, count, []*rig{f.members["a"].rig, f.members["b"].rig, f.members["c"].rig})
 	})
 }
@@ -88,7 +88,7 @@ func runTrials(t *testing.T, count int, instances []*rig) {
 	}
 	for _, level := range levels {
 		for _, scenario := range scenarios[:min(count, len(scenarios))] {
-			t.Run(level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrial(scenario, level, instances) })
+			pgtest.Step(t, level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrial(scenario, level, instances) })
 		}
 	}
 }

@@ -63,7 +63,7 @@ func serveText(t *testing.T, on *pgtest.TestCluster, dns *fakeDNS, text string) 
 	r, dir := &rig{T: t, cluster: on, log: &logTail{}, resolver: dns}, t.TempDir()
 	r.file = filepath.Join(dir, "pgherd.yaml")
 	r.write(filepath.Join(dir, "users.txt"), `"bench" "bench"`+"\n")
-	r.write(r.file, text+`
+	r.write(r.file, patientHealthCheck+text+`
 failover: {by: others}
 monitor: {user: bench, password: bench}
 auth: {users_file: users.txt, scram_iterations: 1}

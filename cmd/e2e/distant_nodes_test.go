@@ -14,7 +14,7 @@ import (
 func TestDistantNodes(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
-	p := newProcess(t, 1, "", pgtest.WithShape(pgtest.Managed()))
+	p := newProcess(t, 1, realHealthCheck, pgtest.WithShape(pgtest.Managed()))
 	p.cluster.Exec(0, "CREATE TABLE t AS SELECT 0 AS n; CREATE UNLOGGED TABLE scratch (n int); "+createPort)
 	for _, n := range p.cluster.Nodes() {
 		link := p.cluster.Link(n.ID)
@@ -24,7 +24,7 @@ func TestDistantNodes(t *testing.T) {
 	p.launch()
 	p.awaitStreaming()
 
-	t.Run("a write follows a read on the standby", func(t *testing.T) {
+	pgtest.Step(t, "a write follows a read on the standby", func(t *testing.T) {
 		client := p.on(t).client()
 		pgtest.Await(t, 15*time.Second, "a read on the standby", func() bool {
 			return expectOn(client, "/*pgherd: node=1*/ SELECT port() FROM t", fmt.Sprint(p.cluster.Node(1).Port)) == nil
@@ -35,14 +35,14 @@ func TestDistantNodes(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Run("an index is built", func(t *testing.T) { p.on(t).mustPSQL("bench", "CREATE INDEX CONCURRENTLY ON t (n)") })
-	t.Run("CHECK finds no timeout", func(t *testing.T) {
+	pgtest.Step(t, "an index is built", func(t *testing.T) { p.on(t).mustPSQL("bench", "CREATE INDEX CONCURRENTLY ON t (n)") })
+	pgtest.Step(t, "CHECK finds no timeout", func(t *testing.T) {
 		out := p.on(t).mustPSQL("pgpool", "CHECK")
 		if strings.Contains(out, "timed out") || strings.Contains(out, "deadline") {
 			t.Error(out)
 		}
 	})
-	t.Run("a switchover warns of unlogged tables", func(t *testing.T) {
+	pgtest.Step(t, "a switchover warns of unlogged tables", func(t *testing.T) {
 		out := p.on(t).mustPSQL("pgpool", "PROMOTE NODE 1")
 		if !strings.Contains(out, "scratch") {
 			t.Error(out)

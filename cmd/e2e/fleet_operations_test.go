@@ -10,7 +10,7 @@ import (
 // starting it costs more than most of them. The long tests of these features also kill members meanwhile.
 func TestFleetOperations(t *testing.T) {
 	t.Parallel()
-	f := startTLSFleet(t, patientHealthChecks)
+	f := startTLSFleet(t)
 	f.subtest("page", (*fleetRig).testPageBehindBalancer)
 	f.subtest("rules", (*fleetRig).testRules)
 	f.subtest("upgrade", (*fleetRig).testUpgrade)

@@ -15,11 +15,11 @@ import (
 
 // startTLSFleet starts the members a, b and c with TLS and an HTTP port. The role ann is no superuser.
 // extra is added to the configuration of each.
-func startTLSFleet(t *testing.T, extra ...string) *fleetRig {
+func startTLSFleet(t *testing.T) *fleetRig {
 	c, tls := pgtest.Cluster(t, 1), clientTLS(t)
 	c.Exec(0, "CREATE ROLE ann LOGIN PASSWORD 'ann'; CREATE TABLE written (member text); GRANT ALL ON written TO ann")
 	f := serveFleet(t, c, "local", func(string) string {
-		return tls + strings.Join(extra, "") + `http: {listen: "127.0.0.1:0"}
+		return tls + `http: {listen: "127.0.0.1:0"}
 databases: {as_ann: {dbname: bench, user: ann, password: ann}, "*": {}}`
 	}, "a", "b", "c")
 	f.awaitHealthy()

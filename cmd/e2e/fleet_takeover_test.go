@@ -127,7 +127,7 @@ func TestLeaderRestartsWithSlowLogins(t *testing.T) {
 // TestQueriesDuringRestartOfLeader checks that a follower's console gets its answers from the leader's new process.
 func TestQueriesDuringRestartOfLeader(t *testing.T) {
 	t.Parallel()
-	f := serveFleet(t, pgtest.Cluster(t, 1), "local", func(string) string { return patientHealthChecks }, "a", "b", "c")
+	f := startFleet(t, 1, "local", "a", "b", "c")
 	f.awaitHealthy()
 	leader, follower := f.members[f.leader()], f.members[f.follower()]
 	ctx, stop := context.WithCancel(t.Context())

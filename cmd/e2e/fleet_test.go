@@ -30,7 +30,7 @@ type fleetRig struct {
 
 // subtest runs a step with a copy of the rig. Later steps do not learn of members that it starts or stops.
 func (f *fleetRig) subtest(name string, step func(*fleetRig)) {
-	f.Run(name, func(t *testing.T) {
+	pgtest.Step(f.T, name, func(t *testing.T) {
 		own := *f
 		own.T, own.members, own.all = t, map[string]*processRig{}, map[string]*processRig{}
 		for name, p := range f.all {

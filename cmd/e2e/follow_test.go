@@ -33,9 +33,8 @@ func startFollower(t *testing.T, pg *pgtest.TestCluster, ids ...cluster.NodeID) 
 // startFollowerWith is like startFollower, with additional configuration.
 func startFollowerWith(t *testing.T, pg *pgtest.TestCluster, extra string, ids ...cluster.NodeID) *rig {
 	r, dir := &rig{T: t, cluster: pg, log: &logTail{}}, t.TempDir()
-	text := extra + `listen: ["127.0.0.1:0"]
+	text := extra + patientHealthCheck + `listen: ["127.0.0.1:0"]
 failover: {by: others}
-health_check: {timeout: 1m}
 monitor: {user: watcher, password: watcher, database: bench}
 auth: {type: scram-sha-256, users_file: users.txt, scram_iterations: 1}
 console: {admin_users: [bench]}

@@ -40,7 +40,7 @@ func (r *rig) runWithWarnings(command string, parts ...string) (out string) {
 // TestPlansNameHarm checks the warnings about commits, sessions and jobs, and that harmless commands have none.
 func TestPlansNameHarm(t *testing.T) {
 	t.Parallel()
-	r := startRig(t, 2, patientHealthCheck+"failover: {synchronous: 1, synchronous_strict: true}\n")
+	r := startRig(t, 2, "failover: {synchronous: 1, synchronous_strict: true}\n")
 	r.awaitConsole("SELECT count(*) FROM pool_nodes WHERE replication_sync_state = 'quorum'", "2")
 	for _, command := range []string{"PROMOTE NODE 2", "DETACH NODE 1", "RESTART NODE 1", "RECOVER NODE 1 REBUILD FORCE", "ATTACH NODE 1", "RESTART CLUSTER ALL"} {
 		if found := r.warnings(command); len(found) > 0 {

@@ -90,9 +90,7 @@ func (k *kubeRig) apply(name string) {
 
 // step runs a subtest, and ends the test if that fails.
 func (k *kubeRig) step(name string, f func(*kubeRig)) {
-	if !k.Run(name, func(t *testing.T) { f(&kubeRig{&rig{T: t}, k.dir, k.env}) }) {
-		k.FailNow()
-	}
+	pgtest.Step(k.T, name, func(t *testing.T) { f(&kubeRig{&rig{T: t}, k.dir, k.env}) })
 }
 
 // startPlainDatabase stands in for CloudNativePG with one Pod, which has the same labels and Secrets.

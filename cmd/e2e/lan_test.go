@@ -14,7 +14,8 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-// lan simulates a network of hosts. Each fleet member has its own network namespace. The nodes and
+// lan simulates a network of hosts. Each fleet member has its own network namespace. The members have realHealthCheck,
+// because the network can cut them off from the nodes. The nodes and
 // clients are in the test's namespace, where each node has its own address.
 type lan struct {
 	t          *testing.T
@@ -126,7 +127,7 @@ func startOnLAN(t *testing.T, standbys int, names []string, extra string, opts .
 	}
 	for _, name := range names {
 		p := &processRig{rig: &rig{T: t, cluster: f.cluster, log: &logTail{}}}
-		p.config = p.writeConfig(fmt.Sprintf("fleet: {name: %s, secret_file: fleet.key, members: {%s}}\n%s", name, strings.Join(addresses, ", "), strings.ReplaceAll(extra, "{member}", name)))
+		p.config = p.writeConfig(fmt.Sprintf("fleet: {name: %s, secret_file: fleet.key, members: {%s}}\n%s", name, strings.Join(addresses, ", "), realHealthCheck+strings.ReplaceAll(extra, "{member}", name)))
 		p.change(`"127.0.0.1:0"`, `"127.0.0.1:0", "`+l.hosts[name]+`:9999"`)
 		text, err := os.ReadFile(p.config)
 		p.must(err)

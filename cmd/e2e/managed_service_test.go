@@ -31,7 +31,7 @@ func startService(t *testing.T, statements ...string) *rig {
 func (r *rig) serveWith(sections string) {
 	n, dir := r.cluster.Node(0), filepath.Dir(r.file)
 	r.put("users.txt", `"bench" "bench"`)
-	r.write(r.file, fmt.Sprintf("listen: [\"127.0.0.1:0\"]\nnodes: [{host: %s, port: %d}]\nstate_dir: state\nconsole: {admin_users: [bench]}\n%s",
+	r.write(r.file, patientHealthCheck+fmt.Sprintf("listen: [\"127.0.0.1:0\"]\nnodes: [{host: %s, port: %d}]\nstate_dir: state\nconsole: {admin_users: [bench]}\n%s",
 		n.Host, n.Port, strings.ReplaceAll(sections, "DIR", dir)))
 	r.serve(r.file)
 	r.awaitPrimary(cluster.NoNode)

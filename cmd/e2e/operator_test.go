@@ -27,7 +27,7 @@ func TestSamePasswordIsSetAgain(t *testing.T) {
 	r.must(os.MkdirAll(dir+"/passwords/db-app", 0o700))
 	r.write(dir+"/passwords/db-app/username", "known")
 	r.write(dir+"/passwords/db-app/password", "one")
-	r.write(dir+"/pgherd.yaml", fmt.Sprintf(`listen: ["127.0.0.1:0"]
+	r.write(dir+"/pgherd.yaml", patientHealthCheck+fmt.Sprintf(`listen: ["127.0.0.1:0"]
 nodes: %q
 failover: {by: others}
 monitor: {user: bench, password: bench}

@@ -77,7 +77,7 @@ func startPortsRigOn(t *testing.T, authority *pgtest.Authority, on *pgtest.TestC
 	for name, text := range map[string]string{
 		"users.txt": `"bench" "bench"` + "\n" + `"listed" "secret"` + "\n", "ident.conf": "", "fleet.key": "the key of one member\n",
 		"hba.conf": "host all,replication all all scram-sha-256\n", "pcp.conf": fmt.Sprintf("listed:%x\n", md5.Sum([]byte("secret"))),
-		"pgherd.yaml": fmt.Sprintf(`listen: ["127.0.0.1:0"]
+		"pgherd.yaml": patientHealthCheck + fmt.Sprintf(`listen: ["127.0.0.1:0"]
 nodes: [{host: %s, port: %d}]
 monitor: {user: bench, password: bench, database: postgres}
 state_dir: state

@@ -50,6 +50,16 @@ func startRig(t *testing.T, standbys int, extra string, opts ...pgtest.Option) *
 	return r
 }
 
+// patientHealthCheck is the default of the rigs. With pgherd's own timeout, a health check that takes a second on a busy
+// host takes a node out of service. A node that is stopped or killed is noticed at once with any timeout.
+const patientHealthCheck = "health_check: {timeout: 1m}\n"
+
+// realHealthCheck keeps pgherd's own timeout, for a test in which a node hangs, is cut off or is far away, or that
+// measures a failover.
+const realHealthCheck = "health_check: {}\n"
+
+// writeConfig writes a configuration file that ends with extra, and returns its path. The file has patientHealthCheck
+// unless extra has a section health_check.
 func (r *rig) writeConfig(extra string) string { return r.writeConfigIn(r.TempDir(), extra) }
 
 func (r *rig) writeConfigIn(dir, extra string) string {
@@ -61,6 +71,10 @@ func (r *rig) writeConfigIn(dir, extra string) string {
 		}
 		fmt.Fprintf(&nodes, "  - {host: %s, port: %d, data_directory: %s, access: local%s}\n", n.Host, n.Port, n.DataDirectory, weight)
 	}
+	healthCheck := patientHealthCheck
+	if strings.Contains(extra, "health_check") {
+		healthCheck = ""
+	}
 	r.state = filepath.Join(dir, "state")
 	text := `listen: ["127.0.0.1:0"]
 nodes:
@@ -69,7 +83,7 @@ auth: {type: scram-sha-256, users_file: users.txt, scram_iterations: 1}
 pool: {mode: transaction, size: 20, max_clients: 5000}
 state_dir: ` + r.state + `
 console: {database: pgpool, admin_users: [bench]}
-` + extra
+` + healthCheck + extra
 	r.write(filepath.Join(dir, "users.txt"), `"bench" "bench"`+"\n")
 	path := filepath.Join(dir, "pgherd.yaml")
 	r.write(path, text)
@@ -109,6 +123,7 @@ func (r *rig) serve(path string) {
 			r.Log(r.log.String())
 		}
 	})
+	pgtest.OnFailure(r, r.describeSessions)
 }
 
 // awaitPrimary waits until there is a primary other than not.
@@ -224,6 +239,9 @@ func (r *rig) open(database, options string) *pgx.Conn {
 	r.Helper()
 	c, err := r.connect(context.Background(), database, options)
 	r.must(err)
-	r.Cleanup(func() { _ = c.Close(context.Background()) })
+	r.Cleanup(func() {
+		pgtest.ExplainFailure(r)
+		_ = c.Close(context.Background())
+	})
 	return c
 }

@@ -84,6 +84,7 @@ func (p *processRig) launchInto(read func(stderr io.ReadCloser, log *logTail)) {
 			p.Log(log.String())
 		}
 	})
+	pgtest.OnFailure(p, func() string { return p.describeProcess(cmd.Process) })
 	p.awaitLog(`listening: address=127\.0\.0\.1:(\d+)`)
 	p.host, p.port = "127.0.0.1", regexp.MustCompile(`listening: address=127\.0\.0\.1:(\d+)`).FindStringSubmatch(p.log.String())[1]
 }
@@ -165,7 +166,7 @@ func TestHangupReloads(t *testing.T) {
 	}
 
 	p.write(filepath.Join(filepath.Dir(p.config), "users.txt"), "\"bench\" \"bench\"\n\"new\" \"secret\"\n")
-	p.change("state_dir:", "consistency: session\nloops: 3\nhealth_check: {period: 250ms}\nlog: {level: debug}\nstate_dir:")
+	p.change("state_dir:", "consistency: session\nloops: 3\nhealth_check.period: 250ms\nlog: {level: debug}\nstate_dir:")
 	p.signal(syscall.SIGHUP)
 	p.awaitLog(`reloaded the configuration: changed="?pool\.max_clients, consistency, health_check\.period, loops, log\.level`)
 	p.awaitLog(`need a restart: keys=loops`)

@@ -104,7 +104,7 @@ func startSoak(t *testing.T, layout string) *soakRig {
 	addMember := func(string) string {
 		m := &soakMember{http: address(), pcp: address(), quietPCP: address()}
 		s.members = append(s.members, m)
-		return clientTLS(t) + fmt.Sprintf("loops: 3\nhealth_check.timeout: 20s\nhttp.listen: %q\npcp: {listen: [%q, %q], users_file: %q}\n",
+		return clientTLS(t) + fmt.Sprintf("loops: 3\nhttp.listen: %q\npcp: {listen: [%q, %q], users_file: %q}\n",
 			m.http, m.pcp, m.quietPCP, pcpUsers)
 	}
 	if layout == "fleet" {
@@ -154,7 +154,7 @@ func (s *soakRig) readCommandTable() {
 func (s *soakRig) round(actions []string) {
 	ctx, stop := context.WithCancel(s.Context())
 	var actors sync.WaitGroup
-	defer s.explainFailure()
+	defer pgtest.ExplainFailure(s)
 	defer actors.Wait()
 	defer stop()
 	s.startActors(ctx, &actors)
@@ -170,26 +170,6 @@ func (s *soakRig) round(actions []string) {
 	stop()
 	actors.Wait()
 	s.checkQuiet()
-}
-
-// explainFailure shows the sessions that are left, and makes all processes write their stacks to their logs.
-func (s *soakRig) explainFailure() {
-	if !s.Failed() {
-		return
-	}
-	processes := s.replaced
-	for _, m := range s.members {
-		for _, view := range []string{"CLIENTS", "POOL_SESSIONS", "SERVERS"} {
-			s.Log(m.psql("pgpool", "SHOW "+view))
-		}
-		processes = append(processes, *m.processRig)
-	}
-	for _, p := range processes {
-		_ = p.cmd.Process.Signal(syscall.SIGABRT) // It may have exited.
-	}
-	for _, p := range processes {
-		p.awaitExit()
-	}
 }
 
 // awaitProgress waits until each client has had another write acknowledged.

@@ -19,9 +19,9 @@ func TestStatesOfStandbys(t *testing.T) {
 	r.mustPSQL("bench", "CREATE TABLE counter (n int)")
 	r.mustPSQL("bench", "INSERT INTO counter VALUES (0)")
 	r.awaitCaughtUp()
-	t.Run("paused", func(t *testing.T) { r.on(t).testPaused() })
-	t.Run("delayed", func(t *testing.T) { r.on(t).testDelayed() })
-	t.Run("cut off", func(t *testing.T) { r.on(t).testCutOff() })
+	pgtest.Step(t, "paused", func(t *testing.T) { r.on(t).testPaused() })
+	pgtest.Step(t, "delayed", func(t *testing.T) { r.on(t).testDelayed() })
+	pgtest.Step(t, "cut off", func(t *testing.T) { r.on(t).testCutOff() })
 }
 
 func (r *rig) awaitCaughtUp() {

@@ -113,7 +113,7 @@ func TestTakeoverRenumbersNodes(t *testing.T) {
 func TestTakeoverBesideCommands(t *testing.T) {
 	pgtest.Race(t)
 	t.Parallel()
-	p := newProcess(t, 0, clientTLS(t)+patientHealthChecks)
+	p := newProcess(t, 0, clientTLS(t))
 	p.flags = []string{"--takeover"}
 	p.launch()
 	client := p.open("bench", "sslmode=require")
@@ -159,7 +159,7 @@ func TestLastReleaseBusyRestart(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
 	web := fmt.Sprint("127.0.0.1:", pgtest.FreePort(t))
-	p := newProcess(t, 2, clientTLS(t)+patientHealthChecks+"http.listen: "+web+"\n")
+	p := newProcess(t, 2, clientTLS(t)+"http.listen: "+web+"\n")
 	p.program, p.flags = releasedProgram(t), []string{"--takeover"}
 	p.launch()
 	p.awaitStreaming()

@@ -88,13 +88,10 @@ func (r *rig) onHost(format string, args ...any) {
 	}
 }
 
-// patientHealthChecks keeps a busy host from taking a standby out of service during an upgrade.
-const patientHealthChecks = "health_check: {timeout: 20s}\n"
-
 // TestMajorUpgradeCanceled checks both ways back from an upgrade, and that a restart of pgherd resumes it.
 func TestMajorUpgradeCanceled(t *testing.T) {
 	t.Parallel()
-	p := newProcess(t, 1, patientHealthChecks)
+	p := newProcess(t, 1, "")
 	p.cluster.Exec(0, createUpgradeTable)
 	p.launch()
 	p.awaitStreaming()
@@ -135,7 +132,7 @@ func TestMajorUpgradeCanceled(t *testing.T) {
 func TestMajorUpgradeInFleet(t *testing.T) {
 	pgtest.Long(t)
 	t.Parallel()
-	f := serveFleet(t, pgtest.Cluster(t, 1), "local", func(string) string { return patientHealthChecks }, "a", "b", "c")
+	f := startFleet(t, 1, "local", "a", "b", "c")
 	f.cluster.Exec(0, createUpgradeTable)
 	f.awaitHealthy()
 	leader, follower := f.leader(), f.members[f.follower()]
@@ -183,7 +180,7 @@ func TestMajorUpgradeFinished(t *testing.T) {
 	r := &rig{T: t, cluster: pgtest.Cluster(t, 1, pgtest.WithShape(pgtest.Managed())), log: &logTail{}}
 	r.cluster.Exec(0, createUpgradeTable)
 	store := filepath.Join(r.cluster.Dir(), "store")
-	r.file = r.writeConfig(patientHealthChecks + fmt.Sprintf("wal: {dir: %s, listen: '127.0.0.1:%d', synchronous: true}\n", store, pgtest.FreePort(t)))
+	r.file = r.writeConfig(fmt.Sprintf("wal: {dir: %s, listen: '127.0.0.1:%d', synchronous: true}\n", store, pgtest.FreePort(t)))
 	r.serve(r.file)
 	r.awaitWALStore(0)
 	c, nonstandard := r.newUpgradeClient(0), r.client()

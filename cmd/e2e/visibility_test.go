@@ -29,19 +29,19 @@ func TestCommitVisibleOnStandbyFirst(t *testing.T) {
 	r.mustPSQL("bench", "INSERT INTO shown VALUES (0)")
 	r.mustPSQL("bench", createPort)
 	r.replicateSynchronously("local")
-	r.Run("a read waits for the primary", func(t *testing.T) {
+	pgtest.Step(t, "a read waits for the primary", func(t *testing.T) {
 		r.on(t).wantVisibleOnPrimary(1, func(ctx context.Context, c *pgx.Conn) (n int64, err error) {
 			err = c.QueryRow(ctx, fromPrimary, 1).Scan(&n)
 			return n, err
 		})
 	})
-	r.Run("a write waits for the primary", func(t *testing.T) {
+	pgtest.Step(t, "a write waits for the primary", func(t *testing.T) {
 		r.on(t).wantVisibleOnPrimary(2, func(ctx context.Context, c *pgx.Conn) (int64, error) {
 			tag, err := c.Exec(ctx, touch, 2)
 			return tag.RowsAffected(), err
 		})
 	})
-	r.Run("a transaction that has read on the standby waits", func(t *testing.T) {
+	pgtest.Step(t, "a transaction that has read on the standby waits", func(t *testing.T) {
 		r.on(t).wantVisibleOnPrimary(3, func(ctx context.Context, c *pgx.Conn) (int64, error) {
 			tx, err := c.Begin(ctx)
 			if err != nil {
@@ -57,8 +57,8 @@ func TestCommitVisibleOnStandbyFirst(t *testing.T) {
 			return tag.RowsAffected(), tx.Commit(ctx)
 		})
 	})
-	r.Run("an open transaction blocks no session", func(t *testing.T) { r.on(t).testOpenTransaction(10) })
-	r.Run("nor does it if the standby cannot be asked", func(t *testing.T) {
+	pgtest.Step(t, "an open transaction blocks no session", func(t *testing.T) { r.on(t).testOpenTransaction(10) })
+	pgtest.Step(t, "nor does it if the standby cannot be asked", func(t *testing.T) {
 		conn, err := r.cluster.Connect(t.Context(), 0, "postgres") // The monitor uses this database.
 		if err != nil {
 			t.Fatal(err)

@@ -141,7 +141,7 @@ func TestFleetStoresWAL(t *testing.T) {
 // subtest runs do as a subtest.
 func (k *walFleet) subtest(name string, do func()) {
 	parent := k.T
-	parent.Run(name, func(t *testing.T) {
+	pgtest.Step(parent, name, func(t *testing.T) {
 		k.T = t
 		defer func() { k.T = parent }()
 		do()

@@ -13,6 +13,7 @@ const timeoutFactor = 4
 func Await(t testing.TB, timeout time.Duration, what string, cond func() bool) {
 	t.Helper()
 	if !eventually(timeout, cond) {
+		defer ExplainFailure(t)
 		t.Fatalf("after %v still waiting for %s", timeoutFactor*timeout, what)
 	}
 }

@@ -80,7 +80,10 @@ func (c *TestCluster) dial(id cluster.NodeID) *pgx.Conn {
 func (c *TestCluster) Conn(id cluster.NodeID) *pgx.Conn {
 	c.t.Helper()
 	conn := c.dial(id)
-	c.t.Cleanup(func() { _ = conn.Close(context.Background()) }) // The node may be dead.
+	c.t.Cleanup(func() {
+		ExplainFailure(c.t)
+		_ = conn.Close(context.Background()) // The node may be dead.
+	})
 	return conn
 }
 

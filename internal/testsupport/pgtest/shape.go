@@ -99,8 +99,7 @@ func shapeForTest(t testing.TB, standbys int) Shape {
 	if err != nil {
 		t.Fatal(err)
 	}
-	test, _, _ := strings.Cut(t.Name(), "/")
-	s := pickShape(test, seed, standbys)
+	s := pickShape(topLevelName(t), seed, standbys)
 	if name := os.Getenv("PGHERD_SHAPE"); name != "" {
 		s = shapeByName(t, name, standbys)
 	}

@@ -58,6 +58,7 @@ func WithNewSystem() Option { return func(o *options) { o.newSystem = true } }
 func Cluster(t testing.TB, standbys int, opts ...Option) *TestCluster {
 	t.Helper()
 	SkipIfShort(t)
+	labelGoroutines(t)
 	o := &options{}
 	for _, apply := range opts {
 		apply(o)
@@ -69,6 +70,7 @@ func Cluster(t testing.TB, standbys int, opts ...Option) *TestCluster {
 	c := &TestCluster{t: t, system: installed(t), Shape: *o.shape}
 	c.allocateNodes(standbys+1, o)
 	t.Cleanup(c.tearDown)
+	OnFailure(t, c.describeBackends)
 	if c.system.old = c.Shape.Old; o.newSystem {
 		c.makeOwnTemplate()
 	} else if c.system.old {
