@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // answer is a resolver that returns the addresses in it, or fails if it is "fail".
@@ -131,7 +132,7 @@ func TestThousandChanges(t *testing.T) {
 	t.Parallel()
 	for pause, most := range map[time.Duration]int{time.Millisecond: cluster.MaxNodes, restTime: 4} {
 		f := newFacts("primary", "first")
-		for i := range 1000 {
+		for i := range pgtest.Rounds(cluster.MaxNodes+20, 1000) { // Even a quick run uses up the numbers.
 			host := fmt.Sprint("h", i)
 			c := Plan([]string{"primary", host}, *f)
 			if len(c.Leave) != 1 || len(c.Join) != 1 || c.Join[0].ID < 2 || slices.Contains(c.Leave, c.Join[0].ID) {

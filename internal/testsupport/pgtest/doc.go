@@ -3,7 +3,8 @@
 //
 // Cluster starts a primary (node 0) and streaming standbys in a temporary directory, and removes
 // everything when the test ends. Await polls a condition. Run fails a package whose tests leak
-// goroutines.
+// goroutines. A test that fails prints the backends of its nodes, its goroutines, and what its rig has added
+// with OnFailure.
 //
 // A Shape is one way in which administrators set up a cluster: where the configuration files are, how
 // standbys are named, and how nodes reach each other. Each test is assigned a shape by its name and

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -48,13 +49,28 @@ func (c *TestCluster) Crash(id cluster.NodeID) { killAll(c.nodes[id].DataDirecto
 func killAll(dir string, list func(dir string) []int) {
 	segment := sharedMemory(dir)
 	for range 1000 { // Repeat, because a process may fork before it is killed.
-		if !signalAll(list(dir), syscall.SIGKILL) {
+		pids := list(dir)
+		if !signalAll(pids, syscall.SIGKILL) {
 			break
 		}
-		time.Sleep(5 * time.Millisecond)
+		awaitExit(pids)
 	}
 	if segment >= 0 {
 		_, _ = unix.SysvShmCtl(segment, unix.IPC_RMID, nil) // The segment may already be gone.
+	}
+}
+
+// awaitExit waits a short time for killed processes to exit. That costs much less than listing all processes again.
+func awaitExit(pids []int) {
+	hasWorkingDir := func(pid int) bool {
+		_, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
+		return err == nil
+	}
+	for range 20 {
+		time.Sleep(5 * time.Millisecond)
+		if !slices.ContainsFunc(pids, hasWorkingDir) {
+			return
+		}
 	}
 }
 

@@ -16,13 +16,13 @@ type spareDirs struct {
 	enabled bool       // enabled is set by Run, which removes the directories at the end.
 	parent  string     // parent is "" until the first directory is kept.
 	kept    int
-	free    []string
+	free    map[*fileTree][]string // free has the directories by the template from which they were copied.
 }
 
-var spares spareDirs
+var spares = spareDirs{free: map[*fileTree][]string{}}
 
 // keep takes over a data directory that is no longer used, if it can be moved.
-func (s *spareDirs) keep(dir string) {
+func (s *spareDirs) keep(template *fileTree, dir string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if info, err := os.Lstat(dir); !s.enabled || err != nil || !info.IsDir() {
@@ -37,22 +37,27 @@ func (s *spareDirs) keep(dir string) {
 	}
 	s.kept++
 	if path := filepath.Join(s.parent, strconv.Itoa(s.kept)); os.Rename(dir, path) == nil {
-		s.free = append(s.free, path)
+		s.free[template] = append(s.free[template], path)
 	}
 }
 
-// take moves a kept directory to dir, if there is one.
-func (s *spareDirs) take(dir string) {
+// take moves a kept copy of the template to dir, if there is one.
+func (s *spareDirs) take(template *fileTree, dir string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.free) > 0 && os.Rename(s.free[0], dir) == nil {
-		s.free = s.free[1:]
+	free := s.free[template]
+	if len(free) == 0 {
+		return
+	}
+	if err := os.Rename(free[0], dir); err == nil {
+		s.free[template] = free[1:]
 	}
 }
 
 func (s *spareDirs) removeAll() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.enabled, s.free = false, nil
+	s.enabled = false
+	clear(s.free)
 	return os.RemoveAll(s.parent)
 }

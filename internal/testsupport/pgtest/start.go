@@ -81,7 +81,9 @@ func Cluster(t testing.TB, standbys int, opts ...Option) *TestCluster {
 	for id := range c.nodes {
 		c.makeNode(cluster.NodeID(id), o)
 	}
-	c.awaitStreaming(0, standbys)
+	if standbys > 0 {
+		c.awaitStreaming(0, standbys)
+	}
 	return c
 }
 
@@ -138,7 +140,7 @@ func (c *TestCluster) makeOwnTemplate() {
 func (c *TestCluster) makeNode(id cluster.NodeID, o *options) {
 	c.t.Helper()
 	n := c.nodes[id]
-	spares.take(n.DataDirectory)
+	spares.take(c.system.template, n.DataDirectory)
 	c.must(c.system.template.restore(n.DataDirectory))
 	conf := filepath.Join(n.DataDirectory, "postgresql.conf")
 	text, err := c.system.localHost.ReadFile(conf)
@@ -248,7 +250,7 @@ func (c *TestCluster) tearDown() {
 	assertNoneLeft(c.t, c.dir)
 	for _, n := range c.nodes {
 		if !c.t.Failed() {
-			spares.keep(n.DataDirectory)
+			spares.keep(c.system.template, n.DataDirectory)
 		}
 	}
 	if err := os.RemoveAll(c.base); err != nil {

@@ -95,7 +95,7 @@ func (s *system) findTemplate(ctx context.Context) (string, error) {
 	if _, err := fmt.Sscanf(number, "%d", &s.major); err != nil {
 		return "", fmt.Errorf("could not parse PostgreSQL version %q: %w", number, err)
 	}
-	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-5", os.Getuid(), number))
+	path := filepath.Join(scratchDir(), fmt.Sprintf("pgherd-template-%d-%s-6", os.Getuid(), number))
 	if s.old {
 		path += "-old"
 	}
@@ -134,6 +134,7 @@ func (s *system) initialize(ctx context.Context, dir string) error {
 			"fsync":                       "off",
 			"jit":                         "off", // Loading LLVM takes longer than most tests.
 			"hot_standby_feedback":        "on",
+			"wal_init_zero":               "off", // Filling a segment with zeros costs more than most tests write to it.
 			"shared_buffers":              "16MB",
 			"dynamic_shared_memory_type":  "mmap", // This leaves nothing in /dev/shm after kill -9.
 			"wal_retrieve_retry_interval": "100ms",
