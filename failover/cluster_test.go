@@ -261,6 +261,7 @@ func TestPrimaryKilled(t *testing.T) {
 
 // TestFailoverInShapes runs a failover in an old cluster, and in one with PostgreSQL's default timers.
 func TestFailoverInShapes(t *testing.T) {
+	pgtest.Variant(t) // See TestPrimaryKilled.
 	t.Parallel()
 	for _, shape := range []pgtest.Shape{pgtest.Old(), pgtest.DefaultTimers()} {
 		t.Run(shape.Name, func(t *testing.T) {

@@ -64,6 +64,7 @@ func (r *rig) recoverAutomatically(node cluster.NodeID, limit Procedure) error {
 // TestAutomaticRecoveryDoesNoHarm checks that an automatic recovery keeps a recovery target, that a failed one
 // leaves no slot, and that a rebuild keeps no directory without commits of its own.
 func TestAutomaticRecoveryDoesNoHarm(t *testing.T) {
+	pgtest.Variant(t) // See TestAutomaticRebuildKeepsOwnCommits.
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)

@@ -70,6 +70,7 @@ func TestDiagnoseAfterSecondRestore(t *testing.T) {
 
 // TestInterruptedRebuildIsNotUndone checks that only a command brings back a directory that an operator wanted to replace.
 func TestInterruptedRebuildIsNotUndone(t *testing.T) {
+	pgtest.Variant(t) // See TestKill.
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	automatic := func(limit Procedure) error {

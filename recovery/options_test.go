@@ -122,6 +122,7 @@ func TestControlFileSurvivesARewind(t *testing.T) {
 // TestCancelWhenItStreams checks that a job that is canceled once its node streams leaves the node
 // running and keeps its slot.
 func TestCancelWhenItStreams(t *testing.T) {
+	pgtest.Variant(t) // See TestKill.
 	t.Parallel()
 	r := newRig(t, func(*Config) {})
 	r.db.Stop(1)

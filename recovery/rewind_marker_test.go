@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // interruptedRewind is an Instance whose rewind fails after it has copied the source's files.
@@ -34,6 +35,7 @@ func (i *interruptedRewind) Running() (bool, error) {
 // TestInterruptedRewindKeepsConfiguration checks that the rebuild after an interrupted rewind gives the node its
 // own configuration, and not the one that pg_rewind has copied from the source.
 func TestInterruptedRewindKeepsConfiguration(t *testing.T) {
+	pgtest.Variant(t) // See TestControlFileSurvivesARewind.
 	t.Parallel()
 	for name, losesHost := range map[string]bool{"cleaned up": false, "left behind": true} {
 		t.Run(name, func(t *testing.T) {

@@ -30,6 +30,7 @@ func (f *fleetRig) takeOver(name string) *processRig {
 // TestFleetTakeover restarts every member under load, and one of them twice. Clients with TLS stay with the old
 // processes, and remain part of the fleet.
 func TestFleetTakeover(t *testing.T) {
+	pgtest.Variant(t) // See TestQueriesDuringRestartOfLeader and TestTakeover.
 	pgtest.Race(t)
 	t.Parallel()
 	f := startTLSFleet(t)

@@ -16,6 +16,7 @@ import (
 // and read. The standbys have all its WAL, so only statements in flight may fail. A session that has
 // just written must get no error.
 func TestPrimaryIsStoppedUnderClients(t *testing.T) {
+	pgtest.Variant(t) // See TestCrashOfThePrimary, and TestPrimaryStopped in package failover.
 	t.Parallel()
 	r := startRig(t, 2, "")
 	r.awaitStreaming()

@@ -34,6 +34,7 @@ import (
 
 // TestSoak runs one round with the actions around a restart.
 func TestSoak(t *testing.T) {
+	pgtest.Variant(t) // See TestTakeover and TestTakeoverBesideCommands.
 	pgtest.Race(t)
 	t.Parallel()
 	s := startSoak(t, "alone")

@@ -59,6 +59,7 @@ var firstRounds = []tutorialRound{
 // TestTutorialChaos checks three promises for the cluster that the tutorial builds: no acknowledged commit is lost, no
 // read through any member misses one, and the cluster heals without a command. PGHERD_CHAOS adds random rounds.
 func TestTutorialChaos(t *testing.T) {
+	pgtest.Variant(t) // See TestFleetSurvives and TestNothingAcknowledgedIsLost.
 	t.Parallel()
 	f, link := startTutorialFleet(t)
 	c := &tutorialChaos{newFleetChaos(f), link, map[int]int{}}

@@ -90,6 +90,7 @@ func (r *rig) onHost(format string, args ...any) {
 
 // TestMajorUpgradeCanceled checks both ways back from an upgrade, and that a restart of pgherd resumes it.
 func TestMajorUpgradeCanceled(t *testing.T) {
+	pgtest.Variant(t) // See the step upgrade of TestFleetOperations.
 	t.Parallel()
 	p := newProcess(t, 1, "")
 	p.cluster.Exec(0, createUpgradeTable)

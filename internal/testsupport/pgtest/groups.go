@@ -20,6 +20,16 @@ func Long(t *testing.T) {
 	}
 }
 
+// Variant declares that the test is costly, and repeats the feature of a quick test under rarer conditions. Name that
+// test in a comment. A variant runs if go test -run selects it or PGHERD_TEST_VARIANTS is set. CI sets that for every
+// change, which distinguishes a variant from a Long test.
+func Variant(t *testing.T) {
+	t.Helper()
+	if !isSelected() && os.Getenv("PGHERD_TEST_VARIANTS") == "" {
+		t.Skip("this test is a variant of another; select it with -run, or set PGHERD_TEST_VARIANTS=1")
+	}
+}
+
 // Rounds returns how much work a test does: full where a Long test would run, and otherwise quick.
 func Rounds[T any](quick, full T) T {
 	if isQuickRun() {
@@ -29,9 +39,10 @@ func Rounds[T any](quick, full T) T {
 }
 
 func isQuickRun() bool {
-	selected := flag.Lookup("test.run").Value.String() != ""
-	return !selected || testing.Short() || os.Getenv("PGHERD_TEST_QUICK") != ""
+	return !isSelected() || testing.Short() || os.Getenv("PGHERD_TEST_QUICK") != ""
 }
+
+func isSelected() bool { return flag.Lookup("test.run").Value.String() != "" }
 
 // Race declares that the test has concurrency worth checking. CI repeats a quick test under the race detector,
 // and make test-full runs a Long test only there. CI does the same for all tests that need no server,
@@ -49,7 +60,7 @@ func Unavailable(t testing.TB, format string, args ...any) {
 	if os.Getenv("CI") != "" {
 		t.Fatalf("CI must run this test, but "+format, args...)
 	}
-	t.Skipf("skipped because "+format, args...) // scripts/skipped.sh looks for these words.
+	t.Skipf("skipped because "+format, args...) // The command summary looks for these words.
 }
 
 // debianPackages has the package of each program whose name differs from it.
