@@ -83,6 +83,25 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: sudo env "PATH=$PATH" make products
 
+  compatibility:
+    name: make ${{ matrix.target }}
+    if: ${{ github.event_name == 'schedule' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [corpus, patroni, helm]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2
+      # make corpus needs the source package of the installed PostgreSQL, so let scripts/setup.sh install Ubuntu's.
+      - run: sudo apt-get purge -y 'postgresql-[0-9]*'
+      - run: sudo env "PATH=$PATH" make ${{ matrix.target }}
+
   vulnerabilities:
     name: govulncheck
     runs-on: ubuntu-24.04
