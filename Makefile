@@ -36,10 +36,9 @@ demo:
 	@$(MAKE) --no-print-directory build
 	bin/pgherd demo $(DEMO)
 
-# Runs the format check and the linters, and tests every feature against real PostgreSQL.
-test: setup compiler fmt vet lint
+# Tests every feature against real PostgreSQL.
+test: setup compiler
 	GO="$(GO)" scripts/test.sh quick
-	@scripts/skipped.sh
 
 # Runs the tests that have concurrency worth checking under the race detector.
 race: setup compiler
@@ -47,7 +46,8 @@ race: setup compiler
 
 # Runs everything, every night and before a release. It needs an idle host. make long has already run the
 # long tests, so make explore leaves them out.
-test-full: test race alerts long timing mutants
+test-full: export PGHERD_TEST_VARIANTS = 1
+test-full: fmt vet lint test race alerts long timing mutants
 	PGHERD_TEST_QUICK=1 scripts/explore.sh $(EXPLORE)
 
 long: setup compiler
@@ -65,11 +65,11 @@ fmt:
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then \
 		echo "run gofmt -w on these files:"; echo "$$unformatted"; exit 1; fi
 
-vet:
+vet: compiler
 	$(GO) vet ./...
 
 lint:
-	@$(if $(filter test test-full,$(MAKECMDGOALS)),,scripts/setup.sh lint)
+	@scripts/setup.sh lint
 	GO="$(GO)" scripts/lint.sh
 
 layers:

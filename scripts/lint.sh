@@ -33,7 +33,7 @@ on_each() {
 
 echo "lint: go mod tidy"
 "$go" mod tidy -diff || missing "go.mod is not tidy, or its modules cannot be downloaded; run go mod tidy"
-if [ -n "${CI-}" ]; then # This downloads Prometheus, which make test does not need.
+if [ -n "${CI-}" ]; then # This downloads Prometheus, which only make alerts needs.
 	"$go" -C dashboards list -deps -test . >/dev/null || missing "make alerts cannot be built; run go mod tidy in dashboards"
 fi
 

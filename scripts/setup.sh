@@ -86,7 +86,6 @@ find_missing() {
 		;;
 	test)
 		find_server
-		find_linters
 		find_test_tools
 		;;
 	long) has pgbackrest || optional+=(pgbackrest) ;;

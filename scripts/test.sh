@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs one group of Go tests, prints a line for each test as it ends, and saves the results with their
-# durations in bin/test-results. A test declares its own group; see internal/testsupport/pgtest/groups.go.
+# Runs one group of Go tests, prints a line for each package and the failures, and saves each test's result and
+# duration in bin/test-results. A test declares its own group; see internal/testsupport/pgtest/groups.go.
 #
-#   scripts/test.sh quick    all tests but the Long ones
+#   scripts/test.sh quick    all tests but the Long ones, and the Variants only with PGHERD_TEST_VARIANTS=1
 #   scripts/test.sh race     under the race detector: the tests that need no server, in the packages that start
 #                            goroutines, and the quick tests that are declared Race
 #   scripts/test.sh long     the Long tests that are not Timed, under the race detector if they are declared Race,
@@ -14,26 +14,39 @@ go=${GO:-go}
 results=bin/test-results
 mkdir -p "$results"
 
-# run NAME ARGUMENT... runs go test. A failed test prints the logs of its servers after its own message, so run
-# repeats the messages at the end.
-run() {
-	local output=$results/$1.txt json=$results/$1.json
-	shift
-	"$go" run gotest.tools/gotestsum@v1.13.0 --format testname --hide-summary skipped --jsonfile "$json" -- \
-		-count=1 -vet=off -timeout 45m "$@" | tee "$output" && return
-	echo "The failures, without the logs:"
-	sed -n '/^=== FAIL: /,$p' "$output" | messages | cut -c1-400
-	exit 1
+# usable_cores prints the number of cores, or less if a container's quota or the memory allows less. The tests for
+# one core need about 1.5 GB.
+usable_cores() {
+	{
+		nproc
+		awk '$1 == "MemAvailable:" { print int($2 / 1.5e6) }' /proc/meminfo
+		awk '$1 != "max" { print int($1 / $2) }' /sys/fs/cgroup/cpu.max || true
+		awk '$1 != "max" { print int($1 / 1.5e9) }' /sys/fs/cgroup/memory.max || true
+	} 2>/dev/null | sort -n | awk 'NR == 1 { print ($1 < 1 ? 1 : $1) }'
 }
 
-# messages copies the first lines of each message of a failed test. Some errors name their cause only after the
-# first line.
-messages() {
-	awk '
-		/^(=== FAIL: |panic: |WARNING: DATA RACE)/ { print }
-		!/^        / { left = 0 }
-		/^ +[a-z_]+\.go:[0-9]+: / { left = /\.go:[0-9]+: ([0-9]+-[0-9]+-[0-9]+T|the server log )/ ? 0 : 4 }
-		left-- > 0'
+# go_test ARGUMENT... runs go test. The compiler and the linker are faster if they collect garbage less often. The tests
+# do not inherit that setting, because it would replace pgherd's own.
+go_test() {
+	GOGC=400 GOMEMLIMIT=1GiB "$go" test -json -count=1 -vet=off -timeout 45m -exec 'env -u GOGC -u GOMEMLIMIT' "$@"
+}
+
+# summarize NAME saves the output of go_test, and prints what a reader needs of it.
+summarize() {
+	tee "$results/$1.json" | "$go" run ./internal/testsupport/summary | tee "$results/$1.txt"
+}
+
+# quick_tests runs the small packages first, so that results appear early. Of the large ones, the slowest start first, so
+# that none runs alone for long at the end.
+quick_tests() {
+	local small status=0
+	local large=(./cmd/e2e ./server ./failover ./recovery ./internal/host ./internal/fleet)
+	# Go's build cache does not keep test programs, but Go does not link one again that it finds at -o.
+	local flags=(-parallel $((cores + 1)) -ldflags=-s -o bin/tests/)
+	mapfile -t small < <("$go" list -e ./... | grep -vxFf <("$go" list -e "${large[@]}"))
+	go_test -p $((cores + 1)) "${flags[@]}" "${small[@]}" || status=1
+	go_test -p "$large_packages" "${flags[@]}" "${large[@]}" || status=1
+	return $status
 }
 
 # declared CONDITION prints the package and the name of each test whose declarations meet the condition, which is
@@ -60,30 +73,30 @@ run_declared() {
 		exit 1
 	fi
 	mapfile -t packages < <(cut -d' ' -f1 <<<"$tests" | uniq)
-	run "$name" "$@" -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}"
+	go_test "$@" -run "^($(cut -d' ' -f2 <<<"$tests" | paste -sd'|'))\$" "${packages[@]}" | summarize "$name"
 }
 
 # The race detector leaves out the Raft library's own memory accesses. When a member moves, that library overwrites
 # the member's ID with an equal string while updateLastAppended reads it without a lock.
 race=(-race -gcflags=github.com/hashicorp/raft=-race=false)
 
-echo "PGHERD_SEED=${PGHERD_SEED-1}"
-# Most tests wait for PostgreSQL much of the time, so several run on each processor.
+cores=${PGHERD_TEST_CORES:-$(usable_cores)}
+# Most tests wait for PostgreSQL much of the time, so several run on each core. Still more would be slower, because
+# each running cluster also works in the background.
+large_packages=$((cores / 2 + 1))
+parallel=(-p "$large_packages" -parallel "$cores")
+
+echo "PGHERD_SEED=${PGHERD_SEED-1} PGHERD_TEST_CORES=$cores"
 case ${1-} in
-quick)
-	# The slowest packages start first, so that none runs alone at the end.
-	# Go's build cache does not keep test programs, but Go does not link one again that it finds at -o.
-	run quick -p 3 -parallel 3 -ldflags=-s -o bin/tests/ \
-		./cmd/e2e ./server ./recovery ./failover ./internal/host ./internal/fleet ./sqlparse ./...
-	;;
+quick) quick_tests | summarize quick ;;
 race)
 	mapfile -t concurrent < <(grep -rlE --include='*.go' --exclude='*_test.go' --exclude-dir=bin '^\s*go [a-z]|\.Go\(' . | xargs dirname | sort -u)
-	run race-short "${race[@]}" -short -p 2 -parallel 2 "${concurrent[@]}"
-	run_declared race 'Race && !Long' "${race[@]}" -p 2 -parallel 2
+	go_test "${race[@]}" -short "${parallel[@]}" "${concurrent[@]}" | summarize race-short
+	run_declared race 'Race && !Long' "${race[@]}" "${parallel[@]}"
 	;;
 long)
-	run_declared long 'Rounds || (Long && !Race && !Timed)' -p 2 -parallel 2
-	run_declared long-race 'Long && Race && !Timed' "${race[@]}" -p 2 -parallel 2
+	run_declared long 'Rounds || (Long && !Race && !Timed)' "${parallel[@]}"
+	run_declared long-race 'Long && Race && !Timed' "${race[@]}" "${parallel[@]}"
 	;;
 timing) PGHERD_TIMING=1 run_declared timing Timed -p 1 -parallel 1 ;;
 *)
@@ -91,4 +104,3 @@ timing) PGHERD_TIMING=1 run_declared timing Timed -p 1 -parallel 1 ;;
 	exit 2
 	;;
 esac
-echo "test: the group $1 took $((SECONDS / 60)) min $((SECONDS % 60)) s"
