@@ -11,7 +11,8 @@ import (
 // primary is held if the renewal takes too long, and that it is given up after holdLimit.
 func TestGuard(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		m := &Member{Deps: Deps{Topology: cluster.NewTopology(nil, time.Now())}, clock: newClock(timeAsleep)}
+		m := &Member{Deps: Deps{Topology: cluster.NewTopology(nil, time.Now())}, clock: newClock(timeAsleep),
+			records: &recordFSM{}}
 		m.Promises = newPromises(m)
 		m.Topology.Publish(&cluster.Snapshot{Primary: 1})
 		expect := func(when string, wait time.Duration, primary, held cluster.NodeID) {
