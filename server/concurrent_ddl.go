@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
+	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -87,7 +89,7 @@ func (ex *exchange) concurrentMustWait(f *sqlparse.Facts) bool {
 // error, the statement fails with that.
 func (ex *exchange) beginConcurrent(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
-	if s.cluster.nodeCount() == 1 || ex.isInBlock() { // PostgreSQL refuses the statement in a block.
+	if s.cluster.nodeCount() == 1 || ex.isInBlock() || ex.isInPipeline() { // PostgreSQL refuses the statement.
 		return nil
 	}
 	ex.endConcurrent(true)
@@ -118,8 +120,20 @@ func (ex *exchange) isInBlock() bool {
 	return (ex.session.Tx.Status() != wire.TxIdle || batch.Begins()) && !batch.Ends()
 }
 
-// mayResolveTable reports whether a Sync of pgherd's would commit nothing. Otherwise the batch has run other statements in
-// its implicit transaction, and PostgreSQL will most likely refuse the DDL.
+// isInPipeline reports whether the batch has run a statement that certainly has not committed its implicit transaction,
+// and the server treats that like a block.
+func (ex *exchange) isInPipeline() bool {
+	previous := ex.pipeline.Open().LastExecuted()
+	if previous == nil {
+		return false
+	}
+	changesTable := previous.Kind == sqlparse.DDL && len(previous.Tables) > 0 && !previous.Concurrent
+	staysOpen := changesTable || state.IsPlannable(previous) || previous.Kind == sqlparse.Set || previous.Kind == sqlparse.Reset
+	version, _ := ex.session.server.Reported.Lookup("server_version")
+	return staysOpen && pgversion.RefusesInPipeline(version)
+}
+
+// mayResolveTable reports whether a Sync of pgherd's is certain to commit nothing.
 func (ex *exchange) mayResolveTable() bool {
 	previous := ex.pipeline.Open().Facts()
 	committed := previous == nil || previous.Concurrent || previous.Traits.Has(sqlparse.Ends)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -130,6 +131,11 @@ func TestReadsDuringIndexBuild(t *testing.T) {
 	migration.send(mQuery("create index concurrently on orders (customer)"))
 	r.awaitBlockedOnPrimary()
 	wantOn("standby", plain, whereRead+", twice(1)")
+	c.send(mParse("kept", plain), mRun("kept"), mSync())
+	c.want(1, "1 2 D:standby C:SELECT_1 Z:I")
+	r.pools.Pool(pool.Key{Node: 1, Database: "bench", User: "bench"}).Reconnect()
+	c.send(mRun("kept"), mSync()) // The Bind waits until the new connection has described the statement.
+	c.want(1, "2 D:standby C:SELECT_1 Z:I")
 	wantOn("primary", late, "/*pgherd: node=1*/ "+late, plain+"; select 1")
 	c.send(mQuery("copy (" + plain + ") to stdout")) // COPY takes its snapshot before its locks.
 	_, _, _ = c.frame()
@@ -264,11 +270,13 @@ func TestConcurrentDDLWaitsOnlyAsOnPrimary(t *testing.T) {
 	r := ordersRig(t)
 	migration := r.raw("options", "-c lock_timeout=30s")
 	const count = whereRead + ", count(*) from orders"
-	t.Run("report on another table", func(t *testing.T) {
+	pgtest.Step(t, "report on another table", func(t *testing.T) {
 		reporter := r.beginReport("place")
 		migration.do("create index concurrently if not exists by_id on orders (id)", "C:CREATE_INDEX Z:I")
 		migration.do("create index concurrently on missing (id)", "E:42P01 Z:I")
 		migration.do("drop index concurrently if exists missing", "C:DROP_INDEX Z:I")
+		migration.send(mStatements("set lock_timeout = '30s'; drop index concurrently by_id"))
+		migration.want(1, "1 2 C:SET 1 2 E:25001 Z:I")
 		migration.do("begin; lock orders", "C:BEGIN C:LOCK_TABLE Z:T")
 		migration.send(mStatements("commit; drop index concurrently public.by_id"))
 		migration.want(1, "1 2 C:COMMIT 1 2 C:DROP_INDEX Z:I")
@@ -278,7 +286,7 @@ func TestConcurrentDDLWaitsOnlyAsOnPrimary(t *testing.T) {
 		reporter.do(count, "T D:standby,200 C:SELECT_1 Z:T")
 		reporter.do("commit", "C:COMMIT Z:I")
 	})
-	t.Run("idle after Describe", func(t *testing.T) {
+	pgtest.Step(t, "idle after Describe", func(t *testing.T) {
 		c := r.beginReport("place")
 		c.do("commit", "C:COMMIT Z:I")
 		c.send(concat(mParse("find", "select one from place"), mDescribe('S', "find"), mFlush()))
@@ -287,7 +295,7 @@ func TestConcurrentDDLWaitsOnlyAsOnPrimary(t *testing.T) {
 		c.send(concat(mRun("find"), mSync()))
 		c.want(1, "2 D:1 C:SELECT_1 Z:I")
 	})
-	t.Run("idle without a snapshot", func(t *testing.T) {
+	pgtest.Step(t, "idle without a snapshot", func(t *testing.T) {
 		c := r.raw("options", "-c pgherd.route=standby")
 		await(t, func() bool {
 			c.firstValue("rollback")
@@ -309,7 +317,7 @@ func TestUnprotectedReportsFail(t *testing.T) {
 	r := ordersRig(t)
 	migration := r.raw()
 	const build = "create index concurrently on orders (customer)"
-	t.Run("blocker terminated", func(t *testing.T) {
+	pgtest.Step(t, "blocker terminated", func(t *testing.T) {
 		reporter := r.beginReport("place")
 		migration.send(mQuery(build))
 		r.awaitWaitingDDL()
@@ -321,7 +329,7 @@ func TestUnprotectedReportsFail(t *testing.T) {
 		}
 		reporter.want(1, "Z:E")
 	})
-	t.Run("deadlock across nodes", func(t *testing.T) {
+	pgtest.Step(t, "deadlock across nodes", func(t *testing.T) {
 		reporter, locker := r.beginReport("place"), r.direct()
 		migration.send(mQuery(build))
 		r.awaitWaitingDDL()

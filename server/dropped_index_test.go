@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
 // beginExport starts a plain SELECT on the standby that is too large for the sockets' buffers, and reads its first row.
@@ -61,8 +63,8 @@ func TestDropWaitsForExport(t *testing.T) {
 		migration.send(mQuery(ddl))
 		r.awaitBlockedOnPrimary()
 		export := r.beginExport()
-		const holds = "select exists (select from pg_stat_activity where application_name = 'pgherd standby reads'" +
-			" and state = 'idle in transaction')"
+		const holds = `select exists (select from pg_stat_activity where application_name = 'pgherd standby reads'
+			and state = 'idle in transaction' and xact_start < now() - interval '100 ms')`
 		await(t, func() bool { return query[bool](t, primary, holds) })
 		writer.do("commit", "C:COMMIT Z:I")
 		backend := query[uint32](t, standby, "select pid from pg_stat_activity where state = 'active' and query ~ 'generate[_]series'")
@@ -74,7 +76,34 @@ func TestDropWaitsForExport(t *testing.T) {
 		if got := migration.until('Z'); strings.Contains(got, "E:") {
 			t.Errorf("%s: %s", ddl, got)
 		}
+		migration.do("begin; lock orders nowait; rollback", "C:BEGIN C:LOCK_TABLE C:ROLLBACK Z:I")
 	}
+}
+
+// TestDropBesideOtherTables checks that nothing holds up a drop while the reads use other tables.
+func TestDropBesideOtherTables(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	r.cluster.Exec(0, "create index by_one on place (one)")
+	export := r.beginExport()
+	r.raw("options", "-c lock_timeout=1").do("drop index concurrently by_one", "C:DROP_INDEX Z:I")
+	export.finishExport()
+}
+
+// TestDetachLocksItsParent detaches a partition of a table that refers to itself, which takes an exclusive lock at the end.
+func TestDetachLocksItsParent(t *testing.T) {
+	t.Parallel()
+	if pgtest.Major(t) < 14 {
+		t.Skip("DETACH PARTITION CONCURRENTLY needs PostgreSQL 14")
+	}
+	r := ordersRig(t)
+	r.cluster.Exec(0, "alter table months add primary key (n), add previous int references months")
+	r.awaitCaughtUp()
+	reporter, migration := r.beginReport("months"), r.raw()
+	migration.send(mQuery("alter table months detach partition february concurrently"))
+	r.awaitWaitingDDL()
+	reporter.do("commit", "C:COMMIT Z:I")
+	migration.want(1, "C:ALTER_TABLE Z:I")
 }
 
 func (r *rig) awaitLockOfBlocker(table string) {

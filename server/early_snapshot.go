@@ -16,18 +16,17 @@ func (s *session) admitAfterEarlySnapshot(f *sqlparse.Facts) *wire.Error {
 	if !s.server.EarlySnapshot {
 		return nil
 	}
-	endsFirst := f.Kind == sqlparse.Commit || f.Kind == sqlparse.Rollback
 	switch {
-	case f.Kind == sqlparse.Empty:
-	case endsFirst || !f.StartsWithoutSnapshot:
-		s.server.EarlySnapshot = false
-	case f.Traits.Has(sqlparse.Locks), f.Kind == sqlparse.Unknown: // The snapshot would miss what LOCK has waited for.
-		return pgerr.SnapshotTakenEarly()
-	case f.Traits.Has(sqlparse.Ends):
+	case f.Opening == sqlparse.OpensWithLock, f.Opening == sqlparse.OpensUnknown && f.StartsWithoutSnapshot:
+		return pgerr.SnapshotTakenEarly() // The snapshot would miss what LOCK has waited for.
+	case f.Opening != sqlparse.OpensNothing && !setsModes(f):
 		s.server.EarlySnapshot = false
 	}
 	return nil
 }
+
+// setsModes reports whether a query may begin with SET TRANSACTION, whose error explainEarlySnapshot must see.
+func setsModes(f *sqlparse.Facts) bool { return f.Kind == sqlparse.Set && f.Modes != sqlparse.Modes{} }
 
 // explainEarlySnapshot returns the error that replaces the server's refusal of SET TRANSACTION in such a transaction, or nil.
 func (s *session) explainEarlySnapshot(e *wire.Error) *wire.Error {

@@ -121,6 +121,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 		return
 	}
 	ex.positions.countStatement(f)
+	s.noteQuerySent(f)
 	ex.pipeline.Open().AddTrackingLocks(s.resolveFacts(f), d)
 	ex.syncNamesForQuery(f, d, text)
 	if ex.keepsLocalSetting(f) {

@@ -53,6 +53,7 @@ func (s *Server) applyConcurrentDDL(ctx context.Context, d ConcurrentDDL, accoun
 	}
 	if d.Stage == ddlEnded {
 		s.cluster.concurrent.End(d.Database, d.ID, time.Now())
+		s.blockers.NoteEnd(statement)
 	}
 	return backends
 }
@@ -153,7 +154,7 @@ func (r standbyReads) Reads(ctx context.Context, database string) []concurrent.R
 		if s.nodeDatabase() == database && (gate.Unsafe() || s.Tx.Tied() || !s.awaitsClient()) {
 			gate.Advance()
 			reads = append(reads, concurrent.Read{Lease: s.lease(), Idle: s.awaitsClient(), Inputs: s.activity.inputs,
-				Unsafe: gate.Unsafe(), Needs: gate.Needs()})
+				Age: s.now() - s.clock.leased, Unsafe: gate.Unsafe(), Needs: gate.Needs()})
 		}
 	})
 	if err != nil {

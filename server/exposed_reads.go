@@ -72,8 +72,14 @@ func (ex *exchange) admitBesideDDL(f *sqlparse.Facts) *wire.Error {
 	if !safe || tied || gate.Queried() {
 		s.markUnsafe()
 	}
-	gate.NoteQuery()
 	return nil
+}
+
+// noteQuerySent tells the gate that a statement has been encoded. It may have been admitted more than once before.
+func (s *session) noteQuerySent(f *sqlparse.Facts) {
+	if !readsNoData(f) && !f.OnlySetsLocally {
+		s.server.Gate.NoteQuery()
+	}
 }
 
 func (ex *exchange) admitOnRestrictedLease(f *sqlparse.Facts, safe bool) *wire.Error {

@@ -141,6 +141,8 @@ func TestDescribeBeforeSnapshot(t *testing.T) {
 		{repeatable, "commit and chain | lock t", "C:COMMIT Z:T " + locked},
 		{repeatable, "savepoint a | set local work_mem = '5MB' | delete from t", "C:SAVEPOINT Z:T C:SET Z:T C:DELETE_0 Z:T"},
 		{"begin isolation level serializable | lock t", "delete from t", "C:DELETE_0 Z:T"},
+		{repeatable, "savepoint a; select from t for update", "C:SAVEPOINT T C:SELECT_0 Z:T"},
+		{repeatable, "set local work_mem = '5MB'; table t | lock t", "C:SET T C:SELECT_0 Z:T " + locked},
 		{repeatable, "set local work_mem = '5MB' | lock t", "C:SET Z:T E:40001 Z:E"},
 		{repeatable, "set local work_mem = '5MB'; lock t", "E:40001 Z:E"},
 		{repeatable, "lock t" + longPadding, "E:40001 Z:E"},

@@ -95,6 +95,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		getSQL := func() []byte { return ex.session.sqlOf(name) }
 		d := ex.session.details(p.Facts(), getSQL)
 		ex.positions.countStatement(p.Facts())
+		ex.session.noteQuerySent(p.Facts())
 		ex.pipeline.Open().AddTrackingLocks(ex.session.resolveFacts(p.Facts()), d)
 		ex.pipeline.Open().NoteBoundPortal(p.Facts())
 		if p.Statement().Streamed() {

@@ -19,22 +19,29 @@ const HoldSnapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1
 const HoldNothing = "BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY"
 
 // LockCommands returns the OID of a table, and the commands that take an ACCESS SHARE lock on it. It does the same for
-// each table that a backend is changing concurrently. Either argument may be 0. Unlike LOCK, PREPARE needs no access to
-// the table, and accepts a materialized view. A role without access to the schema cannot name the table at all, and the
-// only function that keeps a lock for it needs libxml.
-func LockCommands(table, backend uint32) string {
+// each table that a backend is changing concurrently. Either argument may be 0. If begun is set, it omits the tables for
+// whose lockers the DDL will not wait again: DETACH waits only once, and nothing waits after an index has died.
+//
+// Unlike LOCK, PREPARE needs no access to the table, and accepts a materialized view. A role without access to the schema
+// cannot name the table at all, and the only function that keeps a lock for it needs libxml.
+func LockCommands(table, backend uint32, begun bool) string {
 	return fmt.Sprintf(`SELECT oid, CASE WHEN has_schema_privilege(relnamespace, 'USAGE')
        THEN format('PREPARE hold AS SELECT FROM ONLY %%s; DEALLOCATE hold', oid::regclass)
        ELSE format('SELECT table_to_xmlschema(%%s, false, false, %%L) IS NULL', oid, '') END
-  FROM pg_class WHERE relkind IN ('r', 'p', 'm') AND oid = ANY (%d::oid || ARRAY(
-       SELECT relation FROM pg_locks WHERE %[2]d <> 0 AND pid = %[2]d AND granted AND mode = 'ShareUpdateExclusiveLock'))`,
-		table, backend)
+  FROM pg_class c WHERE relkind IN ('r', 'p', 'm') AND oid = ANY (%d::oid || ARRAY(
+       SELECT relation FROM pg_locks WHERE %[2]d <> 0 AND pid = %[2]d AND granted AND mode = 'ShareUpdateExclusiveLock'))
+   AND NOT (%t AND (relkind = 'p' OR EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND NOT indislive)))`,
+		table, backend, begun)
 }
 
-// ShowsSnapshot returns a row if a backend of this database has a snapshot.
+// ShowsSnapshot returns a row if a backend has a snapshot.
 func ShowsSnapshot(backend uint32) string {
-	return fmt.Sprintf(`SELECT pid FROM pg_stat_get_activity(%d)
- WHERE backend_xmin IS NOT NULL AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())`, backend)
+	return fmt.Sprintf("SELECT pid FROM pg_stat_get_activity(%d) WHERE backend_xmin IS NOT NULL", backend)
+}
+
+// Blocks returns a row if the backend waiter waits for the backend holder. It is much cheaper than Waits.
+func Blocks(holder, waiter uint32) string {
+	return fmt.Sprintf("SELECT 1 WHERE %d = ANY (pg_blocking_pids(%d))", holder, waiter)
 }
 
 // ShowsLock returns a row if a backend has a lock on a table, or is in the queue for one.
@@ -47,7 +54,7 @@ func ShowsLock(backend, table uint32) string {
 //
 //  1. the DDL waits for the end of that transaction
 //  2. another backend does
-//  3. a backend waits for one of the transaction's tables, and would not have to wait for the DDL anyway
+//  3. the DDL waits for one of the transaction's tables, or another backend does and would not wait for the DDL anyway
 //  4. the transaction waits for a lock
 //  5. the DDL waits for the lock on its table, and so has not begun
 func Waits(holder, ddl uint32) string {
@@ -58,7 +65,8 @@ only_own AS (SELECT database, relation FROM own WHERE granted
              EXCEPT SELECT database, relation FROM locks WHERE pid = %[2]d AND granted)
 SELECT EXISTS (SELECT FROM waiters WHERE pid = %[2]d),
        EXISTS (SELECT FROM waiters WHERE pid <> %[2]d),
-       EXISTS (SELECT FROM locks WHERE NOT granted AND mode = 'AccessExclusiveLock' AND (database, relation) IN (TABLE only_own)),
+       EXISTS (SELECT FROM locks WHERE NOT granted AND mode = 'AccessExclusiveLock'
+                  AND ((database, relation) IN (TABLE only_own) OR (pid = %[2]d AND relation IN (SELECT relation FROM own)))),
        EXISTS (SELECT FROM own WHERE NOT granted),
        EXISTS (SELECT FROM locks WHERE pid = %[2]d AND NOT granted AND mode = 'ShareUpdateExclusiveLock')`, holder, ddl)
 }

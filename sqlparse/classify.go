@@ -50,7 +50,7 @@ func classify(sql string) *Facts {
 		}
 	}
 	if len(stmts) == 0 {
-		return &Facts{Kind: Empty, OnlyClearsSession: true, shared: new(sharedState)}
+		return &Facts{Kind: Empty, OnlyClearsSession: true, Opening: OpensNothing, shared: new(sharedState)}
 	}
 	return mergeStmtFacts(stmts)
 }
@@ -65,6 +65,7 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 	var functions orderedSet[Function]
 	var indirectCalls orderedSet[IndirectCall]
 	f.OnlySetsLocally = !slices.ContainsFunc(stmts, func(v stmtFacts) bool { return !v.setsLocally })
+	f.Opening = openingOf(stmts)
 	f.OnlyClearsSession = !slices.ContainsFunc(stmts, func(v stmtFacts) bool { return !v.clearsSession })
 	for i, v := range stmts {
 		for _, c := range v.pids {

@@ -29,6 +29,8 @@ type Facts struct {
 	OnlyClearsSession bool
 	// StartsWithoutSnapshot is set if the first statement takes no snapshot, as LOCK and SET do not.
 	StartsWithoutSnapshot bool
+	// Opening says what comes first in the query, of the things that the time of a snapshot concerns.
+	Opening Opening
 
 	PIDColumns []PIDColumn // PIDColumns are the result columns that pgherd must correct.
 

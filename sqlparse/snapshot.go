@@ -20,6 +20,29 @@ func startsWithoutSnapshot(sql []byte) bool {
 	return slices.Contains(snapshotlessWords, leadingWord(sql))
 }
 
+// Opening is a value of Facts.Opening.
+type Opening uint8
+
+const (
+	OpensUnknown  Opening = iota // The query was not parsed.
+	OpensNothing                 // It has only statements such as SET and SAVEPOINT.
+	OpensWithLock                // LOCK comes first.
+	OpensOther                   // A statement that takes a snapshot or ends the transaction comes first.
+)
+
+func openingOf(stmts []stmtFacts) Opening {
+	for _, v := range stmts {
+		switch v.kind {
+		case Lock:
+			return OpensWithLock
+		case Begin, Savepoint, Release, RollbackTo, Set, Reset, Show, Fetch, Listen, Unlisten, Notify, Utility:
+		default:
+			return OpensOther
+		}
+	}
+	return OpensNothing
+}
+
 // leadingWord returns the first word of a query in lower case.
 func leadingWord(sql []byte) string {
 	word, _ := cutWord(sql)

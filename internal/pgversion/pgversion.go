@@ -2,7 +2,10 @@
 // differs between them. CONTRIBUTING.md lists what else a new version needs.
 package pgversion
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // Oldest and Newest are the first and the last major version that pgherd supports.
 const (
@@ -84,6 +87,15 @@ func RefusedSince(name, value string) int {
 }
 
 // isFalse reports whether a valid value of a boolean parameter means off.
+// RefusesInPipeline reports whether a server, given its server_version, refuses a statement that cannot run in a
+// transaction block after another statement of the same pipeline. Earlier minor releases commit the other statement.
+func RefusesInPipeline(version string) bool {
+	var major, minor int
+	_, _ = fmt.Sscanf(version, "%d.%d", &major, &minor) // A beta release has no minor number.
+	since, isOld := map[int]int{13: 10, 14: 7, 15: 2}[major]
+	return major > 15 || (isOld && minor >= since)
+}
+
 func isFalse(value string) bool {
 	return value != "" && (strings.ContainsAny(value[:1], "fFnN0") || strings.HasPrefix(strings.ToLower(value), "of"))
 }

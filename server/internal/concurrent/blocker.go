@@ -12,23 +12,28 @@ import (
 )
 
 // A blocker looks again after a tenth of the time since its last change, within these limits.
-const minPoll, maxPoll = 5 * time.Millisecond, 250 * time.Millisecond
+const minPoll, maxPoll = 5 * time.Millisecond, 100 * time.Millisecond
+
+// stopPoll is how soon a blocker notices that DDL has stopped at its lock. That time counts toward lock_timeout.
+const stopPoll = 15 * time.Millisecond
 
 // blocker keeps a transaction open on the primary that has what DDL waits for: a snapshot, or a lock on its table. Once
 // the DDL does wait, the standbys say which of the reads have that themselves, and the transaction ends with the last of
 // them. Each round lists the reads, and passes them to snapshotRound or tableRound.
 type blocker struct {
 	*Blockers
-	key    blockerKey
-	ddl    Statement     // ddl is the statement that has started the blocker.
-	ready  chan struct{} // ready is closed once the statements may be sent.
-	wanted chan struct{} // wanted is signaled when a reply waits for a proof, or the transaction has been lost.
+	key     blockerKey
+	ddl     Statement     // ddl is the statement that has started the blocker.
+	ready   chan struct{} // ready is closed once the statements may be sent.
+	wanted  chan struct{} // wanted is signaled when a reply waits for a proof.
+	changed chan struct{} // changed is signaled when a statement or the transaction has ended.
 
 	// Blockers.mu guards these fields.
 	proofs  map[uint64]*ddlproof.Proof // proofs has those that a read may still need, by the statement's ID.
 	awaited []uint32
 
-	nodes     connections
+	primary   primaryLink
+	standbys  connections
 	holder    *holder // holder is nil while there is no transaction.
 	stop      *stop   // stop is nil unless the DDL waits for a holder that has locked tables.
 	changedAt time.Time
@@ -45,21 +50,23 @@ type wait struct {
 
 func newBlocker(bs *Blockers, key blockerKey, ddl Statement) *blocker {
 	return &blocker{Blockers: bs, key: key, ddl: ddl, ready: make(chan struct{}), wanted: make(chan struct{}, 1),
-		proofs: map[uint64]*ddlproof.Proof{}, changedAt: time.Now(),
-		nodes: connections{pools: bs.Pools, primary: bs.Topology.Published().Primary, author: ddl.Account}}
+		changed: make(chan struct{}, 1), proofs: map[uint64]*ddlproof.Proof{}, changedAt: time.Now(),
+		standbys: connections{pools: bs.Pools},
+		primary:  primaryLink{connections: connections{pools: bs.Pools}, node: bs.Topology.Published().Primary, author: ddl.Account}}
 }
 
 func (b *blocker) locksTables() bool { return b.key.statement != 0 }
 
-func (b *blocker) wake() {
+func signal(c chan<- struct{}) {
 	select {
-	case b.wanted <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
 
 func (b *blocker) run() {
-	defer b.nodes.close()
+	defer b.primary.close()
+	defer b.standbys.close()
 	defer b.release()
 	err := b.begin()
 	if err == nil {
@@ -71,14 +78,16 @@ func (b *blocker) run() {
 	}
 }
 
-// begin opens the transaction on which the proofs rest. Without any read, there is neither a need nor an account for it.
+// begin opens the transaction on which the proofs rest, if any read needs it.
 func (b *blocker) begin() (err error) {
 	reads := b.Sessions.Reads(context.Background(), b.ddl.Database)
-	if len(reads) == 0 {
+	proofs := slices.Collect(maps.Values(b.openProofs()))
+	if len(needing(reads, proofs...)) == 0 && !(b.locksTables() && b.mayLoseTheirIndex(reads)) {
 		return nil
 	}
-	b.holder, err = b.openHolder(reads[0].Key)
-	if err == nil {
+	b.primary.reader = reads[0].Key
+	b.holder, err = b.openHolder(false)
+	if b.holder != nil {
 		b.holder.precedesDDL = true
 	}
 	return err
@@ -175,16 +184,31 @@ func (b *blocker) endIfDone() bool {
 // answerUntilNextRound collects evidence whenever a reply waits for it.
 func (b *blocker) answerUntilNextRound() error {
 	next := time.After(min(max(time.Since(b.changedAt)/10, minPoll), maxPoll))
+	var probe <-chan time.Time
+	if b.locksTables() && b.holder != nil && b.stop == nil {
+		probe = time.Tick(stopPoll)
+	}
 	for {
 		select {
 		case <-next:
 			return nil
+		case <-b.changed:
+			return nil
+		case <-probe:
+			if stopped, err := b.hasStoppedDDL(); stopped || err != nil {
+				return err
+			}
 		case <-b.wanted:
-		}
-		if _, err := b.proveHeld(slices.Collect(maps.Values(b.openProofs()))); err != nil {
-			return err
+			if err := b.answer(); err != nil {
+				return err
+			}
 		}
 	}
+}
+
+func (b *blocker) answer() error {
+	_, err := b.proveHeld(slices.Collect(maps.Values(b.openProofs())))
+	return err
 }
 
 // release ends the transaction, if there is one.

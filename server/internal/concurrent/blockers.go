@@ -24,9 +24,10 @@ type Lease struct {
 // Read is a running statement on a standby, or a transaction that cannot leave it.
 type Read struct {
 	Lease
-	Idle   bool   // Idle is set if it waits for its client.
-	Inputs uint32 // Inputs changes whenever that client sends something.
-	Unsafe bool   // Unsafe is set unless it is of a safe kind.
+	Idle   bool          // Idle is set if it waits for its client.
+	Inputs uint32        // Inputs changes whenever that client sends something.
+	Age    time.Duration // Age is how long it has had its connection.
+	Unsafe bool          // Unsafe is set unless it is of a safe kind.
 	// Needs has the proofs of the statements that endanger it.
 	Needs []*ddlproof.Proof
 }
@@ -166,8 +167,17 @@ func (bs *Blockers) InTime(s Statement) {
 	for _, b := range bs.ofLocked(s) {
 		if proof := b.proofs[s.ID]; proof != nil {
 			proof.InTime()
-			b.wake()
+			signal(b.wanted)
 		}
+	}
+}
+
+// NoteEnd makes the blockers notice at once that the Tracker has recorded the end of a statement.
+func (bs *Blockers) NoteEnd(s Statement) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	for _, b := range bs.ofLocked(s) {
+		signal(b.changed)
 	}
 }
 
@@ -210,7 +220,7 @@ func (bs *Blockers) Close() {
 	bs.mu.Lock()
 	bs.closed = true
 	for _, b := range bs.all {
-		b.wake()
+		signal(b.changed)
 	}
 	bs.mu.Unlock()
 	bs.running.Wait()

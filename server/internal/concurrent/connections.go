@@ -20,29 +20,38 @@ var parameters = []string{"application_name", "pgherd standby reads", "search_pa
 	"statement_timeout", "0", "lock_timeout", "0", "idle_in_transaction_session_timeout", "30s", "row_security", "on",
 	pool.DefaultIsolation, "read committed"}
 
-// connections asks the nodes for a blocker. It uses the clients' accounts, because the monitor role may have no access
-// to the database.
+// connections has a blocker's connections for queries. They use the clients' accounts, because the monitor role may have
+// no access to the database.
 type connections struct {
-	pools   *pool.Pools
-	primary cluster.NodeID
-	author  pool.Key // author is the account of the DDL, or zero. It is preferred, because it can name the DDL's tables.
-	reader  pool.Key
-	open    map[cluster.NodeID]*pool.Direct
+	pools *pool.Pools
+	open  map[cluster.NodeID]*pool.Direct
 }
 
-func (c *connections) dialPrimary() (*pool.Direct, error) {
-	if c.primary == cluster.NoNode {
+// primaryLink is how a blocker reaches the primary.
+type primaryLink struct {
+	connections
+	node   cluster.NodeID
+	author pool.Key // author is the account of the DDL, or zero. It is preferred, because it can name the DDL's tables.
+	reader pool.Key
+}
+
+func (p *primaryLink) dial() (*pool.Direct, error) {
+	if p.node == cluster.NoNode {
 		return nil, errors.New("there is no primary")
 	}
-	conn, err := c.dial(c.primary, cmp.Or(c.author, c.reader))
-	if err != nil && c.author != (pool.Key{}) { // The author's role may be limited to one connection.
-		c.author = pool.Key{}
-		return c.dial(c.primary, c.reader)
+	conn, err := p.dialAs(p.node, cmp.Or(p.author, p.reader))
+	if err != nil && p.author != (pool.Key{}) { // The author's role may be limited to one connection.
+		p.author = pool.Key{}
+		return p.dialAs(p.node, p.reader)
 	}
 	return conn, err
 }
 
-func (c *connections) dial(node cluster.NodeID, account pool.Key) (*pool.Direct, error) {
+func (p *primaryLink) query(query string, columns int) ([][]string, error) {
+	return p.queryOn(p.node, p.dial, query, columns)
+}
+
+func (c *connections) dialAs(node cluster.NodeID, account pool.Key) (*pool.Direct, error) {
 	account.Node = node
 	conn, err := c.pools.DialDirect(account, parameters...)
 	if err != nil {
@@ -55,17 +64,30 @@ func (c *connections) dial(node cluster.NodeID, account pool.Key) (*pool.Direct,
 	return conn, nil
 }
 
-func (c *connections) queryPrimary(query string, columns int) ([][]string, error) {
-	return c.query(c.primary, c.dialPrimary, query, columns)
+// queryStandby asks the node of a read. That may hang, so the replies of other standbys get their evidence meanwhile.
+func (b *blocker) queryStandby(read pool.Key, query string, columns int) (rows [][]string, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		dial := func() (*pool.Direct, error) { return b.standbys.dialAs(read.Node, read) }
+		rows, err = b.standbys.queryOn(read.Node, dial, query, columns)
+	}()
+	for {
+		select {
+		case <-done:
+			return rows, err
+		case <-b.wanted:
+		}
+		if b.answer() != nil { // The blocker fails when it tries that again.
+			<-done
+			signal(b.wanted)
+			return rows, err
+		}
+	}
 }
 
-// queryStandby asks the node of a read.
-func (c *connections) queryStandby(read pool.Key, query string, columns int) ([][]string, error) {
-	return c.query(read.Node, func() (*pool.Direct, error) { return c.dial(read.Node, read) }, query, columns)
-}
-
-// query returns rows that have the given number of columns. It connects to the node if necessary.
-func (c *connections) query(node cluster.NodeID, dial func() (*pool.Direct, error), query string, columns int) ([][]string, error) {
+// queryOn returns rows that have the given number of columns. It connects to the node if necessary.
+func (c *connections) queryOn(node cluster.NodeID, dial func() (*pool.Direct, error), query string, columns int) ([][]string, error) {
 	if c.open[node] == nil {
 		conn, err := dial()
 		if err != nil {
@@ -121,7 +143,7 @@ func (b *blocker) readWaits(h *holder) (waits, error) {
 	if isClosed(h.ended) {
 		return waits{}, h.err
 	}
-	row, err := onlyRow(b.nodes.queryPrimary(sql.Waits(h.pid(), b.ddl.Backend), 5))
+	row, err := onlyRow(b.primary.query(sql.Waits(h.pid(), b.ddl.Backend), 5))
 	if err != nil {
 		return waits{}, err
 	}
@@ -129,9 +151,15 @@ func (b *blocker) readWaits(h *holder) (waits, error) {
 		holderQueued: row[3] == "t", ddlQueued: row[4] == "t"}, nil
 }
 
-// readBackends asks a standby about each of its reads.
-func (b *blocker) readBackends(reads []Read) ([]backend, error) {
-	rows, err := b.nodes.queryStandby(reads[0].Key, sql.Holders(b.holder.tables), 4)
+// hasStoppedDDL reports whether the DDL waits for the holder.
+func (b *blocker) hasStoppedDDL() (bool, error) {
+	rows, err := b.primary.query(sql.Blocks(b.holder.pid(), b.ddl.Backend), 1)
+	return len(rows) > 0, err
+}
+
+// readBackends asks a standby about each of its reads. tables is an array of OIDs.
+func (b *blocker) readBackends(reads []Read, tables string) ([]backend, error) {
+	rows, err := b.queryStandby(reads[0].Key, sql.Holders(tables), 4)
 	byPID := map[string][]string{}
 	for _, row := range rows {
 		byPID[row[0]] = row

@@ -11,8 +11,9 @@ import (
 // Only this file adds to a ddlproof.Proof that the DDL waits. It reports what the primary shows on a connection other
 // than the holder's, and not what the blocker has meant to do.
 
-// lockQueryPause limits how often replies have pg_locks read, which briefly stops the primary's lock manager.
-const lockQueryPause = 2 * time.Millisecond
+// slowLockQuery is the duration beyond which a reading of pg_locks is followed by a pause of the same length, because it
+// holds up the primary's lock manager.
+const slowLockQuery = time.Millisecond
 
 var (
 	errNotHeld    = errors.New("the transaction that the DDL must wait for has ended")
@@ -24,14 +25,14 @@ func (b *blocker) checkHeld() error {
 	if b.holder == nil || !b.holder.precedesDDL {
 		return errNotHeld
 	}
-	if b.Topology.Published().Primary != b.nodes.primary {
+	if b.Topology.Published().Primary != b.primary.node {
 		return errNewPrimary
 	}
 	query := sql.ShowsSnapshot(b.holder.pid())
 	if b.locksTables() {
 		query = sql.ShowsLock(b.holder.pid(), b.ddl.Table)
 	}
-	rows, err := b.nodes.queryPrimary(query, 1)
+	rows, err := b.primary.query(query, 1)
 	if err != nil || len(rows) > 0 {
 		return err
 	}
@@ -53,8 +54,8 @@ func (b *blocker) proveHeld(proofs []*ddlproof.Proof) (all bool, err error) {
 		all = all && counts
 	}
 	b.Sessions.Wake()
-	if b.locksTables() {
-		time.Sleep(lockQueryPause)
+	if took := time.Since(asked) - b.Topology.LastPrimarySample().RoundTrip; b.locksTables() && took > slowLockQuery {
+		time.Sleep(took)
 	}
 	return all, nil
 }

@@ -26,14 +26,13 @@ type holder struct {
 }
 
 // openHolder returns a transaction that has what the DDL waits for, or is in the queue for a lock. DDL that is sent
-// later gets its own lock no earlier. reader is the account of a read.
-func (b *blocker) openHolder(reader pool.Key) (*holder, error) {
-	b.nodes.reader = reader
-	commands, tables, err := b.holderCommands()
-	if err != nil {
+// later gets its own lock no earlier. It returns nil if there is nothing to wait for. See sql.LockCommands for begun.
+func (b *blocker) openHolder(begun bool) (*holder, error) {
+	commands, tables, err := b.holderCommands(begun)
+	if err != nil || commands == sql.HoldNothing {
 		return nil, err
 	}
-	conn, err := b.nodes.dialPrimary()
+	conn, err := b.primary.dial()
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +40,7 @@ func (b *blocker) openHolder(reader pool.Key) (*holder, error) {
 	go func() {
 		h.err = nodeError(conn.Node(), h.run(commands))
 		close(h.ended)
-		b.wake()
+		signal(b.changed)
 	}()
 	if err := b.awaitGrantedOrQueued(h); err != nil {
 		h.close()
@@ -51,17 +50,17 @@ func (b *blocker) openHolder(reader pool.Key) (*holder, error) {
 }
 
 // holderCommands returns the SQL of a holder, and the array of the tables that it locks.
-func (b *blocker) holderCommands() (commands, tables string, err error) {
+func (b *blocker) holderCommands(begun bool) (commands, tables string, err error) {
 	if !b.locksTables() {
 		return sql.HoldSnapshot, noTables, nil
 	}
 	commands = sql.HoldNothing
-	query := sql.LockCommands(b.ddl.Table, 0)
+	query := sql.LockCommands(b.ddl.Table, 0, begun)
 	if b.ddl.ReplacesIndexes { // The snapshot stops the DDL at each table, before it waits for that table's lockers.
 		commands = sql.HoldSnapshot
-		query = sql.LockCommands(0, b.ddl.Backend)
+		query = sql.LockCommands(0, b.ddl.Backend, begun)
 	}
-	rows, err := b.nodes.queryPrimary(query, 2)
+	rows, err := b.primary.query(query, 2)
 	var oids []string
 	for _, row := range rows {
 		oids = append(oids, row[0])

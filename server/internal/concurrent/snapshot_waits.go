@@ -16,7 +16,7 @@ func (b *blocker) snapshotRound(endangered []Read) (awaited []uint32, err error)
 	}
 	judged := map[verdict][]Read{}
 	for _, reads := range byNode(endangered) {
-		backends, err := b.readBackends(reads)
+		backends, err := b.readBackends(reads, noTables)
 		if err != nil {
 			b.Sessions.Interrupt(context.Background(), reads, err)
 			continue

@@ -32,7 +32,6 @@ type verdict string
 
 const (
 	await      verdict = "await"      // The DDL goes on waiting for the read.
-	undecided  verdict = "undecided"  // The DDL goes on waiting for the standby.
 	ignore     verdict = "ignore"     // The DDL does not wait for it.
 	exempt     verdict = "exempt"     // The DDL cannot affect it; see Sessions.Exempt.
 	restrict   verdict = "restrict"   // Its transaction may go on with safe statements; see Sessions.Restrict.

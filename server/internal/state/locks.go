@@ -65,6 +65,14 @@ func (e *Effects) AbandonPortal() {
 // NoteExecute records an Execute, which is assumed to run the portal that was bound last.
 func (e *Effects) NoteExecute() { e.unexecuted = nil }
 
+// LastExecuted returns the batch's last statement, or nil if there is none or it has only been bound.
+func (e *Effects) LastExecuted() *sqlparse.Facts {
+	if e.unexecuted != nil {
+		return nil
+	}
+	return e.facts
+}
+
 // CountLock updates the lock count from the result row of a statement that locks or unlocks.
 func (s *Session) CountLock(op sqlparse.Advisory, frame []byte, server *pool.Conn) {
 	if s.InSessionMode() {
