@@ -48,6 +48,9 @@ func (r *testFleet) takeOver(old *testMember) *testMember {
 	})
 }
 
+// startWindow is how long after its first lease a process counts as having promised, as it may have replaced a witness.
+const startWindow = defaultLease + defaultLease/8 + quiet.Term + quiet.Term/100
+
 // TestFirstWriteOfQuietMember checks that the write ends the reader's trust, and what it costs. The reader is the leader.
 func TestFirstWriteOfQuietMember(t *testing.T) {
 	t.Parallel()
@@ -66,6 +69,7 @@ func TestFirstWriteOfQuietMember(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				r, reader, others := settledTrio(t, defaultLease)
 				r.allowPromises()
+				time.Sleep(startWindow)
 				r.waitUntil("the reader trusts", reader.read)
 				c.event(r, reader, others[0])
 				writer := r.up[others[0].Name]
@@ -84,33 +88,35 @@ func TestFirstWriteOfQuietMember(t *testing.T) {
 // their trust before it writes, even if it cannot reach the reader.
 func TestAbsentWitness(t *testing.T) {
 	t.Parallel()
-	for _, reachesReader := range []bool{true, false} {
-		inVirtualTime(t, func(t *testing.T) {
-			r := newTestFleet(t, "a", "b", "w")
-			r.witness = "w"
-			a, b, w := r.start("a"), r.start("b"), r.start("w")
-			r.allowPromises()
-			r.waitUntil("both trust", func() bool { return a.read() && b.read() })
-			reader := a
-			if a.elected() {
-				reader = b
-			}
-			if !reachesReader {
-				r.separate(reader, w)
-			}
-			r.stop("w")
-			time.Sleep(5 * time.Second)
-			r.waitUntil("the reader trusts without the witness", reader.read)
-			r.witness = ""
-			replacement := r.start("w")
-			r.waitUntil("the replacement has a lease", replacement.Leased)
-			replacement.write(func() {
-				for range 100 {
-					if reader.read() {
-						t.Fatalf("the reader trusts during the write; the replacement reaches it: %t", reachesReader)
-					}
-					time.Sleep(quiet.Term / 20)
+	for name, reachesReader := range map[string]bool{"connected": true, "cut off from the reader": false} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				r := newTestFleet(t, "a", "b", "w")
+				r.witness = "w"
+				a, b, w := r.start("a"), r.start("b"), r.start("w")
+				r.allowPromises()
+				r.waitUntil("both trust", func() bool { return a.read() && b.read() })
+				reader := a
+				if a.elected() {
+					reader = b
 				}
+				if !reachesReader {
+					r.separate(reader, w)
+				}
+				r.stop("w")
+				time.Sleep(5 * time.Second)
+				r.waitUntil("the reader trusts without the witness", reader.read)
+				r.witness = ""
+				replacement := r.start("w")
+				r.waitUntil("the replacement has a lease", replacement.Leased)
+				replacement.write(func() {
+					for range 100 {
+						if reader.read() {
+							t.Fatal("the reader trusts during the write")
+						}
+						time.Sleep(quiet.Term / 20)
+					}
+				})
 			})
 		})
 	}
@@ -122,6 +128,7 @@ func TestSharedClientsCostNoWarnings(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r, leader, followers := settledTrio(t, defaultLease)
 		r.allowPromises()
+		time.Sleep(startWindow)
 		var waited time.Duration
 		for range 8 {
 			for _, u := range followers {

@@ -86,7 +86,6 @@ func RefusedSince(name, value string) int {
 	return droppedIn[name]
 }
 
-// isFalse reports whether a valid value of a boolean parameter means off.
 // RefusesInPipeline reports whether a server, given its server_version, refuses a statement that cannot run in a
 // transaction block after another statement of the same pipeline. Earlier minor releases commit the other statement.
 func RefusesInPipeline(version string) bool {
@@ -96,6 +95,7 @@ func RefusesInPipeline(version string) bool {
 	return major > 15 || (isOld && minor >= since)
 }
 
+// isFalse reports whether a valid value of a boolean parameter means off.
 func isFalse(value string) bool {
 	return value != "" && (strings.ContainsAny(value[:1], "fFnN0") || strings.HasPrefix(strings.ToLower(value), "of"))
 }

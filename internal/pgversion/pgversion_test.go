@@ -36,6 +36,17 @@ func TestRefusedSince(t *testing.T) {
 	}
 }
 
+func TestRefusesInPipeline(t *testing.T) {
+	for version, want := range map[string]bool{
+		"13.9": false, "13.10": true, "14.6": false, "14.7 (Debian 14.7-1)": true, "15.1": false, "15.2": true,
+		"16beta1": true, "18.0": true, "": false,
+	} {
+		if got := RefusesInPipeline(version); got != want {
+			t.Errorf("%q: got %t, want %t", version, got, want)
+		}
+	}
+}
+
 // TestOtherFilesAgree checks the files that cannot import this package.
 func TestOtherFilesAgree(t *testing.T) {
 	supported := fmt.Sprintf("PostgreSQL %d to %d", Oldest, Newest)

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// Term is how long a promise lasts, and so the longest wait of a write, except just after a start. It is part of the protocol: a later release
-	// must not change it.
+	// Term is how long a promise lasts, and so the longest wait of a write, except just after a start. It is part of
+	// the protocol: a later release must not change it.
 	Term = 750 * time.Millisecond
 	// binding is Term for the member that promises. It allows for clocks whose speeds differ by 1%.
 	binding = Term + Term/100
