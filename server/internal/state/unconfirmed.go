@@ -132,8 +132,8 @@ func (s *Session) Confirm(late sqlparse.SideEffects, server *pool.Conn) {
 	}
 	var e Effects
 	e.AddSideEffects(late)
-	if e.unknown.Has(sqlparse.StateNamedSettings) {
-		e.unknown |= unknownSettings // The change may have been rolled back.
+	if len(e.customNames) > 0 || e.unknown.Has(sqlparse.StateNamedSettings) {
+		s.askServer(unknownSettings, e.customNames...) // The change may have been rolled back.
 	}
 	s.pinFor(e.pin)
 	s.noteUnknown(&e)
