@@ -61,7 +61,7 @@ func (r *runner) lockStandbys(ctx context.Context, a decide.Action) error {
 	}
 	r.releaseLocksLocked(ctx)
 	c.op, c.err = a.Op, nil
-	standbys := slices.SortedFunc(slices.Values(a.Standbys), func(x, y cluster.NodeID) int {
+	standbys := slices.SortedFunc(slices.Values(decide.OptionsOf[decide.FreezeOptions](a).Standbys), func(x, y cluster.NodeID) int {
 		return cmp.Compare(r.node(x).Address(), r.node(y).Address())
 	})
 	for _, id := range standbys {

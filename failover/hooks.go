@@ -45,17 +45,18 @@ func (l *loop) startNextHook(ctx context.Context) {
 
 // RunHook runs a hook command for another component and logs the result.
 func (e *Engine) RunHook(ctx context.Context, name, command string) {
-	e.runHook(ctx, decide.Action{Hook: name, Command: command, Node: cluster.NoNode})
+	e.runHook(ctx, decide.Action{Kind: decide.Hook, Node: cluster.NoNode, Options: decide.CommandOptions{Setting: name, Command: command}})
 }
 
 // runHook runs one command. Its output and exit status are only logged; no decision depends on them.
 func (e *Engine) runHook(ctx context.Context, a decide.Action) {
+	o := decide.OptionsOf[decide.CommandOptions](a)
 	began := time.Now()
-	output, err := runShell(ctx, a.Command, e.config.Load().CommandTimeout)
+	output, err := runShell(ctx, o.Command, e.config.Load().CommandTimeout)
 	took := time.Since(began).Round(time.Millisecond)
-	text := fmt.Sprintf("%s finished after %s", a.Hook, took)
+	text := fmt.Sprintf("%s finished after %s", o.Setting, took)
 	if err != nil {
-		text = fmt.Sprintf("%s failed after %s: %v", a.Hook, took, err)
+		text = fmt.Sprintf("%s failed after %s: %v", o.Setting, took, err)
 	}
 	if output != "" {
 		text += ": " + output

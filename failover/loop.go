@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -120,12 +119,13 @@ func (l *loop) perform(ctx context.Context, actions []decide.Action) {
 			l.engine.forget(a.Node)
 			removed := l.state.Snapshot().Nodes[a.Node].Node
 			l.group.Go(func() {
-				if l.engine.runner.conns[a.Node].close(); slices.Contains(a.Slots, cluster.RetentionSlot) {
+				l.engine.runner.conns[a.Node].close()
+				if decide.OptionsOf[decide.UnwatchOptions](a).DropsRetentionSlot {
 					l.engine.runner.dropRetentionSlot(ctx, removed)
 				}
 			})
 		case decide.Yield:
-			l.group.Go(func() { l.engine.fleet.Yield(a.Member) })
+			l.group.Go(func() { l.engine.fleet.Yield(decide.OptionsOf[decide.YieldOptions](a).Member) })
 		case decide.Interrupt:
 			l.interrupts[a.Node]()
 		case decide.SetSyncNames, decide.SetStandbySlots:

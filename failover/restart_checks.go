@@ -106,7 +106,7 @@ func (r *runner) checkLimits(ctx context.Context, a decide.Action) error {
 	if snap.At(a.Node).Role == cluster.Primary {
 		return r.checkStandbysFollow(ctx, snap, a.Node, running, next)
 	}
-	if lacks := next.Shortfall(a.MinLimits); len(lacks) > 0 {
+	if lacks := next.Shortfall(decide.OptionsOf[decide.CheckpointOptions](a).MinLimits); len(lacks) > 0 {
 		return decide.Refuse(fmt.Sprintf("To lower the settings, restart the primary first, as RESTART CLUSTER does. Otherwise, on node %d, run %s.", a.Node, decide.AlterSystemStatements(lacks)),
 			"cannot restart node %d: a standby does not start with settings lower than the primary's (%s)", a.Node, decide.SettingNames(lacks))
 	}

@@ -18,11 +18,12 @@ const spareSlots = 2
 
 // retainWAL executes decide.RetainWAL. It reports a failure in the result, so that it is logged only once.
 func (r *runner) retainWAL(ctx context.Context, a decide.Action) (result decide.Result) {
+	o := decide.OptionsOf[decide.RetainOptions](a)
 	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
-		result.NotRetained, err = updateRetentionSlot(ctx, c, a.Needed)
+		result.NotRetained, err = updateRetentionSlot(ctx, c, o.Needed)
 		return err
 	})
-	if err != nil && len(a.Needed) > 0 {
+	if err != nil && len(o.Needed) > 0 {
 		result.NotRetained = errorDetail(err)
 	}
 	return result

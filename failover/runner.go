@@ -61,7 +61,7 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 	defer cancel()
 	switch a.Kind {
 	case decide.Seal:
-		return decide.Result{Stores: r.stores.Seal(ctx, a.SealCount)}, nil
+		return decide.Result{Stores: r.stores.Seal(ctx, decide.OptionsOf[decide.SealOptions](a).Count)}, nil
 	case decide.Freeze:
 		return r.freeze(ctx, a)
 	case decide.Unfreeze:
@@ -101,7 +101,7 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error { return c.QueryRow(ctx, sql.OldestWAL).Scan(&oldest) })
 		return decide.Result{OldestWAL: cluster.LSN(oldest)}, err
 	case decide.CreateSlots:
-		return decide.Result{}, r.reconcileSlots(ctx, a.Node, slots.Want{Present: a.Slots})
+		return decide.Result{}, r.reconcileSlots(ctx, a.Node, slots.Want{Present: decide.OptionsOf[decide.SlotOptions](a).Slots})
 	case decide.SetStandbySlots:
 		return decide.Result{}, r.setStandbySlots(ctx, a)
 	case decide.ReleaseRewindSlot:
@@ -199,7 +199,7 @@ func (r *runner) quiesce(ctx context.Context, a decide.Action) (f decide.Result,
 		return f, nil
 	}
 	err = r.sessions.Quiesce(ctx, a.Node)
-	if a.ForUpgrade || a.Restarts {
+	if decide.OptionsOf[decide.QuiesceOptions](a).FindsEnd {
 		f.Received = r.pollAfterQuiesce(ctx)
 	}
 	return f, err

@@ -21,7 +21,8 @@ func TestMixedUpDirectories(t *testing.T) {
 			t.Errorf("mode %v: %v", mode, err)
 		}
 	}
-	for _, a := range []decide.Action{{Kind: decide.Fence, Node: 0}, {Kind: decide.Start, Node: 0}, {Kind: decide.Stop, Node: 0, Force: true}} {
+	for _, a := range []decide.Action{{Kind: decide.Fence, Node: 0}, {Kind: decide.Start, Node: 0},
+		{Kind: decide.Stop, Node: 0, Options: decide.StopOptions{MayBeImmediate: true}}} {
 		if _, err := r.engine.runner.run(t.Context(), a); err == nil || !strings.Contains(err.Error(), "the server of node 1 is running in") {
 			t.Errorf("%s: %v", a, err)
 		}

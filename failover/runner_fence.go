@@ -30,14 +30,14 @@ func (r *runner) fence(ctx context.Context, a decide.Action) (decide.Result, err
 	if r.node(a.Node).Access.HasHostAccess() {
 		reaching.Go(func() { i, err = r.reachHost(ctx, a.Node) })
 	}
-	if a.Spare > 0 {
+	if spare := decide.OptionsOf[decide.FenceOptions](a).Spare; spare > 0 {
 		timeout := r.config.Load().HealthCheck.Timeout / retryProbeDivisor
-		answers := awaitPort(ctx, r.node(a.Node), a.Spare)
+		answers := awaitPort(ctx, r.node(a.Node), spare)
 		if !answers {
 			reaching.Wait()
 			answers = i != nil // The network may have returned while SSH was connecting.
 		}
-		if answers && r.answersAsPrimary(ctx, a.Node, min(max(timeout, a.Spare), r.actionTimeout(a)/4)) {
+		if answers && r.answersAsPrimary(ctx, a.Node, min(max(timeout, spare), r.actionTimeout(a)/4)) {
 			return decide.Result{}, decide.ErrPrimaryReturned
 		}
 	}
@@ -119,7 +119,7 @@ func (r *runner) stopAtOnce(ctx context.Context, i Instance, a decide.Action) (d
 }
 
 func (r *runner) fenceByCommand(ctx context.Context, a decide.Action) error {
-	output, err := runShell(ctx, a.Command, r.config.Load().CommandTimeout)
+	output, err := runShell(ctx, decide.OptionsOf[decide.CommandOptions](a).Command, r.config.Load().CommandTimeout)
 	if err != nil {
 		return errors.New(strings.TrimSuffix(fmt.Sprintf("failover.fence_command failed: %v: %s", err, output), ": "))
 	}

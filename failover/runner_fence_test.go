@@ -17,7 +17,7 @@ func TestFenceSparesAndRunsCommand(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "fenced")
 	r := newRig(t, 1, func(c *decide.Config) { c.FenceCommand = "echo %d %m >" + file })
-	_, err := r.engine.runner.run(t.Context(), decide.Action{Kind: decide.Fence, Spare: time.Minute})
+	_, err := r.engine.runner.run(t.Context(), decide.Action{Kind: decide.Fence, Options: decide.FenceOptions{Spare: time.Minute}})
 	if !errors.Is(err, decide.ErrPrimaryReturned) {
 		t.Fatalf("the primary was not spared: %v", err)
 	}

@@ -27,21 +27,23 @@ type walSource struct {
 }
 
 func (r *runner) fetchFromStore(ctx context.Context, c *pgx.Conn, a decide.Action) error {
+	o := decide.OptionsOf[decide.ReplayOptions](a)
 	var address string
 	if err := c.QueryRow(ctx, sql.ClientAddress).Scan(&address); err != nil {
 		return err
 	}
-	conninfo := r.storeConninfo(a.Store, address).With("application_name", r.node(a.Node).Name)
-	return r.fetch(ctx, c, a, walSource{"the WAL store", a.Store.Name, conninfo, a.Store.End, r.actionTimeout(a)})
+	conninfo := r.storeConninfo(o.Store, address).With("application_name", r.node(a.Node).Name)
+	return r.fetch(ctx, c, a, walSource{"the WAL store", o.Store.Name, conninfo, o.Store.End, r.actionTimeout(a)})
 }
 
 // fetchFromStandby executes decide.Fetch. It succeeds if the node is frozen again, with or without the WAL.
 func (r *runner) fetchFromStandby(ctx context.Context, a decide.Action) (decide.Result, error) {
-	conninfo, failure := cluster.ParseConninfo(r.conninfoFor(a, r.peerNode(ctx, a.To), a.Conninfo))
+	o := decide.OptionsOf[decide.FollowOptions](a)
+	conninfo, failure := cluster.ParseConninfo(r.conninfoFor(a, r.peerNode(ctx, a.To), o.Conninfo))
 	ctx, cancel := sleep.WhileAnswered(ctx, freezeTimeout)
 	defer cancel()
 	if failure == nil {
-		from := walSource{"another standby", a.To.Label(), conninfo.Without("target_session_attrs"), a.LSN, fetchTimeout}
+		from := walSource{"another standby", a.To.Label(), conninfo.Without("target_session_attrs"), o.UpTo, fetchTimeout}
 		failure = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error { return r.fetch(ctx, c, a, from) })
 	}
 	if failure == nil {

@@ -38,7 +38,7 @@ func (r *runner) runOnInstance(ctx context.Context, i Instance, a decide.Action)
 	case decide.Revert:
 		return decide.Result{}, r.revertUpgrade(ctx, i, a)
 	case decide.Stop:
-		if a.ForUpgrade {
+		if decide.OptionsOf[decide.StopOptions](a).ForUpgrade {
 			return r.stopForUpgrade(ctx, i, a)
 		}
 		return r.stop(ctx, i, a)
@@ -74,16 +74,17 @@ func (r *runner) checkHost(ctx context.Context, a decide.Action) error {
 	return r.checkStartFiles(ctx, i, a.Node)
 }
 
-// stop shuts a primary down cleanly and finds the end of its WAL. With Force it falls back to an
-// immediate shutdown, and the error then means that the end of the WAL is unknown.
+// stop shuts a primary down cleanly and finds the end of its WAL. If it falls back to an
+// immediate shutdown, the error means that the end of the WAL is unknown.
 func (r *runner) stop(ctx context.Context, i Instance, a decide.Action) (decide.Result, error) {
-	if a.Force { // Without Force, the Checkpoint action has already checked this.
+	o := decide.OptionsOf[decide.StopOptions](a)
+	if o.MayBeImmediate { // Otherwise the Checkpoint action has already checked this.
 		if err := r.checkNoOtherNode(ctx, i, a.Node); err != nil {
 			return decide.Result{}, err
 		}
 	}
 	err := r.shutDown(ctx, i, a)
-	if err != nil && a.Force {
+	if err != nil && o.MayBeImmediate {
 		more, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.config.Load().SwitchoverTimeout)
 		defer cancel()
 		if again := i.Stop(more, host.Immediate); again != nil {
@@ -105,19 +106,20 @@ const senderShutdownTimeout = 3 * time.Second
 
 // shutDown stops a server cleanly. PostgreSQL waits until every replication client has received all
 // WAL, even a client that lags far behind or no longer answers, and accepts no new connections
-// meanwhile. If that takes too long, the WAL senders in a.Senders are terminated. The list excludes the
-// sender that feeds the promotion candidate.
+// meanwhile. If that takes too long, the WAL senders are terminated, except for the
+// one that feeds the promotion candidate.
 func (r *runner) shutDown(ctx context.Context, i Instance, a decide.Action) error {
+	o := decide.OptionsOf[decide.StopOptions](a)
 	waiting, stopped := context.WithCancel(ctx)
 	var ending sync.WaitGroup
 	ending.Go(func() {
-		if len(a.Senders) > 0 && sleep.For(waiting, senderShutdownTimeout) {
+		if len(o.Senders) > 0 && sleep.For(waiting, senderShutdownTimeout) {
 			r.terminateSenders(waiting, i, a)
 		}
 	})
 	defer ending.Wait()
 	defer stopped()
-	if a.Kind == decide.Stop && !a.ForUpgrade {
+	if a.Kind == decide.Stop && !o.ForUpgrade {
 		return i.Stop(ctx, host.Handover)
 	}
 	return i.Stop(ctx, host.Fast)
@@ -126,9 +128,10 @@ func (r *runner) shutDown(ctx context.Context, i Instance, a decide.Action) erro
 // terminateSenders repeats until ctx ends, because a WAL sender whose client does not read needs a
 // second signal.
 func (r *runner) terminateSenders(ctx context.Context, i Instance, a decide.Action) {
-	r.log.Warn("terminating WAL senders that delay the shutdown", "node", a.Node, "processes", a.Senders)
+	o := decide.OptionsOf[decide.StopOptions](a)
+	r.log.Warn("terminating WAL senders that delay the shutdown", "node", a.Node, "processes", o.Senders)
 	for again := true; again; again = sleep.For(ctx, time.Second) {
-		for _, pid := range a.Senders {
+		for _, pid := range o.Senders {
 			if err := i.EndSession(ctx, pid); err != nil && ctx.Err() == nil {
 				r.log.Warn("could not terminate WAL sender", "node", a.Node, "process", pid, "error", err)
 			}
@@ -187,6 +190,7 @@ var errAlreadyRunning = errors.New("the server was started outside pgherd in the
 
 // rejoin starts a stopped old primary as a standby of a.To.
 func (r *runner) rejoin(ctx context.Context, i Instance, a decide.Action, f *decide.Result) error {
+	o := decide.OptionsOf[decide.FollowOptions](a)
 	running, err := i.AwaitExit(ctx)
 	if err != nil {
 		return err
@@ -206,11 +210,11 @@ func (r *runner) rejoin(ctx context.Context, i Instance, a decide.Action, f *dec
 	if err := i.ConfigureStandby(r.conninfoFor(a, to, old), slot); err != nil {
 		return err
 	}
-	if err := i.Configure(a.Settings); err != nil {
+	if err := i.Configure(o.Settings); err != nil {
 		return err
 	}
-	if a.StayDown { // Another leader may see the node return, and would not know its former slots.
-		for _, name := range a.Slots {
+	if o.StayDown { // Another leader may see the node return, and would not know its former slots.
+		for _, name := range o.FormerSlots {
 			if name == filepath.Base(name) && name[0] != '.' {
 				err = errors.Join(err, i.Host().RemoveAll(filepath.Join(r.node(a.Node).DataDirectory, "pg_replslot", name)))
 			}

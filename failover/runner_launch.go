@@ -19,13 +19,14 @@ const launchTimeout = 10 * time.Second
 
 // launch starts a server that refuses connections.
 func (r *runner) launch(ctx context.Context, i Instance, a decide.Action) error {
-	if running, err := i.Running(); err != nil || (running && !a.Force) {
+	o := decide.OptionsOf[decide.LaunchOptions](a)
+	if running, err := i.Running(); err != nil || (running && !o.Requested) {
 		return err
 	}
 	if err := r.checkLaunch(ctx, i, a); err != nil {
 		return err
 	}
-	if a.Force {
+	if o.Requested {
 		_, err := r.restart(ctx, i, a)
 		return err
 	}
@@ -46,6 +47,7 @@ func (r *runner) launch(ctx context.Context, i Instance, a decide.Action) error 
 // checkLaunch returns an error if starting the server could create a second primary, or disturb an
 // administrator who is replacing its data directory.
 func (r *runner) checkLaunch(ctx context.Context, i Instance, a decide.Action) error {
+	o := decide.OptionsOf[decide.LaunchOptions](a)
 	c, err := i.Control(ctx)
 	if err != nil {
 		return err
@@ -54,12 +56,12 @@ func (r *runner) checkLaunch(ctx context.Context, i Instance, a decide.Action) e
 	switch {
 	case err != nil:
 		return err
-	case a.Role == cluster.Standby && !mode.Standby:
+	case o.Role == cluster.Standby && !mode.Standby:
 		return decide.Refuse(fmt.Sprintf("Run RECOVER NODE %d to make it a standby.", a.Node),
 			"node %d has no standby.signal, so it would start as a second primary", a.Node)
-	case a.Force:
+	case o.Requested:
 		return nil
-	case a.History.SystemID != "" && c.SystemIdentifier != a.History.SystemID:
+	case o.History.SystemID != "" && c.SystemIdentifier != o.History.SystemID:
 		return decide.Refuse("Correct data_directory, or start the server yourself.", "the data directory of node %d belongs to another cluster", a.Node)
 	case mode.Disabled:
 		return decide.Refuse("Change start.conf, or start another node.", "start.conf disables the cluster of node %d", a.Node)
@@ -75,15 +77,16 @@ func (r *runner) checkLaunch(ctx context.Context, i Instance, a decide.Action) e
 			return cmp.Or[error](err, decide.Refuse("Start the server yourself.", "node %d has a recovery target (%s)", a.Node, target))
 		}
 	}
-	return r.checkNoLaterTimeline(ctx, a, max(c.NewestTimeline(), a.History.Timeline), c)
+	return r.checkNoLaterTimeline(ctx, a, max(c.NewestTimeline(), o.History.Timeline), c)
 }
 
-// checkNoLaterTimeline returns an error if a node in a.Standbys was promoted after the given timeline
+// checkNoLaterTimeline returns an error if an unseen node was promoted after the given timeline
 // began. A host that cannot be reached does not count, because it may never return.
 func (r *runner) checkNoLaterTimeline(ctx context.Context, a decide.Action, timeline cluster.Timeline, own host.Control) error {
-	found := make([]error, len(a.Standbys))
+	o := decide.OptionsOf[decide.LaunchOptions](a)
+	found := make([]error, len(o.Unseen))
 	var group sync.WaitGroup
-	for at, id := range a.Standbys {
+	for at, id := range o.Unseen {
 		group.Go(func() {
 			i, err := r.instances(id)
 			if err != nil {

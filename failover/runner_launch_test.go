@@ -65,7 +65,7 @@ func TestLaunchObeysStartConf(t *testing.T) {
 		if err := i.Host().WriteFile(pg.ConfigFile(0, "start.conf"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		err := r.checkLaunch(t.Context(), i, decide.Action{Kind: decide.Launch, Role: cluster.Primary})
+		err := r.checkLaunch(t.Context(), i, decide.Action{Kind: decide.Launch, Options: decide.LaunchOptions{Role: cluster.Primary}})
 		if (err != nil) != disabled || (disabled && !strings.Contains(err.Error(), "start.conf disables")) {
 			t.Errorf("with %q: %v", text, err)
 		}
@@ -74,7 +74,8 @@ func TestLaunchObeysStartConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, force := range []bool{false, true} {
-		if err := r.checkLaunch(t.Context(), i, decide.Action{Kind: decide.Launch, Role: cluster.Primary, Force: force}); (err == nil) != force {
+		if err := r.checkLaunch(t.Context(), i, decide.Action{Kind: decide.Launch,
+			Options: decide.LaunchOptions{Role: cluster.Primary, Requested: force}}); (err == nil) != force {
 			t.Errorf("after an interrupted rebuild, by command %t: %v", force, err)
 		}
 	}

@@ -18,13 +18,14 @@ import (
 // checkpoint is the first step of a switchover or restart. It finds any reason to refuse while the node
 // is still in service, and opens the connection to its host before writes are held.
 func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Result, err error) {
-	shutsDown := a.CheckHost && r.node(a.Node).Access.HasHostAccess()
-	if shutsDown && !a.Restarts && !a.Force {
+	o := decide.OptionsOf[decide.CheckpointOptions](a)
+	shutsDown := o.CheckHost && r.node(a.Node).Access.HasHostAccess()
+	if shutsDown && !o.Restarts && !o.Hurried {
 		if f, err = r.checkArchiver(ctx, a); err != nil || f.ArchiveBacklog > 0 {
 			return f, err
 		}
 	}
-	if a.CheckHost {
+	if o.CheckHost {
 		if err := r.checkHost(ctx, a); err != nil {
 			return f, err
 		}
@@ -34,12 +35,12 @@ func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Resu
 			return f, err
 		}
 	}
-	if a.Restarts {
+	if o.Restarts {
 		if err := r.checkLimits(ctx, a); err != nil {
 			return f, err
 		}
 	}
-	if a.Handover {
+	if o.Handover {
 		f.Unlogged = r.unloggedTables(ctx, a.Node)
 	}
 	if shutsDown {
@@ -47,16 +48,16 @@ func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Resu
 	}
 	// The node may have no free connection slot, so use the long-lived connection.
 	err = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error { return r.tryCheckpoint(ctx, c, a.Node) })
-	if err == nil && a.Handover && !a.Force {
+	if err == nil && o.Handover && !o.Hurried {
 		err = r.awaitNearlyCaughtUp(ctx, a)
 	}
-	if err == nil && shutsDown && a.Restarts {
+	if err == nil && shutsDown && o.Restarts {
 		r.pauseArchiver(ctx, a.Node)
 	}
 	return f, err
 }
 
-// checkArchiver sets ArchiveBacklog if more files than a.MaxBacklog wait for an archiver that works.
+// checkArchiver sets ArchiveBacklog if too many files wait for an archiver that works.
 func (r *runner) checkArchiver(ctx context.Context, a decide.Action) (f decide.Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, r.config.Load().CatchupTimeout)
 	defer cancel()
@@ -73,7 +74,7 @@ func (r *runner) checkArchiver(ctx context.Context, a decide.Action) (f decide.R
 		return f, nil
 	case fails:
 		f.Warning = fmt.Sprintf("the archiver of node %d is failing, so the archive may never get %d WAL files; repair it, and take a new backup", a.Node, backlog)
-	case backlog > a.MaxBacklog:
+	case backlog > decide.OptionsOf[decide.CheckpointOptions](a).MaxBacklog:
 		f.ArchiveBacklog = backlog
 	}
 	return f, err

@@ -28,14 +28,15 @@ func (r *runner) promote(ctx context.Context, a decide.Action) (decide.Result, e
 }
 
 func (r *runner) promoteOnce(ctx context.Context, a decide.Action) (decide.Result, error) {
+	o := decide.OptionsOf[decide.PromoteOptions](a)
 	var f decide.Result
 	var demoted bool // demoted is set if the read-only default was changed. Writes must wait until that takes effect.
 	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
 		if f.SyncNames, err = r.presetSyncNames(ctx, c, a); err != nil {
 			return err
 		}
-		if len(a.Slots) > 0 {
-			if err := createPromotionSlots(ctx, c, a.Slots); err != nil {
+		if len(o.Slots) > 0 {
+			if err := createPromotionSlots(ctx, c, o.Slots); err != nil {
 				r.log.Warn("could not retain WAL for the rewind of the old primary, or for an absent standby", "node", a.Node, "error", err)
 			}
 		}
@@ -49,7 +50,7 @@ func (r *runner) promoteOnce(ctx context.Context, a decide.Action) (decide.Resul
 		if demoted, err = r.resetReadOnly(ctx, c, a.Node); err != nil {
 			return err
 		}
-		if a.MakeWritable {
+		if o.MakeWritable {
 			r.log.Warn("new primary is configured as read-only by default; overriding the setting to allow writes", "node", a.Node, "setting", readOnlySetting)
 			if err := r.alterSystem(ctx, c, a.Node, map[string]string{readOnlySetting: "off"}); err != nil {
 				return err
@@ -126,10 +127,11 @@ func (r *runner) explainPromotionWait(ctx context.Context, c *pgx.Conn, err erro
 // listed standby replies, and one that already has all WAL does that after wal_receiver_status_interval. New WAL
 // makes it reply at once. The postmaster accepts the connection for that after it has passed the reload on.
 func (r *runner) setSyncNames(ctx context.Context, a decide.Action) error {
+	want := decide.OptionsOf[decide.SyncNamesOptions](a).Names
 	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-		return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames})
+		return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": want})
 	})
-	if err != nil || a.SyncNames == "" {
+	if err != nil || want == "" {
 		return err
 	}
 	if err := r.flushWAL(ctx, a.Node); err != nil {
@@ -146,21 +148,22 @@ func (r *runner) flushWAL(ctx context.Context, id cluster.NodeID) error {
 	})
 }
 
-// presetSyncNames sets synchronous_standby_names to a.SyncNames before the promotion, so that it applies
-// from the first commit. It returns a.SyncNames if the node was still in recovery afterwards, and otherwise
+// presetSyncNames sets synchronous_standby_names before the promotion, so that it applies
+// from the first commit. It returns the value if the node was still in recovery afterwards, and otherwise
 // "". A failure stops the promotion, unless that is forced or pgherd may not manage the setting at all.
 func (r *runner) presetSyncNames(ctx context.Context, c *pgx.Conn, a decide.Action) (names string, err error) {
-	if a.SyncNames == "" {
+	o := decide.OptionsOf[decide.PromoteOptions](a)
+	if o.SyncNames == "" {
 		return "", nil
 	}
-	if err := r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames}); err != nil {
-		if !a.Force && !privilege.IsDenied(err) {
+	if err := r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": o.SyncNames}); err != nil {
+		if !o.SyncNamesOptional && !privilege.IsDenied(err) {
 			return "", fmt.Errorf("could not set synchronous_standby_names before the promotion: %w", err)
 		}
 		r.log.Warn("could not set synchronous_standby_names before promotion; the first commits will not be synchronous", "node", a.Node, "error", err)
 		return "", nil
 	}
-	err = c.QueryRow(ctx, sql.IfInRecovery, a.SyncNames).Scan(&names)
+	err = c.QueryRow(ctx, sql.IfInRecovery, o.SyncNames).Scan(&names)
 	return names, err
 }
 

@@ -19,12 +19,13 @@ import (
 // same position before replay counts as finished.
 const idlePollsAtEnd = 3
 
-// awaitReplay waits until the node has replayed up to a.LSN. With a.ReplayAll it also finishes when
+// awaitReplay waits until the node has replayed up to a position. With the option All it also finishes when
 // nothing more can be replayed, because the WAL may end in a partial record. The result holds the
 // replay position even after an error.
 func (r *runner) awaitReplay(ctx context.Context, a decide.Action) (decide.Result, error) {
-	if len(a.Settings) > 0 {
-		if err := r.applySettings(ctx, a.Node, a.Settings); err != nil {
+	o := decide.OptionsOf[decide.ReplayOptions](a)
+	if len(o.Settings) > 0 {
+		if err := r.applySettings(ctx, a.Node, o.Settings); err != nil {
 			return decide.Result{}, fmt.Errorf("replay is paused because the node's settings are lower than the primary's: %w", err)
 		}
 	}
@@ -32,23 +33,24 @@ func (r *runner) awaitReplay(ctx context.Context, a decide.Action) (decide.Resul
 }
 
 func (r *runner) watchReplay(ctx context.Context, a decide.Action) (decide.Result, error) {
+	o := decide.OptionsOf[decide.ReplayOptions](a)
 	var f decide.Result
 	archive := r.watchRestore(a)
 	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-		if a.ReplayAll {
+		if o.All {
 			// A promotion would also end the pause, but only after the position has been recorded.
 			if err := r.resumeReplay(ctx, c, a.Node); err != nil {
 				return err
 			}
 		}
-		if a.Store != nil {
+		if o.Store != nil {
 			if err := r.fetchFromStore(ctx, c, a); err != nil {
 				return err
 			}
-			a.LSN = max(a.LSN, a.Store.End)
+			o.LSN = max(o.LSN, o.Store.End)
 		}
 		idle, replay, last := 0, r.newReplayWatch(a.Node), ""
-		err := waitUntil(ctx, "waiting for replay up to "+a.LSN.String(), func() (bool, error) {
+		err := waitUntil(ctx, "waiting for replay up to "+o.LSN.String(), func() (bool, error) {
 			at, event, err := replay.poll(ctx, c)
 			if err != nil {
 				return false, err
@@ -59,7 +61,7 @@ func (r *runner) watchReplay(ctx context.Context, a decide.Action) (decide.Resul
 				idle = 0
 			}
 			f.Replayed = at
-			if at >= a.LSN || (a.ReplayAll && idle >= idlePollsAtEnd) {
+			if at >= o.LSN || (o.All && idle >= idlePollsAtEnd) {
 				return true, nil
 			}
 			if archive.hangs(time.Now(), at, event) {

@@ -120,7 +120,7 @@ func (r *runner) writeConninfo(ctx context.Context, c *pgx.Conn, a decide.Action
 	if err != nil {
 		return err
 	}
-	set["primary_conninfo"] = r.conninfoFor(a, to, cmp.Or(now, a.Conninfo))
+	set["primary_conninfo"] = r.conninfoFor(a, to, cmp.Or(now, decide.OptionsOf[decide.FollowOptions](a).Conninfo))
 	ctx, cancel := uninterrupted(ctx)
 	defer cancel()
 	return r.alterSystem(ctx, c, a.Node, set)
@@ -136,7 +136,7 @@ func currentConninfo(ctx context.Context, c *pgx.Conn) (string, error) {
 // cannot use it either, so a new value is built.
 func (r *runner) conninfoFor(a decide.Action, to cluster.Node, old string) string {
 	standby := r.node(a.Node)
-	standby.Name = cmp.Or(a.AppName, standby.Name)
+	standby.Name = cmp.Or(decide.OptionsOf[decide.FollowOptions](a).AppName, standby.Name)
 	text, err := to.RepointConninfo(old, standby, r.config.Load().Monitor)
 	if err != nil {
 		r.log.Warn("could not parse primary_conninfo; replacing it", "node", a.Node, "error", err)
@@ -149,8 +149,10 @@ func (r *runner) conninfoFor(a decide.Action, to cluster.Node, old string) strin
 // restartpoint or minimum recovery point. If there are WAL files of a newer timeline, IDENTIFY_SYSTEM
 // gives the correct one.
 func (r *runner) collect(ctx context.Context, a decide.Action) (decide.Result, error) {
-	if a.ReplayAll {
-		a.LSN = cluster.MaxLSN
+	o := decide.OptionsOf[decide.ReplayOptions](a)
+	if o.All {
+		o.LSN = cluster.MaxLSN
+		a.Options = o
 		if _, err := r.awaitReplay(ctx, a); err != nil {
 			return decide.Result{}, err
 		}
@@ -171,7 +173,7 @@ func (r *runner) collect(ctx context.Context, a decide.Action) (decide.Result, e
 		return decide.Result{}, err
 	}
 	f := decide.Result{SystemID: rep.SystemID, Timeline: rep.Timeline, Received: rep.Received, Replayed: rep.Replayed,
-		Paused: rep.Paused, Delay: rep.Delay, EndUnknown: rep.EndUnknown && !a.ReplayAll}
+		Paused: rep.Paused, Delay: rep.Delay, EndUnknown: rep.EndUnknown && !o.All}
 	if newest == f.Timeline {
 		return f, nil
 	}
@@ -204,6 +206,7 @@ func queryTimelines(ctx context.Context, c *pgx.Conn, has cluster.Timeline) (rea
 
 // repoint makes a running standby stream from a.To (PostgreSQL 13 or newer).
 func (r *runner) repoint(ctx context.Context, a decide.Action) error {
+	o := decide.OptionsOf[decide.FollowOptions](a)
 	slot, err := r.ensureSlot(ctx, a)
 	if err != nil {
 		return err
@@ -212,8 +215,8 @@ func (r *runner) repoint(ctx context.Context, a decide.Action) error {
 	err = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
 		return r.writeConninfo(ctx, c, a, to, map[string]string{"primary_slot_name": slot})
 	})
-	if err == nil && len(a.Settings) > 0 && r.node(a.Node).Access.HasHostAccess() {
-		err = r.applySettings(ctx, a.Node, a.Settings)
+	if err == nil && len(o.Settings) > 0 && r.node(a.Node).Access.HasHostAccess() {
+		err = r.applySettings(ctx, a.Node, o.Settings)
 	}
 	if err != nil {
 		return err
@@ -251,8 +254,9 @@ func (r *runner) awaitStreaming(ctx context.Context, a decide.Action, to cluster
 }
 
 func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, to cluster.Node) error {
+	o := decide.OptionsOf[decide.FollowOptions](a)
 	wake, archive, poll := newWakeTimer(), r.watchRestore(a), replayProgress
-	if a.Urgent {
+	if o.Urgent {
 		poll = r.newReplayWatch(a.Node).poll
 	}
 	err := waitUntil(ctx, fmt.Sprintf("waiting for streaming from node %d", a.To), func() (bool, error) {
@@ -266,7 +270,7 @@ func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, 
 			case archive.hangs(time.Now(), at, event):
 				return false, errRestoreHangs
 			default: // A standby that lacks settings is paused until it is restarted.
-				heldUp = a.Kind == decide.Repoint && len(a.Settings) == 0 && isHeldUp(event, !a.Urgent)
+				heldUp = a.Kind == decide.Repoint && len(o.Settings) == 0 && isHeldUp(event, !o.Urgent)
 			}
 		}
 		now, err := queryReceiver(ctx, c)
@@ -281,8 +285,8 @@ func (r *runner) watchStream(ctx context.Context, c *pgx.Conn, a decide.Action, 
 	}
 	r.awaitTimeline(ctx, c, a)
 	r.reenableRestoreCommand(ctx, c, a.Node)
-	former := r.formerSlots(a.Slots)
-	for _, id := range a.Standbys { // A cascading standby may not have reconnected yet.
+	former := r.formerSlots(o.FormerSlots)
+	for _, id := range o.Cascading { // A cascading standby may not have reconnected yet.
 		former.Absent = slices.DeleteFunc(former.Absent, func(name string) bool { return name == r.node(id).SlotName() })
 	}
 	if _, err := slots.Reconcile(ctx, c, former); err != nil {

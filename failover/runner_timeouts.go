@@ -37,7 +37,7 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 	c := r.config.Load()
 	switch a.Kind {
 	case decide.Seal, decide.Collect:
-		if a.ReplayAll {
+		if decide.OptionsOf[decide.ReplayOptions](a).All {
 			return c.CatchupTimeout
 		}
 		return r.standbySilence(a)
@@ -45,13 +45,13 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 		decide.FindOldestWAL, decide.Wake, decide.ResetRestoreCommand, decide.RetainWAL:
 		return decide.ConnectTimeout
 	case decide.Fence:
-		return min(c.SwitchoverTimeout, fenceTimeout) + a.Spare
+		return min(c.SwitchoverTimeout, fenceTimeout) + decide.OptionsOf[decide.FenceOptions](a).Spare
 	case decide.FenceByCommand:
 		return c.CommandTimeout + hookGrace
 	case decide.Quiesce:
 		return c.QuiesceTimeout()
 	case decide.AwaitReplay:
-		if a.Store != nil { // The standby may have to fetch a lot of WAL.
+		if decide.OptionsOf[decide.ReplayOptions](a).Store != nil { // The standby may have to fetch a lot of WAL.
 			return c.Failover.Timeout
 		}
 		return c.CatchupTimeout
@@ -75,7 +75,7 @@ func (r *runner) limit(ctx context.Context, a decide.Action) (context.Context, f
 		decide.FindOldestWAL, decide.ResetRestoreCommand, decide.RetainWAL:
 		return sleep.WhileAnswered(ctx, r.actionTimeout(a))
 	case decide.AwaitReplay, decide.Collect:
-		if a.Kind == decide.Collect && !a.ReplayAll {
+		if a.Kind == decide.Collect && !decide.OptionsOf[decide.ReplayOptions](a).All {
 			return sleep.WhileAnswered(ctx, r.actionTimeout(a))
 		}
 		sample = func(ctx context.Context) string { return r.replayed(ctx, a.Node) }
@@ -83,7 +83,7 @@ func (r *runner) limit(ctx context.Context, a decide.Action) (context.Context, f
 		decide.Revert, decide.Verify:
 		sample = func(ctx context.Context) string {
 			work := fmt.Sprint(r.diskWork(ctx, a.Node), r.databasesRead.Load())
-			if a.Handover {
+			if decide.OptionsOf[decide.CheckpointOptions](a).Handover {
 				work += r.replayed(ctx, a.To)
 			}
 			return work

@@ -33,7 +33,7 @@ func endRetryWait(ctx context.Context, c *pgx.Conn) error {
 
 // wake has a standby try to connect until it streams. One that still fails when ctx ends is left to its own timer.
 func (r *runner) wake(ctx context.Context, a decide.Action) error {
-	for _, pid := range a.Senders {
+	if pid := decide.OptionsOf[decide.WakeOptions](a).Sender; pid != 0 {
 		r.endStaleSender(ctx, a.To, pid)
 	}
 	err := r.withNewConn(ctx, a.Node, func(c *pgx.Conn) error {

@@ -86,9 +86,10 @@ func (f *SelfFence) step(ctx context.Context, now time.Time) {
 	f.save()
 	switch order {
 	case decide.StopOwn:
-		f.execute(ctx, decide.Action{Kind: decide.Fence, Spare: decide.SelfFenceGrace}, f.stop)
+		f.execute(ctx, decide.Action{Kind: decide.Fence, Options: decide.FenceOptions{Spare: decide.SelfFenceGrace}}, f.stop)
 	case decide.StartOwn:
-		f.execute(ctx, decide.Action{Kind: decide.Launch, Role: cluster.Primary, History: v.Record.HighWaterMark}, f.start)
+		f.execute(ctx, decide.Action{Kind: decide.Launch,
+			Options: decide.LaunchOptions{Role: cluster.Primary, History: v.Record.HighWaterMark}}, f.start)
 	}
 }
 

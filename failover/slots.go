@@ -66,11 +66,12 @@ func (r *runner) dropFormerSlots(ctx context.Context, id cluster.NodeID, former 
 }
 
 func (r *runner) setStandbySlots(ctx context.Context, a decide.Action) error {
+	o := decide.OptionsOf[decide.SlotOptions](a)
 	r.syncSlotsMu.Lock()
 	defer r.syncSlotsMu.Unlock()
-	r.log.Info("updating synchronized_standby_slots", "node", a.Node, "slots", a.Slots)
+	r.log.Info("updating synchronized_standby_slots", "node", a.Node, "slots", o.Slots)
 	return r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-		return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronized_standby_slots": strings.Join(a.Slots, ", ")})
+		return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronized_standby_slots": strings.Join(o.Slots, ", ")})
 	})
 }
 
@@ -123,10 +124,10 @@ func (r *runner) retainLastWAL(ctx context.Context, id cluster.NodeID) {
 	}
 }
 
-// releaseRewindSlot drops cluster.RewindSlot if a.Force is set or the slot retains too much WAL.
+// releaseRewindSlot drops cluster.RewindSlot if it is not needed or retains too much WAL.
 func (r *runner) releaseRewindSlot(ctx context.Context, a decide.Action) error {
 	return r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-		if !a.Force {
+		if !decide.OptionsOf[decide.ReleaseOptions](a).Unneeded {
 			var tooLarge bool
 			if err := c.QueryRow(ctx, sql.SlotExceedsLimit, cluster.RewindSlot).Scan(&tooLarge); err != nil || !tooLarge {
 				return err

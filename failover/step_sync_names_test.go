@@ -84,7 +84,7 @@ func TestNewSyncNamesReleaseCommits(t *testing.T) {
 	r.awaitPrimary()
 	set := func(names string) {
 		t.Helper()
-		if _, err := r.engine.runner.run(t.Context(), decide.Action{Kind: decide.SetSyncNames, SyncNames: names}); err != nil {
+		if _, err := r.engine.runner.run(t.Context(), decide.Action{Kind: decide.SetSyncNames, Options: decide.SyncNamesOptions{Names: names}}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -93,6 +93,7 @@ func (r *runner) pollAfterQuiesce(ctx context.Context) cluster.LSN {
 // revertUpgrade stops the new server and starts the old one. It fails unless the node's data directory has
 // the old cluster's control file, which pg_upgrade renames before it links or moves any file.
 func (r *runner) revertUpgrade(ctx context.Context, i Instance, a decide.Action) error {
+	o := decide.OptionsOf[decide.RevertOptions](a)
 	if err := r.checkNoOtherNode(ctx, i, a.Node); err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (r *runner) revertUpgrade(ctx context.Context, i Instance, a decide.Action)
 	switch systemID, err := i.SystemIdentifier(); {
 	case err != nil:
 		return err
-	case systemID != a.History.SystemID:
+	case systemID != o.SystemID:
 		return fmt.Errorf("its data_directory %s does not hold the old cluster", r.node(a.Node).DataDirectory)
 	}
 	return i.Start(ctx)
@@ -122,7 +123,7 @@ func (r *runner) stopUpgraded(ctx context.Context, i Instance, a decide.Action) 
 	err := r.withNewConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
 		var found decide.Report
 		answers = true
-		if err = queryBasics(ctx, c, &found); err == nil && found.Major > a.Major {
+		if err = queryBasics(ctx, c, &found); err == nil && found.Major > decide.OptionsOf[decide.RevertOptions](a).Major {
 			upgraded, err = i.ServerOf(ctx, c, found.SystemID)
 		}
 		return err
@@ -137,14 +138,15 @@ func (r *runner) stopUpgraded(ctx context.Context, i Instance, a decide.Action) 
 }
 
 // verifyUpgraded checks that pgherd can control the new server, and compares it with the standby a.To. If
-// the server is acceptable, it sets synchronous_standby_names to a.SyncNames, so that the first commit waits.
+// the server is acceptable, it sets synchronous_standby_names, so that the first commit waits.
 func (r *runner) verifyUpgraded(ctx context.Context, i Instance, a decide.Action) (f decide.Result, err error) {
+	o := decide.OptionsOf[decide.VerifyOptions](a)
 	err = r.withNewConn(ctx, a.Node, func(c *pgx.Conn) error {
 		if owns, err := i.OwnsBackend(ctx, c); owns || err != nil {
 			return err
 		}
 		where := "the new server's data directory"
-		if other, err := i.ServerOf(ctx, c, a.History.SystemID); err == nil {
+		if other, err := i.ServerOf(ctx, c, o.SystemID); err == nil {
 			where = other.DataDirectory()
 		}
 		return decide.Refuse(fmt.Sprintf("Set data_directory of node %d to %s in the configuration file, and run FINISH UPGRADE again.", a.Node, where),
@@ -165,9 +167,9 @@ func (r *runner) verifyUpgraded(ctx context.Context, i Instance, a decide.Action
 	if ctx.Err() != nil {
 		return f, fmt.Errorf("could not compare the tables in time: %w", ctx.Err())
 	}
-	if a.SyncNames != "" && (a.Force || len(f.Differences) == 0) {
+	if o.SyncNames != "" && (o.AcceptDifferences || len(f.Differences) == 0) {
 		err = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
-			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": a.SyncNames})
+			return r.alterSystem(ctx, c, a.Node, map[string]string{"synchronous_standby_names": o.SyncNames})
 		})
 	}
 	return f, err

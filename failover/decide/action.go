@@ -19,42 +19,38 @@ const (
 	Reply                       // Reply answers Request with Err.
 	Progress                    // Progress logs Text and sends it to the caller of Request.
 	Note                        // Note logs Text as a warning.
-	Hook                        // Hook runs Command after earlier hooks have finished.
+	Hook                        // Hook runs a command after earlier hooks have finished.
 	Save                        // Save writes Record to the store and yields a Done event.
 	Watch                       // Watch starts Node's monitor and poller.
 	Unwatch                     // Unwatch stops Node's monitor and poller.
-	Yield                       // Yield transfers fleet leadership to Member.
+	Yield                       // Yield transfers fleet leadership to another member.
 	Interrupt                   // Interrupt asks the running action for which ChangesReceiver is true to end early on Node.
 
-	Seal           // Seal stops the WAL stores from acknowledging WAL under snapshots older than SealCount.
-	Freeze         // Freeze stops the WAL receiver of standby Node and keeps it stopped.
-	Unfreeze       // Unfreeze lets standby Node stream from To again.
-	Collect        // Collect reads the WAL position of a frozen standby, or checks that a new primary is alive.
-	Fetch          // Fetch makes the frozen Node get the WAL up to LSN from standby To if it can, and then is like Collect.
-	AwaitReplay    // AwaitReplay waits until Node has replayed up to LSN, or all of its WAL.
-	Fence          // Fence makes sure that no server runs in Node's data directory.
-	FenceByCommand // FenceByCommand runs Command, which must keep Node from accepting writes.
-	Checkpoint     // Checkpoint runs CHECKPOINT on Node.
-	Flush          // Flush runs a test commit on the primary Node.
-	Quiesce        // Quiesce waits until no session uses Node.
-	Stop           // Stop does a fast shutdown of Node and finds the end of its WAL.
-	Start          // Start starts Node in its previous role.
-	SetSyncNames   // SetSyncNames sets synchronous_standby_names on the primary Node to SyncNames.
-	ResetSyncNames // ResetSyncNames undoes SetSyncNames on Node.
-	CreateSlots    // CreateSlots creates the physical slots Slots on Node, for receivers that are not nodes.
-	Restart        // Restart stops and starts Node, and gives a standby time to stream again.
-	// Launch starts the stopped server of Node in Role, unless its data directory conflicts with History.
-	// With Force, an administrator has asked for it, and only Role is checked.
-	Launch
-	// Verify compares the upgraded Node, which must belong to History's cluster, with the old standby To.
-	Verify
-	Revert              // Revert stops a server on Node that is later than Major, and starts that of History's cluster.
+	Seal                // Seal stops the WAL stores from acknowledging WAL under snapshots older than a count.
+	Freeze              // Freeze stops the WAL receiver of standby Node and keeps it stopped.
+	Unfreeze            // Unfreeze lets standby Node stream from To again.
+	Collect             // Collect reads the WAL position of a frozen standby, or checks that a new primary is alive.
+	Fetch               // Fetch makes the frozen Node get WAL from standby To if it can, and then is like Collect.
+	AwaitReplay         // AwaitReplay waits until Node has replayed up to a position, or all of its WAL.
+	Fence               // Fence makes sure that no server runs in Node's data directory.
+	FenceByCommand      // FenceByCommand runs a command, which must keep Node from accepting writes.
+	Checkpoint          // Checkpoint runs CHECKPOINT on Node.
+	Flush               // Flush runs a test commit on the primary Node.
+	Quiesce             // Quiesce waits until no session uses Node.
+	Stop                // Stop does a fast shutdown of Node and finds the end of its WAL.
+	Start               // Start starts Node in its previous role.
+	SetSyncNames        // SetSyncNames sets synchronous_standby_names on the primary Node.
+	ResetSyncNames      // ResetSyncNames undoes SetSyncNames on Node.
+	CreateSlots         // CreateSlots creates the physical slots on Node, for receivers that are not nodes.
+	Restart             // Restart stops and starts Node, and gives a standby time to stream again.
+	Launch              // Launch starts the stopped server of Node, unless its data directory conflicts with the cluster's history.
+	Verify              // Verify compares the upgraded Node with the old standby To.
+	Revert              // Revert stops an upgraded server on Node, and starts that of the old cluster.
 	FindOldestWAL       // FindOldestWAL finds where the WAL of Node begins.
 	ResetRestoreCommand // ResetRestoreCommand replaces a temporary restore_command with the node's own.
-	// ReleaseRewindSlot drops cluster.RewindSlot on Node if it retains too much WAL, or with Force in any case.
-	ReleaseRewindSlot
-	RetainWAL       // RetainWAL makes cluster.RetentionSlot on Node retain the WAL from the positions Needed, or drops it.
-	SetStandbySlots // SetStandbySlots sets synchronized_standby_slots on the primary Node to Slots.
+	ReleaseRewindSlot   // ReleaseRewindSlot drops cluster.RewindSlot on Node if it is not needed or retains too much WAL.
+	RetainWAL           // RetainWAL makes cluster.RetentionSlot on Node retain the WAL that standbys need, or drops it.
+	SetStandbySlots     // SetStandbySlots sets synchronized_standby_slots on the primary Node.
 	// Demote makes the primary Node read-only by default, terminates its sessions and finds the end of
 	// its WAL.
 	Demote
@@ -62,7 +58,7 @@ const (
 	PromoteNode // PromoteNode makes standby Node leave recovery.
 	Repoint     // Repoint points standby Node at To and waits until it streams.
 	Rejoin      // Rejoin starts the stopped Node as a standby of To and waits until it streams.
-	Wake        // Wake makes standby Node reconnect to To at once, after it has terminated Senders there.
+	Wake        // Wake makes standby Node reconnect to To at once, after it has terminated its former WAL sender there.
 )
 
 func (k ActionKind) String() string {
@@ -74,63 +70,22 @@ func (k ActionKind) String() string {
 		"standby-slots", "demote", "reopen", "promote", "repoint", "rejoin", "wake"}[k]
 }
 
-// Action is one instruction from Step. Kind determines which fields apply.
+// Action is one instruction from Step.
 type Action struct {
-	Kind      ActionKind
-	Op        uint64 // Op is the ID of the operation that the action belongs to, or 0.
-	Node      cluster.NodeID
-	To        cluster.NodeID
-	LSN       cluster.LSN
-	Force     bool // Force makes Stop fall back to an immediate shutdown.
-	Urgent    bool // Urgent makes Repoint terminate the queries that block the replay of Node.
-	Patient   bool // Patient says that the failover needs Node, so the action waits for as long as Node makes progress.
-	CheckHost bool // CheckHost makes Checkpoint first verify that Node can be stopped.
-	Handover  bool // Handover tells Checkpoint that To will be promoted. To must first catch up, unless Force is set.
-	// Restarts makes Checkpoint verify that a restart of Node would stop no standby, and Quiesce find the end of
-	// its commits.
-	Restarts bool
-	// MaxBacklog is how many files may wait for the archiver when Checkpoint runs, unless Restarts or Force is set.
-	MaxBacklog int
-	MinLimits  Limits // MinLimits has the primary's limits if a standby is to be restarted.
-	// ReplayAll makes AwaitReplay finish when no more WAL can be replayed, and makes Collect replay all
-	// WAL first.
-	ReplayAll  bool
-	ForUpgrade bool          // ForUpgrade tells Quiesce and Stop that Node will stay down for a major upgrade.
-	StayDown   bool          // StayDown makes Rejoin leave the start of Node to the next boot of its host.
-	Major      int           // Major is the version of the old cluster, for Revert.
-	Delay      time.Duration // Delay is the time to wait before the action starts.
-	// Spare is how long Fence waits for a silent Node to answer, and then leaves it running. Without access to the
-	// host, Fence does nothing else.
-	Spare     time.Duration
-	SealCount uint64
-	Role      cluster.Role    // Role is the role in which Launch must start Node.
-	History   cluster.History // History is the high-water mark, for Launch.
-	// MakeWritable tells PromoteNode that Node is read-only by default although the old primary was
-	// not.
-	MakeWritable bool
-	// Store is the WAL store from which AwaitReplay first fetches the WAL that Node lacks, or nil.
-	Store *StoredWAL
-	// Settings are the values that Node needs to replay, for AwaitReplay, Collect, Repoint and Rejoin.
-	Settings map[string]string
-	// Conninfo is primary_conninfo from before Freeze, for Unfreeze, Fetch and Repoint. It is "" if unknown.
-	Conninfo string
-	// Standbys lists all standbys of the failover for Freeze, those whose timeline Launch checks, and those whose
-	// slots Repoint leaves on Node.
-	Standbys []cluster.NodeID
-	Senders  []int // Senders holds the PIDs of WAL senders that Stop, Restart and Wake may terminate.
-	// Slots lists the slots that CreateSlots and PromoteNode create, or the former slots that Rejoin and Unwatch drop.
-	Slots     []string
-	Needed    []cluster.LSN
-	Request   uint64
-	Text      string // Text is the message of Progress and Note.
-	SyncNames string // SyncNames is the synchronous_standby_names that SetSyncNames, PromoteNode and Verify set.
-	AppName   string // AppName is the application_name that Rejoin uses if Node has none.
-	Member    string // Member is the name of the next leader, for Yield.
-	Command   string // Command is the shell command of Hook and FenceByCommand.
-	Err       error
-	Hook      string // Hook is the name of the setting that Command comes from.
-	Record    *cluster.Record
-	Snapshot  *cluster.Snapshot
+	Kind    ActionKind
+	Op      uint64 // Op is the ID of the operation that the action belongs to, or 0.
+	Node    cluster.NodeID
+	To      cluster.NodeID
+	Options Options // Options is nil, or has the type that action_options.go gives for Kind.
+
+	Delay   time.Duration // Delay is the time to wait before the action starts.
+	Patient bool          // Patient says that the failover needs Node, so the action waits for as long as Node makes progress.
+
+	Snapshot *cluster.Snapshot // Snapshot is for Publish.
+	Record   *cluster.Record   // Record is for Save.
+	Request  uint64            // Request is for Reply and Progress.
+	Text     string            // Text is for Progress and Note.
+	Err      error             // Err is for Reply.
 }
 
 // String formats the action for scenario files and debug logs.
@@ -144,59 +99,62 @@ func (a Action) String() string {
 		return fmt.Sprintf("reply %d: %v", a.Request, a.Err)
 	case Progress, Note:
 		return a.Kind.String() + " " + a.Text
-	case FenceByCommand:
-		return fmt.Sprintf("%s %d: %s", a.Kind, a.Node, a.Command)
-	case Yield:
-		return "yield " + a.Member
-	case Hook:
-		return fmt.Sprintf("hook %s %d: %s", a.Hook, a.Node, a.Command)
-	case Unfreeze, Repoint, Rejoin:
-		return fmt.Sprintf("%s %d to %d", a.Kind, a.Node, a.To)
-	case Fetch:
-		return fmt.Sprintf("%s %d up to %s from %d", a.Kind, a.Node, a.LSN, a.To)
-	case Wake:
-		if len(a.Senders) > 0 {
-			return fmt.Sprintf("%s %d after the end of sender %d", a.Kind, a.Node, a.Senders[0])
+	}
+	return a.Kind.String() + " " + a.describeWork()
+}
+
+// describeWork returns the nodes and the main options of an action.
+func (a Action) describeWork() string {
+	switch o := a.Options.(type) {
+	case YieldOptions:
+		return o.Member
+	case CommandOptions:
+		return strings.TrimSpace(fmt.Sprintf("%s %d", o.Setting, a.Node)) + ": " + o.Command
+	case FollowOptions:
+		if a.Kind == Fetch {
+			return fmt.Sprintf("%d up to %s from %d", a.Node, o.UpTo, a.To)
 		}
-	case SetSyncNames:
-		return fmt.Sprintf("name %d %q", a.Node, a.SyncNames)
-	case SetStandbySlots:
-		return fmt.Sprintf("%s %d %s", a.Kind, a.Node, a.Slots)
-	case ReleaseRewindSlot:
-		if !a.Force {
-			return fmt.Sprintf("%s %d if it is too large", a.Kind, a.Node)
+		return fmt.Sprintf("%d to %d", a.Node, a.To)
+	case WakeOptions:
+		if o.Sender != 0 {
+			return fmt.Sprintf("%d after the end of sender %d", a.Node, o.Sender)
 		}
-	case RetainWAL:
-		return fmt.Sprintf("%s %d %s", a.Kind, a.Node, a.Needed)
-	case CreateSlots:
-		return fmt.Sprintf("keep %d %v", a.Node, a.Slots)
-	case AwaitReplay:
-		if a.Store != nil {
-			return fmt.Sprintf("%s %d %s, and then up to %s from %s", a.Kind, a.Node, a.LSN, a.Store.End, a.Store.Name)
+	case SyncNamesOptions:
+		return fmt.Sprintf("%d %q", a.Node, o.Names)
+	case SlotOptions:
+		return fmt.Sprintf("%d %s", a.Node, o.Slots)
+	case ReleaseOptions:
+		if !o.Unneeded {
+			return fmt.Sprintf("%d if it is too large", a.Node)
 		}
-		return fmt.Sprintf("%s %d %s", a.Kind, a.Node, a.LSN)
-	case Collect:
-		if a.ReplayAll {
-			return fmt.Sprintf("%s %d after its replay", a.Kind, a.Node)
+	case RetainOptions:
+		return fmt.Sprintf("%d %s", a.Node, o.Needed)
+	case ReplayOptions:
+		switch {
+		case a.Kind == Collect:
+			return fmt.Sprintf("%d after its replay", a.Node)
+		case o.Store != nil:
+			return fmt.Sprintf("%d %s, and then up to %s from %s", a.Node, o.LSN, o.Store.End, o.Store.Name)
 		}
-	case Launch:
-		if len(a.Standbys) > 0 {
-			return fmt.Sprintf("%s %d as %s, unless one of %v is on a later timeline", a.Kind, a.Node, a.Role, a.Standbys)
+		return fmt.Sprintf("%d %s", a.Node, o.LSN)
+	case LaunchOptions:
+		if len(o.Unseen) > 0 {
+			return fmt.Sprintf("%d as %s, unless one of %v is on a later timeline", a.Node, o.Role, o.Unseen)
 		}
-		return fmt.Sprintf("%s %d as %s", a.Kind, a.Node, a.Role)
-	case Verify:
-		return fmt.Sprintf("%s %d against %d with names %q", a.Kind, a.Node, a.To, a.SyncNames)
-	case Seal:
-		return fmt.Sprintf("%s %d", a.Kind, a.SealCount)
-	case PromoteNode:
-		if a.MakeWritable {
-			return fmt.Sprintf("%s %d and open it", a.Kind, a.Node)
+		return fmt.Sprintf("%d as %s", a.Node, o.Role)
+	case VerifyOptions:
+		return fmt.Sprintf("%d against %d with names %q", a.Node, a.To, o.SyncNames)
+	case SealOptions:
+		return fmt.Sprint(o.Count)
+	case PromoteOptions:
+		if o.MakeWritable {
+			return fmt.Sprintf("%d and open it", a.Node)
 		}
-		if a.SyncNames != "" {
-			return fmt.Sprintf("%s %d with names %q", a.Kind, a.Node, a.SyncNames)
+		if o.SyncNames != "" {
+			return fmt.Sprintf("%d with names %q", a.Node, o.SyncNames)
 		}
 	}
-	return fmt.Sprintf("%s %d", a.Kind, a.Node)
+	return fmt.Sprintf("%d", a.Node)
 }
 
 func describeSnapshot(s *cluster.Snapshot) string {

@@ -72,7 +72,7 @@ func (f *fleetState) lacksFailureQuorum(p *nodeView, members int, now time.Time,
 		f.nextYieldAt = now.Add(yieldInterval)
 		out.note("this fleet member cannot reach node %d (%s), but member %s can: transferring leadership to it",
 			p.ID, p.Last.Detail, reachedBy)
-		out.emit(Action{Kind: Yield, Member: reachedBy})
+		out.emit(Action{Kind: Yield, Options: YieldOptions{Member: reachedBy}})
 	}
 	return true
 }

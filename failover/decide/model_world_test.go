@@ -191,6 +191,7 @@ func (w *world) step(e Event) {
 	checkInvariants(w.t, before, after)
 	w.state = after
 	for _, a := range actions {
+		checkOptions(w.t, a)
 		w.point()
 		if w.crashed {
 			return
@@ -315,16 +316,16 @@ func (w *world) report(id cluster.NodeID) Report {
 // perform executes an action as the runner and PostgreSQL would.
 func (w *world) perform(a Action) (Result, error) {
 	if a.Kind == Seal {
-		return w.seal(a.SealCount), nil
+		return w.seal(OptionsOf[SealOptions](a).Count), nil
 	}
-	n := w.nodes[a.Node]
-	if a.Kind == Fence && a.Spare > 0 && n.running && n.primary {
+	n, replay := w.nodes[a.Node], OptionsOf[ReplayOptions](a)
+	if a.Kind == Fence && OptionsOf[FenceOptions](a).Spare > 0 && n.running && n.primary {
 		return Result{}, ErrPrimaryReturned
 	}
 	if a.Kind == Fence && !w.config.Nodes[a.Node].Access.HasHostAccess() {
 		return Result{}, nil
 	}
-	if n.running && (a.Kind == AwaitReplay || a.Kind == PromoteNode || a.Kind == Collect && a.ReplayAll) {
+	if n.running && (a.Kind == AwaitReplay || a.Kind == PromoteNode || a.Kind == Collect && replay.All) {
 		n.backlog = 0
 	}
 	if a.Kind == Revert {
@@ -343,11 +344,11 @@ func (w *world) perform(a Action) (Result, error) {
 	case Fetch:
 		return w.fetchFromStandby(n, w.nodes[a.To]), nil
 	case AwaitReplay:
-		if lsn(n) < a.LSN && !a.ReplayAll {
+		if lsn(n) < replay.LSN && !replay.All {
 			return f, errNoAnswer
 		}
-		if a.Store != nil {
-			return w.fetchFromStore(n, a.Store)
+		if replay.Store != nil {
+			return w.fetchFromStore(n, replay.Store)
 		}
 	case Stop:
 		n.standbySignal = w.bySQL(a)
@@ -362,7 +363,7 @@ func (w *world) perform(a Action) (Result, error) {
 		n.start()
 		n.primary, n.standbySignal = true, false
 	case Launch:
-		if n.primary && a.Role == cluster.Standby {
+		if n.primary && OptionsOf[LaunchOptions](a).Role == cluster.Standby {
 			return f, errNoAnswer
 		}
 		if n.primary && a.Node != w.store.Primary {
@@ -370,7 +371,7 @@ func (w *world) perform(a Action) (Result, error) {
 		}
 		n.start()
 	case SetSyncNames:
-		n.names = a.SyncNames
+		n.names = OptionsOf[SyncNamesOptions](a).Names
 	case Restart:
 		w.stop(a.Node)
 		n.start()
@@ -380,10 +381,10 @@ func (w *world) perform(a Action) (Result, error) {
 	case UndoDemote:
 		n.demoted = false
 	case PromoteNode:
-		if a.SyncNames != "" {
-			n.names = a.SyncNames
+		if names := OptionsOf[PromoteOptions](a).SyncNames; names != "" {
+			n.names = names
 			if !n.primary {
-				f.SyncNames = a.SyncNames
+				f.SyncNames = names
 			}
 		}
 		w.promote(a.Node)

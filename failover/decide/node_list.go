@@ -77,7 +77,7 @@ func (s *stepper) removeNode(n *nodeView) {
 	}
 	drains, unwatch := n.Drains, Action{Kind: Unwatch, Node: n.ID}
 	if _, has := cluster.FindSlot(n.Last.Slots, cluster.RetentionSlot); (has || n.Retention.Wanted) && !s.config.ByOthers() {
-		unwatch.Slots = []string{cluster.RetentionSlot}
+		unwatch.Options = UnwatchOptions{DropsRetentionSlot: true}
 	}
 	*n = removedNode(n.Node, s.now)
 	n.Drains = drains

@@ -21,7 +21,7 @@ type receiverWork struct {
 
 // ChangesReceiver reports whether a changes the primary_conninfo of a running standby.
 func (a Action) ChangesReceiver() bool {
-	return slices.Contains([]ActionKind{Freeze, Unfreeze, Fetch, Repoint}, a.Kind) || (a.Kind == AwaitReplay && a.Store != nil)
+	return slices.Contains([]ActionKind{Freeze, Unfreeze, Fetch, Repoint}, a.Kind) || OptionsOf[ReplayOptions](a).Store != nil
 }
 
 // orderReceiverActions withholds the actions of this step that must wait for an earlier one, and releases those
@@ -48,7 +48,10 @@ func (s *stepper) orderReceiverActions() {
 		if next := n.Receiver.Next; next != nil && n.Receiver.Running == nil {
 			n.Receiver.Next = nil
 			if a := *next; !n.isRemoved() && (a.Op == 0 || a.Op == s.OperationID()) {
-				a.Conninfo = n.SavedConninfo
+				if o, follows := a.Options.(FollowOptions); follows {
+					o.Conninfo = n.SavedConninfo
+					a.Options = o
+				}
 				n.Receiver.start(a, &out)
 			}
 		}

@@ -43,7 +43,7 @@ func (s *stepper) updateRetention() {
 		wanted := len(needed) > 0
 		if due := !s.now.Before(n.Retention.NextAt); wanted != n.Retention.Wanted || (due && (wanted || exists)) {
 			n.Retention.Running, n.Retention.Wanted, n.Retention.NextAt = true, wanted, s.now.Add(retentionInterval)
-			s.out.emit(Action{Kind: RetainWAL, Node: n.ID, Needed: needed})
+			s.out.emit(Action{Kind: RetainWAL, Node: n.ID, Options: RetainOptions{Needed: needed}})
 		}
 	}
 }

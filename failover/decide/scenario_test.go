@@ -140,6 +140,7 @@ func (sc *scenario) step(e Event) {
 	for _, a := range actions {
 		fmt.Fprintln(&sc.out, a)
 		sc.hint(a)
+		checkOptions(sc.t, a)
 		if state.config.ByOthers() && a.Kind >= Yield {
 			sc.t.Errorf("%s, although another tool manages the cluster", a)
 		}
@@ -185,6 +186,13 @@ func checkInvariants(t *testing.T, before, after State) {
 	}
 	if after.epoch == before.epoch && after.primary != before.primary && (after.primary != cluster.NoNode || !after.config.ByOthers() && !after.onlyStandbys) {
 		t.Errorf("primary went from %d to %d within epoch %d", before.primary, after.primary, after.epoch)
+	}
+}
+
+// checkOptions checks that the runner will find an action's options.
+func checkOptions(t *testing.T, a Action) {
+	if a.Options != nil && !a.Options.isFor(a.Kind) {
+		t.Errorf("%s has options of the type %T", a.Kind, a.Options)
 	}
 }
 

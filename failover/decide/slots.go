@@ -84,5 +84,5 @@ func (s *stepper) releaseRewindSlot(n *nodeView) {
 		return other.ID != n.ID && !other.isRemoved() && other.Status != cluster.Up
 	})
 	n.NextSlotCheckAt = s.now.Add(rewindSlotInterval)
-	s.out.emit(Action{Kind: ReleaseRewindSlot, Node: n.ID, Force: !needed})
+	s.out.emit(Action{Kind: ReleaseRewindSlot, Node: n.ID, Options: ReleaseOptions{Unneeded: !needed}})
 }

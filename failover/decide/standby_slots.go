@@ -139,7 +139,7 @@ func (s *stepper) manageStandbySlots(p *nodeView) {
 	case value != w.requested || s.now.Sub(w.requestedAt) >= operationRetryDelay:
 		w.requested, w.requestedAt = value, s.now
 		s.save()
-		s.out.emit(Action{Kind: SetStandbySlots, Node: p.ID, Slots: next})
+		s.out.emit(Action{Kind: SetStandbySlots, Node: p.ID, Options: SlotOptions{Slots: next}})
 		return
 	}
 	if !slices.Equal(before, w.awaited) {

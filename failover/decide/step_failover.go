@@ -147,13 +147,14 @@ func (s *stepper) freeze() {
 	s.op.Phase = phaseFreeze
 	for _, id := range s.op.FreezeTargets {
 		s.noteSenderBeforeFreeze(&s.nodes[id])
-		s.startAction(Action{Kind: Freeze, Node: id, Standbys: s.op.FreezeTargets, Patient: s.isWorthWaitingFor(id)})
+		s.startAction(Action{Kind: Freeze, Node: id, Patient: s.isWorthWaitingFor(id),
+			Options: FreezeOptions{Standbys: s.op.FreezeTargets}})
 	}
 	switch {
 	case len(s.op.Pending) == 0:
 		s.abort(errNoStandby)
 	case s.config.WALStore:
-		s.startAction(Action{Kind: Seal, Node: cluster.NoNode, SealCount: s.stores.sealCount})
+		s.startAction(Action{Kind: Seal, Node: cluster.NoNode, Options: SealOptions{Count: s.stores.sealCount}})
 	}
 }
 
@@ -242,11 +243,7 @@ func (s *stepper) onCollectDone(e Done) {
 		for _, c := range open {
 			s.progress("failover: node %d has restarted and must replay its local WAL to determine its position", c.Node)
 			s.op.ReplayRequested = append(s.op.ReplayRequested, c.Node)
-			a := Action{Kind: Collect, Node: c.Node, ReplayAll: true}
-			if c.Paused {
-				a.Settings = s.settingsToRaise(c.Node, s.op.From)
-			}
-			s.startAction(a)
+			s.startAction(Action{Kind: Collect, Node: c.Node, Options: ReplayOptions{All: true, Settings: s.settingsToResume(c)}})
 		}
 		return
 	}
@@ -260,11 +257,16 @@ func (s *stepper) onCollectDone(e Done) {
 	}
 	s.op.To, s.op.Phase = best.Node, phaseCatchup
 	s.progress("failover: selected node %d, which has WAL up to %s", best.Node, best.Received)
-	a := Action{Kind: AwaitReplay, Node: best.Node, LSN: best.Received, ReplayAll: true, Store: best.bestStore(), Patient: true}
-	if best.Paused {
-		a.Settings = s.settingsToRaise(best.Node, s.op.From)
+	s.startAction(Action{Kind: AwaitReplay, Node: best.Node, Patient: true,
+		Options: ReplayOptions{LSN: best.Received, All: true, Store: best.bestStore(), Settings: s.settingsToResume(best)}})
+}
+
+// settingsToResume returns the settings without which a standby's replay stays paused.
+func (s *stepper) settingsToResume(c candidate) map[string]string {
+	if !c.Paused {
+		return nil
 	}
-	s.startAction(a)
+	return s.settingsToRaise(c.Node, s.op.From)
 }
 
 // onCatchupDone continues after the candidate's replay. Its WAL ends at the replayed position, and

@@ -21,12 +21,13 @@ const (
 // it if it has access, and failover.fence_command runs.
 func (s *stepper) fence() {
 	s.op.Phase = phaseFence
-	a, p := Action{Kind: Fence, Node: s.op.From}, &s.nodes[s.op.From]
+	var o FenceOptions
+	p := &s.nodes[s.op.From]
 	if s.op.Kind == OpFailover && s.op.Request == 0 && p.Last.Outcome.isSilence() && !p.Fault.failed() {
-		a.Spare = min(max(s.config.HealthCheck.Tolerance()-s.now.Sub(p.FirstFailureBegan), minSpare), maxSpare)
+		o.Spare = min(max(s.config.HealthCheck.Tolerance()-s.now.Sub(p.FirstFailureBegan), minSpare), maxSpare)
 	}
-	if s.nodes.canStop(p.ID) || a.Spare > 0 {
-		s.startAction(a)
+	if s.nodes.canStop(p.ID) || o.Spare > 0 {
+		s.startAction(Action{Kind: Fence, Node: p.ID, Options: o})
 		return
 	}
 	s.onFenceDone(Done{Kind: Fence})
@@ -49,7 +50,8 @@ func (s *stepper) onFenceDone(e Done) {
 	if command := s.config.FenceCommand; e.Kind == Fence && command != "" && s.upgrade == nil && !s.op.Canceled {
 		s.progress("running failover.fence_command for node %d", p.ID)
 		s.op.AdvancedAt = s.now.Add(s.config.CommandTimeout) // The command has its own limit.
-		s.startAction(Action{Kind: FenceByCommand, Node: p.ID, Command: s.nodes.expand(command, p.ID, p.ID, s.op.To)})
+		s.startAction(Action{Kind: FenceByCommand, Node: p.ID,
+			Options: CommandOptions{Command: s.nodes.expand(command, p.ID, p.ID, s.op.To)}})
 		return
 	}
 	if e.Err != nil {

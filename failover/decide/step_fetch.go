@@ -48,8 +48,8 @@ func (s *stepper) startFetch(best candidate) bool {
 				c.ProofOnly = true
 			}
 		}
-		s.startAction(Action{Kind: Fetch, Node: taker.Node, To: giver.Node, LSN: giver.Received, Patient: true,
-			Conninfo: s.nodes[taker.Node].SavedConninfo})
+		s.startAction(Action{Kind: Fetch, Node: taker.Node, To: giver.Node, Patient: true,
+			Options: FollowOptions{UpTo: giver.Received, Conninfo: s.nodes[taker.Node].SavedConninfo}})
 	}
 	return useful
 }

@@ -76,8 +76,8 @@ func (h hooks) changeJustFinished() bool {
 
 func (h hooks) emit(name, command string, node, old cluster.NodeID) {
 	if command != "" {
-		h.out.emit(Action{Kind: Hook, Hook: name, Node: node,
-			Command: h.after.nodes.expand(command, node, old, h.after.active)})
+		h.out.emit(Action{Kind: Hook, Node: node,
+			Options: CommandOptions{Setting: name, Command: h.after.nodes.expand(command, node, old, h.after.active)}})
 	}
 }
 

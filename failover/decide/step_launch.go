@@ -83,11 +83,11 @@ func (s *stepper) launch(n *nodeView, role cluster.Role) {
 	}
 	n.Launch.Running = true
 	n.Launch.Attempts++
-	a := Action{Kind: Launch, Node: n.ID, To: cluster.NoNode, Role: role, History: s.wal.highWater}
+	o := LaunchOptions{Role: role, History: s.wal.highWater}
 	if !s.promotionPending { // A standby that is started may be promoted, so the check applies to it too.
-		a.Standbys = s.nodes.unseen(n.ID, s.primary)
+		o.Unseen = s.nodes.unseen(n.ID, s.primary)
 	}
-	s.out.emit(a)
+	s.out.emit(Action{Kind: Launch, Node: n.ID, To: cluster.NoNode, Options: o})
 }
 
 // unseen returns the nodes other than except that may have been promoted while pgherd was not

@@ -128,8 +128,8 @@ func (s *stepper) repointAfterMove(p cluster.NodeID) {
 		}
 		n.NeedsRepoint = true
 		if n.isLiveStandby() && !n.Detached && !n.Diverged && !s.isForeign(n) && n.Status != cluster.Recovering {
-			s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p, Conninfo: n.SavedConninfo,
-				Settings: s.settingsToFollow(n.ID, p)})
+			s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p,
+				Options: FollowOptions{Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p)}})
 		}
 	}
 }

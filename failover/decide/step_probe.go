@@ -217,8 +217,8 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 		} else {
 			s.out.note("node %d missed a change of primary: repointing it to node %d", n.ID, p.ID)
 		}
-		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p.ID, Conninfo: n.SavedConninfo,
-			Settings: s.settingsToFollow(n.ID, p.ID)})
+		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: p.ID,
+			Options: FollowOptions{Conninfo: n.SavedConninfo, Settings: s.settingsToFollow(n.ID, p.ID)}})
 	}
 }
 

@@ -117,9 +117,9 @@ func (s *stepper) promote() {
 	if names != "" {
 		s.syncKeeper().recordSyncNames(names)
 	}
-	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, SyncNames: names, Force: s.op.Force,
+	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, Options: PromoteOptions{SyncNames: names, SyncNamesOptional: s.op.Force,
 		Slots:        append(s.slotsForRewind(), s.slotsForRetention()...),
-		MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted})
+		MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted}})
 }
 
 // onPromoteDone continues after the promotion. After an error the node may still leave recovery. The
@@ -171,11 +171,11 @@ func (s *stepper) openWrites(names string) {
 	s.save()
 	s.out.emit(Action{Kind: Checkpoint, Node: op.To})
 	if slots := s.nodes.externalSlots(op.From); len(slots) > 0 {
-		s.out.emit(Action{Kind: CreateSlots, Node: op.To, Slots: slots})
+		s.out.emit(Action{Kind: CreateSlots, Node: op.To, Options: SlotOptions{Slots: slots}})
 	}
 	if old := s.nodes[op.To].SavedConninfo; old != "" && op.From != cluster.NoNode {
 		// Restore primary_conninfo. A primary ignores it, and needs it when it becomes a standby again.
-		s.out.emit(Action{Kind: Unfreeze, Node: op.To, To: op.From, Conninfo: old})
+		s.out.emit(Action{Kind: Unfreeze, Node: op.To, To: op.From, Options: FollowOptions{Conninfo: old}})
 	}
 	s.syncNames.change = syncChange{}
 	s.syncKeeper().fixNewPrimarySyncNames(&s.nodes[op.To])
@@ -212,7 +212,7 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 	case n.ID == op.To || n.Status == cluster.Recovering:
 	case n.Detached && slices.Contains(op.FreezeTargets, n.ID):
 		// The failover has stopped its receiver.
-		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo})
+		s.out.emit(Action{Kind: Repoint, Node: n.ID, To: op.To, Options: FollowOptions{Conninfo: n.SavedConninfo}})
 	case n.Detached:
 	case n.Diverged || n.Forked: // Repointing would create a slot that only retains WAL.
 	case n.ID == op.From && s.usesDemotion():
@@ -223,9 +223,9 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 		s.progress("node %d continues to stream from node %d", n.ID, relay)
 		s.keepCascade(n, relay)
 	case n.isLiveStandby() && !s.isForeign(n):
-		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Conninfo: n.SavedConninfo,
+		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Options: FollowOptions{Conninfo: n.SavedConninfo,
 			Settings: s.settingsToFollow(n.ID, op.To), Urgent: op.Kind == OpFailover || s.sync.set.Acks > 0,
-			Standbys: s.stayingWith(n.ID)})
+			Cascading: s.stayingWith(n.ID)}})
 	case n.Status.InService():
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("did not answer when node %d became the primary", op.To))
 	}
@@ -235,7 +235,7 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 func (s *stepper) keepCascade(n *nodeView, relay cluster.NodeID) {
 	n.NextRepointAt = s.now.Add(standbyReturnTimeout)
 	if slices.Contains(s.op.FreezeTargets, n.ID) {
-		s.out.emit(Action{Kind: Unfreeze, Node: n.ID, To: relay, Conninfo: n.SavedConninfo})
+		s.out.emit(Action{Kind: Unfreeze, Node: n.ID, To: relay, Options: FollowOptions{Conninfo: n.SavedConninfo}})
 	}
 }
 
@@ -258,8 +258,9 @@ func (s *stepper) rejoinOldPrimary(n *nodeView) {
 			}
 		}
 	}
-	s.startAction(Action{Kind: Rejoin, Node: n.ID, To: s.op.To, Settings: s.settingsToRaise(n.ID, s.op.To), Slots: drop,
-		AppName: n.futureAppName(s.nodes[s.op.To].Last.SyncNames), StayDown: s.op.FromStaysDown})
+	s.startAction(Action{Kind: Rejoin, Node: n.ID, To: s.op.To, Options: FollowOptions{
+		Settings: s.settingsToRaise(n.ID, s.op.To), FormerSlots: drop,
+		AppName: n.futureAppName(s.nodes[s.op.To].Last.SyncNames), StayDown: s.op.FromStaysDown}})
 }
 
 // onRejoinDone records whether a node follows the new primary. A failure may mean that the new primary
@@ -368,7 +369,7 @@ func (s *stepper) unfreezeStandbys() {
 		if relay, cascades := s.survivingRelay(&s.nodes[id], cluster.MaxLSN); cascades {
 			s.keepCascade(&s.nodes[id], relay)
 		} else if s.op.From != cluster.NoNode {
-			s.out.emit(Action{Kind: Unfreeze, Node: id, To: s.op.From, Conninfo: s.nodes[id].SavedConninfo})
+			s.out.emit(Action{Kind: Unfreeze, Node: id, To: s.op.From, Options: FollowOptions{Conninfo: s.nodes[id].SavedConninfo}})
 		}
 	}
 }

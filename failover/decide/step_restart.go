@@ -49,7 +49,7 @@ func (s *stepper) startStoppedNode(e Requested, n *nodeView) {
 	s.beginOperation(operation{Kind: OpRestart, Phase: phaseRestart, From: n.ID, To: cluster.NoNode,
 		Standby: n.ID != s.primary, Request: e.Number})
 	s.progress("restart of node %d: starting its server, which is stopped", n.ID)
-	s.startAction(Action{Kind: Launch, Node: n.ID, To: s.restartUpstream(), Role: role, Force: true})
+	s.startAction(Action{Kind: Launch, Node: n.ID, To: s.restartUpstream(), Options: LaunchOptions{Role: role, Requested: true}})
 }
 
 // noteFinalCommit lets the standbys serve reads during the restart of the primary. That needs proof that no
@@ -66,7 +66,7 @@ func (s *stepper) restartNode() {
 	s.op.Phase = phaseRestart
 	s.progress("restart of node %d: stopping its server and starting it again", s.op.From)
 	s.startAction(Action{Kind: Restart, Node: s.op.From, To: s.restartUpstream(),
-		Senders: s.nodes.dispensableSenders(s.op.From, cluster.NoNode)})
+		Options: StopOptions{Senders: s.nodes.dispensableSenders(s.op.From, cluster.NoNode)}})
 }
 
 // restartUpstream returns the node that the restarted node should stream from, or NoNode for a primary.

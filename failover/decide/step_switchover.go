@@ -39,14 +39,14 @@ func (s *stepper) onIntentSaved(e Done) {
 func (s *stepper) checkpoint(delay time.Duration) {
 	s.op.Phase = phaseCheckpoint
 	access := s.nodes[s.op.From].Access
-	a := Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To,
+	o := CheckpointOptions{
 		CheckHost: access.HasHostAccess() || (access.CanStop() && s.op.Kind == OpSwitchover),
-		Force:     s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart,
-		Delay: delay, MaxBacklog: s.toleratedBacklog()}
+		Hurried:   s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart,
+		MaxBacklog: s.toleratedBacklog()}
 	if s.op.Standby && s.primary != cluster.NoNode {
-		a.MinLimits = s.nodes[s.primary].Last.Limits
+		o.MinLimits = s.nodes[s.primary].Last.Limits
 	}
-	s.startAction(a)
+	s.startAction(Action{Kind: Checkpoint, Node: s.op.From, To: s.op.To, Delay: delay, Options: o})
 }
 
 func (s *stepper) onCheckpointDone(e Done) {
@@ -74,8 +74,8 @@ func (s *stepper) onCheckpointDone(e Done) {
 		held = ""
 	}
 	s.progress("%s: %swaiting for sessions", s.op.Kind.title(), held)
-	s.startAction(Action{Kind: Quiesce, Node: s.op.From, ForUpgrade: s.op.Kind == OpUpgrade,
-		Restarts: s.op.Kind == OpRestart && !s.op.Standby})
+	primaryReturns := s.op.Kind == OpUpgrade || (s.op.Kind == OpRestart && !s.op.Standby)
+	s.startAction(Action{Kind: Quiesce, Node: s.op.From, Options: QuiesceOptions{FindsEnd: primaryReturns}})
 }
 
 const (
@@ -130,8 +130,8 @@ func (s *stepper) onQuiesceDone(e Done) {
 	}
 	s.op.Phase = phaseStop
 	s.progress("switchover: stopping node %d", s.op.From)
-	s.startAction(Action{Kind: Stop, Node: s.op.From, To: s.op.To, Force: s.op.Force,
-		Senders: s.nodes.dispensableSenders(s.op.From, s.op.To)})
+	s.startAction(Action{Kind: Stop, Node: s.op.From, To: s.op.To,
+		Options: StopOptions{MayBeImmediate: s.op.Force, Senders: s.nodes.dispensableSenders(s.op.From, s.op.To)}})
 }
 
 // onStopDone continues after the old primary has stopped. A clean shutdown gives its WAL a definite
@@ -151,7 +151,7 @@ func (s *stepper) onStopDone(e Done) {
 	}
 	s.op.Phase = phaseCatchup
 	s.progress("switchover: waiting for node %d to replay up to %s", s.op.To, s.op.OldEnd)
-	s.startAction(Action{Kind: AwaitReplay, Node: s.op.To, LSN: s.op.OldEnd, ReplayAll: s.op.Force})
+	s.startAction(Action{Kind: AwaitReplay, Node: s.op.To, Options: ReplayOptions{LSN: s.op.OldEnd, All: s.op.Force}})
 }
 
 // rollBackSwitchover returns the old primary to service. No node has been promoted at this point.

@@ -48,7 +48,7 @@ func (k syncKeeper) manageSyncNames(p *nodeView) {
 	if k.syncNames.widened {
 		k.save()
 	}
-	k.out.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: want.Names})
+	k.out.emit(Action{Kind: SetSyncNames, Node: p.ID, Options: SyncNamesOptions{Names: want.Names}})
 }
 
 // fixNewPrimarySyncNames makes sure that commits on a new primary do not wait forever.
@@ -64,7 +64,7 @@ func (k syncKeeper) fixNewPrimarySyncNames(p *nodeView) {
 		k.out.note("commits would wait forever on node %d: too few nodes match its synchronous_standby_names %s; "+
 			"setting it to %s",
 			p.ID, sql.Literal(p.Last.SyncNames), sql.Literal(names))
-		k.out.emit(Action{Kind: SetSyncNames, Node: p.ID, SyncNames: names})
+		k.out.emit(Action{Kind: SetSyncNames, Node: p.ID, Options: SyncNamesOptions{Names: names}})
 	}
 }
 

@@ -56,8 +56,7 @@ func (s *stepper) requestUpgrade(e Requested) {
 		}
 		s.op.Phase = phaseRevert
 		s.progress("upgrade: stopping the new server, and starting the old one on node %d if it is intact", s.primary)
-		s.startAction(Action{Kind: Revert, Node: s.primary, History: cluster.History{SystemID: s.systemID},
-			Major: s.upgrade.Major})
+		s.startAction(Action{Kind: Revert, Node: s.primary, Options: RevertOptions{SystemID: s.systemID, Major: s.upgrade.Major}})
 	}
 }
 
@@ -115,8 +114,8 @@ func (s *stepper) stopForUpgrade() {
 	if standbys := s.op.Upgrade.Standbys; len(standbys) > 0 {
 		needed = standbys[0]
 	}
-	s.startAction(Action{Kind: Stop, Node: s.op.From, To: needed, ForUpgrade: true,
-		Senders: s.nodes.dispensableSenders(s.op.From, needed)})
+	s.startAction(Action{Kind: Stop, Node: s.op.From, To: needed,
+		Options: StopOptions{ForUpgrade: true, Senders: s.nodes.dispensableSenders(s.op.From, needed)}})
 }
 
 func (s *stepper) onStoppedForUpgrade(e Done) {
@@ -138,7 +137,7 @@ func (s *stepper) onStoppedForUpgrade(e Done) {
 	}
 	s.progress("upgrade: waiting for nodes %v to replay up to %s", s.op.Upgrade.Standbys, s.op.OldEnd)
 	for _, id := range s.op.Upgrade.Standbys {
-		s.startAction(Action{Kind: AwaitReplay, Node: id, LSN: s.op.OldEnd})
+		s.startAction(Action{Kind: AwaitReplay, Node: id, Options: ReplayOptions{LSN: s.op.OldEnd}})
 	}
 }
 
@@ -285,8 +284,8 @@ func (s *stepper) verifyUpgraded() {
 		s.progress("upgrade: comparing the tables of node %d, which runs PostgreSQL %d, with those of node %d",
 			p.ID, p.Last.Major, reference)
 	}
-	s.startAction(Action{Kind: Verify, Node: p.ID, To: reference, History: cluster.History{SystemID: u.SystemID},
-		Force: u.Forced, SyncNames: u.SyncNames})
+	s.startAction(Action{Kind: Verify, Node: p.ID, To: reference,
+		Options: VerifyOptions{SystemID: u.SystemID, SyncNames: u.SyncNames, AcceptDifferences: u.Forced}})
 }
 
 func (s *stepper) checkUpgraded(p *nodeView, reference cluster.NodeID) error {

@@ -49,7 +49,7 @@ func (s *stepper) wakeStandbys() {
 		if n.Wake.Running = p.Last.Acks > 0 && mayFollow && !n.Detached && n.Status != cluster.Recovering; n.Wake.Running {
 			a := Action{Kind: Wake, Node: n.ID, To: id}
 			if n.Wake.Sender != 0 && n.Wake.SenderRun == p.Last.Started {
-				a.Senders = []int{n.Wake.Sender}
+				a.Options = WakeOptions{Sender: n.Wake.Sender}
 			}
 			s.out.emit(a)
 		}
