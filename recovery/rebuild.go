@@ -14,7 +14,7 @@ import (
 // takeBaseBackup makes the copy and verifies it.
 func (r *jobRunner) takeBaseBackup(ctx context.Context) error {
 	r.markForRebuild()
-	r.saveServerLogs(ctx)
+	r.saveServerLogs(ctx, r.facts.Target.InPlace)
 	if err := r.setUpNewNode(ctx); err != nil {
 		return err
 	}

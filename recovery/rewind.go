@@ -45,7 +45,7 @@ func (r *jobRunner) rewind(ctx context.Context) error {
 	if err := r.instance.FinishCrashRecovery(ctx); err != nil { // This may take long, and can be interrupted without harm.
 		return err
 	}
-	r.saveServerLogs(ctx)
+	r.saveServerLogs(ctx, false)
 	if err := r.beginRewind(); err != nil {
 		return err
 	}

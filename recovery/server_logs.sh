@@ -1,10 +1,16 @@
-# Saves the end of the newest server logs of the current directory: sh -c <this> pgherd LOG_DIRECTORY DESTINATION
+# Saves the end of the newest server logs of the current directory: sh -c <this> pgherd LOG_DIRECTORY DESTINATION [FORMER]
 # It prints the subdirectory of DESTINATION that has them. That is named after the last entry, so that repeated
-# attempts do not displace the logs of earlier failures.
+# attempts do not displace the logs of earlier failures. The copies in FORMER move to DESTINATION.
 # shellcheck shell=dash
 set -e
 umask 077
 max_files=10 max_size=16M max_copies=3
+
+if [ -d "${3-}" ] && [ "$3" != "$2" ]; then
+	mkdir -p -- "$2"
+	cp -R -- "$3/." "$2"
+	rm -rf -- "$3"
+fi
 
 files=$({
 	[ ! -d "./$1" ] || find "./$1" -maxdepth 1 -type f ! -empty -printf '%T@ %p\n'

@@ -35,6 +35,20 @@ func TestServerLogSurvivesRecovery(t *testing.T) {
 	}
 }
 
+// TestRewindKeepsEarlierLogs checks that the copies of a rebuild leave a mount point, where pg_rewind would remove them.
+func TestRewindKeepsEarlierLogs(t *testing.T) {
+	dir, saved := t.TempDir(), t.TempDir()
+	former := host.SwapPrefix(dir, true) + ".logs"
+	save := exec.Command("sh", "-c", serverLogsScript, "pgherd", "log", saved, former)
+	save.Dir = dir
+	if err := errors.Join(os.MkdirAll(former+"/19700101T000000", 0o700), save.Run()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(saved + "/19700101T000000"); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestSavedLogsAreLimited saves twelve times, each time with one more file.
 func TestSavedLogsAreLimited(t *testing.T) {
 	dir, saved := t.TempDir(), t.TempDir()
