@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -36,6 +38,21 @@ func (r *rig) startReport(id cluster.NodeID, query string) *pgx.Conn {
 	return conn
 }
 
+// startDump opens a transaction that keeps its snapshot, in a database that the tests do not change.
+func (r *rig) startDump(id cluster.NodeID) *pgx.Conn {
+	config := r.pg.Conn(id).Config()
+	config.Database = "template1"
+	conn, err := pgx.ConnectConfig(r.t.Context(), config)
+	if err == nil {
+		r.t.Cleanup(func() { node.Close(conn) })
+		_, err = conn.Exec(r.t.Context(), "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT")
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return conn
+}
+
 // writeOnlyTo inserts a row that one of two standbys receives.
 func (r *rig) writeOnlyTo(id cluster.NodeID) {
 	r.stopReceiver(3 - id)
@@ -44,13 +61,15 @@ func (r *rig) writeOnlyTo(id cluster.NodeID) {
 }
 
 // TestBlockedStandbyKeepsItsCommits silences the primary while a report blocks the standby with the most WAL. A
-// second report blocks nothing, and must survive.
+// later report and an earlier dump of another database block nothing, and must survive.
 func TestBlockedStandbyKeepsItsCommits(t *testing.T) {
 	t.Parallel()
 	for _, conflict := range []string{"VACUUM (TRUNCATE false) staging", "TRUNCATE staging"}[:pgtest.Rounds(1, 2)] {
 		pg := pgtest.Cluster(t, 2, pgtest.WithShape(pgtest.Managed()),
 			pgtest.WithSetting("max_standby_streaming_delay", "-1"), pgtest.WithSetting("hot_standby_feedback", "off"))
 		r := newRigOn(t, pg, withoutAccess, defaultProbeTimeout)
+		r.write(0, 1, 2)
+		dump := r.startDump(1)
 		pg.Exec(0, "CREATE TABLE staging AS SELECT 1 AS n")
 		r.write(0, 1, 2)
 		r.startReport(1, "TABLE staging")
@@ -62,15 +81,15 @@ func TestBlockedStandbyKeepsItsCommits(t *testing.T) {
 		r.awaitTrue(1, "SELECT wait_event IN ('relation', 'RecoveryConflictSnapshot') FROM pg_stat_activity WHERE backend_type = 'startup'")
 		pg.Freeze(0)
 		r.await("a failover", func(s *cluster.Snapshot) bool { return s.WritableNode() > 0 })
-		r.awaitTrue(2, "SELECT count(*) = 3 FROM t")
-		if err := harmless.Ping(t.Context()); err != nil {
-			t.Errorf("%s: the harmless report has ended: %v", conflict, err)
+		r.awaitTrue(2, "SELECT count(*) = 4 FROM t")
+		if err := errors.Join(harmless.Ping(t.Context()), dump.Ping(t.Context())); err != nil {
+			t.Errorf("%s: a harmless session has ended: %v", conflict, err)
 		}
 	}
 }
 
 // TestCommitOfDelayedStandbyIsKept checks that the other standby fetches it, and that the delay stays. The primary is
-// silent, so only a signal stops the delayed standby's WAL receiver.
+// silent, so the delayed standby keeps its WAL receiver.
 func TestCommitOfDelayedStandbyIsKept(t *testing.T) {
 	t.Parallel()
 	r := newRigOn(t, pgtest.Cluster(t, 2, pgtest.WithShape(pgtest.DefaultTimers())), defaultProbeTimeout)

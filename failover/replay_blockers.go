@@ -52,12 +52,11 @@ func (w *replayWatch) poll(ctx context.Context, c *pgx.Conn) (at cluster.LSN, ev
 func awaitsWAL(event string) bool { return event == retryWaitEvent || event == "RecoveryWalStream" }
 
 // terminateBlockers spares the backends that block nothing, as far as PostgreSQL shows that. Where it has to guess, it
-// begins with the oldest snapshot, and takes four times as many in each further attempt.
+// begins with the oldest snapshot in the conflict's database, and takes four times as many in each further attempt.
 func (w *replayWatch) terminateBlockers(ctx context.Context, c *pgx.Conn) {
-	var pids []int
-	var guessed bool
 	w.checkAt = time.Now().Add(replayStallDelay)
-	if c.QueryRow(ctx, sql.ReplayBlockers, 1<<min(2*w.guesses, 20)).Scan(&pids, &guessed) != nil || len(pids) == 0 {
+	pids, guessed, err := w.findBlockers(ctx, c)
+	if err != nil || len(pids) == 0 {
 		return // The next poll tries again.
 	}
 	r := w.runner
@@ -73,4 +72,20 @@ func (w *replayWatch) terminateBlockers(ctx context.Context, c *pgx.Conn) {
 	if guessed {
 		w.guesses, w.checkAt = w.guesses+1, time.Now().Add(replayStallDelay+conflictPollInterval)
 	}
+}
+
+// findBlockers guesses among all databases if it cannot tell which one has the conflict.
+func (w *replayWatch) findBlockers(ctx context.Context, c *pgx.Conn) (pids []int, guessed bool, err error) {
+	count, databases := 1<<min(2*w.guesses, 20), 0
+	err = c.QueryRow(ctx, sql.ReplayBlockers, count, 0).Scan(&pids, &guessed, &databases)
+	if err != nil || !guessed || databases < 2 {
+		return pids, guessed, err
+	}
+	database, err := w.runner.replayedDatabase(ctx, c, w.node, w.at)
+	if err != nil {
+		w.runner.log.Warn("could not find the database whose queries block replay", "node", w.node, "error", err)
+		return pids, guessed, nil
+	}
+	err = c.QueryRow(ctx, sql.ReplayBlockers, count, database).Scan(&pids, &guessed, nil)
+	return pids, guessed, err
 }

@@ -155,7 +155,7 @@ var Replication string
 //go:embed replay_stall.sql
 var ReplayStall string
 
-// ReplayBlockers finds the backends that block a standby's replay. The file describes its parameter and columns.
+// ReplayBlockers finds the backends that block a standby's replay. The file describes its parameters and columns.
 //
 //go:embed replay_blockers.sql
 var ReplayBlockers string
