@@ -199,7 +199,7 @@ func concernsOf(t *testing.T, x *Examination) (text string) {
 func TestExamineWithoutFailover(t *testing.T) {
 	t.Parallel()
 	pg := pgtest.Cluster(t, 0)
-	pg.Exec(0, "SELECT pg_create_physical_replication_slot('forgotten', true)")
+	pg.Exec(0, "SELECT pg_create_physical_replication_slot(name, true) FROM unnest('{forgotten, pgherd_retain}'::name[]) AS name")
 	for range 3 {
 		pg.Exec(0, "SELECT pg_logical_emit_message(false, 'filler', '')")
 		pg.Exec(0, "SELECT pg_switch_wal()")
@@ -219,7 +219,8 @@ func TestExamineWithoutFailover(t *testing.T) {
 	pgtest.Await(t, time.Minute, "the slot and the unchecked node", func() bool {
 		x := NewExamination(decide.Config{Monitor: pg.Credentials(), Failover: sections.Failover{By: sections.FailoverByOthers}}, nodes, nil)
 		x.timeout = 2 * time.Second
-		return concernsOf(t, x) == slot+"node 1: slots and settings: not checked, because the node did not answer in time\n"
+		return concernsOf(t, x) == strings.Replace(slot, "forgotten", "forgotten, pgherd_retain", 1)+
+			"node 1: slots and settings: not checked, because the node did not answer in time\n"
 	})
 }
 

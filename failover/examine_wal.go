@@ -20,7 +20,7 @@ import (
 // or dropped.
 func (e *Examination) checkSlots(ctx context.Context, conn *pgx.Conn, n cluster.NodeState) error {
 	var names []string
-	err := conn.QueryRow(ctx, sql.UnusedSlots).Scan(&names)
+	err := conn.QueryRow(ctx, sql.UnusedSlots, !e.byOthers).Scan(&names)
 	if len(names) > 0 {
 		e.advise(n.ID, "Start their consumers, or drop the slots with SELECT pg_drop_replication_slot(name).",
 			"unused replication slots are retaining WAL: %s", strings.Join(names, ", "))

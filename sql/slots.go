@@ -14,10 +14,10 @@ const (
 	DropSlot = `SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
 		WHERE slot_name = $1 AND NOT active AND (pg_is_in_recovery() OR NOT $2)`
 
-	// UnusedSlots returns an array with the inactive slots that retain more than two WAL segments. It leaves out
-	// cluster.RewindSlot and cluster.RetentionSlot, which pgherd limits and drops by itself.
+	// UnusedSlots returns an array with the inactive slots that retain more than two WAL segments. $1 says
+	// whether pgherd limits and drops cluster.RewindSlot and cluster.RetentionSlot, which are then left out.
 	UnusedSlots = `SELECT array(SELECT slot_name::text FROM ` + unsyncedSlots + ` AND NOT active AND restart_lsn IS NOT NULL
-		AND slot_name NOT IN ('pgherd_rewind', 'pgherd_retain')
+		AND NOT ($1 AND slot_name IN ('pgherd_rewind', 'pgherd_retain'))
 		AND pg_wal_lsn_diff(` + walEnd + `, restart_lsn)
 		    > 2 * pg_size_bytes(current_setting('wal_segment_size')) ORDER BY 1)`
 
