@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -47,6 +48,26 @@ func TestDelayedStandbyIsTheLastChoice(t *testing.T) {
 	for _, want := range []string{"failover_command failed", "exit status 3", "lost 0 of 0, now 1 at", "0 follows 1"} {
 		r.await("the event: "+want, func(*cluster.Snapshot) bool { return r.hasEvent(want) })
 	}
+}
+
+// TestCanceledFailoverLeavesDelayedStandby lets a silent primary return during a failover that cannot fence it.
+func TestCanceledFailoverLeavesDelayedStandby(t *testing.T) {
+	t.Parallel()
+	r := newRigOn(t, pgtest.Cluster(t, 2, pgtest.WithShape(pgtest.DefaultTimers())), defaultProbeTimeout,
+		func(c *decide.Config) { c.Nodes[0].Access, c.FenceCommand = cluster.AccessNone, "exit 1" })
+	r.write(0, 1, 2)
+	r.setApplyDelay(2)
+	r.write(0, 1)
+	pgtest.Await(t, 15*time.Second, "the engine to see the delay", func() bool {
+		plan, err := r.engine.Explain(t.Context(), 2, decide.Switchover)
+		return err == nil && strings.Contains(fmt.Sprint(plan.Obstacles), "replays with a delay")
+	})
+	r.pg.Freeze(0)
+	r.await("the end of the failover", func(*cluster.Snapshot) bool { return r.hasEvent("failover given up") })
+	r.pg.Thaw(0)
+	r.await("the primary", func(s *cluster.Snapshot) bool { return s.WritableNode() == 0 })
+	r.write(0, 1)
+	r.awaitTrue(2, "SELECT pg_last_wal_receive_lsn() >= $1::text::pg_lsn", r.pg.Position(0).String())
 }
 
 func (r *rig) setApplyDelay(id cluster.NodeID) {

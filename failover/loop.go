@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -254,7 +255,8 @@ func (l *loop) launch(ctx context.Context, a decide.Action) {
 	l.group.Go(func() {
 		defer cancel()
 		found, err := l.engine.runner.run(running, a)
-		if err != nil && running.Err() == nil {
+		isExpected := errors.Is(err, decide.ErrStillReceiving) && decide.OptionsOf[decide.FreezeOptions](a).MayKeepReceiver
+		if err != nil && running.Err() == nil && !isExpected {
 			l.engine.log.Warn("action failed", "action", a.Kind, "node", a.Node, "error", err)
 		}
 		l.engine.post(ctx, decide.Done{Op: a.Op, Kind: a.Kind, Node: a.Node, Err: err, Result: found})

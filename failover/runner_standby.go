@@ -54,6 +54,9 @@ func (r *runner) freeze(ctx context.Context, a decide.Action) (decide.Result, er
 		if r.hasEnded(a) {
 			return errOperationEnded
 		}
+		if decide.OptionsOf[decide.FreezeOptions](a).MayKeepReceiver && receiverPID(ctx, c) != 0 {
+			return decide.ErrStillReceiving
+		}
 		if err := r.alterSystem(ctx, c, a.Node, map[string]string{"primary_conninfo": ""}); err != nil {
 			return err
 		}
@@ -103,6 +106,19 @@ func (r *runner) terminateReceiver(ctx context.Context, id cluster.NodeID, pid i
 			r.log.Warn("could not terminate WAL receiver", "node", id, "process", pid, "error", err)
 		}
 	})
+}
+
+// endFormerReceiver keeps a standby from getting more WAL of an old primary that returns.
+func (r *runner) endFormerReceiver(ctx context.Context, c *pgx.Conn, id cluster.NodeID) {
+	if receiver := receiverPID(ctx, c); receiver != 0 && r.node(id).Access.HasHostAccess() {
+		r.terminateReceiver(ctx, id, receiver)
+	}
+}
+
+// receiverPID returns the process ID of a standby's WAL receiver, or 0. An error shows at the next statement.
+func receiverPID(ctx context.Context, c *pgx.Conn) (pid int) {
+	_ = c.QueryRow(ctx, sql.FrozenReceiver).Scan(nil, &pid)
+	return pid
 }
 
 // unfreeze undoes freeze. It does not wait for the standby to stream.
@@ -213,6 +229,9 @@ func (r *runner) repoint(ctx context.Context, a decide.Action) error {
 	}
 	to := r.peerNode(ctx, a.To)
 	err = r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
+		if o.EndsReceiver {
+			r.endFormerReceiver(ctx, c, a.Node)
+		}
 		return r.writeConninfo(ctx, c, a, to, map[string]string{"primary_slot_name": slot})
 	})
 	if err == nil && len(o.Settings) > 0 && r.node(a.Node).Access.HasHostAccess() {

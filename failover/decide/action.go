@@ -110,6 +110,10 @@ func (a Action) describeWork() string {
 		return o.Member
 	case CommandOptions:
 		return strings.TrimSpace(fmt.Sprintf("%s %d", o.Setting, a.Node)) + ": " + o.Command
+	case FreezeOptions:
+		if o.MayKeepReceiver {
+			return fmt.Sprintf("%d unless its receiver is running", a.Node)
+		}
 	case FollowOptions:
 		if a.Kind == Fetch {
 			return fmt.Sprintf("%d up to %s from %d", a.Node, o.UpTo, a.To)

@@ -35,6 +35,8 @@ type SealOptions struct{ Count uint64 }
 // FreezeOptions belongs to Freeze.
 type FreezeOptions struct {
 	Standbys []cluster.NodeID // Standbys lists all standbys that the failover freezes.
+	// MayKeepReceiver leaves a node alone whose WAL receiver is running. The result is then ErrStillReceiving.
+	MayKeepReceiver bool
 }
 
 // ReplayOptions belongs to AwaitReplay and Collect.
@@ -53,7 +55,9 @@ type FollowOptions struct {
 	Settings map[string]string // Settings are the values that the node needs to replay.
 	UpTo     cluster.LSN       // UpTo is where Fetch ends.
 	Urgent   bool              // Urgent terminates the queries that block the node's replay.
-	StayDown bool              // StayDown makes Rejoin leave the start of the node to the next boot of its host.
+	// EndsReceiver makes Repoint terminate a WAL receiver that Freeze has left connected to the old primary.
+	EndsReceiver bool
+	StayDown     bool // StayDown makes Rejoin leave the start of the node to the next boot of its host.
 
 	FormerSlots []string         // FormerSlots lists the slots that the node had as the primary, and must drop.
 	Cascading   []cluster.NodeID // Cascading lists the standbys whose slots stay on the node.

@@ -25,4 +25,31 @@
 // step_upgrade.go holds writes while the administrator upgrades the primary to a new major version.
 //
 // If another tool manages the cluster, Step runs follow*.go instead, which only observe.
+//
+// # Safety rules
+//
+// Each rule names what enforces it, and then what guards it: a test, a file in testdata, or a patch in internal/mutants.
+// FORCE waives rules 4 to 8.
+//
+//  1. The epoch never decreases, and the primary changes only with it. The new epoch is saved before the promotion.
+//     raiseEpoch and onEpochSaved; checkInvariants, TestModel.
+//  2. One node takes writes in an epoch. An old primary that may be running is stopped first if pgherd has the means,
+//     and no member of a fleet still writes to it. fence and awaitFleetRelease; TestModel, fence.txt.
+//  3. A position proves something only if the standby's WAL receiver has stopped. addCandidate; fetch.txt.
+//  4. A switchover promotes only a standby that has replayed all WAL of the old primary. onCatchupDone; TestModel.
+//  5. After a crash, the new primary has every commit that waited for a synchronous standby. checkQuorum and
+//     hasAcknowledged; TestModel, lossless-silent-standby.patch, lossless-standby-with-less-wal.patch.
+//  6. A standby first fetches the WAL that another has, and is judged on what it has then. If that fails, an automatic
+//     failover loses no more than failover.maximum_lag, and a requested one is refused. usefulFetch and judge;
+//     TestCommitsOfAnyStandbyAreKept, lossless-no-fetch.patch, lossless-requested.patch.
+//  7. After a crash, a standby with priority 0 is not promoted. eligibleCandidates; priority.txt.
+//  8. pgherd does not choose between two histories. handleDeadPrimary and judge; history.txt, external_promotion.txt.
+//  9. A change of primary is called lossless only with proof. isLossless; lossless-asynchronous.patch,
+//     lossless-short-replay.patch.
+//  10. An operation that is given up restores the standbys' WAL receivers, and no action overtakes the one that it
+//     undoes. unfreezeStandbys and orderReceiverActions; TestModelInAnyOrder, replication-undo-overtakes.patch.
+//  11. At a change of primary, the WAL of each standby with a slot is retained until that standby is seen to keep up,
+//     is removed, or exceeds the limit. slotsForRetention and retainedFor; TestRetainedWALAwaitsStandby,
+//     replication-wal-not-retained.patch.
+//  12. Two primaries are never started. The runner's checkLaunch, with the facts of LaunchOptions; TestModel, launch.txt.
 package decide

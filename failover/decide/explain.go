@@ -43,6 +43,9 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	}
 	if s.lacksPrimary() {
 		add("stop the WAL receivers of all standbys and read their WAL positions")
+		if t, useful := s.plannedFetch(node, mode); useful {
+			add("let node %d fetch the WAL that it lacks from node %d", node, t.giver.Node)
+		}
 		if s.nodes.canStop(s.primary) && !s.primaryBecameStandby() {
 			add("fence the old primary (node %d): make sure that its server has stopped", s.primary)
 		}
@@ -84,6 +87,13 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 		}
 	}
 	return steps
+}
+
+// plannedFetch returns the fetch that the last reports call for.
+func (s *stepper) plannedFetch(node cluster.NodeID, mode Mode) (t transfer, useful bool) {
+	p := s.pollOfLastReports(node)
+	p.force = mode == Force
+	return s.election().usefulFetch(p)
 }
 
 // sqlAccessSuffix returns how as a suffix for a step if the primary has access sql, and "" otherwise.

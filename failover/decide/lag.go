@@ -53,26 +53,3 @@ func (e election) checkLag(found []candidate, end cluster.LSN) error {
 		"or run PROMOTE NODE n FORCE and lose that WAL.", p),
 		"the standbys are missing more WAL from node %d than failover.maximum_lag allows", p)
 }
-
-// precheckFailover returns why no standby may be promoted, or nil if one may. It uses the last reports,
-// before the failover changes any standby.
-func (s *stepper) precheckFailover() error {
-	var found []candidate
-	for _, n := range s.standbysToCompare() {
-		c := candidate{Node: n.ID, Result: Result{Received: n.Last.Received, Stores: s.lastKnownStores()},
-			ProofOnly: !n.Status.InService()}
-		if n.Last.EndUnknown {
-			c.Received = cluster.MaxLSN // The failover will determine the real position.
-		}
-		found = append(found, c)
-	}
-	eligible, err := s.election().eligibleCandidates(found)
-	if err != nil {
-		return err
-	}
-	var end cluster.LSN
-	for _, c := range eligible {
-		end = max(end, c.Received)
-	}
-	return s.election().checkLag(found, end)
-}

@@ -64,9 +64,12 @@ type modelNode struct {
 	upgraded       bool   // upgraded is set if the node runs the new cluster of a major upgrade.
 
 	ancestors []cluster.Ancestor
-	run       int         // run counts its starts.
-	resumed   cluster.LSN // resumed is where its WAL ended when it began to write.
-	backlog   int         // backlog is how many of its own records a restarted standby has yet to replay.
+	run       int           // run counts its starts.
+	resumed   cluster.LSN   // resumed is where its WAL ended when it began to write.
+	delay     time.Duration // delay is recovery_min_apply_delay.
+	stalled   bool          // stalled is set if the node streams from node 0, but nothing arrives.
+	modelSlots
+	backlog int // backlog is how many of its own records a restarted standby has yet to replay.
 }
 
 var (
@@ -260,8 +263,9 @@ func (w *world) replicate(fresh bool) (have int) {
 			continue
 		}
 		up := w.nodes[n.follows]
-		if !fresh || !n.lags {
+		if (!fresh || !n.lags) && (!n.stalled || n.follows != 0) {
 			n.wal, n.tl, n.ancestors = slices.Clone(up.wal), up.tl, up.ancestors
+			up.advanceSlot(w.slotName(cluster.NodeID(i)), lsn(n))
 			if w.isSyncStandby(up, i) {
 				have++
 			}
@@ -277,7 +281,7 @@ func (w *world) streams(id cluster.NodeID) bool {
 		return false
 	}
 	up := w.nodes[n.follows]
-	return up.upgraded == n.upgraded && up.running && up.primary && n.tl <= up.tl && len(n.wal) <= len(up.wal) && slices.Equal(n.wal, up.wal[:len(n.wal)])
+	return up.oldest <= lsn(n) && up.upgraded == n.upgraded && up.running && up.primary && n.tl <= up.tl && len(n.wal) <= len(up.wal) && slices.Equal(n.wal, up.wal[:len(n.wal)])
 }
 
 func lsn(n *modelNode) cluster.LSN { return cluster.LSN(0x100 + len(n.wal)) }
@@ -292,7 +296,9 @@ func (w *world) report(id cluster.NodeID) Report {
 	}
 	r := Report{Began: w.now, Outcome: Alive, SystemID: n.systemID(), Major: n.major(), Role: cluster.Standby, Timeline: n.tl, Received: reportedLSN(n), Replayed: reportedLSN(n)}
 	n.addHistoryTo(&r, w.streams(id))
+	w.reportSlots(id, &r)
 	if !n.primary {
+		r.Delay = n.delay
 		if w.streams(id) {
 			r.Receiver = linkStream(&w.state, id, n.follows)
 		}
@@ -336,6 +342,8 @@ func (w *world) perform(a Action) (Result, error) {
 	if !n.running && (!onHost || w.bySQL(a) && !w.nodes[a.To].running) {
 		return Result{}, errNoAnswer
 	}
+	w.changeSlots(a)
+	f.Delay = n.delay
 	switch a.Kind {
 	case Freeze:
 		f.Conninfo, n.follows = "host=h", cluster.NoNode
@@ -396,6 +404,9 @@ func (w *world) perform(a Action) (Result, error) {
 		if a.Kind == Rejoin {
 			n.start()
 			n.primary = false
+		}
+		if n.delay > 0 && n.backlog > 0 {
+			return Result{ReplayWaits: true}, nil
 		}
 		if !w.streams(a.Node) {
 			return f, errNoAnswer

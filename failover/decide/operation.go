@@ -56,7 +56,8 @@ type operation struct {
 	FreezeTargets   []cluster.NodeID // FreezeTargets lists the standbys whose WAL receivers are to be stopped.
 	Frozen          []cluster.NodeID // Frozen lists the standbys whose WAL receivers have stopped.
 	Unfrozen        []cluster.NodeID // Unfrozen lists the standbys that answer, but whose WAL receivers have not stopped.
-	Sources         []candidate      // Sources has their positions, which prove nothing. Others may fetch their WAL.
+	Sources         []candidate      // Sources has the positions of the standbys that are not frozen.
+	Fetched         []cluster.NodeID // Fetched lists the standbys that have been told to fetch WAL from another.
 	Candidates      []candidate      // Candidates holds the frozen standbys' WAL positions in a failover.
 	ReplayRequested []cluster.NodeID // ReplayRequested lists the standbys that must not be asked again to replay all their WAL.
 	Stores          []StoredWAL      // Stores is what the sealed WAL stores hold in a failover.
@@ -73,7 +74,6 @@ type operation struct {
 	// pgherd.
 	Unproven      bool
 	FromStaysDown bool // FromStaysDown is set if From is made a standby without being started.
-	Fetched       bool // Fetched is set once a standby has been told to fetch WAL from another.
 	RejoinFailed  bool // RejoinFailed is set if a node could not follow To.
 	Canceled      bool // Canceled is set if the caller has canceled. The rollback starts when the phase ends.
 }
@@ -100,7 +100,7 @@ func (o *operation) clone() *operation {
 	c.Pending = slices.Clone(o.Pending)
 	c.FreezeTargets = slices.Clone(o.FreezeTargets)
 	c.Unfrozen, c.Sources = slices.Clone(o.Unfrozen), slices.Clone(o.Sources)
-	c.Frozen = slices.Clone(o.Frozen)
+	c.Frozen, c.Fetched = slices.Clone(o.Frozen), slices.Clone(o.Fetched)
 	c.ReplayRequested = slices.Clone(o.ReplayRequested)
 	c.Candidates = slices.Clone(o.Candidates)
 	return &c

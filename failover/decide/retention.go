@@ -9,9 +9,12 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
-// A standby's slot exists only on the primary, so a change of primary would lose the WAL that it retains. While a
-// standby with a slot is absent or far behind, all other nodes therefore retain that WAL too, in cluster.RetentionSlot.
-// The primary has one as well, because it drops its standbys' slots in a switchover, and may be promoted again.
+// A standby's slot exists only on the primary, so a change of primary would lose the WAL that it retains. Every
+// promotion therefore creates cluster.RetentionSlot, which stands in for the slot of each standby until that standby is
+// seen to keep up with the new primary, is removed, or exceeds the limit. An engine that starts has seen none.
+//
+// While a standby with a slot is absent or far behind, all other nodes have that slot too, as each may be promoted. The
+// primary has one as well, because it drops its standbys' slots in a switchover, and may be promoted again.
 //
 // Nothing streams from that slot, so it has no xmin and cannot hold back vacuum. A healthy cluster does not have it. A
 // new slot begins at the node's last checkpoint, which is early enough for a standby that kept up until a moment ago.
@@ -25,6 +28,8 @@ type retention struct {
 	Wanted  bool // Wanted is set if a standby needed WAL at the last update.
 	NextAt  time.Time
 	Problem string // Problem is the last warning, which is not repeated.
+	// FoundAt is when the engine found a slot that it has not asked for and sees no need for, or zero.
+	FoundAt time.Time
 }
 
 // updateRetention has the slot created, advanced or dropped on each node where that is due.
@@ -34,18 +39,38 @@ func (s *stepper) updateRetention() {
 		return
 	}
 	for i := range s.nodes {
-		n := &s.nodes[i]
-		if n.isRemoved() || n.Last.Outcome != Alive || n.Retention.Running || s.isForeign(n) {
-			continue
-		}
-		needed := s.positionsToRetain(n)
-		_, exists := cluster.FindSlot(n.Last.Slots, cluster.RetentionSlot)
-		wanted := len(needed) > 0
-		if due := !s.now.Before(n.Retention.NextAt); wanted != n.Retention.Wanted || (due && (wanted || exists)) {
-			n.Retention.Running, n.Retention.Wanted, n.Retention.NextAt = true, wanted, s.now.Add(retentionInterval)
-			s.out.emit(Action{Kind: RetainWAL, Node: n.ID, Options: RetainOptions{Needed: needed}})
+		if n := &s.nodes[i]; s.keepsUp(n) {
+			n.KeptUpIn = s.epoch
 		}
 	}
+	for i := range s.nodes {
+		if n := &s.nodes[i]; !n.isRemoved() && n.Last.Outcome == Alive && !n.Retention.Running && !s.isForeign(n) {
+			s.updateRetentionOn(n)
+		}
+	}
+}
+
+func (s *stepper) updateRetentionOn(n *nodeView) {
+	r, needed := &n.Retention, s.positionsToRetain(n)
+	_, exists := cluster.FindSlot(n.Last.Slots, cluster.RetentionSlot)
+	wanted := len(needed) > 0
+	if unexplained := exists && !wanted && !r.Wanted; !unexplained {
+		r.FoundAt = time.Time{}
+	} else if r.FoundAt.IsZero() {
+		r.FoundAt = s.now
+	}
+	if due := !s.now.Before(r.NextAt); wanted != r.Wanted || (due && (wanted || s.isLeftOver(n))) {
+		r.Running, r.Wanted, r.NextAt = true, wanted, s.now.Add(retentionInterval)
+		s.out.emit(Action{Kind: RetainWAL, Node: n.ID, Options: RetainOptions{Needed: needed}})
+	}
+}
+
+// isLeftOver reports whether n has a slot that nothing needs. Another instance may have created it for a promotion, so
+// later reports must show that the primary is the same.
+func (s *State) isLeftOver(n *nodeView) bool {
+	since := n.Retention.FoundAt
+	isRival := n.ID != s.primary && n.claimsPrimary() && !n.Demoted
+	return !since.IsZero() && !isRival && n.Last.Began.After(since) && s.nodes[s.primary].Last.Began.After(since)
 }
 
 func (s *stepper) onRetentionUpdated(e Done) {
@@ -77,7 +102,19 @@ func (s *State) isBehind(n *nodeView) bool {
 	if n.ID == s.primary || n.isRemoved() || otherHistory {
 		return false
 	}
-	return !s.nodes.streamsFrom(n, s.primary) || s.nodes[s.primary].RecentEnds[1].lsn.Sub(n.Last.Received) > readyMargin
+	return !s.keepsUp(n)
+}
+
+// keepsUp reports whether n streams the primary's timeline, and has nearly all of it.
+func (s *State) keepsUp(n *nodeView) bool {
+	p := &s.nodes[s.primary]
+	hasTimeline := n.Last.Presumed || n.Last.Timeline >= p.Last.Timeline
+	return s.nodes.streamsFrom(n, p.ID) && hasTimeline && p.RecentEnds[1].lsn.Sub(n.Last.Received) <= readyMargin
+}
+
+// mayHaveSlot reports whether n uses a replication slot, or has never answered.
+func (n *nodeView) mayHaveSlot() bool {
+	return n.Last.SystemID == "" || (n.Last.Role == cluster.Standby && n.Last.SlotName != "")
 }
 
 // retainedFor returns from where the primary's slots retain WAL for n, or 0. An administrator who drops a standby's
@@ -89,7 +126,7 @@ func (s *State) retainedFor(n *nodeView) (from cluster.LSN) {
 	for _, slot := range slots {
 		serves := slot.Name == name || (!nameKnown && !slot.Active && slot.Name != cluster.RewindSlot)
 		if slot.Name == cluster.RetentionSlot { // It stands in for the slot on the previous primary.
-			serves = n.NeedsRepoint
+			serves = n.KeptUpIn != s.epoch && n.mayHaveSlot()
 		}
 		if serves && !slot.Logical && !slot.Lost && slot.RestartLSN != 0 {
 			from = min(cmp.Or(from, slot.RestartLSN), slot.RestartLSN)
@@ -101,13 +138,11 @@ func (s *State) retainedFor(n *nodeView) (from cluster.LSN) {
 	return from
 }
 
-// slotsForRetention returns the slot to create on the candidate before its promotion, for a standby that has failed
-// together with the primary, or that will connect late.
+// slotsForRetention returns the slot to create on the candidate before its promotion, if another standby has a slot.
 func (s *stepper) slotsForRetention() []string {
 	for _, n := range s.nodes {
 		other := n.ID != s.op.From && n.ID != s.op.To && !n.isRemoved() && !n.Diverged && !n.Forked
-		late := !n.isLiveStandby() || n.Last.Delay > 0 || n.Last.Paused
-		if s.config.RetainWAL && other && late && n.Last.SlotName != "" {
+		if s.config.RetainWAL && other && n.mayHaveSlot() {
 			return []string{cluster.RetentionSlot}
 		}
 	}

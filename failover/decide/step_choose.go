@@ -33,18 +33,15 @@ func (s *stepper) election() election {
 	return e
 }
 
-// chooseCandidate returns the best standby that may be promoted. A standby requested with PROMOTE must have
-// as much WAL as that one, unless it is forced.
-func (e election) chooseCandidate() (candidate, error) {
-	known := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool {
-		return c.EndUnknown && !e.op.Force
-	})
+// judge returns the standby to promote, or why there is none. It is the only judge of a promotion after a crash.
+func (e election) judge(p poll) (candidate, error) {
+	known := slices.DeleteFunc(slices.Clone(p.found), func(c candidate) bool { return c.EndUnknown && !p.force })
 	eligible := slices.DeleteFunc(slices.Clone(known), func(c candidate) bool { return c.ProofOnly })
 	if len(eligible) == 0 {
 		return candidate{}, errors.New("no standby reported its WAL position")
 	}
-	if !e.op.Force {
-		later := slices.MaxFunc(e.op.Candidates, compareWAL)
+	if !p.force {
+		later := slices.MaxFunc(p.found, compareWAL)
 		if !e.promotionPending && e.wal.highWater.Timeline != 0 && later.Timeline > e.wal.highWater.Timeline {
 			return candidate{}, Refuse("Run PROMOTE NODE n FORCE on the node whose history you want to keep.",
 				"node %d is on a later timeline, so a node was promoted outside pgherd", later.Node)
@@ -54,23 +51,49 @@ func (e election) chooseCandidate() (candidate, error) {
 			return candidate{}, err
 		}
 	}
-	best := newRanking(e.config, e.op.From).best(eligible)
-	if err := e.checkLag(known, best.Received); err != nil && !e.op.Force {
+	best := newRanking(e.config, p.from).best(eligible)
+	if err := e.checkLag(known, best.Received); err != nil && !p.force {
 		return candidate{}, err
 	}
-	if e.op.To == cluster.NoNode || e.op.To == best.Node {
+	if p.wanted == cluster.NoNode {
 		return best, nil
 	}
-	i := slices.IndexFunc(known, func(c candidate) bool { return c.Node == e.op.To && !c.ProofOnly })
+	i := slices.IndexFunc(known, func(c candidate) bool { return c.Node == p.wanted && !c.ProofOnly })
 	if i < 0 {
-		return candidate{}, fmt.Errorf("node %d did not report its WAL position", e.op.To)
+		return candidate{}, fmt.Errorf("node %d did not report its WAL position", p.wanted)
 	}
-	if wanted := known[i]; e.op.Force || compareWAL(wanted, best) >= 0 {
-		return wanted, nil
+	if p.force {
+		return known[i], nil
 	}
-	return candidate{}, Refuse(
-		fmt.Sprintf("Run PROMOTE NODE %d instead, or add FORCE and lose the missing WAL.", best.Node),
-		"node %d has WAL only up to %s, but node %d has WAL up to %s", e.op.To, known[i].Received, best.Node, best.Received)
+	return known[i], checkRequested(known[i], eligible, slices.Concat(known, p.sources))
+}
+
+// checkRequested returns an error if a standby that an administrator has named would lack WAL that another has.
+func checkRequested(wanted candidate, eligible, all []candidate) error {
+	isEligible := func(id cluster.NodeID) bool {
+		return slices.ContainsFunc(eligible, func(c candidate) bool { return c.Node == id })
+	}
+	if isEligible(wanted.Node) {
+		wanted = wanted.withStoredWAL()
+	}
+	most := slices.MaxFunc(slices.Concat(eligible, all), compareWAL)
+	if compareWAL(wanted, most) >= 0 {
+		return nil
+	}
+	hint := fmt.Sprintf("Allow node %d to stream from node %d and try again", wanted.Node, most.Node)
+	if isEligible(most.Node) {
+		hint = fmt.Sprintf("Run PROMOTE NODE %d instead", most.Node)
+	}
+	return Refuse(hint+", or add FORCE and lose the missing WAL.",
+		"node %d has WAL only up to %s, but node %d has WAL up to %s", wanted.Node, wanted.Received, most.Node, most.Received)
+}
+
+// withStoredWAL returns c as it will be when it has fetched the rest from a WAL store.
+func (c candidate) withStoredWAL() candidate {
+	if k := c.bestStore(); k != nil {
+		c.Timeline, c.Received = k.Timeline, k.End
+	}
+	return c
 }
 
 // eligibleCandidates returns the standbys that may be promoted, or an error that says why none may.
@@ -110,9 +133,7 @@ func (e election) hasAcknowledged(c candidate, found []candidate) bool {
 			mayHaveMore++
 		}
 	}
-	if k := c.bestStore(); k != nil {
-		c.Timeline, c.Received = k.Timeline, k.End
-	}
+	c = c.withStoredWAL()
 	for _, id := range e.sync.set.Members {
 		if !slices.ContainsFunc(found, func(m candidate) bool {
 			return m.Node == id && !m.EndUnknown && m.Received >= e.nodes[id].MaxReplayed && compareWAL(m, c) <= 0
@@ -130,7 +151,7 @@ func (e election) needingReplay() []candidate {
 	open := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool {
 		return !c.EndUnknown || slices.Contains(e.op.ReplayRequested, c.Node) || (e.op.Force && c.Node != e.op.To)
 	})
-	_, err := e.chooseCandidate()
+	_, err := e.foresee(e.op.poll())
 	switch {
 	case err != nil || e.op.Force:
 		return preferUndelayed(open)

@@ -87,34 +87,6 @@ func (s *stepper) standbysStillReceive(p *nodeView) bool {
 	})
 }
 
-// candidates returns the standbys that are in service and answer, except the current operation's old
-// primary.
-func (s *stepper) candidates() []*nodeView {
-	var found []*nodeView
-	for i := range s.nodes {
-		n := &s.nodes[i]
-		if n.Status.InService() && n.isLiveStandby() && !s.isForeign(n) && (s.op == nil || n.ID != s.op.From) {
-			found = append(found, n)
-		}
-	}
-	return found
-}
-
-// standbysToCompare returns the candidates, plus the synchronous standbys that are out of service. The
-// latter cannot be promoted, but their positions may prove that a candidate lacks nothing.
-func (s *stepper) standbysToCompare() []*nodeView {
-	found := s.candidates()
-	for _, id := range s.sync.set.Members {
-		n := &s.nodes[id]
-		sameHistory := !s.isForeign(n) && !n.Diverged && !n.Forked
-		available := id != s.primary && n.isLiveStandby() && n.Status != cluster.Recovering
-		if available && sameHistory && !slices.Contains(found, n) {
-			found = append(found, n)
-		}
-	}
-	return found
-}
-
 func (s *stepper) beginFailover(o operation) {
 	o.Kind, o.From, o.Phase = OpFailover, s.primary, phaseIntent
 	if s.config.WALStore {
@@ -141,6 +113,15 @@ func (s *stepper) isWorthWaitingFor(id cluster.NodeID) bool {
 	return needed && s.nodes[id].Last.Delay == 0
 }
 
+// mayKeepReceiver reports whether the failover can do without the final position of a standby whose replay is delayed or
+// paused. PostgreSQL would start a new WAL receiver only at the end of the delay, even if the failover is canceled.
+func (s *stepper) mayKeepReceiver(n *nodeView) bool {
+	provesCommits := slices.Contains(s.sync.set.Members, n.ID) || slices.Contains(s.standbySlots.awaitedIn(s.epoch), n.ID)
+	otherIsReady := slices.ContainsFunc(s.failoverTargets(), func(id cluster.NodeID) bool { return !s.nodes[id].Last.Paused })
+	isHeld := n.Last.Delay > 0 || n.Last.Paused
+	return isHeld && !provesCommits && n.ID != s.op.To && otherIsReady
+}
+
 // freeze stops all WAL receivers and seals the WAL stores, because positions can only be compared once
 // they have stopped moving.
 func (s *stepper) freeze() {
@@ -148,7 +129,7 @@ func (s *stepper) freeze() {
 	for _, id := range s.op.FreezeTargets {
 		s.noteSenderBeforeFreeze(&s.nodes[id])
 		s.startAction(Action{Kind: Freeze, Node: id, Patient: s.isWorthWaitingFor(id),
-			Options: FreezeOptions{Standbys: s.op.FreezeTargets}})
+			Options: FreezeOptions{Standbys: s.op.FreezeTargets, MayKeepReceiver: s.mayKeepReceiver(&s.nodes[id])}})
 	}
 	switch {
 	case len(s.op.Pending) == 0:
@@ -164,6 +145,8 @@ func (s *stepper) onFreezeDone(e Done) {
 		s.op.Stores = e.Result.Stores
 	case errors.Is(e.Err, ErrConcurrentFailover):
 		s.op.FreezeTargets = nil // The other pgherd instance is responsible for these standbys.
+	case errors.Is(e.Err, ErrStillReceiving) && s.mayKeepReceiver(&s.nodes[e.Node]):
+		s.op.Unfrozen = append(s.op.Unfrozen, e.Node)
 	case e.Err != nil:
 		s.out.note("could not stop the WAL receiver of node %d: %v", e.Node, e.Err)
 		if errors.Is(e.Err, ErrStillReceiving) {
@@ -185,10 +168,19 @@ func (s *stepper) onFreezeDone(e Done) {
 	}
 	switch {
 	case len(s.op.Frozen) > 0:
+		s.collectOtherSources()
 	case s.op.FreezeTargets == nil:
 		s.abort(ErrConcurrentFailover)
 	default:
 		s.abort(errors.New("could not stop the WAL receiver of any standby"))
+	}
+}
+
+func (s *stepper) collectOtherSources() {
+	for _, n := range s.otherSources() {
+		if !slices.Contains(s.op.FreezeTargets, n.ID) {
+			s.startAction(Action{Kind: Collect, Node: n.ID})
+		}
 	}
 }
 
@@ -215,7 +207,7 @@ func (s *stepper) addCandidate(e Done) {
 		s.out.note("node %d is not a failover candidate: its WAL is not known to be part of timeline %d",
 			e.Node, s.wal.highWater.Timeline)
 		return
-	case slices.Contains(s.op.Unfrozen, e.Node):
+	case !slices.Contains(s.op.Frozen, e.Node):
 		c.ProofOnly = true
 		s.op.Sources = append(s.op.Sources, c)
 		return
@@ -247,12 +239,13 @@ func (s *stepper) onCollectDone(e Done) {
 		}
 		return
 	}
-	best, err := s.election().chooseCandidate()
-	if err != nil {
-		s.abort(err)
+	if t, useful := s.election().usefulFetch(s.op.poll()); useful {
+		s.startFetch(t)
 		return
 	}
-	if s.startFetch(best) {
+	best, err := s.election().judge(s.op.poll())
+	if err != nil {
+		s.abort(err)
 		return
 	}
 	s.op.To, s.op.Phase = best.Node, phaseCatchup

@@ -176,8 +176,7 @@ func (s *stepper) obstacles(w *preflight) []obstacle {
 	return c.list
 }
 
-// checkDataLoss checks that the reachable standbys have every synchronous commit, and that the
-// candidate does not lag too far.
+// checkDataLoss judges the promotion on the last reports.
 func (c *promotionCheck) checkDataLoss() {
 	if c.w.Mode == Force || !c.n.isLiveStandby() {
 		return
@@ -188,14 +187,9 @@ func (c *promotionCheck) checkDataLoss() {
 	} else if later := c.histories().nodeOnLaterTimeline(); later != nil {
 		c.add(permanent, hint, "node %d is on a later timeline, so a node was promoted outside pgherd", later.ID)
 	}
-	found := []candidate{{Node: c.n.ID, Result: Result{Received: c.n.Last.Received, Stores: c.lastKnownStores()}}}
-	for _, n := range c.standbysToCompare() {
-		found = append(found, candidate{Node: n.ID})
-	}
-	for _, err := range []error{c.election().checkQuorum(found), c.election().checkLag(found, c.n.Last.Received)} {
-		if r, ok := errors.AsType[*RefusedError](err); ok {
-			c.add(transient, r.hint, "%s", r.message)
-		}
+	_, err := c.election().foresee(c.pollOfLastReports(c.n.ID))
+	if r, ok := errors.AsType[*RefusedError](err); ok {
+		c.add(transient, r.hint, "%s", r.message)
 	}
 }
 

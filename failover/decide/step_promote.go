@@ -117,8 +117,10 @@ func (s *stepper) promote() {
 	if names != "" {
 		s.syncKeeper().recordSyncNames(names)
 	}
+	retained := s.slotsForRetention()
+	s.nodes[s.op.To].Retention.Wanted = s.nodes[s.op.To].Retention.Wanted || len(retained) > 0
 	s.startAction(Action{Kind: PromoteNode, Node: s.op.To, Options: PromoteOptions{SyncNames: names, SyncNamesOptional: s.op.Force,
-		Slots:        append(s.slotsForRewind(), s.slotsForRetention()...),
+		Slots:        append(s.slotsForRewind(), retained...),
 		MakeWritable: !s.primaryRun.readOnly && s.nodes[s.op.To].Last.ReadOnly && !s.nodes[s.op.To].Demoted}})
 }
 
@@ -225,7 +227,7 @@ func (s *stepper) attachToNewPrimary(n *nodeView) {
 	case n.isLiveStandby() && !s.isForeign(n):
 		s.startAction(Action{Kind: Repoint, Node: n.ID, To: op.To, Options: FollowOptions{Conninfo: n.SavedConninfo,
 			Settings: s.settingsToFollow(n.ID, op.To), Urgent: op.Kind == OpFailover || s.sync.set.Acks > 0,
-			Cascading: s.stayingWith(n.ID)}})
+			Cascading: s.stayingWith(n.ID), EndsReceiver: slices.Contains(op.Unfrozen, n.ID)}})
 	case n.Status.InService():
 		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("did not answer when node %d became the primary", op.To))
 	}
@@ -353,7 +355,7 @@ func (s *stepper) abort(cause error) {
 		if op.From != cluster.NoNode {
 			s.setStatus(op.From, cluster.Quarantine, "failover given up: "+withHint(cause))
 		}
-		s.auto.retryAt = s.now.Add(operationRetryDelay)
+		s.auto.retryAt = s.now.Add(s.retryDelay())
 	}
 	if errors.Is(cause, ErrConcurrentFailover) && op.From != cluster.NoNode {
 		// The other instance may be fencing the primary.
