@@ -228,6 +228,9 @@ func (b *batch) onlyClearsSession() bool {
 	return b.firstStatement != nil && !b.changesOrReads && !b.tiesBlock
 }
 
+// readsNoData returns routing.Input.ReadsNoData.
+func (b *batch) readsNoData() bool { return b.onlySetsParameters() || b.onlyClearsSession() }
+
 // takesSnapshot reports whether the batch begins with a statement that takes a snapshot.
 func (b *batch) takesSnapshot() bool {
 	return b.firstStatement != nil && state.IsPlannable(b.firstStatement)

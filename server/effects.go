@@ -70,9 +70,12 @@ func (ex *exchange) restoreStartupSettings(status wire.TxStatus) bool {
 	}
 	var statements []string
 	for _, e := range ex.session.Settings.StartupValuesReset(ex.pipeline.CurrentEffects()) {
-		if status == wire.TxActive && !e.Placeholder { // See hidden.go.
+		switch {
+		case ex.pipeline.CurrentEffects().MaySetInCode(e.Name) && !e.Placeholder:
+			statements = append(statements, sql.SetIfReset(e.Name, e.Value))
+		case status == wire.TxActive && !e.Placeholder: // See hidden.go.
 			statements = append(statements, sql.SetWithoutSnapshot(e.Name, e.Value))
-		} else {
+		default:
 			statements = append(statements, e.SQL())
 		}
 	}

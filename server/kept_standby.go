@@ -75,6 +75,15 @@ func (s *backendState) onStandbyIn(topology *cluster.Topology) bool {
 // markInputFresh records that the session's node is fresh enough for all requests that have arrived.
 func (ex *exchange) markInputFresh() { ex.freshUntil = ex.input.Offset() + len(ex.input.Pending()) }
 
+// markRoutedInputFresh is markInputFresh for a node that has been chosen for the scanned batch. If that reads no data,
+// the node may be too far behind for the batches that follow it.
+func (ex *exchange) markRoutedInputFresh() {
+	ex.markInputFresh()
+	if b := &ex.ahead.batch; b.readsNoData() || b.onlyEndsBlock() {
+		ex.freshUntil = min(ex.freshUntil, ex.input.Offset()+b.size)
+	}
+}
+
 // standbyIsFresh reports whether the session's standby is known to be fresh enough for the next message.
 func (ex *exchange) standbyIsFresh() bool {
 	s := ex.session

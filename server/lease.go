@@ -252,7 +252,7 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.batch.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
 		in.CarriesProof = !l.retried && l.batch.mayCarryProof()
-		in.ReadsNoData = l.ahead.batch.onlySetsParameters() || l.ahead.batch.onlyClearsSession()
+		in.ReadsNoData = l.ahead.batch.readsNoData()
 		in.Waited, in.Queued = in.Now.Sub(cmp.Or(l.catchupBegan, in.Now)), l.change.queued
 		l.takeTrial(&in)
 		in.Trial = l.ahead.routingInfo.trial

@@ -103,7 +103,7 @@ func (ex *exchange) onRepeatFailed(e *wire.Error) error {
 	return ex.failPendingBatches(e)
 }
 
-// onlySetsParameters returns routing.Input.ReadsNoData for the scanned batch. A change of the role does not
+// onlySetsParameters reports whether the scanned batch does nothing else. A change of the role does not
 // count, because it depends on the latest grants. The block's next batch must be routed again, so it must
 // still be free to move.
 func (b *batch) onlySetsParameters() bool {

@@ -5,6 +5,7 @@ import (
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/stream"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -121,7 +122,7 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 		return l.statementNeed(f), false
 	case wire.Bind:
 		portal, rest, _ := wire.CString(body)
-		name, _, _ := wire.CString(rest)
+		name, values, _ := wire.CString(rest)
 		f := l.factsOf(name)
 		l.batch.binds++
 		l.batch.countQuery(f)
@@ -129,7 +130,7 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 			l.batch.noteUnnamedUse(unnamedInherited)
 		}
 		l.batch.trackProgress(typ, body, f)
-		return min(l.statementNeed(f), l.needIfTying(len(portal) > 0)), false
+		return min(l.statementNeed(f), l.needIfTying(len(portal) > 0), l.needOfValues(f, values)), false
 	case wire.FunctionCall:
 		l.batch.progress = progressComplex
 		l.routingInfo.needPrimary(routing.Writes)
@@ -150,6 +151,21 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 	}
 	l.batch.trackProgress(typ, body, nil)
 	return routing.Read, typ == wire.Sync || typ == wire.Terminate
+}
+
+// needOfValues keeps set_config with a NULL off the standbys. It resets the parameter, and pgherd would read back that
+// standby's default as the session's value.
+func (l *lookahead) needOfValues(f *sqlparse.Facts, values []byte) routing.Need {
+	if f == nil || !f.Traits.Has(sqlparse.Configures) || f.OnlySetsLocally {
+		return routing.Read
+	}
+	for _, value := range message.BindValues(values) {
+		if value == nil {
+			l.routingInfo.needPrimary(routing.Writes)
+			return routing.Write
+		}
+	}
+	return routing.Read
 }
 
 // tiesPortalToStandby reports whether the batch may leave the unnamed portal open in a block that will never need the primary.

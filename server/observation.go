@@ -83,6 +83,9 @@ func (ex *exchange) noteCommandTag(tag []byte) {
 	case "ROLLBACK", "PREPARE TRANSACTION":
 		signs.status = wire.TxIdle
 		ex.pipeline.CurrentEffects().NoteEnd(string(tag) != "ROLLBACK")
+	case "CLOSE CURSOR ALL":
+		ex.session.Tx.DropPortal()
+		signs.noteOutcome(ex.session.Tx.Status())
 	case discardSequences:
 		ex.session.OnServer.ForgetSequences()
 		signs.noteOutcome(ex.session.Tx.Status())

@@ -108,7 +108,7 @@ func (ex *exchange) leaseServer(need routing.Need) error {
 		return ex.failBatch(refusal)
 	}
 	ex.fallback.wait, ex.fallback.retries.canceled = earlierWait{}, false
-	ex.markInputFresh()
+	ex.markRoutedInputFresh()
 	return ex.continueLease()
 }
 

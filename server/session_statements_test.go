@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // withQuietFleet makes a rig a fleet member whose siblings are quiet.
@@ -37,7 +38,8 @@ func TestResetsSpareThePrimary(t *testing.T) {
 		"asyncpg":        {mQuery("SELECT pg_advisory_unlock_all();\nCLOSE ALL;\nUNLISTEN *;\nRESET ALL;")},
 		"Npgsql":         {mQuery("DISCARD ALL"), mStatements("table place")},
 		"Npgsql, kept":   {mQuery("SET SESSION AUTHORIZATION DEFAULT;RESET ALL;CLOSE ALL;UNLISTEN *;SELECT pg_advisory_unlock_all();DISCARD SEQUENCES;DISCARD TEMP")},
-		"Django":         {concat(mParse("", "SELECT set_config('TimeZone', $1, false)"), mBind("", "", "UTC"), mExecute("", 0), mSync())},
+		"Django":         {mQuery("SELECT set_config('TimeZone', 'UTC', false)")},
+		"a tenant":       {concat(mParse("", "SELECT set_config('app.tenant', $1, false)"), mBind("", "", "a"), mExecute("", 0), mSync())},
 		"psycopg":        {mStatements("DEALLOCATE ALL")},
 		"ping":           {mQuery("begin"), limited(";"), mQuery("rollback")},
 		"the first rows": {mQuery("begin"), limited("table orders"), limited("select count_orders()"), mQuery("commit")},
@@ -53,6 +55,11 @@ func TestResetsSpareThePrimary(t *testing.T) {
 	}
 
 	// These need the primary, and still commit nothing.
+	null := wire.AppendFrame(nil, wire.Bind, "\x00\x00\x00\x00\x00\x01\xff\xff\xff\xff\x00\x00")
+	c.send(concat(mParse("", "SELECT set_config('test.node', $1, false)"), null, mExecute("", 0), mSync()))
+	if got := c.replies(1); strings.Contains(got, "standby") {
+		t.Errorf("the session has taken a standby's default: %s", got)
+	}
 	c.do("create temp table pin (); set app.tenant = 'a'", "C:CREATE_TABLE C:SET Z:I")
 	before := r.newestWrite()
 	p.writes.Store(0)
@@ -63,6 +70,55 @@ func TestResetsSpareThePrimary(t *testing.T) {
 		t.Error("a statement that commits nothing was recorded as a write")
 	}
 	c.do(whereRead+", current_setting('app.tenant')", "T D:standby, C:SELECT_1 Z:I")
+}
+
+// TestReadBehindResetIsFresh pipelines a read behind batches that need no fresh standby.
+func TestReadBehindResetIsFresh(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, ordersSchema+"; create table visits (n int)", withStandbys(1), func(c *rigConfig) { c.Routing.CatchupWait = 0 })
+	r.cluster.Set(1, "test.node", "standby")
+	c, writer := r.raw(), r.raw()
+	for i, first := range []string{"", "close all", "select pg_advisory_unlock_all()", "commit"} {
+		r.cluster.Exec(1, "select pg_wal_replay_resume()")
+		await(t, func() bool { return c.firstValue(whereRead+" from place") == "standby" })
+		if first == "commit" {
+			c.do("begin", "C:BEGIN Z:T")
+			c.firstValue("select count(*) from visits")
+		}
+		r.cluster.Exec(1, "select pg_wal_replay_pause()")
+		writer.do("insert into visits values (1)", "C:INSERT_0_1 Z:I")
+		c.send(concat(mQuery(first), mQuery("select 'rows' || count(*) from visits")))
+		if got := c.replies(2); !strings.Contains(got, fmt.Sprint("D:rows", i+1)) {
+			t.Errorf("behind %q: %s", first, got)
+		}
+	}
+}
+
+// TestSettingsAfterResets compares rare orders of changes with PostgreSQL's results.
+func TestSettingsAfterResets(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create procedure fail() language plpgsql as $$ begin commit; raise 'late'; end $$", withPoolSize(1))
+	other := r.raw()
+	for _, each := range []struct {
+		batch      []byte
+		name, want string
+	}{
+		{mQuery("reset all; select set_config('app.tenant', 'new', false)"), "app.tenant", "new"},
+		{mQuery("select set_config('app.tenant', 'new', false); reset all"), "app.tenant", "start"},
+		{mStatements("discard all; select set_config('app.tenant', 'new', false)"), "app.tenant", "new"},
+		{mQuery("set sort_mem = '7MB'; reset work_mem"), "work_mem", "4MB"},
+		{mQuery("select set_config('seed', '0.5', false)"), "app.tenant", "start"},
+		{mStatements("set work_mem = '9MB'; call fail()"), "work_mem", "9MB"},
+		{mQuery("reset session authorization"), "role", "bench"},
+	} {
+		c := r.raw("options", "-c app.tenant=start -c role=bench")
+		c.send(each.batch)
+		c.until('Z')
+		other.firstValue("select 1 from place")
+		if got := c.firstValue("select current_setting('" + each.name + "')"); got != each.want {
+			t.Errorf("%q: %s is %s, want %s", each.batch, each.name, got, each.want)
+		}
+	}
 }
 
 // TestResetOnStandbyEndsSequenceValues checks the one state that a session has on the primary without being pinned.

@@ -137,7 +137,7 @@ func (ex *exchange) continueMovableBlock(need routing.Need) error {
 		return ex.leaseServer(need)
 	}
 	s.server.Gate.NoteQuery() // The block may have locks from its earlier batches.
-	ex.markInputFresh()
+	ex.markRoutedInputFresh()
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)
 	ex.positions.sendProof(route, ex.session.worker.loop.Now())

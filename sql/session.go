@@ -152,6 +152,13 @@ func isQuotedList(name string) bool {
 		"session_preload_libraries"}, name)
 }
 
+// SetIfReset is Set for a parameter that keeps its value unless that is the one that RESET gives it.
+func SetIfReset(name, value string) string {
+	return fmt.Sprintf(`SELECT pg_catalog.set_config(%[1]s, CASE WHEN pg_catalog.set_config(%[1]s, NULL, false)
+OPERATOR(pg_catalog.=) was THEN %[2]s ELSE was END, false) FROM (SELECT pg_catalog.current_setting(%[1]s, true) AS was OFFSET 0) AS setting`,
+		Literal(name), Literal(value))
+}
+
 // listElement matches a quoted or an unquoted element of a list; see SplitIdentifierString in PostgreSQL.
 var listElement = regexp.MustCompile(`"((?:[^"]|"")*)"|[^",\s]+`)
 

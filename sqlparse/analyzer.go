@@ -1,6 +1,7 @@
 package sqlparse
 
 import (
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
@@ -15,6 +16,7 @@ type analyzer struct {
 	sessionOnly        bool  // sessionOnly is set if the statement names an object in pg_temp.
 	callsUserFunctions bool  // callsUserFunctions is set if the statement calls functions that are not built in.
 	changesSession     bool  // changesSession is set if it has a call for which changesOnlySession is true.
+	mayLeaveDefault    bool  // mayLeaveDefault is set if it calls set_config in other ways than setsGivenValue describes.
 	selects            int   // selects counts the SELECTs, including subqueries.
 	createsTable       bool  // createsTable is set for SELECT INTO.
 	hasWith            bool
@@ -36,6 +38,9 @@ func (a *analyzer) classifyQuery(kind Kind, base Traits) stmtFacts {
 	if a.changesSession {
 		v.traits = v.traits.join(sessionOnAnyNode)
 	}
+	if a.mayLeaveDefault {
+		v.traits = v.traits.join(sessionOnPrimary)
+	}
 	return v
 }
 
@@ -43,6 +48,7 @@ func analyze(stmt *pg.Node) *analyzer {
 	s := &analyzer{inventory: inventory{role: map[*pg.RangeVar]role{}, inDDL: isDefinition(stmt)}}
 	s.walk(stmt.ProtoReflect())
 	s.fields = s.resolveFields()
+	s.mayLeaveDefault = s.mayLeaveDefault && !selectsOnly(stmt.GetSelectStmt(), setsGivenValue)
 	return s
 }
 
@@ -53,21 +59,31 @@ func eachMessage(m protoreflect.Message, f func(part any)) {
 	eachChild(m, func(_ protoreflect.Name, child protoreflect.Message) { eachMessage(child, f) })
 }
 
-// eachChild calls f with each direct child of m and the name of its field.
+// eachChild calls f with each direct child of m and the name of its field, in the order of their declaration. The order
+// of Range differs on purpose from one build to the next, and would change which table comes first.
 func eachChild(m protoreflect.Message, f func(field protoreflect.Name, child protoreflect.Message)) {
+	type populated struct {
+		field protoreflect.FieldDescriptor
+		value protoreflect.Value
+	}
+	var all []populated
 	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		switch {
-		case field.Message() == nil:
-		case field.IsList():
-			list := value.List()
-			for i := range list.Len() {
-				f(field.Name(), list.Get(i).Message())
-			}
-		default:
-			f(field.Name(), value.Message())
+		if field.Message() != nil {
+			all = append(all, populated{field, value})
 		}
 		return true
 	})
+	slices.SortFunc(all, func(a, b populated) int { return a.field.Index() - b.field.Index() })
+	for _, each := range all {
+		if !each.field.IsList() {
+			f(each.field.Name(), each.value.Message())
+			continue
+		}
+		list := each.value.List()
+		for i := range list.Len() {
+			f(each.field.Name(), list.Get(i).Message())
+		}
+	}
 }
 
 func (a *analyzer) visit(part any) {
@@ -154,6 +170,7 @@ func (a *analyzer) visitCall(n *pg.FuncCall) {
 		a.state |= StateLocalSettings
 	case changesOnlySession(name, n.Args):
 		a.changesSession = true
+		a.mayLeaveDefault = a.mayLeaveDefault || name == "set_config"
 		a.recordSessionEffects(name)
 	default:
 		a.traits |= Writes

@@ -13,14 +13,28 @@ const (
 	sessionOnAnyNode = Writes | NoCommit | SessionOnly
 )
 
-// changesOnlySession reports whether a call of a built-in function has the traits sessionOnAnyNode. A computed name in
-// set_config pins the session, and so needs the primary.
+// changesOnlySession reports whether a call of a built-in function commits nothing. A computed name in
+// set_config pins the session, and counts as a write.
 func changesOnlySession(name string, args []*pg.Node) bool {
 	if name == "set_config" && len(args) == 3 {
 		parameter := withoutCasts(args[0])
 		return parameter.GetAConst() != nil || parameter.GetParamRef() != nil
 	}
 	return name == "pg_advisory_unlock_all"
+}
+
+// setsGivenValue reports whether a result column is a call of set_config after which the parameter has a value of the
+// session. Otherwise pgherd would read back a standby's default, and take that to the primary. The caller must check
+// that a value such as $1 is not NULL.
+func setsGivenValue(target *pg.Node) bool {
+	function, arguments := builtInCall(target.GetResTarget().GetVal())
+	if function != "set_config" || len(arguments) != 3 {
+		return false
+	}
+	value := withoutCasts(arguments[1])
+	isGiven := value.GetAConst().GetSval() != nil || value.GetParamRef() != nil
+	isLocal := arguments[2].GetAConst().GetBoolval()
+	return withoutCasts(arguments[0]).GetAConst() != nil && isGiven && isLocal != nil && !isLocal.Boolval
 }
 
 // onlyClearsSession returns Facts.OnlyClearsSession for one statement.

@@ -16,6 +16,17 @@ type Setting struct {
 	Local    bool   // Local is set for SET LOCAL.
 }
 
+// ParameterName returns the name of a parameter in lower case, or its present name if it has been renamed.
+func ParameterName(name string) string {
+	switch name = strings.ToLower(name); name {
+	case "sort_mem":
+		return "work_mem"
+	case "vacuum_mem":
+		return "maintenance_work_mem"
+	}
+	return name
+}
+
 // AffectsConstants reports whether a parameter affects how constants, or the SQL around them, are
 // interpreted. PostgreSQL interprets them when it parses a statement, and not again after the parameter
 // changes.
@@ -43,7 +54,7 @@ func mattersAfterTransaction(name string) bool {
 // parseSetting converts a SET or RESET statement. It returns false if only the backend can determine
 // the resulting value, as for SET ROLE, SET TRANSACTION, SET TIME ZONE INTERVAL or a partial DateStyle.
 func parseSetting(n *pg.VariableSetStmt) (Setting, bool) {
-	s := Setting{Name: strings.ToLower(n.Name), Local: n.IsLocal}
+	s := Setting{Name: ParameterName(n.Name), Local: n.IsLocal}
 	switch n.Kind {
 	case pg.VariableSetKind_VAR_RESET_ALL:
 		s.ResetAll = true

@@ -116,8 +116,7 @@ func (p *Promises) Suspend() (resume func()) {
 }
 
 // Warn returns when no member relies on a promise of this one, which takes quiet.Term at most, or a lease longer
-// just after the start. The caller must be
-// between BeginWrite and EndWrite, or in a suspension.
+// just after the start. The caller must be between BeginWrite and EndWrite, or in a suspension.
 func (p *Promises) Warn() {
 	p.warning.Lock()
 	defer p.warning.Unlock()

@@ -231,6 +231,12 @@ func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
 		switch {
 		case set.ResetAll:
 			reset = s.initial
+		case set.Name == pool.SessionAuthorization && set.Reset: // That resets the role too.
+			for _, name := range []string{pool.SessionAuthorization, pool.Role} {
+				if value, given := s.initial.Lookup(name); given {
+					reset = reset.With(name, value)
+				}
+			}
 		case set.Local || !given:
 		case set.Reset:
 			reset = reset.With(set.Name, value)
@@ -239,4 +245,10 @@ func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
 		}
 	}
 	return reset.List()
+}
+
+// MaySetInCode reports whether the batch may have set a parameter with set_config or in a function, in an unknown order
+// with its resets.
+func (e *Effects) MaySetInCode(name string) bool {
+	return !sqlparse.SetsRole(name) && slices.ContainsFunc(e.customNames, func(other string) bool { return strings.EqualFold(name, other) })
 }

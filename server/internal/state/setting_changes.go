@@ -41,7 +41,9 @@ func (e *settingEffects) changes(encoding *charset.Encoding) (list []settingChan
 		}
 	}
 	for _, name := range e.customNames {
-		list = append(list, settingChange{Setting: sqlparse.Setting{Name: strings.ToLower(name)}})
+		if name = sqlparse.ParameterName(name); !belongsToTransaction(name) {
+			list = append(list, settingChange{Setting: sqlparse.Setting{Name: name}})
+		}
 	}
 	return list
 }
@@ -66,7 +68,7 @@ func (s *Session) applySettings(e *Effects, o Outcome) (changed bool) {
 	pending.inDoubt = pending.inDoubt || o.Failed || e.rolledBack || e.abandonedSetting || unordered
 	blockRolledBack := e.rolledBack && !e.committed && !o.Failed && len(ofBatch) == 0
 	// A procedure can commit before it fails.
-	batchRolledBack := o.Failed && s.Tx.status == wire.TxIdle && !e.ends && len(e.customNames) == 0
+	batchRolledBack := o.Failed && s.Tx.status == wire.TxIdle && !e.ends && !e.wrote && len(e.customNames) == 0
 	switch {
 	case o.After != wire.TxIdle && !e.ends && len(pending.changes) <= maxPendingChanges:
 		s.OnServer.queryNames().pending = pending
