@@ -19,12 +19,14 @@ TWIN ?= 1m
 FUZZTIME ?= 10s
 # Directory in which make products installs its programs.
 PRODUCTS_DIR ?= /usr/local/lib/pgherd-tests/products
+# Directory in which make stacks installs its Python and Node.js packages.
+STACKS_DIR ?= bin/stacks
 
 # Go cannot read the commit of a checkout that belongs to another user, so scripts/version.sh does
 # that. -trimpath keeps paths out of the build cache, so that all checkouts can share it.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 
-.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos soak timing explore twin fuzz corpus consistency products hosts patroni helm import-check install package clean setup compiler
+.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos soak timing explore twin fuzz corpus consistency products stacks hosts patroni helm import-check install package clean setup compiler
 .DEFAULT_GOAL := build
 .NOTPARALLEL:
 
@@ -127,6 +129,13 @@ products: compiler
 	scripts/install-products.sh $(PRODUCTS_DIR)
 	PGHERD_TEST_PRODUCTS=$(abspath $(PRODUCTS_DIR)) $(GO) test -count=1 -timeout 60m -run '^TestProducts$$/($(PRODUCT))' -v \
 		-exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' -" ./cmd/e2e
+
+# Runs real drivers, pools and ORMs through a migration and a switchover, and prints what they cost the primary.
+# STACK is a regular expression for their names.
+stacks: compiler
+	@scripts/setup.sh stacks
+	scripts/install-stacks.sh $(STACKS_DIR)
+	PGHERD_TEST_STACKS=$(abspath $(STACKS_DIR)) $(GO) test -count=1 -timeout 60m -run '^TestStacks$$/($(STACK))' -v ./cmd/e2e
 
 # Runs the manual's commands on hosts that boot systemd, and reboots and powers off each host. It needs root.
 hosts: build

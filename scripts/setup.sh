@@ -9,6 +9,7 @@
 #   scripts/setup.sh long                   the C compiler and pgBackRest, for make long
 #   scripts/setup.sh hosts                  the C compiler, PostgreSQL, and what test hosts with systemd need
 #   scripts/setup.sh products               the C compiler, PostgreSQL and HAProxy
+#   scripts/setup.sh stacks                 the C compiler, PostgreSQL, JDBC with HikariCP, and Active Record
 #   scripts/setup.sh patroni                the C compiler, PostgreSQL, Patroni, etcd, HAProxy and PgBouncer
 #   scripts/setup.sh aarch64-linux-gnu-gcc  the C compiler and a cross compiler
 set -euo pipefail
@@ -83,6 +84,14 @@ find_missing() {
 	products)
 		find_server
 		has haproxy || required+=(haproxy)
+		;;
+	stacks)
+		find_server
+		has javac || required+=(default-jdk-headless)
+		for pair in postgresql:libpostgresql-jdbc-java HikariCP:libhikaricp-java slf4j-api:libslf4j-java; do
+			[ -f "/usr/share/java/${pair%:*}.jar" ] || required+=("${pair#*:}")
+		done
+		/usr/bin/ruby -e 'gem "activerecord"; gem "pg"' 2>/dev/null || required+=(ruby ruby-activerecord ruby-pg)
 		;;
 	test)
 		find_server

@@ -91,7 +91,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [corpus, patroni, helm]
+        target: [corpus, patroni, helm, stacks]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5

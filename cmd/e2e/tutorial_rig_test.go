@@ -27,14 +27,14 @@ func tutorialFile(t *testing.T, name string) string {
 }
 
 // tutorialCluster starts three nodes with the tutorial's parameters and its monitor role.
-func tutorialCluster(t *testing.T) *pgtest.TestCluster {
+func tutorialCluster(t *testing.T, extra ...pgtest.Option) *pgtest.TestCluster {
 	options := []pgtest.Option{pgtest.WithShape(pgtest.DefaultTimers())}
 	for line := range strings.Lines(tutorialFile(t, "postgresql.conf")) {
 		if name, value, _ := strings.Cut(strings.TrimSpace(line), " = "); name != "listen_addresses" {
 			options = append(options, pgtest.WithSetting(name, strings.Trim(value, "'")))
 		}
 	}
-	c := pgtest.Cluster(t, 2, options...)
+	c := pgtest.Cluster(t, 2, append(options, extra...)...)
 	primary := c.Node(0).Conninfo(c.Credentials()).With("dbname", "postgres").String()
 	if out, err := exec.Command("sh", "-c", `"$0" role | psql -X -v passwords=on "$1"`, program(t), primary).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -45,8 +45,8 @@ func tutorialCluster(t *testing.T) *pgtest.TestCluster {
 
 // startTutorialFleet starts three members with the tutorial's configuration file. Only the addresses, the paths, the
 // access to the hosts and the administrator's name differ. The members reach node 2 through the link.
-func startTutorialFleet(t *testing.T) (*fleetRig, *pgtest.Link) {
-	f := &fleetRig{T: t, cluster: tutorialCluster(t), names: []string{"a", "b", "c"}, members: map[string]*processRig{}, all: map[string]*processRig{}}
+func startTutorialFleet(t *testing.T, extra ...pgtest.Option) (*fleetRig, *pgtest.Link) {
+	f := &fleetRig{T: t, cluster: tutorialCluster(t, extra...), names: []string{"a", "b", "c"}, members: map[string]*processRig{}, all: map[string]*processRig{}}
 	type section = map[string]any
 	var file section
 	if err := yaml.Unmarshal([]byte(tutorialFile(t, "pgherd.yaml")), &file); err != nil {
