@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +17,7 @@ const (
 	maxStackStatements = 0.2
 	// The goals for CPU time only mark a figure, because a busy host can miss them.
 	stackReadGoal, stackMixedGoal = 0.1, 0.5
-	stackPhase                    = 3 * time.Second
+	stackRounds, stackRoundTime   = 3, time.Second
 )
 
 // stackCost is the work that a stack leaves to the primary.
@@ -44,39 +46,61 @@ func measureStack(through, direct *shop) stackCost {
 	for _, s := range []*shop{direct, through} {
 		s.serve("the warm-up", true, func() { s.awaitRequests(300) })
 	}
-	// A phase has a fixed duration, so these sleeps do not wait for anything.
-	idle := through.primaryCPU(func() { time.Sleep(stackPhase) })
-	measure := func(s *shop, writes bool) (cpu, requests float64) {
-		before, began := s.requests.Load(), time.Now()
-		used := s.primaryCPU(func() {
-			s.serve("the measurement", writes, func() {
-				s.awaitRequests(300) // A slow host takes longer instead of sending too few.
-				time.Sleep(stackPhase - time.Since(began))
-			})
-		})
-		requests = float64(s.requests.Load() - before)
-		return max(0, used-idle*float64(time.Since(began))/float64(stackPhase)) / requests, requests
+	var idle, read, directRead, mixed, directMixed []stackRound
+	var statements, requests float64
+	var frequent string
+	for range stackRounds {
+		idle = append(idle, through.measure(func() { time.Sleep(stackRoundTime) }))
+		through.cluster.Exec(0, "SELECT pg_stat_statements_reset()")
+		round := through.measureRequests(false)
+		var calls float64
+		calls, frequent = through.primaryStatements()
+		read, statements, requests = append(read, round), statements+calls, requests+round.requests
+		directRead = append(directRead, direct.measureRequests(false))
+	}
+	for range stackRounds {
+		mixed, directMixed = append(mixed, through.measureRequests(true)), append(directMixed, direct.measureRequests(true))
 	}
 
-	through.cluster.Exec(0, "SELECT pg_stat_statements_reset()")
-	read, requests := measure(through, false)
-	statements, frequent := through.primaryStatements()
-	mixed, _ := measure(through, true)
-	directRead, _ := measure(direct, false)
-	directMixed, _ := measure(direct, true)
+	idleRate := medianRound(idle, func(r stackRound) float64 { return r.cpu / r.seconds })
+	each := func(rounds []stackRound) float64 {
+		return medianRound(rounds, func(r stackRound) float64 { return max(0, r.cpu-idleRate*r.seconds) / r.requests })
+	}
 	through.Logf("the primary's microseconds for each request: read %.0f (directly %.0f), mixed %.0f (directly %.0f); for an idle second: %.0f",
-		read, directRead, mixed, directMixed, idle/stackPhase.Seconds())
-
-	cost := stackCost{measured: true, statements: statements / requests, read: read / directRead, mixed: mixed / directMixed}
-	if cost.statements > maxStackStatements {
-		// The other phases stop at the first failure, so this one is reported after them.
+		each(read), each(directRead), each(mixed), each(directMixed), idleRate)
+	if statements > maxStackStatements*requests {
 		routes := through.mustPSQL("pgpool", "SHOW POOL_ROUTES")
-		through.Cleanup(func() {
-			through.Errorf("the primary ran %.0f statements for %.0f reads, want at most %v for each:\n%s\n%s",
+		through.Cleanup(func() { // An earlier failure would keep the other phases from running.
+			through.Errorf("the primary ran %.0f statements for %.0f reads, want at most %v for each; the last round had:\n%s\n%s",
 				statements, requests, maxStackStatements, frequent, routes)
 		})
 	}
-	return cost
+	return stackCost{measured: true, statements: statements / requests, read: each(read) / each(directRead), mixed: each(mixed) / each(directMixed)}
+}
+
+// stackRound is one measurement. cpu is the primary's time in microseconds.
+type stackRound struct{ cpu, seconds, requests float64 }
+
+func medianRound(rounds []stackRound, value func(stackRound) float64) float64 {
+	slices.SortFunc(rounds, func(a, b stackRound) int { return cmp.Compare(value(a), value(b)) })
+	return value(rounds[len(rounds)/2])
+}
+
+func (s *shop) measure(work func()) stackRound {
+	cpu, began, requests := s.primaryCPU(), time.Now(), s.requests.Load()
+	work()
+	return stackRound{cpu: s.primaryCPU() - cpu, seconds: time.Since(began).Seconds(), requests: float64(s.requests.Load() - requests)}
+}
+
+// measureRequests sends requests for stackRoundTime, or longer if the stack has served too few by then.
+func (s *shop) measureRequests(writes bool) stackRound {
+	return s.measure(func() {
+		s.serve("the measurement", writes, func() {
+			end := time.After(stackRoundTime)
+			s.awaitRequests(100)
+			<-end
+		})
+	})
 }
 
 // primaryStatements returns how many statements node 0 has run for all roles, and a list of the most frequent ones.
@@ -88,14 +112,8 @@ func (r *rig) primaryStatements() (calls float64, frequent string) {
 	return calls, frequent
 }
 
-// primaryCPU returns the microseconds that all processes of node 0 use during some work, including those that exit.
-func (r *rig) primaryCPU(work func()) float64 {
-	before := r.primaryCPUSoFar()
-	work()
-	return r.primaryCPUSoFar() - before
-}
-
-func (r *rig) primaryCPUSoFar() (microseconds float64) {
+// primaryCPU returns the microseconds that all processes of node 0 have used, including those that have exited.
+func (r *rig) primaryCPU() (microseconds float64) {
 	// field returns a number from a file that proc(5) describes, or 0 if the process has exited.
 	field := func(pid int, file string, index int) (value float64) {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))

@@ -210,7 +210,7 @@ func (s *shop) migrate() {
 		{"ALTER TABLE items RENAME COLUMN cost TO price", "price"},
 	} {
 		s.must(s.app.expect("execute "+step.change, "done"))
-		s.must(s.other.expect("execute SELECT "+step.column+" FROM items WHERE id < 0", "done"))
+		s.must(s.other.expect("execute SELECT count("+step.column+") FROM items", "done"))
 		s.awaitRequests(30)
 	}
 }
