@@ -31,7 +31,8 @@ func checkLinks(t *testing.T, root string) {
 	found := 0
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
-			if entry != nil && entry.Name() != ".." && strings.HasPrefix(entry.Name(), ".") {
+			hidden := entry != nil && entry.Name() != ".." && strings.HasPrefix(entry.Name(), ".")
+			if hidden || path == filepath.Join(root, "bin") { // make stacks installs the pages of other projects in bin.
 				return filepath.SkipDir
 			}
 			return err
