@@ -68,6 +68,7 @@ func measureStack(through, direct *shop) stackCost {
 	}
 	through.Logf("the primary's microseconds for each request: read %.0f (directly %.0f), mixed %.0f (directly %.0f); for an idle second: %.0f",
 		each(read), each(directRead), each(mixed), each(directMixed), idleRate)
+	through.Logf("the stack served %.0f reads a second", medianRound(read, func(r stackRound) float64 { return r.requests / r.seconds }))
 	if statements > maxStackStatements*requests {
 		routes := through.mustPSQL("pgpool", "SHOW POOL_ROUTES")
 		through.Cleanup(func() { // An earlier failure would keep the other phases from running.
@@ -107,7 +108,8 @@ func (s *shop) measureRequests(writes bool) stackRound {
 func (r *rig) primaryStatements() (calls float64, frequent string) {
 	r.must(r.cluster.Conn(0).QueryRow(r.Context(), `
 		SELECT coalesce(sum(calls), 0),
-			coalesce(array_to_string((array_agg(format('%s %s', calls, left(query, 150)) ORDER BY calls DESC))[:10], E'\n'), '')
+			coalesce(array_to_string((array_agg(format('%s %s', calls, left(regexp_replace(query, '\s+', ' ', 'g'), 150))
+				ORDER BY calls DESC))[:10], E'\n'), '')
 		FROM pg_stat_statements WHERE query NOT LIKE '%pg_stat_statements%'`).Scan(&calls, &frequent))
 	return calls, frequent
 }

@@ -26,7 +26,7 @@ function nodePostgres() {
 }
 
 function postgresJS() {
-  const sql = require("postgres")();
+  const sql = require("postgres").default();
   return {
     packages: ["postgres"],
     read: async (id) => (await sql`SELECT title, stock FROM items WHERE id = ${id}`)[0],
@@ -38,7 +38,7 @@ function postgresJS() {
 function drizzle() {
   const { eq, sql } = require("drizzle-orm");
   const { integer, pgTable, text } = require("drizzle-orm/pg-core");
-  const db = require("drizzle-orm/postgres-js").drizzle(require("postgres")());
+  const db = require("drizzle-orm/postgres-js").drizzle(require("postgres").default());
   const items = pgTable("items", { id: integer().primaryKey(), title: text(), stock: integer() });
   return {
     packages: ["drizzle-orm", "postgres"],
