@@ -68,7 +68,8 @@ func measureStack(through, direct *shop) stackCost {
 	}
 	through.Logf("the primary's microseconds for each request: read %.0f (directly %.0f), mixed %.0f (directly %.0f); for an idle second: %.0f",
 		each(read), each(directRead), each(mixed), each(directMixed), idleRate)
-	through.Logf("the stack served %.0f reads a second", medianRound(read, func(r stackRound) float64 { return r.requests / r.seconds }))
+	through.Logf("the primary ran %.2f statements for each read, at %.0f reads a second", statements/requests,
+		medianRound(read, func(r stackRound) float64 { return r.requests / r.seconds }))
 	if statements > maxStackStatements*requests {
 		routes := through.mustPSQL("pgpool", "SHOW POOL_ROUTES")
 		through.Cleanup(func() { // An earlier failure would keep the other phases from running.

@@ -76,7 +76,9 @@ func receiveAnswer(conn *pgproto3.Frontend, batches int) string {
 		}
 		switch reply := reply.(type) {
 		case *pgproto3.DataRow:
-			answer = fmt.Sprintf("%s %d", reply.Values[0], binary.BigEndian.Uint32(reply.Values[1]))
+			if len(reply.Values) == 2 { // The row that execute may return is not an answer.
+				answer = fmt.Sprintf("%s %d", reply.Values[0], binary.BigEndian.Uint32(reply.Values[1]))
+			}
 		case *pgproto3.ErrorResponse:
 			failure += pgconn.ErrorResponseToPgError(reply).Error()
 		case *pgproto3.ReadyForQuery:
