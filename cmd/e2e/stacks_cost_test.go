@@ -23,7 +23,7 @@ const (
 // stackCost is the work that a stack leaves to the primary.
 type stackCost struct {
 	measured    bool
-	statements  float64 // statements is the number for each request that only reads, with pgherd's own.
+	statements  float64 // statements is the number for each request that only reads, beyond those of an idle pgherd.
 	read, mixed float64 // read and mixed are the CPU time for each request, relative to a direct connection.
 }
 
@@ -50,11 +50,15 @@ func measureStack(through, direct *shop) stackCost {
 	var statements, requests float64
 	var frequent string
 	for range stackRounds {
-		idle = append(idle, through.measure(func() { time.Sleep(stackRoundTime) }))
+		through.cluster.Exec(0, "SELECT pg_stat_statements_reset()")
+		rest := through.measure(func() { time.Sleep(stackRoundTime) })
+		idleCalls, _ := through.primaryStatements()
+		idle = append(idle, rest)
 		through.cluster.Exec(0, "SELECT pg_stat_statements_reset()")
 		round := through.measureRequests(false)
 		var calls float64
 		calls, frequent = through.primaryStatements()
+		calls = max(0, calls-idleCalls/rest.seconds*round.seconds)
 		read, statements, requests = append(read, round), statements+calls, requests+round.requests
 		directRead = append(directRead, direct.measureRequests(false))
 	}
