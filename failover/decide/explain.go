@@ -43,7 +43,7 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	}
 	if s.lacksPrimary() {
 		add("stop the WAL receivers of all standbys and read their WAL positions")
-		if t, useful := s.plannedFetch(node, mode); useful {
+		if t, useful := s.plannedFetch(node, mode); useful && !t.giver.isGuess() {
 			add("let node %d fetch the WAL that it lacks from node %d", node, t.giver.Node)
 		}
 		if s.nodes.canStop(s.primary) && !s.primaryBecameStandby() {

@@ -16,6 +16,21 @@ func (n *nodeView) recordWALEnd(r Report) {
 	}
 }
 
+// limitUnknownEnds bounds the WAL of restarted standbys. They have received nothing since a report of the primary p.
+func (nodes nodeList) limitUnknownEnds(p *nodeView) {
+	for i := range nodes {
+		if n := &nodes[i]; n.Last.EndUnknown && n.EndAtMost == 0 && n.Last.Began.Before(p.Last.Began) {
+			n.EndAtMost = p.Last.Received
+		}
+	}
+}
+
+// mayHideMoreThan reports whether a delay or a pause keeps a restarted standby from showing WAL beyond end.
+func (n *nodeView) mayHideMoreThan(end cluster.LSN) bool {
+	isHeld := n.Last.Delay > 0 || n.Last.Paused
+	return n.Last.EndUnknown && isHeld && (n.EndAtMost == 0 || n.EndAtMost > end)
+}
+
 // missingBytes returns how much of the old primary's known WAL lies beyond end.
 func (e election) missingBytes(end cluster.LSN) uint64 { return e.knownEnd.Sub(end) }
 

@@ -89,7 +89,7 @@ func TestRetainedWALAwaitsStandby(t *testing.T) {
 		case "detached":
 			w.step(Requested{Kind: RequestDetach, Node: 2})
 		}
-		w.round() // Node 1 passes node 2, which would otherwise diverge.
+		w.rounds(3) // Node 1 passes node 2, which could otherwise diverge.
 		w.roundsWithCheckpoints(random.IntN(3))
 		if random.IntN(2) == 0 {
 			w.requestPromotion(false)

@@ -46,6 +46,9 @@ func (s *stepper) pollOfLastReports(wanted cluster.NodeID) poll {
 	return p
 }
 
+// isGuess reports whether c is from pollOfLastReports, and must replay its WAL to find its end.
+func (c candidate) isGuess() bool { return c.Received == cluster.MaxLSN }
+
 // precheckFailover returns why no standby could be promoted, or nil if one may.
 func (s *stepper) precheckFailover() error {
 	_, err := s.election().foresee(s.pollOfLastReports(cluster.NoNode))

@@ -159,6 +159,7 @@ type nodeView struct {
 	// NeedsRepoint is set when a change of primary has stopped this standby's WAL receiver or could not
 	// reach it. It is cleared once the standby streams again.
 	NeedsRepoint bool
+	EndAtMost    cluster.LSN   // EndAtMost is a limit for its WAL while Last.EndUnknown is set, or 0.
 	KeptUpIn     cluster.Epoch // KeptUpIn is the last epoch in which the node was seen to keep up with the primary.
 	// Demoted is set if a switchover may have made the node read-only by default, or marked it as a
 	// standby (access sql). pgherd sends it no writes until that is undone.
@@ -462,6 +463,9 @@ func (n *nodeView) applyReport(r Report, now time.Time) {
 	}
 	if r.Started.Differs(n.Last.Started) {
 		n.LeavingUntil = time.Time{}
+	}
+	if !r.EndUnknown || r.Started.Differs(n.Last.Started) {
+		n.EndAtMost = 0
 	}
 	n.Last = r
 	if r.Receiver.Status == "streaming" && r.Receiver.Name != "" {

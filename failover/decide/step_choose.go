@@ -47,18 +47,21 @@ func (e election) judge(p poll) (candidate, error) {
 				"node %d is on a later timeline, so a node was promoted outside pgherd", later.Node)
 		}
 		var err error
-		if eligible, err = e.eligibleCandidates(known); err != nil {
+		if eligible, err = e.eligibleCandidates(known, p.wanted); err != nil {
 			return candidate{}, err
 		}
 	}
 	best := newRanking(e.config, p.from).best(eligible)
+	i := slices.IndexFunc(known, func(c candidate) bool { return c.Node == p.wanted && !c.ProofOnly })
+	if i >= 0 && compareWAL(known[i], best) > 0 {
+		best = known[i]
+	}
 	if err := e.checkLag(known, best.Received); err != nil && !p.force {
 		return candidate{}, err
 	}
 	if p.wanted == cluster.NoNode {
 		return best, nil
 	}
-	i := slices.IndexFunc(known, func(c candidate) bool { return c.Node == p.wanted && !c.ProofOnly })
 	if i < 0 {
 		return candidate{}, fmt.Errorf("node %d did not report its WAL position", p.wanted)
 	}
@@ -76,7 +79,8 @@ func checkRequested(wanted candidate, eligible, all []candidate) error {
 	if isEligible(wanted.Node) {
 		wanted = wanted.withStoredWAL()
 	}
-	most := slices.MaxFunc(slices.Concat(eligible, all), compareWAL)
+	others := slices.DeleteFunc(slices.Concat(eligible, all), candidate.isGuess)
+	most := slices.MaxFunc(append(others, wanted), compareWAL)
 	if compareWAL(wanted, most) >= 0 {
 		return nil
 	}
@@ -96,14 +100,15 @@ func (c candidate) withStoredWAL() candidate {
 	return c
 }
 
-// eligibleCandidates returns the standbys that may be promoted, or an error that says why none may.
-func (e election) eligibleCandidates(found []candidate) ([]candidate, error) {
+// eligibleCandidates returns the standbys that may be promoted, or an error that says why none may. The
+// preflight checks the priority of wanted.
+func (e election) eligibleCandidates(found []candidate, wanted cluster.NodeID) ([]candidate, error) {
 	if err := e.checkQuorum(found); err != nil {
 		return nil, err
 	}
 	const hint = "Start the primary, or run PROMOTE NODE n FORCE and risk losing commits."
 	eligible := slices.DeleteFunc(slices.Clone(found), func(c candidate) bool {
-		return c.ProofOnly || e.config.priority(c.Node) == 0
+		return c.ProofOnly || (e.config.priority(c.Node) == 0 && c.Node != wanted)
 	})
 	if len(eligible) == 0 {
 		return nil, Refuse(hint, "all reachable standbys are excluded from promotion (failover_priority 0)")
@@ -146,10 +151,11 @@ func (e election) hasAcknowledged(c candidate, found []candidate) bool {
 
 // needingReplay returns the standbys that must replay their WAL to find its end before a candidate can
 // be chosen. Doing so ends a standby's pause or delay, so such a standby is included only if the
-// failover cannot do without it.
+// failover cannot do without it, and never if it has priority 0.
 func (e election) needingReplay() []candidate {
 	open := slices.DeleteFunc(slices.Clone(e.op.Candidates), func(c candidate) bool {
-		return !c.EndUnknown || slices.Contains(e.op.ReplayRequested, c.Node) || (e.op.Force && c.Node != e.op.To)
+		keepsDelay := c.replayHeld() && e.config.priority(c.Node) == 0 && c.Node != e.op.To
+		return !c.EndUnknown || keepsDelay || slices.Contains(e.op.ReplayRequested, c.Node) || (e.op.Force && c.Node != e.op.To)
 	})
 	_, err := e.foresee(e.op.poll())
 	switch {

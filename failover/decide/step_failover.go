@@ -151,6 +151,8 @@ func (s *stepper) onFreezeDone(e Done) {
 		s.out.note("could not stop the WAL receiver of node %d: %v", e.Node, e.Err)
 		if errors.Is(e.Err, ErrStillReceiving) {
 			s.op.Unfrozen = append(s.op.Unfrozen, e.Node)
+		} else if s.op.Kind == OpFailover && s.op.Request != 0 {
+			s.progress("warning: node %d is left out, so its WAL cannot be fetched", e.Node)
 		}
 	default:
 		s.op.Frozen = append(s.op.Frozen, e.Node)

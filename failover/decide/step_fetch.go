@@ -57,9 +57,11 @@ func (e election) mayFetch(c candidate, p poll) bool {
 	return (isWanted || isElectable) && !c.ProofOnly && e.hasSharedHistory(c) && !slices.Contains(p.fetched, c.Node)
 }
 
-// hasSharedHistory reports whether c has a known position in the WAL of the cluster.
+// hasSharedHistory reports whether c has a position in the WAL of the cluster that is known, or can be found without
+// ending a delay.
 func (e election) hasSharedHistory(c candidate) bool {
-	return !c.EndUnknown && !e.nodes[c.Node].Diverged && !e.nodes[c.Node].Forked
+	isHidden := c.EndUnknown || (c.isGuess() && c.replayHeld())
+	return !isHidden && !e.nodes[c.Node].Diverged && !e.nodes[c.Node].Forked
 }
 
 // usefulFetch returns a transfer that makes a promotion possible, or that saves commits or time. After a fetch that has
@@ -96,6 +98,14 @@ func (s *stepper) retryDelay() time.Duration {
 		return operationRetryDelay
 	}
 	return min(max(operationRetryDelay, s.now.Sub(s.nodes[s.op.From].FirstFailureBegan)/2), maxFetchRetryDelay)
+}
+
+// yieldToForce gives up an automatic failover that waits for a fetch, which may be failing again and again.
+func (s *stepper) yieldToForce(e Requested) {
+	isFetching := s.op != nil && s.op.Request == 0 && s.op.Phase == phaseCollect && len(s.op.Fetched) > 0
+	if isFetching && e.Kind == RequestPromote && e.Mode == Force {
+		s.abort(errors.New("an administrator has forced a promotion"))
+	}
 }
 
 func (s *stepper) startFetch(t transfer) {

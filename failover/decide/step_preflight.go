@@ -187,6 +187,12 @@ func (c *promotionCheck) checkDataLoss() {
 	} else if later := c.histories().nodeOnLaterTimeline(); later != nil {
 		c.add(permanent, hint, "node %d is on a later timeline, so a node was promoted outside pgherd", later.ID)
 	}
+	for _, other := range c.standbysToCompare() {
+		if other != c.n && c.sync.set.Acks == 0 && other.mayHideMoreThan(c.n.Last.Received) {
+			c.add(permanent, fmt.Sprintf("End the delay or pause of node %d, or add FORCE and lose the commits that only it has.", other.ID),
+				"node %d may have more WAL: it has restarted, and its replay is delayed or paused", other.ID)
+		}
+	}
 	_, err := c.election().foresee(c.pollOfLastReports(c.n.ID))
 	if r, ok := errors.AsType[*RefusedError](err); ok {
 		c.add(transient, r.hint, "%s", r.message)

@@ -48,6 +48,7 @@ func (s *stepper) onProbed(e Probed) {
 	if n.ID == s.primary && n.claimsPrimary() && n.Fault.Kind == faultNone && !n.Last.Partial {
 		s.primaryRun.readOnly = n.Last.ReadOnly && !n.Demoted
 		n.recordWALEnd(n.Last)
+		s.nodes.limitUnknownEnds(n)
 		s.requestTestCommit(n, last.Flushed)
 		s.trackStandbyFlushes(n)
 		s.syncKeeper().updateSync(n.Last)

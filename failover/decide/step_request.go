@@ -35,6 +35,7 @@ func (s *stepper) onRequested(e Requested) {
 		s.requestVacate(e, n)
 		return
 	}
+	s.yieldToForce(e)
 	if s.op != nil && e.Kind != RequestRecovered && (e.Kind != RequestDetach || s.op.controlsNode(n.ID)) {
 		s.out.reply(e.Number, s.busyError())
 		return
