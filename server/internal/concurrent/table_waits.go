@@ -22,7 +22,7 @@ import (
 //  4. A new holder takes the lock for the DDL's next wait, and the old one ends.
 //
 // The endangered reads have ended or are exempt after the first stop. Later holders only keep replay from canceling
-// reads of a safe kind. Each stop costs the DDL time, so there is a holder only while such a read is in sight.
+// reads of a safe kind. Each stop costs the DDL time, so there is a holder only while such a read is running.
 
 // longRead is the age from which a read may outlast the DDL. Replay simply waits for the shorter ones.
 const longRead = 20 * time.Millisecond
