@@ -51,6 +51,9 @@ func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Resu
 	if err == nil && o.Handover && !o.Hurried {
 		err = r.awaitNearlyCaughtUp(ctx, a)
 	}
+	if err == nil && len(o.Slots) > 0 && !o.Hurried { // The promotion tries again, and reports a failure.
+		_ = r.withActionConn(ctx, a.To, func(c *pgx.Conn) error { return createPromotionSlots(ctx, c, o.Slots) })
+	}
 	if err == nil && shutsDown && o.Restarts {
 		r.pauseArchiver(ctx, a.Node)
 	}

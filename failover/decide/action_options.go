@@ -79,6 +79,8 @@ type CheckpointOptions struct {
 	// MaxBacklog is how many files may wait for the archiver, unless Restarts or Hurried is set.
 	MaxBacklog int
 	MinLimits  Limits // MinLimits has the primary's limits if a standby is to be restarted.
+	// Slots lists slots that the promotion of To needs. Creating them now shortens the pause of writes.
+	Slots []string
 }
 
 // QuiesceOptions belongs to Quiesce.

@@ -43,6 +43,9 @@ func (s *stepper) checkpoint(delay time.Duration) {
 		CheckHost: access.HasHostAccess() || (access.CanStop() && s.op.Kind == OpSwitchover),
 		Hurried:   s.op.Force, Handover: s.op.Kind == OpSwitchover, Restarts: s.op.Kind == OpRestart,
 		MaxBacklog: s.toleratedBacklog()}
+	if o.Handover {
+		o.Slots = s.slotsForRetention()
+	}
 	if s.op.Standby && s.primary != cluster.NoNode {
 		o.MinLimits = s.nodes[s.primary].Last.Limits
 	}
