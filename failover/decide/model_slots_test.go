@@ -38,12 +38,14 @@ func (m *modelSlots) advanceSlot(name string, to cluster.LSN) {
 	}
 }
 
-// checkpoint makes each running node remove the WAL that no slot retains.
+// checkpoint makes each running node remove the WAL that no slot retains. Like wal_keep_size, it spares the last
+// records, which a standby that keeps up may lack at a crash.
 func (w *world) checkpoint() {
+	const kept = 2
 	for _, n := range w.nodes {
 		if n.running {
 			n.redo = reportedLSN(n)
-			n.oldest = max(n.oldest, slices.Min(append(slices.Collect(maps.Values(n.slots)), n.redo)))
+			n.oldest = max(n.oldest, slices.Min(append(slices.Collect(maps.Values(n.slots)), n.redo-kept)))
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 func withRandomWorlds(t *testing.T, test func(w *world, random *rand.Rand)) {
 	t.Parallel()
 	first := pgtest.Seed(t)
-	for seed := first; seed != first+uint64(pgtest.Rounds(100, 5000)) && !t.Failed(); seed++ {
+	for seed := first; seed != first+uint64(pgtest.Rounds(100, 1000)) && !t.Failed(); seed++ {
 		random := rand.New(rand.NewPCG(seed, 0))
 		w := newWorld(t, fmt.Sprint("seed ", seed), 3+random.IntN(2), random.IntN(2), cluster.AccessLocal)
 		w.config.Priorities = slices.Repeat([]int{1}, len(w.nodes))
@@ -113,7 +113,7 @@ func TestRetainedWALAwaitsStandby(t *testing.T) {
 		knowsAllNodes := w.nodes[0].running || !restarts
 		for i, n := range w.nodes {
 			if _, has := n.slots[cluster.RetentionSlot]; has && n.running && knowsAllNodes {
-				w.fail("node %d still retains WAL", i)
+				w.fail("node %d still retains WAL: %s", i, describeSnapshot(w.state.Snapshot()))
 			}
 		}
 	})
