@@ -343,12 +343,14 @@ func (e *Engine) Close() {
 // onTopologyChange cancels the jobs whose node was going to follow a node that is no longer the
 // primary. The topology calls it often, so it skips snapshots that it has already seen.
 func (e *Engine) onTopologyChange() {
-	s := e.topology.Current()
-	if e.seenGeneration.Swap(s.Generation) == s.Generation {
+	generation := e.topology.Current().Generation
+	seen := e.seenGeneration.Swap(generation)
+	if seen == generation {
 		return
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	s := e.topology.Current() // An earlier snapshot could predate the plan of a job.
 	for _, j := range e.running {
 		if p := j.plannedPrimary(); p != cluster.NoNode && p != s.Primary {
 			j.cancel(fmt.Errorf("%w: node %d is no longer the primary", ErrPrimaryChanged, p))

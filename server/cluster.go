@@ -49,8 +49,8 @@ type pgCluster struct {
 	parses  parseTracker
 	lastDDL atomic.Int64 // lastDDL is when DDL last completed, in nanoseconds since the Server was created.
 
-	// lastSnapshot is the last snapshot that onTopologyChange handled.
-	lastSnapshot atomic.Pointer[cluster.Snapshot]
+	snapshotMu   sync.Mutex        // snapshotMu guards lastSnapshot, and is held while a change is handled.
+	lastSnapshot *cluster.Snapshot // lastSnapshot is the last snapshot that followSnapshot has handled.
 	// stalls holds, by node, the last stall that dispatchStalls handled.
 	stalls [cluster.MaxNodes]atomic.Pointer[cluster.Stall]
 }
@@ -69,21 +69,32 @@ func (s *Server) newCluster(topology *cluster.Topology, pools *pool.Pools) *pgCl
 	if config := s.config().ResultCache; config.Size > 0 || config.ByTable {
 		c.cache = cache.New(config, cache.Deps{Topology: topology, Pools: pools, Loop: s.group.Next, Wake: c.changed.Broadcast, Log: s.log.Named("cache")})
 	}
-	c.lastSnapshot.Store(topology.Current())
+	c.lastSnapshot = topology.Current()
 	topology.Watch(func() { c.onTopologyChange(s.workers) })
 	return c
 }
 
 func (c *pgCluster) nodeCount() int { return len(c.topology.Current().Nodes) }
 
-// onTopologyChange runs on the goroutine that publishes a cluster snapshot. It wakes the sessions that
-// wait for a change. If a node has gone out of service, or the primary has restarted or been replaced, its
-// server connections are closed at once instead of waiting for a network timeout. A node that was only
-// removed from the configuration is healthy, so sessions may finish their work there.
+// onTopologyChange runs on each goroutine that publishes a snapshot or a sample. It wakes the sessions that wait for
+// a change.
 func (c *pgCluster) onTopologyChange(workers []*worker) {
 	c.followHold(workers)
-	now := c.topology.Current()
-	before := c.lastSnapshot.Swap(now)
+	c.followSnapshot(workers)
+	c.reloads.observe(c.topology.LastPrimarySample())
+	c.dispatchStalls(workers, c.topology.Current())
+	c.changed.Broadcast()
+}
+
+// followSnapshot acts on what has changed since its last call. If a node has gone out of service, or the primary has
+// restarted or been replaced, its server connections are closed at once instead of waiting for a network timeout. A
+// node that was only removed from the configuration is healthy, so sessions may finish their work there.
+func (c *pgCluster) followSnapshot(workers []*worker) {
+	c.snapshotMu.Lock()
+	defer c.snapshotMu.Unlock()
+	// A snapshot that was read before the lock could be older than the last one, and a new primary would seem to be lost.
+	before, now := c.lastSnapshot, c.topology.Current()
+	c.lastSnapshot = now
 	for _, n := range now.Nodes {
 		was := before.At(n.ID)
 		if n.Status == cluster.Unused {
@@ -116,9 +127,6 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 		c.catalogs.Reset()
 		c.parses.clear()
 	}
-	c.reloads.observe(c.topology.LastPrimarySample())
-	c.dispatchStalls(workers, now)
-	c.changed.Broadcast()
 }
 
 // mustDisconnect reports whether the change of a node from was to n ends its server connections.
