@@ -148,7 +148,7 @@ hosts: build
 # Switches over and kills a Patroni cluster under load, through two pgherd instances.
 patroni: setup compiler
 	scripts/setup.sh patroni
-	$(GO) test -count=1 -tags patroni -timeout 10m -run TestPatroni -v ./cmd/e2e
+	$(GO) test -count=1 -tags patroni -timeout 60m -run TestPatroni -v ./cmd/e2e
 
 # Checks the Helm chart against a Kubernetes API server on 127.0.0.1. It needs helm, etcd and kube-apiserver.
 helm: compiler

@@ -107,9 +107,14 @@ func (c *checker) checkPrimary(leader leaderFacts) {
 	}
 }
 
-// checkOnlyStandbys reports what clients get without a primary. It is a warning if the configuration
-// promises them more.
+// checkOnlyStandbys reports what clients get without a primary. That is critical unless the configuration asks for it,
+// and a warning if it promises them more.
 func (c *checker) checkOnlyStandbys() {
+	if !c.Config().Failover.OnlyStandbys {
+		c.addCritical("primary", "all writes fail, because every node is a standby of a server that is not among the nodes",
+			"add the primary to the nodes, or use an address that follows it; if only reads are wanted, set failover.only_standbys")
+		return
+	}
 	f := finding{subject: "primary", result: "ok", severity: severityInfo,
 		problem: "only standbys are configured, so writes are refused, and all reads have eventual consistency"}
 	if level := c.Config().Consistency; level != config.ConsistencyEventual {

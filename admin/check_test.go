@@ -123,7 +123,11 @@ func TestVerdict(t *testing.T) {
 		"unflushed WAL":  {func(s *situation) { s.standby.Lag = time.Minute }, ready},
 		"only standbys": {func(s *situation) {
 			s.snap.Primary, s.snap.OnlyStandbys, s.snap.Nodes[0].Role = cluster.NoNode, true, cluster.Standby
+			s.config.Failover.OnlyStandbys = true
 		}, "healthy info primary only standbys"},
+		"only standbys, which nobody has asked for": {func(s *situation) {
+			s.snap.Primary, s.snap.OnlyStandbys, s.snap.Nodes[0].Role = cluster.NoNode, true, cluster.Standby
+		}, "down critical primary all writes fail"},
 		"intended delay":  {func(s *situation) { s.standby.Lag, s.standby.Delay = time.Minute, time.Minute }, ready},
 		"blocked commits": {func(s *situation) { s.snap.Nodes[0].Reason = "commits wait" }, "down critical node 0 commits wait"},
 		"all paused":      {func(s *situation) { s.gates[""] = report.Gate{Paused: true} }, "down critical clients the clients of all databases are paused, so their transactions wait RESUME RESUME"},

@@ -20,6 +20,7 @@ type Deps struct {
 	Log       hclog.Logger
 	Instances func(cluster.NodeID) (Instance, error) // Instances returns an error for a node with access none.
 	Sessions  Sessions                               // Sessions is nil if there are no sessions to wait for.
+	InUse     func(cluster.NodeID) bool              // InUse reports whether this process has server connections to a node. It may be nil.
 	Fleet     Fleet                                  // Fleet is nil if this instance runs alone.
 	// Members returns the size of the fleet, including this member. It is nil without a fleet.
 	Members      func() int

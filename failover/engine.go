@@ -85,7 +85,10 @@ func New(c decide.Config, d Deps) *Engine {
 		e.members = func() int { return 1 }
 	}
 	e.currentRun.Store(&runState{make(chan struct{})})
-	e.positions = positions.NewTracker(d.Topology, func(id cluster.NodeID) { e.monitor(id).wakeup.signal(false) }, e.Suspect)
+	if d.InUse == nil {
+		d.InUse = func(cluster.NodeID) bool { return false }
+	}
+	e.positions = positions.NewTracker(d.Topology, func(id cluster.NodeID) { e.monitor(id).wakeup.signal(false) }, e.Suspect, d.InUse)
 	return e
 }
 

@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -48,6 +47,4 @@ func (e *Engine) monitor(node cluster.NodeID) *monitor {
 }
 
 // NoteLookup passes on the result of a lookup of nodes.dns.
-func (e *Engine) NoteLookup(ctx context.Context, began time.Time, hosts []string) {
-	e.post(ctx, decide.LookedUp{Began: began, Hosts: hosts})
-}
+func (e *Engine) NoteLookup(ctx context.Context, result decide.LookedUp) { e.post(ctx, result) }

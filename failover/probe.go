@@ -141,7 +141,7 @@ func queryBasics(ctx context.Context, conn *pgx.Conn, r *decide.Report) error {
 	var from decide.Receiver
 	err := conn.QueryRow(ctx, sql.Probe).Scan(&inRecovery, &r.SystemID, &timeline, &received, &replayed,
 		&from.Status, &from.Host, &from.Port, &version, &r.Paused, &r.Started, &r.EndUnknown, &resumed, &flushed, &wal.Block, &wal.Segment,
-		&r.CleanStart)
+		&r.CleanStart, &r.Uptime)
 	if err != nil {
 		return err
 	}

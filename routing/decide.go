@@ -27,12 +27,14 @@ const (
 // Input holds everything besides the session that Decide considers.
 type Input struct {
 	Need        Need
-	WriteReason Reason     // WriteReason is why the statement needs the primary, if Need is Write.
-	Hint        Preference // Hint is the routing hint in the statement.
-	Block       Block
-	Policy      Policy
-	Topology    *cluster.Topology
-	Tables      Tables
+	WriteReason Reason // WriteReason is why the statement needs the primary, if Need is Write.
+	// IsQuery is set if the client asks for data, even if that needs the primary, as it does while the catalog is unknown.
+	IsQuery  bool
+	Hint     Preference // Hint is the routing hint in the statement.
+	Block    Block
+	Policy   Policy
+	Topology *cluster.Topology
+	Tables   Tables
 	// Written and LastWrite cover the writes that were acknowledged to any client: those that have brought their
 	// position back, and the time of the latest other one.
 	Written     cluster.Token
@@ -83,16 +85,18 @@ func (r *readRouter) decide() Route {
 	}
 	s.Freshness.ConfirmWrite(in.Topology, r.snap)
 	s.Freshness.ConfirmReads(in.Topology, r.snap)
-	// A write goes to the primary, regardless of preferences.
-	if in.Need == Write {
-		return r.routeToPrimary(in.WriteReason)
-	}
 	// A session never reads data older than what it has seen, on any node.
-	if !r.eventual() && !s.Freshness.EnterEpoch(r.snap) {
-		if in.ReadsNoData { // The error is for the application, and not for its pool.
-			return r.routeToPrimary(Behind)
-		}
+	intact := true
+	if !r.eventual() && (in.Need == Read || in.IsQuery) {
+		intact = s.Freshness.EnterEpoch(r.snap)
+	}
+	switch {
+	case !intact && in.ReadsNoData: // The error is for the application, and not for its pool.
+		return r.routeToPrimary(Behind)
+	case !intact:
 		return Route{Node: cluster.NoNode, Reason: WritesLost}
+	case in.Need == Write: // A write goes to the primary, regardless of preferences.
+		return r.routeToPrimary(in.WriteReason)
 	}
 	// Apply hints, settings and preferences.
 	r.preference, r.reason = in.preference(s)

@@ -27,18 +27,19 @@ type SessionRecord struct {
 	ShownEpoch cluster.Epoch
 
 	OwnCommits bool // OwnCommits is set if the session has set synchronous_commit.
+	Doubt      freshness.Doubt
 }
 
 // Record returns the session's routing history for a takeover.
 func (s *Session) Record() SessionRecord {
 	f := s.Freshness.Save()
 	return SessionRecord{Luck: s.Roll, Writer: int(s.Writes), Token: f.Token, Epoch: f.Epoch, Seen: f.Pending, Wrote: f.Wrote,
-		Standby: f.Node, Shown: f.Shown, ShownBy: f.ShownBy, ShownEpoch: f.ShownEpoch, OwnCommits: f.OwnCommits}
+		Standby: f.Node, Shown: f.Shown, ShownBy: f.ShownBy, ShownEpoch: f.ShownEpoch, OwnCommits: f.OwnCommits, Doubt: f.Doubt}
 }
 
 // Restore gives a new session the routing history from a takeover.
 func (s *Session) Restore(p SessionRecord, now time.Time) {
 	s.Roll, s.Writes = p.Luck, WriteHistory(p.Writer)
 	s.Freshness.Restore(freshness.Saved{Token: p.Token, Epoch: p.Epoch, Pending: p.Seen, Wrote: p.Wrote, Node: p.Standby,
-		Shown: p.Shown, ShownBy: p.ShownBy, ShownEpoch: p.ShownEpoch, OwnCommits: p.OwnCommits}, now)
+		Shown: p.Shown, ShownBy: p.ShownBy, ShownEpoch: p.ShownEpoch, OwnCommits: p.OwnCommits, Doubt: p.Doubt}, now)
 }

@@ -96,6 +96,7 @@ func (p *positionTracker) settleCommit(ticket writes.Ticket, row positionRow) {
 		p.routing.Freshness.ResolveWrite(position)
 	} else {
 		p.writes.Record(time.Now())
+		p.topology.RequestPrimaryPoll(time.Now())
 	}
 	p.writes.Settle(ticket, position)
 	p.changed.Broadcast()

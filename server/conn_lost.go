@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/routing/freshness"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
@@ -97,12 +99,27 @@ func (s *session) disconnectsOnLoss() bool {
 	return s.profile.OnLostTransaction == config.LossDisconnect
 }
 
-// writesLostError returns the error for a session whose earlier transactions a failover may have lost.
-func (s *session) writesLostError() *wire.Error {
-	if s.disconnectsOnLoss() {
-		return pgerr.AsFatal(pgerr.WritesLost())
+// takeLostWrites returns the error for a session whose earlier transactions a failover may have lost, and lets the
+// session go on in the given epoch.
+func (s *session) takeLostWrites(epoch cluster.Epoch) *wire.Error {
+	err := pgerr.WritesUnconfirmed()
+	if s.cluster.topology.Current().KnownToLack(s.routing.Freshness.Token()) {
+		err = pgerr.WritesLost()
 	}
-	return pgerr.WritesLost()
+	s.routing.Freshness.ResetAfterLoss(epoch)
+	if s.disconnectsOnLoss() {
+		return pgerr.AsFatal(err)
+	}
+	return err
+}
+
+// warnOfPresumedWrite tells the client at its next query of a write that is only presumed to have survived.
+func (ex *exchange) warnOfPresumedWrite() {
+	r := &ex.session.routing
+	if r.Freshness.Doubt() == freshness.Presumed && r.Consistency != config.ConsistencyEventual && ex.ahead.isQuery() {
+		r.Freshness.ClearDoubt()
+		ex.output.AddNotice(pgerr.NoticeWritePresumed())
+	}
 }
 
 // retryAfterLoss has the batch encoded again if that is correct and the rule allows it. Otherwise it returns the

@@ -125,8 +125,7 @@ func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {
 			ex.markInputFresh()
 			return nil
 		case reason == routing.WritesLost:
-			s.routing.Freshness.ResetAfterLoss(topology.Current().Epoch)
-			return s.writesLostError()
+			return s.takeLostWrites(topology.Current().Epoch)
 		case reason == routing.NoStandby:
 			return pgerr.StandbyBehind(node, "it is out of service")
 		case stall != nil && slices.Contains(stall.Holders, s.server.PID):

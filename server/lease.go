@@ -43,6 +43,7 @@ func (ex *exchange) acquireConfigured(l *leaseSearch, configure func(*exchange) 
 		if err != nil {
 			return err
 		}
+		ex.warnOfPresumedWrite()
 		l.session.attachServer(server, l.route)
 		server.Socket.Attach(ex.task)
 		if err = configure(ex); err == nil || ex.batchOverridesRejected(err) {
@@ -192,8 +193,7 @@ func (l *leaseSearch) handleLostWrites() error {
 		l.session.routing.Freshness.RestartFirstRead(l.route.Epoch)
 		return nil
 	}
-	l.session.routing.Freshness.ResetAfterLoss(l.route.Epoch)
-	return l.session.writesLostError()
+	return l.session.takeLostWrites(l.route.Epoch)
 }
 
 // awaitStandby waits once for a standby, for a retry that must not use the primary.

@@ -18,7 +18,7 @@ import (
 // a reply may arrive after a failover has ended that epoch.
 func (ex *exchange) recordObservation(wrote bool) {
 	s := ex.session
-	if s.cluster.nodeCount() == 1 && s.cluster.cache == nil { // Nothing can lag behind this node.
+	if !s.cluster.hasChoice() && !s.cluster.topology.Current().ByOthers { // Nothing can lag behind this node, or replace it.
 		s.unobserved = true
 		return
 	}

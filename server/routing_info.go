@@ -116,6 +116,13 @@ func (l *lookahead) primaryReason() routing.Reason {
 	return routing.Writes
 }
 
+// isQuery reports whether the scanned batch begins with a query, or takes a block to the primary ahead of its first one.
+func (l *lookahead) isQuery() bool {
+	f := l.batch.firstStatement
+	selects := f != nil && (f.Kind == sqlparse.Select || f.Kind == sqlparse.CopyTo) && !l.batch.readsNoData()
+	return selects || l.beginsOnPrimary()
+}
+
 // routingInput returns the input of routing.Decide for the scanned batch.
 func (ex *exchange) routingInput(need routing.Need) routing.Input {
 	return ex.routingInputAfter(need, ex.session.cluster.writes.Newest())
@@ -132,7 +139,7 @@ func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 		in.Block = routing.BlockReads
 	}
 	if need == routing.Write || l.beginsOnPrimary() {
-		in.Need, in.WriteReason = routing.Write, l.primaryReason()
+		in.Need, in.WriteReason, in.IsQuery = routing.Write, l.primaryReason(), l.isQuery()
 		return in
 	}
 	in.Standings, in.BetweenTransactions = w.balance.latest.Load().standings, s.server == nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/server/handover"
 	"github.com/pgherd/pgherd/server/internal/loops"
@@ -26,8 +27,17 @@ func (s *session) isTransferable() bool {
 		return false
 	case !s.atRest() || !s.MayRelease(): // It has state on a server connection.
 		return false
+	case s.awaitsOthersFailover():
+		return false
 	}
 	return !s.inbox.Holds() && s.conn.Flush()
+}
+
+// awaitsOthersFailover reports whether another tool may be replacing the primary whose data the session has seen. The new
+// process does not know that primary, so only this one can tell what the session loses.
+func (s *session) awaitsOthersFailover() bool {
+	snap := s.cluster.topology.Current()
+	return snap.ByOthers && snap.Primary == cluster.NoNode && !snap.OnlyStandbys && !s.routing.Freshness.HasSeenNothing()
 }
 
 // transferOrClose handles an idle session while pgherd is draining. In a takeover it queues the session
@@ -64,6 +74,9 @@ func (s *session) closeAfterGrace(t *reactor.Task) {
 // transfer removes the session from its event loop and queues it for the new process. marker is empty
 // unless the session uses LISTEN.
 func (s *session) transfer(to *handover.Queue, marker string) {
+	if s.cluster.topology.Current().ByOthers {
+		s.routing.Freshness.Settle(s.cluster.topology)
+	}
 	c := handover.Client{ID: s.id, Cluster: s.cluster.name, Database: s.Database, User: s.User, ServerUser: s.profile.User, Singly: s.inStatementMode(), Address: s.address,
 		Key: s.pid, Secret: s.worker.admission.cancels.Secret(s.pid), Connected: s.worker.wallTime(s.clock.connected),
 		Settings: s.Settings.Record(), Statements: s.Statements.Record(), Past: s.routing.Record(), Unobserved: s.unobserved,

@@ -38,6 +38,7 @@ import _ "embed"
 //	wal_block_size     int8
 //	wal_segment_size   int8
 //	clean_start        bool: whether a primary has started without recovery
+//	uptime             interval: the time since the server's start
 //
 // LSNs of type text are in PostgreSQL's format, and are "0/0" if a standby has none. The columns from
 // pg_stat_wal_receiver are filled in only for a superuser or a member of pg_read_all_stats

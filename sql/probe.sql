@@ -29,7 +29,8 @@ SELECT r.in_recovery,
        CASE WHEN r.in_recovery THEN 0 ELSE pg_current_wal_flush_lsn() - '0/0' END::int8 AS flushed,
        current_setting('wal_block_size')::int8 AS wal_block_size,
        pg_size_bytes(current_setting('wal_segment_size')) AS wal_segment_size,
-       NOT r.in_recovery AND pg_last_wal_replay_lsn() IS NULL AS clean_start
+       NOT r.in_recovery AND pg_last_wal_replay_lsn() IS NULL AS clean_start,
+       clock_timestamp() - pg_postmaster_start_time() AS uptime
   FROM (SELECT pg_is_in_recovery() AS in_recovery) AS r
  CROSS JOIN pg_control_system() AS s
  CROSS JOIN pg_control_checkpoint() AS k

@@ -29,6 +29,7 @@ type probeRow struct {
 	Resumed, Flushed, BlockSize int64
 	SegmentSize                 int64
 	CleanStart                  bool
+	Uptime                      time.Duration
 }
 
 func probe(t *testing.T, conn *pgx.Conn) probeRow {

@@ -18,13 +18,10 @@ import (
 func (f *fleetRig) takeOver(name string) *processRig {
 	f.Helper()
 	p := f.members[name]
-	old := *p
-	old.rig = new(*p.rig)
-	p.flags = []string{"--takeover"}
-	p.launch()
+	old := p.restart()
 	p.awaitAnswer("SELECT pid FROM pool_fleet WHERE reachable AND role IS NOT NULL AND name = '"+name+"'",
 		fmt.Sprint(p.cmd.Process.Pid))
-	return &old
+	return old
 }
 
 // TestFleetTakeover restarts every member under load, and one of them twice. Clients with TLS stay with the old

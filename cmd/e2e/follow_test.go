@@ -106,20 +106,16 @@ func TestFollowLossyFailover(t *testing.T) {
 	}
 
 	// The standby is cut off, misses a write, and is promoted.
-	pg.Exec(1, "ALTER SYSTEM SET primary_conninfo = ''")
-	pg.Reload(1)
-	standby := pg.Conn(1)
-	pgtest.Await(t, 15*time.Second, "the WAL receiver to stop", func() (stopped bool) {
-		return standby.QueryRow(t.Context(), "SELECT count(*) = 0 FROM pg_stat_wal_receiver").Scan(&stopped) == nil && stopped
-	})
+	r.stopReceiving(1)
+	locking := r.client()
+	r.execOn(locking, "INSERT INTO t VALUES (2)")
 	r.execOn(lost, "INSERT INTO t VALUES (2)")
+	r.awaitPoll()
 	pg.Stop(0)
 	pg.Exec(1, "SELECT pg_promote()")
 	r.awaitPrimary(0)
-	_, err = lost.Exec(t.Context(), "SELECT * FROM t")
-	if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != "40001" {
-		t.Errorf("the read after a lost write: %v", err)
-	}
+	r.wantLossReported(lost, "SELECT * FROM t")
+	r.wantLossReported(locking, "SELECT * FROM t FOR SHARE")
 	r.execOn(kept, "INSERT INTO t VALUES (3)")
 	if rows, _ := r.readOnStandby(lost); rows != 2 {
 		t.Errorf("read %d rows after the failover, want 2", rows)

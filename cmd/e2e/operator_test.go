@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -186,5 +187,60 @@ func TestSignalWaitsForClients(t *testing.T) {
 		}
 		p.awaitLog("shutting down")
 		p.must(<-p.ended)
+	}
+}
+
+// TestTakeoverWhileWaitingForClients has one client move to the new process. Another finishes its transaction first.
+func TestTakeoverWhileWaitingForClients(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, 0, "")
+	p.flags = []string{"--wait-for-clients", "1h"}
+	p.launch()
+	idle, busy := p.client(), p.client()
+	p.execOn(busy, "BEGIN; CREATE TABLE t (n int)")
+	p.signal(syscall.SIGTERM)
+	p.awaitLog("waiting for the clients to disconnect")
+	old := p.restart()
+	p.execOn(busy, "COMMIT")
+	old.awaitExit()
+	p.execOn(idle, insertRow)
+	p.execOn(busy, insertRow)
+}
+
+// TestRotationKeepsBusySessions changes a password after things that do not call for new server connections.
+func TestRotationKeepsBusySessions(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, 0, "failover: {by: others}\n", pgtest.WithShape(pgtest.Managed()))
+	p.cluster.Exec(0, "SET password_encryption = 'scram-sha-256'; CREATE USER shop PASSWORD 'one'")
+	secret := filepath.Join(filepath.Dir(p.config), "passwords", "shop")
+	p.must(os.MkdirAll(secret, 0o700))
+	p.write(secret+"/username", "shop")
+	p.write(secret+"/password", "one")
+	p.change("users_file:", "query_user: bench, users_file:")
+	p.launch()
+	c := p.open("bench", "user=shop password=one")
+	backend := func(c *pgx.Conn) (pid int) {
+		t.Helper()
+		p.must(c.QueryRow(t.Context(), "SELECT pid FROM pg_stat_activity WHERE usename = 'shop' ORDER BY backend_start LIMIT 1").Scan(&pid))
+		return pid
+	}
+	backend(c)
+
+	// The session must outlive restarts after which pgherd knows more or less about its password.
+	p.change("query_user:", "passwords_dir: passwords, query_user:")
+	p.restart().awaitExit()
+	backend(c)
+	p.cluster.Exec(0, "SET password_encryption = 'scram-sha-256'; ALTER ROLE shop PASSWORD 'one'")
+	backend(c)
+	backend(p.open("bench", "user=shop password=one"))
+	p.change("passwords_dir: passwords, ", "")
+	p.restart().awaitExit()
+	before := backend(c)
+
+	p.cluster.Reload(0)
+	p.cluster.Exec(0, "SET password_encryption = 'scram-sha-256'; ALTER ROLE shop PASSWORD 'two'")
+	backend(p.open("bench", "user=shop password=two"))
+	if after := backend(c); after != before {
+		t.Errorf("the rotation has replaced backend %d by %d", before, after)
 	}
 }

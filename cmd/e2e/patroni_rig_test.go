@@ -25,21 +25,22 @@ import (
 // patroniCluster is etcd and three nodes that Patroni manages, all on 127.0.0.1.
 type patroniCluster struct {
 	*testing.T
-	dir, bin  string
-	owner     *syscall.Credential // owner is nil unless the test runs as root.
-	port, api [3]int
+	dir, bin    string
+	owner       *syscall.Credential // owner is nil unless the test runs as root.
+	port, api   [3]int
+	synchronous bool // synchronous is Patroni's synchronous_mode.
 }
 
-// patroniConfig has one synchronous standby, so that a read which misses a write is stale and not the
-// result of a lossy failover. With primary_start_timeout 0, a crash causes a failover instead of a restart.
+// With primary_start_timeout 0, a crash causes a failover instead of a restart.
 const patroniConfig = `scope: test
 name: n%[1]d
 restapi: {listen: "127.0.0.1:%[2]d", connect_address: "127.0.0.1:%[2]d"}
 etcd3: {hosts: "127.0.0.1:%[3]d"}
 bootstrap:
   dcs:
-    {ttl: 30, loop_wait: 1, retry_timeout: 10, primary_start_timeout: 0, synchronous_mode: true,
-     postgresql: {use_pg_rewind: true, parameters: {shared_buffers: 32MB, unix_socket_directories: "%[5]s"}}}
+    {ttl: 30, loop_wait: 1, retry_timeout: 10, primary_start_timeout: 0, synchronous_mode: %[7]v,
+     maximum_lag_on_failover: 1000000000,
+     postgresql: {use_pg_rewind: true, parameters: {shared_buffers: 32MB, wal_keep_size: 512MB, unix_socket_directories: "%[5]s"}}}
   initdb: [no-sync, {auth: trust}]
 postgresql:
   listen: "127.0.0.1:%[4]d"
@@ -52,8 +53,8 @@ postgresql:
   authentication: {superuser: {username: bench, password: bench}, replication: {username: replicator, password: replicator}}
 `
 
-func startPatroni(t *testing.T) *patroniCluster {
-	c := &patroniCluster{T: t, bin: os.Getenv("PGHERD_TEST_BIN")}
+func startPatroni(t *testing.T, synchronous bool) *patroniCluster {
+	c := &patroniCluster{T: t, synchronous: synchronous, bin: os.Getenv("PGHERD_TEST_BIN")}
 	if all, _ := filepath.Glob("/usr/lib/postgresql/*/bin"); c.bin == "" && len(all) > 0 {
 		c.bin = all[len(all)-1]
 	}
@@ -76,7 +77,7 @@ func startPatroni(t *testing.T) *patroniCluster {
 	c.awaitHTTP(clients + "/health")
 	for i := range c.port {
 		c.port[i], c.api[i] = pgtest.FreePort(t), pgtest.FreePort(t)
-		file := c.file(fmt.Sprintf("n%d.yml", i), fmt.Sprintf(patroniConfig, i, c.api[i], etcd, c.port[i], c.dir, c.bin))
+		file := c.file(fmt.Sprintf("n%d.yml", i), fmt.Sprintf(patroniConfig, i, c.api[i], etcd, c.port[i], c.dir, c.bin, synchronous))
 		c.start(fmt.Sprintf("patroni%d", i), "patroni", file)
 	}
 	return c
@@ -135,17 +136,18 @@ func (c *patroniCluster) awaitHTTP(url string) {
 }
 
 // awaitHealthy waits until both standbys stream and Patroni knows that one is synchronous. It returns
-// the primary and that standby.
+// the primary and that standby, or any standby without synchronous_mode.
 func (c *patroniCluster) awaitHealthy() (primary, synchronous int) {
 	pgtest.Await(c, 2*time.Minute, "a healthy Patroni cluster", func() bool {
 		time.Sleep(200 * time.Millisecond) // Requests are expensive for Patroni.
 		primary, synchronous = -1, -1
+		standby := map[bool]string{true: "sync", false: "replica"}[c.synchronous]
 		for i, port := range c.api {
 			var status struct{ Replication []struct{ State string } }
 			if getJSON(fmt.Sprintf("http://127.0.0.1:%d/primary", port), &status) && len(status.Replication) == 2 &&
 				status.Replication[0].State == "streaming" && status.Replication[1].State == "streaming" {
 				primary = i
-			} else if getJSON(fmt.Sprintf("http://127.0.0.1:%d/sync", port), new(any)) {
+			} else if getJSON(fmt.Sprintf("http://127.0.0.1:%d/%s", port, standby), new(any)) {
 				synchronous = i
 			}
 		}

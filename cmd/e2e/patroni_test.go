@@ -22,7 +22,7 @@ import (
 // TestPatroni has Patroni switch over and fail over while clients use two pgherd instances. With
 // PATRONI_COMPARE=1 it repeats both through HAProxy with PgBouncer.
 func TestPatroni(t *testing.T) {
-	c := startPatroni(t)
+	c := startPatroni(t, true) // A read that misses a write is then stale, and not the result of a lossy failover.
 	primary, _ := c.awaitHealthy()
 	port := strconv.Itoa(c.port[primary])
 	c.run(filepath.Join(c.bin, "pgbench"), "-i", "-h", "127.0.0.1", "-p", port, "-U", "bench", "postgres")

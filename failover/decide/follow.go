@@ -17,10 +17,13 @@ type followState struct {
 	id        cluster.NodeID   // id is the last primary, even if it has been removed since.
 	syncNodes []cluster.NodeID // syncNodes lists the standbys for which all its commits waited.
 	walEnd    cluster.LSN      // walEnd is how far its WAL is known to reach.
-	stoppedAt time.Time        // stoppedAt is when it announced a clean shutdown, or zero.
+	shutDown  bool             // shutDown is set if it has announced a fast shutdown.
 	servedAt  time.Time        // servedAt is when it was last in service.
+	probedAt  time.Time        // probedAt is when its last successful probe began.
 
 	listing listing
+	// detached lists the servers that were detached earlier, and have not been recognized among the nodes since.
+	detached []cluster.DetachedServer
 }
 
 // follow is the part of Step for a cluster that another tool manages.
@@ -33,7 +36,7 @@ func (s *stepper) follow(e Event) {
 	case WeightsChanged:
 		s.nodes.setWeights(e.Weights)
 	case LookedUp:
-		s.followed.listing.last = &e
+		s.noteLookup(e)
 	case Configured:
 		s.config = e.Config
 	case Tick:
@@ -49,7 +52,12 @@ func (s *stepper) observe(e Probed) {
 		return
 	}
 	before := n.Last
+	e.Report = n.Listed.screen(e.Report)
 	n.applyReport(e.Report, s.now)
+	n.Listed.noteFirstServer(e.Report)
+	if n.Detached && n.Last.Started != before.Started {
+		s.save()
+	}
 	s.nodes.resolveLinks()
 	s.clearForked(n, before)
 	s.trackHandover(n, e.Report)
@@ -80,6 +88,7 @@ func (s *stepper) probeForSuccessor() {
 
 // followCluster determines the cluster, its primary and the status of every node.
 func (s *stepper) followCluster() {
+	s.restoreDetached()
 	if !s.startupDone && !s.nodes.allHaveVerdict(s.config, s.now) && s.now.Sub(s.startedAt) < startupTimeout {
 		return
 	}
@@ -141,6 +150,7 @@ func (s *stepper) followRequest(e Requested) error {
 func (s *stepper) relistNodes(leave []cluster.NodeID, join []cluster.Node) {
 	s.addresses = slices.Clone(s.addresses)
 	for _, id := range leave {
+		s.rememberDetached(&s.nodes[id])
 		s.removeNode(&s.nodes[id])
 		if id == s.primary {
 			s.primary = cluster.NoNode

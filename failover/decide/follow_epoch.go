@@ -15,10 +15,7 @@ type standbyRun struct {
 	started  cluster.ServerStart
 	timeline cluster.Timeline
 	replayed cluster.LSN
-	// receivedAtStop is the end of the WAL that the standby had when the primary had begun to shut
-	// down, or 0 if it was not streaming from the primary then.
-	receivedAtStop cluster.LSN
-	sender         int // sender is the process ID of the WAL sender that the standby last used, or 0.
+	sender   int // sender is the process ID of the WAL sender that the standby last used, or 0.
 	// relay is the other standby from which the standby last streamed. It is valid if cascades is set.
 	relay    cluster.NodeID
 	cascades bool
@@ -45,19 +42,10 @@ func (s *stepper) trackHandover(n *nodeView, r Report) {
 	f := &s.followed
 	switch {
 	case n.isLiveStandby():
-		if n.Standby.started != r.Started || f.stoppedAt.IsZero() {
-			n.Standby.receivedAtStop = 0
-		}
 		n.Standby.started, n.Standby.timeline, n.Standby.replayed = r.Started, r.Timeline, r.Replayed
-		if n.Standby.receivedAtStop == 0 && !f.stoppedAt.IsZero() && !r.Began.Before(f.stoppedAt) &&
-			s.nodes.streamsFrom(n, s.primary) {
-			n.Standby.receivedAtStop = r.Received
-		}
 	case n.ID == s.primary && n.Last.Role == cluster.Primary && r.Outcome != Alive:
 		f.walEnd = max(f.walEnd, r.Received)
-		if f.stoppedAt.IsZero() && r.ShuttingDown && !r.Immediate {
-			f.stoppedAt = s.now
-		}
+		f.shutDown = f.shutDown || (r.ShuttingDown && !r.Immediate)
 	}
 }
 
@@ -74,7 +62,7 @@ func (s *stepper) followPrimary(p *nodeView) {
 	}
 	s.raiseHighWater(p)
 	s.followed = followState{id: p.ID, syncNodes: s.nodes.withAllCommits(p), walEnd: p.Last.Received, servedAt: s.now,
-		listing: s.followed.listing}
+		probedAt: p.Last.Began, listing: s.followed.listing, detached: s.followed.detached}
 	s.lastNote.general = ""
 }
 
@@ -101,7 +89,10 @@ func (s *stepper) beginFollowedEpoch(p *nodeView) {
 func (s *stepper) switchTo(p *nodeView) cluster.Switch {
 	mark, f, run := s.wal.highWater, s.followed, p.Standby
 	w := cluster.Switch{Cause: s.cause(string(OpExternal), f.id, p.ID)}
-	switch promoted := run.started == p.Last.Started && run.timeline == mark.Timeline; {
+	seenAsStandby := run.started == p.Last.Started && run.timeline == mark.Timeline
+	// An address that follows the primary never leads to a standby. But a server that has run beside the old primary was one.
+	ranBesidePrimary := !p.Last.CleanStart && p.Last.Uptime > p.Last.Began.Sub(f.probedAt)
+	switch {
 	case mark.Timeline == 0 || p.Last.Timeline == 0:
 	case p.Last.Timeline == mark.Timeline && !p.Last.history().Lacks(mark): // The server has a new address.
 		w.LSN, w.Complete = mark.End, p.Last.Started == mark.Started
@@ -110,14 +101,17 @@ func (s *stepper) switchTo(p *nodeView) cluster.Switch {
 			// server would have needed recovery, and a copy from an earlier run would lack WAL.
 			w.LSN, w.Complete, w.Presumed = p.Last.Received, true, true
 		}
-	case promoted && p.Last.Timeline == mark.Timeline+1:
+	case (seenAsStandby || ranBesidePrimary) && p.Last.Timeline == mark.Timeline+1:
 		// A server that was promoted in this run still reports where its replay ended.
 		w.LSN = p.Last.Resumed
-		// A clean shutdown sends all WAL to the standbys that are connected. p was, and kept receiving.
-		w.Complete = !f.stoppedAt.IsZero() && run.receivedAtStop != 0 && w.LSN > max(run.receivedAtStop, f.walEnd)
+		if w.LSN < f.walEnd {
+			w.Loss = cluster.LostWAL
+		}
+		// A fast shutdown ends with a checkpoint, and sends that to the standbys. No query shows whether it has arrived.
+		w.Complete = f.shutDown && w.LSN > f.walEnd
 		w.Lossless = slices.Contains(f.syncNodes, p.ID)
 		w.Presumed = w.Complete || w.Lossless
-	case promoted: // p may have followed another timeline since its last report.
+	case seenAsStandby: // p may have followed another timeline since its last report.
 		w.LSN = run.replayed
 	}
 	return w

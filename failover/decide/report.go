@@ -79,10 +79,11 @@ type Report struct {
 	EndUnknown        bool
 	TimelineUncertain bool // TimelineUncertain is set if a standby may be on a later timeline than Timeline.
 
-	CleanStart bool        // CleanStart is set if a primary has started without recovery.
-	Flushed    cluster.LSN // Flushed is a primary's flush position.
-	Durable    cluster.LSN // Durable is Flushed if a record is sure to end there, and otherwise 0.
-	Damaged    bool        // Damaged is set, with the outcome Rejected, if the server cannot open its files.
+	Uptime     time.Duration // Uptime is how long the server has run, by its own clock.
+	CleanStart bool          // CleanStart is set if a primary has started without recovery.
+	Flushed    cluster.LSN   // Flushed is a primary's flush position.
+	Durable    cluster.LSN   // Durable is Flushed if a record is sure to end there, and otherwise 0.
+	Damaged    bool          // Damaged is set, with the outcome Rejected, if the server cannot open its files.
 	Disk       Disk
 
 	Delay time.Duration // Delay is recovery_min_apply_delay.

@@ -41,6 +41,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 		r.Role = cluster.Primary
 		r.Flushed, r.Durable = r.Received, r.Received
 		r.Resumed, _ = cluster.ParseLSN(args["resumed"])
+		r.Uptime, _ = time.ParseDuration(args["uptime"])
 		r.Disk = Disk{WritesWAL: args["writes"] == "wal", Writes: args["writes"] != ""}
 		r.addFollowers(cluster.NodeID(id), args)
 		if r.SyncNames != "" {

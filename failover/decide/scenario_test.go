@@ -235,6 +235,9 @@ func (sc *scenario) command(line string) {
 	case "saves":
 		sc.saveError = errors.New("disk full")
 	case "reboot":
+		if sc.state.config.ByOthers() {
+			sc.saved = cluster.Record{Primary: cluster.NoNode, DetachedServers: sc.saved.DetachedServers}
+		}
 		sc.state, sc.saveError = NewState(sc.state.config, sc.saved, sc.now), nil
 	case "upgrade":
 		sc.requests++
@@ -259,6 +262,12 @@ func (sc *scenario) command(line string) {
 		t := HealthReport{Asked: sc.now, Observations: make([]Observation, len(sc.state.nodes))}
 		t.Observations[id] = Observation{Began: sc.now, Reached: plain[1] == "reaches", Held: plain[1] == "holds"}
 		sc.step(HealthReported{plain[0], t})
+	case "lookup": // All nodes have the same host, so DNS lists all of them or none.
+		e := LookedUp{Began: sc.now, Failed: plain[0] == "fails"}
+		if plain[0] == "lists" {
+			e.Hosts = []string{"127.0.0.1"}
+		}
+		sc.step(e)
 	case "move", "moved":
 		sc.move(words[0], plain, args)
 	case "cancel":

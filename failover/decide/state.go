@@ -172,6 +172,7 @@ type nodeView struct {
 
 	HasAnswered  bool // HasAnswered is set if the node has answered since pgherd started.
 	ShuttingDown bool // ShuttingDown is set if the node does not answer and seems to be restarted on purpose.
+	Listed       listedAddress
 	// StartingSince is when the node was first seen starting or shutting down since it last answered.
 	StartingSince time.Time
 	LeavingUntil  time.Time // LeavingUntil is when the announcement of a shutdown of its host expires.
@@ -217,7 +218,7 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 		s.wal.highWater, s.wal.acknowledged, s.upgrade = cluster.History{}, 0, nil
 	}
 	s.standbySlots = standbySlots{epoch: r.Epoch, awaited: r.AwaitedByDecoding}
-	s.followed = followState{id: s.primary, servedAt: now}
+	s.followed = followState{id: s.primary, servedAt: now, detached: r.DetachedServers}
 	for _, n := range c.Nodes {
 		if n.Removed {
 			s.nodes = append(s.nodes, removedNode(n, now))
@@ -267,6 +268,9 @@ func (s *State) record() cluster.Record {
 		Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
 	}
 	r.SlotNumbers, r.AwaitedByDecoding = s.nodes.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)
+	if s.config.ByOthers() {
+		r.DetachedServers = s.detachedServers()
+	}
 	if s.upgrade != nil {
 		r.Upgrade, r.FailoverPaused = new(*s.upgrade), true
 		r.Upgrade.WasPaused = s.auto.paused

@@ -8,5 +8,8 @@
 // poll share the next one. On a quiet primary, an open transaction can leave the end of the WAL unflushed,
 // so that no standby receives it. The poller then commits an empty logical message (poller_checks.go).
 //
+// If another tool may replace the primary without warning, a poll also follows each write, so that the write can later be
+// compared with the switch point. These polls go on through a smart shutdown.
+//
 // About once a second, the pollers follow a commit to the standbys, to learn how long a read would wait (lag.go).
 package positions

@@ -47,6 +47,10 @@ func (p *poller) run(ctx context.Context) {
 	defer p.kept.Close()
 	for p.awaitNextPoll(ctx) {
 		now := p.shared.topology.Current()
+		if p.followsShutdown(now) {
+			p.pollStopping(ctx, now)
+			continue
+		}
 		if !isPolled(now.At(p.node.ID)) || isUpgraded(now, p.node.ID) {
 			p.kept.Close()
 			p.schedule = pollSchedule{last: time.Now()}
@@ -56,6 +60,22 @@ func (p *poller) run(ctx context.Context) {
 			continue
 		}
 		p.poll(ctx, now)
+	}
+}
+
+// followsShutdown reports whether the node is a primary in a smart shutdown. Transactions can still commit there, and only
+// the connection that the poller has can learn their positions.
+func (p *poller) followsShutdown(now *cluster.Snapshot) bool {
+	return p.kept.Conn != nil && now.StoppingPrimary() == p.node.ID
+}
+
+// pollStopping polls such a primary. The server waits for the poller's connection, so that is closed after the first poll
+// that no commit can follow.
+func (p *poller) pollStopping(ctx context.Context, now *cluster.Snapshot) {
+	inUse := p.shared.inUse(p.node.ID)
+	p.poll(ctx, now)
+	if !inUse {
+		p.kept.Close()
 	}
 }
 
@@ -108,6 +128,9 @@ func (p *poller) nextPollAt() time.Time {
 	switch {
 	case isUpgraded(now, p.node.ID):
 		return p.schedule.primaryDue(demand)
+	case p.followsShutdown(now):
+		demand.maxInterval = stoppingPollInterval
+		return p.schedule.primaryDue(demand)
 	case !isPolled(now.At(p.node.ID)):
 		return p.schedule.last.Add(idlePollInterval)
 	case now.Primary == p.node.ID:
@@ -127,7 +150,7 @@ func (p *poller) nextPollAt() time.Time {
 
 // poll takes one sample of a standby, or a series of them of the primary.
 func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
-	began, isPrimary := time.Now(), now.Primary == p.node.ID
+	began, isPrimary := time.Now(), now.Primary == p.node.ID || now.StoppingPrimary() == p.node.ID
 	query := p.pollStandby
 	if isPrimary {
 		query = p.pollPrimary

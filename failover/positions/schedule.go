@@ -14,6 +14,8 @@ const (
 	demandWindow     = 500 * time.Millisecond // demandWindow is how long standbys are polled fast after the last demand.
 	busyPollInterval = 4 * time.Millisecond   // busyPollInterval is the most that pollDemand.spacing returns.
 	pollRetryDelay   = 250 * time.Millisecond // pollRetryDelay is the wait after an error.
+	// stoppingPollInterval is the longest that a poller prolongs the primary's smart shutdown.
+	stoppingPollInterval = 50 * time.Millisecond
 
 	// distantRoundTrip is the quickest poll of a primary that counts as cluster.Sample.Distant.
 	distantRoundTrip = 500 * time.Microsecond

@@ -20,6 +20,7 @@ type Tracker struct {
 	topology     *cluster.Topology
 	requestProbe func(cluster.NodeID)
 	suspect      func(cluster.NodeID, error)
+	inUse        func(cluster.NodeID) bool
 
 	mu       sync.Mutex    // mu guards the fields below.
 	epoch    cluster.Epoch // epoch is the epoch that timeline and history belong to.
@@ -29,9 +30,11 @@ type Tracker struct {
 }
 
 // NewTracker returns a tracker that publishes its samples in topology. It calls requestProbe when a standby has a new
-// stream, and suspect when a node's address leads to another server.
-func NewTracker(topology *cluster.Topology, requestProbe func(cluster.NodeID), suspect func(cluster.NodeID, error)) *Tracker {
-	return &Tracker{topology: topology, requestProbe: requestProbe, suspect: suspect}
+// stream, and suspect when a node's address leads to another server. inUse reports whether this process has server
+// connections to a node.
+func NewTracker(topology *cluster.Topology, requestProbe func(cluster.NodeID), suspect func(cluster.NodeID, error),
+	inUse func(cluster.NodeID) bool) *Tracker {
+	return &Tracker{topology: topology, requestProbe: requestProbe, suspect: suspect, inUse: inUse}
 }
 
 // Poll samples the position of one node until ctx ends.

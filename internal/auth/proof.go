@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"slices"
 
 	"github.com/pgherd/pgherd/internal/auth/users"
 )
@@ -33,6 +34,11 @@ func proofOf(source Source, digest [sha256.Size]byte) Proof {
 
 func proofOfPassword(source Source, password string) Proof {
 	return proofOf(source, sha256.Sum256([]byte(password)))
+}
+
+// fits reports whether the login has used the password of a secret, which may be nil.
+func (p Proof) fits(secret *users.Secret) bool {
+	return secret != nil && slices.ContainsFunc(secret.Digests(), func(d users.Digest) bool { return proofOf(bySecret, d).Digest == p.Digest })
 }
 
 // MayBePassword reports whether a new password can make the proof obsolete.
@@ -68,7 +74,7 @@ func (a *Authenticator) PasswordReplaced(ctx context.Context, user, database str
 		if errors.Is(err, users.ErrNoDatabase) {
 			return false, nil
 		}
-		return err == nil && (secret == nil || proofOf(bySecret, secret.Digest()).Digest != p.Digest), err
+		return err == nil && !p.fits(secret), err
 	case byLDAP:
 		password, _ := a.users.RememberedPassword(user)
 		return proofOfPassword(byLDAP, password).Digest != p.Digest, nil

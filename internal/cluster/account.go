@@ -8,8 +8,9 @@ type AccountState struct {
 	// Fingerprint changes whenever a new connection may differ from those that are open: in its privileges, in
 	// its settings, or as another role of the same name.
 	Fingerprint string
-	// Password changes with the role's password and its validity, and sometimes without a reason.
-	Password string
+	// Admission changes with the role's password and its validity, with each reload of pg_hba.conf, and sometimes without
+	// a reason. The connections that are open stay good.
+	Admission string
 
 	// RoleClosed and DatabaseClosed are set if CONNECTION LIMIT 0 applies to the account.
 	RoleClosed, DatabaseClosed bool

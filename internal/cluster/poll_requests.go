@@ -101,7 +101,7 @@ func (t *Topology) wakePrimaryPoller() {
 	switch now := t.Current(); {
 	case now.Primary != NoNode:
 		t.WakePoller(now.Primary)
-	case now.Upgrading, now.FinalWAL.LSN != 0:
+	case now.Upgrading, now.FinalWAL.LSN != 0, now.StoppingPrimary() != NoNode:
 		t.WakePollers()
 	}
 }

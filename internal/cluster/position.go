@@ -204,7 +204,7 @@ func (t *Topology) RecordSample(id NodeID, s Sample) {
 	if before := t.positions[id].sample.Swap(&s); before == nil || before.Epoch != s.Epoch {
 		t.positions[id].missed.Store(0)
 	}
-	if id == t.Current().Primary {
+	if now := t.Current(); id == now.Primary || id == now.StoppingPrimary() {
 		t.storePrimarySample(&s)
 	}
 	t.notify()

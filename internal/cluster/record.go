@@ -54,6 +54,16 @@ type Record struct {
 	AwaitedByDecoding []NodeID `json:"AwaitedByDecoding,omitempty"`
 
 	Upgrade *Upgrade `json:"Upgrade,omitempty"` // Upgrade is set while Primary is stopped for a major upgrade.
+
+	// DetachedServers is all that is stored about a cluster that others manage. It has a file of its own.
+	DetachedServers []DetachedServer `json:"-"`
+}
+
+// DetachedServer identifies a server that was detached by command.
+type DetachedServer struct {
+	Address string `json:"Address"`
+	// Started is set if the address comes from nodes.dns. Another server at that address is then not detached.
+	Started ServerStart `json:"Started,omitempty"`
 }
 
 // Synchronous describes the primary's synchronous_standby_names: every acknowledged commit is on at

@@ -74,7 +74,8 @@ type Switch struct {
 	// standbys.
 	Lossless bool `json:"Lossless,omitempty"`
 	// Presumed means that Complete and Lossless rest on the last health checks instead of a proof, because
-	// another tool made the change or FORCE skipped the proof. They then spare sessions an error, but are never reported.
+	// another tool made the change or FORCE skipped the proof. They then spare sessions an error, but are never
+	// reported as facts.
 	Presumed bool  `json:"Presumed,omitempty"`
 	Cause    Cause `json:"By,omitzero"`
 	// Loss is what is known about a switch that is neither Complete nor Lossless.
@@ -103,6 +104,9 @@ const (
 func (s Switch) ProvenLossless() bool {
 	return ((s.Complete || s.Lossless) && !s.Presumed) || s.Loss == LostNothing
 }
+
+// KeepsSyncCommits reports whether the new primary has every commit that has waited for synchronous standbys.
+func (s Switch) KeepsSyncCommits() bool { return s.Lossless || s.Loss == LostNothing }
 
 // FindAbandoningSwitch returns the change of primary by which pgherd itself abandoned the WAL after
 // fork on a timeline.
@@ -209,12 +213,39 @@ func (s *Snapshot) TranslateToken(t Token, syncCommitsOnly bool) (Token, bool) {
 		if w.EndedEpoch < t.Epoch || complete || t.LSN <= w.LSN {
 			continue
 		}
-		if keptCommits := w.Lossless || w.Loss == LostNothing; !keptCommits || !syncCommitsOnly {
+		if !w.KeepsSyncCommits() || !syncCommitsOnly {
 			return t, false
 		}
 		t.LSN = w.LSN
 	}
 	return Token{Epoch: s.Epoch, LSN: t.LSN}, true
+}
+
+// SwitchAfter returns the change of primary that has ended an epoch. found is false if it is not remembered.
+func (s *Snapshot) SwitchAfter(epoch Epoch) (w Switch, found bool) {
+	i := slices.IndexFunc(s.Switches, func(w Switch) bool { return w.EndedEpoch == epoch })
+	if i < 0 {
+		return Switch{}, false
+	}
+	return s.Switches[i], true
+}
+
+// KnownToLack reports whether a change of primary is known to have lost WAL before a position.
+func (s *Snapshot) KnownToLack(t Token) bool {
+	return t.LSN != MaxLSN && slices.ContainsFunc(s.Switches, func(w Switch) bool {
+		lostWAL := w.Loss == LostWAL || w.Loss == LostCommits
+		return lostWAL && w.EndedEpoch >= t.Epoch && w.LSN < t.LSN
+	})
+}
+
+// StoppingPrimary returns the primary that is out of service because it is Stopping, or NoNode.
+func (s *Snapshot) StoppingPrimary() NodeID {
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Stopping && n.Role == Primary {
+			return n.ID
+		}
+	}
+	return NoNode
 }
 
 // Topology publishes Snapshots of the cluster and holds each node's Position. All methods are safe for

@@ -179,7 +179,7 @@ func (p *Pools) LookUpAccounts(accounts []Account) []AccountState {
 // RefreshAccount tests whether the node of k still accepts logins for account a, which has changed. k
 // must be one of the account's pools. If the node rejects the login, RefreshAccount returns the node's
 // error and keeps the pooled connections for the existing sessions. Otherwise it replaces them, unless only
-// the password has changed. It blocks.
+// AccountState.Admission has changed. It blocks.
 func (p *Pools) RefreshAccount(k Key, a Account) error {
 	state := p.accountState(a)
 	s := &p.accounts

@@ -2,8 +2,10 @@ package pool
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -58,6 +60,11 @@ func (p *Pools) Connections() map[Key]int {
 		counts[pool.key] = pool.connections()
 	}
 	return counts
+}
+
+// ConnectedTo reports whether any pool has a connection to a node.
+func (p *Pools) ConnectedTo(node cluster.NodeID) bool {
+	return slices.ContainsFunc(p.all(), func(pool *Pool) bool { return pool.key.Node == node && pool.connections() > 0 })
 }
 
 // TryLogin reports why a node refuses a new connection for a pool, or returns nil. It blocks.

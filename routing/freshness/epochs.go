@@ -1,8 +1,23 @@
 package freshness
 
-import "github.com/pgherd/pgherd/internal/cluster"
+import (
+	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+)
 
 // This file decides whether what a session has seen has survived a change of primary.
+
+// Doubt is what remains when a write cannot be compared with the switch point. A takeover transfers its values.
+type Doubt uint8
+
+const (
+	NoDoubt Doubt = iota
+	// Presumed means that the old primary shut down just after the write, and that the new one has WAL from after the last
+	// poll. Unless the shutdown was cut short, nothing is lost. The client gets a warning.
+	Presumed
+	Unknown // Unknown means that nothing speaks for the write. The client gets an error.
+)
 
 // NoteOwnCommits records that the session has set synchronous_commit.
 func (s *State) NoteOwnCommits() { s.ownCommits = true }
@@ -11,16 +26,16 @@ func (s *State) NoteOwnCommits() { s.ownCommits = true }
 func (s *State) NoteSkippedWait() { s.skippedWait = s.skippedWait || s.Pending() }
 
 // EnterEpoch carries the token into the snapshot's epoch. It returns false if a failover may have lost data that the
-// session has written or seen.
+// session has written or seen. Call it after ConfirmWrite.
 func (s *State) EnterEpoch(snap *cluster.Snapshot) bool {
+	if s.doubt == Unknown {
+		return false
+	}
 	if s.epoch == snap.Epoch && s.token.Epoch == snap.Epoch {
 		return true
 	}
 	token, ok := snap.TranslateToken(s.token, !s.ownCommits)
 	if !ok {
-		return false
-	}
-	if s.Pending() && s.wrote && !s.survives(cluster.Token{Epoch: s.epoch, LSN: cluster.MaxLSN}, snap) {
 		return false
 	}
 	s.token, s.epoch = token, snap.Epoch
@@ -32,26 +47,68 @@ func (s *State) survives(position cluster.Token, snap *cluster.Snapshot) bool {
 	return ok
 }
 
-// ConfirmWrite gives a pending write the position of an early poll that covers it. pgherd often cannot
-// prove that a change of primary lost nothing at all, but it can prove that this write has survived. If the poll
-// shows WAL that was lost, it becomes the token, which EnterEpoch refuses.
+// ConfirmWrite gives a pending write the position of an early poll that covers it, and finds out whether the write
+// has survived the changes of primary since.
 func (s *State) ConfirmWrite(t *cluster.Topology, snap *cluster.Snapshot) {
-	if !s.wrote || (s.epoch == snap.Epoch && !t.LastPrimarySample().Began.After(s.PendingSince())) {
+	for s.wrote && s.epoch < snap.Epoch {
+		s.carryWrite(t, snap)
+	}
+	if !s.wrote || !t.LastPrimarySample().Began.After(s.PendingSince()) {
 		return
 	}
-	switch write, covered := t.LowestCovering(s.epoch, s.PendingSince()); {
-	case !covered:
-		// A clean shutdown writes a checkpoint after the last poll. A standby with no more WAL than that poll has missed
-		// the shutdown, whatever its health checks have suggested.
-		if beyond := (cluster.Token{Epoch: s.epoch, LSN: t.FinalPrimarySample(s.epoch).LSN + 1}); !s.survives(beyond, snap) {
-			s.token = beyond
+	if write, covered := t.LowestCovering(s.epoch, s.PendingSince()); covered {
+		s.ResolveWrite(write) // Further reads on the primary would keep the write pending forever.
+	}
+}
+
+// carryWrite decides the fate of a pending write whose epoch has ended, or moves it into the next epoch. pgherd often
+// cannot prove that a change of primary has lost nothing at all, but a poll can prove that this write has survived.
+func (s *State) carryWrite(t *cluster.Topology, snap *cluster.Snapshot) {
+	if write, covered := t.LowestCovering(s.epoch, s.PendingSince()); covered {
+		if !s.survives(write, snap) {
+			s.token = write // EnterEpoch refuses it.
 		}
-	case s.epoch == snap.Epoch: // Further reads on the primary would keep the write pending forever.
-		s.ResolveWrite(write)
-	case s.survives(write, snap):
 		s.wrote = false
-	default:
-		s.token = write
+		return
+	}
+	s.doubt = max(s.doubt, s.doubtWithoutPoll(t, snap))
+	s.epoch++
+}
+
+// maxPollGap is how long before a write the last poll may have begun, if the write is to be presumed safe. Replication
+// could have stopped unseen since that poll. If others manage the cluster, a poll follows each write, so only a write that
+// meets the shutdown is left without one.
+const maxPollGap = 200 * time.Millisecond
+
+// doubtWithoutPoll judges a pending write after which the primary of its epoch has answered no poll.
+func (s *State) doubtWithoutPoll(t *cluster.Topology, snap *cluster.Snapshot) Doubt {
+	w, found := snap.SwitchAfter(s.epoch)
+	lastPoll := t.FinalPrimarySample(s.epoch)
+	missedShutdown := w.LSN <= lastPoll.LSN // A clean shutdown writes a checkpoint after the last poll.
+	pollIsOld := snap.ByOthers && s.PendingSince().Sub(lastPoll.Began) > maxPollGap
+	switch {
+	case !found, w.UpgradedFrom != "", w.Complete && !w.Presumed, w.KeepsSyncCommits() && !s.ownCommits:
+		return NoDoubt
+	case w.Complete && !missedShutdown && !pollIsOld:
+		return Presumed
+	}
+	return Unknown
+}
+
+// Doubt returns how sure pgherd is that a write without a position has survived.
+func (s *State) Doubt() Doubt { return s.doubt }
+
+// ClearDoubt is called after the client has been told of it.
+func (s *State) ClearDoubt() { s.doubt = NoDoubt }
+
+// Settle judges all changes of primary so far, for a process that numbers its epochs differently.
+func (s *State) Settle(t *cluster.Topology) {
+	snap := t.Current()
+	s.ConfirmWrite(t, snap)
+	s.ConfirmReads(t, snap)
+	entered := s.EnterEpoch(snap)
+	if !entered {
+		s.doubt = Unknown
 	}
 }
 
@@ -74,6 +131,7 @@ func (s *State) ConfirmReads(t *cluster.Topology, snap *cluster.Snapshot) {
 // ResetAfterLoss clears the token after the client has been told that a failover lost its data.
 func (s *State) ResetAfterLoss(epoch cluster.Epoch) {
 	s.token, s.pendingSince, s.wrote, s.epoch = cluster.Token{Epoch: epoch}, 0, false, epoch
+	s.doubt = NoDoubt
 }
 
 // RestartFirstRead is ResetAfterLoss for a session whose first read was still waiting. Its token stood only for the

@@ -13,6 +13,7 @@ type Saved struct {
 	Epoch                      cluster.Epoch
 	Pending, Wrote, OwnCommits bool
 	Node                       cluster.NodeID
+	Doubt                      Doubt
 
 	// Shown is set if the standby ShownBy has returned data in ShownEpoch that the primary may not show yet.
 	Shown      bool
@@ -22,13 +23,13 @@ type Saved struct {
 
 // Save returns the state for a takeover.
 func (s *State) Save() Saved {
-	return Saved{Token: s.token, Epoch: s.epoch, Pending: s.Pending(), Wrote: s.wrote, OwnCommits: s.ownCommits, Node: s.node,
+	return Saved{Token: s.token, Epoch: s.epoch, Pending: s.Pending(), Wrote: s.wrote, OwnCommits: s.ownCommits, Node: s.node, Doubt: s.doubt,
 		Shown: s.LastReadOnStandby(), ShownBy: s.unconfirmed.from, ShownEpoch: s.unconfirmed.epoch}
 }
 
 // Restore gives a new session the saved state. All times become now, which is later and therefore safe.
 func (s *State) Restore(p Saved, now time.Time) {
-	s.token, s.epoch, s.wrote, s.node = p.Token, p.Epoch, p.Wrote, p.Node
+	s.token, s.epoch, s.wrote, s.node, s.doubt = p.Token, p.Epoch, p.Wrote, p.Node, p.Doubt
 	s.ownCommits = s.ownCommits || p.OwnCommits
 	if p.Pending {
 		s.pendingSince = cluster.MomentOf(now)

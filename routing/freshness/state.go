@@ -30,6 +30,8 @@ type State struct {
 	wrote bool
 	// skippedWait is set if a read ran on the primary instead of waiting for the pending observation's position.
 	skippedWait bool
+	// doubt is about a write of an earlier epoch, until the client has been told.
+	doubt Doubt
 
 	// hasRead is set once a read has had to see the earlier writes of all sessions.
 	hasRead bool
@@ -65,7 +67,7 @@ func (s *State) HasRead() bool { return s.hasRead }
 // HasSeenNothing reports whether the session has had no reply from any node, so that a failover cannot lose
 // anything that it knows of.
 func (s *State) HasSeenNothing() bool {
-	return !s.hasRead && !s.Pending() && s.token.LSN == 0 && s.unconfirmed.at == 0
+	return !s.hasRead && !s.Pending() && s.doubt == NoDoubt && s.token.LSN == 0 && s.unconfirmed.at == 0
 }
 
 // Observe records that the session has written, or has seen the primary's state, at the given time.

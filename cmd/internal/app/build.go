@@ -83,7 +83,7 @@ func (a *App) build(cfg *config.Config, log hclog.Logger) (err error) {
 		return err
 	}
 	for _, c := range a.further {
-		c.buildEngines(statedir.NewMemory(), walstore.Stores{})
+		c.buildEngines(c.followedStore, walstore.Stores{})
 		c.server = a.server.AddCluster(c.name, c.serverConfig(c.numberedConfig()), c.serverDeps())
 		c.sessions = succession.NewSessions(c.process(a.version), a.predecessor, a.newerProcesses)
 	}
@@ -112,16 +112,23 @@ func (a *App) build(cfg *config.Config, log hclog.Logger) (err error) {
 
 // buildDefaultCluster creates the event loops and the default cluster's components, except its console.
 func (a *App) buildDefaultCluster(cfg *config.Config, log hclog.Logger) (err error) {
-	var store recordStore = statedir.NewMemory()
+	var store recordStore
+	var record cluster.Record
 	var file *statedir.Store
 	if cfg.Failover.By != config.FailoverByOthers {
 		if file, err = statedir.OpenStore(cfg.StateDir); err != nil {
 			return err
 		}
-		store = file
+		store, record = file, file.Load()
 	}
-	if a.components, err = newComponents(config.DefaultCluster, cfg, store.Load(), log); err != nil {
+	if a.components, err = newComponents(config.DefaultCluster, cfg, record, log); err != nil {
 		return err
+	}
+	if a.followed {
+		store = a.followedStore
+		if err := a.inheritDetached(cfg); err != nil {
+			return err
+		}
 	}
 	if a.group, err = reactor.NewGroup(wiring.Loops(cfg), wiring.IOMethod(cfg.IOMethod), server.Panicked(log)); err != nil {
 		return err
@@ -140,6 +147,22 @@ func (a *App) buildDefaultCluster(cfg *config.Config, log hclog.Logger) (err err
 	a.clientsOfRecovery.Server = a.server
 	a.sessions = succession.NewSessions(a.components.process(a.version), a.predecessor, a.newerProcesses)
 	return nil
+}
+
+// inheritDetached keeps the nodes detached that an old process of release 0.7.0 has in its memory only.
+func (a *App) inheritDetached(cfg *config.Config) error {
+	record := a.followedStore.Load()
+	if len(record.DetachedServers) > 0 {
+		return nil
+	}
+	for _, n := range a.predecessor.DetachedNodes() {
+		server := cluster.DetachedServer{Address: n.Address()}
+		if cfg.Discovery != nil {
+			server.Started = n.Started
+		}
+		record.DetachedServers = append(record.DetachedServers, server)
+	}
+	return a.followedStore.Save(record)
 }
 
 // buildWALStore creates the WAL service and returns the stores that the engines can use.

@@ -53,6 +53,8 @@ type components struct {
 	console   *admin.Console
 	fleet     *member.Member // fleet is nil without fleet.name, and for every further cluster.
 
+	followedStore *statedir.Followed // followedStore is nil unless others manage the cluster.
+
 	// These adapters let lower components call the server and the console, which are built later.
 	clientsOfRecovery recoveryClients
 	consoleOfServer   consoleAdapter
@@ -70,6 +72,11 @@ func newComponents(name string, cfg *config.Config, record cluster.Record, log h
 	if name != config.DefaultCluster && a.stateDir != "" {
 		if err := os.MkdirAll(a.stateDir, 0o700); err != nil {
 			return nil, fmt.Errorf("state_dir: %w", err)
+		}
+	}
+	if a.followed {
+		if a.followedStore, err = statedir.OpenFollowed(a.stateDir); err != nil {
+			return nil, err
 		}
 	}
 	a.reloads.applied.authFiles = files
@@ -105,6 +112,7 @@ func (comp *components) buildEngines(store recordStore, stores walstore.Stores) 
 		return comp.sessions.AwaitTransactions(ctx, node)
 	}
 	d := failover.Deps{Topology: comp.topology, Store: store, Writable: store.CheckWritable, Log: comp.log, Instances: instanceAs[failover.Instance](comp.instances.Get), Sessions: allSessions{transactions, comp.fleet}, Events: comp.events, WALStores: stores}
+	d.InUse = comp.pools.ConnectedTo
 	if comp.fleet != nil {
 		d.Store, d.Fleet, d.Members, d.MemberAccess = comp.fleet, comp.fleet, comp.fleet.Size, comp.fleet
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/cmd/internal/discovery"
+	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 )
@@ -30,7 +31,7 @@ func (comp *components) discoverNodes(ctx context.Context, resolver discovery.Re
 		if !ok {
 			hosts = nil
 		}
-		comp.failover.NoteLookup(ctx, began, hosts)
+		comp.failover.NoteLookup(ctx, decide.LookedUp{Began: began, Hosts: hosts, Failed: !ok && !name.NotFound()})
 		change, err := comp.followAddresses(ctx, hosts)
 		if err != nil && ctx.Err() == nil {
 			comp.log.Warn("could not change the node list; trying again", "name", source.DNS, "error", err)

@@ -33,8 +33,11 @@ func (a *App) Shutdown(mode admin.ShutdownMode) {
 // awaitStop waits for a reason to stop: a signal, which ends ctx, a SHUTDOWN command or a completed
 // takeover. Sessions may continue until drain ends. ok is false if the server has stopped by itself.
 func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain context.Context, cancel context.CancelFunc, ok bool) {
-	var poll, limit <-chan time.Time
+	var poll <-chan time.Time
 	signaled := ctx.Done()
+	patience, endPatience := context.WithCancel(context.Background()) // It ends a.clientWait after a signal.
+	defer endPatience()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(a.clientWait, endPatience) })()
 	for {
 		select {
 		case mode := <-a.shutdownRequests:
@@ -49,18 +52,18 @@ func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain cont
 				return drain, cancel, true
 			}
 		case next := <-a.successors.Accepted():
-			a.successors.HandOverClients(ctx, next)
+			a.successors.HandOverClients(patience, next)
 		case <-poll:
 			if a.hasClients() {
 				continue
 			}
 		case <-signaled:
 			if a.clientWait > 0 { // The ports stay open, because the remaining clients may send cancel requests.
-				poll, limit, signaled = a.waitForClients(), time.After(a.clientWait), nil
+				poll, signaled = a.waitForClients(), nil
 				a.log.Info("waiting for the clients to disconnect", "limit", a.clientWait)
 				continue
 			}
-		case <-limit:
+		case <-patience.Done():
 		case <-served:
 			return nil, nil, false
 		}
@@ -171,6 +174,11 @@ func (a *App) resources(stopWALStore context.CancelCauseFunc) succession.Resourc
 		Release: func() {
 			stopWALStore(walstore.ErrReplaced)
 			a.manager.Detach()
+			for _, c := range a.clusters() {
+				if c.followed {
+					c.followedStore.Release()
+				}
+			}
 		}}
 }
 

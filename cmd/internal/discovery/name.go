@@ -41,7 +41,7 @@ func Lookup(ctx context.Context, resolver Resolver, name string) ([]string, erro
 		return nil, err
 	}
 	if len(found) == 0 {
-		return nil, errors.New("the name has no addresses")
+		return nil, &net.DNSError{Err: "the name has no addresses", Name: name, IsNotFound: true}
 	}
 	addresses := make([]netip.Addr, len(found))
 	for i, a := range found {
@@ -63,7 +63,7 @@ type Name struct {
 	resolver Resolver
 	log      hclog.Logger
 	hosts    []string // hosts is the result of the last lookup that succeeded.
-	failing  bool
+	failure  error    // failure is the error of the last lookup.
 }
 
 // NewName returns a name that has not been looked up yet. resolver may be nil, as for Lookup.
@@ -78,15 +78,22 @@ func (n *Name) Refresh(ctx context.Context) (hosts []string, ok bool) {
 	switch {
 	case ctx.Err() != nil:
 		return n.hosts, false
-	case err != nil && !n.failing:
+	case err != nil && n.failure == nil:
 		n.log.Warn("could not look up a name; keeping its known addresses", "name", n.name, "known", len(n.hosts), "error", err)
-	case err == nil && n.failing:
+	case err == nil && n.failure != nil:
 		n.log.Info("a name can be looked up again", "name", n.name)
 	}
-	if n.failing = err != nil; !n.failing {
+	n.failure = err
+	if err == nil {
 		n.hosts = hosts
 	}
-	return n.hosts, !n.failing
+	return n.hosts, err == nil
+}
+
+// NotFound reports whether DNS has answered the last lookup, and has said that the name has no addresses.
+func (n *Name) NotFound() bool {
+	failure, ok := errors.AsType[*net.DNSError](n.failure)
+	return ok && failure.IsNotFound
 }
 
 // Repeat calls f at once, and then Interval after each call has returned, until ctx ends.

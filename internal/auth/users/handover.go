@@ -1,8 +1,10 @@
 package users
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +19,9 @@ import (
 type Learned struct {
 	Keys      map[string][]byte
 	Passwords map[string]string
+	// Digests has the Secret.Digests of each secret that was looked up, by the digest of its text. The new process may
+	// know more or fewer passwords, and must still recognize the sessions' logins.
+	Digests map[Digest][]Digest
 }
 
 // learnedStore holds the credentials that are not stored in a Secret: verified passwords, and keys
@@ -66,7 +71,7 @@ func (d *Directory) RememberedPassword(user string) (password string, ok bool) {
 // Learned returns a copy of all learned credentials.
 func (d *Directory) Learned() Learned {
 	d.learned.mu.Lock()
-	all := Learned{Keys: map[string][]byte{}, Passwords: maps.Clone(d.learned.Passwords)}
+	all := Learned{Keys: map[string][]byte{}, Passwords: maps.Clone(d.learned.Passwords), Digests: map[Digest][]Digest{}}
 	maps.Copy(all.Keys, d.learned.Keys)
 	d.learned.mu.Unlock()
 	add := func(user string, s *Secret) {
@@ -78,15 +83,28 @@ func (d *Directory) Learned() Learned {
 		add(user, s)
 	}
 	if d.lookups != nil {
-		d.lookups.each(func(key lookupKey, s *Secret) { add(key.learnedName(), s) })
+		d.lookups.each(func(key lookupKey, s *Secret) {
+			add(key.learnedName(), s)
+			if s != nil {
+				all.Digests[s.textDigest()] = distinct(s.Digests())
+			}
+		})
 	}
 	return all
+}
+
+func distinct(digests []Digest) []Digest {
+	slices.SortFunc(digests, func(a, b Digest) int { return bytes.Compare(a[:], b[:]) })
+	return slices.Compact(digests)
 }
 
 // Inherit installs the credentials that the old process had learned. It must be called before the first
 // client connects.
 func (d *Directory) Inherit(all Learned) {
 	d.learned.Learned = all
+	if d.lookups != nil {
+		d.lookups.inherited = all.Digests
+	}
 	for name := range all.Keys {
 		d.roles.use(userOf(name), time.Now())
 	}

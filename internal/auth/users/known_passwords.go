@@ -1,9 +1,6 @@
 package users
 
-import (
-	"crypto/sha256"
-	"slices"
-)
+import "slices"
 
 // Operators set a role's password again after a switchover. Its SCRAM secret then has a new salt, which the key from a
 // client's earlier login does not fit. If pgherd knows the password itself, it can tell that nothing has changed, and can
@@ -26,7 +23,10 @@ func (l *lookupCache) toSecret(user string, found LookupResult, before *Secret) 
 	if s == nil {
 		return nil
 	}
-	s.NoLogin = found.NoLogin
+	s.NoLogin, s.formerDigests = found.NoLogin, l.inherited[s.textDigest()]
+	if s.Equal(before) {
+		s.formerDigests = before.formerDigests
+	}
 	if s.Equal(before) && before.password != "" && before.NoLogin == s.NoLogin {
 		return before
 	}
@@ -49,9 +49,13 @@ func (s *Secret) findPassword(user string, candidates []string, before *Secret) 
 	if i < 0 {
 		return
 	}
-	s.password, s.digest = candidates[i], sha256.Sum256([]byte(candidates[i]))
-	if before != nil && before.Check(user, s.password) {
-		s.digest = before.Digest()
+	s.password = candidates[i]
+	if before == nil || !before.Check(user, s.password) {
+		return
+	}
+	s.formerDigests = before.formerDigests
+	if len(s.formerDigests) == 0 || before.password == "" { // Otherwise no session has the digest of its text.
+		s.formerDigests = before.Digests()
 	}
 }
 

@@ -36,6 +36,8 @@ type lookupCache struct {
 	lookup Lookup
 	ttl    time.Duration
 	known  PasswordSource // known may be nil.
+	// inherited is Learned.Digests of the old process in a takeover.
+	inherited map[Digest][]Digest
 
 	mu      sync.Mutex // mu guards entries and unknown.
 	entries map[lookupKey]*cacheEntry

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"sync/atomic"
@@ -29,10 +30,14 @@ type Secret struct {
 	verifier atomic.Pointer[wire.Verifier] // verifier is set for SCRAM, and for Plain after derive.
 	key      atomic.Pointer[[]byte]        // key is the SCRAM client key, once a login has revealed it.
 
-	// password is the known password of a SCRAM secret, or "". digest then stands for that password with any salt.
-	password string
-	digest   [sha256.Size]byte
+	password string // password is the known password of a SCRAM secret, or "".
+	// formerDigests are those with which sessions have logged in while the password was the same, but had another
+	// salt or was not known.
+	formerDigests []Digest
 }
+
+// Digest is a hash that identifies a password.
+type Digest = [sha256.Size]byte
 
 // newSecret parses a secret in one of the formats of users_file and pg_authid. For an empty string it
 // returns nil, which accepts no password.
@@ -136,10 +141,12 @@ func (s *Secret) Check(user, password string) bool {
 // Equal reports whether both secrets exist and stand for the same stored password.
 func (s *Secret) Equal(other *Secret) bool { return s != nil && other != nil && s.text == other.text }
 
-// Digest returns a hash of s, which is equal for secrets that are known to have the same password.
-func (s *Secret) Digest() [sha256.Size]byte {
-	if s.password != "" {
-		return s.digest
-	}
-	return sha256.Sum256([]byte(s.text))
+// Digest returns what a session that logs in with s remembers of it. It is independent of the salt if the password is known.
+func (s *Secret) Digest() Digest { return sha256.Sum256([]byte(cmp.Or(s.password, s.text))) }
+
+// Digests returns every digest that is known to stand for the password of s.
+func (s *Secret) Digests() []Digest {
+	return append([]Digest{s.Digest(), s.textDigest()}, s.formerDigests...)
 }
+
+func (s *Secret) textDigest() Digest { return sha256.Sum256([]byte(s.text)) }

@@ -166,10 +166,26 @@ func NotRetried(node int, reason string) *wire.Error {
 		WithHint("The statement itself may be the cause. Check the server log of that node before you run it again.")
 }
 
+const hintReadAgain = "Read the data again before you rely on it. Synchronous replication prevents such a loss."
+
+// WritesLost is for a session whose position lies in WAL that is known to be lost. That position is an upper bound.
 func WritesLost() *wire.Error {
 	return wire.Errorf(sqlstate.SerializationFailure, "the failover may have lost what this session wrote or read last").
-		WithHint("The new primary was promoted before it had received that part of the WAL. Read the data again before you " +
-			"rely on it. Synchronous replication prevents such a loss.")
+		WithHint("The new primary lacks WAL that the old one had written by then. " + hintReadAgain)
+}
+
+// WritesUnconfirmed is for a session whose position cannot be compared with the switch point.
+func WritesUnconfirmed() *wire.Error {
+	return wire.Errorf(sqlstate.SerializationFailure, "the failover may have lost what this session wrote or read last; pgherd could not tell").
+		WithHint("No loss is known, but nothing proves that the new primary has that data. " + hintReadAgain)
+}
+
+// NoticeWritePresumed is for a write that only a clean shutdown speaks for.
+func NoticeWritePresumed() *wire.Error {
+	n := wire.Errorf(sqlstate.Warning, "the primary shut down just after this session's last write; pgherd could not tell whether the new primary has it").
+		WithHint("It does if the old primary has finished its shutdown, as in an ordinary switchover.")
+	n.Severity = "WARNING"
+	return n
 }
 
 func Aborted() *wire.Error {

@@ -75,7 +75,8 @@ func (t translation) node(id cluster.NodeID) cluster.NodeID {
 // session translates a routing history, such that the session's reads do not go back in time if its standby is gone.
 func (t translation) session(past *routing.SessionRecord) {
 	if t.followed { // Each process counts its own epochs, so the session needs a new token.
-		past.Token, past.Epoch, past.Seen, past.Standby, past.Shown = cluster.Token{}, 0, true, cluster.NoNode, false
+		past.Wrote = past.Wrote || past.Token.LSN != 0 // Like a write, what it has seen must survive a later failover.
+		past.Token, past.Epoch, past.Seen, past.Standby, past.Shown = cluster.Token{}, t.own.Epoch, true, cluster.NoNode, false
 	}
 	if past.Standby != cluster.NoNode {
 		past.Standby = t.node(past.Standby)

@@ -12,10 +12,24 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sleep"
 )
+
+// DetachedNodes returns the detached nodes of the old process's default cluster. Release 0.7.0 does not save them if others
+// manage the cluster.
+func (p *Predecessor) DetachedNodes() []cluster.NodeState {
+	if p == nil {
+		return nil
+	}
+	snap, err := decodeSnapshot(p.state.Picture)
+	if err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(snap.Nodes, func(n cluster.NodeState) bool { return !n.Detached || n.Status == cluster.Unused })
+}
 
 // The functions in this file make up for the faults of an old process of release 0.6.0 or earlier.
 
