@@ -29,9 +29,15 @@ type fallback struct {
 func (ex *exchange) refusedByStandby(e *wire.Error) bool {
 	s := ex.session
 	failedTrial := ex.isTrial() && pgerr.IsStatementTimeout(e) // A trial's statement is known to be in time elsewhere.
-	mayBeItsFault := failedTrial || pgerr.ClassifyRefusal(e) != pgerr.NotRefused
+	mayBeItsFault := failedTrial || refusesReadWrite(e) || pgerr.ClassifyRefusal(e) != pgerr.NotRefused
 	hasPrimary := !s.cluster.topology.Current().OnlyStandbys
 	return mayBeItsFault && ex.retry.mode.readOnly() && !s.onPrimary() && s.Unpinned() && hasPrimary
+}
+
+// refusesReadWrite reports whether an error may be a standby's answer to set_config('transaction_read_only', 'off', ...).
+// The refusal is not remembered, because the calls for all other parameters have the same shape.
+func refusesReadWrite(e *wire.Error) bool {
+	return e.Code == sqlstate.ActiveTransaction && e.Routine == "call_bool_check_hook"
 }
 
 // noteReadOnlyError has the nodes probed if the primary refuses a write, because it may have been
@@ -47,7 +53,7 @@ func (ex *exchange) noteReadOnlyError(e *wire.Error) {
 func (ex *exchange) retryRefused(e *wire.Error) bool {
 	s, statement, kind := ex.session, ex.pipeline.FailedFacts(), pgerr.ClassifyRefusal(e)
 	f := ex.failureOf(faultOfError(e, routing.StandbyRefused), e)
-	if kind == pgerr.NotRefused {
+	if kind == pgerr.NotRefused && !refusesReadWrite(e) {
 		f.Fault = routing.NodeFaulty
 	}
 	if f.Fault == routing.Exhausted {
