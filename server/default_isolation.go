@@ -102,6 +102,7 @@ func (ex *exchange) enforceIsolation() {
 	case begin != nil && begin.Isolation != sqlparse.IsolationDefault:
 	case s.onStandby(), s.cluster.cache != nil && !ex.blockChange.BindsServer:
 		ex.request.sendBlockPrefix(setIsolation[level])
+		ex.closePrefixPortal()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
@@ -49,6 +50,16 @@ func (ex *exchange) sendDeferredBegin() {
 	if s.Tx.HasSnapshot() && !ex.ahead.batch.takesSnapshot() {
 		ex.request.sendBlockPrefix("SELECT") // Take a snapshot, as the block's earlier reads did.
 	}
+	ex.closePrefixPortal()
+}
+
+// closePrefixPortal closes the unnamed portal that sendBlockPrefix has used, unless the batch replaces it at once.
+func (ex *exchange) closePrefixPortal() {
+	if use := ex.ahead.batch.portal; use.replaces && !use.inherits {
+		return
+	}
+	ex.request.addFrame(wire.Close, unnamedPortal)
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Close, Visibility: pipeline.Hidden})
 }
 
 // noteBlockTie records whether the batch ties its transaction block to the session's server connection,
