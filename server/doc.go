@@ -82,6 +82,7 @@
 //   - node_load.go: counting the requests on each node
 //   - read_timing.go, balance.go: measuring the nodes' reads; the standbys' shares and trials
 //   - parameters.go: settings sent to the server, and parameters reported by it
+//   - startup_values.go: returning to the startup packet's values after RESET
 //   - obsolete_settings.go: settings that the server no longer knows after a major upgrade
 //   - encode.go, request.go, reject.go: the client's frames, and pgherd's own statements and rejections, to the server
 //   - streamed.go: frames that are too large to buffer

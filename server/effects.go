@@ -6,7 +6,6 @@ import (
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
-	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -58,33 +57,6 @@ func (ex *exchange) noteTemporaryCode(definition string) {
 	if l.State &^= sqlparse.StateTemporary; l.State != 0 {
 		ex.session.OnServer.AddTemporaryCode(l)
 	}
-}
-
-// restoreStartupSettings sets the parameters of the client's startup packet again if the batch has
-// reset them, because for the client these are the values that RESET returns to. It reports whether it
-// sent anything; the batch's ReadyForQuery then waits for the reply. No other batch is in progress; see
-// pipeline.BlocksNextBatch.
-func (ex *exchange) restoreStartupSettings(status wire.TxStatus) bool {
-	if ex.current.failed || ex.pipeline.Unanswered() == 0 || !ex.pipeline.CurrentEffects().Resets() {
-		return false
-	}
-	var statements []string
-	for _, e := range ex.session.Settings.StartupValuesReset(ex.pipeline.CurrentEffects()) {
-		switch {
-		case ex.pipeline.CurrentEffects().MaySetInCode(e.Name) && !e.Placeholder:
-			statements = append(statements, sql.SetIfReset(e.Name, e.Value))
-		case status == wire.TxActive && !e.Placeholder: // See hidden.go.
-			statements = append(statements, sql.SetWithoutSnapshot(e.Name, e.Value))
-		default:
-			statements = append(statements, e.SQL())
-		}
-	}
-	if len(statements) == 0 {
-		return false
-	}
-	ex.request.buf = ex.session.appendInternal(ex.request.buf, statements...)
-	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Restore, Visibility: pipeline.Silent})
-	return true
 }
 
 // applyEffects applies the effects of an answered batch to the session, its routing and the catalog

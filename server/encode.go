@@ -20,6 +20,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 			return ex.answerFromPortal(frame)
 		}
 	}
+	ex.request.restoreBeforeMessage(typ)
 	if size > stream.MaxBufferedFrame && size > len(ex.input.Pending()) && message.MayBeLarge(typ) {
 		return ex.encodeLarge(typ, size)
 	}
@@ -128,8 +129,9 @@ func (ex *exchange) encodeQuery(frame []byte) {
 		ex.pipeline.Open().AddLocalSetting(state.LocalSetting{SQL: string(sql)})
 	}
 	if !ex.encodeTemplate(sql, f, before) {
+		frame, inserted := ex.request.restoreWithinQuery(frame, f, d)
 		ex.request.forward(frame,
-			pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: s.statementForLog(sql, nil),
+			pipeline.Reply{Request: pipeline.Query, Facts: f, LogSQL: s.statementForLog(sql, nil), Inserted: inserted,
 				UnnamedEffect: pipeline.ReplacesUnnamed, PreviousUnnamed: before})
 	}
 	ex.pipeline.FinishBatch()

@@ -118,6 +118,12 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 	if !ok && !(visibility != pipeline.Shown && request.EndsWithReady() && message.IsProgressReply(typ)) {
 		return pgerr.Desync("message " + string(rune(typ)) + " out of order")
 	}
+	if typ == wire.CommandComplete {
+		if inserted := ex.pipeline.First().CompleteInsertion(); inserted {
+			ex.output.ConsumeFrame(frame, false)
+			return nil
+		}
+	}
 	ex.current.begun = ex.current.begun || visibility == pipeline.Shown
 	switch {
 	case typ == wire.CopyInResponse:
@@ -329,7 +335,8 @@ func (ex *exchange) chooseReplacementError(e *wire.Error) {
 		ex.current.replacementErr = replacement
 	case ex.current.replacementErr == nil:
 		ex.current.replacementErr = cmp.Or(ex.withStandbyHint(e), ex.pipeline.WithClientName(e),
-			withDatabaseInUseHint(e), ex.session.explainEarlySnapshot(e), ex.pipeline.WithoutPosition(e))
+			withDatabaseInUseHint(e), ex.session.explainEarlySnapshot(e), ex.pipeline.WithoutPosition(e),
+			ex.pipeline.First().WithClientPosition(e))
 	}
 }
 

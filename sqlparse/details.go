@@ -11,6 +11,8 @@ import (
 // shape can differ in them.
 type Details struct {
 	Settings []Setting // Settings has every SET and RESET in the query.
+	// InnerResets has the resets among them that another statement follows.
+	InnerResets []InnerReset
 	// Trackable is set if the query has only SET and RESET, and Settings has their exact values.
 	Trackable bool
 	// Inexact has the names of the Settings whose resulting values only the server knows.
@@ -26,11 +28,19 @@ type Details struct {
 	Redefinition *Redefinition // Redefinition is nil unless Defines is set or the query has the trait Redefines.
 }
 
+// InnerReset locates a RESET, or a SET with the same effect, in a query of several statements.
+type InnerReset struct {
+	Setting   int // Setting is its index in Details.Settings.
+	Statement int // Statement is its index among the query's statements.
+	End       int // End is the byte offset after its semicolon.
+}
+
 // SetConfigCalls lists the parameters that a query's calls of set_config name in their first argument.
 type SetConfigCalls struct {
 	Names        []string // Names has the names that are constants, as written.
 	ParamNumbers []int    // ParamNumbers has the query parameters that hold a name; $1 is 1.
 	Computed     bool     // Computed is set if some names are expressions that only the backend can evaluate.
+	Resets       []string // Resets has the lower-case names among Names whose value is the keyword NULL.
 }
 
 // PrepareCommand is one PREPARE or DEALLOCATE of a named statement. DEALLOCATE ALL and DISCARD are not
@@ -105,9 +115,12 @@ func (d *Details) read(sql string, configures bool) {
 		return
 	}
 	d.Trackable = len(tree.Stmts) > 0
-	for _, s := range tree.Stmts {
+	for i, s := range tree.Stmts {
 		if n := s.Stmt.GetVariableSetStmt(); n != nil {
 			d.addSetting(n)
+			if isReset(n) && i+1 < len(tree.Stmts) {
+				d.InnerResets = append(d.InnerResets, InnerReset{len(d.Settings) - 1, i, int(tree.Stmts[i+1].StmtLocation)})
+			}
 		} else {
 			d.Trackable = false
 		}
@@ -127,6 +140,10 @@ func (d *Details) read(sql string, configures bool) {
 			}
 		})
 	}
+}
+
+func isReset(n *pg.VariableSetStmt) bool {
+	return setKind(n) == Reset || n.Kind == pg.VariableSetKind_VAR_SET_DEFAULT
 }
 
 func (d *Details) addSetting(n *pg.VariableSetStmt) {
@@ -158,7 +175,11 @@ func (c *SetConfigCalls) add(call *pg.FuncCall) {
 	}
 	switch arg := withoutCasts(call.Args[0]); {
 	case arg.GetAConst() != nil: // The call fails unless that is a string.
-		c.Names = append(c.Names, arg.GetAConst().GetSval().GetSval())
+		name := arg.GetAConst().GetSval().GetSval()
+		c.Names = append(c.Names, name)
+		if len(call.Args) == 3 && withoutCasts(call.Args[1]).GetAConst().GetIsnull() {
+			c.Resets = append(c.Resets, ParameterName(name))
+		}
 	case arg.GetParamRef().GetNumber() > 0:
 		c.ParamNumbers = append(c.ParamNumbers, int(arg.GetParamRef().Number))
 	default:

@@ -46,6 +46,7 @@ type SideEffects struct {
 	Settings      []string // Settings has the lower-case parameter names for StateNamedSettings.
 	LocalSettings []string // LocalSettings has the names for StateLocalSettings; $1 refers to a query parameter.
 	Prepared      []string // Prepared has the names of the prepared statements that are executed, created or deallocated.
+	Resets        []string // Resets has the parameters that may be reset for the session. It has "all" for RESET ALL.
 }
 
 // Merge adds other to e, and reports whether e has grown.
@@ -56,7 +57,8 @@ func (e *SideEffects) Merge(other SideEffects) bool {
 	for _, list := range [...]struct {
 		to   *[]string
 		from []string
-	}{{&e.Settings, other.Settings}, {&e.LocalSettings, other.LocalSettings}, {&e.Prepared, other.Prepared}} {
+	}{{&e.Settings, other.Settings}, {&e.LocalSettings, other.LocalSettings}, {&e.Prepared, other.Prepared},
+		{&e.Resets, other.Resets}} {
 		size := len(*list.to)
 		*list.to = appendNew(*list.to, list.from)
 		grew = grew || len(*list.to) > size
@@ -296,7 +298,25 @@ func (r *wordReader) readSet() {
 		ahead.next()
 	}
 	r.addSetting(ahead.word)
+	if r.word == "reset" || toDefault.MatchString(ahead.in[ahead.at:]) {
+		r.addReset(ahead.word)
+	}
 }
+
+// addReset records a parameter that is reset for the session.
+func (r *wordReader) addReset(parameter string) {
+	names := []string{ParameterName(parameter)}
+	switch parameter {
+	case "time":
+		names = []string{"timezone"}
+	case "authorization":
+		names = []string{"session_authorization", "role"}
+	}
+	r.found.Resets = appendNew(r.found.Resets, names)
+}
+
+// toDefault matches what follows the parameter's name in a SET that acts like RESET.
+var toDefault = regexp.MustCompile(`^\s*(?i:(?:to|=)\s*default\b)`)
 
 // addSetting records a parameter that is set for the session. Special forms, such as SET TIME ZONE, do
 // not spell out the parameter's name, so they count as StateSettings.
@@ -348,6 +368,9 @@ func (r *wordReader) readSetConfig() {
 		return
 	}
 	r.addSetting(strings.ToLower(constant))
+	if len(arguments) == 3 && strings.EqualFold(strings.TrimSpace(arguments[1]), "null") {
+		r.addReset(constant)
+	}
 }
 
 // argumentsOf splits the parenthesized list at the start of text at its top-level commas.

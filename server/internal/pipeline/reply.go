@@ -135,6 +135,7 @@ type Reply struct {
 	// Repeats marks a Begin that repeats a setting of a transaction that has moved.
 	Repeats         bool
 	Completed       int             // Completed counts the statements of a Query that the server has completed.
+	Inserted        []Insertion     // Inserted lists the statements that pgherd has added to a Query, in order.
 	Facts           *sqlparse.Facts // Facts describes the statement that the request concerns.
 	LogSQL          string          // LogSQL is the statement with its constants and parameters, if those are to be logged.
 	UnnamedEffect   unnamedEffect   // UnnamedEffect is what the request does to the unnamed statement.

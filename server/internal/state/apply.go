@@ -218,37 +218,3 @@ func (e *Effects) popNaming() (nameChange, bool) {
 	e.nameChanges = e.nameChanges[1:]
 	return n, true
 }
-
-// StartupValuesReset returns the startup packet's values for the settings that the batch has reset and
-// not set again.
-func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
-	if e.discards {
-		return s.initial.List()
-	}
-	var reset pool.Settings
-	for _, set := range e.settings {
-		value, given := s.initial.Lookup(set.Name)
-		switch {
-		case set.ResetAll:
-			reset = s.initial
-		case set.Name == pool.SessionAuthorization && set.Reset: // That resets the role too.
-			for _, name := range []string{pool.SessionAuthorization, pool.Role} {
-				if value, given := s.initial.Lookup(name); given {
-					reset = reset.With(name, value)
-				}
-			}
-		case set.Local || !given:
-		case set.Reset:
-			reset = reset.With(set.Name, value)
-		default:
-			reset = reset.Without(set.Name)
-		}
-	}
-	return reset.List()
-}
-
-// MaySetInCode reports whether the batch may have set a parameter with set_config or in a function, in an unknown order
-// with its resets.
-func (e *Effects) MaySetInCode(name string) bool {
-	return !sqlparse.SetsRole(name) && slices.ContainsFunc(e.customNames, func(other string) bool { return strings.EqualFold(name, other) })
-}

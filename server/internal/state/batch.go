@@ -118,7 +118,7 @@ func (s *Session) MayShadowTables() bool {
 // BlocksNextBatch reports whether the batch may change the prepared statements, reset settings or start
 // listening.
 func (e *Effects) BlocksNextBatch() bool {
-	return e.checkTags || e.resets || e.unknown.Has(sqlparse.StateChannels)
+	return e.checkTags || e.resets || len(e.codeResets) > 0 || e.unknown.Has(sqlparse.StateChannels)
 }
 
 // LeavesNoState reports whether the batch neither changes session state nor ends a transaction block.

@@ -26,7 +26,7 @@ type Effects struct {
 	releases       sqlparse.State   // releases holds the kinds of session state that the batch may have released.
 	deallocatesAll bool             // deallocatesAll is set if the batch has DEALLOCATE ALL or DISCARD ALL.
 	resets         bool             // resets is set if the batch has RESET or DISCARD ALL.
-	discards       bool             // discards is set if the batch has DISCARD ALL.
+	discards       bool             // discards is set from DISCARD ALL until the startup values are restored.
 	// unknown holds the kinds of session state that only the server can report afterwards.
 	unknown sqlparse.State
 	pin     sqlparse.Pin
@@ -52,7 +52,7 @@ func (e *Effects) ChangesCatalog() bool                { return e.changesCatalog
 func (e *Effects) Definitions() *sqlparse.Redefinition { return e.definitions }
 func (e *Effects) MayBeDDL() bool                      { return e.mayBeDDL }
 func (e *Effects) DeallocatesAll() bool                { return e.deallocatesAll }
-func (e *Effects) Resets() bool                        { return e.resets }
+func (e *Effects) Discards() bool                      { return e.discards }
 func (e *Effects) Unknown() sqlparse.State             { return e.unknown }
 func (e *Effects) DiscardsPlans() bool                 { return e.discardsPlans }
 func (e *Effects) DiscardsSequences() bool             { return e.discardsSequences }
@@ -113,6 +113,8 @@ type settingEffects struct {
 	customNames []string           // customNames lists the parameters that the batch may have set with set_config or in code.
 	mentioned   []string           // mentioned lists the custom parameters that it set for the transaction only.
 	locals      []LocalSetting
+	restored    int      // restored counts the leading settings after which the startup values have been restored.
+	codeResets  []string // codeResets is sqlparse.SideEffects.Resets for the batch's code and calls of set_config.
 
 	committed, rolledBack bool // These are set by the command tags. A rollback to a savepoint counts.
 	abandonedSetting      bool // abandonedSetting is set if such a statement was bound and not executed.
@@ -230,6 +232,7 @@ func (e *Effects) AddSideEffects(l sqlparse.SideEffects) {
 	e.unknown |= l.State
 	e.customNames = append(e.customNames, l.Settings...)
 	e.mentioned = append(e.mentioned, l.LocalSettings...)
+	e.codeResets = append(e.codeResets, l.Resets...)
 	switch {
 	case l.State.Has(sqlparse.StateProcess):
 		e.pin = sqlparse.PinProcess
@@ -261,6 +264,7 @@ func (e *Effects) noteSettings(f *sqlparse.Facts, d *sqlparse.Details) {
 	if configures {
 		e.unknown |= sqlparse.StateNamedSettings
 		e.customNames = append(e.customNames, d.SetConfig.Names...)
+		e.codeResets = append(e.codeResets, d.SetConfig.Resets...)
 	}
 	if d.SetConfig.Computed {
 		e.pin = sqlparse.PinSessionSet

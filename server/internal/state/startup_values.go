@@ -1,0 +1,85 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sqlparse"
+)
+
+// StartupValuesReset returns the startup packet's values for the settings that the batch has reset, and that have
+// been neither set again nor restored.
+func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
+	if e.discards {
+		return inSettableOrder(s.initial)
+	}
+	return s.StartupValuesResetBy(e.settings[e.restored:])
+}
+
+// StartupValuesResetBy returns the startup packet's values for the settings that statements reset and do not set again.
+func (s *Settings) StartupValuesResetBy(statements []sqlparse.Setting) []pool.Setting {
+	var reset pool.Settings
+	for _, set := range statements {
+		value, given := s.initial.Lookup(set.Name)
+		switch {
+		case set.ResetAll: // That keeps the role and the session authorization.
+			reset = reset.Over(s.initial.Without(pool.Role).Without(pool.SessionAuthorization))
+		case set.Name == pool.SessionAuthorization && set.Reset: // That resets the role too.
+			for _, name := range []string{pool.SessionAuthorization, pool.Role} {
+				if value, given := s.initial.Lookup(name); given {
+					reset = reset.With(name, value)
+				}
+			}
+		case set.Local || !given:
+		case set.Reset:
+			reset = reset.With(set.Name, value)
+		default:
+			reset = reset.Without(set.Name)
+		}
+	}
+	return inSettableOrder(reset)
+}
+
+// inSettableOrder lists settings with the role after the others, because that role may not be allowed to set them.
+func inSettableOrder(settings pool.Settings) (list []pool.Setting) {
+	for _, step := range (pool.Settings{}).Steps(settings) {
+		list = append(list, step.Setting)
+	}
+	return list
+}
+
+// StartupValuesCodeMayReset returns the startup packet's values for the settings that the batch's code may have reset,
+// if a query may check them now. after is the status of the batch's ReadyForQuery.
+func (s *Settings) StartupValuesCodeMayReset(e *Effects, after wire.TxStatus) (values []pool.Setting) {
+	awaitsSnapshot := after == wire.TxActive && e.ends && !e.takesSnapshot
+	if len(e.codeResets) == 0 || awaitsSnapshot {
+		return nil
+	}
+	resetsAll := slices.Contains(e.codeResets, "all")
+	for _, given := range inSettableOrder(s.initial) {
+		mayBeReset := slices.Contains(e.codeResets, given.Name) || (resetsAll && !sqlparse.SetsRole(given.Name))
+		// A parameter that the session has emptied looks as if it was reset. It must not get its old value back.
+		if current, _ := s.current.Lookup(given.Name); mayBeReset && current != "" {
+			values = append(values, given)
+		}
+	}
+	return values
+}
+
+// HasRunResets reports whether the open batch has resets, and has executed all statements that change parameters.
+func (e *Effects) HasRunResets() bool {
+	return e.resets && e.unexecuted == nil && !e.abandonedSetting
+}
+
+// NoteRestored records that the startup values are restored after the batch's settings, except for the last n.
+func (e *Effects) NoteRestored(n int) {
+	e.restored, e.discards = max(e.restored, len(e.settings)-n), false
+}
+
+// MaySetInCode reports whether the batch may have set a parameter with set_config or in a function, in an unknown order
+// with its resets.
+func (e *Effects) MaySetInCode(name string) bool {
+	return !sqlparse.SetsRole(name) && slices.ContainsFunc(e.customNames, func(other string) bool { return strings.EqualFold(name, other) })
+}

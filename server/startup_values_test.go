@@ -1,0 +1,134 @@
+package server
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/wire"
+)
+
+// compareScript sends each batch through pgherd and to the primary, and compares the replies.
+func compareScript(r *rig, options []string, batches ...[]byte) {
+	r.Helper()
+	pair := newClientPairOn(r, r.cluster.Node(0), "bench", "bench", options)
+	defer pair.direct.conn.Close()
+	defer pair.pooled.conn.Close()
+	for i, batch := range batches {
+		pair.direct.send(batch)
+		pair.pooled.send(batch)
+		if got, want := pair.pooled.until('Z'), pair.direct.until('Z'); got != want {
+			r.Errorf("%q:\n got %s\nwant %s", batches[:i+1], got, want)
+			return
+		}
+	}
+}
+
+// queries returns a Query for each part of a script.
+func queries(script string) (batches [][]byte) {
+	for sql := range strings.SplitSeq(script, " | ") {
+		batches = append(batches, mQuery(sql))
+	}
+	return batches
+}
+
+const resetFunctions = `
+create function reset_all() returns void language plpgsql as $$ begin reset all; end $$;
+create function reset_if(wanted bool) returns void language plpgsql as $$ begin if wanted then reset all; end if; end $$;
+create function reset_two() returns void language sql as 'reset app.tenant; set work_mem to default';
+create function reset_role() returns void language sql as 'reset role';
+create function reset_by_null() returns void language plpgsql as $$ begin perform set_config('app.tenant', null, false); end $$;
+create function replace_tenant() returns void language sql as 'reset all; set app.tenant = 9';
+create function clear_tenant() returns text language sql as $$ select set_config('app.tenant', '', false) $$`
+
+// TestResetReturnsToStartupValues checks the values after a reset, within its batch and in the next one.
+func TestResetReturnsToStartupValues(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, resetFunctions+"; create table log (n int)", withStandbys(1), waitForStandby)
+	options := []string{"application_name", "shop", "TimeZone", "Asia/Tokyo",
+		"options", "-c app.tenant=7 -c work_mem=7MB -c search_path=public -c role=bench"}
+	const show = "select current_setting('app.tenant'), current_setting('work_mem'), current_setting('search_path'), " +
+		"current_setting('application_name'), current_setting('role')"
+	for _, script := range []string{
+		"select reset_all()",
+		"set app.tenant = 8 | select reset_all()",
+		"select reset_two()",
+		"select reset_role()",
+		"select reset_by_null()",
+		"select set_config('app.tenant', null, false) is null",
+		"select replace_tenant()",
+		"select clear_tenant() | select reset_if(false)",
+		"do $$ begin reset all; end $$",
+		"begin | do $$ begin reset time zone; end $$ | show timezone | commit",
+		"begin | select reset_all() | SHOW | commit",
+		"set app.tenant = 8 | begin | select reset_all() | SHOW | rollback",
+		"begin | set local app.tenant = 8 | select reset_if(false) | SHOW | commit",
+		"reset all; SHOW",
+		"set app.tenant = 8; SHOW; reset app.tenant; SHOW; set work_mem to default; SHOW; reset role; SHOW; reset all",
+		"set role none | reset all | SHOW | reset all; SHOW",
+		"insert into log values (1); reset all; select 1/0 | select count(*) from log",
+		"set app.tenant = 8 | begin; reset all; commit; select 1/0",
+		"begin | reset all; set local app.tenant = 8 | SHOW | commit",
+		"begin; reset all; set transaction isolation level repeatable read; SHOW; commit",
+	} {
+		compareScript(r, options, queries(strings.ReplaceAll(script+" | SHOW", "SHOW", show))...)
+	}
+	for _, pipelined := range []string{
+		"reset all; SHOW",
+		"select reset_all()",
+		"discard all; SHOW; select 1/0",
+		"discard all; set app.tenant = 8",
+		"discard all; vacuum log",
+		"begin; reset all; set transaction isolation level repeatable read; SHOW; commit",
+	} {
+		compareScript(r, options, mQuery("set app.tenant = 6"), mStatements(strings.ReplaceAll(pipelined, "SHOW", show)), mQuery(show))
+	}
+
+	c := r.raw(options...)
+	c.do("reset all; select pg_backend_pid()", fmt.Sprintf("C:RESET T D:%d C:SELECT_1 Z:I", c.pid))
+	const failing = "reset all; select nothing"
+	c.send(mQuery(failing))
+	c.until('C')
+	_, body, _ := c.frame()
+	if got, want := int(wire.ParseError(body).Position), strings.Index(failing, "nothing")+1; got != want {
+		t.Errorf("the error is at position %d, want %d", got, want)
+	}
+}
+
+// TestDeferredBeginLeavesNoPortal uses the unnamed portal without having bound it.
+func TestDeferredBeginLeavesNoPortal(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	begin, execute := mQuery("begin"), concat(mExecute("", 0), mSync())
+	compareScript(r, nil, begin, execute)
+	compareScript(r, nil, begin, concat(mExecute("missing", 0), mSync()))
+	compareScript(r, nil, begin, concat(mDescribe('P', ""), mSync()))
+	compareScript(r, nil, begin, concat(mParse("", "select 1"), mSync()), execute)
+	compareScript(r, nil, begin, mQuery("set local work_mem = '5MB'"), mQuery("select 1"),
+		concat(mParse("", "select pg_advisory_lock(1)"), execute))
+	compareScript(r, nil, concat(mExecute("", 0), mStatements("begin; select 1")))
+}
+
+// TestSetConfigAsksForReadWrite sets transaction_read_only to the value that it has on the primary.
+func TestSetConfigAsksForReadWrite(t *testing.T) {
+	t.Parallel()
+	r := ordersRig(t)
+	c := r.raw()
+	await(t, func() bool { return c.firstValue(whereRead+" from place") == "standby" })
+	for _, script := range []string{
+		"select set_config('transaction_read_only', 'off', false)",
+		"select set_config('transaction_read_only', 'off', true)",
+		"begin | select 1 | select set_config('transaction_read_only', 'off', true) | select 1 | commit",
+		"begin read only | select set_config('transaction_read_only', 'off', true) | commit",
+	} {
+		compareScript(r, nil, queries(script)...)
+	}
+	compareScript(r, nil, concat(mParse("", "select set_config($1, $2, true)"), mBind("", "", "transaction_read_only", "off"),
+		mExecute("", 0), mSync()))
+
+	before := r.server.Selects(0)
+	c.firstValue("select set_config('TimeZone', 'UTC', false)")
+	if r.server.Selects(0) != before {
+		t.Error("a call with the same shape has run on the primary")
+	}
+}
