@@ -1,8 +1,6 @@
 package server
 
 import (
-	"fmt"
-
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/sql"
@@ -77,7 +75,7 @@ func (ex *exchange) restoreStartupSettings(status wire.TxStatus) bool {
 		}
 	}
 	for _, e := range settings.StartupValuesCodeMayReset(effects, status) {
-		statements = append(statements, setOnlyIfReset(e.Name, e.Value))
+		statements = append(statements, sql.SetOnlyIfReset(e.Name, e.Value))
 	}
 	if len(statements) == 0 {
 		return false
@@ -85,11 +83,4 @@ func (ex *exchange) restoreStartupSettings(status wire.TxStatus) bool {
 	ex.request.buf = ex.session.appendInternal(ex.request.buf, statements...)
 	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Restore, Visibility: pipeline.Silent})
 	return true
-}
-
-// setOnlyIfReset is like sql.SetIfReset, but does not turn the value of a SET LOCAL into that of the session.
-func setOnlyIfReset(name, value string) string {
-	return fmt.Sprintf(`SELECT CASE WHEN pg_catalog.set_config(%[1]s, NULL, true) OPERATOR(pg_catalog.=) was
-THEN pg_catalog.set_config(%[1]s, %[2]s, false) ELSE pg_catalog.set_config(%[1]s, was, true) END
-FROM (SELECT pg_catalog.current_setting(%[1]s, true) AS was OFFSET 0) AS setting`, sql.Literal(name), sql.Literal(value))
 }

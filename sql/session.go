@@ -159,6 +159,13 @@ OPERATOR(pg_catalog.=) was THEN %[2]s ELSE was END, false) FROM (SELECT pg_catal
 		Literal(name), Literal(value))
 }
 
+// SetOnlyIfReset is like SetIfReset, but does not turn the value of a SET LOCAL into that of the session.
+func SetOnlyIfReset(name, value string) string {
+	return fmt.Sprintf(`SELECT CASE WHEN pg_catalog.set_config(%[1]s, NULL, true) OPERATOR(pg_catalog.=) was
+THEN pg_catalog.set_config(%[1]s, %[2]s, false) ELSE pg_catalog.set_config(%[1]s, was, true) END
+FROM (SELECT pg_catalog.current_setting(%[1]s, true) AS was OFFSET 0) AS setting`, Literal(name), Literal(value))
+}
+
 // listElement matches a quoted or an unquoted element of a list; see SplitIdentifierString in PostgreSQL.
 var listElement = regexp.MustCompile(`"((?:[^"]|"")*)"|[^",\s]+`)
 
