@@ -15,6 +15,9 @@ const stackCostHeader = "| Stack | Statements | `read` | `mixed` | Fleet: statem
 
 const (
 	maxStackStatements = 0.2
+	// maxLoginChecks limits the queries for the state of a role, in a second. They let a change on the primary apply to the
+	// next login, so a stack that logs in for each request can meet maxStackStatements only at a high rate.
+	maxLoginChecks = 40
 	// The goals for CPU time only mark a figure, because a busy host can miss them.
 	stackReadGoal, stackMixedGoal = 0.1, 0.5
 	stackRounds, stackRoundTime   = 3, time.Second
@@ -47,7 +50,7 @@ func measureStack(through, direct *shop) stackCost {
 		s.serve("the warm-up", true, func() { s.awaitRequests(300) })
 	}
 	var idle, read, directRead, mixed, directMixed []stackRound
-	var statements, requests float64
+	var statements, loginChecks, requests, seconds float64
 	var frequent string
 	for range stackRounds {
 		through.cluster.Exec(0, "SELECT pg_stat_statements_reset()")
@@ -60,6 +63,7 @@ func measureStack(through, direct *shop) stackCost {
 		calls, frequent = through.primaryStatements()
 		calls = max(0, calls-idleCalls/rest.seconds*round.seconds)
 		read, statements, requests = append(read, round), statements+calls, requests+round.requests
+		loginChecks, seconds = loginChecks+through.loginChecks(), seconds+round.seconds
 		directRead = append(directRead, direct.measureRequests(false))
 	}
 	for range stackRounds {
@@ -74,11 +78,11 @@ func measureStack(through, direct *shop) stackCost {
 		each(read), each(directRead), each(mixed), each(directMixed), idleRate)
 	through.Logf("the primary ran %.2f statements for each read, at %.0f reads a second", statements/requests,
 		medianRound(read, func(r stackRound) float64 { return r.requests / r.seconds }))
-	if statements > maxStackStatements*requests {
+	if statements-loginChecks > maxStackStatements*requests || loginChecks > maxLoginChecks*seconds {
 		routes := through.mustPSQL("pgpool", "SHOW POOL_ROUTES")
 		through.Cleanup(func() { // An earlier failure would keep the other phases from running.
-			through.Errorf("the primary ran %.0f statements for %.0f reads, want at most %v for each; the last round had:\n%s\n%s",
-				statements, requests, maxStackStatements, frequent, routes)
+			through.Errorf("the primary ran %.0f statements for %.0f reads in %.1f s, of which %.0f checked logins; the last round had:\n%s\n%s",
+				statements, requests, seconds, loginChecks, frequent, routes)
 		})
 	}
 	return stackCost{measured: true, statements: statements / requests, read: each(read) / each(directRead), mixed: each(mixed) / each(directMixed)}
@@ -117,6 +121,13 @@ func (r *rig) primaryStatements() (calls float64, frequent string) {
 				ORDER BY calls DESC))[:10], E'\n'), '')
 		FROM pg_stat_statements WHERE query NOT LIKE '%pg_stat_statements%'`).Scan(&calls, &frequent))
 	return calls, frequent
+}
+
+// loginChecks returns how often node 0 has run sql.Accounts.
+func (r *rig) loginChecks() (calls float64) {
+	r.must(r.cluster.Conn(0).QueryRow(r.Context(), `SELECT coalesce(sum(calls), 0) FROM pg_stat_statements
+		WHERE query LIKE '%rolconnlimit%' AND query NOT LIKE '%pg_stat_statements%'`).Scan(&calls))
+	return calls
 }
 
 // primaryCPU returns the microseconds that all processes of node 0 have used, including those that have exited.
