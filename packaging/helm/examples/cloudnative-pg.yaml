@@ -14,4 +14,4 @@ tls:
     serverName: db-rw # All instances present the same certificate.
 config:
   console:
-    admin_users: [pgherd]
+    admin_users: [pgherd] # The monitor role can log in even while no instance runs.

@@ -13,4 +13,4 @@ tls:
     sslmode: require # Spilo refuses unencrypted connections, and signs its certificate itself.
 config:
   console:
-    admin_users: [pgherd]
+    admin_users: [pgherd] # The monitor role can log in even while no instance runs.

@@ -25,11 +25,13 @@ type Files struct {
 	queryLogin cluster.Credentials // queryLogin is the account that runs auth.query.
 	monitor    cluster.Credentials
 	databases  map[string]config.Database
+
+	monitorUsesCommand bool // monitorUsesCommand is set if the monitor's password comes from monitor.password_command.
 }
 
 // Load reads the users, HBA and ident files. Its errors name the file and the line.
 func Load(cfg *config.Config) (*Files, error) {
-	a := &Files{monitor: wiring.Monitor(cfg), databases: cfg.Databases}
+	a := &Files{monitor: wiring.Monitor(cfg), databases: cfg.Databases, monitorUsesCommand: cfg.Monitor.PasswordCommand != ""}
 	if cfg.WAL.Listen != "" && cfg.Monitor.PasswordCommand != "" {
 		return nil, errors.New("monitor.password_command: cannot be combined with wal.listen, where the nodes log in with the " +
 			"monitor's password; use monitor.password_file")
@@ -117,10 +119,13 @@ func queryCredentials(user string, directory *users.Directory, monitor cluster.C
 func (f *Files) NewAuthQuery(c config.Auth, topology *cluster.Topology, log hclog.Logger) *users.AuthQuery {
 	q := users.NewAuthQuery(c.Query, f.queryLogin, topology, log)
 	q.SetOtherLogins(func(user string) (cluster.Credentials, error) { return queryCredentials(user, f.users, f.monitor) })
-	f.users.ConfigureLookup(q, c)
-	if c.PasswordsDir != "" {
-		f.users.SetKnownPasswords(passwordsDir(c.PasswordsDir).passwordsOf)
+	lookup, known := users.Lookup(q), passwordsDir(c.PasswordsDir).passwordsOf
+	if !f.monitorUsesCommand {
+		fallback := &monitorFallback{Lookup: q, monitor: f.monitor, topology: topology, iterations: c.ScramIterations}
+		lookup, known = fallback, fallback.addPassword(known)
 	}
+	f.users.ConfigureLookup(lookup, c)
+	f.users.SetKnownPasswords(known)
 	return q
 }
 

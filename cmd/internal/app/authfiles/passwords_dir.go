@@ -48,6 +48,9 @@ func readLine(path string) (string, error) {
 
 // passwordsOf is a users.PasswordSource.
 func (d passwordsDir) passwordsOf(user string) []string {
+	if d == "" {
+		return nil
+	}
 	passwords, _ := d.read()
 	return passwords[user]
 }
