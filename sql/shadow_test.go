@@ -66,6 +66,7 @@ func composed() map[string][]string {
 		"Set":                 {sql.Set("work_mem", "8MB"), sql.Set("temp_tablespaces", "")},
 		"SetRecording":        {sql.SetRecording(true, true), sql.SetRecording(false, true)},
 		"SetIfReset":          {sql.SetIfReset("work_mem", "8MB")},
+		"SetOnlyIfReset":      {sql.SetOnlyIfReset("work_mem", "8MB")},
 		"SetWithoutSnapshot":  {sql.SetWithoutSnapshot("work_mem", "8MB"), sql.SetWithoutSnapshot("search_path", `public, "A"`)},
 		"TableOf":             {sql.TableOf("", "pg_am_oid_index"), sql.TableOf("pg_catalog", "pg_am")},
 		"LockCommands":        {sql.LockCommands(1259, 1, true)},
