@@ -99,7 +99,7 @@ func (s *stepper) switchTo(p *nodeView) cluster.Switch {
 		if !w.Complete && p.Last.CleanStart {
 			// It has started without recovery, so its files are from the end of a run. A snapshot of the running
 			// server would have needed recovery, and a copy from an earlier run would lack WAL.
-			w.LSN, w.Complete, w.Presumed = p.Last.Received, true, true
+			w.LSN, w.Complete, w.Lossless, w.Presumed = p.Last.Received, true, true, true
 		}
 	case (seenAsStandby || ranBesidePrimary) && p.Last.Timeline == mark.Timeline+1:
 		// A server that was promoted in this run still reports where its replay ended.

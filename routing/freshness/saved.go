@@ -24,7 +24,7 @@ type Saved struct {
 // Save returns the state for a takeover.
 func (s *State) Save() Saved {
 	return Saved{Token: s.token, Epoch: s.epoch, Pending: s.Pending(), Wrote: s.wrote, OwnCommits: s.ownCommits, Node: s.node, Doubt: s.doubt,
-		Shown: s.LastReadOnStandby(), ShownBy: s.unconfirmed.from, ShownEpoch: s.unconfirmed.epoch}
+		Shown: s.LastReadOnStandby(), ShownBy: s.shownBy, ShownEpoch: s.shownEpoch}
 }
 
 // Restore gives a new session the saved state. All times become now, which is later and therefore safe.
@@ -38,6 +38,6 @@ func (s *State) Restore(p Saved, now time.Time) {
 		s.nodeReplied = cluster.MomentOf(now)
 	}
 	if p.Shown {
-		s.unconfirmed = standbyReply{from: p.ShownBy, at: cluster.MomentOf(now), epoch: p.ShownEpoch}
+		s.shownBy, s.shownAt, s.shownEpoch = p.ShownBy, cluster.MomentOf(now), p.ShownEpoch
 	}
 }

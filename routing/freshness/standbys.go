@@ -8,13 +8,6 @@ import (
 
 // This file accounts for what standbys have shown a session beyond its token.
 
-// standbyReply describes a reply from a standby. The zero value means none.
-type standbyReply struct {
-	from  cluster.NodeID
-	at    cluster.Moment
-	epoch cluster.Epoch
-}
-
 // Node returns the node that the session's reads stick to, or NoNode.
 func (s *State) Node() cluster.NodeID { return s.node }
 
@@ -23,9 +16,9 @@ func (s *State) NodeHasReplied() bool { return s.nodeReplied != 0 }
 
 // NoteStandbyReply records a reply from a standby.
 func (s *State) NoteStandbyReply(from cluster.NodeID, at time.Time, epoch cluster.Epoch) {
-	s.unconfirmed = standbyReply{from: from, at: cluster.MomentOf(at), epoch: epoch}
+	s.shownBy, s.shownAt, s.shownEpoch = from, cluster.MomentOf(at), epoch
 	if from == s.node {
-		s.nodeReplied = s.unconfirmed.at
+		s.nodeReplied = s.shownAt
 	}
 }
 
@@ -65,11 +58,11 @@ func (s *State) LeaveIfRestarted(t *cluster.Topology, now time.Time) {
 }
 
 // LastReadOnStandby reports whether a standby has answered the session since it last used the primary.
-func (s *State) LastReadOnStandby() bool { return s.unconfirmed.at != 0 }
+func (s *State) LastReadOnStandby() bool { return s.shownAt != 0 }
 
 // LastStandbyReply returns the node and the time of that answer.
 func (s *State) LastStandbyReply() (from cluster.NodeID, at time.Time) {
-	return s.unconfirmed.from, s.unconfirmed.at.Time()
+	return s.shownBy, s.shownAt.Time()
 }
 
 // AheadOfPrimary reports whether a standby has shown the session commits that may not be visible on the
@@ -78,10 +71,10 @@ func (s *State) AheadOfPrimary(t *cluster.Topology) bool {
 	if !s.LastReadOnStandby() {
 		return false
 	}
-	epoch, visible := t.Current().Epoch, t.Position(s.unconfirmed.from).Visibility()
-	confirmed := visible.Epoch == epoch && visible.Until.After(s.unconfirmed.at.Time())
-	return s.unconfirmed.epoch == epoch && !confirmed
+	epoch, visible := t.Current().Epoch, t.Position(s.shownBy).Visibility()
+	confirmed := visible.Epoch == epoch && visible.Until.After(s.shownAt.Time())
+	return s.shownEpoch == epoch && !confirmed
 }
 
 // ReturnToPrimary records that the session goes on to use the primary. It must not be AheadOfPrimary.
-func (s *State) ReturnToPrimary() { s.unconfirmed = standbyReply{} }
+func (s *State) ReturnToPrimary() { s.shownBy, s.shownAt, s.shownEpoch = 0, 0, 0 }

@@ -39,14 +39,17 @@ type State struct {
 	// has lost no synchronous commit may still have lost those. It is never cleared.
 	ownCommits bool
 
+	// nodeReplied is when node last replied as a standby, or zero.
+	nodeReplied cluster.Moment
 	// node is the node that the session's reads stick to, or NoNode. Before it changes, case 3 of the invariant
 	// must be turned into case 1 (Include) or case 2 (Leave).
 	node cluster.NodeID
-	// nodeReplied is when that node last replied as a standby, or zero.
-	nodeReplied cluster.Moment
 
-	// unconfirmed is the last reply from any standby, until the primary is known to show as much.
-	unconfirmed standbyReply
+	// shownBy, shownAt and shownEpoch describe the last reply from any standby, until the primary is known to show as much.
+	// shownAt is zero if there is none.
+	shownBy    cluster.NodeID
+	shownAt    cluster.Moment
+	shownEpoch cluster.Epoch
 }
 
 // New returns the state of a session that has seen nothing yet.
@@ -67,7 +70,7 @@ func (s *State) HasRead() bool { return s.hasRead }
 // HasSeenNothing reports whether the session has had no reply from any node, so that a failover cannot lose
 // anything that it knows of.
 func (s *State) HasSeenNothing() bool {
-	return !s.hasRead && !s.Pending() && s.doubt == NoDoubt && s.token.LSN == 0 && s.unconfirmed.at == 0
+	return !s.hasRead && !s.Pending() && s.doubt == NoDoubt && s.token.LSN == 0 && s.shownAt == 0
 }
 
 // Observe records that the session has written, or has seen the primary's state, at the given time.

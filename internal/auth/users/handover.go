@@ -105,11 +105,13 @@ func (d *Directory) Inherit(all Learned) {
 	if d.lookups != nil {
 		d.lookups.inherited = all.Digests
 	}
+	d.roles.mu.Lock()
+	defer d.roles.mu.Unlock()
 	for name := range all.Keys {
-		d.roles.use(userOf(name), time.Now())
+		d.roles.useLocked(userOf(name), time.Now()).inherited = true
 	}
 	for name := range all.Passwords {
-		d.roles.use(userOf(name), time.Now())
+		d.roles.useLocked(userOf(name), time.Now())
 	}
 }
 

@@ -97,6 +97,7 @@ type account struct {
 	fromPrimary bool      // fromPrimary is set if role is the primary's answer.
 	onStandby   Role      // onStandby is what a standby has said since then.
 	existed     bool      // existed is set once the role was seen.
+	inherited   bool      // inherited is set from a takeover until the first lookup. The sessions may have cached a secret meanwhile.
 	checkedAt   time.Time // checkedAt is when the last successful lookup began, or zero if the role is unknown.
 	usedAt      time.Time
 }
@@ -105,7 +106,7 @@ type account struct {
 // answer can therefore close an account, but not open it.
 func (a *account) state() Role { return a.role.restrictedBy(a.onStandby) }
 
-// record stores an answer, and reports whether the role has changed.
+// record stores an answer, and reports whether the role may have changed.
 func (a *account) record(role Role, current bool, began time.Time) (changed bool) {
 	known := !a.checkedAt.IsZero()
 	a.checkedAt, a.existed = began, a.existed || role.Exists
@@ -113,7 +114,7 @@ func (a *account) record(role Role, current bool, began time.Time) (changed bool
 		a.onStandby = role
 		return false
 	}
-	changed = known && role.Version != a.role.Version
+	changed, a.inherited = a.inherited || (known && role.Version != a.role.Version), false
 	a.role, a.fromPrimary, a.onStandby = role, current, Role{}
 	return changed
 }
