@@ -163,6 +163,9 @@ func (e *Engine) Suspect(node cluster.NodeID, err error) {
 		e.suspectDemotion(m)
 		return
 	}
+	if isShutdownError(err) {
+		m.terminatedAt.Store(new(time.Now()))
+	}
 	other := errors.Is(err, cluster.ErrOtherServer)
 	if other {
 		m.newConn.requested.Store(true)

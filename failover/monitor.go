@@ -54,6 +54,9 @@ type monitor struct {
 	immediate      bool        // immediate is set if that shutdown is an immediate one.
 	crashed        atomic.Bool // crashed is set if the server has reported a crash and has not answered since.
 	shutdownNotice atomic.Bool // shutdownNotice is set by the notice that an immediate shutdown sends.
+	// terminatedAt is when a session's backend last ended as in a fast shutdown, or nil. On a busy host, the monitor may have
+	// dropped its connection before its own backend says so.
+	terminatedAt atomic.Pointer[time.Time]
 }
 
 func newMonitor(n cluster.Node, c *atomic.Pointer[decide.Config], report func(context.Context, cluster.NodeID, decide.Report), onConnLost func(cluster.NodeID)) *monitor {
@@ -211,9 +214,15 @@ func (m *monitor) probe(ctx context.Context) decide.Report {
 	} else {
 		m.crashed.Store(false)
 	}
-	m.shuttingDown = err != nil && (m.shuttingDown || isShutdownError(err))
+	m.shuttingDown = err != nil && (m.shuttingDown || isShutdownError(err) || m.followsTermination(r))
 	r.ShuttingDown, r.Immediate, r.Moves = m.shuttingDown, m.shuttingDown && m.immediate, m.dns.Moves()
 	return r
+}
+
+// followsTermination reports whether the server has begun to refuse connections just after it has terminated a backend.
+func (m *monitor) followsTermination(r decide.Report) bool {
+	at := m.terminatedAt.Load()
+	return at != nil && time.Since(*at) < time.Second && !r.Crashed && r.Outcome != decide.TimedOut
 }
 
 func (m *monitor) close() {

@@ -19,6 +19,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -91,8 +92,13 @@ func classifySQLState(code string) decide.Outcome {
 // The backends of a killed postmaster send the same SQLSTATE (admin_shutdown), but from the secure_*
 // routines, where they wait for the client.
 func isShutdownError(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code == sqlstate.AdminShutdown && !strings.HasPrefix(pg.Routine, "secure_")
+	var code, routine string
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
+		code, routine = pg.Code, pg.Routine
+	} else if pooled, ok := errors.AsType[*wire.Error](err); ok {
+		code, routine = pooled.Code, pooled.Routine
+	}
+	return code == sqlstate.AdminShutdown && !strings.HasPrefix(routine, "secure_")
 }
 
 // isCrashError reports whether err is the last message of a backend that has crashed, or whose postmaster has.

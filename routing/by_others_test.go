@@ -72,7 +72,7 @@ func TestPendingWriteAfterOthersFailover(t *testing.T) {
 		{"beyond the switch point, clean shutdown", time.Second, 101, true, "lost"},
 		{"not polled since, and no checkpoint of a shutdown", -time.Millisecond, 100, true, "unknown"},
 	} {
-		for _, query := range []Input{{Need: Read}, {Need: Write, IsQuery: true}} {
+		for _, query := range []Input{{Need: Read}, {Need: Write, ReportsLoss: true}} {
 			w, how := newFollowedWrite(), cluster.Switch{LSN: 100, Complete: c.clean, Presumed: c.clean}
 			if c.lsn > how.LSN {
 				how.Loss = cluster.LostWAL

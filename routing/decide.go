@@ -28,13 +28,13 @@ const (
 type Input struct {
 	Need        Need
 	WriteReason Reason // WriteReason is why the statement needs the primary, if Need is Write.
-	// IsQuery is set if the client asks for data, even if that needs the primary, as it does while the catalog is unknown.
-	IsQuery  bool
-	Hint     Preference // Hint is the routing hint in the statement.
-	Block    Block
-	Policy   Policy
-	Topology *cluster.Topology
-	Tables   Tables
+	// ReportsLoss is set if a statement that needs the primary must, like a read, fail if a failover has lost data.
+	ReportsLoss bool
+	Hint        Preference // Hint is the routing hint in the statement.
+	Block       Block
+	Policy      Policy
+	Topology    *cluster.Topology
+	Tables      Tables
 	// Written and LastWrite cover the writes that were acknowledged to any client: those that have brought their
 	// position back, and the time of the latest other one.
 	Written     cluster.Token
@@ -75,6 +75,10 @@ func Decide(in Input, s *Session) Route {
 	if to.Node == r.snap.Primary {
 		to.Role = cluster.Primary
 	}
+	// Only a cluster that others manage is polled often enough to judge what such a read has shown.
+	if r.snap.ByOthers && to.Role == cluster.Primary && to.Node != cluster.NoNode && in.Need == Read && !in.ReadsNoData && !r.eventual() {
+		s.Freshness.NoteReadOnPrimary()
+	}
 	return to
 }
 
@@ -87,7 +91,7 @@ func (r *readRouter) decide() Route {
 	s.Freshness.ConfirmReads(in.Topology, r.snap)
 	// A session never reads data older than what it has seen, on any node.
 	intact := true
-	if !r.eventual() && (in.Need == Read || in.IsQuery) {
+	if !r.eventual() && (in.Need == Read || in.ReportsLoss) {
 		intact = s.Freshness.EnterEpoch(r.snap)
 	}
 	switch {

@@ -113,10 +113,10 @@ func (s *session) takeLostWrites(epoch cluster.Epoch) *wire.Error {
 	return err
 }
 
-// warnOfPresumedWrite tells the client at its next query of a write that is only presumed to have survived.
+// warnOfPresumedWrite tells the client, once, of a write that is only presumed to have survived.
 func (ex *exchange) warnOfPresumedWrite() {
 	r := &ex.session.routing
-	if r.Freshness.Doubt() == freshness.Presumed && r.Consistency != config.ConsistencyEventual && ex.ahead.isQuery() {
+	if r.Freshness.Doubt() == freshness.Presumed && r.Consistency != config.ConsistencyEventual && ex.ahead.reportsLoss() {
 		r.Freshness.ClearDoubt()
 		ex.output.AddNotice(pgerr.NoticeWritePresumed())
 	}

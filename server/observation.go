@@ -40,6 +40,9 @@ func (ex *exchange) recordObservation(wrote bool) {
 		}
 		return
 	}
+	if !wrote { // An earlier write must get its position first, or it would seem to be as recent as this observation.
+		s.routing.Freshness.ConfirmWrite(s.cluster.topology, s.cluster.topology.Current())
+	}
 	s.routing.Freshness.Observe(now, s.leasedNode.epoch, wrote)
 	if wrote {
 		s.cluster.topology.NoteCommit(now)

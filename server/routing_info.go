@@ -116,11 +116,18 @@ func (l *lookahead) primaryReason() routing.Reason {
 	return routing.Writes
 }
 
-// isQuery reports whether the scanned batch begins with a query, or takes a block to the primary ahead of its first one.
-func (l *lookahead) isQuery() bool {
-	f := l.batch.firstStatement
-	selects := f != nil && (f.Kind == sqlparse.Select || f.Kind == sqlparse.CopyTo) && !l.batch.readsNoData()
-	return selects || l.beginsOnPrimary()
+// reportsLoss reports whether the scanned batch is one with which a client is told that a failover may have lost its data.
+// Each query is, even if it needs the primary, as it does while the catalog is unknown. A write is only if others manage
+// the cluster. Otherwise polls are rare, and every session that has written in the last second would get the error.
+func (l *lookahead) reportsLoss() bool {
+	switch f := l.batch.firstStatement; {
+	case l.beginsOnPrimary(): // The block's queries will not be routed again.
+		return true
+	case f == nil, l.batch.readsNoData(), readsNoData(f) && f.Kind != sqlparse.Begin && f.Kind != sqlparse.Savepoint:
+		return false
+	default:
+		return f.Kind == sqlparse.Select || f.Kind == sqlparse.CopyTo || l.topology.Current().ByOthers
+	}
 }
 
 // routingInput returns the input of routing.Decide for the scanned batch.
@@ -139,7 +146,7 @@ func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 		in.Block = routing.BlockReads
 	}
 	if need == routing.Write || l.beginsOnPrimary() {
-		in.Need, in.WriteReason, in.IsQuery = routing.Write, l.primaryReason(), l.isQuery()
+		in.Need, in.WriteReason, in.ReportsLoss = routing.Write, l.primaryReason(), l.reportsLoss()
 		return in
 	}
 	in.Standings, in.BetweenTransactions = w.balance.latest.Load().standings, s.server == nil

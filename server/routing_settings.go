@@ -28,6 +28,10 @@ func (s *session) updateRouting() {
 	}
 	application, consistency := "", s.profile.Consistency
 	s.routing.Requested = routing.Preference{}
+	mode, given := s.Settings.Base().RoleDefaults().Lookup("synchronous_commit") // It comes from ALTER ROLE or ALTER DATABASE.
+	if given && mode != "on" && mode != "remote_apply" {
+		s.routing.Freshness.NoteOwnCommits()
+	}
 	for _, e := range s.Settings.Current().List() {
 		if sqlparse.IsSynchronousCommit(e.Name) {
 			s.routing.Freshness.NoteOwnCommits()

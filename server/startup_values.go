@@ -18,7 +18,11 @@ func (r *requestWriter) restoreBeforeMessage(typ byte) {
 	if !beginsStatement || !e.HasRunResets() {
 		return
 	}
-	values := r.session.Settings.StartupValuesReset(e)
+	settings := &r.session.Settings
+	values, all := settings.SettableMidBatch(settings.StartupValuesReset(e), e, r.session.server.Key.User)
+	if !all { // Restoring some would repeat them before each message.
+		return
+	}
 	// DISCARD ALL has committed, so a later error must not undo the values either.
 	commits := e.Discards() && len(values) > 0
 	if commits {
@@ -42,16 +46,20 @@ func (r *requestWriter) restoreWithinQuery(frame []byte, f *sqlparse.Facts, d *s
 	query, _, _ := wire.CString(frame[wire.HeaderLen:])
 	var text []byte
 	var inserted []pipeline.Insertion
-	copied := 0
+	settings, effects, copied, complete := &r.session.Settings, r.pipeline.Open(), 0, true
 	for _, reset := range d.InnerResets {
 		text = append(text, query[copied:reset.End]...)
 		copied = reset.End
-		for _, value := range r.session.Settings.StartupValuesResetBy(d.Settings[reset.Setting : reset.Setting+1]) {
+		values, all := settings.SettableMidBatch(settings.StartupValuesResetBy(d.Settings[reset.Setting:reset.Setting+1]), effects, r.session.server.Key.User)
+		complete = complete && all
+		for _, value := range values {
 			set := sql.SetWithoutSnapshot(value.Name, value.Value)
 			text = append(text, set...)
 			inserted = append(inserted, pipeline.Insertion{After: reset.Statement + 1, Length: len(set)})
 		}
-		r.pipeline.Open().NoteRestored(len(d.Settings) - reset.Setting - 1)
+		if complete {
+			effects.NoteRestored(len(d.Settings) - reset.Setting - 1)
+		}
 	}
 	return wire.AppendQuery(nil, string(text)+string(query[copied:])), inserted
 }

@@ -132,3 +132,13 @@ func TestSetConfigAsksForReadWrite(t *testing.T) {
 		t.Error("a call with the same shape has run on the primary")
 	}
 }
+
+// TestResetUnderAnotherRole has a startup parameter that the current role may not set.
+func TestResetUnderAnotherRole(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "")
+	options := []string{"options", "-c app.tenant=7 -c log_statement=ddl"}
+	const check = "select current_user, current_setting('app.tenant'), current_setting('log_statement')"
+	compareScript(r, options, queries("set role pg_monitor | reset all; reset role; select current_setting('app.tenant') | "+check)...)
+	compareScript(r, options, queries("set role pg_monitor; reset all; reset role; select 1 | "+check)...)
+}

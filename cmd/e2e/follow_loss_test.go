@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -85,15 +86,27 @@ func TestLossBehindOneAddress(t *testing.T) {
 	pgtest.Relay{Listener: listenAt(t, 1, port), Dial: func() (net.Conn, error) { return net.Dial("tcp", target.Load().(string)) }}.Start(t)
 	r := serveText(t, pg, &fakeDNS{}, fmt.Sprintf("listen: [\"127.0.0.1:0\"]\nnodes: \"127.0.0.1:%d\"", port))
 	r.awaitPrimary(cluster.NoNode)
-	kept, lost := r.client(), r.client()
+	kept, lost, reader, writer := r.client(), r.client(), r.client(), r.client()
 	r.execOn(kept, insertRow)
+	interrupted := make(chan error, 1)
+	go func() {
+		_, err := kept.Exec(t.Context(), "INSERT INTO t SELECT 1 FROM pg_sleep(600)")
+		interrupted <- err
+	}()
 	r.awaitPoll()
 	pg.Exec(0, "INSERT INTO t VALUES (0)") // This flushes all WAL that the poll has seen.
 	pg.AwaitCaughtUp(0, 1)
 	r.stopReceiving(1)
 	r.execOn(lost, insertRow)
+	r.execOn(writer, insertRow)
+	r.readOnStandby(reader)
 	r.awaitPoll()
+	pgtest.Await(t, time.Minute, "the slow statement to run", func() (runs bool) {
+		r.must(r.queryNode(0, "SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'", &runs))
+		return runs
+	})
 	pg.Crash(0)
+	r.wantSQLState(<-interrupted, "08007")
 	pg.Exec(1, "SELECT pg_promote()")
 	target.Store(pg.Node(1).Address())
 	pgtest.Await(t, time.Minute, "the new primary", func() bool { return r.app.Topology().Current().Epoch == 2 })
@@ -101,6 +114,8 @@ func TestLossBehindOneAddress(t *testing.T) {
 		t.Errorf("read %d rows after the failover, want 2", rows)
 	}
 	r.wantLossReported(lost, "SELECT * FROM t")
+	r.wantLossReported(reader, "SELECT * FROM t")
+	r.wantLossReported(writer, insertRow)
 }
 
 // restart replaces the process by a takeover, and returns the old one.
@@ -144,4 +159,22 @@ func TestFollowerRestarts(t *testing.T) {
 	if out := p.mustPSQL("pgpool", "CHECK"); !strings.Contains(out, "detached") {
 		t.Errorf("CHECK does not show that node 2 is detached:\n%s", out)
 	}
+}
+
+// TestLossOfRoleThatDoesNotWait loses a commit although a synchronous standby is promoted.
+func TestLossOfRoleThatDoesNotWait(t *testing.T) {
+	t.Parallel()
+	pg := newFollowedCluster(t, "ALTER ROLE bench SET synchronous_commit = local")
+	pg.Set(0, "synchronous_standby_names", "*")
+	r := startFollower(t, pg, 0, 1)
+	pgtest.Await(t, time.Minute, "the standby to be synchronous", func() bool { return r.app.Topology().Current().At(1).SyncState == "sync" })
+	c, sender := r.client(), 0
+	r.must(r.queryNode(0, "SELECT pid FROM pg_stat_replication", &sender))
+	r.must(syscall.Kill(sender, syscall.SIGSTOP))
+	r.execOn(c, insertRow)
+	r.awaitPoll()
+	pg.Crash(0)
+	pg.Exec(1, "SELECT pg_promote()")
+	r.awaitPrimary(0)
+	r.wantLossReported(c, "SELECT * FROM t")
 }

@@ -124,7 +124,8 @@ func (r *reportTrial) judge(fault string, client *reportedClient, primary int) {
 	if client.conn.IsClosed() {
 		r.Fatalf("a %s has ended a session", fault)
 	}
-	r.check(client.read(r.Context()))
+	_, err := client.conn.Exec(r.Context(), "SELECT max(id) FROM acknowledged")
+	r.check(client.noteReport(err))
 	var found int
 	r.execOn(primary, "SELECT count(*) FROM acknowledged WHERE id = ANY ('{"+strings.Join(client.acknowledged, ",")+"}')", &found)
 	fate := "are kept"
@@ -171,9 +172,11 @@ func (r *reportTrial) newClient() *reportedClient {
 func (c *reportedClient) write(ctx context.Context, lastID *atomic.Int64, pause time.Duration) {
 	for ctx.Err() == nil && !c.conn.IsClosed() {
 		id := lastID.Add(1)
-		if _, err := c.conn.Exec(context.WithoutCancel(ctx), "INSERT INTO acknowledged VALUES ($1)", id); err == nil {
+		_, err := c.conn.Exec(context.WithoutCancel(ctx), "INSERT INTO acknowledged VALUES ($1)", id)
+		if err == nil {
 			c.acknowledged = append(c.acknowledged, fmt.Sprint(id))
 		}
+		_ = c.noteReport(err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):
@@ -181,9 +184,8 @@ func (c *reportedClient) write(ctx context.Context, lastID *atomic.Int64, pause 
 	}
 }
 
-// read records the error that reports a loss, and returns any other.
-func (c *reportedClient) read(ctx context.Context) error {
-	_, err := c.conn.Exec(ctx, "SELECT max(id) FROM acknowledged")
+// noteReport records the error that reports a loss, and returns any other.
+func (c *reportedClient) noteReport(err error) error {
 	e, _ := errors.AsType[*pgconn.PgError](err)
 	switch {
 	case e == nil || e.Code != "40001" || !strings.Contains(e.Message, "may have lost"):

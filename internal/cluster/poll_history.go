@@ -6,15 +6,18 @@ import (
 	"time"
 )
 
-// historyEpochs is the number of epochs whose polls are remembered.
-const historyEpochs = 64
+const (
+	historyEpochs = 64 // historyEpochs is the number of epochs whose polls are remembered.
+	// maxUnthinnedMarks lets a cluster with few writes keep every position. A missing one makes a write seem later than it was.
+	maxUnthinnedMarks = 40
+)
 
 // pollHistory remembers earlier polls of the primaries. The last poll before a crash often shows WAL that no
 // standby has, so only an earlier one can prove that an idle session's write has survived.
 type pollHistory struct {
 	mu sync.Mutex // mu guards epochs.
 	// epochs has each epoch's marks, ordered by both time and position. They get sparser with age, so their
-	// number is logarithmic.
+	// number is small.
 	epochs map[Epoch][]Mark
 }
 
@@ -26,7 +29,11 @@ func (h *pollHistory) add(s *Sample) {
 	}
 	delete(h.epochs, s.Epoch-historyEpochs)
 	marks := withMark(h.epochs[s.Epoch], s.Flushed.Began, s.Flushed.LSN)
-	h.epochs[s.Epoch] = thinned(withMark(marks, s.Began, s.LSN))
+	marks = withMark(marks, s.Began, s.LSN)
+	if len(marks) > maxUnthinnedMarks {
+		marks = thinned(marks)
+	}
+	h.epochs[s.Epoch] = marks
 }
 
 // withMark inserts a mark, unless another one is at least as late and as low, and removes those that it makes useless.

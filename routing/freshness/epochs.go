@@ -1,6 +1,7 @@
 package freshness
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -24,6 +25,9 @@ func (s *State) NoteOwnCommits() { s.ownCommits = true }
 
 // NoteSkippedWait records that a read runs on the primary, and so does not wait for a pending position.
 func (s *State) NoteSkippedWait() { s.skippedWait = s.skippedWait || s.Pending() }
+
+// NoteReadOnPrimary is like NoteSkippedWait, for a read that has not asked for a position at all.
+func (s *State) NoteReadOnPrimary() { s.skippedWait = true }
 
 // EnterEpoch carries the token into the snapshot's epoch. It returns false if a failover may have lost data that the
 // session has written or seen. Call it after ConfirmWrite.
@@ -56,9 +60,15 @@ func (s *State) ConfirmWrite(t *cluster.Topology, snap *cluster.Snapshot) {
 	if !s.wrote || !t.LastPrimarySample().Began.After(s.PendingSince()) {
 		return
 	}
-	if write, covered := t.LowestCovering(s.epoch, s.PendingSince()); covered {
-		s.ResolveWrite(write) // Further reads on the primary would keep the write pending forever.
+	write, covered := t.LowestCovering(s.epoch, s.PendingSince())
+	if !covered {
+		return
 	}
+	token, survived := snap.TranslateToken(s.token, !s.ownCommits)
+	if survived && !s.skippedWait { // A session that only writes has no other occasion to leave an old epoch.
+		s.token = token
+	}
+	s.ResolveWrite(write) // Further reads on the primary would keep the write pending forever.
 }
 
 // carryWrite decides the fate of a pending write whose epoch has ended, or moves it into the next epoch. pgherd often
@@ -112,15 +122,15 @@ func (s *State) Settle(t *cluster.Topology) {
 	}
 }
 
-// ConfirmReads does the same for reads that have skipped their wait, once their epoch has ended. The old primary's last
-// known position stands for what they have shown.
+// ConfirmReads does the same for reads that have skipped their wait, once their epoch has ended. The first poll after them
+// stands for what they have shown, or else the old primary's last known position.
 func (s *State) ConfirmReads(t *cluster.Topology, snap *cluster.Snapshot) {
 	if !s.skippedWait || s.token.Epoch == snap.Epoch {
 		return
 	}
-	read := cluster.Token{Epoch: s.token.Epoch, LSN: cluster.MaxLSN}
-	if poll := t.FinalPrimarySample(s.token.Epoch); poll.LSN != 0 {
-		read.LSN = poll.LSN
+	read, covered := t.LowestCovering(s.token.Epoch, s.PendingSince())
+	if !covered || !s.Pending() {
+		read = cluster.Token{Epoch: s.token.Epoch, LSN: cmp.Or(t.FinalPrimarySample(s.token.Epoch).LSN, cluster.MaxLSN)}
 	}
 	if !s.survives(read, snap) {
 		s.token = read

@@ -83,6 +83,7 @@ func (d *Directory) Learned() Learned {
 		add(user, s)
 	}
 	if d.lookups != nil {
+		maps.Copy(all.Digests, d.lookups.inherited)
 		d.lookups.each(func(key lookupKey, s *Secret) {
 			add(key.learnedName(), s)
 			if s != nil {

@@ -177,7 +177,7 @@ func WritesLost() *wire.Error {
 // WritesUnconfirmed is for a session whose position cannot be compared with the switch point.
 func WritesUnconfirmed() *wire.Error {
 	return wire.Errorf(sqlstate.SerializationFailure, "the failover may have lost what this session wrote or read last; pgherd could not tell").
-		WithHint("No loss is known, but nothing proves that the new primary has that data. " + hintReadAgain)
+		WithHint("Nothing proves that the new primary has that data. " + hintReadAgain)
 }
 
 // NoticeWritePresumed is for a write that only a clean shutdown speaks for.

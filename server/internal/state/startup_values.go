@@ -42,6 +42,19 @@ func (s *Settings) StartupValuesResetBy(statements []sqlparse.Setting) []pool.Se
 	return inSettableOrder(reset)
 }
 
+// SettableMidBatch returns those of the values that can be restored before the batch e has ended, and whether that is all.
+// After SET ROLE, the session may not be allowed to set the others until a later statement has reset the role.
+func (s *Settings) SettableMidBatch(values []pool.Setting, e *Effects, loginUser string) (settable []pool.Setting, all bool) {
+	isOther := func(name, value string) bool { return sqlparse.SetsRole(name) && value != "none" && value != loginUser }
+	hasRole := slices.ContainsFunc(s.current.List(), func(set pool.Setting) bool { return isOther(set.Name, set.Value) })
+	setsRole := slices.ContainsFunc(e.settings, func(set sqlparse.Setting) bool { return !set.Reset && isOther(set.Name, set.Value) })
+	if e.discards || (!hasRole && !setsRole) {
+		return values, true
+	}
+	settable = slices.DeleteFunc(slices.Clone(values), func(value pool.Setting) bool { return !sqlparse.SameOnAllNodes(value.Name) })
+	return settable, len(settable) == len(values)
+}
+
 // inSettableOrder lists settings with the role after the others, because that role may not be allowed to set them.
 func inSettableOrder(settings pool.Settings) (list []pool.Setting) {
 	for _, step := range (pool.Settings{}).Steps(settings) {
