@@ -19,8 +19,8 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node"
 	"github.com/pgherd/pgherd/internal/sqlstate"
-	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/internal/text"
+	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/sql"
 )
 

@@ -103,3 +103,18 @@ func TestIdleThroughTwoChanges(t *testing.T) {
 		t.Errorf("the session is told: %s", got)
 	}
 }
+
+// TestWriteKeepsItsTime has later observations follow a write, as when a read waits for the next primary.
+func TestWriteKeepsItsTime(t *testing.T) {
+	t.Parallel()
+	for polled, want := range map[time.Duration]string{10 * time.Millisecond: "nothing", -10 * time.Millisecond: "presumed"} {
+		w := newFollowedWrite()
+		w.poll(polled, 50)
+		w.session.Freshness.Observe(w.at.Add(time.Second), 1, false)
+		w.session.Freshness.Observe(w.at.Add(5*time.Second), 1, false)
+		w.changePrimary(cluster.Switch{LSN: 100, Complete: true, Presumed: true})
+		if got := w.report(Input{Need: Read}); got != want {
+			t.Errorf("with a poll after %v, the session is told: %s", polled, got)
+		}
+	}
+}

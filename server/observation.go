@@ -40,7 +40,7 @@ func (ex *exchange) recordObservation(wrote bool) {
 		}
 		return
 	}
-	if !wrote { // An earlier write must get its position first, or it would seem to be as recent as this observation.
+	if !wrote { // The statement may have run for longer than the age of an earlier write can express.
 		s.routing.Freshness.ConfirmWrite(s.cluster.topology, s.cluster.topology.Current())
 	}
 	s.routing.Freshness.Observe(now, s.leasedNode.epoch, wrote)

@@ -74,7 +74,7 @@ func (s *State) ConfirmWrite(t *cluster.Topology, snap *cluster.Snapshot) {
 // carryWrite decides the fate of a pending write whose epoch has ended, or moves it into the next epoch. pgherd often
 // cannot prove that a change of primary has lost nothing at all, but a poll can prove that this write has survived.
 func (s *State) carryWrite(t *cluster.Topology, snap *cluster.Snapshot) {
-	if write, covered := t.LowestCovering(s.epoch, s.PendingSince()); covered {
+	if write, covered := t.LowestCovering(s.epoch, s.writtenBy()); covered {
 		if !s.survives(write, snap) {
 			s.token = write // EnterEpoch refuses it.
 		}
@@ -95,7 +95,7 @@ func (s *State) doubtWithoutPoll(t *cluster.Topology, snap *cluster.Snapshot) Do
 	w, found := snap.SwitchAfter(s.epoch)
 	lastPoll := t.FinalPrimarySample(s.epoch)
 	missedShutdown := w.LSN <= lastPoll.LSN // A clean shutdown writes a checkpoint after the last poll.
-	pollIsOld := snap.ByOthers && s.PendingSince().Sub(lastPoll.Began) > maxPollGap
+	pollIsOld := snap.ByOthers && s.writtenBy().Sub(lastPoll.Began) > maxPollGap
 	switch {
 	case !found, w.UpgradedFrom != "", w.Complete && !w.Presumed, w.KeepsSyncCommits() && !s.ownCommits:
 		return NoDoubt

@@ -1,6 +1,7 @@
 package freshness
 
 import (
+	"math"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -26,6 +27,9 @@ type State struct {
 	// epoch is the epoch of that observation. While wrote is set, later observations leave it alone, because the
 	// write's epoch decides what must survive a failover.
 	epoch cluster.Epoch
+	// sinceWrite is at most the number of milliseconds by which that write precedes pendingSince. It is small, because
+	// every session has one.
+	sinceWrite uint16
 	// wrote is set if the pending observation includes a write by this session. It implies pendingSince != 0.
 	wrote bool
 	// skippedWait is set if a read ran on the primary instead of waiting for the pending observation's position.
@@ -79,7 +83,16 @@ func (s *State) Observe(at time.Time, epoch cluster.Epoch, wrote bool) {
 	if !writePending {
 		s.epoch = epoch
 	}
-	s.wrote, s.pendingSince = wrote || writePending, cluster.MomentOf(at)
+	sinceWrite := int64(0)
+	if writePending && !wrote {
+		sinceWrite = min(max(at.Sub(s.writtenBy()).Milliseconds(), 0), math.MaxUint16)
+	}
+	s.wrote, s.pendingSince, s.sinceWrite = wrote || writePending, cluster.MomentOf(at), uint16(sinceWrite)
+}
+
+// writtenBy returns a time by which the pending write was acknowledged.
+func (s *State) writtenBy() time.Time {
+	return s.PendingSince().Add(-time.Duration(s.sinceWrite) * time.Millisecond)
 }
 
 // Include raises the token to a position of its own epoch.
