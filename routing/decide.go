@@ -75,8 +75,10 @@ func Decide(in Input, s *Session) Route {
 	if to.Node == r.snap.Primary {
 		to.Role = cluster.Primary
 	}
+	onPrimary := to.Role == cluster.Primary && to.Node != cluster.NoNode
+	readsData := in.Need == Read && !in.ReadsNoData
 	// Only a cluster that others manage is polled often enough to judge what such a read has shown.
-	if r.snap.ByOthers && to.Role == cluster.Primary && to.Node != cluster.NoNode && in.Need == Read && !in.ReadsNoData && !r.eventual() {
+	if r.snap.ByOthers && onPrimary && readsData && !r.eventual() {
 		s.Freshness.NoteReadOnPrimary()
 	}
 	return to
