@@ -134,4 +134,7 @@ func (s *Server) BeginAdoption(lastID uint64) {
 		s.lastSessionID.Store(lastID)
 	}
 	s.sockets.CloseInherited()
+	for _, each := range s.servers {
+		each.cluster.pools.ExpectAdoptedSessions()
+	}
 }

@@ -244,3 +244,24 @@ func TestRotationKeepsBusySessions(t *testing.T) {
 		t.Errorf("the rotation has replaced backend %d by %d", before, after)
 	}
 }
+
+// TestRejectionAfterTakeover changes a node's pg_hba.conf while only adopted sessions have used the pool.
+func TestRejectionAfterTakeover(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, 0, "")
+	p.cluster.Exec(0, "CREATE USER shop PASSWORD 'shop'")
+	p.write(filepath.Join(filepath.Dir(p.config), "users.txt"), `"bench" "bench"`+"\n"+`"shop" "shop"`+"\n")
+	p.launch()
+	c := p.open("bench", "user=shop password=shop")
+	p.restart().awaitExit()
+	p.execOn(c, "SELECT now()")
+
+	file := p.cluster.ConfigFile(0, "pg_hba.conf")
+	rules, err := os.ReadFile(file)
+	p.must(err)
+	p.write(file, "host all shop all reject\n"+string(rules))
+	p.cluster.Reload(0)
+	_, err = p.connect(t.Context(), "bench", "user=shop password=shop")
+	p.wantSQLState(err, "28000")
+	p.execOn(c, "SELECT now()")
+}

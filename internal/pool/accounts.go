@@ -45,6 +45,7 @@ type accountCache struct {
 	rateHorizon time.Time
 	countedAt   time.Time // countedAt is when the last query began that counts toward rateHorizon.
 	defaults    map[string]string
+	adopts      bool // adopts is set if sessions may have opened connections without a login to this process.
 
 	terminations terminations
 }
@@ -66,6 +67,14 @@ func (p *Pools) InvalidateAccounts() {
 	p.accounts.mu.Lock()
 	defer p.accounts.mu.Unlock()
 	p.accounts.invalidatedAt = time.Now()
+}
+
+// ExpectAdoptedSessions makes each account's first login test whether the node still admits it, because the pooled
+// connections may be older than a change.
+func (p *Pools) ExpectAdoptedSessions() {
+	p.accounts.mu.Lock()
+	defer p.accounts.mu.Unlock()
+	p.accounts.adopts = true
 }
 
 // KnowsAccount reports whether the account is in the cache, which it enters after its first login. It
@@ -127,8 +136,11 @@ func (p *Pools) AccountChanged(a Account) bool {
 	known := s.known[a]
 	switch {
 	case known == nil: // If the state is unknown, any state that is queried later counts as a change.
-		s.known[a] = &accountEntry{pooled: state, latest: state, latestAt: time.Now()}
-		return false
+		known = &accountEntry{pooled: state, latest: state, latestAt: time.Now()}
+		if s.adopts {
+			known.pooled.Admission = ""
+		}
+		s.known[a] = known
 	case state.Unknown():
 		return false
 	}
