@@ -237,6 +237,8 @@ func TestRotationKeepsBusySessions(t *testing.T) {
 	p.restart().awaitExit()
 	before := backend(c)
 
+	// For up to a second, pgherd does not know that an adopted session's password is still valid. A login proves it at once.
+	c = p.open("bench", "user=shop password=one")
 	p.cluster.Reload(0)
 	p.cluster.Exec(0, "SET password_encryption = 'scram-sha-256'; ALTER ROLE shop PASSWORD 'two'")
 	backend(p.open("bench", "user=shop password=two"))
