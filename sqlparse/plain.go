@@ -8,7 +8,8 @@ import (
 
 // Frameworks generate statements whose shapes hardly ever repeat, but which use little of the grammar. plainReader finds
 // the facts of those in a small fraction of the time that a parse tree takes. It accepts only a part of what PostgreSQL's
-// parser does, and gives up at any other token. Its facts are the parser's, except that it may list a further operator.
+// parser does, and gives up at any other token. Its facts are the parser's, except that the operators and types
+// have another order, and may include a further one.
 
 const (
 	maxPlainDepth = 32 // maxPlainDepth limits the nesting of expressions.
@@ -66,12 +67,14 @@ func (r *plainReader) statement() stmtFacts {
 	case "update":
 		r.relation(true)
 		r.assignments()
-		lookups := r.restOfWrite("from")
+		lookups := r.where()
+		r.returning()
 		return r.factsOf(Update, Writes, lookups, 0)
 	case "delete":
 		r.require("from")
 		r.relation(true)
-		lookups := r.restOfWrite("using")
+		lookups := r.where()
+		r.returning()
 		return r.factsOf(Delete, Writes, lookups, 0)
 	case "savepoint":
 		return r.savepoint(pg.TransactionStmtKind_TRANS_STMT_SAVEPOINT)
@@ -122,7 +125,8 @@ func (r *plainReader) query() (lookups []string) {
 		r.eachItem(r.sortKey)
 	}
 	if r.accept("limit") {
-		r.expression()
+		limit := r.expression()
+		r.giveUpIf(!limit.isGiven) // The parser lists its names after those of OFFSET.
 	}
 	if r.accept("offset") {
 		r.expression()
@@ -322,21 +326,6 @@ func (r *plainReader) columnValue() {
 	if !r.accept("default") {
 		r.expression()
 	}
-}
-
-// restOfWrite reads the end of an UPDATE or a DELETE, in which the keyword adds further relations. Without those, it
-// returns the lookup columns.
-func (r *plainReader) restOfWrite(keyword string) (lookups []string) {
-	joins := r.accept(keyword)
-	if joins {
-		r.sources()
-	}
-	lookups = r.where()
-	r.returning()
-	if joins {
-		return nil
-	}
-	return lookups
 }
 
 func (r *plainReader) returning() {

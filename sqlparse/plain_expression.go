@@ -1,6 +1,7 @@
 package sqlparse
 
 import (
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
@@ -274,7 +275,7 @@ func (r *plainReader) columnOrCall() operand {
 // call reads the arguments of a function. It leaves those functions to the parser whose facts depend on their arguments or
 // on their place in the statement.
 func (r *plainReader) call(schema, name string) {
-	count := 0
+	count, before := 0, len(r.functions)
 	switch {
 	case r.accept("*"), r.token == ")":
 	default:
@@ -290,7 +291,10 @@ func (r *plainReader) call(schema, name string) {
 	if schema != "" {
 		n.Funcname = []*pg.Node{pg.MakeStrNode(schema), n.Funcname[0]}
 	}
+	inArguments := slices.Clone(r.functions[before:]) // The parser lists a call before those in its arguments.
+	r.functions = r.functions[:before]
 	r.visitCall(&n)
+	r.functions = appendNew(r.functions, inArguments)
 	r.giveUpIf(r.pin != PinNone) // The first pin counts, and the parser has another order.
 	r.limitNames()
 }

@@ -33,30 +33,22 @@ func comparePlain(t *testing.T, sql string) (accepted bool) {
 	if len(got.IndirectCalls) > len(want.IndirectCalls)+2 { // IN ((SELECT ...)) looks like a list, also after NOT.
 		t.Errorf("%q: the reader finds %v, and the parser %v", sql, got.IndirectCalls, want.IndirectCalls)
 	}
-	if describeUnordered(*got) != describeUnordered(*want) {
-		t.Errorf("%q\nreader %s\nparser %s", sql, describeUnordered(*got), describeUnordered(*want))
+	if describePlain(*got) != describePlain(*want) {
+		t.Errorf("%q\nreader %s\nparser %s", sql, describePlain(*got), describePlain(*want))
 	}
 	return true
 }
 
-func describeUnordered(f Facts) string {
-	var names []string
-	for _, table := range f.Tables {
-		names = append(names, fmt.Sprint("table ", table))
-	}
-	for _, function := range f.Functions {
-		names = append(names, fmt.Sprint("function ", function))
-	}
-	slices.Sort(names)
-	fields := fmt.Sprint(f.Fields)
+func describePlain(f Facts) string {
+	names := fmt.Sprint(f.Tables, f.Functions, f.Fields)
 	f.Tables, f.Functions, f.IndirectCalls, f.Fields, f.shared = nil, nil, nil, nil, nil
-	return fmt.Sprintf("%q %s %#v", names, fields, f)
+	return fmt.Sprintf("%s %#v", names, f)
 }
 
 // plainStatements use every rule of the reader. Each @ stands for a name.
 var plainStatements = []string{
 	"select distinct @ , @ . @ as @ , @ . @ . @ @ , @ . * , * from @ @ , @ . @ as @ where @ = 1 and 'a' = @ . @ and ( @ = $1 and @ = - 2 )",
-	"select @ ( ) , @ . @ ( @ , 1 ) , count ( * ) , max ( distinct @ ) , now ( ) from @ where @ = null group by @ , @ having @ > 1 limit 1 offset @",
+	"select @ ( ) , @ . @ ( @ ( ) , 1 ) , count ( * ) , max ( distinct @ ) , now ( ) from @ where @ = null group by @ , @ having @ > 1 limit 1 offset @",
 	"select @ :: @ , @ :: @ . @ [ ] , cast ( @ as int ) , - @ :: varchar ( 3 ) , @ || @ * @ -> @ from @ order by @ desc nulls last , @ , @ asc",
 	"select case @ when @ then @ else @ end , case when @ then 1 end , coalesce ( @ , current_date ) , array [ @ , @ ] from @ for update skip locked",
 	"select 1 from @ join @ @ on @ . @ = @ left outer join @ using ( @ , @ ) , ( select @ . @ from @ ) @ where @ . @ = 1 for share",
@@ -65,9 +57,7 @@ var plainStatements = []string{
 	"insert into @ . @ ( @ , @ ) values ( @ , default ) , ( 1 , @ ( ) ) on conflict ( @ ) do update set @ = excluded . @ where @ returning @ @ , *",
 	"insert into @ values ( ( select @ ) ) on conflict do nothing ;",
 	"update @ @ set @ = @ . @ , @ = default where @ = 1 returning @ as @",
-	"update @ set @ = 1 from @ , @ where @ = 1",
 	"delete from @ as @ where @ = $1 returning @",
-	"delete from @ using @ @ where @ . @ = 1",
 	"savepoint @", "release savepoint @", "rollback to savepoint @",
 }
 
