@@ -35,9 +35,9 @@ func (a *App) Shutdown(mode admin.ShutdownMode) {
 func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain context.Context, cancel context.CancelFunc, ok bool) {
 	var poll <-chan time.Time
 	signaled := ctx.Done()
-	patience, endPatience := context.WithCancel(context.Background()) // It ends a.clientWait after a signal.
-	defer endPatience()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(a.clientWait, endPatience) })()
+	clientWait, endWait := context.WithCancel(context.Background()) // It ends a.clientWait after a signal.
+	defer endWait()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(a.clientWait, endWait) })()
 	for {
 		select {
 		case mode := <-a.shutdownRequests:
@@ -52,7 +52,7 @@ func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain cont
 				return drain, cancel, true
 			}
 		case next := <-a.successors.Accepted():
-			a.successors.HandOverClients(patience, next)
+			a.successors.HandOverClients(clientWait, next)
 		case <-poll:
 			if a.hasClients() {
 				continue
@@ -63,7 +63,7 @@ func (a *App) awaitStop(ctx context.Context, served <-chan struct{}) (drain cont
 				a.log.Info("waiting for the clients to disconnect", "limit", a.clientWait)
 				continue
 			}
-		case <-patience.Done():
+		case <-clientWait.Done():
 		case <-served:
 			return nil, nil, false
 		}
