@@ -20,6 +20,9 @@ func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
 
 // StartupValuesResetBy returns the startup packet's values for the settings that statements reset and do not set again.
 func (s *Settings) StartupValuesResetBy(statements []sqlparse.Setting) []pool.Setting {
+	if len(statements) == 0 { // This runs after every batch.
+		return nil
+	}
 	var reset pool.Settings
 	for _, set := range statements {
 		value, given := s.initial.Lookup(set.Name)
