@@ -20,7 +20,7 @@ func (r *requestWriter) restoreBeforeMessage(typ byte) {
 	}
 	settings := &r.session.Settings
 	values, all := settings.SettableMidBatch(settings.StartupValuesReset(e), e, r.session.server.Key.User)
-	if !all { // Restoring some would repeat them before each message.
+	if !all && e.PartlyRestored() {
 		return
 	}
 	// DISCARD ALL has committed, so a later error must not undo the values either.
@@ -34,7 +34,11 @@ func (r *requestWriter) restoreBeforeMessage(typ byte) {
 	if commits {
 		r.executeHidden("", "COMMIT")
 	}
-	e.NoteRestored(0)
+	if all {
+		e.NoteRestored(0)
+	} else {
+		e.NotePartlyRestored()
+	}
 }
 
 // restoreWithinQuery returns a Query message with a SET for each value after each reset that another statement follows.

@@ -142,3 +142,27 @@ func TestResetUnderAnotherRole(t *testing.T) {
 	compareScript(r, options, queries("set role pg_monitor | reset all; reset role; select current_setting('app.tenant') | "+check)...)
 	compareScript(r, options, queries("set role pg_monitor; reset all; reset role; select 1 | "+check)...)
 }
+
+// TestResetKeepsClientEncoding resets the session of a client whose queries are not valid UTF-8.
+func TestResetKeepsClientEncoding(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "")
+	for encoding, text := range map[string]string{"LATIN1": "caf\xe9", "SJIS": "\x83\x5c\x95\x5c"} {
+		options := []string{"client_encoding", encoding, "options", "-c app.tenant=7 -c work_mem=7MB"}
+		show := "select '" + text + "', current_setting('app.tenant'), current_setting('client_encoding')"
+		for _, script := range []string{
+			"reset all; SHOW",
+			"SHOW; reset all; SHOW; reset app.tenant; SHOW; reset client_encoding; SHOW",
+			"SHOW; reset all",
+			"set app.tenant = 'TEXT'; SHOW; reset all; set app.note = 'TEXT'; SHOW | show app.note",
+			"set app.tenant = 'TEXT' | SHOW | select set_config('app.tenant', 'TEXT2', false)",
+			"begin; set local app.tenant = 'TEXT'; SHOW | SHOW | commit",
+			"set role pg_monitor | reset all; SHOW",
+		} {
+			script = strings.NewReplacer("SHOW", show, "TEXT", text).Replace(script + " | SHOW")
+			compareScript(r, options, queries(script)...)
+		}
+		compareScript(r, options, mStatements("reset all; "+show), mQuery(show))
+		compareScript(r, options, mQuery("set role pg_monitor"), mStatements("reset all; "+show), mQuery(show))
+	}
+}

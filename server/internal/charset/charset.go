@@ -108,8 +108,12 @@ func (e *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byt
 		return d
 	}
 	converted := *d
-	if read, readable := e.Decode(sql); readable {
-		converted.PrepareCommands = slices.Clone(parser.Details(f, read).PrepareCommands)
+	if text, readable := e.Decode(sql); readable {
+		decoded := parser.Details(f, text)
+		converted.PrepareCommands = slices.Clone(decoded.PrepareCommands)
+		if namesAreASCII(decoded) && e.Encode(string(text)) == string(sql) {
+			e.adoptSettings(&converted, decoded, text)
+		}
 	}
 	if d.Redefinition != nil { // Its names are in the client's encoding.
 		converted.Redefinition = &sqlparse.Redefinition{Effects: d.SideEffects, Anything: true}
@@ -119,6 +123,28 @@ func (e *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byt
 		converted.PrepareCommands[i].Text, _ = e.encoding.NewEncoder().String(converted.PrepareCommands[i].Text)
 	}
 	return &converted
+}
+
+func namesAreASCII(d *sqlparse.Details) bool {
+	settingsAre := !slices.ContainsFunc(d.Settings, func(set sqlparse.Setting) bool { return !IsASCII(set.Name) })
+	return settingsAre && IsASCII(strings.Join(d.SetConfig.Names, ""))
+}
+
+// adoptSettings gives d the changes of parameters that were found in text, which is the same query in UTF-8.
+func (e *Encoding) adoptSettings(d, decoded *sqlparse.Details, text []byte) {
+	d.Unparsed = decoded.Unparsed
+	d.Settings = decoded.Settings
+	d.Inexact = decoded.Inexact
+	d.SetConfig = decoded.SetConfig
+	d.Trackable = decoded.Trackable && e.ValuesAreExact(decoded.Settings)
+	d.InnerResets = nil
+	var previous, end int
+	for _, reset := range decoded.InnerResets {
+		end += len(e.Encode(string(text[previous:reset.End])))
+		previous = reset.End
+		reset.End = end
+		d.InnerResets = append(d.InnerResets, reset)
+	}
 }
 
 // Reencode converts a statement to the session's current client_encoding, so that a prepared statement

@@ -108,13 +108,14 @@ func (b *blockEffects) Ends() bool   { return b.ends }
 
 // settingEffects describes what a batch does to the session's settings.
 type settingEffects struct {
-	settings    []sqlparse.Setting // settings lists each SET and RESET.
-	inexact     []string           // inexact names those whose results the server must report.
-	customNames []string           // customNames lists the parameters that the batch may have set with set_config or in code.
-	mentioned   []string           // mentioned lists the custom parameters that it set for the transaction only.
-	locals      []LocalSetting
-	restored    int      // restored counts the leading settings after which the startup values have been restored.
-	codeResets  []string // codeResets is sqlparse.SideEffects.Resets for the batch's code and calls of set_config.
+	settings       []sqlparse.Setting // settings lists each SET and RESET.
+	inexact        []string           // inexact names those whose results the server must report.
+	customNames    []string           // customNames lists the parameters that the batch may have set with set_config or in code.
+	mentioned      []string           // mentioned lists the custom parameters that it set for the transaction only.
+	locals         []LocalSetting
+	restored       int      // restored counts the leading settings after which the startup values have been restored.
+	partlyRestored int      // partlyRestored is the same for the values that any role may set.
+	codeResets     []string // codeResets is sqlparse.SideEffects.Resets for the batch's code and calls of set_config.
 
 	committed, rolledBack bool // These are set by the command tags. A rollback to a savepoint counts.
 	abandonedSetting      bool // abandonedSetting is set if such a statement was bound and not executed.

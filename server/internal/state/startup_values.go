@@ -94,6 +94,12 @@ func (e *Effects) NoteRestored(n int) {
 	e.restored, e.discards = max(e.restored, len(e.settings)-n), false
 }
 
+// NotePartlyRestored records that those startup values are restored that any role may set.
+func (e *Effects) NotePartlyRestored() { e.partlyRestored = len(e.settings) }
+
+// PartlyRestored reports whether the batch has changed no parameter since NotePartlyRestored.
+func (e *Effects) PartlyRestored() bool { return e.partlyRestored == len(e.settings) }
+
 // MaySetInCode reports whether the batch may have set a parameter with set_config or in a function, in an unknown order
 // with its resets.
 func (e *Effects) MaySetInCode(name string) bool {
