@@ -7,7 +7,9 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -32,6 +34,8 @@ type blockerRelay struct {
 	resumed   chan struct{} // resumed is closed when a pause or a silence ends.
 	servers   map[net.Conn]bool
 	silent    map[net.Conn]bool
+
+	exitDelay time.Duration // exitDelay is how late each Terminate arrives, as on a busy host.
 }
 
 // arm schedules a fault. The returned function ends it.
@@ -50,8 +54,16 @@ func (b *blockerRelay) arm(fault blockerFault, step int) (injected <-chan struct
 	})
 }
 
-func (b *blockerRelay) start(t *testing.T, address string) (port int) {
-	return pgtest.Relay{Dial: pgtest.DialTCP(address), ToServer: b.toServer, ToClient: b.toClient}.Start(t)
+// beforeNodes puts the relay in front of a rig's nodes.
+func (b *blockerRelay) beforeNodes(t *testing.T) func(*rigConfig) {
+	return func(c *rigConfig) {
+		c.changeNodes = func(nodes []cluster.Node) {
+			for i, n := range nodes {
+				port := pgtest.Relay{Dial: pgtest.DialTCP(n.Address()), ToServer: b.toServer, ToClient: b.toClient}.Start(t)
+				nodes[i] = cluster.Node{ID: n.ID, Host: "127.0.0.1", Port: port}
+			}
+		}
+	}
 }
 
 func (b *blockerRelay) toClient(to, from net.Conn) {
@@ -88,6 +100,9 @@ func (b *blockerRelay) toServer(to, from net.Conn) {
 		}
 		if frame == nil {
 			return
+		}
+		if frame[0] == wire.Terminate {
+			time.Sleep(b.exitDelay)
 		}
 		_, _ = to.Write(frame)
 	}

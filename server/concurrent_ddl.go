@@ -69,6 +69,14 @@ type concurrentStatement struct {
 	renewer *reactor.Task
 	over    bool // over is set when the exchange no longer has the statement.
 	unknown bool // unknown is set if its backend may still run it then. The announcement is left to become overdue.
+
+	renewerDone bool          // renewerDone is set after the last announcement.
+	waiter      *reactor.Task // waiter is woken then.
+}
+
+// hasTableLocked reports whether blockers may lock a table on behalf of the statement. c may be nil.
+func (c *concurrentStatement) hasTableLocked() bool {
+	return c != nil && (c.Table != 0 || c.ReplacesIndexes)
 }
 
 // concurrentMustWait reports whether f is such a statement, and the server has yet to finish earlier ones. In
@@ -160,6 +168,21 @@ func (ex *exchange) resolveTable(name sqlparse.Table) (oid uint32, refusal *wire
 	return uint32(number), nil
 }
 
+// finishConcurrent runs when the exchange's statements have been answered, before the client gets the end of the reply.
+// As with PostgreSQL, the client then finds no lock that is left of its DDL.
+func (ex *exchange) finishConcurrent() {
+	c := ex.concurrent
+	if c == nil || !ex.pipeline.Idle() {
+		return
+	}
+	ex.endConcurrent(true)
+	for c.hasTableLocked() && !c.renewerDone {
+		ex.progress.yielded = true
+		c.waiter = ex.task
+		ex.task.Wait(time.Time{})
+	}
+}
+
 // endConcurrent runs when the exchange's statements have been answered, or else when the exchange ends.
 func (ex *exchange) endConcurrent(answered bool) {
 	if c := ex.concurrent; c != nil {
@@ -177,6 +200,10 @@ func (s *session) renewAnnouncement(t *reactor.Task, c *concurrentStatement) {
 	}
 	if !c.unknown {
 		s.announce(t, c, ddlEnded)
+	}
+	c.renewerDone = true
+	if c.waiter != nil {
+		c.waiter.Wake()
 	}
 }
 

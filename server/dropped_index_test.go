@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -77,6 +78,34 @@ func TestDropWaitsForExport(t *testing.T) {
 			t.Errorf("%s: %s", ddl, got)
 		}
 		migration.do("begin; lock orders nowait; rollback", "C:BEGIN C:LOCK_TABLE C:ROLLBACK Z:I")
+	}
+}
+
+// TestNoLockOutlastsDrop has a blocker whose backends are slow to exit. The migration's next statement does not wait for
+// locks, whether it is sent after the reply or before it.
+func TestNoLockOutlastsDrop(t *testing.T) {
+	t.Parallel()
+	relay := &blockerRelay{exitDelay: 200 * time.Millisecond}
+	relay.arm(noFault, 0)
+	r := schemaRig(t, ordersSchema, withStandbys(1), withPoolSize(4), relay.beforeNodes(t))
+	r.cluster.Set(1, "test.node", "standby")
+	r.reconfigure(waitForStandby)
+	const lock, locked = "begin; lock orders nowait; rollback", "C:BEGIN C:LOCK_TABLE C:ROLLBACK Z:I"
+	migration := r.raw()
+	for _, pipelined := range []bool{false, true} {
+		migration.do("create index by_customer on orders (customer)", "C:CREATE_INDEX Z:I")
+		export := r.beginExport()
+		migration.send(mQuery("drop index concurrently by_customer"))
+		if pipelined {
+			migration.send(mQuery(lock))
+		}
+		r.awaitWaitingDDL()
+		export.finishExport()
+		migration.want(1, "C:DROP_INDEX Z:I")
+		if !pipelined {
+			migration.send(mQuery(lock))
+		}
+		migration.want(1, locked)
 	}
 }
 

@@ -52,8 +52,7 @@ func (s *Server) applyConcurrentDDL(ctx context.Context, d ConcurrentDDL, accoun
 		s.blockers.InTime(statement)
 	}
 	if d.Stage == ddlEnded {
-		s.cluster.concurrent.End(d.Database, d.ID, time.Now())
-		s.blockers.NoteEnd(statement)
+		s.blockers.End(ctx, statement, protectTimeout)
 	}
 	return backends
 }

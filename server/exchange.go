@@ -179,9 +179,7 @@ func (ex *exchange) serve() error {
 		if !ex.guards.slots.Empty() && (s.server == nil || ex.pipeline.Idle()) { // Its batch has failed or will be retried.
 			ex.guards.slots.Release()
 		}
-		if ex.concurrent != nil && ex.pipeline.Idle() {
-			ex.endConcurrent(true)
-		}
+		ex.finishConcurrent() // A statement that pgherd has refused gets no reply from the server.
 		if ex.heldCancels != nil {
 			ex.forwardHeldCancels()
 		}
@@ -309,6 +307,7 @@ func (ex *exchange) relay() (moved bool, err error) {
 		if err != nil {
 			return true, err
 		}
+		ex.finishConcurrent()
 	}
 	return moved, nil
 }

@@ -40,6 +40,8 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 	case ex.pipeline.BlocksNextBatch(), ex.mustAwaitBatch(), ex.blockChange.Begin != nil && ex.pipeline.AtBoundary(),
 		ex.standbyBlockEnding():
 		return placementWaits, 0, nil // The outcome of the outstanding batches decides where the next one may run.
+	case ex.concurrent.hasTableLocked() && ex.pipeline.AtBoundary():
+		return placementWaits, 0, nil // See finishConcurrent.
 	case ex.ahead.batch.unnamed == unnamedInherited && ex.pipeline.AtBoundary() && ex.pipeline.DescribePending(""):
 		return placementWaits, 0, nil // The batch must stay ready for a retry; see verifyUnnamed.
 	case ex.blockMayMove():

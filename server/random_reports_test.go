@@ -10,7 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
@@ -176,13 +175,7 @@ func newReportWorld(t *testing.T) *reportWorld {
 		create function count_of_customer() returns bigint language plpgsql stable
 			as 'begin return (`+customerCount+`); end'`,
 		withStandbys(1), withPoolSize(4), withCluster(pgtest.WithSetting("hot_standby_feedback", "on")), waitForStandby,
-		func(c *rigConfig) {
-			c.changeNodes = func(nodes []cluster.Node) {
-				for i, n := range nodes {
-					nodes[i] = cluster.Node{ID: n.ID, Host: "127.0.0.1", Port: w.relay.start(t, n.Address())}
-				}
-			}
-		})
+		w.relay.beforeNodes(t))
 	w.cluster.Exec(0, slowLocks)
 	w.primary, w.standby = w.cluster.Conn(0), w.cluster.Conn(1)
 	return w

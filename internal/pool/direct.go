@@ -77,6 +77,12 @@ func (d *Direct) Idle(until time.Time) error {
 	return nil
 }
 
+// Terminate asks the backend to exit, and leaves the connection open, so that Idle returns when it has.
+func (d *Direct) Terminate(deadline time.Time) {
+	_ = d.Conn.SetWriteDeadline(deadline)
+	_, _ = d.Conn.Write(wire.AppendFrame(nil, wire.Terminate, "")) // After an error, Idle fails too.
+}
+
 // LogOut closes the connection.
 func (d *Direct) LogOut() {
 	_, _ = d.Conn.Write(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.

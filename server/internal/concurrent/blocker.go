@@ -27,6 +27,7 @@ type blocker struct {
 	ready   chan struct{} // ready is closed once the statements may be sent.
 	wanted  chan struct{} // wanted is signaled when a reply waits for a proof.
 	changed chan struct{} // changed is signaled when a statement or the transaction has ended.
+	gone    chan struct{} // gone is closed once the blocker has ended, and its locks are released.
 
 	// Blockers.mu guards these fields.
 	proofs  map[uint64]*ddlproof.Proof // proofs has those that a read may still need, by the statement's ID.
@@ -50,7 +51,7 @@ type wait struct {
 
 func newBlocker(bs *Blockers, key blockerKey, ddl Statement) *blocker {
 	return &blocker{Blockers: bs, key: key, ddl: ddl, ready: make(chan struct{}), wanted: make(chan struct{}, 1),
-		changed: make(chan struct{}, 1), proofs: map[uint64]*ddlproof.Proof{}, changedAt: time.Now(),
+		changed: make(chan struct{}, 1), gone: make(chan struct{}), proofs: map[uint64]*ddlproof.Proof{}, changedAt: time.Now(),
 		standbys: connections{pools: bs.Pools},
 		primary:  primaryLink{connections: connections{pools: bs.Pools}, node: bs.Topology.Published().Primary, author: ddl.Account}}
 }
@@ -65,6 +66,7 @@ func signal(c chan<- struct{}) {
 }
 
 func (b *blocker) run() {
+	defer close(b.gone)
 	defer b.primary.close()
 	defer b.standbys.close()
 	defer b.release()

@@ -172,12 +172,24 @@ func (bs *Blockers) InTime(s Statement) {
 	}
 }
 
-// NoteEnd makes the blockers notice at once that the Tracker has recorded the end of a statement.
-func (bs *Blockers) NoteEnd(s Statement) {
+// End records the end of a statement in the Tracker. It waits, within limit, until the locks that were taken for that
+// statement are released, because its session's next one may not be willing to wait for them.
+func (bs *Blockers) End(ctx context.Context, s Statement, limit time.Duration) {
 	bs.mu.Lock()
-	defer bs.mu.Unlock()
-	for _, b := range bs.ofLocked(s) {
+	blockers := bs.ofLocked(s)
+	bs.mu.Unlock()
+	bs.Tracker.End(s.Database, s.ID, time.Now())
+	for _, b := range blockers {
 		signal(b.changed)
+	}
+	i := slices.IndexFunc(blockers, (*blocker).locksTables)
+	if i < 0 {
+		return
+	}
+	select {
+	case <-blockers[i].gone:
+	case <-ctx.Done():
+	case <-time.After(limit):
 	}
 }
 

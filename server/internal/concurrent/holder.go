@@ -12,6 +12,9 @@ import (
 // keepAliveInterval is well within the holder's idle_in_transaction_session_timeout.
 const keepAliveInterval = 10 * time.Second
 
+// exitTimeout limits the wait for a holder's backend to exit.
+const exitTimeout = 2 * time.Second
+
 // holder is one transaction of a blocker, on a connection of its own. Its goroutine waits for the locks, however long
 // that takes, and then keeps the connection alive.
 type holder struct {
@@ -108,14 +111,20 @@ func (h *holder) run(commands string) error {
 
 func (h *holder) pid() uint32 { return h.conn.PID() }
 
-// close ends the transaction and waits for the goroutine.
+// close ends the transaction, and waits for the goroutine. That returns when the backend has exited, which it does only
+// after it has released its locks.
 func (h *holder) close() {
 	if !isClosed(h.granted) && !isClosed(h.ended) {
 		canceled := make(chan struct{})
 		h.conn.Cancel(func() { close(canceled) }) // The backend would not notice that its client has gone.
 		<-canceled
 	}
-	logOut(h.conn)
+	h.conn.Terminate(time.Now().Add(exitTimeout))
+	select {
+	case <-h.ended:
+	case <-time.After(exitTimeout):
+	}
+	_ = h.conn.Conn.Close()
 	<-h.ended
 }
 
