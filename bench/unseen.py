@@ -51,6 +51,7 @@ WORKLOADS: dict[str, Callable[[], str]] = {
     "A list of 2 to 300 keys": lambda: f"SELECT id FROM item WHERE id IN {tuple(some_ids(2, 300))}",
     "Any 12 of 40 columns, as from GraphQL": any_columns,
     "Conditions on any 4 of 40 columns": any_conditions,
+    "The same in a query of WITH": lambda: f"WITH found AS ({any_conditions()}) SELECT id FROM found",
 }
 
 

@@ -14,8 +14,8 @@ func TestParsingYields(t *testing.T) {
 	const texts = 200
 	var queries, parses []byte
 	for i := range texts {
-		queries = append(queries, mQuery(fmt.Sprint("select 1 as a", i))...)
-		parses = append(parses, mParse("", fmt.Sprint("select 1 as b", i))...)
+		queries = append(queries, mQuery(fmt.Sprint("with w as (select) select 1 as a", i))...)
+		parses = append(parses, mParse("", fmt.Sprint("with w as (select) select 1 as b", i))...)
 	}
 	for _, part := range []struct {
 		send    []byte

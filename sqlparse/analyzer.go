@@ -1,11 +1,9 @@
 package sqlparse
 
 import (
-	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
-	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 // analyzer collects the effects of all parts of a statement, at any depth.
@@ -50,40 +48,6 @@ func analyze(stmt *pg.Node) *analyzer {
 	s.fields = s.resolveFields()
 	s.mayLeaveDefault = s.mayLeaveDefault && !selectsOnly(stmt.GetSelectStmt(), setsGivenValue)
 	return s
-}
-
-// eachMessage calls f with m and then with all its descendants. Any node type can contain any other, so
-// it uses reflection to be sure of covering every branch.
-func eachMessage(m protoreflect.Message, f func(part any)) {
-	f(m.Interface())
-	eachChild(m, func(_ protoreflect.Name, child protoreflect.Message) { eachMessage(child, f) })
-}
-
-// eachChild calls f with each direct child of m and the name of its field, in the order of their declaration. The order
-// of Range differs on purpose from one build to the next, and would change which table comes first.
-func eachChild(m protoreflect.Message, f func(field protoreflect.Name, child protoreflect.Message)) {
-	type populated struct {
-		field protoreflect.FieldDescriptor
-		value protoreflect.Value
-	}
-	var all []populated
-	m.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		if field.Message() != nil {
-			all = append(all, populated{field, value})
-		}
-		return true
-	})
-	slices.SortFunc(all, func(a, b populated) int { return a.field.Index() - b.field.Index() })
-	for _, each := range all {
-		if !each.field.IsList() {
-			f(each.field.Name(), each.value.Message())
-			continue
-		}
-		list := each.value.List()
-		for i := range list.Len() {
-			f(each.field.Name(), list.Get(i).Message())
-		}
-	}
 }
 
 func (a *analyzer) visit(part any) {
@@ -133,12 +97,17 @@ func (a *analyzer) addPin(why Pin) {
 
 func (a *analyzer) visitRelation(n *pg.RangeVar) {
 	a.addRelation(n)
-	if isTempSchema(n.Schemaname) {
+	a.noteSystemRelation(n.Schemaname, n.Relname)
+}
+
+// noteSystemRelation adds the traits of a temporary relation or a system view.
+func (a *analyzer) noteSystemRelation(schema, name string) {
+	if isTempSchema(schema) {
 		a.traits |= Writes
 		a.sessionOnly = true
 	}
-	if n.Schemaname == "" || n.Schemaname == "pg_catalog" {
-		a.traits = a.traits.join(traitsOf(n.Relname))
+	if schema == "" || schema == "pg_catalog" {
+		a.traits = a.traits.join(traitsOf(name))
 	}
 }
 

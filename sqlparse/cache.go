@@ -12,7 +12,6 @@ type Parser struct {
 	seeds     [2]maphash.Seed
 	exact     *exactCache
 	shapes    *shapeCache
-	outlines  *shapeCache
 	templates templates
 	states    sync.Pool     // states holds *parseState values.
 	bypassed  atomic.Uint64 // bypassed counts the queries that have no usable shape, for tests.
@@ -24,17 +23,15 @@ type parseState struct {
 	scanner      // The scanner is reused for its buffers.
 	constantsBuf [32]constant
 	throttle     lookupThrottle
-	outliner     outliner
 }
 
 // key consists of two hashes with random seeds, so that a client cannot construct a collision.
 type key struct{ a, b uint64 }
 
 // New returns a parser that caches about entries shapes, preferring those that are used often. The
-// cached facts take at most entries times 2.25 KiB.
+// cached facts take at most entries times 2 KiB.
 func New(entries int) *Parser {
-	p := &Parser{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, exact: new(exactCache), shapes: newShapeCache(entries),
-		outlines: newShapeCache(entries / 8)}
+	p := &Parser{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, exact: new(exactCache), shapes: newShapeCache(entries)}
 	p.states.New = func() any {
 		r := &parseState{scanner: scanner{out: make([]byte, 0, 1024)}}
 		r.constants = r.constantsBuf[:0]
@@ -96,20 +93,13 @@ func (p *Parser) factsOfShape(r *parseState, mayParse bool) *Facts {
 	if f := p.shapes.get(k); f != nil {
 		return f
 	}
-	shape := withoutHint(s.out)
-	outline := r.outliner.outline(shape)
-	outlineKey := p.key(outline)
-	if similar := p.outlines.get(outlineKey); similar != nil {
-		return p.shapes.put(k, s.identify(similar.forShape(shape)))
+	if f := readPlain(withoutHint(s.out)); f != nil {
+		return p.shapes.put(k, s.identify(f))
 	}
 	if !mayParse {
 		return nil
 	}
-	f := p.parse(s)
-	if outline != nil && f.holdsForOutline() {
-		p.outlines.put(outlineKey, f)
-	}
-	return p.shapes.put(k, f)
+	return p.shapes.put(k, p.parse(s))
 }
 
 func (p *Parser) parse(s *scanner) *Facts {

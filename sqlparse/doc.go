@@ -11,7 +11,7 @@
 // comments removed, except for a hint. Facts therefore never depend on the value of a constant, or on
 // the length of an IN or VALUES list. The shape is not used where the grammar itself depends on a value
 // (float(n), ALTER INDEX ... ALTER COLUMN n) or where the scanner is uncertain. A query that repeats
-// byte for byte is not even scanned. A new shape is parsed only if its outline is new too; see outline.go.
+// byte for byte is not even scanned. Plain SELECT and DML with a new shape need no parse tree; see plain.go.
 //
 // Anything that is not provably a read counts as a write. The package does not look up names in the
 // catalogs, which has these consequences:

@@ -136,8 +136,10 @@ func (i *inventory) addCall(n *pg.FuncCall) {
 }
 
 // addIndirectCall adds an operator or a type. Most are unqualified and built in.
-func (i *inventory) addIndirectCall(words []*pg.Node) {
-	if schema, name := splitQualifiedName(words); name != "" && schema != "pg_catalog" {
+func (i *inventory) addIndirectCall(words []*pg.Node) { i.addIndirectCallOf(splitQualifiedName(words)) }
+
+func (i *inventory) addIndirectCallOf(schema, name string) {
+	if name != "" && schema != "pg_catalog" {
 		i.indirectCalls = appendNew(i.indirectCalls, []IndirectCall{{schema, name}})
 	}
 }
