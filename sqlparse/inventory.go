@@ -121,10 +121,14 @@ func (i *inventory) addDropped(n *pg.DropStmt) {
 func (i *inventory) addRelation(n *pg.RangeVar) {
 	role := i.role[n]
 	isTarget := role == roleTarget || i.inDDL
-	if role == roleAlias || (!isTarget && n.Schemaname == "" && slices.Contains(i.scope, n.Relname)) {
+	if role == roleAlias || (!isTarget && i.namesWithQuery(n.Schemaname, n.Relname)) {
 		return
 	}
 	i.addTable(Table{n.Schemaname, n.Relname, isTarget})
+}
+
+func (i *inventory) namesWithQuery(schema, name string) bool {
+	return schema == "" && slices.Contains(i.scope, name)
 }
 
 func (i *inventory) addTable(t Table) { i.tables = appendNew(i.tables, []Table{t}) }

@@ -1,6 +1,7 @@
 package sqlparse
 
 import (
+	"slices"
 	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
@@ -53,6 +54,10 @@ func (v *stmtFacts) cloneNames() {
 }
 
 func (r *plainReader) statement() stmtFacts {
+	if r.accept("with") {
+		r.eachItem(r.withQuery)
+		r.giveUpIf(!slices.Contains([]string{"select", "insert", "update", "delete"}, r.token))
+	}
 	verb := r.token
 	r.advance()
 	switch verb {
@@ -87,6 +92,25 @@ func (r *plainReader) statement() stmtFacts {
 	}
 	r.giveUp()
 	return stmtFacts{}
+}
+
+// withQuery reads one SELECT of a WITH clause. Its name hides a relation only afterward.
+func (r *plainReader) withQuery() {
+	name := r.name()
+	if r.accept("(") {
+		r.columnNames()
+	}
+	r.require("as")
+	if r.accept("not") {
+		r.require("materialized")
+	} else {
+		r.accept("materialized")
+	}
+	r.require("(")
+	r.subquery()
+	r.hasWith = true
+	r.scope = append(r.scope, name)
+	r.limitNames()
 }
 
 // factsOf returns the facts of a statement that has no subquery if it has ownSelects SELECTs.
@@ -243,14 +267,16 @@ func (r *plainReader) relationName(written bool) {
 	if r.accept(".") {
 		t.Schema, t.Name = t.Name, r.label()
 	}
-	r.addTable(t)
+	if written || !r.namesWithQuery(t.Schema, t.Name) {
+		r.addTable(t)
+	}
 	r.noteSystemRelation(t.Schema, t.Name)
 	r.addQualifier(t.Name, FromTable)
 	r.limitNames()
 }
 
 func (r *plainReader) limitNames() {
-	r.giveUpIf(len(r.tables)+len(r.functions)+len(r.indirectCalls) > maxPlainNames)
+	r.giveUpIf(len(r.tables)+len(r.scope)+len(r.functions)+len(r.indirectCalls) > maxPlainNames)
 }
 
 // alias returns "" if there is none.

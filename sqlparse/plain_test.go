@@ -58,6 +58,9 @@ var plainStatements = []string{
 	"insert into @ values ( ( select @ ) ) on conflict do nothing ;",
 	"update @ @ set @ = @ . @ , @ = default where @ = 1 returning @ as @",
 	"delete from @ as @ where @ = $1 returning @",
+	"with @ as ( select @ from @ where @ = 1 ) , b ( @ , @ ) as materialized ( select @ . @ from b , @ ) select b . @ from b , @ . b , @ where @ = 1",
+	"with b as not materialized ( select @ ( ) from @ ) update b set @ = ( select @ from b ) where @ = 1",
+	"with b as ( select 1 ) insert into @ values ( 1 )", "with b as ( select 1 ) delete from @ where @ in ( select @ from b )",
 	"savepoint @", "release savepoint @", "rollback to savepoint @",
 }
 

@@ -34,6 +34,9 @@ var unseenQueries = map[string]func(*rand.Rand) string{
 	"conditions": func(r *rand.Rand) string {
 		return "SELECT id FROM orders WHERE id = 1 AND " + repeated(4, " AND ", func() string { return fmt.Sprint("column_", r.IntN(40), " > 5") })
 	},
+	"with": func(r *rand.Rand) string {
+		return "WITH found AS (SELECT id FROM orders WHERE " + repeated(4, " AND ", func() string { return fmt.Sprint("column_", r.IntN(40), " > 5") }) + ") SELECT id FROM found"
+	},
 	"savepoint": func(r *rand.Rand) string { return fmt.Sprintf(`SAVEPOINT "s1_x%d"`, r.Int64()) },
 	"nested": func(r *rand.Rand) string {
 		field := func() string { return fmt.Sprintf(`'f', (o."c%d")::text`, r.IntN(40)) }
