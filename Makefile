@@ -124,18 +124,24 @@ consistency: setup compiler
 
 # Installs whole programs through pgherd, and uses them during a switchover and a failover, in a network of their
 # own. It needs root. PRODUCT is a regular expression for their names.
+products: export PGHERD_CORPUS = $(abspath bin/statements)
 products: compiler
+	@mkdir -p "$$PGHERD_CORPUS"
 	@scripts/setup.sh products
 	scripts/install-products.sh $(PRODUCTS_DIR)
 	PGHERD_TEST_PRODUCTS=$(abspath $(PRODUCTS_DIR)) $(GO) test -count=1 -timeout 60m -run '^TestProducts$$/($(PRODUCT))' -v \
 		-exec "unshare --net sh -c 'ip link set lo up && exec \"\$$@\"' -" ./cmd/e2e
+	$(GO) test -count=1 -run '^TestCorpusIsReadPlainly$$' -v ./sqlparse
 
 # Runs real drivers, pools and ORMs through a migration and a switchover, and prints what they cost the primary.
 # STACK is a regular expression for their names.
+stacks: export PGHERD_CORPUS = $(abspath bin/statements)
 stacks: compiler
+	@mkdir -p "$$PGHERD_CORPUS"
 	@scripts/setup.sh stacks
 	scripts/install-stacks.sh $(STACKS_DIR)
 	PGHERD_TEST_STACKS=$(abspath $(STACKS_DIR)) $(GO) test -count=1 -timeout 60m -run '^TestStacks$$/($(STACK))' -v ./cmd/e2e
+	$(GO) test -count=1 -run '^TestCorpusIsReadPlainly$$' -v ./sqlparse
 
 # Runs the manual's commands on hosts that boot systemd, and reboots and powers off each host. It needs root.
 hosts: build

@@ -5,8 +5,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"maps"
 	"net"
 	"regexp"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -24,12 +26,18 @@ type tap struct {
 	statements atomic.Int64
 	writes     chan chan struct{} // A connection that can send a channel here holds its reply until that is closed.
 
-	mu     sync.Mutex // mu guards errors.
+	mu     sync.Mutex // mu guards the fields below.
 	errors []string
+	texts  map[string]bool // texts has the SQL that the program has sent.
 }
 
 func startTap(t *testing.T, dial func() (net.Conn, error)) *tap {
-	p := &tap{writes: make(chan chan struct{})}
+	p := &tap{writes: make(chan chan struct{}), texts: map[string]bool{}}
+	t.Cleanup(func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		saveStatements(t, slices.Sorted(maps.Keys(p.texts)))
+	})
 	p.port = pgtest.Relay{
 		Dial: func() (net.Conn, error) {
 			server, err := dial()
@@ -88,12 +96,24 @@ func (p *tap) onRequest(typ byte, body []byte) {
 	switch typ {
 	case wire.Execute:
 		p.statements.Add(1)
+	case wire.Parse:
+		_, afterName, _ := wire.CString(body)
+		p.noteText(afterName)
 	case wire.Query:
+		p.noteText(body)
 		if bytes.HasPrefix(body, []byte("DEALLOCATE")) { // pg_stat_statements does not count it either.
 			return
 		}
 		p.statements.Add(int64(len(sqlparse.SplitStatements(string(body[:len(body)-1])))))
 	}
+}
+
+// noteText records the SQL with which a part of a message begins.
+func (p *tap) noteText(part []byte) {
+	sql, _, _ := wire.CString(part)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.texts[string(sql)] = true
 }
 
 // tagOfWrite includes the end of a savepoint, because PostGraphile's writes have the tag SELECT.

@@ -98,6 +98,10 @@ func tryStack(r *rig, start stackStarter, cost *stackCost) {
 	// The fleet need not see the direct writes at once, so they go to rows of their own.
 	s := &shop{rig: r, app: app}
 	*cost = measureStack(s, &shop{rig: r, app: direct, firstID: stackUsers * stackRows})
+	var statements []string
+	r.must(r.cluster.Conn(0).QueryRow(r.Context(),
+		"SELECT array_agg(query) FROM pg_stat_statements WHERE userid = 'app'::regrole").Scan(&statements))
+	saveStatements(r.T, statements)
 
 	s.other = other
 	s.during("the pause of the standbys' replay", s.pauseStandbys)
