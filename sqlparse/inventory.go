@@ -121,10 +121,14 @@ func (i *inventory) addDropped(n *pg.DropStmt) {
 func (i *inventory) addRelation(n *pg.RangeVar) {
 	role := i.role[n]
 	isTarget := role == roleTarget || i.inDDL
-	if role == roleAlias || (!isTarget && n.Schemaname == "" && slices.Contains(i.scope, n.Relname)) {
+	if role == roleAlias || (!isTarget && i.namesWithQuery(n.Schemaname, n.Relname)) {
 		return
 	}
 	i.addTable(Table{n.Schemaname, n.Relname, isTarget})
+}
+
+func (i *inventory) namesWithQuery(schema, name string) bool {
+	return schema == "" && slices.Contains(i.scope, name)
 }
 
 func (i *inventory) addTable(t Table) { i.tables = appendNew(i.tables, []Table{t}) }
@@ -136,8 +140,10 @@ func (i *inventory) addCall(n *pg.FuncCall) {
 }
 
 // addIndirectCall adds an operator or a type. Most are unqualified and built in.
-func (i *inventory) addIndirectCall(words []*pg.Node) {
-	if schema, name := splitQualifiedName(words); name != "" && schema != "pg_catalog" {
+func (i *inventory) addIndirectCall(words []*pg.Node) { i.addIndirectCallOf(splitQualifiedName(words)) }
+
+func (i *inventory) addIndirectCallOf(schema, name string) {
+	if name != "" && schema != "pg_catalog" {
 		i.indirectCalls = appendNew(i.indirectCalls, []IndirectCall{{schema, name}})
 	}
 }
