@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/pgherd/pgherd/cmd/internal/app/logging"
 	"github.com/pgherd/pgherd/cmd/internal/app/member"
@@ -54,7 +53,7 @@ func readyCommand(ctx context.Context, args []string, out io.Writer) error {
 func fleetCommand(ctx context.Context, args []string, out io.Writer) error {
 	if len(args) > 0 && args[0] == "recover" {
 		args = args[1:]
-	} else if len(args) == 0 || !slices.Contains([]string{"-h", "-help", "--help"}, args[0]) {
+	} else if len(args) == 0 || !isHelpFlag(args[0]) {
 		fmt.Fprintln(os.Stderr, "pgherd fleet: missing or unknown subcommand; use: pgherd fleet recover")
 		return errUsage
 	}
@@ -154,15 +153,15 @@ var packagedConfig string
 func importCommand(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("import", flag.ContinueOnError)
 	o := importer.Options{Packaged: packagedConfig}
-	flags.BoolVar(&o.DryRun, "dry-run", false, "print the configuration without writing any file")
-	flags.BoolVar(&o.Offline, "offline", false, "do not contact the servers")
-	flags.StringVar(&o.Dir, "dir", ".", "directory to write the files to")
-	flags.StringVar(&o.HAProxy, "haproxy", "", "configuration of the HAProxy through which PgBouncer connects")
-	flags.StringVar(&o.Section, "section", "", "frontend or listen section to import from haproxy.cfg")
-	flags.StringVar(&o.KeyFile, "key-file", "", "file with the key for Pgpool-II's AES passwords")
-	flags.SetOutput(os.Stderr)
-	if err := flags.Parse(args); err != nil {
-		return errUsage
+	flags.BoolVar(&o.DryRun, "dry-run", false, "print the configuration instead of writing it, and contact no server")
+	flags.BoolVar(&o.Offline, "offline", false, "write the files, but contact no server")
+	flags.StringVar(&o.Dir, "dir", ".", "`directory` to write the files to")
+	flags.StringVar(&o.HAProxy, "haproxy", "", "configuration `file` of an HAProxy through which PgBouncer connects "+
+		"(default: /etc/haproxy/haproxy.cfg)")
+	flags.StringVar(&o.Section, "section", "", "`name` of the frontend or listen section to import from haproxy.cfg")
+	flags.StringVar(&o.KeyFile, "key-file", "", "`file` with the key for Pgpool-II's AES passwords (default: ~/.pgpoolkey)")
+	if err := parseLeadingFlags(flags, args); err != nil {
+		return err
 	}
 	file := flags.Arg(0)
 	if file == "" {

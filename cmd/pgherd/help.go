@@ -1,5 +1,61 @@
 package main
 
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+// helpRequest is the error with which a command returns after --help, before it has done anything.
+type helpRequest struct{ flags *flag.FlagSet }
+
+func (helpRequest) Error() string { return "help requested" }
+
+func isHelpFlag(arg string) bool { return arg == "-h" || arg == "-help" || arg == "--help" }
+
+// helpCommand makes "pgherd help COMMAND" the same as "pgherd COMMAND --help".
+func helpCommand(ctx context.Context, args []string, out io.Writer) error {
+	if len(args) == 0 || args[0] == "help" {
+		printUsage(out)
+		return nil
+	}
+	return dispatch(ctx, []string{args[0], "--help"}, out)
+}
+
+// printUsage lists the commands. scripts/man.sh and packaging/completion.bash read their names from it.
+func printUsage(out io.Writer) {
+	fmt.Fprint(out, "pgherd: one binary in front of a PostgreSQL primary and its standbys\n\n")
+	for _, c := range commands() {
+		fmt.Fprintf(out, "  pgherd %-10s %s\n", c.name, c.brief)
+	}
+	fmt.Fprint(out, `
+Run "pgherd help COMMAND" for details.
+
+You manage a running pgherd in its console, which is the database pgpool on the client port.
+Log in as one of console.admin_users; HELP lists the console's commands.
+
+  psql -h 127.0.0.1 -p 9999 -d pgpool -c HELP
+`)
+}
+
+// printHelp prints the command's usage, its help text and its flags. packaging/completion.bash reads the flags from it.
+func (c command) printHelp(out io.Writer, flags *flag.FlagSet) {
+	fmt.Fprintf(out, "%s\n\n%s\n", strings.TrimSpace("pgherd "+c.name+" "+c.usage), c.help)
+	if c.usage != "" {
+		fmt.Fprint(out, "\nFlags:\n")
+	}
+	flags.VisitAll(func(f *flag.Flag) {
+		value, meaning := flag.UnquoteUsage(f)
+		if !slices.Contains([]string{"", "false", "0", "0s"}, f.DefValue) {
+			meaning += " (default: " + f.DefValue + ")"
+		}
+		fmt.Fprintf(out, "  %s\n      %s\n", strings.TrimSpace("--"+f.Name+" "+strings.ToUpper(value)), meaning)
+	})
+}
+
 // These are the texts that "pgherd help COMMAND" prints below the usage line.
 const (
 	serveHelp = `Reads the configuration, connects to the nodes and serves clients. After SIGTERM or
@@ -99,13 +155,6 @@ pgherd.yaml and its companion files into --dir (default: the current directory).
 servers which cluster they belong to, and first lists where pgherd will behave differently.
 It writes nothing if pgherd would reject the result, and overwrites no file except the
 unedited configuration that the package installs.
-
---dry-run prints the configuration instead of writing it, and contacts no server.
---offline writes the files, but contacts no server.
---key-file is the file with the key for Pgpool-II's AES passwords (default: ~/.pgpoolkey).
---haproxy is the configuration of an HAProxy through which PgBouncer connects
-  (default: /etc/haproxy/haproxy.cfg).
---section is the frontend or listen section to import from haproxy.cfg.
 
   pgherd import --dir /etc/pgherd /etc/pgbouncer/pgbouncer.ini`
 

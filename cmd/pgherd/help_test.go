@@ -2,8 +2,9 @@ package main
 
 import (
 	"bytes"
+	"errors"
+	"flag"
 	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ import (
 func TestHelpMatchesFlags(t *testing.T) {
 	for _, c := range commands() {
 		var out bytes.Buffer
-		if err := helpCommand([]string{c.name}, &out); err != nil {
+		if err := helpCommand(t.Context(), []string{c.name}, &out); err != nil {
 			t.Fatal(err)
 		}
 		usage, help, _ := strings.Cut(out.String(), "\n")
@@ -48,6 +49,49 @@ func TestHelpAndVersionFlags(t *testing.T) {
 	}
 }
 
+// TestEveryWayToAskForHelp checks that all of them succeed with the same text, which explains each flag.
+func TestEveryWayToAskForHelp(t *testing.T) {
+	t.Parallel()
+	output := func(line string) string {
+		var out bytes.Buffer
+		if err := dispatch(t.Context(), strings.Fields(line), &out); err != nil {
+			t.Errorf("pgherd %s: %v", line, err)
+		}
+		return out.String()
+	}
+	same := map[string]string{"--help": "help", "help --help": "help", "help help": "help", "fleet recover --help": "help fleet",
+		"import pgbouncer.ini --help": "help import", "serve --takeover --help": "help serve"}
+	for _, c := range commands() {
+		for _, word := range []string{"--help", "-help", "-h"} {
+			same[c.name+" "+word] = "help " + c.name
+		}
+		text := output("help " + c.name)
+		for _, name := range realFlags(t, c) {
+			if !regexp.MustCompile(`(?m)^  --` + name + `( \S+)?\n +\w`).MatchString(text) {
+				t.Errorf("pgherd help %s does not explain --%s:\n%s", c.name, name, text)
+			}
+		}
+	}
+	for line, other := range same {
+		if got, want := output(line), output(other); got != want || got == "" {
+			t.Errorf("pgherd %s prints\n%s\nbut pgherd %s prints\n%s", line, got, other, want)
+		}
+	}
+	if text := output("--help"); !strings.Contains(text, "psql -h 127.0.0.1 -p 9999 -d pgpool") {
+		t.Errorf("pgherd --help does not say how to reach the console:\n%s", text)
+	}
+}
+
+func TestInvalidCommandLines(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"serve --nothing", "serve extra", "role extra", "role --nothing", "import --nothing", "fleet", "help nothing"} {
+		var out bytes.Buffer
+		if err := dispatch(t.Context(), strings.Fields(line), &out); !errors.Is(err, errUsage) || out.Len() > 0 {
+			t.Errorf("pgherd %s: got %v and the output %q, want only a usage error", line, err, out.String())
+		}
+	}
+}
+
 func flagsIn(text string) []string {
 	var all []string
 	for _, m := range regexp.MustCompile(`--([a-z-]+)`).FindAllStringSubmatch(text, -1) {
@@ -57,24 +101,13 @@ func flagsIn(text string) []string {
 	return all
 }
 
-// realFlags returns the flags that the command's flag set lists.
-func realFlags(t *testing.T, c command) []string {
-	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
+// realFlags returns the sorted names of the flags in the command's flag set.
+func realFlags(t *testing.T, c command) (all []string) {
+	err := c.runWith(t.Context(), []string{"-h"}, io.Discard)
+	request, ok := errors.AsType[helpRequest](err)
+	if !ok {
+		t.Fatalf("%s -h: got %v, want a request for help", c.name, err)
 	}
-	stderr := os.Stderr
-	os.Stderr = w
-	_ = c.run(t.Context(), []string{"-h"}, io.Discard) // Every command except version returns errUsage.
-	os.Stderr = stderr
-	w.Close()
-	text, err := io.ReadAll(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []string
-	for _, m := range regexp.MustCompile(`(?m)^  -([a-z-]+)`).FindAllStringSubmatch(string(text), -1) {
-		all = append(all, m[1])
-	}
-	return all // Package flag prints them sorted.
+	request.flags.VisitAll(func(f *flag.Flag) { all = append(all, f.Name) })
+	return all
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 )
 
@@ -58,13 +57,13 @@ func commands() []command {
 }
 
 func dispatch(ctx context.Context, args []string, out io.Writer) error {
-	if len(args) == 0 || args[0] == "--help" || args[0] == "-h" {
+	if len(args) == 0 || isHelpFlag(args[0]) {
 		printUsage(out)
 		return nil
 	}
 	switch args[0] {
 	case "help":
-		return helpCommand(args[1:], out)
+		return helpCommand(ctx, args[1:], out)
 	case "--version", "-V":
 		return versionCommand(ctx, nil, out)
 	}
@@ -72,14 +71,22 @@ func dispatch(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if c.usage == "" && len(args) > 1 { // The command has no flag set that would handle its arguments.
-		if args[1] == "--help" || args[1] == "-help" || args[1] == "-h" {
-			return helpCommand(args[:1], out)
-		}
-		fmt.Fprintf(os.Stderr, "pgherd %s: unexpected argument %q\n", c.name, args[1])
-		return errUsage
+	err = c.runWith(ctx, args[1:], out)
+	if request, ok := errors.AsType[helpRequest](err); ok {
+		c.printHelp(out, request.flags)
+		return nil
 	}
-	return c.run(ctx, args[1:], out)
+	return err
+}
+
+// runWith runs the command. It parses the arguments for a command that has no flags of its own.
+func (c command) runWith(ctx context.Context, args []string, out io.Writer) error {
+	if c.usage == "" {
+		if err := parseFlags(flag.NewFlagSet(c.name, flag.ContinueOnError), args); err != nil {
+			return err
+		}
+	}
+	return c.run(ctx, args, out)
 }
 
 func findCommand(name string) (command, error) {
@@ -93,33 +100,24 @@ func findCommand(name string) (command, error) {
 	return command{}, errUsage
 }
 
-func printUsage(out io.Writer) {
-	fmt.Fprint(out, "pgherd: one binary in front of a PostgreSQL primary and its standbys\n\n")
-	for _, c := range commands() {
-		fmt.Fprintf(out, "  pgherd %-10s %s\n", c.name, c.brief)
+// parseLeadingFlags parses a command's flags up to the first positional argument. It returns a helpRequest for --help.
+func parseLeadingFlags(flags *flag.FlagSet, args []string) error {
+	flags.SetOutput(io.Discard)
+	err := flags.Parse(args)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		return helpRequest{flags}
+	case err != nil:
+		fmt.Fprintf(os.Stderr, "pgherd %s: %v\nRun \"pgherd help %[1]s\" for details.\n", flags.Name(), err)
+		return errUsage
 	}
-	fmt.Fprint(out, "\nRun \"pgherd help COMMAND\" for details.\n")
-}
-
-func helpCommand(args []string, out io.Writer) error {
-	if len(args) == 0 {
-		printUsage(out)
-		return nil
-	}
-	c, err := findCommand(args[0])
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "%s\n\n%s\n", strings.TrimSpace("pgherd "+c.name+" "+c.usage), c.help)
 	return nil
 }
 
-// parseFlags parses a command's flags and rejects positional arguments. The flag set prints help and
-// flag errors itself.
+// parseFlags is like parseLeadingFlags, but rejects positional arguments.
 func parseFlags(flags *flag.FlagSet, args []string) error {
-	flags.SetOutput(os.Stderr)
-	if err := flags.Parse(args); err != nil {
-		return errUsage
+	if err := parseLeadingFlags(flags, args); err != nil {
+		return err
 	}
 	if flags.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "pgherd %s: unexpected argument %q\n", flags.Name(), flags.Arg(0))
