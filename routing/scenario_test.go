@@ -338,6 +338,8 @@ func (s *scenario) decide(line int, f []string) {
 	}
 	if r.Role == cluster.Primary && s.session.AheadOfPrimary(s.topology) {
 		got += " ahead"
+	} else if r.Role == cluster.Primary {
+		s.session.Freshness.ReturnToPrimary()
 	}
 	if r.MustReplay != 0 {
 		got += fmt.Sprint(" proves ", uint64(r.MustReplay))

@@ -54,13 +54,9 @@ func (s *Session) updateToken(in *Input, snap *cluster.Snapshot) {
 }
 
 // AheadOfPrimary reports whether a session that is about to use the primary must first wait until that shows what a
-// standby has shown. If it need not, its reads on standbys are forgotten.
+// standby has shown. If it need not, the caller records the change of node with Freshness.ReturnToPrimary.
 func (s *Session) AheadOfPrimary(t *cluster.Topology) bool {
-	if s.Consistency != config.ConsistencyEventual && s.Freshness.AheadOfPrimary(t) {
-		return true
-	}
-	s.Freshness.ReturnToPrimary()
-	return false
+	return s.Consistency != config.ConsistencyEventual && s.Freshness.AheadOfPrimary(t)
 }
 
 // MayWriteNext reports whether the session has written, and has not read on a standby since it last used the primary.

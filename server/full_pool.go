@@ -34,23 +34,27 @@ func (l *leaseSearch) mayChangeNode() bool {
 		l.session.cluster.nodeCount() > 1
 }
 
-// avoidsQueue reports whether the read changes its node instead of joining the queue of p. A quick read
+// shouldAvoidQueue reports whether the read should look for another node before it joins the queue of p. A quick read
 // accepts the first place in the queue, because a change would take longer.
-func (l *leaseSearch) avoidsQueue(p *pool.Pool) bool {
+func (l *leaseSearch) shouldAvoidQueue(p *pool.Pool) bool {
 	if l.change.tried || !l.route.Balances() || !l.mayChangeNode() {
 		return false
 	}
 	own := p.Occupancy(l.session.worker.loop)
-	return (own == pool.Queueing || (own == pool.Full && !l.batch.isQuick())) && l.changeNode()
+	return own == pool.Queueing || (own == pool.Full && !l.batch.isQuick())
 }
 
-// leavesQueue reports whether a queued read changes its node now.
-func (l *leaseSearch) leavesQueue() bool {
-	if l.change.recheckAt.IsZero() || l.session.worker.loop.Now().Before(l.change.recheckAt) || l.waiter.Done() {
+// isRecheckDue reports whether a queued read should look at the other nodes now.
+func (l *leaseSearch) isRecheckDue() bool {
+	return !l.change.recheckAt.IsZero() && !l.session.worker.loop.Now().Before(l.change.recheckAt) && !l.waiter.Done()
+}
+
+// changeNodeIfStillFull is like changeNode, but leaves a queued read where it is if its own pool has room again.
+func (l *leaseSearch) changeNodeIfStillFull() (changed bool) {
+	if l.session.poolOn(l.route.Node).Occupancy(l.session.worker.loop) == pool.Free {
 		return false
 	}
-	l.scheduleRecheck()
-	return l.session.poolOn(l.route.Node).Occupancy(l.session.worker.loop) != pool.Free && l.changeNode()
+	return l.changeNode()
 }
 
 // scheduleRecheck sets when the read, which is queued, looks at the other nodes again.
@@ -116,12 +120,8 @@ func (l *leaseSearch) changeNode() bool {
 	return true
 }
 
-// abandonsChange reports whether the free nodes have turned out unable to serve the read. The full ones
-// then count again, so that the read does not fall back to the primary.
-func (l *leaseSearch) abandonsChange() bool {
-	if l.change.full.Empty() || l.route.Balances() {
-		return false
-	}
-	l.change.full = routing.NodeSet{}
-	return true
-}
+// changeHasFailed reports whether the free nodes have turned out unable to serve the read.
+func (l *leaseSearch) changeHasFailed() bool { return !l.change.full.Empty() && !l.route.Balances() }
+
+// abandonChange lets the full nodes count again, so that the read does not fall back to the primary.
+func (l *leaseSearch) abandonChange() { l.change.full = routing.NodeSet{} }

@@ -79,10 +79,12 @@ type leaseSearch struct {
 	rechecked        bool          // rechecked is set once handleRefusedLogin has checked the password.
 	inQueue          bool          // inQueue is set while waiter is in a pool's queue.
 	firstRead        bool          // firstRead is set if the session had seen nothing when the search began.
+	awaitsListeners  bool          // awaitsListeners is set while a write must wait for listening connections.
 
 	// arrived is the newest write that the batch must see, of those that bring their position back.
 	arrived           writes.Ticket
 	positionsDeadline time.Time // positionsDeadline ends the wait for those positions.
+	awaitsPositions   bool      // awaitsPositions is set while a read must wait for them.
 	retried           bool      // retried is set if the batch has waited for a standby before this search.
 
 	routedIn       *cluster.Snapshot // routedIn is the topology from just before the latest routing decision.
@@ -117,27 +119,28 @@ func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 		} else {
 			server, err = l.routeAndAcquire()
 		}
-		if server != nil && !l.confirmRoute(server.Node()) {
-			server.Pool().Release(server)
-			server = nil
+		if server != nil {
+			server = l.keepIfRouteHolds(server)
 		}
 	}
 	return server, err
 }
 
-// confirmRoute reports whether the route still holds now that the batch has a connection to its node.
-func (l *leaseSearch) confirmRoute(node cluster.NodeID) bool {
-	switch {
-	case l.stoppedTakingWork(node):
-		return false
-	case l.readMayHaveChanged():
+// keepIfRouteHolds returns server if the route still holds now that the batch has a connection to its node. Otherwise
+// it releases the connection and returns nil, so that the batch is routed again.
+func (l *leaseSearch) keepIfRouteHolds(server *pool.Conn) *pool.Conn {
+	node := server.Node()
+	holds := !l.stoppedTakingWork(node)
+	if holds && l.readMayHaveChanged() {
 		l.need, l.catalogChanged = routing.Write, true
 		l.ahead.routingInfo.needPrimary(routing.NodeBound)
-		return false
-	case l.session.isExposedOn(node) && l.ahead.outlastsPlan(): // The DDL came later.
-		return false
+		holds = false
 	}
-	return true
+	if !holds || (l.session.isExposedOn(node) && l.ahead.outlastsPlan()) { // Concurrent DDL may have begun since the routing.
+		server.Pool().Release(server)
+		return nil
+	}
+	return server
 }
 
 // stoppedTakingWork reports whether a node may have ceased to take new work since the batch was routed to it. Quiesce waits
@@ -163,7 +166,8 @@ func (l *leaseSearch) readMayHaveChanged() bool {
 // routeAndAcquire chooses a node and takes a connection from its pool, or waits once. After a wait it
 // returns nil, nil.
 func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
-	if l.awaitsCommitPositions() {
+	l.updatePositionWait()
+	if l.awaitsPositions {
 		return nil, l.wait.awaitTopology(l.positionsDeadline, nil)
 	}
 	l.route = l.decideRoute()
@@ -176,11 +180,17 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 		return nil, l.wait.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
 	case route.WorthWaiting:
 		return nil, l.wait.awaitTopology(l.catchupDeadline(*route), nil)
-	case l.abandonsChange():
+	case l.changeHasFailed():
+		l.abandonChange()
 		return nil, nil
 	case route.Role == cluster.Primary && l.session.routing.AheadOfPrimary(l.session.cluster.topology):
 		return nil, l.awaitPrimaryVisibility()
-	case l.mustWaitForListeners():
+	}
+	if l.route.Role == cluster.Primary {
+		l.session.routing.Freshness.ReturnToPrimary()
+	}
+	l.updateListenerWait()
+	if l.awaitsListeners {
 		return nil, l.wait.awaitTopology(l.listenerDeadline, nil)
 	}
 	return l.acquire(l.route.Node)
@@ -203,7 +213,7 @@ func (l *leaseSearch) awaitStandby() error {
 	if timedOut || l.need != routing.Read {
 		return l.retries.giveUp(l.session)
 	}
-	l.change.full = routing.NodeSet{}
+	l.abandonChange()
 	return l.wait.awaitTopology(now.Add(dialRetryDelay), nil)
 }
 
@@ -211,28 +221,28 @@ func (l *leaseSearch) awaitStandby() error {
 // primary is late, a poll would be too, so the read waits that much longer.
 const maxPositionWait = 5 * time.Millisecond
 
-// awaitsCommitPositions reports whether a read waits for the positions of writes that were acknowledged just before it.
-// They arrive sooner than a poll would.
-func (l *leaseSearch) awaitsCommitPositions() bool {
+// updatePositionWait starts, continues or ends a read's wait for the positions of writes that were acknowledged just before
+// it, and sets awaitsPositions. Those positions arrive sooner than a poll would. At the deadline, it leaves them to a poll.
+func (l *leaseSearch) updatePositionWait() {
 	s := l.session
+	l.awaitsPositions = false
 	if l.need != routing.Read || s.routing.Consistency == config.ConsistencyEventual || !s.routing.MustSeeAllWrites() {
-		return false
+		return
 	}
 	l.wait.broadcasts = s.cluster.changed.Broadcasts()
 	limit := min(maxPositionWait+2*s.cluster.topology.LastPrimarySample().Lateness, s.config().Routing.CatchupWait/2)
 	if s.cluster.writes.Settled(l.arrived) || limit == 0 {
-		return false
+		return
 	}
 	now := time.Now()
 	if l.positionsDeadline.IsZero() {
 		l.positionsDeadline = now.Add(limit)
 		l.catchupBegan = cmp.Or(l.catchupBegan, now)
 	}
-	if now.Before(l.positionsDeadline) {
-		return true
+	l.awaitsPositions = now.Before(l.positionsDeadline)
+	if !l.awaitsPositions {
+		s.cluster.writes.GiveUp(l.arrived)
 	}
-	s.cluster.writes.GiveUp(l.arrived)
-	return false
 }
 
 func (l *leaseSearch) decideRoute() routing.Route {
@@ -314,8 +324,11 @@ func (l *leaseSearch) acquire(node cluster.NodeID) (*pool.Conn, error) {
 	if l.batch.answerLocally(shortcutRequest{stage: onPoolEmpty}) {
 		return nil, errAnswered
 	}
-	if l.avoidsQueue(p) {
-		return nil, nil
+	if l.shouldAvoidQueue(p) {
+		changed := l.changeNode()
+		if changed {
+			return nil, nil
+		}
 	}
 	l.waiter, l.inQueue = p.Enqueue(l.wait.task, l.waiter, l.class()), true
 	l.scheduleRecheck()
@@ -349,7 +362,12 @@ func (l *leaseSearch) resumeAfterQueueWait() (*pool.Conn, error) {
 	if err == nil && !inTime && !l.waiter.Done() {
 		err = l.waitTimeoutError()
 	}
-	if err == nil && !l.leavesQueue() {
+	leaves := err != nil
+	if !leaves && l.isRecheckDue() {
+		l.scheduleRecheck()
+		leaves = l.changeNodeIfStillFull()
+	}
+	if !leaves {
 		return l.waitInQueue()
 	}
 	l.waiter.Cancel()
@@ -388,23 +406,24 @@ func (l *leaseSearch) handleAcquireError(err error) error {
 	return l.wait.awaitTopology(time.Now().Add(dialRetryDelay), nil)
 }
 
-// mustWaitForListeners reports whether the batch is a write that should wait for a LISTEN connection to
-// be replaced.
-func (l *leaseSearch) mustWaitForListeners() bool {
+// updateListenerWait starts, continues or ends a write's wait for a LISTEN connection to be replaced, and sets
+// awaitsListeners.
+func (l *leaseSearch) updateListenerWait() {
 	s := l.session
 	all := s.cluster.listeners
+	l.awaitsListeners = false
 	if l.need != routing.Write || !all.Reconnecting() {
-		return false
+		return
 	}
 	s.cluster.changed.Watch(l.wait.task) // Register before checking, so that no change is missed.
 	if !all.ReconnectingIn(s.nodeDatabase()) {
-		return false
+		return
 	}
 	now := time.Now()
 	if l.listenerDeadline.IsZero() {
 		l.listenerDeadline = now.Add(notify.ReconnectTimeout)
 	}
-	return now.Before(l.listenerDeadline)
+	l.awaitsListeners = now.Before(l.listenerDeadline)
 }
 
 // waitNotice returns the notice of query_wait_notify.

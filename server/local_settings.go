@@ -52,7 +52,8 @@ func (ex *exchange) firstReadLeavesPrimary() bool {
 		return false
 	}
 	l := ex.newLeaseSearch(routing.Read)
-	if l.awaitsCommitPositions() {
+	l.updatePositionWait()
+	if l.awaitsPositions {
 		return true
 	}
 	ex.leasing.route = l.decideRoute()

@@ -178,9 +178,9 @@ func (ex *exchange) routeFromStandby() routing.Route {
 	l := ex.newLeaseSearch(routing.Read)
 	defer ex.stopWaiting()
 	for s.canceled = false; ; {
-		awaitsPositions := l.awaitsCommitPositions()
+		l.updatePositionWait()
 		deadline := l.positionsDeadline
-		if !awaitsPositions {
+		if !l.awaitsPositions {
 			route := l.decideRoute()
 			if route.Node == node {
 				return route
