@@ -71,22 +71,31 @@ func (r *runner) freeze(ctx context.Context, a decide.Action) (decide.Result, er
 // It does so only when it needs more WAL, or the next segment. If the primary is silent, the receiver therefore stays
 // for as long as replay is blocked, delayed or busy, unless pgherd can terminate it on the host.
 func (r *runner) awaitReceiverStopped(ctx context.Context, c *pgx.Conn, a decide.Action) error {
-	stoppedPolls, replay, terminateAt := 0, r.newReplayWatch(a.Node), time.Now().Add(wakeInterval)
+	stoppedPolls := 0 // stoppedPolls counts the consecutive polls that have found no receiver.
+	replay := r.newReplayWatch(a.Node)
+	terminateAt := time.Now().Add(wakeInterval)
 	return waitUntil(ctx, "waiting for the WAL receiver to stop", func() (bool, error) {
-		var emptied bool
-		var receiver int
-		if err := c.QueryRow(ctx, sql.FrozenReceiver).Scan(&emptied, &receiver); err != nil || (emptied && receiver == 0) {
-			stoppedPolls++
-			return stoppedPolls >= 2, err
+		var emptied bool // emptied is set once the standby has loaded the empty primary_conninfo.
+		var receiver int // receiver is the process ID of the WAL receiver, or 0.
+		if err := c.QueryRow(ctx, sql.FrozenReceiver).Scan(&emptied, &receiver); err != nil {
+			return false, err
 		}
-		switch stoppedPolls = 0; {
+		if emptied && receiver == 0 {
+			stoppedPolls++
+			return stoppedPolls >= 2, nil
+		}
+		stoppedPolls = 0
+		replayStalled := time.Since(replay.movedAt) > r.standbySilence(a)
+		timedOut := !a.Patient && time.Since(replay.unblockedAt) > freezeTimeout
+		switch {
 		case r.hasEnded(a):
 			return false, errOperationEnded
-		case time.Since(replay.movedAt) > r.standbySilence(a), !a.Patient && time.Since(replay.unblockedAt) > freezeTimeout:
+		case replayStalled || timedOut:
 			return false, decide.ErrStillReceiving
 		case !emptied:
 			return false, nil
-		case time.Now().After(terminateAt) && r.node(a.Node).Access.HasHostAccess():
+		}
+		if time.Now().After(terminateAt) && r.node(a.Node).Access.HasHostAccess() {
 			terminateAt = time.Now().Add(time.Second)
 			r.terminateReceiver(ctx, a.Node, receiver)
 		}

@@ -5,6 +5,10 @@ import (
 	"github.com/pgherd/pgherd/server/internal/message"
 )
 
+// A server ignores Sync while it reads COPY data. If a COPY fails, pgherd cannot tell whether the server had begun to read,
+// and so how many ReadyForQuery messages will follow. A recount finds that out: pgherd sends a probe, and counts those
+// messages until the probe is answered.
+
 // blockedByCopy reports whether a client message must wait until an earlier COPY has finished. If the
 // server is waiting for data too, the message waits only for midBatchTimeout.
 func (ex *exchange) blockedByCopy(typ byte) bool {

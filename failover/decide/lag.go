@@ -7,8 +7,11 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
-// recordWALEnd samples the end of the primary's WAL. Lag is measured against the older sample, because
+// settledWALEnd returns where a primary's WAL ended at least a second ago, or 0. Lag is measured against it, because
 // newer WAL may not have had time to reach a standby.
+func (n *nodeView) settledWALEnd() cluster.LSN { return n.RecentEnds[1].lsn }
+
+// recordWALEnd samples the end of the primary's WAL for settledWALEnd.
 func (n *nodeView) recordWALEnd(r Report) {
 	const interval = time.Second
 	if r.Began.Sub(n.RecentEnds[0].at) >= interval {
@@ -43,8 +46,8 @@ func (s *stepper) recordLagMark(p *nodeView) {
 	}
 	for _, n := range s.nodes {
 		lags := func(end cluster.LSN) bool { return end.Sub(n.Last.Received) > uint64(s.config.MaximumLag) }
-		if n.ID != p.ID && !n.isRemoved() && lags(p.RecentEnds[1].lsn) && !lags(s.wal.lagMark) {
-			s.wal.lagMark, s.wal.lagMarkAt = p.RecentEnds[1].lsn, s.now
+		if n.ID != p.ID && !n.isRemoved() && lags(p.settledWALEnd()) && !lags(s.wal.lagMark) {
+			s.wal.lagMark, s.wal.lagMarkAt = p.settledWALEnd(), s.now
 			s.save()
 			return
 		}

@@ -28,11 +28,15 @@ func (s *State) lostSlot(n *nodeView) bool {
 	p := &s.nodes[s.primary]
 	name := cmp.Or(n.Last.SlotName, n.SlotName())
 	slot, exists := cluster.FindSlot(p.Last.Slots, name)
-	if !exists {
-		copied := n.Link.Ended.IsZero() && n.Last.SlotName == p.SlotName()
-		return n.Last.SlotName != "" && (copied || n.Link.PreviousFrom == p.ID) && p.FollowersAt.After(n.Link.Ended)
+	if exists {
+		return slot.Lost && slot.RestartLSN != 0
 	}
-	return slot.Lost && slot.RestartLSN != 0
+	if n.Last.SlotName == "" || !p.FollowersAt.After(n.Link.Ended) {
+		return false // n uses no slot, or the primary has not reported since the stream of n ended.
+	}
+	streamedFromPrimary := n.Link.PreviousFrom == p.ID
+	isFreshCopy := n.Link.Ended.IsZero() && n.Last.SlotName == p.SlotName()
+	return streamedFromPrimary || isFreshCopy
 }
 
 // receiverSlots returns the slots that the nodes' WAL receivers last used.

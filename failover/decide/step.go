@@ -135,8 +135,12 @@ func (s *stepper) evaluate() {
 	if s.op != nil || s.isLaunchingPrimary() {
 		return
 	}
+	failoverRuledOut := false
+	if p.Fault.failed() {
+		failoverRuledOut = s.handleFault(p)
+	}
 	switch {
-	case p.Fault.failed() && s.handleFault(p):
+	case failoverRuledOut: // The fault is handled, and none of the other cases applies.
 	case p.isDead(s.config, s.now):
 		s.handleDeadPrimary(p)
 	case s.needsRollback(p):

@@ -19,8 +19,10 @@ type election struct {
 	sync             syncState
 	wal              walMarks
 
-	knownEnd cluster.LSN      // knownEnd is how far the standbys have had time to receive the primary's WAL, or 0.
-	awaited  []cluster.NodeID // awaited is explained at standbySlots.
+	knownEnd cluster.LSN // knownEnd is how far the standbys have had time to receive the primary's WAL, or 0.
+	// awaited has the standbys that are proven to have all WAL that a consumer of a logical failover slot may have. A
+	// failover needs one of them to compare its candidate with. It is empty without such slots.
+	awaited []cluster.NodeID
 }
 
 // election returns the election on the facts as they are now.
@@ -28,7 +30,7 @@ func (s *stepper) election() election {
 	e := election{config: s.config, nodes: s.nodes, primary: s.primary, promotionPending: s.promotionPending,
 		op: s.op, sync: s.sync, wal: s.wal, awaited: s.standbySlots.awaitedIn(s.epoch)}
 	if s.primary != cluster.NoNode && !s.primaryBecameStandby() && !s.promotionPending {
-		e.knownEnd = max(s.nodes[s.primary].RecentEnds[1].lsn, s.wal.lagMark)
+		e.knownEnd = max(s.nodes[s.primary].settledWALEnd(), s.wal.lagMark)
 	}
 	return e
 }

@@ -70,15 +70,24 @@ func (c *Config) ForCluster(name string) *Config {
 	return result
 }
 
-// ClusterKeys returns the keys, as the file has them, of those among keys that a further cluster can set.
+// ClusterKeys converts keys such as monitor.user to those of a further cluster in the file, such as
+// clusters.NAME.monitor.user. It omits the keys that all clusters share.
 func ClusterKeys(name string, keys []string) (own []string) {
 	for _, key := range keys {
-		if section, _, _ := strings.Cut(key, "."); slices.Contains([]string{"nodes", "monitor", "auth", "health_check"}, section) ||
-			strings.HasPrefix(key, "tls.server.") || key == "failover.only_standbys" {
+		if isClusterKey(key) {
 			own = append(own, "clusters."+name+"."+key)
 		}
 	}
 	return own
+}
+
+// isClusterKey reports whether each cluster has its own value of a key.
+func isClusterKey(key string) bool {
+	section, _, _ := strings.Cut(key, ".")
+	if slices.Contains([]string{"nodes", "monitor", "auth", "health_check"}, section) {
+		return true
+	}
+	return strings.HasPrefix(key, "tls.server.") || key == "failover.only_standbys"
 }
 
 // followedCopy returns a copy of c without what belongs to the default cluster alone.

@@ -76,27 +76,40 @@ func identitySteps(before, after []Setting) (steps []Step) {
 	return steps
 }
 
+// The ranks of steps, in the order in which they run. Steps gives the reasons.
+const (
+	rankResetTimeout = iota
+	rankResetAuthorization
+	rankResetRole
+	rankResetOther
+	rankSetSearchPath
+	rankSetOther
+	rankSetAuthorization
+	rankSetRole
+	rankSetTimeout
+)
+
 // rank returns the step's sort key.
 func (s Step) rank() int {
 	switch {
 	case s.Reset && isTimeoutParam(s.Name):
-		return 0
+		return rankResetTimeout
 	case s.Reset && s.Name == SessionAuthorization:
-		return 1
+		return rankResetAuthorization
 	case s.Name == Role && (s.Reset || s.Value == "none"): // The login user has the most privileges.
-		return 2
+		return rankResetRole
 	case s.Reset:
-		return 3
+		return rankResetOther
 	case s.Name == "search_path":
-		return 4
+		return rankSetSearchPath
 	case s.Name == SessionAuthorization:
-		return 6
+		return rankSetAuthorization
 	case s.Name == Role:
-		return 7
+		return rankSetRole
 	case isTimeoutParam(s.Name):
-		return 8
+		return rankSetTimeout
 	}
-	return 5
+	return rankSetOther
 }
 
 // isIdentityParam reports whether a parameter changes the role that a connection acts as.
@@ -190,7 +203,8 @@ func isAlwaysSettable(name string) bool {
 // isShortTimeout reports whether a timeout is so short that a busy backend could exceed it while
 // setting a parameter.
 func isShortTimeout(value string) bool {
-	number := strings.TrimRight(value, " smindhu")
+	const unitLetters = "dhimnsu" // The units are us, ms, s, min, h and d.
+	number := strings.TrimRight(value, " "+unitLetters)
 	milliseconds, err := strconv.ParseFloat(number, 64)
 	switch strings.TrimSpace(value[len(number):]) {
 	case "us":

@@ -35,11 +35,11 @@ const (
 
 // budget lets one check at a time run on a node, for a limited share of the time.
 type budget struct {
-	mu      sync.Mutex // mu guards the fields below.
-	spent   time.Duration
-	at      time.Time // at is when spent was last reduced.
-	running time.Time // running is when the current check began, or zero.
-	extra   time.Time // extra is when the last check beyond the budget began.
+	mu        sync.Mutex // mu guards the fields below.
+	spent     time.Duration
+	at        time.Time // at is when spent was last reduced.
+	running   time.Time // running is when the current check began, or zero.
+	lastExtra time.Time // lastExtra is when the last extra check began. Such a check is not charged to the budget.
 }
 
 func (b *budget) begin(now time.Time) Permit {
@@ -62,14 +62,15 @@ func (b *budget) refillLocked(now time.Time) {
 	}
 }
 
-// spend reports whether a check may run in the background, where it holds up no other check. If extra is set, it may
-// exceed the budget as with beginExtra.
-func (b *budget) spend(now time.Time, cost, interval time.Duration, extra bool) bool {
+// spend charges a check that runs in the background, where it holds up no other check, and reports whether it may run.
+// If mayBeExtra is set, one check in each interval is an extra check, as with beginExtra.
+func (b *budget) spend(now time.Time, cost, interval time.Duration, mayBeExtra bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	switch b.refillLocked(now); {
-	case extra && now.Sub(b.extra) >= interval:
-		b.extra = now
+	b.refillLocked(now)
+	switch {
+	case mayBeExtra && now.Sub(b.lastExtra) >= interval:
+		b.lastExtra = now
 	case b.spent < maxSavedTime:
 		b.spent += cost
 	default:
@@ -83,10 +84,10 @@ func (b *budget) spend(now time.Time, cost, interval time.Duration, extra bool) 
 func (b *budget) beginExtra(now time.Time, interval time.Duration) Permit {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if now.Sub(b.running) < abandonedAfter || now.Sub(b.extra) < interval {
+	if now.Sub(b.running) < abandonedAfter || now.Sub(b.lastExtra) < interval {
 		return SkipCheck
 	}
-	b.running, b.extra = now, now
+	b.running, b.lastExtra = now, now
 	return RunCheck
 }
 
@@ -94,7 +95,8 @@ func (b *budget) beginExtra(now time.Time, interval time.Duration) Permit {
 func (b *budget) end(cost time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !b.running.Equal(b.extra) {
+	wasExtra := b.running.Equal(b.lastExtra) // beginExtra gives both the same time.
+	if !wasExtra {
 		b.spent += cost
 	}
 	b.running = time.Time{}

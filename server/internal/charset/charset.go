@@ -97,8 +97,8 @@ func (e *Encoding) Describes(reported pool.Settings) bool {
 	return e != nil && e.reported == reported
 }
 
-// Details returns what the facts of a query leave open, with names and values in this
-// encoding.
+// Details is like sqlparse.Parser.Details for a query in this encoding. The parser reads only UTF-8, so the statements of
+// PREPARE commands are taken from a decoded copy of the query, and are then encoded again.
 func (e *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byte) *sqlparse.Details {
 	if f.Kind == sqlparse.Unknown {
 		sql = e.WithoutEscapes(sql)

@@ -80,12 +80,15 @@ func (m statementStatsMap) getOrCreate(owner *Account, text string) *statementSt
 
 // UsualTime returns the median time of a normalized statement of the group, or 0 unless it has often succeeded.
 func (g *Group) UsualTime(text string) time.Duration {
-	c := g.owner.statementStats[statementKey{g.interned, unsafe.StringData(text)}]
-	if text == "" || c == nil || c.times.Count < 2*c.errors+3 {
+	stats := g.owner.statementStats[statementKey{g.interned, unsafe.StringData(text)}]
+	if text == "" || stats == nil || !stats.hasOftenSucceeded() {
 		return 0
 	}
-	return max(c.times.Quantile(0.5), time.Microsecond)
+	return max(stats.times.Quantile(0.5), time.Microsecond)
 }
+
+// hasOftenSucceeded reports whether the successes outnumber the errors by at least three.
+func (s *statementStats) hasOftenSucceeded() bool { return s.times.Count >= 2*s.errors+3 }
 
 func (m statementStatsMap) evict(n int) {
 	counts := make([]uint64, 0, len(m))
