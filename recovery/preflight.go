@@ -1,14 +1,12 @@
 package recovery
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -180,7 +178,7 @@ func inspectDataDir(ctx context.Context, i Instance, dir string, switches []clus
 	if t.Directory, err = classifyDir(h, dir); err != nil || t.Directory != dirUnread {
 		return t, err
 	}
-	t.Major = majorVersion(h, dir)
+	t.Major, _ = host.MajorVersion(h, dir) // It is 0 if PG_VERSION is unreadable.
 	if t.RebuildBegun, err = rebuildBegun(ctx, h, dir); err != nil {
 		return nil, err
 	}
@@ -228,19 +226,6 @@ func isLink(h host.Host, path string) (bool, error) {
 	}
 	at := slices.IndexFunc(entries, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(path) })
 	return at >= 0 && entries[at].Type()&fs.ModeSymlink != 0, err
-}
-
-// majorVersion reads PG_VERSION. It returns 0 if the file is unreadable.
-func majorVersion(h host.Host, dir string) int {
-	text, err := h.ReadFile(filepath.Join(dir, "PG_VERSION"))
-	if err != nil {
-		return 0
-	}
-	n, err := strconv.Atoi(string(bytes.TrimSpace(text)))
-	if err != nil {
-		return 0
-	}
-	return n
 }
 
 // newJobRunner returns the runner that executes a plan.

@@ -92,8 +92,8 @@ func TestClassifyDir(t *testing.T) {
 			t.Errorf("%s: got %v, %v, want %v", name, got, err, want)
 		}
 	}
-	if got := majorVersion(m, filepath.Join(dir, "cluster")); got != 15 {
-		t.Errorf("major version %d, want 15", got)
+	if got, err := host.MajorVersion(m, filepath.Join(dir, "cluster")); err != nil || got != 15 {
+		t.Errorf("major version %d, %v, want 15", got, err)
 	}
 }
 

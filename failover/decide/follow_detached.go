@@ -23,15 +23,11 @@ func (s *State) detachedServers() []cluster.DetachedServer {
 
 // asDetachedServer returns false unless n is detached and could be recognized later.
 func (s *State) asDetachedServer(n *nodeView) (cluster.DetachedServer, bool) {
-	server := cluster.DetachedServer{Address: n.Address()}
-	switch {
-	case !n.Detached, n.isRemoved():
-		return server, false
-	case s.followed.listing.last == nil:
-		return server, true
+	discovered := s.followed.listing.last != nil
+	if !n.Detached || n.isRemoved() || (discovered && n.Last.Started == 0) {
+		return cluster.DetachedServer{}, false
 	}
-	server.Started = n.Last.Started
-	return server, server.Started != 0
+	return cluster.NewDetachedServer(n.Address(), n.Last.Started, discovered), true
 }
 
 // rememberDetached is for a node that is about to be removed. Its server stays detached if DNS lists it again.

@@ -150,7 +150,7 @@ func (p *poller) nextPollAt() time.Time {
 
 // poll takes one sample of a standby, or a series of them of the primary.
 func (p *poller) poll(ctx context.Context, now *cluster.Snapshot) {
-	began, isPrimary := time.Now(), now.Primary == p.node.ID || now.StoppingPrimary() == p.node.ID
+	began, isPrimary := time.Now(), now.IsPrimaryOrStopping(p.node.ID)
 	query := p.pollStandby
 	if isPrimary {
 		query = p.pollPrimary

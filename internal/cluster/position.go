@@ -204,7 +204,7 @@ func (t *Topology) RecordSample(id NodeID, s Sample) {
 	if before := t.positions[id].sample.Swap(&s); before == nil || before.Epoch != s.Epoch {
 		t.positions[id].missed.Store(0)
 	}
-	if now := t.Current(); id == now.Primary || id == now.StoppingPrimary() {
+	if t.Current().IsPrimaryOrStopping(id) {
 		t.storePrimarySample(&s)
 	}
 	t.notify()

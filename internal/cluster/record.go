@@ -66,6 +66,14 @@ type DetachedServer struct {
 	Started ServerStart `json:"Started,omitempty"`
 }
 
+// NewDetachedServer identifies the server at an address. discovered says whether the address comes from nodes.dns.
+func NewDetachedServer(address string, started ServerStart, discovered bool) DetachedServer {
+	if !discovered {
+		return DetachedServer{Address: address}
+	}
+	return DetachedServer{Address: address, Started: started}
+}
+
 // Synchronous describes the primary's synchronous_standby_names: every acknowledged commit is on at
 // least Acks of the Members, WALStores and Others. It is saved because a failed primary cannot be
 // queried.

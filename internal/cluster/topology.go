@@ -248,6 +248,11 @@ func (s *Snapshot) StoppingPrimary() NodeID {
 	return NoNode
 }
 
+// IsPrimaryOrStopping reports whether a node is the primary, in service or Stopping. Either can still commit.
+func (s *Snapshot) IsPrimaryOrStopping(id NodeID) bool {
+	return id == s.Primary || id == s.StoppingPrimary()
+}
+
 // Topology publishes Snapshots of the cluster and holds each node's Position. All methods are safe for
 // concurrent use. Publish and RecordSample call the watchers on the caller's goroutine, so watchers
 // must return quickly.

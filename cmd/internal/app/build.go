@@ -156,10 +156,7 @@ func (a *App) inheritDetached(cfg *config.Config) error {
 		return nil
 	}
 	for _, n := range a.predecessor.DetachedNodes() {
-		server := cluster.DetachedServer{Address: n.Address()}
-		if cfg.Discovery != nil {
-			server.Started = n.Started
-		}
+		server := cluster.NewDetachedServer(n.Address(), n.Started, cfg.Discovery != nil)
 		record.DetachedServers = append(record.DetachedServers, server)
 	}
 	return a.followedStore.Save(record)

@@ -26,9 +26,9 @@ func (l *lookupCache) toSecret(user string, found LookupResult, before *Secret) 
 	s.NoLogin, s.formerDigests = found.NoLogin, l.inherited[s.textDigest()]
 	if s.Equal(before) {
 		s.formerDigests = before.formerDigests
-	}
-	if s.Equal(before) && before.password != "" && before.NoLogin == s.NoLogin {
-		return before
+		if before.password != "" && before.NoLogin == s.NoLogin {
+			return before
+		}
 	}
 	if s.kind == SCRAM && l.known != nil {
 		s.findPassword(user, l.known(user), before)
