@@ -29,7 +29,9 @@ type statementStats struct {
 	errors, rows, sent, standby uint64
 	longest, queued             time.Duration
 	times                       histogram.Histogram
-	beforeSlow                  outcome.Past // beforeSlow is valid while its SlowRun is positive.
+	// beforeSlow is how the statement ran before its current series of slow executions, whose length is SlowRun. It is
+	// valid only while that is positive.
+	beforeSlow outcome.Past
 }
 
 // reasonCounts counts the executions of a statement by the reason for their route.
