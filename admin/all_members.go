@@ -26,7 +26,8 @@ type MemberCommand struct {
 
 // ExecuteMemberCommand executes a command that a member of the fleet, possibly this one, has sent.
 func (c *Console) ExecuteMemberCommand(ctx context.Context, e MemberCommand, progress func(string)) error {
-	if c = c.Cluster(cmp.Or(e.Cluster, config.DefaultCluster)); c == nil {
+	c = c.Cluster(cmp.Or(e.Cluster, config.DefaultCluster))
+	if c == nil {
 		return wire.NewError(sqlstate.InvalidParameterValue, "cluster %q does not exist", e.Cluster)
 	}
 	stmt, err := c.parseMemberCommand(e)

@@ -70,11 +70,13 @@ func (b broadcast) runOrUndo(ctx context.Context, names []string) error {
 			}
 		})
 	}
-	if sending.Wait(); attempt.Err() == nil {
+	sending.Wait()
+	if attempt.Err() == nil {
 		close(succeeded)
 	}
 	end()
-	if all.Wait(); isClosed(succeeded) {
+	all.Wait()
+	if isClosed(succeeded) {
 		return nil
 	}
 	return b.undoneError(ctx, names, errs, undoErrs)

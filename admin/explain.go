@@ -68,7 +68,8 @@ func explainRecover(d Deps) command {
 				err = r.resolve(ctx, d.Topology, func(ctx context.Context, node cluster.NodeID, o RecoverOptions) error {
 					plan, err := d.Recovery.ExplainRecover(ctx, node, o)
 					harm, unknown := planNode(ctx, d, node, report.RecoverNode, false)
-					if plan.Warnings = append(plan.Warnings, harm.Warnings...); unknown != nil {
+					plan.Warnings = append(plan.Warnings, harm.Warnings...)
+					if unknown != nil {
 						plan.Warnings = append(plan.Warnings, unknownHarm(unknown))
 					}
 					rows = planRows(plan)

@@ -147,7 +147,8 @@ func (d guardDeps) parseRule(a *args, rule report.Rule) (runFunc, error) {
 			return nil, err
 		}
 		var ok bool
-		if lifetime, ok = livesql.ParseDuration(t.literal()); !ok {
+		lifetime, ok = livesql.ParseDuration(t.literal())
+		if !ok {
 			return nil, t.invalid("invalid duration %s", t.text).WithHint("use a positive number with a unit, such as '30s', '10min' or '2h', up to ten years")
 		}
 	}

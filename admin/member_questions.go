@@ -59,7 +59,8 @@ func (d Deps) askMembers(ctx context.Context, q MemberQuestion) []MemberAnswer {
 
 // AnswerMember answers for this member alone. The member that asks has checked the user's privileges.
 func (c *Console) AnswerMember(ctx context.Context, q MemberQuestion) (a MemberAnswer, err error) {
-	switch c = c.Cluster(q.Cluster); {
+	c = c.Cluster(q.Cluster)
+	switch {
 	case c == nil: // This member has no clients of that cluster.
 	case q.View != "":
 		var rows [][]any

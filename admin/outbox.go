@@ -42,7 +42,8 @@ func (o *outbox) flush() error {
 			o.err = fmt.Errorf("console: could not write to client: %w", err)
 		}
 	}
-	if o.buf = o.buf[:0]; cap(o.buf) > 4*flushSize { // Release a buffer that a wide row has enlarged.
+	o.buf = o.buf[:0]
+	if cap(o.buf) > 4*flushSize { // Release a buffer that a wide row has enlarged.
 		o.buf = nil
 	}
 	return o.err

@@ -23,7 +23,8 @@ func pause(d Deps) command {
 			}
 			progress("new transactions are held; " + inUse)
 			if err := awaitReleased(ctx, d.Gates, database); err != nil {
-				if restore(); ctx.Err() == nil {
+				restore()
+				if ctx.Err() == nil {
 					return err
 				}
 				return fmt.Errorf("could not pause %s, so clients were resumed: %w", describeDatabase(database), err)

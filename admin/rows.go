@@ -85,7 +85,8 @@ func appendRow(b []byte, row []any, columns []livesql.Column, formats []int16) (
 	for i, v := range row[:len(columns)] {
 		b = append(b, 0xff, 0xff, 0xff, 0xff) // A length of -1 means NULL. It is overwritten for other values.
 		begin := len(b)
-		switch v = livesql.NormalizeValue(v); {
+		v = livesql.NormalizeValue(v)
+		switch {
 		case v == nil:
 			continue
 		case formatOf(formats, i) == pgproto3.TextFormat:

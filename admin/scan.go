@@ -98,7 +98,8 @@ func (s *scanner) measure() (tokenKind, int) {
 	case first == '\'' || first == '"':
 		return tokenQuoted, lex.QuotedSize(s.rest)
 	case isEscapeString(s.rest):
-		if size = lex.EscapeStringSize(s.rest[1:]); size != lex.Unterminated {
+		size = lex.EscapeStringSize(s.rest[1:])
+		if size != lex.Unterminated {
 			size++
 		}
 		return tokenQuoted, size

@@ -27,7 +27,8 @@ func (c *Console) selectParser(env livesql.Env) func(sql string, declared []uint
 			return statement{}, asSQLError(err)
 		}
 		stmt := queryStatement("SELECT", q)
-		if stmt.columns = q.Columns; stmt.columns == nil {
+		stmt.columns = q.Columns
+		if stmt.columns == nil {
 			stmt.columns = []livesql.Column{}
 		}
 		return stmt, nil

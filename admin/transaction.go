@@ -67,7 +67,8 @@ func (s *session) parseEnd(a *args) (sessionEffect, error) {
 	chains := !a.tryWords("AND NO CHAIN") && a.tryWords("AND CHAIN")
 	return func() error {
 		maps.DeleteFunc(s.parameters.local, func(name, _ string) bool { return !chains || name != readOnly })
-		if s.ranInBlock = nil; !chains {
+		s.ranInBlock = nil
+		if !chains {
 			s.tx = 'I'
 		}
 		return nil
@@ -76,7 +77,8 @@ func (s *session) parseEnd(a *args) (sessionEffect, error) {
 
 func (s *session) parseRollback(a *args) (sessionEffect, error) {
 	parseRest := s.parseEnd
-	if a.skipTransactionWord(); a.tryWords("TO") {
+	a.skipTransactionWord()
+	if a.tryWords("TO") {
 		parseRest = ignoreName
 	}
 	end, err := parseRest(a)

@@ -120,7 +120,8 @@ func (m *monitor) resumeOutage() {
 // descriptors, and so says nothing about the node. Only the first such probe in a row is reported.
 func (m *monitor) checkResources(ctx context.Context, r decide.Report) bool {
 	before := m.outOfResources
-	if m.outOfResources = r.Outcome == decide.Unknown; m.outOfResources && !before {
+	m.outOfResources = r.Outcome == decide.Unknown
+	if m.outOfResources && !before {
 		m.report(ctx, m.node.ID, r)
 	}
 	return m.outOfResources

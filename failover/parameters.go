@@ -116,7 +116,8 @@ func querySettings(ctx context.Context, c *pgx.Conn) (s report.NodeSettings, err
 	if err == nil {
 		err = c.QueryRow(ctx, sql.ConfigurationErrors).Scan(&fileErrors)
 	}
-	if s.FilesUnread = privilege.IsDenied(err); err != nil && !s.FilesUnread {
+	s.FilesUnread = privilege.IsDenied(err)
+	if err != nil && !s.FilesUnread {
 		return s, err
 	}
 	if len(fileErrors) > 0 {

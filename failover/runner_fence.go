@@ -41,7 +41,8 @@ func (r *runner) fence(ctx context.Context, a decide.Action) (decide.Result, err
 			return decide.Result{}, decide.ErrPrimaryReturned
 		}
 	}
-	if reaching.Wait(); i == nil {
+	reaching.Wait()
+	if i == nil {
 		return decide.Result{}, err
 	}
 	return r.stopAtOnce(ctx, i, a)

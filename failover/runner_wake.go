@@ -45,7 +45,8 @@ func (r *runner) wake(ctx context.Context, a decide.Action) error {
 			if err != nil || (streamed && receiver.Status == "streaming") { // An attempt that fails streams for a moment too.
 				return err
 			}
-			if streamed = receiver.Status == "streaming"; receiver.Status == "" {
+			streamed = receiver.Status == "streaming"
+			if receiver.Status == "" {
 				if err := r.wakeUnlessEdited(ctx, c, a.Node); err != nil {
 					return err
 				}

@@ -30,7 +30,8 @@ func (e *Engine) KeepWatching() (release func()) {
 	w := &e.watchers
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.holders++; w.holders == 1 {
+	w.holders++
+	if w.holders == 1 {
 		w.ctx, w.stop = context.WithCancel(context.Background())
 		w.nodes = map[cluster.NodeID]watchedNode{}
 		w.group.Go(func() { positions.TrackVisibility(w.ctx, e.config, e.topology, e.log) })
@@ -38,7 +39,8 @@ func (e *Engine) KeepWatching() (release func()) {
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.holders--; w.holders == 0 {
+		w.holders--
+		if w.holders == 0 {
 			w.stop()
 			w.group.Wait()
 		}

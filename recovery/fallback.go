@@ -19,7 +19,8 @@ func (r *jobRunner) retryOrFallBack(ctx context.Context, failed *StepError) (cau
 	}
 	exited := r.serverExited(ctx, failed)
 	if exited { // The server may have been killed, which says nothing about its data.
-		if failed = r.runStages(ctx, r.startupStages()...); failed == nil {
+		failed = r.runStages(ctx, r.startupStages()...)
+		if failed == nil {
 			return true, nil
 		}
 		exited = r.serverExited(ctx, failed)

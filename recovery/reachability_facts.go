@@ -138,7 +138,8 @@ func gatherListenFacts(ctx context.Context, p *jobPlan, settings map[string]next
 	f.own, _ = host.Addresses(ctx, p.instance.Host()) // Without them, fewer mistakes are certain.
 	for name := range strings.SplitSeq(listen.value, ",") {
 		var found []netip.Addr
-		switch name = strings.Trim(name, ` "`); name {
+		name = strings.Trim(name, ` "`)
+		switch name {
 		case "":
 		case "*":
 			found = []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}

@@ -89,12 +89,14 @@ func (r *jobRunner) runProcedure(ctx context.Context) (caughtUp bool, failed *St
 		failed = r.runStages(ctx, append([]stage{{StepBackup, r.takeBaseBackup}, {StepSwap, r.swapDirectories}}, r.startupStages()...)...)
 		return failed == nil, failed
 	case Rewind:
-		if failed = r.rewindOrFallBack(ctx); failed != nil || r.procedure != Rewind {
+		failed = r.rewindOrFallBack(ctx)
+		if failed != nil || r.procedure != Rewind {
 			return false, failed
 		}
 	case Follow: // The data directory stays as it is.
 	}
-	if failed = r.runStages(ctx, r.startupStages()...); failed != nil {
+	failed = r.runStages(ctx, r.startupStages()...)
+	if failed != nil {
 		return r.retryOrFallBack(ctx, failed)
 	}
 	return true, nil

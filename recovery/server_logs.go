@@ -22,7 +22,8 @@ func (r *jobRunner) saveServerLogs(ctx context.Context, inPlace bool) {
 	}
 	dir := r.node.DataDirectory
 	logs, err := r.instance.ReadSetting(ctx, "log_directory")
-	if logs = filepath.Clean(strings.TrimPrefix(logs, dir+"/")); err != nil || !filepath.IsLocal(logs) || logs == "." {
+	logs = filepath.Clean(strings.TrimPrefix(logs, dir+"/"))
+	if err != nil || !filepath.IsLocal(logs) || logs == "." {
 		logs = "log"
 	}
 	out, err := r.instance.Host().Run(ctx, host.Command{Path: "sh", Dir: dir, Env: []string{"LC_ALL=C"},

@@ -73,7 +73,8 @@ func (r *readRouter) drawStandby() cluster.NodeID {
 		if !mayDraw(n.ID) {
 			continue
 		}
-		if point -= r.weightOf(n); point < 0 {
+		point -= r.weightOf(n)
+		if point < 0 {
 			return n.ID
 		}
 	}

@@ -198,7 +198,8 @@ func (c *Catalog) onPrimary(schema, name string) bool {
 
 // FindsRow reports whether a statement looks up one row of a table by a unique key.
 func (c *Catalog) FindsRow(f *sqlparse.Facts) bool {
-	if c = c.For(f); c == nil || len(f.LookupColumns) == 0 || len(f.Tables) != 1 {
+	c = c.For(f)
+	if c == nil || len(f.LookupColumns) == 0 || len(f.Tables) != 1 {
 		return false
 	}
 	unconstrained := func(column string) bool { return !slices.Contains(f.LookupColumns, column) }

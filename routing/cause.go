@@ -39,7 +39,8 @@ func (c *Cause) String() string {
 // CauseOf returns a sentence about the object that keeps a statement from the standbys, or that would inside
 // a transaction. It returns "" if the catalog shows none.
 func (c *Catalog) CauseOf(f *sqlparse.Facts) string {
-	if c = c.For(f); c == nil {
+	c = c.For(f)
+	if c == nil {
 		return ""
 	}
 	if c.pending && len(f.Tables)+len(f.Functions) > 0 {

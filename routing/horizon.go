@@ -23,7 +23,8 @@ func HorizonOf(in *Input, s *Session) (h Horizon, ok bool) {
 	if snap.WritableNode() == cluster.NoNode || in.Hint.Target != config.TargetAny || s.Requested.Target != config.TargetAny {
 		return h, false
 	}
-	if h.Eventual = s.Consistency == config.ConsistencyEventual; h.Eventual {
+	h.Eventual = s.Consistency == config.ConsistencyEventual
+	if h.Eventual {
 		return h, true
 	}
 	s.Freshness.ConfirmReads(in.Topology, snap)

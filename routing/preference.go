@@ -23,7 +23,8 @@ const targetOtherNodes = config.TargetNode + 1
 // nodes is the number of nodes.
 func ParsePreference(text string, nodes int) (w Preference, ok bool) {
 	w.Ratio = 1
-	switch text = strings.ToLower(strings.TrimSpace(text)); text {
+	text = strings.ToLower(strings.TrimSpace(text))
+	switch text {
 	case "", "auto":
 		return Preference{}, true
 	case "primary":

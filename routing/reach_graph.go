@@ -265,7 +265,8 @@ func (g *reachGraph) useBuiltIn(user Object, name string, mask Reach) {
 	if sqlparse.NeedsPrimary(name) || sqlparse.RunsOnPrimary(name) {
 		r |= reachPrimary
 	}
-	if r &= mask; r != 0 {
+	r &= mask
+	if r != 0 {
 		g.blame(user, r, "uses "+name)
 	}
 }

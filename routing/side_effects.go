@@ -13,7 +13,8 @@ type Expression struct {
 // functions: those that it calls, and those of the relations that it names. An object that the catalog
 // does not know may have any side effect.
 func (c *Catalog) SideEffects(f *sqlparse.Facts) (l sqlparse.SideEffects) {
-	if c = c.For(f); c == nil {
+	c = c.For(f)
+	if c == nil {
 		c = &noCatalog
 	}
 	for i := range f.Functions {

@@ -138,7 +138,8 @@ func (r *readRouter) overflows() bool {
 		if r.verdict(id) != Eligible || (!r.eventual() && r.Topology.Position(id).Load().Lag > cutOffAfter) {
 			continue
 		}
-		if found = true; r.queueDelay(id) <= bar {
+		found = true
+		if r.queueDelay(id) <= bar {
 			return false
 		}
 	}
@@ -155,7 +156,8 @@ func (r *readRouter) staysOnPrimary() (stays bool) {
 	for i := range r.snap.Nodes {
 		if id := r.snap.Nodes[i].ID; r.verdict(id) == Eligible {
 			limit, primaryIsSooner := r.waitLimit(id)
-			if stays = stays || primaryIsSooner; limit > 0 {
+			stays = stays || primaryIsSooner
+			if limit > 0 {
 				return false
 			}
 		}

@@ -69,7 +69,8 @@ func (l *login) authRequest() auth.Request {
 	r := auth.Request{User: l.User, Database: l.Database, Replication: l.replication == wire.Physical,
 		ToDatabase: !l.console && l.replication != wire.Physical, Pooled: !l.console && !l.isReplication(),
 		Deadline: l.deadline, BeginWait: func() func() { return l.worker.logins.Begin(&l.wait) }, WhileWaiting: l.account.Start}
-	if r.Forced = r.Pooled && l.serverUser() != l.User; r.Pooled && !r.Forced {
+	r.Forced = r.Pooled && l.serverUser() != l.User
+	if r.Pooled && !r.Forced {
 		r.Unchanged = l.account.Unchanged
 	}
 	return r

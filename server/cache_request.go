@@ -42,8 +42,10 @@ var noCacheComment = []byte("/*NO QUERY CACHE*/")
 func (l *lookahead) describeRead(r *cache.Request, scope cache.Scope) (read soleRead, ok bool) {
 	s, b := l.session, l.input.Pending()[:l.batch.size]
 	r.Scope, r.Key, r.Types = scope, r.Key[:0], r.Types[:0]
-	if r.AfterBegin = l.batch.begin != nil; r.AfterBegin {
-		if read.begin = l.leadingBegin(b); read.begin == nil {
+	r.AfterBegin = l.batch.begin != nil
+	if r.AfterBegin {
+		read.begin = l.leadingBegin(b)
+		if read.begin == nil {
 			return read, false
 		}
 		b = b[len(read.begin):]
@@ -65,7 +67,8 @@ func (l *lookahead) describeRead(r *cache.Request, scope cache.Scope) (read sole
 		}
 	} else {
 		r.Key = append(r.Key, b[0])
-		if read.parseBody, found = next(wire.Parse, "\x00"); found {
+		read.parseBody, found = next(wire.Parse, "\x00")
+		if found {
 			if rest, found := next(wire.Describe, "S\x00"); found && len(rest) == 0 {
 				r.Key[0] = wire.Describe
 			}
@@ -110,7 +113,8 @@ func (l *lookahead) leadingBegin(b []byte) []byte {
 			return nil
 		}
 		seen.trackProgress(typ, body, f)
-		if size += n; seen.progress == progressExecuted && seen.soleStatement == l.batch.begin && size < len(b) {
+		size += n
+		if seen.progress == progressExecuted && seen.soleStatement == l.batch.begin && size < len(b) {
 			return b[:size]
 		}
 	}

@@ -54,7 +54,8 @@ func (ex *exchange) noteTemporaryCode(definition string) {
 	if ex.session.definesHelper(definition) {
 		l.State |= sqlparse.StateDynamic
 	}
-	if l.State &^= sqlparse.StateTemporary; l.State != 0 {
+	l.State &^= sqlparse.StateTemporary
+	if l.State != 0 {
 		ex.session.OnServer.AddTemporaryCode(l)
 	}
 }

@@ -28,7 +28,8 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		return false, nil
 	}
 	frame := ex.input.Pending()[:size]
-	if ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, frame); ex.progress.awaitingReplies {
+	ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, frame)
+	if ex.progress.awaitingReplies {
 		return false, nil
 	}
 	if ex.splitBefore(typ) {

@@ -271,7 +271,8 @@ func (ex *exchange) resolveLocalStatement(q *local.Statement) *local.Statement {
 		resolved.Err = ex.authorizeSignal(q.Signal)
 		return &resolved
 	}
-	if _, resolved.Err = ex.session.describeLocal(q); resolved.Err != nil {
+	_, resolved.Err = ex.session.describeLocal(q)
+	if resolved.Err != nil {
 		return &resolved
 	}
 	w, user := ex.session.worker, ex.session.User

@@ -82,7 +82,8 @@ func (ex *exchange) recordStatement(e *pipeline.Reply, failed bool) {
 
 // countRoute counts the decision that has led to the session's new server connection.
 func (ex *exchange) countRoute() {
-	if ex.positions.query.routeUncounted = ex.positions.query.proves != 0; !ex.positions.query.routeUncounted {
+	ex.positions.query.routeUncounted = ex.positions.query.proves != 0
+	if !ex.positions.query.routeUncounted {
 		ex.session.worker.stats.CountRoute(ex.session.server.Node(), ex.leasing.need, ex.leasing.route.Reason)
 	}
 }

@@ -30,7 +30,8 @@ func (ex *exchange) dropObsoleteSettings(err error) error {
 		}
 	}
 	before := ex.session.Settings.Current()
-	if ex.session.Settings.Remove(obsolete); ex.session.Settings.Current() == before {
+	ex.session.Settings.Remove(obsolete)
+	if ex.session.Settings.Current() == before {
 		return err
 	}
 	ex.session.updateRouting()

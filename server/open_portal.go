@@ -200,8 +200,11 @@ func (ex *exchange) pumpPortal(p *asidePortal, reply *stream.Output) (refusal *w
 			if failure == nil {
 				ready, failure = p.scan(reply, &refusal)
 			}
-		} else if n, _, failure = reply.Flush(s.conn); failure != nil {
-			failure = pgerr.ErrClientGone
+		} else {
+			n, _, failure = reply.Flush(s.conn)
+			if failure != nil {
+				failure = pgerr.ErrClientGone
+			}
 		}
 		if failure != nil {
 			return nil, failure

@@ -147,7 +147,8 @@ func (pr *preparer) resolveUnnamed() (server string, p state.Prepared, err error
 		err = errAwaitingDescribe
 	case n.ParsedOn(s.server) && !n.Reused():
 	default:
-		if server = pr.reusedName(); server == "" {
+		server = pr.reusedName()
+		if server == "" {
 			err = pr.reparseUnnamed()
 		}
 	}

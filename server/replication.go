@@ -17,7 +17,8 @@ func (l *login) awaitFirstChecks() {
 		if snap := l.cluster.topology.Current(); snap.Primary != cluster.NoNode || !slices.ContainsFunc(snap.Nodes, unchecked) {
 			return
 		}
-		if seen = l.cluster.changed.WatchSince(l.task, seen); !l.task.Wait(l.deadline) {
+		seen = l.cluster.changed.WatchSince(l.task, seen)
+		if !l.task.Wait(l.deadline) {
 			return
 		}
 	}

@@ -32,7 +32,8 @@ func (r *requestWriter) addFrame(typ byte, body string) { r.buf = wire.AppendFra
 // write writes as much as the server's socket accepts.
 func (r *requestWriter) write() (int, error) {
 	n, err := r.session.server.Socket.TryWrite(r.buf[r.sent:])
-	if r.sent += n; r.sent == len(r.buf) {
+	r.sent += n
+	if r.sent == len(r.buf) {
 		r.discard()
 	}
 	return n, err

@@ -120,7 +120,8 @@ func newServer(name string, c Config, group *reactor.Group, d Deps, first *Serve
 	s.cluster = s.newCluster(d.Topology, d.Pools)
 	s.blockers = &concurrent.Blockers{Tracker: &s.cluster.concurrent, Proofs: &s.cluster.proofs, Sessions: standbyReads{s},
 		Topology: d.Topology, Pools: d.Pools, Log: d.Log}
-	if s.monitor = d.Monitor; s.monitor != nil { // An index build may have outlived the previous process.
+	s.monitor = d.Monitor
+	if s.monitor != nil { // An index build may have outlived the previous process.
 		s.cluster.concurrent.Doubt(time.Now())
 	}
 	return s

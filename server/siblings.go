@@ -82,7 +82,8 @@ func (s *Server) SeparateIDs(rank int) {
 
 // AnswerSibling executes a request for the clients of this process.
 func (s *Server) AnswerSibling(ctx context.Context, r SiblingRequest) (reply SiblingReply, err error) {
-	switch s = s.Cluster(r.Cluster); {
+	s = s.Cluster(r.Cluster)
+	switch {
 	case s == nil: // This process has no clients of that cluster.
 	case r.DDL != nil:
 		s.applyDDL(*r.DDL)
@@ -126,7 +127,8 @@ func (s *session) askSiblings(t *reactor.Task, r SiblingRequest) (reply SiblingR
 	if !w.admission.hasSiblings() {
 		return reply
 	}
-	if r.Cluster = s.cluster.name; r.DDL != nil {
+	r.Cluster = s.cluster.name
+	if r.DDL != nil {
 		timeout = announceTimeout
 	}
 	t.Await(func() {

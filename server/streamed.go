@@ -27,7 +27,8 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 			ex.input.Reserve(stream.BufferSize)
 			return false, nil
 		}
-		if ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, b); ex.progress.awaitingReplies {
+		ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, b)
+		if ex.progress.awaitingReplies {
 			return false, nil
 		}
 		if typ == wire.Bind && ex.guards.rules != nil && ex.refuseByRule(typ, b, size) {

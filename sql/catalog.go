@@ -172,7 +172,8 @@ var catalogFingerprint string
 func withoutComments(query string) string {
 	var lines []string
 	for line := range strings.Lines(query) {
-		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "--") {
+		line = strings.TrimSpace(line)
+		if !strings.HasPrefix(line, "--") {
 			lines = append(lines, line)
 		}
 	}

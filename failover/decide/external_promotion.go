@@ -42,7 +42,8 @@ func (s *stepper) proposePrimary(p cluster.NodeID, request uint64) {
 	}
 	o := operation{Kind: OpExternal, From: s.primary, To: p, Request: request}
 	var complete bool
-	if o.CandidateEnd, complete = s.histories().survivingWAL(&s.nodes[p]); complete {
+	o.CandidateEnd, complete = s.histories().survivingWAL(&s.nodes[p])
+	if complete {
 		o.OldEnd = o.CandidateEnd
 	}
 	s.beginOperation(o)

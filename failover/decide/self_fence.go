@@ -82,7 +82,8 @@ func (o OwnPrimary) Step(v MemberView, now time.Time) (OwnPrimary, Order) {
 	}
 	o.steppedAt = now
 	at, proven := o.proof(v, now)
-	if o.provenAt = latest(o.provenAt, at); !proven {
+	o.provenAt = latest(o.provenAt, at)
+	if !proven {
 		o.unprovenAt = now
 	}
 	o.Confirmed = proven && v.Record.Primary == o.Node

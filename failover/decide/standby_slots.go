@@ -121,7 +121,8 @@ func (s *stepper) manageStandbySlots(p *nodeView) {
 		return
 	}
 	before, users := w.awaited, s.slotUsers(p)
-	if w.keepOnly(s.standbysWithSlots(listed)); len(w.awaited) == 0 { // The list is the administrator's.
+	w.keepOnly(s.standbysWithSlots(listed))
+	if len(w.awaited) == 0 { // The list is the administrator's.
 		w.awaited = s.standbysWithSlots(listed)
 	}
 	w.prove(users, listed, p.Last.Flushed)

@@ -154,7 +154,8 @@ func (s *stepper) evaluate() {
 	case p.claimsPrimary() && s.isPromotionPending(p.ID):
 		s.resumeRejoin() // The node has left recovery after all.
 	}
-	if p = &s.nodes[s.primary]; p.isDead(s.config, s.now) {
+	p = &s.nodes[s.primary]
+	if p.isDead(s.config, s.now) {
 		s.launchStoppedServers(p)
 	}
 }

@@ -252,7 +252,8 @@ func (s *stepper) rejoinOldPrimary(n *nodeView) {
 	s.setStatus(n.ID, cluster.Down, "is being started as a standby")
 	n.FormerSlots = s.nodes.receiverSlots()
 	drop := slices.Clone(n.FormerSlots)
-	if s.op.FromStaysDown = n.isLeaving(s.now); s.op.FromStaysDown {
+	s.op.FromStaysDown = n.isLeaving(s.now)
+	if s.op.FromStaysDown {
 		s.setStatus(n.ID, cluster.Down, "its host was shut down")
 		for _, slot := range n.Last.Slots {
 			if slot.Logical {

@@ -83,7 +83,8 @@ func (s *stepper) onNodeRestarted(e Done) {
 		n.IgnoreBefore, n.Failures, n.ShuttingDown, n.Launch = s.now, 0, false, launchState{}
 		s.out.emit(Action{Kind: Probe, Node: n.ID})
 	}
-	if s.op.Err = cmp.Or(e.Err, e.Result.TakenBack); s.op.Err == nil {
+	s.op.Err = cmp.Or(e.Err, e.Result.TakenBack)
+	if s.op.Err == nil {
 		s.progress("node %d has restarted", s.op.From)
 	}
 	if s.op.Final.LSN != 0 {

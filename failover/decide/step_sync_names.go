@@ -163,7 +163,8 @@ func (k syncKeeper) initialSyncNames() string {
 		return noStandbyNames
 	case !k.config.SyncWALStore:
 	case k.op.Kind == OpSwitchover && k.op.From != cluster.NoNode:
-		if names = syncStoreNames(&k.nodes[k.op.From]); len(names) == 0 { // Commits wait until a store is back.
+		names = syncStoreNames(&k.nodes[k.op.From])
+		if len(names) == 0 { // Commits wait until a store is back.
 			names = k.nodes[k.op.From].Last.SyncStores
 		}
 	case len(k.op.Stores) > 0:

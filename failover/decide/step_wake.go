@@ -46,7 +46,8 @@ func (s *stepper) wakeStandbys() {
 			continue
 		}
 		mayFollow := n.isLiveStandby() && !n.Receiver.Frozen && !n.Diverged && !n.Forked && !s.isForeign(n)
-		if n.Wake.Running = p.Last.Acks > 0 && mayFollow && !n.Detached && n.Status != cluster.Recovering; n.Wake.Running {
+		n.Wake.Running = p.Last.Acks > 0 && mayFollow && !n.Detached && n.Status != cluster.Recovering
+		if n.Wake.Running {
 			a := Action{Kind: Wake, Node: n.ID, To: id}
 			if n.Wake.Sender != 0 && n.Wake.SenderRun == p.Last.Started {
 				a.Options = WakeOptions{Sender: n.Wake.Sender}

@@ -111,7 +111,8 @@ func formatSyncNames(acks int, appNames []string) string {
 	}
 	slices.Sort(quoted)
 	quoted = slices.Compact(quoted)
-	if acks = min(acks, len(appNames)); acks == 0 {
+	acks = min(acks, len(appNames))
+	if acks == 0 {
 		return ""
 	}
 	return fmt.Sprintf("ANY %d (%s)", acks, strings.Join(quoted, ", "))

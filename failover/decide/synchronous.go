@@ -50,7 +50,8 @@ func (k syncKeeper) updateSync(r Report) {
 	if r.Acks == 0 && k.config.Synchronous > 0 {
 		now, active, flushed = k.primaryOnlySync(r)
 	}
-	if now = k.withPendingSync(now, r); active < now.Acks {
+	now = k.withPendingSync(now, r)
+	if active < now.Acks {
 		return // Commits are blocked, so none is acknowledged by fewer standbys.
 	}
 	before, strangers := k.sync.set, k.findUnknownSenders(r)

@@ -38,7 +38,8 @@ func (p *poller) pollPrimary(ctx context.Context, now *cluster.Snapshot) error {
 			p.shared.topology.RecordSample(p.node.ID, s)
 			p.shared.wakeStandbysBehind(s.LSN)
 		}
-		if flush = flush || p.shouldFlush(&s, flushed); flush || p.shared.topology.Current() != now {
+		flush = flush || p.shouldFlush(&s, flushed)
+		if flush || p.shared.topology.Current() != now {
 			polls.close()
 		}
 	}

@@ -25,7 +25,8 @@ type pendingXIDs struct {
 func (d pendingXIDs) observe(began time.Time, running []int64) (next pendingXIDs, until time.Time) {
 	d.polls++
 	d.xids = slices.DeleteFunc(slices.Clone(d.xids), func(x int64) bool { return !slices.Contains(running, x) })
-	if until = d.coveredUntil(); until.IsZero() && !d.began.IsZero() {
+	until = d.coveredUntil()
+	if until.IsZero() && !d.began.IsZero() {
 		return d, until
 	}
 	d = pendingXIDs{began: began, xids: running, polls: 1}
@@ -50,7 +51,8 @@ func (d pendingXIDs) shouldAskStandby() bool { return d.polls >= 2 && !d.asked &
 // applyStandbyAnswer keeps only the transactions that the standby shows as finished.
 func (d pendingXIDs) applyStandbyAnswer(finished []int64) (next pendingXIDs, until time.Time) {
 	d.xids, d.asked = finished, true
-	if until = d.coveredUntil(); !until.IsZero() {
+	until = d.coveredUntil()
+	if !until.IsZero() {
 		d = pendingXIDs{}
 	}
 	return d, until

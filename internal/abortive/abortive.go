@@ -26,7 +26,8 @@ func Begin(fd int) {
 
 // End prepares an abortive socket for its end, and reports whether that has aborted the connection.
 func End(fd int) (aborted bool) {
-	if aborted = abortIfUnacknowledged(fd); !aborted {
+	aborted = abortIfUnacknowledged(fd)
+	if !aborted {
 		_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{})
 	}
 	return aborted

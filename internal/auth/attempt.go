@@ -61,7 +61,8 @@ func (a *attempt) run() error {
 			err = throttleErr
 		}
 	}
-	if refusal, refused = errors.AsType[*Refusal](err); refused {
+	refusal, refused = errors.AsType[*Refusal](err)
+	if refused {
 		a.log.Warn("authentication failed", "user", users.SanitizeName(a.User), "database", users.SanitizeName(a.Database),
 			"client", a.peer.host(), "method", a.rule.Method.String(), "hba", a.rule.Location(), "reason", refusal.reason)
 	}

@@ -28,7 +28,8 @@ func (a *attempt) findRule() (hba.Rule, error) {
 	if a.policy.HBA.MayBeSlow(facts) {
 		_ = a.lookUpOnNodes(func(ctx context.Context) error { // The rule has the error.
 			facts.Resolver = &hbaResolver{ctx: ctx, users: a.users}
-			if rule = a.policy.HBA.Match(facts); rule == nil {
+			rule = a.policy.HBA.Match(facts)
+			if rule == nil {
 				return nil
 			}
 			return rule.LookupErr

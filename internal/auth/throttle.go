@@ -43,7 +43,8 @@ func (t *throttle) schedule(s source, now time.Time) (wait time.Duration, ok boo
 		f = failures{}
 		t.evictIfFull(now)
 	}
-	if wait = max(f.next.Sub(now), 0); wait > maxQueue {
+	wait = max(f.next.Sub(now), 0)
+	if wait > maxQueue {
 		return maxDelay, false
 	}
 	f.count++

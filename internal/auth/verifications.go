@@ -100,7 +100,8 @@ func (vs *verifications) count(v verification, logins int) *question {
 		q = &question{turn: make(chan struct{}, 1)}
 		vs.questions[v] = q
 	}
-	if q.logins += logins; q.logins == 0 {
+	q.logins += logins
+	if q.logins == 0 {
 		delete(vs.questions, v)
 	}
 	return q

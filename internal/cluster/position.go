@@ -108,7 +108,8 @@ func (s *Sample) SetQuietSince(before *Sample, now time.Time) {
 // Each poll counts for the time since the one before, or a series of quick polls would hide the pauses between them.
 func (s *Sample) SetLateness(before *Sample, now time.Time, excess time.Duration) {
 	const memory, mostOfOnePoll = 200 * time.Millisecond, 8
-	if s.ended = now; s.Epoch == before.Epoch {
+	s.ended = now
+	if s.Epoch == before.Epoch {
 		part := min(now.Sub(before.ended), memory/mostOfOnePoll)
 		s.Lateness = before.Lateness + time.Duration(float64(excess-before.Lateness)*float64(part)/float64(memory))
 	}

@@ -57,7 +57,8 @@ func (t *Topology) RecordFinalSample() {
 	// existed at that time.
 	s := Sample{Began: time.Now(), Databases: t.LastPrimarySample().Databases}
 	now := t.Current()
-	if s.Epoch, s.LSN = now.Epoch, now.FinalWAL.LSN; s.LSN != 0 {
+	s.Epoch, s.LSN = now.Epoch, now.FinalWAL.LSN
+	if s.LSN != 0 {
 		t.storePrimarySample(&s)
 		t.notify()
 	}

@@ -61,7 +61,8 @@ func splitValue(n *yaml.Node, text, list string) (items []*yaml.Node) {
 		pattern = `(?s).+`
 	}
 	for _, part := range regexp.MustCompile(pattern).FindAllString(text, -1) {
-		if part = strings.TrimSpace(part); part != "" {
+		part = strings.TrimSpace(part)
+		if part != "" {
 			item := impliedScalar(part, n.Line)
 			item.Style = n.Style
 			items = append(items, item)

@@ -41,7 +41,8 @@ func (d Declaration) Parameters(program Program) (all []Parameter) {
 	section, own := parts[len(parts)-2], parts[len(parts)-1]
 	for entry := range strings.FieldsSeq(d.tag.Get(string(program))) {
 		if only, rest, restricted := strings.Cut(entry, ":"); restricted {
-			if entry = rest; only != section {
+			entry = rest
+			if only != section {
 				continue
 			}
 		}
@@ -123,7 +124,8 @@ func (p Parameter) Translate(value string, maxClients int) (Translation, error) 
 			t.Note = "unlike PgBouncer, pgherd also trusts the users that are not in the users file"
 		}
 	case "verbose":
-		if value = "debug"; zero {
+		value = "debug"
+		if zero {
 			value = "info"
 		}
 	case "log_min_messages":
@@ -139,7 +141,8 @@ func (p Parameter) Translate(value string, maxClients int) (Translation, error) 
 		return t, fmt.Errorf("%s has no exact equivalent; its counterpart is %s", p.Name, p.Key)
 	}
 	var ok bool
-	if t.Value, ok = p.Convert(value, p.Unit); !ok {
+	t.Value, ok = p.Convert(value, p.Unit)
+	if !ok {
 		return t, fmt.Errorf("%q is not a valid value of %s", value, p.Name)
 	}
 	return t, nil
@@ -257,7 +260,8 @@ func ParseBool(text string) (on, ok bool) {
 func SplitList(text string) []string {
 	words := []string{}
 	for word := range strings.SplitSeq(text, ",") {
-		if word = strings.TrimSpace(word); word != "" && !slices.Contains(words, word) {
+		word = strings.TrimSpace(word)
+		if word != "" && !slices.Contains(words, word) {
 			words = append(words, word)
 		}
 	}

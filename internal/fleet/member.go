@@ -248,7 +248,8 @@ func (c Config) withDefaults() Config {
 
 // Close releases what Open has acquired. Run calls it before returning.
 func (m *Member) Close() error {
-	if m.CloseSocket(); m.raft() == nil {
+	m.CloseSocket()
+	if m.raft() == nil {
 		return nil
 	}
 	return m.raft().close()
@@ -415,7 +416,8 @@ func (t task) stop() {
 func (m *Member) setLeading(b bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.leading = b; !b {
+	m.leading = b
+	if !b {
 		m.supportedAt = m.now()
 	}
 	if last, _ := m.records.load(); !b && last.Primary != cluster.NoNode {

@@ -67,7 +67,8 @@ func (p *Promises) Allow(allowed bool) { p.allowed.Store(allowed) }
 func (p *Promises) change(f func(s *quiet.State, now time.Duration)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if f(p.state, p.member.now()); p.state.TrustedUntil() < p.trust.Load().until {
+	f(p.state, p.member.now())
+	if p.state.TrustedUntil() < p.trust.Load().until {
 		p.trust.Store(&trust{})
 	}
 }
@@ -225,7 +226,8 @@ func (p *Promises) askAll(ctx context.Context) {
 	members := m.agreedMembers()
 	missing := p.send(ctx, doAsk, members, p.withoutWitnesses(members.without(m.Name).names(), statuses))
 	p.change(func(s *quiet.State, now time.Duration) {
-		if p.missing = missing; len(missing) > 0 || members[m.Name] == "" {
+		p.missing = missing
+		if len(missing) > 0 || members[m.Name] == "" {
 			return
 		}
 		since := p.trust.Load().since

@@ -74,7 +74,8 @@ func (h *Histogram) Mean() time.Duration { return h.Sum / time.Duration(max(1, h
 func (h *Histogram) Quantile(q float64) time.Duration {
 	rank, seen := uint64(math.Ceil(q*float64(h.Count))), uint64(0)
 	for i, n := range h.counts {
-		if seen += n; n > 0 && seen >= rank {
+		seen += n
+		if n > 0 && seen >= rank {
 			return time.Duration(math.Exp2(float64(i)/bucketsPerDoubling+minExponent) * float64(time.Second))
 		}
 	}

@@ -129,7 +129,8 @@ func (l *lineWriter) flush() {
 		l.onStart, l.tail = nil, nil
 		return
 	}
-	if l.tail = append(l.tail, line); len(l.tail) > tailLines {
+	l.tail = append(l.tail, line)
+	if len(l.tail) > tailLines {
 		l.tail = l.tail[1:]
 	}
 	if l.emit != nil && l.onStart == nil {

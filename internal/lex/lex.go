@@ -57,7 +57,8 @@ func QuotedSize[T Text](text T) int {
 		if i < 0 {
 			return Unterminated
 		}
-		if size += i + 1; size == len(text) || text[size] != text[0] {
+		size += i + 1
+		if size == len(text) || text[size] != text[0] {
 			return size
 		}
 	}

@@ -54,7 +54,8 @@ func run(ctx context.Context, l login, timeout time.Duration, previous string) (
 
 // parseOutput returns the password in a command's output, which must be one line.
 func parseOutput(text string) (string, error) {
-	switch text = strings.TrimRight(text, "\r\n"); {
+	text = strings.TrimRight(text, "\r\n")
+	switch {
 	case text == "":
 		return "", errors.New("it printed nothing")
 	case strings.ContainsAny(text, "\r\n"):
@@ -68,7 +69,8 @@ func parseOutput(text string) (string, error) {
 // redact hides passwords in text. A command that traces itself repeats them on its standard error.
 func redact(text string, passwords ...string) string {
 	for _, p := range passwords {
-		if p = strings.TrimSpace(p); p != "" {
+		p = strings.TrimSpace(p)
+		if p != "" {
 			text = strings.ReplaceAll(text, p, "***")
 		}
 	}

@@ -191,7 +191,8 @@ func (c *Conn) readMessage(t *reactor.Task, limit int, deadline time.Time) (Mess
 		return Message{}, err
 	}
 	typ, size := wire.Peek(head[:])
-	if size -= wire.HeaderLen; size < 0 {
+	size -= wire.HeaderLen
+	if size < 0 {
 		return Message{}, wire.BadLength(head[:])
 	}
 	if typ == wire.ReadyForQuery || typ == wire.ParameterStatus {

@@ -70,7 +70,8 @@ func (c *Conn) Exec(t *reactor.Task, sql string, deadline time.Time) error {
 			return err
 		}
 		typ, size := wire.Peek(head[:])
-		if size -= wire.HeaderLen; size < 0 || size > maxExecMessage {
+		size -= wire.HeaderLen
+		if size < 0 || size > maxExecMessage {
 			return errors.New("invalid message length in the response")
 		}
 		if size > cap(body) {

@@ -14,7 +14,8 @@ const DateStyle = "datestyle"
 // dateStyleParts returns the format and the order that a value of DateStyle gives. A missing part is "".
 func dateStyleParts(value string) (format, order string) {
 	for word := range strings.SplitSeq(strings.ToLower(value), ",") {
-		switch word = strings.Trim(word, " \t\r\n\""); {
+		word = strings.Trim(word, " \t\r\n\"")
+		switch {
 		case word == "iso", word == "sql", word == "german", strings.HasPrefix(word, "postgres"):
 			format = word
 		case word != "" && word != "default":

@@ -34,7 +34,8 @@ func (l *ledger) settled() bool {
 func (l *ledger) written(b []byte) {
 	for len(b) > 0 && !l.lost {
 		var typ byte
-		switch typ, _, b = l.requests.next(b); typ {
+		typ, _, b = l.requests.next(b)
+		switch typ {
 		case wire.Query, wire.FunctionCall:
 			l.owed = append(l.owed, wire.Query)
 		case wire.Sync, wire.Close:
@@ -55,7 +56,8 @@ func (l *ledger) written(b []byte) {
 func (l *ledger) read(b []byte) {
 	for len(b) > 0 && !l.lost {
 		var typ, lastByte byte
-		switch typ, lastByte, b = l.replies.next(b); typ {
+		typ, lastByte, b = l.replies.next(b)
+		switch typ {
 		case wire.ReadyForQuery:
 			l.inTransaction = wire.TxStatus(lastByte) != wire.TxIdle
 			l.settleThrough(wire.Query, wire.Sync)
@@ -111,7 +113,8 @@ func (c *frameCursor) next(b []byte) (typ, lastByte byte, rest []byte) {
 	used := 0
 	if c.filled < wire.HeaderLen {
 		used = copy(c.header[c.filled:], b)
-		if c.filled += used; c.filled < wire.HeaderLen {
+		c.filled += used
+		if c.filled < wire.HeaderLen {
 			return 0, 0, nil
 		}
 		c.remaining = uint64(binary.BigEndian.Uint32(c.header[1:])) - 4 // A message with an invalid length never ends.

@@ -98,7 +98,8 @@ func (p *Pools) login(ctx context.Context, k Key) (_ *loginResult, err error) {
 	var pause time.Duration // pause stays 0 until a connection has been closed.
 	for blocks := slotCompetitors(k, err); blocks != nil; blocks = slotCompetitors(k, err) {
 		p.nodeFullAt[k.Node].Store(max(p.ticks.Load(), 1))
-		if pause *= 2; p.evictIdle(blocks) || p.evictElsewhere(ctx, k, err) {
+		pause *= 2
+		if p.evictIdle(blocks) || p.evictElsewhere(ctx, k, err) {
 			pause = firstExitDelay
 		}
 		if pause == 0 || pause > lastExitDelay || !leavesTimeToLogIn(ctx, pause) || !sleep.For(ctx, pause) {

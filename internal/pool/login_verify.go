@@ -101,7 +101,8 @@ func (p *Pools) clearRejections(database, user string) {
 func (p *Pools) loginFromSource(ctx context.Context, k Key, options LoginOptions) (*handshake, error) {
 	n := p.config().Nodes[k.Node]
 	var failure error
-	if options.Password, failure = options.Source.Await(ctx, n.Host, n.Port, k.User); options.Password == "" {
+	options.Password, failure = options.Source.Await(ctx, n.Host, n.Port, k.User)
+	if options.Password == "" {
 		return nil, &DialError{k.Node, n.Address(), loginFailed("pgherd has no password for user %q: %v", k.User, failure).
 			WithHint("See the pgherd log for the reason.")}
 	}

@@ -40,7 +40,8 @@ var (
 // splitWords splits a plain command: words with quotes, backslashes and variables. The value of a variable
 // stays within its word. The error names what only a shell can do, and never quotes the line.
 func splitWords(line string, env []string) (words []string, err error) {
-	if line = strings.TrimSpace(line); assignment.MatchString(line) {
+	line = strings.TrimSpace(line)
+	if assignment.MatchString(line) {
 		return nil, errors.New("its assignment")
 	}
 	var word strings.Builder

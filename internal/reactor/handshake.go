@@ -61,7 +61,8 @@ func (h *handshake) run(t *Task, c *Conn, conn *tls.Conn, deadline time.Time) er
 		t.Await(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			if late = !deadline.IsZero() && time.Now().After(deadline); !late {
+			late = !deadline.IsZero() && time.Now().After(deadline)
+			if !late {
 				h.step(conn)
 			}
 		})

@@ -40,7 +40,8 @@ func (c *Conn) linger() {
 		closer.Attach(t)
 		for len(rest) > 0 {
 			n, err := closer.writeSocket(rest)
-			if rest = rest[n:]; err != nil || (len(rest) > 0 && !t.Wait(deadline)) {
+			rest = rest[n:]
+			if err != nil || (len(rest) > 0 && !t.Wait(deadline)) {
 				return
 			}
 		}

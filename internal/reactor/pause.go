@@ -30,7 +30,8 @@ func (c *Conn) Resume() {
 	c.requestHangup()
 	err := c.rewatchReadable()
 	c.hungUp = c.hungUp || err != nil
-	if c.readable = c.hungUp || len(c.uring.unread) > 0; c.readable {
+	c.readable = c.hungUp || len(c.uring.unread) > 0
+	if c.readable {
 		c.wakeLater()
 	}
 }

@@ -184,7 +184,8 @@ func (t *Task) Write(c *Conn, b []byte, deadline time.Time) error {
 		if err != nil {
 			return err
 		}
-		if b = b[n:]; len(b) == 0 && !c.hasUnsentCiphertext() {
+		b = b[n:]
+		if len(b) == 0 && !c.hasUnsentCiphertext() {
 			return nil
 		}
 		if !t.Wait(deadline) {

@@ -77,7 +77,8 @@ func (c *Conn) readSecure(b []byte) (n int, err error) {
 	for n < len(b) && (c.readable || !e.drained) {
 		m, err := e.conn.Read(b[n:])
 		n += m
-		switch e.drained = errors.Is(err, errWouldBlock); {
+		e.drained = errors.Is(err, errWouldBlock)
+		switch {
 		case err == nil:
 			continue
 		case e.drained, n > 0: // The next read repeats any other error.
@@ -131,7 +132,8 @@ func (c *Conn) flushCiphertext() error {
 		return nil
 	}
 	n, err := c.send(e.unsent)
-	if e.unsent = e.unsent[n:]; len(e.unsent) == 0 {
+	e.unsent = e.unsent[n:]
+	if len(e.unsent) == 0 {
 		e.unsent = nil
 	}
 	return err
@@ -161,7 +163,8 @@ type tlsSocket struct {
 func (s tlsSocket) Read(b []byte) (int, error) {
 	if e := s.c.tls; len(e.preread) > 0 {
 		n := copy(b, e.preread)
-		if e.preread = e.preread[n:]; len(e.preread) == 0 {
+		e.preread = e.preread[n:]
+		if len(e.preread) == 0 {
 			e.preread = nil
 		}
 		return n, nil

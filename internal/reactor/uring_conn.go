@@ -120,7 +120,8 @@ func (c *Conn) queueBuffer(id, size int16) {
 func (c *Conn) readBuffered(b []byte) int {
 	u := &c.uring
 	n := copy(b, u.unread)
-	if u.unread = u.unread[n:]; len(u.unread) == 0 {
+	u.unread = u.unread[n:]
+	if len(u.unread) == 0 {
 		c.releaseFirstBuffer()
 		c.readable = c.hungUp || u.recvState == recvIdle || len(u.unread) > 0
 	}

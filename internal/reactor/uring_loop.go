@@ -93,7 +93,8 @@ func (l *Loop) startRing() {
 	if l.ring == nil {
 		return
 	}
-	if l.ring.failure = l.ring.enable(); l.ring.failure == nil {
+	l.ring.failure = l.ring.enable()
+	if l.ring.failure == nil {
 		l.watchEpoll()
 	}
 }

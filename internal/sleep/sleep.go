@@ -43,7 +43,8 @@ func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 			case <-ctx.Done():
 				return
 			case now := <-ticker.C:
-				if ticker.Reset(Aligned(period)); !yield(now) {
+				ticker.Reset(Aligned(period))
+				if !yield(now) {
 					return
 				}
 			}

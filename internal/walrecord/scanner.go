@@ -104,7 +104,8 @@ func (s *Scanner) readPageHeader(b []byte) (int, error) {
 	address := s.at - cluster.LSN(s.pageFilled)
 	size := s.format.headerSize(address)
 	n := copy(s.pageHeader[s.pageFilled:size], b)
-	if s.pageFilled += n; s.pageFilled < size {
+	s.pageFilled += n
+	if s.pageFilled < size {
 		return n, nil
 	}
 	s.pageFilled = 0
@@ -130,7 +131,8 @@ func (s *Scanner) readRecordHeader(b []byte) (int, error) {
 		s.record.Start = s.at
 	}
 	n := copy(s.header[s.filled:], b)
-	if s.filled += n; s.filled < recordHeaderSize {
+	s.filled += n
+	if s.filled < recordHeaderSize {
 		return n, nil
 	}
 	r, e := &s.record, binary.NativeEndian

@@ -13,7 +13,8 @@ func ParseDataRow(body []byte) (values [][]byte, ok bool) {
 			return nil, false
 		}
 		size := int(int32(binary.BigEndian.Uint32(rest)))
-		switch rest = rest[4:]; {
+		rest = rest[4:]
+		switch {
 		case size == -1:
 			values = append(values, nil)
 		case size < 0 || size > len(rest):

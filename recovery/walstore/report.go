@@ -99,7 +99,8 @@ func CheckNodeLogins(ctx context.Context, access walsender.Access, nodes []clust
 		}
 		var refused error
 		for _, address := range addresses {
-			if refused = access.TryMonitor(ctx, address.Unmap()); refused == nil {
+			refused = access.TryMonitor(ctx, address.Unmap())
+			if refused == nil {
 				break
 			}
 		}

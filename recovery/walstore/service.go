@@ -119,7 +119,8 @@ func (s *Service) Run(ctx context.Context) {
 		cfg, receiverConfig := s.cfg, walreceiver.Config{OnBegin: s.onStreamStart, TrustServer: true, ReportApplied: true}
 		// In a fleet, commits wait for several stores. A temporary slot keeps an old connection of this
 		// store from counting as a second store.
-		if cfg.Synchronous = synchronous(s.fleet, s.cfg); cfg.Synchronous && s.host != "" {
+		cfg.Synchronous = synchronous(s.fleet, s.cfg)
+		if cfg.Synchronous && s.host != "" {
 			receiverConfig.TemporarySlot = invalidSlotChars.ReplaceAllString(strings.ToLower(s.cfg.Name), "_")
 		}
 		var k *store

@@ -79,7 +79,8 @@ func (r *Read) Reset() {
 func (r *Read) Lookup(h routing.Horizon, now time.Time) Outcome {
 	c := r.cache
 	r.analysis, r.found = nil, nil
-	if r.stream = c.current(); r.stream == nil || r.stream.Epoch() != h.Epoch {
+	r.stream = c.current()
+	if r.stream == nil || r.stream.Epoch() != h.Epoch {
 		return Miss
 	}
 	r.lacks = nothing

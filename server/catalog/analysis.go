@@ -62,7 +62,8 @@ func analyze(key codeKey, prove bool) *routing.Code {
 	code, seen := new(routing.Code), map[string]bool{}
 	var ddl sqlparse.DefiningWords
 	code.SideEffects = sqlparse.SideEffectsOfFunction(key.language, key.source, key.volatile, func(word string) {
-		if ddl.Add(word); !seen[word] {
+		ddl.Add(word)
+		if !seen[word] {
 			seen[word] = true
 			code.Mentions = append(code.Mentions, unique.Make(word).Value()) // Interning lets the source be freed.
 		}

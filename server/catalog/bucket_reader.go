@@ -73,7 +73,8 @@ const rowType, childRelation routing.ObjectKind = "row type", "child"
 
 // referenceTo converts the columns with which a query refers to an object.
 func referenceTo(kind routing.ObjectKind, oid uint32, name string) reference {
-	switch kind = intern(kind); kind {
+	kind = intern(kind)
+	switch kind {
 	case routing.ReadObject, routing.WriteObject:
 		return reference{kind: kind, id: objectID{oid, relationClass}}
 	case childRelation:
@@ -140,7 +141,8 @@ func (r *bucketReader) resolveTypes(ctx context.Context) error {
 	var oid, element, relation uint32
 	return eachRow(ctx, r.conn, sql.CatalogTypes, []string{arrayLiteral(oids)}, []any{&oid, &element, &relation}, func() {
 		for _, to := range references[oid] {
-			if to.id.oid = element; relation != 0 {
+			to.id.oid = element
+			if relation != 0 {
 				to.id = objectID{relation, relationClass}
 			}
 		}

@@ -175,7 +175,8 @@ func (all buckets) describeRelations(d *routing.Database) (namesakes map[string]
 				d.AllRelations = append(d.AllRelations, routing.Relation{Name: o.name, Plain: true})
 			case o.id.class == relationClass && o.relkind != 'c':
 				r := routing.Relation{Name: o.name, Plain: o.relkind != 'S' && o.relkind != 'f', Rules: o.rules}
-				if namesakes[o.name]++; namesakes[o.name] == 1 || !r.Plain || r.Rules {
+				namesakes[o.name]++
+				if namesakes[o.name] == 1 || !r.Plain || r.Rules {
 					d.AllRelations = append(d.AllRelations, r)
 				}
 			}

@@ -89,7 +89,8 @@ func (s *ReadState) readSources(ctx context.Context, conn *pgconn.PgConn, rows [
 	}
 	var batch []string
 	for oid := range missing {
-		if batch = append(batch, strconv.FormatInt(oid, 10)); len(batch) == sourceBatchSize {
+		batch = append(batch, strconv.FormatInt(oid, 10))
+		if len(batch) == sourceBatchSize {
 			if err := s.readSourceBatch(ctx, conn, batch, missing); err != nil {
 				return err
 			}
@@ -148,7 +149,8 @@ func (s *ReadState) newCachedFunction(row *functionRow, source sourceRow) *cache
 		language = "sql"
 	}
 	var final bool
-	if f.code, final = s.analysis.of(codeKey{language, source.Text, strings.Join(source.Parameters, " "), row.Volatile}); !final {
+	f.code, final = s.analysis.of(codeKey{language, source.Text, strings.Join(source.Parameters, " "), row.Volatile})
+	if !final {
 		f.version = "" // The next read analyzes the function again.
 	}
 	return f

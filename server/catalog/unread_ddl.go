@@ -43,7 +43,8 @@ func (u *unreadDDL) add(now time.Time, ddl sqlparse.Redefinition) (grew bool) {
 	last := &u.list[len(u.list)-1]
 	last.at = now
 	last.ddl.Merge(ddl)
-	if grew = u.all.Merge(ddl); grew {
+	grew = u.all.Merge(ddl)
+	if grew {
 		u.base = nil
 	}
 	return grew

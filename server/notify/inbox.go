@@ -146,7 +146,8 @@ func (s *subscription) enqueue(n notification) {
 // session if the backlog exceeds MaxBacklog.
 func (s *subscription) enqueueFrame(frame []byte) {
 	s.queue = append(s.queue, frame)
-	if s.size += frameOverhead + len(frame); s.size > MaxBacklog && !s.client.Terminating() {
+	s.size += frameOverhead + len(frame)
+	if s.size > MaxBacklog && !s.client.Terminating() {
 		s.client.Terminate(errNotificationBacklog())
 	}
 }
@@ -167,7 +168,8 @@ func (i *Inbox) WriteQueued(client *reactor.Conn) (written int, blocked bool) {
 	h.drainQueue(func(frame []byte) { b = append(b, frame...) })
 	*scratch = b
 	written, err := client.TryWrite(b)
-	if blocked = err == nil && written < len(b); blocked {
+	blocked = err == nil && written < len(b)
+	if blocked {
 		i.ensureHeld().unsent = bytes.Clone(b[written:])
 	}
 	return written, blocked

@@ -100,7 +100,8 @@ func (l *Listener) removeChannels(login pool.Key, loop int, channels []string) {
 			unused = append(unused, name)
 		}
 	}
-	if l.logins[login] -= len(channels); l.logins[login] == 0 {
+	l.logins[login] -= len(channels)
+	if l.logins[login] == 0 {
 		delete(l.logins, login)
 	}
 	l.loops[loop] -= len(channels)

@@ -395,7 +395,8 @@ func (comp *compiler) compileCase(s *scope, c *pg.CaseExpr) expr {
 	e := derivedExpr("case", comp.coerceToCommonType(results), slices.Concat(tests, results), func(r *run) any {
 		return results[firstTrue(tests, r)].eval(r)
 	})
-	if e.name, e.weakName = otherwise.name, otherwise.weakName; e.name == "" || e.weakName {
+	e.name, e.weakName = otherwise.name, otherwise.weakName
+	if e.name == "" || e.weakName {
 		e.name, e.weakName = "case", true
 	}
 	return e

@@ -69,7 +69,8 @@ func join(left, right input, on []expr, keepLeft, keepRight bool) input {
 func (in input) hasMatch(r *run, on []expr) (found bool) {
 	withEarlyExit(func(stop func()) {
 		in.scan(r, func() {
-			if found = allTrue(on, r); found {
+			found = allTrue(on, r)
+			if found {
 				stop()
 			}
 		})

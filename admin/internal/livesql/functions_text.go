@@ -242,7 +242,8 @@ func padding(text string, n int, fill []string) string {
 }
 
 func repeat(text string, n int64) string {
-	if n = max(n, 0); text != "" && n > int64(maxGeneratedLength/len(text)) {
+	n = max(n, 0)
+	if text != "" && n > int64(maxGeneratedLength/len(text)) {
 		panic(tooLong())
 	}
 	return strings.Repeat(text, int(n))
@@ -287,7 +288,8 @@ func joinNonNull(separator string, parts []any) string {
 		}
 		text := textOf(v, Column{})
 		texts = append(texts, text)
-		if size += len(text) + len(separator); size > maxValue {
+		size += len(text) + len(separator)
+		if size > maxValue {
 			panic(tooLong())
 		}
 	}
@@ -314,7 +316,8 @@ func format(template string, args ...any) string {
 		}
 		next++
 		text := formatArgument(kind, args[next-1])
-		if size += len(text); size > maxValue {
+		size += len(text)
+		if size > maxValue {
 			panic(tooLong())
 		}
 		return text

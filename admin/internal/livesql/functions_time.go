@@ -126,7 +126,8 @@ func unknownUnit(unit, of string) *wire.Error {
 
 // singular converts the name of a field to lower case and removes a plural s.
 func singular(unit string) string {
-	if unit = strings.ToLower(unit); len(unit) > 3 {
+	unit = strings.ToLower(unit)
+	if len(unit) > 3 {
 		unit = strings.TrimSuffix(unit, "s")
 	}
 	return unit
@@ -135,7 +136,8 @@ func singular(unit string) string {
 // truncate implements date_trunc in the time zone of t.
 func truncate(unit string, t time.Time) time.Time {
 	year, month, date := t.Date()
-	switch unit = singular(unit); unit {
+	unit = singular(unit)
+	switch unit {
 	case "microsecond":
 		return t
 	case "millisecond", "second":

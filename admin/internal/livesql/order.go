@@ -43,7 +43,8 @@ func (comp *compiler) resolveSortColumn(s *scope, node *pg.Node, columns *[]expr
 		return i
 	}
 	e := comp.compileExpr(s, node)
-	if i = slices.IndexFunc(*columns, func(other expr) bool { return other.key == e.key }); i < 0 {
+	i = slices.IndexFunc(*columns, func(other expr) bool { return other.key == e.key })
+	if i < 0 {
 		*columns = append(*columns, e)
 		return len(*columns) - 1
 	}
@@ -120,7 +121,8 @@ func (comp *compiler) compileResultClauses(s *scope, q *pg.SelectStmt, targets [
 	columns := slices.Clone(targets)
 	a := resultClauses{topLevel: s.parent == nil, keys: comp.compileSortKeys(s, q.SortClause, &columns, len(targets)),
 		count: comp.compileRowCount(s, q.LimitCount), offset: comp.compileRowCount(s, q.LimitOffset)}
-	if a.distinct = len(q.DistinctClause) > 0 && q.DistinctClause[0].GetNode() == nil; !a.distinct {
+	a.distinct = len(q.DistinctClause) > 0 && q.DistinctClause[0].GetNode() == nil
+	if !a.distinct {
 		for _, node := range q.DistinctClause {
 			a.distinctOn = append(a.distinctOn, comp.resolveSortColumn(s, node, &columns, len(targets)))
 		}
@@ -166,7 +168,8 @@ func (c resultClauses) apply(r *run, rows scan, targets []expr) *rowSet {
 				return
 			}
 			all = append(all, r.retainRow(slices.Concat(row, evalAll(r, c.sortOnly))))
-			if size += sizeOf(row); c.topLevel && (len(all) > maxRows || size > maxSize) {
+			size += sizeOf(row)
+			if c.topLevel && (len(all) > maxRows || size > maxSize) {
 				panic(wire.NewError(sqlstate.ProgramLimitExceeded, "the result is too large"))
 			}
 			if len(c.keys) == 0 && len(all) >= offset+count {

@@ -72,7 +72,8 @@ func (r *run) compilePattern(text string) *pattern {
 	}
 	var prefers preferences
 	prefers.collect(tree)
-	if p.ambiguous = prefers.conflict(tree); !prefers.shortest {
+	p.ambiguous = prefers.conflict(tree)
+	if !prefers.shortest {
 		p.whole.Longest()
 		p.inner.Longest()
 	}

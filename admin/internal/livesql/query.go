@@ -100,7 +100,8 @@ func (c *Catalog) prepare(sql string, statement *pg.SelectStmt, declared []uint3
 
 func (comp *compiler) compileStatement(statement *pg.SelectStmt) (p *plan, err error) {
 	defer recoverError(&err)
-	if p = comp.compileQuery(nil, statement); len(p.columns) == 0 {
+	p = comp.compileQuery(nil, statement)
+	if len(p.columns) == 0 {
 		panic(unsupported("SELECT without a column"))
 	}
 	return p, nil
@@ -109,7 +110,8 @@ func (comp *compiler) compileStatement(statement *pg.SelectStmt) (p *plan, err e
 // chargeParts adds to the size of the plan, and panics if the plan becomes too complex or exceeds the
 // memory budget.
 func (comp *compiler) chargeParts(parts int) {
-	if comp.parts += parts; comp.parts > maxParts {
+	comp.parts += parts
+	if comp.parts > maxParts {
 		panic(tooComplex())
 	}
 	comp.account.mustReserve(parts * partSize)

@@ -76,7 +76,8 @@ func (comp *compiler) compileSimpleSelect(s *scope, q *pg.SelectStmt) (targets [
 	s.defineWindows(q.WindowClause)
 	for _, node := range q.TargetList {
 		list, more := comp.compileTarget(s, q, node.GetResTarget())
-		if targets, items = append(targets, list...), append(items, more...); len(targets) > maxColumns {
+		targets, items = append(targets, list...), append(items, more...)
+		if len(targets) > maxColumns {
 			panic(wire.NewError(sqlstate.TooManyColumns, "target lists can have at most %d entries", maxColumns))
 		}
 		comp.chargeParts(len(list))
@@ -112,8 +113,11 @@ func (comp *compiler) compileTarget(s *scope, q *pg.SelectStmt, target *pg.ResTa
 		p := comp.compileSetFunction(s, call, false)
 		more = []input{comp.addRelation(s, "", p, p.columns, nil)}
 		s.visible, e = s.visible[:len(s.visible)-1], s.visible[len(s.visible)-1]
-	} else if e = comp.compileExpr(s, target.Val); e.typ == Record {
-		panic(unsupported("a row value in the select list"))
+	} else {
+		e = comp.compileExpr(s, target.Val)
+		if e.typ == Record {
+			panic(unsupported("a row value in the select list"))
+		}
 	}
 	if target.Name != "" {
 		e.name, e.weakName = target.Name, false

@@ -109,7 +109,8 @@ func (comp *compiler) compileFrameBound(s *scope, w *pg.WindowDef, offset *pg.No
 		if len(w.OrderClause) != 1 {
 			panic(wire.NewError(sqlstate.WindowingError, "RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column"))
 		}
-		if typ = comp.compileExpr(s, w.OrderClause[0].GetSortBy().Node).typ; typ.isTemporal() {
+		typ = comp.compileExpr(s, w.OrderClause[0].GetSortBy().Node).typ
+		if typ.isTemporal() {
 			typ = Interval
 		}
 	}

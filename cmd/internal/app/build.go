@@ -231,7 +231,8 @@ func (a *App) listen(cfg *config.Config) error {
 // openPorts binds the HTTP and PCP ports. httpListen, if set, overrides http.listen.
 func (a *App) openPorts(cfg *config.Config, httpListen string) (err error) {
 	c := cfg.HTTP
-	if c.Listen = cmp.Or(httpListen, c.Listen); c.Listen != "" {
+	c.Listen = cmp.Or(httpListen, c.Listen)
+	if c.Listen != "" {
 		if a.certs.HTTP, err = authfiles.HTTPCertificate(c); err != nil {
 			return err
 		}

@@ -127,7 +127,8 @@ func (a *App) awaitLongTransactions(ctx context.Context) {
 				next[client.ID], long = since, long || now.Sub(since) > addressDrainTimeout
 			}
 		}
-		if busySince = next; !long || !sleep.For(ctx, clientPollInterval) {
+		busySince = next
+		if !long || !sleep.For(ctx, clientPollInterval) {
 			return
 		}
 	}

@@ -46,7 +46,8 @@ func (r *report) askConsole(ctx context.Context, cfg *config.Config, o Options) 
 	password := ""
 	err := r.dump(ctx, cfg, o, password)
 	if errors.As(err, new(refusedError)) {
-		if password = readPassword(ctx, o); password != "" {
+		password = readPassword(ctx, o)
+		if password != "" {
 			err = r.dump(ctx, cfg, o, password)
 		}
 	}

@@ -117,7 +117,8 @@ func (f *Forwarder) lookUp(ctx context.Context, previous map[string]*discovery.N
 		host, port, _ := net.SplitHostPort(peer) // The configuration has been validated.
 		hosts := []string{host}
 		if net.ParseIP(host) == nil {
-			if names[peer] = previous[peer]; names[peer] == nil {
+			names[peer] = previous[peer]
+			if names[peer] == nil {
 				names[peer] = discovery.NewName(host, f.resolver, f.log)
 			}
 			hosts, _ = names[peer].Refresh(ctx)

@@ -175,7 +175,8 @@ func (d *Directory) IsMember(ctx context.Context, user, group string) (bool, err
 		if err := d.LookUpRoles(ctx, user); err != nil {
 			return false, err
 		}
-		if role, _ = d.KnownRole(user); role.Exists && role.MemberOf == nil {
+		role, _ = d.KnownRole(user)
+		if role.Exists && role.MemberOf == nil {
 			return false, errNoNode // The primary is gone, and the standby lacks the role.
 		}
 	}

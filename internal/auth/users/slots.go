@@ -51,7 +51,8 @@ func (s *Slots) count(key string, callers int) chan struct{} {
 		k = &keySlots{used: make(chan struct{}, s.perKey)}
 		s.keys[key] = k
 	}
-	if k.callers += callers; k.callers == 0 {
+	k.callers += callers
+	if k.callers == 0 {
 		delete(s.keys, key)
 	}
 	return k.used

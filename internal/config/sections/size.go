@@ -55,7 +55,8 @@ func multiply(number string, by Size) (Size, error) {
 		return 0, errors.New("the size does not start with a number such as 16 or 1.5")
 	}
 	n, _ := strconv.ParseFloat(number, 64)
-	if n *= float64(by); n >= math.MaxInt64 {
+	n *= float64(by)
+	if n >= math.MaxInt64 {
 		return 0, errors.New("the size is too large")
 	}
 	return Size(math.Ceil(n)), nil

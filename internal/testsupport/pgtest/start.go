@@ -71,7 +71,8 @@ func Cluster(t testing.TB, standbys int, opts ...Option) *TestCluster {
 	c.allocateNodes(standbys+1, o)
 	t.Cleanup(c.tearDown)
 	OnFailure(t, c.describeBackends)
-	if c.system.old = c.Shape.Old; o.newSystem {
+	c.system.old = c.Shape.Old
+	if o.newSystem {
 		c.makeOwnTemplate()
 	} else if c.system.old {
 		template, err := oldTemplate()

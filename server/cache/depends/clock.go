@@ -25,7 +25,8 @@ func textMentionsClock(sql []byte) bool {
 // times replace with the current time. Like them, it looks only at whole runs of letters.
 func mentionsClock(text []byte) bool {
 	for i, c := range text {
-		if c = lower(c); c != 'n' && c != 't' && c != 'y' {
+		c = lower(c)
+		if c != 'n' && c != 't' && c != 'y' {
 			continue
 		}
 		// A letter after a backslash may stand for white space, as in E'\tnow'.

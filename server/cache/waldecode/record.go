@@ -132,7 +132,8 @@ func (v version) parseImageHeader(c *cursor) (size int, compressed bool) {
 	size = int(c.uint16())
 	c.take(2) // This is the offset of the hole.
 	flags := c.uint8()
-	if compressed = flags&v.Compressed != 0; compressed && flags&imageHasHole != 0 {
+	compressed = flags&v.Compressed != 0
+	if compressed && flags&imageHasHole != 0 {
 		c.take(2) // This is the length of the hole.
 	}
 	return size, compressed

@@ -130,7 +130,8 @@ func (o *openWrites) add(xid uint32, blocks []block) (*writeSet, error) {
 	for i := range blocks {
 		w.add(blocks[i].location)
 	}
-	if o.entries += len(w.files) - before; o.entries > maxEntries {
+	o.entries += len(w.files) - before
+	if o.entries > maxEntries {
 		return nil, errTooManyWrites
 	}
 	return w, nil

@@ -89,14 +89,16 @@ func BindValues(b []byte) iter.Seq2[int, []byte] {
 			return
 		}
 		formats := int(binary.BigEndian.Uint16(b))
-		if b = b[2:]; len(b) < 2*formats+2 {
+		b = b[2:]
+		if len(b) < 2*formats+2 {
 			return
 		}
 		count := int(binary.BigEndian.Uint16(b[2*formats:]))
 		b = b[2*formats+2:]
 		for i := 1; i <= count && len(b) >= 4; i++ {
 			size := int(int32(binary.BigEndian.Uint32(b)))
-			if b = b[4:]; len(b) < size {
+			b = b[4:]
+			if len(b) < size {
 				return
 			}
 			var value []byte

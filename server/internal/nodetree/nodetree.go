@@ -149,7 +149,8 @@ func (p *treeParser) list(end string, depth int) (items []Node) {
 }
 
 func (p *treeParser) node(depth int) (n Node) {
-	if n.Kind = p.token(); n.Kind == "" || isBracket(n.Kind[0]) {
+	n.Kind = p.token()
+	if n.Kind == "" || isBracket(n.Kind[0]) {
 		p.fail(ErrMalformed)
 	}
 	for token := p.token(); token != "}" && p.err == nil; token = p.token() {

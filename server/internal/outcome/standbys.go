@@ -65,7 +65,8 @@ func (j *Judge) noteAccounts(tallies []Tally, open []Pool) {
 	maps.DeleteFunc(j.logins, func(p Pool, _ *standbyLogin) bool { return !j.isStandby(p.Node) || j.lastUse(p).IsZero() })
 	for i := range j.snap.Nodes {
 		for p := range j.accounts {
-			if p.Node = j.snap.Nodes[i].ID; !j.isStandby(p.Node) {
+			p.Node = j.snap.Nodes[i].ID
+			if !j.isStandby(p.Node) {
 				break
 			}
 			if j.logins[p] == nil {

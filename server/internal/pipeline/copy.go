@@ -123,7 +123,8 @@ func (q *Queue) NeedsProbe() bool {
 // CountReady records a ReadyForQuery during a recount. It returns the status of the previous one, which
 // now ends a batch for the client, or 0 if there was none.
 func (q *Queue) CountReady(status wire.TxStatus) (before wire.TxStatus) {
-	if before, q.recount.last = q.recount.last, status; before == 0 {
+	before, q.recount.last = q.recount.last, status
+	if before == 0 {
 		return 0
 	}
 	q.recount.forwarded++

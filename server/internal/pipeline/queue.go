@@ -142,7 +142,8 @@ func (q *Queue) ExpectOwnBatch(e Reply) {
 // closeOpenBatch queues the effects of the batch that was being encoded.
 func (q *Queue) closeOpenBatch() {
 	before := cap(q.batches)
-	if q.batches = append(q.batches, q.openBatch); cap(q.batches) > before {
+	q.batches = append(q.batches, q.openBatch)
+	if cap(q.batches) > before {
 		q.batchStorage = q.batches[:0]
 	}
 	q.openBatch, q.implicit, q.atBoundary = state.Effects{}, implicitTransaction{}, true
@@ -191,7 +192,8 @@ func (q *Queue) popEffects() state.Effects {
 	}
 	e := q.batches[0]
 	q.batches[0] = state.Effects{}
-	if q.batches = q.batches[1:]; len(q.batches) == 0 {
+	q.batches = q.batches[1:]
+	if len(q.batches) == 0 {
 		q.batches = q.batchStorage
 	}
 	return e
@@ -323,7 +325,8 @@ func (q *Queue) BeginSplit(kind SplitKind) { q.split = kind }
 // EndSplit records that the first part, if there is one, has been answered, and returns the kind of the
 // split. After a failure, the remaining messages are skipped.
 func (q *Queue) EndSplit(failed bool) (was SplitKind) {
-	if was, q.split = q.split, NotSplit; was == SplitInFrames {
+	was, q.split = q.split, NotSplit
+	if was == SplitInFrames {
 		q.skipping = failed
 	}
 	return was
@@ -331,7 +334,8 @@ func (q *Queue) EndSplit(failed bool) (was SplitKind) {
 
 // AbandonSplit is like EndSplit, for a first part that was lost with its server connection.
 func (q *Queue) AbandonSplit() (was SplitKind) {
-	if was, q.split = q.split, NotSplit; was == SplitInFrames {
+	was, q.split = q.split, NotSplit
+	if was == SplitInFrames {
 		q.pending = q.pending[:len(q.pending)-1] // pgherd added this Sync; the client's own Sync has yet to arrive.
 	}
 	return was

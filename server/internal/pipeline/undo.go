@@ -26,7 +26,8 @@ func (q *Queue) UndoSkipped(s *state.Session, server *pool.Conn) {
 	for range end - q.head {
 		q.Pop()
 	}
-	if q.skipping = q.Empty(); q.skipping {
+	q.skipping = q.Empty()
+	if q.skipping {
 		q.atBoundary = false
 	}
 }

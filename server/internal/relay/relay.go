@@ -253,7 +253,8 @@ func (f *frameReader) read(b []byte, begin func(typ byte)) {
 		}
 		n := copy(f.head[f.headLen:], b)
 		b = b[n:]
-		if f.headLen += n; f.headLen == wire.HeaderLen {
+		f.headLen += n
+		if f.headLen == wire.HeaderLen {
 			typ, size := wire.Peek(f.head[:])
 			f.headLen, f.bodyLeft = 0, max(0, size-wire.HeaderLen)
 			begin(typ)

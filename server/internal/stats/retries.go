@@ -31,7 +31,8 @@ func (l *Loop) CountRetry(node cluster.NodeID, fault routing.Fault, retried bool
 		r.counts = map[retryKey]report.Retries{}
 	}
 	c := r.counts[key]
-	if c.Node, c.Reason = int(node), fault.String(); retried {
+	c.Node, c.Reason = int(node), fault.String()
+	if retried {
 		c.Retried++
 	} else {
 		c.GivenUp++

@@ -21,7 +21,8 @@ const (
 func (b *Buffer) Data() []byte { return b.b[b.r:b.w] }
 
 func (b *Buffer) Consume(n int) {
-	if b.r += n; b.r == b.w {
+	b.r += n
+	if b.r == b.w {
 		b.r, b.w = 0, 0
 	}
 }

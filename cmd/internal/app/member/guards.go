@@ -82,7 +82,8 @@ func (g fleetGuards) askAll(ctx context.Context, r guardRequest) (sum int, failu
 		}
 		group.Go(func() {
 			var data json.RawMessage
-			if data, errs[i] = g.m.CallMember(ctx, s.Name, remoteCommand{Guard: &r}, nil); errs[i] == nil {
+			data, errs[i] = g.m.CallMember(ctx, s.Name, remoteCommand{Guard: &r}, nil)
+			if errs[i] == nil {
 				errs[i] = json.Unmarshal(data, &counts[i])
 			}
 		})

@@ -18,7 +18,8 @@ type roleHooks struct {
 
 // inherit spares a leader's new process the follower hook, if it leads again within the given time.
 func (r *roleHooks) inherit(leads bool, within time.Duration) {
-	if r.reelection = nil; leads {
+	r.reelection = nil
+	if leads {
 		r.reelection = time.After(within)
 	}
 }

@@ -167,7 +167,8 @@ func (s Sessions) forward(ctx context.Context, c takeoverCall) (takeoverReply, e
 		return takeoverReply{}, fmt.Errorf("the command cannot reach the clients of the old process %d (pgherd %s); wait for that "+
 			"process to exit, or stop it", p.state.PID, p.state.Version)
 	}
-	if c.Cluster = s.self.Cluster; !p.serves(c.Cluster) {
+	c.Cluster = s.self.Cluster
+	if !p.serves(c.Cluster) {
 		return takeoverReply{}, nil
 	}
 	if !p.state.Retires && (c.Do == callSuspend || c.Do == callUnsuspend) {

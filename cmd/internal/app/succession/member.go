@@ -44,7 +44,8 @@ func (p *Predecessor) ListenForFleet(address string) (net.Listener, error) {
 // exited or ctx ends, because its transactions need this one's lease.
 func (p *Predecessor) StopWith(ctx context.Context, shutDown func(context.Context)) {
 	stops := p.IsMember() && p.enqueue(message{ShuttingDown: true})
-	if shutDown(ctx); stops {
+	shutDown(ctx)
+	if stops {
 		select {
 		case <-p.exited:
 		case <-ctx.Done():

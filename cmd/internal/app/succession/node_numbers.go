@@ -82,7 +82,8 @@ func (t translation) session(past *routing.SessionRecord) {
 		past.Standby = t.node(past.Standby)
 		past.Seen = past.Seen || past.Standby == cluster.NoNode // The primary's position covers what the standby has shown.
 	}
-	if past.ShownBy = t.node(past.ShownBy); past.ShownBy == cluster.NoNode {
+	past.ShownBy = t.node(past.ShownBy)
+	if past.ShownBy == cluster.NoNode {
 		past.ShownBy = cluster.FormerNode
 	}
 }

@@ -80,7 +80,8 @@ func (p Process) publishSnapshot(data []byte, isPredecessor bool) error {
 		}
 		failed = p.RenumberNodes(context.Background(), want)
 	}
-	if next = next.RenumberByAddress(p.Nodes(), "the other process in the takeover does not have this node"); len(next.Nodes) > 0 {
+	next = next.RenumberByAddress(p.Nodes(), "the other process in the takeover does not have this node")
+	if len(next.Nodes) > 0 {
 		p.Topology.Publish(next)
 	}
 	return failed

@@ -104,13 +104,15 @@ const (
 // if this process shuts down to make way for it.
 func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *greeting, own Resources) bool {
 	e := takeoverState{Obeys: true, Siblings: true, Retires: true, PID: os.Getpid(), Version: s.self.Version}
-	if e.Refused = s.holdCommands(ctx, to, own); e.Refused != "" {
+	e.Refused = s.holdCommands(ctx, to, own)
+	if e.Refused != "" {
 		s.lastRefusal.Store(&e.Refused)
 		_ = link.Send(message{Estate: &e})
 		_ = link.Close()
 		return false
 	}
-	if e.Member = s.self.Member != nil; (e.Member && to.Member != s.self.memberName()) || to.Protocol != takeoverProtocol {
+	e.Member = s.self.Member != nil
+	if (e.Member && to.Member != s.self.memberName()) || to.Protocol != takeoverProtocol {
 		e.Ends = true
 		own.Console.AbortTakeover()
 		s.links = append(s.links, link)
@@ -145,7 +147,8 @@ func (s *Successors) handleTakeover(ctx context.Context, link *processLink, to *
 
 // holdCommands begins the takeover in the console, or returns the reason why this process cannot hand over now.
 func (s *Successors) holdCommands(ctx context.Context, to *greeting, own Resources) (refusal string) {
-	if refusal = s.refusal(to, own); refusal != "" {
+	refusal = s.refusal(to, own)
+	if refusal != "" {
 		return refusal
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
@@ -153,7 +156,8 @@ func (s *Successors) holdCommands(ctx context.Context, to *greeting, own Resourc
 	if err := own.Console.BeginTakeover(ctx); err != nil {
 		return err.Error()
 	}
-	if refusal = own.Busy(); refusal != "" { // One of the last commands has started a job.
+	refusal = own.Busy()
+	if refusal != "" { // One of the last commands has started a job.
 		own.Console.AbortTakeover()
 	}
 	return refusal

@@ -186,7 +186,8 @@ func (d *draft) finish() (*Result, error) {
 		return nil, fmt.Errorf("%s: %w", d.path, err)
 	}
 	d.Config = text.String()
-	if d.Variables = variablesIn(d.Config); len(d.Variables) > 0 {
+	d.Variables = variablesIn(d.Config)
+	if len(d.Variables) > 0 {
 		d.warn("the file is a template: %s must be set in pgherd's environment", strings.Join(d.Variables, ", "))
 	}
 	return &d.Result, nil

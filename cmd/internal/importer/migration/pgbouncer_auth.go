@@ -28,7 +28,8 @@ func (c *pgbouncerConverter) readAuthFile() {
 	data, err := readText(path)
 	c.authFileFault = err != nil
 	for i, line := range strings.Split(string(data), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == ';' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == ';' {
 			continue
 		}
 		m := authFileLine.FindStringSubmatch(line)

@@ -39,7 +39,8 @@ func readINIFile(path string, section *string, depth int) ([]setting, error) {
 			continue
 		}
 		if m := iniSection.FindStringSubmatch(l.text); m != nil {
-			if *section = strings.ToLower(m[1]); !slices.Contains([]string{"databases", "users", "peers", "pgbouncer"}, *section) {
+			*section = strings.ToLower(m[1])
+			if !slices.Contains([]string{"databases", "users", "peers", "pgbouncer"}, *section) {
 				return nil, fmt.Errorf("%s: unknown section [%s]; expected [databases], [users], [peers] or [pgbouncer]", l.location, m[1])
 			}
 			continue

@@ -58,7 +58,8 @@ func (p *pgpoolConverter) checksHealth() bool {
 // convertFailover lets pgherd promote standbys only if Pgpool-II did.
 func (p *pgpoolConverter) convertFailover() {
 	reason := p.whyNoFailover()
-	switch p.promotes = reason == ""; {
+	p.promotes = reason == ""
+	switch {
 	case p.promotes:
 		p.set("failover.by", "pgherd", "in place of failover_command")
 		p.warn("pgherd promotes a standby and repoints the others itself, in place of failover_command; it can stop a failed " +

@@ -79,7 +79,8 @@ func (h *Handler) atOwner(serve http.HandlerFunc) http.HandlerFunc {
 			return
 		}
 		request := Request{Method: r.Method, Path: r.URL.Path, Cookie: secret, Body: body, From: r.RemoteAddr}
-		if request.TLS = r.TLS != nil; request.TLS && len(r.TLS.VerifiedChains) > 0 {
+		request.TLS = r.TLS != nil
+		if request.TLS && len(r.TLS.VerifiedChains) > 0 {
 			request.Certificate = r.TLS.VerifiedChains[0][0].Raw
 		}
 		if !h.relay(r.Context(), w, owner, request) {
@@ -153,7 +154,8 @@ func (w *relayedResponse) Header() http.Header    { return w.head.Header }
 func (w *relayedResponse) WriteHeader(status int) { w.head.Status = status }
 
 func (w *relayedResponse) Write(b []byte) (int, error) {
-	if w.body.Write(b); w.body.Len() >= maxPart {
+	w.body.Write(b)
+	if w.body.Len() >= maxPart {
 		w.Flush()
 	}
 	return len(b), nil

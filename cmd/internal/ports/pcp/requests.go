@@ -92,7 +92,8 @@ type infoRequest struct {
 var infoRequests = map[byte]infoRequest{
 	requestPoolStatus: {"SHOW POOL_STATUS", statusReply},
 	requestHealthCheckStats: {"SHOW POOL_HEALTH_CHECK_STATS", func(_ *Server, rows [][]string, number int) []byte {
-		if rows = filterByID(rows, number); len(rows) == 0 {
+		rows = filterByID(rows, number)
+		if len(rows) == 0 {
 			return appendError(nil, "ERROR", "invalid node ID", strconv.Itoa(number))
 		}
 		return appendReply(nil, replyHealthCheckStats, append([]string{commandComplete}, rows[0]...)...)
@@ -163,7 +164,8 @@ const weightScale = 1<<31 - 1
 // an extra field, which says that the replication delay is not a time.
 func nodeInfoReply(s *Server, rows [][]string, number int) []byte {
 	if number != -1 {
-		if rows = filterByID(rows, number); len(rows) == 0 {
+		rows = filterByID(rows, number)
+		if len(rows) == 0 {
 			return appendError(nil, "ERROR", "invalid node ID", strconv.Itoa(number))
 		}
 	}
@@ -191,7 +193,8 @@ func nodeInfoReply(s *Server, rows [][]string, number int) []byte {
 
 // processInfoReply describes the process with the given ID, or all processes if pid is 0.
 func processInfoReply(_ *Server, rows [][]string, pid int) []byte {
-	if rows = withShortIDs(rows); pid != 0 {
+	rows = withShortIDs(rows)
+	if pid != 0 {
 		rows = filterByID(rows, pid)
 	}
 	b := appendReply(nil, replyProcessInfo, "ArraySize", strconv.Itoa(len(rows)))

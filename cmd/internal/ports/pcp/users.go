@@ -24,7 +24,8 @@ func LoadUsers(path string) (Users, error) {
 	users, number := Users{}, 0
 	for line := range strings.Lines(string(data)) {
 		number++
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		m := regexp.MustCompile(`^([^:]+):([0-9a-fA-F]{32})$`).FindStringSubmatch(line)

@@ -83,7 +83,8 @@ func watchdogReply(s *Server, rows [][]string, number int) []byte {
 	if info.AliveNodeCount+1 < info.NodesRequireForQuorum {
 		info.QuorumStatus = noQuorum
 	}
-	if info.NodeCount = len(info.WatchdogNodes); info.NodeCount == 0 {
+	info.NodeCount = len(info.WatchdogNodes)
+	if info.NodeCount == 0 {
 		return appendError(nil, "ERROR", "invalid watchdog ID", strconv.Itoa(number))
 	}
 	text, _ := json.Marshal(info) // Marshal cannot fail for these types.
