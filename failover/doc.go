@@ -17,8 +17,13 @@
 // standby on an older timeline than the primary is never promoted automatically. The monitor also looks
 // the node's host name up regularly, so that pooled connections to an address that it has lost are closed.
 //
+// After a short outage of the primary, the engine reloads the standbys that commits wait for, so that they reconnect at
+// once. It leaves out a standby whose configuration may have unapplied edits, which then waits for
+// wal_retrieve_retry_interval (runner_wake.go).
+//
 // If another tool manages the cluster (decide.Config.ByOthers), the engine only observes: no action
-// runs on a node.
+// runs on a node. The primary's position is then polled after each write, so that a session can be told whether a change
+// of primary has lost its data. The last health check says which synchronous standby has every commit.
 //
 // Caveats:
 //
@@ -29,6 +34,16 @@
 //   - A failover stops WAL receivers by emptying primary_conninfo. The store records which
 //     standbys are affected, so they are repointed whatever happens, but it does not record the
 //     old value. If pgherd is killed at that moment, they get the monitor's credentials afterwards.
+//   - A failover leaves out a standby that is silent for 2 s. A synchronous one, or the only candidate, gets
+//     health_check.timeout if that is longer. A distant one is waited for, which adds about 25 of its round trips.
+//   - A failover terminates the queries that block a standby's replay. PostgreSQL does not name them for a conflict
+//     with a snapshot, so it begins with the oldest in that database (replay_blockers.go). Without access to the
+//     standby's host, it can neither end a superuser's query nor stop the WAL receiver of a delayed standby.
+//   - If a fetch of WAL from another standby fails, a failover waits for that standby's backlog rather than lose a
+//     commit. With FORCE, a fetch that makes no progress is given up after 4 s. A delayed standby that has restarted
+//     cannot tell how much WAL it has, and supplies none.
+//   - A standby whose replay is delayed or paused stays in service after a change of primary, and follows the new
+//     one when it has replayed the WAL that it has. A node without room for cluster.RetentionSlot gets a warning in the log.
 //   - A primary that hangs with its connections open is declared dead after the time described at
 //     sections.HealthCheck. It is then killed if pgherd has access to its host, and only then replaced.
 //     A process in an uninterruptible wait survives SIGKILL but can never run again, so the failover
