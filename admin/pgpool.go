@@ -174,9 +174,9 @@ func emptyViews() []view {
 		empty("peer_pools", "no rows: see SHOW POOL_FLEET", unused("peer_id", typeInt4),
 			unused("cl_active_cancel_req", typeInt4), unused("cl_waiting_cancel_req", typeInt4),
 			unused("sv_active_cancel", typeInt4), unused("sv_login", typeInt4)),
-		empty("dns_hosts", "no rows: pgherd has no DNS cache", unused("hostname", typeText),
+		empty("dns_hosts", "no rows: pgherd uses the system's resolver", unused("hostname", typeText),
 			unused("ttl", typeInt8), unused("addrs", typeText)),
-		empty("dns_zones", "no rows: pgherd has no DNS cache", unused("zonename", typeText),
+		empty("dns_zones", "no rows: pgherd uses the system's resolver", unused("zonename", typeText),
 			unused("serial", typeInt8), unused("count", typeInt4)),
 	}
 }

@@ -548,7 +548,7 @@ AS $$
         AS t ("hostname" text, "ttl" bigint, "addrs" text)
 $$;
 CREATE VIEW pgherd.dns_hosts AS SELECT * FROM pgherd.read_dns_hosts();
-COMMENT ON VIEW pgherd.dns_hosts IS 'no rows: pgherd has no DNS cache';
+COMMENT ON VIEW pgherd.dns_hosts IS 'no rows: pgherd uses the system''s resolver';
 
 CREATE FUNCTION pgherd.read_dns_zones() RETURNS TABLE ("zonename" text, "serial" bigint, "count" integer)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
@@ -557,7 +557,7 @@ AS $$
         AS t ("zonename" text, "serial" bigint, "count" integer)
 $$;
 CREATE VIEW pgherd.dns_zones AS SELECT * FROM pgherd.read_dns_zones();
-COMMENT ON VIEW pgherd.dns_zones IS 'no rows: pgherd has no DNS cache';
+COMMENT ON VIEW pgherd.dns_zones IS 'no rows: pgherd uses the system''s resolver';
 -- The end of the views.
 
 REVOKE ALL ON FOREIGN SERVER pgherd FROM PUBLIC;
