@@ -1,5 +1,5 @@
 // Package pgversion says which major versions of PostgreSQL pgherd supports, and holds the tables of what
-// differs between them. CONTRIBUTING.md lists what else a new version needs.
+// differs between them. EXTENDING.md lists what else a new version needs.
 package pgversion
 
 import (
