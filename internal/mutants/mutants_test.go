@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -79,14 +80,20 @@ func forEach(t *testing.T, test func(t *testing.T, m mutant, source string)) {
 
 func TestPatchesApply(t *testing.T) {
 	forEach(t, func(t *testing.T, m mutant, _ string) {
-		files, _ := filepath.Glob(filepath.Join(root, m.pkg, "*_test.go"))
-		for _, file := range files {
-			if text, err := os.ReadFile(file); err == nil && strings.Contains(string(text), "func "+m.test+"(") {
-				return
-			}
+		if !hasTest(m.pkg, m.test) {
+			t.Errorf("%s has no test %s", m.pkg, m.test)
 		}
-		t.Errorf("%s has no test %s", m.pkg, m.test)
 	})
+}
+
+func hasTest(pkg, test string) bool {
+	files, _ := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))
+	for _, file := range files {
+		if text, err := os.ReadFile(file); err == nil && strings.Contains(string(text), "func "+test+"(") {
+			return true
+		}
+	}
+	return false
 }
 
 func TestFaultsAreCaught(t *testing.T) {
@@ -137,4 +144,32 @@ func writeOverlay(t *testing.T, file, source string) string {
 		}
 	}
 	return overlay
+}
+
+// TestManualNamesRealTests checks the tables of the page of promises. Each row's test must exist in its package, and
+// each of its faults must be a patch for that test.
+func TestManualNamesRealTests(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(root, "docs/promises.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile("(?m)^\\| `(Test\\w+)` in `([\\w/]+)` \\|(.*)$").FindAllStringSubmatch(string(page), -1)
+	if want := strings.Count(string(page), "\n| `Test"); len(rows) != want || want == 0 {
+		t.Fatalf("%d of %d rows name a test and its package", len(rows), want)
+	}
+	fault := regexp.MustCompile("\\(`([a-z-]+)`\\)")
+	for _, row := range rows {
+		test, pkg := row[1], "./"+row[2]
+		if !hasTest(pkg, test) {
+			t.Errorf("%s has no test %s", pkg, test)
+		}
+		for _, name := range fault.FindAllStringSubmatch(row[3], -1) {
+			patch, err := os.ReadFile("testdata/" + name[1] + ".patch")
+			if err != nil {
+				t.Error(err)
+			} else if m, _ := parse(string(patch)); m.pkg != pkg || m.test != test {
+				t.Errorf("the patch %s is for %s in %s, not for %s in %s", name[1], m.test, m.pkg, test, pkg)
+			}
+		}
+	}
 }
