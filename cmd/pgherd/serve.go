@@ -19,7 +19,7 @@ import (
 func serveCommand(ctx context.Context, args []string, _ io.Writer) error {
 	flags := flag.NewFlagSet("serve", flag.ContinueOnError)
 	file := flags.String("config", "pgherd.yaml", "configuration `file`")
-	format := flags.String("log-format", "", "text or json; overrides the file's log.format")
+	format := flags.String("log-format", "", "`format` of the log, text or json; overrides the file's log.format")
 	monitoring := flags.String("http", "", "serve metrics and health checks at `host:port`; overrides the file's http.listen")
 	takeover := flags.Bool("takeover", false, "take over the clients of a running pgherd that has the same state_dir, if there is one")
 	clientWait := flags.Duration("wait-for-clients", 0, "after SIGTERM, serve the connected clients until they have gone, for at most `duration`")
