@@ -135,8 +135,12 @@ func (s *stepper) evaluate() {
 	if s.op != nil || s.isLaunchingPrimary() {
 		return
 	}
+	failoverRuledOut := false
+	if p.Fault.failed() {
+		failoverRuledOut = s.handleFault(p)
+	}
 	switch {
-	case p.Fault.failed() && s.handleFault(p):
+	case failoverRuledOut: // The fault is handled, and none of the other cases applies.
 	case p.isDead(s.config, s.now):
 		s.handleDeadPrimary(p)
 	case s.needsRollback(p):
@@ -150,7 +154,8 @@ func (s *stepper) evaluate() {
 	case p.claimsPrimary() && s.isPromotionPending(p.ID):
 		s.resumeRejoin() // The node has left recovery after all.
 	}
-	if p = &s.nodes[s.primary]; p.isDead(s.config, s.now) {
+	p = &s.nodes[s.primary]
+	if p.isDead(s.config, s.now) {
 		s.launchStoppedServers(p)
 	}
 }

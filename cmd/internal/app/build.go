@@ -156,10 +156,7 @@ func (a *App) inheritDetached(cfg *config.Config) error {
 		return nil
 	}
 	for _, n := range a.predecessor.DetachedNodes() {
-		server := cluster.DetachedServer{Address: n.Address()}
-		if cfg.Discovery != nil {
-			server.Started = n.Started
-		}
+		server := cluster.NewDetachedServer(n.Address(), n.Started, cfg.Discovery != nil)
 		record.DetachedServers = append(record.DetachedServers, server)
 	}
 	return a.followedStore.Save(record)
@@ -234,7 +231,8 @@ func (a *App) listen(cfg *config.Config) error {
 // openPorts binds the HTTP and PCP ports. httpListen, if set, overrides http.listen.
 func (a *App) openPorts(cfg *config.Config, httpListen string) (err error) {
 	c := cfg.HTTP
-	if c.Listen = cmp.Or(httpListen, c.Listen); c.Listen != "" {
+	c.Listen = cmp.Or(httpListen, c.Listen)
+	if c.Listen != "" {
 		if a.certs.HTTP, err = authfiles.HTTPCertificate(c); err != nil {
 			return err
 		}
