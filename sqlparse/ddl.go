@@ -123,6 +123,8 @@ func makesTemporary(stmt *pg.Node) bool {
 	switch n := stmt.GetNode().(type) {
 	case *pg.Node_CreateStmt:
 		return lastsInSession(n.CreateStmt.Relation, n.CreateStmt.Oncommit)
+	case *pg.Node_CreateForeignTableStmt:
+		return isTemporary(n.CreateForeignTableStmt.BaseStmt.GetRelation())
 	case *pg.Node_ViewStmt:
 		return lastsInSession(n.ViewStmt.View, pg.OnCommitAction_ONCOMMIT_NOOP)
 	case *pg.Node_CreateSeqStmt:
@@ -157,6 +159,14 @@ func definedName(stmt *pg.Node) []*pg.Node {
 		return n.CreateRangeStmt.TypeName
 	case *pg.Node_CreateDomainStmt:
 		return n.CreateDomainStmt.Domainname
+	case *pg.Node_CreateStatsStmt:
+		return n.CreateStatsStmt.Defnames
+	case *pg.Node_CreateConversionStmt:
+		return n.CreateConversionStmt.ConversionName
+	case *pg.Node_CreateOpClassStmt:
+		return n.CreateOpClassStmt.Opclassname
+	case *pg.Node_CreateOpFamilyStmt:
+		return n.CreateOpFamilyStmt.Opfamilyname
 	}
 	return nil
 }

@@ -25,6 +25,9 @@ type Redacted struct {
 // ErrNotSelect is the error of Redact for anything but a single SELECT.
 var ErrNotSelect = errors.New("the query is not a single SELECT")
 
+// errCycleMark is returned because the grammar allows only the form type 'value' there, and no value suits all types.
+var errCycleMark = errors.New("a CYCLE clause has a constant with a type")
+
 // Redact removes the values from a SELECT whose parameters have the given types. It assumes that
 // standard_conforming_strings is on. An error may quote the query.
 func Redact(sql string, types []uint32) (Redacted, error) {
@@ -40,6 +43,9 @@ func Redact(sql string, types []uint32) (Redacted, error) {
 		return Redacted{}, err
 	}
 	r.walk(tree.ProtoReflect())
+	if r.hasCycleMark {
+		return Redacted{}, errCycleMark
+	}
 	r.shortenLists()
 	return r.result(), nil
 }
@@ -50,6 +56,8 @@ type redactor struct {
 	tokens []token
 	names  []string
 	kept   map[*pg.A_Const]bool // kept has the integers that are part of the syntax.
+
+	hasCycleMark bool // hasCycleMark is set for CYCLE ... TO type 'value'.
 }
 
 // token is a token of a query.
@@ -132,6 +140,8 @@ func (r *redactor) walk(m protoreflect.Message) {
 			name := &r.from(n.TypeName.Location)[0]
 			name.text, value.text = "NULL::"+name.text, ""
 		}
+	case *pg.CTECycleClause:
+		r.hasCycleMark = r.hasCycleMark || n.CycleMarkValue.GetTypeCast() != nil || n.CycleMarkDefault.GetTypeCast() != nil
 	case *pg.A_Expr:
 		if n.Kind == pg.A_Expr_Kind_AEXPR_DISTINCT || n.Kind == pg.A_Expr_Kind_AEXPR_NOT_DISTINCT {
 			for _, value := range []*token{r.stringOf(n.Lexpr), r.stringOf(n.Rexpr)} {

@@ -1,6 +1,7 @@
 package sqlparse
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -34,6 +35,12 @@ func TestRedact(t *testing.T) {
 	for _, sql := range []string{"", "SELECT 1; SELECT 2", "ALTER ROLE a PASSWORD 'b'"} {
 		if _, err := Redact(sql, nil); err != ErrNotSelect {
 			t.Errorf("%q gives %v", sql, err)
+		}
+	}
+	const cycle = "WITH RECURSIVE g(a) AS (TABLE t UNION TABLE g) CYCLE a SET seen %s USING path TABLE g"
+	for mark, want := range map[string]error{"": nil, "TO 'y' DEFAULT 'n'": nil, "TO point '(1,1)' DEFAULT point '(0,0)'": errCycleMark} {
+		if _, err := Redact(fmt.Sprintf(cycle, mark), nil); err != want {
+			t.Errorf("CYCLE with %q gives %v", mark, err)
 		}
 	}
 }
