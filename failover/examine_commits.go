@@ -19,7 +19,8 @@ func (e *Examination) checkSyncNamesRight(ctx context.Context, conn *pgx.Conn, n
 		return nil
 	}
 	lacks, err := node.MissingPrivileges(ctx, conn)
-	if lacks = lacks.For(privilege.SyncReplication); len(lacks) > 0 {
+	lacks = lacks.For(privilege.SyncReplication)
+	if len(lacks) > 0 {
 		e.add(n.ID, lacks.Remedy(e.Monitor.User, e.Monitor.Database),
 			"pgherd cannot make commits on this node synchronous, so a failover may lose them: %s", lacks.Problem(e.Monitor.User))
 	}

@@ -95,7 +95,8 @@ func (e *Examination) checkRewind(ctx context.Context, conn *pgx.Conn, n cluster
 		return nil // The standbys have the primary's privileges.
 	}
 	lacks, err := node.MissingPrivileges(ctx, conn)
-	if lacks = lacks.For(privilege.Rewind); len(lacks) > 0 {
+	lacks = lacks.For(privilege.Rewind)
+	if len(lacks) > 0 {
 		e.advise(n.ID, lacks.Remedy(e.Monitor.User, e.Monitor.Database), cannot+"because %s", lacks.Problem(e.Monitor.User))
 	}
 	return err

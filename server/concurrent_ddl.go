@@ -194,7 +194,8 @@ func (ex *exchange) endConcurrent(answered bool) {
 func (s *session) renewAnnouncement(t *reactor.Task, c *concurrentStatement) {
 	c.renewer = t
 	for interval := minAnnouncementInterval; !c.over; interval = min(2*interval, maxAnnouncementInterval) {
-		if t.Wait(time.Now().Add(interval)); !c.over {
+		t.Wait(time.Now().Add(interval))
+		if !c.over {
 			c.readers = s.announce(t, c, ddlRuns)
 		}
 	}

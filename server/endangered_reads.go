@@ -86,7 +86,8 @@ func (s *Server) watchConcurrentDDL(ctx context.Context) {
 		if err != nil && !failing && ctx.Err() == nil {
 			s.log.Warn("could not check for concurrent DDL; reports run on the primary", "node", int(now.Primary), "error", err)
 		}
-		if failing = err != nil; failing {
+		failing = err != nil
+		if failing {
 			pause = concurrent.RecheckInterval
 			continue
 		}

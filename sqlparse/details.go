@@ -111,7 +111,8 @@ func (f *Facts) needsParseTree() bool {
 // it also collects the calls of set_config.
 func (d *Details) read(sql string, configures bool) {
 	tree, err := parseChecked(sql)
-	if d.Unparsed = err != nil || !utf8.ValidString(sql); d.Unparsed {
+	d.Unparsed = err != nil || !utf8.ValidString(sql)
+	if d.Unparsed {
 		return
 	}
 	d.Trackable = len(tree.Stmts) > 0

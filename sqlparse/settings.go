@@ -18,7 +18,8 @@ type Setting struct {
 
 // ParameterName returns the name of a parameter in lower case, or its present name if it has been renamed.
 func ParameterName(name string) string {
-	switch name = strings.ToLower(name); name {
+	name = strings.ToLower(name)
+	switch name {
 	case "sort_mem":
 		return "work_mem"
 	case "vacuum_mem":

@@ -76,9 +76,11 @@ func cutWord(sql []byte) (word string, rest []byte) {
 // no such statements, if no other statement follows, or if sql has an unterminated token.
 func SplitBeforeSnapshot(sql string) (n int) {
 	text := []byte(sql)
-	if n, _ = FindFirstSnapshot(text); n > 0 && len(text) <= MaxQueryLength {
+	n, _ = FindFirstSnapshot(text)
+	if n > 0 && len(text) <= MaxQueryLength {
 		var s scanner
-		if s.scan(text); s.certainty == scanFailed {
+		s.scan(text)
+		if s.certainty == scanFailed {
 			return 0
 		}
 	}
@@ -105,7 +107,8 @@ func FindFirstSnapshot(sql []byte) (n int, found bool) {
 		}
 		second, rest := cutWord(sql[start:s.at])
 		toSavepoint := second == "to" || leadingWord(rest) == "to"
-		if s.scanToken(); !ended {
+		s.scanToken()
+		if !ended {
 			n = s.at
 		}
 		ended = ended || verb == "reset" || (slices.Contains(endingWords, verb) && !toSavepoint)

@@ -30,7 +30,8 @@ func tokenize(source string) tokens {
 		return t
 	}
 	scanned, err := pg.Scan(source)
-	if t.failed = err != nil; t.failed {
+	t.failed = err != nil
+	if t.failed {
 		return t
 	}
 	for i, s := range scanned.Tokens {

@@ -61,7 +61,8 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 // returns those of the whole transaction, or nil if there were none. idle is false if a transaction is open
 // after the batch, as after COMMIT AND CHAIN. The batch's changes then count for that one too.
 func (t *Transaction) noteCatalogChanges(e *Effects, idle bool) (defined *sqlparse.Redefinition) {
-	if t.addDefinitions(e); !idle && !e.ends {
+	t.addDefinitions(e)
+	if !idle && !e.ends {
 		return nil
 	}
 	defined, t.definitions = t.Defined(), nil

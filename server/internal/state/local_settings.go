@@ -8,24 +8,26 @@ type LocalSetting struct {
 	Types, Values string
 }
 
-// maxLocalSettings limits how many such statements a block that can move may have.
+// maxLocalSettings limits the LocalSettings of a block that can move.
 const maxLocalSettings = 32
 
-// AddLocalSetting records such a statement.
+// AddLocalSetting records a LocalSetting of the open batch.
 func (e *Effects) AddLocalSetting(l LocalSetting) { e.locals = append(e.locals, l) }
 
-// KeepLocalSettings records those of an answered batch if its block can still move. reads says whether the batch
-// had other statements too.
+// KeepLocalSettings adds the LocalSettings of an answered batch to its block, if that can still move. reads says whether
+// the batch had other statements too.
 func (s *Session) KeepLocalSettings(e *Effects, reads bool) {
 	b := &s.Tx.block
 	b.hasRead = b.movable && (b.hasRead || reads)
 	if !b.movable || len(e.locals) == 0 {
 		return
 	}
-	s.OnServer.queryNames().locals, b.hasLocals = append(s.LocalSettings(), e.locals...), true
+	locals := append(s.LocalSettings(), e.locals...)
+	s.OnServer.queryNames().locals = locals
+	b.hasLocals = true
 }
 
-// LocalSettings returns those of the open transaction block, in order.
+// LocalSettings returns the statements to run again if the open transaction block moves, in order.
 func (s *Session) LocalSettings() []LocalSetting {
 	if !s.Tx.block.hasLocals || s.OnServer.toQuery == nil {
 		return nil
@@ -33,14 +35,14 @@ func (s *Session) LocalSettings() []LocalSetting {
 	return s.OnServer.toQuery.locals
 }
 
-// MayKeepLocalSetting reports whether the block has room for another one.
+// MayKeepLocalSetting reports whether the block has room for another LocalSetting.
 func (s *Session) MayKeepLocalSetting() bool { return len(s.LocalSettings()) < maxLocalSettings }
 
-// HasOnlySet reports whether a movable block has run such statements and nothing else, so that it has seen no data
+// HasOnlySet reports whether a movable block has run LocalSettings and nothing else, so that it has seen no data
 // and holds no lock.
 func (t *Transaction) HasOnlySet() bool {
 	return t.block.movable && t.block.hasLocals && !t.block.hasRead
 }
 
-// HasRead reports whether a movable block has run any other statement.
+// HasRead reports whether a movable block has run a statement that is not a LocalSetting.
 func (t *Transaction) HasRead() bool { return t.block.hasRead }

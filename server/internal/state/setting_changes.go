@@ -41,7 +41,8 @@ func (e *settingEffects) changes(encoding *charset.Encoding) (list []settingChan
 		}
 	}
 	for _, name := range e.customNames {
-		if name = sqlparse.ParameterName(name); !belongsToTransaction(name) {
+		name = sqlparse.ParameterName(name)
+		if !belongsToTransaction(name) {
 			list = append(list, settingChange{Setting: sqlparse.Setting{Name: name}})
 		}
 	}

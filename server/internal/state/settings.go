@@ -79,7 +79,8 @@ func (s *Settings) Remove(steps []pool.Step) {
 
 // deriveTransactionDefaults recomputes isolation, readOnly and onPrimary from the current settings.
 func (s *Settings) deriveTransactionDefaults() {
-	if s.readOnly, s.isolation = false, s.defaultIsolation; s.defaultUnknown && s.isolation != sqlparse.SerializableLevel {
+	s.readOnly, s.isolation = false, s.defaultIsolation
+	if s.defaultUnknown && s.isolation != sqlparse.SerializableLevel {
 		s.isolation = sqlparse.IsolationDefault
 	}
 	for _, e := range s.current.List() {

@@ -171,7 +171,8 @@ func (s *Statements) Redefine(p Prepared, st pool.Statement) Prepared {
 
 // RequireParseAfter keeps p from using server-side copies that were parsed before this sequence number.
 func (s *Statements) RequireParseAfter(p Prepared, parseSeq uint64) {
-	if p = s.named[p.name]; p.parseSeq < parseSeq {
+	p = s.named[p.name]
+	if p.parseSeq < parseSeq {
 		p.parseSeq = parseSeq
 		s.update(p)
 	}

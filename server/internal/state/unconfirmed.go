@@ -59,7 +59,8 @@ func (u *Unconfirmed) Add(f *sqlparse.Facts, sql string) {
 	if u.size > maxUnconfirmedSize || slices.Contains(u.statements, next) {
 		return
 	}
-	if u.size += unconfirmedOverhead + len(sql); u.size <= maxUnconfirmedSize {
+	u.size += unconfirmedOverhead + len(sql)
+	if u.size <= maxUnconfirmedSize {
 		u.statements = append(u.statements, next)
 	}
 }
