@@ -1,4 +1,4 @@
-# Build the image with: docker build -f packaging/Dockerfile -t pgherd:0.7.0 .
+# Build the image with: docker build -f packaging/Dockerfile -t pgherd:0.8.0 .
 # docs/kubernetes.md describes how to run it.
 FROM golang:1.26-bookworm AS build
 WORKDIR /src

@@ -5,7 +5,7 @@ services:
     environment: {POSTGRES_PASSWORD: "${POSTGRES_PASSWORD:?}"}
     healthcheck: {test: ["CMD", "pg_isready", "-U", "postgres"], interval: 2s}
   pgherd:
-    image: pgherd:0.7.0
+    image: pgherd:0.8.0
     pull_policy: build # The image is in no registry.
     stop_grace_period: 60s # Sessions have 30 s to finish their transactions.
     build: {context: .., dockerfile: packaging/Dockerfile}

@@ -15,7 +15,7 @@ spec:
       securityContext: {runAsNonRoot: true, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: pgherd
-          image: pgherd:0.7.0 # With the tag latest, or none, Kubernetes would always pull the image.
+          image: pgherd:0.8.0 # With the tag latest, or none, Kubernetes would always pull the image.
           env:
             - {name: PGHERD_NODES, value: "postgres-0.postgres, postgres-1.postgres"}
             - {name: PGHERD_USER, value: pgherd}

@@ -17,7 +17,7 @@ import (
 )
 
 // lastRelease is the commit of the newest release, from which users upgrade to this code.
-const lastRelease = "66445dd82055d483a2d703b9a1eab88458cd6320"
+const lastRelease = "a11faeef417931f05e5ffd28216238f24549e76b"
 
 // buildLastRelease builds that release from the Git history for the first test that needs it.
 var buildLastRelease = sync.OnceValues(func() (string, error) {

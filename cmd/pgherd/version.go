@@ -6,7 +6,7 @@ import (
 )
 
 // release is the version number that the sources carry.
-const release = "0.7.0"
+const release = "0.8.0"
 
 // commit is set by the linker to what scripts/version.sh prints.
 var commit string
