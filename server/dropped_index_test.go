@@ -133,6 +133,9 @@ func TestDetachLocksItsParent(t *testing.T) {
 	r.awaitWaitingDDL()
 	reporter.do("commit", "C:COMMIT Z:I")
 	migration.want(1, "C:ALTER_TABLE Z:I")
+	if log := r.log.String(); strings.Contains(log, "could not make concurrent DDL wait") {
+		t.Errorf("the DDL has waited, but the log has %s", log)
+	}
 }
 
 func (r *rig) awaitLockOfBlocker(table string) {

@@ -201,12 +201,28 @@ func (b *blocker) answerUntilNextRound() error {
 				return err
 			}
 		case <-b.wanted:
+			if err := b.dropNeedlessProofs(); err != nil {
+				return err
+			}
 			if err := b.answer(); err != nil {
 				return err
 			}
 		}
 	}
 }
+
+// dropNeedlessProofs keeps a blocker that has let the DDL pass from failing over proofs that no read needs any more.
+func (b *blocker) dropNeedlessProofs() error {
+	if b.hasFirstHolder() {
+		return nil
+	}
+	proofs := b.openProofs()
+	_, err := b.keepNeeded(proofs, b.Sessions.Reads(context.Background(), b.ddl.Database))
+	return err
+}
+
+// hasFirstHolder reports whether the blocker still has a transaction on which proofs can rest.
+func (b *blocker) hasFirstHolder() bool { return b.holder != nil && b.holder.precedesDDL }
 
 func (b *blocker) answer() error {
 	_, err := b.proveHeld(slices.Collect(maps.Values(b.openProofs())))

@@ -22,7 +22,7 @@ var (
 
 // checkHeld returns nil if the primary shows that the statements cannot have passed their wait.
 func (b *blocker) checkHeld() error {
-	if b.holder == nil || !b.holder.precedesDDL {
+	if !b.hasFirstHolder() {
 		return errNotHeld
 	}
 	if b.Topology.Published().Primary != b.primary.node {
