@@ -20,9 +20,6 @@ func (r *requestWriter) restoreBeforeMessage(typ byte) {
 	}
 	settings := &r.session.Settings
 	values, all := settings.SettableMidBatch(settings.StartupValuesReset(e), e, r.session.server.Key.User)
-	if !all && e.PartlyRestored() {
-		return
-	}
 	// DISCARD ALL has committed, so a later error must not undo the values either.
 	commits := e.Discards() && len(values) > 0
 	if commits {
@@ -34,11 +31,7 @@ func (r *requestWriter) restoreBeforeMessage(typ byte) {
 	if commits {
 		r.executeHidden("", "COMMIT")
 	}
-	if all {
-		e.NoteRestored(0)
-	} else {
-		e.NotePartlyRestored()
-	}
+	e.NoteRestored(0, all)
 }
 
 // restoreWithinQuery returns a Query message with a SET for each value after each reset that another statement follows.
@@ -61,9 +54,7 @@ func (r *requestWriter) restoreWithinQuery(frame []byte, f *sqlparse.Facts, d *s
 			text = append(text, set...)
 			inserted = append(inserted, pipeline.Insertion{After: reset.Statement + 1, Length: len(set)})
 		}
-		if complete {
-			effects.NoteRestored(len(d.Settings) - reset.Setting - 1)
-		}
+		effects.NoteRestored(len(d.Settings)-reset.Setting-1, complete)
 	}
 	return wire.AppendQuery(nil, string(text)+string(query[copied:])), inserted
 }

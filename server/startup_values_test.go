@@ -141,6 +141,20 @@ func TestResetUnderAnotherRole(t *testing.T) {
 	const check = "select current_user, current_setting('app.tenant'), current_setting('log_statement')"
 	compareScript(r, options, queries("set role pg_monitor | reset all; reset role; select current_setting('app.tenant') | "+check)...)
 	compareScript(r, options, queries("set role pg_monitor; reset all; reset role; select 1 | "+check)...)
+
+	// A value that is back already must not replace a later one.
+	options = []string{"options", "-c app.tenant=7 -c work_mem=7MB"}
+	const show = "select current_setting('app.tenant')"
+	for _, script := range []string{
+		"reset all; select set_config('app.tenant', '8', false); set lock_timeout = 1000; " + show,
+		"reset all; select set_config('app.tenant', '8', false); reset role; " + show,
+		"reset all; begin; set local app.tenant = 8",
+		"reset all; set app.tenant = 8; reset app.tenant",
+	} {
+		for _, batch := range [][]byte{mQuery(script), mStatements(script)} {
+			compareScript(r, options, mQuery("set role pg_monitor"), batch, mQuery(show+", current_setting('work_mem')"))
+		}
+	}
 }
 
 // TestResetKeepsClientEncoding resets the session of a client whose queries are not valid UTF-8.

@@ -134,9 +134,14 @@ func namesAreASCII(d *sqlparse.Details) bool {
 func (e *Encoding) adoptSettings(d, decoded *sqlparse.Details, text []byte) {
 	d.Unparsed = decoded.Unparsed
 	d.Settings = decoded.Settings
-	d.Inexact = decoded.Inexact
+	d.Inexact = slices.Clone(decoded.Inexact)
+	for _, set := range decoded.Settings {
+		if !IsASCII(set.Value) { // The server stores it in its own encoding.
+			d.Inexact = append(d.Inexact, set.Name)
+		}
+	}
 	d.SetConfig = decoded.SetConfig
-	d.Trackable = decoded.Trackable && e.ValuesAreExact(decoded.Settings)
+	d.Trackable = decoded.Trackable && len(d.Inexact) == 0
 	d.InnerResets = nil
 	var previous, end int
 	for _, reset := range decoded.InnerResets {

@@ -1,9 +1,11 @@
 package charset
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 func reported(encoding string) pool.Settings {
@@ -23,5 +25,16 @@ func TestConversions(t *testing.T) {
 	}
 	if _, ok := Reencode("€", reported("UTF8"), reported("LATIN1")); ok {
 		t.Error("LATIN1 has no euro sign")
+	}
+}
+
+// TestDecodedValueIsInexact checks that a value in UTF-8 is never taken for the server's, whose encoding may be another.
+func TestDecodedValueIsInexact(t *testing.T) {
+	const sql = "set app.note = '\xe9'; set app.tenant = 7; reset client_encoding; select 1"
+	latin1, parser := New(reported("LATIN1")), sqlparse.New(8)
+	text, _ := latin1.Decode([]byte(sql))
+	d := latin1.Details(parser, parser.Parse(text), []byte(sql))
+	if !slices.Equal(d.Inexact, []string{"app.note"}) || len(d.InnerResets) != 1 || sql[d.InnerResets[0].End:] != " select 1" {
+		t.Errorf("got %+v", d)
 	}
 }

@@ -15,8 +15,15 @@ func (s *Settings) StartupValuesReset(e *Effects) []pool.Setting {
 	if e.discards {
 		return inSettableOrder(s.initial)
 	}
-	return s.StartupValuesResetBy(e.settings[e.restored:])
+	latest := s.StartupValuesResetBy(e.settings[e.partlyRestored:])
+	if e.partlyRestored == e.restored {
+		return latest
+	}
+	isRestored := func(value pool.Setting) bool { return anyRoleMaySet(value) && !slices.Contains(latest, value) }
+	return slices.DeleteFunc(s.StartupValuesResetBy(e.settings[e.restored:]), isRestored)
 }
+
+func anyRoleMaySet(value pool.Setting) bool { return sqlparse.SameOnAllNodes(value.Name) }
 
 // StartupValuesResetBy returns the startup packet's values for the settings that statements reset and do not set again.
 func (s *Settings) StartupValuesResetBy(statements []sqlparse.Setting) []pool.Setting {
@@ -54,7 +61,7 @@ func (s *Settings) SettableMidBatch(values []pool.Setting, e *Effects, loginUser
 	if e.discards || (!hasRole && !setsRole) {
 		return values, true
 	}
-	settable = slices.DeleteFunc(slices.Clone(values), func(value pool.Setting) bool { return !sqlparse.SameOnAllNodes(value.Name) })
+	settable = slices.DeleteFunc(slices.Clone(values), func(value pool.Setting) bool { return !anyRoleMaySet(value) })
 	return settable, len(settable) == len(values)
 }
 
@@ -89,16 +96,15 @@ func (e *Effects) HasRunResets() bool {
 	return e.resets && e.unexecuted == nil && !e.abandonedSetting
 }
 
-// NoteRestored records that the startup values are restored after the batch's settings, except for the last n.
-func (e *Effects) NoteRestored(n int) {
-	e.restored, e.discards = max(e.restored, len(e.settings)-n), false
+// NoteRestored records that the startup values are restored after the batch's settings, except for the last n. Unless
+// all is set, that is true only of the values that any role may set.
+func (e *Effects) NoteRestored(n int, all bool) {
+	e.partlyRestored = max(e.partlyRestored, len(e.settings)-n)
+	if all {
+		e.restored = e.partlyRestored
+		e.discards = false
+	}
 }
-
-// NotePartlyRestored records that those startup values are restored that any role may set.
-func (e *Effects) NotePartlyRestored() { e.partlyRestored = len(e.settings) }
-
-// PartlyRestored reports whether the batch has changed no parameter since NotePartlyRestored.
-func (e *Effects) PartlyRestored() bool { return e.partlyRestored == len(e.settings) }
 
 // MaySetInCode reports whether the batch may have set a parameter with set_config or in a function, in an unknown order
 // with its resets.
