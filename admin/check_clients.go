@@ -20,6 +20,7 @@ func (c *checker) checkClients() {
 	c.checkRoleLookups()
 	c.checkCatalogs()
 	c.checkKeptReads()
+	c.checkAskingReads()
 	if limit := c.Config().Pool.MaxClients; limit > 0 && c.Traffic.CountedClients() >= limit {
 		c.add("clients", "warning", fmt.Sprintf("new clients are refused, because pool.max_clients (%d) is reached", limit),
 			"SHOW POOL_CLIENTS counts the clients by database and user; disconnect some, or raise pool.max_clients")

@@ -74,6 +74,7 @@ type Traffic interface {
 	RoleLookupFailure() (since time.Time, err error) // RoleLookupFailure returns nil if the last lookup has succeeded.
 	UnreadableCatalogs() []report.UnreadableCatalog
 	KeptReads() []report.KeptReads
+	AskingReads() report.AskingReads
 }
 
 // Deps holds the dependencies of a Console. Admins, StatsUsers, Fleet, Senders, Ports, Problems,

@@ -297,6 +297,7 @@ func (e *fakeEngines) Gate(database string) report.Gate {
 	return report.Gate{Paused: database == "held", Disabled: database == "held", Suspended: database == "held" || e.suspended.Load()}
 }
 
+func (e *fakeEngines) AskingReads() report.AskingReads                { return report.AskingReads{} }
 func (e *fakeEngines) KeptReads() []report.KeptReads                  { return nil }
 func (e *fakeEngines) UnreadableCatalogs() []report.UnreadableCatalog { return nil }
 

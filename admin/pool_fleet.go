@@ -23,6 +23,9 @@ type Member struct {
 
 	AsksBecause string // AsksBecause says why the member's reads ask the primary for its position, or is "" if they do not.
 	QuietReads  uint64 // QuietReads counts the reads that did not have to.
+	// MayPromise is set if the member's release and configuration let it promise to be quiet. It does not while it is
+	// Unsettled, which means that it starts, takes over or adds a member, or while it is Writing.
+	MayPromise, Unsettled, Writing bool
 
 	WrongKey bool // WrongKey is set if the member answers with a different secret.
 	// Problems has the results of the member's self-checks, and the differences between its

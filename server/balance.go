@@ -12,6 +12,7 @@ import (
 	"github.com/pgherd/pgherd/internal/sleep"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/stats"
+	"github.com/pgherd/pgherd/server/internal/writes"
 )
 
 // This file feeds routing.Balancer with the reads that read_timing.go measures, and publishes the result.
@@ -28,6 +29,7 @@ type balanceResult struct {
 	standings *routing.Standings
 	taken     []atomic.Bool // taken says for each trial whether a read has taken it on.
 	loads     []report.NodeLoad
+	askingFor time.Duration // askingFor is report.AskingReads.For.
 }
 
 func newBalance() *balance {
@@ -51,12 +53,16 @@ type nodeTotals struct {
 func (s *Server) runBalancer(ctx context.Context) {
 	var balancer routing.Balancer
 	var totals []nodeTotals
+	var asking writes.AskingTally
 	for sleep.Period(ctx, routing.BalancePeriod) {
 		s.cluster.topology.LimitPollInterval(s.config().Policy.Delay.PollInterval())
 		var finished []stats.Reads
 		var p routing.Period
+		asked := 0
 		err := s.eachWorker(ctx, func(w *worker) {
 			finished, w.reads = append(finished, w.reads), nil
+			asked += w.askingReads
+			w.askingReads = 0
 			p.Timings = w.appendRunningReads(p.Timings)
 		})
 		if err != nil {
@@ -64,7 +70,8 @@ func (s *Server) runBalancer(ctx context.Context) {
 		}
 		p.Now, p.Snapshot = time.Now(), s.cluster.topology.Current()
 		totals = addPeriod(totals, &p, finished)
-		s.publishStandings(balancer.Step(p), totals)
+		asking.Add(p.Now, asked, p.Reads)
+		s.publishStandings(balancer.Step(p), totals, asking.Lasted())
 	}
 }
 
@@ -91,8 +98,8 @@ func addPeriod(totals []nodeTotals, p *routing.Period, finished []stats.Reads) [
 	return totals
 }
 
-func (s *Server) publishStandings(standings *routing.Standings, totals []nodeTotals) {
-	next := &balanceResult{standings: standings, taken: make([]atomic.Bool, len(standings.Trials))}
+func (s *Server) publishStandings(standings *routing.Standings, totals []nodeTotals, askingFor time.Duration) {
+	next := &balanceResult{standings: standings, taken: make([]atomic.Bool, len(standings.Trials)), askingFor: askingFor}
 	before := s.balance.latest.Load().standings
 	for i := range totals {
 		was, is := before.Of(cluster.NodeID(i)), standings.Of(cluster.NodeID(i))

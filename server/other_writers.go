@@ -6,6 +6,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/reactor"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/writes"
 )
@@ -43,9 +44,9 @@ func (s *session) lastWriteElsewhere() (at time.Time, known bool) {
 func (ex *exchange) earlierWrites(arrived writes.Ticket) (position cluster.Token, pollAfter time.Time) {
 	c, info := ex.session.cluster, &ex.ahead.routingInfo
 	elsewhere, known := ex.session.lastWriteElsewhere()
-	if c.promises != nil && !info.noted && (c.nodeCount() > 1 || c.cache != nil) {
+	if !info.noted && c.hasChoice() {
 		info.noted = true
-		c.promises.NoteRead(known)
+		ex.session.noteRead(known)
 	}
 	if !known {
 		return cluster.Token{}, time.Now()
@@ -54,6 +55,21 @@ func (ex *exchange) earlierWrites(arrived writes.Ticket) (position cluster.Token
 		return position, elsewhere
 	}
 	return position, pollAfter
+}
+
+// noteRead records a read, and whether it is spared the poll for the writes of other processes.
+func (s *session) noteRead(spared bool) {
+	if !spared {
+		s.worker.askingReads++
+	}
+	if s.cluster.promises != nil {
+		s.cluster.promises.NoteRead(spared)
+	}
+}
+
+// AskingReads says for how long reads have needed that poll.
+func (s *Server) AskingReads() report.AskingReads {
+	return report.AskingReads{For: s.balance.latest.Load().askingFor, OldProcess: s.cluster.otherProcesses.Load() > 0}
 }
 
 // pollsForEachRead reports whether each of the session's reads must ask the primary for its position.

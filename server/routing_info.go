@@ -24,7 +24,7 @@ type routingInfo struct {
 	// sawEarlierWrites is set once the session's token, known or pending, covers the writes that all sessions
 	// made before the batch. The batch need not see later ones, and would never catch up with them.
 	sawEarlierWrites   bool
-	noted              bool // noted is set once Promises.NoteRead has been called for the batch.
+	noted              bool // noted is set once session.noteRead has been called for the batch.
 	readsSequenceValue bool // readsSequenceValue is set if a statement calls currval or lastval.
 	// leavesBlockOpen is set if a query begins a transaction block and does not end it.
 	leavesBlockOpen bool

@@ -55,6 +55,7 @@ type worker struct {
 
 	recentTimes stats.RecentTimes
 	reads       stats.Reads // reads has the reads that have ended in the balancer's current period.
+	askingReads int         // askingReads counts the reads of that period for which another process may have written.
 	exchanges   []*exchange // exchanges has those that are lent to sessions.
 
 	sweeper    *reactor.Task // sweeper enforces timeouts. It is nil while no session has one.

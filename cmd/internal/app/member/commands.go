@@ -52,9 +52,11 @@ func (c fleetConsole) Members() (all []admin.Member) {
 		if s.AddressError != "" {
 			problems = append(problems, wiring.VirtualIPProblem(s.AddressError))
 		}
+		promises := cmp.Or(s.Promises, &fleet.PromiseInfo{})
 		all = append(all, admin.Member{Name: s.Name, Role: s.Role, Host: s.Host, Port: s.Port, PID: s.PID, Since: s.Started,
 			Reachable: s.Reachable, Behind: s.Behind, Version: s.Version, Clients: s.Clients, Address: s.Address, WALFailure: s.WALFailure,
-			AsksBecause: s.AsksBecause(statuses), QuietReads: cmp.Or(s.Promises, &fleet.PromiseInfo{}).Reads,
+			AsksBecause: s.AsksBecause(statuses), QuietReads: promises.Reads,
+			MayPromise: promises.Allowed, Unsettled: promises.Unsettled, Writing: promises.Writing,
 			WrongKey: s.WrongKey, Problems: append(problems, differencesFromLeader(s, statuses)...)})
 	}
 	return all
