@@ -18,11 +18,8 @@ import (
 // "tcp" it balances connections, and in the mode "http" requests. It does not hide a refused connection.
 func HAProxy(t testing.TB, mode string, addresses ...string) string {
 	t.Helper()
-	own, path := fmt.Sprintf("127.0.0.1:%d", FreePort(t)), filepath.Join(t.TempDir(), "haproxy.cfg")
-	text := fmt.Sprintf(`global
-  maxconn 400
-  nbthread 1
-listen fleet
+	own := fmt.Sprintf("127.0.0.1:%d", FreePort(t))
+	text := fmt.Sprintf(`listen fleet
   mode %s
   bind %s
   balance roundrobin
@@ -34,7 +31,16 @@ listen fleet
 	for i, address := range addresses {
 		text += fmt.Sprintf("  server member%d %s\n", i, address)
 	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	RunHAProxy(t, text, own)
+	return own
+}
+
+// RunHAProxy runs HAProxy with the given proxy sections until the test ends. It returns when own accepts connections.
+func RunHAProxy(t testing.TB, sections, own string) {
+	t.Helper()
+	const global = "global\n  maxconn 400\n  nbthread 1\n"
+	path := filepath.Join(t.TempDir(), "haproxy.cfg")
+	if err := os.WriteFile(path, []byte(global+sections), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(Program(t, "haproxy"), "-db", "-f", path)
@@ -50,7 +56,6 @@ listen fleet
 		conn, err := net.Dial("tcp", own)
 		return err == nil && conn.Close() == nil
 	})
-	return own
 }
 
 // DialTLS connects to a PostgreSQL port and negotiates TLS, without verifying the certificate.
