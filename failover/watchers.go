@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pgherd/pgherd/failover/positions"
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
@@ -33,7 +32,7 @@ func (e *Engine) KeepWatching() (release func()) {
 	if w.holders++; w.holders == 1 {
 		w.ctx, w.stop = context.WithCancel(context.Background())
 		w.nodes = map[cluster.NodeID]watchedNode{}
-		w.group.Go(func() { positions.TrackVisibility(w.ctx, e.config, e.topology, e.log) })
+		w.group.Go(func() { e.positions.TrackVisibility(w.ctx, e.config, e.log) })
 	}
 	return func() {
 		w.mu.Lock()

@@ -57,18 +57,19 @@ var Position string
 // WALSizes returns the sizes of a WAL page and of a WAL segment in bytes (int8).
 const WALSizes = "SELECT current_setting('wal_block_size')::int8, pg_size_bytes(current_setting('wal_segment_size'))"
 
-// PrimaryPosition returns a primary's snapshot, its insert and flush positions, the time of its last reload and
-// DatabasesFingerprint, all as
-// text. The fingerprint is "" unless withDatabases is true. Reads wait for this query, so it leaves the
-// correction that Position makes to its caller.
+// PrimaryPosition returns a primary's snapshot, its insert and flush positions, the time of its last reload,
+// DatabasesFingerprint and the count of SnapshotAndAssigned, all as text. The fingerprint is "" unless withDatabases is
+// true. Reads wait for this query, so it leaves the correction that Position makes to its caller.
 func PrimaryPosition(withDatabases bool) string {
 	fingerprint := "''"
 	if withDatabases {
 		fingerprint = DatabasesFingerprint
 	}
 	return "SELECT pg_current_snapshot()::text, pg_current_wal_insert_lsn()::text, pg_current_wal_flush_lsn()::text, " +
-		"pg_conf_load_time()::text, (" + fingerprint + ")"
+		"pg_conf_load_time()::text, (" + fingerprint + "), " + assignedXIDs + "::text"
 }
+
+const assignedXIDs = "age(pg_snapshot_xmax(pg_current_snapshot())::xid)"
 
 // StandbyPosition returns one row that shows how far a standby has replayed and whether it can advance:
 //
@@ -89,8 +90,7 @@ var StandbyPosition string
 
 // SnapshotAndAssigned returns a primary's snapshot (text), and how many transaction IDs have been assigned from its xmax on
 // (int4). The row is missing in recovery. Together they cover RunningTransactions, at a fraction of the cost.
-const SnapshotAndAssigned = "SELECT pg_current_snapshot()::text, age(pg_snapshot_xmax(pg_current_snapshot())::xid) " +
-	"WHERE NOT pg_is_in_recovery()"
+const SnapshotAndAssigned = "SELECT pg_current_snapshot()::text, " + assignedXIDs + " WHERE NOT pg_is_in_recovery()"
 
 // RunningTransactions lists a primary's transactions that have an ID and whose effects may not be
 // visible yet, even if they have committed. It returns one int8[] of IDs without their epoch, or no row in recovery.

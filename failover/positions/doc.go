@@ -1,8 +1,8 @@
 // Package positions finds out how far each node has written or replayed the WAL, and publishes that in the
 // cluster.Topology, from which routing learns which standbys are fresh.
 //
-// Tracker.Poll runs the poller of one node, and TrackVisibility finds out when all commits that a standby has shown are
-// also visible on the primary. failover.Engine owns the goroutines that call them.
+// Tracker.Poll runs the poller of one node, and Tracker.TrackVisibility finds out when all commits that a standby has shown
+// are also visible on the primary. failover.Engine owns the goroutines that call them.
 //
 // A poller asks once a second, and at once when a read waits for a position. Reads that arrive during a
 // poll share the next one. On a quiet primary, an open transaction can leave the end of the WAL unflushed,

@@ -68,9 +68,15 @@ func (p *poller) checkBlockedReads(ctx context.Context, s *cluster.Sample) {
 func (p *poller) shouldFlush(s *cluster.Sample, flushed cluster.LSN) bool {
 	now := p.shared.topology.Current()
 	streams := func(n cluster.NodeState) bool { return n.Status.InService() && n.Stream != cluster.Stream{} }
-	needed := !now.ByOthers && now.WritableNode() == p.node.ID && slices.ContainsFunc(now.Nodes, streams) &&
-		s.Began.Sub(p.shared.topology.LastPollRequest()) <= cluster.TailFlushInterval
-	return p.tail.ShouldFlush(s.Began, flushed, s.LSN, needed)
+	mayFlush := !now.ByOthers && now.WritableNode() == p.node.ID && slices.ContainsFunc(now.Nodes, streams)
+	hasReads := s.Began.Sub(p.shared.topology.LastPollRequest()) <= cluster.TailFlushInterval
+	return p.tail.ShouldFlush(s.Began, flushed, s.LSN, mayFlush && hasReads && !tailCanWait(s))
+}
+
+// tailCanWait reports whether a sample gives its reads a flushed position, while commits are frequent enough to flush the
+// rest. A flush would do harm then: it is a commit too, so the next reads would need a position beyond it.
+func tailCanWait(s *cluster.Sample) bool {
+	return s.Flushed.Began.Equal(s.Began) && s.Began.Sub(s.QuietSince) < cluster.TailFlushInterval
 }
 
 func (p *poller) flushTail(ctx context.Context) {

@@ -3,6 +3,7 @@ package positions
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -29,13 +30,14 @@ func (p *poller) pollPrimary(ctx context.Context, now *cluster.Snapshot) error {
 	}
 	flush := false
 	for polls.outstanding() {
-		s, flushed, err := p.receiveSample(ctx, polls, now)
+		s, flushed, transactions, err := p.receiveSample(ctx, polls, now)
 		if err != nil {
 			return err
 		}
 		if p.complete(&s, 0) {
 			p.shared.recordPrimary(s, flushed, p.timeline)
 			p.shared.topology.RecordSample(p.node.ID, s)
+			p.shared.sharePoll(transactions)
 			p.shared.wakeStandbysBehind(s.LSN)
 		}
 		if flush = flush || p.shouldFlush(&s, flushed); flush || p.shared.topology.Current() != now {
@@ -70,26 +72,29 @@ func (p *poller) preparePolls(ctx context.Context, now *cluster.Snapshot) (*prim
 	return polls, err
 }
 
-// receiveSample returns the result of the oldest outstanding poll, and the primary's flush position. If the databases may
-// have changed, it ends the series, because reading them needs the connection.
-func (p *poller) receiveSample(ctx context.Context, polls *primaryPolls, now *cluster.Snapshot) (s cluster.Sample, flushed cluster.LSN, err error) {
+// receiveSample returns the result of the oldest outstanding poll, with the primary's flush position and transactions. If
+// the databases may have changed, it ends the series, because reading them needs the connection.
+func (p *poller) receiveSample(ctx context.Context, polls *primaryPolls, now *cluster.Snapshot) (
+	s cluster.Sample, flushed cluster.LSN, transactions transactionPoll, err error) {
 	timeout := p.config.Load().HealthCheck.Timeout
 	row, began, err := polls.receive(ctx, timeout)
 	if err != nil {
-		return s, 0, err
+		return s, 0, transactions, err
 	}
 	snapshot, insertedText, flushedText, loaded, fingerprint := row[0], row[1], row[2], row[3], row[4]
 	if !p.databases.confirm(snapshot, fingerprint) {
 		if err := p.readDatabases(ctx, polls); err != nil {
-			return s, 0, err
+			return s, 0, transactions, err
 		}
 	}
 	inserted, insertedErr := cluster.ParseLSN(insertedText)
 	flushed, flushedErr := cluster.ParseLSN(flushedText)
+	assigned, assignedErr := strconv.ParseInt(row[5], 10, 64)
+	transactions = transactionPoll{began: began, epoch: now.Epoch, snapshot: snapshot, assigned: assigned}
 	s = cluster.Sample{Began: began, Epoch: now.Epoch, LSN: p.wal.RecordEnd(inserted), WAL: p.wal, Started: p.kept.Started,
 		ConfigLoaded: loaded, Databases: p.databases.list}
 	s.SetFlushed(p.shared.topology.LastPrimarySample(), snapshot, flushed)
-	return s, flushed, errors.Join(insertedErr, flushedErr)
+	return s, flushed, transactions, errors.Join(insertedErr, flushedErr, assignedErr)
 }
 
 func (p *poller) readDatabases(ctx context.Context, polls *primaryPolls) error {

@@ -21,6 +21,7 @@ type Tracker struct {
 	requestProbe func(cluster.NodeID)
 	suspect      func(cluster.NodeID, error)
 	inUse        func(cluster.NodeID) bool
+	sharedPolls  chan transactionPoll // sharedPolls has one slot, and leads from the primary's poller to the visibilityTracker.
 
 	mu       sync.Mutex    // mu guards the fields below.
 	epoch    cluster.Epoch // epoch is the epoch that timeline and history belong to.
@@ -34,7 +35,8 @@ type Tracker struct {
 // connections to a node.
 func NewTracker(topology *cluster.Topology, requestProbe func(cluster.NodeID), suspect func(cluster.NodeID, error),
 	inUse func(cluster.NodeID) bool) *Tracker {
-	return &Tracker{topology: topology, requestProbe: requestProbe, suspect: suspect, inUse: inUse}
+	return &Tracker{topology: topology, requestProbe: requestProbe, suspect: suspect, inUse: inUse,
+		sharedPolls: make(chan transactionPoll, 1)}
 }
 
 // Poll samples the position of one node until ctx ends.

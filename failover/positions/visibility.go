@@ -37,6 +37,10 @@ type visibilityTracker struct {
 	questions sync.WaitGroup
 	answers   chan standbyAnswer // answers has room for one of each node.
 	primary   node.KeptConn
+
+	sharedPolls <-chan transactionPoll
+	// observedBefore is a time such that a poll that begins later sees the primary after the tracker's last poll did.
+	observedBefore time.Time
 }
 
 const trackedNodes = cluster.FormerNode + 1
@@ -64,10 +68,10 @@ type standbyAnswer struct {
 }
 
 // TrackVisibility answers the requests for a cluster.Visibility until ctx ends.
-func TrackVisibility(ctx context.Context, config *atomic.Pointer[decide.Config], topology *cluster.Topology, log hclog.Logger) {
-	t := visibilityTracker{config: config, topology: topology, log: log, pending: make([]pendingXIDs, trackedNodes),
-		answers: make(chan standbyAnswer, trackedNodes)}
-	t.run(ctx)
+func (t *Tracker) TrackVisibility(ctx context.Context, config *atomic.Pointer[decide.Config], log hclog.Logger) {
+	v := visibilityTracker{config: config, topology: t.topology, log: log, pending: make([]pendingXIDs, trackedNodes),
+		answers: make(chan standbyAnswer, trackedNodes), sharedPolls: t.sharedPolls}
+	v.run(ctx)
 }
 
 func (t *visibilityTracker) run(ctx context.Context) {
@@ -133,9 +137,8 @@ func (t *visibilityTracker) awaitDemand(ctx context.Context, limit time.Duration
 
 // poll reads the primary's running transactions and updates every standby's result.
 func (t *visibilityTracker) poll(ctx context.Context, now *cluster.Snapshot) {
-	began := time.Now()
+	began, running, err := t.observePrimary(ctx, now.Primary)
 	t.lastPoll = began
-	running, err := t.runningXIDs(ctx, now.Primary)
 	if err != nil {
 		t.interval = pollRetryDelay
 		if ctx.Err() == nil {
@@ -200,23 +203,30 @@ func (t *visibilityTracker) applyAnswer(ctx context.Context, a standbyAnswer) {
 	t.advance(a.node, next, until)
 }
 
-// runningXIDs returns the primary's running transactions.
+// observePrimary returns the transactions that were running on the primary at a moment after began.
+func (t *visibilityTracker) observePrimary(ctx context.Context, id cluster.NodeID) (began time.Time, xids []int64, err error) {
+	if shared, ok := t.awaitSharedPoll(ctx); ok {
+		t.observedBefore = shared.began // The poller's queries run in the order in which they began.
+		xids, _, err = shared.running()
+		return shared.began, xids, err
+	}
+	began = time.Now()
+	xids, err = t.runningXIDs(ctx, id)
+	t.observedBefore = time.Now()
+	return began, xids, err
+}
+
+// runningXIDs asks the primary for its running transactions.
 func (t *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) (xids []int64, err error) {
 	err = t.query(ctx, &t.primary, id, func(ctx context.Context, conn *pgx.Conn) (err error) {
-		var snapshot string
-		var assigned int64
-		if err := conn.QueryRow(ctx, sql.SnapshotAndAssigned).Scan(&snapshot, &assigned); err != nil {
+		var p transactionPoll
+		if err := conn.QueryRow(ctx, sql.SnapshotAndAssigned).Scan(&p.snapshot, &p.assigned); err != nil {
 			return err
 		}
 		var near int64
-		if near, xids, err = parseSnapshot(snapshot); err != nil {
+		xids, near, err = p.running()
+		if err != nil || p.listsAll() {
 			return err
-		}
-		if assigned <= maxListedXIDs {
-			for i := range assigned {
-				xids = append(xids, near+i)
-			}
-			return nil
 		}
 		err = conn.QueryRow(ctx, sql.RunningTransactions).Scan(&xids)
 		for i := range xids {
@@ -226,9 +236,6 @@ func (t *visibilityTracker) runningXIDs(ctx context.Context, id cluster.NodeID) 
 	})
 	return xids, err
 }
-
-// maxListedXIDs is how many IDs beyond a snapshot all count as running. More probably belong to subtransactions.
-const maxListedXIDs = 100
 
 // finishedXIDs asks a standby in service which of the given transactions it shows as finished. The
 // primary can stand in, so the timeout is short, but it leaves a distant standby the time for a login.
