@@ -23,6 +23,7 @@ import (
 //	                With offered=0, clients never pause. With reads=N, a request is a transaction of so many reads and
 //	                then of writes=N at write=MS each. With poll=MS, the primary's position costs it time, and with
 //	                shared=1 each read needs a new one. With slice=MS, a node works at full speed until it has used the time of its cores.
+//	                With heavy=P, that part of the reads takes 300 times as long. wait=MS sets routing.catchup_wait.
 //	check NAME=MIN..MAX...   let 7 s pass, and measure 3 s: the rate, the mean latency in ms, the primary's percentage
 //	                of the reads, and the swing of that percentage between periods
 type capacitySimulation struct {
@@ -171,6 +172,9 @@ func (s *capacitySimulation) recordPrimary(began int) {
 func (s *capacitySimulation) route(c *capacityClient, id uint64, lag int) {
 	in := Input{Need: Read, Topology: s.topology, Standings: s.standings, Load: &s.load, BetweenTransactions: c.done == 0,
 		Now: s.period.Now, CatchupWait: config.DefaultCatchupWait, Waited: milliseconds(s.ms - c.arrived)}
+	if wait := s.words["wait"]; wait != "" {
+		in.CatchupWait = milliseconds(number(wait))
+	}
 	mustSee := c.arrived
 	switch {
 	case s.words["poll"] == "":
@@ -213,6 +217,9 @@ func (s *capacitySimulation) run(c *capacityClient, id uint64, node cluster.Node
 	}
 	if s.words["varies"] != "" {
 		cost *= s.random.ExpFloat64()
+	}
+	if heavy := s.words["heavy"]; heavy != "" && s.random.Float64() < fraction(heavy) {
+		cost *= 300
 	}
 	c.began, c.moved, c.work = s.ms, node == 0, c.work+cost
 }

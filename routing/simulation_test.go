@@ -22,6 +22,7 @@ import (
 //	clients N RATE STATEMENT MS [WORD...]   add a pool of N sessions that sends RATE reads a second. The words are
 //	                                   heavy=P (that part of the reads takes 300 times as long), kinds=N (there
 //	                                   are so many such statements) and route=TARGET
+//	stop STATEMENT                     its pools send no more reads
 //	node ID [WORD...]                  replace the node's condition: late=MS, times=FACTOR, fails, only=STATEMENT (the
 //	                                   others are unaffected), cores=N, weight=W, down
 //	run SECONDS                        let time pass; the following checks are about this time
@@ -105,6 +106,8 @@ func (s *loadSimulation) step(f []string) (ok bool) {
 		publish(s.topology, 1, 0)
 	case "clients":
 		s.addPool(number(f[1]), &simulatedPool{rate: fraction(f[2]), statement: f[3], ms: fraction(f[4]), words: wordsOf(f[5:])})
+	case "stop":
+		s.pools = slices.DeleteFunc(s.pools, func(p *simulatedPool) bool { return p.statement == f[1] })
 	case "node":
 		s.setNode(number(f[1]), wordsOf(f[2:]))
 	case "run":
