@@ -43,21 +43,15 @@ type evidence struct {
 
 func (e *evidence) convinces() bool { return e.sum >= enough }
 
-// putOnProbation makes the next bad read convince, unless good ones come first.
-func (e *evidence) putOnProbation(now time.Time) { e.sum, e.badAt = enough-1, now }
-
 // add applies a period. If the standby sheds sessions, those that ran the bad statements may have left, so the other
 // statements prove nothing.
 func (e *evidence) add(v *votes, sheds bool, now time.Time) {
 	if now.Sub(e.badAt) > evidenceLifetime {
 		e.sum, e.statements = 0, nil
 	}
-	bad, good := 0.0, 0.0
+	bad, good := float64(len(v.bad)), 0.0
 	for _, b := range v.bad {
-		if b.Outcome != Unfinished || len(v.good) == 0 { // A standby that answers other reads does not hang.
-			e.noteBad(b, now)
-			bad++
-		}
+		e.noteBad(b, now)
 	}
 	for _, g := range v.good {
 		if g.Session != e.session {
