@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -196,5 +197,33 @@ func (r *rig) testOpenTransaction(rounds int) {
 		if _, err := client.Exec(ctx, touch, 0); err != nil {
 			r.Fatal(err)
 		}
+	}
+}
+
+// TestCommitVisibleDuringPolls is like TestCommitVisibleOnStandbyFirst, but other reads keep the poller at work, so that its
+// polls also supply the running transactions.
+func TestCommitVisibleDuringPolls(t *testing.T) {
+	pgtest.Variant(t)
+	t.Parallel()
+	r := startRig(t, 2, "routing: {see_outside_writes: true}\n")
+	r.awaitStreaming()
+	r.mustPSQL("bench", "CREATE TABLE shown (id int PRIMARY KEY)")
+	r.replicateSynchronously("local")
+	ctx, stop := context.WithCancel(t.Context())
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer stop()
+	for range 8 {
+		reader := r.client()
+		readers.Go(func() {
+			for reader.QueryRow(ctx, fromNode1, 0).Scan(nil) == nil {
+			}
+		})
+	}
+	for id := range 5 {
+		r.wantVisibleOnPrimary(id, func(ctx context.Context, c *pgx.Conn) (n int64, err error) {
+			err = c.QueryRow(ctx, fromPrimary, id).Scan(&n)
+			return n, err
+		})
 	}
 }
