@@ -6,7 +6,8 @@
 //
 // A poller asks once a second, and at once when a read waits for a position. Reads that arrive during a
 // poll share the next one. On a quiet primary, an open transaction can leave the end of the WAL unflushed,
-// so that no standby receives it. The poller then commits an empty logical message (poller_checks.go).
+// so that no standby receives it. The poller then commits an empty logical message (poller_checks.go). Frequent polls
+// of the primary also serve TrackVisibility (visibility_shared.go).
 //
 // If another tool may replace the primary without warning, a poll also follows each write, so that the write can later be
 // compared with the switch point. These polls go on through a smart shutdown.
