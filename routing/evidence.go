@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// In each period, the balancer judges every timed read of a standby as good or bad. One slow statement or one unlucky
+// session must not get a standby avoided, so this file adds the judgments up until they are convincing.
+
 const (
 	// goodPerBad is how many good reads of the same statements make up for a bad one, and othersPerBad how many of others.
 	goodPerBad, othersPerBad = 12, 60

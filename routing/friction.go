@@ -39,7 +39,8 @@ type delays struct {
 func (d *delays) add(t *Timing, s *statementTimes) {
 	if t.Outcome == Answered && s.shortest > 0 {
 		d.excess, d.shortest = append(d.excess, max(0, t.Queued+t.Took-s.shortest)), append(d.shortest, s.shortest)
-		if d.others += t.Others; t.Others <= 1 {
+		d.others += t.Others
+		if t.Others <= 1 {
 			d.alone = append(d.alone, max(0, t.Took-s.shortest))
 		}
 		if s.shortest < maxUnfinished {
@@ -74,11 +75,13 @@ func (m *frictionMeter) observe(results []periodResult) {
 	var shortest, spreads []time.Duration
 	for i := range results {
 		d := &results[i].delays
-		if shortest = append(shortest, d.shortest...); len(d.alone) >= manyTimes {
+		shortest = append(shortest, d.shortest...)
+		if len(d.alone) >= manyTimes {
 			spreads = append(spreads, typical(d.alone))
 		}
 	}
-	if m.spread -= m.spread / 64; len(spreads) > 0 {
+	m.spread -= m.spread / 64
+	if len(spreads) > 0 {
 		m.spread += (slices.Min(spreads) - m.spread) / 2
 	}
 	if len(shortest) > 0 {

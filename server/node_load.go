@@ -46,7 +46,8 @@ type presence struct {
 func (p *presence) enter(counter *atomic.Int32, now time.Duration) {
 	p.leave()
 	others := int(counter.Add(1)) - 1
-	if p.counter = counter; counter != p.left {
+	p.counter = counter
+	if counter != p.left {
 		p.others, p.since = others, now
 	}
 }

@@ -51,7 +51,8 @@ func (ex *exchange) earlierWrites(arrived writes.Ticket) (position cluster.Token
 	if !known {
 		return cluster.Token{}, time.Now()
 	}
-	if position, pollAfter = c.writes.Before(arrived); elsewhere.After(pollAfter) {
+	position, pollAfter = c.writes.Before(arrived)
+	if elsewhere.After(pollAfter) {
 		return position, elsewhere
 	}
 	return position, pollAfter
