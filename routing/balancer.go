@@ -209,7 +209,7 @@ func (r *standbyRecord) awaitTrial(result *periodResult, p Period) []Statement {
 		r.avoid(p.Now)
 	case offered && (result.passed > 0 || p.Now.Sub(r.trialDueAt) >= trialTimeout):
 		r.Shed, r.changedAt, r.doubtful = 1-returnStep, p.Now, evidence{}
-		r.worse.sum = 0
+		r.worse.putOnProbation(p.Now)
 	case due && p.Now.Sub(r.offeredAt) >= trialRepeat:
 		r.offeredAt = p.Now
 		if !offered {

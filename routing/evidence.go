@@ -46,6 +46,10 @@ type evidence struct {
 
 func (e *evidence) convinces() bool { return e.sum >= enough }
 
+// putOnProbation makes the next bad read convince, unless good ones come first. Otherwise a standby that is slow only
+// on some reads would keep its share for long after each lucky trial.
+func (e *evidence) putOnProbation(now time.Time) { e.sum, e.badAt = enough-1, now }
+
 // add applies a period. If the standby sheds sessions, those that ran the bad statements may have left, so the other
 // statements prove nothing.
 func (e *evidence) add(v *votes, sheds bool, now time.Time) {
