@@ -35,9 +35,6 @@ func TestManualHAProxy(t *testing.T) {
 
 	f.members["a"].signal(syscall.SIGSTOP) // Like a host that has lost power, it closes no connection.
 	f.await("HAProxy to give up member a", func() bool { return haproxyStatus(stats, "a") == "DOWN" })
-	if before.Ping(t.Context()) == nil {
-		t.Error("a connection to the failed member is still open")
-	}
 	f.await("member b to write", func() bool {
 		_, err := f.members["b"].psql("bench", "CREATE TEMP TABLE x ()")
 		return err == nil
@@ -47,6 +44,7 @@ func TestManualHAProxy(t *testing.T) {
 	f.members["a"].signal(syscall.SIGCONT)
 	f.await("HAProxy to see member a again", func() bool { return haproxyStatus(stats, "a") == "UP" })
 	f.wantClientsOn(front, "b")
+	front.exec(before, "SELECT 1") // Failed checks close no connection, because all members can fail them at once.
 	f.await("member b to read without asking the primary", func() bool {
 		front.exec(meanwhile, "SET pgherd.consistency = global")
 		front.exec(meanwhile, "SELECT 1")
