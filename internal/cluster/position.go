@@ -205,7 +205,8 @@ func (t *Topology) RecordSample(id NodeID, s Sample) {
 	if before := t.positions[id].sample.Swap(&s); before == nil || before.Epoch != s.Epoch {
 		t.positions[id].missed.Store(0)
 	}
-	if t.Current().IsPrimaryOrStopping(id) {
+	// A sample of an earlier epoch may be from before the node's promotion. It says nothing of the old primary.
+	if now := t.Current(); now.Epoch == s.Epoch && now.IsPrimaryOrStopping(id) {
 		t.storePrimarySample(&s)
 	}
 	t.notify()
