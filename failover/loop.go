@@ -161,7 +161,8 @@ func (l *loop) publish(ctx context.Context, s *cluster.Snapshot) {
 	l.engine.topology.Publish(s)
 	for _, n := range s.Nodes {
 		was := before.At(n.ID)
-		if !n.Status.InService() {
+		// The last position of a stopping primary shows whether its successor lacks WAL.
+		if !n.Status.InService() && n.ID != s.StoppingPrimary() {
 			l.engine.topology.ForgetPosition(n.ID, time.Now())
 		}
 		if becameStandby(was, n) {
