@@ -48,7 +48,8 @@ func (e *Engine) findReachObstacles(ctx context.Context, p *jobPlan) ([]report.F
 	var listenErr error
 	if !accepts && !p.node.UsesUnixSocket() && !setup.Settings {
 		var f listenFacts
-		if f, listenErr = gatherListenFacts(ctx, p, settings); listenErr == nil {
+		f, listenErr = gatherListenFacts(ctx, p, settings)
+		if listenErr == nil {
 			obstacles = f.obstacles()
 		}
 	}

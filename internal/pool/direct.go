@@ -77,15 +77,18 @@ func (d *Direct) Idle(until time.Time) error {
 	return nil
 }
 
+// terminateTimeout limits the write of a Terminate message, which blocks only if the server has stopped reading.
+const terminateTimeout = time.Second
+
 // Terminate asks the backend to exit, and leaves the connection open, so that Idle returns when it has.
-func (d *Direct) Terminate(deadline time.Time) {
-	_ = d.Conn.SetWriteDeadline(deadline)
+func (d *Direct) Terminate() {
+	_ = d.Conn.SetWriteDeadline(time.Now().Add(terminateTimeout))
 	_, _ = d.Conn.Write(wire.AppendFrame(nil, wire.Terminate, "")) // After an error, Idle fails too.
 }
 
-// LogOut closes the connection.
+// LogOut closes the connection, without a complaint in the server's log.
 func (d *Direct) LogOut() {
-	_, _ = d.Conn.Write(wire.AppendFrame(nil, wire.Terminate, "")) // This only keeps the server's log clean.
+	d.Terminate()
 	_ = d.Conn.Close()
 }
 

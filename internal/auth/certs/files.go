@@ -47,7 +47,8 @@ func (f Files) load(old loadedFiles, now time.Time) (*loadedFiles, error) {
 	}
 	if f.CA != "" && f.CRL != "" {
 		var lists []*x509.RevocationList
-		if lists, crlErr = loadCRLs(f.CRL); crlErr == nil {
+		lists, crlErr = loadCRLs(f.CRL)
+		if crlErr == nil {
 			m.crls = lists
 		}
 	}

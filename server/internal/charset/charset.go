@@ -97,8 +97,9 @@ func (e *Encoding) Describes(reported pool.Settings) bool {
 	return e != nil && e.reported == reported
 }
 
-// Details is like sqlparse.Parser.Details for a query in this encoding. The parser reads only UTF-8, so the statements of
-// PREPARE commands are taken from a decoded copy of the query, and are then encoded again.
+// Details is like sqlparse.Parser.Details for a query in this encoding. The parser reads only UTF-8, so the changes of
+// parameters and the statements of PREPARE commands are taken from a decoded copy of the query. Those statements are then
+// encoded again.
 func (e *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byte) *sqlparse.Details {
 	if f.Kind == sqlparse.Unknown {
 		sql = e.WithoutEscapes(sql)
@@ -136,7 +137,7 @@ func (e *Encoding) adoptSettings(d, decoded *sqlparse.Details, text []byte) {
 	d.Settings = decoded.Settings
 	d.Inexact = slices.Clone(decoded.Inexact)
 	for _, set := range decoded.Settings {
-		if !IsASCII(set.Value) { // The server stores it in its own encoding.
+		if hasNonASCIIValue(set) { // The server stores it in its own encoding.
 			d.Inexact = append(d.Inexact, set.Name)
 		}
 	}
@@ -189,8 +190,10 @@ func (e *Encoding) ValuesAreExact(settings []sqlparse.Setting) bool {
 	if e.encoding == nil && !e.unknown {
 		return true
 	}
-	return !slices.ContainsFunc(settings, func(set sqlparse.Setting) bool { return !IsASCII(set.Value) })
+	return !slices.ContainsFunc(settings, hasNonASCIIValue)
 }
+
+func hasNonASCIIValue(set sqlparse.Setting) bool { return !IsASCII(set.Value) }
 
 // SplitAfterTransactionEnd is sqlparse.SplitAfterTransactionEnd for SQL in this encoding.
 func (e *Encoding) SplitAfterTransactionEnd(sql []byte) (n int, first bool) {

@@ -58,7 +58,7 @@ func (c *connections) dialAs(node cluster.NodeID, account pool.Key) (*pool.Direc
 		return nil, err
 	}
 	if _, err := conn.Query(time.Now().Add(queryTimeout), sql.NoIdleTimeouts); err != nil {
-		logOut(conn)
+		conn.LogOut()
 		return nil, nodeError(node, err)
 	}
 	return conn, nil
@@ -103,7 +103,7 @@ func (c *connections) queryOn(node cluster.NodeID, dial func() (*pool.Direct, er
 		err = errors.New("unexpected number of columns")
 	}
 	if err != nil {
-		logOut(c.open[node])
+		c.open[node].LogOut()
 		delete(c.open, node)
 		return nil, nodeError(node, err)
 	}
@@ -112,13 +112,8 @@ func (c *connections) queryOn(node cluster.NodeID, dial func() (*pool.Direct, er
 
 func (c *connections) close() {
 	for _, conn := range c.open {
-		logOut(conn)
+		conn.LogOut()
 	}
-}
-
-func logOut(conn *pool.Direct) {
-	_ = conn.Conn.SetWriteDeadline(time.Now().Add(queryTimeout)) // If that fails, so does the write.
-	conn.LogOut()
 }
 
 func nodeError(node cluster.NodeID, err error) error { return fmt.Errorf("node %d: %w", node, err) }

@@ -119,7 +119,7 @@ func (h *holder) close() {
 		h.conn.Cancel(func() { close(canceled) }) // The backend would not notice that its client has gone.
 		<-canceled
 	}
-	h.conn.Terminate(time.Now().Add(exitTimeout))
+	h.conn.Terminate()
 	select {
 	case <-h.ended:
 	case <-time.After(exitTimeout):
