@@ -40,6 +40,27 @@ func TestPreparedTextKeepsItsEncoding(t *testing.T) {
 	execute("known", "E:26000 Z:I")
 }
 
+// TestStatementNamesInEveryEncoding lets sessions with different encodings use the same name on one server connection.
+func TestStatementNamesInEveryEncoding(t *testing.T) {
+	t.Parallel()
+	r := singleNodeRig(t, withPoolSize(1))
+	for _, client := range [][2]string{{"LATIN1", "\xe9"}, {"LATIN1", "\xe9"}, {"UTF8", "\u00e9"}, {"LATIN1", "\xe9"},
+		{"SJIS", "\x83\\"}, {"SJIS", "\x83\\"}, {"UTF8", "\u30bd"}} {
+		c := r.raw("client_encoding", client[0])
+		quoted := `"` + client[1] + `"`
+		c.do("execute "+quoted, "E:26000 Z:I")
+		c.do("prepare "+quoted+" as select 1", "C:PREPARE Z:I")
+		c.do("prepare "+quoted+" as select 2", "E:42P05 Z:I")
+		c.do("execute "+quoted, "T D:1 C:SELECT_1 Z:I")
+		c.do("set search_path = public", "C:SET Z:I")
+		c.do("execute "+quoted, "T D:1 C:SELECT_1 Z:I")
+		c.do("deallocate "+quoted, "C:DEALLOCATE Z:I")
+		c.do("prepare "+quoted+" as select 4", "C:PREPARE Z:I")
+		c.do("execute "+quoted, "T D:4 C:SELECT_1 Z:I")
+		c.send(mTerminate())
+	}
+}
+
 // TestRouteInTheClientsEncoding checks that EXPLAIN ROUTE returns names in the client's encoding.
 func TestRouteInTheClientsEncoding(t *testing.T) {
 	t.Parallel()

@@ -64,8 +64,9 @@ func (pr *preparer) recordNaming(n sqlparse.PrepareCommand) {
 		}
 		next = state.NewPrepared(pool.NewSQLStatement(n.Text, context), n.Inner, s.cluster.parses.next())
 	}
-	// The name could be mistaken for that of a shared statement.
-	if strings.HasPrefix(n.Name, pool.SharedPrefix) && !s.usesClientNames() {
+	looksShared := strings.HasPrefix(n.Name, pool.SharedPrefix)
+	dependsOnEncoding := !charset.IsASCII(n.Name) // A session with another encoding could not close the statement.
+	if (looksShared || dependsOnEncoding) && !s.usesClientNames() {
 		pr.pipeline.Open().AddPin(sqlparse.PinPrepare)
 	}
 	pr.pipeline.Open().AddNameChange(n.Name, next)
