@@ -152,7 +152,8 @@ func (g clusterGates) Kill(ctx context.Context, database string) (int, error) {
 
 func (g clusterGates) KillClient(ctx context.Context, id uint64) (found bool, err error) {
 	for _, c := range g.d.clusters.consoles {
-		if found, err = c.deps.Gates.KillClient(ctx, id); found || err != nil {
+		found, err = c.deps.Gates.KillClient(ctx, id)
+		if found || err != nil {
 			break
 		}
 	}

@@ -79,7 +79,8 @@ func (a *attempt) run(ctx context.Context, m *monitor) (err error) {
 	if err := queryReplication(ctx, a.conn, &a.r); err != nil {
 		return err
 	}
-	if a.r.MissingRights, err = a.privileges.query(ctx, a.conn, a.r.Began); err == nil && fresh {
+	a.r.MissingRights, err = a.privileges.query(ctx, a.conn, a.r.Began)
+	if err == nil && fresh {
 		node.DisableStatementLogging(ctx, a.conn)
 	}
 	return err

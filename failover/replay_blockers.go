@@ -38,7 +38,8 @@ func (r *runner) newReplayWatch(id cluster.NodeID) *replayWatch {
 
 // poll is replayProgress. If replay has stalled, it also terminates the backends that block it.
 func (w *replayWatch) poll(ctx context.Context, c *pgx.Conn) (at cluster.LSN, event string, err error) {
-	switch at, event, err = replayProgress(ctx, c); {
+	at, event, err = replayProgress(ctx, c)
+	switch {
 	case err != nil:
 	case at != w.at:
 		w.at, w.movedAt, w.checkAt = at, time.Now(), time.Now().Add(replayStallDelay)

@@ -39,7 +39,8 @@ func (r *runner) restartFacts(ctx context.Context, s report.NodeSettings) (f dec
 	}
 	var err error
 	f.Pending = s.PendingNames()
-	if f.Running, f.Next, err = r.limitsOf(ctx, s); err == nil && r.node(s.Node).Access.HasHostAccess() {
+	f.Running, f.Next, err = r.limitsOf(ctx, s)
+	if err == nil && r.node(s.Node).Access.HasHostAccess() {
 		if err = r.checkHost(ctx, decide.Action{Node: s.Node}); err == nil {
 			f.Update, err = r.findUpdate(ctx, s)
 		}

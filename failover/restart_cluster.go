@@ -219,7 +219,8 @@ func (w *standbyWait) checkNode(ctx context.Context, c *pgx.Conn, n cluster.Node
 		}
 	}
 	if n.Role != cluster.Primary {
-		if problem, err = w.checkReplay(ctx, c, n.ID); problem != nil || err != nil {
+		problem, err = w.checkReplay(ctx, c, n.ID)
+		if problem != nil || err != nil {
 			return problem, err
 		}
 	}

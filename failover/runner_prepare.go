@@ -21,7 +21,8 @@ func (r *runner) checkpoint(ctx context.Context, a decide.Action) (f decide.Resu
 	o := decide.OptionsOf[decide.CheckpointOptions](a)
 	shutsDown := o.CheckHost && r.node(a.Node).Access.HasHostAccess()
 	if shutsDown && !o.Restarts && !o.Hurried {
-		if f, err = r.checkArchiver(ctx, a); err != nil || f.ArchiveBacklog > 0 {
+		f, err = r.checkArchiver(ctx, a)
+		if err != nil || f.ArchiveBacklog > 0 {
 			return f, err
 		}
 	}

@@ -123,7 +123,8 @@ func (r *runner) stopUpgraded(ctx context.Context, i Instance, a decide.Action) 
 	err := r.withNewConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
 		var found decide.Report
 		answers = true
-		if err = queryBasics(ctx, c, &found); err == nil && found.Major > decide.OptionsOf[decide.RevertOptions](a).Major {
+		err = queryBasics(ctx, c, &found)
+		if err == nil && found.Major > decide.OptionsOf[decide.RevertOptions](a).Major {
 			upgraded, err = i.ServerOf(ctx, c, found.SystemID)
 		}
 		return err

@@ -118,7 +118,8 @@ func (e *Engine) requireEvidence(ctx context.Context, p *jobPlan) error {
 func (e *Engine) gatherEvidence(ctx context.Context, p *jobPlan) (seen Evidence, err error) {
 	i, t := p.instance, p.facts.Target
 	seen.HadData, seen.AbsentVolume = e.hadData(p), absentVolume(ctx, p)
-	if seen.CopyBegun, seen.SwapBegun, err = findUnfinishedRebuild(i.Host(), p.node.DataDirectory); err != nil || t.Directory == DirMissing {
+	seen.CopyBegun, seen.SwapBegun, err = findUnfinishedRebuild(i.Host(), p.node.DataDirectory)
+	if err != nil || t.Directory == DirMissing {
 		return seen, err
 	}
 	if seen.Start, err = i.StartMode(); err != nil {
@@ -137,7 +138,8 @@ func (e *Engine) gatherEvidence(ctx context.Context, p *jobPlan) (seen Evidence,
 		seen.WaitsForWAL, err = i.StartupWaitsForWAL(ctx)
 	}
 	if err == nil && !t.Running { // The host's service manager may have started the server meanwhile.
-		if t.Running, err = i.Running(); t.Running {
+		t.Running, err = i.Running()
+		if t.Running {
 			seen.WrittenFile = ""
 		}
 	}

@@ -44,7 +44,8 @@ func (s Setup) describe() (text string) {
 func (e *Engine) inspectNewNode(ctx context.Context, p *jobPlan) (err error) {
 	t, h := p.facts.Target, p.instance.Host()
 	if t.Directory == DirReadable && t.SystemIdentifier != p.facts.PrimaryServer.SystemIdentifier {
-		if t.Unused, err = p.instance.IsUnused(ctx); t.Unused {
+		t.Unused, err = p.instance.IsUnused(ctx)
+		if t.Unused {
 			t.WAL = nil
 		}
 	}

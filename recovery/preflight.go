@@ -175,7 +175,8 @@ func inspectDataDir(ctx context.Context, i Instance, dir string, switches []clus
 	if t.Leftovers, err = host.PathsWithSuffix(h, dir, oldSuffix); err != nil {
 		return nil, err
 	}
-	if t.Directory, err = classifyDir(h, dir); err != nil || t.Directory != dirUnread {
+	t.Directory, err = classifyDir(h, dir)
+	if err != nil || t.Directory != dirUnread {
 		return t, err
 	}
 	t.Major, _ = host.MajorVersion(h, dir) // It is 0 if PG_VERSION is unreadable.

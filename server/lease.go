@@ -46,7 +46,8 @@ func (ex *exchange) acquireConfigured(l *leaseSearch, configure func(*exchange) 
 		ex.warnOfPresumedWrite()
 		l.session.attachServer(server, l.route)
 		server.Socket.Attach(ex.task)
-		if err = configure(ex); err == nil || ex.batchOverridesRejected(err) {
+		err = configure(ex)
+		if err == nil || ex.batchOverridesRejected(err) {
 			return nil
 		}
 		if err = ex.handleSettingsError(l, err); err != nil {

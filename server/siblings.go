@@ -135,7 +135,8 @@ func (s *session) askSiblings(t *reactor.Task, r SiblingRequest) (reply SiblingR
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		var err error
-		if reply, err = w.admission.siblings.Ask(ctx, r); err != nil && r.DDL != nil {
+		reply, err = w.admission.siblings.Ask(ctx, r)
+		if err != nil && r.DDL != nil {
 			w.log.Warn("could not announce DDL to all pgherd processes", "database", r.DDL.Database, "error", err)
 		}
 	})

@@ -186,7 +186,8 @@ func (ex *exchange) prepareKeptServer() (ready bool, err error) {
 	if !s.inbox.Subscribed() || s.Tx.Status() != wire.TxIdle || !ex.pipeline.Idle() {
 		return true, nil
 	}
-	if _, ready, err = ex.ahead.scanBatch(ex.described.open); ready && err == nil {
+	_, ready, err = ex.ahead.scanBatch(ex.described.open)
+	if ready && err == nil {
 		ex.prepareForBatch(routing.Write)
 	}
 	return ready, err

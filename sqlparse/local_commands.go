@@ -70,7 +70,8 @@ func SyntaxError(sql string) (message string, position int) {
 	case !errors.As(err, &parseErr): // The query exceeds the limits, so it must not be parsed below either.
 		return "the query is too large or too complex to parse", 0
 	}
-	if _, err = pg.Parse(sql); errors.As(err, &parseErr) { // Parse with comments, because positions count characters.
+	_, err = pg.Parse(sql)
+	if errors.As(err, &parseErr) { // Parse with comments, because positions count characters.
 		return parseErr.Message, parseErr.Cursorpos
 	}
 	return "", 0

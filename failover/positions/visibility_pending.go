@@ -64,7 +64,8 @@ func parseSnapshot(text string) (xmax int64, running []int64, err error) {
 	if len(parts) != 3 {
 		return 0, nil, fmt.Errorf("%q is not a snapshot", text)
 	}
-	if xmax, err = strconv.ParseInt(parts[1], 10, 64); err != nil || parts[2] == "" {
+	xmax, err = strconv.ParseInt(parts[1], 10, 64)
+	if err != nil || parts[2] == "" {
 		return xmax, nil, err
 	}
 	for word := range strings.SplitSeq(parts[2], ",") {

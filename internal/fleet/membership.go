@@ -155,7 +155,8 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 // member may miss the first attempt.
 func (m *Member) transferLeadership() (err error) {
 	for range 5 {
-		if err = m.raft().LeadershipTransfer().Error(); err == nil || m.raft().State() != raft.Leader {
+		err = m.raft().LeadershipTransfer().Error()
+		if err == nil || m.raft().State() != raft.Leader {
 			return nil
 		}
 	}

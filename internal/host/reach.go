@@ -37,7 +37,8 @@ func (r *Remote) Reach(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	if err = r.classifyError(ctx, Command{Path: "true"}, err); errors.Is(err, cluster.ErrHostUnreachable) {
+	err = r.classifyError(ctx, Command{Path: "true"}, err)
+	if errors.Is(err, cluster.ErrHostUnreachable) {
 		return err
 	}
 	return nil // The host answers. The next command reports any other problem.

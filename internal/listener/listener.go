@@ -189,7 +189,8 @@ func Duplicate(socket net.Listener) (*os.File, error) {
 func (l *Listener) Close() (err error) {
 	l.closing.Do(func() {
 		close(l.closed)
-		if err = l.Listener.Close(); errors.Is(err, net.ErrClosed) {
+		err = l.Listener.Close()
+		if errors.Is(err, net.ErrClosed) {
 			err = nil
 		}
 	})

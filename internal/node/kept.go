@@ -33,7 +33,8 @@ func (k *KeptConn) Open(ctx context.Context, n *cluster.NodeState, login cluster
 		return false, err
 	}
 	var started cluster.ServerStart
-	if err = conn.QueryRow(ctx, sql.StartMicroseconds).Scan(&started); err == nil && started.Differs(n.Started) {
+	err = conn.QueryRow(ctx, sql.StartMicroseconds).Scan(&started)
+	if err == nil && started.Differs(n.Started) {
 		err = cluster.ErrOtherServer
 	}
 	if err != nil {

@@ -50,7 +50,8 @@ func History(ctx context.Context, conn *pgconn.PgConn) (h cluster.History, err e
 	if h.Timeline, err = cluster.ParseTimeline(row[1]); err != nil {
 		return h, err
 	}
-	if h.End, err = cluster.ParseLSN(row[2]); err != nil || h.Timeline == 1 {
+	h.End, err = cluster.ParseLSN(row[2])
+	if err != nil || h.Timeline == 1 {
 		return h, err
 	}
 	text, err := HistoryFile(ctx, conn, h.Timeline)

@@ -30,7 +30,8 @@ func (p *Pools) ConnectDedicated(t *reactor.Task, k Key) (*Conn, error) {
 		defer cancel()
 		in, failure := p.login(ctx, k)
 		posted := t.Loop().Post(func() {
-			if c, err = p.registerDedicated(pool, t.Loop(), in, generation, failure); c == nil {
+			c, err = p.registerDedicated(pool, t.Loop(), in, generation, failure)
+			if c == nil {
 				pool.removeDedicated(nil)
 			}
 			done = true

@@ -111,7 +111,8 @@ func (p *Pools) login(ctx context.Context, k Key) (_ *loginResult, err error) {
 		return nil, err
 	}
 	defer h.conn.socket.Close()
-	if err = h.queryRoleDefaults(); err == nil && h.result.started.Differs(p.observer.Started(k.Node)) {
+	err = h.queryRoleDefaults()
+	if err == nil && h.result.started.Differs(p.observer.Started(k.Node)) {
 		err = cluster.ErrOtherServer
 	}
 	if err != nil {

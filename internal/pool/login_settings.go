@@ -66,7 +66,8 @@ func (h *handshake) queryWithoutTimeout(query string, row func(body []byte)) err
 func (h *handshake) queryWithRetry(query string, row func(body []byte)) (err error) {
 	for range 20 {
 		var serverErr *wire.Error
-		if err = h.query(sql.ReadCommitted+query, row); !errors.As(err, &serverErr) || serverErr.Code != sqlstate.QueryCanceled {
+		err = h.query(sql.ReadCommitted+query, row)
+		if !errors.As(err, &serverErr) || serverErr.Code != sqlstate.QueryCanceled {
 			break
 		}
 	}

@@ -42,7 +42,8 @@ func (v Verifier) Verify(ctx context.Context, database, user, password string) e
 	var err error = noNodeError("no node is in service")
 	for _, n := range v.Topology.Current().PrimaryFirst() {
 		var answered bool
-		if answered, err = v.ask(ctx, Key{Node: n.ID, Database: database, User: user}, options); answered {
+		answered, err = v.ask(ctx, Key{Node: n.ID, Database: database, User: user}, options)
+		if answered {
 			break
 		}
 	}

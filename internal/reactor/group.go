@@ -59,7 +59,8 @@ func newRings(n int, method Method) (rings []*ring, costs Costs, err error) {
 	if method == Epoll {
 		return rings, costs, nil
 	}
-	if costs.IOUring, err = benchmarkRing(); method == Auto && err == nil {
+	costs.IOUring, err = benchmarkRing()
+	if method == Auto && err == nil {
 		costs.Epoll, _ = runBenchmark(nil) // If epoll fails, its cost is 0 and io_uring is chosen.
 		if costs.cheaper() == Epoll {
 			return rings, costs, nil

@@ -40,7 +40,8 @@ type viewRow struct {
 func (s *ReadState) readViews(ctx context.Context, conn *pgconn.PgConn, connect connector, rows []viewRow) (err error) {
 	r := viewReader{state: s, missing: s.pruneViews(rows)}
 	began := time.Now()
-	if err = r.read(ctx, conn, began.Add(viewQueryTarget)); err == nil && len(r.missing) > 0 {
+	err = r.read(ctx, conn, began.Add(viewQueryTarget))
+	if err == nil && len(r.missing) > 0 {
 		r.deadline = began.Add(viewReadBudget)
 		r.startHelpers(ctx, connect)
 		err = r.read(ctx, conn, r.deadline)

@@ -308,7 +308,8 @@ func (l *Listener) connect(t *reactor.Task, snap *cluster.Snapshot) (err error) 
 			return nil
 		}
 		var dial *pool.DialError
-		if err = failure; !errors.As(err, &dial) || dial.Unreachable() {
+		err = failure
+		if !errors.As(err, &dial) || dial.Unreachable() {
 			break
 		}
 	}

@@ -187,7 +187,8 @@ func send(ctx context.Context, address string, packet []byte) error {
 	if _, err := conn.Write(packet); err != nil {
 		return err
 	}
-	if _, err = conn.Read(make([]byte, 1)); err == io.EOF {
+	_, err = conn.Read(make([]byte, 1))
+	if err == io.EOF {
 		return nil
 	}
 	return err

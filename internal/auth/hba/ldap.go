@@ -34,7 +34,8 @@ func (o *LDAPOptions) set(name, value string) (known bool, err error) {
 	case "ldapserver":
 		o.Servers = strings.Fields(value)
 	case "ldapport":
-		if o.Port, err = strconv.Atoi(value); err != nil || o.Port < 1 || o.Port > 65535 {
+		o.Port, err = strconv.Atoi(value)
+		if err != nil || o.Port < 1 || o.Port > 65535 {
 			return true, fmt.Errorf("ldapport=%s is not a valid port", value)
 		}
 	case "ldapscheme":

@@ -140,7 +140,8 @@ func (q *AuthQuery) runOnAnyNode(ctx context.Context, run func(*lookupConn) erro
 func (q *AuthQuery) connectToAnyNode(ctx context.Context, login cluster.Credentials, params map[string]string) (a *lookupConn, err error) {
 	var failures []error
 	for _, n := range q.topology.Current().PrimaryFirst() {
-		if a, err = q.connect(ctx, n, login, params); err == nil || isUnknownDatabase(err) {
+		a, err = q.connect(ctx, n, login, params)
+		if err == nil || isUnknownDatabase(err) {
 			return a, err
 		}
 		failures = append(failures, err)

@@ -122,7 +122,8 @@ func (q *RoleQuery) connect(ctx context.Context, n *cluster.NodeState) error {
 func (q *RoleQuery) ask(ctx context.Context, r RoleRequest) (answer RoleAnswer, err error) {
 	snap := q.topology.Current()
 	answer.Current = q.node == snap.CatalogNode()
-	if answer.Roles, err = q.queryRoles(ctx, r.Users, r.Memberships); err != nil || !answer.Current {
+	answer.Roles, err = q.queryRoles(ctx, r.Users, r.Memberships)
+	if err != nil || !answer.Current {
 		return answer, err
 	}
 	if len(r.Accounts) > 0 && q.overridden == nil {

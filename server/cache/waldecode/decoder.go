@@ -164,7 +164,8 @@ func (d *Decoder) decode(r *walrecord.Record) error {
 // noteWrites adds the files that a record changes to the writes of its transaction, if it has one.
 func (d *Decoder) noteWrites(r *walrecord.Record) (err error) {
 	var mainSize int
-	if d.blocks, mainSize, err = d.version.parseHeaders(r, d.blocks[:0]); err != nil || r.XID == 0 {
+	d.blocks, mainSize, err = d.version.parseHeaders(r, d.blocks[:0])
+	if err != nil || r.XID == 0 {
 		return err
 	}
 	w, err := d.open.add(r.XID, d.blocks)
