@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -9,8 +11,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -26,7 +30,7 @@ func TestManualHAProxy(t *testing.T) {
 		return fmt.Sprintf("routing: {see_outside_writes: false}\nhttp: {listen: '127.0.0.1:%d'}\n", httpPorts[name])
 	}
 	f := serveFleet(t, pgtest.Cluster(t, 1), "local", config, "a", "b", "c")
-	front, stats := f.manualHAProxy(httpPorts)
+	front, stats := f.manualHAProxy(func(name string) int { return httpPorts[name] })
 	before := f.wantClientsOn(front, "a")
 
 	f.takeOver("a")
@@ -52,9 +56,40 @@ func TestManualHAProxy(t *testing.T) {
 	})
 }
 
+// TestManualHAProxyAfterPowerLoss checks that no client hangs on a member whose host has gone silent, whether it already
+// waits for a reply or sends its query afterward.
+func TestManualHAProxyAfterPowerLoss(t *testing.T) {
+	pgtest.Long(t)
+	pgtest.Program(t, "haproxy")
+	f, l := startOnLAN(t, 0, []string{"a", "b", "c"}, "http: {listen: ':9187'}\n")
+	front, _ := f.manualHAProxy(func(string) int { return 9187 })
+	waiting, idle := f.wantClientsOn(front, "a"), f.wantClientsOn(front, "a")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	sleep := func(conn *pgx.Conn) <-chan error {
+		return inBackground(func() error {
+			_, err := conn.Exec(ctx, "SELECT pg_sleep(600)")
+			return err
+		})
+	}
+	results := map[string]<-chan error{"waiting": sleep(waiting)}
+	f.await("the query to run", func() bool {
+		return f.query("SELECT count(*) FROM pool_statements WHERE running > 0 AND query ~ 'pg_sleep'") == "1"
+	})
+
+	l.cut("a", "b", "c", "0", lanClients)
+	results["idle"] = sleep(idle)
+	for client, result := range results {
+		err := <-result
+		if hasHung := ctx.Err() != nil; hasHung || !errors.Is(err, pgconn.ErrConnClosed) {
+			t.Errorf("the %s client got %v, want HAProxy to close its connection", client, err)
+		}
+	}
+}
+
 // manualHAProxy starts HAProxy with the manual's configuration and the rig's addresses. It returns a rig that connects
 // through it, and the address at which it reports its state.
-func (f *fleetRig) manualHAProxy(httpPorts map[string]int) (front *rig, stats string) {
+func (f *fleetRig) manualHAProxy(httpPort func(member string) int) (front *rig, stats string) {
 	block := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindSubmatch(mustRead(f.T, "../../docs/fleet.md"))
 	if block == nil {
 		f.Fatal("the manual has no HAProxy configuration")
@@ -62,13 +97,16 @@ func (f *fleetRig) manualHAProxy(httpPorts map[string]int) (front *rig, stats st
 	own, stats := fmt.Sprintf("127.0.0.1:%d", pgtest.FreePort(f)), fmt.Sprintf("127.0.0.1:%d", pgtest.FreePort(f))
 	replacements := map[string]string{"bind :5432": "bind " + own}
 	for i, name := range f.names {
-		replacements[fmt.Sprintf("10.0.0.%d:9999 port 9187", 5+i)] = fmt.Sprintf("127.0.0.1:%s port %d", f.all[name].port, httpPorts[name])
+		replacements[fmt.Sprintf("10.0.0.%d:9999 port 9187", 5+i)] = fmt.Sprintf("%s:%s port %d", f.all[name].host, f.all[name].port, httpPort(name))
 	}
 	text := string(block[1])
 	for manual, here := range replacements {
+		if !strings.Contains(text, manual) {
+			f.Fatalf("the configuration lacks %q:\n%s", manual, text)
+		}
 		text = strings.Replace(text, manual, here, 1)
 	}
-	if all := regexp.MustCompile(`(?m)^ *(bind|server) `).FindAllString(text, -1); len(all) != strings.Count(text, "127.0.0.1:") {
+	if all := regexp.MustCompile(`(?m)^ *(bind|server) `).FindAllString(text, -1); len(all) != len(replacements) {
 		f.Fatalf("the configuration has an address that is not the rig's:\n%s", text)
 	}
 	pgtest.RunHAProxy(f, "global\n  stats socket ipv4@"+stats+" level user\n"+text, own)

@@ -22,11 +22,13 @@ type lan struct {
 	bridge     string
 	net        string // net is the first three octets of the network's addresses.
 	namespaces map[string]string
-	hosts      map[string]string // hosts maps member names and node numbers to addresses.
+	hosts      map[string]string // hosts maps member names, node numbers and lanClients to addresses.
 	muted      map[[2]string]bool
 }
 
 const unusedMAC = "02:00:00:00:00:99" // unusedMAC belongs to no interface on the network.
+
+const lanClients = "clients" // lanClients names the address from which the test's own connections come.
 
 // newLAN creates the network. If it lacks the privilege to create network namespaces, it returns nil
 // and the reason.
@@ -41,7 +43,8 @@ func newLAN(t *testing.T, members []string, nodes int) (l *lan, why string) {
 		return nil, err.Error()
 	}
 	t.Cleanup(func() { l.must("link del " + l.bridge) })
-	l.must("addr add " + l.net + ".1/24 dev " + l.bridge)
+	l.hosts[lanClients] = l.net + ".1"
+	l.must("addr add " + l.hosts[lanClients] + "/24 dev " + l.bridge)
 	for id := range nodes {
 		l.hosts[fmt.Sprint(id)] = fmt.Sprintf("%s.%d", l.net, 101+id)
 		l.must("addr add " + l.hosts[fmt.Sprint(id)] + "/24 dev " + l.bridge)
