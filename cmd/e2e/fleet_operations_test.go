@@ -68,7 +68,7 @@ func (f *fleetRig) testJobs() {
 func (f *fleetRig) testLostMemberReleasesLocks() {
 	lost, other := f.members[f.leader()], f.members[f.follower()]
 	holder, innocent := lost.client(), other.client()
-	other.exec(innocent, "BEGIN; SELECT txid_current(); SET LOCAL lock_timeout = '2min'")
+	other.exec(innocent, "BEGIN; SELECT txid_current(); SET LOCAL lock_timeout = '1min'") // The manual promises that.
 	lost.exec(holder, "BEGIN; LOCK written; SELECT pg_sleep(2)")
 	if !f.isTrue(holder, "SELECT current_setting('tcp_keepalives_idle') = '5'") {
 		f.Error("the backend would not notice a failed host")
