@@ -20,7 +20,7 @@ const spareSlots = 2
 func (r *runner) retainWAL(ctx context.Context, a decide.Action) (result decide.Result) {
 	o := decide.OptionsOf[decide.RetainOptions](a)
 	err := r.withActionConn(ctx, a.Node, func(c *pgx.Conn) (err error) {
-		result.NotRetained, err = updateRetentionSlot(ctx, c, o.Needed)
+		result.NotRetained, err = updateRetentionSlot(ctx, c, o)
 		return err
 	})
 	if err != nil && len(o.Needed) > 0 {
@@ -31,14 +31,14 @@ func (r *runner) retainWAL(ctx context.Context, a decide.Action) (result decide.
 
 // updateRetentionSlot moves the slot to the earliest position that is within the node's limit, or drops it if there
 // is none. It returns why a position is not retained, or "".
-func updateRetentionSlot(ctx context.Context, c *pgx.Conn, needed []cluster.LSN) (problem string, err error) {
+func updateRetentionSlot(ctx context.Context, c *pgx.Conn, o decide.RetainOptions) (problem string, err error) {
 	var earliest cluster.LSN
 	var hasRoom bool
 	if err := c.QueryRow(ctx, sql.RetentionLimits, cluster.RetentionSlot, spareSlots).Scan(&earliest, &hasRoom); err != nil {
 		return "", err
 	}
-	within := slices.DeleteFunc(slices.Clone(needed), func(at cluster.LSN) bool { return at < earliest })
-	if len(within) < len(needed) {
+	within := slices.DeleteFunc(slices.Clone(o.Needed), func(at cluster.LSN) bool { return at < earliest })
+	if len(within) < len(o.Needed) {
 		problem = "it exceeds max_slot_wal_keep_size, or max_wal_size if that sets no limit"
 	}
 	switch name := []string{cluster.RetentionSlot}; {
@@ -47,7 +47,10 @@ func updateRetentionSlot(ctx context.Context, c *pgx.Conn, needed []cluster.LSN)
 	case !hasRoom:
 		problem = "too few replication slots are free; raise max_replication_slots"
 	default:
-		if _, err = slots.Reconcile(ctx, c, slots.Want{Present: name}); err == nil {
+		if !o.NoCreate {
+			_, err = slots.Reconcile(ctx, c, slots.Want{Present: name})
+		}
+		if err == nil {
 			_, err = c.Exec(ctx, sql.AdvanceSlotTo, cluster.RetentionSlot, slices.Min(within).String())
 		}
 	}

@@ -143,6 +143,9 @@ type ReleaseOptions struct {
 // RetainOptions belongs to RetainWAL.
 type RetainOptions struct {
 	Needed []cluster.LSN // Needed has the positions from which standbys need WAL.
+	// NoCreate leaves a missing slot missing. On the primary, that slot may be the only reason for Needed, and an
+	// administrator may have dropped it since the last report.
+	NoCreate bool
 }
 
 func (YieldOptions) isFor(k ActionKind) bool      { return k == Yield }

@@ -79,12 +79,14 @@ func (w *world) changeSlots(a Action) {
 	case ReleaseRewindSlot:
 		delete(n.slots, cluster.RewindSlot)
 	case RetainWAL:
-		needed := OptionsOf[RetainOptions](a).Needed
-		if len(needed) == 0 {
+		o := OptionsOf[RetainOptions](a)
+		if len(o.Needed) == 0 {
 			delete(n.slots, cluster.RetentionSlot)
 			return
 		}
-		n.createSlot(cluster.RetentionSlot)
-		n.advanceSlot(cluster.RetentionSlot, max(n.slots[cluster.RetentionSlot], min(slices.Min(needed), lsn(n))))
+		if !o.NoCreate {
+			n.createSlot(cluster.RetentionSlot)
+		}
+		n.advanceSlot(cluster.RetentionSlot, max(n.slots[cluster.RetentionSlot], min(slices.Min(o.Needed), lsn(n))))
 	}
 }

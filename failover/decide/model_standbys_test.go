@@ -119,6 +119,33 @@ func TestRetainedWALAwaitsStandby(t *testing.T) {
 	})
 }
 
+// TestDroppedRetentionSlotStaysDropped lets an administrator drop the primary's slot just before its next update.
+func TestDroppedRetentionSlotStaysDropped(t *testing.T) {
+	withRandomWorlds(t, func(w *world, _ *rand.Rand) {
+		w.acks = 0
+		w.useSlots()
+		w.rounds(5)
+		w.nodes[2].running = false
+		w.rounds(3)
+		w.requestPromotion(false)
+		w.roundsWithCheckpoints(3)
+		primary := w.nodes[w.state.Snapshot().WritableNode()]
+		if _, has := primary.slots[cluster.RetentionSlot]; !has {
+			w.fail("the primary retains no WAL: %s", describeSnapshot(w.state.Snapshot()))
+		}
+		delete(primary.slots, cluster.RetentionSlot)
+		w.now = w.now.Add(retentionInterval)
+		w.step(Tick{})
+		w.runActions()
+		w.rounds(40)
+		for i, n := range w.nodes {
+			if _, has := n.slots[cluster.RetentionSlot]; has && n.running {
+				w.fail("node %d still retains WAL", i)
+			}
+		}
+	})
+}
+
 func (w *world) roundsWithCheckpoints(count int) {
 	for range count {
 		w.rounds(10)

@@ -61,7 +61,7 @@ func (s *stepper) updateRetentionOn(n *nodeView) {
 	}
 	if due := !s.now.Before(r.NextAt); wanted != r.Wanted || (due && (wanted || s.isLeftOver(n))) {
 		r.Running, r.Wanted, r.NextAt = true, wanted, s.now.Add(retentionInterval)
-		s.out.emit(Action{Kind: RetainWAL, Node: n.ID, Options: RetainOptions{Needed: needed}})
+		s.out.emit(Action{Kind: RetainWAL, Node: n.ID, Options: RetainOptions{Needed: needed, NoCreate: exists && n.ID == s.primary}})
 	}
 }
 
