@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
@@ -99,6 +100,10 @@ func TestSettingsAfterResets(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, "create procedure fail() language plpgsql as $$ begin commit; raise 'late'; end $$", withPoolSize(1))
 	other := r.raw()
+	afterFailedCall := "9MB"
+	if pgtest.Major(t) >= 18 { // A pipeline is a transaction block there, so the procedure cannot commit.
+		afterFailedCall = "4MB"
+	}
 	for _, each := range []struct {
 		batch      []byte
 		name, want string
@@ -108,7 +113,7 @@ func TestSettingsAfterResets(t *testing.T) {
 		{mStatements("discard all; select set_config('app.tenant', 'new', false)"), "app.tenant", "new"},
 		{mQuery("set sort_mem = '7MB'; reset work_mem"), "work_mem", "4MB"},
 		{mQuery("select set_config('seed', '0.5', false)"), "app.tenant", "start"},
-		{mStatements("set work_mem = '9MB'; call fail()"), "work_mem", "9MB"},
+		{mStatements("set work_mem = '9MB'; call fail()"), "work_mem", afterFailedCall},
 		{mQuery("reset session authorization"), "role", "bench"},
 	} {
 		c := r.raw("options", "-c app.tenant=start -c role=bench")
