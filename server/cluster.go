@@ -145,7 +145,18 @@ func (s *Server) DisconnectNode(node cluster.NodeID) { s.cluster.disconnectNode(
 func (c *pgCluster) disconnectNode(workers []*worker, node cluster.NodeID) {
 	c.pools.Retire(node)
 	c.replications.DisconnectNode(node)
-	c.postToSessionsOn(workers, node, func(s *session) { s.server.Socket.Abandon() })
+	c.postToSessionsOn(workers, node, (*session).leaveDisconnectedNode)
+}
+
+// leaveDisconnectedNode gives up the session's server connection. A backend does not notice that while it computes, so
+// a statement on a standby that still runs, as after DETACH NODE, is canceled. On a primary, that could end the wait of
+// a synchronous commit.
+func (s *session) leaveDisconnectedNode() {
+	awaitsReply := s.exchange != nil && !s.exchange.pipeline.Empty()
+	if awaitsReply && s.onStandby() && s.cluster.topology.Current().At(s.server.Node()).PGUp {
+		s.cluster.pools.Cancel(s.server)
+	}
+	s.server.Socket.Abandon()
 }
 
 // postToSessionsOn calls f for each session that has a server connection to a node, on the session's

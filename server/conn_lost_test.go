@@ -122,6 +122,23 @@ func TestImmediateStop(t *testing.T) {
 	c.want(1, "T D:,stopped C:SELECT_1 Z:I")
 }
 
+// TestDetachEndsRunningRead checks that a read does not go on computing on a standby after it has been retried elsewhere.
+func TestDetachEndsRunningRead(t *testing.T) {
+	t.Parallel()
+	r := standbyRig(t)
+	c, standby := r.raw(), r.cluster.Conn(1)
+	c.send(mQuery("select pg_sleep(600 * standby::int), 'detached' from place")) // Only the standby sleeps.
+	r.awaitOnStandby(t, "%detached%")
+	r.changeTopology(func(s *cluster.Snapshot) {
+		s.Nodes[1].Status = cluster.Down
+		s.Nodes[1].PGUp = true
+	})
+	c.want(1, "T D:,detached C:SELECT_1 Z:I")
+	await(t, func() bool {
+		return query[int](t, standby, "select count(*) from pg_stat_activity where wait_event = 'PgSleep'") == 0
+	})
+}
+
 // TestDisconnectOnLostTransaction checks that on_lost_transaction ends only the sessions that have lost something.
 func TestDisconnectOnLostTransaction(t *testing.T) {
 	t.Parallel()
