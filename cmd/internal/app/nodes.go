@@ -155,7 +155,7 @@ func (comp *components) renumberNodes(ctx context.Context, want config.NodeNumbe
 		return err
 	}
 	next := want.Roster(r.roster, r.started)
-	nodes := comp.registerNodes(r.started, next)
+	nodes := slices.Clone(comp.registerNodes(r.started, next)) // The pools read their copy without a lock.
 	for i := range nodes {
 		nodes[i].Removed = i >= len(want) || want[i] == ""
 	}
