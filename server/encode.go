@@ -51,7 +51,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 			return false, nil
 		}
 		if ex.mayHaveToSplit(f) {
-			if done := ex.splitForHidden(sql, true); done == sentFirstPart || done == awaitsReplies {
+			if done := ex.splitForHidden(f, sql, true); done == sentFirstPart || done == awaitsReplies {
 				return done == sentFirstPart, nil
 			}
 		}

@@ -61,6 +61,8 @@ type exchange struct {
 	// freshUntil is an offset in the input. The session's node is known to be fresh enough for the
 	// messages that begin before it, because they had arrived when that was checked.
 	freshUntil int
+	// syntaxCheckedUntil is the offset at which the last Query ends whose syntax the server was asked to check.
+	syntaxCheckedUntil int
 
 	read *cache.Read // read is nil until the exchange first consults the result cache. It is kept for reuse.
 
@@ -94,6 +96,8 @@ type replyState struct {
 	failed  bool // failed is set if the batch has had an error.
 	begun   bool // begun is set once the server has sent a reply to one of the client's messages.
 	commits commitSigns
+	// undoesSyntaxCheck is set if the batch is a syntax check that has failed its transaction on purpose.
+	undoesSyntaxCheck bool
 	// readyDeferred is set if only the batch's ReadyForQuery remains to be sent; see withholdReady.
 	readyDeferred bool
 	// earlyReplyIn counts down to the last batch whose replies pgherd requested before the batch's end: 1

@@ -141,11 +141,12 @@ const (
 	leftWhole      splitResult = iota // It cannot be split, or its first statement takes the snapshot.
 	noSnapshotSeen                    // None of the statements that have arrived takes a snapshot.
 	awaitsReplies                     // It must wait for the earlier batches.
+	awaitsRest                        // It must arrive completely, because its leading statements end the transaction.
 	sentFirstPart
 )
 
 // splitForHidden sends the leading statements of such a Query by themselves. If whole is false, sql is only its beginning.
-func (ex *exchange) splitForHidden(sql []byte, whole bool) splitResult {
+func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) splitResult {
 	s := ex.session
 	if ex.pipeline.Unanswered() > 0 {
 		ex.ahead.clearFacts()
@@ -164,9 +165,33 @@ func (ex *exchange) splitForHidden(sql []byte, whole bool) splitResult {
 	case n == 0:
 		return leftWhole
 	}
-	ex.retry.disable()
-	ex.sendFirstPart(n)
+	switch mustCheck := ex.mustCheckSyntax(f, sql, n, whole); {
+	case mustCheck && !whole:
+		return awaitsRest
+	case mustCheck && ex.pipeline.Open().Ends(): // The check needs a transaction block.
+		return leftWhole
+	case mustCheck:
+		ex.retry.disable()
+		ex.sendSyntaxCheck(sql)
+	default:
+		ex.retry.disable()
+		ex.sendFirstPart(n)
+	}
 	return sentFirstPart
+}
+
+// mustCheckSyntax reports whether the server must parse a Query before its first n bytes may run; see syntax_check.go.
+// One that is too long for pgherd's parser is probably valid, and the check would copy it to the server's log. It is
+// checked only if a later syntax error would come too late to fail the transaction.
+func (ex *exchange) mustCheckSyntax(f *sqlparse.Facts, sql []byte, n int, whole bool) bool {
+	switch {
+	case f.Kind != sqlparse.Unknown, ex.syntaxIsChecked():
+		return false
+	case whole && len(sql) <= sqlparse.MaxQueryLength:
+		return true
+	}
+	leading := ex.session.parse(sql[:n])
+	return leading.Kind == sqlparse.Unknown || leading.Traits.Has(sqlparse.Ends)
 }
 
 // awaitsSnapshot reports whether the next message belongs to a transaction that may have yet to take the snapshot for

@@ -247,6 +247,9 @@ func (ex *exchange) onError(frame []byte) error {
 	if pgerr.IsConnFatal(e) {
 		return ex.handleConnLost(e)
 	}
+	if !ex.pipeline.Empty() && ex.pipeline.First().ChecksSyntax {
+		return ex.onSyntaxCheckError(frame, e)
+	}
 	if !ex.pipeline.Empty() && ex.pipeline.First().Request == pipeline.Position {
 		ex.positions.onError(e)
 		ex.output.ConsumeFrame(frame, false)
@@ -355,13 +358,19 @@ func (ex *exchange) onReady(frame []byte) error {
 		return pgerr.Desync("ReadyForQuery out of order")
 	}
 	midBatch := ex.pipeline.First().MidBatch
-	if request == pipeline.Query && visibility == pipeline.Shown && !ex.current.failed {
+	checkedSyntax := ex.pipeline.First().ChecksSyntax
+	if request == pipeline.Query && visibility == pipeline.Shown && !ex.current.failed && !checkedSyntax {
 		ex.recordStatement(ex.pipeline.First(), false)
 	}
 	ex.pipeline.Pop()
 	if request == pipeline.Position {
 		ex.output.ConsumeFrame(frame, false)
 		return ex.onPositionReady()
+	}
+	if checkedSyntax && ex.current.undoesSyntaxCheck {
+		ex.output.ConsumeFrame(frame, false)
+		ex.undoSyntaxCheck()
+		return nil
 	}
 	visible := request == pipeline.Restore ||
 		(visibility == pipeline.Shown && !ex.restoreStartupSettings(status) &&

@@ -65,9 +65,16 @@ func (ex *exchange) encodeLargeQuery(size int) bool {
 			return false
 		}
 		ex.progress.leadingSize = 0
-		switch done := ex.splitForHidden(b[wire.HeaderLen:], false); {
+		switch done := ex.splitForHidden(f, b[wire.HeaderLen:], false); {
 		case done == leftWhole:
 			f.StartsWithoutSnapshot = false
+		case done == awaitsRest && size > maxLeadingSize:
+			ex.dropRefused(pgerr.TooLongAfterTransactionEnd(maxLeadingSize), size)
+			return true
+		case done == awaitsRest:
+			ex.progress.leadingSize = size
+			ex.input.Reserve(size)
+			return false
 		case done != noSnapshotSeen:
 			return done == sentFirstPart
 		case len(b) < maxLeadingSize: // Doubling the size keeps the time for all attempts linear.

@@ -132,6 +132,7 @@ type Reply struct {
 	// the commit.
 	AsQuery          bool
 	DescribesUnnamed bool // DescribesUnnamed marks the client's Describe of its unnamed statement.
+	ChecksSyntax     bool // ChecksSyntax marks a Query that the server parses, but does not run.
 	// Repeats marks a Begin that repeats a setting of a transaction that has moved.
 	Repeats         bool
 	Completed       int             // Completed counts the statements of a Query that the server has completed.

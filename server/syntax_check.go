@@ -1,0 +1,64 @@
+package server
+
+import (
+	"github.com/pgherd/pgherd/internal/sqlstate"
+	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
+)
+
+// PostgreSQL parses a whole Query before it runs any of its statements, so a syntax error at its end keeps all of them
+// from running. A Query that pgherd could not parse may have such an error, or syntax that only the server knows. Before
+// it is split, the server therefore gets it behind a statement that always fails. If the error is that statement's, the
+// syntax is valid, and pgherd rolls back to a savepoint. Any other error is the Query's answer.
+//
+// For the client, the check is an empty first part of the Query; see split.go. It takes no snapshot.
+
+const (
+	syntaxCheckPrefix = `SAVEPOINT pgherd_syntax;SHOW "syntax checked by pgherd";`
+	syntaxCheckUndo   = "ROLLBACK TO pgherd_syntax;RELEASE pgherd_syntax"
+)
+
+// syntaxIsChecked reports whether the check has been sent for the client's next message.
+func (ex *exchange) syntaxIsChecked() bool { return ex.input.Offset() < ex.syntaxCheckedUntil }
+
+// sendSyntaxCheck sends the check for the client's next message, which is a Query in a transaction block.
+func (ex *exchange) sendSyntaxCheck(sql []byte) {
+	ex.ahead.clearFacts()
+	ex.syntaxCheckedUntil = ex.input.Offset() + wire.HeaderLen + len(sql)
+	before := ex.request.saveUnnamed()
+	ex.session.Statements.Unnamed.ClearSQL()
+	ex.request.forward(wire.AppendQuery(nil, syntaxCheckPrefix+string(sql)), pipeline.Reply{
+		Request:         pipeline.Query,
+		ChecksSyntax:    true,
+		Inserted:        []pipeline.Insertion{{}}, // The client does not see the tag of SAVEPOINT.
+		UnnamedEffect:   pipeline.ReplacesUnnamed,
+		PreviousUnnamed: before,
+	})
+	ex.pipeline.FinishBatch()
+	ex.pipeline.BeginSplit(pipeline.SplitInQuery)
+}
+
+// onSyntaxCheckError handles the error with which every check ends.
+func (ex *exchange) onSyntaxCheckError(frame []byte, e *wire.Error) error {
+	switch {
+	case e.Position > len(syntaxCheckPrefix):
+		own := *e
+		own.Position -= len(syntaxCheckPrefix)
+		ex.current.replacementErr = &own
+		return ex.onRequestFailed(frame, e)
+	case e.Code == sqlstate.UndefinedObject:
+		ex.current.undoesSyntaxCheck = true
+	case e.Code == sqlstate.InFailedTransaction: // SAVEPOINT has failed, so there is nothing to undo.
+	default:
+		return ex.onRequestFailed(frame, e)
+	}
+	ex.output.ConsumeFrame(frame, false)
+	return nil
+}
+
+// undoSyntaxCheck returns the transaction to its state before the check. The batch's ReadyForQuery waits for the reply.
+func (ex *exchange) undoSyntaxCheck() {
+	ex.current.undoesSyntaxCheck = false
+	ex.request.buf = wire.AppendQuery(ex.request.buf, syntaxCheckUndo)
+	ex.pipeline.ExpectOwnBatch(pipeline.Reply{Request: pipeline.Restore, Visibility: pipeline.Silent})
+}

@@ -1,0 +1,82 @@
+package server
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// TestNothingRunsBeforeSyntaxError sends queries that pgherd cannot parse, where a hidden statement would have to follow
+// their leading statements. All replies must be those of a direct connection, whether the server accepts the query or not.
+func TestNothingRunsBeforeSyntaxError(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create table kept (i int)", withStandbys(1), withPoolSize(1))
+	pair, other := newClientPair(r, "bench", nil), r.raw()
+	other.do("prepare mine as select 'other'", "C:PREPARE Z:I")
+	replies := func(c *rawClient, requests ...[]byte) (all string) {
+		for _, request := range requests {
+			c.send(request)
+			all += c.until('Z') + " | "
+		}
+		return all
+	}
+	replies(pair.direct, mQuery("prepare mine as select 'mine'"))
+	replies(pair.pooled, mQuery("prepare mine as select 'mine'"))
+
+	// The parser knows PostgreSQL 16. Of these, 13 accepts the first, and 17 and later the second.
+	const onlyOlder, onlyNewer = "select 3 !", "select timestamp '2000-01-01' at local is null"
+	padding := "/*" + strings.Repeat("x", 1200_000) + "*/"
+	failed := [][]byte{mQuery("begin; insert into kept values (1); savepoint s"), mQuery("selec")}
+	fresh := [][]byte{mQuery("begin isolation level repeatable read"), mQuery("set local work_mem = '2MB'")}
+	const early = "set local work_mem = '3MB'; set transaction not deferrable; "
+	for _, x := range []struct {
+		before        [][]byte
+		leading, tail string
+	}{
+		{failed, "rollback to s; commit; ", ""},
+		{failed, "rollback to s; ", ""},
+		{failed, "rollback; ", ""},
+		{failed, "set work_mem = '3MB'; ", ""},
+		{fresh, early, ""},
+		{fresh, "savepoint s; release s; ", ""},
+		{fresh, "commit and chain; ", ""},
+		{failed, "rollback to s; commit; ", padding},
+		{fresh, "commit; ", padding},
+	} {
+		for _, last := range []string{"selec 1", "select 'open", "select 1", onlyOlder, onlyNewer} {
+			query := x.leading + "execute mine; " + last + x.tail
+			var got [2]string
+			for i, c := range []*rawClient{pair.direct, pair.pooled} {
+				other.do("execute mine", "T D:other C:SELECT_1 Z:I")
+				got[i] = replies(c, x.before...) + replies(c, mQuery(query), mQuery("show work_mem"), mQuery("rollback"),
+					mQuery("delete from kept"))
+			}
+			if got[0] != got[1] {
+				t.Errorf("%.100s:\n got %s\nwant %s", query, got[1], got[0])
+			}
+		}
+	}
+
+	replies(pair.pooled, failed...)
+	pair.pooled.do("rollback to s; commit; select 1"+strings.Repeat(padding, 15), "E:54000 Z:E")
+	pair.pooled.do("rollback", "C:ROLLBACK Z:I")
+	pair.pooled.do("table kept", "T C:SELECT_0 Z:I")
+}
+
+// TestSyntaxErrorKeepsItsPosition checks that the position does not count what pgherd has put before the query.
+func TestSyntaxErrorKeepsItsPosition(t *testing.T) {
+	t.Parallel()
+	conn := singleNodeRig(t).connect()
+	for _, sql := range []string{"prepare p as select 1", "begin", "set local work_mem = '2MB'"} {
+		if _, err := conn.Exec(t.Context(), sql); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const leading = "set local work_mem = '3MB'; "
+	_, err := conn.Exec(t.Context(), leading+"selec 1")
+	if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != "42601" || int(e.Position) != len(leading)+1 {
+		t.Errorf("got %#v, want 42601 at position %d", err, len(leading)+1)
+	}
+}
