@@ -148,7 +148,7 @@ func TestAgainstWaldump(t *testing.T) {
 	server := wal.server
 	end := steps[len(steps)-1].end
 	commits := wal.decode(start, end)
-	got, want := describe(commits), waldump(t, c.BinDir(), wal.dir, start, end)
+	got, want := describe(commits), waldump(t, c.BinDir(), wal, start, end)
 	if !slices.Equal(got, want) || len(got) < len(steps)/2 {
 		t.Errorf("decoded:\n%s\npg_waldump:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
@@ -328,12 +328,15 @@ var (
 )
 
 // waldump derives the commits from the output of pg_waldump.
-func waldump(t *testing.T, bin, dir string, start, end cluster.LSN) (lines []string) {
-	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "pg_waldump"), "-p", dir, "-s", start.String(), "-e", end.String())
+func waldump(t *testing.T, bin string, wal walFiles, start, end cluster.LSN) (lines []string) {
+	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "pg_waldump"), "-p", wal.dir, "-t", fmt.Sprint(uint32(wal.timeline)),
+		"-s", start.String(), "-e", end.String())
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
+	var complaint strings.Builder
+	cmd.Stderr = &complaint
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("pg_waldump: %v", err)
+		t.Fatalf("pg_waldump: %v: %s", err, &complaint)
 	}
 	blocks := map[string][][]string{}
 	for line := range strings.Lines(string(out)) {
