@@ -46,6 +46,9 @@ func (l *login) handleCancelRequest() {
 // cancel applies a cancel request to the session, on its event loop. A running statement is canceled on
 // its node, and a waiting one leaves the queue.
 func (s *session) cancel(done func()) {
+	if s.exchange != nil {
+		s.exchange.noteCancelOfNext()
+	}
 	switch ex := s.exchange; {
 	case s.ending() || ex == nil:
 		done()

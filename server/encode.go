@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
+	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/stream"
@@ -19,6 +20,11 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		if ex.divertsToPortal(typ, frame[wire.HeaderLen:]) && len(frame) == size {
 			return ex.answerFromPortal(frame)
 		}
+	}
+	if ex.remainderIsCanceled() {
+		ex.ahead.clearFacts()
+		ex.dropRefused(pgerr.Canceled(), size)
+		return true, nil
 	}
 	ex.request.restoreBeforeMessage(typ)
 	if size > stream.MaxBufferedFrame && size > len(ex.input.Pending()) && message.MayBeLarge(typ) {

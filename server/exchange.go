@@ -61,8 +61,7 @@ type exchange struct {
 	// freshUntil is an offset in the input. The session's node is known to be fresh enough for the
 	// messages that begin before it, because they had arrived when that was checked.
 	freshUntil int
-	// syntaxCheckedUntil is the offset at which the last Query ends whose syntax the server was asked to check.
-	syntaxCheckedUntil int
+	parts      queryParts
 
 	read *cache.Read // read is nil until the exchange first consults the result cache. It is kept for reuse.
 

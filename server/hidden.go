@@ -181,14 +181,18 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 }
 
 // mustCheckSyntax reports whether the server must parse a Query before its first n bytes may run; see syntax_check.go.
-// One that is too long for pgherd's parser is probably valid, and the check would copy it to the server's log. It is
-// checked only if a later syntax error would come too late to fail the transaction.
+// The check leaves an error in the server's log. So a Query that is probably valid gets it only if those bytes could
+// end a transaction that has written.
 func (ex *exchange) mustCheckSyntax(f *sqlparse.Facts, sql []byte, n int, whole bool) bool {
+	rejectedByParser := f.Kind == sqlparse.Unknown && whole && len(sql) <= sqlparse.MaxQueryLength
+	wrote := ex.session.Tx.Wrote() || ex.pipeline.Open().MayCommit()
 	switch {
-	case f.Kind != sqlparse.Unknown, ex.syntaxIsChecked():
+	case ex.syntaxIsChecked():
 		return false
-	case whole && len(sql) <= sqlparse.MaxQueryLength:
+	case rejectedByParser:
 		return true
+	case !wrote, ex.pipeline.Open().Ends():
+		return false
 	}
 	leading := ex.session.parse(sql[:n])
 	return leading.Kind == sqlparse.Unknown || leading.Traits.Has(sqlparse.Ends)

@@ -193,6 +193,10 @@ func (ex *exchange) onNotice(frame []byte) error {
 		// A wrong checksum is reported ahead of its error.
 		ex.current.earlyReplyIn = max(ex.current.earlyReplyIn, 1)
 	}
+	if !ex.pipeline.Empty() && ex.pipeline.First().ChecksSyntax { // The parser repeats its notices when the Query runs.
+		ex.output.ConsumeFrame(frame, false)
+		return nil
+	}
 	ex.current.commits.noteOutcome(ex.session.Tx.Status())
 	ex.output.ConsumeFrame(frame,
 		!ex.deliverSignal(e) && (ex.pipeline.Visible() || ex.pipeline.First().Visibility == pipeline.ErrorsOnly))

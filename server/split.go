@@ -10,6 +10,34 @@ import (
 // the primary. pgherd splits such a batch at the end of the block, and routes the remainder as a new
 // batch once the block has ended. The client gets a single ReadyForQuery.
 
+// queryParts is what must be remembered between the parts of a split Query.
+type queryParts struct {
+	split    messageMark // split marks the Query once a part of it, or its syntax check, has been sent.
+	checked  messageMark // checked marks it once its syntax check has been sent.
+	canceled messageMark // canceled marks it if a cancel request was meant for it.
+}
+
+// messageMark identifies a message of the client. Its zero value marks none.
+type messageMark int
+
+// nextMessage returns the mark of the client's next message.
+func (ex *exchange) nextMessage() messageMark { return messageMark(ex.input.Offset() + 1) }
+
+// noteCancelOfNext records a cancel request if the client is waiting for nothing before its next message. That may be
+// a Query that is split, and the request may reach the backend between two parts, where it has no effect.
+func (ex *exchange) noteCancelOfNext() {
+	isCurrent := ex.pipeline.Unanswered() == 0 || ex.pipeline.Split() == pipeline.SplitInQuery
+	if isCurrent && len(ex.input.Pending()) > 0 {
+		ex.parts.canceled = ex.nextMessage()
+	}
+}
+
+// remainderIsCanceled reports whether the next message is the remainder of a Query that the client has canceled.
+func (ex *exchange) remainderIsCanceled() bool {
+	next := ex.nextMessage()
+	return ex.parts.split == next && ex.parts.canceled == next
+}
+
 // splitBefore ends the batch before a message that starts a statement, if the batch has already ended
 // its transaction block. It reports whether it split the batch.
 func (ex *exchange) splitBefore(typ byte) bool {
@@ -49,6 +77,7 @@ func (ex *exchange) sendFirstPart(n int) {
 	ex.ahead.clearFacts()
 	ex.encodeQuery(wire.AppendQuery(nil, string(sql[:n])))
 	commentOut(sql[:n])
+	ex.parts.split = ex.nextMessage()
 	ex.pipeline.BeginSplit(pipeline.SplitInQuery)
 }
 

@@ -7,8 +7,8 @@ import (
 )
 
 // PostgreSQL parses a whole Query before it runs any of its statements, so a syntax error at its end keeps all of them
-// from running. A Query that pgherd could not parse may have such an error, or syntax that only the server knows. Before
-// it is split, the server therefore gets it behind a statement that always fails. If the error is that statement's, the
+// from running. pgherd's parser cannot settle that, because the grammar differs between versions. Before it is split,
+// the server may therefore get the Query behind a statement that always fails. If the error is that statement's, the
 // syntax is valid, and pgherd rolls back to a savepoint. Any other error is the Query's answer.
 //
 // For the client, the check is an empty first part of the Query; see split.go. It takes no snapshot.
@@ -19,12 +19,13 @@ const (
 )
 
 // syntaxIsChecked reports whether the check has been sent for the client's next message.
-func (ex *exchange) syntaxIsChecked() bool { return ex.input.Offset() < ex.syntaxCheckedUntil }
+func (ex *exchange) syntaxIsChecked() bool { return ex.parts.checked == ex.nextMessage() }
 
 // sendSyntaxCheck sends the check for the client's next message, which is a Query in a transaction block.
 func (ex *exchange) sendSyntaxCheck(sql []byte) {
 	ex.ahead.clearFacts()
-	ex.syntaxCheckedUntil = ex.input.Offset() + wire.HeaderLen + len(sql)
+	ex.parts.checked = ex.nextMessage()
+	ex.parts.split = ex.nextMessage()
 	before := ex.request.saveUnnamed()
 	ex.session.Statements.Unnamed.ClearSQL()
 	ex.request.forward(wire.AppendQuery(nil, syntaxCheckPrefix+string(sql)), pipeline.Reply{

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 )
 
 // TestNothingRunsBeforeSyntaxError sends queries that pgherd cannot parse, where a hidden statement would have to follow
@@ -43,7 +45,6 @@ func TestNothingRunsBeforeSyntaxError(t *testing.T) {
 		{fresh, "savepoint s; release s; ", ""},
 		{fresh, "commit and chain; ", ""},
 		{failed, "rollback to s; commit; ", padding},
-		{fresh, "commit; ", padding},
 	} {
 		for _, last := range []string{"selec 1", "select 'open", "select 1", onlyOlder, onlyNewer} {
 			query := x.leading + "execute mine; " + last + x.tail
@@ -63,6 +64,57 @@ func TestNothingRunsBeforeSyntaxError(t *testing.T) {
 	pair.pooled.do("rollback to s; commit; select 1"+strings.Repeat(padding, 15), "E:54000 Z:E")
 	pair.pooled.do("rollback", "C:ROLLBACK Z:I")
 	pair.pooled.do("table kept", "T C:SELECT_0 Z:I")
+
+	// A transaction that has not written has no such limit.
+	replies(pair.pooled, fresh...)
+	pair.pooled.do("commit; select 1"+strings.Repeat(padding, 15), "C:COMMIT T D:1 C:SELECT_1 Z:I")
+
+	// The parser accepts a subquery without an alias, and a server before 16 does not.
+	const newer = "rollback to s; commit; execute mine; select from (select 1)"
+	script := append(failed, mQuery(newer), mQuery("rollback"), mQuery("delete from kept"))
+	want := replies(pair.direct, script...)
+	if got := replies(pair.pooled, script...); got != want {
+		t.Errorf("%s:\n got %s\nwant %s", newer, got, want)
+	}
+}
+
+// TestSplitQueryIsSkippedWhole sends a Query that must be split after an error in the same batch.
+func TestSplitQueryIsSkippedWhole(t *testing.T) {
+	t.Parallel()
+	c := singleNodeRig(t).raw()
+	c.do("prepare mine as select 1", "C:PREPARE Z:I")
+	for _, last := range []string{"execute mine", "selec"} {
+		c.send(mUnnamed("begin"), mUnnamed("set nope = 1"), mQuery("set local a.b = 1; "+last), mSync())
+		c.want(1, "1 2 C:BEGIN 1 2 E:42704 Z:E")
+		c.do("rollback", "C:ROLLBACK Z:I")
+	}
+}
+
+// TestCancelBetweenParts lets a cancel request miss the first part of a Query, as it does on an idle backend.
+func TestCancelBetweenParts(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create table kept (i int)")
+	c, holder := r.raw(), r.raw()
+	c.do("prepare mine as select 1", "C:PREPARE Z:I")
+	holder.do("begin; lock kept", "C:BEGIN C:LOCK_TABLE Z:T")
+	c.do("begin", "C:BEGIN Z:T")
+	c.do("show work_mem", "T D:4MB C:SHOW Z:T")
+	c.send(mQuery("lock kept; execute mine"))
+	r.awaitExchange(func(ex *exchange) bool {
+		if ex.pipeline.Split() != pipeline.SplitInQuery {
+			return false
+		}
+		ex.noteCancelOfNext()
+		return true
+	})
+	holder.do("commit", "C:COMMIT Z:I")
+	c.want(1, "C:LOCK_TABLE E:57014 Z:E")
+	c.do("rollback", "C:ROLLBACK Z:I")
+
+	// The next such Query is not affected.
+	c.do("begin", "C:BEGIN Z:T")
+	c.do("show work_mem", "T D:4MB C:SHOW Z:T")
+	c.do("lock kept; execute mine", "C:LOCK_TABLE T D:1 C:SELECT_1 Z:T")
 }
 
 // TestSyntaxErrorKeepsItsPosition checks that the position does not count what pgherd has put before the query.

@@ -29,6 +29,7 @@ func (q *Queue) UndoSkipped(s *state.Session, server *pool.Conn) {
 	q.skipping = q.Empty()
 	if q.skipping {
 		q.atBoundary = false
+		q.split = NotSplit // If the first part of a Query is skipped, so is its remainder.
 	}
 }
 
