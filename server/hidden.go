@@ -168,7 +168,7 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	switch mustCheck := ex.mustCheckSyntax(f, sql, n, whole); {
 	case mustCheck && !whole:
 		return awaitsRest
-	case mustCheck && ex.pipeline.Open().Ends(): // The check needs a transaction block.
+	case mustCheck && ex.hasLeftBlock(): // The check needs a transaction block.
 		return leftWhole
 	case mustCheck:
 		ex.retry.disable()
@@ -191,11 +191,17 @@ func (ex *exchange) mustCheckSyntax(f *sqlparse.Facts, sql []byte, n int, whole 
 		return false
 	case rejectedByParser:
 		return true
-	case !wrote, ex.pipeline.Open().Ends():
+	case !wrote, ex.hasLeftBlock():
 		return false
 	}
 	leading := ex.session.parse(sql[:n])
 	return leading.Kind == sqlparse.Unknown || leading.Traits.Has(sqlparse.Ends)
+}
+
+// hasLeftBlock reports whether the open batch has ended a transaction block, and has begun none.
+func (ex *exchange) hasLeftBlock() bool {
+	open := ex.pipeline.Open()
+	return open.Ends() && !open.Begins()
 }
 
 // awaitsSnapshot reports whether the next message belongs to a transaction that may have yet to take the snapshot for

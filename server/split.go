@@ -26,8 +26,14 @@ func (ex *exchange) nextMessage() messageMark { return messageMark(ex.input.Offs
 // noteCancelOfNext records a cancel request if the client is waiting for nothing before its next message. That may be
 // a Query that is split, and the request may reach the backend between two parts, where it has no effect.
 func (ex *exchange) noteCancelOfNext() {
-	isCurrent := ex.pipeline.Unanswered() == 0 || ex.pipeline.Split() == pipeline.SplitInQuery
-	if isCurrent && len(ex.input.Pending()) > 0 {
+	earlierBatches := ex.pipeline.Unanswered()
+	if ex.pipeline.Split() == pipeline.SplitInQuery {
+		earlierBatches-- // The last one is a part of the next message.
+	}
+	_, size := wire.Peek(ex.input.Pending())
+	hasArrived := size > 0 && size <= len(ex.input.Pending())
+	hasBegun := ex.parts.split == ex.nextMessage()
+	if earlierBatches == 0 && (hasArrived || hasBegun) {
 		ex.parts.canceled = ex.nextMessage()
 	}
 }

@@ -71,10 +71,17 @@ func TestNothingRunsBeforeSyntaxError(t *testing.T) {
 
 	// The parser accepts a subquery without an alias, and a server before 16 does not.
 	const newer = "rollback to s; commit; execute mine; select from (select 1)"
-	script := append(failed, mQuery(newer), mQuery("rollback"), mQuery("delete from kept"))
-	want := replies(pair.direct, script...)
-	if got := replies(pair.pooled, script...); got != want {
-		t.Errorf("%s:\n got %s\nwant %s", newer, got, want)
+	inOpenBatch := concat(mUnnamed("commit"), mUnnamed("begin"), mUnnamed("insert into kept values (1)"),
+		mUnnamed("savepoint s"), mQuery(newer))
+	for name, script := range map[string][][]byte{
+		"failed":     append(failed, mQuery(newer)),
+		"open batch": append(fresh, inOpenBatch),
+	} {
+		script = append(script, mQuery("rollback"), mQuery("delete from kept"))
+		want := replies(pair.direct, script...)
+		if got := replies(pair.pooled, script...); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, want)
+		}
 	}
 }
 
@@ -131,4 +138,23 @@ func TestSyntaxErrorKeepsItsPosition(t *testing.T) {
 	if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != "42601" || int(e.Position) != len(leading)+1 {
 		t.Errorf("got %#v, want 42601 at position %d", err, len(leading)+1)
 	}
+}
+
+// TestCancelSparesNextQuery cancels a read on a standby while the first part of the next Query has been sent behind it.
+func TestCancelSparesNextQuery(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create table kept (i int)", withStandbys(1))
+	c := r.raw("options", "-c pgherd.route=standby")
+	c.do("begin isolation level repeatable read, read only", "C:BEGIN Z:T")
+	c.do("select from kept", "T C:SELECT_0 Z:T")
+	c.send(mQuery("select pg_sleep(600)"), mQuery("rollback; insert into kept values (1)"))
+	r.awaitOnStandby(t, "%pg_sleep(600)%")
+	r.awaitExchange(func(ex *exchange) bool {
+		if ex.pipeline.Split() != pipeline.SplitInQuery {
+			return false
+		}
+		ex.session.cancel(func() {})
+		return true
+	})
+	c.want(2, "T E:57014 Z:E C:ROLLBACK C:INSERT_0_1 Z:I")
 }
