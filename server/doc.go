@@ -113,6 +113,7 @@
 //   - local_statement.go, signal.go: answering local statements
 //   - process_id.go: pg_backend_pid and the signal functions use the client's process ID
 //   - split.go: batches that continue after the end of a transaction block on a standby
+//   - syntax_check.go: the server parses a Query before a part of it runs
 //   - copy.go: messages that are sent around a COPY FROM
 //   - subscription.go: moving a session's LISTEN channels to the listening connection
 //
