@@ -56,6 +56,12 @@ def slow_shutdown(hosts: Hosts) -> None:
     host.power_on()
 
 
+LATE_WRAPPER = """wrapper=$(systemctl show --value --property=MainPID pgherd); kill -STOP $wrapper
+    systemctl restart pgherd & restart=$!
+    until grep -q '^ShdPnd:.*[2367abef]..$' /proc/$wrapper/status; do kill -0 $wrapper; sleep 0.1; done  # SIGUSR1 is pending.
+    sleep 1; kill -CONT $wrapper; wait $restart"""
+
+
 def refuse_restart(host: Host) -> None:
     host.run(f"cp -a {CONFIG} /etc/pgherd/good; echo 'pol: 1' >>{CONFIG}; ! systemctl restart pgherd; mv /etc/pgherd/good {CONFIG}")
     wait_for("the unit", lambda: host.run("systemctl is-active pgherd"), 5)
@@ -71,6 +77,8 @@ def refused_restart(hosts: Hosts) -> None:
         refuse_restart(host)
         refuse_restart(host)
         host.run("systemctl reload pgherd; systemctl restart pgherd")
+        # On a busy host, the wrapper is late. systemd must not send it SIGTERM meanwhile.
+        host.run(LATE_WRAPPER)
     assert writer.errors == 0, "a write failed"
     for ending, state in {"systemctl stop pgherd": "inactive", f"runuser -u postgres -- {LOCAL_CONSOLE} -c SHUTDOWN": "inactive",
                           "kill -KILL $(cat /run/pgherd/pgherd.pid)": "active"}.items():
