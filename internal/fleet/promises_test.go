@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"sync"
@@ -88,7 +89,11 @@ func TestFirstWriteOfQuietMember(t *testing.T) {
 // their trust before it writes, even if it cannot reach the reader.
 func TestAbsentWitness(t *testing.T) {
 	t.Parallel()
-	for name, reachesReader := range map[string]bool{"connected": true, "cut off from the reader": false} {
+	cases := map[string]bool{"connected": true}
+	for round := range 8 { // Raft's timers are random, and one round shows a missing wait only two times in three.
+		cases[fmt.Sprint("cut off from the reader ", round)] = false
+	}
+	for name, reachesReader := range cases {
 		t.Run(name, func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				r := newTestFleet(t, "a", "b", "w")
