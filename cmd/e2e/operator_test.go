@@ -136,6 +136,7 @@ func TestAddressesOfPods(t *testing.T) {
 	r.awaitNodes("127.0.0.10 primary", "127.0.0.12 standby")
 	c := r.client()
 	r.execOn(c, insertRow)
+	r.readOnStandby(c) // A write pins the session until pgherd has read the catalog.
 	own.Stop(0)
 	pods[0].Store("")
 	pods[1].Store(own.Node(0).Address())
