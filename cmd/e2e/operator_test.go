@@ -136,7 +136,11 @@ func TestAddressesOfPods(t *testing.T) {
 	r.awaitNodes("127.0.0.10 primary", "127.0.0.12 standby")
 	c := r.client()
 	r.execOn(c, insertRow)
-	r.readOnStandby(c) // A write pins the session until pgherd has read the catalog.
+	// A write pins the session until pgherd has read the catalog.
+	pgtest.Await(t, time.Minute, "a read on the standby", func() bool {
+		_, standby := r.readOnStandby(c)
+		return standby
+	})
 	own.Stop(0)
 	pods[0].Store("")
 	pods[1].Store(own.Node(0).Address())
