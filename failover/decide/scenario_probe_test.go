@@ -101,6 +101,8 @@ func (sc *scenario) probe(plain []string, args arguments) {
 	if r.Outcome == Alive {
 		r.MissingRights = missingRights(args["lacks"])
 	}
+	took, _ := time.ParseDuration(args["took"])
+	r.Began = r.Began.Add(-took)
 	sc.step(Probed{Node: cluster.NodeID(id), Report: r})
 }
 

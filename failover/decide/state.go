@@ -188,6 +188,7 @@ type nodeView struct {
 	RecentEnds [2]timedLSN
 
 	Link         link        // Link describes the replication stream that the node receives.
+	LastProof    senderProof // LastProof outlasts Link.
 	ArchiverOKAt time.Time   // ArchiverOKAt is when the archiver was last seen idle or making progress.
 	FollowersAt  time.Time   // FollowersAt is when the node last reported its WAL senders.
 	AppName      string      // AppName is the application_name that the node's WAL receiver last used.

@@ -16,6 +16,7 @@ func (s *stepper) onProbed(e Probed) {
 		return // The probe began before the node changed its role or was removed.
 	}
 	wasIsolated, before, last := s.nodes.isIsolated(), s.streamStatuses(), n.Last
+	s.nodes.recordProofs(s.now)
 	n.applyReport(e.Report, s.now)
 	if s.op != nil && s.op.awaitsReplayOf(n.ID) && n.Last.Replayed > last.Replayed {
 		s.op.AdvancedAt = s.now

@@ -133,7 +133,7 @@ func (f Follower) isSynchronous() bool {
 
 // addToSyncSet adds follower f of the primary to a synchronous set, as a WAL store, a node or a stranger.
 func (k syncKeeper) addToSyncSet(set *cluster.Synchronous, f Follower) {
-	switch n := k.nodes.provenStandby(k.primary, f.PID); {
+	switch n := k.nodes.reportedStandby(k.primary, f.PID); {
 	case f.IsStore:
 		set.WALStores = union(set.WALStores, []string{f.Name})
 	case n != nil:
@@ -146,7 +146,7 @@ func (k syncKeeper) addToSyncSet(set *cluster.Synchronous, f Follower) {
 // findUnknownSenders returns the WAL senders of the synchronous standbys that are strangers.
 func (k syncKeeper) findUnknownSenders(r Report) (all []int) {
 	for _, f := range r.Followers {
-		if f.isSynchronous() && !f.IsStore && k.nodes.provenStandby(k.primary, f.PID) == nil {
+		if f.isSynchronous() && !f.IsStore && k.nodes.reportedStandby(k.primary, f.PID) == nil {
 			all = append(all, f.PID)
 		}
 	}
