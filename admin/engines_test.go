@@ -105,7 +105,7 @@ func (e *fakeEngines) ResumeFailover(context.Context) error {
 
 func (e *fakeEngines) Recover(ctx context.Context, node cluster.NodeID, how RecoverOptions, progress func(string)) error {
 	e.recordCall("recover")
-	if how.Mode != RecoverAny {
+	if how.Mode != report.Undecided {
 		progress("by " + how.Mode.String())
 	}
 	if how != (RecoverOptions{Mode: how.Mode, Source: cluster.NoNode}) {

@@ -2,25 +2,11 @@ package admin
 
 import (
 	"context"
+	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/report"
 )
-
-// RecoverMode selects the procedure by which a node is recovered.
-type RecoverMode int
-
-const (
-	RecoverAny RecoverMode = iota // RecoverAny selects the cheapest procedure that works.
-	RecoverFollow
-	RecoverRewind
-	RecoverRebuild
-	RecoverTwoStage // RecoverTwoStage is selected by WITH (two_stage), not by a keyword.
-)
-
-func (m RecoverMode) String() string {
-	return [...]string{"any", "FOLLOW", "REWIND", "REBUILD", "two_stage"}[m]
-}
 
 func recoverNode(d Deps) command {
 	return command{
@@ -47,13 +33,13 @@ func recoverNode(d Deps) command {
 	}
 }
 
-func parseRecoverMode(a *args) RecoverMode {
-	for m := RecoverFollow; m <= RecoverRebuild; m++ {
-		if a.try(m.String()) {
+func parseRecoverMode(a *args) report.Procedure {
+	for m := report.Follow; m <= report.Rebuild; m++ {
+		if a.try(strings.ToUpper(m.String())) {
 			return m
 		}
 	}
-	return RecoverAny
+	return report.Undecided
 }
 
 func killRecovery(d Deps) command {

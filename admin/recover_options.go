@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pgherd/pgherd/internal/config/sections"
+	"github.com/pgherd/pgherd/internal/report"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
@@ -13,11 +14,11 @@ import (
 
 // RecoverOptions holds the arguments of RECOVER NODE other than the node.
 type RecoverOptions struct {
-	Mode    RecoverMode    `json:"Mode"`
-	Force   bool           `json:"Force"`   // Force allows the recovery of a node that is in service and streaming.
-	Source  cluster.NodeID `json:"Source"`  // Source is the node whose files are copied. NoNode means the primary.
-	MaxRate config.Size    `json:"MaxRate"` // MaxRate limits the copy, in bytes per second. 0 means the configured rate.
-	KeepOld bool           `json:"KeepOld"` // KeepOld keeps the replaced data directory, regardless of the configuration.
+	Mode    report.Procedure `json:"Mode"`
+	Force   bool             `json:"Force"`   // Force allows the recovery of a node that is in service and streaming.
+	Source  cluster.NodeID   `json:"Source"`  // Source is the node whose files are copied. NoNode means the primary.
+	MaxRate config.Size      `json:"MaxRate"` // MaxRate limits the copy, in bytes per second. 0 means the configured rate.
+	KeepOld bool             `json:"KeepOld"` // KeepOld keeps the replaced data directory, regardless of the configuration.
 }
 
 const recoverUsage = "n [FOLLOW | REWIND | REBUILD] [FORCE] " +
@@ -55,12 +56,12 @@ func (r *recoverArgs) applyTwoStage() error {
 	if !r.twoStage {
 		return nil
 	}
-	if o.Mode != RecoverAny || r.source != (token{}) || o.MaxRate != 0 || o.KeepOld {
+	if o.Mode != report.Undecided || r.source != (token{}) || o.MaxRate != 0 || o.KeepOld {
 		return wire.NewError(sqlstate.InvalidParameterValue, "cannot combine two_stage with a procedure or other options: the scripts decide "+
 			"how the node is recovered").
 			WithHint("omit either two_stage, or the procedure and the other options")
 	}
-	o.Mode = RecoverTwoStage
+	o.Mode = report.TwoStage
 	return nil
 }
 

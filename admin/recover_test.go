@@ -14,7 +14,7 @@ func (e *fakeEngines) ExplainRecover(_ context.Context, node cluster.NodeID, how
 	if node == 0 {
 		return report.Plan{Obstacles: []report.Finding{{Problem: "node 0 is the primary", Hint: "promote another node"}}}, nil
 	}
-	if how.Mode == RecoverRewind {
+	if how.Mode == report.Rewind {
 		return report.Plan{Diagnosis: "the node has diverged", Loss: "8 kB of WAL", Steps: []string{"rewind"}}, nil
 	}
 	return report.Plan{Diagnosis: "the node's WAL is a prefix of the primary's, asked for " + how.Mode.String(), Steps: []string{"stop", "start"}}, nil

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/durations"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -18,7 +18,7 @@ const defaultTimeout = 30 * time.Second
 
 // parseGUCDuration reads a number of milliseconds, or a number with a unit, as in 5s.
 func parseGUCDuration(value string) (_ time.Duration, valid bool) {
-	d, err := config.ParseDuration(strings.TrimSpace(value), time.Millisecond)
+	d, err := durations.Parse(strings.TrimSpace(value), time.Millisecond)
 	return d, err == nil && d >= 0 && d <= math.MaxInt32*time.Millisecond
 }
 

@@ -10,19 +10,15 @@ import (
 )
 
 // Procedure is a way to recover a node.
-type Procedure int
+type Procedure = report.Procedure
 
 const (
-	Undecided Procedure = iota
-	Follow              // Follow starts the node as a standby. Its WAL is a prefix of the primary's.
-	Rewind              // Rewind runs pg_rewind, which discards the WAL that only the node has.
-	Rebuild             // Rebuild replaces the data directory with a base backup.
-	TwoStage            // TwoStage runs the configured Scripts. Diagnose never chooses it.
+	Undecided = report.Undecided
+	Follow    = report.Follow
+	Rewind    = report.Rewind
+	Rebuild   = report.Rebuild
+	TwoStage  = report.TwoStage
 )
-
-func (p Procedure) String() string {
-	return [...]string{"undecided", "follow", "rewind", "rebuild", "two_stage"}[p]
-}
 
 // Facts are the input of Plan. The servers and Target are nil until the nodes have been inspected. The
 // topology snapshot alone can already rule out a recovery.

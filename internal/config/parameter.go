@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config/sections"
+	"github.com/pgherd/pgherd/internal/durations"
 )
 
 // Program is another pooler whose parameter names pgherd knows. Its value is the name of a struct tag.
@@ -97,7 +98,7 @@ type Translation struct {
 // max_client_conn, which replaces a pool size that has no limit.
 func (p Parameter) Translate(value string, maxClients int) (Translation, error) {
 	t := Translation{Key: p.Key}
-	number, err := ParseDuration(value, p.Unit)
+	number, err := durations.Parse(value, p.Unit)
 	zero := err == nil && number == 0
 	switch word := strings.ToLower(value); p.Name {
 	case "client_login_timeout", "server_connect_timeout", "authentication_timeout", "connect_timeout", "health_check_timeout":
@@ -188,7 +189,7 @@ func (d Declaration) Convert(text string, unit time.Duration) (value any, ok boo
 	case []string:
 		return SplitList(text), true
 	case time.Duration:
-		duration, err := ParseDuration(text, unit)
+		duration, err := durations.Parse(text, unit)
 		return duration.String(), err == nil
 	case bool:
 		return ParseBool(text)

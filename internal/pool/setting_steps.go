@@ -2,9 +2,10 @@ package pool
 
 import (
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 
+	"github.com/pgherd/pgherd/internal/durations"
 	"github.com/pgherd/pgherd/internal/pgversion"
 	"github.com/pgherd/pgherd/sql"
 )
@@ -203,16 +204,6 @@ func isAlwaysSettable(name string) bool {
 // isShortTimeout reports whether a timeout is so short that a busy backend could exceed it while
 // setting a parameter.
 func isShortTimeout(value string) bool {
-	const unitLetters = "dhimnsu" // The units are us, ms, s, min, h and d.
-	number := strings.TrimRight(value, " "+unitLetters)
-	milliseconds, err := strconv.ParseFloat(number, 64)
-	switch strings.TrimSpace(value[len(number):]) {
-	case "us":
-		milliseconds /= 1000
-	case "s":
-		milliseconds *= 1000
-	case "min", "h", "d":
-		return false
-	}
-	return err != nil || (milliseconds != 0 && milliseconds < 1000)
+	timeout, err := durations.Parse(value, time.Millisecond)
+	return err != nil || (timeout != 0 && timeout < time.Second)
 }

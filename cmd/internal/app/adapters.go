@@ -105,9 +105,7 @@ func (r recoveryCommands) KillRecovery(ctx context.Context, node cluster.NodeID)
 }
 
 func recoveryOptionsOf(options admin.RecoverOptions) recovery.Options {
-	procedures := map[admin.RecoverMode]recovery.Procedure{admin.RecoverFollow: recovery.Follow,
-		admin.RecoverRewind: recovery.Rewind, admin.RecoverRebuild: recovery.Rebuild, admin.RecoverTwoStage: recovery.TwoStage}
-	return recovery.Options{Procedure: procedures[options.Mode], Force: options.Force, Source: options.Source,
+	return recovery.Options{Procedure: options.Mode, Force: options.Force, Source: options.Source,
 		MaxRate: wiring.Rate(options.MaxRate), KeepOld: options.KeepOld}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/durations"
 )
 
 // parameters holds the last setting of each parameter of a file.
@@ -109,7 +110,7 @@ func parameterFor(key, name string, unit time.Duration) config.Parameter {
 }
 
 func isZero(text string) bool {
-	duration, err := config.ParseDuration(text, time.Second)
+	duration, err := durations.Parse(text, time.Second)
 	return err == nil && duration == 0
 }
 
