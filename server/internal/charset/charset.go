@@ -223,6 +223,18 @@ func (e *Encoding) FindFirstSnapshot(sql []byte, whole bool) (n int, found bool)
 	return len(e.Encode(string(decoded[:n]))), found || n > 0
 }
 
+// BlankStrings is sqlparse.BlankStrings for SQL in the client encoding. It does not change SQL that it cannot read.
+func (e *Encoding) BlankStrings(sql []byte) []byte {
+	if IsASCII(sql) {
+		return sqlparse.BlankStrings(e.WithoutEscapes(sql))
+	}
+	decoded, readable := e.Decode(sql)
+	if !readable {
+		return sql
+	}
+	return []byte(e.Encode(string(sqlparse.BlankStrings(decoded))))
+}
+
 var escapedQuotes = strings.NewReplacer(`\\`, "__", `\'`, "''")
 
 // WithoutEscapes returns SQL whose string constants end in the same places if standard_conforming_strings is on.
