@@ -1,6 +1,7 @@
 package server
 
 import (
+	"regexp"
 	"slices"
 
 	"github.com/pgherd/pgherd/internal/wire"
@@ -141,7 +142,7 @@ const (
 	leftWhole      splitResult = iota // It cannot be split, or its first statement takes the snapshot.
 	noSnapshotSeen                    // None of the statements that have arrived takes a snapshot.
 	awaitsReplies                     // It must wait for the earlier batches.
-	awaitsRest                        // It must arrive completely, because its leading statements end the transaction.
+	awaitsRest                        // It must arrive completely, because its leading statements may commit.
 	sentFirstPart
 )
 
@@ -153,7 +154,10 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 		ex.awaitAnswers()
 		return awaitsReplies
 	}
-	if s.Tx.Status() == wire.TxIdle && !ex.pipeline.Open().Begins() { // The split would commit the open batch.
+	open := ex.pipeline.Open()
+	neverInBlock := s.Tx.Status() == wire.TxIdle && !open.Begins()
+	mayWriteAfterBlock := open.LeavesBlock() && open.MayCommit() && !open.Facts().Traits.Has(sqlparse.Ends)
+	if neverInBlock || mayWriteAfterBlock { // The split would commit the open batch.
 		return leftWhole
 	}
 	n, found, encoding := 0, false, s.currentEncoding()
@@ -168,7 +172,7 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	switch mustCheck := ex.mustCheckSyntax(f, sql, n, whole); {
 	case mustCheck && !whole:
 		return awaitsRest
-	case mustCheck && ex.hasLeftBlock(): // The check needs a transaction block.
+	case mustCheck && open.LeavesBlock(): // The check needs a transaction block.
 		return leftWhole
 	case mustCheck:
 		ex.retry.disable()
@@ -182,7 +186,7 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 
 // mustCheckSyntax reports whether the server must parse a Query before its first n bytes may run; see syntax_check.go.
 // The check leaves an error in the server's log. So a Query that is probably valid gets it only if those bytes could
-// end a transaction that has written.
+// commit a transaction that has written.
 func (ex *exchange) mustCheckSyntax(f *sqlparse.Facts, sql []byte, n int, whole bool) bool {
 	rejectedByParser := f.Kind == sqlparse.Unknown && whole && len(sql) <= sqlparse.MaxQueryLength
 	wrote := ex.session.Tx.Wrote() || ex.pipeline.Open().MayCommit()
@@ -191,18 +195,15 @@ func (ex *exchange) mustCheckSyntax(f *sqlparse.Facts, sql []byte, n int, whole 
 		return false
 	case rejectedByParser:
 		return true
-	case !wrote, ex.hasLeftBlock():
+	case !wrote, ex.pipeline.Open().LeavesBlock():
 		return false
 	}
 	leading := ex.session.parse(sql[:n])
-	return leading.Kind == sqlparse.Unknown || leading.Traits.Has(sqlparse.Ends)
+	return leading.Kind == sqlparse.Unknown || (leading.Traits.Has(sqlparse.Ends) && commitWord.Match(sql[:n]))
 }
 
-// hasLeftBlock reports whether the open batch has ended a transaction block, and has begun none.
-func (ex *exchange) hasLeftBlock() bool {
-	open := ex.pipeline.Open()
-	return open.Ends() && !open.Begins()
-}
+// commitWord tells COMMIT from ROLLBACK, which have the same traits.
+var commitWord = regexp.MustCompile(`(?i)\b(commit|end)\b`)
 
 // awaitsSnapshot reports whether the next message belongs to a transaction that may have yet to take the snapshot for
 // all its statements.

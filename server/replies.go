@@ -193,7 +193,7 @@ func (ex *exchange) onNotice(frame []byte) error {
 		// A wrong checksum is reported ahead of its error.
 		ex.current.earlyReplyIn = max(ex.current.earlyReplyIn, 1)
 	}
-	if !ex.pipeline.Empty() && ex.pipeline.First().ChecksSyntax { // The parser repeats its notices when the Query runs.
+	if ex.awaitsSyntaxCheck() { // The parser repeats its notices when the Query runs.
 		ex.output.ConsumeFrame(frame, false)
 		return nil
 	}
@@ -247,11 +247,15 @@ func (ex *exchange) emitLocal() {
 // must be retried; otherwise it is the reply to the current request.
 func (ex *exchange) onError(frame []byte) error {
 	e := wire.ParseError(frame[wire.HeaderLen:])
+	if ex.awaitsSyntaxCheck() && provesValidSyntax(e) {
+		ex.onSyntaxValid(frame, e)
+		return nil
+	}
 	ex.session.worker.stats.CountNodeError(ex.session.server.Node(), e)
 	if pgerr.IsConnFatal(e) {
 		return ex.handleConnLost(e)
 	}
-	if !ex.pipeline.Empty() && ex.pipeline.First().ChecksSyntax {
+	if ex.awaitsSyntaxCheck() {
 		return ex.onSyntaxCheckError(frame, e)
 	}
 	if !ex.pipeline.Empty() && ex.pipeline.First().Request == pipeline.Position {
@@ -320,15 +324,31 @@ func (ex *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		ex.recordStatement(ex.pipeline.First(), true)
 	}
 	if !request.EndsWithReady() {
+		preparesQuery, split := ex.pipeline.First().PreparesQuery, ex.pipeline.Split()
 		ex.pipeline.UndoSkipped(&ex.session.Session, ex.session.server)
 		if ex.pipeline.Skipping() {
 			ex.ahead.clearFacts() // The rest of the batch is dropped.
+		}
+		if preparesQuery {
+			ex.endSkippedQuery(split)
 		}
 	}
 	if visibility == pipeline.Shown {
 		ex.pipeline.BeginRecount()
 	}
 	return nil
+}
+
+// endSkippedQuery ends a batch whose Query the server skips because a hidden request has failed. For the client, that
+// error is the Query's own, so it expects ReadyForQuery without sending Sync.
+func (ex *exchange) endSkippedQuery(split pipeline.SplitKind) {
+	isStreaming := ex.input.FrameRemaining() > 0
+	if !ex.pipeline.Skipping() || isStreaming {
+		return
+	}
+	ex.retry.disable()
+	ex.sendSync()
+	ex.pipeline.BeginSplit(split)
 }
 
 // chooseReplacementError picks a more informative error to send instead of the server's, if there is

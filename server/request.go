@@ -82,8 +82,15 @@ func (r *requestWriter) executeHidden(name, sql string) {
 }
 
 // syncSilently appends a Sync if more than n replies are pending, and hides the errors of all requests
-// after the first n from the client.
+// after the first n from the client. Those requests prepare for a Query or a FunctionCall.
+//
+// It sends no Sync into a batch that the client has left open, because that would commit the batch, or end the skipping
+// after its error. If one of the requests fails there, endSkippedQuery takes over.
 func (r *requestWriter) syncSilently(n int) {
+	if r.pipeline.HasClientStatement() {
+		r.pipeline.MarkPreparesQuery(n)
+		return
+	}
 	if r.pipeline.SilenceAfter(n) {
 		r.addFrame(wire.Sync, "")
 		r.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync, Visibility: pipeline.Silent})

@@ -56,10 +56,15 @@ func (ex *exchange) splitBefore(typ byte) bool {
 		return false
 	}
 	ex.pipeline.BeginSplit(pipeline.SplitInFrames)
+	ex.sendSync()
+	return true
+}
+
+// sendSync ends the open batch as if the client had sent Sync.
+func (ex *exchange) sendSync() {
 	ex.request.addFrame(wire.Sync, "")
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
 	ex.pipeline.FinishBatch()
-	return true
 }
 
 // splitQuery sends a multi-statement Query up to the end of its transaction block, and leaves the

@@ -15,12 +15,14 @@ import (
 // statement runs, pgherd makes each name mean the same on the server connection as in the session:
 // either the session's statement or nothing. In session pool mode the names always match.
 
-// syncNamesForQuery synchronizes the statement names that a simple Query uses. The preparatory messages
-// end with their own Sync, so a failure among them does not make the server skip the query.
+// syncNamesForQuery synchronizes the statement names that a simple Query uses.
 func (ex *exchange) syncNamesForQuery(f *sqlparse.Facts, d *sqlparse.Details, getSQL func() []byte) {
 	before := len(ex.pipeline.Outstanding())
 	ex.noteCalls(f, getSQL)
 	ex.syncNames(f, d)
+	if ex.pipeline.OnlyHiddenInTransaction(false) && needsOwnTransaction(f) {
+		ex.request.executeHidden("", "COMMIT")
+	}
 	ex.request.syncSilently(before)
 }
 

@@ -23,6 +23,12 @@ func (ex *exchange) syntaxIsChecked() bool { return ex.parts.checked == ex.nextM
 
 // sendSyntaxCheck sends the check for the client's next message, which is a Query in a transaction block.
 func (ex *exchange) sendSyntaxCheck(sql []byte) {
+	encoding := ex.session.currentEncoding()
+	ex.task.Await(func() {
+		if mentionsPassword(sql) { // The server logs the text with the error.
+			sql = encoding.BlankStrings(sql)
+		}
+	})
 	ex.ahead.clearFacts()
 	ex.parts.checked = ex.nextMessage()
 	ex.parts.split = ex.nextMessage()
@@ -39,22 +45,31 @@ func (ex *exchange) sendSyntaxCheck(sql []byte) {
 	ex.pipeline.BeginSplit(pipeline.SplitInQuery)
 }
 
-// onSyntaxCheckError handles the error with which every check ends.
+// awaitsSyntaxCheck reports whether the server's next reply belongs to a check.
+func (ex *exchange) awaitsSyntaxCheck() bool {
+	return !ex.pipeline.Empty() && ex.pipeline.First().ChecksSyntax
+}
+
+// provesValidSyntax reports whether a check has failed in pgherd's own statements, as it is meant to.
+func provesValidSyntax(e *wire.Error) bool {
+	expected := e.Code == sqlstate.UndefinedObject || e.Code == sqlstate.InFailedTransaction
+	return expected && e.Position <= len(syntaxCheckPrefix)
+}
+
+// onSyntaxValid hides that error from the client.
+func (ex *exchange) onSyntaxValid(frame []byte, e *wire.Error) {
+	ex.current.undoesSyntaxCheck = e.Code != sqlstate.InFailedTransaction // Otherwise even SAVEPOINT has failed.
+	ex.output.ConsumeFrame(frame, false)
+}
+
+// onSyntaxCheckError answers the Query with any other error of its check.
 func (ex *exchange) onSyntaxCheckError(frame []byte, e *wire.Error) error {
-	switch {
-	case e.Position > len(syntaxCheckPrefix):
+	if e.Position > len(syntaxCheckPrefix) {
 		own := *e
 		own.Position -= len(syntaxCheckPrefix)
 		ex.current.replacementErr = &own
-		return ex.onRequestFailed(frame, e)
-	case e.Code == sqlstate.UndefinedObject:
-		ex.current.undoesSyntaxCheck = true
-	case e.Code == sqlstate.InFailedTransaction: // SAVEPOINT has failed, so there is nothing to undo.
-	default:
-		return ex.onRequestFailed(frame, e)
 	}
-	ex.output.ConsumeFrame(frame, false)
-	return nil
+	return ex.onRequestFailed(frame, e)
 }
 
 // undoSyntaxCheck returns the transaction to its state before the check. The batch's ReadyForQuery waits for the reply.

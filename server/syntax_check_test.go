@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"os"
 	"strings"
 	"testing"
 
@@ -65,7 +66,9 @@ func TestNothingRunsBeforeSyntaxError(t *testing.T) {
 	pair.pooled.do("rollback", "C:ROLLBACK Z:I")
 	pair.pooled.do("table kept", "T C:SELECT_0 Z:I")
 
-	// A transaction that has not written has no such limit.
+	// ROLLBACK has no such limit, and neither has a transaction that has not written.
+	replies(pair.pooled, failed...)
+	pair.pooled.do("rollback; select 1"+strings.Repeat(padding, 15), "C:ROLLBACK T D:1 C:SELECT_1 Z:I")
 	replies(pair.pooled, fresh...)
 	pair.pooled.do("commit; select 1"+strings.Repeat(padding, 15), "C:COMMIT T D:1 C:SELECT_1 Z:I")
 
@@ -74,11 +77,17 @@ func TestNothingRunsBeforeSyntaxError(t *testing.T) {
 	inOpenBatch := concat(mUnnamed("commit"), mUnnamed("begin"), mUnnamed("insert into kept values (1)"),
 		mUnnamed("savepoint s"), mQuery(newer))
 	for name, script := range map[string][][]byte{
-		"failed":     append(failed, mQuery(newer)),
-		"open batch": append(fresh, inOpenBatch),
+		"failed":        append(failed, mQuery(newer)),
+		"open batch":    append(fresh, inOpenBatch),
+		"after a block": {concat(mUnnamed("begin"), mUnnamed("commit"), mQuery("set work_mem = '3MB'; selec"))},
+		"write after a block": {concat(mUnnamed("begin"), mUnnamed("commit"), mUnnamed("insert into kept values (1)"),
+			mQuery("set work_mem = '3MB'; execute mine; select 1/0"))},
+		"valid after a block": {concat(mUnnamed("begin"), mUnnamed("insert into kept values (1)"), mUnnamed("commit"),
+			mQuery("begin; commit; execute mine"))},
 	} {
 		script = append(script, mQuery("rollback"), mQuery("delete from kept"))
 		want := replies(pair.direct, script...)
+		other.do("execute mine", "T D:other C:SELECT_1 Z:I")
 		if got := replies(pair.pooled, script...); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, want)
 		}
@@ -157,4 +166,28 @@ func TestCancelSparesNextQuery(t *testing.T) {
 		return true
 	})
 	c.want(2, "T E:57014 Z:E C:ROLLBACK C:INSERT_0_1 Z:I")
+}
+
+// TestSyntaxCheckOfValidQuery checks that such a check puts no password into the server's log, and counts as no error.
+func TestSyntaxCheckOfValidQuery(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create table kept (password text)")
+	c := r.raw()
+	c.do("prepare mine as select 1", "C:PREPARE Z:I")
+	c.do("begin; insert into kept values (null); savepoint s", "C:BEGIN C:INSERT_0_1 C:SAVEPOINT Z:T")
+	c.do("selec", "E:42601 Z:E")
+	c.do("rollback to s; commit; execute mine; update kept set password = 'open' || $$sesame$$ returning *",
+		"C:ROLLBACK C:COMMIT T D:1 C:SELECT_1 T D:opensesame C:UPDATE_1 Z:I")
+
+	log, err := os.ReadFile(r.cluster.Node(0).DataDirectory + ".log")
+	if err != nil || !strings.Contains(string(log), "password = '    ' || $$      $$") || strings.Contains(string(log), "sesame") {
+		t.Errorf("want the query without its strings in the log, got %v:\n%s", err, log)
+	}
+	stats, err := r.server.NodeStats(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if stats[0].Errors != 1 {
+		t.Errorf("node 0 has %d errors, want only that of the client", stats[0].Errors)
+	}
 }

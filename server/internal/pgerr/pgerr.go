@@ -287,11 +287,11 @@ func LeadingPartTooLong(limit int) *wire.Error {
 		WithHint("Send its statements separately.")
 }
 
-// TooLongAfterTransactionEnd is for a query that begins by ending its transaction, and is too long for a syntax check.
+// TooLongAfterTransactionEnd is for a query that begins by committing its transaction, and is too long for a syntax check.
 func TooLongAfterTransactionEnd(limit int) *wire.Error {
 	return wire.Errorf(sqlstate.ProgramLimitExceeded,
-		"a query that ends its transaction and then continues cannot be longer than %d MB here", limit>>20).
-		WithHint("Send COMMIT or ROLLBACK separately.")
+		"a query that commits its transaction and then continues cannot be longer than %d MB here", limit>>20).
+		WithHint("Send COMMIT separately.")
 }
 
 // ReadInterrupted is for a read on a standby whose result concurrent DDL may change.

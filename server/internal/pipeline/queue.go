@@ -122,6 +122,13 @@ func (q *Queue) SilenceAfter(n int) bool {
 	return len(added) > 0
 }
 
+// MarkPreparesQuery sets PreparesQuery for the outstanding replies after the first n.
+func (q *Queue) MarkPreparesQuery(n int) {
+	for i := q.head + n; i < len(q.pending); i++ {
+		q.pending[i].PreparesQuery = true
+	}
+}
+
 // StartLease records that the next request is the first on a newly leased server connection.
 func (q *Queue) StartLease() { q.atBoundary = true }
 

@@ -126,6 +126,8 @@ type Reply struct {
 	Local          *local.Statement // Local is the statement, if pgherd answers it itself.
 	// MidBatch is set for a Query or FunctionCall that ends an extended-protocol batch without Sync.
 	MidBatch bool
+	// PreparesQuery marks a hidden request that such a Query follows without a Sync.
+	PreparesQuery bool
 	// Rewritten is set if the SQL differs from the client's, which makes error positions meaningless.
 	Rewritten bool
 	// AsQuery marks an Execute that replaces a simple Query. The client gets its command tag only after

@@ -26,6 +26,9 @@ func (q *Queue) NoteExecute(portal []byte) {
 	q.implicit = implicitTransaction{used: true, ended: q.implicit.ending && len(portal) == 0}
 }
 
+// HasClientStatement reports whether the client has bound or executed a statement in the open batch.
+func (q *Queue) HasClientStatement() bool { return q.implicit.used }
+
 // NoteHiddenExecute records a statement that pgherd executes within the client's batch.
 func (q *Queue) NoteHiddenExecute() { q.implicit.hidden = true }
 

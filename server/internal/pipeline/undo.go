@@ -11,7 +11,7 @@ func (q *Queue) UndoSkipped(s *state.Session, server *pool.Conn) {
 	end := q.head
 	for end < len(q.pending) && q.pending[end].Request != Sync {
 		if r := q.pending[end]; (r.Request == Query || r.Request == Call) && r.Visibility == Shown {
-			q.popEffects()
+			q.skipQuery(r)
 		}
 		end++
 	}
@@ -30,6 +30,15 @@ func (q *Queue) UndoSkipped(s *state.Session, server *pool.Conn) {
 	if q.skipping {
 		q.atBoundary = false
 		q.split = NotSplit // If the first part of a Query is skipped, so is its remainder.
+	}
+}
+
+// skipQuery handles a skipped Query or FunctionCall, which therefore ends no batch. The statements before it may have
+// run, so their batch is open again. No later message has been encoded; see HasMidBatchQuery.
+func (q *Queue) skipQuery(r Reply) {
+	effects := q.popEffects()
+	if r.MidBatch {
+		q.openBatch = effects
 	}
 }
 

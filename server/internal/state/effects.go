@@ -69,6 +69,7 @@ type blockEffects struct {
 	ends   bool           // ends is set if the batch has COMMIT or ROLLBACK.
 	// isolation is the level that the batch gives its last transaction, if any. In doubt it is READ COMMITTED.
 	isolation     sqlparse.Isolation
+	leavesBlock   bool // leavesBlock is set if no BEGIN follows the last end of a block.
 	maySerialize  bool // maySerialize is set if the batch may choose SERIALIZABLE.
 	takesSnapshot bool // takesSnapshot is set if the batch is certain to read in that transaction.
 }
@@ -106,6 +107,9 @@ func (b *blockEffects) RaisesIsolation() bool { return b.isolation == sqlparse.R
 func (b *blockEffects) Begins() bool { return b.begins }
 func (b *blockEffects) Ends() bool   { return b.ends }
 
+// LeavesBlock reports whether the batch has ended a transaction block, and has begun none since.
+func (b *blockEffects) LeavesBlock() bool { return b.leavesBlock }
+
 // settingEffects describes what a batch does to the session's settings.
 type settingEffects struct {
 	settings       []sqlparse.Setting // settings lists each SET and RESET.
@@ -138,9 +142,11 @@ func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 	e.mayBeDDL = e.mayBeDDL || f.Kind == sqlparse.DDL || (f.Traits.Has(sqlparse.MultiStatement) && f.MayCommit())
 	if f.Traits.Has(sqlparse.Ends) {
 		e.ends, e.modes = true, sqlparse.Modes{}
+		e.leavesBlock = true
 	}
 	if f.Traits.Has(sqlparse.Begins) { // If one query has both, BEGIN comes after the end of the block.
 		e.begins, e.modes = true, f.Modes.Within(e.modes)
+		e.leavesBlock = false
 	}
 	e.noteSnapshot(f)
 	e.unknown |= f.State

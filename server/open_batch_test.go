@@ -1,0 +1,46 @@
+package server
+
+import "testing"
+
+// TestQueryInOpenBatch sends a Query that needs hidden requests behind statements without a Sync. They are one
+// transaction, as on a direct connection.
+func TestQueryInOpenBatch(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create table kept (i int); create table gone ()", withPoolSize(1))
+	pair, other := newClientPair(r, "bench", nil), r.raw()
+	clients := []*rawClient{pair.direct, pair.pooled}
+	for _, c := range clients {
+		c.do("prepare mine as select 'mine'; prepare stale as table gone", "C:PREPARE C:PREPARE Z:I")
+	}
+	other.do("drop table gone; prepare mine as select 1; prepare stale as select 2", "C:DROP_TABLE C:PREPARE C:PREPARE Z:I")
+
+	const write = "insert into kept values (1)"
+	committedSet := func(size string) []byte {
+		return concat(mUnnamed("begin"), mUnnamed("set work_mem = '"+size+"'"), mUnnamed("commit"))
+	}
+	for name, batch := range map[string][]byte{
+		"both succeed":       concat(mUnnamed(write), mQuery("execute mine; select 1")),
+		"the query fails":    concat(mUnnamed(write), mQuery("execute mine; select 1/0")),
+		"a statement fails":  concat(mUnnamed("select 1/0"), mQuery("execute mine; "+write), mSync()),
+		"preparing fails":    concat(mUnnamed(write), mQuery("execute stale")),
+		"preparing in block": concat(mUnnamed("begin"), mUnnamed(write), mQuery("execute stale")),
+		"after a block":      concat(mUnnamed("begin"), mUnnamed(write), mUnnamed("commit"), mQuery("execute mine; select 1/0")),
+		"setting is kept":    concat(committedSet("5MB"), mQuery("execute stale")),
+		"query is skipped":   concat(committedSet("6MB"), mUnnamed("select 1/0"), mQuery("set work_mem = '7MB'"), mSync()),
+	} {
+		var got [2]string
+		for i, c := range clients {
+			other.do("execute mine; execute stale", "T D:1 C:SELECT_1 T D:2 C:SELECT_1 Z:I")
+			for _, request := range [][]byte{batch, mQuery("rollback"), mQuery("execute mine; delete from kept")} {
+				c.send(request)
+				got[i] += c.until('Z') + " | "
+			}
+			other.do("show work_mem", "T D:4MB C:SHOW Z:I")
+			c.send(mQuery("show work_mem"))
+			got[i] += c.until('Z')
+		}
+		if got[0] != got[1] {
+			t.Errorf("%s:\n got %s\nwant %s", name, got[1], got[0])
+		}
+	}
+}
