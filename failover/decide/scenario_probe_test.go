@@ -157,6 +157,11 @@ func (r *Report) addFollowers(from cluster.NodeID, args arguments) {
 	for sender := range strings.FieldsFuncSeq(args["unlisted"], func(c rune) bool { return c == ',' }) {
 		pid, name, _ := strings.Cut(sender, "/")
 		f := Follower{PID: arguments{"": pid}.number("", 0), Started: epochStart, Name: name, State: "streaming", SyncState: "async", Flushed: flush}
+		if node := args.number("twin_of", -1); node >= 0 {
+			twin := senderRow(cluster.NodeID(node), from)
+			f.Started = twin.Started
+			f.User, f.Slot = twin.User, twin.Slot
+		}
 		if countSyncNames(r.SyncNames, []string{name}) > 0 {
 			f.SyncState = "quorum"
 		}

@@ -36,7 +36,7 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	        [from=NODE] [lsn=X/Y] [sys=ID] [age=DURATION] [tli=N] [paused=yes] [delay=DURATION] [switch=X/Y,...]
 //	        [started=N] [resumed=X/Y] [end_unknown=yes] [timeline_uncertain=yes] [writes=wal|data] [partial=yes]
 //	        [major=N] [no_positions=yes] [outside=yes] [immediate=yes] [restore_replaced=yes] [read_only=yes]
-//	        [unlisted=PID/NAME,...] [via=unlisted] [earlier=FAILURES] [took=DURATION]
+//	        [unlisted=PID/NAME,...] [twin_of=NODE] [via=unlisted] [earlier=FAILURES] [took=DURATION]
 //	        [lacks=all|failover|failover14|demote] [slots=LOGICAL,...] [slot=SLOT] [invalidated=SLOT] [rewind_slot=yes]
 //	        [sync=NODE,...] [potential=NODE,...] [acks=N] [flush=X/Y] [names=SETTING] [asynchronous=yes]
 //	        [stores=NAME@X/Y,...] [unreachable_store=NAME] [awaits=SLOT,...] [consumer=no]

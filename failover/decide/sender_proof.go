@@ -26,6 +26,14 @@ func (nodes nodeList) recordProofs(now time.Time) {
 	}
 }
 
+// forgetProofs is called after a report of the primary. A proof that has ended must not count for a second report, with
+// which a stranger could leave the synchronous set.
+func (nodes nodeList) forgetProofs() {
+	for i := range nodes {
+		nodes[i].LastProof = senderProof{}
+	}
+}
+
 // reportedStandby returns the standby of a WAL sender in the last report of node from, or nil for a stranger.
 func (nodes nodeList) reportedStandby(from cluster.NodeID, pid int) *nodeView {
 	if n := nodes.provenStandby(from, pid); n != nil {

@@ -57,6 +57,7 @@ func (s *stepper) onProbed(e Probed) {
 		s.syncKeeper().manageSyncNames(n)
 		s.manageStandbySlots(n)
 		s.warnMissingRights(n)
+		s.nodes.forgetProofs()
 	}
 }
 
