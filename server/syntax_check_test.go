@@ -172,11 +172,11 @@ func TestCancelSparesNextQuery(t *testing.T) {
 func TestSyntaxCheckOfValidQuery(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, "create table kept (password text)")
-	c := r.raw()
+	c := r.raw("client_encoding", "SQL_ASCII")
 	c.do("prepare mine as select 1", "C:PREPARE Z:I")
 	c.do("begin; insert into kept values (null); savepoint s", "C:BEGIN C:INSERT_0_1 C:SAVEPOINT Z:T")
 	c.do("selec", "E:42601 Z:E")
-	c.do("rollback to s; commit; execute mine; update kept set password = 'open' || $$sesame$$ returning *",
+	c.do("rollback to s; commit; execute mine; update kept set password = 'open' || $$sesame$$ returning * -- é",
 		"C:ROLLBACK C:COMMIT T D:1 C:SELECT_1 T D:opensesame C:UPDATE_1 Z:I")
 
 	log, err := os.ReadFile(r.cluster.Node(0).DataDirectory + ".log")

@@ -9,16 +9,21 @@ import (
 )
 
 // BlankStrings returns a copy of sql in which spaces replace the text of the string constants. It keeps what a server may
-// reject before it runs a query: escapes, characters outside ASCII, and very short constants, as after UESCAPE.
+// reject before it runs a query: escapes, characters outside ASCII, and the constants next to UESCAPE.
 // The copy therefore has its syntax errors in the same positions.
 func BlankStrings(sql []byte) []byte {
 	blanked := bytes.Clone(sql)
+	followsUescape := false
 	for s := (scanner{in: sql}); s.at < len(sql) && s.certainty != scanFailed; {
 		start := s.at
 		s.scanToken()
 		token := blanked[start:s.at]
 		switch {
-		case !s.afterString, len(token) <= len("E'!'"), lex.StartsComment(token):
+		case bytes.EqualFold(token, []byte("uescape")):
+			followsUescape = true
+		case !s.afterString, len(token) < len("''"), lex.StartsComment(token): // It is not a string constant.
+		case followsUescape, leadingWord(sql[s.at:]) == "uescape":
+			followsUescape = false
 		case token[0] == '$':
 			tagSize := bytes.IndexByte(token[1:], '$') + len("$$")
 			blankText(token[tagSize : len(token)-tagSize])

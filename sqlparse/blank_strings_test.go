@@ -6,7 +6,9 @@ var blankedQueries = map[string]string{
 	`alter role "a'b" password 'it''s' -- 'kept'`: `alter role "a'b" password '  '' ' -- 'kept'`,
 	`select $$abc$$, $tag$a$$b$tag$, $12345`:      `select $$   $$, $tag$    $tag$, $12345`,
 	`select E'it\'s \u00e9x', 'café'`:             `select E'  \'  \u00e9 ', '   é'`,
-	`select U&'d!0061t' uescape '!'`:              `select U&'       ' uescape '!'`,
+	`select U&'d!0061t' uescape '!'`:              `select U&'d!0061t' uescape '!'`,
+	`select U&'!0061' UESCAPE $$!$$, 'a'`:         `select U&'!0061' UESCAPE $$!$$, ' '`,
+	"select E'a'\n'b\\'c', 'd\\', e":              "select E' '\n' \\' ', ' \\', e",
 	`select 'abc' /* 'kept' */, 'open`:            `select '   ' /* 'kept' */, 'open`,
 }
 

@@ -41,6 +41,11 @@ func (s *scanner) emitString(mark byte) {
 
 // scanString scans a '...' string with doubled quotes inside.
 func (s *scanner) scanString() {
+	if s.afterString && s.hasEscapes { // It continues E'...' on a new line.
+		s.scanEscapeString()
+		return
+	}
+	s.hasEscapes = false
 	size := lex.QuotedSize(s.in[s.at:])
 	if size == lex.Unterminated {
 		s.certainty = scanFailed
@@ -64,6 +69,7 @@ func (s *scanner) inCurrentSettingArg() bool {
 // scanEscapeString scans the '...' part of E'...'. A numeric escape makes the shape doubtful, because
 // an invalid one is a syntax error.
 func (s *scanner) scanEscapeString() {
+	s.hasEscapes = true
 	size := lex.EscapeStringSize(s.in[s.at:])
 	if size == lex.Unterminated {
 		s.certainty = scanFailed

@@ -45,6 +45,7 @@ type scanner struct {
 	depth             int // depth is the bracket nesting depth.
 	list              listState
 	afterString       bool // afterString is set if the previous token is a string constant.
+	hasEscapes        bool // hasEscapes is set if the last quoted string was E'...'.
 	eraseComments     bool // eraseComments overwrites comments in the input with spaces.
 	constants         []constant
 	doBlocks          []int // doBlocks has the offset after each DO that starts a statement.

@@ -223,16 +223,20 @@ func (e *Encoding) FindFirstSnapshot(sql []byte, whole bool) (n int, found bool)
 	return len(e.Encode(string(decoded[:n]))), found || n > 0
 }
 
-// BlankStrings is sqlparse.BlankStrings for SQL in the client encoding. It does not change SQL that it cannot read.
+// BlankStrings is sqlparse.BlankStrings for SQL in the client encoding.
 func (e *Encoding) BlankStrings(sql []byte) []byte {
-	if IsASCII(sql) {
-		return sqlparse.BlankStrings(e.WithoutEscapes(sql))
+	if decoded, readable := e.Decode(sql); readable {
+		return []byte(e.Encode(string(sqlparse.BlankStrings(decoded))))
 	}
-	decoded, readable := e.Decode(sql)
-	if !readable {
-		return sql
+	unescaped := e.WithoutEscapes(sql)
+	blanked := sqlparse.BlankStrings(unescaped)
+	for i := 1; i < len(sql); i++ {
+		mayContinueCharacter := sql[i-1] >= utf8.RuneSelf // as in SJIS
+		if mayContinueCharacter {
+			blanked[i] = unescaped[i]
+		}
 	}
-	return []byte(e.Encode(string(sqlparse.BlankStrings(decoded))))
+	return blanked
 }
 
 var escapedQuotes = strings.NewReplacer(`\\`, "__", `\'`, "''")
