@@ -27,6 +27,9 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		return true, nil
 	}
 	ex.request.restoreBeforeMessage(typ)
+	if typ == wire.Parse || typ == wire.Describe {
+		ex.pipeline.NoteParseOrDescribe()
+	}
 	if size > stream.MaxBufferedFrame && size > len(ex.input.Pending()) && message.MayBeLarge(typ) {
 		return ex.encodeLarge(typ, size)
 	}

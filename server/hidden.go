@@ -29,6 +29,7 @@ const (
 // hiddenSite describes the server connection just before a statement of the client.
 type hiddenSite struct {
 	idle        bool // idle is set if the server is certain to be outside a transaction.
+	afterEnd    bool // afterEnd is set if the open batch has just ended its transaction.
 	failed      bool // failed is set if it is certain to be in a failed one.
 	hasSnapshot bool // hasSnapshot is set if its transaction is certain to have taken a snapshot.
 	shared      bool // shared is set if the statement is certain not to have its transaction to itself.
@@ -43,6 +44,8 @@ func (at hiddenSite) placeBefore(f *sqlparse.Facts) hiddenPlace {
 	switch {
 	case at.idle:
 		return inOwnTransaction
+	case at.afterEnd && at.simple: // syncSilently commits the hidden statement.
+		return inClientTransaction
 	case at.failed, f.StartsWithoutSnapshot && !at.hasSnapshot, mustBeAlone && !at.simple:
 		return nowhere
 	}
@@ -57,7 +60,7 @@ func (r *requestWriter) site(simple bool) hiddenSite {
 	followsSelect := q.Open().Facts() != nil && q.Open().Facts().Kind == sqlparse.Select
 	return hiddenSite{idle: r.betweenTransactions(), failed: current && tx.Status() == wire.TxFailed,
 		hasSnapshot: current && tx.Status() == wire.TxActive && tx.HasSnapshot(), simple: simple,
-		shared: (inBlock && !q.Open().Ends()) || followsSelect}
+		shared: (inBlock && !q.Open().Ends()) || followsSelect, afterEnd: q.FollowsTransactionEnd()}
 }
 
 func (r *requestWriter) betweenTransactions() bool {
@@ -155,9 +158,7 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 		return awaitsReplies
 	}
 	open := ex.pipeline.Open()
-	neverInBlock := s.Tx.Status() == wire.TxIdle && !open.Begins()
-	mayWriteAfterBlock := open.LeavesBlock() && open.MayCommit() && !open.Facts().Traits.Has(sqlparse.Ends)
-	if neverInBlock || mayWriteAfterBlock { // The split would commit the open batch.
+	if s.Tx.Status() == wire.TxIdle && !open.Begins() { // The split would commit the open batch.
 		return leftWhole
 	}
 	n, found, encoding := 0, false, s.currentEncoding()
@@ -167,6 +168,8 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	case !found:
 		return noSnapshotSeen
 	case n == 0:
+		return leftWhole
+	case open.LeavesBlock() && !opensBlock(s.parse(sql[:n])): // The first part would commit by itself.
 		return leftWhole
 	}
 	switch mustCheck := ex.mustCheckSyntax(f, sql, n, whole); {
@@ -184,6 +187,11 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	return sentFirstPart
 }
 
+// opensBlock reports whether statements begin a transaction block, and end none.
+func opensBlock(f *sqlparse.Facts) bool {
+	return f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends)
+}
+
 // mustCheckSyntax reports whether the server must parse a Query before its first n bytes may run; see syntax_check.go.
 // The check leaves an error in the server's log. So a Query that is probably valid gets it only if those bytes could
 // commit a transaction that has written.
@@ -195,7 +203,7 @@ func (ex *exchange) mustCheckSyntax(f *sqlparse.Facts, sql []byte, n int, whole 
 		return false
 	case rejectedByParser:
 		return true
-	case !wrote, ex.pipeline.Open().LeavesBlock():
+	case !wrote:
 		return false
 	}
 	leading := ex.session.parse(sql[:n])

@@ -27,6 +27,12 @@ func TestQueryInOpenBatch(t *testing.T) {
 		"after a block":      concat(mUnnamed("begin"), mUnnamed(write), mUnnamed("commit"), mQuery("execute mine; select 1/0")),
 		"setting is kept":    concat(committedSet("5MB"), mQuery("execute stale")),
 		"query is skipped":   concat(committedSet("6MB"), mUnnamed("select 1/0"), mQuery("set work_mem = '7MB'"), mSync()),
+		"a Parse fails":      concat(mParse("", "selec"), mQuery("execute mine; "+write), mSync()),
+		"LOCK after a block": concat(mUnnamed("begin"), mUnnamed("commit"), mQuery("lock kept; execute mine")),
+		"mode after a block": concat(mUnnamed("begin"), mUnnamed(write), mUnnamed("commit"),
+			mQuery("set transaction isolation level repeatable read, read only; execute mine; "+write)),
+		"BEGIN after a block": concat(mUnnamed("begin"), mUnnamed("commit"), mUnnamed("set work_mem = '8MB'"),
+			mQuery("begin isolation level repeatable read; execute mine")),
 	} {
 		var got [2]string
 		for i, c := range clients {

@@ -329,8 +329,8 @@ func (ex *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		if ex.pipeline.Skipping() {
 			ex.ahead.clearFacts() // The rest of the batch is dropped.
 		}
-		if preparesQuery {
-			ex.endSkippedQuery(split)
+		if preparesQuery && ex.pipeline.Skipping() {
+			return ex.endSkippedQuery(split)
 		}
 	}
 	if visibility == pipeline.Shown {
@@ -341,14 +341,14 @@ func (ex *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 
 // endSkippedQuery ends a batch whose Query the server skips because a hidden request has failed. For the client, that
 // error is the Query's own, so it expects ReadyForQuery without sending Sync.
-func (ex *exchange) endSkippedQuery(split pipeline.SplitKind) {
-	isStreaming := ex.input.FrameRemaining() > 0
-	if !ex.pipeline.Skipping() || isStreaming {
-		return
+func (ex *exchange) endSkippedQuery(split pipeline.SplitKind) error {
+	if ex.input.FrameRemaining() > 0 { // A Sync cannot be sent in the middle of the Query.
+		return pgerr.Desync("a statement of pgherd's failed before a query that is still being sent")
 	}
 	ex.retry.disable()
 	ex.sendSync()
 	ex.pipeline.BeginSplit(split)
+	return nil
 }
 
 // chooseReplacementError picks a more informative error to send instead of the server's, if there is

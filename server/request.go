@@ -84,10 +84,13 @@ func (r *requestWriter) executeHidden(name, sql string) {
 // syncSilently appends a Sync if more than n replies are pending, and hides the errors of all requests
 // after the first n from the client. Those requests prepare for a Query or a FunctionCall.
 //
-// It sends no Sync into a batch that the client has left open, because that would commit the batch, or end the skipping
-// after its error. If one of the requests fails there, endSkippedQuery takes over.
+// It sends no Sync into a batch that the client has left open. If a request fails there, endSkippedQuery takes over.
 func (r *requestWriter) syncSilently(n int) {
-	if r.pipeline.HasClientStatement() {
+	if r.pipeline.SyncWouldShow(n) {
+		added := len(r.pipeline.Outstanding()) > n
+		if added && r.pipeline.OnlyHiddenInTransaction(r.session.Tx.Status() == wire.TxIdle) {
+			r.executeHidden("", "COMMIT")
+		}
 		r.pipeline.MarkPreparesQuery(n)
 		return
 	}

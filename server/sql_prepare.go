@@ -20,9 +20,6 @@ func (ex *exchange) syncNamesForQuery(f *sqlparse.Facts, d *sqlparse.Details, ge
 	before := len(ex.pipeline.Outstanding())
 	ex.noteCalls(f, getSQL)
 	ex.syncNames(f, d)
-	if ex.pipeline.OnlyHiddenInTransaction(false) && needsOwnTransaction(f) {
-		ex.request.executeHidden("", "COMMIT")
-	}
 	ex.request.syncSilently(before)
 }
 

@@ -8,6 +8,7 @@ import "github.com/pgherd/pgherd/sqlparse"
 
 // implicitTransaction follows the statements of the batch that is being encoded.
 type implicitTransaction struct {
+	parsed bool // parsed is set if the client has sent a Parse or a Describe, and matters only until used is set.
 	used   bool // used is set once the client has sent a Bind or an Execute.
 	ending bool // ending is set if its last such message has bound COMMIT or ROLLBACK to the unnamed portal.
 	ended  bool // ended is set if its last such message has executed that portal.
@@ -26,8 +27,18 @@ func (q *Queue) NoteExecute(portal []byte) {
 	q.implicit = implicitTransaction{used: true, ended: q.implicit.ending && len(portal) == 0}
 }
 
-// HasClientStatement reports whether the client has bound or executed a statement in the open batch.
-func (q *Queue) HasClientStatement() bool { return q.implicit.used }
+// NoteParseOrDescribe records such a message of the client.
+func (q *Queue) NoteParseOrDescribe() { q.implicit.parsed = true }
+
+// SyncWouldShow reports whether the client could notice a Sync after the first n outstanding requests. That would commit
+// the statements of its open batch, or end the skipping after an error in it.
+func (q *Queue) SyncWouldShow(n int) bool {
+	maySkip := n > 0 && !q.Outstanding()[n-1].Request.EndsWithReady()
+	return q.implicit.used || (q.implicit.parsed && maySkip)
+}
+
+// FollowsTransactionEnd reports whether the client's last statement in the open batch was COMMIT or ROLLBACK.
+func (q *Queue) FollowsTransactionEnd() bool { return q.implicit.ended }
 
 // NoteHiddenExecute records a statement that pgherd executes within the client's batch.
 func (q *Queue) NoteHiddenExecute() { q.implicit.hidden = true }
