@@ -52,9 +52,15 @@ func (s *session) resolveFacts(f *sqlparse.Facts) *sqlparse.Facts {
 
 // awaitCatalogWithoutPrimary waits briefly for a pending catalog while no primary is writable. A read that only
 // the catalog can prove to be one would otherwise wait for a primary, which may be gone for a whole upgrade.
-func (l *lookahead) awaitCatalogWithoutPrimary() {
-	if l.topology.Current().WritableNode() == cluster.NoNode && l.judge.catalog() != nil {
-		l.awaitCatalog(false)
+// If the catalog takes longer, leaseSearch.awaitPrimary keeps watching it.
+func (l *lookahead) awaitCatalogWithoutPrimary(f *sqlparse.Facts) {
+	if l.topology.Current().WritableNode() != cluster.NoNode || l.judge.catalog() == nil {
+		return
+	}
+	l.awaitCatalog(false)
+	mayOnlyRead := f != nil && (needOf(f) == routing.Read || f.Traits.Has(sqlparse.CatalogDecides))
+	if mayOnlyRead && l.judge.catalog().Pending() {
+		l.routingInfo.lacksCatalog = true
 	}
 }
 

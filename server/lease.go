@@ -16,7 +16,8 @@ import (
 	"github.com/pgherd/pgherd/server/notify"
 )
 
-// errAnswered means that the batch was answered without a server connection, locally or with an error.
+// errAnswered means that the batch was answered without a server connection, locally or with an error. Dispatch
+// continues with the pending input, so a batch that is still there is scanned again.
 var errAnswered = errors.New("answered without a server connection")
 
 // errParked means that the exchange is waiting in a pool's queue and gives up its coroutine. All
@@ -178,7 +179,7 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 	case l.retries.needStandby() && (route.Role == cluster.Primary || route.Node == cluster.NoNode):
 		return nil, l.awaitStandby()
 	case route.Reason == routing.NoPrimary:
-		return nil, l.wait.awaitTopology(l.nodeDeadline(), pgerr.NoPrimary(l.session.cluster.topology.Current()))
+		return nil, l.awaitPrimary()
 	case route.WorthWaiting:
 		return nil, l.wait.awaitTopology(l.catchupDeadline(*route), nil)
 	case l.changeHasFailed():
@@ -205,6 +206,24 @@ func (l *leaseSearch) handleLostWrites() error {
 		return nil
 	}
 	return l.session.takeLostWrites(l.route.Epoch)
+}
+
+// catalogPollInterval is how often a batch that waits for a primary looks whether the catalog has been read.
+const catalogPollInterval = 200 * time.Millisecond
+
+// awaitPrimary waits once for a primary. If the batch may need one only for lack of a catalog, it is scanned again when
+// that has been read.
+func (l *leaseSearch) awaitPrimary() error {
+	info, deadline := &l.ahead.routingInfo, l.nodeDeadline()
+	nextPoll := time.Now().Add(catalogPollInterval)
+	switch {
+	case info.lacksCatalog && !l.session.catalog().Pending():
+		info.lacksCatalog = false
+		return errAnswered
+	case info.lacksCatalog && (deadline.IsZero() || nextPoll.Before(deadline)):
+		return l.wait.awaitTopology(nextPoll, nil)
+	}
+	return l.wait.awaitTopology(deadline, pgerr.NoPrimary(l.session.cluster.topology.Current()))
 }
 
 // awaitStandby waits once for a standby, for a retry that must not use the primary.

@@ -200,7 +200,7 @@ func (l *lookahead) yieldIfParsing() {
 // noteRouting corrects the facts of a statement by the catalog, adds them to the batch's routing
 // information, and returns them.
 func (l *lookahead) noteRouting(f *sqlparse.Facts) *sqlparse.Facts {
-	l.awaitCatalogWithoutPrimary()
+	l.awaitCatalogWithoutPrimary(f)
 	f = l.judge.resolveFacts(f)
 	l.routingInfo.add(f, l.judge, l.nodeCount())
 	return f

@@ -34,6 +34,8 @@ type routingInfo struct {
 	first   *sqlparse.Facts // first is the batch's first statement.
 	several bool            // several is set if the batch has another statement, or runs one repeatedly.
 	uses    uint8           // uses counts the messages that name the first statement, up to three.
+
+	lacksCatalog bool // lacksCatalog is set if a possible read was judged with neither a catalog nor a primary.
 }
 
 // soleStatement returns the batch's only statement, or nil.
