@@ -4,12 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 )
 
 // ErrConninfo means that libpq would reject a connection string. Errors that wrap it never include the
 // string, which may contain a password.
 var ErrConninfo = errors.New("malformed connection string")
+
+var uriWithPassword = regexp.MustCompile(`(://[^\s:/]*:)[^\s/]+@`)
+
+// RedactURIs replaces the password of each URI of the form scheme://user:password@host in text.
+func RedactURIs(text string) string { return uriWithPassword.ReplaceAllString(text, "${1}***@") }
 
 // ParseConninfo parses a libpq connection string in keyword/value form or as a postgresql:// URI
 // (PostgreSQL documentation, "Connection Strings"). If a keyword is repeated, its last value applies.

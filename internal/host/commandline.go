@@ -17,21 +17,26 @@ import (
 // startOptions returns the options of the server's last start without the data directory, or the
 // options that Debian would use for its first start. It returns nil if they are unknown.
 func (i *Instance) startOptions() []string {
+	options, _ := i.readStartOptions()
+	return options
+}
+
+func (i *Instance) readStartOptions() ([]string, error) {
 	line, err := i.host.ReadFile(i.file("postmaster.opts"))
 	if slices.Contains(parseOptions(string(line)), "-b") { // pg_upgrade was the last to start the server.
 		line, err = i.host.ReadFile(i.file(savedOptionsFile))
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return i.debianOptions()
+		return i.debianOptions(), nil
 	}
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	dir, options := cutDirectory(parseOptions(string(line)))
 	if !i.isConfigOnlyDir(dir) {
-		return options
+		return options, nil
 	}
-	return append([]string{"-D", dir}, options...)
+	return append([]string{"-D", dir}, options...), nil
 }
 
 var dataDirectorySetting = regexp.MustCompile(`(?m)^\s*data_directory\s*=?\s*'([^'\n]+)'`)

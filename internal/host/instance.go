@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/sleep"
 )
 
 // StopMode is how pg_ctl stops a server.
@@ -112,20 +113,52 @@ func (i *Instance) Start(ctx context.Context) error {
 	if err != nil {
 		return i.wrapError("could not restore the permissions of the data directory", err)
 	}
-	options := i.startOptions()
-	u, _ := i.lookUpUnit(ctx, 0, configFile(options)) // The server must start even if systemd does not answer.
-	started, byUnit := i.startByService(ctx, u, options)
-	if byUnit || (!started && wasBlocked && i.awaitExternalStart(ctx, supervisorStartTimeout)) {
-		return nil
+	for attempt := 1; ; attempt++ {
+		isLast := attempt == startAttempts
+		err = i.startOnce(ctx, wasBlocked, isLast)
+		mayPass := errors.Is(err, errUnitBusy) || errors.Is(err, cluster.ErrHostUnreachable)
+		if isLast || !mayPass || !sleep.For(ctx, startRetryDelay) {
+			return err
+		}
 	}
+}
+
+// A start is repeated if the unit is busy, or if the connection is lost, as when another command on it has timed out.
+const (
+	startAttempts   = 3
+	startRetryDelay = 200 * time.Millisecond
+)
+
+// startOnce tries the systemd unit, Debian's pg_ctlcluster, a supervisor and pg_ctl, in this order.
+func (i *Instance) startOnce(ctx context.Context, wasBlocked, bypassBusyUnit bool) error {
+	options, err := i.readStartOptions()
+	if errors.Is(err, cluster.ErrHostUnreachable) {
+		return i.wrapError("could not read the options of the server's last start", err)
+	}
+	u, unitErr := i.lookUpUnit(ctx, 0, configFile(options))
+	if u.name != "" && !i.wasStartedByHand() {
+		unitErr = i.startByUnit(ctx, u)
+		if unitErr == nil {
+			return nil
+		}
+	}
+	awaitsUnit := errors.Is(unitErr, errUnitBusy) && !bypassBusyUnit
+	if awaitsUnit || errors.Is(unitErr, cluster.ErrHostUnreachable) {
+		return i.wrapError("could not start the server", unitErr)
+	}
+
+	// The server must start even if systemd refuses, or does not answer.
+	started := i.startDebianCluster(ctx, options)
 	if !started {
-		err = i.startByPgCtl(ctx, options)
+		if wasBlocked && i.awaitExternalStart(ctx, supervisorStartTimeout) {
+			return nil
+		}
+		if err := i.startByPgCtl(ctx, options); err != nil {
+			return err
+		}
 	}
-	if err == nil && u.name != "" {
-		allowed, _ := i.mayControl(ctx, u) // The result only selects the hint.
-		i.warn("node %d was started outside its systemd unit %s. %s", i.node.ID, u.name, i.returnHint(u, allowed))
-	}
-	return err
+	i.warnOfStartOutside(ctx, u, unitErr)
+	return nil
 }
 
 func (i *Instance) startByPgCtl(ctx context.Context, options []string) error {
@@ -197,7 +230,9 @@ func (i *Instance) prepareLog() error {
 // parameter, including primary_conninfo.
 var passwordPattern = regexp.MustCompile(`(?i)(password\s*=\s*)('+(?:\\.|[^'\\])*'*|[^\s'"]+)`)
 
-func redact(text string) string { return passwordPattern.ReplaceAllString(text, "${1}***") }
+func redact(text string) string {
+	return passwordPattern.ReplaceAllString(cluster.RedactURIs(text), "${1}***")
+}
 
 // LogTail returns the last n lines of the server log with passwords redacted, or "" if there is no log.
 func (i *Instance) LogTail(n int) string {

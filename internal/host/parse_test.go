@@ -243,6 +243,8 @@ func TestRedact(t *testing.T) {
 		`"host='h' password='it\'s \\ x' user='u'"`:         `"host='h' password=*** user='u'"`,
 		`SET primary_conninfo TO 'password=''x y'' port=1'`: `SET primary_conninfo TO 'password=*** port=1'`,
 		`"host=h PASSWORD = plain port=1"`:                  `"host=h PASSWORD = *** port=1"`,
+		`"postgres://u:p%40w:x@h:1/db"`:                     `"postgres://u:***@h:1/db"`,
+		`postgres://u@h:1/db?user=a@b`:                      `postgres://u@h:1/db?user=a@b`,
 		`password authentication failed for user "u"`:       `password authentication failed for user "u"`,
 	} {
 		if got := redact(text); got != want {

@@ -1,7 +1,9 @@
 package host
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -54,20 +56,45 @@ func (i *Instance) stopByService(ctx context.Context, run *serverRun, mode StopM
 	return false, refused
 }
 
-// startByService tries to start the server through its service manager and reports whether that
-// succeeded.
-func (i *Instance) startByService(ctx context.Context, u unit, options []string) (started, byUnit bool) {
-	if i.wasStartedByHand() {
-		return false, false
+// errUnitBusy means that systemd has neither started the server nor refused to.
+var errUnitBusy = errors.New("its systemd unit is busy with an earlier start or stop")
+
+// startByUnit returns nil once the server is ready.
+func (i *Instance) startByUnit(ctx context.Context, u unit) error {
+	started, err := i.startWithCommand(ctx, u.command("start"))
+	exit, failed := errors.AsType[*ExitError](err)
+	stillActive := err == nil // systemd has not yet noticed the last server's exit, and has done nothing.
+	replacedByStop := failed && strings.Contains(exit.Stderr, " canceled")
+	joinedLastStart := failed && u.starting()
+	switch {
+	case started:
+		return nil
+	case stillActive, replacedByStop, joinedLastStart:
+		return errUnitBusy
 	}
-	if u.name != "" {
-		// If the unit is still busy with the server's last start, the first command only waits for the end of that.
-		if i.startWithCommand(ctx, u.command("start")) || (u.starting() && i.startWithCommand(ctx, u.command("start"))) {
-			return true, true
-		}
-	}
+	return err
+}
+
+// startDebianCluster reports whether pg_ctlcluster has started the server.
+func (i *Instance) startDebianCluster(ctx context.Context, options []string) bool {
 	version, name, ok := debianCluster(configFile(options))
-	return ok && i.startWithCommand(ctx, Command{Path: "pg_ctlcluster", Args: []string{"-o", quoteWords(withoutPathOptions(options)), version, name, "start"}}), false
+	if !ok || i.wasStartedByHand() {
+		return false
+	}
+	args := []string{"-o", quoteWords(withoutPathOptions(options)), version, name, "start"}
+	started, _ := i.startWithCommand(ctx, Command{Path: "pg_ctlcluster", Args: args}) // pg_ctl reports the reason.
+	return started
+}
+
+// warnOfStartOutside warns if a server that systemd has not started has a unit, or may have one.
+func (i *Instance) warnOfStartOutside(ctx context.Context, u unit, unitErr error) {
+	switch {
+	case u.name != "":
+		allowed, _ := i.mayControl(ctx, u) // The result only selects the hint.
+		i.warn("node %d was started outside its systemd unit %s. %s", i.node.ID, u.name, i.returnHint(u, allowed))
+	case unitErr != nil:
+		i.warn("node %d was started without systemd, which did not answer (%v). Run CHECK.", i.node.ID, unitErr)
+	}
 }
 
 func (i *Instance) warn(format string, args ...any) {
@@ -83,33 +110,34 @@ func (i *Instance) TakeWarning() string {
 }
 
 // startWithCommand runs c and returns true as soon as the server is ready. It does not wait for c to
-// exit, because pg_ctlcluster continues for several seconds.
-func (i *Instance) startWithCommand(ctx context.Context, c Command) bool {
+// exit, because pg_ctlcluster continues for several seconds. If c succeeds and no server runs, the error is nil.
+func (i *Instance) startWithCommand(ctx context.Context, c Command) (started bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
+	var commandErr error // The server's state is a better indicator of success.
 	go func() {
 		defer close(ended)
-		_, _ = i.host.Run(ctx, c) // The server's state is a better indicator than the exit status.
+		_, commandErr = i.host.Run(ctx, c)
 	}()
 	defer func() { cancel(); <-ended }()
-	for finished := false; !finished; {
+	for {
+		finished := false
 		select {
 		case <-ended:
 			finished = true
 		default:
 		}
 		running, err := i.Running()
-		if err == nil && running {
-			if i.isReady() {
-				return true
-			}
-			finished = false
+		switch {
+		case running && i.isReady():
+			return true, nil
+		case finished && !running:
+			return false, cmp.Or(err, commandErr)
 		}
 		if !sleep.For(ctx, 20*time.Millisecond) {
-			return false
+			return false, ctx.Err()
 		}
 	}
-	return false
 }
 
 // isReady reports the condition that pg_ctl start waits for: the server accepts connections, or is a
