@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 
 	"github.com/pgherd/pgherd/internal/auth/users"
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -78,10 +79,10 @@ func (ex *exchange) noteBound(portal, name, values []byte) {
 }
 
 // statementForLog formats a statement with its constants and parameters for the log. It returns "" if
-// parameters are not logged, or if the SQL may contain a password.
+// parameters are not logged, or if the SQL or a parameter may contain a password.
 func (s *session) statementForLog(sql, bound []byte) string {
 	c := &s.config().Log
-	if !c.Parameters || c.MinDuration == config.Never || mentionsPassword(sql) {
+	if !c.Parameters || c.MinDuration == config.Never || mentionsPassword(sql) || mentionsPassword(bound) {
 		return ""
 	}
 	var text strings.Builder
@@ -110,7 +111,8 @@ func truncateForLog(text []byte) string {
 // subscription or a dblink connection.
 func mentionsPassword(sql []byte) bool {
 	lower := strings.ToLower(string(sql))
-	return strings.Contains(lower, "passw") || strings.Contains(lower, "secret")
+	inURI := cluster.RedactURIs(lower) != lower
+	return inURI || strings.Contains(lower, "passw") || strings.Contains(lower, "secret")
 }
 
 // logError logs an error that is sent to the client. Many clients may get the same error; the logger

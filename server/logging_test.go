@@ -26,18 +26,24 @@ func TestClientActivityIsLogged(t *testing.T) {
 	c.do("select application_name from pg_stat_activity where pid = pg_backend_pid()", "T D:"+name+" C:SELECT_1 Z:I")
 	c.send(concat(mParse("", "select $1::text, 7"), mBind("", "", "it's"), mExecute("", 0), mSync()))
 	c.until('Z')
+	c.do("select 'postgres://app:sesame@db/shop' is null", "T D:f C:SELECT_1 Z:I")
+	for _, value := range []string{"postgres://app:sesame@db/shop", "host=db password=sesame", "https://db:8080/@shop"} {
+		c.send(mParse("", "select $1::text"), mBind("", "", value), mExecute("", 0), mSync())
+		c.until('Z')
+	}
 	c.conn.Close()
 	fields := `user=bench database=bench client=` + c.conn.LocalAddr().String() + ` application_name="` + name + `" session=\d+`
 	await(t, func() bool { return strings.Contains(r.log.String(), "disconnected") })
 	for _, line := range []string{"client connected: " + fields, "client disconnected: " + fields + " after=",
 		fields + ` node=0 duration=\S+ queued=\S+ statement="select \$1"`,
+		"https://db:8080/@shop",
 		`duration=(([2-9]\d|\d{3})(\.\d+)?ms|[1-9][\d.]*s) queued=\S+ statement="select pg_sleep\(0.02\), 1 as one"`,
 		`statement="select \$1::text, 7 -- parameters: \$1 = \\"it's\\""`} {
 		if !regexp.MustCompile(line).MatchString(r.log.String()) {
 			t.Errorf("no line has %s in\n%s", line, r.log)
 		}
 	}
-	if strings.Contains(r.log.String(), "secret") {
+	if strings.Contains(r.log.String(), "secret") || strings.Contains(r.log.String(), "sesame") {
 		t.Errorf("a secret is in the log:\n%s", r.log.String())
 	}
 }
