@@ -51,23 +51,10 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 	}
 	switch typ {
 	case wire.Query:
-		sql, _, _ := wire.CString(frame[wire.HeaderLen:])
-		f := ex.ahead.peekFacts(sql)
-		if ex.concurrentMustWait(f) {
-			ex.ahead.clearFacts()
-			ex.progress.keepsServer = true
-			ex.awaitAnswers()
-			return false, nil
+		whole, moved := ex.encodeOrSplitQuery(frame)
+		if !whole {
+			return moved, nil
 		}
-		if ex.mayHaveToSplit(f) {
-			if done := ex.splitForHidden(f, sql, true); done == sentFirstPart || done == awaitsReplies {
-				return done == sentFirstPart, nil
-			}
-		}
-		if ex.splitQuery(sql) {
-			return true, nil
-		}
-		ex.encodeQuery(frame)
 	case wire.Parse:
 		ex.session.group.Counts().ClientParses++
 		if err := ex.encodeParse(frame); err != nil {
@@ -112,6 +99,33 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 	}
 	ex.emitLocalIfSafe()
 	return true, nil
+}
+
+// encodeOrSplitQuery encodes a Query whole, or only its first part. moved is false if it has to wait instead.
+func (ex *exchange) encodeOrSplitQuery(frame []byte) (whole, moved bool) {
+	sql, _, _ := wire.CString(frame[wire.HeaderLen:])
+	f := ex.ahead.peekFacts(sql)
+	if ex.concurrentMustWait(f) {
+		ex.ahead.clearFacts()
+		ex.progress.keepsServer = true
+		ex.awaitAnswers()
+		return false, false
+	}
+	cannotSplit := false
+	if ex.mayHaveToSplit(f) {
+		done := ex.splitForHidden(f, sql, true)
+		if done == sentFirstPart || done == awaitsReplies {
+			return false, done == sentFirstPart
+		}
+		cannotSplit = done == leftWhole
+	}
+	if ex.splitQuery(sql) {
+		return false, true
+	}
+	ex.request.queryLeftWhole = cannotSplit
+	ex.encodeQuery(frame)
+	ex.request.queryLeftWhole = false
+	return true, true
 }
 
 func (ex *exchange) encodeQuery(frame []byte) {

@@ -15,7 +15,8 @@ import (
 // snapshot, and the first one of a transaction matters: it is too late for SET TRANSACTION afterward, and at REPEATABLE
 // READ a later LOCK no longer shows what was committed while it waited. So a hidden statement never takes that snapshot
 // earlier than the client would. If a Query has the client's first such statement in its middle, the hidden statement
-// precedes the deferred BEGIN, or else the Query is split there.
+// precedes the deferred BEGIN, or else the Query is split there. The exception is a Query behind an open batch that a split
+// would commit. An early snapshot is then better than another session's plans.
 
 // hiddenPlace is where a hidden statement runs.
 type hiddenPlace uint8
@@ -34,6 +35,7 @@ type hiddenSite struct {
 	hasSnapshot bool // hasSnapshot is set if its transaction is certain to have taken a snapshot.
 	shared      bool // shared is set if the statement is certain not to have its transaction to itself.
 	simple      bool // simple is set if the statement comes in a Query or a FunctionCall, and so has its own batch.
+	leftWhole   bool // leftWhole is set if the Query cannot be split, so that there is no later place.
 }
 
 // placeBefore returns where a hidden statement may run before the client's statement f.
@@ -45,6 +47,8 @@ func (at hiddenSite) placeBefore(f *sqlparse.Facts) hiddenPlace {
 	case at.idle:
 		return inOwnTransaction
 	case at.afterEnd && at.simple: // syncSilently commits the hidden statement.
+		return inClientTransaction
+	case at.leftWhole && !at.failed:
 		return inClientTransaction
 	case at.failed, f.StartsWithoutSnapshot && !at.hasSnapshot, mustBeAlone && !at.simple:
 		return nowhere
@@ -60,7 +64,7 @@ func (r *requestWriter) site(simple bool) hiddenSite {
 	followsSelect := q.Open().Facts() != nil && q.Open().Facts().Kind == sqlparse.Select
 	return hiddenSite{idle: r.betweenTransactions(), failed: current && tx.Status() == wire.TxFailed,
 		hasSnapshot: current && tx.Status() == wire.TxActive && tx.HasSnapshot(), simple: simple,
-		shared: (inBlock && !q.Open().Ends()) || followsSelect, afterEnd: q.FollowsTransactionEnd()}
+		shared: (inBlock && !q.Open().Ends()) || followsSelect, afterEnd: q.FollowsTransactionEnd(), leftWhole: r.queryLeftWhole}
 }
 
 func (r *requestWriter) betweenTransactions() bool {
@@ -158,9 +162,7 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 		return awaitsReplies
 	}
 	open := ex.pipeline.Open()
-	if s.Tx.Status() == wire.TxIdle && !open.Begins() { // The split would commit the open batch.
-		return leftWhole
-	}
+	outsideBlock := open.LeavesBlock() || (s.Tx.Status() == wire.TxIdle && !open.Begins())
 	n, found, encoding := 0, false, s.currentEncoding()
 	ex.progress.yielded = true
 	ex.task.Await(func() { n, found = encoding.FindFirstSnapshot(sql, whole) })
@@ -169,17 +171,17 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 		return noSnapshotSeen
 	case n == 0:
 		return leftWhole
-	case open.LeavesBlock() && !opensBlock(s.parse(sql[:n])): // The first part would commit by itself.
+	case outsideBlock && !opensBlock(s.parse(sql[:n])): // The first part would commit by itself.
 		return leftWhole
 	}
 	switch mustCheck := ex.mustCheckSyntax(f, sql, n, whole); {
 	case mustCheck && !whole:
 		return awaitsRest
-	case mustCheck && open.LeavesBlock(): // The check needs a transaction block.
+	case mustCheck && outsideBlock: // The check needs a transaction block.
 		return leftWhole
 	case mustCheck:
 		ex.retry.disable()
-		ex.sendSyntaxCheck(sql)
+		ex.sendSyntaxCheck(sql, rejectedByParser(f, sql, whole))
 	default:
 		ex.retry.disable()
 		ex.sendFirstPart(n)
@@ -196,18 +198,21 @@ func opensBlock(f *sqlparse.Facts) bool {
 // The check leaves an error in the server's log. So a Query that is probably valid gets it only if those bytes could
 // commit a transaction that has written.
 func (ex *exchange) mustCheckSyntax(f *sqlparse.Facts, sql []byte, n int, whole bool) bool {
-	rejectedByParser := f.Kind == sqlparse.Unknown && whole && len(sql) <= sqlparse.MaxQueryLength
 	wrote := ex.session.Tx.Wrote() || ex.pipeline.Open().MayCommit()
 	switch {
 	case ex.syntaxIsChecked():
 		return false
-	case rejectedByParser:
+	case rejectedByParser(f, sql, whole):
 		return true
 	case !wrote:
 		return false
 	}
 	leading := ex.session.parse(sql[:n])
 	return leading.Kind == sqlparse.Unknown || (leading.Traits.Has(sqlparse.Ends) && commitWord.Match(sql[:n]))
+}
+
+func rejectedByParser(f *sqlparse.Facts, sql []byte, whole bool) bool {
+	return f.Kind == sqlparse.Unknown && whole && len(sql) <= sqlparse.MaxQueryLength
 }
 
 // commitWord tells COMMIT from ROLLBACK, which have the same traits.

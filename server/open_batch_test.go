@@ -50,3 +50,40 @@ func TestQueryInOpenBatch(t *testing.T) {
 		}
 	}
 }
+
+// TestPlansInOpenBatch checks that such a Query never runs another session's plan, even if it cannot be split.
+func TestPlansInOpenBatch(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
+	pair, other := newClientPair(r, "bench", nil), r.raw()
+	clients := []*rawClient{pair.direct, pair.pooled}
+	for _, c := range []*rawClient{pair.direct, pair.pooled, other} {
+		c.do("set app.tenant = 'other'", "C:SET Z:I")
+	}
+	set := mUnnamed("set work_mem = '5MB'")
+	for name, open := range map[string][]byte{
+		"Parse":     mParse("", "show work_mem"),
+		"bad Parse": mParse("", "selec"),
+		"SET":       set,
+		"SELECT":    mUnnamed("select 1"),
+		"INSERT":    mUnnamed("insert into t values (1)"),
+		"a block":   concat(mUnnamed("begin"), mUnnamed("commit"), set),
+	} {
+		for _, leading := range []string{"set work_mem = '6MB'", "lock t", "begin isolation level repeatable read"} {
+			var got [2]string
+			for i, c := range clients {
+				other.do("select cached_tenant()", "T D:other C:SELECT_1 Z:I")
+				c.send(open, mQuery(leading+"; set local app.tenant = 'mine'; select cached_tenant(); select 1/0"))
+				if name == "bad Parse" {
+					c.send(mSync())
+				}
+				got[i] = c.until('Z')
+				c.send(mQuery("rollback; delete from t"))
+				got[i] += c.until('Z')
+			}
+			if got[0] != got[1] {
+				t.Errorf("%s after %s:\n got %s\nwant %s", leading, name, got[1], got[0])
+			}
+		}
+	}
+}

@@ -17,6 +17,8 @@ type requestWriter struct {
 
 	buf  []byte
 	sent int // sent is how many bytes of buf have been written. The buffer is emptied when all have.
+
+	queryLeftWhole bool // queryLeftWhole is set while a Query is encoded that splitForHidden could not split.
 }
 
 func (r *requestWriter) empty() bool { return len(r.buf) == 0 }

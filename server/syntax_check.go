@@ -22,10 +22,15 @@ const (
 func (ex *exchange) syntaxIsChecked() bool { return ex.parts.checked == ex.nextMessage() }
 
 // sendSyntaxCheck sends the check for the client's next message, which is a Query in a transaction block.
-func (ex *exchange) sendSyntaxCheck(sql []byte) {
+//
+// The server logs the text with the error, so its strings are blanked. An invalid Query would be logged anyway, and
+// keeps them for its error message, unless it mentions a password.
+func (ex *exchange) sendSyntaxCheck(sql []byte, rejected bool) {
 	encoding := ex.session.currentEncoding()
 	ex.task.Await(func() {
-		if mentionsPassword(sql) { // The server logs the text with the error.
+		_, readable := encoding.Decode(sql)
+		probablyInvalid := rejected && readable
+		if !probablyInvalid || mentionsPassword(sql) {
 			sql = encoding.BlankStrings(sql)
 		}
 	})

@@ -171,16 +171,16 @@ func TestCancelSparesNextQuery(t *testing.T) {
 // TestSyntaxCheckOfValidQuery checks that such a check puts no password into the server's log, and counts as no error.
 func TestSyntaxCheckOfValidQuery(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, "create table kept (password text)")
+	r := schemaRig(t, "create table kept (word text)")
 	c := r.raw("client_encoding", "SQL_ASCII")
 	c.do("prepare mine as select 1", "C:PREPARE Z:I")
 	c.do("begin; insert into kept values (null); savepoint s", "C:BEGIN C:INSERT_0_1 C:SAVEPOINT Z:T")
 	c.do("selec", "E:42601 Z:E")
-	c.do("rollback to s; commit; execute mine; update kept set password = 'open' || $$sesame$$ returning * -- é",
+	c.do("rollback to s; commit; execute mine; update kept set word = 'open' || $$sesame$$ returning * -- é",
 		"C:ROLLBACK C:COMMIT T D:1 C:SELECT_1 T D:opensesame C:UPDATE_1 Z:I")
 
 	log, err := os.ReadFile(r.cluster.Node(0).DataDirectory + ".log")
-	if err != nil || !strings.Contains(string(log), "password = '    ' || $$      $$") || strings.Contains(string(log), "sesame") {
+	if err != nil || !strings.Contains(string(log), "word = '    ' || $$      $$") || strings.Contains(string(log), "sesame") {
 		t.Errorf("want the query without its strings in the log, got %v:\n%s", err, log)
 	}
 	stats, err := r.server.NodeStats(t.Context())
