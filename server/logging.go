@@ -82,12 +82,15 @@ func (ex *exchange) noteBound(portal, name, values []byte) {
 // parameters are not logged, or if the SQL or a parameter may contain a password.
 func (s *session) statementForLog(sql, bound []byte) string {
 	c := &s.config().Log
-	if !c.Parameters || c.MinDuration == config.Never || mentionsPassword(sql) || mentionsPassword(bound) {
+	if !c.Parameters || c.MinDuration == config.Never || mentionsPassword(sql) {
 		return ""
 	}
 	var text strings.Builder
 	text.WriteString(truncateForLog(sql))
 	for i, value := range message.BindValues(bound) {
+		if mentionsPassword(value[:min(len(value), 2*maxLoggedLength)]) { // The cut may divide a URI.
+			return ""
+		}
 		if i == 1 {
 			text.WriteString(" -- parameters:")
 		}
@@ -112,7 +115,7 @@ func truncateForLog(text []byte) string {
 func mentionsPassword(sql []byte) bool {
 	lower := strings.ToLower(string(sql))
 	inURI := cluster.RedactURIs(lower) != lower
-	return inURI || strings.Contains(lower, "passw") || strings.Contains(lower, "secret")
+	return inURI || strings.Contains(lower, "passw") || strings.Contains(lower, "pwd=") || strings.Contains(lower, "secret")
 }
 
 // logError logs an error that is sent to the client. Many clients may get the same error; the logger

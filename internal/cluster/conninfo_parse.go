@@ -12,7 +12,8 @@ import (
 // string, which may contain a password.
 var ErrConninfo = errors.New("malformed connection string")
 
-var uriWithPassword = regexp.MustCompile(`(://[^\s:/]*:)[^\s/]+@`)
+// uriWithPassword allows spaces and quotes in a password, as libpq does, but stops at the end of a string in JSON.
+var uriWithPassword = regexp.MustCompile(`(://[^\s:/"]*:)(?:[^/"\n]|"[^,/\n])+@`)
 
 // RedactURIs replaces the password of each URI of the form scheme://user:password@host in text.
 func RedactURIs(text string) string { return uriWithPassword.ReplaceAllString(text, "${1}***@") }

@@ -245,6 +245,8 @@ func TestRedact(t *testing.T) {
 		`"host=h PASSWORD = plain port=1"`:                  `"host=h PASSWORD = *** port=1"`,
 		`"postgres://u:p%40w:x@h:1/db"`:                     `"postgres://u:***@h:1/db"`,
 		`postgres://u@h:1/db?user=a@b`:                      `postgres://u@h:1/db?user=a@b`,
+		`postgres://u:a b"c@h`:                              `postgres://u:***@h`,
+		`["http://h:80","a@b"]`:                             `["http://h:80","a@b"]`,
 		`password authentication failed for user "u"`:       `password authentication failed for user "u"`,
 	} {
 		if got := redact(text); got != want {
