@@ -128,8 +128,11 @@ func (ex *exchange) queryState() bool {
 
 // commitAfterMidBatchQuery sends COMMIT if such a message has left its transaction open, and reports
 // whether it did. The client then gets the ReadyForQuery of the COMMIT.
-func (r *requestWriter) commitAfterMidBatchQuery(status wire.TxStatus) bool {
-	if status != wire.TxActive || r.session.Tx.Status() != wire.TxIdle || r.pipeline.CurrentEffects().Begins() {
+//
+// sawBegin says whether the server has answered a BEGIN, which pgherd cannot see in SQL that it has not parsed.
+func (r *requestWriter) commitAfterMidBatchQuery(status wire.TxStatus, sawBegin bool) bool {
+	inClientBlock := r.session.Tx.Status() != wire.TxIdle || r.pipeline.CurrentEffects().Begins() || sawBegin
+	if status != wire.TxActive || inClientBlock {
 		return false
 	}
 	r.buf = wire.AppendQuery(r.buf, "COMMIT")

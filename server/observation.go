@@ -66,6 +66,7 @@ func (s *session) onPromotedStandby() bool {
 // does not show a commit, because it may come much later or report the next transaction.
 type commitSigns struct {
 	status    wire.TxStatus // status follows the batch's command tags. It is 0 until one of them changes it.
+	began     bool          // began is set if one of the tags has opened a transaction block.
 	committed bool          // committed is set if a reply may show a commit that has not been recorded.
 }
 
@@ -79,7 +80,7 @@ func (c *commitSigns) outsideBlock(atStart wire.TxStatus) bool {
 func (ex *exchange) noteCommandTag(tag []byte) {
 	switch signs := &ex.current.commits; string(tag) {
 	case "BEGIN", "START TRANSACTION":
-		signs.status = wire.TxActive
+		signs.status, signs.began = wire.TxActive, true
 	case "COMMIT":
 		signs.status, signs.committed = wire.TxIdle, true
 		ex.pipeline.CurrentEffects().NoteEnd(true)

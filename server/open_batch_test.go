@@ -1,6 +1,11 @@
 package server
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/pgherd/pgherd/sqlparse"
+)
 
 // TestQueryInOpenBatch sends a Query that needs hidden requests behind statements without a Sync. They are one
 // transaction, as on a direct connection.
@@ -85,5 +90,21 @@ func TestPlansInOpenBatch(t *testing.T) {
 				t.Errorf("%s after %s:\n got %s\nwant %s", leading, name, got[1], got[0])
 			}
 		}
+	}
+}
+
+// TestUnparsedBeginInOpenBatch checks that a block stays open although only the server has seen its BEGIN.
+func TestUnparsedBeginInOpenBatch(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create table kept (i int)")
+	c := r.raw("client_encoding", "SQL_ASCII")
+	for _, comment := range []string{"é", strings.Repeat("x", sqlparse.MaxQueryLength)} {
+		c.send(mUnnamed("select 1"), mQuery("select 2; begin; insert into kept values (1); savepoint s; rollback to s --"+comment))
+		c.want(1, "1 2 D:1 C:SELECT_1 T D:2 C:SELECT_1 C:BEGIN C:INSERT_0_1 C:SAVEPOINT C:ROLLBACK Z:T")
+		c.do("rollback; delete from kept", "C:ROLLBACK C:DELETE_0 Z:I")
+
+		c.send(mUnnamed("select 1"), mQuery("insert into kept values (1) --"+comment))
+		c.want(1, "1 2 D:1 C:SELECT_1 C:INSERT_0_1 Z:I")
+		c.do("delete from kept", "C:DELETE_1 Z:I")
 	}
 }

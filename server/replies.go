@@ -396,9 +396,14 @@ func (ex *exchange) onReady(frame []byte) error {
 		ex.undoSyntaxCheck()
 		return nil
 	}
-	visible := request == pipeline.Restore ||
-		(visibility == pipeline.Shown && !ex.restoreStartupSettings(status) &&
-			!(midBatch && ex.request.commitAfterMidBatchQuery(status)))
+	visible := request == pipeline.Restore
+	if !visible && visibility == pipeline.Shown {
+		sentMore := ex.restoreStartupSettings(status)
+		if midBatch && !sentMore {
+			sentMore = ex.request.commitAfterMidBatchQuery(status, ex.current.commits.began)
+		}
+		visible = !sentMore
+	}
 	if visible {
 		ex.forwardDelayedTag()
 		ex.reportParameters()
