@@ -104,7 +104,9 @@ func (w *twinWorld) play(t *testing.T, seed uint64) {
 // terminateRead has an administrator end a running read, wherever it runs. That closes the twin's connection.
 func (w *twinWorld) terminateRead(s *twinSession) {
 	mustExec(w.T, w.serializable, "select pg_logical_emit_message(true, '', '')") // This flushes the WAL.
-	w.rig.awaitCaughtUp()                                                         // After a failed proof, the signal could hit a run that pgherd has given up.
+	w.rig.awaitCaughtUp()
+	// Any new WAL could make a proof fail, and the signal might then hit a run that pgherd has given up.
+	w.query(s, "set pgherd.consistency = eventual")
 	read := w.pick([]string{"", "/*pgherd: primary*/ "}) + "select pg_sleep(5) as runaway"
 	request := [][]byte{mQuery(read), concat(mUnnamed(read), mSync())}[w.IntN(2)]
 	const terminate = `select count(pg_terminate_backend(pid)) from pg_stat_activity
