@@ -10,11 +10,14 @@ import (
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
-// awaitFirstChecks waits while the primary is unknown because nodes have yet to be checked, as just after a restart.
-func (l *login) awaitFirstChecks() {
+// awaitKnownPrimary waits while nodes have yet to be checked, or the fleet lease is late. Both happen in a restart.
+func (l *login) awaitKnownPrimary() {
 	unchecked := func(n cluster.NodeState) bool { return n.Status == cluster.Waiting }
 	for seen := l.cluster.changed.Broadcasts(); !l.conn.HungUp(); {
-		if snap := l.cluster.topology.Current(); snap.Primary != cluster.NoNode || !slices.ContainsFunc(snap.Nodes, unchecked) {
+		snap := l.cluster.topology.Current()
+		awaitsChecks := snap.Primary == cluster.NoNode && slices.ContainsFunc(snap.Nodes, unchecked)
+		awaitsLease := snap.HeldPrimary() != cluster.NoNode
+		if !awaitsChecks && !awaitsLease {
 			return
 		}
 		seen = l.cluster.changed.WatchSince(l.task, seen)
@@ -26,7 +29,7 @@ func (l *login) awaitFirstChecks() {
 
 // dialReplication opens a dedicated connection to the primary for a replication client.
 func (l *login) dialReplication() error {
-	l.awaitFirstChecks()
+	l.awaitKnownPrimary()
 	node := l.cluster.topology.Current().WritableNode()
 	if node == cluster.NoNode {
 		return pgerr.NoPrimary(l.cluster.topology.Current())

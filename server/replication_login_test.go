@@ -110,3 +110,32 @@ func TestReplicationIsNotIdle(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestReplicationLoginAwaitsLease checks that a login waits for a late fleet lease, and is refused once that is given up.
+func TestReplicationLoginAwaitsLease(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	clients := &r.server.admission.authenticatedClients
+	for _, renewed := range []bool{true, false} {
+		await(t, func() bool { return clients.Load() == 0 })
+		r.topology.HoldPrimary("the lease is late")
+		result := make(chan error, 1)
+		go func() {
+			c, err := pgconn.Connect(t.Context(), r.dsn("replication=database"))
+			if err == nil {
+				err = c.Close(t.Context())
+			}
+			result <- err
+		}()
+		await(t, func() bool { return clients.Load() == 1 || len(result) == 1 })
+		if renewed {
+			r.topology.UnhidePrimary()
+		} else {
+			r.topology.HidePrimary("the lease is lost")
+		}
+		err := <-result
+		if (renewed && err != nil) || (!renewed && code(err) != "57P03") {
+			t.Errorf("renewed is %v: got %v", renewed, err)
+		}
+	}
+}
