@@ -107,6 +107,34 @@ func TestProofDecidesTheNode(t *testing.T) {
 	}
 }
 
+// TestTerminatedBehindProof checks that a read which an administrator ends after its proof does not run again.
+func TestTerminatedBehindProof(t *testing.T) {
+	t.Parallel()
+	r := newPositionRig(t)
+	const read = "select pg_sleep(5) from counter"
+	const sleeping = " > 0 from pg_stat_activity where wait_event = 'PgSleep'"
+	primary, standby := r.cluster.Conn(0), r.cluster.Conn(1)
+	for want, request := range map[string][]byte{"T E:57P01 Z:I": mQuery(read), "1 2 E:57P01 Z:I": concat(mUnnamed(read), mSync())} {
+		await(t, func() bool { // Late WAL may fail the proof, and the read then rightly succeeds on the primary.
+			got := ""
+			r.withoutPolls(func(write func()) {
+				reader := r.raw()
+				defer reader.conn.Close()
+				write()
+				r.awaitCaughtUp()
+				reader.send(request)
+				await(t, func() bool {
+					terminated := query[bool](t, standby, "select count(pg_terminate_backend(pid))"+sleeping)
+					return terminated || query[bool](t, primary, "select count(*)"+sleeping)
+				})
+				got = reader.until('Z')
+			})
+			t.Logf("got %s, want %s", got, want)
+			return got == want
+		})
+	}
+}
+
 // TestFailedProofIsNotNoticed checks that a failed proof costs no connection, and that the client keeps its statements.
 func TestFailedProofIsNotNoticed(t *testing.T) {
 	t.Parallel()
