@@ -114,7 +114,7 @@ func truncateForLog(text []byte) string {
 // subscription or a dblink connection.
 func mentionsPassword(sql []byte) bool {
 	lower := strings.ToLower(string(sql))
-	inURI := cluster.RedactURIs(lower) != lower
+	inURI := cluster.HasURIWithPassword(lower)
 	return inURI || strings.Contains(lower, "passw") || strings.Contains(lower, "pwd=") || strings.Contains(lower, "secret")
 }
 

@@ -168,6 +168,24 @@ func TestCancelSparesNextQuery(t *testing.T) {
 	c.want(2, "T E:57014 Z:E C:ROLLBACK C:INSERT_0_1 Z:I")
 }
 
+// TestSyntaxCheckOfRejectedQuery checks that it keeps its strings unless they may contain a password.
+func TestSyntaxCheckOfRejectedQuery(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, "create table kept (word text)")
+	c := r.raw()
+	c.do("prepare mine as select 1", "C:PREPARE Z:I")
+	for _, text := range []string{"password=sesame", `postgres://app:sesame",@db`, "harmless"} {
+		c.do("begin; insert into kept values (null); savepoint s", "C:BEGIN C:INSERT_0_1 C:SAVEPOINT Z:T")
+		c.do("selec", "E:42601 Z:E")
+		c.do("rollback to s; commit; execute mine; selec '"+text+"'", "E:42601 Z:E")
+		c.do("rollback", "C:ROLLBACK Z:I")
+	}
+	log, err := os.ReadFile(r.cluster.Node(0).DataDirectory + ".log")
+	if err != nil || !strings.Contains(string(log), "harmless") || strings.Contains(string(log), "sesame") {
+		t.Errorf("want only the harmless string in the log, got %v:\n%s", err, log)
+	}
+}
+
 // TestSyntaxCheckOfValidQuery checks that such a check puts no password into the server's log, and counts as no error.
 func TestSyntaxCheckOfValidQuery(t *testing.T) {
 	t.Parallel()

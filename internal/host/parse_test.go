@@ -246,6 +246,9 @@ func TestRedact(t *testing.T) {
 		`"postgres://u:p%40w:x@h:1/db"`:                     `"postgres://u:***@h:1/db"`,
 		`postgres://u@h:1/db?user=a@b`:                      `postgres://u@h:1/db?user=a@b`,
 		`postgres://u:a b"c@h`:                              `postgres://u:***@h`,
+		`postgres://u:a",b"@h`:                              `postgres://u:***@h`,
+		`postgresql://a user:b@h`:                           `postgresql://a user:***@h`,
+		`https://u:a@h`:                                     `https://u:***@h`,
 		`["http://h:80","a@b"]`:                             `["http://h:80","a@b"]`,
 		`password authentication failed for user "u"`:       `password authentication failed for user "u"`,
 	} {
