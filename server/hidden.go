@@ -16,7 +16,7 @@ import (
 // READ a later LOCK no longer shows what was committed while it waited. So a hidden statement never takes that snapshot
 // earlier than the client would. If a Query has the client's first such statement in its middle, the hidden statement
 // precedes the deferred BEGIN, or else the Query is split there. The exception is a Query behind an open batch that a split
-// would commit. An early snapshot is then better than another session's plans.
+// would commit. It gets an early snapshot, or an error if it would then miss what its LOCK has waited for.
 
 // hiddenPlace is where a hidden statement runs.
 type hiddenPlace uint8
@@ -150,6 +150,7 @@ const (
 	noSnapshotSeen                    // None of the statements that have arrived takes a snapshot.
 	awaitsReplies                     // It must wait for the earlier batches.
 	awaitsRest                        // It must arrive completely, because its leading statements may commit.
+	locksTooLate                      // It cannot be split, and must be refused because of its LOCK.
 	sentFirstPart
 )
 
@@ -172,13 +173,13 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	case n == 0:
 		return leftWhole
 	case outsideBlock && !opensBlock(s.parse(sql[:n])): // The first part would commit by itself.
-		return leftWhole
+		return ex.leaveWhole(f, sql)
 	}
 	switch mustCheck := ex.mustCheckSyntax(f, sql, n, whole); {
 	case mustCheck && !whole:
 		return awaitsRest
 	case mustCheck && outsideBlock: // The check needs a transaction block.
-		return leftWhole
+		return ex.leaveWhole(f, sql)
 	case mustCheck:
 		ex.retry.disable()
 		ex.sendSyntaxCheck(sql, rejectedByParser(f, sql, whole))
@@ -188,6 +189,23 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	}
 	return sentFirstPart
 }
+
+// leaveWhole decides whether a Query outside a transaction block can do with an early snapshot.
+func (ex *exchange) leaveWhole(f *sqlparse.Facts, sql []byte) splitResult {
+	if !ex.session.AwaitsSnapshotOutsideBlock(ex.pipeline.Open()) {
+		return leftWhole
+	}
+	mayLock := f.Opening == sqlparse.OpensWithLock
+	if f.Opening == sqlparse.OpensUnknown {
+		ex.task.Await(func() { mayLock = lockWord.Match(sql) })
+	}
+	if mayLock {
+		return locksTooLate
+	}
+	return leftWhole
+}
+
+var lockWord = regexp.MustCompile(`(?i)\block\b`)
 
 // opensBlock reports whether statements begin a transaction block, and end none.
 func opensBlock(f *sqlparse.Facts) bool {

@@ -93,6 +93,53 @@ func TestPlansInOpenBatch(t *testing.T) {
 	}
 }
 
+// TestLockInOpenBatch checks that a hidden statement never makes a Query miss the commit that its LOCK has waited for.
+func TestLockInOpenBatch(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
+	writer, watcher, other := newClientPair(r, "bench", nil).direct, r.cluster.Conn(0), r.raw("options", "-c app.tenant=a")
+	const refused, current, before = "E:25001 Z:I", "D:1,a C:SELECT_1", "D:0,a C:SELECT_1"
+	const setDefault = "set default_transaction_isolation = 'repeatable read'"
+	show := mUnnamed("show work_mem")
+	for name, x := range map[string]struct {
+		setup         string
+		open          []byte
+		leading, want string
+	}{
+		"repeatable read": {setDefault, show, "", refused},
+		"after RESET":     {setDefault, show, "reset work_mem;", refused},
+		"streamed":        {setDefault, show, "/*" + strings.Repeat("x", 2*sqlparse.MaxQueryLength) + "*/", refused},
+		"level of batch":  {"", mUnnamed("set transaction isolation level repeatable read"), "", refused},
+		"new default":     {"", concat(mUnnamed("begin"), mUnnamed(setDefault), mUnnamed("commit"), show), "", refused},
+		"characteristics": {"", concat(mUnnamed("set session characteristics as transaction isolation level repeatable read"),
+			mUnnamed("commit"), show), "", refused},
+		"after COMMIT":   {setDefault, concat(mUnnamed("begin"), mUnnamed("commit")), "", current},
+		"read committed": {"", show, "", current},
+		"own block":      {setDefault, show, "begin;", current},
+		"own snapshot":   {setDefault, mUnnamed("select 1"), "", before},
+	} {
+		c := r.raw("options", "-c app.tenant=a")
+		for _, each := range []*rawClient{c, other} {
+			each.send(mQuery("reset default_transaction_isolation;" + x.setup))
+			each.until('Z')
+		}
+		other.do("select cached_tenant()", "T D:a C:SELECT_1 Z:I")
+		writer.do("begin; insert into t values (1)", "C:BEGIN C:INSERT_0_1 Z:T")
+		c.send(x.open, mQuery(x.leading+"lock t; select count(*), cached_tenant() from t"))
+		if x.want != refused {
+			await(t, func() bool { return query[bool](t, watcher, "select exists (select from pg_locks where not granted)") })
+		}
+		writer.do("commit", "C:COMMIT Z:I")
+		got := c.until('Z')
+		if !strings.Contains(got, x.want) {
+			t.Errorf("%s: got %s, want %s", name, got, x.want)
+		}
+		c.send(mQuery("rollback"))
+		c.until('Z')
+		c.do("delete from t", "C:DELETE_1 Z:I")
+	}
+}
+
 // TestUnparsedBeginInOpenBatch checks that a block stays open although only the server has seen its BEGIN.
 func TestUnparsedBeginInOpenBatch(t *testing.T) {
 	t.Parallel()

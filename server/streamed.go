@@ -65,7 +65,11 @@ func (ex *exchange) encodeLargeQuery(size int) bool {
 			return false
 		}
 		ex.progress.leadingSize = 0
-		switch done := ex.splitForHidden(f, b[wire.HeaderLen:], false); {
+		done := ex.splitForHidden(f, b[wire.HeaderLen:], false)
+		switch {
+		case done == locksTooLate:
+			ex.dropRefused(pgerr.LockInOpenBatch(), size)
+			return true
 		case done == leftWhole:
 			f.StartsWithoutSnapshot = false
 		case done == awaitsRest && size > maxLeadingSize:

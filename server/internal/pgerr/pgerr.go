@@ -280,6 +280,13 @@ func SnapshotTakenEarly() *wire.Error {
 		WithHint("Retry the transaction, or run LOCK and SET TRANSACTION before any statement is described.")
 }
 
+// LockInOpenBatch is for a query whose LOCK would follow the snapshot, because a hidden statement must precede the query.
+func LockInOpenBatch() *wire.Error {
+	return wire.Errorf(sqlstate.ActiveTransaction,
+		"cannot run LOCK before the transaction's snapshot, because the query follows statements without a Sync").
+		WithHint("Send a Sync before the query, or begin a transaction block first.")
+}
+
 // LeadingPartTooLong is for a query in which the first statement that takes a snapshot comes too late.
 func LeadingPartTooLong(limit int) *wire.Error {
 	return wire.Errorf(sqlstate.ProgramLimitExceeded,

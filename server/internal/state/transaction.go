@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -207,6 +208,15 @@ func (s *Session) AwaitsSnapshot(batches []*Effects) bool {
 		open = e.begins || (open && !e.ends)
 	}
 	return open && !b.hasSnapshot && b.mayKeepSnapshot(s.Settings.isolation)
+}
+
+// AwaitsSnapshotOutsideBlock is AwaitsSnapshot for the implicit transaction of an open batch.
+func (s *Session) AwaitsSnapshotOutsideBlock(open *Effects) bool {
+	maySetDefault := open.resets || open.unknown != 0 || open.unparsed != nil ||
+		slices.ContainsFunc(open.settings, func(set sqlparse.Setting) bool { return set.Name == "default_transaction_isolation" })
+	mayHaveNewDefault := open.ends && maySetDefault
+	mayKeep := open.maySerialize || max(open.isolation, s.Settings.isolation) > sqlparse.ReadCommitted
+	return !open.takesSnapshot && (mayKeep || mayHaveNewDefault)
 }
 
 // MayKeepSnapshot reports whether the session's transaction may be at a level above READ COMMITTED.
