@@ -27,7 +27,8 @@ func TestClientActivityIsLogged(t *testing.T) {
 	c.send(concat(mParse("", "select $1::text, 7"), mBind("", "", "it's"), mExecute("", 0), mSync()))
 	c.until('Z')
 	c.do("select 'postgres://app:sesame@db/shop' is null", "T D:f C:SELECT_1 Z:I")
-	for _, value := range []string{"postgres://app:sesame@db/shop", "host=db password=sesame", "DSN=db;PWD=sesame", "https://db:8080/@shop"} {
+	for _, value := range []string{"postgres://app:sesame@db/shop", `"postgres:\/\/app:sesame@db"`,
+		"host=db password=sesame", "DSN=db;PWD=sesame", "https://db:8080/@shop"} {
 		c.send(mParse("", "select $1::text"), mBind("", "", value), mExecute("", 0), mSync())
 		c.until('Z')
 	}

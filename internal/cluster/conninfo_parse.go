@@ -13,15 +13,16 @@ import (
 var ErrConninfo = errors.New("malformed connection string")
 
 // uriWithPassword allows spaces and quotes in a password, as libpq does, but a URI of another program ends
-// with its string in JSON.
-var uriWithPassword = regexp.MustCompile(`(postgres(?:ql)?://[^:/\n]*:)[^/\n]+@|(://[^\s:/"]*:)(?:[^/"\n]|"[^,/\n])+@`)
+// with its string in JSON. JSON may also escape the slashes.
+var uriWithPassword = regexp.MustCompile(`(postgres[\w+]*:\\?/\\?/[^:/"\n]*:)[^/\n]+@|(:\\?/\\?/[^\s:/"]*:)(?:[^/"\n]|"[^,/\n])+@`)
 
 // RedactURIs replaces the password of each URI of the form scheme://user:password@host in text.
 func RedactURIs(text string) string { return uriWithPassword.ReplaceAllString(text, "${1}${2}***@") }
 
 // HasURIWithPassword reports whether RedactURIs would find a password.
 func HasURIWithPassword(text string) bool {
-	return strings.Contains(text, "://") && strings.Contains(text, "@") && uriWithPassword.MatchString(text)
+	mayHaveURI := strings.Contains(text, "://") || strings.Contains(text, `:\/\/`)
+	return mayHaveURI && strings.Contains(text, "@") && uriWithPassword.MatchString(text)
 }
 
 // ParseConninfo parses a libpq connection string in keyword/value form or as a postgresql:// URI

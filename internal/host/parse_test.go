@@ -249,6 +249,9 @@ func TestRedact(t *testing.T) {
 		`postgres://u:a",b"@h`:                              `postgres://u:***@h`,
 		`postgresql://a user:b@h`:                           `postgresql://a user:***@h`,
 		`https://u:a@h`:                                     `https://u:***@h`,
+		`postgres:\/\/u:a@h\/d`:                             `postgres:\/\/u:***@h\/d`,
+		`postgresql+psycopg2://u:a",b@h`:                    `postgresql+psycopg2://u:***@h`,
+		`{"u":"postgres://h","m":"a@x"}`:                    `{"u":"postgres://h","m":"a@x"}`,
 		`["http://h:80","a@b"]`:                             `["http://h:80","a@b"]`,
 		`password authentication failed for user "u"`:       `password authentication failed for user "u"`,
 	} {
