@@ -1,9 +1,12 @@
 package server
 
 import (
+	"regexp"
+
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/sql"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -35,3 +38,27 @@ func (s *session) explainEarlySnapshot(e *wire.Error) *wire.Error {
 	}
 	return nil
 }
+
+// guardLock precedes a Query that cannot be split after its first n bytes, and so gets an early snapshot; see hidden.go.
+// If it opens with LOCK, the server refuses it unless each statement takes a new snapshot. Only the server knows that.
+func (ex *exchange) guardLock(f *sqlparse.Facts, query []byte, n int) {
+	mayLock := f.Opening == sqlparse.OpensWithLock
+	if f.Opening == sqlparse.OpensUnknown { // The first part ends at a RESET, although LOCK may follow.
+		ex.task.Await(func() { mayLock = lockWord.Match(query[:n]) || (resetWord.Match(query[:n]) && lockWord.Match(query)) })
+	}
+	if !mayLock || ex.pipeline.Open().TakesSnapshot() {
+		return
+	}
+	from := len(ex.pipeline.Outstanding())
+	ex.request.executeHidden("", sql.RequireReadCommitted)
+	added := ex.pipeline.Outstanding()[from:]
+	for i := range added {
+		added[i].ReplacementErr = pgerr.LockInOpenBatch()
+	}
+	ex.request.syncSilently(from)
+}
+
+var (
+	lockWord  = regexp.MustCompile(`(?i)\block\b`)
+	resetWord = regexp.MustCompile(`(?i)\breset\b`)
+)

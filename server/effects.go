@@ -35,6 +35,12 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 		ex.noteTemporaryCode(string(text()))
 		l = s.withTemporaryCode(l, f)
 	}
+	if f.Opaque() && len(l.Prepared) > 0 { // In a client's SQL, EXECUTE is not PL/pgSQL's command.
+		l.State |= sqlparse.StatePrepared
+	}
+	if f.Opaque() || l.State.Has(sqlparse.StatePrepared) {
+		ex.prepared.freeForeignNames()
+	}
 	if l.State == 0 {
 		return
 	}

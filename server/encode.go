@@ -117,11 +117,6 @@ func (ex *exchange) encodeOrSplitQuery(frame []byte) (whole, moved bool) {
 		if done == sentFirstPart || done == awaitsReplies {
 			return false, done == sentFirstPart
 		}
-		if done == locksTooLate {
-			ex.ahead.clearFacts()
-			ex.dropRefused(pgerr.LockInOpenBatch(), len(frame))
-			return false, true
-		}
 		cannotSplit = done == leftWhole
 	}
 	if ex.splitQuery(sql) {

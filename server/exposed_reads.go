@@ -110,7 +110,7 @@ func (ex *exchange) noteParseOnStandby() {
 
 // mayKeepSnapshot reports whether the next statement may run at a level above READ COMMITTED.
 func (ex *exchange) mayKeepSnapshot() bool {
-	return ex.session.MayKeepSnapshot() || ex.pipeline.AnyBatch((*state.Effects).RaisesIsolation)
+	return ex.session.MayKeepSnapshot() || ex.pipeline.AnyBatch((*state.Effects).MayRaiseLevel)
 }
 
 // noteBatchAnswered tells the gate if the backend has kept nothing that a later query of the session could use.

@@ -150,7 +150,6 @@ const (
 	noSnapshotSeen                    // None of the statements that have arrived takes a snapshot.
 	awaitsReplies                     // It must wait for the earlier batches.
 	awaitsRest                        // It must arrive completely, because its leading statements may commit.
-	locksTooLate                      // It cannot be split, and must be refused because of its LOCK.
 	sentFirstPart
 )
 
@@ -173,13 +172,15 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	case n == 0:
 		return leftWhole
 	case outsideBlock && !opensBlock(s.parse(sql[:n])): // The first part would commit by itself.
-		return ex.leaveWhole(f, sql)
+		ex.guardLock(f, sql, n)
+		return leftWhole
 	}
 	switch mustCheck := ex.mustCheckSyntax(f, sql, n, whole); {
 	case mustCheck && !whole:
 		return awaitsRest
 	case mustCheck && outsideBlock: // The check needs a transaction block.
-		return ex.leaveWhole(f, sql)
+		ex.guardLock(f, sql, n)
+		return leftWhole
 	case mustCheck:
 		ex.retry.disable()
 		ex.sendSyntaxCheck(sql, rejectedByParser(f, sql, whole))
@@ -189,23 +190,6 @@ func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) sp
 	}
 	return sentFirstPart
 }
-
-// leaveWhole decides whether a Query outside a transaction block can do with an early snapshot.
-func (ex *exchange) leaveWhole(f *sqlparse.Facts, sql []byte) splitResult {
-	if !ex.session.AwaitsSnapshotOutsideBlock(ex.pipeline.Open()) {
-		return leftWhole
-	}
-	mayLock := f.Opening == sqlparse.OpensWithLock
-	if f.Opening == sqlparse.OpensUnknown {
-		ex.task.Await(func() { mayLock = lockWord.Match(sql) })
-	}
-	if mayLock {
-		return locksTooLate
-	}
-	return leftWhole
-}
-
-var lockWord = regexp.MustCompile(`(?i)\block\b`)
 
 // opensBlock reports whether statements begin a transaction block, and end none.
 func opensBlock(f *sqlparse.Facts) bool {

@@ -126,6 +126,76 @@ func TestNoForeignPlansOrNames(t *testing.T) {
 	other.do(read, "T D:a C:SELECT_1 Z:I") // Whichever request came last, it has not left the only connection pinned.
 }
 
+// TestUnparsedExecute checks that SQL which pgherd has not parsed runs the session's own prepared statement, or none.
+func TestUnparsedExecute(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, `create function run(name text, out result text) language plpgsql
+		as $$ begin execute 'execute ' || name into result; end $$`, withPoolSize(1))
+	other := r.raw("client_encoding", "SQL_ASCII")
+	other.do("prepare p as select 'other'", "C:PREPARE Z:I")
+	for _, setup := range []string{"", "prepare p as select 'mine'"} {
+		pair := newClientPair(r, "bench", []string{"client_encoding", "SQL_ASCII"})
+		requests := [][]byte{mQuery(setup), mQuery("begin; do $$ begin execute 'create table copy as execute p'; end $$; table copy")}
+		for _, sql := range []string{"select 1; execute p", "begin; execute p; execute p", "execute /* a */ p",
+			"explain (verbose, costs off) execute p", "begin; create table copy as execute p; table copy"} {
+			sql = strings.ReplaceAll(sql+";", ";", " /* é */;")
+			requests = append(requests, mQuery(sql), mStatements(sql))
+		}
+		for _, request := range requests {
+			other.do("execute p", "T D:other C:SELECT_1 Z:I")
+			var got [2]string
+			for i, c := range []*rawClient{pair.direct, pair.pooled} {
+				c.send(request, mQuery("rollback"))
+				got[i] = c.replies(2)
+			}
+			if got[0] != got[1] {
+				t.Errorf("%q after %q:\n got %s\nwant %s", request, setup, got[1], got[0])
+			}
+		}
+	}
+	for _, sql := range []string{"select run('p')", `execute U&"\0070" -- é`} { // pgherd cannot see these names.
+		other.do("execute p", "T D:other C:SELECT_1 Z:I")
+		c := r.raw("client_encoding", "SQL_ASCII")
+		c.send(mQuery(sql))
+		got := c.until('Z')
+		if !strings.HasSuffix(got, "E:26000 Z:I") {
+			t.Errorf("%s: got %s, want 26000", sql, got)
+		}
+	}
+}
+
+// TestDescribeAfterNewDefault is TestDescribeBeforeSnapshot for a default level that the same pipeline has just set.
+func TestDescribeAfterNewDefault(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, tenantSchema, withPoolSize(1))
+	for sql, want := range map[string]string{
+		"select set_config('default_transaction_isolation', 'repeatable read', false)": "E:40001 Z:E",
+		"set default_transaction_isolation = 'repeatable read'":                        "E:40001 Z:E",
+		"set session characteristics as transaction isolation level repeatable read":   "E:40001 Z:E",
+		"set default_transaction_isolation = 'read committed'":                         "C:LOCK_TABLE Z:T",
+		"select set_config('work_mem', '5MB', false)":                                  "C:LOCK_TABLE Z:T",
+	} {
+		for _, pipelined := range []bool{true, false} {
+			c := r.raw()
+			c.send(mParse("read", "table t"), mSync())
+			c.want(1, "1 Z:I")
+			r.pools.Pool(pool.Key{Database: "bench", User: "bench"}).Reconnect()
+			first, rest := concat(mQuery(sql), mQuery("begin")), concat(mDescribe('S', "read"), mSync(), mQuery("lock t"))
+			if pipelined {
+				first, rest = concat(first, rest), nil
+			}
+			c.send(first)
+			c.replies(2)
+			c.send(rest)
+			got := c.replies(2)
+			if got != "t T Z:T "+want {
+				t.Errorf("%s, pipelined %v: got %s, want %s", sql, pipelined, got, want)
+			}
+			c.do("rollback", "C:ROLLBACK Z:I")
+		}
+	}
+}
+
 // TestDescribeBeforeSnapshot describes a statement that the transaction's server connection lacks.
 func TestDescribeBeforeSnapshot(t *testing.T) {
 	t.Parallel()
@@ -136,6 +206,9 @@ func TestDescribeBeforeSnapshot(t *testing.T) {
 	const repeatable, locked = "begin isolation level repeatable read", "C:LOCK_TABLE Z:T"
 	for _, x := range []struct{ before, after, want string }{
 		{"begin", "lock t", locked},
+		{"begin | lock t | commit; " + repeatable, "lock t", "E:40001 Z:E"},
+		{"begin | lock t | commit; begin", "lock t", locked},
+		{repeatable + " | lock t | commit | begin", "lock t", locked},
 		{repeatable, "table t | lock t", "T C:SELECT_0 Z:T " + locked},
 		{repeatable + " | delete from t", "lock t", locked},
 		{repeatable, "commit and chain | lock t", "C:COMMIT Z:T " + locked},

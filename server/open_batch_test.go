@@ -113,6 +113,9 @@ func TestLockInOpenBatch(t *testing.T) {
 		"new default":     {"", concat(mUnnamed("begin"), mUnnamed(setDefault), mUnnamed("commit"), show), "", refused},
 		"characteristics": {"", concat(mUnnamed("set session characteristics as transaction isolation level repeatable read"),
 			mUnnamed("commit"), show), "", refused},
+		"pipelined default": {"", concat(mQuery("select set_config('default_transaction_isolation', 'repeatable read', false)"),
+			show), "", refused},
+		"same level":     {"", mUnnamed("set transaction_isolation = 'read committed'"), "", current},
 		"after COMMIT":   {setDefault, concat(mUnnamed("begin"), mUnnamed("commit")), "", current},
 		"read committed": {"", show, "", current},
 		"own block":      {setDefault, show, "begin;", current},
@@ -131,6 +134,9 @@ func TestLockInOpenBatch(t *testing.T) {
 		}
 		writer.do("commit", "C:COMMIT Z:I")
 		got := c.until('Z')
+		if name == "pipelined default" {
+			got = c.until('Z')
+		}
 		if !strings.Contains(got, x.want) {
 			t.Errorf("%s: got %s, want %s", name, got, x.want)
 		}
@@ -138,6 +144,11 @@ func TestLockInOpenBatch(t *testing.T) {
 		c.until('Z')
 		c.do("delete from t", "C:DELETE_1 Z:I")
 	}
+
+	unparsed := r.raw("client_encoding", "SQL_ASCII")
+	unparsed.do("prepare mine as select 1;"+setDefault, "C:PREPARE C:SET Z:I")
+	unparsed.send(show, mQuery("set local work_mem = '5MB'; select 'door lock' -- é"))
+	unparsed.want(1, "1 2 D:4MB C:SHOW C:SET T D:door lock C:SELECT_1 Z:I")
 }
 
 // TestUnparsedBeginInOpenBatch checks that a block stays open although only the server has seen its BEGIN.

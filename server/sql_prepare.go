@@ -180,6 +180,19 @@ func (pr *preparer) preparePlaceholder(name string) {
 	s.server.Statements.Put(name, emptyStatement, 0)
 }
 
+// freeForeignNames closes the statements that other sessions have left under names of their own, because SQL that
+// pgherd has not parsed may execute any name.
+func (pr *preparer) freeForeignNames() {
+	s := pr.session
+	for _, name := range s.server.Statements.ClientNames() {
+		id, _ := s.server.Statements.Lookup(name)
+		isOwn := id == s.Statements.Get(name).Statement().Name || pr.pipeline.Open().ChangesTo(name) != nil
+		if !isOwn {
+			pr.freeName(name)
+		}
+	}
+}
+
 // freeName closes the statement that has this name on the server connection, because the name means
 // something else in the session.
 func (pr *preparer) freeName(name string) {

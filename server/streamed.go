@@ -65,11 +65,7 @@ func (ex *exchange) encodeLargeQuery(size int) bool {
 			return false
 		}
 		ex.progress.leadingSize = 0
-		done := ex.splitForHidden(f, b[wire.HeaderLen:], false)
-		switch {
-		case done == locksTooLate:
-			ex.dropRefused(pgerr.LockInOpenBatch(), size)
-			return true
+		switch done := ex.splitForHidden(f, b[wire.HeaderLen:], false); {
 		case done == leftWhole:
 			f.StartsWithoutSnapshot = false
 		case done == awaitsRest && size > maxLeadingSize:
@@ -115,17 +111,6 @@ func (ex *exchange) dropRefused(e *wire.Error, size int) {
 	ex.refuseQuery(fastPathCall, e)
 	ex.retry.disable()
 	ex.input.DropFrame(size)
-}
-
-// freeForeignNames closes the statements that other sessions have left under names of their own, because streamed SQL
-// may execute any name.
-func (pr *preparer) freeForeignNames() {
-	s := pr.session
-	for _, name := range s.server.Statements.ClientNames() {
-		if id, _ := s.server.Statements.Lookup(name); id != s.Statements.Get(name).Statement().Name {
-			pr.freeName(name)
-		}
-	}
 }
 
 // A Parse larger than stream.MaxBufferedFrame is streamed to the server, and pgherd keeps no copy. The

@@ -283,3 +283,6 @@ func TableOf(schema, name string) string {
 		" WHERE c.oid" + equals + relation + "::pg_catalog.oid AND c.relpersistence" + equals + "'p'" +
 		" AND (c.relkind" + equals + "'i' OR c.relkind" + equals + "'p')"
 }
+
+// RequireReadCommitted fails at any other isolation level, which cannot change once a SELECT has taken its snapshot.
+const RequireReadCommitted = "SELECT WHERE pg_catalog.set_config('transaction_isolation', 'read committed', true) IS NULL"

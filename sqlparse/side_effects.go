@@ -99,6 +99,7 @@ type wordReader struct {
 	prevWord         string
 	atStatementStart bool // atStatementStart is set if word may be the first word of a statement.
 	quoted           bool // quoted is set inside '...'.
+	afterExplain     bool // afterExplain is set once the word EXPLAIN has been read.
 	found            SideEffects
 
 	// constants maps the start of each string constant that is only data to its end. It is nil if any
@@ -201,6 +202,10 @@ func (r *wordReader) classifyWord() {
 		r.found.State |= StateTemporary
 	case word == "hold" && r.prevWord == "with":
 		r.found.State |= StateCursors
+	case word == "explain":
+		r.afterExplain = true
+	case word == "execute" && (r.afterExplain || r.prevWord == "as"):
+		r.readStatementName(word)
 	case r.atStatementStart:
 		r.classifyFirstWord(word)
 	}
@@ -249,6 +254,9 @@ func (r *wordReader) readStatementName(verb string) {
 		r.found.State |= StatePrepared
 	}
 	rest := strings.TrimLeft(r.in[r.at:], " \t\r\n")
+	for !r.quoted && lex.CommentSize(rest) > 0 {
+		rest = strings.TrimLeft(rest[lex.CommentSize(rest):], " \t\r\n")
+	}
 	if quoted, found := strings.CutPrefix(rest, `"`); found {
 		name, _, _ := strings.Cut(quoted, `"`)
 		r.found.Prepared = appendNew(r.found.Prepared, []string{name})

@@ -60,6 +60,7 @@ func (e *Effects) ReadsSequenceValue() bool            { return e.readsSequenceV
 func (e *Effects) LastWrite() *sqlparse.Facts          { return e.lastWrite }
 func (e *Effects) Signals() routing.Reach              { return e.signals }
 func (e *Effects) Facts() *sqlparse.Facts              { return e.facts }
+func (e *Effects) TakesSnapshot() bool                 { return e.takesSnapshot }
 func (e *Effects) End() int                            { return e.end }
 
 // blockEffects describes what a batch does to the transaction block.
@@ -68,10 +69,11 @@ type blockEffects struct {
 	modes  sqlparse.Modes // modes holds the modes of the BEGIN after the batch's last COMMIT or ROLLBACK.
 	ends   bool           // ends is set if the batch has COMMIT or ROLLBACK.
 	// isolation is the level that the batch gives its last transaction, if any. In doubt it is READ COMMITTED.
-	isolation     sqlparse.Isolation
-	leavesBlock   bool // leavesBlock is set if no BEGIN follows the last end of a block.
-	maySerialize  bool // maySerialize is set if the batch may choose SERIALIZABLE.
-	takesSnapshot bool // takesSnapshot is set if the batch is certain to read in that transaction.
+	isolation       sqlparse.Isolation
+	leavesBlock     bool // leavesBlock is set if no BEGIN follows the last end of a block.
+	maySerialize    bool // maySerialize is set if the batch may choose SERIALIZABLE.
+	namesRepeatable bool // namesRepeatable is set if any of its transactions chooses REPEATABLE READ.
+	takesSnapshot   bool // takesSnapshot is set if the batch is certain to read in that transaction.
 }
 
 // noteSnapshot records what a statement does to the snapshot of its transaction.
@@ -84,6 +86,7 @@ func (b *blockEffects) noteSnapshot(f *sqlparse.Facts) {
 		b.isolation = cmp.Or(f.Isolation, b.isolation)
 	}
 	b.maySerialize = b.maySerialize || f.Traits.Has(sqlparse.Serializable)
+	b.namesRepeatable = b.namesRepeatable || f.Isolation == sqlparse.RepeatableRead
 	b.takesSnapshot = !ends && (b.takesSnapshot || IsPlannable(f) || f.Kind == sqlparse.Declare || f.Kind == sqlparse.CopyTo)
 }
 
@@ -100,9 +103,6 @@ func IsPlannable(f *sqlparse.Facts) bool {
 	}
 	return false
 }
-
-// RaisesIsolation reports whether the batch chooses REPEATABLE READ.
-func (b *blockEffects) RaisesIsolation() bool { return b.isolation == sqlparse.RepeatableRead }
 
 func (b *blockEffects) Begins() bool { return b.begins }
 func (b *blockEffects) Ends() bool   { return b.ends }

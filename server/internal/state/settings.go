@@ -191,7 +191,19 @@ func (s *Session) BlockScope(m sqlparse.Modes) BlockScope {
 // MayBeSerializable reports whether a transaction without modes may run as SERIALIZABLE on the session's server connection.
 func (s *Session) MayBeSerializable() bool {
 	level, k := s.Settings.isolation, &s.OnServer
-	isAsked := k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation)
-	mayHaveChanged := k.unknown.Has(unknownSettings) || isPermanentPin(k.pin) || k.hasPendingSettings() || isAsked
+	mayHaveChanged := k.unknown.Has(unknownSettings) || isPermanentPin(k.pin) || k.hasPendingSettings() || k.asksForIsolation()
 	return mayHaveChanged || level == sqlparse.SerializableLevel || s.Settings.IsolationUnknown()
+}
+
+// asksForIsolation reports whether the server has yet to report a default level that the session may have set.
+func (k *ServerState) asksForIsolation() bool {
+	return k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation)
+}
+
+// MayRaiseLevel reports whether the batch names REPEATABLE READ, or may set a default other than READ COMMITTED.
+func (e *Effects) MayRaiseLevel() bool {
+	setsDefault := slices.ContainsFunc(e.settings, func(set sqlparse.Setting) bool {
+		return set.Name == pool.DefaultIsolation && parseIsolation(set.Value) != sqlparse.ReadCommitted
+	})
+	return e.namesRepeatable || setsDefault || e.MaySetInCode(pool.DefaultIsolation)
 }

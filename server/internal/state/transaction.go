@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -59,9 +58,10 @@ type block struct {
 	hasLocals   bool // hasLocals is set if the block has LocalSettings.
 	hasRead     bool // hasRead is set if a server has run other statements of the movable block.
 	// maySerialize is set if the block may be SERIALIZABLE, although modes has READ COMMITTED; see blockEffects.isolation.
-	maySerialize bool
-	portal       Portal
-	modes        sqlparse.Modes
+	maySerialize  bool
+	mayRaiseLevel bool // mayRaiseLevel is Effects.MayRaiseLevel for the batches since the session was last idle.
+	portal        Portal
+	modes         sqlparse.Modes
 }
 
 // Portal says whether a block has left the unnamed portal open on a standby while it could move.
@@ -175,6 +175,7 @@ func (t *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 // tie updates the block after a batch that leaves it tied to its server connection.
 func (b *block) tie(e *Effects, status wire.TxStatus) {
 	b.movable, b.maySerialize = false, b.maySerialize || e.maySerialize
+	b.mayRaiseLevel = b.mayRaiseLevel || e.MayRaiseLevel()
 	if e.ends {
 		b.portal = NoPortal
 	}
@@ -206,17 +207,12 @@ func (s *Session) AwaitsSnapshot(batches []*Effects) bool {
 	for _, e := range batches {
 		b.tie(e, wire.TxActive)
 		open = e.begins || (open && !e.ends)
+		b.hasSnapshot = b.hasSnapshot && open // An implicit transaction ends with its batch.
 	}
-	return open && !b.hasSnapshot && b.mayKeepSnapshot(s.Settings.isolation)
-}
-
-// AwaitsSnapshotOutsideBlock is AwaitsSnapshot for the implicit transaction of an open batch.
-func (s *Session) AwaitsSnapshotOutsideBlock(open *Effects) bool {
-	maySetDefault := open.resets || open.unknown != 0 || open.unparsed != nil ||
-		slices.ContainsFunc(open.settings, func(set sqlparse.Setting) bool { return set.Name == "default_transaction_isolation" })
-	mayHaveNewDefault := open.ends && maySetDefault
-	mayKeep := open.maySerialize || max(open.isolation, s.Settings.isolation) > sqlparse.ReadCommitted
-	return !open.takesSnapshot && (mayKeep || mayHaveNewDefault)
+	// A block's recorded level is READ COMMITTED in doubt, so it cannot overrule the default.
+	byDefault := s.Settings.isolation > sqlparse.ReadCommitted || s.Settings.IsolationUnknown() || s.OnServer.asksForIsolation()
+	mayKeep := byDefault || b.mayRaiseLevel || b.mayKeepSnapshot(s.Settings.isolation)
+	return open && !b.hasSnapshot && mayKeep
 }
 
 // MayKeepSnapshot reports whether the session's transaction may be at a level above READ COMMITTED.
