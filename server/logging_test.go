@@ -48,3 +48,23 @@ func TestClientActivityIsLogged(t *testing.T) {
 		t.Errorf("a secret is in the log:\n%s", r.log.String())
 	}
 }
+
+// TestLogOfBindWithoutText binds statements whose SQL pgherd does not have, while parameters are logged.
+func TestLogOfBindWithoutText(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []config.PoolMode{config.PoolTransaction, config.PoolSession} {
+		c := newRig(t, func(c *rigConfig) {
+			c.Auth, c.Pool.Mode = config.AuthTrust, mode
+			c.Log = config.Log{MinDuration: 0, Parameters: true}
+		}).raw()
+		for _, name := range []string{"", "named"} {
+			run := concat(mBind("", name), mExecute("", 0), mSync())
+			c.send(run)
+			c.want(1, "E:26000 Z:I")
+			c.send(mParse(name, "select 1"+longPadding), run)
+			c.want(1, "1 2 D:1 C:SELECT_1 Z:I")
+		}
+		c.send(mQuery("do $$ begin execute 'prepare made as select 2'; end $$"), mBind("", "made"), mExecute("", 0), mSync())
+		c.want(2, "C:DO Z:I 2 D:2 C:SELECT_1 Z:I")
+	}
+}

@@ -130,10 +130,13 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 	return nil
 }
 
-// sqlOf returns the SQL of a named or the unnamed statement.
+// sqlOf returns the SQL of a named or the unnamed statement, or nil if there is none.
 func (s *backendState) sqlOf(name []byte) []byte {
 	if len(name) > 0 {
-		p, _ := s.Statements.Find(name)
+		p, found := s.Statements.Find(name)
+		if !found {
+			return nil
+		}
 		return statementSQL(p.Statement())
 	}
 	sql, _, _ := wire.CString(s.Statements.Unnamed.Body())
