@@ -130,7 +130,9 @@ func TestNoForeignPlansOrNames(t *testing.T) {
 func TestUnparsedExecute(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, `create function run(name text, out result text) language plpgsql
-		as $$ begin execute 'execute ' || name into result; end $$`, withPoolSize(1))
+		as $$ begin execute 'execute ' || name into result; end $$;
+		create function second(out result text) language plpgsql
+		as $$ begin execute 'select 1; execute p' into result; end $$`, withPoolSize(1))
 	other := r.raw("client_encoding", "SQL_ASCII")
 	other.do("prepare p as select 'other'", "C:PREPARE Z:I")
 	for _, setup := range []string{"", "prepare p as select 'mine'"} {
@@ -153,7 +155,8 @@ func TestUnparsedExecute(t *testing.T) {
 			}
 		}
 	}
-	for _, sql := range []string{"select run('p')", `execute U&"\0070" -- é`} { // pgherd cannot see these names.
+	for _, sql := range []string{"select run('p')", "select second()", `execute U&"\0070" -- é`,
+		"do $$ begin execute $q$execute p$q$; end $$", "do $$ begin execute 'exe' || 'cute p'; end $$"} { // pgherd cannot see these names.
 		other.do("execute p", "T D:other C:SELECT_1 Z:I")
 		c := r.raw("client_encoding", "SQL_ASCII")
 		c.send(mQuery(sql))
@@ -209,6 +212,11 @@ func TestDescribeBeforeSnapshot(t *testing.T) {
 		{"begin | lock t | commit; " + repeatable, "lock t", "E:40001 Z:E"},
 		{"begin | lock t | commit; begin", "lock t", locked},
 		{repeatable + " | lock t | commit | begin", "lock t", locked},
+		{"begin | set default_transaction_isolation = 'repeatable read'", "lock t", locked},
+		{"set default_transaction_isolation = 'repeatable read' | begin isolation level read committed", "lock t", locked},
+		{"begin | set transaction isolation level read committed", "lock t", locked},
+		{"begin | lock t | commit; begin", "lock t", "E:40001 Z:E"},
+		{"reset default_transaction_isolation | begin", "lock t", locked},
 		{repeatable, "table t | lock t", "T C:SELECT_0 Z:T " + locked},
 		{repeatable + " | delete from t", "lock t", locked},
 		{repeatable, "commit and chain | lock t", "C:COMMIT Z:T " + locked},

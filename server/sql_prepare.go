@@ -184,6 +184,9 @@ func (pr *preparer) preparePlaceholder(name string) {
 // pgherd has not parsed may execute any name.
 func (pr *preparer) freeForeignNames() {
 	s := pr.session
+	if s.usesClientNames() {
+		return
+	}
 	for _, name := range s.server.Statements.ClientNames() {
 		id, _ := s.server.Statements.Lookup(name)
 		isOwn := id == s.Statements.Get(name).Statement().Name || pr.pipeline.Open().ChangesTo(name) != nil

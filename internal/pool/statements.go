@@ -145,6 +145,7 @@ func AffectsPlans(name string) bool {
 // earliest parse time that it accepts.
 type Statements struct {
 	byName      map[string]*list.Element
+	clientNames map[string]bool          // clientNames has the keys of byName without SharedPrefix.
 	shared      map[string]*list.Element // shared maps a key to the most recently parsed statement with that key.
 	order       list.List                // order has *statementEntry values, most recently used first.
 	nameCounter uint64                   // nameCounter counts the names returned by NewName.
@@ -166,10 +167,16 @@ type statementEntry struct {
 func (s *Statements) Len() int { return len(s.byName) }
 
 // ClientNames returns the names that clients have chosen, in no particular order.
-func (s *Statements) ClientNames() []string {
-	return slices.DeleteFunc(slices.Collect(maps.Keys(s.byName)), func(name string) bool {
-		return strings.HasPrefix(name, SharedPrefix)
-	})
+func (s *Statements) ClientNames() []string { return slices.Collect(maps.Keys(s.clientNames)) }
+
+// HasClientNames reports whether there are any.
+func (s *Statements) HasClientNames() bool { return len(s.clientNames) > 0 }
+
+func (s *Statements) index(name string, e *list.Element) {
+	s.byName[name] = e
+	if !strings.HasPrefix(name, SharedPrefix) {
+		s.clientNames[name] = true
+	}
 }
 
 // NewName returns a name for a shared statement that has not been used on this connection.
@@ -285,9 +292,10 @@ func (s *Statements) unshare(e *list.Element) {
 func (s *Statements) Put(name, statement string, parsed uint64) {
 	if s.byName == nil {
 		s.byName = map[string]*list.Element{}
+		s.clientNames = map[string]bool{}
 	}
 	s.Remove(name)
-	s.byName[name] = s.order.PushFront(&statementEntry{name: name, statement: statement, parsed: parsed})
+	s.index(name, s.order.PushFront(&statementEntry{name: name, statement: statement, parsed: parsed}))
 }
 
 // Restore adds back a statement that Add or Remove dropped but that was not closed after all. A shared
@@ -295,7 +303,7 @@ func (s *Statements) Put(name, statement string, parsed uint64) {
 func (s *Statements) Restore(name, statement string) {
 	if s.byName != nil && s.byName[name] == nil {
 		k := &statementEntry{name: name, statement: statement, replaced: strings.HasPrefix(name, SharedPrefix)}
-		s.byName[name] = s.order.PushBack(k)
+		s.index(name, s.order.PushBack(k))
 	}
 }
 
@@ -305,12 +313,14 @@ func (s *Statements) Remove(name string) {
 		s.unshare(e)
 		s.order.Remove(e)
 		delete(s.byName, name)
+		delete(s.clientNames, name)
 	}
 }
 
 // Clear forgets all statements, after DISCARD ALL or DEALLOCATE ALL.
 func (s *Statements) Clear() {
 	clear(s.byName)
+	clear(s.clientNames)
 	clear(s.shared)
 	s.order.Init()
 }

@@ -200,10 +200,18 @@ func (k *ServerState) asksForIsolation() bool {
 	return k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation)
 }
 
+// hasPendingIsolation reports whether the open transaction has set the default level.
+func (k *ServerState) hasPendingIsolation() bool {
+	setsIt := func(c settingChange) bool { return c.Name == pool.DefaultIsolation }
+	return k.toQuery != nil && slices.ContainsFunc(k.toQuery.pending.changes, setsIt)
+}
+
 // MayRaiseLevel reports whether the batch names REPEATABLE READ, or may set a default other than READ COMMITTED.
-func (e *Effects) MayRaiseLevel() bool {
+func (e *Effects) MayRaiseLevel() bool { return e.namesRepeatable || e.mayRaiseDefault() }
+
+func (e *Effects) mayRaiseDefault() bool {
 	setsDefault := slices.ContainsFunc(e.settings, func(set sqlparse.Setting) bool {
 		return set.Name == pool.DefaultIsolation && parseIsolation(set.Value) != sqlparse.ReadCommitted
 	})
-	return e.namesRepeatable || setsDefault || e.MaySetInCode(pool.DefaultIsolation)
+	return setsDefault || e.MaySetInCode(pool.DefaultIsolation)
 }

@@ -57,11 +57,11 @@ type block struct {
 	hasSnapshot bool
 	hasLocals   bool // hasLocals is set if the block has LocalSettings.
 	hasRead     bool // hasRead is set if a server has run other statements of the movable block.
-	// maySerialize is set if the block may be SERIALIZABLE, although modes has READ COMMITTED; see blockEffects.isolation.
-	maySerialize  bool
-	mayRaiseLevel bool // mayRaiseLevel is Effects.MayRaiseLevel for the batches since the session was last idle.
-	portal        Portal
-	modes         sqlparse.Modes
+	// mayBeHigher is set if the block's level may be above the one in modes; see blockEffects.isolation.
+	mayBeHigher bool
+	followsEnd  bool // followsEnd is set if the session has not been idle since an earlier block.
+	portal      Portal
+	modes       sqlparse.Modes
 }
 
 // Portal says whether a block has left the unnamed portal open on a standby while it could move.
@@ -174,10 +174,11 @@ func (t *Transaction) UpdateBlock(status wire.TxStatus, e *Effects, j BlockChang
 
 // tie updates the block after a batch that leaves it tied to its server connection.
 func (b *block) tie(e *Effects, status wire.TxStatus) {
-	b.movable, b.maySerialize = false, b.maySerialize || e.maySerialize
-	b.mayRaiseLevel = b.mayRaiseLevel || e.MayRaiseLevel()
+	b.movable = false
+	b.mayBeHigher = b.mayBeHigher || e.maySerialize || (e.ends && e.namesRepeatable)
 	if e.ends {
 		b.portal = NoPortal
+		b.followsEnd = true
 	}
 	if e.ends || !b.hasSnapshot {
 		if refused := status == wire.TxFailed && !e.begins && e.isolation == sqlparse.RepeatableRead; !refused {
@@ -204,22 +205,34 @@ func (s *Session) KeepsSnapshotAfter(e *Effects) bool {
 // that may have yet to take the snapshot for all its statements.
 func (s *Session) AwaitsSnapshot(batches []*Effects) bool {
 	b, open := s.Tx.block, s.Tx.status == wire.TxActive
+	byDefault := s.Settings.isolation > sqlparse.ReadCommitted || s.Settings.IsolationUnknown() || s.OnServer.asksForIsolation()
+	laterByDefault := s.OnServer.hasPendingIsolation() // A new default applies once its transaction has ended.
 	for _, e := range batches {
 		b.tie(e, wire.TxActive)
+		laterByDefault = laterByDefault || e.mayRaiseDefault()
+		b.hasSnapshot = b.hasSnapshot && !e.leavesBlock
 		open = e.begins || (open && !e.ends)
-		b.hasSnapshot = b.hasSnapshot && open // An implicit transaction ends with its batch.
+		if !open { // The transaction ends with its batch.
+			byDefault = byDefault || laterByDefault
+			b = block{}
+		}
 	}
-	// A block's recorded level is READ COMMITTED in doubt, so it cannot overrule the default.
-	byDefault := s.Settings.isolation > sqlparse.ReadCommitted || s.Settings.IsolationUnknown() || s.OnServer.asksForIsolation()
-	mayKeep := byDefault || b.mayRaiseLevel || b.mayKeepSnapshot(s.Settings.isolation)
-	return open && !b.hasSnapshot && mayKeep
+	switch {
+	case !open || b.hasSnapshot:
+		return false
+	case b.mayBeHigher || b.modes.Isolation > sqlparse.ReadCommitted:
+		return true
+	case b.followsEnd: // Its level may be recorded as READ COMMITTED only for lack of knowledge.
+		return byDefault || laterByDefault
+	}
+	return byDefault && b.modes.Isolation == sqlparse.IsolationDefault
 }
 
 // MayKeepSnapshot reports whether the session's transaction may be at a level above READ COMMITTED.
 func (s *Session) MayKeepSnapshot() bool { return s.Tx.block.mayKeepSnapshot(s.Settings.isolation) }
 
 func (b *block) mayKeepSnapshot(byDefault sqlparse.Isolation) bool {
-	return b.maySerialize || cmp.Or(b.modes.Isolation, byDefault) > sqlparse.ReadCommitted
+	return b.mayBeHigher || cmp.Or(b.modes.Isolation, byDefault) > sqlparse.ReadCommitted
 }
 
 // BlockChange is what the current batch does to its transaction block.
