@@ -25,6 +25,7 @@ func (r *rig) mustRun(c *pgx.Conn, statements ...string) {
 // before a held write has.
 func TestSwitchoverReleasesSecondConnection(t *testing.T) {
 	pgtest.Long(t)
+	pgtest.Timed(t) // The checkpoint must end while the advisory lock is still new; see newPinAge in package server.
 	t.Parallel()
 	r := startRig(t, 1, "")
 	r.mustPSQL("bench", "CREATE TABLE t (n int)")

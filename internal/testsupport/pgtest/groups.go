@@ -49,7 +49,7 @@ func isSelected() bool { return flag.Lookup("test.run").Value.String() != "" }
 // if their package starts goroutines.
 func Race(*testing.T) {}
 
-// Timed declares that the test needs an idle host, because it calls Measured or counts the process's allocations.
+// Timed declares that the test needs an idle host, for example because it calls Measured or counts allocations.
 // make timing runs it alone and enforces the limits. That is the only run of a Long test.
 func Timed(*testing.T) {}
 
