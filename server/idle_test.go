@@ -45,6 +45,7 @@ func dialDescriptor(t *testing.T, address string) fdConn {
 // TestIdleClients checks that an idle, logged-in client uses at most 1.5 KiB.
 func TestIdleClients(t *testing.T) {
 	pgtest.Long(t)
+	pgtest.Timed(t) // It measures the heap of the whole process.
 	const clients, maxBytes = 4000, 1536
 	r := newRig(t, func(s *rigConfig) { s.Pool.MaxClients = clients + 10 })
 	secret, _ := r.server.auth.Users().ServerSecret("bench")
