@@ -369,8 +369,14 @@ func (r *rig) checkSlots(primary cluster.NodeID) {
 		if n.ID == primary {
 			want = len(r.pg.Nodes()) - 1
 		}
+		conn := r.pg.Conn(n.ID)
+		pgtest.Await(r.t, 30*time.Second, "the slot for absent standbys to be dropped", func() (dropped bool) {
+			const query = "SELECT count(*) = 0 FROM pg_replication_slots WHERE slot_name = $1"
+			err := conn.QueryRow(r.t.Context(), query, cluster.RetentionSlot).Scan(&dropped)
+			return err == nil && dropped
+		})
 		var active, all int
-		err := r.pg.Conn(n.ID).QueryRow(r.t.Context(),
+		err := conn.QueryRow(r.t.Context(),
 			"SELECT count(*) FILTER (WHERE active), count(*) FROM pg_replication_slots").Scan(&active, &all)
 		if err != nil || active != want || all != want {
 			r.t.Errorf("node %d has %d slots, %d active, want %d: %v", n.ID, all, active, want, err)
