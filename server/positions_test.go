@@ -57,6 +57,20 @@ func (r *positionRig) pauseReplay() func() {
 	return func() { r.cluster.Exec(1, "select pg_wal_replay_resume()") }
 }
 
+// standbyBackend returns the process ID of the pool's connection to the standby, or 0 if there is none.
+func (r *positionRig) standbyBackend() int {
+	servers, err := r.server.Servers(r.Context())
+	if err != nil {
+		r.Fatal(err)
+	}
+	for _, server := range servers {
+		if server.Node == 1 {
+			return int(server.PID)
+		}
+	}
+	return 0
+}
+
 // TestProofDecidesTheNode checks that, without any poll, a standby serves a read exactly if it has replayed the last write.
 func TestProofDecidesTheNode(t *testing.T) {
 	t.Parallel()
@@ -140,20 +154,18 @@ func TestFailedProofIsNotNoticed(t *testing.T) {
 	t.Parallel()
 	r := newPositionRig(t)
 	reader := r.raw()
-	backend := func() int {
-		return query[int](t, r.cluster.Conn(1), "select coalesce(min(pid), 0) from pg_stat_activity where usename = 'bench' and application_name = '' and datname = 'bench' and pid <> pg_backend_pid()")
-	}
+	standby := r.cluster.Conn(1)
 	reader.send(mParse("", readCounter), mSync())
 	reader.want(1, "1 Z:I")
 	for range 2 {
 		await(t, func() (kept bool) { // On a busy host, pgherd may give up waiting for the discarded reply.
 			r.withoutPolls(func(write func()) {
-				before := backend()
+				before := r.standbyBackend()
 				defer r.pauseReplay()()
 				write()
 				reader.send(mBind("", ""), mDescribe('P', ""), mExecute("", 0), mSync(), mBind("", ""), mDescribe('P', ""), mExecute("", 0), mSync())
 				reader.want(2, "2 "+r.answer(false)+" Z:I 2 "+r.answer(false)+" Z:I")
-				kept = before != 0 && backend() == before
+				kept = before != 0 && r.standbyBackend() == before
 			})
 			return kept
 		})
@@ -165,7 +177,7 @@ func TestFailedProofIsNotNoticed(t *testing.T) {
 		name, before := fmt.Sprint("s", attempts), 0
 		execute := concat(mBind("", name), mDescribe('P', ""), mExecute("", 0), mSync())
 		r.withoutPolls(func(write func()) {
-			before = backend()
+			before = r.standbyBackend()
 			defer r.pauseReplay()()
 			write()
 			reader.send(mParse(name, readCounter+" as "+name), execute)
@@ -175,7 +187,7 @@ func TestFailedProofIsNotNoticed(t *testing.T) {
 			reader.send(execute)
 			return reader.until('Z') == "2 "+r.answer(true)+" Z:I"
 		})
-		return before != 0 && query[bool](t, r.cluster.Conn(1), "select query like '% as ' || $2 from pg_stat_activity where pid = $1 union all select false", before, name)
+		return before != 0 && query[bool](t, standby, "select query like '% as ' || $2 from pg_stat_activity where pid = $1 union all select false", before, name)
 	})
 
 	reader.do("set statement_timeout = '15ms'", "C:SET Z:I") // The proof waits longer.

@@ -8,10 +8,10 @@ const (
 	// TerminateSender ends process $1 if it is a WAL sender.
 	TerminateSender = `SELECT pg_terminate_backend(pid) FROM pg_stat_replication WHERE pid = $1`
 
-	// BackupPhase returns the phase of the base backup with the application name $1.
+	// BackupPhase returns the phase of the newest base backup with the application name $1.
 	BackupPhase = `
 SELECT p.phase FROM pg_stat_progress_basebackup p JOIN pg_stat_replication r USING (pid)
- WHERE r.application_name = $1 ORDER BY p.pid DESC LIMIT 1`
+ WHERE r.application_name = $1 ORDER BY r.backend_start DESC LIMIT 1`
 
 	// writtenSince is true if a catalog row may have been written by transaction $1 or a later one. A frozen row
 	// keeps its xmin, whose age is then any number, so this is true of some old rows too.
