@@ -41,8 +41,9 @@ func TestActionConn(t *testing.T) {
 		t.Error("two actions had one connection at the same time")
 	}
 	r.pg.Exec(1, "SELECT pg_terminate_backend($1)", first)
+	direct := r.pg.Conn(1)
 	pgtest.Await(t, 10*time.Second, "the session to end", func() (ended bool) {
-		err := r.pg.Conn(1).QueryRow(t.Context(), "SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE pid = $1)", first).Scan(&ended)
+		err := direct.QueryRow(t.Context(), "SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE pid = $1)", first).Scan(&ended)
 		return err == nil && ended
 	})
 	if next := session(nothing); next == first {

@@ -75,9 +75,10 @@ func (r *rig) setApplyDelay(id cluster.NodeID) {
 	if err := alterSystem(context.Background(), r.pg.Conn(id), map[string]string{"recovery_min_apply_delay": "1h"}); err != nil {
 		r.t.Fatal(err)
 	}
+	direct := r.pg.Conn(id)
 	r.await("the delay to be seen", func(*cluster.Snapshot) bool {
 		var delayed bool
-		err := r.pg.Conn(id).QueryRow(context.Background(), "SELECT current_setting('recovery_min_apply_delay') = '1h'").Scan(&delayed)
+		err := direct.QueryRow(context.Background(), "SELECT current_setting('recovery_min_apply_delay') = '1h'").Scan(&delayed)
 		return err == nil && delayed
 	})
 }

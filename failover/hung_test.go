@@ -107,9 +107,10 @@ func (r *rig) useCustomConninfo(id cluster.NodeID) {
 	if err := alterSystem(context.Background(), conn, map[string]string{"primary_conninfo": c.String()}); err != nil {
 		r.t.Fatal(err)
 	}
+	direct := r.pg.Conn(0)
 	pgtest.Await(r.t, 10*time.Second, "the WAL receiver to connect with its own user", func() bool {
 		var n int
-		err := r.pg.Conn(0).QueryRow(r.t.Context(),
+		err := direct.QueryRow(r.t.Context(),
 			"SELECT count(*) FROM pg_stat_replication WHERE usename = 'replicator' AND application_name = $1", r.pg.Node(id).Name).Scan(&n)
 		return err == nil && n == 1
 	})

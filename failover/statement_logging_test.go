@@ -17,8 +17,9 @@ func TestMonitoringIsNotLogged(t *testing.T) {
 	r.stop()
 	r.pg.Exec(0, "ALTER SYSTEM SET log_statement = 'all'")
 	r.pg.Reload(0)
+	direct := r.pg.Conn(0)
 	pgtest.Await(t, 10*time.Second, "the setting", func() (all bool) {
-		err := r.pg.Conn(0).QueryRow(t.Context(), "SELECT current_setting('log_statement') = 'all'").Scan(&all)
+		err := direct.QueryRow(t.Context(), "SELECT current_setting('log_statement') = 'all'").Scan(&all)
 		return err == nil && all
 	})
 	r.start()

@@ -243,9 +243,9 @@ func TestReadingBlockNeedsNoServer(t *testing.T) {
 	c := r.raw()
 	loseServers := func() {
 		t.Helper()
+		direct := r.cluster.Conn(0)
 		pgtest.Await(t, 10*time.Second, "the backends to exit", func() bool {
-			r.cluster.Exec(0, "select pg_terminate_backend(pid) from pg_stat_activity where query like '%from t%' and pid <> pg_backend_pid()")
-			return query[int](t, r.cluster.Conn(0), "select count(*) from pg_stat_activity where query like '%from t%' and pid <> pg_backend_pid()") == 0
+			return query[int](t, direct, "select count(pg_terminate_backend(pid)) from pg_stat_activity where query like '%from t%' and pid <> pg_backend_pid()") == 0
 		})
 	}
 	for _, end := range []string{"commit", "rollback"} {
