@@ -164,6 +164,7 @@ func (ex *exchange) encodeQuery(frame []byte) {
 // encodeFunctionCall forwards a FunctionCall message. frame is nil if the caller streams it.
 func (ex *exchange) encodeFunctionCall(frame []byte) {
 	ex.isolation.isolate(fastPathCall, true)
+	ex.prepared.freeForeignNamesSilently()
 	ex.pipeline.Open().AddUnknownWrite()
 	ex.request.forward(frame, pipeline.Reply{Request: pipeline.Call})
 	ex.pipeline.FinishBatch()

@@ -196,6 +196,13 @@ func (pr *preparer) freeForeignNames() {
 	}
 }
 
+// freeForeignNamesSilently is freeForeignNames before a streamed Query or a FunctionCall.
+func (pr *preparer) freeForeignNamesSilently() {
+	before := len(pr.pipeline.Outstanding())
+	pr.freeForeignNames()
+	pr.request.syncSilently(before)
+}
+
 // freeName closes the statement that has this name on the server connection, because the name means
 // something else in the session.
 func (pr *preparer) freeName(name string) {

@@ -88,9 +88,7 @@ func (ex *exchange) encodeLargeQuery(size int) bool {
 	}
 	ex.isolation.isolate(f, true)
 	ex.noteIndirectDDL(f, func() []byte { return nil })
-	outstanding := len(ex.pipeline.Outstanding())
-	ex.prepared.freeForeignNames()
-	ex.request.syncSilently(outstanding)
+	ex.prepared.freeForeignNamesSilently()
 	before := ex.request.saveUnnamed()
 	ex.session.Statements.DropUnnamed()
 	ex.pipeline.Open().AddStreamedQuery()
