@@ -358,7 +358,7 @@ func (ex *exchange) chooseReplacementError(e *wire.Error) {
 	switch timeoutErr := ex.session.queryTimeoutError(e); {
 	case timeoutErr != nil:
 		ex.current.replacementErr = timeoutErr
-	case replacement != nil:
+	case replacement != nil && e.Code != sqlstate.QueryCanceled:
 		ex.current.replacementErr = replacement
 	case ex.current.replacementErr == nil:
 		ex.current.replacementErr = cmp.Or(ex.withStandbyHint(e), ex.pipeline.WithClientName(e),
