@@ -165,21 +165,31 @@ func TestUnparsedExecute(t *testing.T) {
 			t.Errorf("%s: got %s, want 26000", sql, got)
 		}
 	}
+	other.do("execute p", "T D:other C:SELECT_1 Z:I")
+	call := mCall(query[uint32](t, r.cluster.Conn(0), "select 'second'::regproc::oid"))
+	other.send(call)
+	other.want(1, "V Z:I")
+	c := r.raw("client_encoding", "SQL_ASCII")
+	c.send(call)
+	c.want(1, "E:26000 Z:I")
 }
 
 // TestDescribeAfterNewDefault is TestDescribeBeforeSnapshot for a default level that the same pipeline has just set.
 func TestDescribeAfterNewDefault(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, tenantSchema, withPoolSize(1))
+	r := schemaRig(t, tenantSchema+"; alter database bench set default_transaction_isolation = 'repeatable read'", withPoolSize(1))
 	for sql, want := range map[string]string{
-		"select set_config('default_transaction_isolation', 'repeatable read', false)": "E:40001 Z:E",
-		"set default_transaction_isolation = 'repeatable read'":                        "E:40001 Z:E",
-		"set session characteristics as transaction isolation level repeatable read":   "E:40001 Z:E",
-		"set default_transaction_isolation = 'read committed'":                         "C:LOCK_TABLE Z:T",
-		"select set_config('work_mem', '5MB', false)":                                  "C:LOCK_TABLE Z:T",
+		"select set_config('default_transaction_isolation', 'repeatable read', false)":       "E:40001 Z:E",
+		"set default_transaction_isolation = 'repeatable read'":                              "E:40001 Z:E",
+		"set session characteristics as transaction isolation level repeatable read":         "E:40001 Z:E",
+		"select set_config('default_' || 'transaction_isolation', 'repeatable read', false)": "E:40001 Z:E",
+		"reset all": "E:40001 Z:E",
+		"set default_transaction_isolation = 'read committed'": "C:LOCK_TABLE Z:T",
+		"select set_config('work_mem', '5MB', false)":          "C:LOCK_TABLE Z:T",
 	} {
 		for _, pipelined := range []bool{true, false} {
 			c := r.raw()
+			c.do("set default_transaction_isolation = 'read committed'", "C:SET Z:I")
 			c.send(mParse("read", "table t"), mSync())
 			c.want(1, "1 Z:I")
 			r.pools.Pool(pool.Key{Database: "bench", User: "bench"}).Reconnect()
@@ -195,6 +205,7 @@ func TestDescribeAfterNewDefault(t *testing.T) {
 				t.Errorf("%s, pipelined %v: got %s, want %s", sql, pipelined, got, want)
 			}
 			c.do("rollback", "C:ROLLBACK Z:I")
+			c.conn.Close() // It may be pinned.
 		}
 	}
 }
@@ -207,16 +218,17 @@ func TestDescribeBeforeSnapshot(t *testing.T) {
 	c.send(concat(mParse("read", "table t"), describe, mSync()))
 	c.want(1, "1 t T Z:I")
 	const repeatable, locked = "begin isolation level repeatable read", "C:LOCK_TABLE Z:T"
+	const newDefault = "set default_transaction_isolation = 'repeatable read' | "
 	for _, x := range []struct{ before, after, want string }{
 		{"begin", "lock t", locked},
 		{"begin | lock t | commit; " + repeatable, "lock t", "E:40001 Z:E"},
 		{"begin | lock t | commit; begin", "lock t", locked},
 		{repeatable + " | lock t | commit | begin", "lock t", locked},
 		{"begin | set default_transaction_isolation = 'repeatable read'", "lock t", locked},
-		{"set default_transaction_isolation = 'repeatable read' | begin isolation level read committed", "lock t", locked},
-		{"begin | set transaction isolation level read committed", "lock t", locked},
-		{"begin | lock t | commit; begin", "lock t", "E:40001 Z:E"},
-		{"reset default_transaction_isolation | begin", "lock t", locked},
+		{newDefault + "begin isolation level read committed", "lock t", locked},
+		{newDefault + "begin | set transaction isolation level read committed", "lock t", locked},
+		{newDefault + "begin | lock t | commit; begin", "lock t", "E:40001 Z:E"},
+		{newDefault + "reset default_transaction_isolation | begin", "lock t", locked},
 		{repeatable, "table t | lock t", "T C:SELECT_0 Z:T " + locked},
 		{repeatable + " | delete from t", "lock t", locked},
 		{repeatable, "commit and chain | lock t", "C:COMMIT Z:T " + locked},
@@ -242,6 +254,7 @@ func TestDescribeBeforeSnapshot(t *testing.T) {
 			t.Errorf("%s, Describe, %.80s: got %s, want %s", x.before, x.after, got, x.want)
 		}
 		c.do("rollback", "C:ROLLBACK Z:I")
+		c.do("reset default_transaction_isolation", "C:RESET Z:I")
 	}
 	c.send(concat(mQuery(repeatable), describe, mSync(), mQuery("set transaction not deferrable")))
 	c.want(3, "C:BEGIN Z:T t T Z:T C:SET Z:T") // The retry succeeds.

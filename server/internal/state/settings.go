@@ -190,19 +190,20 @@ func (s *Session) BlockScope(m sqlparse.Modes) BlockScope {
 
 // MayBeSerializable reports whether a transaction without modes may run as SERIALIZABLE on the session's server connection.
 func (s *Session) MayBeSerializable() bool {
-	level, k := s.Settings.isolation, &s.OnServer
-	mayHaveChanged := k.unknown.Has(unknownSettings) || isPermanentPin(k.pin) || k.hasPendingSettings() || k.asksForIsolation()
-	return mayHaveChanged || level == sqlparse.SerializableLevel || s.Settings.IsolationUnknown()
+	return s.Settings.isolation == sqlparse.SerializableLevel || s.defaultLevelUnknown() || s.OnServer.hasPendingSettings()
 }
 
-// asksForIsolation reports whether the server has yet to report a default level that the session may have set.
-func (k *ServerState) asksForIsolation() bool {
-	return k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation)
+// defaultLevelUnknown reports whether only the server knows the session's default isolation level.
+func (s *Session) defaultLevelUnknown() bool {
+	k := &s.OnServer
+	isAsked := k.toQuery != nil && slices.Contains(k.toQuery.settings, pool.DefaultIsolation)
+	anyMayHaveChanged := k.unknown.Has(unknownSettings) || isPermanentPin(k.pin)
+	return isAsked || anyMayHaveChanged || s.Settings.IsolationUnknown()
 }
 
 // hasPendingIsolation reports whether the open transaction has set the default level.
 func (k *ServerState) hasPendingIsolation() bool {
-	setsIt := func(c settingChange) bool { return c.Name == pool.DefaultIsolation }
+	setsIt := func(c settingChange) bool { return c.ResetAll || c.Name == pool.DefaultIsolation }
 	return k.toQuery != nil && slices.ContainsFunc(k.toQuery.pending.changes, setsIt)
 }
 
@@ -211,7 +212,8 @@ func (e *Effects) MayRaiseLevel() bool { return e.namesRepeatable || e.mayRaiseD
 
 func (e *Effects) mayRaiseDefault() bool {
 	setsDefault := slices.ContainsFunc(e.settings, func(set sqlparse.Setting) bool {
-		return set.Name == pool.DefaultIsolation && parseIsolation(set.Value) != sqlparse.ReadCommitted
+		return set.ResetAll || (set.Name == pool.DefaultIsolation && parseIsolation(set.Value) != sqlparse.ReadCommitted)
 	})
-	return setsDefault || e.MaySetInCode(pool.DefaultIsolation)
+	maySetAnything := e.unknown.Has(unknownSettings) || isPermanentPin(e.pin)
+	return setsDefault || maySetAnything || e.MaySetInCode(pool.DefaultIsolation)
 }

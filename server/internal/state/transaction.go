@@ -205,7 +205,7 @@ func (s *Session) KeepsSnapshotAfter(e *Effects) bool {
 // that may have yet to take the snapshot for all its statements.
 func (s *Session) AwaitsSnapshot(batches []*Effects) bool {
 	b, open := s.Tx.block, s.Tx.status == wire.TxActive
-	byDefault := s.Settings.isolation > sqlparse.ReadCommitted || s.Settings.IsolationUnknown() || s.OnServer.asksForIsolation()
+	byDefault := s.defaultMayKeepSnapshot()
 	laterByDefault := s.OnServer.hasPendingIsolation() // A new default applies once its transaction has ended.
 	for _, e := range batches {
 		b.tie(e, wire.TxActive)
@@ -217,22 +217,23 @@ func (s *Session) AwaitsSnapshot(batches []*Effects) bool {
 			b = block{}
 		}
 	}
-	switch {
-	case !open || b.hasSnapshot:
-		return false
-	case b.mayBeHigher || b.modes.Isolation > sqlparse.ReadCommitted:
-		return true
-	case b.followsEnd: // Its level may be recorded as READ COMMITTED only for lack of knowledge.
-		return byDefault || laterByDefault
-	}
-	return byDefault && b.modes.Isolation == sqlparse.IsolationDefault
+	byDefault = byDefault || (b.followsEnd && laterByDefault)
+	return open && !b.hasSnapshot && b.mayKeepSnapshot(byDefault)
 }
 
 // MayKeepSnapshot reports whether the session's transaction may be at a level above READ COMMITTED.
-func (s *Session) MayKeepSnapshot() bool { return s.Tx.block.mayKeepSnapshot(s.Settings.isolation) }
+func (s *Session) MayKeepSnapshot() bool {
+	return s.Tx.block.mayKeepSnapshot(s.defaultMayKeepSnapshot())
+}
 
-func (b *block) mayKeepSnapshot(byDefault sqlparse.Isolation) bool {
-	return b.mayBeHigher || cmp.Or(b.modes.Isolation, byDefault) > sqlparse.ReadCommitted
+func (s *Session) defaultMayKeepSnapshot() bool {
+	return s.Settings.isolation > sqlparse.ReadCommitted || s.defaultLevelUnknown()
+}
+
+func (b *block) mayKeepSnapshot(byDefault bool) bool {
+	// After the end of an earlier block, the level may be recorded as READ COMMITTED only for lack of knowledge.
+	mayHaveDefault := b.modes.Isolation == sqlparse.IsolationDefault || b.followsEnd
+	return b.mayBeHigher || b.modes.Isolation > sqlparse.ReadCommitted || (mayHaveDefault && byDefault)
 }
 
 // BlockChange is what the current batch does to its transaction block.
