@@ -1,6 +1,7 @@
 package server
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // TestHiddenStatementsTakeNoSnapshot runs each kind of statement at the start of a transaction, on a server connection
@@ -172,6 +174,36 @@ func TestUnparsedExecute(t *testing.T) {
 	c := r.raw("client_encoding", "SQL_ASCII")
 	c.send(call)
 	c.want(1, "E:26000 Z:I")
+}
+
+// TestExecuteInDomainCheck is TestUnparsedExecute for code that runs while the server reads a constant or a parameter.
+func TestExecuteInDomainCheck(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, `create function run(name text, out result text) language plpgsql
+		as $$ begin execute 'execute ' || name into result; end $$;
+		create domain checked as text check (run(value) <> '')`, withPoolSize(1))
+	oid := query[uint32](t, r.cluster.Conn(0), "select 'checked'::regtype::oid")
+	body := binary.BigEndian.AppendUint32([]byte("typed\x00select $1\x00\x00\x01"), oid)
+	other, c := r.raw(), r.raw()
+	other.do("prepare p as select 'other'", "C:PREPARE Z:I")
+	for _, x := range []struct {
+		request []byte
+		want    string
+	}{
+		{mParse("", "select '{p}'::checked[]"), "E:26000 Z:I"},
+		{mParse("named", "select '{p}'::checked[]"), "E:26000 Z:I"},
+		{wire.AppendFrame(nil, wire.Parse, body), "1 Z:I"},
+		{mBind("", "typed", "p"), "E:26000 Z:I"},
+		{mUnnamed("select 1"), "1 2 D:1 C:SELECT_1 Z:I"},
+		{mUnnamed("vacuum pg_am"), "1 2 C:VACUUM Z:I"},
+	} {
+		other.do("execute p", "T D:other C:SELECT_1 Z:I")
+		c.send(x.request, mSync())
+		got := c.until('Z')
+		if got != x.want {
+			t.Errorf("%q: got %s, want %s", x.request, got, x.want)
+		}
+	}
 }
 
 // TestDescribeAfterNewDefault is TestDescribeBeforeSnapshot for a default level that the same pipeline has just set.

@@ -40,6 +40,7 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		s.server.EarlySnapshot = false
 	}
 	ex.isolation.isolateEarly(f)
+	ex.prepared.freeForeignNamesForTypes()
 	if len(name) == 0 {
 		ex.parseUnnamed(frame, body, f)
 		return nil

@@ -106,6 +106,7 @@ func (pr *preparer) ensurePrepared(p state.Prepared) (string, error) {
 // its server-side name. A name that the client never prepared is returned unchanged, so that the server
 // rejects it.
 func (pr *preparer) resolveStatement(name []byte) (string, state.Prepared, error) {
+	pr.freeForeignNamesForTypes()
 	if len(name) == 0 {
 		return pr.resolveUnnamed()
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/charset"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -201,6 +202,18 @@ func (pr *preparer) freeForeignNamesSilently() {
 	before := len(pr.pipeline.Outstanding())
 	pr.freeForeignNames()
 	pr.request.syncSilently(before)
+}
+
+// freeForeignNamesForTypes is freeForeignNames before a Parse, a Describe or a Bind. These read constants and
+// parameters, which runs the checks of domains.
+func (pr *preparer) freeForeignNamesForTypes() {
+	if !pr.session.server.Statements.HasClientNames() {
+		return
+	}
+	catalog := pr.session.catalog()
+	if catalog == nil || catalog.ReachOfTypes().Has(routing.ReachCode) {
+		pr.freeForeignNames()
+	}
 }
 
 // freeName closes the statement that has this name on the server connection, because the name means
