@@ -26,6 +26,9 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		ex.dropRefused(pgerr.Canceled(), size)
 		return true, nil
 	}
+	if ex.prepared.mustWaitForTag(typ) {
+		return false, errAwaitingDescribe
+	}
 	ex.request.restoreBeforeMessage(typ)
 	if typ == wire.Parse || typ == wire.Describe {
 		ex.pipeline.NoteParseOrDescribe()

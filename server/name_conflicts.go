@@ -2,7 +2,9 @@ package server
 
 import (
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // mustWaitForNames reports whether a message must wait until the earlier batches are answered. For a
@@ -23,6 +25,21 @@ func (pr *preparer) mustWaitForNames(typ byte, b []byte) bool {
 		return pr.useConflicts(string(name))
 	case wire.Describe, wire.Close:
 		return len(name) > 0 && name[0] == 'S' && (typ == wire.Describe || len(name) > 1) && pr.useConflicts(string(name[1:]))
+	}
+	return false
+}
+
+// mustWaitForTag reports whether a message must wait for a PREPARE or DEALLOCATE just before it in its batch. Their
+// effect is recorded when the command tag arrives, and that of a message when it is encoded.
+func (pr *preparer) mustWaitForTag(typ byte) bool {
+	pending := pr.pipeline.Outstanding()
+	if len(pending) == 0 || !pr.pipeline.Open().NeedsTags() {
+		return false
+	}
+	switch typ {
+	case wire.Parse, wire.Bind, wire.Describe, wire.Close, wire.Query, wire.FunctionCall:
+		last := &pending[len(pending)-1]
+		return last.Request == pipeline.Execute && last.Facts != nil && last.Facts.Traits.Has(sqlparse.Prepares)
 	}
 	return false
 }

@@ -24,7 +24,7 @@ type preparer struct {
 }
 
 // errAwaitingDescribe means that a message must wait until the server has described its statement, or has
-// answered the earlier batches.
+// answered the earlier requests.
 var errAwaitingDescribe = errors.New("waiting for the server to describe the statement")
 
 // statementFor returns the shared or private statement for the body of a Parse message, depending on

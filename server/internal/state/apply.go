@@ -35,6 +35,9 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	if e.unparsed != nil {
 		e.AddSideEffects(e.unparsed.sideEffects)
 	}
+	if len(e.nameChanges) > 0 && after == wire.TxActive { // A later batch may execute the portal unnoticed.
+		s.pinFor(sqlparse.PinPrepare)
+	}
 	// A batch in a transaction that stays failed has executed nothing.
 	if s.Tx.status != wire.TxFailed || after != wire.TxFailed {
 		s.pinFor(e.pin)
@@ -182,6 +185,7 @@ func (s *Session) OnTag(tag string, e *Effects, server *pool.Conn) (settingsChan
 		e.unparsed = new(unparsedEffects)
 	}
 	e.unparsed.onCommandComplete(tag)
+	e.deallocatesAll = false
 	switch {
 	case tag == "PREPARE":
 		if n, ok := e.popNaming(); ok {

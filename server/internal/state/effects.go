@@ -24,7 +24,7 @@ type Effects struct {
 	checkAllTags   bool
 	unparsed       *unparsedEffects // unparsed is nil if the parser understood all of the batch's SQL.
 	releases       sqlparse.State   // releases holds the kinds of session state that the batch may have released.
-	deallocatesAll bool             // deallocatesAll is set if the batch has DEALLOCATE ALL or DISCARD ALL.
+	deallocatesAll bool             // deallocatesAll is set from DEALLOCATE ALL or DISCARD ALL until the next tag.
 	resets         bool             // resets is set if the batch has RESET or DISCARD ALL.
 	discards       bool             // discards is set from DISCARD ALL until the startup values are restored.
 	// unknown holds the kinds of session state that only the server can report afterwards.

@@ -1,0 +1,59 @@
+package server
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
+)
+
+// TestNamesChangeInOrder mixes SQL and protocol messages for one statement name in a batch. Two sessions share a server
+// connection, and each must get the replies of a direct one.
+func TestNamesChangeInOrder(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, trust, withPoolSize(1))
+	random := rand.New(rand.NewPCG(pgtest.Seed(t), 0))
+	steps := [][]byte{
+		mUnnamed("prepare p as select 1"), mUnnamed("prepare p as select 2"), mParse("p", "select 3"),
+		mUnnamed("execute p"), mRun("p"), mDescribe('S', "p"),
+		mUnnamed("deallocate p"), mUnnamed("deallocate all"), mClose('S', "p"),
+		mUnnamed("select 4"), mUnnamed("select 1/0"),
+	}
+	pairs := []*clientPair{newClientPair(r, "bench", nil), newClientPair(r, "bench", nil)}
+	for round := range 3000 {
+		var batch []byte
+		for range 1 + random.IntN(4) {
+			batch = append(batch, steps[random.IntN(len(steps))]...)
+		}
+		pair := pairs[random.IntN(len(pairs))]
+		pair.direct.send(batch, mSync())
+		pair.pooled.send(batch, mSync())
+		got, want := pair.pooled.until('Z'), pair.direct.until('Z')
+		if got != want {
+			t.Fatalf("round %d: %q:\n got %s\nwant %s", round, batch, got, want)
+		}
+	}
+}
+
+// TestPrepareInLatePortal checks that a PREPARE which does not run right after its Bind stays with its session.
+func TestPrepareInLatePortal(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, trust, withPoolSize(1))
+	bind := concat(mParse("", "prepare p as select 'first'"), mBind("late", ""))
+	for _, request := range [][]byte{
+		concat(bind, mSync(), mExecute("late", 0), mSync()),
+		concat(mParse("", "prepare q as select 1"), mBind("unused", ""), bind, mExecute("late", 0), mQuery("commit"), mSync()),
+	} {
+		first := r.raw()
+		first.send(mQuery("begin"), request, mQuery("rollback"))
+		first.replies(4)
+		first.do("execute p", "T D:first C:SELECT_1 Z:I")
+		first.conn.Close()
+		r.raw().do("execute p", "E:26000 Z:I")
+	}
+
+	c := r.raw() // A portal that ends with its transaction needs no pin.
+	c.send(bind, mSync())
+	c.want(1, "1 2 Z:I")
+	r.raw().do("execute p", "E:26000 Z:I")
+}
