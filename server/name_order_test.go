@@ -56,4 +56,9 @@ func TestPrepareInLatePortal(t *testing.T) {
 	c.send(bind, mSync())
 	c.want(1, "1 2 Z:I")
 	r.raw().do("execute p", "E:26000 Z:I")
+
+	c.send(mParse("p", "select 1"), mSync(), mQuery("begin"), bind, mSync())
+	c.replies(3)
+	c.send(mParse("", "select 2"), mExecute("late", 0), mSync())
+	c.want(1, "1 E:42P05 Z:E")
 }

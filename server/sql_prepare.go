@@ -191,7 +191,9 @@ func (pr *preparer) freeForeignNames() {
 	for _, name := range s.server.Statements.ClientNames() {
 		id, _ := s.server.Statements.Lookup(name)
 		isOwn := id == s.Statements.Get(name).Statement().Name || pr.pipeline.Open().ChangesTo(name) != nil
-		if !isOwn {
+		// A portal of an earlier batch may still run PREPARE or DEALLOCATE.
+		isNeededPlaceholder := id == emptyStatement && s.Statements.Has(name) && s.OnServer.Pin() == sqlparse.PinPrepare
+		if !isOwn && !isNeededPlaceholder {
 			pr.freeName(name)
 		}
 	}
