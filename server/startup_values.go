@@ -11,11 +11,12 @@ import (
 // sets them again: before the client's next statement if the SQL shows the reset, and after the batch if code may
 // have run it.
 
-// restoreBeforeMessage restores the values that the open batch has reset, if the next message begins a statement.
+// restoreBeforeMessage restores the values that the open batch has reset, if the next message may see them or fail.
 func (r *requestWriter) restoreBeforeMessage(typ byte) {
 	e := r.pipeline.Open()
 	beginsStatement := typ == wire.Parse || typ == wire.Bind || typ == wire.Query || typ == wire.FunctionCall
-	if !beginsStatement || !e.HasRunResets() {
+	mayFail := beginsStatement || typ == wire.Describe || typ == wire.Execute
+	if !mayFail || !e.HasRunResets() {
 		return
 	}
 	settings := &r.session.Settings

@@ -180,3 +180,24 @@ func TestResetKeepsClientEncoding(t *testing.T) {
 		compareScript(r, options, mQuery("set role pg_monitor"), mStatements("reset all; "+show), mQuery(show))
 	}
 }
+
+// TestErrorBehindDiscardAll checks that the startup values survive any message that fails once DISCARD ALL has committed.
+func TestErrorBehindDiscardAll(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, trust, withPoolSize(1))
+	c := r.raw("work_mem", "7MB")
+	for _, x := range []struct {
+		message []byte
+		want    string
+	}{
+		{mDescribe('S', "missing"), "E:26000"},
+		{mDescribe('P', "missing"), "E:34000"},
+		{mExecute("missing", 0), "E:34000"},
+		{mBind("", "missing"), "E:26000"},
+		{mClose('S', "missing"), "3"},
+	} {
+		c.send(mUnnamed("discard all"), x.message, mSync())
+		c.want(1, "1 2 C:DISCARD_ALL "+x.want+" Z:I")
+		c.do("select current_setting('work_mem')", "T D:7MB C:SELECT_1 Z:I")
+	}
+}
