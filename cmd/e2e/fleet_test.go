@@ -411,6 +411,8 @@ func TestFleetFrozen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// A write to a new table pins its session until the catalog has been read, and a pinned session ends with its node.
+	frozen.awaitAnswer("SELECT count(*) FROM pool_sessions WHERE node_id IS NOT NULL", "1")
 
 	frozen.signal(syscall.SIGSTOP)
 	delete(f.members, name)
