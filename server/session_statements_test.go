@@ -206,11 +206,15 @@ func TestNotificationCountsAsWrite(t *testing.T) {
 		await(t, func() bool { return reader.firstValue("/*pgherd: standby*/ select standby from place") == "t" })
 		r.cluster.PauseReplay(1)
 		p.bound.Store(true)
+		before := r.newestWrite()
 		mustExec(t, direct, "insert into t values ('announced'); notify news")
 		await(t, func() bool { return p.writers.Load() == 1 })
 		p.bound.Store(false)
 		p.confirmed <- struct{}{}
 		listener.until('A')
+		if r.newestWrite() == before { // A poll that happened to follow the commit would hide the fault from the read.
+			t.Error("the notification was not recorded as a write")
+		}
 		reader.do("/*pgherd: standby*/ select count(*) from t", fmt.Sprintf("T D:%d C:SELECT_1 Z:I", i+1))
 		r.cluster.ResumeReplay(1)
 		listener.firstValue("discard all")
