@@ -28,7 +28,7 @@ func TestClientActivityIsLogged(t *testing.T) {
 	c.until('Z')
 	c.do("select 'postgres://app:sesame@db/shop' is null", "T D:f C:SELECT_1 Z:I")
 	for _, value := range []string{"postgres://app:sesame@db/shop", `"postgres:\/\/app:sesame@db"`,
-		"host=db password=sesame", "DSN=db;PWD=sesame", "https://db:8080/@shop"} {
+		"host=db password=sesame", "DSN=db;PWD=sesame", "postgres://app:se/sesame@db/shop", "https://db:8080/@shop"} {
 		c.send(mParse("", "select $1::text"), mBind("", "", value), mExecute("", 0), mSync())
 		c.until('Z')
 	}

@@ -13,11 +13,13 @@ import (
 var ErrConninfo = errors.New("malformed connection string")
 
 // uriWithPassword allows spaces and quotes in a password, as libpq does, but a URI of another program ends
-// with its string in JSON. JSON may also escape the slashes.
-var uriWithPassword = regexp.MustCompile(`(postgres[\w+]*:\\?/\\?/[^:/"\n]*:)[^/\n]+@|(:\\?/\\?/[^\s:/"]*:)(?:[^/"\n]|"[^,/\n])+@`)
+// with its string in JSON. JSON may also escape the slashes. The last form is a common mistake: a password with
+// an unencoded slash, which is recognized unless it reads as a port.
+var uriWithPassword = regexp.MustCompile(`(postgres[\w+]*:\\?/\\?/[^:/"\n]*:)[^/\n]+@|(:\\?/\\?/[^\s:/"]*:)(?:[^/"\n]|"[^,/\n])+@|` +
+	`(:\\?/\\?/[^\s:/"@\[]*:)(?:\d+[^\d\s/\\"',;?#]|[^\d\s"'])[^\s"@]*@`)
 
 // RedactURIs replaces the password of each URI of the form scheme://user:password@host in text.
-func RedactURIs(text string) string { return uriWithPassword.ReplaceAllString(text, "${1}${2}***@") }
+func RedactURIs(text string) string { return uriWithPassword.ReplaceAllString(text, "${1}${2}${3}***@") }
 
 // HasURIWithPassword reports whether RedactURIs would find a password.
 func HasURIWithPassword(text string) bool {
