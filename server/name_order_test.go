@@ -62,3 +62,23 @@ func TestPrepareInLatePortal(t *testing.T) {
 	c.send(mParse("", "select 2"), mExecute("late", 0), mSync())
 	c.want(1, "1 E:42P05 Z:E")
 }
+
+// TestDeallocateAllInLatePortal checks that such a portal drops its own session's statements, and no other's.
+func TestDeallocateAllInLatePortal(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, trust, withPoolSize(1))
+	other, c := r.raw(), r.raw()
+	for _, each := range []*rawClient{other, c} {
+		each.send(mParse("p", "select 1"), mRun("p"), mSync())
+		each.want(1, "1 2 D:1 C:SELECT_1 Z:I")
+	}
+	c.send(mQuery("begin"), mParse("", "deallocate all"), mBind("late", ""), mSync())
+	c.replies(2)
+	c.send(mExecute("late", 0), mSync(), mQuery("commit"))
+	c.replies(2)
+	c.send(mRun("p"), mSync())
+	c.want(1, "E:26000 Z:I")
+	c.conn.Close()
+	other.send(mQuery("begin; lock pg_am in access share mode"), mRun("p"), mSync())
+	other.want(2, "C:BEGIN C:LOCK_TABLE Z:T 2 D:1 C:SELECT_1 Z:T")
+}

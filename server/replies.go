@@ -136,9 +136,7 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 			tag, _, _ := wire.CString(frame[wire.HeaderLen:])
 			ex.meter.CountRows(tag)
 			ex.noteCommandTag(tag)
-			if e := ex.pipeline.CurrentEffects(); e.NeedsTags() && ex.session.OnTag(string(tag), e, ex.session.server) {
-				ex.session.updateRouting()
-			}
+			ex.applyCommandTag(tag)
 		}
 	case request == pipeline.DescribeStatement:
 		if err := ex.onDescribeReply(typ, frame); err != nil || ex.session.server == nil {
@@ -464,4 +462,17 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 func (ex *exchange) popReply() {
 	ex.prepared.recordParsed(ex.pipeline.First())
 	ex.pipeline.Complete(ex.retry.mode.possible())
+}
+
+// applyCommandTag records the session state that a statement has created or dropped.
+func (ex *exchange) applyCommandTag(tag []byte) {
+	effects := ex.pipeline.CurrentEffects()
+	dropsStatements := string(tag) == "DEALLOCATE ALL" // Its portal may have been bound in an earlier batch.
+	if !effects.NeedsTags() && !dropsStatements {
+		return
+	}
+	settingsChanged := ex.session.OnTag(string(tag), effects, ex.session.server)
+	if settingsChanged {
+		ex.session.updateRouting()
+	}
 }
