@@ -157,7 +157,7 @@ func (ex *exchange) resumeDispatch() error {
 // encodeFrame encodes the next frame once the session has a server connection for it.
 func (ex *exchange) encodeFrame(typ byte, size int) (bool, error) {
 	done, err := ex.encode(typ, size)
-	if err == errAwaitingDescribe {
+	if err == errAwaitingReply {
 		ex.current.earlyReplyIn = ex.pipeline.Unanswered() + 1
 		ex.awaitAnswers()
 		return false, nil

@@ -38,9 +38,6 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 	if f.Opaque() && len(l.Prepared) > 0 { // In a client's SQL, EXECUTE is not PL/pgSQL's command.
 		l.State |= sqlparse.StatePrepared
 	}
-	if s.server.Statements.HasClientNames() && ex.mayExecuteAnyName(f, l) {
-		ex.prepared.freeForeignNames()
-	}
 	if l.State == 0 {
 		return
 	}
@@ -51,12 +48,6 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 	for _, name := range l.Prepared {
 		ex.prepareForFunction(name)
 	}
-}
-
-// mayExecuteAnyName reports whether a statement may run SQL that pgherd has not parsed.
-func (ex *exchange) mayExecuteAnyName(f *sqlparse.Facts, l sqlparse.SideEffects) bool {
-	runsCode := ex.ahead.reachOf(f).Has(routing.ReachCode | routing.ReachUnproven)
-	return runsCode || f.Opaque() || f.State.Has(sqlparse.StateDynamic) || l.State.Has(sqlparse.StateDynamic|sqlparse.StatePrepared)
 }
 
 // noteTemporaryCode records the settings that the functions and defaults of new temporary objects may set.

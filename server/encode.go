@@ -27,7 +27,7 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		return true, nil
 	}
 	if ex.prepared.mustWaitForTag(typ) {
-		return false, errAwaitingDescribe
+		return false, errAwaitingReply
 	}
 	ex.request.restoreBeforeMessage(typ)
 	if typ == wire.Parse || typ == wire.Describe {

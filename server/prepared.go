@@ -40,7 +40,7 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		s.server.EarlySnapshot = false
 	}
 	ex.isolation.isolateEarly(f)
-	ex.prepared.freeForeignNamesForTypes()
+	ex.prepared.freeForeignNames()
 	if len(name) == 0 {
 		ex.parseUnnamed(frame, body, f)
 		return nil
@@ -76,7 +76,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 	if f := ex.session.Statements.FactsOf(name); f != nil {
 		ex.progress.keepsServer = ex.concurrentMustWait(f)
 		if ex.progress.keepsServer || ex.isolation.mustKnowTransaction(f) {
-			return errAwaitingDescribe
+			return errAwaitingReply
 		}
 		if e := ex.admitStatement(f); e != nil {
 			ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))

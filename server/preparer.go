@@ -23,9 +23,9 @@ type preparer struct {
 	pipeline *pipeline.Queue
 }
 
-// errAwaitingDescribe means that a message must wait until the server has described its statement, or has
+// errAwaitingReply means that a message must wait until the server has described its statement, or has
 // answered the earlier requests.
-var errAwaitingDescribe = errors.New("waiting for the server to describe the statement")
+var errAwaitingReply = errors.New("waiting for a reply of the server")
 
 // statementFor returns the shared or private statement for the body of a Parse message, depending on
 // the session's current state.
@@ -106,7 +106,7 @@ func (pr *preparer) ensurePrepared(p state.Prepared) (string, error) {
 // its server-side name. A name that the client never prepared is returned unchanged, so that the server
 // rejects it.
 func (pr *preparer) resolveStatement(name []byte) (string, state.Prepared, error) {
-	pr.freeForeignNamesForTypes()
+	pr.freeForeignNames()
 	if len(name) == 0 {
 		return pr.resolveUnnamed()
 	}
@@ -145,7 +145,7 @@ func (pr *preparer) resolveUnnamed() (server string, p state.Prepared, err error
 		pr.pipeline.Expect(pr.request.rejectParse(message.HiddenName, pgerr.ResultTypeChanged()))
 		server = message.HiddenName
 	case len(n.Description()) > 0 && pr.pipeline.DescribePending(""):
-		err = errAwaitingDescribe
+		err = errAwaitingReply
 	case n.ParsedOn(s.server) && !n.Reused():
 	default:
 		server = pr.reusedName()

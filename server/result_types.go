@@ -88,7 +88,7 @@ func (pr *preparer) verifyUnnamed(columns string) error {
 	if check.Overtaken {
 		return nil
 	}
-	return errAwaitingDescribe
+	return errAwaitingReply
 }
 
 // onUnnamedChanged is onResultTypeChanged for the unnamed statement.
@@ -106,7 +106,7 @@ func (ex *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
 }
 
 // verifyColumns checks that a statement has the result columns that the client knows on this server
-// connection too. It returns errAwaitingDescribe until the server has answered.
+// connection too. It returns errAwaitingReply until the server has answered.
 func (pr *preparer) verifyColumns(p state.Prepared) (string, error) {
 	s := pr.session
 	if p.ResultTypeChanged() {
@@ -115,13 +115,13 @@ func (pr *preparer) verifyColumns(p state.Prepared) (string, error) {
 		return message.HiddenName, nil
 	}
 	if pr.pipeline.DescribePending(p.Name()) {
-		return "", errAwaitingDescribe
+		return "", errAwaitingReply
 	}
 	if now := p.Statement().WithContext(s.PlanContext(p.Facts())); now != p.Statement() {
 		return pr.ensurePrepared(s.Statements.Redefine(p, now))
 	}
 	pr.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()})
-	return "", errAwaitingDescribe
+	return "", errAwaitingReply
 }
 
 // onResultTypeChanged handles a statement whose result columns differ from those that the client knows.

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/charset"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -19,6 +18,7 @@ import (
 // syncNamesForQuery synchronizes the statement names that a simple Query uses.
 func (ex *exchange) syncNamesForQuery(f *sqlparse.Facts, d *sqlparse.Details, getSQL func() []byte) {
 	before := len(ex.pipeline.Outstanding())
+	ex.prepared.freeForeignNames()
 	ex.noteCalls(f, getSQL)
 	ex.syncNames(f, d)
 	ex.request.syncSilently(before)
@@ -181,11 +181,12 @@ func (pr *preparer) preparePlaceholder(name string) {
 	s.server.Statements.Put(name, emptyStatement, 0)
 }
 
-// freeForeignNames closes the statements that other sessions have left under names of their own, because SQL that
-// pgherd has not parsed may execute any name.
+// freeForeignNames closes the statements that other sessions have left under names of their own. It precedes every
+// message that can run code, because code may execute any name, and the catalog may be too old to show it. Even a Parse
+// runs the checks of domains.
 func (pr *preparer) freeForeignNames() {
 	s := pr.session
-	if s.usesClientNames() {
+	if !s.server.Statements.HasClientNames() || s.usesClientNames() {
 		return
 	}
 	for _, name := range s.server.Statements.ClientNames() {
@@ -204,18 +205,6 @@ func (pr *preparer) freeForeignNamesSilently() {
 	before := len(pr.pipeline.Outstanding())
 	pr.freeForeignNames()
 	pr.request.syncSilently(before)
-}
-
-// freeForeignNamesForTypes is freeForeignNames before a Parse, a Describe or a Bind. These read constants and
-// parameters, which runs the checks of domains.
-func (pr *preparer) freeForeignNamesForTypes() {
-	if !pr.session.server.Statements.HasClientNames() {
-		return
-	}
-	catalog := pr.session.catalog()
-	if catalog == nil || catalog.ReachOfTypes().Has(routing.ReachCode) {
-		pr.freeForeignNames()
-	}
 }
 
 // freeName closes the statement that has this name on the server connection, because the name means
