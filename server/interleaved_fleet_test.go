@@ -70,7 +70,7 @@ func startMembers(t *testing.T, c *pgtest.TestCluster) (addresses []string) {
 monitor: {user: bench, password: bench, database: postgres}
 auth: {type: trust, users_file: users.txt}
 console: {admin_users: [bench]}
-pool: {size: 3}
+pool: {size: 4}
 routing: {catchup_wait: 20ms}
 tls: {client: {sslmode: require, cert_file: %q, key_file: %q}}
 fleet: {name: NAME, secret_file: fleet.key, members: {a: %q, b: %q, c: %q}}

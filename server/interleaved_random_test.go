@@ -26,7 +26,7 @@ func TestRandomInterleavings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := schemaRig(t, string(schema), withStandbys(1), withPoolSize(3))
+	r := schemaRig(t, string(schema), withStandbys(1), withPoolSize(4)) // Three sessions may be pinned while a fourth works.
 	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = 20 * time.Millisecond })
 	r.cluster.Exec(0, "create database twin")
 	w := &twinWorld{rig: r, standby: r.cluster.Conn(1), serializable: r.cluster.Conn(0)}
