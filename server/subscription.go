@@ -164,7 +164,8 @@ func (ex *exchange) prepareForBatch(need routing.Need) {
 	}
 	s.inbox.SetOwnConn(nil)
 	s.inbox.SetRestored(false)
-	if need == routing.Write || s.Tx.Movable() || ex.ahead.batch.begin != nil {
+	restUnseen := ex.ahead.routingInfo.incomplete || ex.ahead.batch.onlyDescribes
+	if need == routing.Write || restUnseen || s.Tx.Movable() || ex.ahead.batch.begin != nil {
 		s.inbox.Sync(ex.task)
 		ex.awaitResume()
 		s.inbox.SetOwnConn(s.server)
@@ -173,8 +174,9 @@ func (ex *exchange) prepareForBatch(need routing.Need) {
 		ex.output.MoveScannedToLocal()
 		s.inbox.Flush(&ex.output)
 	}
-	if s.leasedNode.role == cluster.Primary &&
-		(ex.ahead.batch.usesChannels || s.Tx.Movable() || ex.ahead.routingInfo.block == routing.BlockReads) {
+	inBlock := s.Tx.Movable() || ex.ahead.routingInfo.block == routing.BlockReads
+	mayUseChannels := ex.ahead.batch.usesChannels || restUnseen || inBlock
+	if s.leasedNode.role == cluster.Primary && mayUseChannels {
 		ex.restoreChannels()
 	}
 }
@@ -209,7 +211,7 @@ func (s *session) usesSubscriptions(f *sqlparse.Facts) bool {
 		return false
 	}
 	switch f.Kind {
-	case sqlparse.Unlisten, sqlparse.Discard, sqlparse.Unknown:
+	case sqlparse.Unlisten, sqlparse.Discard, sqlparse.Execute, sqlparse.Unknown:
 		return true
 	}
 	return f.Traits.Has(sqlparse.MultiStatement|sqlparse.Releases) || s.sideEffects(f).State.Has(sqlparse.StateChannels) ||

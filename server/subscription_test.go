@@ -171,3 +171,31 @@ func (r *rig) directNotifyClient(database string) *notifyClient {
 	_, _ = fmt.Sscanf(c.until('Z'), "T D:%d", &c.pid)
 	return &notifyClient{c}
 }
+
+// TestChannelsInUnseenPartOfBatch uses the session's channels where pgherd cannot see that at the start of the batch.
+func TestChannelsInUnseenPartOfBatch(t *testing.T) {
+	t.Parallel()
+	r := standbyRig(t)
+	const channels = "select pg_listening_channels()"
+	for name, start := range map[string][]byte{
+		"Flush":                concat(mUnnamed("select 1"), mFlush()),
+		"Describe":             concat(mParse("", "table t"), mDescribe('S', ""), mFlush()),
+		"Describe, on primary": concat(mParse("", "/*pgherd: primary*/ table t"), mDescribe('S', ""), mFlush()),
+		"long message":         mUnnamed("select 1" + longPadding),
+		"nothing":              nil,
+	} {
+		for _, sql := range []string{channels, "unlisten x", "unlisten *", "listen z", "select 2", "execute channels"} {
+			pair := newClientPair(r, "bench", nil)
+			var got [2]string
+			for i, c := range []*rawClient{pair.direct, pair.pooled} {
+				c.firstValue("listen x; listen y; prepare channels as " + channels)
+				c.send(start, mUnnamed(sql), mSync(), mQuery(channels))
+				got[i] = c.replies(2)
+				c.conn.Close()
+			}
+			if got[0] != got[1] {
+				t.Errorf("%s behind %s:\n got %s\nwant %s", sql, name, got[1], got[0])
+			}
+		}
+	}
+}
