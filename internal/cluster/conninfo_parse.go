@@ -16,7 +16,7 @@ var ErrConninfo = errors.New("malformed connection string")
 // with its string in JSON. JSON may also escape the slashes. The last form is a common mistake: a password with
 // an unencoded slash, which is recognized unless it reads as a port.
 var uriWithPassword = regexp.MustCompile(`(postgres[\w+]*:\\?/\\?/[^:/"\n]*:)[^/\n]+@|(:\\?/\\?/[^\s:/"]*:)(?:[^/"\n]|"[^,/\n])+@|` +
-	`(:\\?/\\?/[^\s:/"@\[]*:)(?:\d+[^\d\s/\\"',;?#]|[^\d\s"'])[^\s"@]*@`)
+	`(:\\?/\\?/[^\s:/"\[]*:)(?:\d+[^\d\s/\\"',;?#]|[^\d\s"'])[^\s"@]*@`)
 
 // RedactURIs replaces the password of each URI of the form scheme://user:password@host in text.
 func RedactURIs(text string) string { return uriWithPassword.ReplaceAllString(text, "${1}${2}${3}***@") }

@@ -154,8 +154,8 @@ func TestCredentialsHidePasswords(t *testing.T) {
 
 func TestRedactPasswordWithSlash(t *testing.T) {
 	for _, password := range []string{"ab/cd", "/abcd", "12x/c+d=", `a\/b`} {
-		got := RedactURIs("cannot reach postgres://app:" + password + "@db/shop")
-		if got != "cannot reach postgres://app:***@db/shop" {
+		got := RedactURIs("cannot reach postgres://app@eu:" + password + "@db/shop")
+		if got != "cannot reach postgres://app@eu:***@db/shop" {
 			t.Errorf("%s: got %s", password, got)
 		}
 	}
