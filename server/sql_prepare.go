@@ -27,6 +27,13 @@ func (ex *exchange) syncNamesForQuery(f *sqlparse.Facts, d *sqlparse.Details, ge
 // syncNames synchronizes the statement names that a query prepares, deallocates or executes. In the
 // extended protocol it runs before Bind.
 func (ex *exchange) syncNames(f *sqlparse.Facts, d *sqlparse.Details) {
+	executes := f.Executes
+	if f.Traits.Has(sqlparse.Prepares) && !d.Unparsed {
+		executes = d.EarlyExecutes
+	}
+	for _, name := range executes {
+		ex.prepared.syncName(name, ex.prepareForExecute)
+	}
 	if f.Traits.Has(sqlparse.Prepares) {
 		ex.pipeline.Open().AddPrepareCommands(d)
 		for _, n := range d.PrepareCommands {
@@ -35,7 +42,6 @@ func (ex *exchange) syncNames(f *sqlparse.Facts, d *sqlparse.Details) {
 		}
 	}
 	for _, name := range f.Executes {
-		ex.prepared.syncName(name, ex.prepareForExecute)
 		for _, p := range ex.pipeline.Open().ChangesTo(name) { // The batch itself may have prepared the statement.
 			ex.recordExecuteEffects(p)
 		}
@@ -79,7 +85,7 @@ func (pr *preparer) syncName(name string, prepare func(name string)) {
 	if pr.pipeline.Open().ChangesTo(name) != nil {
 		return
 	}
-	if pr.session.Statements.Has(name) && !pr.pipeline.Open().DeallocatesAll() {
+	if pr.session.Statements.Has(name) {
 		prepare(name)
 		return
 	}
@@ -168,6 +174,10 @@ func (pr *preparer) prepareUnderClientName(name string, p state.Prepared) {
 // emptyStatement is the statement ID recorded for a placeholder; see preparePlaceholder.
 const emptyStatement = "empty"
 
+// placeholderBody is an empty query with a parameter of the type internal. SQL cannot supply such a value, so an EXECUTE
+// that pgherd has not seen fails instead of doing nothing.
+const placeholderBody = "\x00" + "\x00\x01" + "\x00\x00\x08\xe9"
+
 // preparePlaceholder makes sure that a name is in use on the server connection, by preparing an empty
 // query if necessary. A PREPARE or Parse of that name then fails, and a DEALLOCATE succeeds, as the
 // client expects.
@@ -176,7 +186,7 @@ func (pr *preparer) preparePlaceholder(name string) {
 	if _, ok := s.server.Statements.Lookup(name); ok || s.usesClientNames() {
 		return
 	}
-	pr.request.buf = message.AppendParse(pr.request.buf, name, "\x00\x00\x00")
+	pr.request.buf = message.AppendParse(pr.request.buf, name, placeholderBody)
 	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, ServerName: name})
 	s.server.Statements.Put(name, emptyStatement, 0)
 }
@@ -189,8 +199,7 @@ func (pr *preparer) freeForeignNames() {
 	if !s.server.Statements.HasClientNames() || s.usesClientNames() {
 		return
 	}
-	for _, name := range s.server.Statements.ClientNames() {
-		id, _ := s.server.Statements.Lookup(name)
+	for name, id := range s.server.Statements.ClientNames() {
 		isOwn := id == s.Statements.Get(name).Statement().Name || pr.pipeline.Open().ChangesTo(name) != nil
 		// A portal of an earlier batch may still run PREPARE or DEALLOCATE.
 		isNeededPlaceholder := id == emptyStatement && s.Statements.Has(name) && s.OnServer.Pin() == sqlparse.PinPrepare

@@ -25,6 +25,9 @@ type Details struct {
 	Cancels, Terminates bool        // These are set if the keyword scan found pg_cancel_backend or pg_terminate_backend.
 	Unparsed            bool        // Unparsed is set if parsing failed, so that only the keyword scan was done.
 
+	// EarlyExecutes has the names that a query with the trait Prepares executes before it prepares or deallocates them.
+	EarlyExecutes []string
+
 	Redefinition *Redefinition // Redefinition is nil unless Defines is set or the query has the trait Redefines.
 }
 
@@ -80,7 +83,7 @@ func (f *Facts) HasDetails() bool {
 func (f *Facts) details(sql string) *Details {
 	d := &Details{Unlocks: f.Traits.Has(Releases) && strings.Contains(strings.ToLower(sql), "unlock")}
 	if f.needsParseTree() {
-		d.read(sql, f.Traits.Has(Configures))
+		d.read(sql, f.Traits)
 	}
 	if d.Unparsed || f.Kind == Unknown || f.Traits.Has(Redefines) || f.State.Has(StateDynamic|StateLocalSettings) {
 		d.SideEffects = SideEffectsOf(sql, func(word string) {
@@ -107,15 +110,18 @@ func (f *Facts) needsParseTree() bool {
 	return f.Traits.Has(Prepares) || (sets && (f.Traits.Has(SessionState) || f.State.Has(StateLocalSettings)))
 }
 
-// read parses sql and collects its SET, RESET, PREPARE and DEALLOCATE statements. If configures is set,
+// read parses sql and collects its SET, RESET, PREPARE and DEALLOCATE statements. With the trait Configures,
 // it also collects the calls of set_config.
-func (d *Details) read(sql string, configures bool) {
+func (d *Details) read(sql string, traits Traits) {
 	tree, err := parseChecked(sql)
 	d.Unparsed = err != nil || !utf8.ValidString(sql)
 	if d.Unparsed {
 		return
 	}
 	d.Trackable = len(tree.Stmts) > 0
+	if traits.Has(Prepares) {
+		d.EarlyExecutes = earlyExecutes(tree.Stmts)
+	}
 	for i, s := range tree.Stmts {
 		if n := s.Stmt.GetVariableSetStmt(); n != nil {
 			d.addSetting(n)
@@ -134,13 +140,35 @@ func (d *Details) read(sql string, configures bool) {
 			d.PrepareCommands = append(d.PrepareCommands, PrepareCommand{Name: n.Name})
 		}
 	}
-	if configures {
+	if traits.Has(Configures) {
 		eachMessage(tree.ProtoReflect(), func(part any) {
 			if call, ok := part.(*pg.FuncCall); ok {
 				d.SetConfig.add(call)
 			}
 		})
 	}
+}
+
+// earlyExecutes returns the names that are executed while they still mean what they did before the query.
+func earlyExecutes(stmts []*pg.RawStmt) (names []string) {
+	changed := map[string]bool{}
+	for _, s := range stmts {
+		switch n := s.Stmt.GetNode().(type) {
+		case *pg.Node_PrepareStmt:
+			changed[n.PrepareStmt.Name] = true
+		case *pg.Node_DeallocateStmt:
+			if n.DeallocateStmt.Name == "" { // DEALLOCATE ALL
+				return names
+			}
+			changed[n.DeallocateStmt.Name] = true
+		default:
+			name := classifyStmt(s.Stmt).executes
+			if name != "" && !changed[name] {
+				names = append(names, name)
+			}
+		}
+	}
+	return names
 }
 
 func isReset(n *pg.VariableSetStmt) bool {

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"crypto/sha256"
 	"encoding/hex"
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -145,7 +146,7 @@ func AffectsPlans(name string) bool {
 // earliest parse time that it accepts.
 type Statements struct {
 	byName      map[string]*list.Element
-	clientNames map[string]bool          // clientNames has the keys of byName without SharedPrefix.
+	clientNames map[string]string        // clientNames maps each name without SharedPrefix to its key.
 	shared      map[string]*list.Element // shared maps a key to the most recently parsed statement with that key.
 	order       list.List                // order has *statementEntry values, most recently used first.
 	nameCounter uint64                   // nameCounter counts the names returned by NewName.
@@ -166,8 +167,8 @@ type statementEntry struct {
 // Len returns the number of prepared statements.
 func (s *Statements) Len() int { return len(s.byName) }
 
-// ClientNames returns the names that clients have chosen, in no particular order.
-func (s *Statements) ClientNames() []string { return slices.Collect(maps.Keys(s.clientNames)) }
+// ClientNames returns the names that clients have chosen, with their keys. The caller may remove them while it iterates.
+func (s *Statements) ClientNames() iter.Seq2[string, string] { return maps.All(s.clientNames) }
 
 // HasClientNames reports whether there are any.
 func (s *Statements) HasClientNames() bool { return len(s.clientNames) > 0 }
@@ -175,7 +176,7 @@ func (s *Statements) HasClientNames() bool { return len(s.clientNames) > 0 }
 func (s *Statements) index(name string, e *list.Element) {
 	s.byName[name] = e
 	if !strings.HasPrefix(name, SharedPrefix) {
-		s.clientNames[name] = true
+		s.clientNames[name] = e.Value.(*statementEntry).statement
 	}
 }
 
@@ -292,7 +293,7 @@ func (s *Statements) unshare(e *list.Element) {
 func (s *Statements) Put(name, statement string, parsed uint64) {
 	if s.byName == nil {
 		s.byName = map[string]*list.Element{}
-		s.clientNames = map[string]bool{}
+		s.clientNames = map[string]string{}
 	}
 	s.Remove(name)
 	s.index(name, s.order.PushFront(&statementEntry{name: name, statement: statement, parsed: parsed}))

@@ -112,6 +112,7 @@ func (e *Encoding) Details(parser *sqlparse.Parser, f *sqlparse.Facts, sql []byt
 	if text, readable := e.Decode(sql); readable {
 		decoded := parser.Details(f, text)
 		converted.PrepareCommands = slices.Clone(decoded.PrepareCommands)
+		converted.EarlyExecutes = decoded.EarlyExecutes
 		if namesAreASCII(decoded) && e.Encode(string(text)) == string(sql) {
 			e.adoptSettings(&converted, decoded, text)
 		}

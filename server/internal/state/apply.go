@@ -35,7 +35,7 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	if e.unparsed != nil {
 		e.AddSideEffects(e.unparsed.sideEffects)
 	}
-	if len(e.nameChanges) > 0 && after == wire.TxActive { // A later batch may execute the portal unnoticed.
+	if e.awaitsNameChange() && after == wire.TxActive { // A later batch may execute the portal unnoticed.
 		s.pinFor(sqlparse.PinPrepare)
 	}
 	// A batch in a transaction that stays failed has executed nothing.
@@ -185,7 +185,6 @@ func (s *Session) OnTag(tag string, e *Effects, server *pool.Conn) (settingsChan
 		e.unparsed = new(unparsedEffects)
 	}
 	e.unparsed.onCommandComplete(tag)
-	e.deallocatesAll = false
 	switch {
 	case tag == "PREPARE":
 		if n, ok := e.popNaming(); ok {
@@ -208,6 +207,7 @@ func (s *Session) OnTag(tag string, e *Effects, server *pool.Conn) (settingsChan
 		e.unknown = 0
 		fallthrough
 	case strings.HasPrefix(tag, "DEALLOCATE ALL"):
+		e.deallocatesAll = false
 		server.Statements.Clear()
 		s.Statements.removeAll()
 	}

@@ -52,8 +52,11 @@ func (e *Effects) AddSequenceRead() { e.readsSequenceValue = true }
 // AddPrepareCommands records a query that prepares or deallocates statements.
 func (e *Effects) AddPrepareCommands(d *sqlparse.Details) {
 	e.checkAllTags = e.checkAllTags || d.Unparsed
-	e.deallocatesAll = e.deallocatesAll || len(d.PrepareCommands) == 0
+	e.deallocatesAll = e.deallocatesAll || (len(d.PrepareCommands) == 0 && !d.Unparsed)
 }
+
+// awaitsNameChange reports whether the tag of a PREPARE or DEALLOCATE is still missing.
+func (e *Effects) awaitsNameChange() bool { return len(e.nameChanges) > 0 || e.deallocatesAll }
 
 // AddNameChange records one PREPARE, or a DEALLOCATE if p is zero.
 func (e *Effects) AddNameChange(name string, p Prepared) {

@@ -24,7 +24,7 @@ type Effects struct {
 	checkAllTags   bool
 	unparsed       *unparsedEffects // unparsed is nil if the parser understood all of the batch's SQL.
 	releases       sqlparse.State   // releases holds the kinds of session state that the batch may have released.
-	deallocatesAll bool             // deallocatesAll is set from DEALLOCATE ALL or DISCARD ALL until the next tag.
+	deallocatesAll bool             // deallocatesAll is set from DEALLOCATE ALL or DISCARD ALL until its tag.
 	resets         bool             // resets is set if the batch has RESET or DISCARD ALL.
 	discards       bool             // discards is set from DISCARD ALL until the startup values are restored.
 	// unknown holds the kinds of session state that only the server can report afterwards.
@@ -51,7 +51,6 @@ func (e *Effects) Wrote() bool                         { return e.wrote }
 func (e *Effects) ChangesCatalog() bool                { return e.changesCatalog }
 func (e *Effects) Definitions() *sqlparse.Redefinition { return e.definitions }
 func (e *Effects) MayBeDDL() bool                      { return e.mayBeDDL }
-func (e *Effects) DeallocatesAll() bool                { return e.deallocatesAll }
 func (e *Effects) Discards() bool                      { return e.discards }
 func (e *Effects) Unknown() sqlparse.State             { return e.unknown }
 func (e *Effects) DiscardsPlans() bool                 { return e.discardsPlans }

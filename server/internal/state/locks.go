@@ -45,7 +45,7 @@ func (e *Effects) AddTrackingLocks(f *sqlparse.Facts, d *sqlparse.Details) {
 // NoteBoundPortal records a Bind. A lock or a setting is tracked only if its portal is executed in the same batch,
 // before another portal is bound.
 func (e *Effects) NoteBoundPortal(f *sqlparse.Facts) {
-	if len(e.nameChanges) > 0 && e.pin == sqlparse.PinNone { // The command tags may not arrive in the order of the Binds.
+	if e.awaitsNameChange() && e.pin == sqlparse.PinNone { // The command tags may not arrive in the order of the Binds.
 		e.pin = sqlparse.PinPrepare
 	}
 	e.AbandonPortal()
