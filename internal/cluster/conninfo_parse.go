@@ -19,7 +19,9 @@ var uriWithPassword = regexp.MustCompile(`(postgres[\w+]*:\\?/\\?/[^:/"\n]*:)[^/
 	`(:\\?/\\?/[^\s:/"\[]*:)(?:\d+[^\d\s/\\"',;?#]|[^\d\s"'])[^\s"@]*@`)
 
 // RedactURIs replaces the password of each URI of the form scheme://user:password@host in text.
-func RedactURIs(text string) string { return uriWithPassword.ReplaceAllString(text, "${1}${2}${3}***@") }
+func RedactURIs(text string) string {
+	return uriWithPassword.ReplaceAllString(text, "${1}${2}${3}***@")
+}
 
 // HasURIWithPassword reports whether RedactURIs would find a password.
 func HasURIWithPassword(text string) bool {
