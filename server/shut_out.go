@@ -240,7 +240,7 @@ func (w *accountWatch) whyInvalid(ctx context.Context, id identity, key pool.Key
 	defer cancel()
 	replaced, err := w.auth.PasswordReplaced(ctx, id.user, id.database, id.proof)
 	if replaced {
-		return errPasswordReplaced(id.user), nil
+		return w.whyPasswordFails(ctx, id), nil
 	}
 	if err != nil || !askNode {
 		return nil, err
@@ -253,6 +253,16 @@ func (w *accountWatch) whyInvalid(ctx context.Context, id identity, key pool.Key
 		return errRoleClosed(id.serverUser), nil
 	}
 	return nil, nil
+}
+
+// whyPasswordFails tells a new password from a role that has been dropped since the round read the roles.
+func (w *accountWatch) whyPasswordFails(ctx context.Context, id identity) *wire.Error {
+	_ = w.auth.Users().LookUpRoles(ctx, id.user) // After an error, the last known state applies.
+	role, known := w.auth.Users().ConfirmedRole(id.user)
+	if known && id.proof.HadRole && !role.Exists {
+		return errRoleClosed(id.user)
+	}
+	return errPasswordReplaced(id.user)
 }
 
 // keepOldConnection reports whether a connection from before validAt lets an identity's sessions live, and keeps

@@ -86,6 +86,29 @@ func TestShutOut(t *testing.T) {
 	}
 }
 
+// TestRoleDroppedDuringRound drops a role between the lookup of the roles and that of its password.
+func TestRoleDroppedDuringRound(t *testing.T) {
+	t.Parallel()
+	r := shutOutRig(t, time.Minute)
+	r.createRole("dropped", "scram-sha-256", "PASSWORD 'old'")
+	r.sessionAs("dropped", "old", "reports")
+	var id identity
+	err := r.server.eachSession(t.Context(), func(s *session) { id, _ = s.identity() })
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.cluster.Exec(0, "DROP ROLE dropped")
+	watch := accountWatch{Server: r.server}
+	var reason *wire.Error
+	await(t, func() bool {
+		reason, _ = watch.whyInvalid(t.Context(), id, pool.Key{}, false)
+		return reason != nil
+	})
+	if reason.Code != "28000" {
+		t.Errorf("got %v, want 28000", reason)
+	}
+}
+
 // TestRotation checks that sessions with an outdated password outlive the idle timeout, and that they end between
 // transactions once no connection from before the change is left.
 func TestRotation(t *testing.T) {
