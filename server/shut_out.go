@@ -240,7 +240,7 @@ func (w *accountWatch) whyInvalid(ctx context.Context, id identity, key pool.Key
 	defer cancel()
 	replaced, err := w.auth.PasswordReplaced(ctx, id.user, id.database, id.proof)
 	if replaced {
-		return w.whyPasswordFails(ctx, id), nil
+		return whyPasswordFails(ctx, w.auth, id), nil
 	}
 	if err != nil || !askNode {
 		return nil, err
@@ -248,17 +248,17 @@ func (w *accountWatch) whyInvalid(ctx context.Context, id identity, key pool.Key
 	switch refusal, answered := errors.AsType[*wire.Error](w.cluster.pools.TryLogin(key)); {
 	case !answered:
 	case refusal.Code == sqlstate.InvalidPassword && id.user == id.serverUser && id.proof.MayBePassword():
-		return errPasswordReplaced(id.user), nil
+		return whyPasswordFails(ctx, w.auth, id), nil
 	case refusal.Code == sqlstate.InvalidAuthorization || refusal.Code == sqlstate.InsufficientPrivilege: // pg_hba.conf or CONNECT no longer admits the role.
 		return errRoleClosed(id.serverUser), nil
 	}
 	return nil, nil
 }
 
-// whyPasswordFails tells a new password from a role that has been dropped since the round read the roles.
-func (w *accountWatch) whyPasswordFails(ctx context.Context, id identity) *wire.Error {
-	_ = w.auth.Users().LookUpRoles(ctx, id.user) // After an error, the last known state applies.
-	role, known := w.auth.Users().ConfirmedRole(id.user)
+// whyPasswordFails tells a new password from a role that has been dropped since the roles were last read. It blocks.
+func whyPasswordFails(ctx context.Context, a *auth.Authenticator, id identity) *wire.Error {
+	_ = a.Users().LookUpRoles(ctx, id.user) // After an error, the last known state applies.
+	role, known := a.Users().ConfirmedRole(id.user)
 	if known && id.proof.HadRole && !role.Exists {
 		return errRoleClosed(id.user)
 	}
@@ -336,15 +336,19 @@ func (l *leaseSearch) handleRefusedLogin(err error) error {
 		return pgerr.AsClientError(err)
 	}
 	l.rechecked = true
-	user, database, proof, replaced := s.User, s.Database, s.worker.sessions[s], false
+	id := identity{user: s.User, database: s.Database, proof: s.worker.sessions[s]}
+	var reason *wire.Error
 	l.ahead.progress.yielded = true
 	l.wait.task.Await(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), recheckTimeout)
 		defer cancel()
-		replaced, _ = s.worker.auth.PasswordReplaced(ctx, user, database, proof) // After an error, it is false.
+		replaced, _ := s.worker.auth.PasswordReplaced(ctx, id.user, id.database, id.proof) // After an error, it is false.
+		if replaced {
+			reason = whyPasswordFails(ctx, s.worker.auth, id)
+		}
 	})
-	if replaced {
-		return errPasswordReplaced(user)
+	if reason != nil {
+		return reason
 	}
 	return l.wait.checkInterrupted()
 }

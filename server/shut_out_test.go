@@ -109,6 +109,36 @@ func TestRoleDroppedDuringRound(t *testing.T) {
 	}
 }
 
+// TestBusySessionShutOut sends queries while the role changes, so that the session meets the node's refusal itself.
+func TestBusySessionShutOut(t *testing.T) {
+	t.Parallel()
+	r := shutOutRig(t, time.Minute)
+	for _, c := range []struct{ user, change, want string }{
+		{"dropped", "DROP ROLE dropped", `28000 terminating connection because role "dropped" may no longer log in`},
+		{"leaked", "ALTER ROLE leaked PASSWORD 'new'", `57P01 terminating connection because the password of role "leaked" has changed`},
+	} {
+		r.createRole(c.user, "scram-sha-256", "PASSWORD 'old'")
+		conn := r.sessionAs(c.user, "old", "bench")
+		mustExec(t, conn, "SELECT 1")
+		r.cluster.Exec(0, c.change)
+		backends := " FROM pg_stat_activity WHERE backend_type = 'client backend' AND (usename IS NULL OR usename = '" + c.user + "')"
+		r.cluster.Exec(0, "SELECT pg_terminate_backend(pid)"+backends)
+		await(t, func() bool {
+			var left int
+			err := r.cluster.Conn(0).QueryRow(t.Context(), "SELECT count(*)"+backends).Scan(&left)
+			return err == nil && left == 0
+		})
+		var err error
+		await(t, func() bool {
+			_, err = conn.Exec(t.Context(), "SELECT 1")
+			return conn.IsClosed()
+		})
+		if !strings.Contains(describeError(err), c.want) {
+			t.Errorf("the session of %s ends with %v, want %s", c.user, err, c.want)
+		}
+	}
+}
+
 // TestRotation checks that sessions with an outdated password outlive the idle timeout, and that they end between
 // transactions once no connection from before the change is left.
 func TestRotation(t *testing.T) {
