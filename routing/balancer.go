@@ -183,7 +183,7 @@ func (r *standbyRecord) judge(result *periodResult, now time.Time) []Statement {
 	case now.Sub(r.changedAt) < stepInterval:
 	case r.worse.convinces():
 		r.Shed, r.changedAt = (1+r.Shed)/2, now
-		if r.Shed >= 1-returnStep {
+		if r.Shed > 1-returnStep { // An overloaded standby may be able to serve just the share with which it returns.
 			r.avoid(now)
 		}
 	case r.Shed > 0 && now.Sub(r.worse.grewAt) > 2*stepInterval:

@@ -85,6 +85,18 @@ func TestSimulations(t *testing.T) {
 	}
 }
 
+// TestOverloadedStandbyKeepsSmallestShare has sessions of which a quarter just overloads the standby. It must keep
+// an eighth of them, instead of being avoided again after each return.
+func TestOverloadedStandbyKeepsSmallestShare(t *testing.T) {
+	s := &loadSimulation{t: t, random: rand.New(rand.NewPCG(85, 0))}
+	for _, line := range []string{"nodes 1 1", "node 1 cores=1", "clients 60 200 lookup 20", "run 20", "run 300", "share 1 16 25"} {
+		ok := s.step(strings.Fields(line))
+		if !ok {
+			t.Errorf("%s: reads %v", line, s.reads)
+		}
+	}
+}
+
 func wordsOf(f []string) map[string]string {
 	words := map[string]string{}
 	for _, word := range f {
