@@ -162,7 +162,8 @@ func TestCascadingStandbyGetsItsShare(t *testing.T) {
 		return r.mustPSQL("pgpool", "SELECT upstream FROM pool_node_states WHERE node_id = 2") == "1\n"
 	})
 	defer r.keepRunning(4, "INSERT INTO written VALUES (1)")()
-	defer r.keepRunning(10, "SELECT troubled()")()
+	// Of only 10 consecutive sessions, routing.Place may give the standby 2.
+	defer r.keepRunning(30, "SELECT troubled()")()
 	r.awaitLoad(2, "reads > 500 AND 4 * reads_per_second > (SELECT sum(reads_per_second) FROM pool_load)") // It has a third of the weight.
 }
 
