@@ -8,13 +8,13 @@ require (
 	github.com/chromedp/chromedp v0.24.8
 	github.com/go-ldap/ldap/v3 v3.4.15
 	github.com/hashicorp/go-hclog v1.6.3
-	github.com/hashicorp/raft v1.7.3
+	github.com/hashicorp/raft v1.7.3 // raft-boltdb does not build with the metrics library that 1.8.0 needs.
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/hbollon/go-edlib v1.8.0
 	github.com/jackc/pgproto3/v2 v2.3.3
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/pganalyze/pg_query_go/v5 v5.1.0
-	github.com/pires/go-proxyproto v0.15.0
+	github.com/pires/go-proxyproto v0.15.0 // 0.16 needs Go 1.26.9.
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/xdg-go/stringprep v1.0.5

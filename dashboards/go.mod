@@ -7,7 +7,7 @@ go 1.26.0
 replace github.com/pgherd/pgherd => ../
 
 require (
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/pgherd/pgherd v0.0.0-00010101000000-000000000000
 	github.com/prometheus/client_model v0.6.3
 	github.com/prometheus/common v0.74.0
