@@ -8,8 +8,6 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-const plainRoles = "create role plain login password 'bench'; create role hasty login password 'bench'"
-
 // TestConnectionLimitZero checks that CONNECTION LIMIT 0 refuses new clients although the pool has open
 // connections.
 func TestConnectionLimitZero(t *testing.T) {

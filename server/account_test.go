@@ -4,62 +4,17 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/pool"
-	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
-
-// accountRig returns a rig whose pools query the primary for changes to roles and databases.
-func accountRig(t *testing.T, options ...rigOption) *rig {
-	r := newRig(t, trust, withAll(options))
-	r.pools.WatchAccounts(patientAccounts{r.server.auth.Users()})
-	r.lookUpRoles()
-	r.syncLoops()
-	return r
-}
-
-// lookUpRoles makes the rig's server look up and watch the roles of its users.
-func (r *rig) lookUpRoles() {
-	q := users.NewRoleQuery(r.cluster.Credentials(), r.topology)
-	r.server.auth.Users().SetRoleLookup(q)
-	r.Cleanup(func() {
-		r.server.auth.Users().SetRoleLookup(closedRoles{})
-		q.Close()
-	})
-}
 
 // closedRoles answers the lookups that the server still makes after a test has closed its RoleQuery.
 type closedRoles struct{}
 
 func (closedRoles) Roles(context.Context, users.RoleRequest) (users.RoleAnswer, error) {
 	return users.RoleAnswer{}, context.Canceled
-}
-
-// patientAccounts gives each query testTimeout. The pools allow only a second, and after a timeout they
-// admit clients without a check for several seconds.
-type patientAccounts struct{ pool.AccountSource }
-
-func (p patientAccounts) Describe(ctx context.Context, accounts []pool.Account) ([]pool.AccountState, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), testTimeout)
-	defer cancel()
-	return p.AccountSource.Describe(ctx, accounts)
-}
-
-// rawAs returns a raw client that is logged in as the given user.
-func (r *rig) rawAs(user string) *rawClient { return r.raw("user", user) }
-
-// alterAccounts changes roles or databases directly on the primary. It returns once the cached account
-// state has expired, so that the next login checks it again.
-func (r *rig) alterAccounts(sql string) {
-	r.Helper()
-	r.cluster.Exec(0, sql)
-	pgtest.Await(r.T, time.Second, "the cached account state to expire", func() bool {
-		return !r.pools.AccountUpToDate(pool.Account{Database: "bench", User: "plain"})
-	})
 }
 
 // TestAccountSettingsChange checks that sessions that start after a change to their role or database

@@ -13,14 +13,6 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// queued returns the number of clients that wait for a server connection.
-func (r *rig) queued() (n int) {
-	for _, p := range r.server.Pools() {
-		n += p.Waiting
-	}
-	return n
-}
-
 // TestPauseHoldsClients checks that PAUSE lets open transactions finish and holds new queries, and that
 // no client gets an error.
 func TestPauseHoldsClients(t *testing.T) {

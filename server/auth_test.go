@@ -1,99 +1,17 @@
 package server
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/pgherd/pgherd/internal/auth"
-	"github.com/pgherd/pgherd/internal/auth/hba"
 	"github.com/pgherd/pgherd/internal/auth/users"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/wire"
 )
-
-// authRig returns a rig whose HBA file has the given lines. Its node accepts md5 or SCRAM, depending on
-// the user's secret.
-func authRig(t *testing.T, lines string, options ...rigOption) *rig {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "pg_hba.conf")
-	if err := os.WriteFile(path, []byte(lines), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	rules, err := hba.Load(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := newRig(t, func(s *rigConfig) {
-		s.Auth, s.HBA = config.AuthHBA, rules
-	}, withAll(options))
-	r.setNodeHBA("host all all all md5") // The method md5 uses SCRAM for users with a SCRAM secret.
-	return r
-}
-
-// setNodeHBA replaces the node's pg_hba.conf. The user bench can still log in.
-func (r *rig) setNodeHBA(line string) {
-	r.Helper()
-	path := r.cluster.ConfigFile(0, "pg_hba.conf")
-	if err := os.WriteFile(path, []byte("host all bench all scram-sha-256\n"+line+"\n"), 0o600); err != nil {
-		r.Fatal(err)
-	}
-	r.cluster.Reload(0)
-}
-
-// createRole creates a user on the node and returns its stored secret.
-func (r *rig) createRole(name, encryption, options string) string {
-	r.Helper()
-	conn := r.cluster.Conn(0)
-	if _, err := conn.Exec(r.Context(), "SET password_encryption = '"+encryption+"'; CREATE ROLE "+pgx.Identifier{name}.Sanitize()+" LOGIN "+options); err != nil {
-		r.Fatal(err)
-	}
-	var secret string
-	if err := conn.QueryRow(r.Context(), "SELECT rolpassword FROM pg_catalog.pg_authid WHERE rolname = $1", name).Scan(&secret); err != nil {
-		r.Fatal(err)
-	}
-	return secret
-}
-
-// tryLogin logs in and checks current_user. It returns "ok", or the SQLSTATE and message of the error.
-func (r *rig) tryLogin(user, password string) string {
-	r.Helper()
-	ctx, cancel := context.WithTimeout(r.Context(), time.Minute)
-	defer cancel()
-	c, err := pgx.ParseConfig(r.dsn())
-	if err != nil {
-		r.Fatal(err)
-	}
-	c.User, c.Password = user, password
-	conn, err := pgx.ConnectConfig(ctx, c)
-	if err != nil {
-		return describeError(err)
-	}
-	defer conn.Close(ctx)
-	var who string
-	if err := conn.QueryRow(ctx, "SELECT current_user").Scan(&who); err != nil || who != user {
-		return fmt.Sprintf("is %q: %v", who, err)
-	}
-	return "ok"
-}
-
-// describeError returns the SQLSTATE and message of a PostgreSQL error, or the text of any other error.
-func describeError(err error) string {
-	var pg *pgconn.PgError
-	if errors.As(err, &pg) {
-		return pg.Code + " " + pg.Message
-	}
-	return err.Error()
-}
 
 // TestMethodsAndSecrets checks that each authentication method, with each form of secret, rejects wrong
 // passwords and lets the right one through to the node. The exception is SCRAM with an md5 secret,
@@ -244,16 +162,6 @@ func TestPlainPasswordToNodes(t *testing.T) {
 		}
 	}
 }
-
-// authQuery returns an auth.query lookup on the rig's cluster.
-func (r *rig) authQuery(query string) *users.AuthQuery {
-	q := users.NewAuthQuery(query, cluster.Credentials{User: "bench", Password: "bench", Database: "bench"}, r.topology, r.server.log)
-	r.Cleanup(q.Close)
-	return q
-}
-
-const defaultQuery = "SELECT rolname, CASE WHEN rolvaliduntil < pg_catalog.now() THEN NULL ELSE rolpassword END " +
-	"FROM pg_catalog.pg_authid WHERE rolname = $1 AND rolcanlogin"
 
 func TestAuthQuery(t *testing.T) {
 	t.Parallel()

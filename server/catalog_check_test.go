@@ -9,14 +9,6 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// awaitCheckOverdue waits until the primary's catalog has gone unchecked for so long that the next
-// statement notices a change. No statement may run meanwhile.
-func (r *rig) awaitCheckOverdue(database string) {
-	r.Helper()
-	entry := r.server.cluster.catalogs.ForDatabase(database)
-	await(r.T, func() bool { return !entry.Trusted(0, time.Now()) })
-}
-
 // misleadingSchema has a function that leaves every kind of state, in SQL that no analysis can see.
 const misleadingSchema = `
 	create role other; grant other to bench;

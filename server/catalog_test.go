@@ -16,22 +16,6 @@ import (
 	"github.com/pgherd/pgherd/server/catalog"
 )
 
-// catalogRig returns a rig with one standby and with catalog reading enabled.
-func catalogRig(t *testing.T) *rig {
-	r := newRig(t, withStandbys(1))
-	r.reconfigure(func(c *rigConfig) {
-		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}
-	})
-	return r
-}
-
-func (r *rig) reconfigure(change func(*rigConfig)) {
-	c := rigConfig{Config: *r.server.config(), Policy: r.server.auth.Policy()}
-	change(&c)
-	r.server.Configure(c.Config)
-	r.server.auth.Reload(c.Policy)
-}
-
 // ranOnStandby runs a query whose only column says whether it ran on a standby, and returns that value.
 // It also checks the value against the standby's read counter.
 func (r *rig) ranOnStandby(c *pgx.Conn, sql string) (onStandby bool) {
@@ -45,33 +29,6 @@ func (r *rig) ranOnStandby(c *pgx.Conn, sql string) (onStandby bool) {
 	}
 	return onStandby
 }
-
-func (r *rig) execAll(c *pgx.Conn, statements ...string) {
-	r.Helper()
-	for _, sql := range statements {
-		if _, err := c.Exec(r.Context(), sql); err != nil {
-			r.Fatalf("%s: %v", sql, err)
-		}
-	}
-}
-
-// wantNode checks where queries run. If standby is set, it waits until they reach the standby, because
-// the standby and the catalog snapshot may lag. Otherwise they must run on the primary.
-func (r *rig) wantNode(c *pgx.Conn, standby bool, queries ...string) {
-	r.Helper()
-	for _, sql := range queries {
-		if standby {
-			pgtest.Await(r, 20*time.Second, sql+" on the standby", func() bool { return r.ranOnStandby(c, sql) })
-		} else if r.ranOnStandby(c, sql) {
-			r.Errorf("%s: ran on the standby", sql)
-		}
-	}
-}
-
-// standbyProbeBody completes the definition of a function that reports whether it runs on a standby.
-// pgherd treats a setting with a computed name as an application's setting, so the function may run on
-// any node.
-const standbyProbeBody = " returns bool language sql stable as 'select current_setting(lower(''in_hot_standby''))::bool'"
 
 var catalogSchema = []string{
 	"create function here()" + standbyProbeBody,
@@ -197,13 +154,6 @@ func (s *countingReader) ReadCatalog(ctx context.Context, target catalog.Target,
 		return catalog.Reading{}, errors.New("no")
 	}
 	return s.Query.ReadCatalog(ctx, target, state)
-}
-
-// countReads makes the rig read catalogs through a countingReader.
-func (r *rig) countReads() *countingReader {
-	reader := &countingReader{Query: catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}}
-	r.reconfigure(func(c *rigConfig) { c.Catalogs = reader })
-	return reader
 }
 
 // TestCatalogExpires checks that a catalog is read once for many statements, and again when it is used

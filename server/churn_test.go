@@ -105,15 +105,6 @@ func (c *churn) checkPoolIsFree(size int) {
 	})
 }
 
-func openFiles(t *testing.T) int {
-	t.Helper()
-	list, err := os.ReadDir("/proc/self/fd")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return len(list)
-}
-
 // client reconnects repeatedly until the test ends.
 func (c *churn) client(rng *rand.Rand) {
 	ctx, stop := context.WithDeadline(context.Background(), c.end.Add(2*time.Minute))

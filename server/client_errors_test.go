@@ -9,14 +9,6 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// switchProfile applies a profile to all sessions, so that a short timeout covers only the step that should
-// exceed it.
-func (r *rig) switchProfile(p Profile) {
-	r.Helper()
-	r.reconfigure(func(c *rigConfig) { c.setProfile(p) })
-	r.syncLoops()
-}
-
 // TestClientErrorsAreLogged checks that the log contains the error and identifies the client when a
 // client is refused, times out in the queue or is terminated.
 func TestClientErrorsAreLogged(t *testing.T) {

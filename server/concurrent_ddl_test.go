@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,67 +12,6 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/internal/wire"
 )
-
-const ordersSchema = `
-	create table orders (id int, customer int, paid bool default false) with (fillfactor = 50, autovacuum_enabled = off);
-	insert into orders select id, id % 20 from generate_series(1, 200) id;
-	create index by_id on orders (id);
-	create table months (n int) partition by list (n);
-	create table january partition of months for values in (1);
-	create table february partition of months for values in (2);
-	insert into months values (1), (2);
-	create table place as select 1 as one;
-	create function count_orders() returns bigint language plpgsql stable
-		as 'begin return (select count(*) from orders); end';
-	create function twice(n int) returns int language sql stable as 'select 2 * n'`
-
-// whereRead returns the role of the node that answers it. More columns may follow.
-const whereRead = "select coalesce(current_setting('test.node', true), 'primary')"
-
-func ordersRig(t *testing.T) *rig {
-	r := schemaRig(t, ordersSchema, withStandbys(1), withPoolSize(4))
-	r.cluster.Set(1, "test.node", "standby")
-	r.reconfigure(waitForStandby)
-	return r
-}
-
-// firstValue returns the first value of the reply to a query, or "none" if that is empty.
-func (c *rawClient) firstValue(sql string) string {
-	c.send(mQuery(sql))
-	_, row, _ := strings.Cut(c.until('Z'), "D:")
-	return cmp.Or(row[:max(0, strings.IndexAny(row, ", "))], "none")
-}
-
-// beginReport returns a session whose transaction has taken its snapshot on the standby.
-func (r *rig) beginReport(from string) *rawClient {
-	c := r.raw("options", "-c enable_seqscan=off")
-	await(r.T, func() bool {
-		c.send(mQuery("rollback"), mQuery("begin isolation level repeatable read, read only"))
-		c.replies(2)
-		return c.firstValue(whereRead+" from "+from) == "standby"
-	})
-	return c
-}
-
-// awaitWaitingDDL returns the console's row for the statement that waits for the standby.
-func (r *rig) awaitWaitingDDL() (waiter report.Client, all []report.Client) {
-	r.Helper()
-	await(r.T, func() bool {
-		all, _ = r.server.Clients(r.Context())
-		i := slices.IndexFunc(all, func(c report.Client) bool { return c.WaitEvent == "StandbyReads" })
-		if i >= 0 {
-			waiter = all[i]
-		}
-		return i >= 0
-	})
-	return waiter, all
-}
-
-// awaitBlockedOnPrimary waits until a backend of the primary waits for a lock.
-func (r *rig) awaitBlockedOnPrimary() {
-	conn := r.cluster.Conn(0)
-	await(r.T, func() bool { return query[bool](r.T, conn, "select exists (select from pg_locks where not granted)") })
-}
 
 func TestConcurrentDDLWaitsForReports(t *testing.T) {
 	t.Parallel()

@@ -99,14 +99,6 @@ func TestCommitAfterConnectionLoss(t *testing.T) {
 	}
 }
 
-// leased returns the number of server connections that sessions hold.
-func (r *rig) leased() (n int) {
-	for _, p := range r.pools.Reports() {
-		n += p.Active
-	}
-	return n
-}
-
 // TestImmediateStop checks that a read is retried transparently on another node when its standby is
 // stopped in immediate mode.
 func TestImmediateStop(t *testing.T) {

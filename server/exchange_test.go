@@ -9,22 +9,10 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-// singleNodeRig returns a rig with one node, trust authentication and the table t.
-func singleNodeRig(t *testing.T, options ...rigOption) *rig {
-	r := newRig(t, trust, withAll(options))
-	r.cluster.Exec(0, "create table t (a text)")
-	return r
-}
-
 // protocolCase is a sequence of requests with their expected replies.
 type protocolCase struct {
 	name  string
 	steps []step
-}
-
-type step struct {
-	send []byte
-	want string // want describes the expected frames.
 }
 
 var protocolCases = []protocolCase{
@@ -184,14 +172,6 @@ func TestExchanges(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-func sendWhole(c *rawClient, b []byte) { c.send(b) }
-
-func sendBytewise(c *rawClient, b []byte) {
-	for i := range b {
-		c.send(b[i : i+1])
 	}
 }
 

@@ -15,10 +15,7 @@ import (
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/stream"
-	"github.com/pgherd/pgherd/sqlparse"
 )
-
-func idOf(sql string) string { return sqlparse.New(1).Parse([]byte(sql)).ID() }
 
 func TestBlockStatement(t *testing.T) {
 	t.Parallel()

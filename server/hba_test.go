@@ -61,9 +61,3 @@ func (r *rig) nodeAdmits(user string) bool {
 	_ = c.Close(ctx)
 	return true
 }
-
-func (r *rig) setLoginTimeout(d time.Duration) {
-	c := *r.server.config()
-	c.Pool.ClientLoginTimeout = d
-	r.server.Configure(c)
-}

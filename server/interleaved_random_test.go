@@ -254,9 +254,6 @@ func (w *twinWorld) leaveMidway() {
 	c.send(request[:sent])
 }
 
-// longPadding makes a message too long to be buffered.
-var longPadding = " /*" + strings.Repeat("x", 1100_000) + "*/"
-
 // longStatementOfTenant runs such a message where another tenant has left a plan.
 func (w *twinWorld) longStatementOfTenant() {
 	const read = "/*pgherd: primary*/ select planned_tenant()"

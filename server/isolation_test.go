@@ -6,37 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/server/catalog"
 )
-
-// schemaRig returns a rig that has created the schema and read its catalog.
-func schemaRig(t *testing.T, schema string, options ...rigOption) *rig {
-	r := newRig(t, trust, withAll(options))
-	r.cluster.Exec(0, schema)
-	r.awaitCaughtUp()
-	r.reconfigure(func(c *rigConfig) {
-		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology, Unlogged: true}
-	})
-	r.awaitFirstCatalog()
-	return r
-}
-
-// awaitFirstCatalog waits until the catalog has been read. A statement waits only two seconds for that.
-func (r *rig) awaitFirstCatalog() {
-	r.Helper()
-	await(r.T, func() bool { return r.catalog().RelationCount() > 0 })
-}
-
-func (r *rig) catalog() *routing.Catalog {
-	return r.server.cluster.catalogs.ForDatabase("bench").Snapshot()
-}
-
-const tenantSchema = `
-	create function tenant() returns text language sql immutable as $$ select current_setting('app.tenant') $$;
-	create function cached_tenant() returns text language plpgsql as 'begin return tenant(); end';
-	create function enter(name text, value text) returns text language sql as $$ select set_config('app.' || name, value, true) $$;
-	create table t (id int primary key)`
 
 // TestPlansFollowSettings checks that a plan that contains the result of an IMMUTABLE function is never
 // used with other settings.

@@ -2,24 +2,10 @@ package server
 
 import (
 	"strconv"
-	"sync/atomic"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
 )
-
-// awaitExchange waits until cond is true for the exchange of a session.
-func (r *rig) awaitExchange(cond func(*exchange) bool) {
-	r.Helper()
-	await(r.T, func() bool {
-		var found atomic.Bool
-		return r.server.eachSession(r.Context(), func(s *session) {
-			if s.exchange != nil && cond(s.exchange) {
-				found.Store(true)
-			}
-		}) == nil && found.Load()
-	})
-}
 
 // TestKeptStandby checks the statements of sessions that cannot leave their standby, while another client
 // commits writes that the standby has not replayed.

@@ -14,23 +14,6 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// keyLookupRig returns a rig with one server connection, and a client whose lookups in the table "one"
-// already run as a prepared statement.
-func keyLookupRig(t *testing.T) (*rig, *rawClient) {
-	r := newRig(t, func(s *rigConfig) {
-		s.Auth, s.pools.Size, s.Pool.ReuseKeyLookups = config.AuthTrust, 1, time.Hour
-	})
-	r.cluster.Exec(0, "create table one (id int primary key, a int, name text unique, token uuid unique)")
-	r.cluster.Exec(0, "insert into one values (1, 1, 'it''s')")
-	r.cluster.Exec(0, "create table history (id int, note text)")
-	r.reconfigure(func(c *rigConfig) {
-		c.Catalogs = catalog.Query{Credentials: r.cluster.Credentials(), Topology: r.topology}
-	})
-	c := r.raw()
-	c.awaitTemplate("select * from one where id = #")
-	return r, c
-}
-
 // templateUses returns the reply to a query that counts the executions of pgherd's prepared statements
 // on the test tables.
 func (c *rawClient) templateUses() string {

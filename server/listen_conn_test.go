@@ -141,10 +141,3 @@ func TestListeningConnection(t *testing.T) {
 	}
 	await(t, func() bool { return r.server.Gate("bench").Paused == false })
 }
-
-func (r *rig) rawIn(database, user string) *rawClient {
-	c := r.dialRaw()
-	c.send(wire.AppendStartup(nil, "user", user, "database", database))
-	c.until('Z')
-	return c
-}

@@ -12,33 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
 )
-
-func trust(s *rigConfig) { s.Auth = config.AuthTrust }
-
-// explainRoute runs EXPLAIN ROUTE and returns its output.
-func explainRoute(t *testing.T, c *pgx.Conn, sql string, mode pgx.QueryExecMode) string {
-	t.Helper()
-	rows, err := c.Query(context.Background(), "explain route "+sql, mode)
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		t.Fatalf("%s: %v", sql, err)
-	}
-	return strings.Join(lines, "\n")
-}
-
-func wantContains(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("no %q in\n%s", part, text)
-		}
-	}
-}
 
 // TestExplainRoute checks that EXPLAIN ROUTE shows the node, reason, facts and candidates in every
 // protocol mode, also inside transactions, and that it has no side effects.

@@ -15,18 +15,6 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// holdConns returns sessions that each hold a server connection in an open transaction, so that the
-// next session gets a different connection.
-func (r *rig) holdConns(count int) (all []*rawClient) {
-	for range count {
-		c := r.raw()
-		c.do("begin", "C:BEGIN Z:T")
-		c.do("select 1 from txid_current()", "T D:1 C:SELECT_1 Z:T")
-		all = append(all, c)
-	}
-	return all
-}
-
 // TestInterdependentSettings checks that a session's settings can be applied to another server
 // connection, even if they depend on each other, on the role or on a privilege.
 func TestInterdependentSettings(t *testing.T) {

@@ -4,11 +4,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/internal/wire"
 )
-
-// mRun returns the Bind and Execute messages for a prepared statement.
-func mRun(name string) []byte { return concat(mBind("", name), mExecute("", 0)) }
 
 // TestSkippedNames checks that messages that the server skips after an error change neither named
 // statements nor the unnamed one, including for later batches of the same pipeline. The replies must
@@ -181,32 +177,6 @@ func TestSkippedCloseBeforeAnEviction(t *testing.T) {
 	c.send(concat(mParse("a", "select 5"), mSync()))
 	c.want(1, "E:42P05 Z:I")
 	c.do("execute a", "T D:1 C:SELECT_1 Z:I")
-}
-
-// compareSteps sends each step through pgherd and directly to the node, and compares the replies.
-func compareSteps(t *testing.T, name string, w *clientPair, steps [][]byte) {
-	defer w.pooled.send(mTerminate())
-	for i, send := range steps {
-		w.pooled.send(send)
-		w.direct.send(send)
-		n := countBatches(send)
-		if got, want := w.pooled.replies(n), w.direct.replies(n); got != want {
-			t.Errorf("%s, step %d\ngot  %s\nwant %s", name, i, got, want)
-		}
-	}
-}
-
-// countBatches returns the number of ReadyForQuery replies to expect. It assumes that a Query within an
-// extended protocol batch is skipped.
-func countBatches(b []byte) (n int) {
-	for begins := true; len(b) > 0; {
-		typ, size := wire.Peek(b)
-		if begins = typ == wire.Sync || (typ == wire.Query && begins); begins {
-			n++
-		}
-		b = b[size:]
-	}
-	return n
 }
 
 // TestAnsweredBatchIsNotRepeated checks that a standby's refusal of a batch does not repeat the batch before it.

@@ -5,9 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
-	"runtime"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,17 +13,6 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 )
-
-// mCall returns a FunctionCall message for the function with the given OID, in text format.
-func mCall(oid uint32, values ...string) []byte {
-	b := binary.BigEndian.AppendUint32(nil, oid)
-	b = append(b, 0, 0) // All arguments are in text format.
-	b = binary.BigEndian.AppendUint16(b, uint16(len(values)))
-	for _, v := range values {
-		b = append(binary.BigEndian.AppendUint32(b, uint32(len(v))), v...)
-	}
-	return wire.AppendFrame(nil, wire.FunctionCall, append(b, 0, 0))
-}
 
 // mBindCount returns a Bind message that declares n parameters and contains m.
 func mBindCount(n, m int) []byte {
@@ -202,32 +189,6 @@ func (c *rawClient) skipTo(typ byte) int64 {
 			return n
 		}
 	}
-}
-
-// watchHeap starts sampling the heap. The returned function stops the sampling and returns the peak
-// growth.
-func watchHeap(t *testing.T) func() uint64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	base, peak := m.HeapInuse, m.HeapInuse
-	stop := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for tick := time.NewTicker(5 * time.Millisecond); ; {
-			select {
-			case <-stop:
-				tick.Stop()
-				return
-			case <-tick.C:
-				runtime.ReadMemStats(&m)
-				peak = max(peak, m.HeapInuse)
-			}
-		}
-	})
-	end := sync.OnceFunc(func() { close(stop); wg.Wait() })
-	t.Cleanup(end)
-	return func() uint64 { end(); return peak - base }
 }
 
 // TestBigBatch checks that a batch completes when both the batch and its replies exceed all buffers, so

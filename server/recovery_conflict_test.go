@@ -35,15 +35,6 @@ func TestRecoveryConflicts(t *testing.T) {
 // slowOnStandby reads the table seen, and sleeps for a minute if it runs on a standby.
 const slowOnStandby = "select count(*) as n from seen where case when (select standby from place) then pg_sleep(60) is not null else true end"
 
-// awaitOnStandby waits until a statement that matches the pattern sleeps on the standby.
-func (r *rig) awaitOnStandby(t *testing.T, like string) {
-	t.Helper()
-	watch := r.cluster.Conn(1)
-	await(t, func() bool {
-		return query[int](t, watch, "select count(*) from pg_stat_activity where state = 'active' and wait_event = 'PgSleep' and query like $1", like) > 0
-	})
-}
-
 // causeConflict causes a recovery conflict for every standby session that has locked the table seen.
 func (r *rig) causeConflict() {
 	r.cluster.Exec(0, "do $$ begin lock table seen; end $$")

@@ -95,17 +95,6 @@ func TestReceiveLogical(t *testing.T) {
 	}
 }
 
-// replicate opens a replication connection with the given value of the parameter replication.
-func (r *rig) replicate(kind string) *pgconn.PgConn {
-	r.Helper()
-	c, err := pgconn.Connect(context.Background(), r.dsn("replication="+kind))
-	if err != nil {
-		r.Fatal(err)
-	}
-	r.Cleanup(func() { _ = c.Close(context.Background()) })
-	return c
-}
-
 func TestReplicationCommands(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, func(s *rigConfig) { s.Pool.MaxClients = 2 })

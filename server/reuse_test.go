@@ -11,12 +11,6 @@ import (
 	"github.com/pgherd/pgherd/server/catalog"
 )
 
-func reusingRig(t *testing.T) *rig {
-	return newRig(t, func(s *rigConfig) {
-		s.Auth, s.pools.Size, s.Pool.ReuseUnnamedStatements, s.Pool.ReuseSimpleQueries = config.AuthTrust, 1, time.Hour, time.Hour
-	})
-}
-
 // mUnnamedWithParam returns a batch that executes sql as the unnamed statement with one parameter.
 func mUnnamedWithParam(sql string) []byte {
 	return concat(mParse("", sql), mBind("", "", "1"), mDescribe('P', ""), mExecute("", 0), mSync())

@@ -52,3 +52,20 @@ func withAll(options []rigOption) rigOption {
 		}
 	}
 }
+
+func trust(s *rigConfig) { s.Auth = config.AuthTrust }
+
+func (r *rig) reconfigure(change func(*rigConfig)) {
+	c := rigConfig{Config: *r.server.config(), Policy: r.server.auth.Policy()}
+	change(&c)
+	r.server.Configure(c.Config)
+	r.server.auth.Reload(c.Policy)
+}
+
+// switchProfile applies a profile to all sessions, so that a short timeout covers only the step that should
+// exceed it.
+func (r *rig) switchProfile(p Profile) {
+	r.Helper()
+	r.reconfigure(func(c *rigConfig) { c.setProfile(p) })
+	r.syncLoops()
+}

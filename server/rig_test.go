@@ -28,6 +28,7 @@ import (
 	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/internal/loops"
 	"github.com/pgherd/pgherd/sql"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // rig is a Server in front of a real cluster. It has no failover engine. Instead, the test publishes
@@ -368,3 +369,29 @@ func await(t *testing.T, cond func() bool) {
 		time.Sleep(5 * time.Millisecond)
 	}
 }
+
+func wantContains(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("no %q in\n%s", part, text)
+		}
+	}
+}
+
+// socketDir returns a directory for sockets that every user can access. Its path is short, because
+// socket paths have a length limit.
+func socketDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "pgherd-socket-")
+	if err == nil {
+		err = os.Chmod(dir, 0o777)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
+}
+
+func idOf(sql string) string { return sqlparse.New(1).Parse([]byte(sql)).ID() }

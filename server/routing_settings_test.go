@@ -5,37 +5,14 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 	"github.com/pgherd/pgherd/routing"
 )
-
-// awaitReadOn repeats a read until the given node serves it. A session may have to wait for a token
-// before it can change its standby.
-func (r *rig) awaitReadOn(c *pgx.Conn, sql string, want int) {
-	r.Helper()
-	for deadline := time.Now().Add(testTimeout); time.Now().Before(deadline); {
-		before := r.server.Selects(cluster.NodeID(want))
-		r.exec(c, sql+" 1")
-		if r.server.Selects(cluster.NodeID(want)) > before {
-			return
-		}
-	}
-	r.Errorf("%s: never answered by node %d", sql, want)
-}
-
-func (r *rig) exec(c *pgx.Conn, sql string) {
-	r.Helper()
-	if _, err := c.Exec(context.Background(), sql, pgx.QueryExecModeSimpleProtocol); err != nil {
-		r.Fatalf("%s: %v", sql, err)
-	}
-}
 
 // TestRouteSettingAndHints checks that pgherd.route and hints direct a session's reads, and that the
 // setting is rolled back and reset like any other. Writes stay on the primary, and the routing reasons

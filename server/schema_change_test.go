@@ -128,13 +128,3 @@ func TestMigrationsWithSQLPrepare(t *testing.T) {
 		same(execute)
 	}
 }
-
-// migrate runs a schema change directly on the node.
-func (r *rig) migrate(path, change string) {
-	r.Helper()
-	direct := newClientPair(r, "bench", []string{"search_path", path}).direct
-	direct.send(mQuery(change))
-	if strings.Contains(direct.until('Z'), "E:") {
-		r.Fatal(change)
-	}
-}

@@ -2,16 +2,13 @@ package server
 
 import (
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
-	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/charset"
 )
 
@@ -132,46 +129,6 @@ func mayControlTransaction(sql string) bool {
 	return slices.Contains([]string{"begin", "commit", "rollback", "execute"}, strings.Fields(sql)[0])
 }
 
-// clientPair is two clients that send the same requests, one directly to a node and one through pgherd.
-type clientPair struct {
-	direct, pooled *rawClient
-	status         byte
-	mayBePinned    bool // mayBePinned is set if the session may keep its connection between transactions.
-	name           string
-	log            *[]string // log is shared by all pairs that may share a server connection.
-}
-
-func (w *clientPair) step(t *testing.T, text string, send []byte) {
-	t.Helper()
-	*w.log = append(*w.log, w.name+text)
-	w.direct.send(send)
-	want := w.direct.until('Z')
-	w.pooled.send(send)
-	got := w.pooled.until('Z')
-	// A statement that can no longer be prepared fails at Bind instead of Execute. If EXECUTE refers to
-	// it, it fails at Parse.
-	got, want = strings.ReplaceAll(got, "2 E:", "E:"), strings.ReplaceAll(want, "2 E:", "E:")
-	if strings.Contains(text, "execute") {
-		got, want = strings.ReplaceAll(got, "1 E:", "E:"), strings.ReplaceAll(want, "1 E:", "E:")
-	}
-	if w.status == 'E' { // pgherd learns that a function deallocated a statement only when the transaction ends.
-		got, want = strings.ReplaceAll(got, "E:26000", "E:25P02"), strings.ReplaceAll(want, "E:26000", "E:25P02")
-	}
-	if _, reported := w.direct.params["in_hot_standby"]; !reported {
-		delete(w.pooled.params, "in_hot_standby") // pgherd reports it even where PostgreSQL 13 does not
-	}
-	if !repliesMatch(got, want) || !maps.Equal(w.direct.params, w.pooled.params) {
-		t.Fatalf("%s\nfrom the node: %s\n%v\nfrom pgherd:   %s\n%v", strings.Join((*w.log)[max(0, len(*w.log)-150):], "\n"), want, w.direct.params, got, w.pooled.params)
-	}
-	w.status = want[len(want)-1]
-	for _, word := range []string{"lock", "cursor", "listen", "temp", "prepare", "bind", "execute", "setseed", "enter_any"} {
-		w.mayBePinned = w.mayBePinned || strings.Contains(text, word)
-	}
-	if text == "discard all" && strings.HasPrefix(want, "C:") {
-		w.mayBePinned = false
-	}
-}
-
 // repliesMatch compares two replies. A custom parameter that a session never set may be empty instead
 // of NULL, because another session defined it on the same backend.
 func repliesMatch(got, want string) bool {
@@ -181,22 +138,6 @@ func repliesMatch(got, want string) bool {
 	return slices.EqualFunc(words(got), words(want), func(g, w string) bool { return g == w || g == "" && w == "null" })
 }
 
-func newClientPair(r *rig, database string, options []string) *clientPair {
-	return newClientPairOn(r, r.cluster.Node(0), "bench", database, options)
-}
-
-// newClientPairOn returns a pair whose clients can use different databases or nodes, so that they do
-// not block each other.
-func newClientPairOn(r *rig, reference cluster.Node, pooled, direct string, options []string) *clientPair {
-	secret, _ := r.server.auth.Users().ServerSecret("bench")
-	node := &rig{T: r.T, addr: reference.Address()}
-	w := &clientPair{direct: node.dialRaw(), pooled: r.dialRaw(), status: 'I', log: new([]string)}
-	w.direct.login("bench", secret, direct, options...)
-	w.pooled.send(wire.AppendStartup(nil, append([]string{"user", "bench", "database", pooled}, options...)...))
-	w.pooled.until('Z')
-	return w
-}
-
 // createVocabularySchema creates the objects that vocabulary refers to, in two databases.
 func createVocabularySchema(r *rig) {
 	r.cluster.Exec(0, "create role reader")
@@ -204,19 +145,6 @@ func createVocabularySchema(r *rig) {
 	r.cluster.Exec(0, "create database own")
 	for i := 1; i <= 3; i++ {
 		r.execInBothDatabases(fmt.Sprintf("create schema s%d; create table s%d.where_am_i as select %d::int as here; grant usage on schema s%d to public; grant select on s%d.where_am_i to public", i, i, i, i, i))
-	}
-}
-
-// execInBothDatabases runs sql in the database of the direct clients and in that of the pooled clients.
-func (r *rig) execInBothDatabases(sql string) {
-	r.Helper()
-	for _, database := range []string{"bench", "own"} {
-		conn, err := r.cluster.Connect(r.Context(), 0, database)
-		if err != nil {
-			r.Fatal(err)
-		}
-		mustExec(r.T, conn, sql)
-		conn.Close(r.Context())
 	}
 }
 

@@ -18,12 +18,6 @@ func withQuietFleet(p *fakePromises) rigOption {
 	return func(c *rigConfig) { c.Shared, c.promises = true, p }
 }
 
-// newestWrite describes the last write that reads must see.
-func (r *rig) newestWrite() string {
-	_, withoutPosition := r.server.cluster.writes.Before(0)
-	return fmt.Sprint(withoutPosition, r.server.cluster.writes.Newest())
-}
-
 // TestResetsSpareThePrimary sends what pools and drivers send around a read.
 func TestResetsSpareThePrimary(t *testing.T) {
 	t.Parallel()

@@ -45,16 +45,6 @@ func (r *rig) terminateBackendsOf(user string) {
 	r.cluster.Exec(0, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '"+user+"'")
 }
 
-// wantEnd waits until pgherd ends an idle session.
-func (r *rig) wantEnd(conn *pgx.Conn, want string) {
-	r.Helper()
-	ctx, cancel := context.WithTimeout(r.Context(), testTimeout)
-	defer cancel()
-	if _, err := conn.WaitForNotification(ctx); !strings.Contains(describeError(err), want) {
-		r.Errorf("the session of %s ends with %v, want %s", conn.Config().User, err, want)
-	}
-}
-
 // TestShutOut checks which changes to a role, with and without pg_terminate_backend, end which sessions.
 func TestShutOut(t *testing.T) {
 	t.Parallel()

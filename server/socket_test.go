@@ -17,21 +17,6 @@ import (
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-// socketDir returns a directory for sockets that every user can access. Its path is short, because
-// socket paths have a length limit.
-func socketDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "pgherd-socket-")
-	if err == nil {
-		err = os.Chmod(dir, 0o777)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	return dir
-}
-
 // TestUnixSockets checks that clients and nodes can use only Unix-domain sockets, also for cancel
 // requests and regardless of the TLS settings for TCP, and that the session knows its peer's user.
 func TestUnixSockets(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
-	"github.com/pgherd/pgherd/internal/wire"
 )
 
 // refusedSchema defines operators whose functions need the primary for different reasons. The SQL of a
@@ -201,20 +200,6 @@ func testRefusedInBlock(t *testing.T, r *rig) {
 	c.do("select 1", "T D:1 C:SELECT_1 Z:T")
 	c.do("select 1 <~> 2 as block2", "T D:2 C:SELECT_1 Z:T")
 	c.do("commit", committed)
-}
-
-// readError reads up to the next error and returns it.
-func (c *rawClient) readError() *wire.Error {
-	c.t.Helper()
-	for {
-		typ, body, err := c.frame()
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		if typ == wire.ErrorResponse {
-			return wire.ParseError(body)
-		}
-	}
 }
 
 // testRefusedUncached checks that a refused query is retried even if it is too long to be cached.

@@ -24,14 +24,6 @@ func compareScript(r *rig, options []string, batches ...[]byte) {
 	}
 }
 
-// queries returns a Query for each part of a script.
-func queries(script string) (batches [][]byte) {
-	for sql := range strings.SplitSeq(script, " | ") {
-		batches = append(batches, mQuery(sql))
-	}
-	return batches
-}
-
 const resetFunctions = `
 create function reset_all() returns void language plpgsql as $$ begin reset all; end $$;
 create function reset_if(wanted bool) returns void language plpgsql as $$ begin if wanted then reset all; end if; end $$;

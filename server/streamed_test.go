@@ -73,9 +73,6 @@ func TestLargeStatements(t *testing.T) {
 	}
 }
 
-// largeQuery returns a large statement with a small result.
-func largeQuery() string { return "select length(" + largeLiteral() + ")" }
-
 // largeUnnamed returns scenarios with large unnamed statements.
 func largeUnnamed() []scenario {
 	length, sync := largeQuery(), mSync()
@@ -207,22 +204,6 @@ func largeWithInternalQueries() []scenario {
 			mQuery("show work_mem"),
 		}},
 	}
-}
-
-// pins returns the reasons why sessions are pinned.
-func (r *rig) pins() string {
-	var all []string
-	err := r.server.eachWorker(r.Context(), func(w *worker) {
-		for s := range w.sessions {
-			if s.OnServer.Pin() != sqlparse.PinNone {
-				all = append(all, s.OnServer.Pin().String())
-			}
-		}
-	})
-	if err != nil {
-		r.Fatal(err)
-	}
-	return strings.Join(all, ", ")
 }
 
 // TestLargeAfterLoss checks that a transaction that has lost its server connection also answers large

@@ -2,72 +2,13 @@ package server
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"golang.org/x/sys/unix"
-
-	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
-	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/server/handover"
-	"github.com/pgherd/pgherd/server/notify"
 )
-
-// localSuccessor is a Successor that adopts clients into another Server in the same process.
-type localSuccessor struct{ *Server }
-
-func (h localSuccessor) TakeClient(c handover.Client, fd int) error {
-	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
-	if err == nil {
-		h.Adopt(c, own)
-	}
-	return err
-}
-
-func (h localSuccessor) Listen(_ string, a notify.Subscribers, ready func()) error {
-	h.ExpectSubscribers(a, ready)
-	return nil
-}
-
-// transferClients transfers the clients of r to another server, and returns when at most left remain.
-func (r *rig) transferClients(to *rig, left int64) {
-	r.Helper()
-	r.transferClientsVia(localSuccessor{to.server}, to, left)
-}
-
-// transferClientsVia is like transferClients, but uses the given Successor.
-func (r *rig) transferClientsVia(successor handover.Successor, to *rig, left int64) {
-	r.Helper()
-	r.server.ForwardCancels(ToPredecessor, func(pid uint32, _ []byte, done func()) {
-		r.Errorf("cancel request for unknown process ID %d", pid)
-		done()
-	})
-	to.server.ForwardCancels(ToPredecessor, func(pid uint32, secret []byte, done func()) {
-		r.server.Cancel(pid, secret)
-		done()
-	})
-	lastID, err := r.server.PauseAccepting(r.Context())
-	if err != nil {
-		r.Fatal(err)
-	}
-	to.server.BeginAdoption(lastID)
-	ctx, stop := context.WithCancel(r.Context())
-	done := make(chan error, 1)
-	go func() { done <- r.server.TransferClients(ctx, successor, nil) }()
-	r.Cleanup(func() {
-		stop()
-		if err := <-done; err != nil {
-			r.Error(err)
-		}
-	})
-	pgtest.Await(r, testTimeout, "the clients to be transferred", func() bool { return r.server.clients.Load() <= left })
-}
 
 // TestTakeoverTransfersSessions checks that sessions move to another server with all their state while
 // other sessions run statements, and that a listener gets every notification once and in order.
@@ -167,20 +108,4 @@ func insertAndCount(ctx context.Context, t *testing.T, c *pgx.Conn, i int, done 
 			return
 		}
 	}
-}
-
-// cancel sends this rig a cancel request for c, which may have logged in to another server.
-func (r *rig) cancel(c *pgx.Conn) {
-	conn, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer conn.Close()
-	b := binary.BigEndian.AppendUint32(nil, uint32(12+len(c.PgConn().SecretKey())))
-	b = binary.BigEndian.AppendUint32(b, wire.CancelRequest)
-	b = append(binary.BigEndian.AppendUint32(b, c.PgConn().PID()), c.PgConn().SecretKey()...)
-	if _, err := conn.Write(b); err != nil {
-		r.Error(err)
-	}
-	_, _ = io.Copy(io.Discard, conn) // Wait until the server closes the connection.
 }

@@ -14,26 +14,10 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 )
 
-// profileRig returns a rig with trust authentication and one profile for all sessions.
-func profileRig(t *testing.T, p Profile, options ...rigOption) *rig {
-	t.Helper()
-	return newRig(t, trust, func(c *rigConfig) { c.setProfile(p) }, withAll(options))
-}
-
 // setProfile gives all sessions the pool mode and the timeouts of p.
 func (c *Config) setProfile(p Profile) {
 	c.Pool.Mode, c.Pool.QueryWaitTimeout, c.Pool.QueryTimeout = p.Mode, p.QueryWaitTimeout, p.QueryTimeout
 	c.Pool.TransactionTimeout, c.Pool.IdleTransactionTimeout, c.Pool.ClientIdleTimeout = p.TransactionTimeout, p.IdleTransactionTimeout, p.ClientIdleTimeout
-}
-
-// busyBackends counts the backends that are not idle and whose query contains marker.
-func (r *rig) busyBackends(marker string) int {
-	c, err := r.cluster.Connect(r.Context(), 0, "postgres")
-	if err != nil {
-		r.Fatal(err)
-	}
-	defer c.Close(r.Context())
-	return query[int](r.T, c, "select count(*) from pg_stat_activity where state <> 'idle' and pid <> pg_backend_pid() and query like '%' || $1 || '%'", marker)
 }
 
 // TestQueryTimeout checks that a statement that runs too long is canceled with an error that names

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -282,27 +281,6 @@ func TestEncryptedCancel(t *testing.T) {
 	}
 	defer c.Close(context.Background())
 	r.checkCancel(c)
-}
-
-// checkCancel checks that a cancel request from the driver cancels the query that c runs.
-func (r *rig) checkCancel(c *pgconn.PgConn) {
-	r.Helper()
-	t := r.T
-	result := make(chan error, 1)
-	go func() { result <- c.Exec(t.Context(), "select pg_sleep(60)").Close() }()
-	busy := r.cluster.Conn(0)
-	pgtest.Await(t, 20*time.Second, "the statement to run", func() bool {
-		var n int
-		err := busy.QueryRow(t.Context(), "select count(*) from pg_stat_activity where query like 'select pg_sleep%' and state = 'active'").Scan(&n)
-		return err == nil && n == 1
-	})
-	if err := c.CancelRequest(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	var pgErr *pgconn.PgError
-	if err := <-result; !errors.As(err, &pgErr) || pgErr.Code != "57014" {
-		t.Errorf("got %v", err)
-	}
 }
 
 // TestCertificatesAreReloaded checks that a reload installs a new certificate, and that an invalid one

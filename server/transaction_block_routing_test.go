@@ -17,15 +17,6 @@ import (
 	"github.com/pgherd/pgherd/routing"
 )
 
-const (
-	whichNode        = "select standby from place" // The view hides pg_is_in_recovery, which would affect routing.
-	onStandbyInBlock = "T D:t C:SELECT_1 Z:T"
-	onPrimaryInBlock = "T D:f C:SELECT_1 Z:T"
-	begun            = "C:BEGIN Z:T"
-	committed        = "C:COMMIT Z:I"
-	rolledBack       = "C:ROLLBACK Z:I"
-)
-
 func TestBlockRouting(t *testing.T) {
 	t.Parallel()
 	r := standbyRig(t, waitForStandby)
@@ -145,11 +136,6 @@ func TestShutdownWaitsForBlock(t *testing.T) {
 	done.Wait()
 }
 
-// openOnStandby counts the clients' open transactions on node 1.
-func (r *rig) openOnStandby() int {
-	return query[int](r.T, r.cluster.Conn(1), "select count(*) from pg_stat_activity where usename = 'bench' and application_name = '' and state like 'idle in%'")
-}
-
 // TestDefaultIsolationOfDatabase checks that routing respects a default isolation level that is
 // configured in PostgreSQL.
 func TestDefaultIsolationOfDatabase(t *testing.T) {
@@ -266,15 +252,6 @@ func TestBlockLosesStandby(t *testing.T) {
 	kill()
 	c.do("select a from t", "T D:x C:SELECT_1 Z:T")
 	c.do("commit", committed)
-}
-
-// terminateBackends terminates the backends of a node that serve clients.
-func (r *rig) terminateBackends(node cluster.NodeID) {
-	r.Helper()
-	conn := r.cluster.Conn(node)
-	const servers = "from pg_stat_activity where usename = 'bench' and backend_type = 'client backend' and pid <> pg_backend_pid() and query not like '%lsn%'"
-	query[int](r.T, conn, "select count(pg_terminate_backend(pid)) "+servers)
-	await(r.T, func() bool { return query[int](r.T, conn, "select count(*) "+servers) == 0 })
 }
 
 // testBlocksAreNeverStale checks that a block's reads see the session's earlier writes on every node.

@@ -170,30 +170,6 @@ var blockCases = []protocolCase{
 		{mQuery("prepare transaction 'x'"), "C:ROLLBACK Z:I"}}},
 }
 
-// standbyRig returns a rig whose standbys have replayed a small test schema. By default it has one.
-func standbyRig(t *testing.T, options ...rigOption) *rig {
-	r := newRig(t, withStandbys(1), trust, withAll(options))
-	r.cluster.Exec(0, "create table t (a text)")
-	r.cluster.Exec(0, "create view place as select pg_is_in_recovery() as standby")
-	r.cluster.Exec(0, "create function fool() returns int stable language sql as $$ insert into t values ('fool'); select 1 $$")
-	r.cluster.Exec(0, "alter function fool() volatile")
-	r.cluster.Exec(0, "create view writing as select fool() as f")
-	r.awaitCaughtUp()
-	return r
-}
-
-// waitForStandby makes a read wait for a lagging standby instead of running on the primary. A standby
-// can lag for many seconds, because the primary is slow to flush WAL that no commit follows.
-func waitForStandby(s *rigConfig) {
-	s.Routing.CatchupWait = testTimeout * 3 / 4
-}
-
-func (r *rig) awaitCaughtUp() {
-	for _, n := range r.cluster.Nodes()[1:] {
-		r.cluster.AwaitCaughtUp(0, n.ID)
-	}
-}
-
 // Ensure that transaction blocks are answered as PostgreSQL answers them, with and
 // without standbys.
 func TestBlocks(t *testing.T) {
@@ -220,18 +196,6 @@ func TestBlocks(t *testing.T) {
 			c.conn.Close()
 		}
 	})
-}
-
-// direct returns a client that is connected directly to the primary.
-func (r *rig) direct() *rawClient {
-	r.Helper()
-	addr := r.addr
-	defer func() { r.addr = addr }()
-	r.addr = r.cluster.Node(0).Address()
-	secret, _ := r.server.auth.Users().ServerSecret("bench")
-	c := r.dialRaw()
-	c.login("bench", secret, "bench")
-	return c
 }
 
 // TestReadingBlockNeedsNoServer checks that a block that has only read can continue and end after it

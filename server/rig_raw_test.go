@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -272,3 +273,44 @@ func (c *rawClient) loginWith(derive func([]byte, int) (wire.ClientKeys, error),
 		}
 	}
 }
+
+// firstValue returns the first value of the reply to a query, or "none" if that is empty.
+func (c *rawClient) firstValue(sql string) string {
+	c.send(mQuery(sql))
+	_, row, _ := strings.Cut(c.until('Z'), "D:")
+	return cmp.Or(row[:max(0, strings.IndexAny(row, ", "))], "none")
+}
+
+// readError reads up to the next error and returns it.
+func (c *rawClient) readError() *wire.Error {
+	c.t.Helper()
+	for {
+		typ, body, err := c.frame()
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		if typ == wire.ErrorResponse {
+			return wire.ParseError(body)
+		}
+	}
+}
+
+// mRun returns the Bind and Execute messages for a prepared statement.
+func mRun(name string) []byte { return concat(mBind("", name), mExecute("", 0)) }
+
+// mCall returns a FunctionCall message for the function with the given OID, in text format.
+func mCall(oid uint32, values ...string) []byte {
+	b := binary.BigEndian.AppendUint32(nil, oid)
+	b = append(b, 0, 0) // All arguments are in text format.
+	b = binary.BigEndian.AppendUint16(b, uint16(len(values)))
+	for _, v := range values {
+		b = append(binary.BigEndian.AppendUint32(b, uint32(len(v))), v...)
+	}
+	return wire.AppendFrame(nil, wire.FunctionCall, append(b, 0, 0))
+}
+
+// longPadding makes a message too long to be buffered.
+var longPadding = " /*" + strings.Repeat("x", 1100_000) + "*/"
+
+// largeQuery returns a large statement with a small result.
+func largeQuery() string { return "select length(" + largeLiteral() + ")" }
