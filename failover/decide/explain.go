@@ -43,10 +43,10 @@ func (s *stepper) planSteps(node cluster.NodeID, mode Mode) []string {
 	}
 	if s.lacksPrimary() {
 		add("stop the WAL receivers of all standbys and read their WAL positions")
-		if t, useful := s.plannedFetch(node, mode); useful && !t.giver.isGuess() {
+		if t, useful := s.plannedFetch(node, mode); useful && !t.giver.Guessed {
 			add("let node %d fetch the WAL that it lacks from node %d", node, t.giver.Node)
 		}
-		if s.nodes.canStop(s.primary) && !s.primaryBecameStandby() {
+		if s.nodes.canFence(s.primary) && !s.primaryBecameStandby() {
 			add("fence the old primary (node %d): make sure that its server has stopped", s.primary)
 		}
 		add("wait until node %d has replayed the WAL that it has, unless that stalls for %v", node, c.CatchupTimeout)

@@ -59,7 +59,7 @@ func (s *stepper) recordLagMark(p *nodeView) {
 // commits.
 func (e election) checkLag(found []candidate, end cluster.LSN) error {
 	for _, c := range found {
-		if k := c.bestStore(); k != nil {
+		if k := c.bestStore(); k != nil && !c.Guessed {
 			end = max(end, k.End)
 		}
 	}

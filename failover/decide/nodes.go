@@ -64,10 +64,12 @@ func (nodes nodeList) setWeights(weights []float64) {
 	}
 }
 
-func (nodes nodeList) canStop(id cluster.NodeID) bool {
+// canFence reports whether pgherd can stop a node through its host, and so even if the node does not answer.
+func (nodes nodeList) canFence(id cluster.NodeID) bool {
 	return id != cluster.NoNode && nodes[id].Access.HasHostAccess()
 }
 
+// unstoppable reports whether pgherd cannot stop a node even while it answers.
 func (nodes nodeList) unstoppable(id cluster.NodeID) bool {
 	return id != cluster.NoNode && !nodes[id].Access.CanStop()
 }

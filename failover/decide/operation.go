@@ -93,6 +93,8 @@ type candidate struct {
 	ProofOnly bool
 	// ReplayFailed is set if an earlier attempt to replace this primary has waited in vain for the standby's replay.
 	ReplayFailed bool
+	// Guessed is set in a preliminary poll if the WAL may extend beyond Received. Only replay can find its end.
+	Guessed bool
 }
 
 func (o *operation) clone() *operation {

@@ -13,6 +13,8 @@ type poll struct {
 	wanted cluster.NodeID // wanted is the standby that an administrator has named, or NoNode.
 	force  bool
 
+	preliminary bool // preliminary is set if the positions are those of the last health checks.
+
 	found   []candidate
 	sources []candidate      // sources have positions that prove nothing. Others may fetch their WAL.
 	fetched []cluster.NodeID // fetched lists the standbys that have been told to fetch WAL.
@@ -24,14 +26,11 @@ func (o *operation) poll() poll {
 
 // pollOfLastReports returns the poll for the promotion of wanted, or for an automatic failover if that is NoNode.
 func (s *stepper) pollOfLastReports(wanted cluster.NodeID) poll {
-	p := poll{from: s.primary, wanted: wanted}
+	p := poll{from: s.primary, wanted: wanted, preliminary: true}
 	lastKnown := func(n *nodeView) candidate {
-		c := candidate{Node: n.ID, ProofOnly: !n.Status.InService() && n.ID != wanted, Result: Result{Received: n.Last.Received,
-			Replayed: n.Last.Replayed, Paused: n.Last.Paused, Delay: n.Last.Delay, Stores: s.lastKnownStores()}}
-		if n.Last.EndUnknown {
-			c.Received = cluster.MaxLSN // The failover will determine the real position.
-		}
-		return c
+		last := Result{Received: n.Last.Received, Replayed: n.Last.Replayed, Paused: n.Last.Paused, Delay: n.Last.Delay,
+			Stores: s.lastKnownStores()}
+		return candidate{Node: n.ID, Result: last, ProofOnly: !n.Status.InService() && n.ID != wanted, Guessed: n.Last.EndUnknown}
 	}
 	for _, n := range s.standbysToCompare() {
 		p.found = append(p.found, lastKnown(n))
@@ -46,8 +45,14 @@ func (s *stepper) pollOfLastReports(wanted cluster.NodeID) poll {
 	return p
 }
 
-// isGuess reports whether c is from pollOfLastReports, and must replay its WAL to find its end.
-func (c candidate) isGuess() bool { return c.Received == cluster.MaxLSN }
+// assumedEnd returns the end of c's WAL for comparisons. A guess counts as having all WAL, so that it does not prevent
+// the failover that would find the real end.
+func (c candidate) assumedEnd() cluster.LSN {
+	if c.Guessed {
+		return cluster.MaxLSN
+	}
+	return c.Received
+}
 
 // precheckFailover returns why no standby could be promoted, or nil if one may.
 func (s *stepper) precheckFailover() error {

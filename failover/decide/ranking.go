@@ -65,10 +65,10 @@ func preferUndelayed(all []candidate) []candidate {
 func (c candidate) replayHeld() bool { return c.Paused || c.Delay > 0 }
 
 // backlog returns how many bytes of WAL a standby must replay before it can accept writes.
-func (c candidate) backlog() uint64 { return c.Received.Sub(c.Replayed) }
+func (c candidate) backlog() uint64 { return c.assumedEnd().Sub(c.Replayed) }
 
 func compareBacklog(a, b candidate) int { return cmp.Compare(a.backlog(), b.backlog()) }
 
 func compareWAL(a, b candidate) int {
-	return cmp.Or(cmp.Compare(a.Timeline, b.Timeline), cmp.Compare(a.Received, b.Received))
+	return cmp.Or(cmp.Compare(a.Timeline, b.Timeline), cmp.Compare(a.assumedEnd(), b.assumedEnd()))
 }

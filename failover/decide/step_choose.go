@@ -18,6 +18,7 @@ type election struct {
 	op               *operation // op is nil before a failover has begun.
 	sync             syncState
 	wal              walMarks
+	histories        histories
 
 	knownEnd cluster.LSN // knownEnd is how far the standbys have had time to receive the primary's WAL, or 0.
 	// awaited has the standbys that are proven to have all WAL that a consumer of a logical failover slot may have. A
@@ -28,7 +29,7 @@ type election struct {
 // election returns the election on the facts as they are now.
 func (s *stepper) election() election {
 	e := election{config: s.config, nodes: s.nodes, primary: s.primary, promotionPending: s.promotionPending,
-		op: s.op, sync: s.sync, wal: s.wal, awaited: s.standbySlots.awaitedIn(s.epoch)}
+		op: s.op, sync: s.sync, wal: s.wal, histories: s.histories(), awaited: s.standbySlots.awaitedIn(s.epoch)}
 	if s.primary != cluster.NoNode && !s.primaryBecameStandby() && !s.promotionPending {
 		e.knownEnd = max(s.nodes[s.primary].settledWALEnd(), s.wal.lagMark)
 	}
@@ -37,6 +38,40 @@ func (s *stepper) election() election {
 
 // judge returns the standby to promote, or why there is none. It is the only judge of a promotion after a crash.
 func (e election) judge(p poll) (candidate, error) {
+	best, err := e.chooseByPosition(p)
+	if losses := e.hiddenLosses(p); len(losses) > 0 {
+		return candidate{}, obstaclesError(append(losses, obstaclesIn(err)...))
+	}
+	return best, err
+}
+
+// hiddenLosses returns what a requested promotion may lose although the positions do not show it. No fetch helps against
+// that, so the request is refused before it changes a standby.
+func (e election) hiddenLosses(p poll) (losses []obstacle) {
+	if !p.preliminary || p.wanted == cluster.NoNode || p.force {
+		return nil
+	}
+	add := func(hint, problem string, args ...any) {
+		losses = append(losses, obstacle{permanent, fmt.Sprintf(problem, args...), hint})
+	}
+	hint := fmt.Sprintf("Run PROMOTE NODE %d FORCE to discard that history.", p.wanted)
+	if old := &e.nodes[p.from]; old.Fault.ambiguous() {
+		add(hint, "node %d %s", old.ID, old.Fault.Text)
+	} else if later := e.histories.nodeOnLaterTimeline(); later != nil {
+		add(hint, "node %d is on a later timeline, so a node was promoted outside pgherd", later.ID)
+	}
+	end := e.nodes[p.wanted].Last.Received
+	for _, other := range p.found {
+		if other.Node != p.wanted && e.sync.set.Acks == 0 && e.nodes[other.Node].mayHideMoreThan(end) {
+			add(fmt.Sprintf("End the delay or pause of node %d, or add FORCE and lose the commits that only it has.", other.Node),
+				"node %d may have more WAL: it has restarted, and its replay is delayed or paused", other.Node)
+		}
+	}
+	return losses
+}
+
+// chooseByPosition is the part of judge that compares WAL positions, and whose result a fetch can change.
+func (e election) chooseByPosition(p poll) (candidate, error) {
 	known := slices.DeleteFunc(slices.Clone(p.found), func(c candidate) bool { return c.EndUnknown && !p.force })
 	eligible := slices.DeleteFunc(slices.Clone(known), func(c candidate) bool { return c.ProofOnly })
 	if len(eligible) == 0 {
@@ -58,7 +93,7 @@ func (e election) judge(p poll) (candidate, error) {
 	if i >= 0 && compareWAL(known[i], best) > 0 {
 		best = known[i]
 	}
-	if err := e.checkLag(known, best.Received); err != nil && !p.force {
+	if err := e.checkLag(known, best.assumedEnd()); err != nil && !p.force {
 		return candidate{}, err
 	}
 	if p.wanted == cluster.NoNode {
@@ -81,7 +116,7 @@ func checkRequested(wanted candidate, eligible, all []candidate) error {
 	if isEligible(wanted.Node) {
 		wanted = wanted.withStoredWAL()
 	}
-	others := slices.DeleteFunc(slices.Concat(eligible, all), candidate.isGuess)
+	others := slices.DeleteFunc(slices.Concat(eligible, all), func(c candidate) bool { return c.Guessed })
 	most := slices.MaxFunc(append(others, wanted), compareWAL)
 	if compareWAL(wanted, most) >= 0 {
 		return nil
@@ -96,7 +131,7 @@ func checkRequested(wanted candidate, eligible, all []candidate) error {
 
 // withStoredWAL returns c as it will be when it has fetched the rest from a WAL store.
 func (c candidate) withStoredWAL() candidate {
-	if k := c.bestStore(); k != nil {
+	if k := c.bestStore(); k != nil && !c.Guessed {
 		c.Timeline, c.Received = k.Timeline, k.End
 	}
 	return c
@@ -143,12 +178,12 @@ func (e election) hasAcknowledged(c candidate, found []candidate) bool {
 	c = c.withStoredWAL()
 	for _, id := range e.sync.set.Members {
 		if !slices.ContainsFunc(found, func(m candidate) bool {
-			return m.Node == id && !m.EndUnknown && m.Received >= e.nodes[id].MaxReplayed && compareWAL(m, c) <= 0
+			return m.Node == id && !m.EndUnknown && m.assumedEnd() >= e.nodes[id].MaxReplayed && compareWAL(m, c) <= 0
 		}) {
 			mayHaveMore++
 		}
 	}
-	return mayHaveMore < e.sync.set.Acks && c.Received >= e.wal.acknowledged
+	return mayHaveMore < e.sync.set.Acks && c.assumedEnd() >= e.wal.acknowledged
 }
 
 // needingReplay returns the standbys that must replay their WAL to find its end before a candidate can

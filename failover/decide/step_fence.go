@@ -26,7 +26,7 @@ func (s *stepper) fence() {
 	if s.op.Kind == OpFailover && s.op.Request == 0 && p.Last.Outcome.isSilence() && !p.Fault.failed() {
 		o.Spare = min(max(s.config.HealthCheck.Tolerance()-s.now.Sub(p.FirstFailureBegan), minSpare), maxSpare)
 	}
-	if s.nodes.canStop(p.ID) || o.Spare > 0 {
+	if s.nodes.canFence(p.ID) || o.Spare > 0 {
 		s.startAction(Action{Kind: Fence, Node: p.ID, Options: o})
 		return
 	}

@@ -26,8 +26,14 @@ type transfer struct{ taker, giver candidate }
 func (t transfer) applyTo(p poll) poll {
 	p.found = slices.Clone(p.found)
 	i := slices.IndexFunc(p.found, func(c candidate) bool { return c.Node == t.taker.Node })
-	p.found[i].Received = t.giver.Received
+	p.found[i] = p.found[i].withWALOf(t.giver)
 	return p
+}
+
+// withWALOf returns c as it will be when it has fetched the rest from giver.
+func (c candidate) withWALOf(giver candidate) candidate {
+	c.Received, c.Guessed = giver.Received, giver.Guessed
+	return c
 }
 
 // possibleFetch returns the transfer that gives the best standby all WAL, if that standby lacks any.
@@ -42,11 +48,11 @@ func (e election) possibleFetch(p poll) (t transfer, possible bool) {
 	t.giver = slices.MaxFunc(slices.DeleteFunc(slices.Concat(p.found, p.sources), cannotShare), compareWAL)
 	filled := slices.Clone(takers)
 	for i := range filled {
-		filled[i].Received = t.giver.Received
+		filled[i] = filled[i].withWALOf(t.giver)
 	}
 	best := newRanking(e.config, p.from).best(filled)
 	t.taker = takers[slices.IndexFunc(takers, func(c candidate) bool { return c.Node == best.Node })]
-	return t, t.taker.Received < t.giver.Received
+	return t, t.taker.assumedEnd() < t.giver.assumedEnd()
 }
 
 // mayFetch reports whether c could be promoted after a fetch. A standby that is forced despite a pause or a delay is
@@ -60,7 +66,7 @@ func (e election) mayFetch(c candidate, p poll) bool {
 // hasSharedHistory reports whether c has a position in the WAL of the cluster that is known, or can be found without
 // ending a delay.
 func (e election) hasSharedHistory(c candidate) bool {
-	isHidden := c.EndUnknown || (c.isGuess() && c.replayHeld())
+	isHidden := c.EndUnknown || (c.Guessed && c.replayHeld())
 	return !isHidden && !e.nodes[c.Node].Diverged && !e.nodes[c.Node].Forked
 }
 
@@ -71,13 +77,13 @@ func (e election) usefulFetch(p poll) (t transfer, useful bool) {
 	if !possible {
 		return t, false
 	}
-	best, refusal := e.judge(p)
+	best, refusal := e.chooseByPosition(p)
 	if refusal != nil {
-		_, refusal = e.judge(t.applyTo(p))
+		_, refusal = e.chooseByPosition(t.applyTo(p))
 		return t, refusal == nil
 	}
-	savesCommits := best.withStoredWAL().Received < t.giver.Received
-	backlog := t.giver.Received.Sub(t.taker.Replayed)
+	savesCommits := best.withStoredWAL().assumedEnd() < t.giver.assumedEnd()
+	backlog := t.giver.assumedEnd().Sub(t.taker.Replayed)
 	isSlow := best.backlog() > backlog+readyMargin || (best.ReplayFailed && best.backlog() > 0)
 	savesTime := t.taker.Node != best.Node && (isSlow || best.replayHeld())
 	return t, len(p.fetched) == 0 && (savesCommits || savesTime)

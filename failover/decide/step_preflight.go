@@ -169,34 +169,28 @@ func (s *stepper) obstacles(w *preflight) []obstacle {
 				"the previous primary (node %d) is in recovery, and pgherd does not know which node is the primary now", s.primary)
 		}
 	case s.lacksPrimary():
-		c.checkDataLoss()
+		if w.Mode != Force && c.n.isLiveStandby() {
+			_, err := s.election().foresee(s.pollOfLastReports(w.Node))
+			c.list = append(c.list, obstaclesIn(err)...)
+		}
 	default:
 		c.checkPrimary(&s.nodes[s.primary])
 	}
 	return c.list
 }
 
-// checkDataLoss judges the promotion on the last reports.
-func (c *promotionCheck) checkDataLoss() {
-	if c.w.Mode == Force || !c.n.isLiveStandby() {
-		return
-	}
-	hint := fmt.Sprintf("Run PROMOTE NODE %d FORCE to discard that history.", c.n.ID)
-	if p := &c.nodes[c.primary]; p.Fault.ambiguous() {
-		c.add(permanent, hint, "node %d %s", p.ID, p.Fault.Text)
-	} else if later := c.histories().nodeOnLaterTimeline(); later != nil {
-		c.add(permanent, hint, "node %d is on a later timeline, so a node was promoted outside pgherd", later.ID)
-	}
-	for _, other := range c.standbysToCompare() {
-		if other != c.n && c.sync.set.Acks == 0 && other.mayHideMoreThan(c.n.Last.Received) {
-			c.add(permanent, fmt.Sprintf("End the delay or pause of node %d, or add FORCE and lose the commits that only it has.", other.ID),
-				"node %d may have more WAL: it has restarted, and its replay is delayed or paused", other.ID)
-		}
-	}
-	_, err := c.election().foresee(c.pollOfLastReports(c.n.ID))
+// obstaclesError is a refusal of judge that has at least one permanent reason.
+type obstaclesError []obstacle
+
+func (e obstaclesError) Error() string { return e[0].problem }
+
+// obstaclesIn returns the reasons in an error of judge. A missing position is none, because checkCandidate reports its cause.
+func obstaclesIn(err error) []obstacle {
 	if r, ok := errors.AsType[*RefusedError](err); ok {
-		c.add(transient, r.hint, "%s", r.message)
+		return []obstacle{{transient, r.message, r.hint}}
 	}
+	list, _ := errors.AsType[obstaclesError](err)
+	return list
 }
 
 // promotionCheck collects the obstacles to a promotion.
