@@ -10,6 +10,9 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
+// A statement can change the catalog without being DDL: it may commit a prepared transaction that has run DDL, or call a
+// helper. A helper is a function or procedure that runs DDL, such as one that creates next month's partition.
+
 // noteIndirectDDL makes a statement count as DDL if it may change the catalog in a way that its text does not show.
 // sql returns nothing for a statement that is streamed.
 func (ex *exchange) noteIndirectDDL(f *sqlparse.Facts, sql func() []byte) {
@@ -23,6 +26,7 @@ func (ex *exchange) noteIndirectDDL(f *sqlparse.Facts, sql func() []byte) {
 		s.catalogEntry().EndPrepared(preparedTransactionID(sql()))
 	case f.Kind == sqlparse.CommitPrepared:
 		if s.catalogEntry().EndPrepared(preparedTransactionID(sql())) {
+			// The transaction may have run DDL, of which neither the objects nor the side effects are known here.
 			ex.pipeline.Open().Redefine(sqlparse.Redefinition{Anything: true, Unexplained: true})
 		}
 	case f.Kind == sqlparse.Unknown && len(sql()) == 0:
@@ -39,14 +43,15 @@ func (ex *exchange) noteHelper(f *sqlparse.Facts, scope sqlparse.DDLScope) {
 	s := ex.session
 	switch c := s.catalog(); scope {
 	case sqlparse.PlainTables:
-		s.catalogEntry().Doubt()
+		s.catalogEntry().Doubt() // The snapshot may be out of date, but remains safe to use.
 	case sqlparse.AnyWrite, sqlparse.AnyStatement:
+		usesUnseenCode := c.MissingName(f) != "" // The known side effects may then be incomplete.
 		ex.pipeline.Open().Redefine(sqlparse.Redefinition{Anything: scope == sqlparse.AnyStatement,
-			AnyWrite: scope == sqlparse.AnyWrite, Effects: c.SideEffects(f), Unexplained: c.MissingName(f) != ""})
+			AnyWrite: scope == sqlparse.AnyWrite, Effects: c.SideEffects(f), Unexplained: usesUnseenCode})
 	}
 }
 
-// isUnseenHelper is routing.Caller.IsUnseenHelper.
+// isUnseenHelper reports whether a function that the catalog snapshot lacks may be a helper.
 func (ex *exchange) isUnseenHelper(called sqlparse.Function) bool {
 	s := ex.session
 	if called.Schema == "pg_temp" { // See noteTemporaryCode.

@@ -19,19 +19,22 @@ const HoldSnapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1
 const HoldNothing = "BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY"
 
 // LockCommands returns the OID of a table, and the commands that take an ACCESS SHARE lock on it. It does the same for
-// each table that a backend is changing concurrently. Either argument may be 0. If begun is set, it omits the tables for
-// whose lockers the DDL will not wait again: DETACH waits only once, and nothing waits after an index has died.
+// each table that a backend is changing concurrently. Either argument may be 0.
+//
+// ddlUnderWay says that the DDL may be past its first wait for a table's lockers. The query then omits the tables at
+// which it will not wait again: partitioned ones, because DETACH waits only once, and those with a dead index, because
+// that is the last step.
 //
 // Unlike LOCK, PREPARE needs no access to the table, and accepts a materialized view. A role without access to the schema
 // cannot name the table at all, and the only function that keeps a lock for it needs libxml.
-func LockCommands(table, backend uint32, begun bool) string {
+func LockCommands(table, backend uint32, ddlUnderWay bool) string {
 	return fmt.Sprintf(`SELECT oid, CASE WHEN has_schema_privilege(relnamespace, 'USAGE')
        THEN format('PREPARE hold AS SELECT FROM ONLY %%s; DEALLOCATE hold', oid::regclass)
        ELSE format('SELECT table_to_xmlschema(%%s, false, false, %%L) IS NULL', oid, '') END
   FROM pg_class c WHERE relkind IN ('r', 'p', 'm') AND oid = ANY (%d::oid || ARRAY(
        SELECT relation FROM pg_locks WHERE %[2]d <> 0 AND pid = %[2]d AND granted AND mode = 'ShareUpdateExclusiveLock'))
    AND NOT (%t AND (relkind = 'p' OR EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND NOT indislive)))`,
-		table, backend, begun)
+		table, backend, ddlUnderWay)
 }
 
 // ShowsSnapshot returns a row if a backend has a snapshot.
@@ -52,23 +55,26 @@ func ShowsLock(backend, table uint32) string {
 // Waits describes the locks around the transaction of the backend holder, and the DDL of the backend ddl, which may be
 // 0. All columns come from one reading of pg_locks. They say whether:
 //
-//  1. the DDL waits for the end of that transaction
-//  2. another backend does
-//  3. the DDL waits for one of the transaction's tables, or another backend does and would not wait for the DDL anyway
-//  4. the transaction waits for a lock
-//  5. the DDL waits for the lock on its table, and so has not begun
+//   - ddl_waits: the DDL waits for the end of that transaction
+//   - other_waits: another backend does
+//   - blocks_others: the transaction is in the way of a request for an ACCESS EXCLUSIVE lock. Another backend's request
+//     does not count if the DDL has locked the table too, because it would wait anyway.
+//   - holder_queued: the transaction waits for a lock
+//   - ddl_queued: the DDL waits for the lock on its table, and so has not begun
 func Waits(holder, ddl uint32) string {
 	return fmt.Sprintf(`WITH locks AS MATERIALIZED (SELECT * FROM pg_locks),
 own AS (SELECT * FROM locks WHERE pid = %[1]d),
 waiters AS (SELECT pid FROM locks WHERE NOT granted AND virtualxid IN (SELECT virtualxid FROM own WHERE granted)),
 only_own AS (SELECT database, relation FROM own WHERE granted
              EXCEPT SELECT database, relation FROM locks WHERE pid = %[2]d AND granted)
-SELECT EXISTS (SELECT FROM waiters WHERE pid = %[2]d),
-       EXISTS (SELECT FROM waiters WHERE pid <> %[2]d),
+SELECT EXISTS (SELECT FROM waiters WHERE pid = %[2]d) AS ddl_waits,
+       EXISTS (SELECT FROM waiters WHERE pid <> %[2]d) AS other_waits,
        EXISTS (SELECT FROM locks WHERE NOT granted AND mode = 'AccessExclusiveLock'
-                  AND ((database, relation) IN (TABLE only_own) OR (pid = %[2]d AND relation IN (SELECT relation FROM own)))),
-       EXISTS (SELECT FROM own WHERE NOT granted),
-       EXISTS (SELECT FROM locks WHERE pid = %[2]d AND NOT granted AND mode = 'ShareUpdateExclusiveLock')`, holder, ddl)
+                  AND ((database, relation) IN (TABLE only_own) OR (pid = %[2]d AND relation IN (SELECT relation FROM own))))
+           AS blocks_others,
+       EXISTS (SELECT FROM own WHERE NOT granted) AS holder_queued,
+       EXISTS (SELECT FROM locks WHERE pid = %[2]d AND NOT granted AND mode = 'ShareUpdateExclusiveLock') AS ddl_queued`,
+		holder, ddl)
 }
 
 // TablesVersion returns a value that changes with each step of concurrent DDL on the tables in an array of OIDs.

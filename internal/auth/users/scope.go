@@ -19,10 +19,9 @@ type Scope struct {
 
 // scopeRules are the settings that determine the Scope of each database.
 type scopeRules struct {
-	forAll      bool   // forAll is set if users are looked up even without a database's auth_user.
-	inRequested bool   // inRequested is set if auth.database is config.ClientDatabase.
-	database    string // database is the default of Scope.Database.
-	databases   atomic.Pointer[config.Config]
+	forAll    bool   // forAll is set if users are looked up even without a database's auth_user.
+	database  string // database applies without a database's auth_dbname. It is a name, config.ClientDatabase or empty.
+	databases atomic.Pointer[config.Config]
 }
 
 // SetLookup makes l the source for all users that are not in users_file. Its results are cached for ttl.
@@ -34,9 +33,11 @@ func (d *Directory) SetLookup(l Lookup, ttl time.Duration) {
 // ConfigureLookup is like SetLookup, but uses l only as c and the databases' settings say.
 func (d *Directory) ConfigureLookup(l Lookup, c config.Auth) {
 	d.SetLookup(l, c.QueryTTL)
-	d.scopes.forAll, d.scopes.inRequested = c.QueryUser != "", c.Database == config.ClientDatabase
-	if !d.scopes.forAll && !d.scopes.inRequested {
-		d.scopes.database = c.Database // Without auth.query_user, l connects to monitor.database.
+	d.scopes.forAll = c.QueryUser != ""
+	// With auth.query_user, l itself connects to the database that auth.database names. Otherwise it uses monitor.database.
+	isLookupsOwn := c.QueryUser != "" && c.Database != config.ClientDatabase
+	if !isLookupsOwn {
+		d.scopes.database = c.Database
 	}
 }
 
@@ -68,7 +69,7 @@ func (r *scopeRules) scopeOf(database string) (s Scope, ok bool) {
 	}
 	d := c.Scope(database, "").Database
 	s = Scope{User: d.AuthUser, Query: d.AuthQuery, Database: cmp.Or(d.AuthDBName, r.database)}
-	if s.Database == config.ClientDatabase || (s.Database == "" && r.inRequested) {
+	if s.Database == config.ClientDatabase {
 		s.Database, s.Requested = cmp.Or(d.DBName, database), true
 	}
 	return s, r.forAll || s.User != ""

@@ -84,10 +84,19 @@ func (s *sample) stats(now time.Duration) sampleStats {
 // law.
 func (s sampleStats) logLatency() float64 { return s.logInterval + math.Log(s.inSystem) }
 
+// trialPhase says what the current sample measures.
+type trialPhase int
+
+const (
+	noTrial           trialPhase = iota
+	samplingCandidate            // The candidate is in effect.
+	samplingBaseline             // The current limit is in effect again. This sample completes a pair.
+)
+
 // trial compares the current limit with a candidate.
 type trial struct {
-	limit     int  // limit is the candidate, or 0 if no trial is in progress.
-	active    bool // active is set while the candidate is in effect.
+	phase     trialPhase
+	limit     int  // limit is the candidate.
 	saturated bool // saturated is set if transactions are almost always queued.
 	// trialCost is the cost in the last sample under the candidate.
 	trialCost    float64
@@ -109,7 +118,7 @@ func (t *trial) cost(o sampleStats) float64 {
 // Max returns the number of transactions that may run concurrently now.
 func (l *Limit) Max() int {
 	switch {
-	case l.trial.active:
+	case l.trial.phase == samplingCandidate:
 		return l.trial.limit
 	case l.current == 0:
 		return initialLimit
@@ -146,14 +155,19 @@ func (l *Limit) finishSample(o sampleStats) {
 	limit := l.Max()
 	l.settleDuration = time.Duration(2 * math.Exp(o.logInterval) * min(float64(limit), o.inSystem) * float64(time.Second))
 	t := &l.trial
-	switch cost := t.cost(o); {
-	case t.active:
-		t.trialCost, t.active = cost, false
-	case t.limit > 0:
+	cost := t.cost(o)
+	switch t.phase {
+	case samplingCandidate:
+		t.trialCost = cost
+		t.phase = samplingBaseline
+	case samplingBaseline:
 		l.updateAverage(o)
 		l.recordPair(t.trialCost - (t.baselineCost+cost)/2)
-		t.baselineCost, t.active = cost, t.limit > 0
-	default:
+		if t.phase != noTrial { // The pair has not decided the trial.
+			t.baselineCost = cost
+			t.phase = samplingCandidate
+		}
+	case noTrial:
 		l.updateAverage(o)
 		if math.Abs(l.avgLogInterval-l.trialLogInterval) > workloadShift {
 			l.failedTrials, l.nextTrialAt = 0, 0
@@ -188,7 +202,7 @@ func (l *Limit) startTrial(o sampleStats) {
 		l.abandonTrial()
 		return
 	}
-	l.trial = trial{limit: candidate, active: true, saturated: o.queuedFraction > 7./8}
+	l.trial = trial{limit: candidate, phase: samplingCandidate, saturated: o.queuedFraction > 7./8}
 	l.trial.baselineCost = l.trial.cost(o)
 }
 

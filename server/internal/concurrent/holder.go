@@ -29,9 +29,9 @@ type holder struct {
 }
 
 // openHolder returns a transaction that has what the DDL waits for, or is in the queue for a lock. DDL that is sent
-// later gets its own lock no earlier. It returns nil if there is nothing to wait for. See sql.LockCommands for begun.
-func (b *blocker) openHolder(begun bool) (*holder, error) {
-	commands, tables, err := b.holderCommands(begun)
+// later gets its own lock no earlier. It returns nil if there is nothing to wait for. See sql.LockCommands for ddlUnderWay.
+func (b *blocker) openHolder(ddlUnderWay bool) (*holder, error) {
+	commands, tables, err := b.holderCommands(ddlUnderWay)
 	if err != nil || commands == sql.HoldNothing {
 		return nil, err
 	}
@@ -53,15 +53,15 @@ func (b *blocker) openHolder(begun bool) (*holder, error) {
 }
 
 // holderCommands returns the SQL of a holder, and the array of the tables that it locks.
-func (b *blocker) holderCommands(begun bool) (commands, tables string, err error) {
+func (b *blocker) holderCommands(ddlUnderWay bool) (commands, tables string, err error) {
 	if !b.locksTables() {
 		return sql.HoldSnapshot, noTables, nil
 	}
 	commands = sql.HoldNothing
-	query := sql.LockCommands(b.ddl.Table, 0, begun)
+	query := sql.LockCommands(b.ddl.Table, 0, ddlUnderWay)
 	if b.ddl.ReplacesIndexes { // The snapshot stops the DDL at each table, before it waits for that table's lockers.
 		commands = sql.HoldSnapshot
-		query = sql.LockCommands(0, b.ddl.Backend, begun)
+		query = sql.LockCommands(0, b.ddl.Backend, ddlUnderWay)
 	}
 	rows, err := b.primary.query(query, 2)
 	var oids []string
