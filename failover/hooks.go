@@ -9,6 +9,7 @@ import (
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/program"
+	"github.com/pgherd/pgherd/internal/text"
 )
 
 // hookGrace is the time between a hook's SIGTERM and its SIGKILL.
@@ -84,5 +85,5 @@ func runShell(ctx context.Context, command string, timeout time.Duration) (outpu
 		program.Kill(cmd) // A child that has closed its output may have outlived the shell.
 		err = context.Cause(ctx)
 	}
-	return strings.TrimSpace(string(captured.Data)), err
+	return text.RedactURIs(strings.TrimSpace(string(captured.Data))), err
 }

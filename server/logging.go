@@ -10,7 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/config"
 
 	"github.com/pgherd/pgherd/internal/auth/users"
-	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/text"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -114,7 +114,7 @@ func truncateForLog(text []byte) string {
 // subscription or a dblink connection.
 func mentionsPassword(sql []byte) bool {
 	lower := strings.ToLower(string(sql))
-	inURI := cluster.HasURIWithPassword(lower)
+	inURI := text.HasURIWithPassword(lower)
 	return inURI || strings.Contains(lower, "passw") || strings.Contains(lower, "pwd=") || strings.Contains(lower, "secret")
 }
 

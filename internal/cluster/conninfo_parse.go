@@ -4,30 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"strings"
 )
 
 // ErrConninfo means that libpq would reject a connection string. Errors that wrap it never include the
 // string, which may contain a password.
 var ErrConninfo = errors.New("malformed connection string")
-
-// uriWithPassword allows spaces and quotes in a password, as libpq does, but a URI of another program ends
-// with its string in JSON. JSON may also escape the slashes. The last form is a common mistake: a password with
-// an unencoded slash, which is recognized unless it reads as a port.
-var uriWithPassword = regexp.MustCompile(`(postgres[\w+]*:\\?/\\?/[^:/"\n]*:)[^/\n]+@|(:\\?/\\?/[^\s:/"]*:)(?:[^/"\n]|"[^,/\n])+@|` +
-	`(:\\?/\\?/[^\s:/"\[]*:)(?:\d+[^\d\s/\\"',;?#]|[^\d\s"'])[^\s"@]*@`)
-
-// RedactURIs replaces the password of each URI of the form scheme://user:password@host in text.
-func RedactURIs(text string) string {
-	return uriWithPassword.ReplaceAllString(text, "${1}${2}${3}***@")
-}
-
-// HasURIWithPassword reports whether RedactURIs would find a password.
-func HasURIWithPassword(text string) bool {
-	mayHaveURI := strings.Contains(text, "://") || strings.Contains(text, `:\/\/`)
-	return mayHaveURI && strings.Contains(text, "@") && uriWithPassword.MatchString(text)
-}
 
 // ParseConninfo parses a libpq connection string in keyword/value form or as a postgresql:// URI
 // (PostgreSQL documentation, "Connection Strings"). If a keyword is repeated, its last value applies.

@@ -151,18 +151,3 @@ func TestCredentialsHidePasswords(t *testing.T) {
 		}
 	}
 }
-
-func TestRedactPasswordWithSlash(t *testing.T) {
-	for _, password := range []string{"ab/cd", "/abcd", "12x/c+d=", `a\/b`} {
-		got := RedactURIs("cannot reach postgres://app@eu:" + password + "@db/shop")
-		if got != "cannot reach postgres://app@eu:***@db/shop" {
-			t.Errorf("%s: got %s", password, got)
-		}
-	}
-	for _, text := range []string{"https://db:8080/@shop", `https:\/\/db:8080\/@shop`, "postgres://a:5432,b:5432/shop?user=app@db",
-		"https://[::1]:8080/@shop", "https://db/a:b@c"} {
-		if HasURIWithPassword(text) {
-			t.Errorf("%s has no password", text)
-		}
-	}
-}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pgherd/pgherd/internal/text"
 )
 
 // Error is one error in a file. Load and LoadUsers join all errors that they find: errors.As returns
@@ -45,7 +47,7 @@ func (r *report) failAt(line int, key, format string, args ...any) {
 }
 
 func (r *report) add(line int, key, msg string) {
-	r.errs = append(r.errs, &Error{File: r.file, Line: line, Key: key, Msg: msg})
+	r.errs = append(r.errs, &Error{File: r.file, Line: line, Key: key, Msg: text.RedactURIs(msg)})
 }
 
 func (r *report) hasKey(key string) bool {

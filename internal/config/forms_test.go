@@ -73,6 +73,8 @@ func TestMistakesInShortForms(t *testing.T) {
 		"nodes:\n  host: a\n  host: b":             "nodes[0].host: set twice",
 		"nodes:\n- a, b":                           "quote each value separately",
 		"nodes: ['postgres://u:hidden@a/db']":      "nodes[0]: expected an address",
+		"pool.size: 'postgres://u:1/hidden@a'":     "pool.size: ",
+		"nodes: [{host: 'postgres://u:hidden@a'}]": "nodes[0]",
 		"nodes: ['host=a password=hidden']":        "nodes[0]: expected an address",
 		"monitor: {user: u, password: a,hidden.b}": "quote a password that contains commas",
 	} {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sleep"
+	"github.com/pgherd/pgherd/internal/text"
 )
 
 // StopMode is how pg_ctl stops a server.
@@ -230,8 +231,13 @@ func (i *Instance) prepareLog() error {
 // parameter, including primary_conninfo.
 var passwordPattern = regexp.MustCompile(`(?i)(password\s*=\s*)('+(?:\\.|[^'\\])*'*|[^\s'"]+)`)
 
-func redact(text string) string {
-	return passwordPattern.ReplaceAllString(cluster.RedactURIs(text), "${1}***")
+// libpqSyntaxError matches the errors in which libpq quotes a part of a connection string that it cannot parse.
+var libpqSyntaxError = regexp.MustCompile(`(invalid connection string syntax:|invalid percent-encoded token:|` +
+	`in percent-encoded value:|unexpected spaces found in|URI query parameter:|in URI:|invalid integer value) .*`)
+
+func redact(output string) string {
+	output = libpqSyntaxError.ReplaceAllString(output, "${1} ***")
+	return passwordPattern.ReplaceAllString(text.RedactURIs(output), "${1}***")
 }
 
 // LogTail returns the last n lines of the server log with passwords redacted, or "" if there is no log.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/program"
+	"github.com/pgherd/pgherd/internal/text"
 )
 
 const (
@@ -49,6 +50,7 @@ func run(ctx context.Context, l login, timeout time.Duration, previous string) (
 		return password, nil
 	}
 	detail := redact(strings.TrimSpace(string(stderr.Data)), append(strings.Split(string(stdout.Data), "\n"), previous)...)
+	detail = text.RedactURIs(detail)
 	return "", &Error{Summary: "password_command failed: " + err.Error(), Detail: detail[max(0, len(detail)-maxDetail):]}
 }
 

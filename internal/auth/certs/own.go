@@ -2,12 +2,14 @@ package certs
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgherd/pgherd/internal/abortive"
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -59,6 +61,9 @@ func ConnConfig(conninfo string) (*pgx.ConnConfig, error) {
 		conninfo = info.String()
 	}
 	config, err := pgx.ParseConfig(conninfo)
+	if invalid, ok := errors.AsType[*pgconn.ParseConfigError](err); ok {
+		invalid.ConnString = "***" // pgx quotes the string, and may fail to find the password in it.
+	}
 	if err != nil {
 		return nil, err
 	}
