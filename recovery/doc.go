@@ -33,6 +33,12 @@
 // source's configuration files and its own port, or on Debian a Setup. The node then gets the primary's
 // parameters (parameters.go). The replication parameters are always rewritten, in postgresql.auto.conf.
 //
+// The saved profile in state_dir has no private keys. During a rewind, a copy with the keys lies next to
+// the data directory, and only its owner can read it.
+//
+// A rewind or a rebuild replaces the server logs, so the job first copies the ends of the newest ones
+// (server_logs.go). If the data directory is a mount point, a rebuild keeps that copy inside it.
+//
 // TwoStage is Pgpool-II's online recovery. An extension's functions run scripts in the primary's data
 // directory, and clients wait while the second script runs.
 //

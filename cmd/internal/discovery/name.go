@@ -1,5 +1,9 @@
 // Package discovery finds servers by the addresses of a DNS name. Name looks the addresses up, and Plan
 // decides which nodes join and leave a cluster, and which numbers they get.
+//
+// A primary whose address has disappeared stays for as long as it answers and no other node claims its role.
+// While the name has no addresses, as during a hibernation, pgherd uses only the servers that are still running.
+// It ignores a server that starts at one of the old addresses until the name lists it, because that may be a copy.
 package discovery
 
 import (
