@@ -210,6 +210,15 @@ func TestExecuteInDomainCheck(t *testing.T) {
 func TestDescribeAfterNewDefault(t *testing.T) {
 	t.Parallel()
 	r := schemaRig(t, tenantSchema+"; alter database bench set default_transaction_isolation = 'repeatable read'", withPoolSize(1))
+	describe := concat(mDescribe('S', "read"), mSync())
+	connect := func() *rawClient {
+		c := r.raw()
+		c.do("set default_transaction_isolation = 'read committed'", "C:SET Z:I")
+		c.send(mParse("read", "table t"), mSync())
+		c.want(1, "1 Z:I")
+		r.pools.Pool(pool.Key{Database: "bench", User: "bench"}).Reconnect()
+		return c
+	}
 	for sql, want := range map[string]string{
 		"select set_config('default_transaction_isolation', 'repeatable read', false)":       "E:40001 Z:E",
 		"set default_transaction_isolation = 'repeatable read'":                              "E:40001 Z:E",
@@ -220,12 +229,8 @@ func TestDescribeAfterNewDefault(t *testing.T) {
 		"select set_config('work_mem', '5MB', false)":          "C:LOCK_TABLE Z:T",
 	} {
 		for _, pipelined := range []bool{true, false} {
-			c := r.raw()
-			c.do("set default_transaction_isolation = 'read committed'", "C:SET Z:I")
-			c.send(mParse("read", "table t"), mSync())
-			c.want(1, "1 Z:I")
-			r.pools.Pool(pool.Key{Database: "bench", User: "bench"}).Reconnect()
-			first, rest := concat(mQuery(sql), mQuery("begin")), concat(mDescribe('S', "read"), mSync(), mQuery("lock t"))
+			c := connect()
+			first, rest := concat(mQuery(sql), mQuery("begin")), concat(describe, mQuery("lock t"))
 			if pipelined {
 				first, rest = concat(first, rest), nil
 			}
@@ -239,6 +244,21 @@ func TestDescribeAfterNewDefault(t *testing.T) {
 			c.do("rollback", "C:ROLLBACK Z:I")
 			c.conn.Close() // It may be pinned.
 		}
+	}
+	// pgherd awaits the reply to RESET ALL before the next batch. The new level is therefore unknown only within the
+	// reset's own batch or transaction.
+	for name, batches := range map[string][][]byte{
+		"batch":       {concat(mUnnamed("begin"), mUnnamed("reset all"), mUnnamed("commit"), mUnnamed("begin"), describe)},
+		"transaction": {mQuery("begin"), mQuery("reset all"), mQuery("commit"), mQuery("begin"), describe},
+	} {
+		c := connect()
+		c.send(batches...)
+		c.replies(len(batches))
+		c.send(mQuery("lock t"))
+		if got := c.replies(1); got != "E:40001 Z:E" {
+			t.Errorf("reset all in an open %s: got %s, want 40001", name, got)
+		}
+		c.do("rollback", "C:ROLLBACK Z:I")
 	}
 }
 

@@ -130,7 +130,7 @@ func TestTerminatedBehindProof(t *testing.T) {
 	primary, standby := r.cluster.Conn(0), r.cluster.Conn(1)
 	for want, request := range map[string][]byte{"T E:57P01 Z:I": mQuery(read), "1 2 E:57P01 Z:I": concat(mUnnamed(read), mSync())} {
 		await(t, func() bool { // Late WAL may fail the proof, and the read then rightly succeeds on the primary.
-			got := ""
+			got, terminated := "", false
 			r.withoutPolls(func(write func()) {
 				reader := r.raw()
 				defer reader.conn.Close()
@@ -138,13 +138,15 @@ func TestTerminatedBehindProof(t *testing.T) {
 				r.awaitCaughtUp()
 				reader.send(request)
 				await(t, func() bool {
-					terminated := query[bool](t, standby, "select count(pg_terminate_backend(pid))"+sleeping)
+					terminated = query[bool](t, standby, "select count(pg_terminate_backend(pid))"+sleeping)
 					return terminated || query[bool](t, primary, "select count(*)"+sleeping)
 				})
 				got = reader.until('Z')
 			})
-			t.Logf("got %s, want %s", got, want)
-			return got == want
+			if terminated && got != want {
+				t.Fatalf("got %s, want %s", got, want)
+			}
+			return terminated
 		})
 	}
 }

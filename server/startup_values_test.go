@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/sqlparse"
 )
 
 // compareScript sends each batch through pgherd and to the primary, and compares the replies.
@@ -191,5 +192,21 @@ func TestErrorBehindDiscardAll(t *testing.T) {
 		c.send(mUnnamed("discard all"), x.message, mSync())
 		c.want(1, "1 2 C:DISCARD_ALL "+x.want+" Z:I")
 		c.do("select current_setting('work_mem')", "T D:7MB C:SELECT_1 Z:I")
+	}
+}
+
+// TestAnyRoleMaySetUniformParameters checks that sqlparse.SameOnAllNodes accepts no built-in parameter that needs a
+// privilege. The function anyRoleMaySet of package state relies on that. No startup packet has an internal parameter.
+func TestAnyRoleMaySetUniformParameters(t *testing.T) {
+	t.Parallel()
+	privileged := query[[]string](t, singleNodeRig(t).cluster.Conn(0),
+		"select array_agg(name) from pg_settings where context not in ('user', 'internal') and name not like '%.%'")
+	if len(privileged) == 0 {
+		t.Fatal("found no parameter that needs a privilege")
+	}
+	for _, name := range privileged {
+		if sqlparse.SameOnAllNodes(name) {
+			t.Errorf("SameOnAllNodes accepts %s, which not every role may set", name)
+		}
 	}
 }
