@@ -108,7 +108,7 @@ func shiftPosition(err error, offset int) error {
 
 // find consumes the longest sequence of words that names a command.
 func (t commandTable) find(a *args) (*command, error) {
-	candidates := t
+	candidates, tokens := t, a.tokens
 	for depth := 0; ; depth++ {
 		next := candidates.matching(depth, a.peek())
 		if len(next) > 0 && !next.misreadsKey(depth, a) {
@@ -120,7 +120,8 @@ func (t commandTable) find(a *args) (*command, error) {
 			return &candidates[i], nil
 		}
 		a.expected = candidates.wordsAt(depth)
-		return nil, addReadOnlyHint(a.fail(), depth, a.peek())
+		err := addReadOnlyHint(a.fail(), depth, a.peek())
+		return nil, addEquivalentHint(err, tokens)
 	}
 }
 
@@ -136,6 +137,25 @@ func addReadOnlyHint(err error, depth int, word token) error {
 	for _, keyword := range []string{"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "CREATE", "ALTER", "DROP", "GRANT", "REVOKE"} {
 		if ok && depth == 0 && word.is(keyword) {
 			e.Hint = "the console's tables are read-only views; use commands to change state, which HELP lists"
+		}
+	}
+	return err
+}
+
+// equivalentHints says what to do instead of commands that other tools have.
+var equivalentHints = map[string]string{
+	"SWITCHOVER":  "use PROMOTE NODE n to make a standby the primary",
+	"FAILOVER":    "use PROMOTE NODE n to make a standby the primary; EXPLAIN PROMOTE NODE n shows what it would do",
+	"ADD NODE":    "add the node to nodes in the configuration file and run RELOAD; RECOVER NODE n then makes it a standby",
+	"REMOVE NODE": "delete the node from nodes in the configuration file and run RELOAD",
+}
+
+// addEquivalentHint adds a hint to a syntax error if the statement begins with such a command.
+func addEquivalentHint(err error, tokens []token) error {
+	for words, hint := range equivalentHints {
+		ahead := args{tokens: tokens}
+		if ahead.tryWords(words) {
+			return asSQLError(err).WithHint(hint)
 		}
 	}
 	return err

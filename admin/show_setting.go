@@ -83,11 +83,17 @@ func unknownShowTarget(a *args, name string, keys []string, views []view) error 
 	if strings.Contains(name, ".") {
 		e.Code, e.Message = sqlstate.UndefinedObject, "unrecognized configuration key \""+name+"\""
 	}
-	if meant[name] == "" {
-		name = text.Nearest(name, spellings)
-	}
 	if meant[name] != "" {
 		return e.WithHintf("did you mean SHOW %s?", meant[name])
 	}
-	return e.WithHint("HELP SHOW lists the views, and SHOW POOL_SETTINGS the keys")
+	const parameters = "SHOW POOL_NODE_SETTINGS has PostgreSQL's parameters"
+	nearest := text.Nearest(name, spellings)
+	mayBeParameter := !strings.Contains(name, ".") && slices.Contains(keys, meant[nearest])
+	switch {
+	case nearest == "", mayBeParameter && !strings.HasPrefix(name, nearest[:1]): // max_connections is not log_connections.
+		return e.WithHint("HELP SHOW lists the views, and SHOW POOL_SETTINGS the keys; " + parameters)
+	case mayBeParameter:
+		return e.WithHintf("did you mean SHOW %s? %s", meant[nearest], parameters)
+	}
+	return e.WithHintf("did you mean SHOW %s?", meant[nearest])
 }
