@@ -15,6 +15,7 @@ func TestShell(t *testing.T) {
 	for _, c := range []struct{ command, output, err string }{
 		{"echo a; echo b >&2", "a\nb", ""},
 		{"printf x; exit 7", "x", "exit status 7"},
+		{"echo bad postgres://u:1/sesame@db", "bad ***", ""},
 		{"head -c 10000 /dev/zero | tr '\\0' y", strings.Repeat("y", maxHookOutput), ""},
 	} {
 		output, err := runShell(t.Context(), c.command, time.Minute)

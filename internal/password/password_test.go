@@ -44,6 +44,7 @@ func TestCommandResults(t *testing.T) {
 		{`printf 'a\0b'`, "", "zero byte", ""},
 		{`yes`, "", "more than 65535 bytes", ""},
 		{`echo hunter2; echo "no hunter2" >&2; exit 3`, "", "exit status 3", "no ***"},
+		{`echo bad postgres://u:1/sesame@db >&2; exit 3`, "", "exit status 3", "bad ***"},
 	} {
 		got, err := command(t, c.text, time.Hour, time.Hour).Await(t.Context(), "db1", 5433, user)
 		failure, _ := errors.AsType[*Error](err)
