@@ -38,6 +38,7 @@ clusters: {followed: {nodes: [{host: 127.0.0.1, port: %d}, {host: 127.0.0.1, por
 	b.blockStatement()
 	b.pausedFailover()
 	b.exhaustedPool()
+	b.adviceAndFailedCommand()
 	b.laggingStandby()
 	b.switchOver()
 	primary := b.lossyFailover()
@@ -134,6 +135,20 @@ func (b browser) exhaustedPool() {
 	}
 	b.mustPSQL("pgpool", "SET pool.size = 20")
 	b.click("header", "", "Overview")
+}
+
+// adviceAndFailedCommand checks that advice names its subject, and that a failed command is one event.
+func (b browser) adviceAndFailedCommand() {
+	b.mustPSQL("pgpool", "SET pool.query_wait_timeout = '2h'")
+	b.awaitHealthy()
+	b.awaitText(".notes li", "pool.query_wait_timeout: SET has changed the key")
+	if out, err := b.psql("pgpool", "RECOVER NODE 0"); err == nil {
+		b.Fatalf("the primary was recovered: %s", out)
+	}
+	b.awaitText(".recent li", "RECOVER NODE 0 failed")
+	if text := b.text(); strings.Count(text, "bench: RECOVER NODE 0") != 1 {
+		b.Errorf("the failed command is not shown exactly once:\n%s", text)
+	}
 }
 
 // laggingStandby makes replay on node 2 wait for a reader's lock.

@@ -18,8 +18,16 @@ function textOf(e) {
 
 const isAlarming = e => e.kind === 'status' && /^(down|quarantine),|^primary is none/.test(e.event);
 
+// withoutFailedStarts omits the start of each command that has failed, because the event of the failure repeats it.
+function withoutFailedStarts(events) {
+  const hasFailed = e => e.outcome === 'failed' || e.outcome === 'canceled';
+  const failed = events.filter(hasFailed);
+  const isRepeated = start => hasFailed(start) && failed.some(end => end.event.startsWith(`${start.event} failed`));
+  return events.filter(e => !isRepeated(e));
+}
+
 const EventList = ({events}) => html`<ol class="event-list">
-  ${events.map(e => html`<li key=${e.id} class=${isAlarming(e) ? 'alarming' : e.kind}>
+  ${withoutFailedStarts(events).map(e => html`<li key=${e.id} class=${isAlarming(e) ? 'alarming' : e.kind}>
     <p class="about"><time datetime=${parseTimestamp(e.at).toISOString()}>${dateAndTime(parseTimestamp(e.at))}</time>
       ${e.node_id !== null && html`<b>node ${e.node_id}</b>`}<span>${e.kind}${e.member && ` · member ${e.member}`}</span></p>
     <p class="text">${textOf(e)}</p></li>`)}

@@ -43,6 +43,11 @@ function headline({subject, finding}) {
   return sentence(text.length > 160 ? text.slice(0, 160) + '…' : text);
 }
 
+// noteText returns a piece of advice or a plain fact, after its subject unless it names that itself.
+function noteText({subject, finding}) {
+  return finding.includes(subject) ? sentence(finding) : `${subject}: ${sentence(finding)}`;
+}
+
 // shownFindings is the number of findings that are shown before the user asks for all of them.
 const shownFindings = 4;
 
@@ -61,7 +66,7 @@ export function Verdict({status, answer}) {
       ${hidden > 0 && html`<li><button onClick=${() => setExpanded(true)}>Show ${plural(hidden, 'more problem')}</button></li>`}
     </ul>`}
     ${notes.length + status.rules.length > 0 && html`<ul class="notes">
-      ${notes.map((f, i) => html`<li key=${i}>${sentence(f.finding)}.</li>`)}
+      ${notes.map((f, i) => html`<li key=${i}>${noteText(f)}.</li>`)}
       ${status.rules.length > 0 && html`<li><a href=${link('statements')}>${status.rules.length > 1 ? `${status.rules.length} statements are blocked or limited`
         : `A statement is ${describeRule(status.rules[0])}`}</a>.</li>`}
     </ul>`}
