@@ -14,6 +14,7 @@ import (
 type batch struct {
 	begin          *sqlparse.Facts // begin is the deferrable BEGIN in the batch, or nil.
 	firstStatement *sqlparse.Facts // firstStatement is the first statement other than that BEGIN.
+	needsPrimary   bool
 	// tiesBlock is set if the transaction block must stay on the server connection that runs the batch.
 	tiesBlock bool
 	// soleStatement is the batch's only statement if the batch may be answered locally. It is valid
@@ -76,42 +77,78 @@ const (
 	progressComplex // The batch has several statements, or other messages, and cannot be answered locally.
 )
 
-// statementNeed returns the kind of node that a statement needs. It takes into account the transaction
-// block, which the batch itself may open. f is nil if the statement does not exist or is prepared by
-// the same batch.
-func (l *lookahead) statementNeed(f *sqlparse.Facts) routing.Need {
-	if f != nil && !l.batch.usesChannels {
-		l.batch.usesChannels = l.judge.usesSubscriptions(f)
-	}
-	if l.batch.firstStatement == nil && f != l.batch.begin && !l.isDeferrableBegin(f) {
-		l.batch.firstStatement = f
-	}
-	if f != nil {
-		l.batch.unproven = l.batch.unproven || l.reach(f).Has(routing.ReachUnproven)
-		l.batch.plansLate = l.batch.plansLate || l.plansLate(f)
-		l.batch.changesOrReads = l.batch.changesOrReads || (!f.OnlyClearsSession && !l.isDeferrableBegin(f) && f != l.batch.begin)
-	}
-	if f != nil && (isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)) {
-		l.batch.hasQuery = true
-	}
-	if f != nil && f.Kind != sqlparse.Begin && !f.OnlySetsLocally {
-		l.batch.reads = true
-	}
-	switch {
-	case f == nil || f == l.batch.begin:
-		return routing.Read
-	case l.batch.begin != nil:
-		return l.needInBlock(f, l.batch.begin.Modes)
-	case l.session.Tx.Movable():
-		return l.needInBlock(f, l.session.Tx.Modes())
-	case l.isDeferrableBegin(f):
-		l.batch.begin = f
-		return l.session.needOfBlock(f.Modes, &l.batch)
-	case f.Traits.Has(sqlparse.Begins) && !f.Traits.Has(sqlparse.Ends) && !l.mayTieToStandby(f.Modes):
-		l.routingInfo.needPrimary(routing.OpensBlock)
+// demand is what a statement or a message asks of its batch.
+type demand struct {
+	need        routing.Need
+	tiesBlock   bool // See batch.tiesBlock.
+	setsLocally bool // See batch.setsLocally.
+}
+
+var (
+	onAnyNode     = demand{need: routing.Read}
+	onOneNode     = demand{need: routing.Read, tiesBlock: true}
+	onPrimaryNode = demand{need: routing.Write}
+)
+
+// add makes the batch meet a demand.
+func (b *batch) add(d demand) {
+	b.needsPrimary = b.needsPrimary || d.need == routing.Write
+	b.tiesBlock = b.tiesBlock || d.tiesBlock
+	b.setsLocally = b.setsLocally || d.setsLocally
+}
+
+// need returns the kind of node that the scanned part of the batch needs.
+func (b *batch) need() routing.Need {
+	if b.needsPrimary {
 		return routing.Write
 	}
-	return needOf(f)
+	return routing.Read
+}
+
+// addStatement adds a statement to the batch. f is nil if the statement does not exist or is prepared by the same batch.
+func (l *lookahead) addStatement(f *sqlparse.Facts) {
+	if f == nil {
+		return
+	}
+	b := &l.batch
+	l.addTraits(f)
+	switch modes, inBlock := l.blockModes(); {
+	case f == b.begin:
+	case inBlock:
+		ofBlock := l.session.demandOfBlock(modes)
+		b.add(ofBlock)
+		if ofBlock != onPrimaryNode {
+			b.add(l.demandInBlock(f, modes))
+		}
+	case l.isDeferrableBegin(f):
+		b.begin = f
+		b.add(l.session.demandOfBlock(f.Modes))
+	case opensBlock(f) && !l.mayTieToStandby(f.Modes):
+		l.addPrimaryReason(routing.OpensBlock)
+	default:
+		b.add(demand{need: needOf(f)})
+	}
+}
+
+// addTraits records what a statement says about its batch in any transaction block.
+func (l *lookahead) addTraits(f *sqlparse.Facts) {
+	b := &l.batch
+	isBegin := f == b.begin || l.isDeferrableBegin(f)
+	if b.firstStatement == nil && !isBegin {
+		b.firstStatement = f
+	}
+	b.usesChannels = b.usesChannels || l.judge.usesSubscriptions(f)
+	b.unproven = b.unproven || l.reach(f).Has(routing.ReachUnproven)
+	b.plansLate = b.plansLate || l.plansLate(f)
+	b.changesOrReads = b.changesOrReads || (!f.OnlyClearsSession && !isBegin)
+	b.hasQuery = b.hasQuery || isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)
+	b.reads = b.reads || (f.Kind != sqlparse.Begin && !f.OnlySetsLocally)
+}
+
+// addPrimaryReason records that the batch needs the primary, and why.
+func (l *lookahead) addPrimaryReason(why routing.Reason) {
+	l.routingInfo.needPrimary(why)
+	l.batch.add(onPrimaryNode)
 }
 
 // isDeferrableBegin reports whether f is a lone BEGIN whose node pgherd may choose by the statements
@@ -130,17 +167,15 @@ func (s *session) defersBegin() bool {
 	return s.config().Routing.DeferBegin && !s.InSessionMode() && !s.inStatementMode()
 }
 
-// needOfBlock returns the kind of node on which a transaction block with these modes may begin. It sets
-// b.tiesBlock if the block must then stay on that node.
-func (s *backendState) needOfBlock(m sqlparse.Modes, b *batch) routing.Need {
+// demandOfBlock returns where a transaction block with these modes may begin.
+func (s *backendState) demandOfBlock(m sqlparse.Modes) demand {
 	switch s.BlockScope(m) {
 	case state.ScopeAnyNode:
-		return routing.Read
+		return onAnyNode
 	case state.ScopeOneNode:
-		b.tiesBlock = true
-		return routing.Read
+		return onOneNode
 	}
-	return routing.Write
+	return onPrimaryNode
 }
 
 // mayTieToStandby reports whether a transaction block with these modes may be tied to a standby. A block
@@ -151,27 +186,22 @@ func (l *lookahead) mayTieToStandby(m sqlparse.Modes) bool {
 	return s.Settings.IsReadOnly(m) && (s.BlockScope(m) == state.ScopeOneNode || l.routing.WantsStandby(l.routingInfo.hint))
 }
 
-// needInBlock returns the kind of node that a statement needs in a transaction block with these modes
+// demandInBlock returns the demand of a statement in a transaction block with these modes
 // that is not yet tied to a server connection.
-func (l *lookahead) needInBlock(f *sqlparse.Facts, m sqlparse.Modes) routing.Need {
-	if l.session.needOfBlock(m, &l.batch) == routing.Write {
-		return routing.Write
-	}
+func (l *lookahead) demandInBlock(f *sqlparse.Facts, m sqlparse.Modes) demand {
 	switch {
 	case f.Kind == sqlparse.Empty, f.Traits.Has(sqlparse.Ends) && f.Tag != "":
-		return routing.Read
+		return onAnyNode
 	case f.Traits.Has(sqlparse.Begins), f.Traits.Has(sqlparse.Ends):
-		return routing.Write
+		return onPrimaryNode
 	case isMovableRead(f) && !l.batch.unproven:
-		return routing.Read
+		return onAnyNode
 	case f.OnlySetsLocally && needOf(f) == routing.Read && !l.batch.unproven && l.session.MayKeepLocalSetting():
-		l.batch.setsLocally = true
-		return routing.Read
+		return demand{need: routing.Read, setsLocally: true}
 	case l.mayTieToStandby(f.Modes.Within(m)) && (needOf(f) == routing.Read || isStandbyCursorCommand(f)):
-		l.batch.tiesBlock = true
-		return routing.Read
+		return onOneNode
 	}
-	return routing.Write
+	return onPrimaryNode
 }
 
 // isMovableRead reports whether the SQL of a statement shows nothing that ties its transaction to a
@@ -193,19 +223,16 @@ func isStandbyCursorCommand(f *sqlparse.Facts) bool {
 		!f.StandbyRefused()
 }
 
-// needIfTying returns the kind of node that a message needs in a movable transaction block. ties is
-// true if the message ties the block to its server connection, because it opens a named portal or
-// contains a value such as 'now'. Such a message needs the primary unless mayTieToStandby is true.
-func (l *lookahead) needIfTying(ties bool) routing.Need {
-	m, movable := l.blockModes()
-	if !movable {
-		return routing.Read
+// demandOfTie returns the demand of a message that ties a movable transaction block to its server connection, because
+// it opens a named portal or contains a value such as 'now'.
+func (l *lookahead) demandOfTie() demand {
+	switch modes, movable := l.blockModes(); {
+	case !movable:
+		return onAnyNode
+	case l.mayTieToStandby(modes):
+		return onOneNode
 	}
-	l.batch.tiesBlock = l.batch.tiesBlock || ties
-	if ties && !l.mayTieToStandby(m) {
-		return routing.Write
-	}
-	return routing.Read
+	return demand{need: routing.Write, tiesBlock: true}
 }
 
 // blockModes returns the modes of the movable transaction block that the batch opens or continues, if there is one.
@@ -254,25 +281,33 @@ func (b *batch) onlyEndsBlock() bool {
 // trackProgress follows the batch frame by frame for as long as it may be answered locally. f holds the
 // statement's facts for Query, Parse and Bind.
 func (b *batch) trackProgress(typ byte, body []byte, f *sqlparse.Facts) {
-	from, to := progressNone, progressExecuted
-	switch {
-	case typ == wire.Sync, typ == wire.Describe && b.describesLatest(body):
+	if typ == wire.Sync || (typ == wire.Describe && b.describesLatest(body)) {
 		return
-	case typ == wire.Query:
-	case typ == wire.Parse && message.IsPlainParse(body):
-		to = progressParsed
-	case typ == wire.Bind && message.IsPlainBind(body) && b.progress <= progressParsed:
-		from, to = b.progress, progressBound
-	case typ == wire.Execute && len(body) > 0 && body[0] == 0:
-		from, f = progressBound, b.soleStatement
-	default:
-		f = nil
 	}
-	if b.progress != from || f == nil || (b.soleStatement != nil && b.soleStatement != f) {
+	if typ == wire.Execute {
+		f = b.soleStatement
+	}
+	if isSole := f != nil && (b.soleStatement == nil || b.soleStatement == f); !isSole {
 		b.progress = progressComplex
 		return
 	}
-	b.progress, b.soleStatement = to, f
+	b.progress = b.progress.after(typ, body)
+	b.soleStatement = f
+}
+
+// after returns the progress after one more frame for the batch's only statement.
+func (p batchProgress) after(typ byte, body []byte) batchProgress {
+	switch {
+	case p == progressNone && typ == wire.Query:
+		return progressExecuted
+	case p == progressNone && typ == wire.Parse && message.IsPlainParse(body):
+		return progressParsed
+	case p <= progressParsed && typ == wire.Bind && message.IsPlainBind(body):
+		return progressBound
+	case p == progressBound && typ == wire.Execute && isUnnamed(body):
+		return progressExecuted
+	}
+	return progressComplex
 }
 
 // describesLatest reports whether a Describe message refers to the unnamed statement or portal that the

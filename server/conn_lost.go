@@ -142,7 +142,10 @@ func (ex *exchange) retryAfterLoss(loss connectionLoss, f failure) (retried bool
 		return false, serverErr
 	}
 	f.err = cmp.Or(serverErr, pgerr.NotRetried(int(f.Node), f.Fault.String()))
-	allowed := ex.pipeline.Empty() || ex.fallback.retries.allow(s, f)
+	allowed := true
+	if !ex.pipeline.Empty() {
+		allowed = ex.fallback.retries.spend(s, f).Runs()
+	}
 	if allowed || !waiting { // If the client's messages are not encoded yet, leaseServer refuses them.
 		ex.resendBatch()
 		return true, nil

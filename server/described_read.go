@@ -23,19 +23,19 @@ type describedRead struct {
 	open bool // open is set while the session's standby has a batch that has only parsed and described.
 }
 
-// needAtFlush returns the kind of node for a batch that has a Flush, and needs so far the given kind.
-func (l *lookahead) needAtFlush(soFar routing.Need, described bool) routing.Need {
+// addFlush ends the scan of a batch at a Flush. Unless the batch only describes, it may continue with a write.
+func (l *lookahead) addFlush(described bool) {
 	s, b := l.session, &l.batch
-	runsNothing := soFar == routing.Read && b.binds+b.executes == 0 && l.routingInfo.block == routing.NoBlock
+	runsNothing := !b.needsPrimary && b.binds+b.executes == 0 && l.routingInfo.block == routing.NoBlock
 	describes := described || (b.describes && b.takesSnapshot() && l.nodeCount() > 1)
 	// A block that can move would leave the locks behind. At a higher level, the Parse takes the snapshot of the read.
 	keepsLocks := b.tiesBlock || (s.Tx.Status() == wire.TxIdle && s.Settings.Isolation() == sqlparse.ReadCommitted)
 	if runsNothing && describes && keepsLocks {
 		b.onlyDescribes = true
-		return routing.Read
+		return
 	}
 	l.routingInfo.incomplete = true
-	return routing.Write
+	b.add(onPrimaryNode)
 }
 
 // noteFlush runs when a Flush has been encoded.

@@ -16,7 +16,7 @@ func (ex *exchange) dispatchFrames() (moved bool, err error) {
 	ex.guards.refresh()
 	for ex.request.hasRoom() && ex.output.LocalBytes() <= maxUnsentBytes {
 		if ex.pipeline.Full() && ex.input.FrameRemaining() == 0 {
-			ex.awaitAnswers()
+			ex.prepareWait(needsAllReplies)
 			return moved, nil
 		}
 		more, err := ex.dispatchFrame()
@@ -57,16 +57,15 @@ func (ex *exchange) dispatchFrame() (bool, error) {
 	case !message.IsClientMessage(typ):
 		return false, wire.Violation("unknown message type %q", typ)
 	}
-	ex.progress.awaitingReplies = (!ex.pipeline.AwaitingCopyData() && ex.pipeline.HasMidBatchQuery()) ||
-		ex.blockedByCopy(typ)
-	if ex.progress.awaitingReplies {
+	if (!ex.pipeline.AwaitingCopyData() && ex.pipeline.HasMidBatchQuery()) || ex.blockedByCopy(typ) {
+		ex.prepareWait(needsEarlierBatches)
 		return false, nil
 	}
 	if ex.session.server != nil && ex.pipeline.Skipping() && typ != wire.Sync {
 		return ex.dropFrame(size), nil // The server would ignore this frame.
 	}
 	moved, err := ex.answerOrForward(typ, size)
-	if err == errAnswered {
+	if dispatchGoesOn(err) {
 		return true, nil
 	}
 	return moved, err
@@ -151,18 +150,21 @@ func (ex *exchange) resumeDispatch() error {
 	if err == nil {
 		_, err = ex.encodeFrame(wire.Peek(ex.input.Pending()))
 	}
-	return ignoreAnswered(err)
+	if dispatchGoesOn(err) {
+		return nil
+	}
+	return err
 }
 
-// encodeFrame encodes the next frame once the session has a server connection for it.
+// encodeFrame encodes the next frame once the session has a server connection for it. It returns false if the
+// frame has to wait.
 func (ex *exchange) encodeFrame(typ byte, size int) (bool, error) {
-	done, err := ex.encode(typ, size)
-	if err == errAwaitingReply {
-		ex.current.earlyReplyIn = ex.pipeline.Unanswered() + 1
-		ex.awaitAnswers()
-		return false, nil
+	result, err := ex.encode(typ, size)
+	if err != nil {
+		return false, err
 	}
-	return done, err
+	ex.prepareWait(result)
+	return result == advanced, nil
 }
 
 // handleWithoutServer handles frames that need no server connection. handled is false if the frame
@@ -205,11 +207,4 @@ func (ex *exchange) passFrameBytes() bool {
 	}
 	ex.retry.consumeInput(len(b))
 	return len(b) > 0
-}
-
-// awaitAnswers holds back the next frame until pending replies have arrived. It also sends Flush,
-// because the server may buffer its replies until the end of the batch, which is being held back.
-func (ex *exchange) awaitAnswers() {
-	ex.progress.awaitingReplies = true
-	ex.request.askForReplies()
 }

@@ -85,6 +85,7 @@
 //   - startup_values.go: returning to the startup packet's values after RESET
 //   - obsolete_settings.go: settings that the server no longer knows after a major upgrade
 //   - encode.go, request.go, reject.go: the client's frames, and pgherd's own statements and rejections, to the server
+//   - frame_result.go: what a frame waits for
 //   - streamed.go: frames that are too large to buffer
 //   - hidden.go: where a statement of pgherd's may run among those of the client
 //   - early_snapshot.go: a transaction whose snapshot such a statement has taken

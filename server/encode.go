@@ -12,22 +12,24 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// encode translates one frame of the client for the server. It returns false if the frame has to wait,
-// for its remaining bytes or for earlier replies.
-func (ex *exchange) encode(typ byte, size int) (bool, error) {
+// encode translates one frame of the client for the server. An error ends the session.
+func (ex *exchange) encode(typ byte, size int) (frameResult, error) {
 	if ex.session.Tx.Portal() != state.NoPortal {
 		frame := ex.input.Pending()[:min(size, len(ex.input.Pending()))]
-		if ex.divertsToPortal(typ, frame[wire.HeaderLen:]) && len(frame) == size {
+		switch body := frame[wire.HeaderLen:]; {
+		case ex.endsPortal(typ, body):
+			ex.session.dropPortal()
+		case usesPortal(typ, body) && len(frame) == size:
 			return ex.answerFromPortal(frame)
 		}
 	}
 	if ex.remainderIsCanceled() {
 		ex.ahead.clearFacts()
 		ex.dropRefused(pgerr.Canceled(), size)
-		return true, nil
+		return advanced, nil
 	}
 	if ex.prepared.mustWaitForTag(typ) {
-		return false, errAwaitingReply
+		return needsEarlyReply, nil
 	}
 	ex.request.restoreBeforeMessage(typ)
 	if typ == wire.Parse || typ == wire.Describe {
@@ -37,43 +39,39 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		return ex.encodeLarge(typ, size)
 	}
 	if !ex.input.HasWholeFrame(size) {
-		return false, nil
+		return needsInput, nil
 	}
 	frame := ex.input.Pending()[:size]
-	ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, frame)
-	if ex.progress.awaitingReplies {
-		return false, nil
+	if ex.prepared.mustWaitForNames(typ, frame) {
+		return needsEarlierBatches, nil
 	}
 	if ex.splitBefore(typ) {
-		return true, nil
+		return advanced, nil
 	}
 	ex.pipeline.Open().SetEnd(ex.input.Offset() + size)
 	if (ex.guards.rules != nil && ex.refuseByRule(typ, frame, size)) ||
 		ex.refuseUnanalyzed(typ == wire.FunctionCall, size) {
-		return true, nil
+		return advanced, nil
 	}
 	switch typ {
 	case wire.Query:
-		whole, moved := ex.encodeOrSplitQuery(frame)
-		if !whole {
-			return moved, nil
-		}
+		return ex.encodeOrSplitQuery(frame), nil
 	case wire.Parse:
 		ex.session.group.Counts().ClientParses++
 		if err := ex.encodeParse(frame); err != nil {
-			return false, err
+			return 0, err
 		}
 	case wire.Bind:
-		if err := ex.encodeBind(frame, size); err != nil {
-			return false, err
+		if result, err := ex.encodeBind(frame, size); result != advanced || err != nil {
+			return result, err
 		}
 		ex.session.group.Counts().Binds++
 	case wire.Describe, wire.Close:
 		if typ == wire.Describe && size > wire.HeaderLen && frame[wire.HeaderLen] == 'S' {
 			ex.noteParseOnStandby()
 		}
-		if err := ex.prepared.encodeDescribeOrClose(typ, frame, ex.awaitsSnapshot()); err != nil {
-			return false, err
+		if result, err := ex.prepared.encodeDescribeOrClose(typ, frame, ex.awaitsSnapshot()); result != advanced || err != nil {
+			return result, err
 		}
 	case wire.Execute:
 		ex.request.encodeExecute(frame)
@@ -96,39 +94,47 @@ func (ex *exchange) encode(typ byte, size int) (bool, error) {
 		ex.pipeline.EndCopyData()
 		ex.request.forward(frame, pipeline.Reply{Request: pipeline.CopyEnd})
 	}
+	ex.consumeEncoded(typ, size)
+	return advanced, nil
+}
+
+// consumeEncoded runs when a whole frame has been encoded.
+func (ex *exchange) consumeEncoded(typ byte, size int) {
 	ex.retry.consumeInput(size)
 	if typ == wire.Query || typ == wire.Sync {
 		ex.positions.askAfterCommit()
 	}
 	ex.emitLocalIfSafe()
-	return true, nil
 }
 
-// encodeOrSplitQuery encodes a Query whole, or only its first part. moved is false if it has to wait instead.
-func (ex *exchange) encodeOrSplitQuery(frame []byte) (whole, moved bool) {
+// encodeOrSplitQuery encodes a Query whole, or only its first part.
+func (ex *exchange) encodeOrSplitQuery(frame []byte) frameResult {
 	sql, _, _ := wire.CString(frame[wire.HeaderLen:])
 	f := ex.ahead.peekFacts(sql)
 	if ex.concurrentMustWait(f) {
 		ex.ahead.clearFacts()
-		ex.progress.keepsServer = true
-		ex.awaitAnswers()
-		return false, false
+		return needsIdleServer
 	}
 	cannotSplit := false
 	if ex.mayHaveToSplit(f) {
+		if ex.pipeline.Unanswered() > 0 {
+			ex.ahead.clearFacts()
+			return needsAllReplies
+		}
 		done := ex.splitForHidden(f, sql, true)
-		if done == sentFirstPart || done == awaitsReplies {
-			return false, done == sentFirstPart
+		if done == sentFirstPart {
+			return advanced
 		}
 		cannotSplit = done == leftWhole
 	}
 	if ex.splitQuery(sql) {
-		return false, true
+		return advanced
 	}
 	ex.request.queryLeftWhole = cannotSplit
 	ex.encodeQuery(frame)
 	ex.request.queryLeftWhole = false
-	return true, true
+	ex.consumeEncoded(wire.Query, len(frame))
+	return advanced
 }
 
 func (ex *exchange) encodeQuery(frame []byte) {

@@ -72,15 +72,15 @@ type retries struct {
 	lostAt time.Time
 }
 
-// allow applies the rule to a failure, counts the result, and reports whether the batch runs again.
-func (r *retries) allow(s *session, f failure) bool {
+// spend applies the rule to a failure, counts the result, and returns the decision.
+func (r *retries) spend(s *session, f failure) routing.Retry {
 	r.next, r.last, r.deadline = r.budget.Spend(f.Failure), &f, time.Now().Add(maxStandbyWait)
 	if r.next == routing.GivesUp {
 		r.giveUp(s)
 	} else {
 		s.worker.stats.CountRetry(f.Node, f.Fault, r.next.Runs())
 	}
-	return r.next.Runs()
+	return r.next
 }
 
 // giveUp records that the batch gets no further attempt, and returns the error for its client.

@@ -148,19 +148,14 @@ type splitResult uint8
 const (
 	leftWhole      splitResult = iota // It cannot be split, or its first statement takes the snapshot.
 	noSnapshotSeen                    // None of the statements that have arrived takes a snapshot.
-	awaitsReplies                     // It must wait for the earlier batches.
 	awaitsRest                        // It must arrive completely, because its leading statements may commit.
 	sentFirstPart
 )
 
 // splitForHidden sends the leading statements of such a Query by themselves. If whole is false, sql is only its beginning.
+// The earlier batches must have been answered.
 func (ex *exchange) splitForHidden(f *sqlparse.Facts, sql []byte, whole bool) splitResult {
 	s := ex.session
-	if ex.pipeline.Unanswered() > 0 {
-		ex.ahead.clearFacts()
-		ex.awaitAnswers()
-		return awaitsReplies
-	}
 	open := ex.pipeline.Open()
 	outsideBlock := open.LeavesBlock() || (s.Tx.Status() == wire.TxIdle && !open.Begins())
 	n, found, encoding := 0, false, s.currentEncoding()

@@ -16,20 +16,18 @@ import (
 	"github.com/pgherd/pgherd/server/notify"
 )
 
-// errAnswered means that the batch was answered without a server connection, locally or with an error. Dispatch
-// continues with the pending input, so a batch that is still there is scanned again.
+// errAnswered means that the batch was answered without a server connection, locally or with an error.
 var errAnswered = errors.New("answered without a server connection")
 
 // errParked means that the exchange is waiting in a pool's queue and gives up its coroutine. All
 // callers return, and serve is called again when the task is woken.
 var errParked = errors.New("parked")
 
-func ignoreAnswered(err error) error {
-	if err == errAnswered {
-		return nil
-	}
-	return err
-}
+// errScanAgain means that the batch has left its wait because the catalog may now show that it needs no primary.
+var errScanAgain = errors.New("the batch must be scanned again")
+
+// dispatchGoesOn reports whether dispatch continues with the pending input after err.
+func dispatchGoesOn(err error) bool { return err == errAnswered || err == errScanAgain }
 
 // dialRetryDelay is how long a session waits before it tries again after a node was unreachable.
 const dialRetryDelay = 20 * time.Millisecond
@@ -112,8 +110,8 @@ func (ex *exchange) newLeaseSearch(need routing.Need) leaseSearch {
 }
 
 // findServer returns a server connection, and waits for one if necessary. It repeats one of two steps. A step that
-// returns neither a connection nor an error has waited once, or has changed what the batch needs. Two errors are not
-// failures: errParked suspends the search, and errAnswered means that the batch no longer needs a connection.
+// returns neither a connection nor an error has waited once, or has changed what the batch needs. Three errors are not
+// failures: errParked suspends the search, and errAnswered and errScanAgain end it.
 func (l *leaseSearch) findServer() (server *pool.Conn, err error) {
 	for server == nil && err == nil {
 		if l.inQueue {
@@ -219,7 +217,7 @@ func (l *leaseSearch) awaitPrimary() error {
 	switch {
 	case info.lacksCatalog && !l.session.catalog().Pending():
 		info.lacksCatalog = false
-		return errAnswered
+		return errScanAgain
 	case info.lacksCatalog && (deadline.IsZero() || nextPoll.Before(deadline)):
 		return l.wait.awaitTopology(nextPoll, nil)
 	}

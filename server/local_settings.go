@@ -94,9 +94,12 @@ func (r *requestWriter) repeatStatement(parse, bind string) {
 // onRepeatFailed handles a server that rejects a setting that another one has accepted, and so skips the batch. A
 // standby may lack a new role. If the primary rejects the setting, the transaction fails.
 func (ex *exchange) onRepeatFailed(e *wire.Error) error {
-	if ex.session.onStandby() && ex.retry.canMove() && ex.mayRetry(routing.StandbyRefused, e) {
-		ex.dropServerAndRetry()
-		return nil
+	if ex.session.onStandby() && ex.retry.canMove() {
+		next := ex.spendRetry(routing.StandbyRefused, e)
+		if next.Runs() {
+			ex.dropServerAndRetry()
+			return nil
+		}
 	}
 	ex.output.DropUnscanned()
 	ex.session.dropServer()

@@ -218,7 +218,8 @@ func (ex *exchange) dryRun(f *sqlparse.Facts) (routing.Input, routing.Session) {
 	defer func() { ex.ahead.batch, ex.ahead.routingInfo = batchBefore, before }()
 	ex.ahead.batch, ex.ahead.routingInfo = batch{}, routingInfo{}
 	ex.ahead.routingInfo.add(f, ex.session, ex.ahead.nodeCount())
-	need := ex.ahead.statementNeed(f)
+	ex.ahead.addStatement(f)
+	need := ex.ahead.batch.need()
 	if ex.session.PrimaryOnly() {
 		need = routing.Write
 	}

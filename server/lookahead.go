@@ -55,13 +55,13 @@ func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err e
 	l.policy.followReload()
 	l.clearFacts()
 	l.unnamed = l.session.Statements.Unnamed.Facts()
-	l.routingInfo, l.batch, need = routingInfo{}, batch{}, routing.Read
+	l.routingInfo, l.batch = routingInfo{}, batch{}
 	for b := l.input.Pending(); ; {
 		typ, size := wire.Peek(b)
 		seen := len(l.input.Pending()) - len(b)
 		switch {
 		case size < 0:
-			return need, false, wire.BadLength(b)
+			return 0, false, wire.BadLength(b)
 		case size > stream.MaxBufferedFrame && size > len(b), seen > stream.MaxBufferedFrame:
 			l.batch.progress, l.batch.tiesBlock, l.routingInfo.incomplete = progressComplex, true, true
 			return routing.Write, true, nil // The batch is too large to buffer.
@@ -71,36 +71,33 @@ func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err e
 		case size == 0 || size > len(b):
 			l.progress.awaitingClient = len(b) == 0 && seen > 0
 			l.input.Reserve(seen + max(size, wire.HeaderLen))
-			return need, false, nil
+			return 0, false, nil
 		}
-		frameNeed, end := l.scanFrame(typ, b[wire.HeaderLen:size])
-		if l.session.Tx.Movable() || l.batch.begin != nil {
-			frameNeed = min(frameNeed, l.needIfTying(sqlparse.NamesTransactionTime(b[wire.HeaderLen:size])))
+		end := l.scanFrame(typ, b[wire.HeaderLen:size])
+		if _, movable := l.blockModes(); movable && sqlparse.NamesTransactionTime(b[wire.HeaderLen:size]) {
+			l.batch.add(l.demandOfTie())
 		}
 		l.batch.portal.note(typ, b[wire.HeaderLen:size])
 		if l.batch.setsLocally {
 			l.noteRoleSetting(typ, b[wire.HeaderLen:size])
 		}
 		if typ == wire.Flush {
-			frameNeed = l.needAtFlush(need, described)
-		}
-		if frameNeed == routing.Write {
-			need = routing.Write
+			l.addFlush(described)
 		}
 		if end {
 			if b := &l.batch; b.setsLocally && b.binds != b.executes { // It is unclear which settings take effect.
-				need = routing.Write
+				b.add(onPrimaryNode)
 			}
 			l.batch.tiesBlock = l.batch.tiesBlock || l.tiesPortalToStandby()
 			l.batch.size = seen + size
-			return need, true, nil
+			return l.batch.need(), true, nil
 		}
 		b = b[size:]
 	}
 }
 
-// scanFrame returns the kind of node that one frame needs, and whether the frame ends the batch.
-func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end bool) {
+// scanFrame adds one frame to the batch, and reports whether the frame ends the batch.
+func (l *lookahead) scanFrame(typ byte, body []byte) (end bool) {
 	switch typ {
 	case wire.Query:
 		sql, _, _ := wire.CString(body)
@@ -109,7 +106,11 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 		l.batch.countQuery(f)
 		l.batch.noteUnnamedUse(unnamedReplaced)
 		l.batch.trackProgress(typ, body, f)
-		return min(l.statementNeed(f), l.needIfTying(f.OnlySetsLocally && !isRepeatable(f, sql))), true
+		l.addStatement(f)
+		if f.OnlySetsLocally && !isRepeatable(f, sql) {
+			l.batch.add(l.demandOfTie())
+		}
+		return true
 	case wire.Parse:
 		name, rest, _ := wire.CString(body)
 		sql, _, _ := wire.CString(rest)
@@ -119,7 +120,8 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 			l.batch.noteUnnamedUse(unnamedReplaced)
 		}
 		l.batch.trackProgress(typ, body, f)
-		return l.statementNeed(f), false
+		l.addStatement(f)
+		return false
 	case wire.Bind:
 		portal, rest, _ := wire.CString(body)
 		name, values, _ := wire.CString(rest)
@@ -130,14 +132,21 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 			l.batch.noteUnnamedUse(unnamedInherited)
 		}
 		l.batch.trackProgress(typ, body, f)
-		return min(l.statementNeed(f), l.needIfTying(len(portal) > 0), l.needOfValues(f, values)), false
+		l.addStatement(f)
+		if len(portal) > 0 {
+			l.batch.add(l.demandOfTie())
+		}
+		if mayResetByNull(f, values) {
+			l.addPrimaryReason(routing.Writes)
+		}
+		return false
 	case wire.FunctionCall:
 		l.batch.progress = progressComplex
-		l.routingInfo.needPrimary(routing.Writes)
-		return routing.Write, true
-	case wire.Flush: // needAtFlush decides.
+		l.addPrimaryReason(routing.Writes)
+		return true
+	case wire.Flush: // addFlush decides.
 		l.batch.progress = progressComplex
-		return routing.Read, true
+		return true
 	case wire.Execute:
 		l.batch.executes++
 	case wire.Describe:
@@ -150,22 +159,21 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (need routing.Need, end boo
 		}
 	}
 	l.batch.trackProgress(typ, body, nil)
-	return routing.Read, typ == wire.Sync || typ == wire.Terminate
+	return typ == wire.Sync || typ == wire.Terminate
 }
 
-// needOfValues keeps set_config with a NULL off the standbys. It resets the parameter, and pgherd would read back that
-// standby's default as the session's value.
-func (l *lookahead) needOfValues(f *sqlparse.Facts, values []byte) routing.Need {
+// mayResetByNull reports whether a Bind may pass NULL to set_config. That resets the parameter, and pgherd would read
+// back a standby's default as the session's value.
+func mayResetByNull(f *sqlparse.Facts, values []byte) bool {
 	if f == nil || !f.Traits.Has(sqlparse.Configures) || f.OnlySetsLocally {
-		return routing.Read
+		return false
 	}
 	for _, value := range message.BindValues(values) {
 		if value == nil {
-			l.routingInfo.needPrimary(routing.Writes)
-			return routing.Write
+			return true
 		}
 	}
-	return routing.Read
+	return false
 }
 
 // tiesPortalToStandby reports whether the batch may leave the unnamed portal open in a block that will never need the primary.

@@ -112,24 +112,22 @@ func (s *session) releasePortalIfDropped() {
 	}
 }
 
-// divertsToPortal reports whether the next frame is for a portal that is not on the session's server connection. It
-// records if the frame drops that portal instead.
-func (ex *exchange) divertsToPortal(typ byte, body []byte) bool {
-	s := ex.session
-	if dropsPortal(typ, body) || ex.pipeline.AnyBatch((*state.Effects).Ends) {
-		s.Tx.DropPortal()
-		s.releasePortalIfDropped()
-		return false
-	}
-	return usesPortal(typ, body)
+// endsPortal reports whether the next frame drops the open portal, or follows the end of its transaction.
+func (ex *exchange) endsPortal(typ byte, body []byte) bool {
+	return dropsPortal(typ, body) || ex.pipeline.AnyBatch((*state.Effects).Ends)
 }
 
-// answerFromPortal answers such a frame, once the client has all earlier replies. It returns false until then.
-func (ex *exchange) answerFromPortal(frame []byte) (bool, error) {
+func (s *session) dropPortal() {
+	s.Tx.DropPortal()
+	s.releasePortalIfDropped()
+}
+
+// answerFromPortal answers a frame for a portal that is not on the session's server connection, once the client has
+// all earlier replies.
+func (ex *exchange) answerFromPortal(frame []byte) (frameResult, error) {
 	s := ex.session
 	if ex.pipeline.ClientWaiting() || !ex.output.Flushed() {
-		ex.awaitAnswers()
-		return false, nil
+		return needsAllReplies, nil
 	}
 	ex.retry.disable()
 	ex.progress.yielded = true
@@ -142,14 +140,14 @@ func (ex *exchange) answerFromPortal(frame []byte) (bool, error) {
 	default:
 		var err error
 		if refusal, err = ex.relayPortal(p, frame); err != nil {
-			return false, err
+			return 0, err
 		}
 	}
 	if refusal != nil { // The transaction must fail on the primary too.
 		ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, refusal))
 	}
 	ex.retry.consumeInput(len(frame))
-	return true, nil
+	return advanced, nil
 }
 
 // relayPortal sends a frame to the portal's connection, and the reply to the client. It returns the error that the

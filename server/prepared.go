@@ -67,16 +67,18 @@ func (ex *exchange) encodeParse(frame []byte) error {
 
 // encodeBind forwards a Bind message with the server-side name of the statement. size is the length of
 // the whole message, of which b may be only the beginning.
-func (ex *exchange) encodeBind(b []byte, size int) error {
+func (ex *exchange) encodeBind(b []byte, size int) (frameResult, error) {
 	portal, rest, ok := wire.CString(b[wire.HeaderLen:])
 	name, rest, ok2 := wire.CString(rest)
 	if !ok || !ok2 {
-		return wire.Violation("malformed Bind")
+		return 0, wire.Violation("malformed Bind")
 	}
 	if f := ex.session.Statements.FactsOf(name); f != nil {
-		ex.progress.keepsServer = ex.concurrentMustWait(f)
-		if ex.progress.keepsServer || ex.isolation.mustKnowTransaction(f) {
-			return errAwaitingReply
+		if ex.concurrentMustWait(f) {
+			return needsIdleServer, nil
+		}
+		if ex.isolation.mustKnowTransaction(f) {
+			return needsEarlyReply, nil
 		}
 		if e := ex.admitStatement(f); e != nil {
 			ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
@@ -84,13 +86,13 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 				ex.retry.disable()
 				ex.input.DropFrame(size)
 			}
-			return nil
+			return advanced, nil
 		}
 		ex.isolation.isolate(f, false)
 	}
-	server, p, err := ex.prepared.resolveStatement(name)
-	if err != nil {
-		return err
+	server, p, result := ex.prepared.resolveStatement(name)
+	if result != advanced {
+		return result, nil
 	}
 	if p.Facts() != nil {
 		getSQL := func() []byte { return ex.session.sqlOf(name) }
@@ -128,7 +130,7 @@ func (ex *exchange) encodeBind(b []byte, size int) error {
 		ex.retry.consumeInput(len(b))
 		ex.input.StreamFrame(missing)
 	}
-	return nil
+	return advanced, nil
 }
 
 // sqlOf returns the SQL of a named or the unnamed statement, or nil if there is none.

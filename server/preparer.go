@@ -1,8 +1,6 @@
 package server
 
 import (
-	"errors"
-
 	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
@@ -22,10 +20,6 @@ type preparer struct {
 	request  *requestWriter
 	pipeline *pipeline.Queue
 }
-
-// errAwaitingReply means that a message must wait until the server has described its statement, or has
-// answered the earlier requests.
-var errAwaitingReply = errors.New("waiting for a reply of the server")
 
 // statementFor returns the shared or private statement for the body of a Parse message, depending on
 // the session's current state.
@@ -86,26 +80,26 @@ func (pr *preparer) prepare(p state.Prepared, e pipeline.Reply) string {
 // ensurePrepared makes sure that a client's statement is prepared on the server connection, and returns
 // its server-side name. A copy that was parsed before the client prepared the statement is not used,
 // because it may mean something else.
-func (pr *preparer) ensurePrepared(p state.Prepared) (string, error) {
+func (pr *preparer) ensurePrepared(p state.Prepared) (string, frameResult) {
 	s := pr.session
 	if name, ok := s.server.Statements.Find(p.Statement().Name, p.ParseSeq()); ok {
-		return name, nil
+		return name, advanced
 	}
 	// Let the server report that the statement does not exist.
 	if _, encodable := charset.Reencode(p.Statement().Body(), p.Reported(), s.Settings.Reported()); !encodable {
 		pr.freeName(p.Name())
-		return p.Name(), nil
+		return p.Name(), advanced
 	}
 	if p.ClientKnowsColumns() {
 		return pr.verifyColumns(p)
 	}
-	return pr.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()}), nil
+	return pr.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()}), advanced
 }
 
 // resolveStatement prepares the client's statement on the server connection if necessary, and returns
 // its server-side name. A name that the client never prepared is returned unchanged, so that the server
 // rejects it.
-func (pr *preparer) resolveStatement(name []byte) (string, state.Prepared, error) {
+func (pr *preparer) resolveStatement(name []byte) (string, state.Prepared, frameResult) {
 	pr.freeForeignNames()
 	if len(name) == 0 {
 		return pr.resolveUnnamed()
@@ -114,56 +108,56 @@ func (pr *preparer) resolveStatement(name []byte) (string, state.Prepared, error
 	switch {
 	case !ok:
 		pr.freeName(string(name))
-		return string(name), p, nil
+		return string(name), p, advanced
 	case pr.session.usesClientNames():
-		return p.Name(), p, nil
+		return p.Name(), p, advanced
 	case p.Statement().Streamed():
 		if !p.IsOn(pr.session.server) {
 			pr.freeName(p.Name())
 		}
-		return p.Name(), p, nil
+		return p.Name(), p, advanced
 	case p.Statement().SQL:
 		pr.prepareUnderClientName(p.Name(), p)
-		return p.Name(), p, nil
+		return p.Name(), p, advanced
 	}
 	p = pr.session.PrivatizeIfNeeded(p, pr.constantsDiffer(), pr.session.server, pr.session.id)
-	server, err := pr.ensurePrepared(p)
-	return server, p, err
+	server, result := pr.ensurePrepared(p)
+	return server, p, result
 }
 
 // resolveUnnamed makes the client's unnamed statement available on the server connection. If the client
 // has none, it closes any unnamed statement that another session left there.
-func (pr *preparer) resolveUnnamed() (server string, p state.Prepared, err error) {
+func (pr *preparer) resolveUnnamed() (server string, p state.Prepared, result frameResult) {
 	s, n := pr.session, &pr.session.Statements.Unnamed
 	switch {
 	case s.usesClientNames():
 	case n.StreamedOn(s.server):
-		return "", state.NewPrepared(pool.NewStreamedStatement(), n.Facts(), 0), nil
+		return "", state.NewPrepared(pool.NewStreamedStatement(), n.Facts(), 0), advanced
 	case n.Body() == nil:
 		pr.request.closeStatement("", "")
 	case n.TakeChanged():
 		pr.pipeline.Expect(pr.request.rejectParse(message.HiddenName, pgerr.ResultTypeChanged()))
 		server = message.HiddenName
 	case len(n.Description()) > 0 && pr.pipeline.DescribePending(""):
-		err = errAwaitingReply
+		result = needsEarlyReply
 	case n.ParsedOn(s.server) && !n.Reused():
 	default:
 		server = pr.reusedName()
 		if server == "" {
-			err = pr.reparseUnnamed()
+			result = pr.reparseUnnamed()
 		}
 	}
-	return server, state.NewPrepared(pool.Statement{}, n.Facts(), 0), err
+	return server, state.NewPrepared(pool.Statement{}, n.Facts(), 0), result
 }
 
 // reparseUnnamed parses the client's unnamed statement on the current server connection.
-func (pr *preparer) reparseUnnamed() error {
+func (pr *preparer) reparseUnnamed() frameResult {
 	s, n := pr.session, &pr.session.Statements.Unnamed
 	body, columns := n.AsDescribed()
 	body, encodable := charset.Reencode(body, n.Reported(), s.Settings.Reported())
 	if !encodable {
 		pr.request.closeStatement("", "")
-		return nil
+		return advanced
 	}
 	pr.prepareExecuteTargets(n.Facts())
 	pr.request.buf = message.AppendParse(pr.request.buf, "", body)
@@ -175,10 +169,10 @@ func (pr *preparer) reparseUnnamed() error {
 
 // encodeDescribeOrClose encodes a Describe or Close message for a statement or a portal. awaitsSnapshot is set if
 // preparing the statement would take the snapshot of the transaction; see early_snapshot.go.
-func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, awaitsSnapshot bool) error {
+func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, awaitsSnapshot bool) (frameResult, error) {
 	kind, name, ok := message.ParseTarget(frame[wire.HeaderLen:])
 	if !ok {
-		return wire.Violation("malformed Describe or Close")
+		return 0, wire.Violation("malformed Describe or Close")
 	}
 	switch {
 	case kind == 'P' && typ == wire.Describe:
@@ -187,15 +181,15 @@ func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, awaitsSnapshot
 		pr.request.forward(frame, pipeline.Reply{Request: pipeline.Close})
 	case typ == wire.Describe:
 		before := len(pr.pipeline.Outstanding())
-		server, p, err := pr.resolveStatement(name)
-		if err == nil {
+		server, p, result := pr.resolveStatement(name)
+		if result == advanced {
 			pr.prepareExecuteTargets(p.Facts()) // Describe looks up the target of an EXECUTE again.
 		}
 		if awaitsSnapshot && pr.request.parsesSince(before) {
 			pr.session.server.EarlySnapshot = true
 		}
-		if err != nil {
-			return err
+		if result != advanced {
+			return result, nil
 		}
 		pr.request.buf = message.AppendForStatement(pr.request.buf, wire.Describe, server)
 		pr.pipeline.Expect(pr.expectUse(pipeline.DescribeStatement, p, name, server))
@@ -209,7 +203,7 @@ func (pr *preparer) encodeDescribeOrClose(typ byte, frame []byte, awaitsSnapshot
 	default: // Other sessions may use the statement on the server connection.
 		pr.encodeClose(string(name))
 	}
-	return nil
+	return advanced, nil
 }
 
 func (pr *preparer) encodeClose(name string) {
@@ -231,9 +225,9 @@ func (pr *preparer) forwardNamedClose(name string, frame []byte) {
 	pr.request.forward(frame, pipeline.Reply{Request: pipeline.Close, ClientName: name, Previous: before})
 }
 
-// statementVanished reports whether a shared statement is missing from the server connection, because a
-// function ran DEALLOCATE, and the batch can be retried on another connection.
-func (pr *preparer) statementVanished(e *wire.Error) bool {
+// forgetVanishedStatement forgets a shared statement if e says that it is missing from the server connection, because a
+// function ran DEALLOCATE. It reports whether it did and the batch can be retried on another connection.
+func (pr *preparer) forgetVanishedStatement(e *wire.Error) bool {
 	name := pr.pipeline.SharedNameIn(e)
 	if e.Code != sqlstate.InvalidStatementName || name == "" {
 		return false

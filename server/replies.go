@@ -7,7 +7,6 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
-	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
@@ -280,14 +279,12 @@ func (ex *exchange) onError(frame []byte) error {
 		// with the wrong settings, so it is stopped, and its result is not used.
 		ex.session.cluster.pools.Cancel(ex.session.server)
 		return ex.handleConnLost(e)
-	case (ex.prepared.statementVanished(e) || ex.needsFreshConn(e)) && ex.retryOnOtherConn(e):
-	case ex.rejectsRewrite(e) && ex.mayRetry(routing.ConnectionUnusable, e):
-		ex.retryFailedBatch()
-	case ex.refusedByStandby(e) && ex.retryRefused(e):
-	default:
-		return ex.onRequestFailed(frame, e)
 	}
-	return nil
+	retried := ex.retryAfterError(e)
+	if retried {
+		return nil
+	}
+	return ex.onRequestFailed(frame, e)
 }
 
 // onRequestFailed treats an error as the reply to the current request. It also drops the requests that

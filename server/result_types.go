@@ -76,9 +76,9 @@ func (pr *preparer) recordUnnamedDescription(typ byte, frame []byte) {
 
 // verifyUnnamed is verifyColumns for the unnamed statement, which has just been parsed again. Some drivers
 // cause that for every query, so a read that can be taken back does not wait for the answer.
-func (pr *preparer) verifyUnnamed(columns string) error {
+func (pr *preparer) verifyUnnamed(columns string) frameResult {
 	if columns == "" {
-		return nil
+		return advanced
 	}
 	check := &pipeline.DescribeCheck{Columns: columns,
 		Overtaken: pr.retry.mode.readOnly() && pr.retry.canMove() && !pr.pipeline.ClientWaiting()}
@@ -86,16 +86,16 @@ func (pr *preparer) verifyUnnamed(columns string) error {
 	pr.pipeline.Expect(pipeline.Reply{Request: pipeline.DescribeStatement, Visibility: pipeline.Hidden,
 		Facts: pr.session.Statements.Unnamed.Facts(), DescribeCheck: check})
 	if check.Overtaken {
-		return nil
+		return advanced
 	}
-	return errAwaitingReply
+	return needsEarlyReply
 }
 
 // onUnnamedChanged is onResultTypeChanged for the unnamed statement.
 func (ex *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
 	switch {
 	case ex.retry.mode.readOnly() && ex.retry.canMove():
-		ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) // On the primary, the batch waits for the check.
+		ex.spendRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) // On the primary, the batch waits for the check.
 		ex.dropServerAndRetry()
 	case check.Overtaken:
 		return ex.handleConnLost(pgerr.ResultTypeChanged())
@@ -106,22 +106,22 @@ func (ex *exchange) onUnnamedChanged(check *pipeline.DescribeCheck) error {
 }
 
 // verifyColumns checks that a statement has the result columns that the client knows on this server
-// connection too. It returns errAwaitingReply until the server has answered.
-func (pr *preparer) verifyColumns(p state.Prepared) (string, error) {
+// connection too. It returns needsEarlyReply until the server has answered.
+func (pr *preparer) verifyColumns(p state.Prepared) (string, frameResult) {
 	s := pr.session
 	if p.ResultTypeChanged() {
 		s.Statements.SetResultTypeChanged(p, false)
 		pr.pipeline.Expect(pr.request.rejectParse(p.Name(), pgerr.ResultTypeChanged()))
-		return message.HiddenName, nil
+		return message.HiddenName, advanced
 	}
 	if pr.pipeline.DescribePending(p.Name()) {
-		return "", errAwaitingReply
+		return "", needsEarlyReply
 	}
 	if now := p.Statement().WithContext(s.PlanContext(p.Facts())); now != p.Statement() {
 		return pr.ensurePrepared(s.Statements.Redefine(p, now))
 	}
 	pr.prepare(p, pipeline.Reply{Request: pipeline.Parse, Visibility: pipeline.Hidden, Facts: p.Facts()})
-	return "", errAwaitingReply
+	return "", needsEarlyReply
 }
 
 // onResultTypeChanged handles a statement whose result columns differ from those that the client knows.
@@ -129,10 +129,12 @@ func (pr *preparer) verifyColumns(p state.Prepared) (string, error) {
 // that the client has seen. Otherwise the statement's next use fails.
 func (ex *exchange) onResultTypeChanged(p state.Prepared) {
 	s := ex.session
-	if ex.retry.mode.readOnly() && !s.onPrimary() && s.Unpinned() &&
-		ex.mayRetry(routing.StandbyRefused, pgerr.ResultTypeChanged()) {
-		ex.dropServerAndRetry()
-		return
+	if ex.retry.mode.readOnly() && !s.onPrimary() && s.Unpinned() {
+		next := ex.spendRetry(routing.StandbyRefused, pgerr.ResultTypeChanged())
+		if next.Runs() {
+			ex.dropServerAndRetry()
+			return
+		}
 	}
 	s.Statements.SetResultTypeChanged(p, true)
 }

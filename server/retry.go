@@ -8,17 +8,33 @@ import (
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 )
 
-// mayRetry asks routing.RetryBudget whether a batch that could be sent again gets another attempt. If the caller takes
-// the batch back regardless, leaseServer answers it with err.
-func (ex *exchange) mayRetry(fault routing.Fault, err *wire.Error) bool {
-	return ex.fallback.retries.allow(ex.session, ex.failureOf(fault, err))
+// spendRetry charges a failed attempt to the batch's routing.RetryBudget, and returns its decision. If that is not to
+// run the batch again and the caller takes it back regardless, leaseServer answers it with err.
+func (ex *exchange) spendRetry(fault routing.Fault, err *wire.Error) routing.Retry {
+	return ex.fallback.retries.spend(ex.session, ex.failureOf(fault, err))
+}
+
+// retryAfterError takes back a batch that has got the error e, if another attempt may succeed and is allowed.
+func (ex *exchange) retryAfterError(e *wire.Error) (retried bool) {
+	vanished := ex.prepared.forgetVanishedStatement(e)
+	if vanished || ex.needsFreshConn(e) {
+		retried = ex.retryOnOtherConn(e)
+	}
+	if !retried && ex.rejectsRewrite(e) {
+		retried = ex.retryVerbatim(e)
+	}
+	if !retried && ex.refusedByStandby(e) {
+		retried = ex.retryRefused(e)
+	}
+	return retried
 }
 
 // retryOnOtherConn closes a server connection whose state has made the batch fail, if the batch may run again.
 func (ex *exchange) retryOnOtherConn(err *wire.Error) bool {
 	f := ex.failureOf(routing.ConnectionUnusable, err)
 	f.Leftover = ex.fallback.retries.noteLoss(ex.session.server) // The whole pool may have that state.
-	if !ex.fallback.retries.allow(ex.session, f) {
+	next := ex.fallback.retries.spend(ex.session, f)
+	if !next.Runs() {
 		return false
 	}
 	ex.dropServerAndRetry()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
+	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/message"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
@@ -102,22 +103,30 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 	return true
 }
 
-// rejectsRewrite reports whether the server has rejected a rewritten statement before running it,
-// and the batch can be sent again as the client wrote it. The cause can be a value, a type or the
-// result columns. The second attempt succeeds or gets PostgreSQL's own error.
+// rejectsRewrite reports whether the server has rejected a rewritten statement before running it. The cause can be a
+// value, a type or the result columns.
 func (ex *exchange) rejectsRewrite(e *wire.Error) bool {
-	first := ex.pipeline.First()
-	if first.ReusedName == "" ||
-		(!strings.HasPrefix(e.Code, "22") && !strings.HasPrefix(e.Code, "42") && e.Code != sqlstate.FeatureNotSupported) {
-		return false
-	}
-	if first.Request != pipeline.Parse {
+	mayBeCause := strings.HasPrefix(e.Code, "22") || strings.HasPrefix(e.Code, "42") || e.Code == sqlstate.FeatureNotSupported
+	return ex.pipeline.First().ReusedName != "" && mayBeCause
+}
+
+// retryVerbatim forgets such a statement, and sends the batch again as the client wrote it if that is possible. The
+// second attempt succeeds or gets PostgreSQL's own error.
+func (ex *exchange) retryVerbatim(e *wire.Error) (retried bool) {
+	if first := ex.pipeline.First(); first.Request != pipeline.Parse {
 		on := &ex.session.server.Statements
 		on.Remove(first.ReusedName)
 		on.Restore(first.ReusedName, "") // it is closed with the next Parse
 	}
 	ex.fallback.verbatim = ex.retry.canMove()
-	return ex.fallback.verbatim
+	if !ex.fallback.verbatim {
+		return false
+	}
+	next := ex.spendRetry(routing.ConnectionUnusable, e)
+	if next.Runs() {
+		ex.retryFailedBatch()
+	}
+	return next.Runs()
 }
 
 // forwardDelayedTag forwards the CommandComplete of a rewritten Query once its commit has succeeded.

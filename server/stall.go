@@ -48,7 +48,8 @@ func (ex *exchange) escapeStall() {
 		s.cluster.topology.Current().WritableNode() == cluster.NoNode {
 		return
 	}
-	if ex.mayRetry(routing.ReplayBlocks, pgerr.NotRetried(int(s.server.Node()), routing.ReplayBlocks.String())) {
+	next := ex.spendRetry(routing.ReplayBlocks, pgerr.NotRetried(int(s.server.Node()), routing.ReplayBlocks.String()))
+	if next.Runs() {
 		s.cluster.pools.Cancel(s.server)
 		ex.dropServerAndRetry()
 	}

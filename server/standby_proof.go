@@ -87,7 +87,7 @@ func (ex *exchange) judgeProof(q positionQuery) error {
 	if !ex.retry.canMove() {
 		return ex.handleConnLost(errUnproven)
 	}
-	ex.mayRetry(routing.NotFresh, pgerr.NotRetried(int(s.server.Node()), routing.NotFresh.String()))
+	ex.spendRetry(routing.NotFresh, pgerr.NotRetried(int(s.server.Node()), routing.NotFresh.String()))
 	ex.fallback.wait = earlierWait{began: cmp.Or(ex.leasing.catchupBegan, q.sent), firstRead: ex.leasing.firstRead}
 	ex.read.Reset()
 	names := ex.outstandingServerNames()

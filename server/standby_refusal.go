@@ -60,7 +60,8 @@ func (ex *exchange) retryRefused(e *wire.Error) bool {
 		ex.retryAfterShortage(f)
 		return true
 	}
-	if !ex.fallback.retries.allow(s, f) {
+	next := ex.fallback.retries.spend(s, f)
+	if !next.Runs() {
 		return false
 	}
 	ex.retryFailedBatch()
@@ -94,7 +95,7 @@ func (ex *exchange) retryAfterShortage(f failure) {
 		}
 		return routing.Exhausted
 	})
-	ex.fallback.retries.allow(s, f)
+	ex.fallback.retries.spend(s, f)
 }
 
 // confirmRefusal marks a statement as primary-only once it has succeeded on the primary after a standby

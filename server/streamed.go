@@ -11,9 +11,9 @@ import (
 
 // encodeLarge streams a frame that is too large to buffer. Its contents are not analyzed, so its
 // effects are unknown.
-func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
+func (ex *exchange) encodeLarge(typ byte, size int) (frameResult, error) {
 	if ex.refuseUnanalyzed(typ == wire.Query || typ == wire.FunctionCall, size) {
-		return true, nil
+		return advanced, nil
 	}
 	b := ex.input.Pending()
 	switch typ {
@@ -25,20 +25,19 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 	default:
 		if len(b) < stream.BufferSize/2 { // Wait for the beginning of the frame, which has the names.
 			ex.input.Reserve(stream.BufferSize)
-			return false, nil
+			return needsInput, nil
 		}
-		ex.progress.awaitingReplies = ex.prepared.mustWaitForNames(typ, b)
-		if ex.progress.awaitingReplies {
-			return false, nil
+		if ex.prepared.mustWaitForNames(typ, b) {
+			return needsEarlierBatches, nil
 		}
 		if typ == wire.Bind && ex.guards.rules != nil && ex.refuseByRule(typ, b, size) {
-			return true, nil
+			return advanced, nil
 		}
 		if typ == wire.Bind {
-			return true, ex.encodeBind(b, size)
+			return ex.encodeBind(b, size)
 		}
 		if err := ex.prepared.encodeLargeParse(b); err != nil {
-			return false, err
+			return 0, err
 		}
 	}
 	return ex.streamFrame(size), nil
@@ -48,13 +47,13 @@ func (ex *exchange) encodeLarge(typ byte, size int) (bool, error) {
 const maxLeadingSize = 16 << 20
 
 // encodeLargeQuery is encodeLarge for a Query. Its beginning shows where a hidden statement can go; see hidden.go.
-func (ex *exchange) encodeLargeQuery(size int) bool {
+func (ex *exchange) encodeLargeQuery(size int) frameResult {
 	s := ex.session
 	if s.server.EarlySnapshot {
 		beginning := s.worker.parser.UnparsedFacts(ex.input.Pending()[wire.HeaderLen:])
 		if e := s.admitAfterEarlySnapshot(beginning); e != nil {
 			ex.dropRefused(e, size)
-			return true
+			return advanced
 		}
 	}
 	f := s.worker.parser.OversizedFacts()
@@ -62,28 +61,32 @@ func (ex *exchange) encodeLargeQuery(size int) bool {
 	if b := ex.input.Pending(); ex.mayHaveToSplit(f) {
 		if len(b) < ex.progress.leadingSize {
 			ex.input.Reserve(ex.progress.leadingSize)
-			return false
+			return needsInput
 		}
 		ex.progress.leadingSize = 0
+		if ex.pipeline.Unanswered() > 0 {
+			ex.ahead.clearFacts()
+			return needsAllReplies
+		}
 		switch done := ex.splitForHidden(f, b[wire.HeaderLen:], false); {
 		case done == leftWhole:
 			f.StartsWithoutSnapshot = false
 		case done == awaitsRest && size > maxLeadingSize:
 			ex.dropRefused(pgerr.TooLongAfterTransactionEnd(maxLeadingSize), size)
-			return true
+			return advanced
 		case done == awaitsRest:
 			ex.progress.leadingSize = size
 			ex.input.Reserve(size)
-			return false
-		case done != noSnapshotSeen:
-			return done == sentFirstPart
+			return needsInput
+		case done == sentFirstPart:
+			return advanced
 		case len(b) < maxLeadingSize: // Doubling the size keeps the time for all attempts linear.
 			ex.progress.leadingSize = min(2*len(b), size)
 			ex.input.Reserve(ex.progress.leadingSize)
-			return false
+			return needsInput
 		default:
 			ex.dropRefused(pgerr.LeadingPartTooLong(maxLeadingSize), size)
-			return true
+			return advanced
 		}
 	}
 	ex.isolation.isolate(f, true)
@@ -98,10 +101,10 @@ func (ex *exchange) encodeLargeQuery(size int) bool {
 	return ex.streamFrame(size)
 }
 
-func (ex *exchange) streamFrame(size int) bool {
+func (ex *exchange) streamFrame(size int) frameResult {
 	ex.retry.disable()
 	ex.input.StreamFrame(size)
-	return ex.passFrameBytes()
+	return advancedIf(ex.passFrameBytes())
 }
 
 // dropRefused fails a Query or a FunctionCall that need not have arrived completely.
