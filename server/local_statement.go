@@ -17,10 +17,16 @@ import (
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
-// isForServer reports whether the statement must go to the server, because it signals a real backend or
-// takes the process ID from a Bind parameter.
-func (s *session) isForServer(q *local.Statement) bool {
-	return q != nil && q.Kind == local.KindSignal && !s.signalsClient(q.Signal)
+// isForServer reports whether the statement must go to the server, because it signals a real backend, takes the
+// process ID from a Bind parameter, or shows a parameter that the session may have set.
+func (ex *exchange) isForServer(q *local.Statement) bool {
+	switch {
+	case q == nil:
+		return false
+	case q.Kind == local.KindParameter:
+		return ex.serverMayHave(q.SQL) || ex.session.Tx.Status() == wire.TxFailed
+	}
+	return q.Kind == local.KindSignal && !ex.session.signalsClient(q.Signal)
 }
 
 // handleLocalFrame handles a message that concerns a local statement. handled is false for any other
@@ -73,7 +79,7 @@ func (ex *exchange) pendingReplyFor(typ byte, body []byte) pipeline.Reply {
 	switch typ {
 	case wire.Query:
 		q := local.Parse(first)
-		if ex.session.isForServer(q) {
+		if ex.isForServer(q) {
 			return pipeline.Reply{}
 		}
 		return pipeline.Reply{Request: pipeline.LocalQuery, Local: ex.resolveLocalStatement(q)}
@@ -105,7 +111,10 @@ func (ex *exchange) pendingReplyFor(typ byte, body []byte) pipeline.Reply {
 func (ex *exchange) handleLocalParse(name string, rest []byte) pipeline.Reply {
 	sql, _, _ := wire.CString(rest)
 	q := local.Parse(sql)
-	if q == nil || ex.session.isForServer(q) {
+	if q == nil || ex.isForServer(q) {
+		if q != nil && q.Kind == local.KindParameter { // Its Bind is for the server too.
+			q = nil
+		}
 		ex.session.Statements.Locals.StoreDeferred(name, q)
 		return pipeline.Reply{}
 	}
@@ -157,7 +166,10 @@ func (ex *exchange) answerQuery(q *local.Statement) {
 func (ex *exchange) answerColumns(q *local.Statement) {
 	switch q.Kind {
 	case local.KindExplainRoute:
-		ex.output.AddFrame(wire.RowDescription, planColumn)
+		ex.output.AddFrame(wire.RowDescription, textColumn("QUERY PLAN"))
+		return
+	case local.KindParameter:
+		ex.output.AddFrame(wire.RowDescription, textColumn(q.SQL))
 		return
 	case local.KindSignal:
 		ex.output.AddFrame(wire.RowDescription, q.Signal.RowDescription())
@@ -171,6 +183,10 @@ func (ex *exchange) answerColumns(q *local.Statement) {
 // the signal.
 func (ex *exchange) answerRows(q *local.Statement) {
 	switch q.Kind {
+	case local.KindParameter:
+		ex.output.Add(appendTextRow(nil, ex.session.routingParameter(q.SQL)))
+		ex.output.AddCommandComplete("SHOW")
+		return
 	case local.KindConsole:
 		ex.output.Add(q.ConsoleReply)
 		return
@@ -179,7 +195,7 @@ func (ex *exchange) answerRows(q *local.Statement) {
 		return
 	}
 	for _, line := range ex.explain(q.SQL) {
-		ex.output.Add(appendPlanRow(nil, ex.session.currentEncoding().Encode(line)))
+		ex.output.Add(appendTextRow(nil, ex.session.currentEncoding().Encode(line)))
 	}
 	ex.output.AddCommandComplete("EXPLAIN")
 }
@@ -189,7 +205,7 @@ func (s *session) validateLocal(q *local.Statement) *wire.Error {
 	switch {
 	case q.Err != nil:
 		return q.Err
-	case q.Kind == local.KindSignal:
+	case q.Kind == local.KindSignal, q.Kind == local.KindParameter:
 		return nil
 	case q.Kind == local.KindConsole:
 		_, e := s.describeLocal(q)
@@ -203,11 +219,13 @@ func (s *session) validateLocal(q *local.Statement) *wire.Error {
 	return e
 }
 
-// planColumn is the RowDescription body of EXPLAIN: one column of type text.
-const planColumn = "\x00\x01QUERY PLAN\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x00\x19" +
-	"\xff\xff" + "\xff\xff\xff\xff" + "\x00\x00"
+// textColumn returns the body of a RowDescription with one column of type text.
+func textColumn(name string) string {
+	return "\x00\x01" + name + "\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x00\x19" +
+		"\xff\xff" + "\xff\xff\xff\xff" + "\x00\x00"
+}
 
-func appendPlanRow(b []byte, line string) []byte {
+func appendTextRow(b []byte, line string) []byte {
 	return wire.AppendDataRow(b, [][]byte{[]byte(line)})
 }
 
@@ -264,7 +282,7 @@ const consoleQueryTimeout = 5 * time.Second
 // resolveLocalStatement returns a copy of a local statement with the console's reply, or with the error
 // that rejects the statement or signal. It waits off the event loop.
 func (ex *exchange) resolveLocalStatement(q *local.Statement) *local.Statement {
-	if q == nil || q.Kind == local.KindExplainRoute || ex.pipeline.Skipping() {
+	if q == nil || q.Kind == local.KindExplainRoute || q.Kind == local.KindParameter || ex.pipeline.Skipping() {
 		return q
 	}
 	resolved := *q

@@ -60,7 +60,7 @@ func (fakeConsole) Describe(user, sql string) ([]byte, error) {
 	if strings.Contains(sql, "nothing") {
 		return nil, wire.Errorf("42601", "there is no such view")
 	}
-	return wire.AppendFrame(nil, wire.RowDescription, planColumn), nil
+	return wire.AppendFrame(nil, wire.RowDescription, textColumn("QUERY PLAN")), nil
 }
 
 func (fakeConsole) Answer(_ context.Context, user, sql string) ([]byte, error) {
@@ -70,7 +70,7 @@ func (fakeConsole) Answer(_ context.Context, user, sql string) ([]byte, error) {
 	if strings.Contains(sql, "broken") {
 		return nil, errors.New("it is broken")
 	}
-	return wire.AppendCommandComplete(appendPlanRow(nil, user), "SELECT 1"), nil
+	return wire.AppendCommandComplete(appendTextRow(nil, user), "SELECT 1"), nil
 }
 
 // suspectRecorder records the nodes that the pools report as suspect.

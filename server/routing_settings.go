@@ -10,6 +10,7 @@ import (
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
+	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/sqlparse"
 )
 
@@ -49,6 +50,28 @@ func (s *session) updateRouting() {
 	}
 	s.routing.Preference = s.config().Redirects.Match(application, s.Database, s.User)
 	s.routing.Consistency = consistency
+}
+
+// routingParameter returns the value of routeSetting or consistencySetting that is in effect.
+func (s *session) routingParameter(name string) string {
+	if name == consistencySetting {
+		return s.routing.Consistency.String()
+	}
+	switch requested := s.routing.Requested; requested.Target {
+	case config.TargetPrimary:
+		return "primary"
+	case config.TargetStandby:
+		return "standby"
+	case config.TargetNode:
+		return "node=" + strconv.Itoa(int(requested.Node))
+	}
+	return "auto"
+}
+
+// serverMayHave reports whether the session may have given one of those parameters a value, if only for its transaction.
+func (ex *exchange) serverMayHave(name string) bool {
+	sets := func(e *state.Effects) bool { return e.MaySet(func(other string) bool { return other == name }) }
+	return ex.session.MayHaveSet(name) || ex.pipeline.AnyBatch(sets)
 }
 
 // inHotStandby returns the value of in_hot_standby to report at login. The value is "on" only if the

@@ -151,3 +151,31 @@ func TestInvalidRoutingSettings(t *testing.T) {
 		t.Errorf("startup option: %v", err)
 	}
 }
+
+func TestShowRoutingParameters(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, trust)
+	c, raw := r.connect(), r.raw()
+	for _, step := range []struct{ sql, route, consistency string }{
+		{"select 1", "auto", "global"},
+		{"begin; select txid_current()", "auto", "global"},
+		{"set local pgherd.route = 'standby'", "standby", "global"},
+		{"commit", "auto", "global"},
+		{"begin; set pgherd.consistency = 'eventual'; set pgherd.route = 'node=0'", "node=0", "eventual"},
+		{"commit", "node=0", "eventual"},
+		{"reset all", "auto", "global"},
+	} {
+		raw.send(mQuery(step.sql))
+		raw.replies(1)
+		route, consistency := raw.firstValue("show pgherd.route"), raw.firstValue("SHOW PGHERD.consistency ;")
+		if route != step.route || consistency != step.consistency {
+			t.Errorf("after %s: got %s and %s, want %s and %s", step.sql, route, consistency, step.route, step.consistency)
+		}
+	}
+	for _, want := range []string{"auto", "primary"} { // The driver keeps the statement prepared.
+		if got := query[string](t, c, "show pgherd.route"); got != want {
+			t.Errorf("prepared: got %s, want %s", got, want)
+		}
+		mustExec(t, c, "set pgherd.route = 'primary'")
+	}
+}

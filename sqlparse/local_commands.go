@@ -32,6 +32,21 @@ func IsConsoleCommand(sql []byte) bool {
 	return s.skipKeyword("show") && s.nextWordStartsWith("pool_")
 }
 
+// ParseShowOwnParameter returns the name of the parameter if a query is only SHOW pgherd.route or
+// SHOW pgherd.consistency, and otherwise "".
+func ParseShowOwnParameter(sql []byte) string {
+	s := scanner{in: sql}
+	if !s.skipKeyword("show") {
+		return ""
+	}
+	for _, name := range [...]string{"pgherd.route", "pgherd.consistency"} {
+		if s.nextWordStartsWith(name) && len(bytes.Trim(sql[s.at+len(name):], "; \t\r\n")) == 0 {
+			return name
+		}
+	}
+	return ""
+}
+
 // skipKeyword skips word if it is the next token, and reports whether it was.
 func (s *scanner) skipKeyword(word string) bool {
 	if !s.nextWordStartsWith(word) || isIdentChar(s.peek(len(word))) {

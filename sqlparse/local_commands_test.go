@@ -1,6 +1,9 @@
 package sqlparse
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestParseExplainRoute(t *testing.T) {
 	for sql, want := range map[string]string{
@@ -63,4 +66,16 @@ func TestIsConsoleCommand(t *testing.T) {
 			t.Errorf("%q: %v", sql, got)
 		}
 	}
+}
+
+func FuzzParseShowOwnParameter(f *testing.F) {
+	f.Add("/* c */ show PGHERD.route ;")
+	f.Add("show pgherd.consistency; select 1")
+	f.Add("show pgherd.routes")
+	f.Fuzz(func(t *testing.T, sql string) {
+		name := ParseShowOwnParameter([]byte(sql))
+		if name != "" && !strings.HasSuffix(strings.ToLower(strings.TrimRight(sql, "; \t\r\n")), name) {
+			t.Errorf("%q was taken for SHOW %s", sql, name)
+		}
+	})
 }

@@ -11,11 +11,12 @@ import (
 )
 
 // Statement is a statement that pgherd answers itself: EXPLAIN ROUTE, a console command that
-// Pgpool-II accepts in any session, or a signal to another client. If the session has a server
+// Pgpool-II accepts in any session, SHOW of a parameter that no server knows yet,
+// or a signal to another client. If the session has a server
 // connection, the answer is sent in order with that connection's replies.
 type Statement struct {
 	Kind   Kind
-	SQL    string // SQL is the statement to explain, or the whole console command.
+	SQL    string // SQL is the statement to explain, the whole console command, or the name of the parameter.
 	Offset int    // Offset is the number of characters before sql in the client's query.
 	End    int    // End is where the message ends in the client's input, counted from the start of the exchange.
 
@@ -33,6 +34,7 @@ const (
 	KindExplainRoute Kind = iota
 	KindConsole           // a command that the console answers
 	KindSignal            // a signal to another client
+	KindParameter         // SHOW of one of pgherd's parameters
 )
 
 // Parse returns the local statement in sql, or nil if the SQL is for a server.
@@ -42,6 +44,9 @@ func Parse(sql []byte) *Statement {
 	}
 	if sqlparse.IsConsoleCommand(sql) {
 		return &Statement{Kind: KindConsole, SQL: string(sql)}
+	}
+	if name := sqlparse.ParseShowOwnParameter(sql); name != "" {
+		return &Statement{Kind: KindParameter, SQL: name}
 	}
 	if x := parseSignal(sql); x != nil {
 		return &Statement{Kind: KindSignal, Signal: x}
@@ -140,7 +145,9 @@ type LocalStatementRecord struct {
 	Name string
 	// ForConsole is set for a console command.
 	ForConsole bool
-	SQL        string
+	// ShowsParameter is set if SQL is the name of a parameter to show.
+	ShowsParameter bool
+	SQL            string
 	// At is the number of characters before SQL in the client's query.
 	At int
 	// Signal is the name of the function if the statement signals a process, and PID is its argument.
@@ -157,6 +164,7 @@ func (s *Set) Record() (all []LocalStatementRecord) {
 	}
 	for name, q := range s.names.statements {
 		r := LocalStatementRecord{Name: name, ForConsole: q.Kind == KindConsole, SQL: q.SQL, At: q.Offset, DecidedAtBind: q.decidedAtBind}
+		r.ShowsParameter = q.Kind == KindParameter
 		if q.Signal != nil {
 			r.Signal, r.PID = q.Signal.Function, q.Signal.PID
 		}
@@ -171,6 +179,8 @@ func (s *Set) Restore(r LocalStatementRecord) {
 	switch {
 	case r.ForConsole:
 		q.Kind = KindConsole
+	case r.ShowsParameter:
+		q.Kind = KindParameter
 	case r.Signal != "":
 		q.Kind, q.Signal = KindSignal, &Signal{Function: r.Signal, PID: r.PID}
 	}

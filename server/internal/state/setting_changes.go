@@ -133,6 +133,17 @@ func (s *Session) cancelQuestions(reset sqlparse.Setting) {
 	}
 }
 
+// MayHaveSet reports whether the session or its open transaction may have given a custom parameter a value.
+func (s *Session) MayHaveSet(name string) bool {
+	value, defined := s.Settings.current.Lookup(name)
+	isTracked := !s.InSessionMode() && !isPermanentPin(s.OnServer.pin)
+	if value != "" || (defined && s.Tx.status != wire.TxIdle) || !isTracked {
+		return true
+	}
+	q := s.OnServer.toQuery
+	return q != nil && slices.Contains(slices.Concat(q.mentioned, q.settings, namesOf(q.pending.changes)), name)
+}
+
 // hasPendingSettings reports whether the open transaction has changed a parameter for the session.
 func (s *ServerState) hasPendingSettings() bool {
 	return s.toQuery != nil && len(s.toQuery.pending.changes) > 0
