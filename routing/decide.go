@@ -124,6 +124,9 @@ func (r *readRouter) decide() Route {
 	if in.ReadsNoData && r.keepsStandby(s.Freshness.Node()) {
 		return r.stickTo(s.Freshness.Node())
 	}
+	if in.ReadsNoData && in.Block == NoBlock {
+		return r.routeToStandby()
+	}
 	if !r.eventual() {
 		s.updateToken(in, r.snap)
 	}

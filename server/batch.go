@@ -40,6 +40,13 @@ type batch struct {
 	// described_read.go.
 	onlyDescribes bool
 
+	// onlyChangesSession is set if the batch is complete, runs outside a transaction block, and needsMoreThanSession is not
+	// set; see stand_in.go.
+	onlyChangesSession   bool
+	needsMoreThanSession bool // needsMoreThanSession is set if a statement lacks Facts.OnlyChangesSession, or may run code.
+	configures           bool // configures is set if a statement may call set_config for the session.
+	foresight            state.Foresight
+
 	unproven     bool // unproven is set unless the catalog proves that all statements are plain reads.
 	usesChannels bool // usesChannels is set if the result depends on the session's LISTEN channels.
 }
@@ -141,6 +148,8 @@ func (l *lookahead) addTraits(f *sqlparse.Facts) {
 	b.unproven = b.unproven || l.reach(f).Has(routing.ReachUnproven)
 	b.plansLate = b.plansLate || l.plansLate(f)
 	b.changesOrReads = b.changesOrReads || (!f.OnlyClearsSession && !isBegin)
+	b.needsMoreThanSession = b.needsMoreThanSession || !f.OnlyChangesSession || l.reach(f).Has(routing.ReachCode)
+	b.configures = b.configures || f.Traits.Has(sqlparse.Configures)
 	b.hasQuery = b.hasQuery || isMovableRead(f) || (f.OnlySetsLocally && len(f.Functions) > 0)
 	b.reads = b.reads || (f.Kind != sqlparse.Begin && !f.OnlySetsLocally)
 }
@@ -256,7 +265,9 @@ func (b *batch) onlyClearsSession() bool {
 }
 
 // readsNoData returns routing.Input.ReadsNoData.
-func (b *batch) readsNoData() bool { return b.onlySetsParameters() || b.onlyClearsSession() }
+func (b *batch) readsNoData() bool {
+	return b.onlySetsParameters() || b.onlyClearsSession() || (b.onlyChangesSession && !b.foresight.NeedsCatalog)
+}
 
 // takesSnapshot reports whether the batch begins with a statement that takes a snapshot.
 func (b *batch) takesSnapshot() bool {

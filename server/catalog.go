@@ -14,6 +14,7 @@ import (
 // statementJudge tells what a statement is and does, from its SQL and the catalog. A session is one.
 type statementJudge interface {
 	parse(sql []byte) *sqlparse.Facts
+	details(f *sqlparse.Facts, getSQL func() []byte) *sqlparse.Details
 	resolveFacts(f *sqlparse.Facts) *sqlparse.Facts
 	reach(f *sqlparse.Facts) routing.Reach
 	sideEffects(f *sqlparse.Facts) sqlparse.SideEffects

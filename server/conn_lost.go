@@ -38,6 +38,7 @@ func (ex *exchange) handleConnLost(err error) error {
 	f := ex.failureOf(routing.ConnectionUnusable, serverErr)
 	f.Leftover = ex.fallback.retries.noteLoss(s.server)
 	f.Begun = f.Begun || (serverErr != nil && serverErr.Position > 0) // It was waiting for a table's lock.
+	s.ForgetLostUnknown()
 	s.dropServer()
 	ex.request.discard()
 	ex.current.delayedTag = nil
@@ -48,9 +49,6 @@ func (ex *exchange) handleConnLost(err error) error {
 	ex.current.commits = commitSigns{}
 	if s.InSessionMode() {
 		return ex.sessionModeError(err, node)
-	}
-	if s.Tx.Status() != wire.TxIdle { // The transaction's changes to the session were rolled back with it.
-		s.OnServer.ClearUnknown()
 	}
 	retried, serverErr := ex.retryAfterLoss(loss, f)
 	if retried {
@@ -69,6 +67,9 @@ func (ex *exchange) handleConnLost(err error) error {
 		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Facts: ran})
 	}
 	if !ex.pipeline.ClientWaiting() { // Only pgherd's own requests are pending, on behalf of the client's next batch.
+		if s.Tx.AfterLoss(ex.pipeline.AllBatches, true) == state.NothingRemains { // They may also complete a reset.
+			return pgerr.SettingsLost(cmp.Or(serverErr, ex.outcomeError(node)))
+		}
 		ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
 		ex.pipeline.Abandon(ex.pipeline.Skipping())
 	}
@@ -158,7 +159,8 @@ func (ex *exchange) retryAfterLoss(loss connectionLoss, f failure) (retried bool
 // the current one's reply was cut off.
 func (ex *exchange) canResendLaterBatches() bool {
 	s := ex.session
-	lostNoState := s.Tx.Status() == wire.TxIdle && ex.blockChange.Begin == nil && s.Unpinned()
+	lostNoState := s.Tx.Status() == wire.TxIdle && ex.blockChange.Begin == nil && s.Unpinned() &&
+		!ex.pipeline.CurrentEffects().ChangesSettings()
 	return ex.retry.mode == retryFollowing && !ex.output.Streaming() && ex.pipeline.Unanswered() > 0 && lostNoState
 }
 
@@ -186,10 +188,18 @@ func (ex *exchange) sessionModeError(err error, node int) error {
 	return pgerr.PinLost(node, "session mode")
 }
 
-// failPendingBatches sends the error e to the client for every batch whose reply will not arrive.
+// failPendingBatches sends the error e to the client for every batch whose reply will not arrive. A returned error
+// ends the session instead.
 func (ex *exchange) failPendingBatches(e *wire.Error) error {
 	s := ex.session
-	after := s.Tx.MarkLossReported(e.Code != sqlstate.TransactionResolutionUnknown)
+	if ex.pipeline.Split() == pipeline.SplitInQuery { // The remainder is lost too.
+		ex.noteSkippedFrame()
+	}
+	remains := s.Tx.AfterLoss(ex.pipeline.AllBatches, e.Code == sqlstate.TransactionResolutionUnknown)
+	if remains == state.NothingRemains {
+		return pgerr.SettingsLost(e)
+	}
+	after := s.Tx.MarkLossReported(remains == state.RemainsInFailedBlock && !ex.awaitsOnlyBegin())
 	if ex.pipeline.AbandonSplit() == pipeline.SplitInQuery {
 		ex.retry.consumeQuery()
 	}
@@ -203,7 +213,7 @@ func (ex *exchange) failPendingBatches(e *wire.Error) error {
 			ex.recordStatement(&x, true)
 			answered = true
 		}
-		if x.Request.EndsWithReady() {
+		if x.Request.EndsWithReady() || x.Request == pipeline.LocalQuery {
 			ex.output.AddReady(after)
 			answered = false
 		}
@@ -211,10 +221,20 @@ func (ex *exchange) failPendingBatches(e *wire.Error) error {
 	ex.retry.disable()
 	ex.pipeline.UndoAll(&ex.session.Session, ex.session.server)
 	ex.pipeline.Abandon(answered)
+	if answered { // The rest of the batch has yet to arrive.
+		ex.pipeline.Open().NoteOwnError(e)
+	}
 	ex.current.failed, ex.current.begun, ex.fallback = false, false, fallback{}
 	ex.beginRequest()
 	ex.meter.ResetStatements()
 	return nil
+}
+
+// awaitsOnlyBegin reports whether the client has sent BEGIN and nothing behind it; see leavesFailedBlock.
+func (ex *exchange) awaitsOnlyBegin() bool {
+	q := &ex.pipeline
+	isAlone := q.Unanswered() == 1 && q.AtBoundary() && len(ex.input.Pending()) == 0
+	return isAlone && q.CurrentEffects().OnlyBegins() && ex.session.Tx.Status() == wire.TxIdle
 }
 
 // outcomeError returns the error that says what is known about the outcome of the pending batches.

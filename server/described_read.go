@@ -61,6 +61,7 @@ func (ex *exchange) examineDescribed() (placement, routing.Need, error) {
 	}
 	ex.retry.disable()
 	ex.current.earlyReplyIn, ex.current.begun = 0, false
+	ex.progress.standInAt = time.Time{}
 	if ex.pipeline.Skipping() || ex.session.onPrimary() {
 		ex.described.open = false
 		return placementKept, 0, nil
@@ -80,7 +81,8 @@ func (ex *exchange) examineDescribed() (placement, routing.Need, error) {
 func (ex *exchange) continueDescribed() error {
 	if ex.standbyMayContinue() {
 		ex.described.open = false
-		ex.markInputFresh()
+		ex.markRoutedInputFresh()
+		ex.watchStandby()
 		ex.retry.mode = ex.retryModeFor(routing.Read)
 		ex.output.Settle()
 		return nil

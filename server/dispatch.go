@@ -62,7 +62,7 @@ func (ex *exchange) dispatchFrame() (bool, error) {
 		return false, nil
 	}
 	if ex.session.server != nil && ex.pipeline.Skipping() && typ != wire.Sync {
-		return ex.dropFrame(size), nil // The server would ignore this frame.
+		return ex.skipFrame(size), nil // The server would ignore this frame.
 	}
 	moved, err := ex.answerOrForward(typ, size)
 	if dispatchGoesOn(err) {
@@ -79,6 +79,9 @@ func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 	// 1. What is left of a failed batch or a lost transaction, and a Sync that ends local answers.
 	if s.server == nil {
 		ex.output.MoveScannedToLocal() // Local replies must follow what the server has already sent.
+		if typ == wire.Sync {
+			return ex.answerSync(size)
+		}
 		if done, handled := ex.handleWithoutServer(typ, size); handled {
 			return done, nil
 		}
@@ -111,7 +114,7 @@ func (ex *exchange) answerOrForward(typ byte, size int) (bool, error) {
 		return false, err
 	case where == placementKept:
 		return ex.encodeFrame(typ, size)
-	// 5. The shortcuts for BEGIN, for the end of a block that no server has open, and for DEALLOCATE.
+	// 5. The shortcuts for BEGIN, for the end of a block that no server has open, for DEALLOCATE and for a reset.
 	case ex.answerLocally(shortcutRequest{stage: onBatchScanned}):
 		return false, errAnswered
 	case s.Tx.Movable() && !ex.output.Flushed():
@@ -167,27 +170,28 @@ func (ex *exchange) encodeFrame(typ byte, size int) (bool, error) {
 	return result == advanced, nil
 }
 
-// handleWithoutServer handles frames that need no server connection. handled is false if the frame
+// answerSync answers a Sync in a session without a server connection. It returns false while the frame is incomplete.
+func (ex *exchange) answerSync(size int) (bool, error) {
+	if !ex.input.HasWholeFrame(size) {
+		return false, nil
+	}
+	ex.retry.consumeInput(size)
+	ex.lostTx.ending = nil
+	return true, ex.endBatchWithoutServer()
+}
+
+// handleWithoutServer handles the other frames that need no server connection. handled is false if the frame
 // needs one. done is false while the frame is incomplete.
 func (ex *exchange) handleWithoutServer(typ byte, size int) (done, handled bool) {
 	switch typ {
 	case wire.CopyData, wire.CopyDone, wire.CopyFail, wire.Flush: // These are left over from a COPY that has failed.
 		return ex.dropFrame(size), true
-	case wire.Sync:
-		if !ex.input.HasWholeFrame(size) {
-			return false, true
-		}
-		ex.retry.consumeInput(size)
-		ex.pipeline.EndSkipping()
-		ex.lostTx.ending = nil
-		ex.output.AddReady(ex.session.Tx.Status())
-		return true, true
 	}
 	if ex.session.Tx.IsLost() {
 		return ex.answerInLostTx(typ, size), true
 	}
 	if ex.pipeline.Skipping() {
-		return ex.dropFrame(size), true
+		return ex.skipFrame(size), true
 	}
 	return false, false
 }

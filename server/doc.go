@@ -79,6 +79,7 @@
 //   - placement.go, lease.go: leasing a server connection; a queued exchange has no coroutine
 //   - wait.go: waiting for a connection, a standby, a slot or a proof, with timeouts and cancel requests
 //   - quick_read.go, full_pool.go: sparing a read the wait for a WAL position or for a connection
+//   - stand_in.go: the primary takes over a change of the session from a full or silent standby
 //   - node_load.go: counting the requests on each node
 //   - read_timing.go, balance.go: measuring the nodes' reads; the standbys' shares and trials
 //   - parameters.go: settings sent to the server, and parameters reported by it
@@ -119,6 +120,7 @@
 //   - subscription.go: moving a session's LISTEN channels to the listening connection
 //
 // Failures and safeguards:
+//   - failed_batch.go: pgherd itself fails a batch
 //   - conn_lost.go, lost_transaction.go: the server connection is lost
 //   - stopping_node.go: transactions on a node that is shutting down or has been removed
 //   - held_primary.go: a fleet member has no lease, and holds the traffic to and from the primary

@@ -45,6 +45,9 @@ func (ex *exchange) noteCalls(f *sqlparse.Facts, text func() []byte) {
 		s.noteCode()
 	}
 	ex.pipeline.Open().AddSideEffects(l)
+	if s.codeChangesSettings(f, l) {
+		ex.pipeline.Open().AddSettingChange()
+	}
 	for _, name := range l.Prepared {
 		ex.prepareForFunction(name)
 	}

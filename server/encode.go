@@ -143,11 +143,15 @@ func (ex *exchange) encodeQuery(frame []byte) {
 	f := ex.ahead.nextFacts(sql)
 	text := func() []byte { return sql }
 	d := s.details(f, text)
-	refused := s.validateStatement(d)
+	invalid := s.validateStatement(d)
+	refused := invalid
 	if refused == nil {
 		refused = ex.admitStatement(f)
 	}
 	refused = cmp.Or(refused, ex.isolation.isolate(f, true))
+	if refused != invalid {
+		ex.noteOwnError(refused)
+	}
 	before := ex.request.saveUnnamed()
 	s.Statements.Unnamed.ClearSQL()
 	if refused != nil {

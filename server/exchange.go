@@ -62,6 +62,8 @@ type exchange struct {
 	// messages that begin before it, because they had arrived when that was checked.
 	freshUntil int
 	parts      queryParts
+	// skippedParse is set if the failed batch has an unnamed Parse, so that its Bind is not for the earlier statement.
+	skippedParse bool
 
 	read *cache.Read // read is nil until the exchange first consults the result cache. It is kept for reuse.
 
@@ -88,6 +90,8 @@ type waitState struct {
 	warning     bool // warning is set while a write is held back; see announceWrite.
 	suspended   bool // suspended is set while the exchange waits in awaitResume.
 	leadingSize int  // leadingSize is how much of a streamed Query must arrive before it is examined again.
+	// standInAt is when the primary takes the batch over from a silent standby, or zero; see stand_in.go.
+	standInAt time.Time
 }
 
 // replyState is the state of the batch that is being answered.
@@ -218,6 +222,8 @@ const midBatchTimeout = 100 * time.Millisecond
 // waitForEvent waits until the exchange may be able to make progress.
 func (ex *exchange) waitForEvent() {
 	switch holdUntil := ex.isolation.sequenceDeadline; {
+	case !ex.progress.standInAt.IsZero():
+		ex.awaitStandbyReply()
 	case !holdUntil.IsZero() && time.Now().Before(holdUntil) && !ex.progress.awaitingClient:
 		ex.task.Wait(holdUntil)
 	case !holdUntil.IsZero() && !ex.progress.awaitingClient && ex.pipeline.Idle():

@@ -60,17 +60,21 @@ func (l *leaseSearch) changeNodeIfStillFull() (changed bool) {
 // scheduleRecheck sets when the read, which is queued, looks at the other nodes again.
 func (l *leaseSearch) scheduleRecheck() {
 	l.change = nodeChange{}
-	if l.mayChangeNode() {
+	switch {
+	case l.mayStandIn():
+		l.change.recheckAt = l.session.worker.loop.Now().Add(maxStandbySilence)
+	case l.mayChangeNode():
 		l.change.queued = l.wait.meter.Waited(l.session.now())
 		l.change.recheckAt = l.session.worker.loop.Now().Add(min(max(l.change.queued, minQueueRecheck), maxQueueRecheck))
 	}
 }
 
 // class returns the queue in which the batch waits for a connection. A Parse does not wait behind the reads for which
-// the primary stands in, because a synchronous client could not even send its other sessions' writes meanwhile.
+// the primary stands in, because a synchronous client could not even send its other sessions' writes meanwhile. Nor
+// does a change of the session, which may have a write behind it.
 func (l *leaseSearch) class() pool.Class {
 	b := &l.ahead.batch
-	runs := !l.atLogin && (b.isQuery || b.executes > 0)
+	runs := !l.atLogin && (b.isQuery || b.executes > 0) && !b.onlyChangesSession
 	if runs && l.route.StandsIn() && expectsStandbyReads(l.session.cluster.topology.Current()) {
 		return pool.StandIn
 	}

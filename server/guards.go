@@ -162,13 +162,14 @@ func (ex *exchange) refuseByRule(typ byte, b []byte, size int) bool {
 		f = ex.session.Statements.FactsOf(name)
 	}
 	e := ex.guards.enforce(ex.guards.applyingTo(f, sql))
-	switch {
-	case e == nil:
+	if e == nil {
 		return false
-	case typ == wire.Query:
+	}
+	ex.noteOwnError(e)
+	if typ == wire.Query {
 		ex.ahead.nextFacts(sql)
 		ex.refuseQuery(f, e)
-	default:
+	} else {
 		ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
 	}
 	if size > len(b) {

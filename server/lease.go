@@ -45,6 +45,7 @@ func (ex *exchange) acquireConfigured(l *leaseSearch, configure func(*exchange) 
 		ex.warnOfPresumedWrite()
 		l.session.attachServer(server, l.route)
 		server.Socket.Attach(ex.task)
+		ex.watchStandby()
 		err = configure(ex)
 		if err == nil || ex.batchOverridesRejected(err) {
 			return nil
@@ -172,6 +173,9 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 	}
 	l.route = l.decideRoute()
 	switch route := &l.route; {
+	case route.Reason == routing.WritesLost && l.mayStandIn(): // The error is for the next statement that reads.
+		l.standIn()
+		return nil, nil
 	case route.Reason == routing.WritesLost:
 		return nil, l.handleLostWrites()
 	case l.retries.needStandby() && (route.Role == cluster.Primary || route.Node == cluster.NoNode):
@@ -342,6 +346,10 @@ func (l *leaseSearch) acquire(node cluster.NodeID) (*pool.Conn, error) {
 	if l.batch.answerLocally(shortcutRequest{stage: onPoolEmpty}) {
 		return nil, errAnswered
 	}
+	if l.mayStandIn() && p.Occupancy(s.worker.loop) != pool.Free {
+		l.standIn()
+		return nil, nil
+	}
 	if l.shouldAvoidQueue(p) {
 		changed := l.changeNode()
 		if changed {
@@ -381,7 +389,12 @@ func (l *leaseSearch) resumeAfterQueueWait() (*pool.Conn, error) {
 		err = l.waitTimeoutError()
 	}
 	leaves := err != nil
-	if !leaves && l.isRecheckDue() {
+	switch {
+	case leaves, !l.isRecheckDue():
+	case l.mayStandIn():
+		l.standIn()
+		leaves = true
+	default:
 		l.scheduleRecheck()
 		leaves = l.changeNodeIfStillFull()
 	}

@@ -61,7 +61,7 @@ func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err e
 		seen := len(l.input.Pending()) - len(b)
 		switch {
 		case size < 0:
-			return 0, false, wire.BadLength(b)
+			return l.batch.need(), false, wire.BadLength(b)
 		case size > stream.MaxBufferedFrame && size > len(b), seen > stream.MaxBufferedFrame:
 			l.batch.progress, l.batch.tiesBlock, l.routingInfo.incomplete = progressComplex, true, true
 			return routing.Write, true, nil // The batch is too large to buffer.
@@ -71,7 +71,7 @@ func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err e
 		case size == 0 || size > len(b):
 			l.progress.awaitingClient = len(b) == 0 && seen > 0
 			l.input.Reserve(seen + max(size, wire.HeaderLen))
-			return 0, false, nil
+			return l.batch.need(), false, nil
 		}
 		end := l.scanFrame(typ, b[wire.HeaderLen:size])
 		if _, movable := l.blockModes(); movable && sqlparse.NamesTransactionTime(b[wire.HeaderLen:size]) {
@@ -90,6 +90,7 @@ func (l *lookahead) scanBatch(described bool) (need routing.Need, ok bool, err e
 			}
 			l.batch.tiesBlock = l.batch.tiesBlock || l.tiesPortalToStandby()
 			l.batch.size = seen + size
+			l.finishSessionChange()
 			return l.batch.need(), true, nil
 		}
 		b = b[size:]
@@ -102,6 +103,7 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (end bool) {
 	case wire.Query:
 		sql, _, _ := wire.CString(body)
 		f := l.classify(sql)
+		l.addForesight(f, func() []byte { return sql })
 		l.batch.isQuery = true
 		l.batch.countQuery(f)
 		l.batch.noteUnnamedUse(unnamedReplaced)
@@ -115,6 +117,7 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (end bool) {
 		name, rest, _ := wire.CString(body)
 		sql, _, _ := wire.CString(rest)
 		f := l.classify(sql)
+		l.addForesight(f, func() []byte { return sql })
 		if len(name) == 0 {
 			l.unnamed = f
 			l.batch.noteUnnamedUse(unnamedReplaced)
@@ -126,6 +129,9 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (end bool) {
 		portal, rest, _ := wire.CString(body)
 		name, values, _ := wire.CString(rest)
 		f := l.factsOf(name)
+		if len(name) > 0 || l.batch.unnamed == unnamedUnused {
+			l.addForesight(f, func() []byte { return l.session.sqlOf(name) })
+		}
 		l.batch.binds++
 		l.batch.countQuery(f)
 		if len(name) == 0 {
@@ -136,11 +142,12 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (end bool) {
 		if len(portal) > 0 {
 			l.batch.add(l.demandOfTie())
 		}
-		if mayResetByNull(f, values) {
+		if l.mayResetByNull(f, values) {
 			l.addPrimaryReason(routing.Writes)
 		}
 		return false
 	case wire.FunctionCall:
+		l.batch.needsMoreThanSession = true
 		l.batch.progress = progressComplex
 		l.addPrimaryReason(routing.Writes)
 		return true
@@ -162,10 +169,11 @@ func (l *lookahead) scanFrame(typ byte, body []byte) (end bool) {
 	return typ == wire.Sync || typ == wire.Terminate
 }
 
-// mayResetByNull reports whether a Bind may pass NULL to set_config. That resets the parameter, and pgherd would read
-// back a standby's default as the session's value.
-func mayResetByNull(f *sqlparse.Facts, values []byte) bool {
-	if f == nil || !f.Traits.Has(sqlparse.Configures) || f.OnlySetsLocally {
+// mayResetByNull reports whether a Bind may pass NULL to set_config. That resets the parameter, and pgherd would take
+// a standby's default for the session's value.
+// f is nil for a statement that the batch itself prepares.
+func (l *lookahead) mayResetByNull(f *sqlparse.Facts, values []byte) bool {
+	if !l.batch.configures || (f != nil && !f.Traits.Has(sqlparse.Configures)) {
 		return false
 	}
 	for _, value := range message.BindValues(values) {

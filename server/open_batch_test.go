@@ -114,7 +114,7 @@ func TestLockInOpenBatch(t *testing.T) {
 		"characteristics": {"", concat(mUnnamed("set session characteristics as transaction isolation level repeatable read"),
 			mUnnamed("commit"), show), "", refused},
 		"pipelined default": {"", concat(mQuery("select set_config('default_transaction_isolation', 'repeatable read', false)"),
-			show), "", refused},
+			show), "", current},
 		"same level":     {"", mUnnamed("set transaction_isolation = 'read committed'"), "", current},
 		"after COMMIT":   {setDefault, concat(mUnnamed("begin"), mUnnamed("commit")), "", current},
 		"read committed": {"", show, "", current},

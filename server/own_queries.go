@@ -39,6 +39,9 @@ func (q *ownQueries) roundTripUntil(last byte, request []byte, timeout time.Dura
 	row func(frame []byte)) (wire.TxStatus, error) {
 	q.running = true
 	defer func() { q.running = false }()
+	if !q.progress.standInAt.IsZero() {
+		timeout = min(timeout, maxStandbySilence)
+	}
 	deadline := time.Now().Add(timeout)
 	if err := q.awaitCancelDelivered(deadline); err != nil {
 		return 0, err

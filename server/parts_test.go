@@ -314,3 +314,5 @@ func TestPositionTrackerJudgesProofs(t *testing.T) {
 		}
 	}
 }
+
+func (*fakeSurroundings) details(*sqlparse.Facts, func() []byte) *sqlparse.Details { return nil }

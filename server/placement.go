@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/wire"
@@ -44,6 +43,8 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 		return placementWaits, 0, nil // See finishConcurrent.
 	case ex.ahead.batch.unnamed == unnamedInherited && ex.pipeline.AtBoundary() && ex.pipeline.DescribePending(""):
 		return placementWaits, 0, nil // The batch must stay ready for a retry; see verifyUnnamed.
+	case ex.stateQueryFollows():
+		return placementWaits, 0, nil
 	case ex.blockMayMove():
 		return ex.examineInMovableBlock()
 	case ex.keepsCurrentServer():
@@ -74,6 +75,14 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 	return placementOpen, need, nil
 }
 
+// stateQueryFollows reports whether unknown state keeps the session on a standby until the outstanding batches are
+// answered. The next batch may need the primary.
+func (ex *exchange) stateQueryFollows() bool {
+	s := ex.session
+	betweenBatches := ex.pipeline.AtBoundary() && ex.pipeline.Unanswered() > 0
+	return s.OnServer.Unknown() != 0 && betweenBatches && s.Tx.Status() == wire.TxIdle && s.onStandby()
+}
+
 // keepsCurrentServer reports whether the next batch uses the session's current server connection
 // without being scanned. It does if the session cannot switch connections, or is on the primary, which
 // can run anything.
@@ -89,7 +98,7 @@ func (ex *exchange) canPipelineOnStandby(need routing.Need) bool {
 	mayBeRetried := ex.retry.mode.perBatch() && b.begin == nil && !b.onlyDescribes && b.unnamed != unnamedBoth &&
 		ex.input.Consumed() <= maxUnsentBytes
 	leaseAllows := ex.leasing.route.Reason != routing.TablesUnchanged && !ex.session.mustRenewLease()
-	return need == routing.Read && leaseAllows && mayBeRetried && ex.standbyIsFresh()
+	return need == routing.Read && !b.onlyChangesSession && leaseAllows && mayBeRetried && ex.standbyIsFresh()
 }
 
 // leaseServer gets a server connection that suits the batch. It may wait in the pool's queue, for a
@@ -137,6 +146,10 @@ func (ex *exchange) continueLease() error {
 	s.clock.leased, ex.timing.waitEnded = s.clock.requested, s.now()
 	ex.prepareForBatch(need)
 	ex.pipeline.StartLease()
+	if b := &ex.ahead.batch; b.onlyChangesSession && !b.onlyDescribes {
+		ex.pipeline.Open().NoteOnlyChangesSession()
+	}
+	ex.watchStandby()
 	inBatch := ex.isolation.discardForeignState()
 	ex.noteBlockTie(need)
 	ex.retry.mode = ex.retryModeFor(need)
@@ -156,6 +169,8 @@ func (ex *exchange) retryModeFor(need routing.Need) retryMode {
 	switch {
 	case ex.ahead.batch.unnamed == unnamedBoth, ex.session.Tx.Tied():
 		return retryNever
+	case ex.ahead.batch.onlyChangesSession:
+		return retryEachRead
 	case ex.ahead.batch.unproven && ex.session.onPrimary(): // The batch may write, and only a standby would refuse that.
 		return retryUnsent
 	case need == routing.Read && !ex.blockChange.BindsServer:
@@ -166,32 +181,13 @@ func (ex *exchange) retryModeFor(need routing.Need) retryMode {
 	return retryUnsent
 }
 
-// failBatch answers the batch with an error, without involving a server. It returns errAnswered, or an
-// error that ends the session.
-func (ex *exchange) failBatch(err error) error {
-	ex.beginRequest()
-	var e *wire.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	if e.Severity == wire.SeverityFatal {
-		return e
-	}
-	after := ex.session.Tx.Fail()
-	ex.sendError(e)
-	typ, size := wire.Peek(ex.input.Pending())
-	if typ == wire.Query || typ == wire.FunctionCall {
-		ex.output.AddReady(after)
-		ex.input.StreamFrame(size) // Without a server connection, the message is discarded.
-		return errAnswered
-	}
-	ex.pipeline.SkipToSync()
-	return errAnswered
-}
-
-// applyFallback overrides what the batch needs if a standby has refused it: the batch then goes to the
+// applyFallback overrides what the batch needs if a standby has refused it or is silent: the batch then goes to the
 // primary.
 func (ex *exchange) applyFallback(need routing.Need) routing.Need {
+	if ex.fallback.standsIn {
+		ex.ahead.routingInfo.needPrimary(routing.StandbysBusy)
+		return routing.Write
+	}
 	if !ex.fallback.retries.needPrimary() {
 		return need
 	}

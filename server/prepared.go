@@ -26,10 +26,12 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		return nil
 	}
 	if e := s.checkPreparedSize(name, len(body)); e != nil {
+		ex.noteOwnError(e)
 		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
 	if e := ex.awaitFreshStandby(f); e != nil { // The statement may name a table that has just been created.
+		ex.noteOwnError(e)
 		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
@@ -81,6 +83,7 @@ func (ex *exchange) encodeBind(b []byte, size int) (frameResult, error) {
 			return needsEarlyReply, nil
 		}
 		if e := ex.admitStatement(f); e != nil {
+			ex.noteOwnError(e)
 			ex.pipeline.Expect(ex.request.rejectParse(message.HiddenName, e))
 			if size > len(b) {
 				ex.retry.disable()

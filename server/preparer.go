@@ -42,7 +42,7 @@ func (pr *preparer) needsPrivateStatement() bool {
 // constantsDiffer reports whether the session's transaction may have changed a setting that affects how
 // constants are read.
 func (pr *preparer) constantsDiffer() bool {
-	return pr.session.Tx.ConstantsDiffer() || pr.pipeline.AnyBatch((*state.Effects).ChangesConstants)
+	return pr.session.Settings.ConstantsDiffer() || pr.pipeline.AnyBatch((*state.Effects).ChangesConstants)
 }
 
 // forwardNamedParse forwards the Parse of a named statement unchanged. If the server rejects it, the

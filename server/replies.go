@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/sqlstate"
@@ -146,9 +147,7 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 	case typ == wire.DataRow && request == pipeline.Position:
 		ex.positions.query.answer = parsePositionRow(frame)
 	case typ == wire.DataRow && visibility == pipeline.Shown:
-		if f := ex.pipeline.First().Facts; f != nil && f.Advisory != sqlparse.AdvisoryNone {
-			ex.session.CountLock(f.Advisory, frame, ex.session.server)
-		}
+		ex.applyRow(frame)
 		if columns := ex.pidColumns(); columns != nil {
 			ex.forwardCorrectedRow(frame, columns)
 			return nil
@@ -310,6 +309,9 @@ func (ex *exchange) onRequestFailed(frame []byte, e *wire.Error) error {
 		ex.current.commits.noteOutcome(ex.session.Tx.Status())
 		ex.pipeline.FailCopyIn()
 		ex.chooseReplacementError(e)
+		if kind := pgerr.ClassifyRefusal(e); ex.session.onStandby() && (kind == pgerr.RefusedConflict || kind == pgerr.RefusedNodeFault) {
+			ex.pipeline.CurrentEffects().NoteOwnError(e)
+		}
 	}
 	if visibility != pipeline.Silent && ex.current.replacementErr == nil {
 		ex.session.countError(e)
@@ -353,6 +355,7 @@ func (ex *exchange) chooseReplacementError(e *wire.Error) {
 	switch timeoutErr := ex.session.queryTimeoutError(e); {
 	case timeoutErr != nil:
 		ex.current.replacementErr = timeoutErr
+		ex.pipeline.CurrentEffects().NoteOwnError(timeoutErr)
 	case replacement != nil && e.Code != sqlstate.QueryCanceled:
 		ex.current.replacementErr = replacement
 	case ex.current.replacementErr == nil:
@@ -375,6 +378,11 @@ func (ex *exchange) onReady(frame []byte) error {
 	}
 	if !request.EndsWithReady() {
 		return pgerr.Desync("ReadyForQuery out of order")
+	}
+	if e := ex.pipeline.CurrentEffects(); visibility == pipeline.Shown && e.EndsSession(status) {
+		ex.output.DropUnscanned()
+		ex.session.dropServer()
+		return pgerr.SettingsLost(e.OwnError())
 	}
 	midBatch := ex.pipeline.First().MidBatch
 	checkedSyntax := ex.pipeline.First().ChecksSyntax
@@ -421,6 +429,7 @@ func (ex *exchange) onReady(frame []byte) error {
 func (ex *exchange) completeBatch(status wire.TxStatus) error {
 	done := ex.pipeline.CompleteBatch()
 	ex.read.Reset()
+	ex.progress.standInAt, ex.skippedParse = time.Time{}, false
 	s := ex.session
 	if !ex.guards.slots.Empty() {
 		ex.guards.slots.BatchAnswered()
@@ -439,7 +448,8 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 	s.recordReady(status)
 	ex.recordAnswer(status)
 	ex.awaitCommitPosition()
-	if ex.current.commits.committed || !s.Tx.Tied() || s.leasedNode.role != cluster.Primary {
+	observes := ex.current.commits.committed || !s.Tx.Tied() || s.leasedNode.role != cluster.Primary
+	if observes && !done.OnlyChangesSession() {
 		ex.recordObservation(s.Tx.Wrote())
 	}
 	ex.current.commits = commitSigns{}
@@ -459,6 +469,17 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 func (ex *exchange) popReply() {
 	ex.prepared.recordParsed(ex.pipeline.First())
 	ex.pipeline.Complete(ex.retry.mode.possible())
+}
+
+// applyRow records the session state that a row for the client shows.
+func (ex *exchange) applyRow(frame []byte) {
+	switch reply := ex.pipeline.First(); {
+	case reply.Facts == nil:
+	case reply.Facts.Advisory != sqlparse.AdvisoryNone:
+		ex.session.CountLock(reply.Facts.Advisory, frame, ex.session.server)
+	case reply.Facts.Traits.Has(sqlparse.Configures):
+		ex.pipeline.CurrentEffects().NoteRow(reply.Facts, reply.Completed, frame)
+	}
 }
 
 // applyCommandTag records the session state that a statement has created or dropped.

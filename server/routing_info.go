@@ -125,7 +125,7 @@ func (l *lookahead) reportsLoss() bool {
 	switch f := l.batch.firstStatement; {
 	case l.beginsOnPrimary(): // The block's queries will not be routed again.
 		return true
-	case f == nil, l.batch.readsNoData(), readsNoData(f) && f.Kind != sqlparse.Begin && f.Kind != sqlparse.Savepoint:
+	case f == nil, l.batch.readsNoData(), l.batch.onlyChangesSession, readsNoData(f) && f.Kind != sqlparse.Begin && f.Kind != sqlparse.Savepoint:
 		return false
 	default:
 		return f.Kind == sqlparse.Select || f.Kind == sqlparse.CopyTo || l.topology.Current().ByOthers
@@ -153,6 +153,9 @@ func (ex *exchange) routingInputAfter(need routing.Need, arrived writes.Ticket) 
 	}
 	in.Standings, in.BetweenTransactions = w.balance.latest.Load().standings, s.server == nil
 	in.Unrepeatable = l.isUnrepeatable()
+	if l.primaryMayStandIn() {
+		in.CatchupWait = min(in.CatchupWait, maxCatalogWait)
+	}
 	if s.cluster.concurrent.Any() && l.outlastsPlan() {
 		in.Exposed = s.exposedNodes()
 	}

@@ -21,35 +21,33 @@ const (
 	consistencySetting = "pgherd.consistency"
 )
 
-// updateRouting derives the session's routing preferences from the configuration and the session's
-// settings. It runs at login and when either changes, not for each statement.
+// updateRouting derives the session's routing preferences from the configuration, the defaults of its role and
+// database, and its own settings. It runs at login and when one of them changes, not for each statement.
 func (s *session) updateRouting() {
 	if s.profile == nil {
 		return // Console clients are not routed.
 	}
-	application, consistency := "", s.profile.Consistency
-	s.routing.Requested = routing.Preference{}
-	mode, given := s.Settings.Base().RoleDefaults().Lookup("synchronous_commit") // It comes from ALTER ROLE or ALTER DATABASE.
-	if given && mode != "on" && mode != "remote_apply" {
+	own, defaults := s.Settings.Current(), s.Settings.Base().RoleDefaults()
+	_, setsMode := own.Lookup("synchronous_commit")
+	mode, given := defaults.Lookup("synchronous_commit")
+	if setsMode || (given && mode != "on" && mode != "remote_apply") {
 		s.routing.Freshness.NoteOwnCommits()
 	}
-	for _, e := range s.Settings.Current().List() {
-		if sqlparse.IsSynchronousCommit(e.Name) {
-			s.routing.Freshness.NoteOwnCommits()
+	valueOf := func(name string) string {
+		if value, set := own.Lookup(name); set {
+			return value
 		}
-		switch e.Name {
-		case "application_name":
-			application = e.Value
-		case routeSetting:
-			s.routing.Requested, _ = routing.ParsePreference(e.Value, s.cluster.nodeCount())
-		case consistencySetting:
-			if c, ok := config.ParseConsistency(e.Value); ok {
-				consistency = c
-			}
-		}
+		value, _ := defaults.Lookup(name)
+		return value
 	}
-	s.routing.Preference = s.config().Redirects.Match(application, s.Database, s.User)
-	s.routing.Consistency = consistency
+	s.routing.Requested, s.routing.Consistency = routing.Preference{}, s.profile.Consistency
+	if route, valid := routing.ParsePreference(valueOf(routeSetting), s.cluster.nodeCount()); valid {
+		s.routing.Requested = route
+	}
+	if consistency, valid := config.ParseConsistency(valueOf(consistencySetting)); valid {
+		s.routing.Consistency = consistency
+	}
+	s.routing.Preference = s.config().Redirects.Match(s.Settings.ApplicationName(), s.Database, s.User)
 }
 
 // routingParameter returns the value of routeSetting or consistencySetting that is in effect.

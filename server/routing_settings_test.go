@@ -179,3 +179,26 @@ func TestShowRoutingParameters(t *testing.T) {
 		mustExec(t, c, "set pgherd.route = 'primary'")
 	}
 }
+
+func TestRoutingDefaultsOfRole(t *testing.T) {
+	t.Parallel()
+	r := standbyRig(t)
+	r.cluster.Exec(0, `alter role bench set pgherd.route = 'primary';
+		alter database bench set pgherd.route = 'standby'; alter database bench set pgherd.consistency = 'eventual'`)
+	r.awaitCaughtUp()
+	c := r.raw()
+	for _, reset := range []string{"reset pgherd.route", "reset all", "discard all"} {
+		c.do("table place", "T D:f C:SELECT_1 Z:I")
+		c.do("set pgherd.route = 'auto'", "C:SET Z:I")
+		c.do("table place", "T D:t C:SELECT_1 Z:I")
+		c.send(mQuery(reset))
+		c.replies(1)
+	}
+	next := newRigOn(t, r.cluster, trust)
+	r.transferClients(next, 0)
+	c.do("table place", "T D:f C:SELECT_1 Z:I")
+	c.do("show pgherd.consistency", "T D:eventual C:SHOW Z:I")
+	next.raw("options", "-c pgherd.route=standby").do("table place", "T D:t C:SELECT_1 Z:I")
+	next.cluster.Exec(0, "alter role bench in database postgres set pgherd.route = 'node=9'")
+	next.rawIn("postgres", "bench").do("show pgherd.route", "T D:auto C:SHOW Z:I")
+}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"math/rand/v2"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/auth"
 	"github.com/pgherd/pgherd/internal/auth/users"
@@ -166,6 +167,7 @@ func (s *session) detachServer() *pool.Conn {
 		s.exchange.read.Reset()
 		s.exchange.dropHeldCancels()
 		s.exchange.described.open = false
+		s.exchange.progress.standInAt = time.Time{}
 	}
 	s.Detach()
 	s.endWrite()

@@ -22,6 +22,7 @@ const (
 	noShortcut       shortcut = iota // forward the request as it is
 	answerBlock                      // answer BEGIN, or the end of a transaction that no server has open
 	answerDeallocate                 // answer DEALLOCATE of one of the session's statements
+	answerReset                      // answer DISCARD ALL and the like
 	answerClose                      // answer Close
 	answerParse                      // answer Parse and Sync instead of queueing for a server connection
 	rewriteUnnamed                   // use a statement that the server has parsed before
@@ -57,6 +58,8 @@ func (ex *exchange) shortcutFor(c shortcutRequest) (shortcut, time.Duration) {
 		return answerBlock, 0
 	case c.stage == onBatchScanned && ex.deallocatedName() != "":
 		return answerDeallocate, 0
+	case c.stage == onBatchScanned && ex.isKnownReset():
+		return answerReset, 0
 	case c.stage == onPoolEmpty && ex.isKnownParse():
 		return answerParse, 0
 	case c.stage == onEncoding && c.typ == wire.Parse:
@@ -82,6 +85,18 @@ func (l *lookahead) isBlockWithoutServer() bool {
 	b, s := &l.batch, l.session
 	return s.server == nil && b.progress == progressExecuted &&
 		(b.soleStatement == b.begin || (s.Tx.Movable() && b.onlyEndsBlock()))
+}
+
+// isKnownReset reports whether the batch only resets a session whose whole state pgherd knows. Only a Query may return
+// a row, because a Bind could ask for it in another format.
+func (ex *exchange) isKnownReset() bool {
+	s, b := ex.session, &ex.ahead.batch
+	if s.server != nil || !b.onlyChangesSession || b.progress != progressExecuted || s.inbox.Subscribed() {
+		return false
+	}
+	f := b.soleStatement
+	hasFixedReply := b.isQuery || (f.Statements == 1 && f.Kind != sqlparse.Select)
+	return hasFixedReply && s.MayResetLocally(f.Resets)
 }
 
 // deallocatedName returns the name of the session's statement that the batch deallocates, if the batch

@@ -18,7 +18,7 @@ func (ex *exchange) answerLocally(c shortcutRequest) bool {
 		ex.answerClose(c.body)
 		ex.retry.consumeInput(wire.HeaderLen + len(c.body))
 		return true
-	case answerBlock:
+	case answerBlock, answerReset:
 		ex.answerFrames(ex.input.Pending()[:ex.ahead.batch.size])
 	case answerDeallocate:
 		ex.answerDeallocate()
@@ -76,7 +76,7 @@ func (pr *preparer) recordParsed(e *pipeline.Reply) {
 	}
 }
 
-// answerFrames answers the messages that run the batch's sole statement, which begins or ends a block.
+// answerFrames answers the messages that run the batch's sole statement, which is a reset, or begins or ends a block.
 func (ex *exchange) answerFrames(b []byte) {
 	for len(b) > 0 {
 		typ, size := wire.Peek(b)
@@ -107,9 +107,13 @@ func (ex *exchange) answerFrame(typ byte, body []byte) {
 	}
 }
 
-// answerStatement executes BEGIN, COMMIT or ROLLBACK without a server.
+// answerStatement executes BEGIN, COMMIT, ROLLBACK or a reset without a server.
 func (ex *exchange) answerStatement(f *sqlparse.Facts) {
 	s := ex.session
+	if f.Resets != nil {
+		ex.answerReset(f.Resets)
+		return
+	}
 	if f == ex.ahead.batch.begin {
 		s.Tx.Begin(f.Modes)
 	} else {
@@ -119,6 +123,23 @@ func (ex *exchange) answerStatement(f *sqlparse.Facts) {
 		s.Tx.End()
 	}
 	ex.output.AddCommandComplete(f.Tag)
+}
+
+// unlockAllColumn is the RowDescription body of SELECT pg_advisory_unlock_all(), whose type is void.
+const unlockAllColumn = "\x00\x01pg_advisory_unlock_all\x00" + "\x00\x00\x00\x00" + "\x00\x00" + "\x00\x00\x08\xe6" +
+	"\x00\x04" + "\xff\xff\xff\xff" + "\x00\x00"
+
+func (ex *exchange) answerReset(resets []sqlparse.SessionReset) {
+	ex.fallback = fallback{} // A server may have had the batch before.
+	ex.session.ResetLocally(resets)
+	ex.session.updateRouting()
+	for _, r := range resets {
+		if r.Tag == sqlparse.TagUnlockAll {
+			ex.output.AddFrame(wire.RowDescription, unlockAllColumn)
+			ex.output.Add(appendTextRow(nil, ""))
+		}
+		ex.output.AddCommandComplete(r.Tag)
+	}
 }
 
 func (ex *exchange) answerReady() {

@@ -1,59 +1,84 @@
 package server
 
 import (
+	"bytes"
+	"net"
+	"sync/atomic"
 	"testing"
-	"time"
+
+	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
 
-// TestWritesKeepTheirShare checks that a write does not wait behind all reads that fall back to the primary, and that
-// those which wait return to a standby that has caught up.
-func TestWritesKeepTheirShare(t *testing.T) {
+// TestPrimaryStandsIn checks that a change of the session depends neither on a standby's pool nor on its replies.
+func TestPrimaryStandsIn(t *testing.T) {
 	t.Parallel()
-	r := schemaRig(t, "create table t (a int); create table slow as select 1 as a", withStandbys(1), withPoolSize(4))
-	r.reconfigure(func(c *rigConfig) { c.Routing.CatchupWait = time.Millisecond })
-	r.cluster.PauseReplay(1)
-	writer, admin := r.raw(), r.cluster.Conn(0)
-	writer.do("insert into t values (1)", "C:INSERT_0_1 Z:I")
+	var silent atomic.Bool
+	var changes, stateQueries atomic.Int32
+	toStandby := func(to, from net.Conn) {
+		for b := make([]byte, 1<<16); ; {
+			n, err := from.Read(b)
+			if err != nil {
+				return
+			}
+			changes.Add(int32(bytes.Count(b[:n], []byte(setConfig))))
+			stateQueries.Add(int32(bytes.Count(b[:n], []byte("'escape'"))))
+			if !silent.Load() {
+				_, _ = to.Write(b[:n])
+			}
+		}
+	}
+	r := schemaRig(t, settingSchema+"; grant all on t to member", withStandbys(1), withPoolSize(1), func(c *rigConfig) {
+		c.changeNodes = func(nodes []cluster.Node) {
+			port := pgtest.Relay{Dial: pgtest.DialTCP(nodes[1].Address()), ToServer: toStandby}.Start(t)
+			nodes[1] = cluster.Node{ID: 1, Host: "127.0.0.1", Port: port}
+		}
+	})
+	c := r.raw()
+	request := func(tenant string) {
+		t.Helper()
+		c.send(mQuery("discard all"), mSetConfig("app.tenant", tenant), mSync(), mQuery("set role member; set datestyle = sql"),
+			mQuery("insert into t default values returning a, current_user, date '2001-02-03'"))
+		c.want(4, "C:DISCARD_ALL Z:I 1 2 D:"+tenant+" C:SELECT_1 Z:I C:SET C:SET Z:I T D:"+tenant+",member,02/03/2001 C:INSERT_0_1 Z:I")
+	}
+	await(t, func() bool {
+		request("healthy")
+		return changes.Load() >= 3
+	})
+	if n := stateQueries.Load(); n > 0 {
+		t.Errorf("the standby was asked for the settings %d times", n)
+	}
 
-	// No connection is kept free, so an application can use the whole pool.
-	var blocks []*rawClient
-	for range 4 {
-		c := r.raw()
-		c.do("begin", begun)
-		c.do("table t", "T D:1 C:SELECT_1 Z:T")
-		blocks = append(blocks, c)
-	}
-	for _, c := range blocks {
-		c.do("commit", committed)
-	}
+	report := r.raw("options", "-c pgherd.route=standby")
+	r.awaitCaughtUp()
+	report.do("begin read only; select pg_is_in_recovery()", "C:BEGIN T D:t C:SELECT_1 Z:T")
+	request("full")
+	report.do("commit", "C:COMMIT Z:I")
 
-	const sleepers = "from pg_stat_activity where wait_event = 'PgSleep' and query like '%as report'"
-	awaitSleepers := func() {
-		await(t, func() bool { return query[int](t, admin, "select count(*) "+sleepers) == 4 })
-	}
-	for range 4 {
-		r.raw().send(mQuery("select pg_sleep(600) as report"))
-	}
-	awaitSleepers()
-	defer mustExec(t, admin, "select pg_cancel_backend(pid) "+sleepers)
-	r.raw().send(mQuery("select pg_sleep(600) as report"))
-	await(t, func() bool { return r.queued() == 1 })
-	writer.send(mQuery("insert into t values (2)"))
-	await(t, func() bool { return r.queued() == 2 })
-	mustExec(t, admin, "select pg_cancel_backend(min(pid)) "+sleepers)
-	writer.want(1, "C:INSERT_0_1 Z:I")
-	awaitSleepers()
+	silent.Store(true)
+	request("silent")
+}
 
-	for _, c := range blocks {
-		c.send(mQuery("table slow"))
+// TestLocalResets compares the resets that pgherd answers with PostgreSQL's.
+func TestLocalResets(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, settingSchema+"; alter role member superuser; alter database bench set app.region = 'north'")
+	w := newClientPair(r, "bench", []string{"options", "-c app.person=7"})
+	run := func(queries ...string) {
+		for _, sql := range queries {
+			w.step(t, sql, mQuery(sql))
+		}
 	}
-	await(t, func() bool { return r.queued() == len(blocks) })
-	before := r.server.Selects(1)
-	r.cluster.ResumeReplay(1)
-	for _, c := range blocks {
-		c.want(1, "T D:1 C:SELECT_1 Z:I")
-	}
-	if n := r.server.Selects(1) - before; n != uint64(len(blocks)) {
-		t.Errorf("the standby has served %d of the waiting reads", n)
+	for _, reset := range [][]byte{
+		mQuery("discard all"), concat(mUnnamed("discard all"), mSync()), mQuery("reset role"), mQuery("deallocate all"),
+		mQuery("SELECT pg_advisory_unlock_all(); CLOSE ALL; UNLISTEN *; RESET ALL;"),
+		mQuery("SET SESSION AUTHORIZATION DEFAULT;RESET ALL;CLOSE ALL;UNLISTEN *;SELECT pg_advisory_unlock_all();DISCARD SEQUENCES;DISCARD TEMP"),
+	} {
+		run("prepare p as select 1", "select set_tenant('a')", "set app.person = 8; set app.region = 'south'; set work_mem = '5MB'; set role member")
+		await(t, func() bool { return r.leased() == 0 })
+		r.server.Pause("")
+		w.step(t, string(reset), reset)
+		r.server.Resume("")
+		run("execute p", "select current_user, current_setting(n) from unnest('{app.tenant,app.person,app.region,work_mem}'::text[]) n")
 	}
 }

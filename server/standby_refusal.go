@@ -20,6 +20,7 @@ type fallback struct {
 
 	wait earlierWait
 
+	standsIn  bool       // standsIn is set if the primary takes the batch over from a silent standby.
 	verbatim  bool       // verbatim is set if the batch is retried without rewrites and sendGuarded.
 	stalledOn *pool.Conn // stalledOn is the connection on which the batch is queued behind WAL replay; see stall.go.
 }
@@ -105,6 +106,7 @@ func (ex *exchange) confirmRefusal() {
 		f.RefuseStandby()
 	}
 	ex.fallback.suspect, ex.fallback.verbatim, ex.fallback.retries = nil, false, retries{}
+	ex.fallback.standsIn = false
 }
 
 // withStandbyHint adds a hint to a standby's refusal inside a transaction block, or returns nil if no

@@ -109,6 +109,7 @@ func (ex *exchange) streamFrame(size int) frameResult {
 
 // dropRefused fails a Query or a FunctionCall that need not have arrived completely.
 func (ex *exchange) dropRefused(e *wire.Error, size int) {
+	ex.noteOwnError(e)
 	ex.refuseQuery(fastPathCall, e)
 	ex.retry.disable()
 	ex.input.DropFrame(size)

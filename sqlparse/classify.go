@@ -27,6 +27,8 @@ type stmtFacts struct {
 	createsTable       bool
 	setsLocally        bool
 	clearsSession      bool
+	setsSession        bool
+	reset              SessionReset
 	pids               []PIDColumn
 
 	tables        []Table
@@ -50,7 +52,7 @@ func classify(sql string) *Facts {
 		}
 	}
 	if len(stmts) == 0 {
-		return &Facts{Kind: Empty, OnlyClearsSession: true, Opening: OpensNothing, shared: new(sharedState)}
+		return &Facts{Kind: Empty, OnlyClearsSession: true, OnlyChangesSession: true, Opening: OpensNothing, shared: new(sharedState)}
 	}
 	return mergeStmtFacts(stmts)
 }
@@ -67,6 +69,8 @@ func mergeStmtFacts(stmts []stmtFacts) *Facts {
 	f.OnlySetsLocally = !slices.ContainsFunc(stmts, func(v stmtFacts) bool { return !v.setsLocally })
 	f.Opening = openingOf(stmts)
 	f.OnlyClearsSession = !slices.ContainsFunc(stmts, func(v stmtFacts) bool { return !v.clearsSession })
+	f.OnlyChangesSession = !slices.ContainsFunc(stmts, func(v stmtFacts) bool { return !v.clearsSession && !v.setsSession })
+	f.Resets = resetsOf(stmts)
 	for i, v := range stmts {
 		for _, c := range v.pids {
 			c.Statement = i
@@ -116,6 +120,8 @@ func classifyStmt(stmt *pg.Node) stmtFacts {
 	v.lookupColumns, v.insertsValues = s.lookupColumns(stmt), s.insertsValues(stmt)
 	v.createsTable, v.setsLocally = s.createsTable, onlySetsLocally(stmt)
 	v.clearsSession = onlyClearsSession(stmt, v)
+	v.setsSession = onlySetsSession(stmt, v)
+	v.reset = sessionResetOf(stmt, v)
 	v.tables, v.functions, v.indirectCalls, v.fields = s.tables, s.functions, s.indirectCalls, s.fields
 	return v
 }

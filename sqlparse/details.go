@@ -40,10 +40,21 @@ type InnerReset struct {
 
 // SetConfigCalls lists the parameters that a query's calls of set_config name in their first argument.
 type SetConfigCalls struct {
-	Names        []string // Names has the names that are constants, as written.
-	ParamNumbers []int    // ParamNumbers has the query parameters that hold a name; $1 is 1.
-	Computed     bool     // Computed is set if some names are expressions that only the backend can evaluate.
-	Resets       []string // Resets has the lower-case names among Names whose value is the keyword NULL.
+	Names        []string          // Names has the names that are constants, as written.
+	ParamNumbers []int             // ParamNumbers has the query parameters that hold a name; $1 is 1.
+	Computed     bool              // Computed is set if some names are expressions that only the backend can evaluate.
+	Resets       []string          // Resets has the lower-case names among Names whose value is the keyword NULL.
+	Returned     []ReturnedSetting // Returned has the calls whose result the client gets as it is.
+}
+
+// ReturnedSetting locates a call of set_config for the session in a SELECT that has nothing but such calls. Its column
+// in the only row is the parameter's new value.
+type ReturnedSetting struct {
+	Name        string // Name is "" if a query parameter holds the name.
+	ParamNumber int
+	Statement   int // Statement is the index of the SELECT among the query's statements.
+	Column      int
+	Follows     int // Follows is the number of Details.Settings before it.
 }
 
 // PrepareCommand is one PREPARE or DEALLOCATE of a named statement. DEALLOCATE ALL and DISCARD are not
@@ -131,6 +142,9 @@ func (d *Details) read(sql string, traits Traits) {
 		} else {
 			d.Trackable = false
 		}
+		if n := s.Stmt.GetSelectStmt(); selectsOnly(n, setsGivenValue) {
+			d.addReturned(i, n)
+		}
 		if n := s.Stmt.GetPrepareStmt(); n != nil {
 			text, inner := textOf(s, sql), mergeStmtFacts([]stmtFacts{classifyStmt(n.Query)})
 			inner.identify(preparedStatement(text), false)
@@ -185,6 +199,15 @@ func (d *Details) addSetting(n *pg.VariableSetStmt) {
 	if !exact {
 		d.Trackable = false
 		d.Inexact = append(d.Inexact, set.Name)
+	}
+}
+
+func (d *Details) addReturned(statement int, n *pg.SelectStmt) {
+	for column, target := range n.TargetList {
+		_, arguments := builtInCall(target.GetResTarget().GetVal())
+		name := withoutCasts(arguments[0])
+		d.SetConfig.Returned = append(d.SetConfig.Returned, ReturnedSetting{Name: name.GetAConst().GetSval().GetSval(),
+			ParamNumber: int(name.GetParamRef().GetNumber()), Statement: statement, Column: column, Follows: len(d.Settings)})
 	}
 }
 

@@ -27,6 +27,10 @@ type Facts struct {
 	// OnlyClearsSession is set if the query is empty, or only removes state from its session, as the reset of a
 	// connection pool does. Its result does not depend on any data.
 	OnlyClearsSession bool
+	// OnlyChangesSession is like OnlyClearsSession, but also allows SET and set_config with given values.
+	OnlyChangesSession bool
+	// Resets has the statements of the query if all of them are a SessionReset, and is otherwise nil.
+	Resets []SessionReset
 	// StartsWithoutSnapshot is set if the first statement takes no snapshot, as LOCK and SET do not.
 	StartsWithoutSnapshot bool
 	// Opening says what comes first in the query, of the things that the time of a snapshot concerns.

@@ -2,6 +2,7 @@ package sqlparse
 
 import (
 	"slices"
+	"strings"
 
 	pg "github.com/pganalyze/pg_query_go/v5"
 	"google.golang.org/protobuf/proto"
@@ -34,7 +35,7 @@ func setsGivenValue(target *pg.Node) bool {
 	value := withoutCasts(arguments[1])
 	isGiven := value.GetAConst().GetSval() != nil || value.GetParamRef() != nil
 	isLocal := arguments[2].GetAConst().GetBoolval()
-	return withoutCasts(arguments[0]).GetAConst() != nil && isGiven && isLocal != nil && !isLocal.Boolval
+	return changesOnlySession(function, arguments) && isGiven && isLocal != nil && !isLocal.Boolval
 }
 
 // onlyClearsSession returns Facts.OnlyClearsSession for one statement.
@@ -48,6 +49,72 @@ func onlyClearsSession(stmt *pg.Node, v stmtFacts) bool {
 		return true
 	}
 	return v.advisory == AdvisoryUnlockAll && selectsOnly(stmt.GetSelectStmt(), func(*pg.Node) bool { return true })
+}
+
+// onlySetsSession reports whether a statement does nothing but give parameters of the session values that it contains.
+func onlySetsSession(stmt *pg.Node, v stmtFacts) bool {
+	if v.kind == Set {
+		return v.traits == SessionState && v.pin == PinNone
+	}
+	return selectsOnly(stmt.GetSelectStmt(), setsGivenValue)
+}
+
+// SessionReset is a statement that removes a whole kind of state from its session, and that cannot fail outside a
+// transaction block.
+type SessionReset struct {
+	Tag     string  // Tag is its command tag.
+	Setting Setting // Setting is zero unless it is RESET ALL, or resets the role or the session authorization.
+}
+
+// These are the tags of a SessionReset that its user must tell apart.
+const (
+	TagDiscardAll       = "DISCARD ALL"
+	TagDiscardSequences = "DISCARD SEQUENCES"
+	TagDeallocateAll    = "DEALLOCATE ALL"
+	TagUnlockAll        = "SELECT 1" // The statement is SELECT pg_advisory_unlock_all().
+)
+
+var discardTags = map[pg.DiscardMode]string{pg.DiscardMode_DISCARD_ALL: TagDiscardAll,
+	pg.DiscardMode_DISCARD_SEQUENCES: TagDiscardSequences, pg.DiscardMode_DISCARD_TEMP: "DISCARD TEMP"}
+
+// sessionResetOf returns the zero value for a statement that is no SessionReset.
+func sessionResetOf(stmt *pg.Node, v stmtFacts) SessionReset {
+	switch {
+	case !v.clearsSession:
+	case v.kind == Discard:
+		return SessionReset{Tag: discardTags[stmt.GetDiscardStmt().Target]}
+	case v.kind == Close && stmt.GetClosePortalStmt().Portalname == "":
+		return SessionReset{Tag: "CLOSE CURSOR ALL"}
+	case v.kind == Unlisten && stmt.GetUnlistenStmt().Conditionname == "":
+		return SessionReset{Tag: "UNLISTEN"}
+	case v.kind == Deallocate && stmt.GetDeallocateStmt().Name == "":
+		return SessionReset{Tag: TagDeallocateAll}
+	case v.kind == Select && len(stmt.GetSelectStmt().TargetList) == 1 && isBareCall(stmt.GetSelectStmt().TargetList[0]):
+		return SessionReset{Tag: TagUnlockAll}
+	case v.kind == Set, v.kind == Reset:
+		if set, _ := parseSetting(stmt.GetVariableSetStmt()); set.ResetAll || SetsRole(set.Name) {
+			return SessionReset{Tag: strings.ToUpper(v.kind.String()), Setting: set}
+		}
+	}
+	return SessionReset{}
+}
+
+// isBareCall reports whether a result column is a call without arguments, clauses and alias.
+func isBareCall(target *pg.Node) bool {
+	call := target.GetResTarget().GetVal().GetFuncCall()
+	bare := &pg.FuncCall{Funcname: call.GetFuncname(), Funcformat: call.GetFuncformat(), Location: call.GetLocation()}
+	return call != nil && target.GetResTarget().Name == "" && proto.Equal(call, bare)
+}
+
+// resetsOf returns Facts.Resets.
+func resetsOf(stmts []stmtFacts) (resets []SessionReset) {
+	for _, v := range stmts {
+		if v.reset.Tag == "" || (v.reset.Tag == TagDiscardAll && len(stmts) > 1) { // DISCARD ALL must be alone.
+			return nil
+		}
+		resets = append(resets, v.reset)
+	}
+	return resets
 }
 
 // selectsOnly reports whether a SELECT has nothing but result columns, all of which are accepted.

@@ -83,7 +83,9 @@ func detailsOf(sql string) *Details {
 // function is called.
 func TestSetConfigCalls(t *testing.T) {
 	for sql, want := range map[string]SetConfigCalls{
-		`select set_config('a.b', 'c', false)`:                                      {Names: []string{"a.b"}},
+		`select set_config('a.b', 'c', false)`: {Names: []string{"a.b"}, Returned: []ReturnedSetting{{Name: "a.b"}}},
+		`reset all; select set_config('a', '', false), set_config($1, $2, false)`: {Names: []string{"a"}, ParamNumbers: []int{1},
+			Returned: []ReturnedSetting{{Name: "a", Statement: 1, Follows: 1}, {ParamNumber: 1, Statement: 1, Column: 1, Follows: 1}}},
 		`select set_config($2::text, $1, $3), set_config('x'::text, '', false)`:     {Names: []string{"x"}, ParamNumbers: []int{2}},
 		`with w as (select pg_catalog.set_config('a', 'b', false)) select * from w`: {Names: []string{"a"}},
 		`select set_config(n, v, false) from t`:                                     {Computed: true},

@@ -187,6 +187,11 @@ func (s Settings) CannotFail(steps []Step) bool {
 	})
 }
 
+// NeedsNoCatalog reports whether a standby judges the values of a parameter alike however far it has replayed.
+func NeedsNoCatalog(name string) bool {
+	return isAlwaysSettable(name) || name == "timezone" || strings.Contains(name, ".")
+}
+
 // isAlwaysSettable reports whether every connection accepts the same values for a parameter, regardless
 // of its role, the catalog, files and other settings. Parameters of extensions and applications are
 // excluded, because a backend may not know them yet.

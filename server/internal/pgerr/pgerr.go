@@ -196,6 +196,12 @@ func PinLost(node int, pin string) *wire.Error {
 	return wire.Fatalf(sqlstate.AdminShutdown, "node %d was lost together with this session's state (%s)", node, pin)
 }
 
+// SettingsLost ends a session because a change of its settings has failed with an error that is not PostgreSQL's own.
+func SettingsLost(cause *wire.Error) *wire.Error {
+	return wire.Fatalf(cause.Code, "terminating connection because the session's settings could not be changed: %s", cause.Message).
+		WithHint("Later statements would have run with the former settings. Connect again.")
+}
+
 func Desync(what string) *wire.Error {
 	return wire.Fatalf(sqlstate.ProtocolViolation, "the server's reply does not match the request: %s", what)
 }

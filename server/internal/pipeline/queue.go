@@ -157,7 +157,7 @@ func (q *Queue) closeOpenBatch() {
 }
 
 // BlocksNextBatch reports whether the next batch must wait for the outstanding replies. It must while a
-// state query or a reset is running, and while a batch may change the prepared statements, reset settings or start
+// state query or a reset is running, and while a batch may change the prepared statements or the settings, or start
 // listening.
 func (q *Queue) BlocksNextBatch() bool {
 	return (!q.Empty() && q.First().Request == StateQuery) || q.resetsAhead() || q.AnyUnanswered((*state.Effects).BlocksNextBatch)
@@ -223,7 +223,7 @@ func (q *Queue) Abandon(skipping bool) {
 }
 
 // EndSkipping records a Sync that pgherd has answered itself.
-func (q *Queue) EndSkipping() { q.skipping = false }
+func (q *Queue) EndSkipping() { q.skipping, q.openBatch = false, state.Effects{} }
 
 // SkipToSync discards the client's messages up to its next Sync.
 func (q *Queue) SkipToSync() { q.skipping = true }

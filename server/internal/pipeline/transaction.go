@@ -17,12 +17,14 @@ type implicitTransaction struct {
 
 // NoteBind records a Bind of the client. f is nil if the statement does not exist.
 func (q *Queue) NoteBind(portal []byte, f *sqlparse.Facts) {
+	q.openBatch.NotePortal(portal)
 	ends := f != nil && f.Tag != "" && f.Traits.Has(sqlparse.Ends)
 	q.implicit = implicitTransaction{used: true, ending: ends && len(portal) == 0}
 }
 
 // NoteExecute records an Execute of the client.
 func (q *Queue) NoteExecute(portal []byte) {
+	q.openBatch.NotePortal(portal)
 	q.openBatch.NoteExecute()
 	q.implicit = implicitTransaction{used: true, ended: q.implicit.ending && len(portal) == 0}
 }

@@ -43,7 +43,7 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 		s.pinFor(e.pin)
 	}
 	c.SetsCommitMode = e.maySetByName(sqlparse.IsSynchronousCommit)
-	s.Tx.constantsDiffer = (s.Tx.constantsDiffer || e.ChangesConstants()) && after != wire.TxIdle
+	s.Settings.constantsDiffer = (s.Settings.constantsDiffer || e.ChangesConstants()) && after != wire.TxIdle
 	if e.unparsed != nil && e.unparsed.redefines {
 		e.Redefine(sqlparse.Redefinition{Effects: e.unparsed.sideEffects, Anything: true})
 	}
@@ -55,6 +55,10 @@ func (s *Session) Apply(e *Effects, o Outcome) (c Consequences) {
 	c.SettingsChanged = s.applySettings(e, o)
 	s.checkMentioned(e, after)
 	s.noteUnknown(e)
+	if (after == wire.TxIdle || e.committed) && s.OnServer.hasUnknownValues() {
+		s.OnServer.queryNames().committed = true
+	}
+	s.Tx.changedSettings = (s.Tx.changedSettings || e.changesSettings) && after != wire.TxIdle
 	settled := after == wire.TxIdle && !s.OnServer.unknown.Has(unknownSettings|sqlparse.StateNamedSettings) && !s.InSessionMode()
 	s.Settings.roleUnknown = (s.Settings.roleUnknown || e.ChangesRole()) && !settled
 	return c
@@ -108,58 +112,12 @@ func (s *Session) checkMentioned(e *Effects, after wire.TxStatus) {
 // applySetting applies one SET or RESET to the tracked settings. For RESET, the caller has
 // already sent the startup value to the server.
 func (s *Session) applySetting(set sqlparse.Setting, server *pool.Conn) {
-	e, given := pool.Setting{Name: set.Name, Value: set.Value}, true
-	switch {
-	case set.ResetAll:
-		s.resetAll(server)
-		return
-	case set.Reset:
-		e.Value, given = s.Settings.initial.Lookup(set.Name)
-		if !given && strings.Contains(set.Name, ".") {
-			given, e.Placeholder = true, true // A custom parameter stays defined on the server after RESET.
-			s.markDefaultUnknown(set.Name)
-		}
-	}
-	if given {
-		server.Settings = server.Settings.Put(e)
-		s.Settings.current = s.Settings.current.Put(e)
-	} else {
-		server.Settings = server.Settings.Without(set.Name)
-		s.Settings.current = s.Settings.current.Without(set.Name)
-	}
-	s.Settings.deriveTransactionDefaults()
+	s.Settings.setCurrent(s.Settings.after(s.Settings.current, set))
+	server.Settings = s.Settings.after(server.Settings, set)
 }
 
-// resetAll applies RESET ALL, which keeps the role and the session authorization (GUC_NO_RESET_ALL).
-func (s *Session) resetAll(server *pool.Conn) {
-	identity := pool.Settings{}
-	for _, name := range [...]string{pool.Role, pool.SessionAuthorization} {
-		if value, ok := s.Settings.current.Lookup(name); ok {
-			identity = identity.With(name, value)
-		}
-	}
-	s.resetToStartup(identity, server)
-}
-
-// resetToStartup returns the settings to those of the startup packet, except for those in keep. Custom
-// parameters, whose names contain a dot, stay defined on the server.
-func (s *Session) resetToStartup(keep pool.Settings, server *pool.Conn) {
-	reset := keep.Over(s.Settings.initial)
-	for _, e := range s.Settings.current.List() {
-		if _, given := reset.Lookup(e.Name); !given && strings.Contains(e.Name, ".") {
-			reset = reset.Put(pool.Setting{Name: e.Name, Placeholder: true})
-			if !e.Placeholder {
-				s.markDefaultUnknown(e.Name)
-			}
-		}
-	}
-	server.Settings, s.Settings.current = reset, reset
-	s.Settings.deriveTransactionDefaults()
-}
-
-// markDefaultUnknown schedules a query for a custom parameter that has been reset. Its value is usually
-// empty then, but the role, the database or a configuration file may provide a default, and the server
-// does not list such parameters.
+// markDefaultUnknown schedules a query for a custom parameter that may now exist without a value of the session.
+// The server does not list such parameters.
 func (s *Session) markDefaultUnknown(name string) {
 	if !s.InSessionMode() {
 		s.OnServer.MarkUnknown(sqlparse.StateNamedSettings)
@@ -203,7 +161,8 @@ func (s *Session) OnTag(tag string, e *Effects, server *pool.Conn) (settingsChan
 		}
 	case tag == "DISCARD ALL":
 		s.OnServer.discardAll()
-		s.resetToStartup(pool.Settings{}, server)
+		s.Settings.setCurrent(s.Settings.afterDiscard(s.Settings.current))
+		server.Settings = s.Settings.current
 		e.unknown = 0
 		fallthrough
 	case strings.HasPrefix(tag, "DEALLOCATE ALL"):

@@ -102,7 +102,14 @@ func (e *Effects) RecordSettingNames(d *sqlparse.Details, rest []byte) {
 		}
 		e.customNames = append(e.customNames, name)
 	}
+	e.nameReturned(rest)
 }
+
+// NoteOnlyChangesSession records that the batch does nothing else, so that its reply shows no data.
+func (e *Effects) NoteOnlyChangesSession() { e.onlyChangesSession = true }
+
+// OnlyChangesSession reports whether that was recorded.
+func (e *Effects) OnlyChangesSession() bool { return e.onlyChangesSession }
 
 // NoteError records a server's error for the batch.
 func (e *Effects) NoteError(err *wire.Error) { e.unparsed.onError(err) }
@@ -118,10 +125,11 @@ func (s *Session) MayShadowTables() bool {
 	return s.OnServer.pin != sqlparse.PinNone || s.Tx.ranDDL || s.OnServer.unknown&unknownPins != 0
 }
 
-// BlocksNextBatch reports whether the batch may change the prepared statements, reset settings or start
+// BlocksNextBatch reports whether the batch may change the prepared statements or the settings, or start
 // listening.
 func (e *Effects) BlocksNextBatch() bool {
-	return e.checkTags || e.resets || len(e.codeResets) > 0 || e.unknown.Has(sqlparse.StateChannels)
+	maySet := e.changesSettings || e.resets || len(e.codeResets) > 0
+	return maySet || e.onlyChangesSession || e.checkTags || e.unknown.Has(sqlparse.StateChannels)
 }
 
 // LeavesNoState reports whether the batch neither changes session state nor ends a transaction block.

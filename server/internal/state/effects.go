@@ -44,7 +44,9 @@ type Effects struct {
 	// nameChanges lists the batch's PREPARE and DEALLOCATE statements in order.
 	nameChanges []nameChange
 	facts       *sqlparse.Facts // facts belongs to the batch's last statement.
-	end         int             // end is the offset of the batch's end in the exchange's input.
+	statements  int             // statements counts the calls of AddStatement.
+	ownError    *wire.Error
+	end         int // end is the offset of the batch's end in the exchange's input.
 }
 
 func (e *Effects) Wrote() bool                         { return e.wrote }
@@ -111,16 +113,21 @@ func (b *blockEffects) LeavesBlock() bool { return b.leavesBlock }
 
 // settingEffects describes what a batch does to the session's settings.
 type settingEffects struct {
-	settings       []sqlparse.Setting // settings lists each SET and RESET.
-	inexact        []string           // inexact names those whose results the server must report.
-	customNames    []string           // customNames lists the parameters that the batch may have set with set_config or in code.
-	mentioned      []string           // mentioned lists the custom parameters that it set for the transaction only.
-	locals         []LocalSetting
-	restored       int      // restored counts the leading settings after which the startup values have been restored.
-	partlyRestored int      // partlyRestored is the same for the values that any role may set.
-	codeResets     []string // codeResets is sqlparse.SideEffects.Resets for the batch's code and calls of set_config.
+	settings        []sqlparse.Setting // settings lists each SET and RESET.
+	inexact         []string           // inexact names those whose results the server must report.
+	customNames     []string           // customNames lists the parameters that the batch may have set with set_config or in code.
+	mentioned       []string           // mentioned lists the custom parameters that it set for the transaction only.
+	returned        []returnedSetting  // returned lists those of the customNames whose values the reply shows.
+	named, answered int                // These count the leading calls of returned that have their names, and their values.
+	locals          []LocalSetting
+	restored        int      // restored counts the leading settings after which the startup values have been restored.
+	partlyRestored  int      // partlyRestored is the same for the values that any role may set.
+	codeResets      []string // codeResets is sqlparse.SideEffects.Resets for the batch's code and calls of set_config.
 
 	committed, rolledBack bool // These are set by the command tags. A rollback to a savepoint counts.
+	changesSettings       bool // See AddSettingChange.
+	usesNamedPortal       bool
+	onlyChangesSession    bool
 	abandonedSetting      bool // abandonedSetting is set if such a statement was bound and not executed.
 }
 
@@ -134,6 +141,8 @@ type nameChange struct {
 // and may be nil.
 func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 	e.facts = f
+	e.statements++
+	e.changesSettings = e.changesSettings || ShowsSettingChange(f, d)
 	if f.Traits.Has(sqlparse.Writes) && slices.ContainsFunc(f.Tables, func(t sqlparse.Table) bool { return t.Written }) {
 		e.lastWrite = f
 	}
@@ -259,6 +268,7 @@ func (e *Effects) noteSettings(f *sqlparse.Facts, d *sqlparse.Details) {
 		e.AddSideEffects(assumedSideEffects(d))
 		return
 	}
+	e.expectReturned(f, d)
 	e.settings = append(e.settings, d.Settings...)
 	e.inexact = append(e.inexact, d.Inexact...)
 	for _, set := range d.Settings {

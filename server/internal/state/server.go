@@ -45,6 +45,7 @@ type namesToQuery struct {
 	mentioned  []string       // mentioned lists the custom parameters that the open transaction has defined.
 	locals     []LocalSetting // locals is valid only while block.hasLocals is set.
 	pending    pendingSettings
+	committed  bool // committed is set if some of the unknown state is from a transaction that has ended.
 
 	unconfirmed   *Unconfirmed
 	temporaryCode *sqlparse.SideEffects
@@ -88,6 +89,7 @@ func (s *ServerState) ClearUnknown() {
 	s.unknown = 0
 	if s.toQuery != nil {
 		s.toQuery.settings, s.toQuery.defaults = nil, nil
+		s.toQuery.committed = false
 	}
 }
 

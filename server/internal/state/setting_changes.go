@@ -12,7 +12,8 @@ import (
 
 // The changes of a session's parameters take effect when their transaction ends. There are three ways to learn the result:
 //
-//  1. The SQL shows it. That is so for most SET and RESET in a transaction that has committed or rolled back as a whole.
+//  1. The SQL or the reply shows it. That is so for most SET, RESET and set_config in a transaction that has committed or
+//     rolled back as a whole.
 //  2. The server is asked for a parameter by name, if only its value is unknown.
 //  3. The server lists all parameters that the session has set. That takes ten times as long, but only pg_settings shows
 //     whether a change that may have been rolled back, or whose order is unknown, has left a parameter at its default.
@@ -32,21 +33,87 @@ type pendingSettings struct {
 // maxPendingChanges limits the memory for a long transaction. Beyond that, the server is asked.
 const maxPendingChanges = 256
 
-// changes returns the batch's changes in order. Those by set_config, whose order is unknown, come last.
+// changes returns the batch's changes in order. Unless allReturned is true, the order of those by set_config is
+// unknown, and they come last.
 func (e *settingEffects) changes(encoding *charset.Encoding) (list []settingChange) {
-	for _, set := range e.settings {
-		if !set.Local && !belongsToTransaction(set.Name) {
-			exact := !slices.Contains(e.inexact, set.Name) && encoding.ValuesAreExact([]sqlparse.Setting{set})
-			list = append(list, settingChange{set, exact})
+	add := func(set sqlparse.Setting, exact bool) {
+		if outlastsTransaction(set) {
+			list = append(list, settingChange{set, exact && encoding.ValuesAreExact([]sqlparse.Setting{set})})
 		}
 	}
-	for _, name := range e.customNames {
-		name = sqlparse.ParameterName(name)
-		if !belongsToTransaction(name) {
-			list = append(list, settingChange{Setting: sqlparse.Setting{Name: name}})
+	calls, unknown := e.returned, e.customNames
+	if e.allReturned() {
+		unknown = nil
+	} else {
+		calls = nil
+	}
+	for i := range len(e.settings) + 1 {
+		for ; len(calls) > 0 && calls[0].Follows == i; calls = calls[1:] {
+			add(sqlparse.Setting{Name: sqlparse.ParameterName(calls[0].Name), Value: calls[0].value}, charset.IsASCII(calls[0].Name))
 		}
+		if i < len(e.settings) {
+			add(e.settings[i], showsResult(e.settings[i], e.inexact))
+		}
+	}
+	for _, name := range unknown {
+		add(sqlparse.Setting{Name: sqlparse.ParameterName(name)}, false)
 	}
 	return list
+}
+
+// showsResult reports whether the SQL of a SET or RESET shows the parameter's value. inexact is sqlparse.Details.Inexact,
+// which always has the role; see tracksRole.
+func showsResult(set sqlparse.Setting, inexact []string) bool {
+	if sqlparse.SetsRole(set.Name) {
+		return set.Reset || set.Value != ""
+	}
+	return !slices.Contains(inexact, set.Name)
+}
+
+// tracksRole reports whether the effect of a change of the role or the session authorization is the same in all versions of
+// PostgreSQL. They differ in what a change of the latter does to a role that is not the usual one.
+func (s *Session) tracksRole(set sqlparse.Setting) bool {
+	isIdentity := func(e pool.Setting) bool { return sqlparse.SetsRole(e.Name) }
+	switch {
+	case s.InSessionMode():
+		return false
+	case set.Name == pool.Role && !set.Reset:
+		return true
+	}
+	given := slices.Concat(s.Settings.initial.List(), s.Settings.serverBase.RoleDefaults().List())
+	return set.Reset && !slices.ContainsFunc(given, isIdentity)
+}
+
+// reportedNames has the names under which a server reports the values that it completes.
+var reportedNames = map[string]string{"datestyle": "DateStyle", "timezone": "TimeZone"}
+
+// Foresight is what is known of a statement's changes of settings before it runs.
+type Foresight struct {
+	NeedsQuery   bool // NeedsQuery is set if only a state query will show their result.
+	NeedsCatalog bool // NeedsCatalog is set if the server may check a value against the catalog, as it does for a role.
+}
+
+// Foresee returns the Foresight of a query with Facts.OnlyChangesSession. d may be nil.
+func (s *Session) Foresee(d *sqlparse.Details) (f Foresight) {
+	if d == nil {
+		return f
+	}
+	f.NeedsQuery = d.Unparsed
+	for _, set := range d.Settings {
+		known := showsResult(set, d.Inexact) || (reportedNames[set.Name] != "" && !set.Reset)
+		f.NeedsQuery = f.NeedsQuery || !known || (sqlparse.SetsRole(set.Name) && !s.tracksRole(set))
+		f.NeedsCatalog = f.NeedsCatalog || !(set.Reset || set.ResetAll || pool.NeedsNoCatalog(set.Name))
+	}
+	for _, call := range d.SetConfig.Returned {
+		name := sqlparse.ParameterName(call.Name)
+		f.NeedsQuery = f.NeedsQuery || name == pool.SessionAuthorization
+		f.NeedsCatalog = f.NeedsCatalog || !pool.NeedsNoCatalog(name)
+	}
+	return f
+}
+
+func outlastsTransaction(set sqlparse.Setting) bool {
+	return !set.Local && !belongsToTransaction(set.Name)
 }
 
 func belongsToTransaction(name string) bool {
@@ -65,11 +132,11 @@ func (s *Session) applySettings(e *Effects, o Outcome) (changed bool) {
 	if len(pending.changes) == 0 {
 		return false
 	}
-	unordered := e.resets && len(e.customNames) > 0
+	unordered := e.resets && !e.allReturned()
 	pending.inDoubt = pending.inDoubt || o.Failed || e.rolledBack || e.abandonedSetting || unordered
 	blockRolledBack := e.rolledBack && !e.committed && !o.Failed && len(ofBatch) == 0
 	// A procedure can commit before it fails.
-	batchRolledBack := o.Failed && s.Tx.status == wire.TxIdle && !e.ends && !e.wrote && len(e.customNames) == 0
+	batchRolledBack := o.Failed && s.Tx.status == wire.TxIdle && !e.ends && !e.wrote && len(e.customNames) == len(e.returned)
 	switch {
 	case o.After != wire.TxIdle && !e.ends && len(pending.changes) <= maxPendingChanges:
 		s.OnServer.queryNames().pending = pending
@@ -95,8 +162,14 @@ func namesOf(changes []settingChange) (names []string) {
 
 // applyChange applies a change that has committed.
 func (s *Session) applyChange(c settingChange, server *pool.Conn) {
+	if name := reportedNames[c.Name]; name != "" && !c.exact && !c.Reset {
+		c.Value, c.exact = server.Reported.Lookup(name)
+	}
+	if reset := (sqlparse.Setting{Name: pool.Role, Reset: true}); c.Name == pool.Role && c.Value == "none" && s.tracksRole(reset) {
+		c.Setting = reset
+	}
 	switch {
-	case sqlparse.SetsRole(c.Name), !c.exact && !c.Reset:
+	case sqlparse.SetsRole(c.Name) && !s.tracksRole(c.Setting), !c.exact && !c.Reset:
 		s.askServer(sqlparse.StateNamedSettings, c.Name)
 	case !c.exact:
 		s.askServer(unknownSettings, c.Name)

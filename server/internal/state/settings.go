@@ -18,7 +18,7 @@ type Settings struct {
 
 	sessionMode      bool               // sessionMode is set in pool mode session.
 	roleUnknown      bool               // roleUnknown is set from SET ROLE and the like until the server has reported the outcome.
-	onPrimary        bool               // onPrimary is set if the settings confine the session to the primary.
+	constantsDiffer  bool               // constantsDiffer is set if Effects.ChangesConstants was true in the open transaction.
 	isolation        sqlparse.Isolation // isolation is the isolation level of a transaction whose BEGIN specifies none.
 	defaultIsolation sqlparse.Isolation // defaultIsolation is the nodes' default isolation level.
 	// reloads is the low byte of the number of reloads that defaultIsolation reflects, and defaultUnknown is set
@@ -32,6 +32,7 @@ func (s *Settings) Initial() pool.Settings  { return s.initial }
 func (s *Settings) Current() pool.Settings  { return s.current }
 func (s *Settings) Reported() pool.Settings { return s.reported }
 func (s *Settings) Base() pool.Settings     { return s.serverBase }
+func (s *Settings) ConstantsDiffer() bool   { return s.constantsDiffer }
 func (s *Settings) RoleUnknown() bool       { return s.roleUnknown }
 
 // SetInitial starts the session with the settings from its startup packet.
@@ -77,7 +78,7 @@ func (s *Settings) Remove(steps []pool.Step) {
 	s.deriveTransactionDefaults()
 }
 
-// deriveTransactionDefaults recomputes isolation, readOnly and onPrimary from the current settings.
+// deriveTransactionDefaults recomputes isolation and readOnly from the current settings.
 func (s *Settings) deriveTransactionDefaults() {
 	s.readOnly, s.isolation = false, s.defaultIsolation
 	if s.defaultUnknown && s.isolation != sqlparse.SerializableLevel {
@@ -91,7 +92,6 @@ func (s *Settings) deriveTransactionDefaults() {
 			s.readOnly = isTrue(e.Value)
 		}
 	}
-	s.onPrimary = s.isolation == sqlparse.SerializableLevel // A hot standby does not support SERIALIZABLE.
 }
 
 // Isolation returns the level of a transaction whose BEGIN specifies none. It is IsolationDefault if that is unknown.

@@ -12,6 +12,15 @@ import (
 
 // Session is the state of one session that PostgreSQL would keep in a backend. Methods that take a
 // server connection are given the one that the session has leased.
+//
+// Two rules protect this state, because a client may send its next statements without waiting for a reply:
+//
+//  1. If pgherd cannot give a session exactly the state that PostgreSQL would have, the session ends before its next
+//     statement runs. So it ends if pgherd fails or loses a reset or a change of settings, unless that rolls back with
+//     its transaction block. An error of PostgreSQL's own ends no session. See failed_batch.go.
+//  2. A statement that only changes its session never waits for a standby, because a write may be behind it. pgherd
+//     answers a reset itself (reset.go). Where a server must check a value, the primary stands in for a full or silent
+//     standby, and a standby gets only the changes whose reply shows their result (Foresee).
 type Session struct {
 	Settings   Settings
 	Statements Statements
@@ -80,6 +89,8 @@ func (s *Session) Detach() {
 	}
 }
 
-// PrimaryOnly reports whether all of the session's statements must run on the primary, because of its
-// settings or because it is in session pool mode.
-func (s *Session) PrimaryOnly() bool { return s.Settings.onPrimary || s.InSessionMode() }
+// PrimaryOnly reports whether all of the session's statements must run on the primary, because a hot standby does not
+// support SERIALIZABLE, or because it is in session pool mode.
+func (s *Session) PrimaryOnly() bool {
+	return s.Settings.isolation == sqlparse.SerializableLevel || s.InSessionMode()
+}

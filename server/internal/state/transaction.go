@@ -11,13 +11,11 @@ import (
 
 // Transaction is the state of the session's transaction as the client sees it.
 type Transaction struct {
-	status wire.TxStatus
-	wrote  bool
-	ranDDL bool // ranDDL is set if the transaction may have created or altered tables.
-	ddlTag bool // ddlTag is set if the server has reported DDL in a command tag.
-	// constantsDiffer is set if the transaction changed how constants are read; see
-	// effects.ChangesConstants.
-	constantsDiffer bool
+	status          wire.TxStatus
+	wrote           bool
+	ranDDL          bool // ranDDL is set if the transaction may have created or altered tables.
+	ddlTag          bool // ddlTag is set if the server has reported DDL in a command tag.
+	changedSettings bool // changedSettings is set if Effects.ChangesSettings was true for one of its batches.
 	block           block
 	lost            lossState   // lost says whether the transaction was lost with its server connection.
 	lossErr         *wire.Error // lossErr is the last error from the lost connection, or nil.
@@ -28,7 +26,6 @@ type Transaction struct {
 func (t *Transaction) Status() wire.TxStatus { return t.status }
 func (t *Transaction) Wrote() bool           { return t.wrote }
 func (t *Transaction) RanDDL() bool          { return t.ranDDL }
-func (t *Transaction) ConstantsDiffer() bool { return t.constantsDiffer }
 
 // definitions describes the DDL of a transaction.
 type definitions struct {
@@ -106,8 +103,10 @@ func (t *Transaction) NoteSnapshot() { t.block.hasSnapshot = true }
 // IsLost reports whether the transaction was lost with its server connection.
 func (t *Transaction) IsLost() bool { return t.lost != notLost }
 
-// LostWrites reports whether the transaction has written and was lost, and the client does not know.
-func (t *Transaction) LostWrites() bool { return t.lost == lostUnreported && t.wrote }
+// LostWrites reports whether the transaction has written or changed settings and was lost, and the client does not know.
+func (t *Transaction) LostWrites() bool {
+	return t.lost == lostUnreported && (t.wrote || t.changedSettings)
+}
 
 // ForgetWrites is called once routing has recorded the writes of a transaction that has ended.
 func (t *Transaction) ForgetWrites() { t.wrote = false }
@@ -118,7 +117,10 @@ func (t *Transaction) Begin(m sqlparse.Modes) {
 }
 
 // End records a COMMIT or ROLLBACK that pgherd answered itself.
-func (t *Transaction) End() { t.status, t.block, t.lost = wire.TxIdle, block{}, notLost }
+func (t *Transaction) End() {
+	t.status, t.block, t.lost = wire.TxIdle, block{}, notLost
+	t.changedSettings = false
+}
 
 // Fail marks an open block that has no server connection as failed, and returns the status to report to
 // the client.
@@ -135,15 +137,15 @@ func (t *Transaction) MarkLost(lastErr *wire.Error) {
 	t.lost, t.status, t.block, t.lossErr = lostUnreported, wire.TxFailed, block{}, lastErr
 }
 
-// MarkLossReported records that the client has been told of the loss, and returns the status to report.
-// If the outcome is known, an open transaction has failed, and the client must still end it.
-func (t *Transaction) MarkLossReported(known bool) wire.TxStatus {
-	after := wire.TxIdle
-	if t.status != wire.TxIdle && known {
-		t.lost, after = lostReported, wire.TxFailed
+// MarkLossReported records that the client has been told of the loss, and returns the status to report. inBlock is set
+// if the client must still end a transaction block.
+func (t *Transaction) MarkLossReported(inBlock bool) wire.TxStatus {
+	t.End()
+	t.wrote = false
+	if inBlock {
+		t.lost, t.status = lostReported, wire.TxFailed
 	}
-	t.status, t.wrote, t.block = after, false, block{}
-	return after
+	return t.status
 }
 
 // Advance records a completed batch.
