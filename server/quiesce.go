@@ -71,7 +71,7 @@ func (s *session) runsRepeatableRead() bool {
 // needsNode reports whether a Quiesce that began at the given time still waits for the session.
 func (s *session) needsNode(began time.Time) bool {
 	switch {
-	case !s.isIdleOnServer(), s.Tx.Tied(), s.awaitsSync():
+	case !s.isIdleOnServer(), s.Tx.Tied(), s.awaitsSync(), s.holdsSequenceValues():
 		return true
 	case s.Tie() == state.NotTied:
 		return false

@@ -18,7 +18,8 @@ import (
 // The values survive a transaction if the session gets the same connection back. The pool ensures that
 // for as long as it has other connections (Pool.KeepSequences). In a busy pool the connection would go
 // to the next client at once, so it stays with the session after a write that the application is known
-// to follow with currval or lastval, as PDO's lastInsertId does.
+// to follow with currval or lastval, as PDO's lastInsertId does. To learn that without failing the first
+// calls, it stays after every INSERT when a pool first becomes busy (Pool.JoinSequenceTrial).
 
 // maxSequenceWait limits how long a session holds its connection while waiting for an expected currval
 // or lastval call. The backend keeps the values after that time.
@@ -108,10 +109,27 @@ func (i *isolator) recordSequenceEffects(e *state.Effects, after wire.TxStatus) 
 	}
 	s.server.Sequences.Session = s.id
 	s.OnServer.RecordWrite(s.server, e.LastWrite())
-	if after == wire.TxIdle && i.sequenceDeadline.IsZero() && s.server.Pool().KeepsSequences() &&
-		s.OnServer.ExpectsSequenceCall() {
+	if after == wire.TxIdle && i.sequenceDeadline.IsZero() {
+		i.beginSequenceWait(e.LastWrite())
+	}
+}
+
+// beginSequenceWait makes the session hold its connection if currval or lastval may follow the transaction that has just
+// ended. write is the last statement of its last batch that changed rows, or nil.
+func (i *isolator) beginSequenceWait(write *sqlparse.Facts) {
+	s := i.session
+	holds := s.server.Pool().KeepsSequences() && s.OnServer.ExpectsSequenceCall()
+	if !holds && write != nil && write.Kind == sqlparse.Insert {
+		holds = s.server.Pool().JoinSequenceTrial(s.server.Socket.Loop(), maxSequenceWait)
+	}
+	if holds {
 		i.sequenceDeadline = time.Now().Add(maxSequenceWait)
 	}
+}
+
+// holdsSequenceValues reports whether the session keeps its connection for a currval or lastval call.
+func (s *session) holdsSequenceValues() bool {
+	return s.exchange != nil && time.Now().Before(s.exchange.isolation.sequenceDeadline)
 }
 
 func (i *isolator) endSequenceWait() { i.sequenceDeadline = time.Time{} }

@@ -125,3 +125,22 @@ func TestCachedSequenceIsNotUsedUp(t *testing.T) {
 	b.do(insert, "T D:1001 C:INSERT_0_1 Z:I")
 	b.do("select lastval()", "T D:1001 C:SELECT_1 Z:I")
 }
+
+// TestFirstInsertInBusyPoolHoldsItsConnection checks that the first lastval call in a full pool is expected, and that
+// a switchover waits for it.
+func TestFirstInsertInBusyPoolHoldsItsConnection(t *testing.T) {
+	t.Parallel()
+	r := schemaRig(t, sequenceSchema, withPoolSize(2))
+	holder, c := r.raw(), r.raw()
+	holder.do("begin", begun)
+	holder.do("select 1 for update", "T D:1 C:SELECT_1 Z:T")
+	began := time.Now()
+	c.do("insert into orders default values", "C:INSERT_0_1 Z:I")
+	holder.do("commit", committed)
+	if err := r.server.Quiesce(t.Context(), 0); err != nil {
+		t.Fatal(err)
+	}
+	if took := time.Since(began); took < maxSequenceWait {
+		t.Errorf("the node counted as idle after %s", took)
+	}
+}

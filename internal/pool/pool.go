@@ -35,6 +35,8 @@ type Pool struct {
 	closeSocket func(*reactor.Conn)
 	log         hclog.Logger
 
+	shareSequenceUse func(Key)
+
 	terminations *terminations
 	dials        *dialResults
 	holdGroup    *reactor.HoldGroup
@@ -44,6 +46,7 @@ type Pool struct {
 	adaptive atomic.Bool      // adaptive is set if the host's concurrency limit applies to this pool.
 
 	keepsSequences     atomic.Bool // keepsSequences is set by KeepSequences.
+	sequenceTrialEnd   atomic.Pointer[time.Time]
 	isolation          atomic.Pointer[Isolation]
 	positionsRefusedAt atomic.Pointer[time.Time]
 

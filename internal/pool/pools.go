@@ -77,6 +77,8 @@ type Pools struct {
 	mu           sync.RWMutex // mu guards the fields below.
 	pools        map[Key]*Pool
 	loggedErrors map[Key]loggedError
+	// sequenceUsers has those who call currval or lastval. It outlasts their pools.
+	sequenceUsers map[databaseUser]bool
 	// sweepThreshold is the number of pools at which unused ones are removed immediately.
 	sweepThreshold int
 	// paused has a channel for each paused database, which Resume closes. The key "" means all
@@ -97,6 +99,7 @@ func New(c Config, secrets Secrets, observer Observer, log hclog.Logger) *Pools 
 		pools: map[Key]*Pool{}, loggedErrors: map[Key]loggedError{}, loginParams: map[databaseUser]loginParams{}}
 	p.accounts.known, p.accounts.defaults = map[Account]*accountEntry{}, map[string]string{}
 	p.shared.open, p.paused, p.sweepThreshold = map[limitScope]int{}, map[string]chan struct{}{}, minSweepThreshold
+	p.sequenceUsers = map[databaseUser]bool{}
 	p.currentConfig.Store(&c)
 	p.work.Go(p.reap)
 	return p
@@ -165,6 +168,8 @@ func (p *Pools) newPool(k Key) *Pool {
 		limiters: p.hosts.limitersFor(c.Nodes[k.Node].Host, c.Loops), lastRequestAt: p.ticks.Load(), idle: make([][]*Conn, c.Loops), queues: make([]admissionQueue, c.Loops*int(numClasses)), paused: p.pausedLocked(k.Database)}
 	pool.terminations, pool.dials, pool.holdGroup = &p.accounts.terminations, &p.dials, p.HoldGroup(k.Node)
 	pool.log = p.log
+	pool.shareSequenceUse = p.shareSequenceUse
+	pool.keepsSequences.Store(p.sequenceUsers[databaseUser{k.Database, k.User}])
 	pool.adaptive.Store(pool.limits.Adaptive)
 	pool.dial = func(l *reactor.Loop) {
 		generation := pool.generation

@@ -2,6 +2,7 @@ package pool
 
 import (
 	"slices"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/reactor"
 )
@@ -12,9 +13,58 @@ type SequenceValues struct {
 	Mixed   bool   // Mixed is set if values of earlier sessions may also be present.
 }
 
-// KeepSequences tells the pool that its clients call currval or lastval. From then on, the pool prefers
-// to lease connections that hold no session's sequence values.
-func (p *Pool) KeepSequences() { p.keepsSequences.Store(true) }
+// KeepSequences tells the pool that its clients call currval or lastval. From then on, the pools of its database and
+// user on all nodes prefer to lease connections that hold no session's sequence values.
+func (p *Pool) KeepSequences() {
+	if p.KeepsSequences() {
+		return
+	}
+	p.keepsSequences.Store(true)
+	p.shareSequenceUse(p.key)
+}
+
+// maxSequenceUsers limits Pools.sequenceUsers, to which short-lived roles would add without end.
+const maxSequenceUsers = 10000
+
+// shareSequenceUse applies KeepSequences to the present and future pools of k's database and user.
+func (p *Pools) shareSequenceUse(k Key) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.sequenceUsers) >= maxSequenceUsers {
+		clear(p.sequenceUsers)
+	}
+	p.sequenceUsers[databaseUser{k.Database, k.User}] = true
+	for other, pool := range p.pools {
+		if other.Database == k.Database && other.User == k.User {
+			pool.keepsSequences.Store(true)
+		}
+	}
+}
+
+// JoinSequenceTrial reports whether a session on loop l should keep its connection after an INSERT, to find out whether
+// currval or lastval follows. A pool has one trial of the given length. It begins with the first call that finds the
+// connections contended.
+func (p *Pool) JoinSequenceTrial(l *reactor.Loop, length time.Duration) bool {
+	if end := p.sequenceTrialEnd.Load(); end != nil {
+		return time.Until(*end) > 0
+	}
+	if !p.isContended(l) {
+		return false
+	}
+	end := time.Now().Add(length)
+	p.sequenceTrialEnd.Store(&end)
+	return true
+}
+
+// isContended reports whether sessions wait for a connection, or several of them have leased the whole pool.
+func (p *Pool) isContended(l *reactor.Loop) bool {
+	if p.admissionQueue(l, Ordinary).limiter.waiting > 0 {
+		return true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.waiters.len() > 0 || p.leased >= max(p.limits.Size, 2)
+}
 
 // KeepsSequences reports whether KeepSequences was called.
 func (p *Pool) KeepsSequences() bool { return p.keepsSequences.Load() }

@@ -192,7 +192,7 @@ func (s *ServerState) RecordSequenceCall(on *pool.Pool) {
 
 // RecordMissingCall records that an expected currval or lastval call did not come.
 func (s *ServerState) RecordMissingCall() {
-	if s.lastWrite != nil {
+	if s.ExpectsSequenceCall() {
 		s.skipsSequences = true
 		s.lastWrite.SetPrecedesCurrval(false)
 	}
