@@ -22,8 +22,8 @@ func (r *report) parseYAML(data []byte) (root *yaml.Node, ok bool) {
 		return nil, false
 	}
 	if line := findINISyntax(data); line > 0 {
-		r.failAt(line, "", "the file is not YAML, but has the format of pgbouncer.ini or pgpool.conf; docs/migrating.md lists "+
-			"the pgherd key for each of their parameters")
+		r.failAt(line, "", "the file is not YAML, but has the format of pgbouncer.ini or pgpool.conf; "+
+			`convert it with "pgherd import FILE"`)
 		return nil, false
 	}
 	var document, second yaml.Node

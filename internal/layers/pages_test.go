@@ -112,7 +112,7 @@ var wordLimits = map[string]int{
 	"docs/major-upgrades.md":      880,
 	"docs/managed-services.md":    600,
 	"docs/metrics.md":             1460,
-	"docs/migrating.md":           2610,
+	"docs/migrating.md":           2180,
 	"docs/monitor-role.md":        690,
 	"docs/monitoring.md":          1300,
 	"docs/operations.md":          1860,

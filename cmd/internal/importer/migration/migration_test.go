@@ -282,10 +282,10 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// TestMappedParametersHaveCounterparts checks the import against the manual's table of Pgpool-II's parameters.
+// TestMappedParametersHaveCounterparts checks the import against the table of Pgpool-II's parameters.
 func TestMappedParametersHaveCounterparts(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/migrating.md")
+	page, err := os.ReadFile("../../../../internal/config/testdata/parameter_names.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
