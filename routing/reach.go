@@ -15,8 +15,6 @@ const (
 	// ReachImmutable is a user-defined function that is labelled IMMUTABLE. The planner may store
 	// its result in a plan, although that result can depend on the session's settings.
 	ReachImmutable
-	// ReachRule is a rewrite rule for INSERT, UPDATE or DELETE.
-	ReachRule
 	// ReachSettings is set_config.
 	ReachSettings
 	// ReachCancel is pg_cancel_backend.
@@ -45,7 +43,7 @@ const (
 
 	reachDDL = reachTableDDL | reachWriteDDL | reachAnyDDL
 	// reachAnything is assumed for objects that the catalog does not describe.
-	reachAnything = ReachUnproven | ReachCode | ReachImmutable | ReachRule
+	reachAnything = ReachUnproven | ReachCode | ReachImmutable
 )
 
 // Has reports whether any of the given bits is set.
@@ -101,7 +99,6 @@ const (
 type Relation struct {
 	Name  string
 	Plain bool // none of them is a sequence or a foreign table
-	Rules bool // one of them has a rule for INSERT, UPDATE or DELETE
 }
 
 // Reach returns what a statement can get to. A catalog that is nil or pending
@@ -113,7 +110,7 @@ func (c *Catalog) Reach(f *sqlparse.Facts) Reach {
 		r |= ReachUnproven
 	}
 	if f.Opaque() || f.State.Has(sqlparse.StateDynamic) {
-		r |= ReachUnproven | ReachCode | ReachRule
+		r |= ReachUnproven | ReachCode
 		if c == nil || c.pending || c.reach.dynamic.Has(ReachImmutable) {
 			r |= ReachImmutable
 		}

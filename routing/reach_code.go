@@ -117,17 +117,17 @@ func (g *reachGraph) linkHarmless(owner Object, code *Code) {
 		case known:
 			g.link(owner, calling(called.Name), everyBit)
 		case !called.BuiltIn:
-			g.blame(owner, reachAnything&^ReachRule, "calls the unknown function "+called.Name)
+			g.blame(owner, reachAnything, "calls the unknown function "+called.Name)
 		}
 	}
 	for _, t := range f.Tables {
 		g.dependents.addMentions(owner, t.Name)
 		g.useBuiltIn(owner, t.Name, everyBit)
 		if !g.linkRelation(owner, Name{t.Schema, t.Name}) {
-			g.blame(owner, reachAnything&^ReachRule, "uses the unknown relation "+t.Name)
+			g.blame(owner, reachAnything, "uses the unknown relation "+t.Name)
 		}
 		if t.Written {
-			g.link(owner, writing(t.Name), everyBit&^ReachRule)
+			g.link(owner, writing(t.Name), everyBit)
 		}
 	}
 	for _, n := range f.IndirectCalls {

@@ -17,9 +17,6 @@ func (c *Catalog) addRelations(g *reachGraph, d *Database) {
 		default:
 			c.setReach(reading(r.Name), ReachUnproven)
 		}
-		if r.Rules {
-			g.mark(writing(r.Name), ReachRule, nil)
-		}
 	}
 	for _, name := range d.SequenceUsers {
 		if used(writing(name)) {

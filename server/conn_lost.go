@@ -41,7 +41,6 @@ func (ex *exchange) handleConnLost(err error) error {
 	s.ForgetLostUnknown()
 	s.dropServer()
 	ex.request.discard()
-	ex.current.delayedTag = nil
 	ex.recordEarlyCommit()
 	if !ex.retry.mode.safeAfterLoss() {
 		ex.recordLostPrimary()

@@ -109,7 +109,6 @@ type replyState struct {
 	// replacementErr is sent to the client instead of the server's next error; see forwardError.
 	replacementErr *wire.Error
 	signals        signalOutcome
-	delayedTag     []byte // delayedTag is a CommandComplete that waits for ReadyForQuery; see pipeline.Reply.AsQuery.
 }
 
 // bind gives a cleared exchange to a session, and gives each part what it may use.

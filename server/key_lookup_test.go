@@ -59,11 +59,9 @@ func TestKeyLookups(t *testing.T) {
 	never("select * from one where a = #", "select current_query() from one where id = #", "select a from one where id = # for update",
 		"update one set a = 1 where id = #", "insert into history values (#)")
 
-	c.awaitTemplate("begin; select id from one where id = #; commit")
+	never("begin; select id from one where id = #; commit")
 	c.do("begin", "C:BEGIN Z:T")
-	c.awaitTemplate("update one set a = a + -# where id = #")
-	c.awaitTemplate("insert into history values (#)")
-	c.awaitTemplate("delete from one where id = 2#")
+	never("update one set a = a + -# where id = #", "insert into history values (#)", "delete from one where id = 2#")
 	never("select token from one where id = #", "update one set a = 1 where id = # returning a", "insert into history values (#, 'x')",
 		"update one set a = 2 where a = #", "insert into history select id from one where a = #")
 	c.do("rollback", "C:ROLLBACK Z:I")
@@ -93,15 +91,10 @@ func TestKeyLookupsAnswerTheSame(t *testing.T) {
 
 	c.awaitTemplate("select id from one where name = '#'")
 	r.cluster.Exec(0, "alter table one alter name type int using 7")
-	c.do("begin", "C:BEGIN Z:T")
-	c.do("select id from one where name = '7'", "T D:1 C:SELECT_1 Z:T")
-	c.do("commit", "C:COMMIT Z:I")
+	c.do("select id from one where name = '7'", "T D:1 C:SELECT_1 Z:I")
 
-	c.do("begin", "C:BEGIN Z:T")
-	c.awaitTemplate("insert into history values (#)")
-	c.do("do $$begin execute 'deallocate ' || 'all'; end$$", "C:DO Z:T")
-	c.do("insert into history values (1)", "C:INSERT_0_1 Z:T")
-	c.do("commit", "C:COMMIT Z:I")
+	c.do("do $$begin execute 'deallocate ' || 'all'; end$$", "C:DO Z:I")
+	c.do("select * from one where id = 1", "T D:1,7,null C:SELECT_1 Z:I")
 }
 
 // TestAuditedDatabases checks that the catalog detects databases that log or store the SQL of queries,

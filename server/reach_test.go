@@ -91,10 +91,10 @@ func TestReach(t *testing.T) {
 		"insert into with_domain values (2)":                                         immutable,
 		"insert into indexed values (2)":                                             immutable,
 		"delete from parent":                                                         immutable,
-		"insert into ruled values (1)":                                               routing.ReachRule,
-		"select * from not_there":                                                    code | immutable | routing.ReachRule,
+		"insert into ruled values (1)":                                               0,
+		"select * from not_there":                                                    code | immutable,
 	} {
-		if got := r.catalog().Reach(r.server.parser.Parse([]byte(sql))) & (code | immutable | routing.ReachRule); got != want {
+		if got := r.catalog().Reach(r.server.parser.Parse([]byte(sql))) & (code | immutable); got != want {
 			t.Errorf("%s: got %03b, want %03b", sql, got, want)
 		}
 	}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -153,12 +152,7 @@ func (ex *exchange) onFrame(typ byte, frame []byte) error {
 			return nil
 		}
 	}
-	delayed := typ == wire.CommandComplete && ex.pipeline.First().AsQuery && ex.session.Tx.Status() == wire.TxIdle &&
-		ex.pipeline.CurrentEffects().MayCommit()
-	if delayed {
-		ex.current.delayedTag = slices.Clone(frame)
-	}
-	ex.output.ConsumeFrame(frame, visibility == pipeline.Shown && !delayed)
+	ex.output.ConsumeFrame(frame, visibility == pipeline.Shown)
 	if done {
 		if request == pipeline.SyncRecount {
 			ex.pipeline.EndRecount()
@@ -408,7 +402,6 @@ func (ex *exchange) onReady(frame []byte) error {
 		visible = !sentMore
 	}
 	if visible {
-		ex.forwardDelayedTag()
 		ex.reportParameters()
 	}
 	ex.output.ConsumeFrame(frame, visible && !ex.endsFirstPart() && !ex.withholdReady(status))

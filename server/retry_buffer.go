@@ -45,11 +45,14 @@ func (r *retryBuffer) canMove() bool {
 	return r.mode.possible() && r.session.Unpinned() && !r.session.InSessionMode()
 }
 
+// maxRejectedBytes is how much of a batch stays buffered with retryIfRejected.
+const maxRejectedBytes = stream.BufferSize / 2
+
 // consumeInput marks n bytes of input as encoded. They stay buffered for as long as a retry may need
 // them.
 func (r *retryBuffer) consumeInput(n int) {
 	r.input.Consume(n)
-	if r.mode == retryNever || (r.mode == retryIfRejected && r.input.Consumed() > stream.BufferSize/2) {
+	if r.mode == retryNever || (r.mode == retryIfRejected && r.input.Consumed() > maxRejectedBytes) {
 		r.disable()
 	}
 }

@@ -242,3 +242,47 @@ func TestKeyLookupIsReused(t *testing.T) {
 	c.send(mUnnamedWithParam(all))
 	c.want(1, "1 2 T D:1,1 C:SELECT_1 Z:I")
 }
+
+// TestReuseKeepsColumnTypes checks that a value gets the type of the column that it is meant for, wherever the client
+// has set search_path.
+func TestReuseKeepsColumnTypes(t *testing.T) {
+	t.Parallel()
+	r := reusingRig(t)
+	r.cluster.Exec(0, `create table t as select 1 as v; create schema b; create table b.t as select 1.5 as v;
+create table shifts (length interval hour)`)
+	c := r.raw()
+	read := concat(mParse("", "select pg_typeof(coalesce($1, v)), pg_typeof($1) from t"), mBind("", "", "1"), mExecute("", 0), mSync())
+	const set, inB = "select set_config('search_path', 'b', true)", "1 2 D:numeric,numeric C:SELECT_1"
+	for range 4 {
+		c.send(read)
+		c.want(1, "1 2 D:integer,integer C:SELECT_1 Z:I")
+		c.send(concat(mParse("", set), mBind("", ""), mExecute("", 0), read))
+		c.want(1, "1 2 D:b C:SELECT_1 "+inB+" Z:I")
+		c.do("begin", begun)
+		c.do("set local search_path = b", "C:SET Z:T")
+		c.send(read)
+		c.want(1, inB+" Z:T")
+		c.do("commit", committed)
+		c.do("insert into shifts values ('5') returning length", "T D:05:00:00 C:INSERT_0_1 Z:I")
+	}
+}
+
+// TestReusedReadWaitsForMigration checks that a read gets the column that was added while it waited for its lock, even if
+// the client has sent another request since.
+func TestReusedReadWaitsForMigration(t *testing.T) {
+	t.Parallel()
+	r := reusingRig(t)
+	r.cluster.Exec(0, "create table t as select 1 as id")
+	c, migration := r.raw(), newRigOn(t, r.cluster, trust).connect()
+	read := mUnnamedWithParam("select * from t where id = $1")
+	c.send(read)
+	c.want(1, "1 2 T D:1 C:SELECT_1 Z:I")
+	mustExec(t, migration, "begin; alter table t add b int default 2")
+	c.send(read)
+	await(t, func() bool {
+		return query[bool](t, migration, "select exists (select from pg_locks where relation = 't'::regclass and not granted)")
+	})
+	c.send(mQuery("select 3"))
+	mustExec(t, migration, "commit")
+	c.want(2, "1 2 T D:1,2 C:SELECT_1 Z:I T D:3 C:SELECT_1 Z:I")
+}

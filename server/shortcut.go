@@ -160,12 +160,11 @@ func (l *lookahead) standaloneParse() (name string, body []byte, ok bool) {
 // maxUnnamedAge returns how old the server's copy of an unnamed statement may be, or 0 if the statement
 // must be parsed now. A statement without parameters is unlikely to recur.
 func (ex *exchange) maxUnnamedAge(body []byte, f *sqlparse.Facts) time.Duration {
-	s, c := ex.session, ex.session.config()
+	c := ex.session.config()
 	if c.Pool.ReuseUnnamedStatements+c.Pool.ReuseKeyLookups == 0 || bytes.IndexByte(body, '$') < 0 || !ex.mayRewrite(f) {
 		return 0
 	}
-	if c.Pool.ReuseUnnamedStatements == 0 && f.Kind == sqlparse.Select && s.MayRelease() &&
-		message.HasIndexableTypes(body) && ex.isKeyLookup(f) {
+	if c.Pool.ReuseUnnamedStatements == 0 && message.HasIndexableTypes(body) && ex.isKeyLookup(f) {
 		return c.Pool.ReuseKeyLookups
 	}
 	return c.Pool.ReuseUnnamedStatements
@@ -177,7 +176,7 @@ func (ex *exchange) maxTemplateAge(sql []byte, f *sqlparse.Facts) time.Duration 
 	s, w := ex.session, ex.session.worker
 	c, t := w.config(), &s.worker.template
 	switch {
-	case c.Pool.ReuseSimpleQueries+c.Pool.ReuseKeyLookups == 0, !ex.pipeline.AtBoundary(), f.HasDetails(),
+	case c.Pool.ReuseSimpleQueries+c.Pool.ReuseKeyLookups == 0, f.HasDetails(),
 		f.Advisory != sqlparse.AdvisoryNone, !ex.mayRewrite(f):
 		return 0
 	case c.Pool.ReuseSimpleQueries == 0 && (!ex.isKeyLookup(f) || s.catalog().MayRecordSQL(f)):
@@ -189,40 +188,37 @@ func (ex *exchange) maxTemplateAge(sql []byte, f *sqlparse.Facts) time.Duration 
 		return 0
 	case c.Pool.ReuseSimpleQueries > 0:
 		return c.Pool.ReuseSimpleQueries
-	case f.Kind != sqlparse.Select && (t.ReturnsRows || !t.Typed()): // a write cannot be retried if its types have changed
-		return 0
 	}
 	return c.Pool.ReuseKeyLookups
 }
 
-// mayRewrite reports whether the session may use a server-side statement that other sessions share.
-// Statements that reach a rule are excluded, because a rule can return rows to a simple Query but not
-// to Execute.
+// mayRewrite reports whether the session may use a server-side statement that other sessions share. Only a SELECT that is
+// a transaction of its own qualifies. It runs with exactly the session's settings, stores no value, and can be sent again
+// as the client wrote it if the server rejects the rewrite.
 func (ex *exchange) mayRewrite(f *sqlparse.Facts) bool {
 	s := ex.session
-	mustStayVerbatim := ex.fallback.verbatim || ex.read.ReliesOnAnalysis() || s.usesClientNames()
-	mayBeRejected := s.Tx.Status() == wire.TxFailed || ex.pipeline.Unanswered() > 0
-	if !message.HasFixedColumns(f) || mustStayVerbatim || mayBeRejected {
+	switch {
+	case f.Kind != sqlparse.Select, f.Traits.Has(sqlparse.Writes), !s.MayRelease(), !ex.isLoneStatement():
+		return false
+	case !ex.retry.canMove(), ex.fallback.verbatim, ex.read.ReliesOnAnalysis(), s.usesClientNames():
 		return false
 	}
-	return !ex.prepared.needsPrivateStatement() && !ex.standbyMayLackDDL() &&
-		!ex.ahead.reach(f).Has(routing.ReachImmutable|routing.ReachRule)
+	return !ex.standbyMayLackDDL() && !ex.ahead.reach(f).Has(routing.ReachImmutable|routing.ReachCode)
 }
 
-// isKeyLookup reports whether a statement has one sensible plan for all values: it finds a row by a
-// unique key or inserts VALUES. A read must be retryable in case the server rejects the rewrite. A
-// write must be in a transaction block, because otherwise Execute is answered before the commit.
+// isLoneStatement reports whether the next message begins a small batch that runs one statement, and the client has no
+// other request under way.
+func (ex *exchange) isLoneStatement() bool {
+	b := &ex.ahead.batch
+	runsOne := (b.isQuery && b.binds == 0) || (!b.isQuery && b.binds == 1)
+	isAllInput := b.size == len(ex.input.Pending()) && b.size <= maxRejectedBytes
+	return runsOne && isAllInput && ex.pipeline.AtBoundary() && ex.pipeline.Unanswered() == 0
+}
+
+// isKeyLookup reports whether a query has one sensible plan for all values, because it finds a row by a unique key.
 func (ex *exchange) isKeyLookup(f *sqlparse.Facts) bool {
 	s := ex.session
-	switch {
-	case s.config().Pool.MaxPreparedStatements == 0:
-		return false
-	case f.Kind == sqlparse.Select && (f.Traits.Has(sqlparse.Writes) || !ex.retry.canMove()):
-		return false
-	case f.Kind != sqlparse.Select && s.Tx.Status() != wire.TxActive:
-		return false
-	}
-	return f.InsertsValues || s.catalog().FindsRow(f)
+	return s.config().Pool.MaxPreparedStatements > 0 && s.catalog().FindsRow(f)
 }
 
 // replayGrace is how long a standby may take to replay DDL.

@@ -30,6 +30,7 @@ func (ex *exchange) parseUnnamed(frame, body []byte, f *sqlparse.Facts) {
 	switch {
 	case how == rewriteUnnamed && ex.prepared.parsedWithin(body, age) != "":
 		e.Request = pipeline.LocalParse
+		ex.pipeline.Open().AddRewrite()
 	case how == rewriteUnnamed && !relativeTimeLiteral.Match(body):
 		e.ServerName = ex.prepared.nameUnnamed(body)
 		ex.request.buf = message.AppendParse(ex.request.buf, e.ServerName, body)
@@ -91,13 +92,12 @@ func (ex *exchange) encodeTemplate(sql []byte, f *sqlparse.Facts, before *state.
 		ex.pipeline.Expect(e)
 		e = pipeline.Reply{Visibility: pipeline.ErrorsOnly, Rewritten: rewritten, Facts: f}
 	}
+	ex.pipeline.Open().AddRewrite()
 	ex.request.buf = message.AppendTemplate(ex.request.buf, name, t)
 	e.Request, e.ReusedName = pipeline.Bind, name
 	ex.pipeline.Expect(e)
-	if t.ReturnsRows {
-		ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Describe, Facts: f})
-	}
-	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, AsQuery: true, Facts: f,
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Describe, Facts: f})
+	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Execute, Facts: f,
 		LogSQL: ex.session.statementForLog(sql, nil)})
 	ex.pipeline.Expect(pipeline.Reply{Request: pipeline.Sync})
 	return true
@@ -127,13 +127,4 @@ func (ex *exchange) retryVerbatim(e *wire.Error) (retried bool) {
 		ex.retryFailedBatch()
 	}
 	return next.Runs()
-}
-
-// forwardDelayedTag forwards the CommandComplete of a rewritten Query once its commit has succeeded.
-func (ex *exchange) forwardDelayedTag() {
-	if ex.current.delayedTag != nil && !ex.current.failed {
-		ex.output.MoveScannedToLocal()
-		ex.output.Add(ex.current.delayedTag)
-	}
-	ex.current.delayedTag = nil
 }

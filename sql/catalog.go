@@ -61,7 +61,7 @@ const changesSession = `(proname IN ('set_config', 'setseed', 'ts_stat', 'ts_rew
 // These queries describe the objects in ranges of OIDs. $1 and $2 are arrays, as text, of the first and the last OIDs.
 var (
 	// CatalogObjects returns the class ("char"), the OIDs of the object and its schema, and its name. For a relation,
-	// there follow its relkind and whether it is unlogged, is local to its node, has rules for writes, and caches values.
+	// there follow its relkind and whether it is unlogged, is local to its node, and caches values.
 	CatalogObjects = inRanges("catalog_objects.sql")
 	// CatalogViews returns the OID of a view, that of its rule (int8), and a version (text).
 	CatalogViews = inRanges("catalog_views.sql")

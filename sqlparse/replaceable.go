@@ -77,14 +77,11 @@ func (c constantFinder) visitQuery(n *pg.Node) {
 		c.visitSelect(n.SelectStmt)
 	case *pg.Node_InsertStmt:
 		c.visitWith(n.InsertStmt.WithClause)
-		c.visitInsertSource(n.InsertStmt.SelectStmt.GetSelectStmt())
+		c.visitSelect(n.InsertStmt.SelectStmt.GetSelectStmt())
 	case *pg.Node_UpdateStmt:
 		c.visitWith(n.UpdateStmt.WithClause)
 		c.visitFrom(n.UpdateStmt.FromClause)
 		c.visitCondition(n.UpdateStmt.WhereClause)
-		for _, target := range n.UpdateStmt.TargetList {
-			c.visitAssignment(target.GetResTarget().GetVal())
-		}
 	case *pg.Node_DeleteStmt:
 		c.visitWith(n.DeleteStmt.WithClause)
 		c.visitFrom(n.DeleteStmt.UsingClause)
@@ -117,16 +114,6 @@ func (c constantFinder) visitFrom(list []*pg.Node) {
 			c.visitCondition(n.JoinExpr.Quals)
 		case *pg.Node_RangeSubselect:
 			c.visitQuery(n.RangeSubselect.Subquery)
-		}
-	}
-}
-
-// visitInsertSource searches the VALUES rows or the query of an INSERT.
-func (c constantFinder) visitInsertSource(n *pg.SelectStmt) {
-	c.visitSelect(n)
-	for _, row := range n.GetValuesLists() {
-		for _, value := range row.GetList().GetItems() {
-			c.add(value)
 		}
 	}
 }
@@ -171,15 +158,6 @@ func (c constantFinder) visitOperand(n, other *pg.Node) {
 		c.visitCondition(n)
 	} else if other.GetAConst() == nil {
 		c.add(n)
-	}
-}
-
-// visitAssignment finds the constant that is assigned to a column, including the one in balance =
-// balance + 5.
-func (c constantFinder) visitAssignment(n *pg.Node) {
-	c.add(n)
-	if e := n.GetAExpr(); e != nil && e.Kind == pg.A_Expr_Kind_AEXPR_OP && e.Lexpr.GetAConst() == nil {
-		c.add(e.Rexpr)
 	}
 }
 

@@ -11,11 +11,12 @@ import (
 // Template is a query with parameters in place of constants, so that queries that differ only in those
 // constants can share one prepared statement.
 //
-// Only constants that are compared with a column for equality, or assigned to a column, are replaced. A
+// Only constants that are compared with a column for equality are replaced. A
 // parameter of the same type is equivalent there, because PostgreSQL chooses operators and input
 // functions by type alone. Elsewhere PostgreSQL inspects the constant itself, as in GROUP BY, ON
 // CONFLICT predicates and indexed expressions. In other places, such as LIMIT and range conditions, a
-// generic plan can be much worse than a custom one.
+// generic plan can be much worse than a custom one. An assigned constant is read with its column's type
+// modifier, so that '5' means five hours in an "interval hour" column, whereas a parameter is not.
 type Template struct {
 	Body        []byte   // Body has the query, a NUL and the parameter types, as in a Parse message after the name.
 	Values      [][]byte // Values are the replaced constants, as slices of the query; see AppendValue.

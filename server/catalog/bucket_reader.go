@@ -42,7 +42,7 @@ func (r *bucketReader) readObjects(ctx context.Context) error {
 	add := func() {
 		r.at(o.id.oid).objects = append(r.at(o.id.oid).objects, o)
 	}
-	columns := []any{&o.id.class, &o.id.oid, &o.schema, &o.name, &o.relkind, &o.unlogged, &o.local, &o.rules, &o.caches}
+	columns := []any{&o.id.class, &o.id.oid, &o.schema, &o.name, &o.relkind, &o.unlogged, &o.local, &o.caches}
 	if err := eachRow(ctx, r.conn, sql.CatalogObjects, r.ranges, columns, add); err != nil {
 		return err
 	}

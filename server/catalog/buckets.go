@@ -85,11 +85,11 @@ type objectID struct {
 
 // object is a row of sql.CatalogObjects, or a function, whose name then includes its argument types.
 type object struct {
-	id                             objectID
-	name                           string
-	schema                         uint32
-	relkind                        byte
-	unlogged, local, rules, caches bool
+	id                      objectID
+	name                    string
+	schema                  uint32
+	relkind                 byte
+	unlogged, local, caches bool
 }
 
 func (o object) compare(id objectID) int {

@@ -174,9 +174,9 @@ func (all buckets) describeRelations(d *routing.Database) (namesakes map[string]
 			case o.id.class == transitionClass && all.find(objectID{o.id.oid, relationClass}) != nil:
 				d.AllRelations = append(d.AllRelations, routing.Relation{Name: o.name, Plain: true})
 			case o.id.class == relationClass && o.relkind != 'c':
-				r := routing.Relation{Name: o.name, Plain: o.relkind != 'S' && o.relkind != 'f', Rules: o.rules}
+				r := routing.Relation{Name: o.name, Plain: o.relkind != 'S' && o.relkind != 'f'}
 				namesakes[o.name]++
-				if namesakes[o.name] == 1 || !r.Plain || r.Rules {
+				if namesakes[o.name] == 1 || !r.Plain {
 					d.AllRelations = append(d.AllRelations, r)
 				}
 			}

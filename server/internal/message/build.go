@@ -56,9 +56,7 @@ func AppendTemplate(b []byte, name string, t *sqlparse.Template) []byte {
 		binary.BigEndian.PutUint32(b[size:], uint32(len(b)-size-4))
 	}
 	b = wire.End(binary.BigEndian.AppendUint16(b, 0), at) // the results are text too
-	if t.ReturnsRows {
-		b = wire.AppendFrame(b, wire.Describe, "P\x00")
-	}
+	b = wire.AppendFrame(b, wire.Describe, "P\x00")
 	b = wire.AppendFrame(b, wire.Execute, "\x00\x00\x00\x00\x00")
 	return wire.AppendFrame(b, wire.Sync, "")
 }

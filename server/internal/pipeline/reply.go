@@ -129,10 +129,7 @@ type Reply struct {
 	// PreparesQuery marks a hidden request that such a Query follows without a Sync.
 	PreparesQuery bool
 	// Rewritten is set if the SQL differs from the client's, which makes error positions meaningless.
-	Rewritten bool
-	// AsQuery marks an Execute that replaces a simple Query. The client gets its command tag only after
-	// the commit.
-	AsQuery          bool
+	Rewritten        bool
 	DescribesUnnamed bool // DescribesUnnamed marks the client's Describe of its unnamed statement.
 	ChecksSyntax     bool // ChecksSyntax marks a Query that the server parses, but does not run.
 	// Repeats marks a Begin that repeats a setting of a transaction that has moved.

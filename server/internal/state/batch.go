@@ -49,6 +49,9 @@ func (e *Effects) UndoDiscardSequences() { e.discardsSequences = false }
 // AddSequenceRead records a call of currval or lastval.
 func (e *Effects) AddSequenceRead() { e.readsSequenceValue = true }
 
+// AddRewrite records that the batch uses a shared statement in place of the client's own.
+func (e *Effects) AddRewrite() { e.rewritten = true }
+
 // AddPrepareCommands records a query that prepares or deallocates statements.
 func (e *Effects) AddPrepareCommands(d *sqlparse.Details) {
 	e.checkAllTags = e.checkAllTags || d.Unparsed
@@ -126,10 +129,10 @@ func (s *Session) MayShadowTables() bool {
 }
 
 // BlocksNextBatch reports whether the batch may change the prepared statements or the settings, or start
-// listening.
+// listening, or may have to be sent again without its rewrite.
 func (e *Effects) BlocksNextBatch() bool {
 	maySet := e.changesSettings || e.resets || len(e.codeResets) > 0
-	return maySet || e.onlyChangesSession || e.checkTags || e.unknown.Has(sqlparse.StateChannels)
+	return maySet || e.rewritten || e.onlyChangesSession || e.checkTags || e.unknown.Has(sqlparse.StateChannels)
 }
 
 // LeavesNoState reports whether the batch neither changes session state nor ends a transaction block.

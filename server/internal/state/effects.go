@@ -34,6 +34,7 @@ type Effects struct {
 	// discardsPlans and discardsSequences are set if the batch has such a hidden DISCARD.
 	discardsPlans, discardsSequences bool
 	readsSequenceValue               bool            // readsSequenceValue is set if the batch calls currval or lastval.
+	rewritten                        bool            // rewritten is set by AddRewrite.
 	lastWrite                        *sqlparse.Facts // lastWrite is the batch's last statement that changes rows.
 	signals                          routing.Reach   // signals holds the signal functions that its dynamic SQL names.
 	// preparedForFunctions lists the statements that were prepared on the server because a function may
