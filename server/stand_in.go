@@ -25,7 +25,9 @@ func (l *lookahead) addForesight(f *sqlparse.Facts, getSQL func() []byte) {
 	if f == nil || !f.OnlyChangesSession {
 		return
 	}
-	sum, next := &l.batch.foresight, l.session.Foresee(l.judge.details(f, getSQL))
+	sql := getSQL() // Passing getSQL on would allocate it for every statement.
+	d := l.judge.details(f, func() []byte { return sql })
+	sum, next := &l.batch.foresight, l.session.Foresee(d)
 	sum.NeedsQuery = sum.NeedsQuery || next.NeedsQuery
 	sum.NeedsCatalog = sum.NeedsCatalog || next.NeedsCatalog
 }
