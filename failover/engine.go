@@ -384,6 +384,7 @@ func (e *Engine) onProbed(ctx context.Context, node cluster.NodeID, r decide.Rep
 		e.hasAnswered[node].Store(true)
 	}
 	if r.Outcome != decide.Alive {
+		r.LastCommit = e.topology.LastOwnCommit()
 		r.Received = cluster.LSN(e.lastLSN[node].Load())
 		if p := e.topology.Position(node).Load(); p != nil {
 			r.Received = max(r.Received, p.LSN)

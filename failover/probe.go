@@ -147,7 +147,7 @@ func queryBasics(ctx context.Context, conn *pgx.Conn, r *decide.Report) error {
 	var from decide.Receiver
 	err := conn.QueryRow(ctx, sql.Probe).Scan(&inRecovery, &r.SystemID, &timeline, &received, &replayed,
 		&from.Status, &from.Host, &from.Port, &version, &r.Paused, &r.Started, &r.EndUnknown, &resumed, &flushed, &wal.Block, &wal.Segment,
-		&r.CleanStart, &r.Uptime)
+		&r.CleanStart, &r.Uptime, &r.Ended.Xmax, &r.Ended.Running)
 	if err != nil {
 		return err
 	}

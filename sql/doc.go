@@ -39,6 +39,8 @@ import _ "embed"
 //	wal_segment_size   int8
 //	clean_start        bool: whether a primary has started without recovery
 //	uptime             interval: the time since the server's start
+//	xmax               int8: the xmax of a snapshot from before the positions
+//	running            int8: the number of transactions that this snapshot lists as in progress
 //
 // LSNs of type text are in PostgreSQL's format, and are "0/0" if a standby has none. The columns from
 // pg_stat_wal_receiver are filled in only for a superuser or a member of pg_read_all_stats

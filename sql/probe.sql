@@ -30,7 +30,9 @@ SELECT r.in_recovery,
        current_setting('wal_block_size')::int8 AS wal_block_size,
        pg_size_bytes(current_setting('wal_segment_size')) AS wal_segment_size,
        NOT r.in_recovery AND pg_last_wal_replay_lsn() IS NULL AS clean_start,
-       clock_timestamp() - pg_postmaster_start_time() AS uptime
+       clock_timestamp() - pg_postmaster_start_time() AS uptime,
+       pg_snapshot_xmax(pg_current_snapshot())::text::int8 AS xmax,
+       (SELECT count(*) FROM pg_snapshot_xip(pg_current_snapshot())) AS running
   FROM (SELECT pg_is_in_recovery() AS in_recovery) AS r
  CROSS JOIN pg_control_system() AS s
  CROSS JOIN pg_control_checkpoint() AS k

@@ -30,6 +30,7 @@ type probeRow struct {
 	SegmentSize                 int64
 	CleanStart                  bool
 	Uptime                      time.Duration
+	Xmax, Running               int64
 }
 
 func probe(t *testing.T, conn *pgx.Conn) probeRow {

@@ -42,6 +42,7 @@
 //  6. A standby first fetches the WAL that another has, and is judged on what it has then. If that fails, an automatic
 //     failover loses no more than failover.maximum_lag, and a requested one is refused. usefulFetch and judge;
 //     TestCommitsOfAnyStandbyAreKept, lossless-no-fetch.patch, lossless-requested.patch.
+//     A standby that has missed commits while it was disconnected is not promoted. checkAbsence; absence.txt.
 //  7. After a crash, a standby with priority 0 is not promoted. eligibleCandidates and checkCandidate; priority.txt.
 //  8. pgherd does not choose between two histories. handleDeadPrimary and judge; history.txt, external_promotion.txt.
 //  9. A change of primary is called lossless only with proof. isLossless; lossless-asynchronous.patch,

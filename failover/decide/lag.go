@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -54,17 +55,21 @@ func (s *stepper) recordLagMark(p *nodeView) {
 	}
 }
 
-// checkLag returns an error if a standby whose WAL ends at end lags too far for an automatic failover.
+// checkLag returns an error if the best standby lags too far for an automatic failover.
 // The limit does not apply if synchronous replication proves which standbys have the acknowledged
 // commits.
-func (e election) checkLag(found []candidate, end cluster.LSN) error {
+func (e election) checkLag(best candidate, found, sources []candidate) error {
+	if e.sync.set.Acks > 0 && e.checkQuorum(found) == nil {
+		return nil
+	}
+	end := best.assumedEnd()
 	for _, c := range found {
 		if k := c.bestStore(); k != nil && !c.Guessed {
 			end = max(end, k.End)
 		}
 	}
-	if e.missingBytes(end) <= uint64(e.config.MaximumLag) || (e.sync.set.Acks > 0 && e.checkQuorum(found) == nil) {
-		return nil
+	if e.missingBytes(end) <= uint64(e.config.MaximumLag) {
+		return e.checkAbsence(best, slices.Concat(found, sources))
 	}
 	p := e.primary
 	return Refuse(fmt.Sprintf("Start node %d, which has the missing WAL, "+

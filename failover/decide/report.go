@@ -48,17 +48,18 @@ func (o Outage) After(r Report, now time.Time) Outage {
 	return o
 }
 
-// Report is the result of one probe. Unless the outcome is Alive, only the first eight fields, Received
+// Report is the result of one probe. Unless the outcome is Alive, only the first nine fields, Received
 // and Damaged are set.
 type Report struct {
 	Began        time.Time
 	Outcome      Outcome
-	Detail       string // Detail is the error text, if the probe failed.
-	ShuttingDown bool   // ShuttingDown is set if the server has told a connection that it is shutting down.
-	Immediate    bool   // Immediate is set, with ShuttingDown, if the shutdown is an immediate one.
-	Crashed      bool   // Crashed is set if the outage has begun with a crash, so that Starting means crash recovery.
-	Held         bool   // Held is explained at OwnPrimary.
-	Earlier      Outage // Earlier has the failures just before this probe, which a new leader has not seen.
+	Detail       string    // Detail is the error text, if the probe failed.
+	ShuttingDown bool      // ShuttingDown is set if the server has told a connection that it is shutting down.
+	Immediate    bool      // Immediate is set, with ShuttingDown, if the shutdown is an immediate one.
+	Crashed      bool      // Crashed is set if the outage has begun with a crash, so that Starting means crash recovery.
+	Held         bool      // Held is explained at OwnPrimary.
+	Earlier      Outage    // Earlier has the failures just before this probe, which a new leader has not seen.
+	LastCommit   time.Time // LastCommit is when this process last acknowledged a write, if the probe failed.
 	SystemID     string
 	Role         cluster.Role
 	Timeline     cluster.Timeline // Timeline is a primary's own timeline, or that of a standby's WAL receiver.
@@ -85,6 +86,7 @@ type Report struct {
 	Durable    cluster.LSN   // Durable is Flushed if a record is sure to end there, and otherwise 0.
 	Damaged    bool          // Damaged is set, with the outcome Rejected, if the server cannot open its files.
 	Disk       Disk
+	Ended      cluster.EndedTransactions // Ended is from just before Received.
 
 	Delay time.Duration // Delay is recovery_min_apply_delay.
 

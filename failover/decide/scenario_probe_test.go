@@ -15,6 +15,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 		SyncNames: strings.ReplaceAll(args["names"], "_", " ")}
 	r.Timeline, r.Ancestors = sc.timeline(cluster.NodeID(id), args)
 	r.Started = cluster.ServerStart(args.number("started", int(sc.state.nodes[id].Last.Started)))
+	r.Ended = cluster.EndedTransactions{Xmax: uint64(args.number("xmax", 0)), Running: args.number("running", 0)}
 	r.Major = args.number("major", 0)
 	_, r.EndUnknown = args["end_unknown"]
 	_, r.TimelineUncertain = args["timeline_uncertain"]
@@ -103,6 +104,9 @@ func (sc *scenario) probe(plain []string, args arguments) {
 	}
 	took, _ := time.ParseDuration(args["took"])
 	r.Began = r.Began.Add(-took)
+	if _, given := args["after_commit"]; given {
+		r.LastCommit = sc.now
+	}
 	sc.step(Probed{Node: cluster.NodeID(id), Report: r})
 }
 

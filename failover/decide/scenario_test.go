@@ -231,6 +231,7 @@ func (sc *scenario) command(line string) {
 	case "configure":
 		c := sc.state.config
 		c.Synchronous, c.SynchronousStrict = args.number("synchronous", c.Synchronous), args["strict"] != ""
+		c.MaximumLag = sections.Size(args.number("maximum_lag", int(c.MaximumLag)))
 		sc.step(Configured{c})
 	case "saves":
 		sc.saveError = errors.New("disk full")

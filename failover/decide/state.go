@@ -176,6 +176,7 @@ type nodeView struct {
 	// StartingSince is when the node was first seen starting or shutting down since it last answered.
 	StartingSince time.Time
 	LeavingUntil  time.Time // LeavingUntil is when the announcement of a shutdown of its host expires.
+	Absence       cluster.Absence
 	Launch        launchState
 	Retention     retention
 	Stall         stall
@@ -228,7 +229,7 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 		v := nodeView{Node: n.WithSlotNumber(r.SlotNumber(n.ID)), SlotNumber: r.SlotNumber(n.ID), Status: cluster.Waiting,
 			Since: now, Link: link{From: cluster.NoNode}, NeedsRepoint: slices.Contains(r.NeedsRepoint, n.ID),
 			Demoted: slices.Contains(r.Demoted, n.ID), SyncNamesReset: slices.Contains(r.SyncNamesCleared, n.ID),
-			Diverged: slices.Contains(r.Diverged, n.ID), Forked: slices.Contains(r.Forked, n.ID)}
+			Diverged: slices.Contains(r.Diverged, n.ID), Forked: slices.Contains(r.Forked, n.ID), Absence: r.Absences[n.ID]}
 		if slices.Contains(r.Detached, n.ID) {
 			v.Status, v.Detached, v.Reason = cluster.Down, true, reasonDetached
 		}
@@ -269,6 +270,7 @@ func (s *State) record() cluster.Record {
 		Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
 	}
 	r.SlotNumbers, r.AwaitedByDecoding = s.nodes.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)
+	r.Absences = s.nodes.absences()
 	if s.config.ByOthers() {
 		r.DetachedServers = s.detachedServers()
 	}

@@ -93,7 +93,7 @@ func (e election) chooseByPosition(p poll) (candidate, error) {
 	if i >= 0 && compareWAL(known[i], best) > 0 {
 		best = known[i]
 	}
-	if err := e.checkLag(known, best.assumedEnd()); err != nil && !p.force {
+	if err := e.checkLag(best, known, p.sources); err != nil && !p.force {
 		return candidate{}, err
 	}
 	if p.wanted == cluster.NoNode {

@@ -3,6 +3,7 @@ package decide
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/node/privilege"
@@ -25,6 +26,7 @@ func (s *stepper) onProbed(e Probed) {
 	if n.ID == s.primary {
 		s.notePrimaryRestart(n, last)
 		s.notePrimaryReturn(n, last)
+		s.noteLastCommit(e.Report.LastCommit, last)
 	}
 	s.clearForked(n, last)
 	s.keepDiverged(n, last)
@@ -54,6 +56,7 @@ func (s *stepper) onProbed(e Probed) {
 		s.trackStandbyFlushes(n)
 		s.syncKeeper().updateSync(n.Last)
 		s.recordLagMark(n)
+		s.trackAbsences(n)
 		s.syncKeeper().manageSyncNames(n)
 		s.manageStandbySlots(n)
 		s.warnMissingRights(n)
@@ -95,6 +98,7 @@ func (s *stepper) updatePrimaryStatus(n *nodeView) {
 		}
 	case n.Last.Outcome != Alive:
 	case n.claimsPrimary() && n.Fault.Kind == faultNone:
+		s.auto.allDown, s.auto.graceUntil = false, time.Time{}
 		s.setStatus(n.ID, cluster.Up, cmp.Or(s.storageFault(n), s.commitStallReason(n)))
 	}
 }

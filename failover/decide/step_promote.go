@@ -98,6 +98,9 @@ func (s *stepper) onEpochSaved(e Done) {
 	r := s.op.Next
 	s.epoch, s.primary, s.switches = r.Epoch, r.Primary, r.Switches
 	s.journal, s.promotionPending = r.Journal, r.PromotionPending
+	for i := range s.nodes {
+		s.nodes[i].Absence = r.Absences[s.nodes[i].ID]
+	}
 	if s.op.Kind == OpExternal {
 		s.finishProposal()
 		return

@@ -142,6 +142,7 @@ func (s *stepper) endEpoch(w cluster.Switch) {
 	s.switches = append(s.switches, w)
 	s.switches = s.switches[max(0, len(s.switches)-maxSwitches):]
 	s.epoch, s.upgrade = s.epoch+1, nil
+	s.nodes.limitAbsences(w.LSN)
 }
 
 // primaryInRecovery handles a recorded primary that is in recovery. An unfinished promotion by pgherd

@@ -59,9 +59,12 @@ func (t *Topology) LastRefreshRequest() time.Time { return t.timeOf(&t.pollReque
 // LastMeasuredCommit returns when NoteCommit last asked for a measurement, or the zero time.
 func (t *Topology) LastMeasuredCommit() time.Time { return t.timeOf(&t.pollRequests.measuredCommit) }
 
+// LastOwnCommit returns the latest time that NoteCommit has got.
+func (t *Topology) LastOwnCommit() time.Time { return t.timeOf(&t.pollRequests.commit) }
+
 // LastCommit returns about when the primary last committed, as far as this process knows.
 func (t *Topology) LastCommit() time.Time {
-	own, polled := t.timeOf(&t.pollRequests.commit), t.LastPrimarySample().QuietSince
+	own, polled := t.LastOwnCommit(), t.LastPrimarySample().QuietSince
 	if own.After(polled) {
 		return own
 	}

@@ -25,7 +25,8 @@ type Record struct {
 	Synchronous      Synchronous `json:"Synchronous,omitzero"`
 	// KnownPrimaryLSN is an LSN that Primary is known to have reached. It is saved when a standby lags
 	// too far behind to be promoted automatically.
-	KnownPrimaryLSN LSN `json:"Reached,omitempty"`
+	KnownPrimaryLSN LSN                `json:"Reached,omitempty"`
+	Absences        map[NodeID]Absence `json:"Absences,omitempty"` // Absences has the standbys that are or were disconnected.
 	// FailoverPaused is set by PAUSE FAILOVER. No failover starts automatically while it is set.
 	FailoverPaused bool `json:"Paused,omitempty"`
 	// FailoverNumber counts the failovers that have started. See Snapshot.FailoverNumber.

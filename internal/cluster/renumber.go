@@ -28,6 +28,7 @@ func (r Record) Renumbered(nodes []Node) Record {
 	r.Primary = idMap.mapID(old.Primary)
 	r.PromotionPending = old.PromotionPending && r.Primary != NoNode
 	r.Detached, r.Demoted, r.NeedsRepoint = idMap.mapIDs(old.Detached), idMap.mapIDs(old.Demoted), idMap.mapIDs(old.NeedsRepoint)
+	r.Absences = idMap.mapAbsences(old.Absences)
 	r.AwaitedByDecoding = idMap.mapIDs(old.AwaitedByDecoding)
 	r.SyncNamesCleared, r.Diverged, r.Forked = idMap.mapIDs(old.SyncNamesCleared), idMap.mapIDs(old.Diverged), idMap.mapIDs(old.Forked)
 	r.Synchronous.Members = idMap.mapIDs(old.Synchronous.Members)
