@@ -58,13 +58,51 @@ func (l *lookahead) leavesFailedBlock() bool {
 // endBatchWithoutServer sends ReadyForQuery, or returns the error that ends the session instead.
 func (ex *exchange) endBatchWithoutServer() error {
 	status := ex.session.Tx.Status()
-	if e := ex.pipeline.Open(); e.EndsSession(status) {
+	if e := ex.pipeline.Open(); ex.endsSession(e, status) {
 		return pgerr.SettingsLost(e.OwnError())
 	}
 	ex.pipeline.EndSkipping()
 	ex.skippedParse = false
 	ex.output.AddReady(status)
 	return nil
+}
+
+// endsSession reports whether the session must end with a batch. after is the transaction status that it leaves. A failed
+// block protects the next statements, unless the client has sent its COMMIT already.
+func (ex *exchange) endsSession(e *state.Effects, after wire.TxStatus) bool {
+	return e.OwnError() != nil && e.ChangesSettings() && (after == wire.TxIdle || ex.commitFollows())
+}
+
+// commitFollows reports whether a COMMIT has arrived behind the last frame that was dispatched.
+func (ex *exchange) commitFollows() bool {
+	b := ex.input.Pending()
+	b = b[min(ex.input.FrameRemaining(), len(b)):]
+	for {
+		typ, size := wire.Peek(b)
+		if size <= 0 || size > len(b) {
+			return false
+		}
+		f, _ := ex.session.statementIn(typ, b[wire.HeaderLen:size])
+		if f != nil && f.Traits.Has(sqlparse.Ends) && f.Kind != sqlparse.Rollback {
+			return true
+		}
+		b = b[size:]
+	}
+}
+
+// statementIn returns the statement of a Query, a Parse or a Bind, or nil. body may be only its beginning.
+func (s *session) statementIn(typ byte, body []byte) (f *sqlparse.Facts, sql []byte) {
+	first, rest, _ := bytes.Cut(body, []byte{0})
+	second, _, _ := bytes.Cut(rest, []byte{0})
+	switch typ {
+	case wire.Query:
+		return s.parse(first), first
+	case wire.Parse:
+		return s.parse(second), second
+	case wire.Bind:
+		return s.Statements.FactsOf(second), s.sqlOf(second)
+	}
+	return nil, nil
 }
 
 // noteOwnError records that pgherd fails the open batch at the client's next frame.
@@ -89,20 +127,17 @@ func (ex *exchange) skipFrame(size int) bool {
 func (ex *exchange) noteSkippedFrame() {
 	s, b := ex.session, ex.input.Pending()
 	typ, size := wire.Peek(b)
-	first, rest, _ := bytes.Cut(b[wire.HeaderLen:min(size, len(b))], []byte{0})
-	second, _, _ := bytes.Cut(rest, []byte{0})
+	body := b[wire.HeaderLen:min(size, len(b))]
+	_, afterName, _ := wire.CString(body)
 	var changes bool
 	switch {
 	case typ == wire.Query && size > len(b):
-		changes = state.NamesSettingChange(sqlparse.SideEffectsWithoutData(string(first), nil))
-	case typ == wire.Query:
-		changes = s.changesSettings(s.parse(first), first)
-	case typ == wire.Parse:
-		changes = s.changesSettings(s.parse(second), second)
-		ex.skippedParse = ex.skippedParse || len(first) == 0
-	case typ == wire.Bind && (len(second) > 0 || !ex.skippedParse):
-		changes = s.changesSettings(s.Statements.FactsOf(second), s.sqlOf(second))
+		changes = state.NamesSettingChange(sqlparse.SideEffectsWithoutData(string(body), nil))
+	case typ == wire.Bind && isUnnamed(afterName) && ex.skippedParse:
+	default:
+		changes = s.changesSettings(s.statementIn(typ, body))
 	}
+	ex.skippedParse = ex.skippedParse || (typ == wire.Parse && isUnnamed(body))
 	if changes {
 		ex.pipeline.Open().AddSettingChange()
 	}

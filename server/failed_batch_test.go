@@ -40,6 +40,8 @@ func TestFailedChangeOfSettings(t *testing.T) {
 		{request: mQuery("select set_tenant('next')"), want: ends},
 		{request: mQuery("do $$ begin set app.tenant = 'next'; end $$"), want: ends},
 		{request: concat(mUnnamed("table t"), mSetConfig("app.tenant", "next"), mSync()), want: ends},
+		{request: concat(mQuery("begin; set app.tenant = 'next'"), mQuery("commit"), mQuery("table t")), want: ends},
+		{request: mQuery("begin; set app.tenant = 'next'"), want: timeout + " Z:E"},
 		{request: mQuery("begin; set local app.tenant = 'next'"), want: timeout + " Z:E"},
 		{request: concat(mUnnamed("table t"), mSync()), want: timeout + " Z:I"},
 		{request: mQuery("do $$ begin update t set a = 1; end $$"), want: timeout + " Z:I"},

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -60,13 +61,13 @@ func (l *leaseSearch) changeNodeIfStillFull() (changed bool) {
 // scheduleRecheck sets when the read, which is queued, looks at the other nodes again.
 func (l *leaseSearch) scheduleRecheck() {
 	l.change = nodeChange{}
-	switch {
-	case l.mayStandIn():
-		l.change.recheckAt = l.session.worker.loop.Now().Add(maxStandbySilence)
-	case l.mayChangeNode():
-		l.change.queued = l.wait.meter.Waited(l.session.now())
-		l.change.recheckAt = l.session.worker.loop.Now().Add(min(max(l.change.queued, minQueueRecheck), maxQueueRecheck))
+	if !l.mayChangeNode() && !l.takesTurns() {
+		return
 	}
+	now := l.session.worker.loop.Now()
+	l.change.queued = l.wait.meter.Waited(l.session.now())
+	l.change.recheckAt = now.Add(min(max(l.change.queued, minQueueRecheck), maxQueueRecheck))
+	l.turn.end = cmp.Or(l.turn.end, now.Add(max(l.change.queued, maxStandbySilence)))
 }
 
 // class returns the queue in which the batch waits for a connection. A Parse does not wait behind the reads for which

@@ -209,17 +209,17 @@ func (s *tenantSession) outcome(st tenantStatement, reply string) string {
 // mayEnd reports whether pgherd may have failed or lost a change of the session's settings.
 func (s *tenantSession) mayEnd(pending []tenantStatement) bool {
 	changes := func(st tenantStatement) bool { return st.change != nil }
+	commits := pending[len(pending)-1].sql == "commit"
 	switch {
 	case s.fault.name == "":
 		return false
 	case s.model.changeFailed:
 		return true
 	case !s.fault.loses:
-		return changes(pending[0]) && !s.model.inBlock
+		return changes(pending[0]) && (!s.model.inBlock || (commits && !pending[0].local))
 	case s.calledFunction, slices.ContainsFunc(pending, changes):
 		return true
 	}
-	commits := pending[len(pending)-1].sql == "commit"
 	return commits && s.model.session != s.model.beforeBlock
 }
 

@@ -90,6 +90,7 @@ type leaseSearch struct {
 
 	routedIn       *cluster.Snapshot // routedIn is the topology from just before the latest routing decision.
 	change         nodeChange
+	turn           standInTurn
 	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see readMayHaveChanged.
 }
 
@@ -346,8 +347,8 @@ func (l *leaseSearch) acquire(node cluster.NodeID) (*pool.Conn, error) {
 	if l.batch.answerLocally(shortcutRequest{stage: onPoolEmpty}) {
 		return nil, errAnswered
 	}
-	if l.mayStandIn() && p.Occupancy(s.worker.loop) != pool.Free {
-		l.standIn()
+	if l.mayStandIn() && l.onlyOtherPoolIsFree() {
+		l.changePool()
 		return nil, nil
 	}
 	if l.shouldAvoidQueue(p) {
@@ -391,12 +392,14 @@ func (l *leaseSearch) resumeAfterQueueWait() (*pool.Conn, error) {
 	leaves := err != nil
 	switch {
 	case leaves, !l.isRecheckDue():
-	case l.mayStandIn():
-		l.standIn()
+	case l.takesTurns() && (l.onlyOtherPoolIsFree() || !l.session.worker.loop.Now().Before(l.turn.end)):
+		l.changePool()
 		leaves = true
 	default:
 		l.scheduleRecheck()
-		leaves = l.changeNodeIfStillFull()
+		if l.mayChangeNode() {
+			leaves = l.changeNodeIfStillFull()
+		}
 	}
 	if !leaves {
 		return l.waitInQueue()

@@ -30,6 +30,7 @@ func (ex *exchange) answerInLostTx(typ byte, size int) bool {
 	case typ == wire.FunctionCall:
 		ex.lostTx.reject(typ)
 	case ex.pipeline.Skipping():
+		return ex.skipFrame(size)
 	default:
 		ex.lostTx.answerExtended(typ, body)
 	}

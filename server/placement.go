@@ -184,6 +184,9 @@ func (ex *exchange) retryModeFor(need routing.Need) retryMode {
 // applyFallback overrides what the batch needs if a standby has refused it or is silent: the batch then goes to the
 // primary.
 func (ex *exchange) applyFallback(need routing.Need) routing.Need {
+	if r := &ex.fallback.retries; r.needStandby() && ex.ahead.primaryMayStandIn() {
+		r.next = routing.RetryOnPrimary
+	}
 	if ex.fallback.standsIn {
 		ex.ahead.routingInfo.needPrimary(routing.StandbysBusy)
 		return routing.Write

@@ -373,7 +373,7 @@ func (ex *exchange) onReady(frame []byte) error {
 	if !request.EndsWithReady() {
 		return pgerr.Desync("ReadyForQuery out of order")
 	}
-	if e := ex.pipeline.CurrentEffects(); visibility == pipeline.Shown && e.EndsSession(status) {
+	if e := ex.pipeline.CurrentEffects(); visibility == pipeline.Shown && ex.endsSession(e, status) {
 		ex.output.DropUnscanned()
 		ex.session.dropServer()
 		return pgerr.SettingsLost(e.OwnError())

@@ -200,5 +200,5 @@ func TestRoutingDefaultsOfRole(t *testing.T) {
 	c.do("show pgherd.consistency", "T D:eventual C:SHOW Z:I")
 	next.raw("options", "-c pgherd.route=standby").do("table place", "T D:t C:SELECT_1 Z:I")
 	next.cluster.Exec(0, "alter role bench in database postgres set pgherd.route = 'node=9'")
-	next.rawIn("postgres", "bench").do("show pgherd.route", "T D:auto C:SHOW Z:I")
+	next.rawIn("postgres", "bench").do("select pg_is_in_recovery()", "T D:f C:SELECT_1 Z:I") // An invalid value asks for no node.
 }

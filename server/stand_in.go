@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/pool"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -48,9 +49,40 @@ func (l *lookahead) primaryMayStandIn() bool {
 	return l.batch.onlyChangesSession && l.topology.Current().WritableNode() != cluster.NoNode
 }
 
+// standInTurn is the state of such a batch while it queues. If both pools are full, either may be the one that does not
+// move, and a reader must not depend on the primary. So the batch queues for them in turns, each as long as all before it.
+type standInTurn struct {
+	standby *pool.Pool // standby is the pool that the batch has left for the primary's, or nil.
+	end     time.Time
+}
+
 // mayStandIn reports whether the search may give up the standbys for the primary.
 func (l *leaseSearch) mayStandIn() bool {
-	return l.need == routing.Read && l.route.Role != cluster.Primary && l.ahead.primaryMayStandIn() && !l.retries.needStandby()
+	return l.need == routing.Read && l.route.Role != cluster.Primary && l.ahead.primaryMayStandIn()
+}
+
+// takesTurns reports whether the batch has another pool than that of its route.
+func (l *leaseSearch) takesTurns() bool { return l.mayStandIn() || l.turn.standby != nil }
+
+// onlyOtherPoolIsFree reports whether the batch should change to that pool at once.
+func (l *leaseSearch) onlyOtherPoolIsFree() bool {
+	s, other := l.session, l.turn.standby
+	if primary := l.routedIn.WritableNode(); other == nil && primary != cluster.NoNode {
+		other = s.poolOn(primary)
+	}
+	isFree := func(p *pool.Pool) bool { return p != nil && p.Occupancy(s.worker.loop) == pool.Free }
+	return isFree(other) && !isFree(s.poolOn(l.route.Node))
+}
+
+// changePool ends the turn. The batch must then be routed again.
+func (l *leaseSearch) changePool() {
+	if l.turn.standby != nil {
+		l.turn = standInTurn{}
+		l.need, l.ahead.routingInfo.writes = routing.Read, false
+		return
+	}
+	l.turn = standInTurn{standby: l.session.poolOn(l.route.Node)}
+	l.standIn()
 }
 
 func (l *leaseSearch) standIn() {

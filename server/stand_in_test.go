@@ -53,7 +53,14 @@ func TestPrimaryStandsIn(t *testing.T) {
 	r.awaitCaughtUp()
 	report.do("begin read only; select pg_is_in_recovery()", "C:BEGIN T D:t C:SELECT_1 Z:T")
 	request("full")
+
+	// If both pools are full, the first free connection serves the change, whichever queue it is in.
+	writer := r.holdConns(1)[0]
+	c.send(mQuery("set app.tenant = 'reader'"))
+	r.awaitExchange(func(ex *exchange) bool { return ex.leasing.turn.standby != nil })
 	report.do("commit", "C:COMMIT Z:I")
+	c.want(1, "C:SET Z:I")
+	writer.do("commit", "C:COMMIT Z:I")
 
 	silent.Store(true)
 	request("silent")

@@ -41,11 +41,6 @@ func (e *Effects) NoteOwnError(err *wire.Error) { e.ownError = cmp.Or(e.ownError
 // OwnError returns that error, or nil.
 func (e *Effects) OwnError() *wire.Error { return e.ownError }
 
-// EndsSession reports whether the session must end with the batch. after is the transaction status that it leaves.
-func (e *Effects) EndsSession(after wire.TxStatus) bool {
-	return e.ownError != nil && e.changesSettings && after == wire.TxIdle
-}
-
 // OnlyBegins reports whether the batch has nothing but BEGIN.
 func (e *Effects) OnlyBegins() bool { return e.statements == 1 && e.begins && e.facts.Tag != "" }
 

@@ -71,17 +71,21 @@ func showsResult(set sqlparse.Setting, inexact []string) bool {
 }
 
 // tracksRole reports whether the effect of a change of the role or the session authorization is the same in all versions of
-// PostgreSQL. They differ in what a change of the latter does to a role that is not the usual one.
+// PostgreSQL. They differ in what a change of the latter does to a role that the session got at login.
 func (s *Session) tracksRole(set sqlparse.Setting) bool {
-	isIdentity := func(e pool.Setting) bool { return sqlparse.SetsRole(e.Name) }
+	_, hasAuthorization := s.Settings.current.Lookup(pool.SessionAuthorization)
 	switch {
 	case s.InSessionMode():
 		return false
-	case set.Name == pool.Role && !set.Reset:
+	case set.Name == pool.Role && (!set.Reset || !hasAuthorization):
 		return true
 	}
-	given := slices.Concat(s.Settings.initial.List(), s.Settings.serverBase.RoleDefaults().List())
-	return set.Reset && !slices.ContainsFunc(given, isIdentity)
+	return set.Reset && !s.Settings.gotRoleAtLogin()
+}
+
+func (s *Settings) gotRoleAtLogin() bool {
+	given := slices.Concat(s.initial.List(), s.serverBase.RoleDefaults().List())
+	return slices.ContainsFunc(given, func(e pool.Setting) bool { return sqlparse.SetsRole(e.Name) })
 }
 
 // reportedNames has the names under which a server reports the values that it completes.
@@ -165,8 +169,8 @@ func (s *Session) applyChange(c settingChange, server *pool.Conn) {
 	if name := reportedNames[c.Name]; name != "" && !c.exact && !c.Reset {
 		c.Value, c.exact = server.Reported.Lookup(name)
 	}
-	if reset := (sqlparse.Setting{Name: pool.Role, Reset: true}); c.Name == pool.Role && c.Value == "none" && s.tracksRole(reset) {
-		c.Setting = reset
+	if c.Name == pool.Role && c.Value == "none" && !s.Settings.gotRoleAtLogin() {
+		c.Setting = sqlparse.Setting{Name: pool.Role, Reset: true}
 	}
 	switch {
 	case sqlparse.SetsRole(c.Name) && !s.tracksRole(c.Setting), !c.exact && !c.Reset:
@@ -206,9 +210,9 @@ func (s *Session) cancelQuestions(reset sqlparse.Setting) {
 	}
 }
 
-// MayHaveSet reports whether the session or its open transaction may have given a custom parameter a value.
+// MayHaveSet reports whether the session, its role or its open transaction may have given a custom parameter a value.
 func (s *Session) MayHaveSet(name string) bool {
-	value, defined := s.Settings.current.Lookup(name)
+	value, defined := s.Settings.current.Over(s.Settings.serverBase.RoleDefaults()).Lookup(name)
 	isTracked := !s.InSessionMode() && !isPermanentPin(s.OnServer.pin)
 	if value != "" || (defined && s.Tx.status != wire.TxIdle) || !isTracked {
 		return true
