@@ -221,7 +221,7 @@ func (c *checker) checkCommands(ctx context.Context, n cluster.NodeState) error 
 	if c.managedByOthers() {
 		return nil
 	}
-	if n.Status == cluster.Down && !isForeign(n) {
+	if n.Status == cluster.Down && !isForeign(n) && c.canRecover(n) {
 		c.addResult(fmt.Sprintf("RECOVER NODE %d", n.ID), c.Recovery.Check(ctx, n.ID))
 	}
 	plan, err := c.Cluster.Explain(ctx, n.ID, report.Switchover)

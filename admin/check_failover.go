@@ -194,6 +194,9 @@ func (c *checker) checkLastFailover() {
 			hint: "SHOW POOL_EVENTS and the column lost of SHOW POOL_RECOVERY say what is known to be lost"}
 		if old := c.snap.At(w.Cause.From); old.Status == cluster.Down {
 			f.hint = fmt.Sprintf("EXPLAIN RECOVER NODE %d shows the commits that only that node has; save them before you recover it", old.ID)
+			if !old.Access.HasHostAccess() {
+				f.hint = fmt.Sprintf("only node %d can have those commits; copy its data directory before you rewind or rebuild it", old.ID)
+			}
 		}
 		if recent {
 			f.result, f.severity = "warning", severityWarning

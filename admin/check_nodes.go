@@ -63,6 +63,9 @@ func (c *checker) checkService(n cluster.NodeState) {
 	case standby && n.ReplicationState != "streaming" && !c.managedByOthers():
 		f.result, f.problem = "failed", "the node does not stream from the primary"
 		f.hint = fmt.Sprintf("see the server log of node %d; run RECOVER NODE %d if this persists", n.ID, n.ID)
+		if !c.canRecover(n) {
+			f.hint = fmt.Sprintf("see the server log of node %d; if this persists, %s", n.ID, cluster.ManualRecovery)
+		}
 	case n.Reason != "":
 		f.problem = n.Reason
 		if n.Role == cluster.Primary && n.PGRole == cluster.Primary { // The primary answers, but cannot commit.
@@ -134,13 +137,44 @@ func (c *checker) remedy(n cluster.NodeState) (hint, command string) {
 		return attach, attach
 	case c.snap.Primary == cluster.NoNode:
 		return "the cluster needs a primary first", ""
-	case n.PGUp && n.PGRole == cluster.Standby && (n.Detached || n.ReplicationState == "streaming"):
+	case !c.canRecover(n):
+		return c.manualRemedy(n)
+	case needsOnlyAttach(n):
 		return attach + " or " + recoverIt, attach
-	}
-	if !n.PGUp && describeRole(c.snap, n) != formerPrimary && !n.Detached {
+	case c.isStoppedStandby(n) && !n.Detached:
 		return fmt.Sprintf("start PostgreSQL on node %d, or run %s", n.ID, recoverIt), recoverIt
 	}
 	return recoverIt, recoverIt
+}
+
+// manualRemedy is the part of remedy for a node that RECOVER NODE would refuse for lack of access.
+func (c *checker) manualRemedy(n cluster.NodeState) (hint, command string) {
+	attach := fmt.Sprintf("ATTACH NODE %d", n.ID)
+	switch {
+	case needsOnlyAttach(n):
+		return attach, attach
+	case c.isStoppedStandby(n):
+		hint = fmt.Sprintf("start PostgreSQL on node %d", n.ID)
+	default:
+		hint = fmt.Sprintf("pgherd has no access to the host of node %d, so %s", n.ID, cluster.ManualRecovery)
+	}
+	if n.Detached {
+		hint += "; then run " + attach
+	}
+	return hint, ""
+}
+
+// canRecover reports whether RECOVER NODE has a way to work on a node's host.
+func (c *checker) canRecover(n cluster.NodeState) bool {
+	return n.Access.HasHostAccess() || c.Config().Recovery.FirstStage != ""
+}
+
+func needsOnlyAttach(n cluster.NodeState) bool {
+	return n.PGUp && n.PGRole == cluster.Standby && (n.Detached || n.ReplicationState == "streaming")
+}
+
+func (c *checker) isStoppedStandby(n cluster.NodeState) bool {
+	return !n.PGUp && describeRole(c.snap, n) != formerPrimary
 }
 
 // isForeign reports whether a node is out of service because it has another cluster's data, which no hint

@@ -37,6 +37,27 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
+// TestRemediesWithoutAccess checks that RECOVER NODE is suggested for such a node only if scripts can recover it.
+func TestRemediesWithoutAccess(t *testing.T) {
+	for want, n := range map[string]cluster.NodeState{
+		"start PostgreSQL on node 2": {},
+		"then run ATTACH NODE 2":     {Detached: true},
+		"ATTACH NODE 2":              {Detached: true, PGUp: true, PGRole: cluster.Standby},
+		"pg_rewind -R":               {PGUp: true, PGRole: cluster.Primary},
+	} {
+		n.ID, n.Status = 2, cluster.Down
+		settings := testConfig()
+		c := newChecker(Deps{Topology: testTopology(), Config: func() *config.Config { return settings }})
+		if hint, command := c.remedy(n); !strings.Contains(hint, want) || strings.Contains(hint+command, "RECOVER") {
+			t.Errorf("got %q and the command %q, want %q", hint, command, want)
+		}
+		settings.Recovery.FirstStage = "script"
+		if hint, _ := c.remedy(n); !strings.Contains(hint, "RECOVER NODE 2") {
+			t.Errorf("with scripts, got %q", hint)
+		}
+	}
+}
+
 // situation is a healthy cluster that a test case modifies. Its methods that contact nodes panic.
 type situation struct {
 	Cluster

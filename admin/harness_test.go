@@ -33,9 +33,9 @@ func testConfig() *config.Config {
 func testTopology() *cluster.Topology {
 	at := time.Date(2024, 5, 6, 7, 8, 9, 0, time.Local)
 	b := cluster.NewTopology([]cluster.Node{
-		{ID: 0, Name: "n0", Host: "10.0.0.1", Port: 5432, Weight: 1},
-		{ID: 1, Name: "n1", Host: "10.0.0.2", Port: 5433, Weight: 2},
-		{ID: 2, Name: "n2", Host: "::1", Port: 5434, Weight: 0},
+		{ID: 0, Name: "n0", Host: "10.0.0.1", Port: 5432, Weight: 1, Access: cluster.AccessSSH},
+		{ID: 1, Name: "n1", Host: "10.0.0.2", Port: 5433, Weight: 2, Access: cluster.AccessSSH},
+		{ID: 2, Name: "n2", Host: "::1", Port: 5434, Weight: 0, Access: cluster.AccessSSH},
 	}, at)
 	s := b.Current().Clone()
 	s.Primary, s.Epoch = 0, 1

@@ -146,7 +146,7 @@ func addReadOnlyHint(err error, depth int, word token) error {
 var equivalentHints = map[string]string{
 	"SWITCHOVER":  "use PROMOTE NODE n to make a standby the primary",
 	"FAILOVER":    "use PROMOTE NODE n to make a standby the primary; EXPLAIN PROMOTE NODE n shows what it would do",
-	"ADD NODE":    "add the node to nodes in the configuration file and run RELOAD; RECOVER NODE n then makes it a standby",
+	"ADD NODE":    "add the node to nodes in the configuration file and run RELOAD; with access to its host, RECOVER NODE n then makes it a standby",
 	"REMOVE NODE": "delete the node from nodes in the configuration file and run RELOAD",
 }
 

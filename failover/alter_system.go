@@ -47,7 +47,7 @@ func (e *Engine) AlterSystem(ctx context.Context, statement string, exec func(cl
 		progress(fmt.Sprintf("node %d is changed and reloaded", n.ID))
 	}
 	if len(missed) > 0 {
-		return &alterError{decide.Refuse("RECOVER NODE gives a node the primary's parameters.",
+		return &alterError{decide.Refuse("CHECK says how to bring a node back.",
 			"could not change the parameter on %s: pgherd cannot use the server now", cluster.Labels(missed)), done}
 	}
 	return nil

@@ -91,6 +91,8 @@ func (r *runner) run(ctx context.Context, a decide.Action) (decide.Result, error
 		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
 			return r.resetSystem(ctx, c, a.Node, "synchronous_standby_names")
 		})
+	case decide.ClearSlotName:
+		return decide.Result{}, r.clearSlotName(ctx, a.Node)
 	case decide.ResetRestoreCommand:
 		return decide.Result{}, r.withActionConn(ctx, a.Node, func(c *pgx.Conn) error {
 			r.reenableRestoreCommand(ctx, c, a.Node)

@@ -196,6 +196,17 @@ func (r *runner) ensureSlot(ctx context.Context, a decide.Action) (string, error
 	return name, err
 }
 
+// clearSlotName empties primary_slot_name, unless the node has become a standby in the meantime.
+func (r *runner) clearSlotName(ctx context.Context, id cluster.NodeID) error {
+	return r.withActionConn(ctx, id, func(c *pgx.Conn) error {
+		var standby bool
+		if err := c.QueryRow(ctx, sql.InRecovery).Scan(&standby); err != nil || standby {
+			return err
+		}
+		return r.alterSystem(ctx, c, id, map[string]string{"primary_slot_name": ""})
+	})
+}
+
 // currentSlot returns a running standby's primary_slot_name, or "". After an aborted failover that slot
 // still exists on the primary, and would retain WAL if it were not reused. used reports whether the
 // standby is streaming from a.To through a slot.

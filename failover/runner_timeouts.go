@@ -42,7 +42,7 @@ func (r *runner) actionTimeout(a decide.Action) time.Duration {
 		}
 		return r.standbySilence(a)
 	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush,
-		decide.FindOldestWAL, decide.Wake, decide.ResetRestoreCommand, decide.RetainWAL:
+		decide.FindOldestWAL, decide.Wake, decide.ResetRestoreCommand, decide.ClearSlotName, decide.RetainWAL:
 		return decide.ConnectTimeout
 	case decide.Fence:
 		return min(c.SwitchoverTimeout, fenceTimeout) + decide.OptionsOf[decide.FenceOptions](a).Spare
@@ -72,7 +72,7 @@ func (r *runner) limit(ctx context.Context, a decide.Action) (context.Context, f
 	case decide.Freeze, decide.Fetch: // These limit each of their parts.
 		return context.WithCancel(ctx)
 	case decide.Unfreeze, decide.SetSyncNames, decide.ResetSyncNames, decide.Flush,
-		decide.FindOldestWAL, decide.ResetRestoreCommand, decide.RetainWAL:
+		decide.FindOldestWAL, decide.ResetRestoreCommand, decide.ClearSlotName, decide.RetainWAL:
 		return sleep.WhileAnswered(ctx, r.actionTimeout(a))
 	case decide.AwaitReplay, decide.Collect:
 		if a.Kind == decide.Collect && !decide.OptionsOf[decide.ReplayOptions](a).All {

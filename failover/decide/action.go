@@ -48,6 +48,7 @@ const (
 	Revert              // Revert stops an upgraded server on Node, and starts that of the old cluster.
 	FindOldestWAL       // FindOldestWAL finds where the WAL of Node begins.
 	ResetRestoreCommand // ResetRestoreCommand replaces a temporary restore_command with the node's own.
+	ClearSlotName       // ClearSlotName empties primary_slot_name on the primary Node.
 	ReleaseRewindSlot   // ReleaseRewindSlot drops cluster.RewindSlot on Node if it is not needed or retains too much WAL.
 	RetainWAL           // RetainWAL makes cluster.RetentionSlot on Node retain the WAL that standbys need, or drops it.
 	SetStandbySlots     // SetStandbySlots sets synchronized_standby_slots on the primary Node.
@@ -66,7 +67,7 @@ func (k ActionKind) String() string {
 		"interrupt", "seal", "freeze", "unfreeze", "collect", "fetch", "await-replay", "fence", "fence-command",
 		"checkpoint", "flush", "quiesce", "stop",
 		"start", "name", "unname", "keep", "restart", "launch", "verify", "revert", "oldest-wal",
-		"reset-restore-command", "release-rewind-slot", "retain-wal",
+		"reset-restore-command", "clear-slot-name", "release-rewind-slot", "retain-wal",
 		"standby-slots", "demote", "reopen", "promote", "repoint", "rejoin", "wake"}[k]
 }
 

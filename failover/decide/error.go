@@ -96,7 +96,7 @@ var (
 		"another change of primary is in progress")
 	errInterrupted     = Refuse("Try again.", "pgherd was restarted in the middle of a switchover")
 	errRollbackPending = Refuse("Try again.", "an earlier switchover has not been rolled back yet")
-	errNoStandby       = Refuse("See SHOW POOL_EVENTS for the reasons, then ATTACH or RECOVER a standby.", "no standby can be promoted")
+	errNoStandby       = Refuse("See SHOW POOL_EVENTS for the reasons, and CHECK for how to bring a standby back.", "no standby can be promoted")
 )
 
 // obstacle is a reason not to promote a node.

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	reasonAdded   = "is new and has not been seen streaming yet; run RECOVER NODE %d"
+	reasonAdded   = "is new and has not been seen streaming yet; "
 	reasonRemoved = "was removed from the configuration"
 )
 
@@ -90,7 +90,7 @@ func (s *stepper) removeNode(n *nodeView) {
 func (s *stepper) addNode(n cluster.Node) {
 	number := s.nodes.freeSlotNumber(n.ID)
 	v := nodeView{Node: n.WithSlotNumber(number), SlotNumber: number, Status: cluster.Down, Since: s.now,
-		Reason: fmt.Sprintf(reasonAdded, n.ID), IgnoreBefore: s.now, Link: link{From: cluster.NoNode}}
+		Reason: reasonAdded + n.RecoveryAdvice(), IgnoreBefore: s.now, Link: link{From: cluster.NoNode}}
 	switch {
 	case int(n.ID) == len(s.nodes):
 		s.nodes, s.addresses = append(s.nodes, v), append(s.addresses, n.Address())

@@ -16,6 +16,7 @@ func (sc *scenario) probe(plain []string, args arguments) {
 	r.Timeline, r.Ancestors = sc.timeline(cluster.NodeID(id), args)
 	r.Started = cluster.ServerStart(args.number("started", int(sc.state.nodes[id].Last.Started)))
 	r.Ended = cluster.EndedTransactions{Xmax: uint64(args.number("xmax", 0)), Running: args.number("running", 0)}
+	r.SlotName = args["slot"]
 	r.Major = args.number("major", 0)
 	_, r.EndUnknown = args["end_unknown"]
 	_, r.TimelineUncertain = args["timeline_uncertain"]
@@ -60,7 +61,6 @@ func (sc *scenario) probe(plain []string, args arguments) {
 	case "standby":
 		r.Role = cluster.Standby
 		_, r.Paused = args["paused"]
-		r.SlotName = args["slot"]
 		r.Delay, _ = time.ParseDuration(args["delay"])
 		if from := args.number("from", -1); from >= 0 {
 			age, _ := time.ParseDuration(args["age"])

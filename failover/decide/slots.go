@@ -39,6 +39,18 @@ func (s *State) lostSlot(n *nodeView) bool {
 	return streamedFromPrimary || isFreshCopy
 }
 
+// clearSlotNameInterval is the time between two attempts of clearSlotName.
+const clearSlotNameInterval = time.Minute
+
+// clearSlotName removes the primary_slot_name that pgherd gave the primary p as a standby. pg_rewind would copy it to a
+// node that then cannot stream. That node accepts no connections until it has streamed, so lostSlot cannot help it.
+func (s *stepper) clearSlotName(p *nodeView) {
+	if p.Last.SlotName == p.SlotName() && !s.now.Before(s.primaryRun.nextClearAt) && (s.op == nil || s.op.Phase == phaseRejoin) {
+		s.primaryRun.nextClearAt = s.now.Add(clearSlotNameInterval)
+		s.out.emit(Action{Kind: ClearSlotName, Node: p.ID})
+	}
+}
+
 // receiverSlots returns the slots that the nodes' WAL receivers last used.
 func (nodes nodeList) receiverSlots() (names []string) {
 	for _, n := range nodes {

@@ -52,6 +52,7 @@ type State struct {
 type primaryRun struct {
 	readOnly    bool      // readOnly is set if the primary is read-only by default and pgherd did not make it so.
 	interrupted bool      // interrupted is set if the primary has had a restart or an outage in this epoch.
+	nextClearAt time.Time // nextClearAt is the earliest time for another ClearSlotName.
 	returnedAt  time.Time // returnedAt is when the primary last returned after a restart or an outage.
 }
 

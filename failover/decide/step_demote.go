@@ -63,10 +63,9 @@ func (s *stepper) markDemotedDown(n *nodeView) {
 func rejoinAdvice(n *nodeView) string {
 	switch n.Access {
 	case cluster.AccessNone:
-		return "stop it, rebuild it as a standby with pg_rewind or pg_basebackup, and start it; " +
-			"it returns to service once it streams"
+		return cluster.ManualRecovery + "; it returns to service once it streams"
 	case cluster.AccessSQL:
 		return fmt.Sprintf("stop it by running SELECT pgpool_pgctl('stop', 'fast') on it, then run RECOVER NODE %d", n.ID)
 	}
-	return fmt.Sprintf("run RECOVER NODE %d", n.ID)
+	return n.RecoveryAdvice()
 }

@@ -98,7 +98,7 @@ func (s *stepper) beginFailover(o operation) {
 	s.beginOperation(o)
 	if o.From != cluster.NoNode {
 		s.setStatus(o.From, cluster.Down,
-			fmt.Sprintf("failed: %s; run RECOVER NODE %d", s.nodes[o.From].failureReason(), o.From))
+			fmt.Sprintf("failed: %s; %s", s.nodes[o.From].failureReason(), s.nodes[o.From].RecoveryAdvice()))
 	}
 	for _, n := range s.standbysToCompare() {
 		s.op.FreezeTargets, n.NeedsRepoint = append(s.op.FreezeTargets, n.ID), true

@@ -245,7 +245,7 @@ func (c *promotionCheck) checkCandidate() {
 				"node %d was promoted outside pgherd, and it is not known how much of node %d's WAL it has", n.ID, c.primary)
 		}
 	case n.claimsPrimary():
-		c.add(permanent, fmt.Sprintf("Run RECOVER NODE %d to make it a standby.", n.ID),
+		c.add(permanent, fmt.Sprintf("To make it a standby, %s.", n.RecoveryAdvice()),
 			"node %d is not a standby: it is not in recovery", n.ID)
 	}
 	if n.Status == cluster.Recovering { // The recovery started after the request.
@@ -272,7 +272,7 @@ func (c *promotionCheck) checkInService() {
 	case n.Status == cluster.Recovering:
 		// checkCandidate has already reported this.
 	case !n.Status.InService() && n.isLiveStandby() && !c.isForeign(n) && (c.lacksPrimary() || c.candidateStreams()):
-		c.add(transient, fmt.Sprintf("Run ATTACH NODE %d or RECOVER NODE %d.", n.ID, n.ID), "node %d is %s (%s)",
+		c.add(transient, fmt.Sprintf("Run ATTACH NODE %d, or %s.", n.ID, n.RecoveryAdvice()), "node %d is %s (%s)",
 			n.ID, n.Status, n.Reason)
 	}
 }
@@ -321,7 +321,7 @@ func (c *promotionCheck) checkPrimary(p *nodeView) {
 // checkReplication checks that the candidate receives the primary's WAL.
 func (c *promotionCheck) checkReplication(p *nodeView) {
 	n := c.n
-	again := fmt.Sprintf("If this persists, run RECOVER NODE %d.", n.ID)
+	again := fmt.Sprintf("If this persists, %s.", n.RecoveryAdvice())
 	switch {
 	case c.isForeign(n):
 		// checkCandidate has already reported this.

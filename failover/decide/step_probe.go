@@ -59,6 +59,7 @@ func (s *stepper) onProbed(e Probed) {
 		s.trackAbsences(n)
 		s.syncKeeper().manageSyncNames(n)
 		s.manageStandbySlots(n)
+		s.clearSlotName(n)
 		s.warnMissingRights(n)
 		s.nodes.forgetProofs()
 	}
@@ -147,7 +148,7 @@ func (s *stepper) updateStandbyStatus(n *nodeView) {
 	case s.lacksUpstream(n):
 		s.failback(n)
 	default:
-		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("%s node %d; run RECOVER NODE %d", n.describeUpstream(), s.primary, n.ID))
+		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("%s node %d; %s", n.describeUpstream(), s.primary, n.RecoveryAdvice()))
 	}
 }
 

@@ -174,6 +174,8 @@ func (s *stepper) openWrites(names string) {
 	s.progress("node %d is the primary in epoch %d", op.To, s.epoch)
 	s.journal = s.journalEntry(phaseRejoin)
 	s.save()
+	s.primaryRun.nextClearAt = s.now
+	s.clearSlotName(&s.nodes[op.To])
 	s.out.emit(Action{Kind: Checkpoint, Node: op.To})
 	if slots := s.nodes.externalSlots(op.From); len(slots) > 0 {
 		s.out.emit(Action{Kind: CreateSlots, Node: op.To, Options: SlotOptions{Slots: slots}})
@@ -249,7 +251,7 @@ func (s *stepper) keepCascade(n *nodeView, relay cluster.NodeID) {
 func (s *stepper) rejoinOldPrimary(n *nodeView) {
 	complete := len(s.switches) > 0 && s.switches[len(s.switches)-1].Complete
 	if s.op.Kind != OpSwitchover || !complete {
-		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("was the primary before epoch %d; run RECOVER NODE %d", s.epoch, n.ID))
+		s.setStatus(n.ID, cluster.Down, fmt.Sprintf("was the primary before epoch %d; %s", s.epoch, n.RecoveryAdvice()))
 		return
 	}
 	s.setStatus(n.ID, cluster.Down, "is being started as a standby")
@@ -328,7 +330,7 @@ func (s *stepper) rejoinFailureReason(n *nodeView) string {
 		return fmt.Sprintf("could not be started or could not follow node %d; start its server, "+
 			"which comes up as a standby, or run RECOVER NODE %d", s.op.To, n.ID)
 	}
-	return fmt.Sprintf("could not follow node %d; run RECOVER NODE %d", s.op.To, n.ID)
+	return fmt.Sprintf("could not follow node %d; %s", s.op.To, n.RecoveryAdvice())
 }
 
 // markAlive records that an action found the node alive in a new role, which makes earlier reports

@@ -72,7 +72,7 @@ func (s *stepper) attach(n *nodeView) error {
 		return refuseRecovering(n.ID)
 	}
 	if n.Last.Outcome != Alive {
-		hint := fmt.Sprintf("Start it, or run RECOVER NODE %d.", n.ID)
+		hint := fmt.Sprintf("Start it. If it does not stream then, %s.", n.RecoveryAdvice())
 		if n.Last.SystemID != "" && s.isForeign(n) {
 			hint = s.foreignHint(n)
 		}
@@ -103,7 +103,7 @@ func (s *stepper) attach(n *nodeView) error {
 	}
 	if !n.Status.InService() {
 		n.Detached = was
-		return Refuse(fmt.Sprintf("Run RECOVER NODE %d to make it a standby of the primary.", n.ID),
+		return Refuse(fmt.Sprintf("To make it a standby of the primary, %s.", n.RecoveryAdvice()),
 			"cannot attach node %d: %s", n.ID, n.Reason).markTransient(n)
 	}
 	s.save()

@@ -21,7 +21,7 @@ func (s *stepper) requestRestart(e Requested, n *nodeView) {
 		s.startStoppedNode(e, n)
 	case n.Last.Outcome != Alive:
 		s.out.reply(e.Number,
-			Refuse(fmt.Sprintf("Start its server, or run RECOVER NODE %d if it is no longer a standby.", n.ID),
+			Refuse(fmt.Sprintf("Start its server. If it is no longer a standby, %s.", n.RecoveryAdvice()),
 				"cannot restart node %d: it does not answer (%s)", n.ID, n.Last.describeOutcome()))
 	case !n.Access.CanStop():
 		s.out.reply(e.Number, Refuse("Restart the server on its host. Writes wait for a primary that returns within "+

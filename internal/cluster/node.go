@@ -119,6 +119,18 @@ func (n Node) Address() string {
 // TLSName returns the name that the node's certificate must have with sslmode verify-full.
 func (n Node) TLSName() string { return cmp.Or(n.ServerName, n.Host) }
 
+// ManualRecovery says how to make a node a standby without RECOVER NODE.
+const ManualRecovery = "stop it, rebuild it as a standby with pg_rewind -R or pg_basebackup -R, " +
+	"check its port and primary_slot_name, and start it"
+
+// RecoveryAdvice says how to make the node a standby of the primary, as a clause of a message about that node.
+func (n Node) RecoveryAdvice() string {
+	if n.Access == AccessNone {
+		return ManualRecovery
+	}
+	return "run RECOVER NODE " + strconv.Itoa(int(n.ID))
+}
+
 // Role is a node's replication role.
 type Role int32
 

@@ -69,8 +69,8 @@ func checkOnePrimary(nodes []nodeCheck, configured int, by config.FailoverBy) er
 		return fmt.Errorf("more than one primary: nodes %d are all out of recovery; pgherd uses the one on the highest timeline, "+
 			"so stop the others or remove them from the nodes list", found)
 	case len(found) > 1:
-		return fmt.Errorf("more than one primary: nodes %d are all out of recovery; run RECOVER NODE for those that should be "+
-			"standbys, or stop them", found)
+		return fmt.Errorf("more than one primary: nodes %d are all out of recovery; stop those that should be "+
+			"standbys, and rewind or rebuild them", found)
 	case len(found) == 0 && len(nodes) == configured:
 		return errNoPrimary
 	}
