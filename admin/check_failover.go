@@ -15,7 +15,7 @@ const (
 	// leaderTimeout limits the questions that the failover engine answers from memory. In a fleet, the
 	// engine runs on the leader, which may have just failed.
 	leaderTimeout = 3 * time.Second
-	// lossWarningPeriod is how long a failover that may have lost commits keeps the cluster degraded.
+	// lossWarningPeriod is how long a known loss keeps the cluster degraded.
 	lossWarningPeriod = time.Hour
 )
 
@@ -174,47 +174,44 @@ func (c *checker) explainMissingPrimary() (cause, hint string) {
 	return cause, hint
 }
 
-// checkLastFailover reports the most recent change of primary that may have lost commits, if it is the
-// last change or happened within lossWarningPeriod.
+// checkLastFailover warns of each known loss within lossWarningPeriod. An older or an unknown loss is only
+// mentioned, if it belongs to the last change of primary.
 func (c *checker) checkLastFailover() {
-	if c.managedByOthers() {
-		return // pgherd cannot know what the other tool's failovers lose.
-	}
-	for i, w := range slices.Backward(c.snap.Switches) {
-		recent := time.Since(w.Cause.At) < lossWarningPeriod
-		lostNothing := w.Complete || w.Lossless || w.ProvenLossless()
-		replacedNoPrimary := w.Cause.Kind == "" || w.Cause.From == cluster.NoNode
-		outdated := !recent && i < len(c.snap.Switches)-1
-		if lostNothing || replacedNoPrimary || outdated {
-			continue
+	switches := slices.Concat(c.snap.EarlierSwitches, c.snap.Switches)
+	for i, w := range slices.Backward(switches) {
+		isLast := i == len(switches)-1
+		seemsLossless := w.Complete || w.KeepsSyncCommits()
+		replacedPrimary := w.Cause.Kind != "" && w.Cause.From != cluster.NoNode
+		isOpen := replacedPrimary && !seemsLossless && !c.managedByOthers() // A recovery can settle it.
+		switch {
+		case w.HasKnownLoss() && time.Since(w.Cause.At) < lossWarningPeriod:
+			c.addFinding(finding{subject: "last failover", result: "warning", severity: severityWarning, problem: describeLoss(w), hint: c.lossHint(w)})
+		case isLast && (w.HasKnownLoss() || isOpen):
+			c.addFinding(finding{subject: "last failover", severity: severityInfo, problem: describeLoss(w), hint: c.lossHint(w)})
 		}
-		f := finding{subject: "last failover", severity: severityInfo,
-			problem: fmt.Sprintf("%s at %s %s",
-				describeChange(report.Change{Kind: w.Cause.Kind, From: w.Cause.From, To: w.Cause.To}), w.Cause.At.UTC().Format("2006-01-02 15:04:05 MST"), describeLoss(w)),
-			hint: "SHOW POOL_EVENTS and the column lost of SHOW POOL_RECOVERY say what is known to be lost"}
-		if old := c.snap.At(w.Cause.From); old.Status == cluster.Down {
-			f.hint = fmt.Sprintf("EXPLAIN RECOVER NODE %d shows the commits that only that node has; save them before you recover it", old.ID)
-			if !old.Access.HasHostAccess() {
-				f.hint = fmt.Sprintf("only node %d can have those commits; copy its data directory before you rewind or rebuild it", old.ID)
-			}
-		}
-		if recent {
-			f.result, f.severity = "warning", severityWarning
-		}
-		c.addFinding(f)
-		return
 	}
 }
 
-// describeLoss ends a sentence about a change of primary with what is known to be lost.
+// describeLoss says what is known about a change of primary that is not proven to be lossless.
 func describeLoss(w cluster.Switch) string {
-	switch w.Loss {
-	case cluster.LostCommits:
-		return fmt.Sprintf("was not lossless: commits after LSN %s are lost", w.LSN)
-	case cluster.LostWAL:
-		return fmt.Sprintf("is not proven to be lossless: the new primary lacks the WAL after LSN %s, which may contain commits", w.LSN)
+	change := describeChange(report.Change{Kind: w.Cause.Kind, From: w.Cause.From, To: w.Cause.To}) +
+		" at " + w.Cause.At.UTC().Format("2006-01-02 15:04:05 MST")
+	if w.HasKnownLoss() {
+		return change + " has lost " + report.DescribeLoss(w)
 	}
-	return fmt.Sprintf("is not proven to be lossless: no loss is known, but the old primary may have commits after LSN %s", w.LSN)
+	return fmt.Sprintf("%s is not proven to be lossless: no loss is known, but the old primary may have commits after LSN %s", change, w.LSN)
+}
+
+func (c *checker) lossHint(w cluster.Switch) string {
+	switch old := c.snap.At(w.Cause.From); {
+	case w.Lost.Copy != "":
+		return "take the commits that you need from that copy, and then remove it"
+	case old.Status.InService() || old.Status == cluster.Unused:
+		return "SHOW POOL_FAILOVER says what is known to be lost"
+	case c.managedByOthers() || !old.Access.HasHostAccess():
+		return fmt.Sprintf("copy the data directory of node %d before it is rewound or rebuilt, because only it may have those commits", old.ID)
+	}
+	return fmt.Sprintf("EXPLAIN RECOVER NODE %d shows the commits that only that node has; save them before you recover it", w.Cause.From)
 }
 
 // checkFailover reports whether a standby would be promoted if the primary failed now. A cluster that is

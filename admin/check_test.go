@@ -104,6 +104,11 @@ func (s *situation) failOver(ago time.Duration, lossless bool) {
 		Cause: cluster.Cause{Kind: "failover", From: 1, To: 0, At: time.Now().Add(-ago)}})
 }
 
+func (s *situation) loseWAL(ago time.Duration) {
+	s.failOver(ago, false)
+	s.snap.Switches[len(s.snap.Switches)-1].Loss = cluster.LostWAL
+}
+
 // TestVerdict checks the verdict and the first finding of pool_health, and that the view examines no node.
 func TestVerdict(t *testing.T) {
 	const ready = "healthy info failover a failover would succeed now"
@@ -137,9 +142,14 @@ func TestVerdict(t *testing.T) {
 			s.config.Failover.By, s.outlook.Concerns = config.FailoverByOthers, []report.Finding{{Node: 0, Problem: "slot"}}
 		}, "degraded warning node 0 slot"},
 		"lossless":       {func(s *situation) { s.failOver(0, true) }, ready},
-		"lossy":          {func(s *situation) { s.failOver(time.Minute, false); s.failOver(0, true) }, "degraded warning last failover a failover from node 1 to node 0"},
+		"lossy":          {func(s *situation) { s.loseWAL(time.Minute); s.failOver(0, true); s.failOver(0, false) }, "degraded warning last failover a failover from node 1 to node 0"},
 		"loss disproved": {func(s *situation) { s.failOver(0, false); s.snap.Switches[0].Loss = cluster.LostNothing }, ready},
-		"lossy long ago": {func(s *situation) { s.failOver(2*time.Hour, false) }, "healthy info last failover"},
+		"unknown loss":   {func(s *situation) { s.failOver(0, false) }, "healthy info last failover"},
+		"loss before a restart": {func(s *situation) {
+			s.loseWAL(0)
+			s.snap.EarlierSwitches, s.snap.Switches = s.snap.Switches, nil
+		}, "degraded warning last failover"},
+		"lossy long ago": {func(s *situation) { s.loseWAL(2 * time.Hour) }, "healthy info last failover"},
 		"lag":            {func(s *situation) { s.standby.Lag, s.standby.LSN = time.Minute, 0x2000100 }, "degraded warning node 1 replication lags 1m0s (16 MB of WAL)"},
 		"unflushed WAL":  {func(s *situation) { s.standby.Lag = time.Minute }, ready},
 		"only standbys": {func(s *situation) {

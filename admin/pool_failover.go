@@ -32,7 +32,24 @@ func poolFailover(d Deps) view {
 		{"lossless", typeBool, "Whether it is [proven that no commit was " +
 			"lost](failover-guarantees.md#what-lossless-means).",
 			func(c *report.Change) any { return nullUnless(c.Phase == "", c.Complete) }},
+		{"loss", typeText, "The [loss](failover-guarantees.md#what-was-lost): `none`, `known` or `unknown`.",
+			func(c *report.Change) any { return nullUnless(c.Phase == "", lossState(c)) }},
+		{"lost_since", typeTime, "Start of a known loss.", func(c *report.Change) any { return nullIfZero(c.Lost.Since) }},
+		{"lost_until", typeTime, "Its end.", func(c *report.Change) any { return nullIfZero(c.Lost.Until) }},
+		{"lost_bytes", typeInt8, "Least amount of lost WAL.", func(c *report.Change) any { return nullIfZero(c.Lost.Bytes) }},
+		{"lost_commits", typeInt8, "Commits that a recovery has found in it.", func(c *report.Change) any { return nullIfZero(int64(c.Lost.Commits)) }},
+		{"lost_copy", typeText, "Where it has kept them, on the old primary's host.", func(c *report.Change) any { return nullIfZero(c.Lost.Copy) }},
 	})
+}
+
+func lossState(c *report.Change) string {
+	switch {
+	case c.KnownLoss:
+		return "known"
+	case c.Complete:
+		return "none"
+	}
+	return "unknown"
 }
 
 func changeState(c *report.Change) string {

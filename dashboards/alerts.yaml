@@ -62,6 +62,17 @@ groups:
           summary: "the primary{{ with $labels.pgherd_cluster }} of cluster {{ . }}{{ end }} changed without a PROMOTE NODE command ({{ $labels.kind }})"
           runbook_url: https://github.com/pgherd/pgherd/blob/main/docs/monitoring.md#pgherdprimarychanged
 
+      - alert: PgherdDataLost
+        # A recovery may find the loss long after the change.
+        expr: >-
+          time() - pgherd_known_loss_timestamp_seconds < 3600
+          or pgherd_known_loss_timestamp_seconds > pgherd_known_loss_timestamp_seconds offset 1h
+          or ((pgherd_known_loss_timestamp_seconds unless pgherd_known_loss_timestamp_seconds offset 1h) and pgherd_epoch offset 1h)
+        labels: {severity: critical}
+        annotations:
+          summary: "a change of primary{{ with $labels.pgherd_cluster }} of cluster {{ . }}{{ end }} has lost WAL"
+          runbook_url: https://github.com/pgherd/pgherd/blob/main/docs/monitoring.md#pgherddatalost
+
       - alert: PgherdStandbyBehind
         expr: pgherd_node_replay_lag_seconds > 30
         for: 1m

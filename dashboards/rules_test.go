@@ -46,6 +46,8 @@ func TestRules(t *testing.T) {
 			pgherd_node_in_service{node="0"} 1 0x40
 			pgherd_node_in_service{node="1"} 1x40
 			pgherd_primary_changed_timestamp_seconds{kind="failover"} _ 15x40`, 4 * time.Minute, "PgherdNodeOut PgherdPrimaryChanged"},
+		{"a failover has lost WAL", `
+			pgherd_known_loss_timestamp_seconds _ 15x40`, 4 * time.Minute, "PgherdDataLost"},
 		{"pgherd is overloaded", `
 			pgherd_errors_total{class="08"} 0+10x40
 			pgherd_loop_delay_seconds{loop="0"} 0.2x40

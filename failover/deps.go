@@ -67,6 +67,7 @@ type Instance interface {
 	EndSession(ctx context.Context, pid int) error
 	TryReplication(ctx context.Context, info cluster.Conninfo) error
 	OldDirectories() ([]string, error)
+	SavedWAL() ([]string, error)
 	// FreeSpace returns the free bytes on the data or WAL disk, whichever has less.
 	FreeSpace() (uint64, error)
 	// FindInaccessibleFile returns a file in the data directory that the server cannot access, or "".

@@ -43,7 +43,7 @@ func (e *Examination) checkHistory(ctx context.Context, _ *pgx.Conn, n cluster.N
 	return ctx.Err()
 }
 
-// checkOldDirectories lists the data directories that rebuilds have kept.
+// checkOldDirectories lists the data directories and the WAL that recoveries have kept.
 func (e *Examination) checkOldDirectories(_ context.Context, n cluster.NodeState) {
 	if !n.Access.HasHostAccess() {
 		return
@@ -54,5 +54,8 @@ func (e *Examination) checkOldDirectories(_ context.Context, n cluster.NodeState
 	}
 	if kept, _ := i.OldDirectories(); len(kept) > 0 {
 		e.advise(n.ID, "Save any commits that you need from them, and remove them.", "rebuilds have kept these old data directories: %s", strings.Join(kept, ", "))
+	}
+	if saved, _ := i.SavedWAL(); len(saved) > 0 {
+		e.advise(n.ID, "Read it with pg_waldump, and remove it when you no longer need it.", "recoveries have kept the WAL of discarded commits: %s", strings.Join(saved, ", "))
 	}
 }

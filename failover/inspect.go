@@ -75,8 +75,8 @@ func (e *Engine) harmToClusterRestart() []string {
 }
 
 // RecordLoss records what a recovery has found in the WAL of the primary of an earlier epoch.
-func (e *Engine) RecordLoss(ctx context.Context, epoch cluster.Epoch, loss cluster.Loss) {
-	e.tell(ctx, decide.LossExamined{Epoch: epoch, Loss: loss})
+func (e *Engine) RecordLoss(ctx context.Context, epoch cluster.Epoch, loss cluster.Loss, lost cluster.LossExtent) {
+	e.tell(ctx, decide.LossExamined{Epoch: epoch, Loss: loss, Lost: lost})
 }
 
 // ReportUnrecovered adds to a node's status why an automatic recovery has left it down.

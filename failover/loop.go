@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sleep"
 )
 
@@ -180,7 +181,21 @@ func (l *loop) publish(ctx context.Context, s *cluster.Snapshot) {
 		l.engine.log.Info("primary", "node", s.Primary, "epoch", s.Epoch)
 		l.engine.recordEvent(cluster.EventStatus, s.Primary, fmt.Sprintf("primary is %s in epoch %d", s.Primary.Label(), s.Epoch))
 	}
+	l.logLosses(before, s)
 	l.engine.topology.WakePollers()
+}
+
+// logLosses logs each known loss when it occurs, and when more is learned about it.
+func (l *loop) logLosses(before, after *cluster.Snapshot) {
+	for _, w := range after.Switches {
+		was, published := before.SwitchAfter(w.EndedEpoch)
+		isNew := !published && w.Cause.At.After(l.began)
+		isRefined := published && (was.Lost.Commits != w.Lost.Commits || was.Lost.Copy != w.Lost.Copy)
+		if w.HasKnownLoss() && (isNew || isRefined) {
+			l.logMessage(decide.Action{Kind: decide.Note, Text: fmt.Sprintf("the change of primary from %s to %s has lost %s",
+				w.Cause.From.Label(), w.Cause.To.Label(), report.DescribeLoss(w))})
+		}
+	}
 }
 
 // becameStandby reports whether n has just entered service as a standby.

@@ -136,6 +136,7 @@ func TestPlanWithLimit(t *testing.T) {
 		f.Options.Limit, f.Switches = c.limit, []cluster.Switch{{LSN: 0x500, Timeline: 1, Cause: cluster.Cause{Kind: "failover"}}}
 		f.PrimaryServer.Timeline, f.PrimaryServer.Position, f.PrimaryServer.History = 2, 0x900, []cluster.Ancestor{{Timeline: 1, Switch: 0x500}}
 		f.Target.WAL = &WALState{Timeline: 1, End: c.end, SegmentSize: 0x100, HintsLogged: true, WasStandby: true, CleanShutdown: true}
+		f.Target.NoOwnCommits = true
 		got, found := Plan(f)
 		if got != c.want || (got == Undecided) != (len(found) == 1) {
 			t.Errorf("limit %v, WAL up to %s: %v %v", c.limit, c.end, got, found)

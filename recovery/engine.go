@@ -102,7 +102,7 @@ type Membership interface {
 	BeginRecovery(ctx context.Context, node cluster.NodeID) error
 	EndRecovery(ctx context.Context, node cluster.NodeID, err error) error
 	// RecordLoss reports what the change of primary that ended an epoch has lost.
-	RecordLoss(ctx context.Context, epoch cluster.Epoch, loss cluster.Loss)
+	RecordLoss(ctx context.Context, epoch cluster.Epoch, loss cluster.Loss, lost cluster.LossExtent)
 	// ReportUnrecovered says why an automatic recovery has left a node out of service. An empty reason
 	// withdraws the last one.
 	ReportUnrecovered(ctx context.Context, node cluster.NodeID, reason string)

@@ -42,7 +42,7 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, opts Options)
 		return x, nil
 	}
 	if err == nil {
-		x.Procedure, x.Steps, x.Loss = p.procedure, stepsOf(p.procedure), p.describeLoss(ctx)
+		x.Procedure, x.Steps, x.Loss = p.procedure, stepsOf(p.procedure), p.describeLoss()
 		x.Reason += p.describeTablespaces()
 	}
 	return x, err

@@ -181,6 +181,9 @@ func (r *rig) wantRewound() {
 	if lost := r.engine.Jobs()[0].Lost; !strings.Contains(lost, fmt.Sprintf("on timeline %d, with 2 committed transactions (", r.db.Shape.Timeline(0))) {
 		r.t.Errorf("lost: %q, want the 2 transactions", lost)
 	}
+	if saved, err := r.db.Instance(0).SavedWAL(); err != nil || len(saved) != 1 {
+		r.t.Errorf("the saved WAL is in %q: %v", saved, err)
+	}
 	r.want(0, "SELECT (to_regclass('lost') IS NULL)::text", "true")
 	r.want(0, "SELECT count(*) || ' ' || sum(g) FROM pair", "1000 -500500")
 	r.want(0, "SELECT count(*)::text FROM pg_replication_slots", "0")

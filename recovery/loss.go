@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,7 +53,7 @@ func dataLossObstacles(f Facts) []report.Finding {
 	if diverged.bytes == 0 && (t.WAL.WasStandby || t.WAL.Timeline != f.PrimaryServer.Timeline) {
 		return nil
 	}
-	w, abandoned := cluster.FindAbandoningSwitch(f.Switches, t.WAL.Timeline, diverged.lsn)
+	w, abandoned := f.abandoningSwitch()
 	switch {
 	case !abandoned:
 		return oneObstacle(fmt.Sprintf("node %d has WAL after %s that was not abandoned in a failover by pgherd", n, diverged.lsn), hint)
@@ -78,14 +79,30 @@ func setsAsideLateCommits(f Facts) bool {
 	if f.Options.Limit != Rebuild || t.WAL == nil {
 		return false
 	}
-	w, abandoned := cluster.FindAbandoningSwitch(f.Switches, t.WAL.Timeline, findDivergence(f.PrimaryServer, t.WAL).lsn)
+	w, abandoned := f.abandoningSwitch()
 	return abandoned && w.Lossless && t.committedAfter(w)
 }
 
-// readOwnCommits looks for commits in the node's diverged WAL. Only an automatic recovery needs them.
+// setsAsideLostCommits reports whether an automatic recovery rebuilds a node because it may have acknowledged
+// commits that a failover has lost. Rows are far easier to get from a data directory than from WAL.
+func setsAsideLostCommits(f Facts) bool {
+	if f.Options.Limit != Rebuild || f.Target.NoOwnCommits {
+		return false
+	}
+	w, abandoned := f.abandoningSwitch()
+	return abandoned && !w.ProvenLossless()
+}
+
+// abandoningSwitch returns the failover that has abandoned the node's own WAL.
+func (f Facts) abandoningSwitch() (cluster.Switch, bool) {
+	l := f.Target.WAL
+	return cluster.FindAbandoningSwitch(f.Switches, l.Timeline, findDivergence(f.PrimaryServer, l).lsn)
+}
+
+// readOwnCommits looks for commits in the node's diverged WAL.
 func (p *jobPlan) readOwnCommits(ctx context.Context) {
 	t := p.facts.Target
-	if t.WAL == nil || !p.facts.Options.automatic() {
+	if t.WAL == nil {
 		return
 	}
 	f := findDivergence(p.facts.PrimaryServer, t.WAL)
@@ -97,6 +114,7 @@ func (p *jobPlan) readOwnCommits(ctx context.Context) {
 	t.LastCommit = commits.LastTime // After an error, the timeline history alone decides.
 	readAll := err == nil && commits.Complete && f.timelineStart == f.lsn
 	t.NoOwnCommits = readAll && len(commits.IDs) == 0 && !commits.Prepares && !t.Forked
+	t.OwnCommits = describeCommits(commits, err)
 }
 
 // keepsOldDirectory reports whether a rebuild keeps the directory that it replaces. An automatic one does so
@@ -110,7 +128,7 @@ func (r *jobRunner) keepsOldDirectory() bool {
 
 // describeLoss describes the WAL that only the node has and that the procedure will discard, or returns
 // "" if there is none. A failure to list its commits does not stop the recovery.
-func (p jobPlan) describeLoss(ctx context.Context) string {
+func (p jobPlan) describeLoss() string {
 	l := p.facts.Target.WAL
 	if l == nil || p.procedure == Follow {
 		return ""
@@ -122,53 +140,86 @@ func (p jobPlan) describeLoss(ctx context.Context) string {
 	if f.bytes == 0 {
 		return ""
 	}
-	commits, err := p.instance.Commits(ctx, l.Timeline, f.timelineStart, l.End)
-	return fmt.Sprintf("%s of WAL, from %s to %s on timeline %d, with %s", report.FormatSize(int64(f.bytes)), f.lsn, l.End, l.Timeline, describeCommits(commits, err))
+	return fmt.Sprintf("%s of WAL, from %s to %s on timeline %d, with %s", report.FormatSize(int64(f.bytes)), f.lsn, l.End, l.Timeline, p.facts.Target.OwnCommits)
 }
 
-// examineLoss returns the change of primary that replaced the node, and what the node's WAL proves about it.
-func (p jobPlan) examineLoss(ctx context.Context) (cluster.Epoch, cluster.Loss) {
-	t, history := p.facts.Target, p.facts.PrimaryServer.History
+// examinedLoss is what the node's WAL proves about the change of primary that replaced it.
+type examinedLoss struct {
+	epoch cluster.Epoch // epoch is the one that the change has ended, or 0 if there is nothing to record.
+	loss  cluster.Loss
+	lost  cluster.LossExtent
+}
+
+func (p jobPlan) examineLoss(ctx context.Context) examinedLoss {
+	t := p.facts.Target
 	if t.WAL == nil || t.WAL.WasStandby || t.Forked || t.Incomplete != "" {
-		return 0, cluster.LossUnknown // The directory is not as the old primary left it.
+		return examinedLoss{} // The directory is not as the old primary left it.
 	}
-	i := slices.IndexFunc(history, func(a cluster.Ancestor) bool { return a.Timeline == t.WAL.Timeline })
-	if i < 0 {
-		return 0, cluster.LossUnknown
+	fork, exact := cluster.Fork(p.facts.PrimaryServer.history(), t.WAL.history())
+	if !exact || fork == cluster.MaxLSN {
+		return examinedLoss{}
 	}
-	fork := history[i].Switch
-	w, found := cluster.FindAbandoningSwitch(p.facts.Switches, t.WAL.Timeline, fork)
-	if !found || w.Cause.From != p.facts.Node.ID || w.ProvenLossless() {
-		return 0, cluster.LossUnknown
+	w, found := p.facts.replacingSwitch(fork)
+	if !found || w.ProvenLossless() {
+		return examinedLoss{}
 	}
-	return w.EndedEpoch, p.lossAfter(ctx, fork)
+	loss, lost := p.lossAfter(ctx, fork)
+	return examinedLoss{w.EndedEpoch, loss, lost}
+}
+
+// replacingSwitch returns the change of primary that replaced the node, and gave up its WAL after fork.
+func (f Facts) replacingSwitch(fork cluster.LSN) (cluster.Switch, bool) {
+	for _, w := range slices.Backward(f.Switches) {
+		if w.UpgradedFrom != "" {
+			break
+		}
+		replacedNode := w.Cause.From == f.Node.ID && w.Cause.To != f.Node.ID
+		sameWAL := w.Timeline == f.Target.WAL.Timeline && cmp.Or(w.Lost.After, w.LSN) <= fork
+		if replacedNode && (sameWAL || (w.Timeline == 0 && w.LSN == fork)) {
+			return w, true
+		}
+	}
+	return cluster.Switch{}, false
 }
 
 // lossAfter says what the node's WAL has after fork. WAL that ends before fork proves nothing, because it
 // is from an older copy of the directory, or from a disk that has lost writes.
-func (p jobPlan) lossAfter(ctx context.Context, fork cluster.LSN) cluster.Loss {
+func (p jobPlan) lossAfter(ctx context.Context, fork cluster.LSN) (_ cluster.Loss, lost cluster.LossExtent) {
 	l := p.facts.Target.WAL
 	if l.End <= fork {
 		if end, err := p.instance.ExactEnd(ctx, l.Timeline, l.End); err != nil || end < fork {
-			return cluster.LossUnknown
+			return cluster.LossUnknown, lost
 		}
-		return cluster.LostNothing
+		return cluster.LostNothing, lost
 	}
-	switch commits, err := p.instance.Commits(ctx, l.Timeline, fork, l.End); {
+	from := max(fork, findDivergence(p.facts.PrimaryServer, l).timelineStart)
+	commits, err := p.instance.Commits(ctx, l.Timeline, from, l.End)
+	readAll := err == nil && commits.Complete && from == fork
+	switch {
 	case len(commits.IDs) > 0:
-		return cluster.LostCommits
-	case err == nil && commits.Complete && !commits.Prepares:
-		return cluster.LostNothing
+		lost = cluster.LossExtent{After: fork, Bytes: l.End.Sub(fork), Commits: len(commits.IDs)}
+		if readAll {
+			lost.Since, lost.Until = commits.FirstTime, commits.LastTime
+		}
+		return cluster.LostCommits, lost
+	case readAll && !commits.Prepares:
+		return cluster.LostNothing, lost
 	}
-	return cluster.LossUnknown
+	return cluster.LossUnknown, lost
+}
+
+// recordLoss adds what the job has found to the account of the change of primary. keptIn is the directory that has
+// the commits, or "".
+func (r *jobRunner) recordLoss(ctx context.Context, keptIn string) {
+	if x := r.examined; x.epoch != 0 {
+		x.lost.Copy = keptIn
+		r.engine.membership.RecordLoss(ctx, x.epoch, x.loss, x.lost)
+	}
 }
 
 // reportLoss warns about the WAL that only the node has, before it is discarded.
-func (r *jobRunner) reportLoss(ctx context.Context) {
-	if epoch, loss := r.examineLoss(ctx); loss != cluster.LossUnknown {
-		r.engine.membership.RecordLoss(ctx, epoch, loss)
-	}
-	if lost := r.describeLoss(ctx); lost != "" {
+func (r *jobRunner) reportLoss() {
+	if lost := r.describeLoss(); lost != "" {
 		r.job.setLoss(lost)
 		r.warn("discarding WAL that only node " + strconv.Itoa(int(r.node.ID)) + " has: " + lost)
 	}

@@ -86,11 +86,15 @@ func TestExamineLoss(t *testing.T) {
 		beforeCheckpoint: cluster.LostNothing, end: cluster.LostNothing, end + 8: cluster.LossUnknown} {
 		p.facts.PrimaryServer = &ServerFacts{Timeline: l.Timeline + 1, History: []cluster.Ancestor{{Timeline: l.Timeline, Switch: fork}}}
 		p.facts.Switches = []cluster.Switch{{EndedEpoch: 4, LSN: fork, Timeline: l.Timeline, Cause: cluster.Cause{Kind: "failover", To: 1}}}
-		if epoch, got := p.examineLoss(t.Context()); got != want || epoch != 4 {
-			t.Errorf("a failover at %s, with WAL up to %s: got %q in epoch %d, want %q", fork, end, got, epoch, want)
+		if got := p.examineLoss(t.Context()); got.loss != want || got.epoch != 4 || (got.lost.Commits == 1) != (fork == beforeCommit) {
+			t.Errorf("a failover at %s, with WAL up to %s: got %+v, want %q", fork, end, got, want)
+		}
+		p.facts.Switches[0].Cause.Kind = "outside"
+		if got := p.examineLoss(t.Context()).loss; got != want {
+			t.Errorf("a promotion outside pgherd at %s: got %q, want %q", fork, got, want)
 		}
 		p.facts.Switches[0].Cause.From = 2
-		if _, got := p.examineLoss(t.Context()); got != cluster.LossUnknown {
+		if got := p.examineLoss(t.Context()).loss; got != cluster.LossUnknown {
 			t.Errorf("the WAL of another node than the old primary proves %q", got)
 		}
 	}

@@ -94,7 +94,8 @@ type Target struct {
 	// ForeignHistory is a history file of the cluster before a major upgrade that the node's archive has, or "".
 	ForeignHistory string
 	// Leftovers lists the old data directories of earlier recoveries.
-	Leftovers []string
+	Leftovers  []string
+	KeptInside string // KeptInside is one of them that lies inside the data directory, or "".
 	// TablespaceDirs has an entry for each of SourceServer.Tablespaces, in the same order, and possibly
 	// a last one for pg_wal.
 	TablespaceDirs []TablespaceDir
@@ -114,12 +115,11 @@ type Target struct {
 	Forked         bool     // Forked is copied from cluster.NodeState.
 	// RebuildBegun is set if a rebuild has begun to replace the directory, and has not finished.
 	RebuildBegun bool
-	// LastCommit is the time of the last commit that only the node has. It is set only for an automatic
-	// recovery.
+	// LastCommit is the time of the last commit that only the node has.
 	LastCommit time.Time
-	// NoOwnCommits is set if the node is proven to have no commit that the primary lacks. It too is set only
-	// for an automatic recovery.
+	// NoOwnCommits is set if the node is proven to have no commit that the primary lacks.
 	NoOwnCommits bool
+	OwnCommits   string // OwnCommits describes the commits in the WAL that only the node has.
 	// OwnArchive is set if the node has a restore_command of its own.
 	OwnArchive bool
 	Archive    Archive
@@ -167,6 +167,12 @@ func (f Facts) diagnose() (Procedure, string) {
 	}
 	if best == Rewind && setsAsideLateCommits(f) {
 		return Rebuild, reason + "; " + reasonLateCommits
+	}
+	if best == Rewind && setsAsideLostCommits(f) {
+		return Rebuild, reason + "; the node may have the only copy of commits that the failover has lost, so its data directory is kept"
+	}
+	if best == Rewind && f.Target.KeptInside != "" {
+		return Rebuild, reason + "; a rewind would erase " + f.Target.KeptInside + ", which an earlier recovery has kept"
 	}
 	if best == Rewind && f.Options.KeepOld && f.Options.Procedure == Undecided {
 		return Rebuild, reason + "; a rewind would overwrite the directory that keep_old is to keep"

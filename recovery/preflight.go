@@ -175,6 +175,9 @@ func inspectDataDir(ctx context.Context, i Instance, dir string, switches []clus
 	if t.Leftovers, err = host.PathsWithSuffix(h, dir, oldSuffix); err != nil {
 		return nil, err
 	}
+	if at := slices.IndexFunc(t.Leftovers, func(path string) bool { return filepath.Dir(path) == dir }); at >= 0 {
+		t.KeptInside = t.Leftovers[at]
+	}
 	t.Directory, err = classifyDir(h, dir)
 	if err != nil || t.Directory != dirUnread {
 		return t, err

@@ -60,6 +60,9 @@ func (r *jobRunner) swapDirectories(ctx context.Context) (err error) {
 		return r.undoTablespaceSwaps(err)
 	}
 	r.phase, r.undo = phaseSwapped, nil
+	if r.keepsOldDirectory() && !r.rewound {
+		r.recordLoss(ctx, r.oldDir)
+	}
 	if r.facts.Options.automatic() { // A later attempt would not know that the directory is of no use.
 		r.undo = append(r.undo, r.removeOldDirectory)
 	}

@@ -50,7 +50,8 @@ func (m *fakeMembership) EndRecovery(_ context.Context, node cluster.NodeID, err
 	return nil
 }
 
-func (m *fakeMembership) RecordLoss(context.Context, cluster.Epoch, cluster.Loss) {}
+func (m *fakeMembership) RecordLoss(context.Context, cluster.Epoch, cluster.Loss, cluster.LossExtent) {
+}
 
 func (m *fakeMembership) ReportUnrecovered(context.Context, cluster.NodeID, string) {}
 

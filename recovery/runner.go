@@ -19,12 +19,13 @@ import (
 // jobRunner executes the steps of one job, for any procedure.
 type jobRunner struct {
 	jobPlan
-	engine *Engine
-	job    *job
-	work   workdir
-	phase  phase
-	oldDir string // oldDir is the path of the former data directory after the swap, or "" if there was none.
-	undo   []func(context.Context) error
+	engine   *Engine
+	job      *job
+	work     workdir
+	phase    phase
+	oldDir   string // oldDir is the path of the former data directory after the swap, or "" if there was none.
+	undo     []func(context.Context) error
+	examined examinedLoss
 	// rewound is set once pg_rewind has changed the directory, which then has no commits of its own.
 	rewound bool
 	// restoreForCopy is the temporary restore_command that the result of Config.CopyCommand needs, or "".
@@ -242,13 +243,20 @@ func (r *jobRunner) replan(ctx context.Context) error {
 	return nil
 }
 
-// prepareSlotAndWAL reserves the slot, reports the WAL that will be discarded, and archives pending
+// prepareSlotAndWAL reserves the slot, saves and reports the WAL that will be discarded, and archives pending
 // WAL. It is the last step before any data of the node is lost.
 func (r *jobRunner) prepareSlotAndWAL(ctx context.Context) error {
 	if err := r.reserveWAL(ctx); err != nil {
 		return err
 	}
-	r.reportLoss(ctx)
+	r.examined = r.examineLoss(ctx)
+	r.recordLoss(ctx, "")
+	if r.mustSaveWAL() {
+		if err := r.saveWAL(ctx); err != nil {
+			return err
+		}
+	}
+	r.reportLoss()
 	r.archivePendingWAL(ctx)
 	return nil
 }

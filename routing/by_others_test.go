@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
-	"github.com/pgherd/pgherd/routing/freshness"
 )
 
 // followedWrite is a session that has written in epoch 1 of a cluster that others manage.
@@ -46,8 +45,6 @@ func (w *followedWrite) report(in Input) string {
 		return "lost"
 	case to.Reason == WritesLost:
 		return "unknown"
-	case w.session.Freshness.Doubt() == freshness.Presumed:
-		return "presumed"
 	}
 	return "nothing"
 }
@@ -67,7 +64,7 @@ func TestPendingWriteAfterOthersFailover(t *testing.T) {
 		{"covered, clean shutdown", time.Second, 99, true, "nothing"},
 		{"beyond the switch point", time.Second, 101, false, "lost"},
 		{"not polled since", -time.Millisecond, 50, false, "unknown"},
-		{"not polled since, clean shutdown", -time.Millisecond, 50, true, "presumed"},
+		{"not polled since, clean shutdown", -time.Millisecond, 50, true, "nothing"},
 		{"not polled for long, clean shutdown", -time.Second, 50, true, "unknown"},
 		{"beyond the switch point, clean shutdown", time.Second, 101, true, "lost"},
 		{"not polled since, and no checkpoint of a shutdown", -time.Millisecond, 100, true, "unknown"},
@@ -107,7 +104,7 @@ func TestIdleThroughTwoChanges(t *testing.T) {
 // TestWriteKeepsItsTime has later observations follow a write, as when a read waits for the next primary.
 func TestWriteKeepsItsTime(t *testing.T) {
 	t.Parallel()
-	for polled, want := range map[time.Duration]string{10 * time.Millisecond: "nothing", -10 * time.Millisecond: "presumed"} {
+	for polled, want := range map[time.Duration]string{10 * time.Millisecond: "nothing", -10 * time.Millisecond: "nothing", -time.Second: "unknown"} {
 		w := newFollowedWrite()
 		w.poll(polled, 50)
 		w.session.Freshness.Observe(w.at.Add(time.Second), 1, false)

@@ -9,7 +9,6 @@ import (
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/routing"
-	"github.com/pgherd/pgherd/routing/freshness"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/server/internal/pipeline"
 	"github.com/pgherd/pgherd/server/internal/state"
@@ -111,15 +110,6 @@ func (s *session) takeLostWrites(epoch cluster.Epoch) *wire.Error {
 		return pgerr.AsFatal(err)
 	}
 	return err
-}
-
-// warnOfPresumedWrite tells the client, once, of a write that is only presumed to have survived.
-func (ex *exchange) warnOfPresumedWrite() {
-	r := &ex.session.routing
-	if r.Freshness.Doubt() == freshness.Presumed && r.Consistency != config.ConsistencyEventual && ex.ahead.reportsLoss() {
-		r.Freshness.ClearDoubt()
-		ex.output.AddNotice(pgerr.NoticeWritePresumed())
-	}
 }
 
 // retryAfterLoss has the batch encoded again if that is correct and the rule allows it. Otherwise it returns the

@@ -42,7 +42,6 @@ func (ex *exchange) acquireConfigured(l *leaseSearch, configure func(*exchange) 
 		if err != nil {
 			return err
 		}
-		ex.warnOfPresumedWrite()
 		l.session.attachServer(server, l.route)
 		server.Socket.Attach(ex.task)
 		ex.watchStandby()

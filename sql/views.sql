@@ -208,11 +208,11 @@ $$;
 CREATE VIEW pgherd.pool_events AS SELECT * FROM pgherd.read_pool_events();
 COMMENT ON VIEW pgherd.pool_events IS 'recent cluster events, with their times and reasons';
 
-CREATE FUNCTION pgherd.read_pool_failover() RETURNS TABLE ("epoch" bigint, "state" text, "kind" text, "from_node" integer, "to_node" integer, "phase" text, "since" timestamp with time zone, "end_lsn" text, "lossless" boolean)
+CREATE FUNCTION pgherd.read_pool_failover() RETURNS TABLE ("epoch" bigint, "state" text, "kind" text, "from_node" integer, "to_node" integer, "phase" text, "since" timestamp with time zone, "end_lsn" text, "lossless" boolean, "loss" text, "lost_since" timestamp with time zone, "lost_until" timestamp with time zone, "lost_bytes" bigint, "lost_commits" bigint, "lost_copy" text)
 LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, :"dblink_schema", pg_temp
 AS $$
-    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "epoch", "state", "kind", "from_node", "to_node", "phase", "since", "end_lsn", "lossless" FROM pool_failover'::text)
-        AS t ("epoch" bigint, "state" text, "kind" text, "from_node" integer, "to_node" integer, "phase" text, "since" timestamp with time zone, "end_lsn" text, "lossless" boolean)
+    SELECT t.* FROM dblink('pgherd'::text, 'SELECT "epoch", "state", "kind", "from_node", "to_node", "phase", "since", "end_lsn", "lossless", "loss", "lost_since", "lost_until", "lost_bytes", "lost_commits", "lost_copy" FROM pool_failover'::text)
+        AS t ("epoch" bigint, "state" text, "kind" text, "from_node" integer, "to_node" integer, "phase" text, "since" timestamp with time zone, "end_lsn" text, "lossless" boolean, "loss" text, "lost_since" timestamp with time zone, "lost_until" timestamp with time zone, "lost_bytes" bigint, "lost_commits" bigint, "lost_copy" text)
 $$;
 CREATE VIEW pgherd.pool_failover AS SELECT * FROM pgherd.read_pool_failover();
 COMMENT ON VIEW pgherd.pool_failover IS 'changes of primary, completed and in progress';

@@ -181,13 +181,14 @@ func (b browser) switchOver() {
 func (b browser) lossyFailover() cluster.NodeID {
 	b.cluster.Kill(1)
 	primary := b.awaitPrimary(1)
-	b.wantVerdict("lossy-failover", "Degraded", fmt.Sprintf("Node %d is the primary", primary), "A failover from node 1", "is not proven to be lossless")
+	b.awaitAnswer("SELECT count(*) FROM pool_health WHERE subject = 'last failover'", "1")
+	b.wantVerdict("lossy-failover", "Degraded", fmt.Sprintf("Node %d is the primary", primary))
 	b.awaitText(".topology li", "node 1", "former primary", "down", "run RECOVER NODE 1")
 	b.click(".verdict", "", "Recover node 1")
 	b.awaitText("dialog", "Configure the node as a standby")
 	b.checkLayout("recover-dialog")
 	b.closeDialog()
-	if out := b.mustPSQL("pgpool", "CHECK"); !strings.HasPrefix(out, "verdict|warning|the cluster is degraded") || !strings.Contains(out, "is not proven to be lossless") {
+	if out := b.mustPSQL("pgpool", "CHECK"); !strings.HasPrefix(out, "verdict|warning|the cluster is degraded") {
 		b.Errorf("CHECK: %s", out)
 	}
 	return primary

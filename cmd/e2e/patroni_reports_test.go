@@ -142,7 +142,6 @@ func (r *reportTrial) judge(fault string, client *reportedClient, primary int) {
 
 const (
 	toldNothing  = "nothing"
-	toldWarning  = "warning, could not tell"
 	toldUnknown  = "40001, could not tell"
 	toldLacksWAL = "40001, WAL is missing"
 )
@@ -158,11 +157,6 @@ func (r *reportTrial) newClient() *reportedClient {
 	client := &reportedClient{told: toldNothing}
 	config, err := pgx.ParseConfig(fmt.Sprintf("host=127.0.0.1 port=%d user=bench dbname=postgres sslmode=disable", r.pgherd))
 	r.check(err)
-	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		if strings.Contains(n.Message, "could not tell") {
-			client.told = toldWarning
-		}
-	}
 	client.conn, err = pgx.ConnectConfig(r.Context(), config)
 	r.check(err)
 	return client

@@ -15,7 +15,7 @@ func (s *stepper) acceptAsPrimary(newPrimary cluster.NodeID, request uint64) {
 	}
 	old := s.primary
 	end, complete := s.histories().survivingWAL(&s.nodes[newPrimary])
-	s.endEpoch(s.newSwitch(OpExternal, old, newPrimary, end, complete))
+	s.endEpoch(s.withExternalLoss(s.newSwitch(OpExternal, old, newPrimary, end, complete)))
 	s.resetHistory(&s.nodes[newPrimary])
 	s.primary, s.promotionPending, s.lastNote.general, s.wal.lagMark = newPrimary, false, "", 0
 	s.installPrimary(old)

@@ -72,10 +72,10 @@ func (w *walMarks) changedTimeline(p *nodeView) bool {
 
 func (s *stepper) beginFollowedEpoch(p *nodeView) {
 	if s.epoch == 0 {
-		s.epoch++
+		s.epoch = s.firstFollowedEpoch()
 	} else {
 		s.markForkedStandbys(p)
-		s.endEpoch(s.switchTo(p))
+		s.endEpoch(s.withExternalLoss(s.switchTo(p)))
 	}
 	s.primary, s.wal.highWater, p.Forked = p.ID, cluster.History{}, false
 	for _, n := range s.nodes {
@@ -83,6 +83,14 @@ func (s *stepper) beginFollowedEpoch(p *nodeView) {
 			s.out.emit(Action{Kind: Probe, Node: n.ID})
 		}
 	}
+}
+
+// firstFollowedEpoch continues the numbers of earlier processes.
+func (s *State) firstFollowedEpoch() cluster.Epoch {
+	if n := len(s.earlierSwitches); n > 0 {
+		return s.earlierSwitches[n-1].EndedEpoch + 1
+	}
+	return 1
 }
 
 // switchTo describes how much of the old primary's WAL p is known to have.
@@ -105,7 +113,7 @@ func (s *stepper) switchTo(p *nodeView) cluster.Switch {
 		// A server that was promoted in this run still reports where its replay ended.
 		w.LSN = p.Last.Resumed
 		if w.LSN < f.walEnd {
-			w.Loss = cluster.LostWAL
+			w = s.withLostWAL(w, w.LSN, f.walEnd)
 		}
 		// A fast shutdown ends with a checkpoint, and sends that to the standbys. No query shows whether it has arrived.
 		w.Complete = f.shutDown && w.LSN > f.walEnd

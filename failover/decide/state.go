@@ -23,6 +23,7 @@ type State struct {
 	primary          cluster.NodeID // primary is the primary of this epoch, whether or not it is reachable.
 	promotionPending bool           // promotionPending is set until a chosen primary is seen to have left recovery.
 	switches         []cluster.Switch
+	earlierSwitches  []cluster.Switch // earlierSwitches is explained at cluster.Snapshot.
 
 	op        *operation // op is the operation in progress, or nil.
 	lastOp    uint64
@@ -61,6 +62,8 @@ type walMarks struct {
 	highWater cluster.History // highWater is the high-water mark: the WAL that the primary is known to have flushed.
 	// highWaterSaved is when the record was last saved, and the end of highWater at that time.
 	highWaterSaved timedLSN
+	times          cluster.WALTimes
+	quiet          quietWAL
 	acknowledged   cluster.LSN // acknowledged is how far enough synchronous standbys are known to have flushed.
 	nextAckTarget  cluster.LSN // nextAckTarget is an earlier end of highWater, which acknowledged is to reach next.
 	// lagMark is where the primary's WAL ended when a standby was last seen to exceed MaximumLag.
@@ -214,6 +217,10 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 		auto:      autoState{paused: r.FailoverPaused && (r.Upgrade == nil || r.Upgrade.WasPaused)},
 		upgrade:   r.Upgrade,
 	}
+	s.wal.times = r.WALTimes
+	if c.ByOthers() && r.Epoch == 0 {
+		s.earlierSwitches, s.switches = r.Switches, nil
+	}
 	if r.Epoch == 0 || int(r.Primary) >= len(c.Nodes) {
 		s.primary = cluster.NoNode
 	}
@@ -265,11 +272,12 @@ func (s State) clone() State {
 func (s *State) record() cluster.Record {
 	r := cluster.Record{
 		SystemIdentifier: s.systemID, Epoch: s.epoch, Primary: s.primary,
-		Switches: slices.Clone(s.switches), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set,
+		Switches: s.allSwitches(), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set,
 		PromotionPending: s.promotionPending, FailoverPaused: s.auto.paused, KnownPrimaryLSN: s.wal.lagMark,
 		WrittenSyncNames: s.syncNames.written, FailoverNumber: s.stores.sealCount, HighWaterMark: s.wal.highWater,
 		Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
 	}
+	r.WALTimes = s.wal.times
 	r.SlotNumbers, r.AwaitedByDecoding = s.nodes.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)
 	r.Absences = s.nodes.absences()
 	if s.config.ByOthers() {
@@ -309,7 +317,7 @@ func (s *State) record() cluster.Record {
 func (s *State) Snapshot() *cluster.Snapshot {
 	p := &cluster.Snapshot{Epoch: s.epoch, Primary: s.activePrimary(), Switches: slices.Clone(s.switches),
 		FailoverPaused: s.auto.paused, FailoverNumber: s.stores.sealCount,
-		SystemID: cmp.Or(s.systemID, s.standbysSystem), ByOthers: s.config.ByOthers(),
+		SystemID: cmp.Or(s.systemID, s.standbysSystem), ByOthers: s.config.ByOthers(), EarlierSwitches: s.earlierSwitches,
 		OnlyStandbys: s.onlyStandbys && s.primary == cluster.NoNode && s.op == nil}
 	p.Upgrading, p.FinalWAL = s.upgrade != nil, s.publishedFinalWAL()
 	if p.Upgrading || (s.op != nil && s.op.holdsWrites()) {
@@ -452,6 +460,7 @@ func (n *nodeView) applyReport(r Report, now time.Time) {
 		was := n.Last
 		was.Began, was.Outcome, was.Detail, was.Receiver = r.Began, r.Outcome, r.Detail, Receiver{}
 		was.Received, was.Damaged, was.Held = max(was.Received, r.Received), r.Damaged, r.Held
+		was.LastCommit = r.LastCommit
 		r = was
 	}
 	if r.Timeline != n.Last.Timeline {

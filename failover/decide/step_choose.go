@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -217,63 +216,4 @@ func (e election) isLossless() bool {
 	newPrimary := &e.nodes[op.To]
 	return !newPrimary.Diverged && !newPrimary.Forked && op.CandidateEnd >= e.wal.acknowledged &&
 		e.hasAcknowledged(op.Candidates[i], op.Candidates)
-}
-
-// reportLoss logs and returns what is known to be lost when the new primary continues from w.LSN.
-func (s *stepper) reportLoss(w cluster.Switch) cluster.Loss {
-	op, end := s.op, w.LSN
-	if slots := s.logicalSlotsMissingOn(op.To); op.Kind == OpFailover && len(slots) > 0 {
-		s.out.note(missingSlotsFormat, op.To, strings.Join(slots, ", "), s.primary)
-	}
-	if op.From == cluster.NoNode || op.Kind == OpExternal || (op.Kind == OpSwitchover && w.Complete) {
-		return cluster.LossUnknown
-	}
-	had := max(s.wal.highWater.End, s.wal.lagMark)
-	if p := &s.nodes[op.From]; !s.isForeign(p) && !p.Forked {
-		had = max(had, p.Last.Received)
-	}
-	if op.OldEnd < cluster.MaxLSN {
-		had = max(had, op.OldEnd)
-	}
-	switch {
-	case w.Complete:
-		s.out.note("nothing is lost: node %d shut down cleanly, and node %d has all of its WAL, up to %s",
-			op.From, op.To, op.OldEnd)
-	case w.Lossless:
-		s.out.note("no commit that waited for a synchronous standby is lost")
-	case had == 0:
-		s.out.note("the amount of lost WAL is unknown: node %d never reported its position; node %d continues from %s",
-			op.From, op.To, end)
-	case had > end:
-		s.out.note("at least %d bytes of WAL are lost: node %d last reported WAL up to %s, but node %d has WAL only up to %s",
-			had-end, op.From, had, op.To, end)
-		return cluster.LostWAL
-	default:
-		s.out.note("node %d has all WAL that node %d last reported, up to %s; any later WAL that was not replicated is lost",
-			op.To, op.From, had)
-	}
-	return cluster.LossUnknown
-}
-
-// LossExamined is what a recovery has found in the WAL of the primary whose epoch has ended.
-type LossExamined struct {
-	Epoch cluster.Epoch
-	Loss  cluster.Loss
-}
-
-func (LossExamined) event() {}
-
-// onLossExamined records what a recovery has found out about the loss at a change of primary. Lost
-// commits stay on record, because a second recovery may see only a part of the WAL.
-func (s *stepper) onLossExamined(e LossExamined) {
-	i := slices.IndexFunc(s.switches, func(w cluster.Switch) bool { return w.EndedEpoch == e.Epoch })
-	if i < 0 || s.switches[i].ProvenLossless() || s.switches[i].Loss == cluster.LostCommits {
-		return
-	}
-	w := &s.switches[i]
-	w.Loss = e.Loss
-	if e.Loss == cluster.LostNothing {
-		s.out.note("no commit was lost when node %d was replaced: its WAL has none after %s", w.Cause.From, w.LSN)
-	}
-	s.save()
 }

@@ -81,7 +81,7 @@ func (s *stepper) onDone(e Done) {
 func (s *stepper) raiseEpoch() {
 	w := s.newSwitch(s.op.Kind, s.op.From, s.op.To, s.op.CandidateEnd, s.op.hasAllWAL())
 	w.Lossless = s.election().isLossless()
-	w.Loss = s.reportLoss(w)
+	w = s.reportLoss(w)
 	s.op.Phase, s.op.Next = phaseEpoch, s.nextRecord(w)
 	s.startAction(Action{Kind: Save, Record: &s.op.Next})
 }
@@ -97,6 +97,7 @@ func (s *stepper) onEpochSaved(e Done) {
 	}
 	r := s.op.Next
 	s.epoch, s.primary, s.switches = r.Epoch, r.Primary, r.Switches
+	s.wal.times = r.WALTimes
 	s.journal, s.promotionPending = r.Journal, r.PromotionPending
 	for i := range s.nodes {
 		s.nodes[i].Absence = r.Absences[s.nodes[i].ID]

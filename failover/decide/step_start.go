@@ -101,7 +101,7 @@ func (s *stepper) adoptPrimary(p cluster.NodeID) {
 	if s.primary != p {
 		if s.primary != cluster.NoNode {
 			end, complete := s.histories().survivingWAL(&s.nodes[p])
-			s.endEpoch(s.newSwitch(OpExternal, s.primary, p, end, complete))
+			s.endEpoch(s.withExternalLoss(s.newSwitch(OpExternal, s.primary, p, end, complete)))
 			s.resetHistory(&s.nodes[p])
 		} else {
 			s.epoch++
@@ -142,6 +142,7 @@ func (s *stepper) endEpoch(w cluster.Switch) {
 	s.switches = append(s.switches, w)
 	s.switches = s.switches[max(0, len(s.switches)-maxSwitches):]
 	s.epoch, s.upgrade = s.epoch+1, nil
+	s.wal.times = nil
 	s.nodes.limitAbsences(w.LSN)
 }
 

@@ -155,6 +155,9 @@ func (w *walMarks) lostWALReason() string {
 // raiseHighWater moves the high-water mark to what a verified primary has flushed.
 func (s *stepper) raiseHighWater(p *nodeView) {
 	before := s.wal.highWater
+	if p.Last.Outcome == Alive && !p.Last.Presumed {
+		s.wal.date(p.Last)
+	}
 	s.wal.highWater = p.Last.history()
 	s.wal.highWater.End = max(before.End, p.Last.Durable)
 	if len(s.wal.highWater.Ancestors) == 0 && before.Timeline == s.wal.highWater.Timeline {

@@ -67,7 +67,7 @@ func (s *State) AwaitsQuorum(id cluster.NodeID) bool {
 
 // Changes lists the recorded changes of primary, oldest first, followed by any operation in progress.
 func (s *State) Changes() (list []report.Change) {
-	for _, w := range s.switches {
+	for _, w := range s.allSwitches() {
 		list = append(list, finishedChange(w))
 	}
 	if o := s.op; o != nil {
@@ -84,6 +84,9 @@ func (s *State) Changes() (list []report.Change) {
 func finishedChange(w cluster.Switch) report.Change {
 	c := report.Change{Epoch: w.EndedEpoch, From: cluster.NoNode, To: cluster.NoNode, End: w.LSN,
 		Complete: w.ProvenLossless()}
+	if w.HasKnownLoss() {
+		c.KnownLoss, c.Lost = true, w.Lost
+	}
 	if w.Cause.Kind != "" {
 		c.Kind, c.From, c.To, c.Since = w.Cause.Kind, w.Cause.From, w.Cause.To, w.Cause.At
 	}

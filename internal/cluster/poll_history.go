@@ -30,10 +30,7 @@ func (h *pollHistory) add(s *Sample) {
 	delete(h.epochs, s.Epoch-historyEpochs)
 	marks := withMark(h.epochs[s.Epoch], s.Flushed.Began, s.Flushed.LSN)
 	marks = withMark(marks, s.Began, s.LSN)
-	if len(marks) > maxUnthinnedMarks {
-		marks = thinned(marks)
-	}
-	h.epochs[s.Epoch] = marks
+	h.epochs[s.Epoch] = thinned(marks)
 }
 
 // withMark inserts a mark, unless another one is at least as late and as low, and removes those that it makes useless.
@@ -46,8 +43,11 @@ func withMark(marks []Mark, began time.Time, lsn LSN) []Mark {
 	return slices.DeleteFunc(marks, func(m Mark) bool { return m.LSN >= lsn && m.Began.Before(began) })
 }
 
-// thinned removes each mark whose neighbors are closer to each other than to the newest mark.
+// thinned removes from a long list each mark whose neighbors are closer to each other than to the newest mark.
 func thinned(marks []Mark) []Mark {
+	if len(marks) <= maxUnthinnedMarks {
+		return marks
+	}
 	for i := len(marks) - 2; i > 0; i-- {
 		next := marks[i+1].Began
 		if next.Sub(marks[i-1].Began) < marks[len(marks)-1].Began.Sub(next) {

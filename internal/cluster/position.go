@@ -61,8 +61,8 @@ type Sample struct {
 // Mark is a primary's position that includes every commit acknowledged before Began, and all WAL that a
 // standby had by then.
 type Mark struct {
-	Began time.Time
-	LSN   LSN
+	Began time.Time `json:"Began"`
+	LSN   LSN       `json:"LSN"`
 	// snapshot is the primary's snapshot from before LSN was read, so LSN includes all of its commits.
 	snapshot string
 }

@@ -44,7 +44,8 @@ type Record struct {
 	// Diverged lists the nodes whose WAL is not part of the primary's history. They are not promoted.
 	Diverged []NodeID `json:"Strayed,omitempty"`
 
-	HighWaterMark History `json:"Mark,omitzero"` // HighWaterMark is the WAL that Primary is known to have flushed.
+	HighWaterMark History  `json:"Mark,omitzero"`      // HighWaterMark is the WAL that Primary is known to have flushed.
+	WALTimes      WALTimes `json:"WALTimes,omitempty"` // WALTimes dates the WAL of Primary.
 	// Acknowledged is the LSN that Primary's synchronous standbys are known to have flushed.
 	Acknowledged LSN `json:"Acknowledged,omitempty"`
 	// Asynchronous is set if commits on Primary do not wait for standbys by default.
@@ -56,7 +57,7 @@ type Record struct {
 
 	Upgrade *Upgrade `json:"Upgrade,omitempty"` // Upgrade is set while Primary is stopped for a major upgrade.
 
-	// DetachedServers is all that is stored about a cluster that others manage. It has a file of its own.
+	// DetachedServers is stored only for a cluster that others manage. It has a file of its own.
 	DetachedServers []DetachedServer `json:"-"`
 }
 

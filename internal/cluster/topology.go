@@ -79,7 +79,8 @@ type Switch struct {
 	Presumed bool  `json:"Presumed,omitempty"`
 	Cause    Cause `json:"By,omitzero"`
 	// Loss is what is known about a switch that is neither Complete nor Lossless.
-	Loss Loss `json:"Loss,omitempty"`
+	Loss Loss       `json:"Loss,omitempty"`
+	Lost LossExtent `json:"Lost,omitzero"`
 
 	// Timeline and Started describe the old primary. They are zero if it was never seen.
 	Timeline Timeline    `json:"Timeline,omitempty"`
@@ -89,24 +90,6 @@ type Switch struct {
 	// such a switch cannot be compared.
 	UpgradedFrom string `json:"UpgradedFrom,omitempty"`
 }
-
-// Loss says what a change of primary has lost. Its values are stored.
-type Loss string
-
-const (
-	LossUnknown Loss = ""        // LossUnknown means that a loss is neither known nor excluded.
-	LostWAL     Loss = "wal"     // LostWAL means that the old primary had reported WAL that the new one lacks.
-	LostCommits Loss = "commits" // LostCommits means that a recovery has found commits in that WAL.
-	LostNothing Loss = "none"    // LostNothing means that a recovery has found no commit that the new primary lacks.
-)
-
-// ProvenLossless reports whether the new primary is proven to have all acknowledged commits.
-func (s Switch) ProvenLossless() bool {
-	return ((s.Complete || s.Lossless) && !s.Presumed) || s.Loss == LostNothing
-}
-
-// KeepsSyncCommits reports whether the new primary has every commit that has waited for synchronous standbys.
-func (s Switch) KeepsSyncCommits() bool { return s.Lossless || s.Loss == LostNothing }
 
 // FindAbandoningSwitch returns the change of primary by which pgherd itself abandoned the WAL after
 // fork on a timeline.
@@ -151,6 +134,9 @@ type Snapshot struct {
 	SystemID string `json:"SystemID,omitempty"`
 	// ByOthers is set if another tool manages the cluster (failover.by: others).
 	ByOthers bool `json:"ByOthers,omitempty"`
+	// EarlierSwitches lists the changes that earlier processes have followed. They are only reported, and say nothing
+	// about the sessions of this one.
+	EarlierSwitches []Switch `json:"-"`
 	// OnlyStandbys is set if the configuration lists no primary, so that nothing waits for one.
 	OnlyStandbys bool `json:"OnlyStandbys,omitempty"`
 

@@ -13,9 +13,15 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
+const (
+	commitTimeLayout = "2006-01-02 15:04:05.999999 UTC"
+	maxCommitList    = 32 << 20 // maxCommitList is in bytes, and enough for about 200,000 commits.
+)
+
 // Commits describes the transactions that commit in a range of WAL.
 type Commits struct {
 	IDs          []uint32  // IDs are the transaction IDs, oldest first.
+	FirstTime    time.Time // FirstTime is the time of the first commit, or zero.
 	LastTimeText string    // LastTimeText is the last commit's time as pg_waldump prints it, or "".
 	LastTime     time.Time // LastTime is LastTimeText parsed, or the zero time.
 	// Complete is false if there may be more commits, because the WAL could not be read to its end or
@@ -32,7 +38,7 @@ func (i *Instance) Commits(ctx context.Context, t cluster.Timeline, from, end cl
 		return Commits{}, err
 	}
 	segment := uint64(c.WALSegmentSize)
-	out, err := i.run(ctx, Command{Path: "pg_waldump", Env: []string{"TZ=UTC"}, Args: []string{
+	out, err := i.run(ctx, Command{Path: "pg_waldump", Env: []string{"TZ=UTC"}, outputLimit: maxCommitList, Args: []string{
 		"-p", i.file("pg_wal"), "-t", strconv.Itoa(int(t)), "-r", "Transaction", "-s", from.String(),
 		// Unless the files are named, pg_waldump takes the segment size from an arbitrary file.
 		t.SegmentFile(from, segment), t.SegmentFile(max(end-1, from), segment),
@@ -64,9 +70,12 @@ func parseCommits(out []byte) (c Commits) {
 		if err != nil {
 			continue
 		}
+		if len(c.IDs) == 0 {
+			c.FirstTime, _ = time.Parse(commitTimeLayout, string(m[2]))
+		}
 		c.IDs, c.LastTimeText = append(c.IDs, uint32(id)), string(m[2])
 	}
 	c.Prepares = bytes.Contains(out, []byte("desc: PREPARE"))
-	c.LastTime, _ = time.Parse("2006-01-02 15:04:05.999999 UTC", c.LastTimeText)
+	c.LastTime, _ = time.Parse(commitTimeLayout, c.LastTimeText)
 	return c
 }

@@ -89,14 +89,16 @@ func ConnectionShortage(node cluster.NodeID, needed, accepted int) Finding {
 
 // Change is a change of primary, either in progress or completed.
 type Change struct {
-	Epoch    cluster.Epoch  `json:"Epoch"` // Epoch is the epoch that the change ends.
-	Kind     string         `json:"Kind"`  // Kind is "promote", "failover", "outside", or "" if unknown.
-	From     cluster.NodeID `json:"From"`
-	To       cluster.NodeID `json:"To"`
-	Phase    string         `json:"Phase"`    // Phase is "" for a completed change.
-	Since    time.Time      `json:"Since"`    // Since is the start of Phase, or the time of the decision for a completed change.
-	End      cluster.LSN    `json:"End"`      // End is the LSN at which the epoch's WAL ends. It is 0 while unknown.
-	Complete bool           `json:"Complete"` // Complete means that nothing after End was lost.
+	Epoch     cluster.Epoch      `json:"Epoch"` // Epoch is the epoch that the change ends.
+	Kind      string             `json:"Kind"`  // Kind is "promote", "failover", "outside", or "" if unknown.
+	From      cluster.NodeID     `json:"From"`
+	To        cluster.NodeID     `json:"To"`
+	Phase     string             `json:"Phase"`    // Phase is "" for a completed change.
+	Since     time.Time          `json:"Since"`    // Since is the start of Phase, or the time of the decision for a completed change.
+	End       cluster.LSN        `json:"End"`      // End is the LSN at which the epoch's WAL ends. It is 0 while unknown.
+	Complete  bool               `json:"Complete"` // Complete means that nothing after End was lost.
+	KnownLoss bool               `json:"KnownLoss,omitempty"`
+	Lost      cluster.LossExtent `json:"Lost,omitzero"` // Lost is set only with KnownLoss.
 }
 
 // Recovery is the progress of a node's recovery, running or finished.

@@ -13,11 +13,8 @@ import (
 type Doubt uint8
 
 const (
-	NoDoubt Doubt = iota
-	// Presumed means that the old primary shut down just after the write, and that the new one has WAL from after the last
-	// poll. Unless the shutdown was cut short, nothing is lost. The client gets a warning.
-	Presumed
-	Unknown // Unknown means that nothing speaks for the write. The client gets an error.
+	NoDoubt Doubt = 0
+	Unknown Doubt = 2 // Unknown means that nothing speaks for the write. The client gets an error.
 )
 
 // NoteOwnCommits records that the session has set synchronous_commit.
@@ -100,16 +97,10 @@ func (s *State) doubtWithoutPoll(t *cluster.Topology, snap *cluster.Snapshot) Do
 	case !found, w.UpgradedFrom != "", w.Complete && !w.Presumed, w.KeepsSyncCommits() && !s.ownCommits:
 		return NoDoubt
 	case w.Complete && !missedShutdown && !pollIsOld:
-		return Presumed
+		return NoDoubt // The old primary shut down just after the write, and the new one has WAL from after the last poll.
 	}
 	return Unknown
 }
-
-// Doubt returns how sure pgherd is that a write without a position has survived.
-func (s *State) Doubt() Doubt { return s.doubt }
-
-// ClearDoubt is called after the client has been told of it.
-func (s *State) ClearDoubt() { s.doubt = NoDoubt }
 
 // Settle judges all changes of primary so far, for a process that numbers its epochs differently.
 func (s *State) Settle(t *cluster.Topology) {

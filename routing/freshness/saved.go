@@ -34,7 +34,10 @@ func (s *State) Save() SessionRecord {
 
 // Restore gives a new session the saved state. All times become now, which is later and therefore safe.
 func (s *State) Restore(p SessionRecord, now time.Time) {
-	s.token, s.epoch, s.wrote, s.node, s.doubt = p.Token, p.Epoch, p.Wrote, p.Standby, p.Doubt
+	s.token, s.epoch, s.wrote, s.node = p.Token, p.Epoch, p.Wrote, p.Standby
+	if p.Doubt == Unknown { // Release 0.8.0 has a further value, for a warning.
+		s.doubt = Unknown
+	}
 	s.ownCommits = s.ownCommits || p.OwnCommits
 	if p.Seen {
 		s.pendingSince = cluster.MomentOf(now)

@@ -15,21 +15,26 @@ import (
 )
 
 // Followed takes the place of a Store for a cluster that others manage. It keeps the record in memory, and only its
-// DetachedServers in the file pgherd.detached, as a JSON array.
+// DetachedServers in the file pgherd.detached, as a JSON array, and its Switches in pgherd.changes.
 type Followed struct {
 	mu   sync.Mutex // mu guards the fields below.
 	path string     // path is "" if nothing is written.
 	last cluster.Record
 	// inFile is what the file has.
-	inFile []cluster.DetachedServer
+	inFile  []cluster.DetachedServer
+	changes changesFile
 }
 
-// OpenFollowed loads the detached servers from dir. If dir is "", they are forgotten when the process ends.
+// OpenFollowed loads the stored parts of the record from dir. If dir is "", they are forgotten when the process ends.
 func OpenFollowed(dir string) (*Followed, error) {
 	f := &Followed{last: cluster.Record{Primary: cluster.NoNode}}
 	if dir == "" {
 		return f, nil
 	}
+	if err := f.changes.read(dir); err != nil {
+		return nil, err
+	}
+	f.last.Nodes, f.last.Switches = f.changes.Nodes, f.changes.Switches
 	f.path = filepath.Join(dir, "pgherd.detached")
 	data, err := os.ReadFile(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -52,12 +57,19 @@ func (f *Followed) Load() cluster.Record {
 	return f.last
 }
 
-// Save replaces the record. It writes the file only if the detached servers have changed.
+// Save replaces the record. It writes only the files whose content has changed.
 func (f *Followed) Save(r cluster.Record) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.last = r
-	if f.path == "" || slices.Equal(r.DetachedServers, f.inFile) {
+	if f.path == "" {
+		return nil
+	}
+	return errors.Join(f.saveDetached(r), f.changes.update(filepath.Dir(f.path), r))
+}
+
+func (f *Followed) saveDetached(r cluster.Record) error {
+	if slices.Equal(r.DetachedServers, f.inFile) {
 		return nil
 	}
 	data, err := json.Marshal(append([]cluster.DetachedServer{}, r.DetachedServers...))

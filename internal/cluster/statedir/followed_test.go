@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
 )
@@ -55,4 +56,15 @@ func FuzzDetachedServers(f *testing.F) {
 			t.Errorf("the error does not name the file: %v", err)
 		}
 	})
+}
+
+func TestFollowedChanges(t *testing.T) {
+	dir, at := t.TempDir(), time.Date(2027, 1, 2, 10, 0, 0, 0, time.UTC)
+	if err := openFollowed(t, dir).Save(openFollowed(t, "testdata").Load()); err != nil {
+		t.Fatal(err)
+	}
+	want := cluster.LossExtent{After: 1536, Bytes: 256, Since: at, Until: at.Add(time.Second), Commits: 2, Copy: "/data.old-1"}
+	if got := openFollowed(t, dir).Load(); len(got.Nodes) != 2 || len(got.Switches) != 1 || got.Switches[0].Lost != want {
+		t.Errorf("the next process loads %+v", got)
+	}
 }

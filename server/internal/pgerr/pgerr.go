@@ -180,14 +180,6 @@ func WritesUnconfirmed() *wire.Error {
 		WithHint("Nothing proves that the new primary has that data. " + hintReadAgain)
 }
 
-// NoticeWritePresumed is for a write that only a clean shutdown speaks for.
-func NoticeWritePresumed() *wire.Error {
-	n := wire.Errorf(sqlstate.Warning, "the primary shut down just after this session's last write; pgherd could not tell whether the new primary has it").
-		WithHint("It does if the old primary has finished its shutdown, as in an ordinary switchover.")
-	n.Severity = "WARNING"
-	return n
-}
-
 func Aborted() *wire.Error {
 	return wire.Errorf(sqlstate.InFailedTransaction, "current transaction is aborted, commands ignored until end of transaction block")
 }
