@@ -66,7 +66,7 @@ func (l *login) authPeer() auth.Peer {
 
 // authRequest builds the request for the authenticator.
 func (l *login) authRequest() auth.Request {
-	r := auth.Request{User: l.User, Database: l.Database, Replication: l.replication == wire.Physical,
+	r := auth.Request{User: l.User, Database: l.Database, Console: l.console, Replication: l.replication == wire.Physical,
 		ToDatabase: !l.console && l.replication != wire.Physical, Pooled: !l.console && !l.isReplication(),
 		Deadline: l.deadline, BeginWait: func() func() { return l.worker.logins.Begin(&l.wait) }, WhileWaiting: l.account.Start}
 	r.Forced = r.Pooled && l.serverUser() != l.User

@@ -139,7 +139,12 @@ func (w *accountWatch) runRound(ctx context.Context, round int) {
 		connected[k.User] = connected[k.User] || (k.Node == primary && n > 0)
 	}
 	maps.DeleteFunc(inUse, func(_ string, used bool) bool { return !used })
+	admins := w.config().Console.AdminUsers
+	for _, user := range admins {
+		inUse[user] = true
+	}
 	w.auth.WatchRoles(ctx, round, inUse)
+	defer w.auth.WatchSecrets(ctx, round, admins) // Closed accounts are more urgent.
 
 	closed, outdated := map[identity]*wire.Error{}, map[identity]*wire.Error{}
 	for id := range present {

@@ -223,6 +223,9 @@ func (a *attempt) findSecret(directory *users.Directory) (secret *users.Secret, 
 	case !known:
 		err = a.lookUpOnNodes(func(ctx context.Context) (err error) {
 			secret, err = directory.Fetch(ctx, a.User)
+			if last := directory.LastKnownSecret(a.User); last != nil && a.Console && unavailable(err) {
+				secret, err = last, nil
+			}
 			return err
 		})
 	case looksUp && !a.SkipRoleLookup && !a.Pooled:

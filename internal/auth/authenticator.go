@@ -31,7 +31,8 @@ type Authenticator struct {
 	failures throttle
 	log      hclog.Logger
 
-	roleLookupsFail atomic.Bool // roleLookupsFail is set once a failure has been logged, until a lookup succeeds.
+	nextSecretRound atomic.Int64 // nextSecretRound is the first round in which WatchSecrets looks anything up.
+	roleLookupsFail atomic.Bool  // roleLookupsFail is set once a failure has been logged, until a lookup succeeds.
 
 	verifier      Verifier // verifier is nil in commands that do not connect to the nodes.
 	verifications verifications
@@ -82,6 +83,9 @@ type Request struct {
 	// ToDatabase is set if the login leads to Database on the nodes, and not to the console or the WAL. Only
 	// such a login may be admitted by a secret that was found in Database.
 	ToDatabase bool
+
+	// Console is set for the console and the web page. While no node answers, they accept the last known password.
+	Console bool
 
 	// Replication is set for physical replication, which only "replication" lines of the HBA file match.
 	Replication bool

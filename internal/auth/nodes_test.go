@@ -302,3 +302,39 @@ func TestAccountsAreForgotten(t *testing.T) {
 		})
 	}
 }
+
+// TestConsoleWithoutNodes checks that only the console accepts the last known password, and only of an unchanged role.
+func TestConsoleWithoutNodes(t *testing.T) {
+	t.Parallel()
+	for _, method := range []config.AuthType{config.AuthPassword, config.AuthPassthrough} {
+		for name, change := range map[string]func(*fakeNodes){
+			"unchanged":            func(*fakeNodes) {},
+			"NOLOGIN":              func(n *fakeNodes) { n.roles["ann"] = users.Role{Exists: true, NoLogin: true} },
+			"expired":              func(n *fakeNodes) { n.roles["ann"] = users.Role{Exists: true, ValidUntil: time.Now().Add(time.Minute)} },
+			"new password":         func(n *fakeNodes) { n.roles["ann"] = users.Role{Exists: true, Version: "2"} },
+			"dropped":              func(n *fakeNodes) { clear(n.roles) },
+			"dropped on a standby": func(n *fakeNodes) { n.standby, n.roles = true, nil },
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				n := startNodes(t, method, "ann")
+				console, inUse := Request{User: "ann", Console: true}, map[string]bool{"ann": true}
+				n.WatchRoles(t.Context(), 0, inUse)
+				n.WatchSecrets(t.Context(), 0, []string{"ann"})
+				if method == config.AuthPassthrough {
+					n.want(t, name, console, "right", "ok")
+				}
+				n.change(func() { change(n) })
+				n.WatchRoles(t.Context(), 0, inUse)
+				n.change(func() { n.failure = io.EOF })
+				time.Sleep(time.Hour)
+				n.WatchRoles(t.Context(), 0, inUse)
+				n.want(t, name, toDatabase("ann"), "right", "57P03")
+				for _, password := range []string{"right", "wrong", "right"} {
+					if _, got := n.logIn(console, password); (got == "ok") != (name == "unchanged" && password == "right") {
+						t.Errorf("%v, %s: the %s password gets %s", method, name, password, got)
+					}
+				}
+			})
+		}
+	}
+}

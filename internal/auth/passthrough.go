@@ -48,12 +48,21 @@ func (a *attempt) checkPassthrough() error {
 	if a.recentlyVerified(directory, password) {
 		return nil
 	}
-	err = a.lookUpOnNodes(func(ctx context.Context) error { return a.verify(ctx, directory, password) })
+	err = a.lookUpOnNodes(func(ctx context.Context) error {
+		err := a.verify(ctx, directory, password)
+		if a.Console && unavailable(err) && directory.IsLastVerified(a.User, password) {
+			return nil
+		}
+		return err
+	})
 	answer, answered := errors.AsType[*wire.Error](err)
 	switch {
 	case err == nil:
 		return nil
 	case refusedByNode(err):
+		if directory.IsLastVerified(a.User, password) {
+			directory.Invalidate(a.User)
+		}
 		return errWrongPassword(a.User, err.Error())
 	case answered && answer.Code == sqlstate.InvalidCatalogName:
 		return errNoDatabase(a.Database)

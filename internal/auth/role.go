@@ -85,3 +85,25 @@ func (a *Authenticator) WatchRoles(ctx context.Context, round int, inUse map[str
 		a.verifications.forget(now)
 	}
 }
+
+const (
+	// watchSecretsTimeout is short, because the next round of WatchRoles waits.
+	watchSecretsTimeout = time.Second
+	// brokenQueryRounds is the pause after an error in auth.query, which is logged each time.
+	brokenQueryRounds = 60
+)
+
+// WatchSecrets keeps the secrets of the console's administrators known, so that they can log in for the first time while
+// no node answers. It follows a call of WatchRoles that counts them as in use. It blocks.
+func (a *Authenticator) WatchSecrets(ctx context.Context, round int, admins []string) {
+	if a.roleLookupsFail.Load() || int64(round) < a.nextSecretRound.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, watchSecretsTimeout)
+	defer cancel()
+	for _, user := range admins {
+		if err := a.users.KeepSecretKnown(ctx, user); err != nil && !unavailable(err) {
+			a.nextSecretRound.Store(int64(round + brokenQueryRounds))
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os/user"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -27,7 +28,7 @@ func (a *attempt) findRule() (hba.Rule, error) {
 	var rule *hba.Rule
 	if a.policy.HBA.MayBeSlow(facts) {
 		_ = a.lookUpOnNodes(func(ctx context.Context) error { // The rule has the error.
-			facts.Resolver = &hbaResolver{ctx: ctx, users: a.users}
+			facts.Resolver = &hbaResolver{ctx: ctx, users: a.users, console: a.Console}
 			rule = a.policy.HBA.Match(facts)
 			if rule == nil {
 				return nil
@@ -128,15 +129,22 @@ func (p Peer) systemUser() string {
 
 // hbaResolver implements hba.Resolver for one login. Its methods block.
 type hbaResolver struct {
-	ctx   context.Context
-	users *users.Directory
+	ctx     context.Context
+	users   *users.Directory
+	console bool // console makes the last known memberships apply while no node answers.
 
 	resolved bool
 	host     string
 }
 
 func (r *hbaResolver) IsMember(user, role string) (bool, error) {
-	return r.users.IsMember(r.ctx, user, role)
+	is, err := r.users.IsMember(r.ctx, user, role)
+	if r.console && unavailable(err) {
+		if last, _ := r.users.KnownRole(user); last.MemberOf != nil {
+			return slices.Contains(last.MemberOf, role), nil
+		}
+	}
+	return is, err
 }
 
 // HostName returns a name only if it resolves back to the address, because the owner of an

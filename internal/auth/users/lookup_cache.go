@@ -52,6 +52,7 @@ type cacheEntry struct {
 	done      chan struct{} // done is closed when the lookup has finished.
 	fetchedAt time.Time     // fetchedAt is when the lookup finished. lookupCache.mu guards it.
 	stale     bool          // stale forces a new lookup. lookupCache.mu guards it.
+	outdated  bool          // outdated is set if the role has changed since the last successful lookup. lookupCache.mu guards it.
 }
 
 func newLookupCache(l Lookup, ttl time.Duration) *lookupCache {
@@ -103,7 +104,7 @@ func (l *lookupCache) joinOrStart(key lookupKey) (a, before *cacheEntry) {
 	if before == nil {
 		before = &cacheEntry{}
 	}
-	a = &cacheEntry{previous: before.secret, done: make(chan struct{})}
+	a = &cacheEntry{previous: before.secret, outdated: before.outdated, done: make(chan struct{})}
 	l.entries[key] = a
 	return a, before
 }
@@ -117,8 +118,9 @@ func (l *lookupCache) run(ctx context.Context, key lookupKey, a *cacheEntry, bef
 	}
 	l.mu.Lock()
 	a.fetchedAt = time.Now()
+	a.outdated = a.outdated && (err != nil || a.stale)
 	if err != nil && before != nil {
-		l.entries[key] = &cacheEntry{secret: before, fetchedAt: a.fetchedAt, stale: true}
+		l.entries[key] = &cacheEntry{secret: before, fetchedAt: a.fetchedAt, stale: true, outdated: a.outdated}
 	} else if a.secret == nil {
 		l.noteUnknown(key)
 	}
@@ -137,7 +139,8 @@ func (l *lookupCache) refresh(ctx context.Context, key lookupKey) (*Secret, erro
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch known := l.entries[key]; {
-	case known == nil || known.pending():
+	case known == nil:
+	case known.pending():
 		return secret, nil
 	case secret.isSame(known.secret): // Another lookup was faster, and a login may have left its key there.
 		secret = known.secret
@@ -186,8 +189,8 @@ func (l *lookupCache) invalidateUsers(users map[string]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for key, a := range l.entries {
-		if users[key.user] && !a.pending() {
-			a.stale = true
+		if users[key.user] { // A pending lookup may have read the role before the change.
+			a.stale, a.outdated = true, true
 		}
 	}
 }

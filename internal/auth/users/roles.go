@@ -96,6 +96,7 @@ type account struct {
 	role        Role      // role is the primary's last answer, or a standby's if the primary has never answered.
 	fromPrimary bool      // fromPrimary is set if role is the primary's answer.
 	onStandby   Role      // onStandby is what a standby has said since then.
+	sawStandby  bool      // sawStandby is set if onStandby is an answer.
 	existed     bool      // existed is set once the role was seen.
 	inherited   bool      // inherited is set from a takeover until the first lookup. The sessions may have cached a secret meanwhile.
 	checkedAt   time.Time // checkedAt is when the last successful lookup began, or zero if the role is unknown.
@@ -110,7 +111,8 @@ func (a *account) state() Role { return a.role.restrictedBy(a.onStandby) }
 func (a *account) record(role Role, current bool, began time.Time) (changed bool) {
 	known := !a.checkedAt.IsZero()
 	a.checkedAt, a.existed = began, a.existed || role.Exists
-	if a.fromPrimary && !current {
+	a.sawStandby = a.fromPrimary && !current
+	if a.sawStandby {
 		a.onStandby = role
 		return false
 	}

@@ -49,7 +49,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, "a user name is required")
 		return
 	}
-	grant, err := h.auth.CheckPassword(r.Context(), peerOf(r), auth.Request{User: given.User, Database: h.console.Database()}, given.Password)
+	grant, err := h.auth.CheckPassword(r.Context(), peerOf(r), auth.Request{User: given.User, Database: h.console.Database(), Console: true}, given.Password)
 	if err != nil {
 		refuseLogin(w, err)
 		return
