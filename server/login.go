@@ -97,6 +97,9 @@ func (l *login) run() (err error) {
 	if int(l.worker.admission.authenticatedClients.Load()) >= l.config().Pool.MaxClients && !l.isConsoleAdmin() {
 		return pgerr.TooManyClients(l.config().Pool.MaxClients)
 	}
+	if l.refusal() == cluster.RefuseAll {
+		return pgerr.CutOff()
+	}
 	l.invalidateStaleSecret()
 	accepted, err := authentication.Authenticate(l.authRequest())
 	if err != nil {
@@ -115,6 +118,9 @@ func (l *login) run() (err error) {
 	if err := l.readStartupSettings(); err != nil {
 		return err
 	}
+	if l.refusal() == cluster.RefuseWriters && !l.routing.WantsStandby(routing.Preference{}) {
+		return pgerr.CutOff()
+	}
 	greeting, err := l.appendGreeting(slices.Grow(accepted, loginReplySize))
 	if err != nil {
 		return err
@@ -125,6 +131,14 @@ func (l *login) run() (err error) {
 		l.joinGroup(l.worker.stats.GroupOf(*l.Account))
 	}
 	return l.finishLogin(greeting)
+}
+
+// refusal returns which logins like this one are turned away because the member is cut off from its fleet.
+func (l *login) refusal() cluster.LoginRefusal {
+	if l.console {
+		return cluster.RefuseNone
+	}
+	return l.cluster.topology.LoginRefusal()
 }
 
 // admit counts an authenticated client. It fails if a client limit is reached or the database is

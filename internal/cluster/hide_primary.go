@@ -20,6 +20,27 @@ type primaryHiding struct {
 	notified atomic.Int32 // notified is the hidingState of which the watchers have been notified.
 	state    hidingState  // Topology.mu guards state and reason.
 	reason   string
+	refusal  atomic.Int32 // refusal is the LoginRefusal.
+}
+
+// LoginRefusal says which new clients a member that is cut off from its fleet turns away, so that they try another.
+type LoginRefusal int32
+
+const (
+	RefuseNone    LoginRefusal = iota
+	RefuseWriters              // RefuseWriters admits only the clients that ask for a standby.
+	RefuseAll
+)
+
+// SetLoginRefusal sets the refusal that applies while the primary is hidden.
+func (t *Topology) SetLoginRefusal(r LoginRefusal) { t.hiding.refusal.Store(int32(r)) }
+
+// LoginRefusal returns which new clients are turned away now. It does not apply to the console.
+func (t *Topology) LoginRefusal() LoginRefusal {
+	if !t.Current().PrimaryHidden {
+		return RefuseNone
+	}
+	return LoginRefusal(t.hiding.refusal.Load())
 }
 
 // HidePrimary removes the primary from the current snapshot and from all later ones until UnhidePrimary

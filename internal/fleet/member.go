@@ -296,6 +296,7 @@ func (m *Member) runRaft(process context.Context) error {
 	group.Go(func() { n.transport.run(serving) })
 	group.Go(func() { m.watchAddress(serving) })
 	group.Go(func() { m.watchLease(serving) })
+	group.Go(func() { m.watchCutOff(serving) })
 	group.Go(func() { m.syncStateFile(serving) })
 	group.Go(func() { m.findFleet(serving, sync.OnceFunc(func() { close(surveyed) })) })
 	group.Go(func() { m.watchLeader(ctx, surveyed) })

@@ -112,10 +112,17 @@ func CommitUnconfirmed() *wire.Error {
 	return e
 }
 
+// CutOff refuses a login. Its SQLSTATE makes libpq try the next host.
+func CutOff() *wire.Error {
+	return wire.Fatalf(sqlstate.CannotConnectNow, noMajority+", so it accepts no new clients").WithHint(hintOtherMember)
+}
+
+const hintOtherMember = "Connect to another member, or start the members that are down. SHOW POOL_FLEET in the console lists them."
+
 func NoPrimary(snap *cluster.Snapshot) *wire.Error {
 	if snap.PrimaryHidden {
 		return wire.Errorf(sqlstate.CannotConnectNow, noMajority+", so it may not use the primary").
-			WithHint("Connect to another member, or start the members that are down. SHOW POOL_FLEET in the console lists them.")
+			WithHint(hintOtherMember)
 	}
 	const hint = "SHOW POOL_NODES in the console shows the state of the nodes."
 	switch {
