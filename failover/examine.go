@@ -67,7 +67,7 @@ func (e *Examination) Run(ctx context.Context) []report.Finding {
 	e.forEachNode(ctx, e.checkNode)
 	switch {
 	case !e.NoFailover:
-		e.forEachNode(ctx, e.checkUnit, e.checkFiles, e.checkOldDirectories, e.checkReplicationAccess, e.checkHostAccess)
+		e.forEachNode(ctx, e.checkUnit, e.checkFiles, e.checkOldDirectories, e.checkReplicationAccess, e.checkOwnLogin, e.checkHostAccess)
 	case !e.byOthers: // pgherd restarts a single node too.
 		e.forEachNode(ctx, e.checkUnit)
 	}
@@ -378,6 +378,32 @@ func (e *Examination) checkReplicationAccess(ctx context.Context, to cluster.Nod
 				"primary, and reload it.", to.ID),
 				"node %d could not stream from this node as %q if this node became the primary: %s", n.ID, info.Get("user"), err)
 		}
+	}
+}
+
+// checkOwnLogin tests whether a standby could connect to its upstream again. Its stream outlasts a change of the password
+// or of pg_hba.conf.
+func (e *Examination) checkOwnLogin(ctx context.Context, n cluster.NodeState) {
+	e.mu.Lock()
+	text := e.conninfos[n.ID]
+	e.mu.Unlock()
+	info, err := cluster.ParseConninfo(text)
+	i := slices.IndexFunc(e.Nodes, func(from cluster.NodeState) bool { return from.ID == n.Upstream && from.PGUp })
+	if err != nil || len(info) == 0 || n.Role != cluster.Standby || n.ReplicationState == "" || i < 0 {
+		return
+	}
+	if !n.Access.HasHostAccess() { // The standby's address for its upstream may not work on pgherd's host.
+		info = e.Nodes[i].WithAddress(info)
+	}
+	switch err := e.tryReplication(ctx, n, info); {
+	case ctx.Err() != nil:
+		e.addUnchecked(ctx, n.ID, "its replication login", err)
+	case err == nil, errors.Is(err, errOtherHost):
+	case strings.Contains(err.Error(), "max_wal_senders"): // The standby's own sender would be free by then.
+	default:
+		e.add(n.ID, fmt.Sprintf("Correct the password in primary_conninfo or the password file on node %d, or the role and "+
+			"pg_hba.conf on node %d.", n.ID, n.Upstream),
+			"this node could not log in to node %d as %q again, so it would not stream after a restart: %s", n.Upstream, info.Get("user"), err)
 	}
 }
 

@@ -46,27 +46,30 @@ func TestExamine(t *testing.T) {
 	r.pg.Exec(0, "SELECT pg_drop_replication_slot('forgotten')")
 	finds("")
 
-	var hba string
-	if err := r.pg.Conn(1).QueryRow(t.Context(), "SHOW hba_file").Scan(&hba); err != nil {
-		t.Fatal(err)
-	}
-	nodeHost := r.pg.Instance(1).Host()
-	before, err := nodeHost.ReadFile(filepath.Clean(hba))
-	if err != nil {
-		t.Fatal(err)
-	}
-	write := func(text string) {
-		t.Helper()
-		if err := nodeHost.WriteFile(hba, []byte(text), os.FileMode(0o600)); err != nil {
+	for id, problem := range map[cluster.NodeID]string{0: "could not log in to node 0", 1: "node 0 could not stream from this node"} {
+		var hba string
+		if err := r.pg.Conn(id).QueryRow(t.Context(), "SHOW hba_file").Scan(&hba); err != nil {
 			t.Fatal(err)
 		}
-		r.pg.Reload(1)
+		nodeHost := r.pg.Instance(id).Host()
+		before, err := nodeHost.ReadFile(filepath.Clean(hba))
+		if err != nil {
+			t.Fatal(err)
+		}
+		write := func(text string) {
+			t.Helper()
+			if err := nodeHost.WriteFile(hba, []byte(text), os.FileMode(0o600)); err != nil {
+				t.Fatal(err)
+			}
+			r.pg.Reload(id)
+		}
+		write("host replication all all reject\n" + string(before))
+		finds(problem)
+		write(string(before))
+		finds("")
 	}
-	write("host replication all all reject\n" + string(before))
-	finds("node 0 could not stream from this node")
-	write(string(before))
-	finds("")
 
+	nodeHost := r.pg.Instance(1).Host()
 	secret := filepath.Join(r.pg.Instance(1).DataDirectory(), "base", "copy")
 	if err := nodeHost.WriteFile(secret, nil, os.FileMode(0o200)); err != nil {
 		t.Fatal(err)
