@@ -110,6 +110,7 @@ func (c *checker) checkAll(ctx context.Context, examine bool) error {
 	c.checkCache()
 	c.checkLastFailover()
 	c.checkFailover(leader)
+	c.checkLostSync(leader)
 	c.checkZones()
 	c.addConcerns(cluster.NoNode, leader.concerns)
 	for _, n := range c.snap.ConfiguredNodes() {

@@ -245,3 +245,10 @@ func (c *checker) checkFailover(leader leaderFacts) {
 		inform("a failover would succeed now, as far as pgherd can check")
 	}
 }
+
+// checkLostSync reports that a promotion has weakened synchronous replication.
+func (c *checker) checkLostSync(leader leaderFacts) {
+	if leader.outlook != nil && leader.outlook.LostSync.Problem != "" {
+		c.addProblem("commits", leader.outlook.LostSync)
+	}
+}

@@ -18,7 +18,7 @@ func (s *State) Explain(node cluster.NodeID, mode Mode, now time.Time) report.Pl
 	if node == st.activePrimary() {
 		return report.Plan{Obstacles: []report.Finding{{Problem: fmt.Sprintf("node %d is already the primary", node),
 			Hint: "SHOW POOL_NODES lists the standbys that can be promoted."}},
-			Outlook: &report.FailoverOutlook{Obstacle: st.failoverObstacle()}}
+			Outlook: &report.FailoverOutlook{Obstacle: st.failoverObstacle(), LostSync: s.lostSyncWarning()}}
 	}
 	x := report.Plan{Steps: st.planSteps(node, mode), Warnings: st.harmOfPromotion(node, mode)}
 	if s.op != nil || s.preflight != nil {

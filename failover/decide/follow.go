@@ -62,6 +62,9 @@ func (s *stepper) observe(e Probed) {
 	s.clearForked(n, before)
 	s.trackHandover(n, e.Report)
 	s.nodes.trackUpstreams(s.primary)
+	if n.ID == s.primary && n.claimsPrimary() {
+		s.nodes.recordStandings(n)
+	}
 	if n.ID != s.primary && n.Status == cluster.Up && n.Last.Started.Differs(before.Started) {
 		s.setStatus(n.ID, cluster.Quarantine, "has restarted") // It may have been rewound or rebuilt.
 	}
@@ -94,6 +97,7 @@ func (s *stepper) followCluster() {
 	}
 	s.startupDone = true
 	s.identifyCluster()
+	s.attachSuccessor()
 	s.updateSplitOff()
 	p, doubt := s.choosePrimary()
 	if p != cluster.NoNode {
@@ -197,6 +201,9 @@ func (s *stepper) detachFollowed(n *nodeView) error {
 	if n.ID == s.activePrimary() {
 		return Refuse("Switch over with the tool that manages the cluster first.",
 			"cannot detach node %d: it is the primary", n.ID)
+	}
+	if n.Last.Role == cluster.Primary {
+		n.Standing = standingRival
 	}
 	n.Detached = true
 	s.setStatus(n.ID, cluster.Down, reasonDetached)

@@ -52,3 +52,69 @@ func (s *stepper) restoreDetached() {
 	}
 	s.followed.detached = undecided
 }
+
+// The other tool knows nothing of DETACH NODE, and may promote a detached standby. But administrators also detach a node to
+// make an independent copy of it, or to decide against a second primary. Those must get no write when the primary fails.
+
+// standing is what a node was when the primary last answered.
+type standing int
+
+const (
+	standingUnknown standing = iota
+	standingStreams          // standingStreams means that the node streamed from the primary.
+	standingRival            // standingRival means that it was out of recovery too, or was detached in that state.
+)
+
+// recordStandings is called with each answer of the primary p.
+func (nodes nodeList) recordStandings(p *nodeView) {
+	for i := range nodes {
+		switch n := &nodes[i]; {
+		case n.Last.Role == cluster.Primary:
+			n.Standing = standingRival
+		case n.isLiveStandby() && nodes.streamsFrom(n, p.ID):
+			n.Standing = standingStreams
+		default:
+			n.Standing = standingUnknown
+		}
+	}
+}
+
+// attachSuccessor attaches a detached node that the other tool has made the primary.
+func (s *stepper) attachSuccessor() {
+	var found []*nodeView
+	for i := range s.nodes {
+		n := &s.nodes[i]
+		if n.Detached && !n.isRemoved() && n.claimsPrimary() && n.Last.SystemID == s.systemID && s.claims().isSuccessor(n) {
+			found = append(found, n)
+		}
+	}
+	if len(found) != 1 {
+		return
+	}
+	n := found[0]
+	n.Detached, n.Diverged = false, false
+	s.out.note("attaching node %d: it was detached, but has been promoted and is the only primary", n.ID)
+	s.save()
+}
+
+// isSuccessor reports whether the detached primary n is the only one, and continues the cluster's history.
+func (c claims) isSuccessor(n *nodeView) bool {
+	contests := func(other *nodeView) bool {
+		runs := other.Last.Role == cluster.Primary && !other.isDead(c.config, c.now) && !other.isSameServer(n)
+		return !other.Diverged && (runs || other.Last.Timeline > n.Last.Timeline)
+	}
+	staysApart := func(other nodeView) bool {
+		return !other.Detached && !other.isRemoved() && !(other.isLiveStandby() && c.nodes.streamsFrom(&other, n.ID))
+	}
+	switch {
+	case n.Last.Timeline <= c.highWater.Timeline || slices.ContainsFunc(c.members, contests):
+		return false
+	case c.hasGainedStandby(n) && !slices.ContainsFunc(c.nodes, staysApart): // This needs no memory of the last primary.
+		return true
+	case n.Standing == standingRival || n.Diverged || n.Forked || c.highWater.Timeline == 0:
+		return false
+	}
+	seenAsStandby := n.Standby.started == n.Last.Started && n.Standby.timeline == c.highWater.Timeline
+	keptUp := n.Standing == standingStreams || n.Last.Resumed >= c.highWater.End
+	return (seenAsStandby && keptUp) || c.hasGainedStandby(n)
+}

@@ -350,6 +350,9 @@ func (sc *scenario) explain(plain []string) {
 	for i, step := range x.Steps {
 		fmt.Fprintf(&sc.out, "%d. %s\n", i+1, step)
 	}
+	if o := x.Outlook; o != nil && o.LostSync.Problem != "" {
+		fmt.Fprintf(&sc.out, "warning: %s\n  hint: %s\n", o.LostSync.Problem, o.LostSync.Hint)
+	}
 	for _, warning := range x.Warnings {
 		fmt.Fprintln(&sc.out, "warning:", warning)
 	}

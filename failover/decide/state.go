@@ -90,6 +90,7 @@ type syncNamesState struct {
 	widened bool
 	written []string // written lists the values that pgherd has written. Nodes may still have them.
 	wait    standbyWait
+	lost    string // lost is cluster.Record.LostSyncNames.
 }
 
 // storeState is what is known about the WAL stores.
@@ -200,6 +201,7 @@ type nodeView struct {
 	ReceiverSlot string      // ReceiverSlot is the replication slot that the node's WAL receiver last used.
 	FormerSlots  []string    // FormerSlots lists the slots that standbys used on this node while it was the primary.
 	Standby      standbyRun  // Standby is kept only if another tool manages the cluster.
+	Standing     standing    // Standing is kept only if another tool manages the cluster.
 	Peer         peerAddress // Peer is the address at which other nodes reach this node.
 }
 
@@ -212,7 +214,7 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 		wal: walMarks{highWater: r.HighWaterMark, highWaterSaved: timedLSN{now, r.HighWaterMark.End},
 			acknowledged: r.Acknowledged, lagMark: r.KnownPrimaryLSN},
 		sync:      syncState{set: r.Synchronous, asynchronous: r.Asynchronous},
-		syncNames: syncNamesState{written: r.WrittenSyncNames},
+		syncNames: syncNamesState{written: r.WrittenSyncNames, lost: r.LostSyncNames},
 		stores:    storeState{sealCount: r.FailoverNumber, quorumAt: now},
 		auto:      autoState{paused: r.FailoverPaused && (r.Upgrade == nil || r.Upgrade.WasPaused)},
 		upgrade:   r.Upgrade,
@@ -275,7 +277,7 @@ func (s *State) record() cluster.Record {
 		Switches: s.allSwitches(), Nodes: s.addresses, Journal: s.journal, Synchronous: s.sync.set,
 		PromotionPending: s.promotionPending, FailoverPaused: s.auto.paused, KnownPrimaryLSN: s.wal.lagMark,
 		WrittenSyncNames: s.syncNames.written, FailoverNumber: s.stores.sealCount, HighWaterMark: s.wal.highWater,
-		Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous,
+		Acknowledged: s.wal.acknowledged, Asynchronous: s.sync.asynchronous, LostSyncNames: s.syncNames.lost,
 	}
 	r.WALTimes = s.wal.times
 	r.SlotNumbers, r.AwaitedByDecoding = s.nodes.slotNumbers(), s.standbySlots.awaitedIn(s.epoch)

@@ -58,6 +58,7 @@ func (s *stepper) onProbed(e Probed) {
 		s.recordLagMark(n)
 		s.trackAbsences(n)
 		s.syncKeeper().manageSyncNames(n)
+		s.syncKeeper().settleLostSyncNames(n)
 		s.manageStandbySlots(n)
 		s.clearSlotName(n)
 		s.warnMissingRights(n)

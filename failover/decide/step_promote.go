@@ -173,6 +173,7 @@ func (s *stepper) openWrites(names string) {
 	s.stores.quorumAt = s.now
 	s.setStatus(op.To, cluster.Up, "")
 	s.progress("node %d is the primary in epoch %d", op.To, s.epoch)
+	s.syncKeeper().recordLostSyncNames(&s.nodes[op.To])
 	s.journal = s.journalEntry(phaseRejoin)
 	s.save()
 	s.primaryRun.nextClearAt = s.now

@@ -68,14 +68,19 @@ func (nodes nodeList) satisfiableSyncNames(p *nodeView) (names string, changed b
 	return formatSyncNames(need, live), true
 }
 
-// commitStallReason returns why commits on the primary are blocked, or "" if they are not.
-func (s *State) commitStallReason(p *nodeView) string {
-	have := 0
-	for _, f := range p.Last.Followers {
+// syncFollowers counts the replication clients that acknowledge commits.
+func (r Report) syncFollowers() (count int) {
+	for _, f := range r.Followers {
 		if f.SyncState == "sync" || f.SyncState == "quorum" {
-			have++
+			count++
 		}
 	}
+	return count
+}
+
+// commitStallReason returns why commits on the primary are blocked, or "" if they are not.
+func (s *State) commitStallReason(p *nodeView) string {
+	have := p.Last.syncFollowers()
 	switch {
 	case have >= p.Last.Acks:
 		return ""

@@ -36,6 +36,8 @@ type Record struct {
 	WrittenSyncNames []string `json:"Names,omitempty"`
 	// SyncNamesCleared lists the nodes from which pgherd no longer has to remove WrittenSyncNames.
 	SyncNamesCleared []NodeID `json:"Unnamed,omitempty"`
+	// LostSyncNames is the administrator's synchronous_standby_names if commits wait for fewer standbys since a promotion.
+	LostSyncNames string `json:"LostSyncNames,omitempty"`
 	// Demoted lists the primaries that a switchover has made, or was about to make, read-only.
 	Demoted []NodeID `json:"Demoted,omitempty"`
 	// NeedsRepoint lists the standbys whose WAL receiver a failover stopped, or that it could not

@@ -57,6 +57,8 @@ type FailoverOutlook struct {
 	// PAUSE FAILOVER, failover.auto and the primary's flag.
 	Obstacle Finding   `json:"Obstacle"`
 	Concerns []Finding `json:"Concerns"` // Concerns has the results of the latest examination of the nodes.
+	// LostSync is zero unless commits wait for fewer standbys than before a promotion.
+	LostSync Finding `json:"LostSync,omitzero"`
 }
 
 // Finding is a problem and what to do about it: an obstacle to a promotion or a recovery, or a fault of a
