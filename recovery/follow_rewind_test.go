@@ -41,7 +41,12 @@ func (r *rig) wantRecovery(node, primary cluster.NodeID, by Procedure, wantSteps
 		}
 	}
 	r.wantRecovered(node, primary)
-	r.wantDirs("node0", "node1")
+	saved, _ := filepath.Glob(r.db.Node(node).DataDirectory + host.SavedWALSuffix + "*")
+	dirs := []string{"node0", "node1"}
+	if by != Follow && len(saved) > 0 { // All attempts share one directory.
+		dirs = slices.Insert(dirs, int(node)+1, filepath.Base(saved[0]))
+	}
+	r.wantDirs(dirs...)
 }
 
 // wantExplanation asserts that Explain returns the procedure want, or an obstacle that contains refuse.
