@@ -130,8 +130,12 @@ func runChaos(t *testing.T, kind chaosKind, length time.Duration, maxFaults int)
 }
 
 func newChaosOf(t *testing.T, kind chaosKind) *chaos {
+	return newChaosOn(newProcess(t, 2, realHealthCheck+kind.extra(), kind.settings()...), kind)
+}
+
+func newChaosOn(p *processRig, kind chaosKind) *chaos {
+	t := p.T
 	seed := pgtest.Seed(t)
-	p := newProcess(t, 2, realHealthCheck+kind.extra(), kind.settings()...)
 	port := pgtest.FreePort(t)
 	p.change("127.0.0.1:0", fmt.Sprintf("127.0.0.1:%d", port))
 	c := &chaos{processRig: p, kind: kind, random: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), tally: map[string]int{}, verified: map[chaosRow]bool{}}
