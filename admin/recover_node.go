@@ -19,7 +19,7 @@ func recoverNode(d Deps) command {
 			r, err := parseRecoverArgs(a)
 			return func(ctx context.Context, progress func(string)) ([][]any, error) {
 				return nil, r.resolve(ctx, d.Topology, func(ctx context.Context, node cluster.NodeID, o RecoverOptions) error {
-					if n := d.Topology.Current().At(node); o.Force || !n.Status.InService() || n.ReplicationState != "streaming" {
+					if n := d.Topology.Current().At(node); o.Force || !n.Status.InService() || n.ReplicationState != "streaming" || n.Upstream == cluster.NoNode {
 						warnBefore(ctx, d, node, report.RecoverNode, false, progress) // Otherwise the command is refused.
 					}
 					if err := d.Recovery.Recover(ctx, node, o, progress); err != nil {

@@ -124,6 +124,7 @@ func (e *Engine) Run(ctx context.Context) error {
 			l.state.MarkAnswered(id)
 		}
 	}
+	l.state.Inherit(e.topology.Published())
 	l.run(ctx)
 	e.finalState.Store(&l.state)
 	return ctx.Err()

@@ -152,6 +152,7 @@ func queryBasics(ctx context.Context, conn *pgx.Conn, r *decide.Report) error {
 		return err
 	}
 	r.Timeline, r.TimelineUncertain, r.Major = cluster.Timeline(timeline), inRecovery && from.Status == "", int(version/10000)
+	r.IP, _, _ = net.SplitHostPort(conn.PgConn().Conn().RemoteAddr().String()) // A Unix-domain socket has none.
 	r.Resumed, r.Flushed = cluster.LSN(resumed), cluster.LSN(flushed)
 	if flushed%wal.Block != 0 { // A flush stops inside a record only at a page boundary, and a crash discards such a record.
 		r.Durable = r.Flushed

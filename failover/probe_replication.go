@@ -75,19 +75,21 @@ func queryReceiver(ctx context.Context, conn *pgx.Conn) (decide.Receiver, error)
 
 // receiverRow has the columns of sql.Receiver, in their order.
 type receiverRow struct {
-	Status               string
-	PID                  int
-	Start                string
-	Age                  float64
-	Slot, Conninfo, Host string
-	Port                 int
-	Silence              float64
+	Status                   string
+	PID                      int
+	Start                    string
+	Age                      float64
+	Slot, Conninfo, Host     string
+	Port                     int
+	Silence                  float64
+	StartStamp, MessageStamp float64
 }
 
 // receiver converts a row that the standby produced at the given time. Durations are measured entirely on
 // the standby's clock.
 func (rr receiverRow) receiver(at time.Time) (r decide.Receiver, err error) {
 	r = decide.Receiver{Status: rr.Status, PID: rr.PID, Slot: rr.Slot, Host: rr.Host, Port: rr.Port, Age: seconds(rr.Silence), Started: at.Add(-seconds(rr.Age))}
+	r.StartStamp, r.MessageStamp = decide.Stamp(rr.StartStamp), decide.Stamp(rr.MessageStamp)
 	if info, err := cluster.ParseConninfo(rr.Conninfo); err == nil {
 		r.Name, r.User = cmp.Or(info.Get("application_name"), info.Get("fallback_application_name")), info.Get("user")
 		if info.Get("sslmode") != "verify-full" { // With verify-full, the host may be only a name for the certificate.
@@ -105,12 +107,13 @@ type senderRow struct {
 	PID                        int
 	Age                        float64
 	Slot, User, Address        string
+	StartStamp                 float64
 }
 
 // follower converts a row that the node produced at the given time.
 func (r senderRow) follower(at time.Time) (f decide.Follower, err error) {
 	f = decide.Follower{Name: r.Name, State: r.State, SyncState: r.SyncState, PID: r.PID, Slot: r.Slot, User: r.User, Address: r.Address,
-		Started: at.Add(-seconds(r.Age))}
+		Started: at.Add(-seconds(r.Age)), StartStamp: decide.Stamp(r.StartStamp)}
 	if f.Written, err = cluster.ParseLSN(r.Write); err != nil {
 		return f, err
 	}

@@ -250,8 +250,9 @@ func topologyObstacles(f Facts) []report.Finding {
 	return nil
 }
 
+// isHealthy is false for a standby that streams from a WAL store, which a recovery points at the primary.
 func isHealthy(n cluster.NodeState) bool {
-	return n.Status.InService() && n.PGUp && n.ReplicationState == "streaming"
+	return n.Status.InService() && n.PGUp && n.ReplicationState == "streaming" && n.Upstream != cluster.NoNode
 }
 
 func primaryObstacles(f Facts) (obstacles []report.Finding) {

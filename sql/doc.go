@@ -131,6 +131,7 @@ var RoleAndTimeline string
 //	sender_host  text: the upstream host, as spelled in conninfo
 //	sender_port  int4
 //	silence      float8: seconds since the last message from the WAL sender
+//	start_stamp, message_stamp  float8: the times behind age and silence, which no step of the clock changes
 //
 //go:embed receiver.sql
 var Receiver string
@@ -146,6 +147,7 @@ var Receiver string
 //	slot              text: the replication slot, or ""
 //	username          text
 //	client_addr       text: "" for a Unix-domain socket
+//	start_stamp       float8: the time behind age
 //
 // The state columns are empty unless the role is a member of pg_read_all_stats.
 //

@@ -8,7 +8,9 @@ SELECT coalesce(w.status, '') AS status,
        coalesce(w.conninfo, '') AS conninfo,
        coalesce(w.sender_host, '') AS sender_host,
        coalesce(w.sender_port, 0) AS sender_port,
-       coalesce(extract(epoch FROM clock_timestamp() - w.last_msg_receipt_time), 1e9)::float8 AS silence
+       coalesce(extract(epoch FROM clock_timestamp() - w.last_msg_receipt_time), 1e9)::float8 AS silence,
+       coalesce(extract(epoch FROM a.backend_start), 0)::float8 AS start_stamp,
+       coalesce(extract(epoch FROM w.last_msg_receipt_time), 0)::float8 AS message_stamp
   FROM pg_stat_get_wal_receiver() AS w
   LEFT JOIN pg_stat_get_activity(w.pid) AS a ON true
  WHERE w.pid IS NOT NULL

@@ -12,7 +12,8 @@ SELECT coalesce(a.application_name, '') AS application_name,
        coalesce(extract(epoch FROM clock_timestamp() - a.backend_start), 0)::float8 AS age,
        coalesce(s.slot_name, '')::text AS slot,
        coalesce(pg_get_userbyid(a.usesysid), '')::text AS username,
-       coalesce(host(a.client_addr), '') AS client_addr
+       coalesce(host(a.client_addr), '') AS client_addr,
+       coalesce(extract(epoch FROM a.backend_start), 0)::float8 AS start_stamp
   FROM pg_stat_get_wal_senders() AS r
   JOIN pg_stat_get_activity(r.pid) AS a ON true
   LEFT JOIN pg_get_replication_slots() AS s ON s.active_pid = r.pid

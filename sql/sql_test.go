@@ -103,6 +103,7 @@ func TestPositionAndReplication(t *testing.T) {
 		PID                                           int64
 		Age                                           float64
 		Slot, User, Address                           string
+		StartStamp                                    float64
 	}
 	for id, want := range []int{1, 0} {
 		rows, err := c.Conn(cluster.NodeID(id)).Query(t.Context(), sql.Replication)

@@ -18,7 +18,7 @@ func (s *stepper) trackAbsences(p *nodeView) {
 	ended := p.Last.Ended
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		switch streams := s.nodes.streamsFrom(n, p.ID); {
+		switch streams := s.nodes.follows(n, p.ID); {
 		case n.isRemoved(), ended.Xmax == 0:
 		case n.ID == p.ID, streams && n.Last.Received >= n.Absence.LSN:
 			n.Absence = cluster.Absence{}

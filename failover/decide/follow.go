@@ -92,7 +92,7 @@ func (s *stepper) probeForSuccessor() {
 // followCluster determines the cluster, its primary and the status of every node.
 func (s *stepper) followCluster() {
 	s.restoreDetached()
-	if !s.startupDone && !s.nodes.allHaveVerdict(s.config, s.now) && s.now.Sub(s.startedAt) < startupTimeout {
+	if s.awaitsFirstReports() {
 		return
 	}
 	s.startupDone = true

@@ -73,7 +73,7 @@ func (s *stepper) updateFollowerStatus(n, p *nodeView) {
 		s.failback(n)
 		return
 	}
-	sameTimeline, streams := n.Last.Timeline == p.Last.Timeline, s.nodes.streamsFrom(n, p.ID)
+	sameTimeline, streams := n.Last.Timeline == p.Last.Timeline, s.nodes.follows(n, p.ID)
 	switch {
 	case sameTimeline && p.Last.Outcome == Alive && p.Last.Began.After(n.AnsweredAt) && n.Last.Replayed > p.Last.Received:
 		n.Forked = true

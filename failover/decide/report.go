@@ -67,6 +67,7 @@ type Report struct {
 	Replayed     cluster.LSN
 	Paused       bool // Paused is set if replay is paused.
 	Major        int
+	IP           string // IP is the address at which the probe has reached the node, or "".
 	Moves        uint32 // Moves is explained at cluster.NodeState.
 
 	// NoPositions is set if the node refuses the functions that return WAL positions. Of the facts, only
@@ -159,13 +160,17 @@ type Receiver struct {
 	Host    string // Host is the sender's host, as the standby spells it.
 	Port    int
 	Age     time.Duration // Age is the time since the last message from the sender.
+	// StartStamp and MessageStamp identify the start and that message.
+	StartStamp, MessageStamp Stamp
+	Store                    string // Store names a WAL store of pgherd that has a client like this receiver, or is "".
 }
 
 // Follower is a row of pg_stat_replication.
 type Follower struct {
 	PID         int
 	Started     time.Time // Started is when the WAL sender started, by pgherd's clock.
-	Name        string    // Name is application_name.
+	StartStamp  Stamp
+	Name        string // Name is application_name.
 	User        string
 	Slot        string
 	Address     string // Address is the client's address.

@@ -109,7 +109,7 @@ func (s *State) isBehind(n *nodeView) bool {
 func (s *State) keepsUp(n *nodeView) bool {
 	p := &s.nodes[s.primary]
 	hasTimeline := n.Last.Presumed || n.Last.Timeline >= p.Last.Timeline
-	return s.nodes.streamsFrom(n, p.ID) && hasTimeline && p.settledWALEnd().Sub(n.Last.Received) <= readyMargin
+	return s.nodes.follows(n, p.ID) && hasTimeline && p.settledWALEnd().Sub(n.Last.Received) <= readyMargin
 }
 
 // mayHaveSlot reports whether n uses a replication slot, or has never answered.

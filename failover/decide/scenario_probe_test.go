@@ -218,3 +218,5 @@ func (r *Report) addStandbySlots(setting string, args arguments) {
 		r.Followers[i].Flushed, _ = cluster.ParseLSN(args["flush"])
 	}
 }
+
+func (fakeStores) Clients() []cluster.StoreClient { return nil }

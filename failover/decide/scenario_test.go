@@ -233,6 +233,10 @@ func (sc *scenario) command(line string) {
 		c.Synchronous, c.SynchronousStrict = args.number("synchronous", c.Synchronous), args["strict"] != ""
 		c.MaximumLag = sections.Size(args.number("maximum_lag", int(c.MaximumLag)))
 		sc.step(Configured{c})
+	case "takeover":
+		inUse := sc.state.Snapshot()
+		sc.state = NewState(sc.state.config, sc.saved, sc.now)
+		sc.state.Inherit(inUse)
 	case "saves":
 		sc.saveError = errors.New("disk full")
 	case "reboot":

@@ -8,7 +8,7 @@ import (
 	"github.com/pgherd/pgherd/internal/cluster"
 )
 
-// State holds everything that decisions depend on. It changes only in Step, and in MarkAnswered,
+// State holds everything that decisions depend on. It changes only in Step, and in MarkAnswered, Inherit,
 // SetMembers and TakeFormerSlots.
 type State struct {
 	config      Config
@@ -175,6 +175,7 @@ type nodeView struct {
 	NextSlotCheckAt time.Time // NextSlotCheckAt is the earliest time for another ReleaseRewindSlot.
 	NextRepointAt   time.Time // NextRepointAt is the earliest time to retry repointing the node.
 
+	Inherited    bool // See State.Inherit.
 	HasAnswered  bool // HasAnswered is set if the node has answered since pgherd started.
 	ShuttingDown bool // ShuttingDown is set if the node does not answer and seems to be restarted on purpose.
 	Listed       listedAddress
@@ -250,6 +251,14 @@ func NewState(c Config, r cluster.Record, now time.Time) State {
 
 // MarkAnswered records that a node has answered this process before the State was built.
 func (s *State) MarkAnswered(id cluster.NodeID) { s.nodes[id].HasAnswered = true }
+
+// Inherit records the primary that clients are using already, after a takeover or a change of leader.
+func (s *State) Inherit(inUse *cluster.Snapshot) {
+	isRecorded := s.config.ByOthers() || (inUse.Primary == s.primary && inUse.Epoch == s.epoch)
+	if inUse.Primary != cluster.NoNode && int(inUse.Primary) < len(s.nodes) && isRecorded {
+		s.nodes[inUse.Primary].Inherited = true
+	}
+}
 
 // SetMembers sets the size of the fleet, which changes without a reload.
 func (s *State) SetMembers(n int) { s.config.Members = n }
@@ -356,7 +365,10 @@ func (s *State) nodeState(n nodeView) cluster.NodeState {
 	if f, ok := s.nodes.replicationRow(n, s.primary); ok {
 		p.Upstream, p.ReplicationState, p.SyncState = n.Link.From, f.State, f.SyncState
 	}
-	if s.primary != cluster.NoNode && s.nodes.streamsFrom(&n, s.primary) {
+	if s.primary != cluster.NoNode && s.nodes.followsThroughStore(&n, s.primary) {
+		p.ReplicationState, p.SyncState = "streaming", "async"
+	}
+	if s.primary != cluster.NoNode && s.nodes.follows(&n, s.primary) {
 		p.Stream = cluster.Stream{PID: n.Last.Receiver.PID, Start: n.Last.Receiver.Start}
 	}
 	return p
@@ -457,6 +469,7 @@ func (n *nodeView) applyReport(r Report, now time.Time) {
 	if r.Partial {
 		r.fillFrom(n.Last)
 	}
+	r.keepTimes(n.Last)
 	// Keep the last known facts while the node does not answer.
 	if r.Outcome != Alive {
 		was := n.Last

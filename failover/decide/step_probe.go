@@ -135,7 +135,7 @@ func (s *stepper) updateStandbyStatus(n *nodeView) {
 			fmt.Sprintf("has diverged from node %d and cannot follow it; %s", s.primary, rejoinAdvice(n)))
 	case n.Stall.Verdict != "":
 		s.setStatus(n.ID, cluster.Down, n.Stall.Verdict+"; "+rejoinAdvice(n))
-	case s.nodes.streamsFrom(n, s.primary):
+	case s.nodes.follows(n, s.primary):
 		s.failback(n)
 	case s.nodes.upstreamUnresolved(n):
 		s.probeForUpstream(n)
@@ -212,7 +212,7 @@ func (s *stepper) repointIfNeeded(n *nodeView) {
 	case n.Diverged || n.Forked || s.isForeign(n): // Its history does not allow it to follow.
 	case n.Detached || n.Status == cluster.Recovering || s.op != nil: // The administrator or an operation controls it.
 	case n.ID == s.primary || !n.isLiveStandby() || n.Receiver.Running != nil:
-	case s.nodes.streamsFrom(n, p.ID) && !n.Receiver.Frozen:
+	case s.nodes.follows(n, p.ID) && !n.Receiver.Frozen:
 		n.NeedsRepoint = false
 		s.save()
 	case n.Link.From != cluster.NoNode && s.nodes[n.Link.From].canRelay(): // Its relay has yet to reconnect.

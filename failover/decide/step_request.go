@@ -84,11 +84,11 @@ func (s *stepper) attach(n *nodeView) error {
 	was := n.Detached
 	n.Detached = false
 	p := s.activePrimary()
-	if n.Forked && p != cluster.NoNode && s.nodes.streamsFrom(n, p) && n.Last.Replayed == s.nodes[p].Last.Flushed {
+	if n.Forked && p != cluster.NoNode && s.nodes.follows(n, p) && n.Last.Replayed == s.nodes[p].Last.Flushed {
 		n.Forked = false // The node was rebuilt by hand, and the primary is idle.
 	}
 	switch {
-	case s.primary == cluster.NoNode, n.ID != s.primary && s.nodes.streamsFrom(n, s.primary) && !s.isForeign(n):
+	case s.primary == cluster.NoNode, n.ID != s.primary && s.nodes.follows(n, s.primary) && !s.isForeign(n):
 		s.setStatus(n.ID, cluster.Waiting, "") // ATTACH overrides auto_failback.
 	}
 	if s.primary != cluster.NoNode {

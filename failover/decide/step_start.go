@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -11,9 +12,21 @@ import (
 // refuse connections.
 const startupTimeout = 3 * time.Second
 
+// awaitsFirstReports reports whether it is too early for that search. Clients keep an inherited primary meanwhile, so
+// its health check gets all of its attempts, as it would have without the restart.
+func (s *stepper) awaitsFirstReports() bool {
+	if s.startupDone || s.nodes.allHaveVerdict(s.config, s.now) {
+		return false
+	}
+	mayBeSlow := func(n nodeView) bool {
+		return n.Inherited && n.Last.Outcome != Starting && !n.hasVerdict(s.config, s.now)
+	}
+	return s.now.Sub(s.startedAt) < startupTimeout || slices.ContainsFunc(s.nodes, mayBeSlow)
+}
+
 // determinePrimary looks for the primary at startup, and for as long as there is none.
 func (s *stepper) determinePrimary() {
-	if !s.startupDone && !s.nodes.allHaveVerdict(s.config, s.now) && s.now.Sub(s.startedAt) < startupTimeout {
+	if s.awaitsFirstReports() {
 		return
 	}
 	s.startupDone = true
@@ -110,6 +123,9 @@ func (s *stepper) adoptPrimary(p cluster.NodeID) {
 	}
 	if s.systemID == "" {
 		s.systemID = s.nodes[p].Last.SystemID
+	}
+	if n := &s.nodes[p]; n.Inherited && n.Status == cluster.Waiting && n.claimsPrimary() && n.Last.Started == s.wal.highWater.Started {
+		s.setStatus(p, cluster.Up, "") // This run of its server has been verified, so writes need not wait for further reports.
 	}
 	s.verifyPrimary()
 	s.save()

@@ -51,7 +51,7 @@ func (s *stepper) isStalled(n *nodeView) bool {
 	if p == cluster.NoNode || n.ID == p || controlled || !n.isLiveStandby() {
 		return false
 	}
-	streams := n.Link.From != cluster.NoNode && n.Link.Confirmed
+	streams := (n.Link.From != cluster.NoNode || n.isFedByStore()) && n.Link.Confirmed
 	held := (r.Paused || r.Delay > 0) && (r.EndUnknown || r.Replayed < r.Received)
 	return !streams && !held && s.nodes[p].claimsPrimary() && r.Replayed < s.nodes[p].Last.Flushed
 }

@@ -21,7 +21,7 @@ import (
 // link describes the stream that a standby receives.
 type link struct {
 	PID       int       // PID is the WAL receiver's process ID, or 0 if there is no stream.
-	Started   time.Time // Started is when the WAL receiver started.
+	Started   Stamp     // Started is its StartStamp.
 	FirstSeen time.Time // FirstSeen is when pgherd first saw the stream.
 	From      cluster.NodeID
 	Sender    int // Sender is the process ID of the WAL sender on From.
@@ -64,7 +64,7 @@ const (
 
 // matches reports whether r is still the WAL receiver of l.
 func (l link) matches(r Receiver) bool {
-	return l.PID == r.PID && l.Started.Sub(r.Started).Abs() < startTolerance
+	return l.PID == r.PID && l.Started == r.StartStamp
 }
 
 // resolveLinks determines each standby's upstream node from the last reports. A link stays until its
@@ -107,15 +107,25 @@ func (nodes nodeList) proveLink(n *nodeView) {
 }
 
 // isOnlySender reports whether n's sender is the only one that n can have. That proves a link whose start
-// times were distorted by a change of a clock. n must be connected to the node's own address, because it
+// times were distorted by a change of a clock. The addresses must show a direct connection, because n
 // could otherwise stream from an unlisted standby of the same name.
 func (nodes nodeList) isOnlySender(n, from *nodeView) bool {
 	r := n.Last.Receiver
 	rival := func(f Follower) bool {
 		return f.PID != n.Link.Sender && f.agreesWith(r) && nodes.provenStandby(from.ID, f.PID) == nil
 	}
-	return r.Host == from.Host && r.Port == from.Port && !from.FollowersAt.Before(n.Link.FirstSeen) &&
+	row, _ := nodes.senderRow(n)
+	return n.connectsDirectly(from, row) && !from.FollowersAt.Before(n.Link.FirstSeen) &&
 		!n.Link.lostSender() && !slices.ContainsFunc(from.Last.Followers, rival)
+}
+
+// connectsDirectly reports whether n's WAL receiver uses an address of the node from, or the sender's client is on n's host.
+func (n *nodeView) connectsDirectly(from *nodeView, sender Follower) bool {
+	r := n.Last.Receiver
+	ip, _ := netip.ParseAddr(from.Last.IP)
+	namesNode := r.Host == from.Host || (ip.IsValid() && r.Host == from.Last.IP) || (ip.IsLoopback() && r.Host == "localhost")
+	comesFromOwnHost := n.Last.IP != "" && n.Last.IP != from.Last.IP && sender.Address == n.Last.IP
+	return r.Port == from.Port && (namesNode || comesFromOwnHost)
 }
 
 // hasBetterSender reports whether n's link is unproven, and a free sender of the same node would prove one.
@@ -167,7 +177,7 @@ func (n *nodeView) refreshLink(nodes nodeList) {
 		n.Link = n.Link.afterEnd(n.Last.Began)
 	case !n.Link.matches(r):
 		n.Link = n.Link.afterEnd(n.Last.Began)
-		n.Link.PID, n.Link.Started, n.Link.FirstSeen = r.PID, r.Started, n.Last.Began
+		n.Link.PID, n.Link.Started, n.Link.FirstSeen = r.PID, r.StartStamp, n.Last.Began
 	case n.Link.From != cluster.NoNode:
 		from := &nodes[n.Link.From]
 		if _, ok := from.Last.followerByPID(n.Link.Sender); !ok && from.FollowersAt.After(n.Link.FirstSeen) {
@@ -300,6 +310,25 @@ func (nodes nodeList) streamsFrom(n *nodeView, from cluster.NodeID) bool {
 	return false
 }
 
+// followsThroughStore reports whether the stream of n, or of its relay, comes from a WAL store that streams from node from.
+func (nodes nodeList) followsThroughStore(n *nodeView, from cluster.NodeID) bool {
+	feeds := func(relay nodeView) bool {
+		isItsStore := func(f Follower) bool { return f.IsStore && f.Name == relay.Last.Receiver.Store }
+		return relay.isFedByStore() && slices.ContainsFunc(nodes[from].Last.Followers, isItsStore) &&
+			(relay.ID == n.ID || nodes.streamsFrom(n, relay.ID))
+	}
+	return slices.ContainsFunc(nodes, feeds)
+}
+
+func (n *nodeView) isFedByStore() bool {
+	return n.Last.Receiver.Store != "" && n.Link.From == cluster.NoNode
+}
+
+// follows reports whether n receives the WAL of node from on any path that pgherd knows.
+func (nodes nodeList) follows(n *nodeView, from cluster.NodeID) bool {
+	return nodes.streamsFrom(n, from) || nodes.followsThroughStore(n, from)
+}
+
 // dispensableSenders returns the WAL senders of node from, except the one that supplies node to. It
 // returns nil if that sender is not known.
 func (nodes nodeList) dispensableSenders(from, to cluster.NodeID) (pids []int) {
@@ -345,7 +374,7 @@ func (s *stepper) probeForUpstream(n *nodeView) {
 
 // mayReceiveFrom reports whether n's WAL receiver may be connected directly to node from.
 func (n *nodeView) mayReceiveFrom(from cluster.NodeID) bool {
-	return n.Last.Receiver.Status == "streaming" && (n.Link.From == from || n.Link.From == cluster.NoNode)
+	return n.Last.Receiver.Status == "streaming" && (n.Link.From == from || n.Link.From == cluster.NoNode) && !n.isFedByStore()
 }
 
 // provenStandby returns the standby that a WAL sender is proven to serve, or nil for a stranger.
@@ -372,7 +401,7 @@ func (s *State) streamStatuses() []streamStatus {
 	all := make([]streamStatus, len(s.nodes))
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		all[i] = streamStatus{s.primary != cluster.NoNode && s.nodes.streamsFrom(n, s.primary), s.nodes.upstreamUnresolved(n)}
+		all[i] = streamStatus{s.primary != cluster.NoNode && s.nodes.follows(n, s.primary), s.nodes.upstreamUnresolved(n)}
 	}
 	return all
 }

@@ -17,6 +17,7 @@ type StoreInfo interface {
 	// Find reports whether the receiver with this application_name is a WAL store, and whether this
 	// instance can reach that store.
 	Find(name string) (isStore, reachable bool)
+	Clients() []cluster.StoreClient // Clients lists the replication clients of all stores.
 }
 
 // StoredWAL describes the WAL in one store.
@@ -41,8 +42,8 @@ func (c Config) WithWALStores(l StoreInfo) Config {
 	return c
 }
 
-// MarkWALStores identifies the WAL stores among a node's followers and in its
-// synchronous_standby_names.
+// MarkWALStores identifies the WAL stores among a node's followers, in its
+// synchronous_standby_names and as its upstream.
 func (r *Report) MarkWALStores(l StoreInfo) {
 	if l == nil || !l.Used() {
 		return
@@ -52,6 +53,12 @@ func (r *Report) MarkWALStores(l StoreInfo) {
 		var reachable bool
 		f.IsStore, reachable = l.Find(f.Name)
 		f.IsSyncStore = f.IsStore && reachable && l.Synchronous()
+	}
+	for _, c := range l.Clients() {
+		sender := Follower{Name: c.Name, User: c.User, Slot: c.Slot}
+		if r.Receiver.Status == "streaming" && r.Receiver.Port == c.Port && sender.agreesWith(r.Receiver) {
+			r.Receiver.Store = c.Store
+		}
 	}
 	if r.Role == cluster.Primary && !r.Partial {
 		r.SyncStores = slices.DeleteFunc(cluster.StandbyNames(r.SyncNames), func(name string) bool {

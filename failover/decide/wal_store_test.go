@@ -2,6 +2,7 @@ package decide
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -33,6 +34,41 @@ func TestRecordWithUnnamedStore(t *testing.T) {
 		}
 		if got := WithNamedStore(r, c.stores).Synchronous; !got.Equal(c.want) {
 			t.Errorf("%+v, want %+v", got, c.want)
+		}
+	}
+}
+
+func (singleStore) Clients() []cluster.StoreClient {
+	return []cluster.StoreClient{{Store: "pgherd_wal", Port: 9997, Name: "node1"}}
+}
+
+func TestStandbyFedByStore(t *testing.T) {
+	t.Parallel()
+	store := []Follower{{PID: 7, Name: "pgherd_wal", State: "streaming"}}
+	for what, c := range map[string]struct {
+		name      string
+		port      int
+		followers []Follower
+		trusted   bool
+	}{
+		"a client of the store": {"node1", 9997, store, true},
+		"another server":        {"node1", 5432, store, false},
+		"another store":         {"node2", 9997, store, false},
+		"the store is cut off":  {"node1", 9997, nil, false},
+	} {
+		s := newPair()
+		for i := range 4 {
+			r := pairReport(i)
+			if r.Role == cluster.Primary {
+				r.Followers = slices.Clone(c.followers)
+			} else {
+				r.Receiver = Receiver{Status: "streaming", PID: 1, Name: c.name, Port: c.port}
+			}
+			r.MarkWALStores(singleStore{})
+			s, _ = Step(s, Probed{cluster.NodeID(i % 2), r}, r.Began)
+		}
+		if n := s.Snapshot().At(1); (n.Status == cluster.Up) != c.trusted || (n.Stream.PID == 1) != c.trusted {
+			t.Errorf("%s: the standby is %s, with the stream %v", what, n.Status, n.Stream)
 		}
 	}
 }

@@ -135,9 +135,10 @@ type Info struct {
 
 // WALInfo describes a member's WAL store.
 type WALInfo struct {
-	Slot     string           `json:"Slot"`     // Slot is its replication slot on the primary, if it has one.
-	Sealed   uint64           `json:"Sealed"`   // Sealed is the number of the last failover that sealed the store.
-	Timeline cluster.Timeline `json:"Timeline"` // Timeline is the newest timeline that the store has WAL of.
+	Slot     string                `json:"Slot"`     // Slot is its replication slot on the primary, if it has one.
+	Sealed   uint64                `json:"Sealed"`   // Sealed is the number of the last failover that sealed the store.
+	Timeline cluster.Timeline      `json:"Timeline"` // Timeline is the newest timeline that the store has WAL of.
+	Clients  []cluster.StoreClient `json:"Clients,omitempty"`
 }
 
 // Member is one pgherd process in a fleet. Its methods are safe for concurrent use.

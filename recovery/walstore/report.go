@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -43,12 +44,22 @@ func (s *Service) Senders() []report.Sender {
 	return k.sender.Report()
 }
 
+func (s *Service) clients() (all []cluster.StoreClient) {
+	for _, c := range s.Senders() {
+		_, text := s.address()
+		port, _ := strconv.Atoi(text)
+		all = append(all, cluster.StoreClient{Store: s.cfg.Name, Port: port, Name: c.ApplicationName, User: c.User, Slot: c.Slot})
+	}
+	return all
+}
+
 // AddToInfo adds the state of the WAL store to what a member reports about itself.
 func (s *Service) AddToInfo(i fleet.Info) fleet.Info {
 	if s == nil {
 		return i
 	}
 	i.WALFailure, i.WAL = s.Failure(), s.info()
+	i.WAL.Clients = s.clients()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	i.Problems = slices.Concat(s.loginProblems, s.slotProblems)

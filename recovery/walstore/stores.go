@@ -84,6 +84,20 @@ func (st Stores) Find(name string) (isStore, reachable bool) {
 	})
 }
 
+// Clients implements failover.WALStores.
+func (st Stores) Clients() []cluster.StoreClient {
+	all := st.local.clients()
+	if st.fleet == nil {
+		return all
+	}
+	for _, s := range st.fleet.Statuses() {
+		if s.Name != st.member && s.Reachable {
+			all = append(all, s.WAL.Clients...)
+		}
+	}
+	return all
+}
+
 // Seal implements failover.WALStores.
 func (st Stores) Seal(ctx context.Context, number uint64) (all []decide.StoredWAL) {
 	var group sync.WaitGroup
