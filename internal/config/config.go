@@ -164,7 +164,8 @@ func (c *Config) setDefaults() {
 			MaxPreparedStatements: 200,
 			MaxPreparedSize:       64 << 20,
 		},
-		TCP: TCP{KeepAlive: true},
+		// Gateways forget a silent connection after a few minutes. Go gives all other sockets the same keepalives.
+		TCP: TCP{KeepAlive: true, KeepIdle: 15 * time.Second, KeepIntvl: 15 * time.Second},
 		Routing: Routing{CatchupWait: DefaultCatchupWait, DeferBegin: true, LoadBalanceMode: true, AllowSQLComments: true, CheckUnloggedTable: true,
 			ReadOnlyFunctions: []string{}, WriteFunctions: []string{}, PrimaryQueries: []string{}, RelcacheExpire: 5 * time.Minute},
 		Peers:       []string{},
