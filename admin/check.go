@@ -90,7 +90,7 @@ func newChecker(d Deps) *checker { return &checker{Deps: d, snap: d.Topology.Cur
 func (c *checker) checkAll(ctx context.Context, examine bool) error {
 	c.checkPorts()
 	c.checkRestart()
-	hasLeader := c.checkMembers()
+	hasLeader := c.checkMembers(ctx)
 	var leader leaderFacts
 	if hasLeader {
 		leader = c.askLeader(ctx, examine)

@@ -3,6 +3,9 @@ package admin
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"github.com/pgherd/pgherd/internal/report"
 )
@@ -42,19 +45,28 @@ func (c *checker) checkPorts() {
 
 // checkMembers checks the members of the fleet, or the WAL store of this process if it is standalone. It
 // returns false if the fleet has no leader.
-func (c *checker) checkMembers() (hasLeader bool) {
+func (c *checker) checkMembers(ctx context.Context) (hasLeader bool) {
 	if c.Fleet == nil {
 		if c.WALFailure != nil {
 			c.addWALFailure("wal", c.WALFailure())
 		}
 		return true
 	}
-	for _, m := range c.Fleet.Members() {
-		hasLeader = hasLeader || m.Role == "leader"
+	members := c.Fleet.Members()
+	hasLeader = slices.ContainsFunc(members, func(m Member) bool { return m.Role == "leader" })
+	var answers map[string][]report.Finding
+	if !hasLeader { // Only a leader tells this member about the others.
+		answers = c.Fleet.DiskProblems(ctx)
+	}
+	for _, m := range members {
 		subject := "member " + m.Name
 		if m.WrongKey {
 			c.add(subject, "failed", "the member has a different secret than the member that tried to reach it", "give all members the same "+
 				"fleet.secret_file, and restart those whose secret changed")
+			continue
+		}
+		if problems, answered := answers[m.Name]; answered && !m.Reachable {
+			c.addProblems(subject, problems)
 			continue
 		}
 		if !m.Reachable {
@@ -65,11 +77,21 @@ func (c *checker) checkMembers() (hasLeader bool) {
 		c.addProblems(subject, m.Problems)
 	}
 	if !hasLeader {
-		c.addCritical("fleet", "the fleet has no leader, so writes are blocked: a majority of its members must be running "+
-			"and able to reach each other",
-			"start the other members; if they are permanently lost, run pgherd fleet recover")
+		cause, hint := explainMissingLeader(answers, len(members))
+		c.addCritical("fleet", "the fleet has no leader, so writes are blocked: "+cause, hint)
 	}
 	return hasLeader
+}
+
+// explainMissingLeader takes the disk problems of the members that answer, and the size of the fleet.
+func explainMissingLeader(answers map[string][]report.Finding, size int) (cause, hint string) {
+	troubled := slices.DeleteFunc(slices.Sorted(maps.Keys(answers)), func(name string) bool { return len(answers[name]) == 0 })
+	if len(troubled) > 0 && 2*len(answers) > size {
+		return "a majority of its members must be able to write to state_dir",
+			"free or repair that disk on " + strings.Join(troubled, ", ") + "; the fleet then continues by itself"
+	}
+	return "a majority of its members must be running and able to reach each other",
+		"start the other members; if they are permanently lost, run pgherd fleet recover"
 }
 
 func (c *checker) addProblems(subject string, all []report.Finding) {

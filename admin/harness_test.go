@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/config"
+	"github.com/pgherd/pgherd/internal/report"
 	"github.com/pgherd/pgherd/internal/sqlstate"
 	"github.com/pgherd/pgherd/internal/wire"
 )
@@ -73,6 +74,8 @@ func (*fakeFleet) Name() string { return "a" }
 func (*fakeFleet) Ask(context.Context, MemberQuestion) []MemberAnswer {
 	return []MemberAnswer{{Member: "b", Err: wire.NewError("08006", "the member does not answer")}}
 }
+
+func (*fakeFleet) DiskProblems(context.Context) map[string][]report.Finding { return nil }
 
 func (*fakeFleet) Members() []Member {
 	at := time.Date(2024, 5, 6, 7, 8, 9, 0, time.UTC)

@@ -37,6 +37,8 @@ type Member struct {
 type Fleet interface {
 	Name() string // Name returns the name of this member.
 	Members() []Member
+	// DiskProblems has an entry for each member that answers, with the problem of its disk. It needs no leader.
+	DiskProblems(ctx context.Context) map[string][]report.Finding
 	// Ask makes all other members that serve clients call AnswerMember.
 	Ask(context.Context, MemberQuestion) []MemberAnswer
 	AddMember(ctx context.Context, name, address string, progress func(string)) error

@@ -16,6 +16,7 @@ import (
 type Deps struct {
 	Topology  *cluster.Topology
 	Store     Store
+	StateDir  string       // StateDir is where Store writes, for messages.
 	Writable  func() error // Writable returns why Store could not save. It may be nil.
 	Log       hclog.Logger
 	Instances func(cluster.NodeID) (Instance, error) // Instances returns an error for a node with access none.
@@ -74,8 +75,8 @@ type Instance interface {
 	FindInaccessibleFile(ctx context.Context) (file string, err error)
 }
 
-// Store persists the engine's decisions across restarts. *statedir.Store implements it. Only one
-// goroutine calls Save.
+// Store persists the engine's decisions across restarts. *statedir.Store implements it. Calls of Save
+// do not overlap.
 type Store interface {
 	Load() cluster.Record
 	Save(cluster.Record) error // Save returns once the record is durable.

@@ -55,6 +55,9 @@ type Engine struct {
 	writable func() error
 	examined atomic.Pointer[examinationResult] // examined is nil until Examine has completed.
 
+	stateDir  string
+	saveError atomic.Pointer[string] // saveError is nil unless the last save has failed or is overdue.
+
 	memberAccess MemberAccess
 	unusedLogins sync.Map // unusedLogins maps a Login to the time at which every member was refused.
 
@@ -73,7 +76,7 @@ func (e *Engine) stopped() <-chan struct{} { return e.currentRun.Load().done }
 func New(c decide.Config, d Deps) *Engine {
 	config := newSharedConfig(c.WithWALStores(d.WALStores))
 	e := &Engine{
-		config: config, topology: d.Topology, store: d.Store, log: d.Log.Named("failover"), eventLog: d.Events,
+		config: config, topology: d.Topology, store: d.Store, stateDir: d.StateDir, log: d.Log.Named("failover"), eventLog: d.Events,
 		runner:       &runner{config: config, topology: d.Topology, instances: d.Instances, sessions: d.Sessions, fleet: d.Fleet, stores: d.WALStores, conns: newActionConns(), log: d.Log.Named("failover")},
 		events:       make(chan decide.Event, 64),
 		requests:     make(chan request),
@@ -114,6 +117,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	l := loop{engine: e, group: &group, waiting: map[uint64]*waiter{}, hooks: hookQueue{ended: make(chan struct{}, 1)}}
 	config := *e.config.Load()
 	l.began = time.Now()
+	e.saveError.Store(nil)
 	for id := range e.watchers.nodes {
 		e.monitor(id).probeForNewLeader()
 	}

@@ -50,7 +50,7 @@ func (e *Engine) Explain(ctx context.Context, node cluster.NodeID, mode decide.M
 		x.Outlook = new(report.FailoverOutlook) // pgherd makes no failovers, but it does examine the nodes.
 	}
 	if x.Outlook != nil {
-		x.Outlook.Concerns = e.withLogicalWaits(ctx, e.lastConcerns())
+		x.Outlook.Concerns = append(e.saveProblems(), e.withLogicalWaits(ctx, e.lastConcerns())...)
 	} else {
 		x.Warnings = slices.Concat(x.Warnings, e.runner.harmToLaggards(ctx, node, laggards), e.harmToClusterRestart())
 	}

@@ -24,6 +24,7 @@ type loop struct {
 	waiting map[uint64]*waiter // waiting is keyed by request number.
 	queued  []decide.Event     // queued holds the results of synchronous actions until Step processes them.
 	hooks   hookQueue
+	saves   saveQueue
 	began   time.Time
 	// interrupts has for each node the function that cancels the last action that changes its WAL receiver.
 	interrupts [cluster.MaxNodes]context.CancelFunc
@@ -53,6 +54,10 @@ func (l *loop) run(ctx context.Context) {
 			look(&l.state)
 		case <-ticker.C:
 			ticker.Reset(sleep.Aligned(tickInterval))
+			l.retrySave(ctx)
+			l.step(ctx, decide.Tick{})
+		case err := <-l.saves.ended:
+			l.finishSave(err)
 			l.step(ctx, decide.Tick{})
 		case <-l.hooks.ended:
 			l.hooks.busy = false
@@ -228,15 +233,6 @@ func statusLogLevel(n cluster.NodeState) hclog.Level {
 		return hclog.Warn
 	}
 	return hclog.Info
-}
-
-func (l *loop) save(a decide.Action) error {
-	err := l.engine.store.Save(*a.Record)
-	if err != nil {
-		l.engine.log.Error("could not save cluster state", "error", err)
-	}
-	l.queued = append(l.queued, decide.Done{Op: a.Op, Kind: decide.Save, Node: a.Node, Err: err})
-	return err
 }
 
 func (l *loop) reply(a decide.Action, unsaved error) {

@@ -210,6 +210,9 @@ func (w *world) step(e Event) {
 }
 
 func (w *world) save(a Action) {
+	if a.Op == 0 && slices.ContainsFunc(w.finished, func(e Done) bool { return e.Kind == Save }) {
+		return // The engine drops a record while an operation's save is overdue.
+	}
 	if a.Record.Epoch < w.store.Epoch {
 		w.fail("the store's epoch went from %d to %d", w.store.Epoch, a.Record.Epoch)
 	}
@@ -220,7 +223,12 @@ func (w *world) save(a Action) {
 		w.store = *a.Record
 	}
 	w.point()
-	w.step(Done{Op: a.Op, Kind: Save, Node: a.Node, Err: err})
+	done := Done{Op: a.Op, Kind: Save, Node: a.Node, Err: err}
+	if a.Op != 0 && w.random != nil && w.random.IntN(3) == 0 {
+		w.finished = append(w.finished, done)
+		return
+	}
+	w.step(done)
 }
 
 func (w *world) fail(format string, args ...any) {

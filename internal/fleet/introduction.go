@@ -32,6 +32,8 @@ type introduction struct {
 	Term      uint64   `json:"Term,omitempty"`      // Term is its Raft term, which contains the fleet's identity.
 	Stateless bool     `json:"Stateless,omitempty"` // Stateless is set while it has no state to vote with.
 	Process   string   `json:"Process,omitempty"`   // Process tells the member from a copy of it. Earlier releases do not send it.
+
+	DiskProblems findings `json:"DiskProblems,omitempty"`
 }
 
 func (m *Member) introduction() introduction {
@@ -39,8 +41,12 @@ func (m *Member) introduction() introduction {
 	if system == "" {
 		system = m.Store.Load().SystemIdentifier
 	}
-	return introduction{Name: m.Name, Listed: m.Members, Agreed: m.agreedMembers(), System: system, Leader: m.knownLeader(),
+	i := introduction{Name: m.Name, Listed: m.Members, Agreed: m.agreedMembers(), System: system, Leader: m.knownLeader(),
 		Applied: m.raft().AppliedIndex(), Last: m.position(), Term: m.term(), Stateless: m.stateless.Load(), Process: m.process}
+	if p, found := m.raft().diskProblem(); found {
+		i.DiskProblems = findings{p}
+	}
+	return i
 }
 
 // checkJoinable returns the reason why the process that sent i cannot become the member called name of

@@ -206,6 +206,9 @@ func (m *Member) info() Info {
 	if p, found := m.stateFileProblem(); found {
 		i.Problems = append(slices.Clip(i.Problems), p)
 	}
+	if p, found := m.raft().diskProblem(); found {
+		i.Problems = append(slices.Clip(i.Problems), p)
+	}
 	if p, found := m.copyProblem(); found {
 		i.Problems = append(slices.Clip(i.Problems), p)
 	}
@@ -298,6 +301,7 @@ func (m *Member) runRaft(process context.Context) error {
 	group.Go(func() { m.watchAddress(serving) })
 	group.Go(func() { m.watchLease(serving) })
 	group.Go(func() { m.watchCutOff(serving) })
+	group.Go(func() { n.watchDisk(serving) })
 	group.Go(func() { m.syncStateFile(serving) })
 	group.Go(func() { m.findFleet(serving, sync.OnceFunc(func() { close(surveyed) })) })
 	group.Go(func() { m.watchLeader(ctx, surveyed) })

@@ -13,9 +13,10 @@ import (
 // votes nor appends entries, and follows the leader through the fleet's heartbeats alone.
 type retryingStore struct {
 	raft.StableStore
-	log    hclog.Logger
-	closed chan struct{}
-	once   sync.Once
+	log     hclog.Logger
+	closed  chan struct{}
+	once    sync.Once
+	failure lastError // failure is the result of the last write of the term.
 }
 
 const storeRetryDelay = 200 * time.Millisecond
@@ -28,8 +29,12 @@ func newRetryingStore(store raft.StableStore, log hclog.Logger) *retryingStore {
 // keys, whose errors Raft can handle.
 func (s *retryingStore) SetUint64(key []byte, value uint64) error {
 	err := s.StableStore.SetUint64(key, value)
-	if err == nil || string(key) != keyTerm {
+	if string(key) != keyTerm {
 		return err
+	}
+	s.failure.set(err)
+	if err == nil {
+		return nil
 	}
 	s.log.Error("cannot take part in votes: could not write the Raft state; retrying", "error", err)
 	for err != nil {
@@ -40,6 +45,7 @@ func (s *retryingStore) SetUint64(key []byte, value uint64) error {
 		}
 		err = s.StableStore.SetUint64(key, value)
 	}
+	s.failure.set(nil)
 	s.log.Info("Raft state written; taking part in votes again")
 	return nil
 }

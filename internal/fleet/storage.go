@@ -28,6 +28,7 @@ type storage struct {
 	config    *raft.Config
 	store     *boltdb.BoltStore // store and snapshots are nil until open succeeds.
 	snapshots *raft.FileSnapshotStore
+	isFull    atomic.Bool // isFull is set if reserveSpace has found no free space.
 }
 
 func newStorage(c Config, log hclog.Logger) *storage {
@@ -105,10 +106,11 @@ func (s *storage) setAside(suffix string) error {
 // stallLimit is how long a leader's disk may take for one write before another member takes over.
 const stallLimit = 4 * time.Second
 
-// timedLog wraps Raft's log store and tracks how long the current write has been running.
+// timedLog wraps Raft's log store and tracks how long the current write has been running, and how the last one ended.
 type timedLog struct {
 	raft.LogStore
-	began atomic.Pointer[time.Time] // began is nil between writes.
+	began   atomic.Pointer[time.Time] // began is nil between writes.
+	failure lastError
 }
 
 // StoreLogs implements raft.LogStore.
@@ -116,7 +118,9 @@ func (l *timedLog) StoreLogs(entries []*raft.Log) error {
 	now := time.Now()
 	l.began.Store(&now)
 	defer l.began.Store(nil)
-	return l.LogStore.StoreLogs(entries)
+	err := l.LogStore.StoreLogs(entries)
+	l.failure.set(err)
+	return err
 }
 
 func (l *timedLog) stalled() bool {

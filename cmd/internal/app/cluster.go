@@ -112,6 +112,7 @@ func (comp *components) buildEngines(store recordStore, stores walstore.Stores) 
 		return comp.sessions.AwaitTransactions(ctx, node)
 	}
 	d := failover.Deps{Topology: comp.topology, Store: store, Writable: store.CheckWritable, Log: comp.log, Instances: instanceAs[failover.Instance](comp.instances.Get), Sessions: allSessions{transactions, comp.fleet}, Events: comp.events, WALStores: stores}
+	d.StateDir = cfg.StateDir
 	d.InUse = comp.pools.ConnectedTo
 	if comp.fleet != nil {
 		d.Store, d.Fleet, d.Members, d.MemberAccess = comp.fleet, comp.fleet, comp.fleet.Size, comp.fleet

@@ -41,6 +41,11 @@ func (c fleetConsole) Ask(ctx context.Context, q admin.MemberQuestion) (all []ad
 	return all
 }
 
+// DiskProblems implements admin.Fleet.
+func (c fleetConsole) DiskProblems(ctx context.Context) map[string][]report.Finding {
+	return c.m.DiskProblems(ctx)
+}
+
 // Members returns the rows of SHOW POOL_FLEET.
 func (c fleetConsole) Members() (all []admin.Member) {
 	statuses := c.m.Statuses()
