@@ -42,3 +42,21 @@ users:
 		t.Errorf("alice would log in with another user's password: %q", got)
 	}
 }
+
+// TestKeepalives checks that a gateway sees traffic on an idle connection, unless the user has chosen the system's value.
+func TestKeepalives(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]time.Duration{"": 15 * time.Second, "tcp: {keepidle: 0s}": 0, "tcp: {keepidle: 1h}": time.Hour} {
+		path := filepath.Join(t.TempDir(), "pgherd.yaml")
+		if err := os.WriteFile(path, []byte("nodes: [{host: 127.0.0.1}]\nmonitor: {user: m}\nauth: {type: trust}\n"+setting), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		cfg, err := config.Load(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := Pool(cfg, nil, 1, nil).TCP; !got.KeepAlive || got.KeepIdle != want {
+			t.Errorf("%q: %+v", setting, got)
+		}
+	}
+}
