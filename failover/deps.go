@@ -53,6 +53,7 @@ type Instance interface {
 	SystemIdentifier() (string, error)
 	SaveStartOptions() error
 	RestoreStartOptions() error
+	Flush(ctx context.Context) error
 	StartBlocked() bool
 	// CheckRestartable returns why the server would not start again, or nil.
 	CheckRestartable(ctx context.Context) error

@@ -51,7 +51,9 @@ func (h hold) save(dir string) (err error) {
 	if h != (hold{}) {
 		own = filepath.Join(dir, cmp.Or(h.Unit, "primary")+holdSuffix)
 		data, _ := json.Marshal(h) // It has only plain fields.
-		err = durable.WriteFile(own, data)
+		if err := durable.WriteFile(own, data); err != nil {
+			return err // An earlier file still marks the primary.
+		}
 	}
 	for _, path := range holdFiles(dir) {
 		if path != own {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgherd/pgherd/failover/decide"
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/sleep"
 )
 
@@ -34,8 +35,8 @@ func (r *runner) checkDataDir(ctx context.Context, c *pgx.Conn, i Instance, id c
 // checkNoOtherNode returns an error if the server in i's data directory belongs to a node other than
 // id.
 func (r *runner) checkNoOtherNode(ctx context.Context, i Instance, id cluster.NodeID) error {
-	if running, err := i.Running(); err != nil || !running {
-		return nil // Stopping the server will report any error.
+	if running, err := i.Running(); !running && !host.IsDiskFailure(err) {
+		return nil // Stopping the server will report any other error.
 	}
 	for _, n := range r.topology.Current().ConfiguredNodes() {
 		if n.ID == id || !n.PGUp {

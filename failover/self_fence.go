@@ -33,16 +33,24 @@ type SelfFence struct {
 	HostStops func() bool // HostStops reports whether pgherd stops because its host does.
 
 	own       decide.OwnPrimary
-	hold      hold  // hold is zero while no primary is guarded.
-	saved     *hold // saved is nil until the first save.
+	hold      hold          // hold is zero while no primary is guarded.
+	saved     *hold         // saved is what the latest write stores. It is nil if there was none, or if it has failed.
+	saving    chan error    // saving gets the result of the write in progress, and is nil without one.
+	saveLimit time.Duration // saveLimit is how long a write may delay a step, or 0 for no limit.
 	lastError string
 }
 
 // Run guards the primary on this host until ctx ends.
 func (f *SelfFence) Run(ctx context.Context) {
 	f.load()
+	f.saveLimit = selfFenceInterval
 	for sleep.Period(ctx, selfFenceInterval) {
 		f.step(ctx, time.Now())
+	}
+	f.saveLimit = 0
+	if f.saving != nil {
+		f.awaitSave()
+		f.save() // The hold may have changed during that write.
 	}
 	f.leave()
 }
@@ -188,10 +196,33 @@ func (f *SelfFence) isStandbyOnDisk() bool {
 	return err == nil && mode.Standby
 }
 
+// save writes the hold if it has changed. A write that exceeds saveLimit continues in the background, because a disk
+// that hangs must not keep the primary running.
 func (f *SelfFence) save() {
-	changed := f.saved == nil || *f.saved != f.hold
-	if changed && !f.failed("self_fence could not write to state_dir", f.hold.save(f.StateDir)) {
-		f.saved = new(f.hold)
+	if f.saving == nil {
+		if f.saved != nil && *f.saved == f.hold {
+			return
+		}
+		h, result := f.hold, make(chan error, 1)
+		f.saved, f.saving = &h, result
+		go func() { result <- h.save(f.StateDir) }()
+	}
+	f.awaitSave()
+}
+
+// awaitSave waits up to saveLimit for the write in progress.
+func (f *SelfFence) awaitSave() {
+	var overdue <-chan time.Time
+	if f.saveLimit > 0 {
+		overdue = time.After(f.saveLimit)
+	}
+	select {
+	case <-overdue:
+	case err := <-f.saving:
+		f.saving = nil
+		if f.failed("self_fence could not write to state_dir", err) {
+			f.saved = nil
+		}
 	}
 }
 

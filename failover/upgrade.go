@@ -156,6 +156,9 @@ func (r *runner) verifyUpgraded(ctx context.Context, i Instance, a decide.Action
 	if err != nil {
 		return f, err
 	}
+	if err := i.Flush(ctx); err != nil { // The node is about to have the only copy of the data.
+		return f, err
+	}
 	switch before := r.upgradeInventory.Load(); {
 	case a.To != cluster.NoNode:
 		f.Differences = r.compareUpgraded(ctx, r.takeInventory(ctx, a.To), a.Node)

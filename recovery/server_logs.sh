@@ -9,6 +9,7 @@ max_files=10 max_size=16M max_copies=3
 if [ -d "${3-}" ] && [ "$3" != "$2" ]; then
 	mkdir -p -- "$2"
 	cp -R -- "$3/." "$2"
+	find "$2" -exec sync -- {} +
 	rm -rf -- "$3"
 fi
 
@@ -23,6 +24,7 @@ mkdir -p -- "$copy"
 printf '%s\n' "$files" | while read -r _ file; do
 	tail -c $max_size -- "$file" >"$copy/${file##*/}"
 done
+sync -- "$copy"/* "$copy" "$2"
 printf %s "$copy"
 
 cd -- "$2"

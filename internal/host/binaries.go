@@ -95,6 +95,7 @@ func binDirsFromPath(ctx context.Context, h Host) []string {
 // findBinDir returns the first directory that has a wanted server version and the required programs.
 func findBinDir(ctx context.Context, h Host, dirs []string, want func(major int) bool, description, packageName string) (string, error) {
 	var tried []string
+	var diskErr error
 	remedy := ErrNotInstalled
 	for _, dir := range dirs {
 		major, err := serverMajor(ctx, h, dir)
@@ -106,10 +107,16 @@ func findBinDir(ctx context.Context, h Host, dirs []string, want func(major int)
 		if ctx.Err() != nil {
 			return "", ctx.Err()
 		}
+		if IsDiskFailure(err) {
+			diskErr = err
+		}
 		if !errors.Is(err, errNoServer) {
 			remedy = errors.New("install or repair the server package")
 		}
 		tried = append(tried, dir+" ("+rejectionReason(major, err)+")")
+	}
+	if diskErr != nil {
+		return "", fmt.Errorf("could not read the programs of %s: %w", description, diskErr)
 	}
 	return "", fmt.Errorf("could not find the programs of %s in %s or PATH: %w (%s on Debian)",
 		description, strings.Join(tried, ", "), remedy, packageName)

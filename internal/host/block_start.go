@@ -41,8 +41,9 @@ func (i *Instance) isSupervised(ctx context.Context) bool {
 // running.
 func (i *Instance) blockStart(ctx context.Context) error {
 	i.startBlocked = true
-	// PostgreSQL's own message only calls the permissions invalid, so the system log gets the reason.
-	const script = `chmod o+x "$1" && { timeout 5 logger -t pgherd -p daemon.warning "$2" >/dev/null 2>&1 & }`
+	// PostgreSQL's own message only calls the permissions invalid, so the system log gets the reason. A stop
+	// waits neither for that nor for the disk.
+	const script = `chmod o+x "$1" && { sync -- "$1" & timeout 5 logger -t pgherd -p daemon.warning "$2" & } >/dev/null 2>&1`
 	notice := fmt.Sprintf("pgherd keeps node %d stopped by making the permissions of %s invalid. RECOVER NODE undoes that. "+
 		"To start it without pgherd, make sure that no other node has replaced it, and run: chmod o-x %[2]s", i.node.ID, ShellWord(i.node.DataDirectory))
 	_, err := i.host.Run(ctx, Command{Path: "sh", Args: []string{"-c", script, "pgherd", i.node.DataDirectory, notice}})

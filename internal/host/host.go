@@ -19,6 +19,7 @@ type Host interface {
 	Tail(path string, n int64) ([]byte, error)
 	// WriteFile replaces path atomically and durably.
 	WriteFile(path string, data []byte, mode fs.FileMode) error
+	// Rename and RemoveAll are durable when they return.
 	Rename(old, new string) error
 	RemoveAll(path string) error
 	// MkdirAll creates the missing directories of path and assigns them to the owner.
@@ -31,7 +32,7 @@ type Host interface {
 	// DirSize returns the total size in bytes of the files under path. It follows the symbolic links of
 	// pg_tblspc and pg_wal.
 	DirSize(path string) (uint64, error)
-	// RealPath resolves the symbolic links in path.
+	// RealPath resolves the symbolic links in path, except those on a disk that has failed.
 	RealPath(path string) (string, error)
 	// ProcessDir returns the working directory of a live process, or fs.ErrNotExist if there is no such
 	// process.

@@ -40,6 +40,7 @@ type Instance struct {
 	host         Host
 	node         cluster.Node
 	bin          string
+	binErr       error  // binErr is why bin is unknown, or nil.
 	startBlocked bool   // startBlocked is set between blockStart and unblockStart.
 	logPath      string // logPath overrides LogFile with a path inside the data directory.
 
@@ -95,6 +96,9 @@ func (i *Instance) wrapError(what string, err error) error {
 
 // run runs one of the instance's programs with untranslated messages.
 func (i *Instance) run(ctx context.Context, c Command) ([]byte, error) {
+	if i.binErr != nil {
+		return nil, i.binErr
+	}
 	c.Path = filepath.Join(i.bin, c.Path)
 	c.Env = append([]string{"LC_ALL=C"}, c.Env...)
 	return i.host.Run(ctx, c)
@@ -163,6 +167,9 @@ func (i *Instance) startOnce(ctx context.Context, wasBlocked, bypassBusyUnit boo
 }
 
 func (i *Instance) startByPgCtl(ctx context.Context, options []string) error {
+	if i.binErr != nil {
+		return i.binErr
+	}
 	if err := i.prepareLog(); err != nil {
 		return i.wrapError("could not create the server log file", err)
 	}
@@ -198,15 +205,27 @@ func (i *Instance) pgCtlArgs(ctx context.Context, action string) []string {
 // example after a power failure. PostgreSQL still detects orphaned backends through their shared
 // memory.
 func (i *Instance) removeStalePidFile() error {
-	pid, err := i.postmasterPID()
-	if err != nil || pid == 0 {
+	p, err := i.readPidFile()
+	if p.blank {
+		return i.removeBlankPidFile()
+	}
+	if err != nil || p.pid == 0 {
 		return err
 	}
-	processExists, err := i.host.Exists(filepath.Join("/proc", strconv.Itoa(pid)))
+	processExists, err := i.host.Exists(filepath.Join("/proc", strconv.Itoa(p.pid)))
 	if err != nil || !processExists {
 		return err
 	}
 	if running, err := i.Running(); err != nil || running {
+		return err
+	}
+	return i.host.RemoveAll(i.file("postmaster.pid"))
+}
+
+// removeBlankPidFile removes a postmaster.pid whose contents were lost in a power failure, because PostgreSQL refuses
+// to start with it. A server that is about to write the file already runs in the data directory.
+func (i *Instance) removeBlankPidFile() error {
+	if pids, err := i.host.ServerProcesses(i.node.DataDirectory); err != nil || len(pids) > 0 {
 		return err
 	}
 	return i.host.RemoveAll(i.file("postmaster.pid"))

@@ -65,9 +65,24 @@ func currentUserHost() (Host, error) {
 }
 
 func (l *localHost) ReadFile(path string) ([]byte, error) { return os.ReadFile(path) }
-func (l *localHost) RemoveAll(path string) error          { return os.RemoveAll(path) }
 
-func (l *localHost) RealPath(path string) (string, error) { return filepath.EvalSymlinks(path) }
+func (l *localHost) RemoveAll(path string) error {
+	if exists, err := l.Exists(path); err != nil || !exists {
+		return err
+	}
+	if err := os.RemoveAll(path); err != nil {
+		return err
+	}
+	return syncDir(filepath.Dir(filepath.Clean(path)))
+}
+
+func (l *localHost) RealPath(path string) (string, error) {
+	resolved, err := filepath.EvalSymlinks(path)
+	if IsDiskFailure(err) {
+		return followReadableLinks(path, maxLinks), nil
+	}
+	return resolved, err
+}
 
 func (l *localHost) ReadDir(path string) ([]fs.DirEntry, error) { return os.ReadDir(path) }
 
@@ -98,7 +113,6 @@ func (l *localHost) Exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// Rename is durable when it returns.
 func (l *localHost) Rename(old, new string) error {
 	if err := os.Rename(old, new); err != nil {
 		return err

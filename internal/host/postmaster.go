@@ -17,6 +17,7 @@ type postmaster struct {
 type pidFile struct {
 	postmaster
 	status string // status is starting, ready, standby or stopping.
+	blank  bool   // blank is set if the file exists, and is empty or has only zero bytes.
 }
 
 func (i *Instance) readPidFile() (pidFile, error) {
@@ -24,13 +25,17 @@ func (i *Instance) readPidFile() (pidFile, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return pidFile{}, i.wrapError("could not read postmaster.pid", err)
 	}
+	if err == nil && strings.Trim(string(data), "\x00") == "" {
+		return pidFile{blank: true}, nil
+	}
 	var lines [8]string
 	copy(lines[:], strings.Split(string(data), "\n"))
 	pid, err := strconv.Atoi(strings.TrimSpace(lines[0]))
 	if err != nil {
 		return pidFile{}, nil // The file is missing or still being written, so the server is not running yet.
 	}
-	return pidFile{postmaster{max(pid, -pid), lines[2]}, strings.TrimSpace(lines[7])}, nil // The PID is negative in single-user mode.
+	pid = max(pid, -pid) // The PID is negative in single-user mode.
+	return pidFile{postmaster: postmaster{pid, lines[2]}, status: strings.TrimSpace(lines[7])}, nil
 }
 
 // postmasterPID returns the PID in postmaster.pid, or 0 if there is none.

@@ -103,7 +103,9 @@ func (f remoteFiles) Rename(old, new string) error {
 }
 
 func (f remoteFiles) RemoveAll(path string) error {
-	_, err := f.runScript(dirOpTimeout, nil, `exec rm -rf -- "$1"`, path)
+	const script = `[ -e "$1" ] || [ -L "$1" ] || exec rm -rf -- "$1"
+rm -rf -- "$1" && exec sync -- "$2"`
+	_, err := f.runScript(dirOpTimeout, nil, script, path, filepath.Dir(filepath.Clean(path)))
 	return err
 }
 
@@ -185,6 +187,9 @@ func (f remoteFiles) DirSize(path string) (uint64, error) {
 
 func (f remoteFiles) RealPath(path string) (string, error) {
 	out, err := f.runFileScript(`readlink -zev -- "$1"`, path)
+	if IsDiskFailure(err) {
+		out, err = f.runFileScript(`readlink -zmv -- "$1"`, path)
+	}
 	return strings.TrimSuffix(string(out), "\x00"), err
 }
 
@@ -194,9 +199,12 @@ func (f remoteFiles) ProcessDir(pid int) (string, error) {
 }
 
 // isServerInDirScript defines a shell function that tests whether process $pid is a PostgreSQL process
-// whose working directory is $1. It compares inodes, so different paths to the same directory match.
+// whose working directory is $1. It compares inodes, so different paths to the same directory match. If the
+// inode cannot be read, as on a disk that has failed, it compares the paths.
 const isServerInDirScript = `works() {
-	read -r name <"/proc/$pid/comm" && case $name in postgres|postmaster) [ "/proc/$pid/cwd" -ef "$1" ] ;; *) false ;; esac
+	read -r name <"/proc/$pid/comm" && case $name in postgres|postmaster) ;; *) false ;; esac || return
+	[ "/proc/$pid/cwd" -ef "$1" ] && return
+	[ ! -e "/proc/$pid/cwd" ] && cwd=$(readlink "/proc/$pid/cwd") && [ "$cwd" = "$(readlink -m -- "$1")" ]
 } 2>/dev/null
 `
 

@@ -85,7 +85,8 @@ func (i *Instance) FinishCrashRecovery(ctx context.Context) error {
 
 // runCrashRecovery recovers the directory of a crashed primary, as pg_rewind would. Crash recovery
 // normally ends by removing old WAL, but the rewind needs the WAL from the last checkpoint before the
-// divergence, so runCrashRecovery retains all of it.
+// divergence, so runCrashRecovery retains all of it. Unlike pg_rewind, it leaves fsync on: the directory must
+// survive a power failure before the rewind begins.
 func (i *Instance) runCrashRecovery(ctx context.Context) (err error) {
 	c, err := i.Control(ctx)
 	if err != nil || c.CleanlyStopped() {
@@ -97,7 +98,7 @@ func (i *Instance) runCrashRecovery(ctx context.Context) (err error) {
 		}
 		defer func() { err = errors.Join(err, i.blockStart(context.WithoutCancel(ctx))) }()
 	}
-	args := append([]string{"--single", "-F", "-D", i.node.DataDirectory}, i.startOptions()...)
+	args := append([]string{"--single", "-D", i.node.DataDirectory}, i.startOptions()...)
 	_, err = i.run(ctx, Command{Path: "postgres", Args: append(args, "-c", "wal_keep_size=1TB", "template1"), Stdin: strings.NewReader("")})
 	return err
 }
@@ -106,7 +107,9 @@ func (i *Instance) runCrashRecovery(ctx context.Context) (err error) {
 // that belongs to root, with writable copies. pg_rewind overwrites every file that the source also has,
 // and would otherwise fail halfway.
 func (i *Instance) makeFilesWritable(ctx context.Context) error {
-	const script = `for file; do cp -- "$file" "$file.pgherd" && chmod u+w -- "$file.pgherd" && mv -f -- "$file.pgherd" "$file" || exit; done`
+	const script = `for file; do
+	cp -f -- "$file" "$file.pgherd" && chmod u+w -- "$file.pgherd" && sync -- "$file.pgherd" && mv -f -- "$file.pgherd" "$file" || exit
+done`
 	_, err := i.host.Run(ctx, Command{Path: "find", Args: []string{"-H", i.node.DataDirectory,
 		"-type", "f", "-readable", "!", "-writable", "-exec", "sh", "-c", script, "sh", "{}", "+"}})
 	return err

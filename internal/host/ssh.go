@@ -15,7 +15,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -109,13 +108,23 @@ func (r *Remote) run(ctx context.Context, c Command, disconnectDelay time.Durati
 	done, wg := make(chan struct{}), new(sync.WaitGroup)
 	wg.Go(func() { writeStdin(ctx, stdinWriter, head, c.Stdin, done) })
 	wg.Go(func() { disconnectLater(ctx, disconnect, disconnectDelay, done) })
+	loggedIn := false
+	onLogin := func() {
+		loggedIn = true
+		finishLogin(nil)
+		sleep.NoteAnswer(ctx)
+	}
 	out, err = r.local.Run(sshCtx, Command{Path: "ssh", Args: r.arguments("--", r.config.Host, commandLine(c)), Stdin: in, Stderr: c.Stderr,
-		onRemoteStart: func() { finishLogin(nil); sleep.NoteAnswer(ctx) }, outputLimit: c.outputLimit})
+		onRemoteStart: onLogin, outputLimit: c.outputLimit})
 	_ = in.Close() // Closing the read end unblocks the writer.
 	close(done)
 	wg.Wait()
 	if err != nil {
 		err = r.classifyError(ctx, c, err)
+	}
+	if exit, ok := errors.AsType[*ExitError](err); ok && !loggedIn && endsWithDiskFailure(exit.Stderr) {
+		// sshd has outlived the host's system disk, and cannot start a shell.
+		err = fmt.Errorf("ssh %s: %w: %s", r, cluster.ErrHostUnreachable, exit.Stderr)
 	}
 	return out, err
 }
@@ -166,7 +175,7 @@ func (r *Remote) arguments(rest ...string) []string {
 	if r.config.IdentityFile != "" {
 		options = append(options, "IdentitiesOnly=yes", "IdentityFile="+quoteOption(r.config.IdentityFile))
 	}
-	if r.config.Socket != "" && ensureOwnDirectory(filepath.Dir(r.config.Socket)) {
+	if r.config.Socket != "" && canShareAt(r.config.Socket) {
 		options = append(options, "ControlMaster=auto", "ControlPersist=60", "ControlPath="+quoteOption(r.config.Socket))
 	}
 	args := []string{"-T", "-l", r.config.User, "-p", strconv.Itoa(r.config.Port)}
@@ -177,14 +186,6 @@ func (r *Remote) arguments(rest ...string) []string {
 		rest = append(rest, "--", r.config.Host)
 	}
 	return append(args, rest...)
-}
-
-// ensureOwnDirectory creates dir again if a cleaner of temporary files has removed it, and reports whether it
-// belongs to this user. Another user could have taken the name meanwhile, and would receive the commands.
-func ensureOwnDirectory(dir string) bool {
-	_ = os.Mkdir(dir, 0o700) // The directory usually exists.
-	var info syscall.Stat_t
-	return syscall.Lstat(dir, &info) == nil && info.Mode&syscall.S_IFMT == syscall.S_IFDIR && int(info.Uid) == os.Geteuid()
 }
 
 // quoteOption quotes a path for an ssh option. ssh splits values at spaces and expands % sequences.

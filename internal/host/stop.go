@@ -114,9 +114,9 @@ func (i *Instance) abortUnit(ctx context.Context, p postmaster, timeout time.Dur
 }
 
 // killAll sends SIGKILL until no PostgreSQL process runs in the data directory. It kills the postmaster
-// first, which would otherwise start new processes.
+// first, which would otherwise start new processes. If the disk has failed, the postmaster is killed with the rest.
 func (i *Instance) killAll(ctx context.Context) error {
-	if err := i.killPostmaster(); err != nil {
+	if err := i.killPostmaster(); err != nil && !IsDiskFailure(err) {
 		return err
 	}
 	for {

@@ -2,17 +2,20 @@ package host_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/pgherd/pgherd/internal/cluster"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -165,4 +168,53 @@ func TestStopFastOfAHungServer(t *testing.T) {
 func awaitShutdown(t *testing.T, conn *pgx.Conn) {
 	t.Helper()
 	pgtest.Await(t, 10*time.Second, "the shutdown", func() bool { return conn.Ping(t.Context()) != nil })
+}
+
+// fakeServer starts a process with PostgreSQL's name in a new directory, and returns an instance without programs.
+func fakeServer(t *testing.T, h host.Host, parent string) *host.Instance {
+	t.Helper()
+	dir := filepath.Join(parent, rand.Text())
+	must(t, h.MkdirAll(dir, 0o700))
+	var server sync.WaitGroup
+	t.Cleanup(server.Wait)
+	server.Go(func() { // The command ends with a signal.
+		_, _ = h.Run(t.Context(), host.Command{Path: "sh", Dir: dir,
+			Args: []string{"-c", "mkfifo never && printf postgres >/proc/$$/comm && read -r _ <never"}})
+	})
+	pgtest.Await(t, 30*time.Second, "the process to start", func() bool {
+		pids, _ := h.ServerProcesses(dir)
+		return len(pids) == 1
+	})
+	return host.OpenWithoutPrograms(h, cluster.Node{DataDirectory: dir}, syscall.EIO)
+}
+
+// forbiddenHost may read no file.
+type forbiddenHost struct{ host.Host }
+
+func (forbiddenHost) ReadFile(string) ([]byte, error) { return nil, syscall.EACCES }
+
+// TestStopOnFailedDisk checks that a server is killed although postmaster.pid cannot be read, and that its neighbor
+// is not. A missing permission proves nothing about the server.
+func TestStopOnFailedDisk(t *testing.T) {
+	t.Parallel()
+	sshd := pgtest.SSHD(t)
+	local, err := host.Local(sshd.Dir)
+	must(t, err)
+	for _, h := range []host.Host{local, sshd.Remote()} {
+		first, second := fakeServer(t, h, sshd.Dir), fakeServer(t, h, sshd.Dir)
+		if err := host.Open(forbiddenHost{h}, first.Node(), "").Stop(t.Context(), host.Immediate); !errors.Is(err, syscall.EACCES) {
+			t.Errorf("%T: without permission: %v", h, err)
+		}
+		pgtest.FailReads(t, filepath.Join(first.DataDirectory(), "postmaster.pid"))
+		pgtest.FailReads(t, filepath.Join(second.DataDirectory(), "postmaster.pid"))
+		must(t, first.Stop(t.Context(), host.Immediate))
+		for _, c := range []struct {
+			server *host.Instance
+			want   host.StopResult
+		}{{first, host.NotRunning}, {second, host.Killed}, {second, host.NotRunning}} {
+			if got, err := c.server.StopWrites(t.Context(), time.Second); got != c.want || err != nil {
+				t.Errorf("%T: StopWrites() = %v, %v, want %v", h, got, err, c.want)
+			}
+		}
+	}
 }

@@ -25,6 +25,9 @@ const (
 func (i *Instance) StopWrites(ctx context.Context, grace time.Duration) (StopResult, error) {
 	deadline := time.Now().Add(grace)
 	p, err := i.runningPostmaster()
+	if IsDiskFailure(err) {
+		return i.stopOnFailedDisk(ctx)
+	}
 	if err != nil || p.pid == 0 {
 		return NotRunning, err
 	}
@@ -46,4 +49,12 @@ func (i *Instance) StopWrites(ctx context.Context, grace time.Duration) (StopRes
 		return Killed, nil
 	}
 	return ShuttingDown, nil
+}
+
+// stopOnFailedDisk kills a server that could not write a shutdown checkpoint anyway.
+func (i *Instance) stopOnFailedDisk(ctx context.Context) (StopResult, error) {
+	if pids, err := i.host.ServerProcesses(i.node.DataDirectory); err != nil || len(pids) == 0 {
+		return NotRunning, err
+	}
+	return Killed, i.forceStop(ctx)
 }

@@ -76,3 +76,13 @@ func (i *Instance) ServerOf(ctx context.Context, conn *pgx.Conn, systemID string
 	other.bin, err = FindBinaries(ctx, i.host, dir)
 	return other, err
 }
+
+// Flush writes the data directory, its WAL and its tablespaces to their disks. PostgreSQL flushes only what it has
+// written itself, and so neither the result of pg_upgrade --no-sync nor the files that an administrator has copied.
+func (i *Instance) Flush(ctx context.Context) error {
+	const script = `for dir in . pg_wal pg_tblspc/*; do [ ! -d "$dir" ] || sync -f "$dir" || exit; done`
+	if _, err := i.host.Run(ctx, Command{Path: "sh", Args: []string{"-c", script}, Dir: i.node.DataDirectory}); err != nil {
+		return i.wrapError("could not flush the data directory", err)
+	}
+	return nil
+}

@@ -88,20 +88,27 @@ func (h *Hosts) remote(id cluster.NodeID, s config.SSH) (host.Host, error) {
 	if r := h.remotes[id]; r != nil {
 		return r, nil
 	}
-	if h.socketDir == "" {
-		dir, err := os.MkdirTemp("", "pgherd-ssh-")
-		if err != nil {
-			return nil, fmt.Errorf("could not create a directory for SSH control sockets: %w", err)
-		}
-		h.socketDir = dir
-	}
 	r, err := host.NewRemote(host.SSH{User: s.User, Host: s.Host, Port: s.Port, IdentityFile: s.IdentityFile, KnownHostsFile: s.KnownHostsFile,
-		Options: s.Options, ConnectTimeout: s.ConnectTimeout, Socket: filepath.Join(h.socketDir, strconv.Itoa(int(id)))})
+		Options: s.Options, ConnectTimeout: s.ConnectTimeout, Socket: h.allocateSocket(id)})
 	if err != nil {
 		return nil, err
 	}
 	h.remotes[id] = r
 	return r, nil
+}
+
+// allocateSocket returns the path for a node's control socket. If no directory can be created, it returns "", and
+// each command logs in by itself. The caller holds mu.
+func (h *Hosts) allocateSocket(id cluster.NodeID) string {
+	for _, parent := range []string{os.TempDir(), "/dev/shm"} {
+		if h.socketDir == "" {
+			h.socketDir, _ = os.MkdirTemp(parent, "pgherd-ssh-")
+		}
+	}
+	if h.socketDir == "" {
+		return ""
+	}
+	return filepath.Join(h.socketDir, strconv.Itoa(int(id)))
 }
 
 // Close closes all SSH connections. No host may be used afterward.

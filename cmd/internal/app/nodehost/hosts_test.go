@@ -38,3 +38,12 @@ func TestOpen(t *testing.T) {
 		t.Errorf("the directory of the control sockets: %v", err)
 	}
 }
+
+func TestOpenWithoutTemporaryDirectory(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir()+"/missing")
+	hosts := New([]config.Node{{Access: config.AccessSSH, DataDirectory: "/data", SSH: config.SSH{Host: "127.0.0.1"}}})
+	defer hosts.Close()
+	if _, err := hosts.Open(0); err != nil {
+		t.Error(err)
+	}
+}

@@ -66,12 +66,32 @@ func (i *Instances) Forget(nodes []cluster.NodeID) {
 func (i *Instances) node(id cluster.NodeID) cluster.Node { return i.topology.Current().Nodes[id].Node }
 
 // Get returns a node's instance and opens it if necessary. For an empty data directory it uses binaries
-// of the primary's major version, because the directory will become a copy of the primary.
+// of the primary's major version, because the directory will become a copy of the primary. If the node's disk has
+// failed, the instance can still stop its server.
 func (i *Instances) Get(id cluster.NodeID) (*host.Instance, error) {
 	if o := i.entries[id].Load(); o != nil && o.instance != nil && !i.mayHaveChanged(id, o) {
 		return o.instance, nil
 	}
-	return i.Reopen(id)
+	instance, err := i.Reopen(id)
+	if host.IsDiskFailure(err) {
+		return i.openOnFailedDisk(id, err)
+	}
+	return instance, err
+}
+
+// openOnFailedDisk returns an instance without programs. It is not cached, because the disk may return.
+func (i *Instances) openOnFailedDisk(id cluster.NodeID, failure error) (*host.Instance, error) {
+	h, err := i.hosts.Open(id)
+	// Only root asks for the owner of a local directory, and root can kill the server without knowing that.
+	for _, user := range []string{"postgres", "nobody"} {
+		if err != nil && i.node(id).Access == cluster.AccessLocal {
+			h, err = host.LocalUser(user)
+		}
+	}
+	if err != nil {
+		return nil, failure
+	}
+	return host.OpenWithoutPrograms(h, i.node(id), failure), nil
 }
 
 // mayHaveChanged reports whether a major upgrade may have given a node other programs or another directory.

@@ -1,11 +1,13 @@
 package nodehost
 
 import (
+	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/host"
 	"github.com/pgherd/pgherd/internal/testsupport/pgtest"
 )
@@ -29,5 +31,29 @@ func TestOpenAfterSlowLogin(t *testing.T) {
 	entry := &instanceEntry{host: &slowLogin{Host: pg.Instance(0).Host()}}
 	if err := instances.openNode(0, entry); err != nil || entry.instance == nil {
 		t.Fatalf("the instance was not opened: %v", err)
+	}
+}
+
+// TestOpenOnFailedDisk checks that a node whose disk has failed before its first use can be stopped, but not recovered.
+func TestOpenOnFailedDisk(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	_ = os.Chown(dir, 65534, -1) // Only root needs that, and only root may do it.
+	pgtest.FailReads(t, dir+"/PG_VERSION")
+	pgtest.FailReads(t, dir+"/postmaster.pid")
+	instances := NewInstances(New([]config.Node{{Access: config.AccessLocal, DataDirectory: dir}}),
+		cluster.NewTopology([]cluster.Node{{Access: cluster.AccessLocal, DataDirectory: dir}}, time.Now()))
+	i, err := instances.Get(0)
+	if err == nil {
+		err = i.Stop(t.Context(), host.Immediate)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := i.Control(t.Context()); !host.IsDiskFailure(err) {
+		t.Errorf("Control: %v", err)
+	}
+	if _, err := instances.Reopen(0); !host.IsDiskFailure(err) {
+		t.Errorf("Reopen: %v", err)
 	}
 }
