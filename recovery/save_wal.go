@@ -36,7 +36,7 @@ func (r *jobRunner) mustSaveWAL() bool {
 	t := r.facts.Target
 	if r.procedure == Rebuild {
 		chosenByPgherd := r.facts.Options.Procedure == Undecided
-		return chosenByPgherd && r.examined.loss == cluster.LostCommits && !r.keepsOldDirectory() && !t.InPlace
+		return chosenByPgherd && r.examined.loss == cluster.LostCommits && !r.keepsOldDirectory()
 	}
 	if r.procedure == Follow || t.NoOwnCommits {
 		return false
@@ -45,18 +45,19 @@ func (r *jobRunner) mustSaveWAL() bool {
 	return !abandoned || !w.ProvenLossless() || t.committedAfter(w)
 }
 
-// saveWAL copies the WAL that only the node has next to its data directory. Another attempt uses the same place.
+// saveWAL copies the WAL that only the node has out of its data directory. Another attempt uses the same place.
 func (r *jobRunner) saveWAL(ctx context.Context) error {
 	l := *r.facts.Target.WAL
 	fork := findDivergence(r.facts.PrimaryServer, &l).lsn
 	if end, err := r.instance.ExactEnd(ctx, l.Timeline, l.End); err == nil { // The last record may continue in the next segment.
 		l.End = max(l.End, end)
 	}
-	to := fmt.Sprintf("%s%s%d-%X", r.node.DataDirectory, host.SavedWALSuffix, l.Timeline, uint64(fork))
+	prefix := host.SavedWALPrefix(ctx, r.instance.Host(), r.node.DataDirectory)
+	to := fmt.Sprintf("%s%s%d-%X", prefix, host.SavedWALSuffix, l.Timeline, uint64(fork))
 	saved, err := copySegments(ctx, r.instance.Host(), filepath.Join(r.node.DataDirectory, "pg_wal"), to, l.segmentsAfter(fork), l.SegmentSize)
 	if err != nil {
 		return fmt.Errorf("could not save the WAL of the commits that only node %d has: %w; "+
-			"make room for %s, or discard them with RECOVER NODE %d REBUILD", r.node.ID, err, to, r.node.ID)
+			"provide room and permission for %s, or discard them with RECOVER NODE %d REBUILD", r.node.ID, err, to, r.node.ID)
 	}
 	if saved {
 		r.job.reportMessage("the WAL that only the node has is saved in " + to)

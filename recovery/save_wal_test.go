@@ -66,3 +66,14 @@ func TestSavedWALFillsNoDisk(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// TestRebuildOfMountPointSavesWAL covers a node that cannot be rewound, as at PostgreSQL's defaults.
+func TestRebuildOfMountPointSavesWAL(t *testing.T) {
+	t.Parallel()
+	f := brokenStandby()
+	f.Options.Limit, f.Options.Procedure, f.Target.InPlace = Undecided, Undecided, true
+	r := jobRunner{jobPlan: jobPlan{facts: f, procedure: Rebuild}, engine: &Engine{}, examined: examinedLoss{loss: cluster.LostCommits}}
+	if !r.mustSaveWAL() {
+		t.Error("the only copy of the lost commits is erased")
+	}
+}

@@ -76,14 +76,6 @@ func ResolveDataDir(ctx context.Context, h Host, dataDirectory string) string {
 	return dataDirectory
 }
 
-// SavedWALSuffix follows the data directory's path in that of WAL which a recovery has saved.
-const SavedWALSuffix = ".lost-wal-"
-
-// SavedWAL lists the directories with such WAL.
-func (i *Instance) SavedWAL() ([]string, error) {
-	return PathsWithSuffix(i.host, ResolveDataDir(context.Background(), i.host, i.node.DataDirectory), SavedWALSuffix)
-}
-
 // OldDirectories lists the former data directories that Swap has set aside and that still exist.
 func (i *Instance) OldDirectories() ([]string, error) {
 	return PathsWithSuffix(i.host, ResolveDataDir(context.Background(), i.host, i.node.DataDirectory), ".old-")
