@@ -50,7 +50,25 @@ func (t *Topology) NoteCommit(now time.Time) {
 	if now.Sub(t.LastMeasuredCommit()) >= LagInterval {
 		t.raise(&t.pollRequests.measuredCommit, now)
 		t.RequestPrimaryPoll(now)
+	} else if t.verifiesWrites() {
+		t.RequestPrimaryPoll(now)
 	}
+}
+
+// verifiesWrites reports whether a poll should show if a write has changed anything, which that of a worker on an empty
+// queue has not. A disconnected standby of a quiet primary can be promoted only while that is known.
+func (t *Topology) verifiesWrites() bool {
+	s := t.LastPrimarySample()
+	if s.QuietSince.IsZero() || s.Began.Sub(s.QuietSince) < LagInterval {
+		return false
+	}
+	nodes := t.Current().Nodes
+	for i := range nodes {
+		if nodes[i].Role == Standby && nodes[i].ReplicationState != "" {
+			return false
+		}
+	}
+	return true
 }
 
 // LastRefreshRequest returns when RequestRefresh last asked for polls, or the zero time.
@@ -59,12 +77,18 @@ func (t *Topology) LastRefreshRequest() time.Time { return t.timeOf(&t.pollReque
 // LastMeasuredCommit returns when NoteCommit last asked for a measurement, or the zero time.
 func (t *Topology) LastMeasuredCommit() time.Time { return t.timeOf(&t.pollRequests.measuredCommit) }
 
-// LastOwnCommit returns the latest time that NoteCommit has got.
-func (t *Topology) LastOwnCommit() time.Time { return t.timeOf(&t.pollRequests.commit) }
+// LastOwnCommit returns the latest time at which a write of this process may have committed a change.
+func (t *Topology) LastOwnCommit() time.Time {
+	noted, s := t.timeOf(&t.pollRequests.commit), t.LastPrimarySample()
+	if !s.QuietSince.IsZero() && s.QuietSince.Before(noted) && s.Began.After(noted) {
+		return s.QuietSince
+	}
+	return noted
+}
 
 // LastCommit returns about when the primary last committed, as far as this process knows.
 func (t *Topology) LastCommit() time.Time {
-	own, polled := t.LastOwnCommit(), t.LastPrimarySample().QuietSince
+	own, polled := t.timeOf(&t.pollRequests.commit), t.LastPrimarySample().QuietSince
 	if own.After(polled) {
 		return own
 	}
