@@ -44,7 +44,7 @@ func (s *stepper) reportLoss(w cluster.Switch) cluster.Switch {
 	case had == 0:
 		s.out.note("the amount of lost WAL is unknown: node %d never reported its position; node %d continues from %s",
 			op.From, op.To, end)
-	case had > end && s.seemsQuietAfter(end):
+	case had > end && s.seemsQuietAfter(end, op.To):
 		s.out.note("node %d lacks WAL after %s, but no commit is known to be in it", op.To, end)
 	case had > end:
 		s.out.note("at least %d bytes of WAL are lost: node %d last reported WAL up to %s, but node %d has WAL only up to %s",
@@ -82,7 +82,7 @@ func (s *stepper) withExternalLoss(w cluster.Switch) cluster.Switch {
 
 // withLostWAL returns w with the loss of the current primary's WAL from kept to had, unless that seems to have no commit.
 func (s *stepper) withLostWAL(w cluster.Switch, kept, had cluster.LSN) cluster.Switch {
-	if s.seemsQuietAfter(kept) {
+	if s.seemsQuietAfter(kept, w.Cause.To) {
 		return w
 	}
 	w.Loss = cluster.LostWAL
@@ -90,28 +90,31 @@ func (s *stepper) withLostWAL(w cluster.Switch, kept, had cluster.LSN) cluster.S
 	return w
 }
 
-// quietWAL is the newest stretch of a primary's WAL in which its reports show no end of a transaction.
+// quietWAL is the newest stretch of a primary's WAL in which its reports show no end of a transaction. It
+// continues across a restart or a promotion.
 type quietWAL struct {
 	started cluster.ServerStart
 	ended   cluster.EndedTransactions
 	from    cluster.LSN
+	flushed cluster.LSN // flushed is the flush position at from. It covers the commits without synchronous_commit = off.
 	to      timedLSN
 }
 
 // date records a report of the primary.
 func (w *walMarks) date(r Report) {
 	w.times = w.times.With(r.Began, r.Received)
-	if r.Ended != w.quiet.ended || r.Started != w.quiet.started {
-		w.quiet = quietWAL{started: r.Started, ended: r.Ended, from: r.Received}
+	if r.Ended != w.quiet.ended || r.Received < w.quiet.from {
+		w.quiet = quietWAL{ended: r.Ended, from: r.Received, flushed: cmp.Or(r.Flushed, r.Received)}
 	}
-	w.quiet.to = timedLSN{r.Began, r.Received}
+	w.quiet.started, w.quiet.to = r.Started, timedLSN{r.Began, r.Received}
 }
 
-// seemsQuietAfter reports whether nothing suggests that the failed primary has committed after lsn. An idle server
-// writes WAL too, and so does a shutdown.
-func (s *State) seemsQuietAfter(lsn cluster.LSN) bool {
+// seemsQuietAfter reports whether nothing suggests that the failed primary has committed after lsn, where the WAL of its
+// successor ends. An idle server writes WAL too, and so do a shutdown and an open transaction.
+func (s *State) seemsQuietAfter(lsn cluster.LSN, successor cluster.NodeID) bool {
 	q := s.wal.quiet
-	if s.primary == cluster.NoNode || q.ended.Xmax == 0 || q.from > lsn {
+	hasLastCommit := q.from <= lsn || (q.flushed <= lsn && s.nodes[successor].Last.Ended.Xmax >= q.ended.Xmax)
+	if s.primary == cluster.NoNode || q.ended.Xmax == 0 || !hasLastCommit {
 		return false
 	}
 	last := s.nodes[s.primary].Last

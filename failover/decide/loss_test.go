@@ -79,10 +79,21 @@ func TestFollowedLossAfterRestart(t *testing.T) {
 func TestIdleWALIsNoKnownLoss(t *testing.T) {
 	t.Parallel()
 	for _, script := range []string{lossyFailover, followedLoss} {
-		for xmax, want := range map[string]bool{"7": false, "8": true} {
-			withXmax := strings.NewReplacer("started=10", "started=10 xmax=7", "lsn=0/700", "lsn=0/700 xmax="+xmax)
-			if got := play(t, withXmax.Replace(script)).state.Changes()[0]; got.KnownLoss != want || got.Complete {
-				t.Errorf("xmax %s: got %+v", xmax, got)
+		for name, c := range map[string]struct {
+			primary, standby string
+			known            bool
+		}{
+			"idle":                {"xmax=7", "xmax=7", false},
+			"a commit":            {"xmax=8", "xmax=7", true},
+			"a restart":           {"xmax=7 started=20 resumed=0/700", "xmax=7", false},
+			"an open transaction": {"xmax=8 unflushed=256", "xmax=8", false},
+			"an unflushed commit": {"xmax=8 unflushed=256", "xmax=7", true},
+			"an older ID commits": {"xmax=8", "xmax=8", true},
+		} {
+			withXmax := strings.NewReplacer("started=10", "started=10 xmax=7", "lsn=0/700", "lsn=0/700 "+c.primary,
+				"standby lsn=0/600", "standby lsn=0/600 "+c.standby, "lsn=0/800", "lsn=0/800 "+c.standby)
+			if got := play(t, withXmax.Replace(script)).state.Changes()[0]; got.KnownLoss != c.known || got.Complete {
+				t.Errorf("%s: got %+v", name, got)
 			}
 		}
 	}

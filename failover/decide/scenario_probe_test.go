@@ -41,7 +41,8 @@ func (sc *scenario) probe(plain []string, args arguments) {
 	switch plain[1] {
 	case "primary":
 		r.Role = cluster.Primary
-		r.Flushed, r.Durable = r.Received, r.Received
+		r.Flushed = r.Received - cluster.LSN(args.number("unflushed", 0))
+		r.Durable = r.Flushed
 		r.Resumed, _ = cluster.ParseLSN(args["resumed"])
 		r.Uptime, _ = time.ParseDuration(args["uptime"])
 		r.Disk = Disk{WritesWAL: args["writes"] == "wal", Writes: args["writes"] != ""}
