@@ -65,7 +65,7 @@ func rejoinAdvice(n *nodeView) string {
 	case cluster.AccessNone:
 		return cluster.ManualRecovery + "; it returns to service once it streams"
 	case cluster.AccessSQL:
-		return fmt.Sprintf("stop it by running SELECT pgpool_pgctl('stop', 'fast') on it, then run RECOVER NODE %d", n.ID)
+		return "stop it by running SELECT pgpool_pgctl('stop', 'fast') on it, then " + n.RecoveryAdvice()
 	}
 	return n.RecoveryAdvice()
 }

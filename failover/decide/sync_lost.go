@@ -59,6 +59,7 @@ func (s *State) lostSyncWarning() report.Finding {
 		Problem: fmt.Sprintf("commits wait for fewer standbys since a promotion, so a failover may lose them: "+
 			"synchronous_standby_names was %s, and is %s on node %d", sql.Literal(s.syncNames.lost), sql.Literal(p.Last.SyncNames), p.ID),
 		Hint: fmt.Sprintf("Set failover.synchronous to %d and run RELOAD. Or, once the standbys stream, run ALTER SYSTEM SET "+
-			"synchronous_standby_names = %s in the console. If the change is intended, add \"fewer standbys\" to console.accepted_findings.",
+			"synchronous_standby_names = %s and SELECT pg_reload_conf() directly on each node. "+
+			"If the change is intended, add \"fewer standbys\" to console.accepted_findings.",
 			need, sql.Literal(formatSyncNames(need, names)))}
 }

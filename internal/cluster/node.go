@@ -125,10 +125,14 @@ const ManualRecovery = "stop it, rebuild it as a standby with pg_rewind -R or pg
 
 // RecoveryAdvice says how to make the node a standby of the primary, as a clause of a message about that node.
 func (n Node) RecoveryAdvice() string {
-	if n.Access == AccessNone {
+	command := "run RECOVER NODE " + strconv.Itoa(int(n.ID))
+	switch n.Access {
+	case AccessNone:
 		return ManualRecovery
+	case AccessSQL:
+		return command + " if you have recovery scripts, or else " + ManualRecovery
 	}
-	return "run RECOVER NODE " + strconv.Itoa(int(n.ID))
+	return command
 }
 
 // Role is a node's replication role.
