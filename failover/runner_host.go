@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -207,7 +208,7 @@ func (r *runner) rejoin(ctx context.Context, i Instance, a decide.Action, f *dec
 		return err
 	}
 	to := r.peerNode(ctx, a.To)
-	if err := i.ConfigureStandby(r.conninfoFor(a, to, old), slot); err != nil {
+	if err := i.ConfigureStandby(withAwaitedName(r.conninfoFor(a, to, old), o), slot); err != nil {
 		return err
 	}
 	if err := i.Configure(o.Settings); err != nil {
@@ -230,4 +231,15 @@ func (r *runner) rejoin(ctx context.Context, i Instance, a decide.Action, f *dec
 		r.log.Warn("could not drop former logical slots", "node", a.Node, "error", err)
 	}
 	return r.awaitStreaming(ctx, a, to)
+}
+
+// withAwaitedName gives an old primary the name with which the switchover was checked, if commits wait for that one and not
+// for its own. The two can differ if this process has never seen the node stream.
+func withAwaitedName(conninfo string, o decide.FollowOptions) string {
+	info, err := cluster.ParseConninfo(conninfo)
+	own := cmp.Or(info.Get("application_name"), "walreceiver")
+	if err != nil || cluster.MatchesStandbyNames(o.SyncNames, own) || !cluster.MatchesStandbyNames(o.SyncNames, o.AppName) {
+		return conninfo
+	}
+	return info.Set("application_name", o.AppName).String()
 }

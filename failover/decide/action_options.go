@@ -50,11 +50,12 @@ type ReplayOptions struct {
 
 // FollowOptions belongs to the actions that make a standby stream from To: Unfreeze, Fetch, Repoint and Rejoin.
 type FollowOptions struct {
-	Conninfo string            // Conninfo is primary_conninfo from before Freeze, or "" if that is unknown.
-	AppName  string            // AppName is the application_name to use if the node has none.
-	Settings map[string]string // Settings are the values that the node needs to replay.
-	UpTo     cluster.LSN       // UpTo is where Fetch ends.
-	Urgent   bool              // Urgent terminates the queries that block the node's replay.
+	Conninfo  string            // Conninfo is primary_conninfo from before Freeze, or "" if that is unknown.
+	AppName   string            // AppName is the application_name to use if the node has none.
+	SyncNames string            // SyncNames is the upstream's synchronous_standby_names, for Rejoin.
+	Settings  map[string]string // Settings are the values that the node needs to replay.
+	UpTo      cluster.LSN       // UpTo is where Fetch ends.
+	Urgent    bool              // Urgent terminates the queries that block the node's replay.
 	// EndsReceiver makes Repoint terminate a WAL receiver that Freeze has left connected to the old primary.
 	EndsReceiver bool
 	StayDown     bool // StayDown makes Rejoin leave the start of the node to the next boot of its host.

@@ -269,7 +269,7 @@ func (s *stepper) rejoinOldPrimary(n *nodeView) {
 		}
 	}
 	s.startAction(Action{Kind: Rejoin, Node: n.ID, To: s.op.To, Options: FollowOptions{
-		Settings: s.settingsToRaise(n.ID, s.op.To), FormerSlots: drop,
+		Settings: s.settingsToRaise(n.ID, s.op.To), FormerSlots: drop, SyncNames: s.nodes[s.op.To].Last.SyncNames,
 		AppName: n.futureAppName(s.nodes[s.op.To].Last.SyncNames), StayDown: s.op.FromStaysDown}})
 }
 
