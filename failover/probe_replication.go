@@ -46,9 +46,11 @@ func queryReplication(ctx context.Context, conn *pgx.Conn, r *decide.Report) (er
 		if r.Followers[i], err = row.follower(at); err != nil {
 			return err
 		}
+		r.Followers[i].Margin = at.Sub(asked)
 	}
 	if len(receivers) > 0 {
 		r.Receiver, err = receivers[0].receiver(at)
+		r.Receiver.Margin = at.Sub(asked)
 	}
 	return err
 }

@@ -53,3 +53,64 @@ func TestClockSteps(t *testing.T) {
 		}
 	}
 }
+
+// TestSlowFirstReport checks that a quick query corrects the start time that a slow one has measured, unless a clock has stepped.
+func TestSlowFirstReport(t *testing.T) {
+	t.Parallel()
+	const slow, quick = 400 * time.Millisecond, time.Millisecond
+	for what, c := range map[string]struct{ offset, margin, want time.Duration }{
+		"a quick query":              {0, quick, 0},
+		"a slower query":             {2 * slow, 2 * slow, slow},
+		"a quick query after a step": {2 * time.Second, quick, slow},
+	} {
+		var n nodeView
+		measure := func(offset, margin time.Duration) {
+			r, started := pairReport(1), epochStart.Add(offset)
+			r.Receiver = Receiver{PID: 1, Started: started, Margin: margin, StartStamp: 1}
+			r.Followers = []Follower{{PID: 7, Started: started, Margin: margin, StartStamp: 1}}
+			n.applyReport(r, r.Began)
+		}
+		measure(slow, slow)
+		measure(c.offset, c.margin)
+		if receiver, sender := n.Last.Receiver.Started.Sub(epochStart), n.Last.Followers[0].Started.Sub(epochStart); receiver != c.want || sender != c.want {
+			t.Errorf("%s: the receiver started at %v and the sender at %v, want %v", what, receiver, sender, c.want)
+		}
+	}
+}
+
+// TestEarlierClockStepWithNamesakes has two standbys of one name. The primary's clock has stepped before pgherd's start.
+func TestEarlierClockStepWithNamesakes(t *testing.T) {
+	t.Parallel()
+	for what, c := range map[string]struct {
+		upstream     string // upstream is that of node 2.
+		senders, end int    // end is the number of senders in the last report.
+		proven       bool
+	}{
+		"they account for all senders":          {"db0", 2, 2, true},
+		"an unlisted clone streams too":         {"db0", 3, 3, false},
+		"one streams through an unlisted clone": {"clone", 2, 2, false},
+		"one of the senders has ended":          {"db0", 2, 1, false},
+	} {
+		s, now := NewState(DefaultConfig([]cluster.Node{{Host: "db0"}, {ID: 1}, {ID: 2}}...), cluster.Record{}, epochStart), epochStart
+		probe := func(id cluster.NodeID, r Receiver, senders int) {
+			now = now.Add(time.Second)
+			report := Report{Began: now, Outcome: Alive, Receiver: r}
+			for i := range senders {
+				report.Followers = append(report.Followers, Follower{PID: 7 + i, Started: epochStart.Add(time.Duration(i)*time.Minute - time.Hour)})
+			}
+			s.nodes[id].applyReport(report, now)
+			s.nodes.resolveLinks()
+		}
+		for range 3 {
+			probe(0, Receiver{}, c.senders)
+			probe(1, Receiver{Status: "streaming", PID: 1, Host: "db0", Started: epochStart}, 0)
+			probe(2, Receiver{Status: "streaming", PID: 1, Host: c.upstream, Started: epochStart.Add(time.Minute)}, 0)
+		}
+		probe(0, Receiver{}, c.end)
+		for i := range c.end {
+			if proven := s.nodes.provenStandby(0, 7+i) != nil; proven != c.proven {
+				t.Errorf("%s: proven is %t for sender %d", what, proven, i)
+			}
+		}
+	}
+}

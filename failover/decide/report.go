@@ -152,9 +152,10 @@ func (r Report) describeOutcome() string {
 type Receiver struct {
 	Status  string // Status is pg_stat_wal_receiver.status.
 	PID     int
-	Start   cluster.LSN // Start is the position at which the stream began.
-	Started time.Time   // Started is when the WAL receiver started, by pgherd's clock.
-	Name    string      // Name is the application_name that the receiver gave the sender.
+	Start   cluster.LSN   // Start is the position at which the stream began.
+	Started time.Time     // Started is when the WAL receiver started, by pgherd's clock.
+	Margin  time.Duration // Margin is how much the duration of the query may have distorted Started.
+	Name    string        // Name is the application_name that the receiver gave the sender.
 	User    string
 	Slot    string
 	Host    string // Host is the sender's host, as the standby spells it.
@@ -168,7 +169,8 @@ type Receiver struct {
 // Follower is a row of pg_stat_replication.
 type Follower struct {
 	PID         int
-	Started     time.Time // Started is when the WAL sender started, by pgherd's clock.
+	Started     time.Time     // Started is when the WAL sender started, by pgherd's clock.
+	Margin      time.Duration // Margin is explained at Receiver.
 	StartStamp  Stamp
 	Name        string // Name is application_name.
 	User        string

@@ -92,8 +92,8 @@ func (nodes nodeList) proveLink(n *nodeView) {
 	}
 	l, from, twins := &n.Link, &nodes[n.Link.From], 0
 	for _, f := range from.Last.Followers {
-		if f.PID != row.PID && f.Name == row.Name && f.User == row.User && f.Slot == row.Slot &&
-			f.Started.Sub(row.Started).Abs() < startTolerance {
+		toldByTime := row.startedBy(n.Last.Receiver) && f.Started.Sub(row.Started).Abs() >= startTolerance
+		if f.PID != row.PID && f.isNamesakeOf(row) && !toldByTime {
 			twins++
 		}
 	}
@@ -103,20 +103,31 @@ func (nodes nodeList) proveLink(n *nodeView) {
 	l.Twins = twins
 	l.Proven = l.Proven ||
 		(n.Last.Outcome == Alive && n.FollowersAt.After(l.DoubtedAt) &&
-			(row.startedBy(n.Last.Receiver) || nodes.isOnlySender(n, from)))
+			(row.startedBy(n.Last.Receiver) || nodes.hasNoRival(n, from)))
 }
 
-// isOnlySender reports whether n's sender is the only one that n can have. That proves a link whose start
-// times were distorted by a change of a clock. The addresses must show a direct connection, because n
-// could otherwise stream from an unlisted standby of the same name.
-func (nodes nodeList) isOnlySender(n, from *nodeView) bool {
-	r := n.Last.Receiver
-	rival := func(f Follower) bool {
-		return f.PID != n.Link.Sender && f.agreesWith(r) && nodes.provenStandby(from.ID, f.PID) == nil
-	}
+// isNamesakeOf reports whether two WAL senders have the same name, user and slot.
+func (f Follower) isNamesakeOf(other Follower) bool {
+	return f.Name == other.Name && f.User == other.User && f.Slot == other.Slot
+}
+
+// hasNoRival reports whether nodes account for all senders that n can have. That proves a link whose start
+// times were distorted by a change of a clock.
+func (nodes nodeList) hasNoRival(n, from *nodeView) bool {
 	row, _ := nodes.senderRow(n)
-	return n.connectsDirectly(from, row) && !from.FollowersAt.Before(n.Link.FirstSeen) &&
-		!n.Link.lostSender() && !slices.ContainsFunc(from.Last.Followers, rival)
+	rival := func(f Follower) bool {
+		other := nodes.standbyOfSender(from.ID, f.PID)
+		isListed := other != nil && (other.Link.Proven || (f.isNamesakeOf(row) && other.accountsFor(from, f)))
+		return f.agreesWith(n.Last.Receiver) && !isListed
+	}
+	return n.accountsFor(from, row) && !slices.ContainsFunc(from.Last.Followers, rival)
+}
+
+// accountsFor reports whether the last report of from must include a sender of n. The addresses must show a direct
+// connection, because n could otherwise stream from an unlisted standby of the same name.
+func (n *nodeView) accountsFor(from *nodeView, sender Follower) bool {
+	streams := n.Last.Outcome == Alive && n.FollowersAt.After(n.Link.DoubtedAt) && !n.Link.lostSender()
+	return streams && n.connectsDirectly(from, sender) && !from.FollowersAt.Before(n.Link.FirstSeen)
 }
 
 // connectsDirectly reports whether n's WAL receiver uses an address of the node from, or the sender's client is on n's host.
