@@ -71,6 +71,11 @@ func (c *checker) goesAsPlanned(running *report.Change) bool {
 	return running.Kind == "restart" || (running.Kind == "promote" && running.Phase != "restart")
 }
 
+// isSaving reports whether a change is running, and is in a phase that only saves the cluster state.
+func isSaving(running *report.Change) bool {
+	return running != nil && (running.Phase == "intent" || running.Phase == "epoch")
+}
+
 // isBeingChanged reports whether a planned change explains why a node is stopped or does not stream.
 func (c *checker) isBeingChanged(n cluster.NodeState, change report.Change) bool {
 	switch {
@@ -91,6 +96,9 @@ func (c *checker) checkPrimary(leader leaderFacts) {
 		c.addCritical("primary", "writes wait, because a major upgrade is in progress", hintEndUpgrade)
 	case c.snap.Primary == cluster.NoNode && c.goesAsPlanned(leader.running):
 		c.add("primary", "warning", "writes are held, because "+describeChange(*leader.running)+" is in progress", seeEvents)
+	case c.snap.Primary == cluster.NoNode && isSaving(leader.running):
+		c.addCritical("primary", "there is no primary: "+describeChange(*leader.running)+" is in progress, and waits for a write to state_dir",
+			"if this lasts, free or repair that disk; CHECK names it")
 	case c.snap.Primary == cluster.NoNode && leader.running != nil:
 		c.addCritical("primary", "there is no primary: "+describeChange(*leader.running)+" is in progress", seeEvents)
 	case c.snap.Primary == cluster.NoNode:

@@ -170,6 +170,9 @@ func TestVerdict(t *testing.T) {
 		"running failover": {func(s *situation) {
 			s.snap.Primary, s.changes = cluster.NoNode, []report.Change{{Kind: "failover", To: cluster.NoNode, Phase: "freeze"}}
 		}, "down critical primary there is no primary: a failover from node 0 is in progress"},
+		"a failover waits for the disk": {func(s *situation) {
+			s.snap.Primary, s.changes = cluster.NoNode, []report.Change{{Kind: "failover", To: cluster.NoNode, Phase: "intent"}}
+		}, "down critical primary there is no primary: a failover from node 0 is in progress, and waits for a write to state_dir"},
 		"a switchover is overdue": {func(s *situation) {
 			s.snap.Primary, s.changes = cluster.NoNode, []report.Change{{Kind: "promote", To: 1, Phase: "catchup"}}
 		}, "down critical primary there is no primary: a switchover"},

@@ -117,7 +117,7 @@ func (l *loop) perform(ctx context.Context, actions []decide.Action) {
 		case decide.Progress, decide.Note:
 			l.logMessage(a)
 		case decide.Save:
-			unsaved = l.save(a)
+			unsaved = l.save(a, l.state.OperationID())
 		case decide.Hook:
 			l.queueHook(ctx, a)
 		case decide.Watch:

@@ -30,22 +30,22 @@ type saveQueue struct {
 	retry   *decide.Action  // retry is the newest record if it could not be saved.
 }
 
-// add appends a. A record replaces an older one that only waits. It is dropped while the save of an operation is
-// unfinished, because it lacks that change. The operation saves again when it ends.
-func (q *saveQueue) add(a decide.Action) {
+// add appends a. A record replaces the older ones that only wait. It is dropped while the save of the current operation
+// is unfinished, because it lacks that change. The operation saves again when it ends.
+func (q *saveQueue) add(a decide.Action, operation uint64) {
+	isAwaited := func(earlier decide.Action) bool { return operation != 0 && earlier.Op == operation }
 	switch {
-	case a.Op == 0 && slices.ContainsFunc(q.actions, func(earlier decide.Action) bool { return earlier.Op != 0 }):
-	case a.Op == 0 && len(q.actions) > 1:
-		q.actions[1] = a
-	default:
+	case a.Op != 0, len(q.actions) == 0:
 		q.actions = append(q.actions, a)
+	case !slices.ContainsFunc(q.actions, isAwaited):
+		q.actions = append(q.actions[:1], a)
 	}
 }
 
-// save returns nil if a's record is durable.
-func (l *loop) save(a decide.Action) error {
+// save returns nil if a's record is durable. operation is the ID of the operation in progress, or 0.
+func (l *loop) save(a decide.Action, operation uint64) error {
 	isBehind := len(l.saves.actions) > 0
-	l.saves.add(a)
+	l.saves.add(a, operation)
 	if !isBehind {
 		l.startSave()
 		select {
@@ -117,5 +117,6 @@ func (e *Engine) saveProblems() []report.Finding {
 		return nil
 	}
 	return []report.Finding{{Node: cluster.NoNode, Problem: "pgherd cannot save its state in state_dir: " + *text,
-		Hint: "Free or repair that disk; pgherd then continues by itself. Until then, it promotes no node."}}
+		Hint: "Free or repair that disk; pgherd then continues by itself. Until then, it promotes no node, " +
+			"and commits may keep waiting for a synchronous standby that has failed."}}
 }

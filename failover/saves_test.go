@@ -43,7 +43,7 @@ func saveOf(op uint64, epoch cluster.Epoch) decide.Action {
 func TestSlowSaveIsNoProblem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := loopWithStore(&faultyStore{delay: saveLimit - time.Second})
-		if err := l.save(saveOf(0, 1)); err != nil || l.engine.saveProblems() != nil {
+		if err := l.save(saveOf(0, 1), 0); err != nil || l.engine.saveProblems() != nil {
 			t.Errorf("error %v, findings %v", err, l.engine.saveProblems())
 		}
 	})
@@ -55,7 +55,7 @@ func TestHungSave(t *testing.T) {
 		store := &faultyStore{delay: time.Hour}
 		l, began := loopWithStore(store), time.Now()
 		for _, a := range []decide.Action{saveOf(0, 1), saveOf(0, 2), saveOf(0, 3), saveOf(7, 4), saveOf(0, 3)} {
-			if l.save(a) == nil {
+			if l.save(a, 7) == nil {
 				t.Errorf("epoch %d counts as saved", a.Record.Epoch)
 			}
 		}
@@ -79,7 +79,7 @@ func TestFailedSaveIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &faultyStore{err: syscall.EIO}
 		l := loopWithStore(store)
-		if err := l.save(saveOf(0, 1)); !errors.Is(err, syscall.EIO) || l.engine.saveProblems() == nil {
+		if err := l.save(saveOf(0, 1), 0); !errors.Is(err, syscall.EIO) || l.engine.saveProblems() == nil {
 			t.Errorf("error %v, findings %v", err, l.engine.saveProblems())
 		}
 		store.err = nil
@@ -89,6 +89,23 @@ func TestFailedSaveIsRetried(t *testing.T) {
 		}
 		if len(store.saved) != 1 || l.engine.saveProblems() != nil {
 			t.Errorf("saved %v, findings %v", store.saved, l.engine.saveProblems())
+		}
+	})
+}
+
+// TestOperationEndsDuringHungSave checks that the disk gets the newest record, and not those of abandoned operations.
+func TestOperationEndsDuringHungSave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &faultyStore{delay: time.Hour}
+		l := loopWithStore(store)
+		for _, a := range []decide.Action{saveOf(7, 1), saveOf(0, 2), saveOf(8, 3), saveOf(0, 4)} {
+			_ = l.save(a, a.Op)
+		}
+		for len(l.saves.actions) > 0 {
+			l.finishSave(<-l.saves.ended)
+		}
+		if !slices.Equal(store.saved, []cluster.Epoch{1, 4}) {
+			t.Errorf("saved %v", store.saved)
 		}
 	})
 }

@@ -35,7 +35,7 @@ type abortRule int
 const (
 	never  abortRule = iota
 	atOnce           // atOnce marks a phase that only reads or waits.
-	// afterPhase marks a phase that changes a server or the journal. Its action finishes first, because
+	// afterPhase marks a phase that changes a server. Its action finishes first, because
 	// the inverse must not run concurrently with it.
 	afterPhase
 )
@@ -68,7 +68,7 @@ const yes, no = true, false
 var phaseTable = map[OpKind][]phaseRule{
 	// The columns are: phase, holds writes, hides the primary, can be aborted, and the rule for From.
 	OpSwitchover: {
-		{phaseIntent, no, no, afterPhase, noRule},
+		{phaseIntent, no, no, atOnce, noRule},
 		{phaseCheckpoint, no, no, atOnce, noRule},
 		{phaseQuiesce, yes, no, atOnce, noRule},
 		{phaseFreeze, yes, yes, afterPhase, takenDown}, // Only a demotion needs this phase.
@@ -82,7 +82,7 @@ var phaseTable = map[OpKind][]phaseRule{
 		{phaseRestart, yes, yes, never, noRule}, // This phase is the rollback.
 	},
 	OpFailover: {
-		{phaseIntent, no, yes, afterPhase, mayReturn},
+		{phaseIntent, no, yes, atOnce, mayReturn},
 		{phaseRelieve, no, yes, atOnce, mayReturn},
 		{phaseFreeze, no, yes, afterPhase, mayReturn},
 		{phaseCollect, no, yes, atOnce, mayReturn},
@@ -93,7 +93,7 @@ var phaseTable = map[OpKind][]phaseRule{
 		{phaseRejoin, no, no, never, noRule},
 	},
 	OpRestart: { // The restart of a standby neither holds writes nor hides the primary.
-		{phaseIntent, no, no, afterPhase, noRule},
+		{phaseIntent, no, no, atOnce, noRule},
 		{phaseCheckpoint, no, no, atOnce, noRule},
 		{phaseQuiesce, yes, no, atOnce, noRule},
 		{phaseRestart, yes, yes, never, walIsFinal},
@@ -105,7 +105,7 @@ var phaseTable = map[OpKind][]phaseRule{
 		{phaseEpoch, yes, yes, never, noRule},
 	},
 	OpUpgrade: { // step_upgrade.go says which of these phases each of the three commands runs.
-		{phaseIntent, no, no, afterPhase, noRule},
+		{phaseIntent, no, no, atOnce, noRule},
 		{phaseCheckpoint, no, no, atOnce, noRule},
 		{phaseQuiesce, yes, no, atOnce, noRule},
 		{phaseStop, yes, yes, afterPhase, takenDown},

@@ -57,6 +57,8 @@ var epochStart = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 //	member NAME reaches|misses|holds NODE
 //	configure synchronous=N [strict=yes]
 //	cancel REQUEST
+//	hang
+//	    keeps all later saves from finishing
 //	wait DURATION
 //	    advances the time and then sends a Tick
 //
@@ -119,6 +121,7 @@ type scenario struct {
 	requests  uint64
 	saved     cluster.Record
 	saveError error
+	savesHang bool
 	out       strings.Builder
 }
 
@@ -148,7 +151,7 @@ func (sc *scenario) step(e Event) {
 			running := state.nodes[a.Node].Receiver.Running
 			defer sc.step(Done{Op: running.Op, Kind: running.Kind, Node: a.Node, Err: context.Canceled})
 		}
-		if a.Kind == Save {
+		if a.Kind == Save && !sc.savesHang {
 			if sc.saveError == nil {
 				sc.saved = *a.Record
 			}
@@ -237,6 +240,8 @@ func (sc *scenario) command(line string) {
 		inUse := sc.state.Snapshot()
 		sc.state = NewState(sc.state.config, sc.saved, sc.now)
 		sc.state.Inherit(inUse)
+	case "hang":
+		sc.savesHang = true
 	case "saves":
 		sc.saveError = errors.New("disk full")
 	case "reboot":

@@ -127,6 +127,9 @@ func (s *stepper) evaluate() {
 	if s.op != nil && s.op.Phase == phaseRejoin && p.isDead(s.config, s.now) {
 		s.endOperation(diedAfterPromotion(p.ID, errors.New(p.failureReason())))
 	}
+	if o := s.op; o != nil && o.Phase == phaseIntent && s.now.Sub(o.Began) > s.config.Failover.Timeout {
+		s.abort(fmt.Errorf("could not save the cluster state in state_dir within failover.timeout (%s)", s.config.Failover.Timeout))
+	}
 	if o := s.op; o != nil && o.Kind == OpFailover && o.whenAbortable() != never &&
 		s.now.Sub(o.AdvancedAt) > s.config.Failover.Timeout {
 		s.abort(fmt.Errorf("failover.timeout (%s) exceeded in phase %s", s.config.Failover.Timeout, o.Phase))

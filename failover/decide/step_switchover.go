@@ -25,7 +25,6 @@ func (s *stepper) onIntentSaved(e Done) {
 	switch {
 	case e.Err != nil:
 		s.abort(e.Err)
-	case s.abortIfCanceled():
 	case s.op.Kind == OpFailover && s.config.Members > 1:
 		s.awaitFleetRelease()
 	case s.op.Kind == OpFailover:
