@@ -157,6 +157,13 @@ func (i *Instances) binaries(m host.Host, id cluster.NodeID) (bin string, major 
 			preferred = []string{known.(string)}
 		}
 		bin, err = host.FindMajor(ctx, m, wanted, preferred...)
+		if err != nil && preferred == nil && id != now.Primary { // After a restart, the primary may not have been opened yet.
+			if primary, otherErr := i.Reopen(now.Primary); otherErr == nil {
+				ctx, cancel := sleep.WhileAnswered(context.Background(), searchTimeout)
+				defer cancel()
+				bin, err = host.FindMajor(ctx, m, wanted, primary.Binaries())
+			}
+		}
 		return bin, wanted, err
 	}
 	bin, err = host.FindBinaries(ctx, m, dir)

@@ -1,9 +1,12 @@
 package nodehost
 
 import (
+	"context"
 	"os"
+	"strings"
 	"sync"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -55,5 +58,37 @@ func TestOpenOnFailedDisk(t *testing.T) {
 	}
 	if _, err := instances.Reopen(0); !host.IsDiskFailure(err) {
 		t.Errorf("Reopen: %v", err)
+	}
+}
+
+// customBuild is a host with the programs of PostgreSQL 18 in /custom, and a data directory in /primary.
+type customBuild struct{ host.Host }
+
+func (customBuild) Exists(path string) (bool, error) { return strings.HasPrefix(path, "/custom/"), nil }
+
+func (customBuild) Run(context.Context, host.Command) ([]byte, error) {
+	return []byte("postgres (PostgreSQL) 18.1"), nil
+}
+
+func (customBuild) ReadFile(path string) ([]byte, error) {
+	return fstest.MapFS{
+		"primary/PG_VERSION":      {Data: []byte("18")},
+		"primary/postmaster.opts": {Data: []byte("/custom/postgres")},
+	}.ReadFile(path[1:])
+}
+
+// TestOpenBeforePrimary checks that a node finds its programs where the primary has them, whichever is opened first.
+func TestOpenBeforePrimary(t *testing.T) {
+	t.Parallel()
+	topology := cluster.NewTopology([]cluster.Node{{DataDirectory: "/primary"}, {ID: 1, DataDirectory: "/empty"}}, time.Now())
+	now := topology.Current().Clone()
+	now.Primary, now.Nodes[0].Major = 0, 18
+	topology.Publish(now)
+	instances := NewInstances(nil, topology)
+	for id := range now.Nodes {
+		instances.entries[id].Store(&instanceEntry{host: customBuild{}})
+	}
+	if i, err := instances.Reopen(1); err != nil || i.Binaries() != "/custom" {
+		t.Errorf("the programs were not found in /custom: %v", err)
 	}
 }
