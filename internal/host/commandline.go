@@ -26,7 +26,7 @@ func (i *Instance) readStartOptions() ([]string, error) {
 	if slices.Contains(parseOptions(string(line)), "-b") { // pg_upgrade was the last to start the server.
 		line, err = i.host.ReadFile(i.file(savedOptionsFile))
 	}
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && isBlank(line)) { // PostgreSQL does not flush the file.
 		return i.debianOptions(), nil
 	}
 	if err != nil {

@@ -62,3 +62,6 @@ func followReadableLinks(path string, limit int) string {
 	}
 	return resolved
 }
+
+// isBlank reports whether a file is empty or has only zero bytes, as a power failure leaves one that was not flushed.
+func isBlank(data []byte) bool { return strings.Trim(string(data), "\x00") == "" }

@@ -2,10 +2,12 @@ package host
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
@@ -78,6 +80,30 @@ func TestBlankPidFile(t *testing.T) {
 		}
 		if kept, _ := i.host.Exists(i.file("postmaster.pid")); kept != (c.pids != nil) {
 			t.Errorf("%q with processes %v: kept is %v", c.text, c.pids, kept)
+		}
+	}
+}
+
+// hostWithFiles has only the given files.
+type hostWithFiles struct {
+	Host
+	files fstest.MapFS
+}
+
+func (h hostWithFiles) ReadFile(path string) ([]byte, error)       { return h.files.ReadFile(path[1:]) }
+func (h hostWithFiles) ReadDir(path string) ([]fs.DirEntry, error) { return h.files.ReadDir(path[1:]) }
+
+// TestBlankStartOptions checks that Debian's configuration is found if a power failure has emptied postmaster.opts.
+func TestBlankStartOptions(t *testing.T) {
+	t.Parallel()
+	const config = debianConfigRoot + "/15/main/postgresql.conf"
+	for options, want := range map[string]string{"": config, "\x00\x00": config, "/bin/postgres\n": ""} {
+		h := hostWithFiles{files: fstest.MapFS{
+			config[1:]:             {Data: []byte("data_directory = '/data'")},
+			"data/postmaster.opts": {Data: []byte(options)},
+		}}
+		if got := Open(h, cluster.Node{DataDirectory: "/data"}, "").ConfigFile(); got != want {
+			t.Errorf("%q: the configuration file is %q", options, got)
 		}
 	}
 }

@@ -17,7 +17,7 @@ type postmaster struct {
 type pidFile struct {
 	postmaster
 	status string // status is starting, ready, standby or stopping.
-	blank  bool   // blank is set if the file exists, and is empty or has only zero bytes.
+	blank  bool   // blank is set if the file exists, but isBlank.
 }
 
 func (i *Instance) readPidFile() (pidFile, error) {
@@ -25,7 +25,7 @@ func (i *Instance) readPidFile() (pidFile, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return pidFile{}, i.wrapError("could not read postmaster.pid", err)
 	}
-	if err == nil && strings.Trim(string(data), "\x00") == "" {
+	if err == nil && isBlank(data) {
 		return pidFile{blank: true}, nil
 	}
 	var lines [8]string
