@@ -7,7 +7,7 @@ PREFIX ?= /usr/local
 DEMO   ?=
 # Duration of each trial of make consistency.
 CONSISTENCY ?= 30s
-# Minimum duration of each chaos test in make chaos.
+# Minimum duration of each chaos test in make chaos and make disks.
 CHAOS ?= 1m
 # Minimum duration of each layout in make soak.
 SOAK ?= 5m
@@ -26,7 +26,7 @@ STACKS_DIR ?= bin/stacks
 # that. -trimpath keeps paths out of the build cache, so that all checkouts can share it.
 export GOFLAGS := $(GOFLAGS) -buildvcs=false -trimpath
 
-.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos soak timing explore twin fuzz corpus consistency products stacks hosts patroni helm import-check install package clean setup compiler
+.PHONY: build demo test race test-full long mutants check fmt vet lint layers unit alerts churn chaos disks soak timing explore twin fuzz corpus consistency products stacks hosts patroni helm import-check install package clean setup compiler
 .DEFAULT_GOAL := build
 .NOTPARALLEL:
 
@@ -93,6 +93,13 @@ churn: setup compiler
 # every shape, and into a fleet's members, nodes and network.
 chaos: setup compiler
 	PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(CHAOS) $(GO) test -count=1 -timeout 2h -run 'Chaos$$|^TestFleetCut$$|^TestFleetStoresWAL$$' -v ./cmd/e2e
+
+# Lets real file systems lose power, fail and fill up, under the nodes and under state_dir. It needs root, and mounts
+# them in a namespace of its own.
+disks: setup compiler
+	@scripts/setup.sh disks
+	PGHERD_TEST_DISKS=1 PGHERD_SEED=$${PGHERD_SEED-random} PGHERD_CHAOS=$(CHAOS) $$([ "$$(id -u)" != 0 ] || echo unshare --mount) \
+		$(GO) test -count=1 -timeout 2h -run '^TestDisks' -v ./internal/host ./cmd/e2e
 
 # Lets every kind of client meet every console command and restart, alone and as a fleet.
 soak: setup compiler

@@ -7,6 +7,7 @@
 #   scripts/setup.sh lint                   the C compiler and the linters
 #   scripts/setup.sh demo                   the C compiler and PostgreSQL
 #   scripts/setup.sh long                   the C compiler and pgBackRest, for make long
+#   scripts/setup.sh disks                  the C compiler, and the programs that create ext4 and XFS
 #   scripts/setup.sh hosts                  the C compiler, PostgreSQL, and what test hosts with systemd need
 #   scripts/setup.sh products               the C compiler, PostgreSQL and HAProxy
 #   scripts/setup.sh stacks                 the C compiler, PostgreSQL, JDBC with HikariCP, and Active Record
@@ -98,6 +99,10 @@ find_missing() {
 		find_test_tools
 		;;
 	long) has pgbackrest || optional+=(pgbackrest) ;;
+	disks)
+		has mkfs.ext4 || optional+=(e2fsprogs)
+		has mkfs.xfs || optional+=(xfsprogs)
+		;;
 	hosts)
 		find_server
 		for pair in systemd-nspawn:systemd-container dbus-daemon:dbus pkaction:polkitd sudo:sudo sshd:openssh-server ip:iproute2 openssl:openssl; do

@@ -60,7 +60,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [explore, chaos, fuzz]
+        target: [explore, chaos, disks, fuzz]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -68,6 +68,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2 # It installs the version to which a test upgrades.
       - run: sudo --preserve-env=CI env "PATH=$PATH" make ${{ matrix.target }} CHAOS=10m FUZZTIME=30s
 
   products:

@@ -40,7 +40,7 @@ func (c *chaos) createTables() {
 func (c *chaos) startClients() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	for id := range busyClients {
+	for id := range c.clientCount {
 		x := &chaosClient{chaos: c, id: int64(id), random: rand.New(rand.NewPCG(c.random.Uint64(), 1))}
 		c.clients = append(c.clients, x)
 		wg.Go(func() { x.run(ctx) })
@@ -69,7 +69,7 @@ func (c *chaos) tolerate(ctx context.Context, what string, conn *pgx.Conn, err e
 	case err == nil || ctx.Err() != nil:
 	case isPgError:
 		c.count(e.Code)
-		if !slices.Contains(allowedSQLStates, e.Code) {
+		if !slices.Contains(allowedSQLStates, e.Code) && !slices.Contains(c.alsoAllowed, e.Code) {
 			c.logEvent("%s: %v", what, err)
 			c.Errorf("%s: %v", what, err)
 		}

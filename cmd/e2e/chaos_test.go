@@ -25,7 +25,9 @@ import (
 type chaos struct {
 	*processRig
 	kind          chaosKind
+	clientCount   int // clientCount is at most busyClients.
 	dsn           string
+	alsoAllowed   []string // alsoAllowed adds to allowedSQLStates.
 	random        *rand.Rand
 	began         time.Time
 	clients       []*chaosClient
@@ -129,8 +131,8 @@ func runChaos(t *testing.T, kind chaosKind, length time.Duration, maxFaults int)
 	t.Logf("%s, %+v: %v; %d short sessions", c.cluster.Shape.Name, c.kind, c.tally, c.shortSessions.Load())
 }
 
-func newChaosOf(t *testing.T, kind chaosKind) *chaos {
-	return newChaosOn(newProcess(t, 2, realHealthCheck+kind.extra(), kind.settings()...), kind)
+func newChaosOf(t *testing.T, kind chaosKind, opts ...pgtest.Option) *chaos {
+	return newChaosOn(newProcess(t, 2, realHealthCheck+kind.extra(), append(kind.settings(), opts...)...), kind)
 }
 
 func newChaosOn(p *processRig, kind chaosKind) *chaos {
@@ -138,7 +140,7 @@ func newChaosOn(p *processRig, kind chaosKind) *chaos {
 	seed := pgtest.Seed(t)
 	port := pgtest.FreePort(t)
 	p.change("127.0.0.1:0", fmt.Sprintf("127.0.0.1:%d", port))
-	c := &chaos{processRig: p, kind: kind, random: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), tally: map[string]int{}, verified: map[chaosRow]bool{}}
+	c := &chaos{processRig: p, kind: kind, clientCount: busyClients, random: rand.New(rand.NewPCG(seed, 0)), began: time.Now(), tally: map[string]int{}, verified: map[chaosRow]bool{}}
 	c.host, c.port = "127.0.0.1", fmt.Sprint(port)
 	c.dsn = c.rig.dsn("bench", "connect_timeout=20")
 	t.Cleanup(func() {

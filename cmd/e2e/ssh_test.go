@@ -16,6 +16,13 @@ import (
 func (r *rig) sshConfig(server *pgtest.SSHServer) string {
 	r.Helper()
 	path := r.writeConfig("")
+	r.useSSH(path, server)
+	return path
+}
+
+// useSSH changes the access of every node in a configuration file to ssh.
+func (r *rig) useSSH(path string, server *pgtest.SSHServer) {
+	r.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
 		r.Fatal(err)
@@ -23,7 +30,6 @@ func (r *rig) sshConfig(server *pgtest.SSHServer) string {
 	access := fmt.Sprintf(`access: ssh, ssh: {user: %s, port: %d, identity_file: %s, known_hosts_file: %s, connect_timeout: 20s, options: ["GlobalKnownHostsFile=/dev/null"]}`,
 		server.User, server.Port, server.IdentityFile, server.KnownHostsFile)
 	r.write(path, strings.ReplaceAll(string(text), "access: local", access))
-	return path
 }
 
 // TestOverSSH checks switchover, failover and recovery of nodes that pgherd reaches over SSH.

@@ -174,6 +174,15 @@ func laterPrograms(t *testing.T) string {
 	return bin
 }
 
+// initdbLike returns a script that creates dir as the target for an upgrade of the cluster with the given control file.
+func initdbLike(old host.Control, bin, dir string) string {
+	checksums := "$(" + bin + "/initdb --help | grep -o -- --no-data-checksums || true)"
+	if old.Checksums {
+		checksums = "-k"
+	}
+	return fmt.Sprintf("rm -rf %s; echo bench >pw; %s/initdb -D %[1]s -U bench --pwfile pw -A trust -E UTF8 --locale C -N %[3]s", dir, bin, checksums)
+}
+
 // TestMajorUpgradeFinished upgrades to a later version, with another data directory and a synchronous WAL store.
 func TestMajorUpgradeFinished(t *testing.T) {
 	bin := laterPrograms(t)
@@ -198,11 +207,7 @@ func TestMajorUpgradeFinished(t *testing.T) {
 	old, upgraded := r.cluster.Node(0).DataDirectory, filepath.Join(r.cluster.Dir(), "upgraded")
 	control, err := r.cluster.Instance(0).Control(t.Context())
 	r.must(err)
-	checksums := "$(" + bin + "/initdb --help | grep -o -- --no-data-checksums || true)"
-	if control.Checksums {
-		checksums = "-k"
-	}
-	initdb := fmt.Sprintf("rm -rf upgraded; echo bench >pw; %s/initdb -D upgraded -U bench --pwfile pw -A trust -E UTF8 --locale C -N %s", bin, checksums)
+	initdb := initdbLike(control, bin, "upgraded")
 	start := fmt.Sprintf("cp %s/postgresql.conf upgraded; %s/pg_ctl -D %s -l upgraded.log -o '-p %d' start >/dev/null", old, bin, upgraded, r.cluster.Node(0).Port)
 	stop := fmt.Sprintf("%s/pg_ctl -D upgraded -m immediate stop || true", bin)
 	t.Cleanup(func() { r.onHost("%s", stop) })

@@ -29,6 +29,7 @@ type TestCluster struct {
 	dir       string // dir is owned by the PostgreSQL user and holds the data directories.
 	nodes     []cluster.Node
 	instances []*host.Instance
+	disks     []*Disk
 }
 
 type querier interface {
@@ -43,6 +44,9 @@ func (c *TestCluster) Node(id cluster.NodeID) cluster.Node { return c.nodes[id] 
 func (c *TestCluster) Credentials() cluster.Credentials { return superuser }
 
 func (c *TestCluster) Instance(id cluster.NodeID) *host.Instance { return c.instances[id] }
+
+// Disks returns the disk of each node of a cluster that was created WithDisks.
+func (c *TestCluster) Disks() []*Disk { return slices.Clone(c.disks) }
 
 // BinDir returns the directory of the PostgreSQL programs.
 func (c *TestCluster) BinDir() string { return c.system.bin }

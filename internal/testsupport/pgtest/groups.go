@@ -66,6 +66,7 @@ func Unavailable(t testing.TB, format string, args ...any) {
 // debianPackages has the package of each program whose name differs from it.
 var debianPackages = map[string]string{
 	"ssh": "openssh-client", "sshd": "openssh-server", "slapadd": "slapd", "pcp_node_info": "pgpool2", "ip": "iproute2",
+	"mkfs.ext4": "e2fsprogs", "mkfs.xfs": "xfsprogs",
 }
 
 // Program returns the path of a program that scripts/setup.sh installs if it may, or calls Unavailable.

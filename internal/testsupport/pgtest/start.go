@@ -21,6 +21,7 @@ type options struct {
 	shape     *Shape // shape is nil if shapeForTest should choose.
 	settings  strings.Builder
 	newSystem bool
+	diskType  string            // diskType is the file system of the nodes' own disks, or "" if they have none.
 	files     map[string]string // files maps names in the data directory to their contents.
 	nodeHost  host.Host         // nodeHost is used to control the instances; nil means the local host.
 }
@@ -40,6 +41,15 @@ func WithFile(name, text string) Option {
 
 // WithFsync turns fsync on.
 func WithFsync() Option { return WithSetting("fsync", "on") }
+
+// WithDisks puts each node on a Disk of its own, and turns fsync on.
+func WithDisks(fileSystem string) Option {
+	return func(o *options) {
+		o.diskType = fileSystem
+		WithFsync()(o)
+		WithSetting("full_page_writes", "on")(o)
+	}
+}
 
 // WithSetting adds a line to every node's postgresql.conf.
 func WithSetting(name, value string) Option {
@@ -82,6 +92,9 @@ func Cluster(t testing.TB, standbys int, opts ...Option) *TestCluster {
 	for id := range c.nodes {
 		c.makeNode(cluster.NodeID(id), o)
 	}
+	for _, d := range c.disks {
+		d.Flush()
+	}
 	if standbys > 0 {
 		c.awaitStreaming(0, standbys)
 	}
@@ -122,6 +135,10 @@ func (c *TestCluster) allocateNodes(n int, o *options) {
 			ID: cluster.NodeID(id), Name: name, Host: c.Shape.host(), Port: FreePort(c.t),
 			DataDirectory: filepath.Join(c.dir, name), Access: cluster.AccessLocal, Weight: 1,
 		}
+		if o.diskType != "" {
+			c.disks = append(c.disks, NewDisk(c.t, o.diskType, node.DataDirectory))
+			node.DataDirectory = filepath.Join(node.DataDirectory, "data")
+		}
 		c.nodes = append(c.nodes, node)
 		c.instances = append(c.instances, host.Open(o.nodeHost, node, c.system.bin))
 	}
@@ -141,7 +158,9 @@ func (c *TestCluster) makeOwnTemplate() {
 func (c *TestCluster) makeNode(id cluster.NodeID, o *options) {
 	c.t.Helper()
 	n := c.nodes[id]
-	spares.take(c.system.template, n.DataDirectory)
+	if c.disks == nil {
+		spares.take(c.system.template, n.DataDirectory)
+	}
 	c.must(c.system.template.restore(n.DataDirectory))
 	conf := filepath.Join(n.DataDirectory, "postgresql.conf")
 	text, err := c.system.localHost.ReadFile(conf)
@@ -197,7 +216,10 @@ func (c *TestCluster) applyLayout(id cluster.NodeID) {
 	etc := filepath.Dir(conf)
 	c.must(c.system.localHost.MkdirAll(etc, 0o755))
 	for _, name := range []string{"postgresql.conf", "pg_hba.conf", "pg_ident.conf"} {
-		c.must(c.system.localHost.Rename(filepath.Join(dir, name), filepath.Join(etc, name)))
+		text, err := os.ReadFile(filepath.Join(dir, name)) // The directories may be on different disks.
+		c.must(err)
+		c.write(filepath.Join(etc, name), string(text))
+		c.must(os.Remove(filepath.Join(dir, name)))
 	}
 	text, err := c.system.localHost.ReadFile(conf)
 	c.must(err)
@@ -249,8 +271,11 @@ func (c *TestCluster) tearDown() {
 		}
 	}
 	assertNoneLeft(c.t, c.dir)
+	for _, d := range c.disks {
+		d.unmount()
+	}
 	for _, n := range c.nodes {
-		if !c.t.Failed() {
+		if !c.t.Failed() && c.disks == nil {
 			spares.keep(c.system.template, n.DataDirectory)
 		}
 	}
