@@ -37,7 +37,7 @@ func NewSession(c config.Consistency) Session {
 // first read must, because an application that connects for each request made its writes on another
 // connection.
 func (s *Session) MustSeeAllWrites() bool {
-	return s.Consistency == config.ConsistencyGlobal || !s.Freshness.HasRead()
+	return s.Consistency.SpansSessions() || !s.Freshness.HasRead()
 }
 
 // NoteWrite records a write by the session.

@@ -150,7 +150,7 @@ func (r *readRouter) overflows() bool {
 // standbys lag under steady writes. One may have caught up just now, but the next commit would send the session back,
 // and each change of node costs a poll.
 func (r *readRouter) staysOnPrimary() (stays bool) {
-	if s := r.session; s.Freshness.LastReadOnStandby() || s.Consistency != config.ConsistencyGlobal || !r.hasFreeChoice() {
+	if s := r.session; s.Freshness.LastReadOnStandby() || !s.Consistency.SpansSessions() || !r.hasFreeChoice() {
 		return false
 	}
 	for i := range r.snap.Nodes {

@@ -2,7 +2,6 @@ package routing
 
 import (
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
 )
 
 // Stay decides whether a read may run now on a standby that has already served the session, without
@@ -11,7 +10,7 @@ import (
 // consistency can make a read wait, because the session itself has seen nothing beyond that standby.
 func Stay(in Input, s *Session, node cluster.NodeID) Reason {
 	snap := in.Topology.Current()
-	if s.Consistency != config.ConsistencyGlobal || snap.OnlyStandbys || node == snap.Primary {
+	if !s.Consistency.SpansSessions() || snap.OnlyStandbys || node == snap.Primary {
 		return KeptOnStandby
 	}
 	s.Freshness.ConfirmWrite(in.Topology, snap)

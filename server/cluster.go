@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/ddlproof"
 	"github.com/pgherd/pgherd/internal/pool"
+	"github.com/pgherd/pgherd/routing/freshness"
 	"github.com/pgherd/pgherd/server/cache"
 	"github.com/pgherd/pgherd/server/catalog"
 	"github.com/pgherd/pgherd/server/internal/concurrent"
@@ -41,6 +41,9 @@ type pgCluster struct {
 	processToken uint32        // processToken is a random number that stands for this process in ConcurrentDDL.Ready.
 
 	writes *writes.Tracker
+	// shown has the standbys' replies that clients have got, and unconfirmed those that holdReply has given up.
+	shown, unconfirmed freshness.Shown
+	commitWaiters      atomic.Int32 // commitWaiters counts the statements that the answer to a commit may release.
 	// otherProcesses counts the other processes of a takeover that may acknowledge writes.
 	otherProcesses atomic.Int32
 	promises       Promises // promises is nil unless a fleet manages the cluster.
@@ -233,7 +236,7 @@ func (s *session) onReplacedStandby() bool {
 func (c *pgCluster) finishOnReplacedStandby(workers []*worker, node cluster.NodeID) {
 	c.pools.Retire(node)
 	c.postToSessionsOn(workers, node, func(s *session) {
-		if s.routing.Consistency == config.ConsistencyGlobal && !s.KeepsSnapshot() && !c.topology.Current().OnlyStandbys {
+		if s.routing.Consistency.SpansSessions() && !s.KeepsSnapshot() && !c.topology.Current().OnlyStandbys {
 			s.server.Socket.Abandon()
 		}
 	})

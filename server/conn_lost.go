@@ -31,6 +31,9 @@ func (ex *exchange) handleConnLost(err error) error {
 	if cause := s.server.Gate.Refusal(); cause != nil {
 		loss.interrupted = true
 		serverErr = pgerr.ReadInterrupted(s.server.Node(), cause)
+		if held, ok := errors.AsType[heldReplyError](cause); ok {
+			serverErr = held.forClient
+		}
 	} else {
 		s.cluster.pools.ReportLost(s.server, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/reactor"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/cache"
@@ -13,6 +14,7 @@ import (
 	"github.com/pgherd/pgherd/server/internal/state"
 	"github.com/pgherd/pgherd/server/internal/stats"
 	"github.com/pgherd/pgherd/server/internal/stream"
+	"github.com/pgherd/pgherd/server/internal/writes"
 )
 
 // maxUnsentBytes is how many bytes may wait to be sent to the server before pgherd stops reading from
@@ -61,7 +63,10 @@ type exchange struct {
 	// freshUntil is an offset in the input. The session's node is known to be fresh enough for the
 	// messages that begin before it, because they had arrived when that was checked.
 	freshUntil int
-	parts      queryParts
+	// visibleUntil is the same for the primary; see primary_visibility.go.
+	visibleUntil int
+	commit       writes.Commit
+	parts        queryParts
 	// skippedParse is set if the failed batch has an unnamed Parse, so that its Bind is not for the earlier statement.
 	skippedParse bool
 
@@ -131,6 +136,7 @@ func (ex *exchange) bind(s *session, t *reactor.Task) {
 
 // clear resets the exchange for another session. It keeps the buffers unless they have grown large.
 func (ex *exchange) clear() {
+	ex.abandonCommit()
 	ex.ahead.clearFacts()
 	ex.guards.slots.Release()
 	ex.read.Reset()
@@ -272,6 +278,7 @@ func (ex *exchange) send() (bool, error) {
 	if ex.request.empty() || ex.session.server == nil || ex.session.server.Canceling() {
 		return false, nil
 	}
+	ex.beginCommit()
 	n, err := ex.request.write()
 	if n > 0 && ex.retry.mode == retryUnsent {
 		ex.retry.mode = retryIfRejected
@@ -288,6 +295,7 @@ func (ex *exchange) relay() (moved bool, err error) {
 		if !ex.holdsBackReply() {
 			hadOutput := !ex.output.Flushed()
 			if blocked, err := ex.flush(); blocked || err != nil {
+				ex.session.cluster.writes.MarkEarly(&ex.commit) // The server's reply stays unread meanwhile.
 				return moved, err
 			}
 			moved = moved || hadOutput
@@ -304,10 +312,8 @@ func (ex *exchange) relay() (moved bool, err error) {
 			return moved, nil
 		}
 		moved = true
-		if ex.session.needsProof() {
-			if err := ex.awaitProof(); err != nil {
-				return true, ex.handleConnLost(err)
-			}
+		if admitted, err := ex.admitReply(); !admitted {
+			return true, err
 		}
 		err = ex.scanReplies()
 		ex.recordEarlyCommit()
@@ -318,6 +324,28 @@ func (ex *exchange) relay() (moved bool, err error) {
 		ex.finishConcurrent()
 	}
 	return moved, nil
+}
+
+// admitReply returns when the bytes that have arrived may be scanned. If they must not, it has the batch retried or
+// failed. An error ends the session.
+func (ex *exchange) admitReply() (admitted bool, err error) {
+	s := ex.session
+	isHeld := ex.mustHoldReply()
+	if isHeld || s.needsProof() { // Each proof must follow the last of these bytes.
+		ex.readAhead()
+	}
+	if s.needsProof() {
+		if err := ex.awaitProof(); err != nil {
+			return false, ex.handleConnLost(err)
+		}
+	}
+	switch {
+	case isHeld:
+		return ex.admitLinearizable()
+	case s.onStandby() && s.routing.Consistency != config.ConsistencyLinearizable:
+		s.cluster.noteShown(s.server.Node())
+	}
+	return true, nil
 }
 
 // holdsBackReply reports whether to keep the start of a reply from the client for now. pgherd may have requested

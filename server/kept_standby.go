@@ -23,6 +23,9 @@ func (ex *exchange) admitStatement(f *sqlparse.Facts) *wire.Error {
 	if e := s.admitAfterEarlySnapshot(f); e != nil {
 		return e
 	}
+	if e := ex.awaitVisibilityOnPrimary(f); e != nil {
+		return e
+	}
 	switch {
 	case !s.onStandby() && len(f.ExclusiveDatabases) > 0 && s.Tx.Status() != wire.TxFailed:
 		return ex.vacateDatabases(f)
@@ -49,7 +52,10 @@ func (ex *exchange) refuseUnanalyzed(applies bool, size int) bool {
 	if !applies {
 		return false
 	}
-	e := ex.admitOnKeptStandby(fastPathCall)
+	e := ex.awaitVisibilityOnPrimary(fastPathCall)
+	if e == nil {
+		e = ex.admitOnKeptStandby(fastPathCall)
+	}
 	if e != nil {
 		ex.dropRefused(e, size)
 	}

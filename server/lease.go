@@ -90,6 +90,7 @@ type leaseSearch struct {
 	routedIn       *cluster.Snapshot // routedIn is the topology from just before the latest routing decision.
 	change         nodeChange
 	turn           standInTurn
+	visibility     visibilityWait
 	catalogChanged bool // catalogChanged is set if the batch no longer counts as a read; see readMayHaveChanged.
 }
 
@@ -187,11 +188,10 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 	case l.changeHasFailed():
 		l.abandonChange()
 		return nil, nil
-	case route.Role == cluster.Primary && l.session.routing.AheadOfPrimary(l.session.cluster.topology):
-		return nil, l.awaitPrimaryVisibility()
-	}
-	if l.route.Role == cluster.Primary {
-		l.session.routing.Freshness.ReturnToPrimary()
+	case l.needsVisibility():
+		if err := l.visibility.step(l.session, &l.wait); !l.visibility.passed {
+			return nil, err
+		}
 	}
 	l.updateListenerWait()
 	if l.awaitsListeners {
@@ -281,6 +281,12 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	if r := l.retries; r.last != nil {
 		in.Full = in.Full.Union(r.excluded(in.Topology.Current().Primary))
 	}
+	if l.visibility.isOverdue() && l.routedIn.Primary != cluster.NoNode {
+		in.Full.Add(l.routedIn.Primary)
+	}
+	if s.routing.Consistency == config.ConsistencyLinearizable {
+		in.Full = in.Full.Union(s.cluster.unconfirmedStandbys())
+	}
 	in.Quick = l.need == routing.Read && l.catchupBegan.IsZero() && l.batch.isQuickOnIdlePrimary()
 	if l.need == routing.Read && s.cluster.nodeCount() > 1 {
 		in.CarriesProof = !l.retried && l.batch.mayCarryProof()
@@ -303,14 +309,6 @@ func (l *leaseSearch) decideRoute() routing.Route {
 	}
 	l.requestPositions(route, in.Tables)
 	return route
-}
-
-// awaitPrimaryVisibility waits until the data that the session has read on a standby is also visible on
-// the primary.
-func (l *leaseSearch) awaitPrimaryVisibility() error {
-	standby, at := l.session.routing.Freshness.LastStandbyReply()
-	l.session.cluster.topology.RequestVisibilityCheck(standby, at)
-	return l.wait.awaitTopology(l.wait.waitDeadline(), pgerr.PrimaryVisibilityTimeout(standby))
 }
 
 // nodeDeadline returns until when the session waits while no node is available.

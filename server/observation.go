@@ -27,7 +27,7 @@ func (ex *exchange) recordObservation(wrote bool) {
 	}
 	now := time.Now()
 	if s.leasedNode.role != cluster.Primary {
-		if s.routing.MayWriteNext() && s.cluster.topology.LastPrimarySample().Distant { // See awaitPrimaryVisibility.
+		if s.routing.MayWriteNext() && s.cluster.topology.LastPrimarySample().Distant { // See primary_visibility.go.
 			s.cluster.topology.RequestVisibilityCheck(s.leasedNode.node, now)
 		}
 		s.routing.Freshness.NoteStandbyReply(s.leasedNode.node, now, s.leasedNode.epoch)

@@ -48,7 +48,7 @@ func (ex *exchange) earlierWrites(arrived writes.Ticket) (position cluster.Token
 		info.noted = true
 		ex.session.noteRead(known)
 	}
-	if !known {
+	if !known || ex.session.routing.Consistency == config.ConsistencyLinearizable {
 		return cluster.Token{}, time.Now()
 	}
 	position, pollAfter = c.writes.Before(arrived)
@@ -75,7 +75,7 @@ func (s *Server) AskingReads() report.AskingReads {
 
 // pollsForEachRead reports whether each of the session's reads must ask the primary for its position.
 func (s *session) pollsForEachRead() bool {
-	if !s.config().Shared || s.routing.Consistency != config.ConsistencyGlobal {
+	if !s.config().Shared || !s.routing.Consistency.SpansSessions() {
 		return false
 	}
 	_, known := s.lastWriteElsewhere()
@@ -158,6 +158,7 @@ func (s *Server) ShareWrites() (stop func()) {
 	return func() {
 		for _, each := range s.servers {
 			each.cluster.writes.Record(time.Now())
+			each.cluster.noteShownElsewhere()
 			each.cluster.otherProcesses.Add(-1)
 		}
 		resume()

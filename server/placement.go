@@ -139,6 +139,10 @@ func (ex *exchange) continueLease() error {
 	if ex.leasing.catalogChanged {
 		need = routing.Write
 	}
+	ex.visibleUntil = 0
+	if ex.leasing.visibility.passed {
+		ex.markInputVisible()
+	}
 	if ex.read.Filling() {
 		ex.read.Sending(ex.leasing.route, s.cacheScope())
 	}

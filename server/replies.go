@@ -446,6 +446,7 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 		ex.recordObservation(s.Tx.Wrote())
 	}
 	ex.current.commits = commitSigns{}
+	ex.endCommitIfAnswered()
 	if status != wire.TxIdle && s.inStatementMode() {
 		return pgerr.TransactionBlock()
 	}

@@ -124,7 +124,7 @@ func (c *pgCluster) checkSetting(name, value string) *wire.Error {
 		}
 	case consistencySetting:
 		if _, ok := config.ParseConsistency(value); !ok && value != "" {
-			return pgerr.InvalidSetting(name, value, "session, global and eventual")
+			return pgerr.InvalidSetting(name, value, "session, global, eventual and linearizable")
 		}
 	default:
 		if strings.HasPrefix(name, "pgherd.") {

@@ -164,6 +164,7 @@ func (s *session) detachServer() *pool.Conn {
 	server.Gate.Close()
 	if s.exchange != nil {
 		s.exchange.endConcurrent(false) // The backend of a lost connection may go on.
+		s.exchange.abandonCommit()
 		s.exchange.read.Reset()
 		s.exchange.dropHeldCancels()
 		s.exchange.described.open = false

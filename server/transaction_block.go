@@ -169,7 +169,7 @@ func (ex *exchange) routeFromStandby() routing.Route {
 	s := ex.session
 	node := s.server.Node()
 	ordinary := ex.ahead.routingInfo.hint.Target == config.TargetAny && !ex.ahead.routingInfo.heavy
-	if s.routing.Consistency != config.ConsistencyGlobal && ordinary && !s.Tx.HasOnlySet() {
+	if !s.routing.Consistency.SpansSessions() && ordinary && !s.Tx.HasOnlySet() {
 		if s.cluster.cache == nil || s.cluster.topology.Position(node).Load().LSN >= s.routing.Freshness.Token().LSN {
 			return routing.Route{Node: node}
 		}

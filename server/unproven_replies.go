@@ -24,7 +24,6 @@ func (s *session) needsProof() bool { return s.server.Gate.Unsafe() && s.server.
 // awaitProof returns when those replies may be relayed. It returns an error if they must not.
 func (ex *exchange) awaitProof() error {
 	s, gate := ex.session, &ex.session.server.Gate
-	ex.readAhead()
 	gate.Advance()
 	arrived := time.Now()
 	for {

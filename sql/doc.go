@@ -60,15 +60,15 @@ var Position string
 const WALSizes = "SELECT current_setting('wal_block_size')::int8, pg_size_bytes(current_setting('wal_segment_size'))"
 
 // PrimaryPosition returns a primary's snapshot, its insert and flush positions, the time of its last reload,
-// DatabasesFingerprint and the count of SnapshotAndAssigned, all as text. The fingerprint is "" unless withDatabases is
-// true. Reads wait for this query, so it leaves the correction that Position makes to its caller.
+// DatabasesFingerprint, the count of SnapshotAndAssigned and synchronous_standby_names, all as text. The fingerprint is ""
+// unless withDatabases is true. Reads wait for this query, so it leaves the correction that Position makes to its caller.
 func PrimaryPosition(withDatabases bool) string {
 	fingerprint := "''"
 	if withDatabases {
 		fingerprint = DatabasesFingerprint
 	}
 	return "SELECT pg_current_snapshot()::text, pg_current_wal_insert_lsn()::text, pg_current_wal_flush_lsn()::text, " +
-		"pg_conf_load_time()::text, (" + fingerprint + "), " + assignedXIDs + "::text"
+		"pg_conf_load_time()::text, (" + fingerprint + "), " + assignedXIDs + "::text, current_setting('synchronous_standby_names')"
 }
 
 const assignedXIDs = "age(pg_snapshot_xmax(pg_current_snapshot())::xid)"

@@ -203,7 +203,7 @@ func (r *rig) setReplayDelays(delays ...string) {
 func (r *rig) verifyHistory(ops []history.Op, level config.Consistency) {
 	r.Helper()
 	found := history.Guarantees(ops)
-	if level == config.ConsistencyGlobal {
+	if level.SpansSessions() {
 		found = append(found, history.Stale(ops)...)
 		r.verifyLinearizable(ops)
 	}

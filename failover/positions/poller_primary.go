@@ -93,7 +93,7 @@ func (p *poller) receiveSample(ctx context.Context, polls *primaryPolls, now *cl
 	assigned, assignedErr := strconv.ParseInt(row[5], 10, 64)
 	transactions = transactionPoll{began: began, epoch: now.Epoch, snapshot: snapshot, assigned: assigned}
 	s = cluster.Sample{Began: began, Epoch: now.Epoch, LSN: p.wal.RecordEnd(inserted), WAL: p.wal, Started: p.kept.Started,
-		ConfigLoaded: loaded, Databases: p.databases.list}
+		ConfigLoaded: loaded, Synchronous: row[6] != "", Databases: p.databases.list}
 	s.SetFlushed(p.shared.topology.LastPrimarySample(), snapshot, flushed)
 	return s, flushed, transactions, errors.Join(insertedErr, flushedErr, assignedErr)
 }

@@ -39,6 +39,8 @@ type Sample struct {
 	QuietSince time.Time
 	// ConfigLoaded identifies the last time that a primary has read its configuration files.
 	ConfigLoaded string
+	// Synchronous is set for a primary that has synchronous_standby_names.
+	Synchronous bool
 
 	// RoundTrip is how long the quicker ones of the node's recent polls took.
 	RoundTrip time.Duration

@@ -185,6 +185,16 @@ func (s *Snapshot) WritableNode() NodeID {
 	return s.Primary
 }
 
+// KeepsAllWALOf reports whether the changes of primary since an epoch are proven to have lost no WAL.
+func (s *Snapshot) KeepsAllWALOf(epoch Epoch) bool {
+	for ; epoch < s.Epoch; epoch++ {
+		if w, known := s.SwitchAfter(epoch); !known || !w.Complete || w.Presumed {
+			return false
+		}
+	}
+	return true
+}
+
 // TranslateToken translates a token into the current epoch. It returns false if the token lies beyond
 // the end of its epoch, which means that data the session has seen was lost. If syncCommitsOnly is set,
 // the session has seen only commits that waited for synchronous standbys, so a lossless switch does not

@@ -13,6 +13,11 @@ type Visibility struct {
 	Until time.Time // Until is an exclusive bound.
 }
 
+// Covers reports whether the primary of an epoch shows what the standby had shown at the given time.
+func (v Visibility) Covers(at time.Time, epoch Epoch) bool {
+	return v.Epoch == epoch && v.Until.After(at)
+}
+
 // FormerNode stands for a standby that a session has read from in another process, and that this process does not
 // have. It is in no snapshot. It has only a Visibility, which is found as for a standby that is down.
 const FormerNode NodeID = MaxNodes

@@ -15,12 +15,20 @@ type enum interface {
 type Consistency int8
 
 const (
-	ConsistencySession  Consistency = iota // A read sees the session's own writes.
-	ConsistencyGlobal                      // A read sees the acknowledged writes of all clients.
-	ConsistencyEventual                    // A read may run on any standby within the delay limit.
+	ConsistencySession      Consistency = iota // A read sees the session's own writes.
+	ConsistencyGlobal                          // A read sees the acknowledged writes of all clients.
+	ConsistencyEventual                        // A read may run on any standby within the delay limit.
+	ConsistencyLinearizable                    // A read also sees whatever an earlier read has seen.
 )
 
-func (Consistency) Choices() []string { return []string{"session", "global", "eventual"} }
+func (Consistency) Choices() []string {
+	return []string{"session", "global", "eventual", "linearizable"}
+}
+
+// SpansSessions reports whether each read must see the writes of other sessions.
+func (c Consistency) SpansSessions() bool {
+	return c == ConsistencyGlobal || c == ConsistencyLinearizable
+}
 
 // String returns the value as it is written in the file.
 func (c Consistency) String() string { return c.Choices()[c] }

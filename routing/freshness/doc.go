@@ -31,8 +31,10 @@
 //   - Any message on a logical replication connection other than a keepalive, which covers both its SQL and the
 //     changes that it streams (server/internal/relay).
 //
-// A client can also read a commit whose writer has no reply yet. That binds only the session that has read it, by its
-// token. A statement that only changes its session, such as DISCARD ALL, tells of no commit.
+// A client can also read a commit whose writer has no reply yet. On standbys, that binds only the session that has read
+// it, by its token. But while a batch may commit long before its reply, as a CALL may, every read assumes a write at
+// its own arrival. A linearizable read always does (server/linearizable.go). A statement that only changes its session,
+// such as DISCARD ALL, tells of no commit.
 //
 // # Example
 //
@@ -59,5 +61,7 @@
 // # From a standby to the primary
 //
 // A standby can show a commit before the primary does, because the primary makes a synchronous commit visible only
-// after the standbys have confirmed it. State.AheadOfPrimary makes the session wait for that.
+// after the standbys have confirmed it. State.AheadOfPrimary makes the session wait for that, and Shown all other
+// sessions with global consistency. The proof is a cluster.Visibility. An asynchronous commit is hidden only for a moment,
+// so Shown then covers only the commits of this process, whose answers are proof enough (server/primary_visibility.go).
 package freshness

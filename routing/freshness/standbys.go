@@ -71,9 +71,8 @@ func (s *State) AheadOfPrimary(t *cluster.Topology) bool {
 	if !s.LastReadOnStandby() {
 		return false
 	}
-	epoch, visible := t.Current().Epoch, t.Position(s.shownBy).Visibility()
-	confirmed := visible.Epoch == epoch && visible.Until.After(s.shownAt.Time())
-	return s.shownEpoch == epoch && !confirmed
+	epoch := t.Current().Epoch
+	return s.shownEpoch == epoch && !t.Position(s.shownBy).Visibility().Covers(s.shownAt.Time(), epoch)
 }
 
 // ReturnToPrimary records that the session goes on to use the primary. It must not be AheadOfPrimary.

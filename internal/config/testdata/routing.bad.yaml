@@ -1,4 +1,4 @@
-# routing.bad.yaml:14: databases.sales.consistency: expected session, global or eventual, found "strict"
+# routing.bad.yaml:14: databases.sales.consistency: expected session, global, eventual or linearizable, found "strict"
 # routing.bad.yaml:16: routing.primary_reads: expected fallback or weight, found "on"
 # routing.bad.yaml:17: routing.disable_load_balance_on_write: expected transaction, off, trans_transaction, always or dml_adaptive, found "never"
 # routing.bad.yaml:18: routing.database_redirect_preference_list: entry 2, "(sales:1": error parsing regexp: missing closing ): `(sales`

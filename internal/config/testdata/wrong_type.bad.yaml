@@ -7,7 +7,7 @@
 # wrong_type.bad.yaml:18: auth.type: expected scram-sha-256, trust, reject, password, md5, cert, peer, hba or passthrough, found "md6"
 # wrong_type.bad.yaml:19: pool.size: has no value; specify one or remove the key
 # wrong_type.bad.yaml:19: pool.query_wait_timeout: expected a duration with a unit, such as 500ms, 30s or 5m, found "30"
-# wrong_type.bad.yaml:20: consistency: expected session, global or eventual, found "strong"
+# wrong_type.bad.yaml:20: consistency: expected session, global, eventual or linearizable, found "strong"
 # wrong_type.bad.yaml:21: failover.auto: expected true or false, found "maybe"
 # wrong_type.bad.yaml:22: recovery.max_rate: expected a size with a unit, such as 512kB or 16MB, found "16"
 

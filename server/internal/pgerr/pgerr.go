@@ -143,9 +143,15 @@ func PrimaryVisibilityTimeout(standby cluster.NodeID) *wire.Error {
 	if standby == cluster.FormerNode {
 		where = "a removed node"
 	}
-	return wire.Errorf(sqlstate.ConnectionException, "data that this session read on %s did not become visible on the primary within query_wait_timeout", where).
+	return wire.Errorf(sqlstate.ConnectionException, "data that was read on %s did not become visible on the primary within query_wait_timeout", where).
 		WithHint("Check whether a transaction is waiting for synchronous standbys (wait_event SyncRep in pg_stat_activity), " +
 			"and whether the primary responds.")
+}
+
+// ReadUnconfirmed is for a linearizable read that cannot leave its standby.
+func ReadUnconfirmed(standby cluster.NodeID) *wire.Error {
+	return wire.Errorf(sqlstate.SerializationFailure, "could not confirm that the primary shows the data that this statement read on node %d", standby).
+		WithHint("Retry the transaction, and check whether commits wait for a synchronous standby.")
 }
 
 func Canceled() *wire.Error {

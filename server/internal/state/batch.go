@@ -25,6 +25,7 @@ func (e *Effects) AddUnproven() { e.mayWrite = true }
 // AddStreamedQuery records a Query that is too large to analyze.
 func (e *Effects) AddStreamedQuery() {
 	e.wrote, e.unknown, e.checkAllTags = true, unknownSettings|unknownPins, true
+	e.runsPastCommit = true
 }
 
 // AddUnknown records a statement that may change any state. If checkTags is set, it may also be a
@@ -140,6 +141,9 @@ func (e *Effects) LeavesNoState() bool {
 	mayChangeState := e.unknown&^sqlparse.StateLocalSettings != 0 || e.pin != sqlparse.PinNone || e.unparsed != nil || e.checkTags || len(e.settings) > 0
 	return !mayChangeState && !e.ends
 }
+
+// OnlyBeginsOrEnds reports whether the batch is a single BEGIN, COMMIT or ROLLBACK.
+func (e *Effects) OnlyBeginsOrEnds() bool { return e.statements == 1 && e.facts.Tag != "" }
 
 // MayCommit reports whether the batch may write, so that it has something to commit.
 func (e *Effects) MayCommit() bool { return e.wrote || e.mayWrite }

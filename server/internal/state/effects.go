@@ -71,11 +71,24 @@ type blockEffects struct {
 	modes  sqlparse.Modes // modes holds the modes of the BEGIN after the batch's last COMMIT or ROLLBACK.
 	ends   bool           // ends is set if the batch has COMMIT or ROLLBACK.
 	// isolation is the level that the batch gives its last transaction, if any. In doubt it is READ COMMITTED.
-	isolation       sqlparse.Isolation
-	leavesBlock     bool // leavesBlock is set if no BEGIN follows the last end of a block.
-	maySerialize    bool // maySerialize is set if the batch may choose SERIALIZABLE.
-	namesRepeatable bool // namesRepeatable is set if any of its transactions chooses REPEATABLE READ.
-	takesSnapshot   bool // takesSnapshot is set if the batch is certain to read in that transaction.
+	isolation                     sqlparse.Isolation
+	leavesBlock                   bool // leavesBlock is set if no BEGIN follows the last end of a block.
+	maySerialize                  bool // maySerialize is set if the batch may choose SERIALIZABLE.
+	namesRepeatable               bool // namesRepeatable is set if any of its transactions chooses REPEATABLE READ.
+	takesSnapshot                 bool // takesSnapshot is set if the batch is certain to read in that transaction.
+	runsPastCommit, runsProcedure bool
+}
+
+// RunsPastCommit reports whether another statement may follow a COMMIT in the batch.
+func (b *blockEffects) RunsPastCommit() bool { return b.runsPastCommit }
+
+// RunsProcedure reports whether the batch has a CALL or DO, which can commit unless a block is open before the batch.
+func (b *blockEffects) RunsProcedure() bool { return b.runsProcedure }
+
+func (b *blockEffects) noteEarlyCommit(f *sqlparse.Facts) {
+	b.runsPastCommit = b.runsPastCommit || b.ends || f.Opaque() || f.Traits.Has(sqlparse.Ends|sqlparse.MultiStatement)
+	mayBeProcedure := f.Kind == sqlparse.Call || f.Kind == sqlparse.Do || f.Kind == sqlparse.Unknown
+	b.runsProcedure = b.runsProcedure || (mayBeProcedure && !b.begins)
 }
 
 // noteSnapshot records what a statement does to the snapshot of its transaction.
@@ -149,6 +162,7 @@ func (e *Effects) AddStatement(f *sqlparse.Facts, d *sqlparse.Details) {
 	}
 	e.wrote = e.wrote || f.MayCommit()
 	e.mayBeDDL = e.mayBeDDL || f.Kind == sqlparse.DDL || (f.Traits.Has(sqlparse.MultiStatement) && f.MayCommit())
+	e.noteEarlyCommit(f)
 	if f.Traits.Has(sqlparse.Ends) {
 		e.ends, e.modes = true, sqlparse.Modes{}
 		e.leavesBlock = true

@@ -27,6 +27,8 @@ type Tracker struct {
 
 	mu   sync.Mutex // mu guards open, and the changes of position, issued and settled.
 	open []Ticket
+
+	unanswered unanswered
 }
 
 type epochPosition struct {
@@ -113,7 +115,7 @@ func (t *Tracker) Settled(upTo Ticket) bool { return Ticket(t.settled.Load()) >=
 // Before returns what a read must see if it began when upTo was the newest ticket: a position, and the time after which a
 // poll must have begun. A position of an ended epoch can be ignored, because any poll of the new primary covers it.
 func (t *Tracker) Before(upTo Ticket) (position cluster.Token, pollAfter time.Time) {
-	if !t.Settled(upTo) {
+	if t.unanswered.early.Load() > 0 || !t.Settled(max(upTo, Ticket(t.unanswered.afterEarly.Load()))) {
 		return cluster.Token{}, time.Now()
 	}
 	known := t.position.Load()
