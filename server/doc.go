@@ -110,6 +110,9 @@
 //   - described_read.go: a read that a standby has described before a Flush
 //   - default_isolation.go: running a transaction at the isolation level that pgherd assumes
 //   - kept_standby.go: statements of a session that cannot leave its standby
+//   - primary_visibility.go: statements that wait until the primary shows what standbys have shown
+//   - unanswered_commits.go: when the primary may be committing for a session
+//   - linearizable.go: holding back a standby's reply until the primary shows as much
 //   - shortcut.go: the decision to forward a request, rewrite it or answer it locally
 //   - shortcut_answer.go, shortcut_rewrite.go: the local answers and the rewrites
 //   - local_statement.go, signal.go: answering local statements

@@ -18,7 +18,7 @@ import (
 // before it takes a server connection, unless its session has one already.
 
 const (
-	// usualCommitTime is for how long the answer to an asynchronous commit is awaited before the nodes are asked.
+	// usualCommitTime is for how long the answer to an asynchronous commit is awaited, beyond a round trip, before the nodes are asked.
 	usualCommitTime = 2 * time.Millisecond
 	// maxOptionalWait is how long a read waits for the primary in this way if a standby could serve it.
 	maxOptionalWait = 10 * time.Millisecond
@@ -75,8 +75,8 @@ func (v *visibilityWait) findStandbyAhead(s *session) cluster.NodeID {
 	}
 	now := time.Now()
 	v.arrived = cmp.Or(v.arrived, now)
-	// The session's own commit gets no answer while it waits.
-	answerIsNear := since != 0 && now.Sub(since.Time()) < usualCommitTime && !s.exchange.commit.IsOpen()
+	isRecent := since != 0 && now.Sub(since.Time()) < usualCommitTime+c.topology.LastPrimarySample().RoundTrip
+	answerIsNear := isRecent && !v.isOverdue() && !s.exchange.commit.IsOpen() // A waiting session reads no answer.
 	for node := range cluster.NodeID(c.nodeCount()) {
 		at, ahead := c.shown.AheadOfPrimary(c.topology, node, since, cluster.MomentOf(v.arrived))
 		if ahead {
@@ -92,7 +92,7 @@ func (v *visibilityWait) findStandbyAhead(s *session) cluster.NodeID {
 // step either sets passed, or waits once.
 func (v *visibilityWait) step(s *session, wait *batchWait) error {
 	c := s.cluster
-	oldest := c.writes.OldestUnanswered()
+	oldest, wasOverdue := c.writes.OldestUnanswered(), v.isOverdue()
 	standby := v.findStandbyAhead(s)
 	v.passed = standby == cluster.NoNode
 	if v.passed {
@@ -104,7 +104,7 @@ func (v *visibilityWait) step(s *session, wait *batchWait) error {
 	switch {
 	case c.writes.OldestUnanswered() != oldest: // Its end has not woken this session.
 		return nil
-	case !v.isOverdue():
+	case !wasOverdue:
 		return wait.awaitTopology(time.Now().Add(usualCommitTime), nil)
 	}
 	return wait.awaitTopology(wait.waitDeadline(), pgerr.PrimaryVisibilityTimeout(standby))

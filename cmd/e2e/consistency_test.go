@@ -25,6 +25,7 @@ type trial struct {
 	paused      bool      // paused pauses replay on node 1 during the second third of the trial.
 	stutters    bool      // stutters pauses replay on both standbys again and again, so briefly that the polls often miss it.
 	remoteApply bool      // remoteApply makes commits wait until both standbys have applied them.
+	distant     bool      // distant makes commits wait for node 2 behind a slow link, and clients concentrate on two counters.
 	share       float64   // share is the minimum fraction of reads on standbys under session consistency.
 	clients     int       // clients is the number of clients, or 0 for busyClients.
 }
@@ -36,6 +37,7 @@ var trials = [...]trial{
 	{name: "500 ms and 0", delays: [2]string{"500ms", "0"}},
 	{name: "paused", delays: [2]string{"0", "0"}, paused: true},
 	{name: "synchronous", delays: [2]string{"0", "0"}, remoteApply: true, share: 0.8},
+	{name: "distant synchronous", delays: [2]string{"0", "0"}, distant: true},
 }
 
 // fewClients is a trial in which instances that share a cluster run quick reads on the primary.
@@ -77,9 +79,13 @@ func runTrials(t *testing.T, count int, instances []*rig) {
 	}
 	r := instances[0]
 	r.mustPSQL("bench", "CREATE TABLE counter (id int PRIMARY KEY, n bigint)")
+	r.mustPSQL("bench", "CREATE TABLE receipt (id int)")
 	r.mustPSQL("bench", createPort)
 	r.mustPSQL("bench", createNotifier)
 	levels, scenarios := []config.Consistency{config.ConsistencySession, config.ConsistencyGlobal}, trials[:]
+	if os.Getenv("PGHERD_CONSISTENCY") != "" {
+		levels = append(levels, config.ConsistencyLinearizable)
+	}
 	if len(instances) > 1 {
 		scenarios = append([]trial{fewClients}, scenarios...)
 		if os.Getenv("PGHERD_CONSISTENCY") == "" {
@@ -128,6 +134,11 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 		r.replicateSynchronously("remote_apply")
 		defer r.replicateAsynchronously()
 	}
+	if scenario.distant {
+		defer r.moveAway(2)()
+		r.replicateSynchronously("on")
+		defer r.replicateAsynchronously()
+	}
 	checksShare := scenario.share > 0 && level == config.ConsistencySession
 	if checksShare { // With the usual wait, the share would depend on the host's load.
 		for _, each := range instances {
@@ -142,6 +153,12 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 	for id := range cmp.Or(scenario.clients, busyClients) {
 		wg.Go(func() {
 			c := &counterClient{rig: instances[id%len(instances)], level: level, id: id, began: began, until: began.Add(length), random: rand.New(rand.NewPCG(seed, uint64(id)))}
+			c.isHot = scenario.distant
+			if level == config.ConsistencyLinearizable {
+				c.followUpOn = instances[(id+1)%len(instances)]
+			} else if level == config.ConsistencyGlobal && len(instances) == 1 {
+				c.followUpOn = c.rig
+			}
 			c.listenOn = instances[(id+1)%len(instances)]
 			if err := c.run(); err != nil {
 				r.Errorf("client %d: %v", id, err)
@@ -161,8 +178,44 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 	wg.Wait()
 	all := slices.Concat(ops...)
 	r.verifyHistory(all, level)
+	r.verifyAcrossClients(all, level, len(instances))
 	if share := r.standbyShare(all); checksShare && share < scenario.share {
 		r.Errorf("%.1f %% of the reads on standbys, want %.0f %%", 100*share, 100*scenario.share)
+	}
+}
+
+// moveAway lets a standby stream through a link with a round trip of 4 ms, until moveBack is called.
+func (r *rig) moveAway(id cluster.NodeID) (moveBack func()) {
+	r.Helper()
+	link := r.cluster.Link(0)
+	link.SetRoundTrip(4 * time.Millisecond)
+	var direct string
+	r.must(r.cluster.Conn(id).QueryRow(r.Context(), "SHOW primary_conninfo").Scan(&direct))
+	streamFrom := func(host string) {
+		r.cluster.Exec(id, "ALTER SYSTEM SET primary_conninfo = $$"+direct+" host="+host+"$$")
+		r.cluster.Reload(id)
+		pgtest.Await(r, time.Minute, "the new stream", func() bool {
+			return r.queryInt(id, "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming' AND sender_host = $1", host) == 1
+		})
+	}
+	streamFrom(link.Node.Host)
+	return func() { streamFrom(r.cluster.Node(0).Host) }
+}
+
+// verifyAcrossClients judges the reads of all clients together. With global consistency, those on the primary must not go
+// backward within one instance.
+func (r *rig) verifyAcrossClients(ops []history.Op, level config.Consistency, instances int) {
+	r.Helper()
+	for _, v := range history.Backward(ops) {
+		if level == config.ConsistencyLinearizable || (level == config.ConsistencyGlobal && instances == 1 && v.Op.Node == 0) {
+			r.Fatal(v)
+		}
+	}
+	if level != config.ConsistencyLinearizable {
+		return
+	}
+	if yes, known := history.Linearizable(ops, time.Minute); !yes || !known {
+		r.Errorf("all %d operations: linearizable is %v, known %v", len(ops), yes, known)
 	}
 }
 

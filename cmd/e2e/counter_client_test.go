@@ -41,6 +41,11 @@ type counterClient struct {
 	// listenOn is the instance on which the client listens, and writer and listener are its further connections.
 	listenOn         *rig
 	writer, listener *pgx.Conn
+
+	isHot bool // isHot restricts the reads to two counters.
+	// followUpOn is the instance of followUp, a connection whose writes depend on the client's reads, or nil.
+	followUpOn *rig
+	followUp   *pgx.Conn
 }
 
 // protocols pairs each of pgx's query execution modes with the function that runs a round.
@@ -63,17 +68,41 @@ func (c *counterClient) run() (err error) {
 		return err
 	}
 	defer c.conn.Close(ctx)
-	defer c.stopListening(ctx)
+	defer c.closeOthers(ctx)
 	for time.Now().Before(c.until) {
 		if err := p.round(c, ctx); err != nil {
 			return fmt.Errorf("%s: %w", p.mode, err)
+		}
+		if err := c.actOnLastRead(ctx); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+// actOnLastRead has another connection write a row that depends on the version which the client has just read.
+func (c *counterClient) actOnLastRead(ctx context.Context) (err error) {
+	last := c.ops[len(c.ops)-1]
+	if c.followUpOn == nil || last.Kind != history.Read {
+		return nil
+	}
+	if c.followUp == nil {
+		if c.followUp, err = c.followUpOn.connect(ctx, "bench", "pgherd.consistency="+c.level.String()); err != nil {
+			return err
+		}
+	}
+	tag, err := c.followUp.Exec(ctx, "INSERT INTO receipt SELECT id FROM counter WHERE id = $1 AND n >= $2", last.Key, last.Version)
+	if err == nil && tag.RowsAffected() != 1 {
+		return fmt.Errorf("a write on another connection has missed %s", last)
+	}
+	return err
+}
+
 // key picks a counter to read, which is the client's own at least half of the time.
 func (c *counterClient) key() int {
+	if c.isHot {
+		return c.random.IntN(2)
+	}
 	if c.random.IntN(2) == 0 {
 		return c.id
 	}
@@ -97,10 +126,10 @@ func (c *counterClient) single(ctx context.Context) error {
 	return c.read(ctx, 1+c.random.IntN(6))
 }
 
-// notified has another connection write, and reads as soon as a third has the notification. Only global consistency
-// covers that.
+// notified has another connection write, and reads as soon as a third has the notification. Session consistency
+// does not cover that.
 func (c *counterClient) notified(ctx context.Context) error {
-	if c.level != config.ConsistencyGlobal {
+	if !c.level.SpansSessions() {
 		return c.single(ctx)
 	}
 	if err := c.listen(ctx); err != nil {
@@ -136,8 +165,8 @@ func (c *counterClient) listen(ctx context.Context) (err error) {
 	return err
 }
 
-func (c *counterClient) stopListening(ctx context.Context) {
-	for _, conn := range []*pgx.Conn{c.writer, c.listener} {
+func (c *counterClient) closeOthers(ctx context.Context) {
+	for _, conn := range []*pgx.Conn{c.writer, c.listener, c.followUp} {
 		if conn != nil {
 			_ = conn.Close(ctx)
 		}

@@ -66,12 +66,16 @@ func SeenBy(ops []Op, client int) []Op {
 
 // Stale returns the reads that missed a write which had been acknowledged to any client before the read
 // started.
-func Stale(ops []Op) []Violation {
+func Stale(ops []Op) []Violation { return missedBy(ops, Write, Freshness) }
+
+// missedBy returns the reads that missed the version of an operation of the given kind that had ended before them.
+func missedBy(ops []Op, kind Kind, broken Guarantee) []Violation {
 	var acknowledged, reads []Op
 	for _, o := range ops {
-		if o.Kind == Write {
+		if o.Kind == kind {
 			acknowledged = append(acknowledged, o)
-		} else {
+		}
+		if o.Kind == Read {
 			reads = append(reads, o)
 		}
 	}
@@ -84,8 +88,11 @@ func Stale(ops []Op) []Violation {
 			known[acknowledged[next].Key] = max(known[acknowledged[next].Key], acknowledged[next].Version)
 		}
 		if o.Version < known[o.Key] {
-			found = append(found, Violation{Freshness, o, known[o.Key]})
+			found = append(found, Violation{broken, o, known[o.Key]})
 		}
 	}
 	return found
 }
+
+// Backward returns the reads that showed an older version than any client had read before they started.
+func Backward(ops []Op) []Violation { return missedBy(ops, Read, MonotonicReads) }
