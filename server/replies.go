@@ -446,7 +446,6 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 		ex.recordObservation(s.Tx.Wrote())
 	}
 	ex.current.commits = commitSigns{}
-	ex.endCommitIfAnswered()
 	if status != wire.TxIdle && s.inStatementMode() {
 		return pgerr.TransactionBlock()
 	}
@@ -454,6 +453,7 @@ func (ex *exchange) completeBatch(status wire.TxStatus) error {
 		s.Tx.ForgetWrites() // recordObservation has recorded the write, so later reads will see it.
 		ex.endWriteIfDone()
 	}
+	ex.endCommitIfAnswered()
 	ex.emitLocalIfSafe()
 	return nil
 }
