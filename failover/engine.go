@@ -55,8 +55,9 @@ type Engine struct {
 	writable func() error
 	examined atomic.Pointer[examinationResult] // examined is nil until Examine has completed.
 
-	stateDir  string
-	saveError atomic.Pointer[string] // saveError is nil unless the last save has failed or is overdue.
+	stateDir      string
+	saveError     atomic.Pointer[string] // saveError is nil unless the last save has failed or is overdue.
+	isSaveOverdue atomic.Bool
 
 	memberAccess MemberAccess
 	unusedLogins sync.Map // unusedLogins maps a Login to the time at which every member was refused.
@@ -118,6 +119,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	config := *e.config.Load()
 	l.began = time.Now()
 	e.saveError.Store(nil)
+	e.isSaveOverdue.Store(false)
 	for id := range e.watchers.nodes {
 		e.monitor(id).probeForNewLeader()
 	}

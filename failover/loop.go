@@ -238,8 +238,8 @@ func statusLogLevel(n cluster.NodeState) hclog.Level {
 func (l *loop) reply(a decide.Action, unsaved error) {
 	w := l.waiting[a.Request]
 	delete(l.waiting, a.Request)
-	if a.Err == nil {
-		a.Err = unsaved
+	if a.Err == nil && unsaved != nil {
+		a.Err = fmt.Errorf("the change is in effect, but a restart or a new leader may forget it: %w", unsaved)
 	}
 	w.result <- a.Err
 }

@@ -55,6 +55,7 @@ func (l *loop) save(a decide.Action, operation uint64) error {
 		case <-time.After(saveLimit):
 		}
 	}
+	l.engine.isSaveOverdue.Store(true)
 	err := l.engine.slowSaveError()
 	l.reportSave(err)
 	return err
@@ -75,6 +76,7 @@ func (l *loop) finishSave(err error) {
 		l.startSave()
 		return
 	}
+	l.engine.isSaveOverdue.Store(false)
 	if err != nil && a.Op == 0 {
 		l.saves.retry = &a
 	}
@@ -108,6 +110,14 @@ func (e *Engine) slowSaveError() error {
 		return fmt.Errorf("no majority of the members has written the cluster state within %s", saveLimit)
 	}
 	return fmt.Errorf("a write to %s has not finished within %s", e.stateDir, saveLimit)
+}
+
+// HungSave returns an error if Run could not return now, because it would wait for a write to state_dir.
+func (e *Engine) HungSave() error {
+	if e.fleet == nil && e.isSaveOverdue.Load() {
+		return e.slowSaveError()
+	}
+	return nil
 }
 
 // saveProblems returns a finding if the last save has failed or is overdue.

@@ -65,8 +65,12 @@ func TestHungSave(t *testing.T) {
 		if found := l.engine.saveProblems(); len(found) != 1 || !strings.Contains(found[0].Problem, "/var/lib/pgherd") {
 			t.Errorf("findings: %v", found)
 		}
+		during := l.engine.HungSave()
 		for len(l.saves.actions) > 0 {
 			l.finishSave(<-l.saves.ended)
+		}
+		if after := l.engine.HungSave(); during == nil || after != nil {
+			t.Errorf("a takeover gets %v during the save, and %v after it", during, after)
 		}
 		last := l.queued[len(l.queued)-1].(decide.Done)
 		if !slices.Equal(store.saved, []cluster.Epoch{1, 3, 4}) || last.Op != 7 || last.Err != nil || l.engine.saveProblems() != nil {

@@ -185,6 +185,9 @@ func (a *App) resources(stopWALStore context.CancelCauseFunc) succession.Resourc
 
 // runningWork describes a recovery or a job that a takeover must not interrupt, or returns "".
 func (a *App) runningWork() string {
+	if err := a.failover.HungSave(); err != nil {
+		return err.Error()
+	}
 	a.recovery.YieldInspections()
 	for _, j := range a.recovery.Jobs() {
 		if j.Ended.IsZero() {
