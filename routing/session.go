@@ -56,7 +56,8 @@ func (s *Session) updateToken(in *Input, snap *cluster.Snapshot) {
 // AheadOfPrimary reports whether a session that is about to use the primary must first wait until that shows what a
 // standby has shown. If it need not, the caller records the change of node with Freshness.ReturnToPrimary.
 func (s *Session) AheadOfPrimary(t *cluster.Topology) bool {
-	return s.Consistency != config.ConsistencyEventual && s.Freshness.AheadOfPrimary(t)
+	hasWaited := s.Consistency == config.ConsistencyLinearizable // Its replies were held back until then.
+	return s.Consistency != config.ConsistencyEventual && !hasWaited && s.Freshness.AheadOfPrimary(t)
 }
 
 // MayWriteNext reports whether the session has written, and has not read on a standby since it last used the primary.

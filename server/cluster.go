@@ -86,6 +86,7 @@ func (c *pgCluster) onTopologyChange(workers []*worker) {
 	c.followSnapshot(workers)
 	c.reloads.observe(c.topology.LastPrimarySample())
 	c.dispatchStalls(workers, c.topology.Current())
+	c.requestIdleProofs()
 	c.changed.Broadcast()
 }
 

@@ -108,6 +108,14 @@ func (ex *exchange) standbyIsFresh() bool {
 // does. Each request also has the primary polled.
 const renewPollInterval = 100 * time.Millisecond
 
+// awaitFreshNode waits until the session's node, whatever its role, shows what a statement must see.
+func (ex *exchange) awaitFreshNode(f *sqlparse.Facts) *wire.Error {
+	if ex.session.onStandby() {
+		return ex.awaitFreshStandby(f)
+	}
+	return ex.awaitVisibilityOnPrimary(f)
+}
+
 // awaitFreshStandby waits until the session's standby, if it is on one, has replayed what a statement must
 // see. It returns an error for the statement if that takes longer than query_wait_timeout or cannot happen.
 func (ex *exchange) awaitFreshStandby(f *sqlparse.Facts) *wire.Error {

@@ -189,7 +189,7 @@ func (l *leaseSearch) routeAndAcquire() (*pool.Conn, error) {
 		l.abandonChange()
 		return nil, nil
 	case l.needsVisibility():
-		if err := l.visibility.step(l.session, &l.wait); !l.visibility.passed {
+		if err := l.awaitVisibility(); !l.visibility.passed {
 			return nil, err
 		}
 	}

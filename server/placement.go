@@ -43,7 +43,7 @@ func (ex *exchange) examineBatch() (placement, routing.Need, error) {
 		return placementWaits, 0, nil // See finishConcurrent.
 	case ex.ahead.batch.unnamed == unnamedInherited && ex.pipeline.AtBoundary() && ex.pipeline.DescribePending(""):
 		return placementWaits, 0, nil // The batch must stay ready for a retry; see verifyUnnamed.
-	case ex.stateQueryFollows():
+	case ex.stateQueryFollows(), s.server != nil && ex.mustDrainForVisibility():
 		return placementWaits, 0, nil
 	case ex.blockMayMove():
 		return ex.examineInMovableBlock()
@@ -139,10 +139,7 @@ func (ex *exchange) continueLease() error {
 	if ex.leasing.catalogChanged {
 		need = routing.Write
 	}
-	ex.visibleUntil = 0
-	if ex.leasing.visibility.passed {
-		ex.markInputVisible()
-	}
+	ex.markInputVisible(ex.leasing.visibility)
 	if ex.read.Filling() {
 		ex.read.Sending(ex.leasing.route, s.cacheScope())
 	}

@@ -30,7 +30,7 @@ func (ex *exchange) encodeParse(frame []byte) error {
 		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil
 	}
-	if e := ex.awaitFreshStandby(f); e != nil { // The statement may name a table that has just been created.
+	if e := ex.awaitFreshNode(f); e != nil { // The statement may name a table that has just been created.
 		ex.noteOwnError(e)
 		ex.pipeline.Expect(ex.request.rejectParse(string(name), e))
 		return nil

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pgherd/pgherd/internal/cluster"
-	"github.com/pgherd/pgherd/internal/config"
 	"github.com/pgherd/pgherd/internal/wire"
 	"github.com/pgherd/pgherd/server/internal/pgerr"
 	"github.com/pgherd/pgherd/sqlparse"
@@ -22,12 +21,17 @@ const (
 	usualCommitTime = 2 * time.Millisecond
 	// maxOptionalWait is how long a read waits for the primary in this way if a standby could serve it.
 	maxOptionalWait = 10 * time.Millisecond
+	// idleProofDelay is how long a standby must have been without a reply for requestIdleProofs.
+	idleProofDelay = 100 * time.Millisecond
 )
 
 // visibilityWait is the state of that wait.
 type visibilityWait struct {
 	arrived time.Time // arrived is zero until it is needed.
 	passed  bool      // passed is set once the primary is known to show enough.
+	// onlyReads lets the statement ignore what other sessions have seen on a standby that is out of service. Otherwise
+	// the loss of the only synchronous standby would stop all reads. isPartial is set if it has done so.
+	onlyReads, isPartial bool
 }
 
 // hiddenCommitsSince returns the moment from which standbys may have replied with a commit that the primary still
@@ -58,6 +62,20 @@ func (c *pgCluster) noteShownElsewhere() {
 	}
 }
 
+// requestIdleProofs has the last reply of each idle standby checked, before a later commit could be blamed on it.
+func (c *pgCluster) requestIdleProofs() {
+	if !c.topology.LastPrimarySample().Synchronous {
+		return
+	}
+	now, epoch := time.Now(), c.topology.Current().Epoch
+	for node := range cluster.NodeID(c.nodeCount()) {
+		at, ahead := c.shown.AheadOfPrimary(c.topology, node, 0, cluster.MomentOf(now))
+		if ahead && now.Sub(at) > idleProofDelay && !c.topology.VisibilityPending(node, epoch) {
+			c.topology.RequestVisibilityCheck(node, at)
+		}
+	}
+}
+
 // findStandbyAhead returns a standby for which the session must wait, or NoNode. It requests the missing proofs.
 func (v *visibilityWait) findStandbyAhead(s *session) cluster.NodeID {
 	c, found := s.cluster, cluster.NoNode
@@ -79,10 +97,15 @@ func (v *visibilityWait) findStandbyAhead(s *session) cluster.NodeID {
 	answerIsNear := isRecent && !v.isOverdue() && !s.exchange.commit.IsOpen() // A waiting session reads no answer.
 	for node := range cluster.NodeID(c.nodeCount()) {
 		at, ahead := c.shown.AheadOfPrimary(c.topology, node, since, cluster.MomentOf(v.arrived))
-		if ahead {
-			found = node
+		if !ahead {
+			continue
 		}
-		if ahead && !answerIsNear {
+		if v.onlyReads && !c.topology.Current().At(node).Status.InService() {
+			v.isPartial = true
+			continue
+		}
+		found = node
+		if !answerIsNear {
 			c.topology.RequestVisibilityCheck(node, at)
 		}
 	}
@@ -120,30 +143,54 @@ func (l *leaseSearch) needsVisibility() bool {
 	if l.route.Role != cluster.Primary || l.atLogin || l.visibility.passed {
 		return false
 	}
-	f := l.ahead.routingInfo.soleStatement()
-	return f == nil || dependsOnCommits(f)
+	f := cmp.Or(l.ahead.batch.firstStatement, l.ahead.batch.begin) // awaitVisibilityOnPrimary judges the others.
+	return f == nil || dependsOnCommits(f, l.session.AwaitsSnapshot(nil))
 }
 
-// markInputVisible records that the requests which have arrived need not wait again.
-func (ex *exchange) markInputVisible() { ex.visibleUntil = ex.input.Offset() + len(ex.input.Pending()) }
+// awaitVisibility is visibilityWait.step for the search.
+func (l *leaseSearch) awaitVisibility() error {
+	f := l.ahead.batch.firstStatement
+	l.visibility.onlyReads = f != nil && !f.MayCommit()
+	return l.visibility.step(l.session, &l.wait)
+}
+
+// mustDrainForVisibility reports whether earlier batches must be answered before the next one waits. The wait would
+// hold up their replies, and take a cancel request that is meant for them.
+func (ex *exchange) mustDrainForVisibility() bool {
+	q := &ex.pipeline
+	if ex.input.Offset() < ex.visibleUntil || !q.AtBoundary() || q.MayCopyIn() || !q.ClientWaiting() || ex.session.onStandby() {
+		return false
+	}
+	var v visibilityWait
+	return v.findStandbyAhead(ex.session) != cluster.NoNode
+}
+
+// markInputVisible records whether the requests that have arrived must wait again after v.
+func (ex *exchange) markInputVisible(v visibilityWait) {
+	ex.visibleUntil = 0
+	if v.passed && !v.isPartial {
+		ex.visibleUntil = ex.input.Offset() + len(ex.input.Pending())
+	}
+}
 
 // awaitVisibilityOnPrimary is that wait for a session that has a server connection. It returns an error for the statement.
 func (ex *exchange) awaitVisibilityOnPrimary(f *sqlparse.Facts) *wire.Error {
 	s := ex.session
-	if ex.input.Offset() < ex.visibleUntil || s.onStandby() || s.routing.Consistency == config.ConsistencyEventual {
+	if ex.input.Offset() < ex.visibleUntil || s.onStandby() || !s.cluster.hasChoice() {
 		return nil
 	}
 	hasSnapshot := ex.pipeline.Unanswered() == 0 && s.KeepsSnapshotAfter(ex.pipeline.Open()) && !f.Traits.Has(sqlparse.Ends)
-	if hasSnapshot || !dependsOnCommits(f) || ex.request.cannotRun(f) {
+	willFail := ex.request.cannotRun(f) || ex.pipeline.Open().OwnError() != nil
+	if hasSnapshot || willFail || !dependsOnCommits(f, ex.awaitsSnapshot()) {
 		return nil
 	}
-	var v visibilityWait
+	v := visibilityWait{onlyReads: !f.MayCommit()}
 	wait := ex.newWait()
 	defer ex.stopWaiting()
 	for s.canceled = false; !s.server.Socket.Abandoned(); {
 		err := v.step(s, &wait)
 		if v.passed {
-			ex.markInputVisible()
+			ex.markInputVisible(v)
 			break
 		}
 		ex.progress.yielded = true
@@ -164,12 +211,21 @@ func (s *session) statementError(err error) *wire.Error {
 }
 
 // dependsOnCommits reports whether a statement may read what other transactions have written. Those with which an
-// administrator examines and cures a stalled synchronous standby do not.
-func dependsOnCommits(f *sqlparse.Facts) bool {
+// administrator examines and cures a stalled synchronous standby do not, unless they take the snapshot for a whole
+// transaction.
+func dependsOnCommits(f *sqlparse.Facts, awaitsSnapshot bool) bool {
 	switch {
-	case readsNoData(f), f.OnlyClearsSession:
+	case readsNoData(f):
 		return false
-	case f.Traits.Has(sqlparse.MultiStatement), f.Kind != sqlparse.Select && f.Kind != sqlparse.Utility:
+	case awaitsSnapshot:
+		return true
+	case f.OnlyClearsSession, f.OnlyChangesSession:
+		return false
+	case f.Traits.Has(sqlparse.MultiStatement):
+		return true
+	case f.Kind == sqlparse.Listen, f.Kind == sqlparse.Unlisten:
+		return false
+	case f.Kind != sqlparse.Select && f.Kind != sqlparse.Utility:
 		return true
 	}
 	return slices.ContainsFunc(f.Tables, mayBeTable) || slices.ContainsFunc(f.Functions, mayReadTables)
@@ -188,7 +244,8 @@ func mayBeTable(t sqlparse.Table) bool {
 func mayReadTables(f sqlparse.Function) bool {
 	switch f.Name {
 	case "pg_reload_conf", "pg_cancel_backend", "pg_terminate_backend", "pg_backend_pid", "pg_blocking_pids", "pg_is_in_recovery",
-		"pg_wal_lsn_diff", "pg_size_pretty", "current_setting", "set_config", "version", "now", "age", "left", "count", "min", "max":
+		"pg_wal_lsn_diff", "pg_size_pretty", "current_setting", "set_config", "version", "now", "age", "left",
+		"count", "min", "max", "sum", "round", "extract", "date_part", "pg_advisory_unlock", "pg_advisory_unlock_shared":
 		return !f.BuiltIn
 	}
 	return !f.BuiltIn || !strings.HasPrefix(f.Name, "pg_current_wal_")

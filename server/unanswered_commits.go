@@ -32,6 +32,7 @@ func (ex *exchange) mayBeCommitting() (may, early bool) {
 	}
 	outsideBlock, ends := s.Tx.Status() == wire.TxIdle, q.AnyBatch((*state.Effects).Ends)
 	early = q.AnyBatch((*state.Effects).RunsPastCommit) || ((outsideBlock || ends) && q.AnyBatch((*state.Effects).RunsProcedure))
+	early = early || (ends && !q.AtBoundary()) // The server keeps the reply until a Sync arrives.
 	return early || ends || (outsideBlock && !q.CurrentEffects().Begins()), early
 }
 

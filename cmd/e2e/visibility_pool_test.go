@@ -35,6 +35,7 @@ func TestSeenByOtherConnection(t *testing.T) {
 	pgtest.Await(r, 10*time.Second, "a poll", func() bool { return r.app.Topology().LastPrimarySample().Synchronous })
 	pgtest.Step(t, "and no more", func(t *testing.T) { r.on(t).testLinearizableCeiling(4) })
 	pgtest.Step(t, "a synchronous standby stalls", func(t *testing.T) { r.on(t).testStalledStandby(5) })
+	pgtest.Step(t, "the standby that is ahead leaves", func(t *testing.T) { r.on(t).testStandbyDown(6) })
 }
 
 // outcome is the result of a statement that has run in the background.
@@ -140,6 +141,28 @@ func (r *rig) testLinearizableCeiling(id int) {
 	r.awaitReadOnNode1(reader)
 }
 
+// execAfterSnapshot is execInBackground in a transaction whose snapshot comes from a statement without tables.
+func (r *rig) execAfterSnapshot(statement string, args ...any) <-chan outcome {
+	c, done := r.client(), make(chan outcome, 1)
+	r.execOn(c, "BEGIN ISOLATION LEVEL REPEATABLE READ")
+	go func() {
+		first := <-r.execInBackground(c, "SELECT set_config('app.tenant', '1', true)")
+		second := <-r.execInBackground(c, statement, args...)
+		done <- outcome{second.rows, errors.Join(first.err, second.err)}
+	}()
+	return done
+}
+
+// testStandbyDown checks that reads go on while nothing can prove or disprove what the lost standby has shown.
+func (r *rig) testStandbyDown(id int) {
+	r.replicateSynchronously("local")
+	pgtest.Await(r, 10*time.Second, "a poll", func() bool { return r.app.Topology().LastPrimarySample().Synchronous })
+	defer r.stallCommit(id)()
+	r.awaitReadOnNode1(r.client())
+	r.mustPSQL("pgpool", "DETACH NODE 1")
+	r.countRow(r.client(), fromPrimary, 0)
+}
+
 func (r *rig) testStalledStandby(id int) {
 	reader, idle, inBlock, impatient := r.client(), r.client(), r.client(), r.client()
 	r.execOn(inBlock, "BEGIN; LOCK shown IN ROW EXCLUSIVE MODE")
@@ -148,10 +171,11 @@ func (r *rig) testStalledStandby(id int) {
 	pgtest.Await(r, time.Minute, "the reader to find the row", func() bool { return r.countRow(reader, fromNode1, id) == 1 })
 	const lock = "SELECT FROM shown WHERE id = $1 FOR KEY SHARE"
 	waiting := []<-chan outcome{r.execInBackground(idle, lock, id), r.execInBackground(inBlock, lock, id)}
+	waiting = append(waiting, r.execAfterSnapshot(lock, id))
 	canceled := r.execInBackground(impatient, lock, id)
-	pgtest.Await(r, 20*time.Second, "three sessions to wait", func() bool {
+	pgtest.Await(r, 20*time.Second, "four sessions to wait", func() bool {
 		out, _ := r.poll("SELECT sum(cl_waiting) FROM pools")
-		return out == "3\n"
+		return out == "4\n"
 	})
 	r.must(impatient.PgConn().CancelRequest(r.Context()))
 	if e, ok := errors.AsType[*pgconn.PgError]((<-canceled).err); !ok || e.Code != sqlstate.QueryCanceled {

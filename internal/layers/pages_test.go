@@ -121,7 +121,7 @@ var wordLimits = map[string]int{
 	"docs/production.md":          860,
 	"docs/promises.md":            1200,
 	"docs/recovery.md":            1360,
-	"docs/routing.md":             3020,
+	"docs/routing.md":             3040,
 	"docs/security.md":            1500,
 	"docs/sessions.md":            1260,
 	"docs/sizing.md":              930,
