@@ -76,6 +76,7 @@ func TestNodeReferences(t *testing.T) {
 		"message.Audience.Audience.Logins.Node", // A listener replaces it with the primary.
 		"message.Reply.Clients.Node", "message.Reply.Servers.Node",
 		"snapshot.Primary", "snapshot.Nodes.Node.ID", "snapshot.Nodes.Upstream", "snapshot.Switches.Cause.From", "snapshot.Switches.Cause.To",
+		"snapshot.EarlierSwitches.Cause.From", "snapshot.EarlierSwitches.Cause.To", // These are not encoded.
 	}
 	if !slices.Equal(found, want) {
 		t.Errorf("the node numbers are in %q", found)
