@@ -313,7 +313,9 @@ func TestRefused(t *testing.T) {
 }
 
 func (r *rig) markHealthy() {
-	r.changeNodeState(func(n *cluster.NodeState) { n.Status, n.PGUp, n.ReplicationState = cluster.Up, true, "streaming" })
+	r.changeNodeState(func(n *cluster.NodeState) {
+		n.Status, n.PGUp, n.ReplicationState, n.Upstream = cluster.Up, true, "streaming", 0
+	})
 }
 
 // wantMembershipRefusal asserts that nothing happens if BeginRecovery refuses the recovery.

@@ -16,7 +16,7 @@ import (
 func (r *rig) markStreaming(id cluster.NodeID) {
 	next := r.topology.Current().Clone()
 	n := &next.Nodes[id]
-	n.Status, n.PGUp, n.ReplicationState = cluster.Up, true, "streaming"
+	n.Status, n.PGUp, n.ReplicationState, n.Upstream = cluster.Up, true, "streaming", next.Primary
 	r.topology.Publish(next)
 }
 

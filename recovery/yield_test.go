@@ -57,6 +57,7 @@ func TestNodeReturnsDuringInspection(t *testing.T) {
 			if returns {
 				next := r.topology.Current().Clone()
 				next.Nodes[id].Status, next.Nodes[id].PGUp, next.Nodes[id].ReplicationState = cluster.Up, true, "streaming"
+				next.Nodes[id].Upstream = next.Primary
 				r.topology.Publish(next)
 			}
 			return nil, cluster.ErrHostUnreachable
