@@ -92,9 +92,10 @@ func runTrials(t *testing.T, count int, instances []*rig) {
 			levels, scenarios = levels[1:], scenarios[:3]
 		}
 	}
+	toPrimary := r.cluster.Link(0)
 	for _, level := range levels {
 		for _, scenario := range scenarios[:min(count, len(scenarios))] {
-			pgtest.Step(t, level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrial(scenario, level, instances) })
+			pgtest.Step(t, level.String()+", "+scenario.name, func(t *testing.T) { r.on(t).runTrial(scenario, level, instances, toPrimary) })
 		}
 	}
 }
@@ -120,7 +121,7 @@ func (r *rig) set(key string, value fmt.Stringer) {
 }
 
 // runTrial runs a trial, and checks its history and the fraction of reads that went to standbys.
-func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*rig) {
+func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*rig, toPrimary *pgtest.Link) {
 	r.Helper()
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("PGHERD_CONSISTENCY"), "1500ms"))
 	if err != nil {
@@ -135,7 +136,7 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 		defer r.replicateAsynchronously()
 	}
 	if scenario.distant {
-		defer r.moveAway(2)()
+		defer r.moveAway(2, toPrimary)()
 		r.replicateSynchronously("on")
 		defer r.replicateAsynchronously()
 	}
@@ -185,9 +186,8 @@ func (r *rig) runTrial(scenario trial, level config.Consistency, instances []*ri
 }
 
 // moveAway lets a standby stream through a link with a round trip of 4 ms, until moveBack is called.
-func (r *rig) moveAway(id cluster.NodeID) (moveBack func()) {
+func (r *rig) moveAway(id cluster.NodeID, link *pgtest.Link) (moveBack func()) {
 	r.Helper()
-	link := r.cluster.Link(0)
 	link.SetRoundTrip(4 * time.Millisecond)
 	var direct string
 	r.must(r.cluster.Conn(id).QueryRow(r.Context(), "SHOW primary_conninfo").Scan(&direct))
